@@ -264,6 +264,17 @@ bool valkey_go_on(struct valkey_lock *lock, enum ask_step step) {
     return false;
 }
 
+bool valkey_undone(struct valkey_lock *lock, enum outcome outcome, struct store_event *out) {
+    struct valkey *v = valkey_of(lock);
+
+    if (!wire_refused(v->wire))
+        return valkey_attempt_over(lock, valkey_demoted(lock, &out->why), false, out);
+    out->why = *wire_refused(v->wire);
+    lock->ask.state = IDLE;
+    valkey_leave(v, &out->why);
+    return valkey_attempt_over(lock, outcome, false, out);
+}
+
 static enum outcome say_late(const struct valkey_lock *lock, struct error *why) {
     return error_set(why, UNSURE, EXIT_UNREACHABLE, "%s did not answer in time",
                      valkey_of(lock)->address->shown);

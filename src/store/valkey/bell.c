@@ -1,6 +1,5 @@
 /* bell.c - handles what the server pushes to a waiter: messages on its bell, and changes of its
  * key. */
-#include <stdio.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -9,25 +8,9 @@
 #include "store/waiting.h"
 #include "wire/server_error.h"
 
-enum { COME_MS = 250, RETRY_MS = 1000 };
+enum { COME_MS = 250 };
 
 _Static_assert((int)COME_MS < (int)LOST_MS, "all waiters are back before the lock is free again");
-
-void valkey_subscribe(struct valkey_lock *lock) {
-    const struct pending_reply sent = {.serial = ASIDE_WAIT};
-    struct valkey *v = valkey_of(lock);
-    char bell[BELL_BYTES], bell_of_all[BELL_BYTES];
-    const char *own[] = {"SSUBSCRIBE", bell}, *all[] = {"SSUBSCRIBE", bell_of_all};
-
-    if (!*v->bell) /* as random as the id, and known to no one else yet */
-        text_copy(v->bell, sizeof v->bell, lock->id, BELL_DIGITS);
-    snprintf(bell, sizeof bell, "vlock:bell:%s", v->bell);
-    snprintf(bell_of_all, sizeof bell_of_all, "vlock:come:%u", v->address->db);
-    connect_log(v->connect, "> SSUBSCRIBE %s", bell);
-    wire_send_words(v->wire, sent, 2, own);
-    wire_send_words(v->wire, sent, 2, all);
-    v->on.bell = true;
-}
 
 /* Returns what follows `word` and a blank in `text`; NULL if `text` begins otherwise. */
 static const char *behind(const char *text, const char *word) {
@@ -118,23 +101,6 @@ void valkey_hear_change(struct valkey *v, const char *key, size_t length) {
     for (; lock; lock = of_key(table_next(&lock->by_key), key, length))
         if (lock->listens == TO_ITS_LOSS || lock->wait.tracked_on)
             hear_change(lock);
-}
-
-/* A server that is busy or starting refuses every command. */
-static bool is_transient(const char *error) {
-    return server_error_is(error, "BUSY") || server_error_is(error, "LOADING");
-}
-
-bool valkey_track_refused(struct valkey *v, const char *error) {
-    v->on.retry_ms = clock_now_ms() + RETRY_MS;
-    if (is_transient(error)) {
-        v->on.tracking = false; /* CLIENT TRACKING itself may have been refused */
-        return false;
-    }
-    if (!v->on.tracking || v->on.tracking_refused)
-        return false;
-    v->on.tracking_refused = true;
-    return true;
 }
 
 void valkey_wait_aside(struct valkey *v, struct valkey_lock *lock, const char *command,

@@ -1,15 +1,17 @@
-/* internal.h - for the files of store/valkey alone:
+/* internal.h - for the files of store/valkey alone. A file only calls those below it:
  *
  *     valkey.c   the store: hands events of the connection, and timers, to the locks
- *     ask.c      one request: attempts, pauses, when to give up
  *     verdict.c  what the reply to a script means for its request
+ *     ask.c      one request: attempts, pauses, when to give up
  *     script.c   chooses the script of a request, and sends it
+ *     role.c     finds out whether the server is the primary
+ *     bell.c     handles the messages that a waiter gets
+ *     wait.c     decides when a waiter asks again
+ *     watch.c    tells a holder when its lock may be lost
+ *     track.c    has the server push the change of a key
  *     reply.c    reads and checks the reply to a script
  *     keys.c     names the keys beside a lock
- *     role.c     finds out whether the server is the primary
- *     wait.c     decides when a waiter asks again
- *     bell.c     handles the messages that a waiter gets
- *     watch.c    tells a holder when its lock may be lost */
+ *     locks.c    the list of locks, and their timers */
 #ifndef VLOCK_STORE_VALKEY_INTERNAL_H
 #define VLOCK_STORE_VALKEY_INTERNAL_H
 
@@ -184,10 +186,19 @@ static inline struct valkey *valkey_of(const struct valkey_lock *lock) {
     return (struct valkey *)lock->base.store;
 }
 
-/* ---- valkey.c ---- */
+/* ---- locks.c ---- */
+
+/* See lock_new, drop and lock_free of struct store_kind. */
+struct store_lock *valkey_lock_new(struct store *store, const char *key);
+void valkey_lock_drop(struct store_lock *base);
+void valkey_lock_free(struct store_lock *base);
 
 /* Sets the timer of the lock; CLOCK_NEVER unsets it. */
 void valkey_wake_at(struct valkey_lock *lock, int64_t at_ms);
+
+/* Notes that the connection has ended. valkey.c then tells the locks, one after the other. `anew`:
+ * see struct ended. */
+void valkey_end_connection(struct valkey *v, bool anew);
 
 /* Closes the connection because of `why`. The requests that were sent over it become UNSURE. */
 void valkey_leave(struct valkey *v, const struct error *why);
@@ -215,13 +226,13 @@ bool valkey_go_on(struct valkey_lock *lock, enum ask_step step);
 bool valkey_attempt_over(struct valkey_lock *lock, enum outcome outcome, bool silent,
                          struct store_event *out);
 
+/* Handles the end of STEP_UNDO. `outcome`: FAILED; UNSURE if it may not have been undone. */
+bool valkey_undone(struct valkey_lock *lock, enum outcome outcome, struct store_event *out);
+
 /* ---- verdict.c ---- */
 
 /* Handles the reply to the script that was sent last. */
 bool valkey_replied(struct valkey_lock *lock, redisReply *reply, struct store_event *out);
-
-/* Handles the end of STEP_UNDO. `outcome`: FAILED; UNSURE if it may not have been undone. */
-bool valkey_undone(struct valkey_lock *lock, enum outcome outcome, struct store_event *out);
 
 /* ---- script.c ---- */
 
@@ -322,13 +333,16 @@ void valkey_wait_moved(struct valkey_lock *lock, int place, int64_t left_ms);
 /* Has the waiter ask again at `at_ms` at the latest. */
 void valkey_wait_look_by(struct valkey_lock *lock, int64_t at_ms);
 
+/* ---- track.c ---- */
+
 /* Has the server push the next change of the key. */
 void valkey_track(struct valkey_lock *lock, enum aside aside);
 
-/* ---- bell.c ---- */
+/* Notes that the server refused to track a key. If `error` passes by itself, tracking is tried
+ * again at v->on.retry_ms. Returns true the first time that tracking is refused for good. */
+bool valkey_track_refused(struct valkey *v, const char *error);
 
-/* Subscribes to our bell and to the channel of all waiters. Call it once for each connection. */
-void valkey_subscribe(struct valkey_lock *lock);
+/* ---- bell.c ---- */
 
 /* Handle a message on a channel, and the change of a key; NULL: all keys. */
 void valkey_hear_message(struct valkey *v, const char *text);
@@ -338,10 +352,6 @@ void valkey_hear_change(struct valkey *v, const char *key, size_t length);
  * SSUBSCRIBE, which serves the whole connection. */
 void valkey_wait_aside(struct valkey *v, struct valkey_lock *lock, const char *command,
                        const redisReply *reply);
-
-/* Notes that the server refused to track a key. If `error` passes by itself, tracking is tried
- * again at v->on.retry_ms. Returns true the first time that tracking is refused for good. */
-bool valkey_track_refused(struct valkey *v, const char *error);
 
 /* ---- watch.c ---- */
 

@@ -11,17 +11,6 @@ enum { ELSEWHERE_MS = 3000 };
 
 /* ---- undoing ---- */
 
-bool valkey_undone(struct valkey_lock *lock, enum outcome outcome, struct store_event *out) {
-    struct valkey *v = valkey_of(lock);
-
-    if (!wire_refused(v->wire))
-        return valkey_attempt_over(lock, valkey_demoted(lock, &out->why), false, out);
-    out->why = *wire_refused(v->wire);
-    lock->ask.state = IDLE;
-    valkey_leave(v, &out->why);
-    return valkey_attempt_over(lock, outcome, false, out);
-}
-
 /* Undoes what the server must not have done: it had refused the login, or HELLO said that it is a
  * replica (replica-read-only no). The acquire was answered, so no copy of it is under way, and a
  * release is enough. */

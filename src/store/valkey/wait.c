@@ -30,7 +30,6 @@
 #include "base/text.h"
 #include "store/valkey/internal.h"
 #include "store/waiting.h"
-#include "wire/server_error.h"
 
 enum {
     /* Between two requests of a waiter that polls: doubled each time, up to POLL_MOST_MS. */
@@ -74,25 +73,21 @@ static bool wants_tracking(const struct valkey_lock *lock) {
 
 /* ---- before a request ---- */
 
-/* With OPTIN the server tracks the keys that the command after CACHING YES reads. That command is
- * no script, as a script reads other keys, too. It is PTTL and not GET, as the value may be large.
- * The server tracks keys by name, in all databases. */
-void valkey_track(struct valkey_lock *lock, enum aside aside) {
+/* Subscribes to our bell and to the channel of all waiters. Call it once for each connection. */
+static void subscribe(struct valkey_lock *lock) {
+    const struct pending_reply sent = {.serial = ASIDE_WAIT};
     struct valkey *v = valkey_of(lock);
-    const struct pending_reply sent = {.owner = lock, .serial = aside};
-    const char *on[] = {"CLIENT", "TRACKING", "ON", "OPTIN", "NOLOOP"};
-    const char *caching[] = {"CLIENT", "CACHING", "YES"}, *read[] = {"PTTL", lock->base.key};
+    char bell[BELL_BYTES], bell_of_all[BELL_BYTES];
+    const char *own[] = {"SSUBSCRIBE", bell}, *all[] = {"SSUBSCRIBE", bell_of_all};
 
-    connect_log(v->connect, "> CLIENT CACHING YES, PTTL %s", lock->base.key);
-    if (!v->on.tracking) {
-        wire_send_words(v->wire, sent, 5, on);
-        lock->unanswered++;
-    }
-    wire_send_words(v->wire, sent, 3, caching);
-    wire_send_words(v->wire, sent, 2, read);
-    lock->unanswered += 2;
-    v->on.tracking = true;
-    lock->wait.tracked_on = v->on.number;
+    if (!*v->bell) /* as random as the id, and known to no one else yet */
+        text_copy(v->bell, sizeof v->bell, lock->id, BELL_DIGITS);
+    snprintf(bell, sizeof bell, "vlock:bell:%s", v->bell);
+    snprintf(bell_of_all, sizeof bell_of_all, "vlock:come:%u", v->address->db);
+    connect_log(v->connect, "> SSUBSCRIBE %s", bell);
+    wire_send_words(v->wire, sent, 2, own);
+    wire_send_words(v->wire, sent, 2, all);
+    v->on.bell = true;
 }
 
 /* Begins a wait, unless it has begun before. Nothing is known about the lock yet. */
@@ -122,7 +117,7 @@ void valkey_wait_prepare(struct valkey_lock *lock) {
     lock->wait.rung = false; /* a later message is about a change that this request may miss */
     lock->wait.lazy_ms = 0;
     if (*lock->id && !polls(v) && !v->on.bell)
-        valkey_subscribe(lock);
+        subscribe(lock);
     if (wants_tracking(lock))
         valkey_track(lock, ASIDE_WAIT);
 }
