@@ -1,4 +1,4 @@
-/* grant.c - writes into the record who holds the lock, and until when. */
+/* grant.c - who holds the lock according to the record, and until when. */
 #include <string.h>
 
 #include "base/clock.h"
@@ -8,6 +8,13 @@
 #include "store/local/internal.h"
 
 enum { HALVINGS = 5 };
+
+bool local_lease_has_ended(const struct local_store *store, const struct record *record,
+                           int64_t host_ms) {
+    if (strcmp(record->place.boot, store->here.boot) == 0)
+        return record->expires_ms != 0 && record->expires_ms <= host_ms;
+    return strcmp(record->place.machine, store->here.machine) == 0;
+}
 
 void local_grant_ttl(struct local_step *step, int64_t ttl_ms) {
     step->record.expires_ms = ttl_ms == TTL_NONE ? 0 : clock_after(step->host_ms, ttl_ms);

@@ -1,14 +1,15 @@
-/* internal.h - what the files of the local store share among themselves.
+/* internal.h - for the files of store/local alone. A file only calls those below it:
  *
  *     local.c      the store object: its locks, what is due, what it sleeps for
  *     request.c    one request: what the file says, what is asked, the next record
  *     verbs.c      what the requests change in the record
  *     handoff.c    whose turn it is, and the hand-off
- *     grant.c      who holds the lock, and until when
- *     wait.c       when a waiter asks again
  *     watch.c      when a holder asks before its time
+ *     wait.c       when a waiter asks again
  *     reclaim.c    removing unused files
  *     list.c       naming all locks
+ *     grant.c      who holds the lock, and until when
+ *     locks.c      the timer, the open file and the watch of each lock
  *
  * Nothing here sleeps. A request that cannot be carried out yet, a waiter and a holder all set the
  * timer of their lock, and local.c goes on with each lock whose timer is due. */
@@ -136,7 +137,7 @@ struct local_step {
     bool reclaim_due;     /* after this request */
 };
 
-/* ---- local.c ---- */
+/* ---- locks.c ---- */
 
 struct local_store *local_store_of(const struct local_lock *lock);
 
@@ -149,6 +150,9 @@ void local_wake_by(struct local_lock *lock, int64_t at_ms);
 /* Call it before using the file of `lock`. Closes the file that was used before. */
 void local_open_only(struct local_lock *lock);
 
+/* Watches the lock's file. If the kernel refuses, logs that once and returns false. */
+bool local_watch_file(struct local_lock *lock);
+
 void local_for_each(struct local_store *store, void (*act)(struct local_lock *lock));
 
 /* ---- request.c ---- */
@@ -160,17 +164,17 @@ void local_request_begin(struct local_lock *lock, const struct request *request,
  * false if it must be tried again when the lock's timer is due. */
 bool local_request_try(struct local_lock *lock, struct store_event *out);
 
-/* Returns true if the lease in the record has ended: by time, or because this machine was booted
- * since. Its holder may live all the same. `host_ms`: now, by the machine's clock. */
-bool local_lease_has_ended(const struct local_store *store, const struct record *record,
-                           int64_t host_ms);
-
 /* ---- verbs.c ---- */
 
 /* Carries out the request in step->record. The caller writes the record. */
 enum outcome local_carry_out(struct local_step *step);
 
 /* ---- grant.c ---- */
+
+/* Returns true if the lease in the record has ended: by time, or because this machine was booted
+ * since. Its holder may live all the same. `host_ms`: now, by the machine's clock. */
+bool local_lease_has_ended(const struct local_store *store, const struct record *record,
+                           int64_t host_ms);
 
 /* Writes the next fence, for the acquire with this id. The wall clock makes the fence grow even if
  * the file was lost, and the last fence with it. The floor has the fences of the files that vlock
@@ -251,9 +255,6 @@ void local_wait_hear(struct local_store *store);
 void local_wait_see(struct local_lock *lock, enum filewatch_event event);
 
 /* ---- watch.c ---- */
-
-/* Watches the lock's file. If the kernel refuses, logs that once and returns false. */
-bool local_watch_file(struct local_lock *lock);
 
 /* Reads the events of all watched files. */
 void local_watch_look(struct local_store *store);

@@ -31,42 +31,7 @@ static void link_append(struct local_link *ring, struct local_link *link) {
     link->before->after = ring->before = link;
 }
 
-void local_for_each(struct local_store *store, void (*act)(struct local_lock *lock)) {
-    struct local_link *next;
-
-    for (struct local_link *at = store->locks.after; at != &store->locks; at = next) {
-        next = at->after;
-        act(LOCAL_LOCK_OF(at, of_store));
-    }
-}
-
 /* ---- one lock ---- */
-
-struct local_store *local_store_of(const struct local_lock *lock) {
-    return (struct local_store *)lock->base.store;
-}
-
-void local_wake_at(struct local_lock *lock, int64_t at_ms) {
-    timers_set(&local_store_of(lock)->timers, &lock->timer, at_ms);
-}
-
-void local_wake_by(struct local_lock *lock, int64_t at_ms) {
-    if (!lock->timer.place || at_ms < lock->timer.at_ms)
-        local_wake_at(lock, at_ms);
-}
-
-/* One file stays open although nothing needs it: the lock that was used last is mostly the one that
- * is used next. So a single lock is opened once, and any number of them take one descriptor. A file
- * that was opened for reading alone stays open while we watch it: its closing would be an event
- * that wakes us. */
-void local_open_only(struct local_lock *lock) {
-    struct local_store *store = local_store_of(lock);
-    struct local_lock *before = store->open;
-
-    store->open = lock;
-    if (before && before != lock && !(before->file.read_only && before->watched.watch))
-        lockfile_close_data(&before->file);
-}
 
 static struct store_lock *lock_new(struct store *base, const char *key) {
     struct local_store *store = (struct local_store *)base;

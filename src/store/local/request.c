@@ -46,13 +46,6 @@ static enum outcome explain_record(const struct local_step *step, enum record_st
     return FAILED;
 }
 
-bool local_lease_has_ended(const struct local_store *store, const struct record *record,
-                           int64_t host_ms) {
-    if (strcmp(record->place.boot, store->here.boot) == 0)
-        return record->expires_ms != 0 && record->expires_ms <= host_ms;
-    return strcmp(record->place.machine, store->here.machine) == 0;
-}
-
 /* Finds out whether the lock is held. A holder that shows that it lives has the lock, whatever boot
  * the record names: a container may have a boot id of its own, and a reboot would have ended that
  * life. The end of the lease, or a reboot, frees the lock from any other holder. The death of a

@@ -9,7 +9,6 @@
  *
  * Where nothing can be watched (inotify is limited for each user) the record is read now and then.
  * A directory above that was renamed is not watched: the next renewal finds that. */
-#include <errno.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -26,17 +25,6 @@ static int readable(struct local_lock *lock) {
     if (lock->file.fd < 0 && lock->file.living < 0)
         local_open_only(lock);
     return lockfile_readable(&lock->file, &local_store_of(lock)->dir);
-}
-
-bool local_watch_file(struct local_lock *lock) {
-    struct local_store *store = local_store_of(lock);
-    bool watched = filewatch_add(&store->watch, &lock->watched, &lock->file, &store->dir);
-
-    if (!watched && !lock->watch_refused)
-        connect_log(store->connect, "the lock's file cannot be watched (%s): polling instead",
-                    strerror(errno));
-    lock->watch_refused = !watched;
-    return watched;
 }
 
 /* A holder that does not listen yet looks when it begins to. */
