@@ -1,22 +1,11 @@
-/* handle.c - the handles of the session. Each has a queue of tasks, and carries out one
- * after another (lock.c):
- *
- *     IDLE --acquire--> ACQUIRING --> HELD --extend, reacquire--> CHANGING --> HELD
- *      ^                    |          |  '----- lost ------> LOST
- *      |<--- given up ------'          |release                |release, or another acquire
- *      '------------------------- RELEASING <------------------'
- *
- * If the store does not confirm that a cancelled lock is free, the handle is ABANDONED until it
- * does. A handle that is IDLE and has no task is freed. A lock that was LOST is released all the
- * same, because NAME may still hold our token. */
+/* handle.c - makes, finds and frees the handles, and has the steps that all of their tasks share.
+ */
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/text.h"
 #include "keep/session/internal.h"
-
-/* ---- handles ---- */
 
 struct handle *handle_find(const struct session *s, const char *name) {
     struct table_entry *entry = table_first(&s->handles, text_hash(name, strlen(name)));
@@ -27,7 +16,7 @@ struct handle *handle_find(const struct session *s, const char *name) {
     return NULL;
 }
 
-static struct handle *make(struct session *s, const char *name) {
+struct handle *handle_new(struct session *s, const char *name) {
     size_t bytes = strlen(name) + 1;
     struct handle *h =
         timers_reserve(&s->timers, s->handles.count + 1) ? calloc(1, sizeof *h + bytes) : NULL;
@@ -47,7 +36,7 @@ void handle_forget_id(struct session *s, struct handle *h) {
     h->cancellable = false;
 }
 
-static void free_if_unused(struct session *s, struct handle *h) {
+void handle_free_if_unused(struct session *s, struct handle *h) {
     if (h->state != HANDLE_IDLE || h->task || h->first)
         return;
     table_remove(&s->handles, &h->by_handle);
@@ -64,155 +53,71 @@ struct handle *session_ask_for(struct session *s, const char *name) {
     return h;
 }
 
-/* ---- the queue ---- */
+/* ---- the lock of a handle ---- */
 
-/* Begins h->task. */
-static void begin_task(struct session *s, struct handle *h) {
-    bool holds = h->state == HANDLE_HELD, was_lost = h->state == HANDLE_LOST;
+int64_t session_deadline_ms(const struct session *s) {
+    int64_t answer_by_ms = connect_deadline_ms(s->set->connect);
+
+    return s->stage == SESSION_CLOSING ? clock_earlier(answer_by_ms, s->close_by_ms) : answer_by_ms;
+}
+
+const char *handle_acquire_id(const struct handle *h) {
+    return h->lock.token + strlen(h->lock.token) + 1;
+}
+
+const char *handle_token_file(const struct handle *h) {
+    return handle_acquire_id(h) + strlen(handle_acquire_id(h)) + 1;
+}
+
+int64_t handle_left_ms(const struct handle *h) {
+    int64_t left = h->lock.life.lease.ends_ms - clock_now_ms();
+
+    if (h->lock.ttl_ms == TTL_NONE)
+        return TTL_NONE;
+    if (h->lock.life.lease.ends_ms == CLOCK_NEVER)
+        return h->lock.ttl_ms;
+    return left > 0 ? left : 1;
+}
+
+/* A wake-up costs more than a renewal, so those that are due at about the same time are sent
+ * together. Measured with 10,000 locks of 60 s: 3.2 % of a processor without this, 0.7 % with
+ * it. */
+void handle_renew_by(struct handle *h, int64_t at_ms) {
+    int64_t step_ms = h->lock.life.lease.span_ms / 512 + 1;
+
+    if (at_ms != CLOCK_NEVER)
+        lock_renew_by(&h->lock, at_ms - at_ms % step_ms);
+}
+
+void handle_release(struct session *s, struct handle *h) {
+    h->was_lost = h->state == HANDLE_LOST;
+    h->state = HANDLE_RELEASING;
+    timers_set(&s->timers, &h->timer, CLOCK_NEVER);
+    lock_release(&h->lock, session_deadline_ms(s));
+}
+
+void handle_end_lock(struct session *s, struct handle *h) {
+    handle_forget_id(s, h);
+    timers_set(&s->timers, &h->timer, CLOCK_NEVER);
+    store_lock_free(h->lock.at);
+    h->lock.at = NULL;
+    free(h->grant);
+    h->grant = NULL;
+    h->state = HANDLE_IDLE;
+}
+
+void handle_answer(struct session *s, struct handle *h, int status, const char *word,
+                   int64_t ttl_ms) {
+    const struct reply reply = {.status = status,
+                                .word = word,
+                                .fence = ttl_ms ? h->lock.fence : 0,
+                                .ttl_ms = ttl_ms,
+                                .handle = h->text,
+                                .name = h->lock.name,
+                                .message = session_sentence(word),
+                                .token = h->task->verb == VERB_ACQUIRE ? h->lock.token : NULL};
     struct task *task = h->task;
 
-    if (task->verb == VERB_ACQUIRE && s->stage == SESSION_ENDING) {
-        h->task = NULL;
-        session_answer_word(s, task, EXIT_BUSY, "ending");
-    } else if (task->verb == VERB_ACQUIRE && holds) {
-        h->task = NULL;
-        handle_answer_taken(s, h, task);
-    } else if (task->verb == VERB_ACQUIRE && was_lost) {
-        handle_release(s, h);
-    } else if (task->verb == VERB_ACQUIRE && h->state == HANDLE_ABANDONED) {
-        handle_end_again(s, h);
-    } else if (task->verb == VERB_ACQUIRE) {
-        handle_acquire(s, h);
-    } else if (!holds && !was_lost) {
-        h->task = NULL;
-        session_answer_word(s, task, EXIT_NO_TOKEN, "unknown");
-    } else if (task->verb == VERB_RELEASE) {
-        handle_release(s, h);
-    } else if (was_lost) {
-        handle_answer(s, h, EXIT_NOT_OWNED, "lost", 0);
-    } else if (h->lock.ttl_ms == TTL_NONE) {
-        handle_answer(s, h, EXIT_DATA, "endless", 0);
-    } else {
-        handle_change(s, h);
-    }
-}
-
-/* Returns true if the next task can begin. A renewal must end before a change. */
-static bool is_ready(const struct handle *h) {
-    if (h->task)
-        return false;
-    if (h->state == HANDLE_HELD)
-        return h->lock.life.state == LIFE_HELD || !h->first || h->first->verb == VERB_RELEASE;
-    if (h->state == HANDLE_ABANDONED)
-        return h->lock.life.state == LIFE_WITHDRAWN || h->lock.life.state == LIFE_RELEASED;
-    return h->state == HANDLE_IDLE || h->state == HANDLE_LOST;
-}
-
-/* Returns true if the session ends, and the lock with it. */
-static bool must_end(const struct session *s, const struct handle *h) {
-    if (h->state == HANDLE_HELD || h->state == HANDLE_LOST)
-        return s->stage == SESSION_CLOSING;
-    return h->state != HANDLE_IDLE && s->stage != SESSION_OPEN;
-}
-
-void handle_advance(struct session *s, struct handle *h) {
-    while (h->first && is_ready(h)) {
-        h->task = h->first;
-        h->first = h->task->next;
-        if (!h->first)
-            h->last = NULL;
-        h->task->next = NULL;
-        begin_task(s, h);
-    }
-    if (!h->first && is_ready(h) && must_end(s, h)) {
-        s->lost = s->lost || (h->state == HANDLE_LOST && !h->asked);
-        if (h->state == HANDLE_ABANDONED)
-            handle_end_again(s, h);
-        else
-            handle_release(s, h);
-    }
-    free_if_unused(s, h);
-}
-
-/* Returns true if the handle is held, or asked for, once its tasks have been carried out. */
-static bool is_taken(const struct handle *h) {
-    bool taken = h->state == HANDLE_HELD || h->state == HANDLE_CHANGING ||
-                 (h->task && h->task->verb == VERB_ACQUIRE && !h->task->cancelled);
-
-    for (const struct task *task = h->first; task; task = task->next)
-        if (task->verb == VERB_ACQUIRE || task->verb == VERB_RELEASE)
-            taken = task->verb == VERB_ACQUIRE;
-    return taken;
-}
-
-void session_queue(struct session *s, struct task *task) {
-    struct handle *h = session_ask_for(s, task->handle);
-
-    if (task->verb == VERB_ACQUIRE && s->stage != SESSION_OPEN) {
-        session_answer_word(s, task, EXIT_BUSY, "ending");
-        return;
-    }
-    if (task->verb == VERB_ACQUIRE && h && is_taken(h)) {
-        handle_answer_taken(s, h, task);
-        return;
-    }
-    if (task->verb != VERB_ACQUIRE &&
-        (!h || (h->state == HANDLE_ABANDONED && !h->task && !h->first))) {
-        session_answer_word(s, task, EXIT_NO_TOKEN, "unknown");
-        return;
-    }
-    if (!h)
-        h = make(s, task->handle);
-    if (!h) {
-        s->no_memory = true;
-        return;
-    }
-    if (h->last)
-        h->last->next = task;
-    else
-        h->first = task;
-    h->last = task;
-    handle_advance(s, h);
-}
-
-/* ---- what happens ---- */
-
-void session_hear(struct session *s, const struct lock_event *event) {
-    struct handle *h;
-
-    if (event->news == LOCK_ANSWERED) {
-        session_query_hear(s, event);
-        return;
-    }
-    h = HANDLE_OF(event->lock);
-    handle_hear(s, h, event);
-    handle_advance(s, h);
-}
-
-void session_watch_due(struct session *s) {
-    struct timer *due;
-
-    while ((due = timers_take_due(&s->timers, clock_now_ms())) != NULL) {
-        struct handle *h = due->owner;
-
-        if (h->state == HANDLE_ACQUIRING) {
-            handle_hand_out(s, h);
-            handle_advance(s, h);
-        } else if (h->state == HANDLE_ABANDONED) {
-            handle_end_again(s, h);
-        } else {
-            lock_watch(&h->lock);
-        }
-    }
-}
-
-void session_give_up(struct session *s) {
-    struct table_entry *entry = NULL, *next = table_walk(&s->handles, NULL);
-
-    while ((entry = next) != NULL) {
-        next = table_walk(&s->handles, entry);
-        handle_stop_waiting(s, entry->owner);
-        handle_advance(s, entry->owner);
-    }
-    session_stop_waits(s);
+    h->task = NULL;
+    session_answer(s, task, &reply);
 }

@@ -33,6 +33,11 @@ enum verb {
     VERB_QUIT
 };
 
+/* Returns true if the request has a NAME and not a HANDLE. */
+static inline bool session_has_name(enum verb verb) {
+    return verb == VERB_ACQUIRE || verb == VERB_LOCKED || verb == VERB_STATUS || verb == VERB_WAIT;
+}
+
 /* A request of the program, from its line to its answer. */
 struct task {
     struct table_entry by_id;
@@ -145,16 +150,13 @@ void session_read(struct session *s);
 /* Begins the tasks of the lines that were read, unless too many are unanswered. */
 void session_take_lines(struct session *s);
 
-/* Returns true if the request has a NAME and not a HANDLE. */
-bool session_has_name(enum verb verb);
-
 /* Returns true if the session can take further requests: neither too many of them nor too much of
  * their answers wait, and none would delay a renewal. Returns true if there are such, read
  * already. */
 bool session_has_room(const struct session *s);
 bool session_has_lines(const struct session *s);
 
-/* ---- handle.c ---- */
+/* ---- queue.c ---- */
 
 /* Takes over a task for a handle: acquire, release, extend, reacquire. */
 void session_queue(struct session *s, struct task *task);
@@ -167,14 +169,6 @@ void session_watch_due(struct session *s);
 
 /* The stage has changed: gives up what the session must not wait for or hold any more. */
 void session_give_up(struct session *s);
-
-/* Returns the handle called `name`, or NULL. session_ask_for() is for a request of the program: the
- * acquire of the handle can no longer be cancelled. */
-struct handle *handle_find(const struct session *s, const char *name);
-struct handle *session_ask_for(struct session *s, const char *name);
-
-/* The acquire of the handle can no longer be cancelled. */
-void handle_forget_id(struct session *s, struct handle *h);
 
 /* Begins the next tasks of the handle, as far as they can begin. Frees a handle that is not used
  * any more. */
@@ -214,9 +208,6 @@ void handle_answer_taken(struct session *s, struct handle *h, struct task *task)
 /* Begins h->task, an extend or reacquire: the handle is HELD. */
 void handle_change(struct session *s, struct handle *h);
 
-/* Releases the lock, also one that was LOST. */
-void handle_release(struct session *s, struct handle *h);
-
 /* ABANDONED: asks the store once more to release the lock. */
 void handle_end_again(struct session *s, struct handle *h);
 
@@ -225,6 +216,25 @@ void handle_note_kept(struct session *s, const struct handle *h);
 
 /* The lock has news. Call handle_advance() afterwards. */
 void handle_hear(struct session *s, struct handle *h, const struct lock_event *event);
+
+/* ---- handle.c ---- */
+
+/* Returns a new handle called `name`, which is IDLE; NULL without memory. */
+struct handle *handle_new(struct session *s, const char *name);
+
+/* Frees the handle if it is IDLE and has no task. */
+void handle_free_if_unused(struct session *s, struct handle *h);
+
+/* Returns the handle called `name`, or NULL. session_ask_for() is for a request of the program: the
+ * acquire of the handle can no longer be cancelled. */
+struct handle *handle_find(const struct session *s, const char *name);
+struct handle *session_ask_for(struct session *s, const char *name);
+
+/* The acquire of the handle can no longer be cancelled. */
+void handle_forget_id(struct session *s, struct handle *h);
+
+/* Releases the lock, also one that was LOST. */
+void handle_release(struct session *s, struct handle *h);
 
 /* The lock is neither held nor asked for: frees all that belongs to it. The handle is IDLE. */
 void handle_end_lock(struct session *s, struct handle *h);
@@ -241,6 +251,12 @@ int64_t handle_left_ms(const struct handle *h);
 
 /* Returns the ID of the acquire that got the lock. */
 const char *handle_acquire_id(const struct handle *h);
+
+/* Returns the path of the lock's token file; "" if it has none. */
+const char *handle_token_file(const struct handle *h);
+
+/* Returns the deadline for a release or a change that begins now (CLOCK_BOOTTIME ms). */
+int64_t session_deadline_ms(const struct session *s);
 
 /* ---- cancel.c ---- */
 

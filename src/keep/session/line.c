@@ -119,11 +119,7 @@ static enum outcome parse(const struct session *s, const struct request_row *row
 
 /* ---- tasks ---- */
 
-/* Both follow the same rule, except that the prefix is added to a NAME. */
-bool session_has_name(enum verb verb) {
-    return verb == VERB_ACQUIRE || verb == VERB_LOCKED || verb == VERB_STATUS || verb == VERB_WAIT;
-}
-
+/* NAME and HANDLE follow the same rule, except that the prefix is added to a NAME. */
 static enum outcome check_texts(const struct session *s, enum verb verb,
                                 const struct options *options, struct error *why) {
     const char *name = options->operands[0], *as = options->value[OPT_AS];

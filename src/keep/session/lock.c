@@ -1,6 +1,5 @@
 /* lock.c - the lock of a handle once it is held: release, extend, reacquire, and its loss.
  * acquire.c has what comes before. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -14,66 +13,7 @@ enum {
                             was sent earlier over another connection, but not two */
 };
 
-static int64_t reply_by_ms(const struct session *s) {
-    int64_t answer_by_ms = connect_deadline_ms(s->set->connect);
-
-    return s->stage == SESSION_CLOSING ? clock_earlier(answer_by_ms, s->close_by_ms) : answer_by_ms;
-}
-
-const char *handle_acquire_id(const struct handle *h) {
-    return h->lock.token + strlen(h->lock.token) + 1;
-}
-
-static const char *file_of(const struct handle *h) {
-    return handle_acquire_id(h) + strlen(handle_acquire_id(h)) + 1;
-}
-
-void handle_end_lock(struct session *s, struct handle *h) {
-    handle_forget_id(s, h);
-    timers_set(&s->timers, &h->timer, CLOCK_NEVER);
-    store_lock_free(h->lock.at);
-    h->lock.at = NULL;
-    free(h->grant);
-    h->grant = NULL;
-    h->state = HANDLE_IDLE;
-}
-
-/* ---- answers ---- */
-
-int64_t handle_left_ms(const struct handle *h) {
-    int64_t left = h->lock.life.lease.ends_ms - clock_now_ms();
-
-    if (h->lock.ttl_ms == TTL_NONE)
-        return TTL_NONE;
-    if (h->lock.life.lease.ends_ms == CLOCK_NEVER)
-        return h->lock.ttl_ms;
-    return left > 0 ? left : 1;
-}
-
-void handle_answer(struct session *s, struct handle *h, int status, const char *word,
-                   int64_t ttl_ms) {
-    const struct reply reply = {.status = status,
-                                .word = word,
-                                .fence = ttl_ms ? h->lock.fence : 0,
-                                .ttl_ms = ttl_ms,
-                                .handle = h->text,
-                                .name = h->lock.name,
-                                .message = session_sentence(word),
-                                .token = h->task->verb == VERB_ACQUIRE ? h->lock.token : NULL};
-    struct task *task = h->task;
-
-    h->task = NULL;
-    session_answer(s, task, &reply);
-}
-
-/* ---- release ---- */
-
-void handle_release(struct session *s, struct handle *h) {
-    h->was_lost = h->state == HANDLE_LOST;
-    h->state = HANDLE_RELEASING;
-    timers_set(&s->timers, &h->timer, CLOCK_NEVER);
-    lock_release(&h->lock, reply_by_ms(s));
-}
+/* ---- locks that are given up, but perhaps not free ---- */
 
 /* Returns until when the store may hold the lock for us. */
 static int64_t kept_until_ms(const struct handle *h) {
@@ -96,11 +36,9 @@ void handle_note_kept(struct session *s, const struct handle *h) {
         s->kept_until_ms = ends_ms;
 }
 
-/* ---- locks that are given up, but perhaps not free ---- */
-
 void handle_end_again(struct session *s, struct handle *h) {
     timers_set(&s->timers, &h->timer, CLOCK_NEVER);
-    lock_end_again(&h->lock, reply_by_ms(s));
+    lock_end_again(&h->lock, session_deadline_ms(s));
 }
 
 /* The lock is given up. If the store did not confirm that (not `gone`), asks it again later, until
@@ -130,7 +68,7 @@ static void log_release(struct session *s, const struct handle *h, int status) {
 /* The lock is free by our doing: removes its token file, if there is one. */
 static void note_released(struct session *s, const struct handle *h) {
     log_release(s, h, EXIT_DONE);
-    session_file_remove(file_of(h), h->lock.token);
+    session_file_remove(handle_token_file(h), h->lock.token);
 }
 
 /* The store was asked again. An acquire of the same handle may wait for that: it would find the
@@ -202,7 +140,7 @@ static void released(struct session *s, struct handle *h, const struct store_eve
 
     log_release(s, h, !gone ? EXIT_UNREACHABLE : lost ? EXIT_NOT_OWNED : EXIT_DONE);
     if (gone)
-        session_file_remove(file_of(h), h->lock.token);
+        session_file_remove(handle_token_file(h), h->lock.token);
     if (task && task->verb == VERB_ACQUIRE && (task->cancelled || s->stage != SESSION_OPEN)) {
         withdrawn(s, h, gone);
     } else if (task && task->verb == VERB_ACQUIRE) { /* the former lock had to go first */
@@ -235,7 +173,7 @@ void handle_change(struct session *s, struct handle *h) {
     }
     h->state = HANDLE_CHANGING;
     lock_change(&h->lock, task->verb == VERB_EXTEND && !task->replace ? ASK_EXTEND : ASK_RESET,
-                task->ms ? task->ms : h->lock.ttl_ms, task->store_id, reply_by_ms(s));
+                task->ms ? task->ms : h->lock.ttl_ms, task->store_id, session_deadline_ms(s));
 }
 
 static void changed(struct session *s, struct handle *h, const struct store_event *by) {
@@ -291,16 +229,6 @@ static void lost(struct session *s, struct handle *h, const struct store_event *
     message_note(&messages, "%s", text);
     if (h->task)
         handle_answer(s, h, EXIT_NOT_OWNED, "lost", 0);
-}
-
-/* A wake-up costs more than a renewal, so those that are due at about the same time are sent
- * together. Measured with 10,000 locks of 60 s: 3.2 % of a processor without this, 0.7 % with
- * it. */
-void handle_renew_by(struct handle *h, int64_t at_ms) {
-    int64_t step_ms = h->lock.life.lease.span_ms / 512 + 1;
-
-    if (at_ms != CLOCK_NEVER)
-        lock_renew_by(&h->lock, at_ms - at_ms % step_ms);
 }
 
 void handle_hear(struct session *s, struct handle *h, const struct lock_event *event) {

@@ -3,14 +3,14 @@
  * vlock-session(1) has the requests, answers and events. One process, one loop and one connection
  * serve all of them:
  *
- *     stdin --> line.c         a line becomes a task
+ *     stdin --> line.c             a line becomes a task
  *                  |
- *                  +--> handle.c   acquire, release, extend, reacquire: the tasks of one handle are
- *                  |               carried out one after another (acquire.c, lock.c)
- *                  +--> query.c     owned, locked, status, wait: at once
+ *                  +--> queue.c    acquire, release, extend, reacquire: the tasks of one handle are
+ *                  |               carried out one after another (acquire.c, lock.c, handle.c)
+ *                  +--> query.c    owned, locked, status, wait: at once
  *                  +--> cancel.c   cancel: at once
  *                  |
- *     stdout <-- reply.c         answers and events
+ *     stdout <-- reply.c           answers and events
  *
  * Nothing waits for the program: neither a reader that does not read nor a writer that does not end
  * its line delays a renewal. */
