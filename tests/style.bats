@@ -59,6 +59,17 @@ nothing() {
     sh tests/includes.sh
 }
 
+# The table of commands points to `help` and `completion`, which read it. It calls neither: main does.
+@test "calls point one way, also among the files of one folder" {
+    cd "${VLOCK_BIN%/*}/CMakeFiles/vlock_core.dir/src"
+    nm -A -g -P $(find . -name '*.o') | awk '
+        $3 != "U" { home[$2] = $1; next }
+        $2 !~ /^cmd_/ { user[NR] = $1; used[NR] = $2 }
+        END { for (i in used) if (used[i] in home) print user[i], home[used[i]] }' >"$BATS_TEST_TMPDIR/calls"
+    [ -s "$BATS_TEST_TMPDIR/calls" ]
+    tsort "$BATS_TEST_TMPDIR/calls" >/dev/null
+}
+
 @test "nothing blocks but the loop, and what calls it in keep and cli" {
     python3 tests/sleeps.py
 }
