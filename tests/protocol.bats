@@ -143,7 +143,7 @@ both() {
     both lock/lease.c 'within(span_ms / 6, 0, MOST_KILL' 'a sixth of the TTL'
     both wire/hello.c '"SUBSCRIBE", "vlock:guard"' 'SUBSCRIBE vlock:guard'
     both wire/hello.c '"HELLO", "3", "SETNAME", "vlock"' 'HELLO 3 SETNAME vlock'
-    both store/valkey/wait.c '"CLIENT", "TRACKING", "ON", "OPTIN", "NOLOOP"' \
+    both store/valkey/track.c '"CLIENT", "TRACKING", "ON", "OPTIN", "NOLOOP"' \
         'CLIENT TRACKING ON OPTIN NOLOOP'
     both base/clock.c 'pause_ms / 2 + pause_ms * byte / 512' 'between half of the value and the value'
 }
