@@ -56,7 +56,7 @@ static bool show_progress(void *arg, const struct survey *survey) {
 
 /* A file or key that holds no lock does not hide the others. If a server refuses a question for
  * another reason, it would refuse all of them. */
-static bool note_trouble(void *arg, const char *key, const struct error *why) {
+static bool note_error(void *arg, const char *key, const struct error *why) {
     struct finding *f = arg;
     struct messages messages = f->ctx.messages;
 
@@ -196,7 +196,7 @@ static enum outcome find(struct finding *f, struct error *why) {
                                 .pattern = options->operand_count ? options->operands[0] : "*",
                                 .strings = options->value[OPT_FOREIGN] != NULL,
                                 .progress = show_progress,
-                                .trouble = note_trouble,
+                                .on_error = note_error,
                                 .arg = f};
     outcome = loop_take_signals(&f->ctx.loop, interrupt_on_signal, &f->interrupt, why);
     if (outcome != DONE)

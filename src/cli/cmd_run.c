@@ -35,7 +35,7 @@ enum {
 };
 
 struct run {
-    struct acquisition take;
+    struct acquisition acq;
     struct run_options options;
     struct tree *tree;      /* the command's, seen from GUARD */
     struct tree *inherited; /* the same, seen from FRONT once GUARD is dead */
@@ -60,11 +60,11 @@ static void borrow(struct run *run) {
 
 /* Reads and checks all settings. */
 static enum outcome settle(struct run *run, struct error *why) {
-    struct lock *lock = &run->take.lock;
+    struct lock *lock = &run->acq.lock;
 
-    run->take.pid = (long)getpid();
-    run->take.program = run->ctx.options->run[0];
-    if (acquisition_prepare(&run->take, &run->ctx, why) != DONE ||
+    run->acq.pid = (long)getpid();
+    run->acq.program = run->ctx.options->run[0];
+    if (acquisition_prepare(&run->acq, &run->ctx, why) != DONE ||
         run_options_read(&run->options, run->ctx.options, lock->ttl_ms, why) != DONE ||
         context_store(&run->ctx, why) != DONE || tree_find_proc(&run->proc, why) != DONE)
         return FAILED;
@@ -92,8 +92,8 @@ static enum outcome look_at_borrowed(struct run *run, struct error *why) {
                          "taken in another store?): %s",
                          holder);
     }
-    acquisition_bind(&run->take, ctx);
-    run->take.lock.fence = answer.fence;
+    acquisition_bind(&run->acq, ctx);
+    run->acq.lock.fence = answer.fence;
     return outcome;
 }
 
@@ -102,15 +102,15 @@ static enum outcome look_at_borrowed(struct run *run, struct error *why) {
 static enum outcome take_own(struct run *run, struct guard *guard, bool again, struct error *why) {
     enum outcome outcome;
 
-    run->take.lock.first_ttl_ms = run->options.hold_for_ms;
-    outcome = again ? acquisition_acquire_again(&run->take, &run->ctx, why)
-                    : acquisition_acquire(&run->take, &run->ctx, why);
+    run->acq.lock.first_ttl_ms = run->options.hold_for_ms;
+    outcome = again ? acquisition_acquire_again(&run->acq, &run->ctx, why)
+                    : acquisition_acquire(&run->acq, &run->ctx, why);
     if (outcome != DONE)
         return outcome;
     if (run->options.hold_for_ms)
         run->hold_until = clock_after(clock_now_ms(), run->options.hold_for_ms);
     guard_told(guard)->hold_until = run->hold_until;
-    guard_told(guard)->fence = run->take.lock.fence;
+    guard_told(guard)->fence = run->acq.lock.fence;
     guard_told(guard)->armed = true;
     return DONE;
 }
@@ -121,13 +121,13 @@ static enum outcome take(struct run *run, struct guard *guard, struct error *why
 
 /* Releases our lock, because the command cannot start. Returns `outcome`. */
 static enum outcome give_up(struct run *run, enum outcome outcome, struct error *why) {
-    return run->borrowed ? outcome : acquisition_release(&run->take, &run->ctx, outcome, why);
+    return run->borrowed ? outcome : acquisition_release(&run->acq, &run->ctx, outcome, why);
 }
 
 /* Waits while FRONT is stopped. If the lease has expired meanwhile, acquires the lock again. Until
  * then FRONT must not release it (`armed`): another client may hold it. */
 static enum outcome begin_run(struct run *run, struct guard *guard, struct error *why) {
-    const struct lease *lease = &run->take.lock.life.lease;
+    const struct lease *lease = &run->acq.lock.life.lease;
 
     for (;;) {
         bool in_time = run->borrowed || clock_now_ms() < lease_stop_at(lease);
@@ -151,8 +151,7 @@ static enum outcome start_now(struct run *run, struct error *why) {
     const struct context *ctx = &run->ctx;
     enum outcome outcome;
 
-    if (command_env_grant(ctx->name, ctx->token, run->take.lock.fence, run->borrowed, why) !=
-            DONE ||
+    if (command_env_grant(ctx->name, ctx->token, run->acq.lock.fence, run->borrowed, why) != DONE ||
         loop_take_signals(&run->ctx.loop, supervise_on_signal, s, why) != DONE)
         return FAILED;
     outcome = supervise_start(s, ctx->options->run, why);
@@ -167,7 +166,7 @@ static enum outcome start(struct run *run, struct guard *guard, struct error *wh
     struct supervised *s = &run->supervised;
     enum outcome outcome;
 
-    s->lock = &run->take.lock;
+    s->lock = &run->acq.lock;
     s->loop = &run->ctx.loop;
     s->messages = &run->ctx.messages;
     s->options = &run->options;
@@ -186,7 +185,7 @@ static enum outcome start(struct run *run, struct guard *guard, struct error *wh
 
 /* Releases the lock or, with --hold-for, lets it expire when that time has passed. */
 static enum outcome let_go(struct run *run, bool *on_purpose, struct error *why) {
-    struct lock *lock = &run->take.lock;
+    struct lock *lock = &run->acq.lock;
     int64_t deadline_ms = connect_deadline_ms(&run->ctx.connect),
             left_ms = run->hold_until - clock_now_ms();
     int64_t expires_in_ms = lock->life.lease.ends_ms - clock_now_ms();
@@ -216,13 +215,13 @@ static int release(struct run *run, int status) {
     if (s->lease == LEASE_FREED)
         return status;
     if (s->stage == STAGE_STUCK) {
-        cleanup_say_kept(&run->ctx.messages, &run->take.lock,
+        cleanup_say_kept(&run->ctx.messages, &run->acq.lock,
                          "not released: part of the command is still running");
         return status;
     }
     outcome = let_go(run, &on_purpose, &why);
     if (outcome == DONE || on_purpose) {
-        duration_span(text, clock_now_ms() - run->take.taken_ms);
+        duration_span(text, clock_now_ms() - run->acq.taken_ms);
         message_event(&run->ctx.messages,
                       run->hold_until ? "the command exited after %s: the lock is kept (--hold-for)"
                                       : "released after %s",
@@ -236,7 +235,7 @@ static int release(struct run *run, int status) {
     }
     snprintf(text, sizeof text, "the command exited, but the lock could not be released: %s",
              why.text);
-    cleanup_say_kept(&run->ctx.messages, &run->take.lock, text);
+    cleanup_say_kept(&run->ctx.messages, &run->acq.lock, text);
     return status;
 }
 
@@ -278,9 +277,9 @@ static void log_end(const struct run *run, enum outcome outcome, int status) {
                               .hold_ms = -1,
                               .command = slash ? slash + 1 : command};
 
-    acquisition_log(&run->take, &entry);
+    acquisition_log(&run->acq, &entry);
     if (entry.fence && !run->borrowed)
-        entry.hold_ms = clock_now_ms() - run->take.taken_ms;
+        entry.hold_ms = clock_now_ms() - run->acq.taken_ms;
     context_log(&run->ctx, &entry);
 }
 
@@ -299,8 +298,8 @@ static int guard_work_of(struct guard *guard, void *arg) {
     if (outcome == DONE)
         outcome = start(run, guard, &why);
     if (outcome != DONE) {
-        status = acquisition_status(&run->take, &run->ctx, outcome, &why);
-        guard_told(guard)->signo = outcome == STOPPED ? run->take.interrupt.signo : 0;
+        status = acquisition_status(&run->acq, &run->ctx, outcome, &why);
+        guard_told(guard)->signo = outcome == STOPPED ? run->acq.interrupt.signo : 0;
     } else {
         supervise(&run->supervised);
         loop_take_signals(&run->ctx.loop, NULL, NULL, &why); /* no signal stops the release */
@@ -315,16 +314,16 @@ static int clean_up(struct run *run, const struct guard_told *told) {
     struct cleanup cleanup = {.messages = &run->ctx.messages,
                               .connect = &run->ctx.connect,
                               .loop = &run->ctx.loop,
-                              .lock = &run->take.lock,
+                              .lock = &run->acq.lock,
                               .ours = !run->ctx.options->value[OPT_TOKEN],
                               .borrowed = run->borrowed,
                               .tree = run->inherited};
 
-    acquisition_bind(&run->take, &run->ctx);
-    run->take.lock.life.lease.ends_ms =
-        told->hold_until > clock_after(clock_now_ms(), run->take.lock.ttl_ms) ? told->hold_until
-                                                                              : CLOCK_NEVER;
-    run->take.lock.fence = told->fence;
+    acquisition_bind(&run->acq, &run->ctx);
+    run->acq.lock.life.lease.ends_ms =
+        told->hold_until > clock_after(clock_now_ms(), run->acq.lock.ttl_ms) ? told->hold_until
+                                                                             : CLOCK_NEVER;
+    run->acq.lock.fence = told->fence;
     return cleanup_after_guard(&cleanup, told);
 }
 
@@ -348,12 +347,12 @@ int cmd_run(const struct options *options, const struct child_found *found) {
     struct guard_job job = {.work = guard_work_of,
                             .arg = &run,
                             .on_signal = interrupt_on_signal,
-                            .signal_arg = &run.take.interrupt,
+                            .signal_arg = &run.acq.interrupt,
                             .title = &found->title};
     struct error why = {0};
     enum outcome outcome;
 
-    run.take.conflict = EXIT_BUSY;
+    run.acq.conflict = EXIT_BUSY;
     run.tree = &of_guard;
     run.inherited = &of_front;
     outcome = context_open(&run.ctx, options, found, true, &why);

@@ -25,7 +25,7 @@ static void note(const struct keeper *keeper, const struct lock *lock, const str
     keeper_log(&keeper->log, lock->name, why->text);
 }
 
-static bool is_to_end(const struct keeper *keeper) {
+static bool must_end(const struct keeper *keeper) {
     return keeper->told > 0 || keeper->loop->watched_gone;
 }
 
@@ -35,7 +35,7 @@ static bool await_trust(const struct keeper *keeper) {
     struct pollfd said = {.fd = keeper->far, .events = POLLIN};
     char word = 0;
 
-    return !is_to_end(keeper) && loop_wait(keeper->loop, &said, 1, CLOCK_NEVER) == WAKE_READY &&
+    return !must_end(keeper) && loop_wait(keeper->loop, &said, 1, CLOCK_NEVER) == WAKE_READY &&
            recv(keeper->far, &word, sizeof word, MSG_DONTWAIT) == sizeof word &&
            word == KEEPER_TRUSTED;
 }
@@ -114,7 +114,7 @@ static void keep(const struct keeper *keeper, struct lock *lock) {
     bool noted = false;
 
     lock_watch(lock);
-    while (!is_to_end(keeper)) {
+    while (!must_end(keeper)) {
         if (turn_next(lock->at->store, keeper->loop, CLOCK_NEVER, &event) != WAKE_READY)
             continue;
         if (event.news == LOCK_LOST) {

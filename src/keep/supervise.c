@@ -200,15 +200,16 @@ static void lose_to(struct supervised *s, const struct answer *answer) {
     lose(s, after_grace_ms(s), &why);
 }
 
-/* `trouble` is why the last attempt to renew has failed, or empty. */
-static void lose_to_time(struct supervised *s, const struct error *trouble) {
+/* `last_error` is why the last attempt to renew has failed, or empty. */
+static void lose_to_time(struct supervised *s, const struct error *last_error) {
     struct error why;
 
-    if (!*trouble->text)
-        trouble = &s->late;
+    if (!*last_error->text)
+        last_error = &s->late;
     error_set(&why, LOST, EXIT_NOT_OWNED, "the lease was not renewed in time");
-    if (*trouble->text)
-        error_set(&why, LOST, EXIT_NOT_OWNED, "the lease could not be renewed: %s", trouble->text);
+    if (*last_error->text)
+        error_set(&why, LOST, EXIT_NOT_OWNED, "the lease could not be renewed: %s",
+                  last_error->text);
     lose(s, lease_kill_at(&s->lock->life.lease), &why);
 }
 

@@ -161,7 +161,7 @@ static bool answered(struct search *s, struct question *question, const struct s
     question->at = NULL;
     s->open--;
     if (event->outcome != DONE)
-        return s->survey->trouble(s->survey->arg, about->key, &event->why);
+        return s->survey->on_error(s->survey->arg, about->key, &event->why);
     about->answer = malloc(bytes);
     if (about->answer)
         memcpy(about->answer, &event->answer, bytes);

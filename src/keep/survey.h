@@ -39,7 +39,7 @@ struct survey {
     /* Called once a second. Returns false to end the survey. */
     bool (*progress)(void *arg, const struct survey *survey);
     /* Called if the store cannot tell about a lock. Returns false to end the survey. */
-    bool (*trouble)(void *arg, const char *key, const struct error *why);
+    bool (*on_error)(void *arg, const char *key, const struct error *why);
     void *arg;
     /* the result */
     struct surveyed **locks;

@@ -87,7 +87,8 @@ enum tokenfile_take tokenfile_take(int directory, const char *path, int *fd) {
     }
 }
 
-static enum outcome say_not_taken(const char *path, enum tokenfile_take take, struct error *why) {
+static enum outcome explain_not_taken(const char *path, enum tokenfile_take take,
+                                      struct error *why) {
     switch (take) {
     case TAKE_NONE:
         return error_set(why, FAILED, EXIT_NO_TOKEN,
@@ -140,7 +141,7 @@ enum outcome tokenfile_open(const char *path, struct tokenfile *out, struct toke
     enum tokenfile_load load;
 
     if (take != TAKEN)
-        return say_not_taken(path, take, why);
+        return explain_not_taken(path, take, why);
     load = tokenfile_load(found.fd, out, &fault);
     if (load == LOAD_GOOD) {
         out->doubt = tokenfile_doubt(found.fd);

@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/file.h"
 #include "base/text.h"
 #include "lock/tokenfile_internal.h"
 
@@ -34,13 +35,12 @@ static void put_back(int fd, const char *text, size_t length, bool doubtful) {
 
     if (file < 0)
         return;
-    if (fchmod(file, doubtful ? 0666 : 0600) == 0 &&
-        pwrite(file, text, length, 0) == (ssize_t)length)
+    if (fchmod(file, doubtful ? 0666 : 0600) == 0 && file_write_at(file, text, length, 0))
         dup2(file, fd);
     close(file);
 }
 
-static enum outcome say_unreadable(const char *path, int error, struct error *why) {
+static enum outcome explain_unreadable(const char *path, int error, struct error *why) {
     if (error == EINTR)
         return error_set(why, STOPPED, EXIT_BUSY, "stopped while reading the token file");
     if (error == EBADF)
@@ -63,7 +63,7 @@ enum outcome tokenfile_read(int fd, const char *path, const char *text, ssize_t 
     enum tokenfile_load load;
 
     if (length < 0)
-        return say_unreadable(path, errno, why);
+        return explain_unreadable(path, errno, why);
     load = tokenfile_parse(text, (size_t)length, out, &fault);
     if (load == LOAD_EMPTY)
         return error_set(why, FAILED, EXIT_NO_TOKEN, TOKENFILE_EMPTY, path);

@@ -65,7 +65,7 @@ bool store_next(struct store *store, struct store_event *out) {
         return store->kind->next(store, out);
     out->lock = due->owner;
     out->news = STORE_DUE;
-    out->why = store->trouble;
+    out->why = store->last_error;
     return true;
 }
 

@@ -213,9 +213,9 @@ extern const struct store_kind store_valkey, store_local;
 struct store {
     const struct store_kind *kind;
     struct timers due;
-    unsigned count;       /* how many locks there are */
-    struct error trouble; /* why the last attempt to reach the store has failed, or empty */
-    store_sharer *share;  /* or NULL */
+    unsigned count;          /* how many locks there are */
+    struct error last_error; /* why the last attempt to reach the store has failed, or empty */
+    store_sharer *share;     /* or NULL */
     void *share_arg;
 };
 

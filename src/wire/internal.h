@@ -56,7 +56,7 @@ struct wire {
     bool knows_hello;   /* it has accepted HELLO before */
     unsigned mutes;     /* how many connections in a row it closed instead of answering HELLO */
     bool mute_at_hello; /* for that reason, leave HELLO out of the next greeting */
-    bool greets_anew;   /* see wire_take_regreet() */
+    bool greets_anew;   /* see wire_take_new_hello() */
 };
 
 /* Reports to connect->event that there is a connection. Call it once the greeting is accepted. */

@@ -23,7 +23,7 @@ struct lookup {
     int done;          /* eventfd: readable once there is an answer */
     int error, reason; /* reason: errno, for EAI_SYSTEM */
     struct addrinfo *found;
-    atomic_int owners;
+    _Atomic int owners;
 };
 
 static const struct addrinfo wanted = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};

@@ -90,7 +90,7 @@ const struct error *wire_refused(const struct wire *wire) {
     return wire->refused ? &wire->why : NULL;
 }
 
-bool wire_take_regreet(struct wire *wire) {
+bool wire_take_new_hello(struct wire *wire) {
     bool anew = wire->greets_anew;
 
     wire->greets_anew = false;
@@ -313,7 +313,7 @@ static void add_descriptors(struct wire *wire, struct sleeper *sleeper, const st
 void wire_before_sleep(struct wire *wire, struct sleeper *sleeper) {
     struct pollfd own = {.fd = wire->fd, .events = POLLIN};
     const struct pollfd *fds = &own;
-    int64_t wake_ms = CLOCK_NEVER;
+    int64_t deadline_ms = CLOCK_NEVER;
     unsigned count = 1;
 
     wire->places = 0;
@@ -324,7 +324,7 @@ void wire_before_sleep(struct wire *wire, struct sleeper *sleeper) {
         fds = tls_context_watch(wire->context, &count);
         break;
     case DIALING:
-        fds = dial_watch(&wire->dial, &count, &wake_ms);
+        fds = dial_watch(&wire->dial, &count, &deadline_ms);
         break;
     case SECURING:
         own.events = tls_events(wire->tls);
@@ -334,15 +334,15 @@ void wire_before_sleep(struct wire *wire, struct sleeper *sleeper) {
         if (!sendbuf_empty(&wire->out))
             own.events |= wire->tls ? tls_events(wire->tls) : POLLOUT;
         if (wire->tls && tls_has_bytes(wire->tls)) /* decrypted already: poll() would not tell */
-            wake_ms = 0;
+            deadline_ms = 0;
         break;
     case ENDED:
         sleeper_until(sleeper, 0);
         return;
     }
     add_descriptors(wire, sleeper, fds, count);
-    sleeper_until(sleeper,
-                  wire->state == OPEN ? wake_ms : clock_earlier(wake_ms, wire->connect_by_ms));
+    sleeper_until(sleeper, wire->state == OPEN ? deadline_ms
+                                               : clock_earlier(deadline_ms, wire->connect_by_ms));
 }
 
 void wire_after_sleep(struct wire *wire, const struct sleeper *sleeper) {

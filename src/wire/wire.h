@@ -133,7 +133,7 @@ const struct error *wire_refused(const struct wire *wire);
 
 /* Returns true, once, if the connection ended because the server does not know HELLO, which was to
  * log in. The next connection uses AUTH, so the caller must send its commands again at once. */
-bool wire_take_regreet(struct wire *wire);
+bool wire_take_new_hello(struct wire *wire);
 
 /* Closes the connection. wire_next() does not report that. */
 void wire_drop(struct wire *wire);

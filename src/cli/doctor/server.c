@@ -118,7 +118,7 @@ bool doctor_reach(struct doctor *d) {
 }
 
 /* Returns true if the server serves everybody, without a login. */
-static bool is_open(struct doctor *d) {
+static bool try_without_login(struct doctor *d) {
     static const char *const ping[] = {"PING", NULL};
     struct connect_options nobody = d->ctx.connect;
     struct talk *talk;
@@ -141,7 +141,7 @@ static void check_login(struct doctor *d) {
 
     if (is_loopback(&d->ctx.address))
         return;
-    if (is_open(d)) {
+    if (try_without_login(d)) {
         f = doctor_note(d, "open", RESULT_WARN, "everybody who reaches the server may use it");
         doctor_advise(f, "they can break and delete all locks",
                       "set a password: ACL SETUSER, or requirepass");

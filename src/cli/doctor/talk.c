@@ -145,7 +145,7 @@ static enum outcome take(struct talk *talk, const char *const words[], char **an
             freeReplyObject(event.reply);
             break;
         case WIRE_ENDED:
-            if (wire_take_regreet(talk->wire))
+            if (wire_take_new_hello(talk->wire))
                 wire_connect(talk->wire);
             else
                 outcome = FAILED;

@@ -291,7 +291,7 @@ void doctor_check_stale(struct doctor *d) {
                             .prefix = d->ctx.prefix,
                             .pattern = "*",
                             .progress = has_time,
-                            .trouble = pass_over,
+                            .on_error = pass_over,
                             .arg = d};
     enum { MOST_SAID = 3 };
     unsigned stale = 0, own = 0;

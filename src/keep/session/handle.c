@@ -55,7 +55,7 @@ struct handle *session_ask_for(struct session *s, const char *name) {
 
 /* ---- the lock of a handle ---- */
 
-int64_t session_deadline_ms(const struct session *s) {
+int64_t session_reply_deadline_ms(const struct session *s) {
     int64_t answer_by_ms = connect_deadline_ms(s->set->connect);
 
     return s->stage == SESSION_CLOSING ? clock_earlier(answer_by_ms, s->close_by_ms) : answer_by_ms;
@@ -93,7 +93,7 @@ void handle_release(struct session *s, struct handle *h) {
     h->was_lost = h->state == HANDLE_LOST;
     h->state = HANDLE_RELEASING;
     timers_set(&s->timers, &h->timer, CLOCK_NEVER);
-    lock_release(&h->lock, session_deadline_ms(s));
+    lock_release(&h->lock, session_reply_deadline_ms(s));
 }
 
 void handle_end_lock(struct session *s, struct handle *h) {

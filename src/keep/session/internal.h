@@ -256,7 +256,7 @@ const char *handle_acquire_id(const struct handle *h);
 const char *handle_token_file(const struct handle *h);
 
 /* Returns the deadline for a release or a change that begins now (CLOCK_BOOTTIME ms). */
-int64_t session_deadline_ms(const struct session *s);
+int64_t session_reply_deadline_ms(const struct session *s);
 
 /* ---- cancel.c ---- */
 

@@ -38,7 +38,7 @@ void handle_note_kept(struct session *s, const struct handle *h) {
 
 void handle_end_again(struct session *s, struct handle *h) {
     timers_set(&s->timers, &h->timer, CLOCK_NEVER);
-    lock_end_again(&h->lock, session_deadline_ms(s));
+    lock_end_again(&h->lock, session_reply_deadline_ms(s));
 }
 
 /* The lock is given up. If the store did not confirm that (not `gone`), asks it again later, until
@@ -173,7 +173,7 @@ void handle_change(struct session *s, struct handle *h) {
     }
     h->state = HANDLE_CHANGING;
     lock_change(&h->lock, task->verb == VERB_EXTEND && !task->replace ? ASK_EXTEND : ASK_RESET,
-                task->ms ? task->ms : h->lock.ttl_ms, task->store_id, session_deadline_ms(s));
+                task->ms ? task->ms : h->lock.ttl_ms, task->store_id, session_reply_deadline_ms(s));
 }
 
 static void changed(struct session *s, struct handle *h, const struct store_event *by) {

@@ -266,7 +266,7 @@ void local_watch_listen(struct local_lock *lock, const struct request *request);
 
 /* Call it when the timer of a holder is due. Returns true if the lock may be lost; otherwise sets
  * the timer again if the file cannot be watched. */
-bool local_watch_suspects(struct local_lock *lock);
+bool local_watch_check(struct local_lock *lock);
 
 /* ---- list.c ---- */
 

@@ -124,7 +124,7 @@ static bool go_on(struct local_lock *lock, struct store_event *out) {
         return true;
     case LOCAL_HOLDS:
         out->news = STORE_NOTIFIED;
-        return local_watch_suspects(lock);
+        return local_watch_check(lock);
     }
     return false;
 }

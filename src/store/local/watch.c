@@ -89,7 +89,7 @@ static bool is_unchanged(struct local_lock *lock) {
            text_hash(record.token, strlen(record.token)) == hold->token_hash;
 }
 
-bool local_watch_suspects(struct local_lock *lock) {
+bool local_watch_check(struct local_lock *lock) {
     struct local_hold *hold = &lock->hold;
 
     hold->looked_ms = clock_now_ms();

@@ -161,7 +161,7 @@ static void note_answer(struct valkey *v) {
 
     v->lost = false;
     v->away_ms = 0;
-    *v->store.trouble.text = '\0';
+    *v->store.last_error.text = '\0';
     if (was_away)
         connect_away(v->connect, 0);
 }
@@ -169,10 +169,10 @@ static void note_answer(struct valkey *v) {
 /* Ends a request that cannot succeed. If the server has become a replica, `why` says so, which
  * explains more than what became of the last attempt. */
 static bool give_up(struct valkey_lock *lock, enum outcome outcome, struct store_event *out) {
-    const struct error *trouble = &valkey_of(lock)->store.trouble;
+    const struct error *last_error = &valkey_of(lock)->store.last_error;
 
-    if (lock->ask.moved && *trouble->text)
-        out->why = *trouble;
+    if (lock->ask.moved && *last_error->text)
+        out->why = *last_error;
     return answered(lock, lock->ask.again ? UNSURE : outcome, out);
 }
 
@@ -222,7 +222,7 @@ bool valkey_attempt_over(struct valkey_lock *lock, enum outcome outcome, bool si
         return answered(lock, ask->again && outcome == FAILED ? UNSURE : outcome, out);
     }
     if (!ask->moved)
-        v->store.trouble = out->why;
+        v->store.last_error = out->why;
     if (outcome == UNSURE)
         note_again(lock);
     if (gives_up_now(lock, silent) || left_ms <= 0) {
@@ -275,7 +275,7 @@ bool valkey_undone(struct valkey_lock *lock, enum outcome outcome, struct store_
     return valkey_attempt_over(lock, outcome, false, out);
 }
 
-static enum outcome say_late(const struct valkey_lock *lock, struct error *why) {
+static enum outcome explain_late(const struct valkey_lock *lock, struct error *why) {
     return error_set(why, UNSURE, EXIT_UNREACHABLE, "%s did not answer in time",
                      valkey_of(lock)->address->shown);
 }
@@ -290,7 +290,7 @@ bool valkey_ask_due(struct valkey_lock *lock, struct store_event *out) {
     case QUEUED:
         wire_late(v->wire, &out->why);
         if (lock->ask.again) /* the connection is new, and is not to blame */
-            say_late(lock, &out->why);
+            explain_late(lock, &out->why);
         return valkey_attempt_over(lock, FAILED, false, out);
     case SENT:
         late_ms = late_at(lock, wire_heard_ms(v->wire));
@@ -300,7 +300,7 @@ bool valkey_ask_due(struct valkey_lock *lock, struct store_event *out) {
         }
         if (lock->ask.step == STEP_UNDO)
             return valkey_undone(lock, UNSURE, out);
-        return valkey_attempt_over(lock, say_late(lock, &out->why), true, out);
+        return valkey_attempt_over(lock, explain_late(lock, &out->why), true, out);
     case PAUSED:
         attempt(lock);
         return false;

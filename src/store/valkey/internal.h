@@ -156,7 +156,7 @@ struct on_connection {
 /* The connection that ended last. Each lock that used it is told in turn. */
 struct ended {
     enum outcome outcome;     /* for what was sent over it */
-    bool anew;                /* ask again at once: see wire_take_regreet() */
+    bool anew;                /* ask again at once: see wire_take_new_hello() */
     struct valkey_lock *next; /* the next lock to tell; NULL: all were told */
     struct error why;
 };

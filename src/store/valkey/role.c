@@ -20,7 +20,7 @@ enum outcome valkey_demoted(struct valkey_lock *lock, struct error *why) {
     error_set(why, FAILED, EXIT_UNREACHABLE,
               "%s has become a replica, and the address leads to no other server",
               v->address->shown);
-    v->store.trouble = *why;
+    v->store.last_error = *why;
     lock->ask.moved = true;
     lock->ask.state = IDLE;
     valkey_leave(v, why);

@@ -147,7 +147,7 @@ static bool hear_connection(struct valkey *v, struct wire_event *event, struct s
         return false;
     case WIRE_ENDED:
         v->ended.outcome = event->outcome;
-        valkey_end_connection(v, wire_take_regreet(v->wire));
+        valkey_end_connection(v, wire_take_new_hello(v->wire));
         return false;
     case WIRE_PUSH:
         hear_push(v, event->reply);

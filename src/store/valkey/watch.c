@@ -113,7 +113,7 @@ void valkey_watch_aside(struct valkey_lock *lock, const char *command, const red
 
 /* ---- what is sent ---- */
 
-static void say(struct valkey_lock *lock, unsigned argc, const char **argv) {
+static void send_aside(struct valkey_lock *lock, unsigned argc, const char **argv) {
     lock->unanswered++;
     wire_send_words(valkey_of(lock)->wire,
                     (struct pending_reply){.owner = lock, .serial = ASIDE_WATCH}, argc, argv);
@@ -129,7 +129,7 @@ static void choose_database(struct valkey_lock *lock) {
         return;
     v->on.selected = true;
     snprintf(number, sizeof number, "%u", v->address->db);
-    say(lock, 2, select);
+    send_aside(lock, 2, select);
 }
 
 static void look_at_key(struct valkey_lock *lock) {
@@ -142,8 +142,8 @@ static void look_at_key(struct valkey_lock *lock) {
     lock->hold.check_refused = false;
     choose_database(lock);
     valkey_track(lock, ASIDE_WATCH);
-    say(lock, 2, get);
-    say(lock, 3, grant);
+    send_aside(lock, 2, get);
+    send_aside(lock, 3, grant);
     lock->wait.tracked_on = 0; /* a later wait for this lock must track the key again */
 }
 
