@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The local store takes room for the locks in use, not for every name that was ever used. The
-# directory is a tmpfs with room for 30 files; unit/local_space_test.c has 5,000 names in 1 MiB.
+# directory is a tmpfs with room for 30 files; unit/store/local/space_test.c has 5,000 names in 1 MiB.
 
 load helpers
 

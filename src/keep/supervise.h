@@ -2,7 +2,7 @@
  * runs, the lock is ours: all of them are stopped before another client can hold it.
  *
  * src/keep is for what runs while a lock is held: this, the keeper of `acquire --keep-alive`, and
- * the session. It drives the loop, and the folders before it never sleep.
+ * the session. It drives the loop. tests/sleeps.py lists the few other places that may block.
  *
  * Two things have states of their own:
  *

@@ -1,5 +1,6 @@
 /* supervise_due.c - when FRONT must kill GUARD, and when killing is given up: functions of the
- * lease, the stage and the time. When CMD must be stopped: lease_stop_at() in lock/lease.c. */
+ * lease, the stage and the time. When CMD must be stopped: lease_stop_at() in lock/lease.c, and
+ * for --max-runtime end_at_ms in supervise.c. */
 #include "base/clock.h"
 #include "keep/supervise_internal.h"
 

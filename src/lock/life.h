@@ -26,8 +26,8 @@
  *     did not confirm that, `unanswered` is true.
  *   - Every wait ends: at `deadline_ms`, or when it is cancelled.
  *
- * The states are those of the model of the queue (tests/model/queue.pml). All instants are
- * CLOCK_BOOTTIME milliseconds. */
+ * The model of the queue (tests/model/queue.pml) uses these names, but merges some states. All
+ * instants are CLOCK_BOOTTIME milliseconds. */
 #ifndef VLOCK_LOCK_LIFE_H
 #define VLOCK_LOCK_LIFE_H
 

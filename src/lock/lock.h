@@ -37,7 +37,7 @@ struct lock {
     bool insists; /* if the store cannot be reached, try to release until the deadline */
     bool alive;   /* hold the lock for as long as this process lives: see struct request */
     /* set by lock.c */
-    int64_t leaves_ms; /* lock_leave(): the time to live that is to be left; else 0 */
+    int64_t leaves_ms; /* lock_leave(): the time to live to leave; else 0 */
     bool changes;      /* the request of lock_change() is under way */
     struct life life;
     char id[REQUEST_ID_BYTES + 1]; /* of the last acquire */

@@ -605,7 +605,7 @@ inline forget_connection(c, k) {
 
 /* ==== the client ==== */
 
-/* 'granted' was heard: valkey_call() confirms first, and asks only if that fails. */
+/* 'granted' was heard: the client confirms first, and asks only if that fails. */
 inline send_confirm(c) {
     st[c] = ASKING;
     confirms[c] = true;

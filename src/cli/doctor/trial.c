@@ -264,7 +264,7 @@ static bool has_time(void *arg, const struct survey *survey) {
     return clock_now_ms() < ((struct doctor *)arg)->deadline_ms;
 }
 
-/* The name is somebody else's text: in a command that is to be copied it must mean nothing to a
+/* The name is somebody else's text: in a command that you may copy it must mean nothing to a
  * shell. */
 static void look_at(struct doctor *d, const struct surveyed *lock, unsigned *stale) {
     const char *name = lock->key + strlen(d->ctx.prefix);

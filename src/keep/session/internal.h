@@ -1,4 +1,4 @@
-/* internal.h - for the files of keep/session alone: see session.h for what each of them does. */
+/* internal.h - for the files of keep/session alone. session.h shows the way of a request. */
 #ifndef VLOCK_KEEP_SESSION_INTERNAL_H
 #define VLOCK_KEEP_SESSION_INTERNAL_H
 

@@ -1,5 +1,5 @@
-/* lock.c - the lock of a handle once it is held: release, extend, reacquire, and its loss.
- * acquire.c has what comes before. */
+/* lock.c - the lock of a handle once it is held: extend, reacquire, its loss, and the end of a
+ * release. handle.c begins a release, and acquire.c has what comes before. */
 #include <string.h>
 
 #include "base/clock.h"

@@ -11,6 +11,8 @@
  *     grant.c      who holds the lock, and until when
  *     locks.c      the timer, the open file and the watch of each lock
  *
+ * The other files have headers of their own, and call none of these.
+ *
  * Nothing here sleeps. A request that cannot be carried out yet, a waiter and a holder all set the
  * timer of their lock, and local.c goes on with each lock whose timer is due. */
 #ifndef VLOCK_STORE_LOCAL_INTERNAL_H

@@ -95,7 +95,7 @@ static void listen_for(struct store_lock *base, const struct request *request) {
 
 /* ---- all locks ---- */
 
-/* The next lock that something is to be done for; NULL: none. */
+/* Returns the next lock that is due, or NULL. */
 static struct local_lock *take_due(struct local_store *store) {
     int64_t now_ms = clock_now_ms();
     struct local_link *first;

@@ -6,12 +6,12 @@
  *     script.c   chooses the script of a request, and sends it
  *     role.c     finds out whether the server is the primary
  *     bell.c     handles the messages that a waiter gets
- *     wait.c     decides when a waiter asks again
+ *     wait.c     subscribes to the bell, and decides when a waiter asks again
  *     watch.c    tells a holder when its lock may be lost
  *     track.c    has the server push the change of a key
  *     reply.c    reads and checks the reply to a script
  *     keys.c     names the keys beside a lock
- *     locks.c    the list of locks, and their timers */
+ *     locks.c    the list of locks, their timers, and the end of a connection */
 #ifndef VLOCK_STORE_VALKEY_INTERNAL_H
 #define VLOCK_STORE_VALKEY_INTERNAL_H
 

@@ -1,5 +1,4 @@
-/* locks.c - the locks of one store: makes and frees them, and notes which of them need attention.
- */
+/* locks.c - the list of locks, their timers, and the end of a connection. */
 #include <stdlib.h>
 #include <string.h>
 

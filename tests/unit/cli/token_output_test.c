@@ -1,4 +1,4 @@
-/* handover_test.c - how a token is handed over: what is written, where, and all of it or
+/* token_output_test.c - how a token is handed over: what is written, where, and all of it or
  * nothing. */
 #include "cli/token_output.h"
 

@@ -132,7 +132,8 @@ local function note_grant(of, to, ...)
 end
 
 -- Hands the lock off to the first waiter, which leaves the queue in the same step: no other release
--- finds it there. Returns false if there is none, or if it cannot be told.
+-- finds it there. If its claim expires, the waiter may join again with its ticket.
+-- Returns false if there is none, or if it cannot be told.
 -- The waiter gets a claim, which is short until the waiter confirms it. If claims in a row are not
 -- confirmed, each is shorter than the last: if a host loses its power, its waiters must not cost
 -- one whole claim each. The new holder is told last, because the server writes first to the client

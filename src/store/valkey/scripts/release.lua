@@ -25,4 +25,4 @@ if handing and now_ms - handing > UNBROKEN_MS and first() and
 elseif let_go() and not handing then
   try('HSET', fences, 'handing', string.format('%.0f', now_ms))
 end
-return {YES, last or '0', -2, '', 0} -- who has it now is not asked: the next holder waits
+return {YES, last or '0', -2, '', 0} -- omits the new holder, which is waiting
