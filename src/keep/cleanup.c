@@ -20,11 +20,11 @@ void cleanup_say_kept(const struct messages *messages, const struct lock *lock,
     }
     if (lease->ends_ms == CLOCK_NEVER) { /* the lease ends only after we do */
         duration_span(left, lock->ttl_ms);
-        message_warning(messages, "%s: the lock expires within %s", reason, left);
+        message_warning(messages, "%s: the lock lapses within %s", reason, left);
         return;
     }
     duration_span(left, lease->ends_ms > now_ms ? lease->ends_ms - now_ms : 0);
-    message_warning(messages, "%s: the lock expires in %s", reason, left);
+    message_warning(messages, "%s: the lock lapses in %s", reason, left);
 }
 
 /* Releases the lock, or keeps it for the rest of --hold-for. If another process may have our token,
