@@ -84,6 +84,17 @@ PY
     done
 }
 
+# In a directory that is open to all: ./rooted, the local store ./shared, and a server.
+with_setuid_program() {
+    [ "$(id -u)" = 0 ] || skip 'only root can make a setuid program'
+    theirs=$(mktemp -d) && chmod 1777 "$theirs" && cd "$theirs"
+    cp "$(command -v setpriv)" rooted && chmod 4755 rooted
+    setpriv --reuid 54377 --clear-groups ./rooted --reuid 0 true || skip 'no setuid programs here'
+    setpriv --reuid 54377 --clear-groups "$VLOCK_BIN" --version || skip 'vlock is not open to all'
+    start_server valkey
+    mkdir -m 1777 shared
+}
+
 # A user's vlock cannot kill what became root's: setpriv, made setuid, turns into that.
 leaves_something_stubborn() { # URL TTL
     rm -f stubborn.pid
@@ -95,13 +106,7 @@ leaves_something_stubborn() { # URL TTL
 }
 
 @test "what cannot be killed is named, the lock is not released, and the status is CMD's" {
-    [ "$(id -u)" = 0 ] || skip 'only root can make a setuid program'
-    theirs=$(mktemp -d) && chmod 1777 "$theirs" && cd "$theirs"
-    cp "$(command -v setpriv)" rooted && chmod 4755 rooted
-    setpriv --reuid 54377 --clear-groups ./rooted --reuid 0 true || skip 'no setuid programs here'
-    setpriv --reuid 54377 --clear-groups "$VLOCK_BIN" --version || skip 'vlock is not open to all'
-    start_server valkey
-    mkdir -m 1777 shared
+    with_setuid_program
     for url in "local:$PWD/shared" "redis://127.0.0.1:$PORT"; do
         for ttl in 5s 9s 10m; do
             leaves_something_stubborn "$url" $ttl
@@ -112,6 +117,27 @@ leaves_something_stubborn() { # URL TTL
             gives 75 -u "$url" acquire -n "$K"
             kill -KILL "$(<stubborn.pid)"
             gives 0 -u "$url" break --yes "$K"
+        done
+    done
+    rm -rf "$theirs"
+}
+
+# A setuid timeout(1) does what sudo does: its user may signal it, and it passes SIGTERM on to a child
+# that the user may not signal.
+@test "after SIGKILL of vlock or its guard, a command under sudo ends, and the lock is released" {
+    with_setuid_program
+    cp "$(command -v timeout)" sudo && chmod 4755 sudo
+    for url in "local:$PWD/shared" "redis://127.0.0.1:$PORT"; do
+        for victim in vlock guard; do
+            background setpriv --reuid 54377 --regid 54377 --clear-groups \
+                "$VLOCK_BIN" -u "$url" run -t 1h "$K" -- \
+                ./sudo 300 setpriv --reuid 0 sh -c 'echo $$; exec sleep 300'
+            front=$!
+            until_true 10 test -s out
+            if [ $victim = vlock ]; then kill -KILL $front; else pkill -KILL -P $front -x lock-guard; fi
+            ends 137 $front
+            gives 0 -u "$url" wait -w 60s "$K"
+            is_no_more "$(<out)"
         done
     done
     rm -rf "$theirs"

@@ -86,6 +86,7 @@ int cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told *
     if (told->beside)
         tree_spare(cleanup->tree, told->beside);
     if (!told->over) {
+        tree_end_unkillable(cleanup->tree, GUARD_NAME, told->due_ms);
         tree_kill_but(cleanup->tree, GUARD_NAME, told->due_ms);
         dead = tree_kill(cleanup->tree, clock_after(clock_now_ms(), KILLED_WITHIN_MS));
     }

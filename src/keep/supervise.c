@@ -76,25 +76,21 @@ static void tell_due(const struct supervised *s) {
 
 /* ---- the tree ---- */
 
-/* Kills the tree except the guards of vlocks inside the command, so that these can release their
- * locks. */
-static void spare_guards(struct supervised *s) {
-    tree_kill_but(s->tree, GUARD_NAME,
-                  supervised_keeps(s) ? lease_stop_at(&s->lock->life.lease) : CLOCK_NEVER);
-}
-
 /* Kills the tree. If that takes long, returns, so that the lease can be renewed, and is called
  * again. */
 static void kill_tree(struct supervised *s) {
-    bool first = s->stage != STAGE_KILLING;
+    bool first = s->stage != STAGE_KILLING, asked = s->stage != STAGE_RUNNING;
+    int64_t due_ms = supervised_keeps(s) ? lease_stop_at(&s->lock->life.lease) : CLOCK_NEVER;
     int64_t deadline_ms;
 
     s->stage = STAGE_KILLING;
     if (first)
         s->give_up_at_ms = clock_after(clock_now_ms(), KILLED_WITHIN_MS);
     tell_due(s);
-    if (first && s->lease != LEASE_LOST)
-        spare_guards(s);
+    if (!asked)
+        tree_end_unkillable(s->tree, GUARD_NAME, due_ms);
+    if (first && s->lease != LEASE_LOST) /* the guards of vlocks inside release their locks */
+        tree_kill_but(s->tree, GUARD_NAME, due_ms);
     child_signal(&s->child, SIGKILL);
     deadline_ms = supervised_give_up_at(s);
     if (supervised_keeps(s)) /* a renewal may be under way */
@@ -115,11 +111,9 @@ static void stop_tree(struct supervised *s, int64_t kill_at_ms) {
     s->stage = STAGE_STOPPING;
     s->kill_at_ms = s->options->signo == SIGKILL ? clock_now_ms() : kill_at_ms;
     if (clock_now_ms() >= s->kill_at_ms)
-        return;                /* kill_tree() comes at once */
-    s->tree->but = GUARD_NAME; /* a guard inside gets the signal from its own FRONT */
-    tree_signal(s->tree, s->options->signo, s->kill_at_ms);
-    s->tree->but = NULL;
-    tree_signal(s->tree, SIGCONT, s->kill_at_ms);
+        return; /* kill_tree() comes at once */
+    /* A guard inside gets the signal from its own FRONT. */
+    tree_ask_to_end(s->tree, s->options->signo, GUARD_NAME, s->kill_at_ms);
 }
 
 static int64_t after_grace_ms(const struct supervised *s) {

@@ -29,6 +29,10 @@ static void begin_search(struct tree *tree) {
     tree_list_clear(tree);
 }
 
+static bool is_living(const struct tree_member *member) {
+    return member->state == TREE_MEMBER || member->state == TREE_HIDDEN;
+}
+
 static int64_t now_ticks(void) {
     return clock_now_ms() / STAT_TICK_MS;
 }
@@ -110,6 +114,13 @@ unsigned tree_signal(struct tree *tree, int signo, int64_t deadline_ms) {
         reached += send_one(tree, &tree->members[i], signo);
     tree_list_clear(tree);
     return reached;
+}
+
+void tree_ask_to_end(struct tree *tree, int signo, const char *name, int64_t deadline_ms) {
+    tree->but = name;
+    tree_signal(tree, signo, deadline_ms);
+    tree->but = NULL;
+    tree_signal(tree, SIGCONT, deadline_ms);
 }
 
 /* Reaps our dead children, as long as that is safe without looking at them. Returns false if there
@@ -215,21 +226,37 @@ bool tree_kill(struct tree *tree, int64_t deadline_ms) {
     return !lives;
 }
 
-static size_t add_text(char *out, size_t bytes, size_t used, const char *text) {
-    return used + text_printable(out + used, bytes - used, text);
+/* Returns until when processes may end by themselves if all must be gone at `due_ms`. */
+static int64_t halfway_to(int64_t due_ms) {
+    int64_t now_ms = clock_now_ms();
+
+    return now_ms + clock_earlier((due_ms - now_ms) / 2, OTHERS_MS);
 }
 
-static size_t add_number(char *out, size_t bytes, size_t used, unsigned number) {
-    char digits[TEXT_DECIMAL_BYTES];
+/* Returns true if a descendant lives that we may not signal. */
+static bool has_unkillable(struct tree *tree) {
+    bool found = false;
 
-    text_decimal(digits, number);
-    return add_text(out, bytes, used, digits);
+    begin_search(tree);
+    tree_walk(tree, 0);
+    for (unsigned i = 0; i < tree->count && !found; i++)
+        found = is_living(&tree->members[i]) && kill(tree->members[i].pid, 0) < 0 && errno == EPERM;
+    tree_list_clear(tree);
+    return found;
+}
+
+void tree_end_unkillable(struct tree *tree, const char *name, int64_t due_ms) {
+    int64_t deadline_ms = halfway_to(due_ms);
+
+    if (geteuid() == 0 || clock_now_ms() >= deadline_ms || !has_unkillable(tree))
+        return;
+    tree_ask_to_end(tree, SIGTERM, name, deadline_ms);
+    while (clock_now_ms() < deadline_ms && has_unkillable(tree))
+        pause_until(AGAIN_MS, deadline_ms);
 }
 
 void tree_kill_but(struct tree *tree, const char *name, int64_t due_ms) {
-    int64_t now_ms = clock_now_ms(),
-            half_ms = due_ms == CLOCK_NEVER ? OTHERS_MS : (due_ms - now_ms) / 2;
-    int64_t deadline_ms = now_ms + clock_earlier(half_ms, OTHERS_MS);
+    int64_t deadline_ms = halfway_to(due_ms);
 
     tree->but = name;
     do {
@@ -241,6 +268,17 @@ void tree_kill_but(struct tree *tree, const char *name, int64_t due_ms) {
             pause_until(AGAIN_MS, deadline_ms);
     } while (tree->left && clock_now_ms() < deadline_ms);
     tree->but = NULL;
+}
+
+static size_t add_text(char *out, size_t bytes, size_t used, const char *text) {
+    return used + text_printable(out + used, bytes - used, text);
+}
+
+static size_t add_number(char *out, size_t bytes, size_t used, unsigned number) {
+    char digits[TEXT_DECIMAL_BYTES];
+
+    text_decimal(digits, number);
+    return add_text(out, bytes, used, digits);
 }
 
 /* Appends the names of the living members to `out`, at most NAMED. Returns how many. */
@@ -275,7 +313,7 @@ void tree_names(struct tree *tree, char *out, size_t bytes) {
     begin_search(tree);
     gather_running(tree, CLOCK_NEVER);
     for (unsigned i = 0; i < tree->count; i++)
-        living += tree->members[i].state == TREE_MEMBER || tree->members[i].state == TREE_HIDDEN;
+        living += is_living(&tree->members[i]);
     shown = add_names(tree, out, bytes, living, &used);
     if (shown && living > shown) {
         used = add_text(out, bytes, used, " and ");

@@ -129,6 +129,10 @@ bool tree_spare(struct tree *tree, pid_t pid);
  * after SIGTERM. */
 unsigned tree_signal(struct tree *tree, int signo, int64_t deadline_ms);
 
+/* Sends `signo` and then SIGCONT, as tree_signal() does. Processes called `name` that run the same
+ * program as we do only get the SIGCONT. */
+void tree_ask_to_end(struct tree *tree, int signo, const char *name, int64_t deadline_ms);
+
 /* Returns true if any descendant lives, or if that cannot be told. Reaps our own dead children,
  * except `keep` and the spared ones. Costs one system call if there is no child at all. */
 bool tree_lives(struct tree *tree);
@@ -140,6 +144,12 @@ enum { KILLED_WITHIN_MS = 5000 }; /* a process that lives this long after SIGKIL
  * if anything lives at `deadline_ms` (CLOCK_BOOTTIME): it may not be signalled, or hangs in the
  * kernel. Kills once even if the deadline has passed. */
 bool tree_kill(struct tree *tree, int64_t deadline_ms);
+
+/* Call it before killing a tree that was not asked to end. We may not signal a process that sudo
+ * has started. Only sudo can end it: sudo passes SIGTERM on, but SIGKILL would leave the process
+ * running. So if there is such a process, this calls tree_ask_to_end(), and waits until none is
+ * left: for half of the time until `due_ms` (CLOCK_BOOTTIME), at most 2 s. */
+void tree_end_unkillable(struct tree *tree, const char *name, int64_t due_ms);
 
 /* Kills each descendant as soon as it is found, except those called `name` that run the same
  * program as we do: they end by themselves once the processes that they watch over are gone. Waits
