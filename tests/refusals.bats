@@ -59,6 +59,7 @@ refused() {
 @test "no password, a wrong one, an unknown or disabled user: 77" {
     refused 77 "$BASE"
     says 'it requires a password: use --password-file or VLOCK_PASSWORD'
+    hides '<proto>'
     refused 77 "redis://:wrong@127.0.0.1:$PORT"
     refused 77 "redis://alice:wrong@127.0.0.1:$PORT"
     refused 77 "redis://nobody:pw@127.0.0.1:$PORT"

@@ -74,6 +74,8 @@ int server_error_length(const char *error) {
     size_t length;
     const char *arguments = strstr(error, "with args"), *end = strstr(error, ", on @user_script");
 
+    if (text_begins(error, "NOAUTH HELLO")) /* the rest explains HELLO to programmers */
+        return (int)strlen("NOAUTH");
     if ((strstr(error, "unknown command") && !strstr(error, IN_A_SCRIPT)) || arguments) {
         size_t first = strcspn(error, ",");
         return (int)(first < 80 ? first : 80);
