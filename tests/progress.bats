@@ -127,13 +127,14 @@ hold() { take -t 1h --note why --keep-alive=$$ "$K"; }
     hold
     enter TERM=xterm ./locked true
     until_true 20 raw 'waiting [0-9]+s'
-    press size 24 30
+    press size 24 33
     until_true 20 raw 'waiting [0-9]+s[^\r\n]*\r\x1b\[1A\x1b\[Jvlock'
     give_back
     prompt_is 0
     tr '\r\033' '\n\n' <"$TTY/screen" | grep -a '^\(\[J\)\?vlock.*waiting' >lines
     [ "$(head -n 1 lines | wc -m)" -eq 40 ]
-    [ "$(sed -n '/^\[J/{s/..//;p;q;}' lines | wc -m)" -eq 30 ]
+    [[ $(head -n 1 lines) == *... ]]
+    [ "$(sed -n '/^\[J/{s/..//;p;q;}' lines | wc -m)" -eq 33 ]
 }
 
 @test "Ctrl-C erases the live line" {

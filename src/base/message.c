@@ -155,15 +155,21 @@ void message_wire(void *messages, const char *text) {
 
 unsigned message_compose(const struct messages *messages, char *line, size_t size, const char *text,
                          unsigned columns) {
+    enum { DOTS = 3 }; /* show that the line was cut */
     char whole[LINE_BYTES];
-    unsigned used;
+    unsigned used, dots = 0;
     size_t length;
 
     compose(messages, whole, text);
     length = text_fit(whole, columns, &used);
-    while (length >= size) /* too many bytes for so few columns */
+    while (length + DOTS >= size) /* too many bytes for so few columns */
         length = text_fit(whole, --columns, &used);
+    if (whole[length] && columns > DOTS) {
+        dots = DOTS;
+        length = text_fit(whole, columns - dots, &used);
+    }
     memcpy(line, whole, length);
-    line[length] = '\0';
-    return used;
+    memset(line + length, '.', dots);
+    line[length + dots] = '\0';
+    return used + dots;
 }
