@@ -232,6 +232,8 @@ executable() {
     mkdir -m 700 locks
     cannot 127 no-such-command 'not found in PATH'
     hides 'sh -c'
+    touch deploy.sh
+    cannot 127 deploy.sh "not found in PATH: did you mean './deploy.sh'?"
     cannot 127 'echo hi' "not found in PATH: for a shell command: -- sh -c 'echo hi'"
     cannot 127 A_1=x 'not found in PATH: to set a variable: -- env A_1=VALUE CMD'
     cannot 127 source "it is built into the shell: -- sh -c '. ...'"

@@ -143,6 +143,7 @@ pairs() {
 @test "what is wrong in a file is told with its line: 78" {
     refuses ":2: unknown key 'tll': did you mean 'ttl'?" 'note = x' 'tll = 3'
     refuses ":1: unknown key 'token': see vlock.conf(5)" 'token = x'
+    refuses ":1: VLOCK_URL is a variable: in this file, write 'url'" 'VLOCK_URL=local:'
     refuses ":1: unknown key 'json'" 'json = yes'
     refuses ":3: 'ttl' is in line 1 already" 'ttl = 1' 'note = x' 'ttl = 2'
     refuses ":1: 'ttl' is empty" 'ttl ='

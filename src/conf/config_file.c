@@ -138,9 +138,13 @@ static enum outcome refuse_key(struct reading *r, const char *key) {
     struct nearest nearest = {.typed = key, .length = strlen(key)};
     size_t letters = strspn(key, "abcdefghijklmnopqrstuvwxyz-");
 
-    for (int i = 0; i < OPTIONS; i++)
-        if (option_rows[i].commands & IN_CONFIG)
-            nearest_try(&nearest, option_rows[i].name);
+    for (const struct option_row *row = option_rows; row < option_rows + OPTIONS; row++) {
+        if (!(row->commands & IN_CONFIG))
+            continue;
+        if (row->variable && strcmp(row->variable, key) == 0)
+            return refuse(r, "%s is a variable: in this file, write '%s'", key, row->name);
+        nearest_try(&nearest, row->name);
+    }
     if (key[letters] || letters > MOST_SHOWN)
         return refuse(r, "unknown key: see vlock.conf(5)");
     if (nearest.best)

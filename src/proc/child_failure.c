@@ -122,6 +122,7 @@ static bool is_built_in(const char *name) {
 static enum outcome explain_not_found(const char *name, int error, struct error *why) {
     bool blank = strpbrk(name, " \t\n"), quotable = !strchr(name, '\'') && !text_has_control(name);
     const char *reason = strchr(name, '/') ? strerror(error) : "not found in PATH";
+    struct stat here;
 
     if (variable_length(name))
         return error_set(why, FAILED, EXIT_NOT_FOUND,
@@ -132,6 +133,9 @@ static enum outcome explain_not_found(const char *name, int error, struct error 
                          "cannot run '%s': it is built into the shell: -- %s -c '%s ...'", name,
                          strcmp(name, "pushd") == 0 ? "bash" : "sh",
                          strcmp(name, "source") == 0 ? "." : name);
+    if (!strchr(name, '/') && stat(name, &here) == 0 && S_ISREG(here.st_mode))
+        return error_set(why, FAILED, EXIT_NOT_FOUND, "cannot run '%s': %s: did you mean './%s'?",
+                         name, reason, name);
     if (!blank)
         return error_set(why, FAILED, EXIT_NOT_FOUND, "cannot run '%s': %s", name,
                          *name ? reason : "the command is empty");
