@@ -117,7 +117,6 @@ SH
 @test "A database that refuses a late writer" {
     with_programs
     command -v sqlite3 || skip 'there is no sqlite3 here'
-    recipe 'A database that refuses a late writer' | sed -n 's/^# CREATE/CREATE/p' | sqlite3 report.db
     runs "$(recipe 'A database that refuses a late writer')"
     [ -z "$output" ]
     [ "$(sqlite3 report.db 'SELECT body, fence > 0 FROM report')" = 'new|1' ]
