@@ -105,12 +105,11 @@ step() {
     fi
 }
 
-# The README as a newcomer follows it, where that can be tried: each release and each kind of user
-# once, beside the tests, as it mostly waits. (roots.sh without arguments tries all four.)
+# The README as a newcomer follows it, where that can be tried: on each release as each kind of user,
+# beside the tests, as it mostly waits.
 begin_roots() {
     roots_begun=$(date +%s)
-    TEST_MARK="$mark" timeout -k 60 3600 sh "$here/roots.sh" bookworm/root trixie/user \
-        >"$results/roots.log" 2>&1 &
+    TEST_MARK="$mark" timeout -k 60 "$limit" sh "$here/roots.sh" >"$results/roots.log" 2>&1 &
     roots=$!
 }
 
