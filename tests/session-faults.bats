@@ -329,3 +329,24 @@ hears() {
     ends 143 "$SESSION"
     is_free "$K"
 }
+
+# strace makes each wait for the disk longer than a slice of the loop. Only the order of calls counts.
+@test "the session returns to its loop after each token file on a slow disk" {
+    for i in {1..8}; do
+        echo "a$i acquire --token-file f$i $K-$i"
+    done >requests
+    for i in {1..8}; do
+        printf '%s\n' "r$i release $K-$i" "b$i acquire --token-file f$i $K-$i"
+    done >>requests
+    mkfifo to
+    ASAN_OPTIONS=${ASAN_OPTIONS-}:detect_leaks=0 strace -o calls -e 'trace=fsync,/poll$' \
+        -e inject=fsync:delay_exit=20000 "$VLOCK_BIN" session --reply-timeout 60s <to >out 3>&- &
+    exec {TO}>to
+    cat requests >&"$TO"
+    until_true 20 eval '[ "$(grep -c " 0 acquired " out)" = 16 ]'
+    exec {TO}>&-
+    ends 0 $!
+    [ "$(grep -c ^fsync calls)" = 32 ]
+    # In one turn: one for an event, one for a timer, one for a line.
+    cut -d '(' -f 1 calls | uniq -c | awk '$2 == "fsync" && $1 > 3 { print; exit 1 }'
+}

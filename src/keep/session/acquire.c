@@ -192,7 +192,10 @@ void handle_acquired(struct session *s, struct handle *h) {
     spread_renewals(h);
     h->task->deadline_ms =
         clock_after(now_ms, s->set->connect->reply_timeout_ms); /* for its file */
-    handle_hand_out(s, h);
+    if (h->task->draft)
+        timers_set(&s->timers, &h->timer, now_ms);
+    else
+        handle_hand_out(s, h);
 }
 
 void handle_undo(struct session *s, struct handle *h) {

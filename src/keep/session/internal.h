@@ -77,7 +77,7 @@ struct handle {
     struct table_entry by_handle, by_id; /* by_id: the ID of the acquire, while that can be
                                             cancelled */
     struct lock lock;
-    struct timer timer;        /* when to watch for the loss of the lock */
+    struct timer timer;        /* when to go on: see session_watch_due() */
     struct task *task;         /* is being carried out, or NULL */
     struct task *first, *last; /* the tasks after it */
     enum handle_state state;
@@ -106,6 +106,7 @@ struct session {
     enum session_stage stage;
     int signo; /* the first signal, and when it came */
     int64_t signalled_ms;
+    int64_t slice_ends_ms;  /* from then on, work that can wait is left to the next turn */
     int64_t close_by_ms;    /* CLOSING: when the session ends at the latest */
     struct table tasks;     /* those that are not answered yet, by ID */
     struct table handles;   /* by HANDLE */
@@ -164,7 +165,7 @@ void session_queue(struct session *s, struct task *task);
 /* A lock, or a task that asks about one, has news. */
 void session_hear(struct session *s, const struct lock_event *event);
 
-/* Does what is due for the handles. */
+/* Does what is due for the handles, until the slice of time ends. */
 void session_watch_due(struct session *s);
 
 /* The stage has changed: gives up what the session must not wait for or hold any more. */

@@ -315,6 +315,8 @@ void session_take_lines(struct session *s) {
         s->skips = false;
         left -= (size_t)(end + 1 - at);
         at = end + 1;
+        if (clock_now_ms() >= s->slice_ends_ms)
+            break;
     }
     memmove(s->input, at, left);
     s->input_length = left;

@@ -71,6 +71,17 @@ static void note_released(struct session *s, const struct handle *h) {
     session_file_remove(handle_token_file(h), h->lock.token);
 }
 
+/* The former lock is gone. Puts h->task, the acquire that has waited for that, back at the head of
+ * the queue. */
+static void make_way(struct session *s, struct handle *h) {
+    handle_end_lock(s, h);
+    h->task->next = h->first;
+    h->first = h->task;
+    if (!h->last)
+        h->last = h->task;
+    h->task = NULL;
+}
+
 /* The store was asked again. An acquire of the same handle may wait for that: it would find the
  * lock held with our own token. */
 static void ended_again(struct session *s, struct handle *h, bool gone) {
@@ -81,8 +92,7 @@ static void ended_again(struct session *s, struct handle *h, bool gone) {
     if (gone)
         note_released(s, h);
     if (waits && (gone || now_ms >= h->kept_until_ms)) {
-        handle_end_lock(s, h);
-        handle_acquire(s, h);
+        make_way(s, h);
         return;
     }
     if (waits && now_ms < task->deadline_ms) {
@@ -144,8 +154,7 @@ static void released(struct session *s, struct handle *h, const struct store_eve
     if (task && task->verb == VERB_ACQUIRE && (task->cancelled || s->stage != SESSION_OPEN)) {
         withdrawn(s, h, gone);
     } else if (task && task->verb == VERB_ACQUIRE) { /* the former lock had to go first */
-        handle_end_lock(s, h);
-        handle_acquire(s, h);
+        make_way(s, h);
     } else if (task && task->verb == VERB_RELEASE && !gone) {
         keep(s, h, by);
     } else {

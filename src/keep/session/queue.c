@@ -64,7 +64,13 @@ static bool must_end(const struct session *s, const struct handle *h) {
 }
 
 void handle_advance(struct session *s, struct handle *h) {
+    if (h->state == HANDLE_IDLE) /* its task may begin now, or may have been cancelled */
+        timers_set(&s->timers, &h->timer, CLOCK_NEVER);
     while (h->first && is_ready(h)) {
+        if (h->state == HANDLE_IDLE && h->first->file && clock_now_ms() >= s->slice_ends_ms) {
+            timers_set(&s->timers, &h->timer, clock_now_ms());
+            return;
+        }
         h->task = h->first;
         h->first = h->task->next;
         if (!h->first)
@@ -143,7 +149,9 @@ void session_watch_due(struct session *s) {
     while ((due = timers_take_due(&s->timers, clock_now_ms())) != NULL) {
         struct handle *h = due->owner;
 
-        if (h->state == HANDLE_ACQUIRING) {
+        if (h->state == HANDLE_IDLE) {
+            handle_advance(s, h);
+        } else if (h->state == HANDLE_ACQUIRING) {
             handle_hand_out(s, h);
             handle_advance(s, h);
         } else if (h->state == HANDLE_ABANDONED) {
@@ -151,6 +159,8 @@ void session_watch_due(struct session *s) {
         } else {
             lock_watch(&h->lock);
         }
+        if (clock_now_ms() >= s->slice_ends_ms)
+            return;
     }
 }
 
