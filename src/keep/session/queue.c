@@ -93,6 +93,8 @@ static bool is_taken(const struct handle *h) {
     bool taken = h->state == HANDLE_HELD || h->state == HANDLE_CHANGING ||
                  (h->task && h->task->verb == VERB_ACQUIRE && !h->task->cancelled);
 
+    if (h->last && h->last->verb == VERB_RELEASE) /* spares the walk through a long queue */
+        return false;
     for (const struct task *task = h->first; task; task = task->next)
         if (task->verb == VERB_ACQUIRE || task->verb == VERB_RELEASE)
             taken = task->verb == VERB_ACQUIRE;
