@@ -350,3 +350,16 @@ hears() {
     # In one turn: one for an event, one for a timer, one for a line.
     cut -d '(' -f 1 calls | uniq -c | awk '$2 == "fsync" && $1 > 3 { print; exit 1 }'
 }
+
+@test "at the end of stdin, a long queue of requests does not keep a lock from its release" {
+    start_proxy
+    session -u "$PROXY_URL" --reply-timeout 16s
+    asks 0 acquired acquire -t 1h "$K"
+    rule delay 200
+    for i in {1..200}; do tell "$i" reacquire "$K"; done
+    exec {TO}>&-
+    hear 200
+    [ "$status $word" = '75 ending' ]
+    ends 0 "$SESSION"
+    is_free "$K"
+}

@@ -14,12 +14,21 @@
 
 /* ---- the queue ---- */
 
+/* Returns true if the session ends without this task. After the end of stdin, the tasks that were
+ * queued get half of the time. The other half is for the releases. */
+static bool is_too_late(const struct session *s, const struct task *task) {
+    if (s->stage == SESSION_ENDING)
+        return task->verb == VERB_ACQUIRE;
+    return s->stage == SESSION_CLOSING && task->verb != VERB_RELEASE &&
+           clock_now_ms() >= s->close_by_ms - s->set->connect->reply_timeout_ms / 2;
+}
+
 /* Begins h->task. */
 static void begin_task(struct session *s, struct handle *h) {
     bool holds = h->state == HANDLE_HELD, was_lost = h->state == HANDLE_LOST;
     struct task *task = h->task;
 
-    if (task->verb == VERB_ACQUIRE && s->stage == SESSION_ENDING) {
+    if (is_too_late(s, task)) {
         h->task = NULL;
         session_answer_word(s, task, EXIT_BUSY, "ending");
     } else if (task->verb == VERB_ACQUIRE && holds) {
