@@ -363,3 +363,21 @@ hears() {
     ends 0 "$SESSION"
     is_free "$K"
 }
+
+@test "a release that never arrived does not hide a later loss of a lock that is not renewed" {
+    start_proxy
+    for lease in '-t none' '-t 1h --no-renew'; do
+        session -u "$PROXY_URL"
+        asks 0 acquired acquire $lease "$K"
+        until_true 20 has "$PROXY/log" HGET # it watches the key, so the next request is ours
+        rule late 1
+        asks 69 unanswered release "$K"
+        # The session checks the lock twice meanwhile: that takes at most so many round trips.
+        for _ in 1 2 3 4; do asks 0 yes owned "$K"; done
+        gives 0 break --yes "$K"
+        hear '!lost'
+        asks 79 lost release "$K"
+        hangs_up 0
+        : >"$PROXY/log"
+    done
+}

@@ -274,7 +274,10 @@ void handle_hear(struct session *s, struct handle *h, const struct lock_event *e
         return;
     case LOCK_RENEWED:
         h->unconfirmed -= h->unconfirmed > 0;
-        handle_renew_by(h, h->lock.life.lease.renew_at_ms);
+        if (h->unconfirmed && (h->lock.life.expires || h->lock.ttl_ms == TTL_NONE))
+            lock_keep(&h->lock); /* no further renewal would come by itself */
+        else
+            handle_renew_by(h, h->lock.life.lease.renew_at_ms);
         return;
     case LOCK_NOT_RENEWED:
     case LOCK_ANSWERED:
