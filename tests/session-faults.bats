@@ -381,3 +381,14 @@ hears() {
         : >"$PROXY/log"
     done
 }
+
+@test "the log has a release that was refused as refused" {
+    start_server valkey
+    session -u "unix://$SOCK" --log log
+    asks 0 acquired acquire -t 1h "$K"
+    cli acl setuser default -@scripting
+    asks 77 refused release "$K"
+    [ "$(tail -n 1 log | jq -c '[.event, .status, .outcome]')" = '["release",77,"refused"]' ]
+    cli acl setuser default +@scripting
+    hangs_up 0
+}

@@ -148,7 +148,7 @@ static void released(struct session *s, struct handle *h, const struct store_eve
     bool lost = (h->was_lost || by->outcome == LOST) && !h->unconfirmed;
     struct task *task = h->task;
 
-    log_release(s, h, !gone ? EXIT_UNREACHABLE : lost ? EXIT_NOT_OWNED : EXIT_DONE);
+    log_release(s, h, !gone ? (int)by->why.status : lost ? EXIT_NOT_OWNED : EXIT_DONE);
     if (gone)
         session_file_remove(handle_token_file(h), h->lock.token);
     if (task && task->verb == VERB_ACQUIRE && (task->cancelled || s->stage != SESSION_OPEN)) {
