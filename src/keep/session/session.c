@@ -151,7 +151,7 @@ static void sleep_until_event(struct session *s) {
         s->hung_up = true;
     if (reads && sleeper_revents(&sleeper, in))
         session_read(s);
-    else if (s->stage == SESSION_ENDING && !waits && wake != WAKE_STOP)
+    else if (s->stage == SESSION_ENDING && !waits && wake != WAKE_STOP && !session_has_lines(s))
         s->input_is_empty = true;
 }
 
