@@ -79,8 +79,7 @@ static void release(const struct keeper *keeper, struct lock *lock) {
         }
         again = true;
     } while (outcome == STOPPED && keeper->told <= told && clock_now_ms() < deadline_ms);
-    event_log_of_lock(&keeper->events, "release",
-                      outcome == LOST ? EXIT_NOT_OWNED : EXIT_UNREACHABLE, lock);
+    event_log_of_lock(&keeper->events, "release", (int)why.status, lock);
     if (outcome == LOST)
         note(keeper, lock, &why);
     else
