@@ -70,6 +70,9 @@ function(vlock_add_musl_executable target directory)
     # musl's specs know no static PIE, so its start file is named here.
     target_link_options(${target} PRIVATE -specs=${VLOCK_MUSL_SPECS} -static -nostartfiles
         -Wl,-pie,--no-dynamic-linker,-z,text "${directory}/rcrt1.o" "${directory}/crti.o")
+    # See src/base/first_heap.c.
+    target_compile_definitions(${target} PRIVATE VLOCK_FIRST_HEAP)
+    target_link_options(${target} PRIVATE -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=free)
     vlock_add_inih(vlock_musl_inih -specs=${VLOCK_MUSL_SPECS})
     target_link_libraries(${target} PRIVATE vlock_musl_hiredis vlock_musl_inih "${directory}/crtn.o")
 endfunction()

@@ -45,8 +45,7 @@ static bool look_up(uid_t uid, char name[USERNAME_BYTES]) {
 }
 
 /* Keeps the name, as the note and the log both need it: to read the file twice would cost a run
- * with
- * --log 2 %. */
+ * with --log 2 %. */
 bool user_name(char *text, size_t size) {
     static char name[USERNAME_BYTES];
     static uid_t whose;
