@@ -229,7 +229,7 @@ PY
     kill -0 "$(<rooted.pid)" # it lives
     has err "$K"
     has err sleep
-    has err 'not released: part of the command is still running: the lock expires '
+    has err 'not released: part of the command is still running: the lock lapses '
     [ "$status" -eq 5 ]
     # nobody renews it any more
     until_true 30 setpriv --reuid 65534 --clear-groups "$VLOCK_BIN" -q run -n "$K" -- true
