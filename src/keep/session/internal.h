@@ -16,6 +16,7 @@ enum {
     ID_MAX_BYTES = 64,       /* of its ID */
     MOST_UNANSWERED = 65536, /* requests; beyond that stdin is not read, and the pipe fills up */
     MOST_UNREAD = 1 << 20,   /* bytes of answers: the same */
+    SLICE_MS = 10, /* for lines, and for what is due, in one turn of the loop: see session.h */
     INPUT_BYTES = 16384
 };
 
@@ -148,7 +149,7 @@ struct session {
 /* Reads from stdin, which is ready. */
 void session_read(struct session *s);
 
-/* Begins the tasks of the lines that were read, unless too many are unanswered. */
+/* Begins the tasks of the lines that were read, for SLICE_MS, unless too many are unanswered. */
 void session_take_lines(struct session *s);
 
 /* Returns true if the session can take further requests: neither too many of them nor too much of
@@ -165,7 +166,7 @@ void session_queue(struct session *s, struct task *task);
 /* A lock, or a task that asks about one, has news. */
 void session_hear(struct session *s, const struct lock_event *event);
 
-/* Does what is due for the handles, until the slice of time ends. */
+/* Does what is due for the handles, for SLICE_MS at most. */
 void session_watch_due(struct session *s);
 
 /* The stage has changed: gives up what the session must not wait for or hold any more. */

@@ -309,6 +309,7 @@ void session_take_lines(struct session *s) {
     char *at = s->input, *end;
     size_t left = s->input_length;
 
+    s->slice_ends_ms = clock_now_ms() + SLICE_MS;
     while (left && !s->quit && session_has_room(s) && (end = memchr(at, '\n', left)) != NULL) {
         if (!s->skips)
             take_line(s, at, (size_t)(end - at));

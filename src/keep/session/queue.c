@@ -157,6 +157,7 @@ void session_hear(struct session *s, const struct lock_event *event) {
 void session_watch_due(struct session *s) {
     struct timer *due;
 
+    s->slice_ends_ms = clock_now_ms() + SLICE_MS;
     while ((due = timers_take_due(&s->timers, clock_now_ms())) != NULL) {
         struct handle *h = due->owner;
 

@@ -13,7 +13,6 @@
 #include "lock/note.h"
 
 enum {
-    SLICE_MS = 10,          /* see session.h */
     SECOND_SIGNAL_MS = 100, /* from here on a second signal is not a copy of the first */
     LAST_WORDS_MS = 10000,  /* at the end, for a reader that reads nothing */
     OUTAGE_MS = 1000        /* a shorter one is not worth an event */
@@ -155,10 +154,6 @@ static void sleep_until_event(struct session *s) {
         s->input_is_empty = true;
 }
 
-static void begin_slice(struct session *s) {
-    s->slice_ends_ms = clock_now_ms() + SLICE_MS;
-}
-
 /* What the store says comes before what the program asks: after a suspend, a lock is LOST before
  * anything else happens. */
 static void serve(struct session *s) {
@@ -170,10 +165,8 @@ static void serve(struct session *s) {
             if (event.news == LOCK_LOST) /* the program must not wait for the other events */
                 session_flush(s);
         }
-        begin_slice(s);
         session_watch_due(s);
         report_outage(s);
-        begin_slice(s);
         session_take_lines(s);
         update_stage(s);
         session_flush(s);
