@@ -25,7 +25,7 @@
 #
 #   VLOCK_TEST_BUILDS  the presets to test, default "release asan"
 #   VLOCK_TEST_SERVER  "redis": Redis 7 in each place of Valkey
-#   VLOCK_TEST_JOBS    how many jobs at a time, default four for each processor: most tests wait
+#   VLOCK_TEST_JOBS    how many jobs at a time, default five for each processor: most tests wait
 #   VLOCK_TEST_LIMIT   seconds for everything after the installation, default 4800, --all: 14400.
 #                      A bound against hanging, as are those of one.sh: what could not be run by
 #                      then is named, and has failed.
@@ -282,7 +282,7 @@ done
 sort -s -rn "$results/jobs" | cut -f 2- | tr '\t' '\n' |
     env --default-signal VLOCK_TEST_BUILT="$PWD/build" TEST_MARK="$mark" \
         VLOCK_TEST_TEMPORARY="$temporary" \
-        xargs -d '\n' -r -n 4 -P "${VLOCK_TEST_JOBS:-$((4 * $(nproc)))}" \
+        xargs -d '\n' -r -n 4 -P "${VLOCK_TEST_JOBS:-$((5 * $(nproc)))}" \
         sh "$here/one.sh" "$results" &
 wait $! || :
 [ -z "$roots" ] || end_roots
