@@ -330,8 +330,23 @@ hears() {
     is_free "$K"
 }
 
+# on_slow_disk DELAY ARG...: a session whose calls of fsync(2) return late: DELAY is in microseconds, as
+# strace takes it. These calls, and those that sleep, are in the file `calls`.
+on_slow_disk() {
+    ASAN_OPTIONS=${ASAN_OPTIONS-}:detect_leaks=0 strace -o calls -e 'trace=fsync,/poll$' \
+        -e "inject=fsync:delay_exit=$1" "$VLOCK_BIN" session --reply-timeout 60s "${@:2}" 3>&-
+}
+
+@test "at the end of stdin, an acquire whose token file is not written yet still succeeds" {
+    strace -o /dev/null true || skip 'nothing can be traced here'
+    for i in 1 2 3 4; do echo "$i acquire --token-file f$i $K-$i"; done >requests
+    on_slow_disk 20000:when=5+ -u "local:$PWD/locks" <requests >out
+    [ "$(grep -c ' 0 acquired ' out)" = 4 ]
+}
+
 # strace makes each wait for the disk longer than a slice of the loop. Only the order of calls counts.
 @test "the session returns to its loop after each token file on a slow disk" {
+    strace -o /dev/null true || skip 'nothing can be traced here'
     for i in {1..8}; do
         echo "a$i acquire --token-file f$i $K-$i"
     done >requests
@@ -339,8 +354,7 @@ hears() {
         printf '%s\n' "r$i release $K-$i" "b$i acquire --token-file f$i $K-$i"
     done >>requests
     mkfifo to
-    ASAN_OPTIONS=${ASAN_OPTIONS-}:detect_leaks=0 strace -o calls -e 'trace=fsync,/poll$' \
-        -e inject=fsync:delay_exit=20000 "$VLOCK_BIN" session --reply-timeout 60s <to >out 3>&- &
+    on_slow_disk 20000 <to >out 3>&- &
     exec {TO}>to
     cat requests >&"$TO"
     until_true 20 eval '[ "$(grep -c " 0 acquired " out)" = 16 ]'

@@ -157,8 +157,10 @@ void handle_hand_out(struct session *s, struct handle *h) {
     struct task *task = h->task;
     enum outcome outcome = session_file_publish(task, h->lock.token, h->lock.fence, &why);
 
+    if (!task->file_by_ms)
+        task->file_by_ms = clock_after(clock_now_ms(), s->set->connect->reply_timeout_ms);
     /* Another vlock is just releasing the lock that F was for. */
-    if (outcome == PENDING && clock_now_ms() < task->deadline_ms) {
+    if (outcome == PENDING && clock_now_ms() < task->file_by_ms) {
         timers_set(&s->timers, &h->timer, clock_now_ms() + TOKENFILE_BUSY_MS);
         return;
     }
@@ -190,25 +192,30 @@ void handle_acquired(struct session *s, struct handle *h) {
         return;
     }
     spread_renewals(h);
-    h->task->deadline_ms =
-        clock_after(now_ms, s->set->connect->reply_timeout_ms); /* for its file */
     if (h->task->draft)
         timers_set(&s->timers, &h->timer, now_ms);
     else
         handle_hand_out(s, h);
 }
 
+static bool is_granted(const struct handle *h) {
+    return h->lock.life.state == LIFE_HELD || h->lock.life.state == LIFE_RENEWING;
+}
+
 void handle_undo(struct session *s, struct handle *h) {
-    if (h->lock.life.state == LIFE_HELD || h->lock.life.state == LIFE_RENEWING)
+    if (is_granted(h))
         handle_release(s, h); /* only its token file is missing */
     else
         lock_cancel(&h->lock);
 }
 
 void handle_stop_waiting(struct session *s, struct handle *h) {
-    /* At the end of stdin, what was just asked for is still answered: see handle_waits(). */
-    if (h->state == HANDLE_ACQUIRING &&
-        (h->lock.life.state != LIFE_ASKING || s->stage == SESSION_ENDING))
+    /* At the end of stdin, what was just asked for is still answered: see handle_waits(). So is a
+     * lock whose token file only waits its turn. */
+    bool goes_on =
+        h->lock.life.state == LIFE_ASKING || (is_granted(h) && h->task && !h->task->file_by_ms);
+
+    if (h->state == HANDLE_ACQUIRING && (!goes_on || s->stage == SESSION_ENDING))
         handle_undo(s, h);
 }
 

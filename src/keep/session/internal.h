@@ -51,6 +51,7 @@ struct task {
     int64_t begun_ms; /* acquire: when it was asked for, ... */
     unsigned place;   /* ... and the place in the queue that it began with; 0: none */
     int64_t deadline_ms;    /* acquire, wait: the end of the wait; 0: do not wait; CLOCK_NEVER */
+    int64_t file_by_ms;     /* acquire: how long to wait for a busy token file; 0: not tried yet */
     struct task *canceller; /* the `cancel` that is answered once this task is */
     struct answer *seen;    /* the last answer about the holder, or NULL */
     struct query *query;    /* owned, locked, status, wait: the request to the store */

@@ -163,6 +163,8 @@ void session_watch_due(struct session *s) {
 
         if (h->state == HANDLE_IDLE) {
             handle_advance(s, h);
+        } else if (h->state == HANDLE_ACQUIRING && is_too_late(s, h->task)) {
+            handle_undo(s, h);
         } else if (h->state == HANDLE_ACQUIRING) {
             handle_hand_out(s, h);
             handle_advance(s, h);
