@@ -344,6 +344,14 @@ on_slow_disk() {
     [ "$(grep -c ' 0 acquired ' out)" = 4 ]
 }
 
+@test "a lease that ends while its token file is written is not acquired" {
+    strace -o /dev/null true || skip 'nothing can be traced here'
+    on_slow_disk 2100000:when=2 <<<"1 acquire -t 2s --token-file f $K" >out
+    [ "$(<out)" = "1 79 not-owned - - $K" ]
+    [ ! -e f ]
+    is_free "$K"
+}
+
 # strace makes each wait for the disk longer than a slice of the loop. Only the order of calls counts.
 @test "the session returns to its loop after each token file on a slow disk" {
     strace -o /dev/null true || skip 'nothing can be traced here'

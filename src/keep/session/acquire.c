@@ -152,6 +152,12 @@ void handle_log_acquire(const struct session *s, const struct handle *h, const s
     event_log_write(&s->set->events, &entry);
 }
 
+/* Returns true if the program must not be told any more that it has the lock. */
+static bool is_stale(const struct handle *h) {
+    return h->lock.ttl_ms >= LOCK_LEAST_CHECKED_MS &&
+           clock_now_ms() >= life_trusted_ms(&h->lock.life);
+}
+
 void handle_hand_out(struct session *s, struct handle *h) {
     struct error why = {0};
     struct task *task = h->task;
@@ -164,6 +170,9 @@ void handle_hand_out(struct session *s, struct handle *h) {
         timers_set(&s->timers, &h->timer, clock_now_ms() + TOKENFILE_BUSY_MS);
         return;
     }
+    if (outcome == DONE && task->file && is_stale(h))
+        outcome = error_set(&why, LOST, EXIT_NOT_OWNED,
+                            "the lease expired while its token file was written: use a longer -t");
     h->state = HANDLE_HELD;
     if (outcome != DONE) {
         handle_log_acquire(s, h, task, FAILED, (int)why.status);
@@ -184,16 +193,15 @@ void handle_hand_out(struct session *s, struct handle *h) {
 }
 
 void handle_acquired(struct session *s, struct handle *h) {
-    int64_t now_ms = clock_now_ms();
-
-    /* This process was stopped, and may not have the lock any more: asks again. */
-    if (h->lock.ttl_ms >= LOCK_LEAST_CHECKED_MS && now_ms >= life_trusted_ms(&h->lock.life)) {
+    /* This process was held up, and may not have the lock any more: asks again. */
+    if (is_stale(h) || h->lock.life.state == LIFE_LOST) {
+        timers_set(&s->timers, &h->timer, CLOCK_NEVER);
         lock_acquire_again(&h->lock, h->task->deadline_ms);
         return;
     }
     spread_renewals(h);
-    if (h->task->draft)
-        timers_set(&s->timers, &h->timer, now_ms);
+    if (h->task->draft && h->lock.ttl_ms >= LOCK_LEAST_CHECKED_MS) /* a shorter lease cannot wait */
+        timers_set(&s->timers, &h->timer, clock_now_ms());
     else
         handle_hand_out(s, h);
 }

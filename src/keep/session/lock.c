@@ -158,7 +158,7 @@ static void released(struct session *s, struct handle *h, const struct store_eve
     } else if (task && task->verb == VERB_RELEASE && !gone) {
         keep(s, h, by);
     } else {
-        s->lost = s->lost || (!task && lost && !h->was_lost);
+        s->lost = s->lost || (!task && lost && !h->was_lost && h->lock.fence);
         if (task && task->verb == VERB_RELEASE) {
             handle_answer(s, h, lost ? EXIT_NOT_OWNED : EXIT_DONE, lost ? "lost" : "released", 0);
         } else if (task) {
@@ -260,7 +260,9 @@ void handle_hear(struct session *s, struct handle *h, const struct lock_event *e
             withdrawn(s, h, event->by.outcome == DONE);
         return;
     case LOCK_LOST:
-        if (h->state != HANDLE_LOST)
+        if (h->state == HANDLE_ACQUIRING) /* the program was never told that it has the lock */
+            handle_acquired(s, h);
+        else if (h->state != HANDLE_LOST)
             lost(s, h, &event->by);
         return;
     case LOCK_RELEASED:
