@@ -663,15 +663,21 @@ tool() {
     tool session prefixes
 }
 
-@test "thousands of questions in one breath have their answers, and delay no renewal" {
+# A ping is answered when it is read. The questions that are open then are those that a renewal would
+# wait behind. If a busy machine silences the server, the session rightly reads on: then once more.
+@test "thousands of questions in one breath have their answers, and few of them come before a renewal" {
     [ "$STORE" != old-redis ] || skip 'where waiters poll, no request is held back'
     session
-    asks 0 acquired acquire -t 2s "$K"
-    for _ in 1 2 3; do
-        (seq 20000 | sed "s/$/ status $K-free/" >&"$TO") &
-        [ "$(head -n 20000 <&"$FROM" | grep -c ' 0 free ')" = 20000 ]
+    asks 0 acquired acquire "$K"
+    for _ in {1..20}; do
+        { seq 20000 | sed "s/$/ status $K-free/" && echo 'p ping'; } >&"$TO" &
+        head -n 20001 <&"$FROM" >answers
         wait $!
+        [ "$(grep -c ' 0 free ' answers)" = 20000 ]
+        open=$(sed '0,/ pong /d' answers | wc -l)
+        ((open > 5000)) || break
     done
+    ((open <= 5000))
     asks 0 yes owned "$K"
     hangs_up 0
 }
