@@ -262,9 +262,9 @@ export VLOCK_TEST_DEADLINE=$(($(date +%s) + limit))
 unset VLOCK_TEST_FULL
 [ -z "$full" ] || export VLOCK_TEST_FULL=yes
 builds=${VLOCK_TEST_BUILDS:-release asan}
+[ -z "$roots" ] || begin_roots
 [ $# -gt 0 ] || [ -z "$full" ] || step "clang builds it without a warning" build_with_clang || :
 [ $# -gt 0 ] || [ -z "$full" ] || step "libFuzzer finds no fault" fuzz || :
-[ -z "$roots" ] || begin_roots
 : >"$results/jobs"
 for build in $builds; do
     step "gcc builds $build without a warning" build "$build" || continue
