@@ -48,7 +48,16 @@ all_gone() {
 }
 
 # nothing_left: no process has inherited anything of the vlock last started, nor is of its family.
-nothing_left() { flock -n "${ALIVE:-alive}" true && { [ ! -d family ] || all_gone; }; }
+# A killed process needs a processor to exit. If it gets none before the lease ends, vlock names it and
+# returns. It must then go without anybody's help.
+nothing_left() {
+    if has err 'the lease could not be renewed' && has err 'could not be stopped'; then
+        until_true 3 nothing_lives
+    else
+        nothing_lives
+    fi
+}
+nothing_lives() { flock -n "${ALIVE:-alive}" true && { [ ! -d family ] || all_gone; }; }
 
 # next_in_line: queues for $K, and looks at once when it gets it whether anything of the family is
 # still there; what it found is in `next`: "nothing", or who lives.
