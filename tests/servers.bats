@@ -45,10 +45,16 @@ two_servers() {
     PORT=$OLD
 }
 
+# replicated: the replica has all that was written. WAIT only waits until the last write of its own
+# connection.
+replicated() {
+    [ "$(printf '%s\n' 'set last 1' 'del last' 'wait 1 0' | at "$OLD" | tail -n 1)" = 1 ]
+}
+
 # fail_over: the replica is the primary from now on, and new connections are led there. Those to
 # the old one stay.
 fail_over() {
-    [ "$(at "$OLD" wait 1 0)" = 1 ]
+    replicated
     echo "$NEW" >"$BETWEEN/primary"
     at "$NEW" replicaof no one
     at "$OLD" replicaof 127.0.0.1 "$NEW"
@@ -115,7 +121,7 @@ renewed_at() { at "$1" info commandstats | grep -q '^cmdstat_pexpire:'; }
 @test "a replica is refused by every verb, with 77" {
     two_servers
     take -u "redis://127.0.0.1:$OLD" -t 10m "$K"
-    [ "$(at "$OLD" wait 1 0)" = 1 ]
+    replicated
     export VLOCK_URL=redis://127.0.0.1:$NEW
     token=(--token "$TOKEN")
     for words in 'acquire -n' 'acquire -w 1h' 'run -n' 'status' 'status --json' 'locked' 'wait -w 1h'; do
@@ -146,7 +152,7 @@ renewed_at() { at "$1" info commandstats | grep -q '^cmdstat_pexpire:'; }
         [ "$(at "$NEW" exists "$K")" = 0 ]
     done
     take -u "redis://127.0.0.1:$OLD" -t 10m "$K"
-    [ "$(at "$OLD" wait 1 0)" = 1 ]
+    replicated
     gives 77 owned --token "$TOKEN" "$K"
     gives 77 reacquire -t 1h --token "$TOKEN" "$K"
 }
@@ -158,7 +164,7 @@ renewed_at() { at "$1" info commandstats | grep -q '^cmdstat_pexpire:'; }
     export VLOCK_URL=redis://127.0.0.1:$OLD
     take -t 10m "$K"
     id=$(at "$OLD" hget "$(beside "$K" fence)" grant)
-    [ "$(at "$OLD" wait 1 0)" = 1 ]
+    replicated
     for name in acquire confirm withdraw release break extend reset renew recover; do
         for token in "$TOKEN" another; do
             said=$(at "$NEW" eval "$(joined $name)" 5 "$K" "$(beside "$K" fence)" \
