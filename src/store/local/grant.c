@@ -25,7 +25,8 @@ void local_grant_show_life(struct local_step *step) {
     const struct store *store = &step->store->base;
     bool shown = lockfile_shows_life(step->file, step->record.fence);
 
-    if (!step->request->alive || !lockfile_show_life(step->file, step->record.fence))
+    if (!step->request->alive ||
+        !lockfile_show_life(step->file, &step->store->dir, step->record.fence))
         return;
     if (!shown && store->share && !store->share(store->share_arg, step->file->living)) {
         lockfile_hide_life(step->file);

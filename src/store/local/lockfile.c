@@ -19,6 +19,7 @@
 #include "store/local/record.h"
 
 enum {
+    BY_NAME = O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC, /* anything may have the name */
     OPEN_TRIES = 100, /* each lost to a process that removed or made the file at that moment */
     YIELDS = 16,
     STEP_MAX_MS = 16,
@@ -87,6 +88,10 @@ void lockfile_close_data(struct lockfile *file) {
     file->read_only = false;
 }
 
+static bool is_same(const struct lockfile *file, const struct stat *status) {
+    return status->st_dev == file->device && status->st_ino == file->inode;
+}
+
 /* Looks at what was opened under the lock's name. */
 static enum outcome check_file(struct lockfile *file, const struct directory *dir,
                                struct error *why) {
@@ -95,7 +100,7 @@ static enum outcome check_file(struct lockfile *file, const struct directory *di
     if (fstat(file->fd, &status) != 0)
         return error_set(why, FAILED, EXIT_SYSTEM, "cannot examine '%s/%s': %s", dir->path,
                          file->name, strerror(errno));
-    if (status.st_dev != file->device || status.st_ino != file->inode)
+    if (!is_same(file, &status))
         lockfile_hide_life(file); /* the byte was another file's */
     file->device = status.st_dev;
     file->inode = status.st_ino;
@@ -116,7 +121,7 @@ static enum standing look_up(const struct lockfile *file, const struct directory
     int reason;
 
     if (fstatat(dir->fd, file->name, &status, AT_SYMLINK_NOFOLLOW) == 0)
-        return status.st_dev == file->device && status.st_ino == file->inode ? STANDS : GONE;
+        return is_same(file, &status) ? STANDS : GONE;
     reason = errno;
     if (reason == ENOENT ||
         (fstat(file->fd >= 0 ? file->fd : file->living, &status) == 0 && status.st_nlink == 0))
@@ -146,13 +151,12 @@ static enum outcome open_living(struct lockfile *file, const struct directory *d
 /* Opens what stands under the lock's name; DONE with file->fd < 0 if nothing does. */
 static enum outcome open_existing(struct lockfile *file, const struct directory *dir,
                                   enum lockfile_need need, struct error *why) {
-    const int flags = O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC;
     enum outcome outcome;
 
     file->read_only = false;
-    file->fd = openat(dir->fd, file->name, O_RDWR | flags);
+    file->fd = openat(dir->fd, file->name, O_RDWR | BY_NAME);
     if (file->fd < 0 && need == LOCKFILE_LOOK && (errno == EACCES || errno == EROFS)) {
-        file->fd = openat(dir->fd, file->name, O_RDONLY | flags);
+        file->fd = openat(dir->fd, file->name, O_RDONLY | BY_NAME);
         file->read_only = true;
     }
     if (file->fd < 0 && errno == ENOENT) {
@@ -325,15 +329,28 @@ static bool is_to_spare(int fd) {
     return (rlim_t)fd + spare < most.rlim_cur;
 }
 
-bool lockfile_show_life(struct lockfile *file, uint64_t fence) {
-    struct flock byte = byte_of(fence, F_RDLCK);
+/* Returns another open file description of the open file, or -1. Tries the name first: the way
+ * through /proc costs a run 2 %. */
+static int open_again(const struct lockfile *file, const struct directory *dir) {
+    int fd = openat(dir->fd, file->name, O_RDONLY | BY_NAME);
     char path[FILE_FD_PATH_BYTES];
+    struct stat status;
+
+    if (fd >= 0 && fstat(fd, &status) == 0 && is_same(file, &status))
+        return fd;
+    if (fd >= 0)
+        close(fd);
+    file_fd_path(path, file->fd);
+    return open(path, O_RDONLY | O_NOCTTY | O_CLOEXEC);
+}
+
+bool lockfile_show_life(struct lockfile *file, const struct directory *dir, uint64_t fence) {
+    struct flock byte = byte_of(fence, F_RDLCK);
 
     if (lockfile_shows_life(file, fence))
         return true;
     lockfile_hide_life(file);
-    file_fd_path(path, file->fd);
-    file->living = open(path, O_RDONLY | O_NOCTTY | O_CLOEXEC);
+    file->living = open_again(file, dir);
     if (file->living < 0)
         return false;
     file->fence_shown = fence;

@@ -105,7 +105,7 @@ bool lockfile_is_gone(const struct lockfile *file, const struct directory *dir);
  * file->living, this shows that the holder with `fence` lives. Returns false if the kernel has no
  * lock or no descriptor for us. lockfile_hide_life() ends it for all of them, lockfile_close() for
  * this process alone. */
-bool lockfile_show_life(struct lockfile *file, uint64_t fence);
+bool lockfile_show_life(struct lockfile *file, const struct directory *dir, uint64_t fence);
 void lockfile_hide_life(struct lockfile *file);
 
 /* Returns true if this process shows now that the holder with `fence` lives. */
