@@ -10,9 +10,10 @@
 #include "base/clock.h"
 #include "base/text.h"
 
-#define VERSION   TOKEN_FORM ":"
-#define HOST_KEEP "._-"
-#define NOTE_KEEP "._-/+@,"
+#define VERSION    TOKEN_FORM ":"
+#define HEX_DIGITS "0123456789abcdef"
+#define HOST_KEEP  "._-"
+#define NOTE_KEEP  "._-/+@,"
 
 enum {
     RANDOM_BYTES = 16,
@@ -39,8 +40,11 @@ static enum outcome random_digits(char digits[RANDOM_DIGITS + 1], struct error *
     if (got != (ssize_t)sizeof bytes)
         return error_set(why, FAILED, EXIT_SYSTEM, "the kernel gives no random bits: %s",
                          got < 0 ? strerror(errno) : "too few");
-    for (size_t i = 0; i < sizeof bytes; i++)
-        snprintf(digits + 2 * i, 3, "%02x", bytes[i]);
+    for (size_t i = 0; i < sizeof bytes; i++) {
+        digits[2 * i] = HEX_DIGITS[bytes[i] >> 4];
+        digits[2 * i + 1] = HEX_DIGITS[bytes[i] & 0xf];
+    }
+    digits[RANDOM_DIGITS] = '\0';
     return DONE;
 }
 
@@ -164,7 +168,7 @@ static bool take_parts(const char *token, struct parts *parts) {
         return false;
     token += strlen(VERSION);
     if (!take_text(&token, ':', parts->random, sizeof parts->random) ||
-        strspn(parts->random, "0123456789abcdef") != RANDOM_DIGITS ||
+        strspn(parts->random, HEX_DIGITS) != RANDOM_DIGITS ||
         !take_number(&token, &parts->holder.made_ms) || !take_number(&token, &pid) || pid < 1 ||
         pid > INT32_MAX)
         return false;
