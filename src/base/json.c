@@ -1,4 +1,4 @@
-/* json.c - writes JSON strings. */
+/* json.c - writes JSON strings and flat objects. */
 #include "base/json.h"
 
 #include <stdint.h>
@@ -6,7 +6,15 @@
 
 #include "base/text.h"
 
-enum { REPLACEMENT = 0xfffd, CHARACTER_BYTES = 13 };
+enum {
+    REPLACEMENT = 0xfffd,
+    CHARACTER_BYTES = 13,
+    SPARE_BYTES = 32 /* more than any number or character, with the punctuation around it */
+};
+
+static bool is_plain(uint32_t point) {
+    return point >= 0x20 && point < 0x7f && point != '"' && point != '\\';
+}
 
 /* Writes the character at *at, escaped if need be, and moves *at behind it. Returns how many bytes
  * it has become. */
@@ -15,7 +23,7 @@ static size_t write_one(char to[CHARACTER_BYTES], const unsigned char **at) {
     uint32_t point = length ? text_code_point(*at, length) : REPLACEMENT;
 
     *at += length ? length : 1;
-    if (point >= 0x20 && point < 0x7f && point != '"' && point != '\\') {
+    if (is_plain(point)) {
         *to = (char)point;
         return 1;
     }
@@ -52,11 +60,42 @@ size_t json_write(char *to, size_t size, const char *text) {
         return strlen("null");
     }
     to[used++] = '"';
+    while (is_plain(*at) && used + sizeof "\"" < size) /* most texts need no more than this */
+        to[used++] = (char)*at++;
     while (*at && used + (length = write_one(one, &at)) + sizeof "\"" <= size) {
         memcpy(to + used, one, length);
         used += length;
     }
     to[used++] = '"';
     to[used] = '\0';
+    return used;
+}
+
+static size_t write_number(char *to, int64_t number) {
+    if (number >= 0)
+        return text_decimal(to, (uint64_t)number);
+    *to = '-';
+    return 1 + text_decimal(to + 1, -(uint64_t)number);
+}
+
+size_t json_line(char *to, size_t size, const struct json_member *members) {
+    size_t used = 0;
+
+    for (const struct json_member *m = members; m->name; m++) {
+        if (size - used < m->name_length + SPARE_BYTES)
+            return 0;
+        to[used++] = m == members ? '{' : ',';
+        to[used++] = '"';
+        memcpy(to + used, m->name, m->name_length);
+        used += m->name_length;
+        to[used++] = '"';
+        to[used++] = ':';
+        used += m->is_number ? write_number(to + used, m->number)
+                             : json_write(to + used, size - used, m->text);
+    }
+    if (size - used < SPARE_BYTES) /* the last text may have been cut */
+        return 0;
+    to[used++] = '}';
+    to[used++] = '\n';
     return used;
 }

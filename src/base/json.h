@@ -5,7 +5,9 @@
 #ifndef VLOCK_BASE_JSON_H
 #define VLOCK_BASE_JSON_H
 
+#include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 #include <stdio.h>
 
 /* Writes `text` to `to` as a JSON string, or null if `text` is NULL. */
@@ -16,5 +18,19 @@ void json_string(FILE *to, const char *text);
  * Returns the length. */
 enum { JSON_LEAST_BYTES = 5 };
 size_t json_write(char *to, size_t size, const char *text);
+
+/* A member of a flat object. A list of them ends with one whose `name` is NULL. */
+struct json_member {
+    const char *name; /* needs no escapes */
+    size_t name_length;
+    const char *text; /* the value, unless it is a number; NULL: null */
+    bool is_number;
+    int64_t number;
+};
+
+/* Writes `members`, at least one, as one object and a newline, without a NUL. Returns the length; 0
+ * if `size` bytes may be too few. It does not use stdio, which would cost a run with --log another
+ * 1 %. */
+size_t json_line(char *to, size_t size, const struct json_member *members);
 
 #endif

@@ -1,9 +1,11 @@
 /* json_test.c - any bytes as a JSON string. What must hold:
  *
  *   - the string is printable ASCII between quotes, with escapes that every parser knows;
- *   - both functions write the same; one that has too little room writes the beginning. */
+ *   - both functions write the same; one that has too little room writes the beginning;
+ *   - a line is written whole, or refused. */
 #include "base/json.h"
 
+#include <inttypes.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
@@ -35,6 +37,36 @@ static bool is_string(const char *s) {
     return strcmp(s, "\"") == 0;
 }
 
+/* Tries the sizes around what the line needs, and the smallest ones. `string` is `text` as JSON. */
+static void take_line(const char *text, const char *string, int64_t number) {
+    const struct json_member members[] = {
+        {.name = "a", .name_length = 1, .text = text},
+        {.name = "number", .name_length = 6, .is_number = true, .number = number},
+        {.name = "none", .name_length = 4},
+        {.name = "z", .name_length = 1, .text = text},
+        {.name = NULL}};
+    enum { AROUND = 48 };
+    char *wanted = NULL;
+    size_t length;
+
+    if (asprintf(&wanted, "{\"a\":%s,\"number\":%" PRId64 ",\"none\":null,\"z\":%s}\n", string,
+                 number, string) < 0)
+        abort();
+    length = strlen(wanted);
+    for (size_t size = 1; size <= length + AROUND; size++) {
+        char *line = malloc(size);
+        size_t written = json_line(line, size, members);
+
+        if (written ? written != length || memcmp(line, wanted, length) != 0
+                    : size == length + AROUND)
+            wrong = "a line is wrong, or refused although there is room";
+        free(line);
+        if (size == AROUND && length > 2 * AROUND)
+            size = length - AROUND;
+    }
+    free(wanted);
+}
+
 static void take(const char *bytes, size_t length) {
     char *text = strndup(bytes, length), *whole = NULL, *part;
     size_t size = 0, room = length % 97 + JSON_LEAST_BYTES;
@@ -55,6 +87,7 @@ static void take(const char *bytes, size_t length) {
         strncmp(part, whole, strlen(part) - 1) != 0)
         wrong = "a part of the string is malformed";
     free(part);
+    take_line(text, whole, length % 2 ? INT64_MIN : (int64_t)length);
     free(whole);
     free(text);
 }
