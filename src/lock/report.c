@@ -15,16 +15,36 @@ unsigned report_listed(const struct answer *answer, const struct waiter *waiters
     return count;
 }
 
-void report_instant(FILE *to, int64_t wall_ms) {
+/* Writes the last `width` digits of `number`, and `behind`. Returns where they end. */
+static char *put_digits(char *to, int width, int number, char behind) {
+    for (int i = width - 1; i >= 0; i--, number /= 10)
+        to[i] = (char)('0' + number % 10);
+    to[width] = behind;
+    return to + width + 1;
+}
+
+const char *report_instant_text(char text[REPORT_INSTANT_BYTES], int64_t wall_ms) {
     time_t seconds = (time_t)(wall_ms / 1000);
-    char text[HOLDER_WHEN_BYTES];
+    char *to = text;
     struct tm utc;
 
-    if (wall_ms > 0 && gmtime_r(&seconds, &utc) && utc.tm_year < 9999 - 1900 &&
-        strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &utc))
-        fprintf(to, "\"%s.%03dZ\"", text, (int)(wall_ms % 1000));
-    else
-        fputs("null", to);
+    if (wall_ms <= 0 || !gmtime_r(&seconds, &utc) || utc.tm_year >= 9999 - 1900)
+        return NULL;
+    to = put_digits(to, 4, utc.tm_year + 1900, '-');
+    to = put_digits(to, 2, utc.tm_mon + 1, '-');
+    to = put_digits(to, 2, utc.tm_mday, 'T');
+    to = put_digits(to, 2, utc.tm_hour, ':');
+    to = put_digits(to, 2, utc.tm_min, ':');
+    to = put_digits(to, 2, utc.tm_sec, '.');
+    to = put_digits(to, 3, (int)(wall_ms % 1000), 'Z');
+    *to = '\0';
+    return text;
+}
+
+void report_instant(FILE *to, int64_t wall_ms) {
+    char text[REPORT_INSTANT_BYTES];
+
+    json_string(to, report_instant_text(text, wall_ms));
 }
 
 /* Prints one process: {"vlock":...,"host":...,"pid":...,"note":...,"token":...,"since":...}. */

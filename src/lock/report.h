@@ -28,6 +28,10 @@ struct report {
 /* Writes an instant of the wall clock as RFC 3339 has it, in UTC; null if it is 0 or no date. */
 void report_instant(FILE *to, int64_t wall_ms);
 
+/* Does the same in memory, without quotes. Returns `text`, or NULL in place of null. */
+enum { REPORT_INSTANT_BYTES = sizeof "2026-01-31T23:59:59.999Z" };
+const char *report_instant_text(char text[REPORT_INSTANT_BYTES], int64_t wall_ms);
+
 /* Writes the object, without a line feed. */
 void report_lock(FILE *to, const struct report *report);
 
