@@ -37,9 +37,8 @@ enum {
 struct run {
     struct acquisition acq;
     struct run_options options;
-    struct tree *tree;      /* the command's, seen from GUARD */
-    struct tree *inherited; /* the same, seen from FRONT once GUARD is dead */
-    int proc;               /* /proc, from tree_find_proc() */
+    struct tree *tree;  /* the command's: GUARD's descendants, or FRONT's once GUARD is dead */
+    int proc;           /* /proc, from tree_find_proc() */
     bool borrowed;      /* --reenter: the lock belongs to a command around us, which releases it */
     bool lost;          /* the lock was not ours any more when it was to be released */
     int64_t hold_until; /* --hold-for: CLOCK_BOOTTIME ms, 0: not */
@@ -317,7 +316,7 @@ static int clean_up(struct run *run, const struct guard_told *told) {
                               .lock = &run->acq.lock,
                               .ours = !run->ctx.options->value[OPT_TOKEN],
                               .borrowed = run->borrowed,
-                              .tree = run->inherited};
+                              .tree = run->tree};
 
     acquisition_bind(&run->acq, &run->ctx);
     run->acq.lock.life.lease.ends_ms =
@@ -342,7 +341,7 @@ _Noreturn static void conclude(struct run *run, const struct guard_told *told) {
 int cmd_run(const struct options *options, const struct child_found *found) {
     /* These are large and seldom used whole. On the stack, each of their pages would be touched. */
     static struct run run;
-    static struct tree of_guard, of_front;
+    static struct tree tree;
     const struct guard_told *told = NULL;
     struct guard_job job = {.work = guard_work_of,
                             .arg = &run,
@@ -353,13 +352,12 @@ int cmd_run(const struct options *options, const struct child_found *found) {
     enum outcome outcome;
 
     run.acq.conflict = EXIT_BUSY;
-    run.tree = &of_guard;
-    run.inherited = &of_front;
+    run.tree = &tree;
     outcome = context_open(&run.ctx, options, found, true, &why);
     if (outcome == DONE)
         outcome = settle(&run, &why);
     if (outcome == DONE) {
-        tree_init(run.inherited, run.proc);
+        tree_init(run.tree, run.proc);
         job.keeps = store_shows_life(run.ctx.store);
         outcome = guard_run(&run.ctx.loop, &job, &told, &why);
     }
