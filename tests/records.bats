@@ -219,6 +219,12 @@ logged() { tail -n 1 log | jq -e "$1" >/dev/null || { tail -n 1 log; return 1; }
     jq -se 'any(.event == "run" and .status == 137 and .outcome == "stopped")' log
 }
 
+@test "a long line is whole" {
+    name=$(printf '\x80%.0s' {1..512})
+    gives 127 run --log log "$name" -- "$(printf '"%.0s' {1..200})"
+    logged '.name == "\ufffd" * 512 and .key == .name and .command == "\"" * 200'
+}
+
 @test "a log that cannot be written is a warning, and changes no status" {
     for log in /dev/full none/log .; do
         gives 3 run --log $log "$K" -- sh -c 'exit 3'

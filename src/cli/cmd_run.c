@@ -268,18 +268,26 @@ static const char *outcome_of(const struct run *run, enum outcome outcome, int s
     return s->timed_out || child_end_signal(&s->child) ? "stopped" : "done";
 }
 
-static void log_end(const struct run *run, enum outcome outcome, int status) {
+/* Fills in what is known before the command ends. */
+static void log_begin(const struct run *run, struct log_entry *entry) {
     const char *command = run->ctx.options->run[0], *slash = strrchr(command, '/');
-    struct log_entry entry = {.event = "run",
-                              .status = status,
-                              .outcome = outcome_of(run, outcome, status),
-                              .hold_ms = -1,
-                              .command = slash ? slash + 1 : command};
 
-    acquisition_log(&run->acq, &entry);
-    if (entry.fence && !run->borrowed)
-        entry.hold_ms = clock_now_ms() - run->acq.taken_ms;
-    context_log(&run->ctx, &entry);
+    *entry = (struct log_entry){.event = "run",
+                                .token = run->acq.lock.token,
+                                .hold_ms = -1,
+                                .command = slash ? slash + 1 : command};
+    if (settings_value(run->ctx.options, OPT_LOG))
+        log_entry_identify(entry);
+}
+
+static void log_end(const struct run *run, struct log_entry *entry, enum outcome outcome,
+                    int status) {
+    acquisition_log(&run->acq, entry);
+    entry->status = status;
+    entry->outcome = outcome_of(run, outcome, status);
+    if (entry->fence && !run->borrowed)
+        entry->hold_ms = clock_now_ms() - run->acq.taken_ms;
+    context_log(&run->ctx, entry);
 }
 
 /* ---- the two processes ---- */
@@ -287,6 +295,7 @@ static void log_end(const struct run *run, enum outcome outcome, int status) {
 /* In GUARD. */
 static int guard_work_of(struct guard *guard, void *arg) {
     struct run *run = arg;
+    struct log_entry entry;
     struct error why = {0};
     enum outcome outcome;
     int status;
@@ -296,6 +305,7 @@ static int guard_work_of(struct guard *guard, void *arg) {
     outcome = take(run, guard, &why);
     if (outcome == DONE)
         outcome = start(run, guard, &why);
+    log_begin(run, &entry);
     if (outcome != DONE) {
         status = acquisition_status(&run->acq, &run->ctx, outcome, &why);
         guard_told(guard)->signo = outcome == STOPPED ? run->acq.interrupt.signo : 0;
@@ -304,7 +314,7 @@ static int guard_work_of(struct guard *guard, void *arg) {
         loop_take_signals(&run->ctx.loop, NULL, NULL, &why); /* no signal stops the release */
         status = finish(run, guard);
     }
-    log_end(run, outcome, status);
+    log_end(run, &entry, outcome, status);
     return status;
 }
 
@@ -329,9 +339,12 @@ static int clean_up(struct run *run, const struct guard_told *told) {
 /* In FRONT: ends vlock with the status of the run. */
 _Noreturn static void conclude(struct run *run, const struct guard_told *told) {
     int status = told->ended ? told->status : clean_up(run, told);
+    struct log_entry entry;
 
-    if (!told->ended) /* FRONT knows little more than that */
-        log_end(run, DONE, status);
+    if (!told->ended) { /* FRONT knows little more than that */
+        log_begin(run, &entry);
+        log_end(run, &entry, DONE, status);
+    }
     if ((told->ended || told->over) && told->signo == SIGINT)
         interrupt_die(status, run->ctx.found, &run->ctx.loop);
     /* The kernel closes and frees everything faster than we can. */

@@ -11,9 +11,7 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "base/json.h"
-#include "base/username.h"
 #include "lock/report.h"
-#include "lock/token.h"
 
 void log_entry_of_lock(struct log_entry *entry, const struct lock *lock) {
     entry->name = lock->name;
@@ -22,6 +20,15 @@ void log_entry_of_lock(struct log_entry *entry, const struct lock *lock) {
     entry->ttl_ms = lock->ttl_ms;
     entry->life = &lock->life;
     entry->fence = lock->fence;
+}
+
+void log_entry_identify(struct log_entry *entry) {
+    /* A token that the user has chosen does not tell its holder. */
+    if (!entry->token || !token_read(entry->token, &entry->holder)) {
+        entry->holder.pid = (long)getpid();
+        token_host(entry->holder.host);
+    }
+    user_name(entry->user, sizeof entry->user);
 }
 
 const char *log_outcome(enum outcome outcome, int status) {
@@ -50,70 +57,12 @@ int64_t log_held_ms(uint64_t fence) {
     return !fence ? -1 : held_ms < 0 ? 0 : held_ms; /* the clocks of two hosts differ */
 }
 
-/* ---- the line ---- */
-
-static void put_text(FILE *to, const char *member, const char *text) {
-    fprintf(to, ",\"%s\":", member);
-    json_string(to, text);
-}
-
-/* `none` stands for null. */
-static void put_number(FILE *to, const char *member, int64_t number, int64_t none) {
-    if (number == none)
-        fprintf(to, ",\"%s\":null", member);
-    else
-        fprintf(to, ",\"%s\":%lld", member, (long long)number);
-}
-
-/* Writes who holds the lock. A token that the user has chosen does not tell. */
-static void put_holder(FILE *to, const char *token) {
-    struct token_holder holder = {.pid = (long)getpid()};
-    char user[USERNAME_BYTES];
-
-    if (!token || !token_read(token, &holder))
-        token_host(holder.host);
-    user_name(user, sizeof user);
-    put_text(to, "host", holder.host);
-    put_number(to, "pid", holder.pid, 0);
-    put_text(to, "user", user);
-    put_text(to, "note", *holder.note ? holder.note : NULL);
-}
-
-static void put_lease(FILE *to, const struct log_entry *entry) {
-    const struct life *life = entry->life;
-    bool renewed = life && entry->ttl_ms != TTL_NONE;
-
-    put_number(to, "ttl_ms", entry->ttl_ms == TTL_NONE ? 0 : entry->ttl_ms, 0);
-    put_number(to, "renewals", renewed ? (int64_t)life->renewals : -1, -1);
-    put_number(to, "renewal_failures", renewed ? (int64_t)life->renewal_failures : -1, -1);
-    put_number(to, "least_left_ms", renewed && life->has_least ? life->least_left_ms : -1, -1);
-    put_number(to, "fence", (int64_t)entry->fence, 0);
-}
-
-static void put_entry(FILE *to, const struct event_log *log, const struct log_entry *entry) {
-    fputs("{\"version\":1,\"at\":", to);
-    report_instant(to, clock_wall_ms());
-    put_text(to, "event", entry->event);
-    put_text(to, "name", entry->name);
-    put_text(to, "key", entry->key);
-    put_text(to, "store", log->store);
-    put_holder(to, entry->token);
-    put_number(to, "status", entry->status, -1);
-    put_text(to, "outcome", entry->outcome);
-    put_number(to, "wait_ms", entry->wait_ms, -1);
-    put_number(to, "place", entry->place, 0);
-    put_number(to, "hold_ms", entry->hold_ms, -1);
-    put_lease(to, entry);
-    put_text(to, "command", entry->command);
-    fputs("}\n", to);
-}
-
 /* ---- the file ---- */
 
 /* Opens the file. A symbolic link that another user has made could lead anywhere. */
 static int open_log(const char *path) {
     const int flags = O_WRONLY | O_APPEND | O_CREAT | O_NONBLOCK | O_NOCTTY | O_CLOEXEC;
-    int fd = open(path, flags | O_NOFOLLOW, 0666);
+    int fd = openat(AT_FDCWD, path, flags | O_NOFOLLOW, 0666); /* musl's open() makes two calls */
     struct stat link;
 
     if (fd >= 0 || errno != ELOOP)
@@ -140,6 +89,74 @@ static bool append(const struct event_log *log, const char *line, size_t length)
     return done;
 }
 
+/* ---- the line ---- */
+
+static struct json_member text(const char *name, const char *value) {
+    return (struct json_member){.name = name, .name_length = strlen(name), .text = value};
+}
+
+/* `none` stands for null. */
+static struct json_member number(const char *name, int64_t value, int64_t none) {
+    return (struct json_member){.name = name,
+                                .name_length = strlen(name),
+                                .is_number = value != none,
+                                .number = value};
+}
+
+static void write_members(const struct event_log *log, const struct json_member *members) {
+    char usual[1024], *longer = NULL, *line = usual;
+    size_t size = sizeof usual, length = 0;
+
+    while (line && !(length = json_line(line, size, members))) {
+        free(longer);
+        size *= 4;
+        line = longer = malloc(size);
+    }
+    if ((!line || !append(log, line, length)) && log->messages)
+        message_warning(log->messages, "cannot write to the log '%s': %s", log->path,
+                        strerror(errno));
+    free(longer);
+}
+
+static void write_entry(const struct event_log *log, const struct log_entry *entry) {
+    const struct life *life = entry->ttl_ms == TTL_NONE ? NULL : entry->life;
+    char now[REPORT_INSTANT_BYTES];
+    const struct json_member members[] = {
+        number("version", 1, 0),
+        text("at", report_instant_text(now, clock_wall_ms())),
+        text("event", entry->event),
+        text("name", entry->name),
+        text("key", entry->key),
+        text("store", log->store),
+        text("host", entry->holder.host),
+        number("pid", entry->holder.pid, 0),
+        text("user", entry->user),
+        text("note", *entry->holder.note ? entry->holder.note : NULL),
+        number("status", entry->status, -1),
+        text("outcome", entry->outcome),
+        number("wait_ms", entry->wait_ms, -1),
+        number("place", entry->place, 0),
+        number("hold_ms", entry->hold_ms, -1),
+        number("ttl_ms", entry->ttl_ms == TTL_NONE ? 0 : entry->ttl_ms, 0),
+        number("renewals", life ? (int64_t)life->renewals : -1, -1),
+        number("renewal_failures", life ? (int64_t)life->renewal_failures : -1, -1),
+        number("least_left_ms", life && life->has_least ? life->least_left_ms : -1, -1),
+        number("fence", (int64_t)entry->fence, 0),
+        text("command", entry->command),
+        {.name = NULL},
+    };
+
+    write_members(log, members);
+}
+
+void event_log_write(const struct event_log *log, struct log_entry *entry) {
+    if (!log->path)
+        return;
+    if (!*entry->user)
+        log_entry_identify(entry);
+    write_entry(log, entry);
+}
+
 void event_log_of_lock(const struct event_log *log, const char *event, int status,
                        const struct lock *lock) {
     struct log_entry entry = {.event = event,
@@ -152,19 +169,4 @@ void event_log_of_lock(const struct event_log *log, const char *event, int statu
         return;
     log_entry_of_lock(&entry, lock);
     event_log_write(log, &entry);
-}
-
-void event_log_write(const struct event_log *log, const struct log_entry *entry) {
-    char *line = NULL;
-    size_t length = 0;
-    FILE *to = log->path ? open_memstream(&line, &length) : NULL;
-
-    if (!log->path)
-        return;
-    if (to)
-        put_entry(to, log, entry);
-    if ((!to || fclose(to) != 0 || !append(log, line, length)) && log->messages)
-        message_warning(log->messages, "cannot write to the log '%s': %s", log->path,
-                        strerror(errno));
-    free(line);
 }
