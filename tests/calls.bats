@@ -71,3 +71,9 @@ counted() {
     # The first is on the directory, against tidy-up daemons.
     traced 'flock,pwrite64' 'flock flock pwrite64 flock flock pwrite64 flock'
 }
+
+@test "a run reads the user's name for the log only after its command" {
+    strace -o /dev/null true || skip 'nothing can be traced here'
+    strace -f -o trace -e trace=%file,exit_group "$VLOCK_BIN" run --note x --log log "$K" -- sleep 0.2
+    [ "$(grep -o -e /etc/passwd -e 'exit_group(' trace | head -n 2 | xargs)" = 'exit_group( /etc/passwd' ]
+}

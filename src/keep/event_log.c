@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "base/json.h"
+#include "base/username.h"
 #include "lock/report.h"
 
 void log_entry_of_lock(struct log_entry *entry, const struct lock *lock) {
@@ -20,15 +21,6 @@ void log_entry_of_lock(struct log_entry *entry, const struct lock *lock) {
     entry->ttl_ms = lock->ttl_ms;
     entry->life = &lock->life;
     entry->fence = lock->fence;
-}
-
-void log_entry_identify(struct log_entry *entry) {
-    /* A token that the user has chosen does not tell its holder. */
-    if (!entry->token || !token_read(entry->token, &entry->holder)) {
-        entry->holder.pid = (long)getpid();
-        token_host(entry->holder.host);
-    }
-    user_name(entry->user, sizeof entry->user);
 }
 
 const char *log_outcome(enum outcome outcome, int status) {
@@ -91,12 +83,12 @@ static bool append(const struct event_log *log, const char *line, size_t length)
 
 /* ---- the line ---- */
 
-static struct json_member text(const char *name, const char *value) {
+static struct json_member text_member(const char *name, const char *value) {
     return (struct json_member){.name = name, .name_length = strlen(name), .text = value};
 }
 
 /* `none` stands for null. */
-static struct json_member number(const char *name, int64_t value, int64_t none) {
+static struct json_member number_member(const char *name, int64_t value, int64_t none) {
     return (struct json_member){.name = name,
                                 .name_length = strlen(name),
                                 .is_number = value != none,
@@ -118,43 +110,52 @@ static void write_members(const struct event_log *log, const struct json_member 
     free(longer);
 }
 
-static void write_entry(const struct event_log *log, const struct log_entry *entry) {
+static void write_entry(const struct event_log *log, const struct log_entry *entry,
+                        const struct token_holder *holder, const char *user) {
     const struct life *life = entry->ttl_ms == TTL_NONE ? NULL : entry->life;
     char now[REPORT_INSTANT_BYTES];
     const struct json_member members[] = {
-        number("version", 1, 0),
-        text("at", report_instant_text(now, clock_wall_ms())),
-        text("event", entry->event),
-        text("name", entry->name),
-        text("key", entry->key),
-        text("store", log->store),
-        text("host", entry->holder.host),
-        number("pid", entry->holder.pid, 0),
-        text("user", entry->user),
-        text("note", *entry->holder.note ? entry->holder.note : NULL),
-        number("status", entry->status, -1),
-        text("outcome", entry->outcome),
-        number("wait_ms", entry->wait_ms, -1),
-        number("place", entry->place, 0),
-        number("hold_ms", entry->hold_ms, -1),
-        number("ttl_ms", entry->ttl_ms == TTL_NONE ? 0 : entry->ttl_ms, 0),
-        number("renewals", life ? (int64_t)life->renewals : -1, -1),
-        number("renewal_failures", life ? (int64_t)life->renewal_failures : -1, -1),
-        number("least_left_ms", life && life->has_least ? life->least_left_ms : -1, -1),
-        number("fence", (int64_t)entry->fence, 0),
-        text("command", entry->command),
+        number_member("version", 1, 0),
+        text_member("at", report_instant_text(now, clock_wall_ms())),
+        text_member("event", entry->event),
+        text_member("name", entry->name),
+        text_member("key", entry->key),
+        text_member("store", log->store),
+        text_member("host", holder->host),
+        number_member("pid", holder->pid, 0),
+        text_member("user", user),
+        text_member("note", *holder->note ? holder->note : NULL),
+        number_member("status", entry->status, -1),
+        text_member("outcome", entry->outcome),
+        number_member("wait_ms", entry->wait_ms, -1),
+        number_member("place", entry->place, 0),
+        number_member("hold_ms", entry->hold_ms, -1),
+        number_member("ttl_ms", entry->ttl_ms == TTL_NONE ? 0 : entry->ttl_ms, 0),
+        number_member("renewals", life ? (int64_t)life->renewals : -1, -1),
+        number_member("renewal_failures", life ? (int64_t)life->renewal_failures : -1, -1),
+        number_member("least_left_ms", life && life->has_least ? life->least_left_ms : -1, -1),
+        number_member("fence", (int64_t)entry->fence, 0),
+        text_member("command", entry->command),
         {.name = NULL},
     };
 
     write_members(log, members);
 }
 
-void event_log_write(const struct event_log *log, struct log_entry *entry) {
+void event_log_write(const struct event_log *log, const struct log_entry *entry) {
+    struct token_holder holder = {0};
+    char user[USERNAME_BYTES];
+
     if (!log->path)
         return;
-    if (!*entry->user)
-        log_entry_identify(entry);
-    write_entry(log, entry);
+    if (entry->holder) {
+        holder = *entry->holder;
+    } else if (!entry->token || !token_read(entry->token, &holder)) {
+        holder.pid = (long)getpid(); /* a token that the user has chosen does not tell */
+        token_host(holder.host);
+    }
+    user_name(user, sizeof user);
+    write_entry(log, entry, &holder, user);
 }
 
 void event_log_of_lock(const struct event_log *log, const char *event, int status,

@@ -14,7 +14,6 @@
 #include <sys/types.h>
 
 #include "base/message.h"
-#include "base/username.h"
 #include "lock/lock.h"
 #include "lock/token.h"
 
@@ -39,17 +38,13 @@ struct log_entry {
     int64_t ttl_ms;          /* or TTL_NONE */
     const struct life *life; /* the renewals of the lease */
     uint64_t fence;
-    const char *command;        /* the program that ran, without its arguments */
-    struct token_holder holder; /* these two are set by log_entry_identify() */
-    char user[USERNAME_BYTES];
+    const char *command; /* the program that ran, without its arguments */
+
+    const struct token_holder *holder; /* what `token` says, if the caller has read it; or NULL */
 };
 
 /* Fills in what `lock` knows. */
 void log_entry_of_lock(struct log_entry *entry, const struct lock *lock);
-
-/* Finds the holder of entry->token and the user's name. event_log_write() does that if the caller
- * has not. A run does it while its command starts, which saves 0.4 % of its time. */
-void log_entry_identify(struct log_entry *entry);
 
 /* Returns the word for a request that has ended like this: "done", "busy", "lost", "stopped",
  * "unreachable", "refused"; "not-started" for everything else. -E may have changed the `status` of
@@ -64,6 +59,6 @@ int64_t log_held_ms(uint64_t fence);
 void event_log_of_lock(const struct event_log *log, const char *event, int status,
                        const struct lock *lock);
 
-void event_log_write(const struct event_log *log, struct log_entry *entry);
+void event_log_write(const struct event_log *log, const struct log_entry *entry);
 
 #endif
