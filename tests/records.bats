@@ -219,6 +219,13 @@ logged() { tail -n 1 log | jq -e "$1" >/dev/null || { tail -n 1 log; return 1; }
     jq -se 'any(.event == "run" and .status == 137 and .outcome == "stopped")' log
 }
 
+@test "after lock-guard was killed, the line tells how long the lock was held" {
+    began=$SECONDS
+    # shellcheck disable=SC2016 # of the shell inside
+    gives 137 run --log log "$K" -- sh -c 'kill -KILL $PPID; sleep 300'
+    logged ".status == 137 and .hold_ms >= 0 and .hold_ms <= $((SECONDS - began + 2))000"
+}
+
 @test "a long line is whole" {
     name=$(printf '\x80%.0s' {1..512})
     gives 127 run --log log "$name" -- "$(printf '"%.0s' {1..200})"

@@ -286,8 +286,9 @@ static void log_end(const struct run *run, enum outcome outcome, int status) {
                               .holder = run->holder.pid ? &run->holder : NULL};
 
     acquisition_log(&run->acq, &entry);
-    if (entry.fence && !run->borrowed)
-        entry.hold_ms = clock_now_ms() - run->acq.taken_ms;
+    if (entry.fence && !run->borrowed) /* FRONT only knows the fence */
+        entry.hold_ms =
+            run->acq.taken_ms ? clock_now_ms() - run->acq.taken_ms : log_held_ms(entry.fence);
     context_log(&run->ctx, &entry);
 }
 
