@@ -77,3 +77,12 @@ counted() {
     strace -f -o trace -e trace=%file,exit_group "$VLOCK_BIN" run --note x --log log "$K" -- sleep 0.2
     [ "$(grep -o -e /etc/passwd -e 'exit_group(' trace | head -n 2 | xargs)" = 'exit_group( /etc/passwd' ]
 }
+
+@test "a configuration file that goes between two calls counts as absent" {
+    strace -o /dev/null true || skip 'nothing can be traced here'
+    mkdir vlock
+    : >vlock/vlock.conf
+    env -u VLOCK_CONFIG XDG_CONFIG_HOME="$PWD" strace -o trace -P "$PWD/vlock/vlock.conf" \
+        -e 'inject=/^open:error=ENOENT' "$VLOCK_BIN" run "$K" -- true
+    grep -q INJECTED trace
+}

@@ -310,16 +310,17 @@ static bool is_home_of_another(void) {
 enum outcome config_read(struct config *config, unsigned place, const char *path, bool required,
                          struct error *why) {
     enum outcome outcome;
-    struct stat link;
+    struct stat link = {0};
     int fd, reason;
 
-    /* A link that leads nowhere (its file system is not mounted) is a file that cannot be read. */
     if (!required && lstat(path, &link) != 0 && errno == ENOENT)
         return DONE;
     fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
     reason = errno;
+    /* A link that leads nowhere (its file system is not mounted) is a file that cannot be read. */
     if (fd < 0 && !required &&
-        (reason == ENOTDIR || (place == CONFIG_USER && reason == EACCES && is_home_of_another())))
+        ((reason == ENOENT && !S_ISLNK(link.st_mode)) || reason == ENOTDIR ||
+         (place == CONFIG_USER && reason == EACCES && is_home_of_another())))
         return DONE;
     if (fd < 0)
         return error_set(why, FAILED, EXIT_CONFIG, "%s: cannot be read: %s", path,
