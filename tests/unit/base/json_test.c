@@ -87,7 +87,7 @@ static void take(const char *bytes, size_t length) {
         strncmp(part, whole, strlen(part) - 1) != 0)
         wrong = "a part of the string is malformed";
     free(part);
-    take_line(text, whole, length % 2 ? INT64_MIN : (int64_t)length);
+    take_line(text, whole, length % 2 ? INT64_MIN + 1 : (int64_t)length);
     free(whole);
     free(text);
 }

@@ -5,7 +5,7 @@
 
 #include "check.h"
 
-static void is_written(int64_t wall_ms, const char *wanted) {
+static void check_instant(int64_t wall_ms, const char *wanted) {
     char text[REPORT_INSTANT_BYTES];
 
     check(report_instant_text(text, wall_ms) && strcmp(text, wanted) == 0, "%lld ms are %s",
@@ -15,9 +15,11 @@ static void is_written(int64_t wall_ms, const char *wanted) {
 int main(void) {
     char text[REPORT_INSTANT_BYTES];
 
-    is_written(1, "1970-01-01T00:00:00.001Z");
-    is_written(1709175845060, "2024-02-29T03:04:05.060Z");
-    is_written(1798761599999, "2026-12-31T23:59:59.999Z");
+    check_instant(1, "1970-01-01T00:00:00.001Z");
+    check_instant(1709175845060, "2024-02-29T03:04:05.060Z");
+    check_instant(1798761599999, "2026-12-31T23:59:59.999Z");
+    check_instant(253370764799999, "9998-12-31T23:59:59.999Z");
+    check(!report_instant_text(text, 253370764800000), "later years are no instants");
     check(!report_instant_text(text, 0) && !report_instant_text(text, -1) &&
               !report_instant_text(text, INT64_MAX),
           "0, a time before it and one beyond the calendar are no instants");
