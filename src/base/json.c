@@ -9,7 +9,9 @@
 enum {
     REPLACEMENT = 0xfffd,
     CHARACTER_BYTES = 13,
-    SPARE_BYTES = 32 /* more than any number or character, with the punctuation around it */
+    /* More than any number or character, with the punctuation around it. If so much room is left
+     * behind a text, json_write() has not cut it. */
+    SPARE_BYTES = 32
 };
 
 static bool is_plain(uint32_t point) {
@@ -93,7 +95,7 @@ size_t json_line(char *to, size_t size, const struct json_member *members) {
         used += m->is_number ? write_number(to + used, m->number)
                              : json_write(to + used, size - used, m->text);
     }
-    if (size - used < SPARE_BYTES) /* the last text may have been cut */
+    if (size - used < SPARE_BYTES)
         return 0;
     to[used++] = '}';
     to[used++] = '\n';

@@ -301,7 +301,7 @@ static int guard_work_of(struct guard *guard, void *arg) {
     enum outcome outcome;
     int status;
 
-    tree_init(run->tree, run->proc);
+    tree_init(run->tree, run->proc); /* again: FRONT's earlier children are not GUARD's */
     store_share(run->ctx.store, guard_keep, guard);
     outcome = take(run, guard, &why);
     if (outcome == DONE)

@@ -23,6 +23,7 @@ static char *put_digits(char *to, int width, int number, char behind) {
     return to + width + 1;
 }
 
+/* Without strftime(3), for the reason that json_line() gives. */
 const char *report_instant_text(char text[REPORT_INSTANT_BYTES], int64_t wall_ms) {
     time_t seconds = (time_t)(wall_ms / 1000);
     char *to = text;

@@ -19,7 +19,8 @@
 #include "store/local/record.h"
 
 enum {
-    BY_NAME = O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC, /* anything may have the name */
+    BY_NAME =
+        O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC, /* it may be a link, FIFO or terminal */
     OPEN_TRIES = 100, /* each lost to a process that removed or made the file at that moment */
     YIELDS = 16,
     STEP_MAX_MS = 16,
