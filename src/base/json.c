@@ -84,12 +84,14 @@ size_t json_line(char *to, size_t size, const struct json_member *members) {
     size_t used = 0;
 
     for (const struct json_member *m = members; m->name; m++) {
-        if (size - used < m->name_length + SPARE_BYTES)
+        size_t length = strlen(m->name);
+
+        if (size - used < length + SPARE_BYTES)
             return 0;
         to[used++] = m == members ? '{' : ',';
         to[used++] = '"';
-        memcpy(to + used, m->name, m->name_length);
-        used += m->name_length;
+        memcpy(to + used, m->name, length);
+        used += length;
         to[used++] = '"';
         to[used++] = ':';
         used += m->is_number ? write_number(to + used, m->number)

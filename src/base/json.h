@@ -21,9 +21,8 @@ size_t json_write(char *to, size_t size, const char *text);
 
 /* A member of a flat object. A list of them ends with one whose `name` is NULL. */
 struct json_member {
-    const char *name;   /* needs no escapes */
-    size_t name_length; /* the compiler knows it: counting costs a run with --log 0.1 % */
-    const char *text;   /* the value, unless it is a number; NULL: null */
+    const char *name; /* needs no escapes */
+    const char *text; /* the value, unless it is a number; NULL: null */
     bool is_number;
     int64_t number;
 };

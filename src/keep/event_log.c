@@ -84,15 +84,12 @@ static bool append(const struct event_log *log, const char *line, size_t length)
 /* ---- the line ---- */
 
 static struct json_member text_member(const char *name, const char *value) {
-    return (struct json_member){.name = name, .name_length = strlen(name), .text = value};
+    return (struct json_member){.name = name, .text = value};
 }
 
 /* `none` stands for null. */
 static struct json_member number_member(const char *name, int64_t value, int64_t none) {
-    return (struct json_member){.name = name,
-                                .name_length = strlen(name),
-                                .is_number = value != none,
-                                .number = value};
+    return (struct json_member){.name = name, .is_number = value != none, .number = value};
 }
 
 static void write_members(const struct event_log *log, const struct json_member *members) {

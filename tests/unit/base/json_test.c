@@ -39,12 +39,11 @@ static bool is_string(const char *s) {
 
 /* Tries the sizes around what the line needs, and the smallest ones. `string` is `text` as JSON. */
 static void take_line(const char *text, const char *string, int64_t number) {
-    const struct json_member members[] = {
-        {.name = "a", .name_length = 1, .text = text},
-        {.name = "number", .name_length = 6, .is_number = true, .number = number},
-        {.name = "none", .name_length = 4},
-        {.name = "z", .name_length = 1, .text = text},
-        {.name = NULL}};
+    const struct json_member members[] = {{.name = "a", .text = text},
+                                          {.name = "number", .is_number = true, .number = number},
+                                          {.name = "none"},
+                                          {.name = "z", .text = text},
+                                          {.name = NULL}};
     enum { AROUND = 48 };
     char *wanted = NULL;
     size_t length;
