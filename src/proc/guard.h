@@ -25,9 +25,9 @@
  * command's tree is dead, so GUARD shares it with FRONT: guard_keep().
  *
  * GUARD is made with a plain fork(). It shares one mapping with FRONT, `struct shared`, and nothing
- * else. Sharing all of FRONT's memory would save an address space. Versions that did were 0.15 to
- * 0.2 ms faster: 10 % (a server) to 20 % (local) of a run of true(1). vlock pays that, so that the
- * sanitizers test the processes that ship, and neither process can damage the other's memory.
+ * else. Sharing all of FRONT's memory would save an address space. The second one costs 0.1 ms:
+ * 10 % (a server) to 13 % (local) of a run of true(1). vlock pays that, so that the sanitizers test
+ * the processes that ship, and neither process can damage the other's memory.
  *
  * FRONT stays in its process group, and the command runs in the same one. So Ctrl-Z stops both, and
  * the shell sees a stopped job. If there is no command yet, GUARD rests as well, at a point where
