@@ -11,9 +11,7 @@ setup_file() {
     start_store local
 }
 
-# A keeper is nobody's child.
 teardown() {
-    [ -z "${KEEPER-}" ] || ! grep -qs '^lock-keeper: ' "/proc/$KEEPER/cmdline" || kill -KILL "$KEEPER"
     [ -z "${SHARED-}" ] || rm -rf "$SHARED"
     fell
     end_processes

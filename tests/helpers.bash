@@ -104,6 +104,22 @@ end_processes() {
 }
 teardown() { end_processes; }
 
+# keepers: prints the pids of this test's keepers (acquire --keep-alive). A keeper is nobody's child.
+# If the server ends first, the keeper tries to release its lock for the rest of the lease, even if
+# the test has just released it. So a test on a server calls await_keepers or end_keepers at its end.
+keepers() {
+    local pid
+    for pid in $(pgrep -x lock-keeper); do
+        ! grep -qzsxF "TEST_MARK=$TEST_MARK" "/proc/$pid/environ" || echo "$pid"
+    done
+}
+has_no_keeper() { [ -z "$(keepers)" ]; }
+await_keepers() { until_true 30 has_no_keeper; }
+end_keepers() {
+    local pid
+    for pid in $(keepers); do kill -KILL "$pid" 2>/dev/null || :; done
+}
+
 # rounds FEW MANY: how often something is tried that goes wrong only now and then: FEW times by
 # default, MANY with run.sh --all. The sanitizers see in FEW what they can see, and are slow.
 rounds() {

@@ -11,8 +11,6 @@ setup_file() {
 }
 
 teardown() {
-    local pid
-    for pid in ${KEEPER-}; do kill -KILL "$pid" 2>/dev/null || true; done
     close_terminal || true
     end_processes
 }
@@ -225,16 +223,14 @@ leave_process() {
 }
 
 logs() { [ -s f.log ]; }
-keepers() { LC_ALL=C pgrep -fx "lock-keeper: keeps .* for process $$"; }
-ended() { not keepers; }
 
 keep_it() {
     rm -f f f.log
     "$VLOCK_BIN" acquire --keep-alive=$$ -t 60s --token-file f -- "$ODD"
-    KEEPER=$(keepers)
+    not has_no_keeper
     cli set "$ODD" "$HOSTILE" >/dev/null
     until_true 10 logs
-    until_true 10 ended
+    await_keepers
     cat f.log >>said
     cli del "$ODD" >/dev/null
     [ "$(wc -l <f.log)" = 1 ]

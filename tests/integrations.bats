@@ -12,6 +12,11 @@ setup_file() {
     make_action
 }
 
+teardown() {
+    [ -z "${BATS_TEST_COMPLETED-}" ] || await_keepers || return
+    end_processes
+}
+
 # make_action: the action as a release has it, in $ACTION, with its program in $PROGRAM.
 make_action() {
     local full=${VLOCK_BIN%/*}/vlock-full arch

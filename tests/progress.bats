@@ -15,6 +15,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
 teardown() {
     [ -n "${BATS_TEST_COMPLETED-}" ] || show_terminal
     close_terminal
+    end_keepers
     end_processes
 }
 

@@ -87,6 +87,7 @@ renewed_at() { at "$1" info commandstats | grep -q '^cmdstat_pexpire:'; }
     printf '%s\n' 1 2 | diff - order
     gives 0 release --token "$TOKEN" "$K-kept"
     [ "$(at "$NEW" exists "$K" "$K-kept")" = 0 ]
+    await_keepers
 }
 
 @test "... and the address leads nowhere else: CMD is stopped while the lock is still its own, 79" {
@@ -213,6 +214,7 @@ renewed_at() { at "$1" info commandstats | grep -q '^cmdstat_pexpire:'; }
     background "$VLOCK_BIN" -u "redis://127.0.0.1:$PORT" run -t none "$K" -- sleep 600
     until_true 20 is_probed "$PORT"
     kill $!
+    ends 143 $!
 }
 
 # is_probed PORT: a connection to it has a timer for that (2) of 20 s at most, as proc(5) has it.

@@ -10,9 +10,7 @@ setup_file() {
     start_store valkey-tls
 }
 
-# A keeper is nobody's child.
 teardown() {
-    [ -z "${KEEPER-}" ] || ! grep -qs '^lock-keeper: ' "/proc/$KEEPER/cmdline" || kill -KILL "$KEEPER"
     fell
     end_processes
 }

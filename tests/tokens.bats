@@ -663,6 +663,7 @@ killed_waiting() {
     flock -n f true
     has_drafts 0
     gives 0 release --token-file f "$K"
+    await_keepers
 }
 
 # --- what cannot be handed over --------------------------------------------------------------
