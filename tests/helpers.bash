@@ -105,8 +105,9 @@ end_processes() {
 teardown() { end_processes; }
 
 # keepers: prints the pids of this test's keepers (acquire --keep-alive). A keeper is nobody's child.
-# If the server ends first, the keeper tries to release its lock for the rest of the lease, even if
-# the test has just released it. So a test on a server calls await_keepers or end_keepers at its end.
+# One that is slow, or waits to reconnect, may not hear of a release before the server ends. It then
+# tries to release the lock for the rest of the lease. So a keeper must end before its server does:
+# await it where it is under test, and end it where it only holds a lock for the test.
 keepers() {
     local pid
     for pid in $(pgrep -x lock-keeper); do

@@ -12,9 +12,10 @@ setup_file() {
     make_action
 }
 
+# Every GitHub job has a keeper. After a failure, end_processes has killed it.
 teardown() {
-    [ -z "${BATS_TEST_COMPLETED-}" ] || await_keepers || return
     end_processes
+    await_keepers
 }
 
 # make_action: the action as a release has it, in $ACTION, with its program in $PROGRAM.

@@ -163,6 +163,7 @@ SH
     gives 0 locked deploy
     bash -c "$(hook pre-exit); true"
     gives 1 locked deploy
+    await_keepers
 }
 
 @test "every recipe is run" {
