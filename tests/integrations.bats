@@ -192,7 +192,7 @@ main_js() { pgrep -P "$JOB" -f main.js; }
     job "$LASTS" name="$K" ttl=10m
     until_true 30 test -e begun
     is_held "$K"
-    first=$JOB
+    first=$JOB step=$(pgrep -P "$JOB" -x sh)
     mkdir second
     cd second || return
     job true name="$K"
@@ -203,6 +203,7 @@ main_js() { pgrep -P "$JOB" -f main.js; }
     kill -KILL "$first"
     until_true 30 is_free "$K"
     touch go
+    until_true 30 is_no_more "$step"
 }
 
 @test "github: the runner's clean-up does not find the process that keeps the lock" {
