@@ -418,7 +418,7 @@ time.sleep(600)'
     64) ;; # it had not heard yet that its keeper has begun: it was still taking the lock
     *) cat err && return 1 ;;
     esac
-    kill $reader
+    kill -KILL $reader # SIGTERM can be lost while it is still a shell
     exec 5>&-
 }
 
@@ -437,7 +437,7 @@ time.sleep(600)'
     [ $status -eq 71 ]
     has err keeper
     is_free "$K"
-    kill $reader
+    kill -KILL $reader # SIGTERM can be lost while it is still a shell
     exec 5>&-
 }
 

@@ -176,7 +176,7 @@ logged() { tail -n 1 log | jq -e "$1" >/dev/null || { tail -n 1 log; return 1; }
     logged '.event == "release" and .outcome == "lost"'
     sleep 300 3>&- &
     gives 0 acquire -q --keep-alive $! --token-file f "$K"
-    kill $!
+    kill -KILL $!
     until_true 30 is_free "$K"
     until_true 30 logged '.event == "release" and .outcome == "done"'
     [ "$(wc -l <log)" = 5 ]
