@@ -1,10 +1,10 @@
 /* context_token.c - finds the token. */
 #include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/env.h"
 #include "base/text.h"
 #include "cli/context_internal.h"
 #include "conf/settings.h"
@@ -12,9 +12,9 @@
 #include "lock/token.h"
 
 bool context_environment_is_of_another(const struct context *ctx) {
-    const char *name = getenv("VLOCK_NAME");
+    const char *name = env_get("VLOCK_NAME");
 
-    return getenv("VLOCK_TOKEN") && name && strcmp(name, ctx->name) != 0;
+    return env_get("VLOCK_TOKEN") && name && strcmp(name, ctx->name) != 0;
 }
 
 /* Reads a token file from the descriptor that `path` stands for. */
@@ -116,8 +116,8 @@ static enum outcome take_token(struct context *ctx, const char *token, const cha
 }
 
 static enum outcome take_from_environment(struct context *ctx, struct error *why) {
-    const char *token = getenv("VLOCK_TOKEN"), *fence = getenv("VLOCK_FENCE");
-    const char *name = getenv("VLOCK_NAME");
+    const char *token = env_get("VLOCK_TOKEN"), *fence = env_get("VLOCK_FENCE");
+    const char *name = env_get("VLOCK_NAME");
     unsigned long long number;
 
     if (token && name && check_value(name, "VLOCK_NAME", EXIT_CONFIG, why) != DONE)
@@ -157,7 +157,7 @@ void context_keep_file(struct context *ctx) {
 }
 
 void context_shell(struct context *ctx) {
-    const char *token = getenv("VLOCK_TOKEN"), *path = getenv("VLOCK_TOKEN_FILE");
+    const char *token = env_get("VLOCK_TOKEN"), *path = env_get("VLOCK_TOKEN_FILE");
 
     ctx->shell.can_reenter = strcmp(ctx->options->command, "run") == 0;
     if (token && !context_environment_is_of_another(ctx))

@@ -31,13 +31,13 @@ enum full exec_full_find(char path[EXEC_FULL_PATH_BYTES], const char **fault) {
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/env.h"
 #include "base/file.h"
 #include "base/text.h"
 #include "wire/lookup.h"
@@ -74,7 +74,7 @@ static bool is_same_question(const char *host) {
     static struct file resolv;
     char own[256] = "";
 
-    return !getenv("LOCALDOMAIN") && !getenv("RES_OPTIONS") && !getenv("HOSTALIASES") &&
+    return !env_get("LOCALDOMAIN") && !env_get("RES_OPTIONS") && !env_get("HOSTALIASES") &&
            access("/var/run/nscd/socket", F_OK) != 0 && gethostname(own, sizeof own - 1) == 0 &&
            read_file("/etc/resolv.conf", &resolv) && names_same_question(host, resolv.text, own);
 }

@@ -2,12 +2,12 @@
 #include "conf/settings.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "base/duration.h"
+#include "base/env.h"
 #include "base/limits.h"
 #include "base/nearest.h"
 #include "base/text.h"
@@ -26,7 +26,7 @@ static struct setting strongest(const struct options *options, enum option optio
 
     if (options->value[option])
         return (struct setting){.value = options->value[option], .level = LEVEL_OPTION};
-    if (variable && of_files.level < LEVEL_ENVIRONMENT && (variable = getenv(variable)) != NULL)
+    if (variable && of_files.level < LEVEL_ENVIRONMENT && (variable = env_get(variable)) != NULL)
         return (struct setting){.value = variable, .level = LEVEL_ENVIRONMENT};
     return of_files;
 }

@@ -2,10 +2,10 @@
 #include "lock/note.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/duration.h"
+#include "base/env.h"
 #include "base/file.h"
 #include "base/text.h"
 #include "base/username.h"
@@ -41,15 +41,15 @@ static bool is_shown(const char *url) {
 static const char *job_url(char *whole, size_t size) {
     static const char *const variables[] = {"CI_JOB_URL", "BUILDKITE_BUILD_URL", "BUILD_URL",
                                             "CIRCLE_BUILD_URL"};
-    const char *server = getenv("GITHUB_SERVER_URL"), *repository = getenv("GITHUB_REPOSITORY"),
-               *run = getenv("GITHUB_RUN_ID"), *url = NULL;
+    const char *server = env_get("GITHUB_SERVER_URL"), *repository = env_get("GITHUB_REPOSITORY"),
+               *run = env_get("GITHUB_RUN_ID"), *url = NULL;
 
     if (server && *server && repository && *repository && run && *run) {
         snprintf(whole, size, "%s/%s/actions/runs/%s", server, repository, run);
         url = is_shown(whole) ? whole : NULL;
     }
     for (size_t i = 0; !url && i < sizeof variables / sizeof *variables; i++) {
-        url = getenv(variables[i]);
+        url = env_get(variables[i]);
         if (url && !is_shown(url))
             url = NULL;
     }
