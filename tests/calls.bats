@@ -46,15 +46,15 @@ counted() {
 @test "a run makes so many system calls, and no more" {
     if on_server; then
         counted \
-            close=2 connect=1 execve=1 exit_group=2 fcntl=5 fork=1 fstat=4 fstatfs=1 geteuid=1 getpid=4 \
-            getppid=3 getrandom=2 getsockopt=1 gettid=1 lseek=1 lstat=2 open=1 openat=1 poll=8 prctl=5 \
+            close=2 connect=1 execve=1 exit_group=2 fcntl=3 fork=1 fstat=4 fstatfs=1 geteuid=1 getpid=4 \
+            getppid=3 getrandom=2 getsockopt=1 gettid=1 lstat=2 openat=2 poll=8 prctl=5 \
             prlimit64=3 read=4 readlinkat=1 recvfrom=3 rt_sigaction=7 rt_sigtimedwait=1 sendto=2 \
             setsockopt=2 signalfd4=4 socket=1 timerfd_create=1 timerfd_settime=3 uname=1 vfork=1 wait4=5 \
             waitid=2
     else
         counted \
-            close=5 execve=1 exit_group=2 fcntl=9 flock=5 fork=1 fstat=3 fstatfs=2 geteuid=1 getpid=4 \
-            getppid=3 getrandom=2 gettid=1 lseek=1 lstat=2 newfstatat=2 open=2 openat=5 poll=5 prctl=5 \
+            close=5 execve=1 exit_group=2 fcntl=7 flock=5 fork=1 fstat=3 fstatfs=2 geteuid=1 getpid=4 \
+            getppid=3 getrandom=2 gettid=1 lstat=2 newfstatat=2 open=1 openat=6 poll=5 prctl=5 \
             pread64=2 prlimit64=4 pwrite64=2 read=6 readlink=1 readlinkat=1 rt_sigaction=7 rt_sigtimedwait=1 \
             sendmsg=1 signalfd4=4 socketpair=1 stat=1 uname=1 vfork=1 wait4=5 waitid=2
     fi

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -23,6 +24,51 @@ ssize_t file_read_small_at(int directory, const char *path, char *text, size_t s
 
 ssize_t file_read_small(const char *path, char *text, size_t size) {
     return file_read_small_at(AT_FDCWD, path, text, size);
+}
+
+/* Joins the pieces of a file to lines. */
+struct joiner {
+    char line[FILE_LINE_BYTES];
+    size_t used;
+};
+
+/* Returns false if take() needs no more. */
+static bool take_piece(struct joiner *joiner, const char *piece, size_t length,
+                       file_take_line *take, void *arg) {
+    for (;;) {
+        const char *end = memchr(piece, '\n', length);
+        size_t part = end ? (size_t)(end - piece) : length;
+        size_t room = sizeof joiner->line - 1 - joiner->used, kept = part < room ? part : room;
+
+        memcpy(joiner->line + joiner->used, piece, kept);
+        joiner->used += kept;
+        joiner->line[joiner->used] = '\0';
+        if (!end)
+            return true;
+        joiner->used = 0;
+        if (!take(arg, joiner->line))
+            return false;
+        piece += part + 1;
+        length -= part + 1;
+    }
+}
+
+bool file_read_lines(int directory, const char *path, file_take_line *take, void *arg) {
+    int fd = openat(directory, path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY), error;
+    struct joiner joiner = {.used = 0};
+    ssize_t length = -1;
+    char piece[2048];
+
+    while (fd >= 0 && (length = read(fd, piece, sizeof piece)) > 0 &&
+           take_piece(&joiner, piece, (size_t)length, take, arg))
+        ;
+    error = errno;
+    if (length == 0 && joiner.used)
+        take(arg, joiner.line);
+    if (fd >= 0)
+        close(fd);
+    errno = error;
+    return length >= 0;
 }
 
 char *file_absolute(const char *path, const char *suffix) {

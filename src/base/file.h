@@ -1,5 +1,5 @@
-/* file.h - reads and writes small files with a single call, and lists directories. Allocates
- * nothing.
+/* file.h - reads and writes small files with a single call, reads others by lines, and lists
+ * directories. Allocates nothing.
  *
  *     char text[512];
  *     if (file_read_small("/proc/self/stat", text, sizeof text) < 0) ... errno ...
@@ -20,6 +20,16 @@ ssize_t file_read_small(const char *path, char *text, size_t size);
 
 /* file_read_small() for a `path` that begins at `directory`, a descriptor. */
 ssize_t file_read_small_at(int directory, const char *path, char *text, size_t size);
+
+enum { FILE_LINE_BYTES = 512 }; /* with the NUL */
+
+/* Takes a line, without its end. Returns false if it needs no more. */
+typedef bool file_take_line(void *arg, const char *line);
+
+/* Gives `take` the lines of the file at `path`, which begins at the descriptor `directory`. A line
+ * is cut to FILE_LINE_BYTES, and the last one need not have an end. Returns false with errno if the
+ * file cannot be read. */
+bool file_read_lines(int directory, const char *path, file_take_line *take, void *arg);
 
 /* Returns `path`, made absolute if it is not, with `suffix` behind it, to be freed. NULL with errno
  * if there is no current directory, or no memory. */

@@ -4,59 +4,47 @@
  * long. */
 #include "base/username.h"
 
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/file.h"
 #include "base/text.h"
 
-enum { LINE_BYTES = 1024 };
+struct user {
+    uid_t uid;
+    char name[USERNAME_BYTES]; /* empty: not known */
+};
 
-/* Cuts `line`, NAME:PASSWORD:UID:..., off behind NAME, and returns true if it is that of `uid`. A
- * line that begins with a sign is an entry for NIS. */
-static bool match_entry(char *line, uid_t uid) {
-    char *password = strchr(line, ':');
-    char *digits = password ? strchr(password + 1, ':') : NULL;
-    char *end = digits ? strchr(digits + 1, ':') : NULL;
+/* A file_take_line: copies the name if `line`, NAME:PASSWORD:UID:..., is that of the user. A line
+ * that begins with a sign is an entry for NIS. */
+static bool take_entry(void *arg, const char *line) {
+    struct user *user = arg;
+    const char *password = strchr(line, ':');
+    const char *uid = password ? strchr(password + 1, ':') : NULL;
+    const char *end = uid ? strchr(uid + 1, ':') : NULL;
     unsigned long long number;
+    char digits[24];
 
-    if (!end || password == line || *line == '+' || *line == '-')
-        return false;
-    *password = *end = '\0';
-    return text_number(digits + 1, (uid_t)-1, &number) && number == uid;
-}
-
-/* Finds the name in the file. */
-static bool look_up(uid_t uid, char name[USERNAME_BYTES]) {
-    FILE *users = fopen("/etc/passwd", "re");
-    char line[LINE_BYTES];
-    bool found = false, begins = true; /* `line` begins here, it is no rest of a long one */
-
-    while (users && !found && fgets(line, sizeof line, users)) {
-        bool ends = strchr(line, '\n') != NULL;
-
-        found =
-            begins && match_entry(line, uid) && text_copy(name, USERNAME_BYTES, line, strlen(line));
-        begins = ends;
-    }
-    if (users)
-        fclose(users);
-    return found;
+    if (end && *line != '+' && *line != '-' &&
+        text_copy(digits, sizeof digits, uid + 1, (size_t)(end - uid - 1)) &&
+        text_number(digits, (uid_t)-1, &number) && number == user->uid)
+        text_copy(user->name, sizeof user->name, line, (size_t)(password - line));
+    return !*user->name;
 }
 
 /* Keeps the name, as the note and the log both need it: to read the file twice would cost a run
  * with --log 2 %. */
 bool user_name(char *text, size_t size) {
-    static char name[USERNAME_BYTES];
-    static uid_t whose;
+    static struct user user;
     const uid_t uid = geteuid();
 
-    if (!*name || whose != uid) {
-        whose = uid;
-        if (!look_up(uid, name))
-            *name = '\0';
+    if (!*user.name || user.uid != uid) {
+        user = (struct user){.uid = uid};
+        file_read_lines(AT_FDCWD, "/etc/passwd", take_entry, &user);
     }
-    if (*name && text_copy(text, size, name, strlen(name)))
+    if (*user.name && text_copy(text, size, user.name, strlen(user.name)))
         return true;
     snprintf(text, size, "uid %lu", (unsigned long)uid);
     return false;

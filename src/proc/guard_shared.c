@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/file.h"
 #include "base/output.h"
-#include "base/procfile.h"
 #include "base/text.h"
 #include "proc/guard_internal.h"
 
@@ -76,7 +76,7 @@ void guard_speak(struct shared *shared, int patience_ms) {
 
 /* ---- pending signals ---- */
 
-/* A procfile_take_line: reads which signals are pending for the whole process. */
+/* A file_take_line: reads which signals are pending for the whole process. */
 static bool take_pending(void *arg, const char *line) {
     static const char label[] = "ShdPnd:";
     unsigned long long *pending = arg;
@@ -92,6 +92,6 @@ bool guard_waits_for(pid_t pid, unsigned signo) {
     char path[48];
 
     snprintf(path, sizeof path, "/proc/%ld/status", (long)pid);
-    procfile_status(AT_FDCWD, path, take_pending, &pending);
+    file_read_lines(AT_FDCWD, path, take_pending, &pending);
     return pending >> (signo - 1) & 1;
 }

@@ -6,7 +6,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-#include "base/procfile.h"
+#include "base/file.h"
 #include "base/text.h"
 #include "proc/tree_internal.h"
 
@@ -19,7 +19,7 @@ struct self {
     unsigned levels; /* pids in NSpid: one per namespace, from that of /proc to ours */
 };
 
-/* A procfile_take_line. */
+/* A file_take_line. */
 static bool take_self(void *arg, const char *line) {
     struct self *self = arg;
     char *rest;
@@ -78,7 +78,7 @@ static const char *fault_of(int dir) {
         return missing;
     if (is_outermost(dir))
         return NULL;
-    if (!procfile_status(dir, "self/status", take_self, &self))
+    if (!file_read_lines(dir, "self/status", take_self, &self))
         return errno == ENOENT ? foreign : strerror(errno);
     return is_us(&self) ? NULL : foreign;
 }
