@@ -43,9 +43,12 @@ struct head {
     char bell[DOORBELL_NAME_BYTES];
 };
 
+/* No record takes more of its slot than this. */
+enum { USED_MAX_BYTES = sizeof(struct head) + sizeof(struct record) };
+
 _Static_assert(sizeof(struct head) == 232, "the layout has no padding");
 _Static_assert(sizeof(off_t) == 8, "fences are used as offsets: _FILE_OFFSET_BITS must be 64");
-_Static_assert(sizeof(struct head) + sizeof(struct record) <= SLOT_BYTES, "a slot holds it all");
+_Static_assert((size_t)USED_MAX_BYTES <= SLOT_BYTES, "a slot holds it all");
 
 uint64_t record_queue_room(unsigned level) {
     return (uint64_t)RECORD_QUEUE_LEAST << level;
@@ -62,7 +65,7 @@ static char *part_of(struct record *record, enum part part, size_t *most) {
 }
 
 /* Encodes the record, with `sequence`, into `slot`. Returns how many bytes of the slot are used. */
-static size_t encode(char slot[SLOT_BYTES], struct record *record, uint64_t sequence) {
+static size_t encode(char slot[USED_MAX_BYTES], struct record *record, uint64_t sequence) {
     struct head head = {
         .magic = magic,
         .version = RECORD_VERSION,
@@ -125,30 +128,36 @@ static bool head_makes_sense(const struct head *head, size_t *used) {
            head->expires_ms >= 0 && queue_makes_sense(head);
 }
 
-/* Copies the parts out; false if one has a NUL in it. */
-static bool decode_parts(const char *from, const struct head *head, struct record *out) {
+static void decode_parts(const char *from, const struct head *head, struct record *out) {
     for (enum part part = MACHINE; part < PARTS; part++) {
         size_t most, length = head->lengths[part];
         char *to = part_of(out, part, &most);
 
-        if (memchr(from, '\0', length))
-            return false;
         memcpy(to, from, length);
         to[length] = '\0';
         from += length;
     }
-    return true;
 }
 
-static bool decode(const char *slot, struct record *out) {
+static struct head head_of(const char *slot) {
     struct head head;
-    size_t used = sizeof head;
 
     memcpy(&head, slot, sizeof head);
+    return head;
+}
+
+/* Decodes `slot`, which has that `number`. Returns false, with *out untouched, if the slot is not
+ * valid. */
+static bool decode(const char *slot, unsigned number, struct record *out) {
+    struct head head = head_of(slot);
+    size_t used = sizeof head;
+
     if (head.magic != magic || head.version != RECORD_VERSION || !head_makes_sense(&head, &used) ||
-        head.checksum != text_hash(slot + sizeof head.checksum, used - sizeof head.checksum))
+        head.checksum != text_hash(slot + sizeof head.checksum, used - sizeof head.checksum) ||
+        memchr(slot + sizeof head, '\0', used - sizeof head))
         return false;
     *out = (struct record){
+        .slot = number,
         .sequence = head.sequence,
         .fence = head.fence,
         .expires_ms = head.expires_ms,
@@ -167,41 +176,37 @@ static bool decode(const char *slot, struct record *out) {
     memcpy(out->grant_id, head.grant_id, REQUEST_ID_BYTES);
     memcpy(out->extend_id, head.extend_id, REQUEST_ID_BYTES);
     memcpy(out->bell, head.bell, DOORBELL_NAME_BYTES);
-    return decode_parts(slot + sizeof head, &head, out);
+    decode_parts(slot + sizeof head, &head, out);
+    return true;
 }
 
 /* A slot with another layout may be the newer one, whatever the other slot says. */
-static bool other_version(const char *slot) {
-    struct head head;
-
-    memcpy(&head, slot, sizeof head);
+static bool other_version(struct head head) {
     return head.magic == magic && head.version != RECORD_VERSION;
 }
 
 enum record_state record_read(int fd, struct record *out) {
-    char slots[RECORD_BYTES];
-    struct record found[2];
-    bool valid[2];
-    ssize_t length = pread(fd, slots, sizeof slots, 0);
-    unsigned newest;
+    char slots[2][USED_MAX_BYTES];
+    unsigned newer;
 
-    if (length < 0)
-        return RECORD_UNREADABLE;
-    memset(slots + length, 0, sizeof slots - (size_t)length);
-    if (other_version(slots) || other_version(slots + SLOT_BYTES))
-        return RECORD_OTHER_VERSION;
-    for (unsigned i = 0; i < 2; i++)
-        valid[i] = decode(slots + i * SLOT_BYTES, &found[i]);
-    if (!valid[0] && !valid[1])
-        return RECORD_DAMAGED;
-    newest = valid[1] && (!valid[0] || found[1].sequence > found[0].sequence);
-    *out = found[newest];
-    out->slot = newest;
-    return RECORD_GOOD;
+    for (unsigned i = 0; i < 2; i++) {
+        ssize_t length = pread(fd, slots[i], USED_MAX_BYTES, (off_t)i * SLOT_BYTES);
+
+        if (length < 0)
+            return RECORD_UNREADABLE;
+        memset(slots[i] + length, 0, USED_MAX_BYTES - (size_t)length);
+        if (other_version(head_of(slots[i])))
+            return RECORD_OTHER_VERSION;
+    }
+    /* A broken slot may claim any sequence number. It then fails, and the other one counts. */
+    newer = head_of(slots[1]).sequence > head_of(slots[0]).sequence;
+    if (decode(slots[newer], newer, out) || decode(slots[!newer], !newer, out))
+        return RECORD_GOOD;
+    return RECORD_DAMAGED;
 }
 
 bool record_write(int fd, struct record *record) {
-    char slot[SLOT_BYTES];
+    char slot[USED_MAX_BYTES];
     unsigned other = !record->slot;
     size_t used;
 
