@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -153,40 +154,46 @@ static int open_or_make(struct directory *dir, int flags) {
     return EAGAIN; /* not ENOENT: that is what a missing parent gives */
 }
 
+/* Closes what was in *dir. The caller closes it in the end, whatever is found. */
 static enum finding find_own(const char *parent, struct directory *dir, struct error *why) {
+    char *path;
     int reason;
 
-    *dir = (struct directory){.fd = -1, .own = true};
-    snprintf(dir->path, sizeof dir->path, "%s/vlock-%u", parent, (unsigned)geteuid());
+    directory_close(dir);
+    if (asprintf(&path, "%s/vlock-%u", parent, (unsigned)geteuid()) < 0) {
+        error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+        return STOP;
+    }
+    *dir = (struct directory){.fd = -1, .own = true, .path = path};
     reason = open_or_make(dir, O_NOFOLLOW);
     return reason == 0 ? FOUND : explain_own(dir->path, reason, why);
 }
 
 enum outcome directory_open_own(const char *const parents[], struct directory *out,
                                 struct error *why) {
-    struct directory dir;
+    struct directory dir = {.fd = -1};
+    enum finding finding;
 
-    for (; *parents; parents++) {
-        switch (find_own(*parents, &dir, why)) {
-        case FOUND:
-            return accept(&dir, out, why);
-        case STOP:
-            return FAILED;
-        case CLOSED:
-            break;
-        }
-    }
-    return error_set(why, FAILED, EXIT_CANNOT_WRITE,
-                     "cannot create '%s' for this user's locks: name another directory (-u "
-                     "local:/dir)",
-                     dir.path);
+    do
+        finding = find_own(*parents, &dir, why);
+    while (finding == CLOSED && *++parents);
+    if (finding == FOUND)
+        return accept(&dir, out, why);
+    if (finding == CLOSED)
+        error_set(why, FAILED, EXIT_CANNOT_WRITE,
+                  "cannot create '%s' for this user's locks: name another directory (-u "
+                  "local:/dir)",
+                  dir.path);
+    directory_close(&dir);
+    return FAILED;
 }
 
 static enum outcome open_named(const char *path, struct directory *out, struct error *why) {
-    struct directory dir = {.fd = -1};
+    struct directory dir = {.fd = -1, .path = strdup(path)};
     int reason;
 
-    snprintf(dir.path, sizeof dir.path, "%s", path);
+    if (!dir.path)
+        return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
     reason = open_or_make(&dir, 0);
     /* A directory that may be written and searched but not listed serves as well; it only
      * cannot be flocked against tidy-up daemons then. */
@@ -194,6 +201,7 @@ static enum outcome open_named(const char *path, struct directory *out, struct e
         reason = 0;
     if (reason == 0)
         return accept(&dir, out, why);
+    directory_close(&dir);
     return error_set(why, FAILED, status_of(reason),
                      "cannot create or open the directory '%s': %s: create it, or name another "
                      "(-u local:/dir)",
@@ -240,5 +248,6 @@ void directory_adopt(const struct directory *dir, int file) {
 void directory_close(struct directory *dir) {
     if (dir->fd >= 0)
         close(dir->fd);
-    dir->fd = -1;
+    free(dir->path);
+    *dir = (struct directory){.fd = -1};
 }

@@ -28,7 +28,7 @@ struct directory {
     bool used; /* since it was opened, a lock was looked for in it */
     dev_t device;
     ino_t inode;
-    char path[4096]; /* as messages show it */
+    char *path; /* as messages show it */
 };
 
 /* Opens the directory at `path`, absolute; empty: this user's own. If it is missing it is made (its
@@ -53,6 +53,7 @@ bool directory_is_gone(const struct directory *dir);
  * both. */
 void directory_adopt(const struct directory *dir, int file);
 
+/* Closes the directory, and frees its path. */
 void directory_close(struct directory *dir);
 
 #endif

@@ -38,7 +38,7 @@ static enum outcome open_own(struct directory *dir, struct error *why) {
 
 /* True if it is opened in `parent`, ours alone. */
 static bool opens_in(const char *parent) {
-    struct directory dir;
+    struct directory dir = {.fd = -1};
     struct error why;
     struct stat status;
     bool right = open_own(&dir, &why) == DONE && strcmp(dir.path, own_in(parent)) == 0 &&
@@ -50,7 +50,7 @@ static bool opens_in(const char *parent) {
 
 /* True if it is refused with `status`, and nothing was made in the second parent instead. */
 static bool refused(enum exit_status status) {
-    struct directory dir;
+    struct directory dir = {.fd = -1};
     struct error why;
     struct stat found;
 
@@ -93,7 +93,7 @@ static void test_impostors(void) {
 }
 
 static void test_flock(void) {
-    struct directory dir;
+    struct directory dir = {.fd = -1};
     struct error why;
     int fd;
 
