@@ -87,25 +87,28 @@ static enum outcome read_authority(const struct reading *r, struct span rest, st
     return at ? address_read_userinfo(r, span_before(authority, at)) : DONE;
 }
 
-/* Writes the URL to `shown` and `store`, with the user percent-encoded and without the password. */
+/* Writes the URL without the password. Returns false if it is too long. */
+static bool write_url(char url[ADDRESS_URL_BYTES], const char *scheme, const char *user,
+                      const char *place, const char *path, const char *query) {
+    const char *end = url + ADDRESS_URL_BYTES;
+    char *at = stpcpy(url, scheme); /* only the path can be too long */
+
+    text_percent_encode(at, (size_t)(end - at), user, "-._~");
+    at = stpcpy(stpcpy(at + strlen(at), *user ? "@" : ""), place);
+    if (!text_percent_encode(at, (size_t)(end - at), path, "/-._~@+=,:"))
+        return false;
+    at += strlen(at);
+    return text_copy(at, (size_t)(end - at), query, strlen(query));
+}
+
+/* Writes `shown` and, if that leaves out the user, `with_user`. */
 static enum outcome show(const struct reading *r, const char *scheme, const char *place,
                          const char *query) {
     struct address *a = r->out;
-    char user[3 * sizeof a->user], path[sizeof a->shown];
-    bool named = *a->user;
-    int length;
 
-    if (!text_percent_encode(user, sizeof user, a->user, "-._~") ||
-        !text_percent_encode(path, sizeof path, a->path, "/-._~@+=,:"))
+    if (!write_url(a->shown, scheme, a->user_alone ? "" : a->user, place, a->path, query) ||
+        (a->user_alone && !write_url(a->with_user, scheme, a->user, place, a->path, query)))
         return address_refuse(r, "it is too long");
-    length = snprintf(a->store, sizeof a->store, "%s%s%s%s%s%s", scheme, user, named ? "@" : "",
-                      place, path, query);
-    if ((size_t)length >= sizeof a->store)
-        return address_refuse(r, "it is too long");
-    if (named && a->user_alone)
-        snprintf(a->shown, sizeof a->shown, "%s%s%s%s", scheme, place, path, query);
-    else
-        memcpy(a->shown, a->store, (size_t)length + 1);
     return DONE;
 }
 
@@ -244,7 +247,7 @@ static void clear(struct address *address) {
     address->tls = address->user_alone = address->user_set = false;
     address->db = 0;
     *address->host = *address->port = *address->path = '\0';
-    *address->user = *address->password = *address->shown = *address->store = '\0';
+    *address->user = *address->password = *address->shown = '\0';
     *address->resolved = '\0';
 }
 
@@ -329,34 +332,34 @@ bool address_is_server(const struct address *ours, const char *url) {
     return is_same(ours, url, &(unsigned){0});
 }
 
-enum outcome address_set_user(struct address *address, const char *user, struct error *why) {
-    char encoded[3 * sizeof address->user], before[sizeof address->store];
-    char *rest = strstr(address->store, "//") + 2;
-    int length;
+const char *address_store(const struct address *address) {
+    return address->user_alone ? address->with_user : address->shown;
+}
 
-    /* The first '@' ends the user, in which every other '@' is percent-encoded. */
-    text_copy(before, sizeof before, strchr(rest, '@') + 1, strlen(strchr(rest, '@') + 1));
+enum outcome address_set_user(struct address *address, const char *user, struct error *why) {
+    char encoded[3 * sizeof address->user], url[ADDRESS_URL_BYTES];
+    const char *before = address_store(address);
+    int scheme = (int)(strstr(before, "//") + 2 - before);
+    const char *rest = strchr(before, '@'); /* in the user, every '@' is percent-encoded */
+
     if (!text_copy(address->user, sizeof address->user, user, strlen(user)) ||
-        !text_percent_encode(encoded, sizeof encoded, user, "-._~"))
-        return error_set(why, FAILED, EXIT_USAGE, "the user's name is too long");
-    length = snprintf(rest, sizeof address->store - (size_t)(rest - address->store), "%s@%s",
-                      encoded, before);
-    if ((size_t)length >= sizeof address->store - (size_t)(rest - address->store))
+        !text_percent_encode(encoded, sizeof encoded, user, "-._~") ||
+        snprintf(url, sizeof url, "%.*s%s%s", scheme, before, encoded, rest) >= ADDRESS_URL_BYTES)
         return error_set(why, FAILED, EXIT_USAGE, "the user's name is too long");
     address->user_alone = false;
     address->user_set = true;
-    memcpy(address->shown, address->store, strlen(address->store) + 1);
+    memcpy(address->shown, url, strlen(url) + 1);
     return DONE;
 }
 
 char *address_url(const struct address *address) {
     char password[3 * sizeof address->password], *url = NULL;
-    const char *at = strchr(address->store, '@');
+    const char *store = address_store(address), *at = strchr(store, '@');
 
     text_percent_encode(password, sizeof password, address->password, "-._~");
     if (!*password || !at)
-        return strdup(address->store);
-    if (asprintf(&url, "%.*s:%s%s", (int)(at - address->store), address->store, password, at) < 0)
+        return strdup(store);
+    if (asprintf(&url, "%.*s:%s%s", (int)(at - store), store, password, at) < 0)
         url = NULL;
     explicit_bzero(password, sizeof password);
     return url;

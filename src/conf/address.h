@@ -18,6 +18,8 @@
 
 #include "base/outcome.h"
 
+enum { ADDRESS_URL_BYTES = 4608 };
+
 enum address_kind { ADDRESS_TCP, ADDRESS_UNIX, ADDRESS_LOCAL };
 
 /* What every command reads comes first: each page of memory that is touched costs time. */
@@ -33,12 +35,12 @@ struct address {
      * `resolved_until_ms` (CLOCK_BOOTTIME) on, `host` must be resolved again. */
     char resolved[46];
     int64_t resolved_until_ms;
-    char user[256];      /* from the URL, decoded; empty: none */
-    char password[1024]; /* from the URL, decoded; empty: none */
-    char shown[4608];    /* the canonical URL without the password, for people */
-    char store[4608];    /* `shown` for a token file: always with the user */
+    char user[256];                /* from the URL, decoded; empty: none */
+    char password[1024];           /* from the URL, decoded; empty: none */
+    char shown[ADDRESS_URL_BYTES]; /* the canonical URL without the password, for people */
     char path[4096]; /* ADDRESS_UNIX: the socket; ADDRESS_LOCAL: the directory, or empty for this
                         user's own. Absolute, without a slash at the end */
+    char with_user[ADDRESS_URL_BYTES]; /* only if `user_alone`: see address_store() */
 };
 
 /* Parses `url` into *out, without blanks around it. FAILED/78, with *out wiped and a message that
@@ -56,6 +58,9 @@ bool address_is_store(const struct address *address, const char *url);
 
 /* Does the same for the server alone: the database may differ, too. */
 bool address_is_server(const struct address *address, const char *url);
+
+/* Returns `shown` for a token file: always with the user. */
+const char *address_store(const struct address *address);
 
 /* Replaces the user in `address`, whose URL has one. So what is written for a later vlock names the
  * user that counts. FAILED/64: the name is too long. */

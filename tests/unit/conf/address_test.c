@@ -66,11 +66,11 @@ static void test_canonical(void) {
 static void test_user_alone(void) {
     shown_as("redis://hunter@h", "valkey://h:6379");
     check(address.user_alone && strcmp(address.user, "hunter") == 0 &&
-              strcmp(address.store, "valkey://hunter@h:6379") == 0,
+              strcmp(address_store(&address), "valkey://hunter@h:6379") == 0,
           "and yet it is the user, and a token file keeps it");
     shown_as("unix://hunter@/s?db=1", "unix:///s?db=1");
     shown_as("redis://hunter:@h", "valkey://hunter@h:6379");
-    check(!address.user_alone && strcmp(address.store, address.shown) == 0,
+    check(!address.user_alone && strcmp(address_store(&address), address.shown) == 0,
           "with a ':' it is a user for sure");
 }
 
