@@ -168,7 +168,7 @@ static void tell_files(const struct options *options, const struct config *confi
 /* config and doctor read the files themselves, because they may be about one that has a fault. */
 static int run_command(const struct command *command, struct options *options,
                        const struct child_found *found) {
-    static struct config config; /* large, and seldom used */
+    struct config config = {0};
     struct error why = {0};
     int status;
 

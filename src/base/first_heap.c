@@ -66,7 +66,8 @@ void *__wrap_realloc(void *block, size_t size) {
     old_size = ((struct cell *)block)[-1].size;
     if (size <= old_size)
         return block;
-    moved = __wrap_malloc(size);
+    /* Leave room to grow: each setenv() adds one entry to the environment. */
+    moved = __wrap_malloc(size > old_size + old_size / 4 ? size : old_size + old_size / 4);
     return moved ? memcpy(moved, block, old_size) : NULL;
 }
 

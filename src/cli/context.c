@@ -128,10 +128,11 @@ static enum outcome refuse_store(const struct context *ctx, struct error *why) {
  * the command line and the environment, and stronger than a configuration file. */
 static enum outcome find_address(struct context *ctx, unsigned *url_level, struct error *why) {
     struct setting url = settings_find(ctx->options, OPT_URL);
-    const char *of_file = ctx->file.doubt ? "" : ctx->file.store;
+    bool in_file = ctx->token_path && *ctx->file.store;
+    const char *of_file = in_file && !ctx->file.doubt ? ctx->file.store : "";
     char source[SETTING_SOURCE_BYTES + 4] = "in ";
 
-    if (*ctx->file.store && ctx->file.doubt && !url.value)
+    if (in_file && ctx->file.doubt && !url.value)
         return error_set(why, FAILED, EXIT_REFUSED,
                          "the token file '%s' %s, so its store is not used: name the store with "
                          "-u or VLOCK_URL",

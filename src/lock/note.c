@@ -34,7 +34,7 @@ static void fit(char *note, size_t size, const char *text) {
 
 /* A URL that contains a login must not be shown to others. */
 static bool is_shown(const char *url) {
-    return *url && !strchr(url, '@') && !text_has_control(url);
+    return url && *url && !strchr(url, '@') && !text_has_control(url);
 }
 
 /* Returns the URL of the CI job, which the common CI services set; NULL if there is none. */
@@ -44,13 +44,13 @@ static const char *job_url(char *whole, size_t size) {
     const char *server = env_get("GITHUB_SERVER_URL"), *repository = env_get("GITHUB_REPOSITORY"),
                *run = env_get("GITHUB_RUN_ID"), *url = NULL;
 
-    if (server && *server && repository && *repository && run && *run) {
+    if (is_shown(server) && is_shown(repository) && is_shown(run)) {
         snprintf(whole, size, "%s/%s/actions/runs/%s", server, repository, run);
-        url = is_shown(whole) ? whole : NULL;
+        url = whole;
     }
     for (size_t i = 0; !url && i < sizeof variables / sizeof *variables; i++) {
         url = env_get(variables[i]);
-        if (url && !is_shown(url))
+        if (!is_shown(url))
             url = NULL;
     }
     return url;
@@ -66,7 +66,7 @@ static void program_of(char *name, size_t size, long pid) {
 }
 
 void note_make(char note[NOTE_MAX_BYTES + 1], const char *program, long pid) {
-    char user[USERNAME_BYTES], text[4096];
+    char user[USERNAME_BYTES], text[2 * NOTE_MAX_BYTES]; /* so only fit() cuts the note */
     const char *url = job_url(text, sizeof text), *slash;
     char comm[64] = "";
 

@@ -14,6 +14,7 @@ enum { SENDER = 7001, OTHER = 7002 };
 
 static struct shared *shared;
 static struct guard guard;
+static struct evidences evidences;
 static pid_t command, ear;
 
 /* A process that does nothing, in our group or in one of its own. */
@@ -39,7 +40,8 @@ static void stop(pid_t pid) {
 static void begin(void) {
     memset(shared, 0, sizeof *shared);
     shared->ear = ear;
-    guard = (struct guard){.shared = shared, .front = ear, .self = getpid()};
+    guard = (struct guard){.shared = shared, .front = ear, .self = getpid(), .got = &evidences};
+    evidences = (struct evidences){0};
 }
 
 static void guard_gets(int signo, pid_t sender) {
