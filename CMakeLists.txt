@@ -31,6 +31,7 @@ if(NOT CMAKE_BUILD_TYPE STREQUAL Debug)
 endif()
 
 include(cmake/hiredis.cmake)
+include(cmake/hot.cmake)
 include(cmake/inih.cmake)
 include(cmake/musl.cmake)
 include(cmake/version.cmake)

@@ -70,6 +70,7 @@ function(vlock_add_musl_executable target directory)
     # musl's specs know no static PIE, so its start file is named here.
     target_link_options(${target} PRIVATE -specs=${VLOCK_MUSL_SPECS} -static -nostartfiles
         -Wl,-pie,--no-dynamic-linker,-z,text "${directory}/rcrt1.o" "${directory}/crti.o")
+    vlock_gather_hot(${target} vlock_musl_hiredis)
     # See src/base/first_heap.c.
     target_compile_definitions(${target} PRIVATE VLOCK_FIRST_HEAP)
     target_link_options(${target} PRIVATE -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=free)

@@ -60,6 +60,19 @@ counted() {
     fi
 }
 
+# Another compiler inlines other functions, so some names may be absent.
+@test "the functions of a short run lie side by side" {
+    ! on_server || skip 'it is the same program'
+    [[ $("$VLOCK_BIN" version -v) == *musl* ]] || skip 'only the static program is ordered'
+    [[ $(ld --version) == 'GNU ld'* && $(getconf LONG_BIT) == 64 ]] || skip 'this linker may not order it'
+    objdump -t -j .text.hot "$VLOCK_BIN" | awk '{ sub(/\..*/, "", $NF); print $NF }' >hot
+    run ! grep -x cmd_doctor hot
+    grep -v '^#' "$BATS_TEST_DIRNAME/../cmake/hot.txt" >listed
+    echo 'If too many of these are absent, see cmake/hot.cmake:'
+    grep -vxFf hot listed | tee absent
+    (($(wc -l <absent) * 4 < $(wc -l <listed)))
+}
+
 @test "a run makes one connection, and asks twice" {
     on_server || skip 'there is no connection here'
     # The look (MSG_PEEK) is whether the connection still stands.
