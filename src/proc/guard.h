@@ -26,7 +26,7 @@
  *
  * GUARD is made with a plain fork(). It shares one mapping with FRONT, `struct shared`, and nothing
  * else. Sharing all of FRONT's memory would save an address space. The second one costs 0.1 ms:
- * 10 % (a server) to 13 % (local) of a run of true(1). vlock pays that, so that the sanitizers test
+ * 8 % (a server) to 11 % (local) of a run of true(1). vlock pays that, so that the sanitizers test
  * the processes that ship, and neither process can damage the other's memory.
  *
  * FRONT stays in its process group, and the command runs in the same one. So Ctrl-Z stops both, and
