@@ -78,6 +78,12 @@ notes() {
     [[ $WHOM == *"held by elsewhere pid $$ for "* ]]
 }
 
+@test "odd lines of /etc/passwd name nobody, and hide nobody" {
+    [ "$(id -u)" = 0 ] && unshare -m true 2>/dev/null || skip 'only root can stand in for /etc/passwd'
+    printf '+nis:x:0:\n:x:0:\n%0200d:x:0:\nshort:x:0\nother:x:10:\nwanted:%0900d:0:' 0 0 >passwd
+    notes 'wanted: sh' unshare -m sh -c 'mount --bind passwd /etc/passwd && exec "$@"' -
+}
+
 @test "in a CI job the note is the job's URL" {
     notes https://gh.example/o/r/actions/runs/7 GITHUB_SERVER_URL=https://gh.example \
         GITHUB_REPOSITORY=o/r GITHUB_RUN_ID=7

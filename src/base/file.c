@@ -57,7 +57,7 @@ bool file_read_lines(int directory, const char *path, file_take_line *take, void
     int fd = openat(directory, path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY), error;
     struct joiner joiner = {.used = 0};
     ssize_t length = -1;
-    char piece[2048];
+    char piece[FILE_LINE_BYTES];
 
     while (fd >= 0 && (length = read(fd, piece, sizeof piece)) > 0 &&
            take_piece(&joiner, piece, (size_t)length, take, arg))

@@ -1,5 +1,5 @@
 /* file.h - reads and writes small files with a single call, reads others by lines, and lists
- * directories. Allocates nothing.
+ * directories. Only file_absolute() allocates.
  *
  *     char text[512];
  *     if (file_read_small("/proc/self/stat", text, sizeof text) < 0) ... errno ...
@@ -21,7 +21,7 @@ ssize_t file_read_small(const char *path, char *text, size_t size);
 /* file_read_small() for a `path` that begins at `directory`, a descriptor. */
 ssize_t file_read_small_at(int directory, const char *path, char *text, size_t size);
 
-enum { FILE_LINE_BYTES = 512 }; /* with the NUL */
+enum { FILE_LINE_BYTES = 1024 }; /* with the NUL */
 
 /* Takes a line, without its end. Returns false if it needs no more. */
 typedef bool file_take_line(void *arg, const char *line);
