@@ -70,6 +70,11 @@ function(vlock_add_musl_executable target directory)
     # musl's specs know no static PIE, so its start file is named here.
     target_link_options(${target} PRIVATE -specs=${VLOCK_MUSL_SPECS} -static -nostartfiles
         -Wl,-pie,--no-dynamic-linker,-z,text "${directory}/rcrt1.o" "${directory}/crti.o")
+    # The start file of musl before 1.2.4 ignores packed relocations, which some distributions ask for.
+    check_linker_flag(C -Wl,--fatal-warnings,-z,nopack-relative-relocs VLOCK_HAS_NOPACK)
+    if(VLOCK_HAS_NOPACK)
+        target_link_options(${target} PRIVATE -Wl,-z,nopack-relative-relocs)
+    endif()
     vlock_gather_hot(${target} vlock_musl_hiredis)
     # See src/base/first_heap.c.
     target_compile_definitions(${target} PRIVATE VLOCK_FIRST_HEAP)
