@@ -22,7 +22,8 @@ function(vlock_gather_hot target)
     endforeach()
     configure_file("${CMAKE_CURRENT_FUNCTION_LIST_DIR}/hot.ld.in" "${script}" @ONLY)
     set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "${list}")
-    check_linker_flag(C "-T${script}" VLOCK_HAS_HOT_SCRIPT) # gold and mold cannot add to a script
+    unset(VLOCK_HAS_HOT_SCRIPT CACHE) # the script or the flags may have changed
+    check_linker_flag(C "-T${script}" VLOCK_HAS_HOT_SCRIPT) # not every linker can add to its script
     if(NOT VLOCK_HAS_HOT_SCRIPT)
         return()
     endif()
