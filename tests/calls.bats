@@ -64,7 +64,10 @@ counted() {
 @test "the functions of a short run lie side by side" {
     ! on_server || skip 'it is the same program'
     [[ $("$VLOCK_BIN" version -v) == *musl* ]] || skip 'only the static program is ordered'
-    [[ $(ld --version) == 'GNU ld'* && $(getconf LONG_BIT) == 64 ]] || skip 'this linker may not order it'
+    [[ $(readelf -SW "$VLOCK_BIN") == *.symtab* ]] || skip 'the program is stripped'
+    grep -q '^VLOCK_HAS_HOT_SCRIPT.*=1' "${VLOCK_BIN%/*}/CMakeCache.txt" || skip 'the linker cannot order it'
+    objdump -t -j .bss.hot "$VLOCK_BIN" | grep -w heap
+    [[ $(objdump -t -j .rodata.cold "$VLOCK_BIN") == *script_text_acquire* ]]
     objdump -t -j .text.hot "$VLOCK_BIN" | awk '{ sub(/\..*/, "", $NF); print $NF }' >hot
     run ! grep -x cmd_doctor hot
     grep -v '^#' "$BATS_TEST_DIRNAME/../cmake/hot.txt" >listed

@@ -94,6 +94,8 @@ notes() {
     done
     notes "$(id -un): sh" GITHUB_SERVER_URL=https://user:secret@gh.example GITHUB_REPOSITORY=o/r \
         GITHUB_RUN_ID=7
+    notes "$(id -un): sh" "GITHUB_SERVER_URL=$(printf 'https://user:%05000d@gh.example' 0)" \
+        GITHUB_REPOSITORY=o/r GITHUB_RUN_ID=7
     notes "$(printf 'https://ci.example/%0109d' 0)" "BUILD_URL=$(printf 'https://ci.example/%0200d' 0)"
     # Cut at a character: the last one would need the 129th byte.
     notes "$(printf 'https://ci.example/%0108d' 0)" \

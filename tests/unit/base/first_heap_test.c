@@ -19,7 +19,7 @@ static bool is_filled(const unsigned char *block, size_t size, size_t byte) {
 }
 
 int main(void) {
-    unsigned char *blocks[BLOCKS];
+    unsigned char *blocks[BLOCKS], *grown;
     bool zero = true, kept = true;
 
     check(!take(SIZE_MAX) && !take(HEAP_BYTES) && !used, "what is too large takes no room");
@@ -29,6 +29,8 @@ int main(void) {
         memset(blocks[i], (int)i, i);
     }
     check(zero, "the first blocks are in the array, aligned, and zero");
+    grown = __wrap_realloc(__wrap_malloc(400), 408);
+    check(__wrap_realloc(grown, 416) == grown, "a block that grows in small steps moves seldom");
     for (size_t times = 2; times < 5; times++) {
         for (size_t i = 0; i < BLOCKS; i++) {
             blocks[i] = __wrap_realloc(blocks[i], times * i);

@@ -69,6 +69,10 @@ static void test_user_alone(void) {
               strcmp(address_store(&address), "valkey://hunter@h:6379") == 0,
           "and yet it is the user, and a token file keeps it");
     shown_as("unix://hunter@/s?db=1", "unix:///s?db=1");
+    check(address_set_user(&address, "a@b", &why) == DONE &&
+              strcmp(address.shown, "unix://a%40b@/s?db=1") == 0 &&
+              strcmp(address_store(&address), address.shown) == 0,
+          "a user that replaces it is shown");
     shown_as("redis://hunter:@h", "valkey://hunter@h:6379");
     check(!address.user_alone && strcmp(address_store(&address), address.shown) == 0,
           "with a ':' it is a user for sure");
@@ -271,6 +275,15 @@ static void test_password_is_not_shown(void) {
           "a URL that can hold no password is shown");
 }
 
+static void test_long_when_encoded(void) {
+    char url[ADDRESS_URL_BYTES + 1] = "local:/";
+
+    while (strlen(url) < ADDRESS_URL_BYTES - 1)
+        strcat(url, strlen(url) < ADDRESS_URL_BYTES / 2 ? "%20" : "x");
+    check(parses(url) && strcmp(address.shown, url) == 0, "the longest URL is shown whole");
+    check(!parses(strcat(url, "x")), "one byte more is refused, not cut");
+}
+
 int main(void) {
     test_canonical();
     test_user_alone();
@@ -280,6 +293,7 @@ int main(void) {
     test_refused();
     test_later();
     test_long();
+    test_long_when_encoded();
     test_password_is_not_shown();
     return check_done();
 }

@@ -236,6 +236,24 @@ static void test_forged_lengths(void) {
     close(fd);
 }
 
+static void test_forged_nul(void) {
+    char bytes[RECORD_BYTES];
+    unsigned slot;
+    int fd = two_records(bytes, &slot);
+    char *newer = bytes + slot * SLOT_BYTES, *token = memmem(newer, SLOT_BYTES, "token 2", 7);
+    off_t older = !slot * SLOT_BYTES;
+    struct record record = {.fence = 7};
+
+    token[5] = '\0';
+    forge(fd, newer, (size_t)(token + 7 - newer));
+    check(record_read(fd, &record) == RECORD_DAMAGED && record.fence == 7,
+          "a NUL in a part is damage, and nothing of the slot is copied");
+    check(pwrite(fd, bytes + older, SLOT_BYTES, older) == SLOT_BYTES &&
+              record_read(fd, &record) == RECORD_GOOD && record.fence == 1 && record.slot == !slot,
+          "beside such a slot the older one counts");
+    close(fd);
+}
+
 static void test_forged_numbers(void) {
     const uint64_t last = ((uint64_t)1 << 62) - 1, over = (uint64_t)1 << 62;
     char bytes[RECORD_BYTES];
@@ -374,6 +392,7 @@ int main(void) {
     test_flipped_bits();
     test_damaged_files();
     test_forged_lengths();
+    test_forged_nul();
     test_forged_numbers();
     test_forged_queue();
     test_freed_ids();
