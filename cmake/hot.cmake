@@ -4,12 +4,13 @@
 # of a fork(). A run needs a quarter of the code, but in the order of the source that is spread
 # over all pieces. Side by side, a run takes 4 to 5 % less time.
 #
-# hot.txt names the functions, in the order of their first calls. It only decides where they lie: a
-# name that is missing or out of date costs a little time and nothing else.
-# `sh tests/bench/hot.sh build/release/vlock` writes it anew.
+# hot.txt names the functions, roughly in the order of their first calls. It only decides where
+# they lie: a name that is missing or out of date costs a little time. tests/calls.bats notices when
+# many are out of date. hot.ld.in also names three of our files.
+# `sh tests/bench/hot.sh build/release/vlock` regenerates hot.txt.
 include(CheckLinkerFlag)
 
-# vlock_gather_hot(TARGET LIBRARY...): does that for the program TARGET and its own libraries.
+# vlock_gather_hot(TARGET LIBRARY...): orders the program TARGET and its own libraries.
 function(vlock_gather_hot target)
     set(list "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/hot.txt")
     set(script "${CMAKE_BINARY_DIR}/hot.ld")

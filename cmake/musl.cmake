@@ -64,7 +64,7 @@ function(vlock_add_musl_executable target directory)
 
     add_executable(${target} ${ARGN})
     # Functions that only report errors have large buffers. Where gcc inlines such a function, every call
-    # of its caller touches them. -fconserve-stack keeps it from that: a run has 7 page faults less, of 80.
+    # of its caller touches them. -fconserve-stack keeps it from that: it saved a run 7 page faults.
     target_compile_options(${target} PRIVATE -specs=${VLOCK_MUSL_SPECS} -fconserve-stack)
     target_include_directories(${target} SYSTEM PRIVATE "${include}")
     # musl's specs know no static PIE, so its start file is named here.

@@ -30,10 +30,14 @@
 #include "proc/tree.h"
 
 enum {
+    PAGE_BYTES = 4096,
     TRY_MS = 100,
     LATE_MS = 1000 /* if the release takes this much longer than it may, GUARD is stuck */
 };
 
+/* This struct is large and seldom used whole, so it is static: on the stack, each of its pages
+ * would be touched. `tree` begins with two pages that a short run leaves alone. The fields that
+ * GUARD writes follow on one page, which saves a run 1 %. */
 struct run {
     struct tree tree; /* the command's: GUARD's descendants, or FRONT's once GUARD is dead */
     struct acquisition acq;
@@ -350,9 +354,7 @@ _Noreturn static void conclude(struct run *run, const struct guard_told *told) {
 }
 
 int cmd_run(const struct options *options, const struct child_found *found) {
-    /* It is large and seldom used whole. On the stack, each of its pages would be touched.
-     * Aligned, all that GUARD writes is on one page, which saves a run 0.4 %. */
-    static _Alignas(4096) struct run run;
+    static _Alignas(PAGE_BYTES) struct run run;
     const struct guard_told *told = NULL;
     struct guard_job job = {.work = guard_work_of,
                             .arg = &run,

@@ -70,7 +70,7 @@ int cmd_session(const struct options *options, const struct child_found *found) 
     settings.prefix = ctx.prefix;
     settings.events = context_events(&ctx, &ctx.messages);
     settings.shown = ctx.address.shown;
-    settings.store_url = address_store(&ctx.address);
+    settings.store_url = address_with_user(&ctx.address);
     status = session_serve(&settings, &interrupt.signo);
     context_close(&ctx);
     return interrupt.signo

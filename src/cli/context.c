@@ -128,7 +128,7 @@ static enum outcome refuse_store(const struct context *ctx, struct error *why) {
  * the command line and the environment, and stronger than a configuration file. */
 static enum outcome find_address(struct context *ctx, unsigned *url_level, struct error *why) {
     struct setting url = settings_find(ctx->options, OPT_URL);
-    bool in_file = ctx->token_path && *ctx->file.store;
+    bool in_file = ctx->token_path && *ctx->file.store; /* else `file` stays untouched */
     const char *of_file = in_file && !ctx->file.doubt ? ctx->file.store : "";
     char source[SETTING_SOURCE_BYTES + 4] = "in ";
 

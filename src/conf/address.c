@@ -332,13 +332,13 @@ bool address_is_server(const struct address *ours, const char *url) {
     return is_same(ours, url, &(unsigned){0});
 }
 
-const char *address_store(const struct address *address) {
+const char *address_with_user(const struct address *address) {
     return address->user_alone ? address->with_user : address->shown;
 }
 
 enum outcome address_set_user(struct address *address, const char *user, struct error *why) {
     char encoded[3 * sizeof address->user], url[ADDRESS_URL_BYTES];
-    const char *before = address_store(address);
+    const char *before = address_with_user(address);
     int scheme = (int)(strstr(before, "//") + 2 - before);
     const char *rest = strchr(before, '@'); /* in the user, every '@' is percent-encoded */
 
@@ -354,7 +354,7 @@ enum outcome address_set_user(struct address *address, const char *user, struct 
 
 char *address_url(const struct address *address) {
     char password[3 * sizeof address->password], *url = NULL;
-    const char *store = address_store(address), *at = strchr(store, '@');
+    const char *store = address_with_user(address), *at = strchr(store, '@');
 
     text_percent_encode(password, sizeof password, address->password, "-._~");
     if (!*password || !at)

@@ -14,6 +14,7 @@
 #define VLOCK_CONF_ADDRESS_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include "base/outcome.h"
@@ -40,8 +41,11 @@ struct address {
     char shown[ADDRESS_URL_BYTES]; /* the canonical URL without the password, for people */
     char path[4096]; /* ADDRESS_UNIX: the socket; ADDRESS_LOCAL: the directory, or empty for this
                         user's own. Absolute, without a slash at the end */
-    char with_user[ADDRESS_URL_BYTES]; /* only if `user_alone`: see address_store() */
+    char with_user[ADDRESS_URL_BYTES]; /* only if `user_alone`: see address_with_user() */
 };
+
+_Static_assert(3 * offsetof(struct address, password) < ADDRESS_URL_BYTES,
+               "host and user fit into a URL even if all their bytes are percent-encoded");
 
 /* Parses `url` into *out, without blanks around it. FAILED/78, with *out wiped and a message that
  * does not contain the password, if it is not one of the URLs above, or one that is not supported
@@ -60,7 +64,7 @@ bool address_is_store(const struct address *address, const char *url);
 bool address_is_server(const struct address *address, const char *url);
 
 /* Returns `shown` for a token file: always with the user. */
-const char *address_store(const struct address *address);
+const char *address_with_user(const struct address *address);
 
 /* Replaces the user in `address`, whose URL has one. So what is written for a later vlock names the
  * user that counts. FAILED/64: the name is too long. */

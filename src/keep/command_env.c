@@ -71,7 +71,7 @@ static bool set_store(const struct options *options, const struct address *addre
         done = done && pass_on(settings[i], &setting);
     }
     if (url.value && scope->has_password && !in_url) /* as a variable, its password would win */
-        return done && set(option_rows[OPT_URL].variable, address_store(address));
+        return done && set(option_rows[OPT_URL].variable, address_with_user(address));
     if (url.value && address->user_set) { /* so would its user */
         whole = address_url(address);
         done = done && whole && set(option_rows[OPT_URL].variable, whole);

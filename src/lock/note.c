@@ -32,9 +32,10 @@ static void fit(char *note, size_t size, const char *text) {
     note[used] = '\0';
 }
 
-/* A URL that contains a login must not be shown to others. */
-static bool is_shown(const char *url) {
-    return url && *url && !strchr(url, '@') && !text_has_control(url);
+/* A URL that contains a login must not be shown to others. Check the parts of a URL before
+ * it is cut: the '@' may be in what is cut off. */
+static bool may_be_shown(const char *part) {
+    return part && *part && !strchr(part, '@') && !text_has_control(part);
 }
 
 /* Returns the URL of the CI job, which the common CI services set; NULL if there is none. */
@@ -44,13 +45,13 @@ static const char *job_url(char *whole, size_t size) {
     const char *server = env_get("GITHUB_SERVER_URL"), *repository = env_get("GITHUB_REPOSITORY"),
                *run = env_get("GITHUB_RUN_ID"), *url = NULL;
 
-    if (is_shown(server) && is_shown(repository) && is_shown(run)) {
+    if (may_be_shown(server) && may_be_shown(repository) && may_be_shown(run)) {
         snprintf(whole, size, "%s/%s/actions/runs/%s", server, repository, run);
         url = whole;
     }
     for (size_t i = 0; !url && i < sizeof variables / sizeof *variables; i++) {
         url = env_get(variables[i]);
-        if (!is_shown(url))
+        if (!may_be_shown(url))
             url = NULL;
     }
     return url;

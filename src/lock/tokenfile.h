@@ -56,6 +56,7 @@
 #include <stdint.h>
 
 #include "base/outcome.h"
+#include "conf/address.h"
 #include "store/store.h"
 
 enum { TOKENFILE_MAX_BYTES = 16384 };
@@ -66,7 +67,7 @@ struct tokenfile {
     uint64_t fence;    /* 0: not known */
     const char *doubt; /* from tokenfile_open(): why another user could have named the store, as in
                           "belongs to another user"; NULL: no other user could */
-    char store[4608];  /* canonical URL without the password, or empty */
+    char store[ADDRESS_URL_BYTES]; /* canonical URL without the password, or empty */
     char name[NAME_MAX_BYTES + 1];
     char prefix[KEY_MAX_BYTES + 1];
     char token[TOKEN_MAX_BYTES + 1];

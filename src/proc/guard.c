@@ -215,10 +215,10 @@ static enum outcome take_signals(struct guard *guard, struct error *why) {
 }
 
 void guard_be(struct guard *guard) {
-    static struct evidences got; /* large, and only touched if a signal comes */
+    static struct all_evidence evidence; /* large, and only touched if a signal comes */
     struct guard_told *told = guard_told(guard);
 
-    guard->got = &got;
+    guard->evidence = &evidence;
     guard->self = getpid();
     title_set(guard->job->title, GUARD_NAME, GUARD_NAME);
     prctl(PR_SET_CHILD_SUBREAPER, 1);

@@ -58,8 +58,8 @@ struct evidence {
     struct sighting of[SENDERS];
 };
 
-/* Who got which signal. */
-struct evidences {
+/* Which process got which signal. */
+struct all_evidence {
     struct evidence own[SIGNALS];     /* GUARD got the signal, too */
     struct evidence heard[SIGNALS];   /* the ear got it, too */
     struct evidence unheard[SIGNALS]; /* the ear will get it, but that will mean nothing */
@@ -72,11 +72,11 @@ struct guard {
     int keeping; /* the socket of guard_keep(), which nobody reads; or -1 */
     struct loop *loop;
     const struct guard_job *job;
-    bool listens; /* guard_listen() was called */
-    struct evidences *got;
-    uint64_t late;         /* signals to send after all, a bit each */
-    unsigned due_notes;    /* handle `passed` up to here, then return to the loop */
-    int64_t waits_from_ms; /* since then, GUARD has waited `waited_ms` for the ear */
+    bool listens;                  /* guard_listen() was called */
+    struct all_evidence *evidence; /* guard_be() sets it */
+    uint64_t late;                 /* signals to send after all, a bit each */
+    unsigned due_notes;            /* handle `passed` up to here, then return to the loop */
+    int64_t waits_from_ms;         /* since then, GUARD has waited `waited_ms` for the ear */
     int64_t waited_ms;
 };
 

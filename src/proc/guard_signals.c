@@ -77,15 +77,15 @@ static void gather(struct guard *guard) {
     struct note note;
 
     while (guard_take_note(&guard->shared->heard, &note))
-        if (!use(&guard->got->unheard[note.signo], note.sender))
-            add_sender(&guard->got->heard[note.signo], note.sender, note.at_ms);
+        if (!use(&guard->evidence->unheard[note.signo], note.sender))
+            add_sender(&guard->evidence->heard[note.signo], note.sender, note.at_ms);
 }
 
 /* Uses up what the ear got together with FRONT's `note`. FRONT gets signals that follow each other
  * closely as one, the ear perhaps one by one: so all count that the ear had before FRONT. Returns
  * false if there is none. */
 static bool use_heard(struct guard *guard, const struct note *note) {
-    struct evidence *heard = &guard->got->heard[note->signo];
+    struct evidence *heard = &guard->evidence->heard[note->signo];
 
     if (!use(heard, note->sender))
         return false;
@@ -99,7 +99,8 @@ static bool use_heard(struct guard *guard, const struct note *note) {
 static void ignore_heard(struct guard *guard, const struct note *note) {
     gather(guard);
     if (!use_heard(guard, note))
-        add_sender(&guard->got->unheard[note->signo], note->sender, clock_now_ms() + EAR_LATE_MS);
+        add_sender(&guard->evidence->unheard[note->signo], note->sender,
+                   clock_now_ms() + EAR_LATE_MS);
 }
 
 static bool in_group_of(pid_t pid, pid_t command) {
@@ -162,13 +163,13 @@ static bool command_has(struct guard *guard, const struct note *note, pid_t comm
             ignore_heard(guard, note);
         return true;
     }
-    if (use(&guard->got->own[note->signo], note->sender)) {
+    if (use(&guard->evidence->own[note->signo], note->sender)) {
         ignore_heard(guard, note);
         return false;
     }
     if (!ear_has(guard, note, command))
         return false;
-    if (add_sender(&guard->got->hushed[note->signo], note->sender, clock_now_ms()))
+    if (add_sender(&guard->evidence->hushed[note->signo], note->sender, clock_now_ms()))
         guard->late |= (uint64_t)1 << note->signo; /* GUARD may yet get the replaced one's copy */
     return true;
 }
@@ -186,10 +187,10 @@ void guard_note(struct guard *guard, const struct signalfd_siginfo *info) {
     guard->due_notes = guard->shared->passed.put; /* later notes wake GUARD again */
     if (signo == GUARD_WAKE || signo >= SIGNALS || guard_from_front(guard, info))
         return;
-    if (use(&guard->got->hushed[signo], sender))
+    if (use(&guard->evidence->hushed[signo], sender))
         guard->late |= (uint64_t)1 << signo;
     else
-        add_sender(&guard->got->own[signo], sender, clock_now_ms());
+        add_sender(&guard->evidence->own[signo], sender, clock_now_ms());
 }
 
 int guard_next_signal(struct guard *guard, pid_t command) {

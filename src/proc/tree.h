@@ -79,7 +79,8 @@ struct tree_member {
 
 /* `but` and `keep` are for the caller; everything else is private. */
 struct tree {
-    /* Large and seldom used. They come first, so that the rest shares a page with what follows. */
+    /* Large and seldom used. They come first, so that the rest shares a page with the fields
+     * that follow the tree in its owner. */
     struct tree_member near_members[TREE_NEAR];
     uint32_t near_slots[2 * TREE_NEAR];
 

@@ -25,7 +25,7 @@ watch() {
 }
 
 # Lists the functions of that run under all their names, without suffixes such as .constprop.0.
-# callgrind numbers them in the order of their first calls.
+# callgrind numbers them in the order of their first calls in each process.
 called() {
     sed -nE "s/^c?fn=\(([0-9]+)\) ([^']+)$/\1 \2/p" "$work"/calls.* | sort -n | awk '
         NR == FNR { address[$3] = $1; sub(/\..*/, "", $3); names[$1] = names[$1] $3 "\n"; next }

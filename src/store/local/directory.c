@@ -154,7 +154,7 @@ static int open_or_make(struct directory *dir, int flags) {
     return EAGAIN; /* not ENOENT: that is what a missing parent gives */
 }
 
-/* Closes what was in *dir. The caller closes it in the end, whatever is found. */
+/* Replaces *dir with this user's directory in `parent`. *dir must be closed whatever is found. */
 static enum finding find_own(const char *parent, struct directory *dir, struct error *why) {
     char *path;
     int reason;

@@ -28,7 +28,7 @@ struct directory {
     bool used; /* since it was opened, a lock was looked for in it */
     dev_t device;
     ino_t inode;
-    char *path; /* as messages show it */
+    char *path; /* as messages show it. Do not keep the pointer: lockfile_enter() may replace it */
 };
 
 /* Opens the directory at `path`, absolute; empty: this user's own. If it is missing it is made (its
@@ -38,8 +38,9 @@ struct directory {
  * (own) not on a file system of this machine; FAILED/71 no descriptor left and the like. */
 enum outcome directory_open(const char *path, struct directory *out, struct error *why);
 
-/* Opens this user's own directory in the first of `parents` (NULL-terminated) that exists and that
- * the user may search. Returns the same as directory_open(), which has the list of parents. */
+/* Opens this user's own directory in the first of `parents` (at least one, then NULL) that exists
+ * and that the user may search. Returns the same as directory_open(), which has the list of
+ * parents. */
 enum outcome directory_open_own(const char *const parents[], struct directory *out,
                                 struct error *why);
 

@@ -185,6 +185,7 @@ static bool other_version(struct head head) {
     return head.magic == magic && head.version != RECORD_VERSION;
 }
 
+/* Reads only what a record can fill: another page of stack costs more than another call. */
 enum record_state record_read(int fd, struct record *out) {
     char slots[2][USED_MAX_BYTES];
     unsigned newer;

@@ -117,7 +117,10 @@ uint64_t record_queue_room(unsigned level);
  * failure. */
 bool record_create(int fd, const char *key);
 
-/* Reads what the file says now. *out is untouched unless RECORD_GOOD. */
+/* Reads what the file says now. *out is untouched unless RECORD_GOOD.
+ *
+ * The slots are read one after the other. So without the flock, and only while another process
+ * writes, the result may be an earlier record or RECORD_DAMAGED. */
 enum record_state record_read(int fd, struct record *out);
 
 /* Writes `record` as the next one, and notes in it where it now stands. Returns false with errno,

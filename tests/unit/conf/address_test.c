@@ -66,15 +66,15 @@ static void test_canonical(void) {
 static void test_user_alone(void) {
     shown_as("redis://hunter@h", "valkey://h:6379");
     check(address.user_alone && strcmp(address.user, "hunter") == 0 &&
-              strcmp(address_store(&address), "valkey://hunter@h:6379") == 0,
+              strcmp(address_with_user(&address), "valkey://hunter@h:6379") == 0,
           "and yet it is the user, and a token file keeps it");
     shown_as("unix://hunter@/s?db=1", "unix:///s?db=1");
     check(address_set_user(&address, "a@b", &why) == DONE &&
               strcmp(address.shown, "unix://a%40b@/s?db=1") == 0 &&
-              strcmp(address_store(&address), address.shown) == 0,
+              strcmp(address_with_user(&address), address.shown) == 0,
           "a user that replaces it is shown");
     shown_as("redis://hunter:@h", "valkey://hunter@h:6379");
-    check(!address.user_alone && strcmp(address_store(&address), address.shown) == 0,
+    check(!address.user_alone && strcmp(address_with_user(&address), address.shown) == 0,
           "with a ':' it is a user for sure");
 }
 

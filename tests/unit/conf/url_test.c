@@ -13,8 +13,9 @@ static const char *wrong;
 static bool leads_to(const char *url, const struct address *first) {
     struct address again;
 
-    return address_parse(url, &again, NULL) == DONE && strcmp(address_store(&again), url) == 0 &&
-           again.kind == first->kind && again.tls == first->tls && again.db == first->db &&
+    return address_parse(url, &again, NULL) == DONE &&
+           strcmp(address_with_user(&again), url) == 0 && again.kind == first->kind &&
+           again.tls == first->tls && again.db == first->db &&
            strcmp(again.host, first->host) == 0 && strcmp(again.port, first->port) == 0 &&
            strcmp(again.path, first->path) == 0 && !*again.password;
 }
@@ -32,7 +33,8 @@ static void take(const char *bytes, size_t length) {
             wrong = "a bad URL has no message";
     } else if (text_has_control(address.shown) || strpbrk(address.shown, " \t\n")) {
         wrong = "what is shown has a blank or a control character";
-    } else if (!leads_to(address.shown, &address) || !leads_to(address_store(&address), &address)) {
+    } else if (!leads_to(address.shown, &address) ||
+               !leads_to(address_with_user(&address), &address)) {
         wrong = "what is shown is another store";
     }
     free(url);

@@ -14,7 +14,7 @@ enum { SENDER = 7001, OTHER = 7002 };
 
 static struct shared *shared;
 static struct guard guard;
-static struct evidences evidences;
+static struct all_evidence evidence;
 static pid_t command, ear;
 
 /* A process that does nothing, in our group or in one of its own. */
@@ -40,8 +40,8 @@ static void stop(pid_t pid) {
 static void begin(void) {
     memset(shared, 0, sizeof *shared);
     shared->ear = ear;
-    guard = (struct guard){.shared = shared, .front = ear, .self = getpid(), .got = &evidences};
-    evidences = (struct evidences){0};
+    guard = (struct guard){.shared = shared, .front = ear, .self = getpid(), .evidence = &evidence};
+    evidence = (struct all_evidence){0};
 }
 
 static void guard_gets(int signo, pid_t sender) {
