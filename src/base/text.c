@@ -292,7 +292,11 @@ uint64_t text_hash(const char *bytes, size_t length) {
 }
 
 bool text_begins(const char *s, const char *prefix) {
-    return s && strncmp(s, prefix, strlen(prefix)) == 0;
+    if (!s)
+        return false;
+    while (*prefix && *prefix == *s++)
+        prefix++;
+    return !*prefix;
 }
 
 bool text_is_url(const char *s) {

@@ -23,8 +23,10 @@ enum { ADDRESS_URL_BYTES = 4608 };
 
 enum address_kind { ADDRESS_TCP, ADDRESS_UNIX, ADDRESS_LOCAL };
 
-/* What every command reads comes first: each page of memory that is touched costs time. */
+/* Each page of memory that is touched costs time, and the long texts are mostly empty. So `shown`
+ * begins beside the fields before the address, and `path` beside the short fields. */
 struct address {
+    char shown[ADDRESS_URL_BYTES]; /* the canonical URL without the password, for people */
     enum address_kind kind;
     bool tls;        /* ADDRESS_TCP only */
     bool user_alone; /* no ':' follows the user: it may be a password */
@@ -36,15 +38,15 @@ struct address {
      * `resolved_until_ms` (CLOCK_BOOTTIME) on, `host` must be resolved again. */
     char resolved[46];
     int64_t resolved_until_ms;
-    char user[256];                /* from the URL, decoded; empty: none */
-    char password[1024];           /* from the URL, decoded; empty: none */
-    char shown[ADDRESS_URL_BYTES]; /* the canonical URL without the password, for people */
+    char user[256];      /* from the URL, decoded; empty: none */
+    char password[1024]; /* from the URL, decoded; empty: none */
     char path[4096]; /* ADDRESS_UNIX: the socket; ADDRESS_LOCAL: the directory, or empty for this
                         user's own. Absolute, without a slash at the end */
     char with_user[ADDRESS_URL_BYTES]; /* only if `user_alone`: see address_with_user() */
 };
 
-_Static_assert(3 * offsetof(struct address, password) < ADDRESS_URL_BYTES,
+_Static_assert(3 * (sizeof((struct address *)NULL)->host + sizeof((struct address *)NULL)->user) <
+                   ADDRESS_URL_BYTES,
                "host and user fit into a URL even if all their bytes are percent-encoded");
 
 /* Parses `url` into *out, without blanks around it. FAILED/78, with *out wiped and a message that

@@ -268,6 +268,8 @@ enum outcome guard_run(struct loop *loop, const struct guard_job *job,
     attend(&front);
     depart(&front);
     *told = &front.shared->told;
+    if (!*front.shared->why.text)
+        return DONE;
     *why = front.shared->why;
-    return *why->text ? FAILED : DONE;
+    return FAILED;
 }
