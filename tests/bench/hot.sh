@@ -8,11 +8,11 @@ vlock=$(readlink -f "${1:?the vlock to watch}")
 # shellcheck source=server.sh
 . "$here/server.sh"
 
-# watch URL: runs vlock on that store under callgrind, which writes a file for each process. A run
+# watch URL [OPTION...]: runs vlock under callgrind, which writes a file for each process. A run
 # that lasts calls more, so this repeats it until one was short. The first run also makes the lock's
 # file, or loads the scripts.
 watch() {
-    set -- "$vlock" -q -u "$1" --log "$work/events" run -t 30s lock -- true
+    set -- "$vlock" -q -u "$@" run -t 30s lock -- true
     "$@"
     for _ in $(seq 50); do
         rm -f "$work"/calls.*
@@ -37,6 +37,9 @@ nm "$vlock" | grep ' [tTW] ' >"$work/symbols"
     echo '# Written by tests/bench/hot.sh: see hot.cmake.'
     echo '# With the local store'
     watch "local:$work/locks"
+    called
+    echo '# Only with --log'
+    watch "local:$work/locks" --log "$work/events"
     called
     echo '# Only with a server'
     watch "valkey://localhost:$port"
