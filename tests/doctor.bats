@@ -184,40 +184,36 @@ fits() {
     diff tried manual
 }
 
-# stop_in_trial: starts a doctor, and stops it while it holds its lock. It has 5 s for all that it does, so
-# on a slow machine the server must answer sooner than on a fast one.
-stop_in_trial() {
-    local delay
-    for delay in 100 50 20 10 5 2 1; do
-        rule delay $delay
-        BEGUN=$SECONDS
-        VLOCK_URL=$PROXY_URL background "$VLOCK_BIN" doctor
-        doctor=$!
-        until_true 20 eval 'has_keys || is_over "$doctor"'
-        kill -STOP "$doctor" || :
-        if has_keys && ! is_over "$doctor"; then return; fi
-        kill -CONT "$doctor" || :
-        wait "$doctor" || :
-    done
-    return 1
-}
 has_keys() { [ "$(cli dbsize)" -gt 0 ]; }
+
+# interrupt_trial SIGNAL: signals a doctor that has just been given its lock, and waits for its end. The
+# request is known by the note in its token. `caught` is empty if the doctor had no time for its trial.
+interrupt_trial() {
+    local doctor
+    caught=
+    rm -f "$PROXY/go"
+    rule hold vlock%20doctor
+    VLOCK_URL=$PROXY_URL background "$VLOCK_BIN" doctor
+    doctor=$!
+    until_true 20 eval 'grep -q fired "$PROXY/log" || is_over "$doctor"'
+    if has_keys && kill "-$1" "$doctor"; then caught=yes; fi
+    touch "$PROXY/go"
+    status=0
+    wait "$doctor" || status=$?
+}
 
 @test "a doctor that is interrupted leaves nothing behind" {
     serve
     start_proxy
+    gives 0 run "$K" -- true # now the server knows the script, and the first acquire succeeds
     for signal in TERM INT; do
-        for try in {1..20}; do
-            stop_in_trial
-            kill -$signal "$doctor"
-            kill -CONT "$doctor"
-            # Otherwise its 5 s may be over, and it has no time to tidy up.
-            ((SECONDS - BEGUN > 2)) || break
-            [ "$try" -lt 20 ] || skip 'the machine is too busy for the 5 s of a doctor'
-            wait "$doctor" || :
+        for _ in {1..40}; do # it has a second to tidy up, which a busy machine may not give it
             cli flushall >/dev/null
+            interrupt_trial $signal
+            [ -z "$caught" ] || has_keys || ((status < 128)) || break
         done
-        ends $([ $signal = TERM ] && echo 143 || echo 130) "$doctor"
+        [ -n "$caught" ]
+        [ "$status" -eq $((128 + $(kill -l $signal))) ]
         not has_keys
     done
 }

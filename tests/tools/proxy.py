@@ -22,6 +22,7 @@ requests from then on, counted from 1, over all connections, until it has fired 
     hold N              the reply to request N is held until DIR/go exists
     stray N TEXT        an error reply that nobody asked for stands before the reply to request N
     instead N TEXT      request N is not sent on, and answered with this error
+N may also be a word: it then means the first request that contains that word.
 When a rule has fired, `fired` is added to the log.
 """
 import os
@@ -86,7 +87,7 @@ class Proxy:
         with open(self.folder + "/log", "a") as f:
             f.write(text + "\n")
 
-    def number_of_next(self):
+    def number_of_next(self, frame):
         """Arms a waiting rule; the number of the request that has just arrived."""
         with LOCK:
             path = self.folder + "/rule"
@@ -96,13 +97,15 @@ class Proxy:
                 os.unlink(path)
                 self.count = 0
             self.count += 1
+            if self.rule and not self.rule[1].isdigit() and self.rule[1].encode() in frame:
+                self.rule[1] = str(self.count)
             return self.count
 
     def fires(self, number, *kinds):
         """The rule, used up, if it is one of `kinds` and meant for request `number`."""
         with LOCK:
             rule = self.rule
-            if rule and rule[0] in kinds and int(rule[1]) == number:
+            if rule and rule[0] in kinds and rule[1] == str(number):
                 self.rule = None
                 self.log("fired")
                 return rule
@@ -181,7 +184,7 @@ class Connection:
         self.writes += 1
         while end := frame_end(self.up):
             frame, self.up = self.up[:end], self.up[end:]
-            number, name = self.proxy.number_of_next(), request_name(frame)
+            number, name = self.proxy.number_of_next(frame), request_name(frame)
             self.proxy.log(f"{self.number} {self.writes} {name}")
             if self.held is not None or self.proxy.fires(number, "late"):
                 self.held = (self.held or b"") + frame
@@ -196,7 +199,7 @@ class Connection:
             rule = self.proxy.rule
             self.server.sendall(frame)
             self.pending.append((number, name))
-            if rule and rule[0] in ("cut", "middle") and int(rule[1]) == number:
+            if rule and rule[0] in ("cut", "middle") and rule[1] == str(number):
                 self.up = b""  # what follows never reaches the server
                 return True
         return True
