@@ -201,6 +201,7 @@ renewed() { (($(cli pttl "$K") > 500000)); }
     held_by "$K" stranger
 }
 
+# bats test_tags=long
 @test "--on-lost=exec:CMD runs the hook, with VLOCK_NAME, VLOCK_LOST and VLOCK_PID, and stops CMD" {
     cat >hook <<'HOOK'
 #!/bin/sh
@@ -294,6 +295,7 @@ HOOK
 # slow for a moment.
 short_lease() { if on_server; then LEASE=9; else LEASE=1; fi; }
 
+# bats test_tags=long
 @test "vlock that was stopped (its front) goes on holding the lock, and nobody notices" {
     short_lease
     grow -t "${LEASE}s" -- plain
@@ -320,6 +322,7 @@ short_lease() { if on_server; then LEASE=9; else LEASE=1; fi; }
     held_by "$K" "$TOKEN"
 }
 
+# bats test_tags=long
 @test "a guard that was stopped past the lease: vlock stops CMD without it, 79" {
     on_server || skip 'a lock of this machine that somebody holds does not end by time'
     grow -t 12s -- "${ALL_KINDS[@]}"
@@ -330,6 +333,7 @@ short_lease() { if on_server; then LEASE=9; else LEASE=1; fi; }
     until_true 30 is_free "$K"
 }
 
+# bats test_tags=long
 @test "a guard that is stopped while it gives the lock back: vlock ends all the same, with CMD's status" {
     on_server || skip 'there is no server that could keep it waiting'
     own_server
@@ -401,6 +405,7 @@ PY
     nothing_left
 }
 
+# bats test_tags=long
 @test "a guard that was stopped while CMD had its grace after a lost lock: CMD is killed all the same" {
     grow -t 10m --kill-after 10s -- session deaf
     guard=$(guard_of "$FRONT")
@@ -413,6 +418,7 @@ PY
     is_free "$K"
 }
 
+# bats test_tags=long
 @test "a guard that was stopped for less than the lease: nobody notices" {
     grow -t 20s -- plain
     guard=$(guard_of "$FRONT")

@@ -138,6 +138,7 @@ loses_it_all() {
     printf '%s\n' held suspect ours suspect lost | diff - seen
 }
 
+# bats test_tags=long
 @test "a holder's own renewals do not wake it" {
     watcher 9000
     until_true 60 saw_at_least ours 4
@@ -216,6 +217,7 @@ loses_it_all() {
     ends 79 "$PID"
 }
 
+# bats test_tags=long
 @test "a server that has gone is no busy loop, and the lease ends" {
     own_server
     watcher 9000
@@ -248,12 +250,14 @@ unheard() {
     [ "$(grep -c 'a lost lock is noticed at the next renewal' wire)" -eq 1 ]
 }
 
+# bats test_tags=long
 @test "without RESP3 the next renewal notices" {
     own_server --rename-command HELLO ''
     unheard
     has wire 'does not push'
 }
 
+# bats test_tags=long
 @test "a user who may have nothing tracked notices with the next renewal" {
     own_server
     for what in tracking caching; do
