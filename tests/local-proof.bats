@@ -124,6 +124,41 @@ loses_it() {
     loses_it
 }
 
+# stalls: a process takes the flock of the lock's file and keeps it, as a stopped vlock would; in $STALLED
+stalls() {
+    setpriv --pdeathsig KILL flock -F "above/d/$K" sh -c 'echo >flocked; exec sleep 3600' 3>&- &
+    STALLED=$!
+    until_true 20 test -s flocked
+}
+
+@test "so is one whose flock another process keeps" {
+    holds
+    stalls
+    rm "above/d/$K"
+    loses_it
+    kill "$STALLED"
+}
+
+@test "a waiter leaves such a file, too" {
+    gives 0 run "$K" -- true
+    stalls
+    background "$VLOCK_BIN" run -w 1h --reply-timeout 1h "$K" -- true
+    waiter=$!
+    until_true 20 eval 'ls -l "/proc/$(pgrep -P $waiter)/fd" 2>/dev/null | grep -q "/d/$K$"'
+    rm "above/d/$K"
+    ends 0 $waiter
+    kill "$STALLED"
+}
+
+@test "a holder learns of its successor while another process keeps the flock" {
+    holds
+    gives 0 acquire -q -u "local:$DIR/later" -t 1h "$K"
+    stalls
+    dd if="later/$K" of="above/d/$K" bs=8k conv=notrunc status=none
+    loses_it
+    kill "$STALLED"
+}
+
 @test "a name that leads to what cannot be opened is a lost lock" {
     needs_another
     for other in 'mkdir' 'ln -s nowhere' 'install -m 0600 /dev/null'; do

@@ -215,24 +215,24 @@ int64_t lockfile_pause_ms(unsigned tries) {
 }
 
 /* Flocks the open file. If it was removed or replaced before that, closes it: no other process
- * would see what we write there. */
+ * would see what we write there. Looks for that also if the flock is refused, as the process that
+ * has it may keep it for ever. */
 static enum outcome flock_and_check(struct lockfile *file, const struct directory *dir,
                                     enum lockfile_need need, bool first, struct error *why) {
     enum outcome outcome = take_flock(file, dir, first, why);
 
-    if (outcome != DONE)
-        return outcome;
     switch (look_up(file, dir)) {
     case STANDS:
-        return DONE;
+        return outcome;
     case GONE:
         lockfile_close(file);
+        file->obstacle = LOCKFILE_NO_OBSTACLE;
         return DONE;
     case UNREACHABLE:
         break;
     }
-    if (need != LOCKFILE_MAKE)
-        return DONE;
+    if (outcome != DONE || need != LOCKFILE_MAKE)
+        return outcome;
     /* A new holder must be where everybody looks. */
     lockfile_leave(file);
     return explain_open(file, dir, errno, why);

@@ -172,6 +172,15 @@ static bool may_be_lost(enum request_kind kind) {
     return kind != ASK_ACQUIRE && kind != ASK_WITHDRAW && !store_only_reads(kind);
 }
 
+/* Returns true if we show that we live, but the record has a later holder. That can be read without
+ * the flock: a record that is just being written is not valid yet, and fences only grow. */
+static bool is_overtaken(struct local_step *step) {
+    const struct lockfile *file = step->file;
+
+    return may_be_lost(step->request->kind) && file->living >= 0 && look_at_file(step) == DONE &&
+           step->record.fence > file->fence_shown;
+}
+
 static enum outcome ask_once(struct local_step *step) {
     struct local_store *store = step->store;
     enum request_kind kind = step->request->kind;
@@ -181,6 +190,11 @@ static enum outcome ask_once(struct local_step *step) {
     hostclock_read(&store->clock, &step->now_ms, &step->host_ms);
     outcome =
         lockfile_enter(step->file, &store->dir, need_of(kind), step->lock->asked.tries, step->why);
+    /* A holder must not wait for the flock of a stopped process to learn that it has to stop. */
+    if (step->file->obstacle == LOCKFILE_FLOCKED && is_overtaken(step)) {
+        lockfile_hide_life(step->file);
+        return LOST;
+    }
     if (outcome != DONE)
         return outcome;
     step->entered = true;
