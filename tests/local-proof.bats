@@ -188,6 +188,33 @@ stalls() {
     loses_it
 }
 
+@test "a lock that has moved is lost also where the holder may not look" {
+    needs_another
+    for change in 'chmod 1700 above/d; mv above/d/name above/d/other' \
+        'chmod 1700 above/d; mv above/d/name above/name' \
+        'chmod 1700 above/d; ln above/d/name backup; rm above/d/name' \
+        'chmod 700 above; mv above/d above/e' \
+        'mkdir -m 700 new; mv above elsewhere; mv new above'; do
+        holds "${as_another[@]}"
+        until_true 20 eval 'ls -l /proc/$(pgrep -P $HOLDER lock-guard)/fd | grep -q inotify'
+        eval "$change"
+        loses_it
+        rm -rf above elsewhere backup ready
+        mkdir -m 755 above
+        mkdir -m 1777 above/d
+    done
+}
+
+@test "a symbolic link in a path that is closed to the holder is no move" {
+    needs_another
+    ln -s d above/link
+    VLOCK_URL=local:$DIR/above/link
+    holds "${as_another[@]}"
+    chmod 0700 above
+    chmod 1700 above/d
+    keeps_it
+}
+
 @test "a waiter goes where its directory's path leads" {
     gives 0 acquire -q -t 1h "$K"
     background "$VLOCK_BIN" run -w 600s "$K" -- echo got it

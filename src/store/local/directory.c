@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/file.h"
 #include "base/localfs.h"
 
 enum {
@@ -214,13 +216,49 @@ enum outcome directory_open(const char *path, struct directory *out, struct erro
     return *path ? open_named(path, out, why) : directory_open_own(parents, out, why);
 }
 
+/* Writes the path that the kernel has for an open file. It follows renames, and ends with
+ * " (deleted)" once the name is removed. Returns false if it cannot be read. */
+static bool read_place(int fd, char place[PATH_MAX]) {
+    char link[FILE_FD_PATH_BYTES];
+    ssize_t length;
+
+    file_fd_path(link, fd);
+    length = readlink(link, place, PATH_MAX);
+    if (length <= 0 || length == PATH_MAX)
+        return false;
+    place[length] = '\0';
+    return true;
+}
+
+void directory_note_place(struct directory *dir) {
+    char place[PATH_MAX];
+
+    if (!dir->place && read_place(dir->fd, place))
+        dir->place = strdup(place);
+}
+
+static bool has_moved(const struct directory *dir) {
+    char place[PATH_MAX];
+
+    return dir->place && read_place(dir->fd, place) && strcmp(place, dir->place) != 0;
+}
+
+bool directory_has_lost(const struct directory *dir, const char *name, int file) {
+    char parent[PATH_MAX], place[PATH_MAX], *slash;
+
+    if (!read_place(dir->fd, parent) || !read_place(file, place) || !(slash = strrchr(place, '/')))
+        return false;
+    *slash = '\0';
+    return strcmp(slash + 1, name) != 0 || strcmp(*place ? place : "/", parent) != 0;
+}
+
 bool directory_is_gone(const struct directory *dir) {
     struct stat status;
 
     if (stat(dir->path, &status) == 0)
         return status.st_dev != dir->device || status.st_ino != dir->inode;
     return errno == ENOENT || errno == ENOTDIR ||
-           (fstat(dir->fd, &status) == 0 && status.st_nlink == 0);
+           (fstat(dir->fd, &status) == 0 && status.st_nlink == 0) || has_moved(dir);
 }
 
 void directory_adopt(const struct directory *dir, int file) {
@@ -249,5 +287,6 @@ void directory_close(struct directory *dir) {
     if (dir->fd >= 0)
         close(dir->fd);
     free(dir->path);
+    free(dir->place);
     *dir = (struct directory){.fd = -1};
 }

@@ -28,7 +28,8 @@ struct directory {
     bool used; /* since it was opened, a lock was looked for in it */
     dev_t device;
     ino_t inode;
-    char *path; /* as messages show it. Do not keep the pointer: lockfile_enter() may replace it */
+    char *path;  /* as messages show it. Do not keep the pointer: lockfile_enter() may replace it */
+    char *place; /* the kernel's path for it, from directory_note_place(); or NULL */
 };
 
 /* Opens the directory at `path`, absolute; empty: this user's own. If it is missing it is made (its
@@ -48,6 +49,14 @@ enum outcome directory_open_own(const char *const parents[], struct directory *o
  * above it, was removed, renamed or mounted over. The locks of all others are in what the path
  * leads to now, or will lead to. Returns false if the path cannot be followed just now. */
 bool directory_is_gone(const struct directory *dir);
+
+/* Notes where the directory is, once. That takes the way through /proc, which a short run spares.
+ */
+void directory_note_place(struct directory *dir);
+
+/* Returns true if `file`, which was opened as `name` in `dir`, was renamed or removed since. Needs
+ * no right to search the directory. Returns false if that is not known. */
+bool directory_has_lost(const struct directory *dir, const char *name, int file);
 
 /* Gives a new file in `dir` the directory's group (and owner, when root makes it), and the read and
  * write bits of its mode whatever the umask. A user that may write may read, as a change is

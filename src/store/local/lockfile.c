@@ -118,14 +118,14 @@ enum standing { STANDS, GONE, UNREACHABLE };
 
 /* Where the file that was open last stands; errno is left for UNREACHABLE. */
 static enum standing look_up(const struct lockfile *file, const struct directory *dir) {
+    int fd = file->fd >= 0 ? file->fd : file->living, reason;
     struct stat status;
-    int reason;
 
     if (fstatat(dir->fd, file->name, &status, AT_SYMLINK_NOFOLLOW) == 0)
         return is_same(file, &status) ? STANDS : GONE;
     reason = errno;
-    if (reason == ENOENT ||
-        (fstat(file->fd >= 0 ? file->fd : file->living, &status) == 0 && status.st_nlink == 0))
+    if (reason == ENOENT || (fstat(fd, &status) == 0 && status.st_nlink == 0) ||
+        directory_has_lost(dir, file->name, fd))
         return GONE;
     errno = reason;
     return UNREACHABLE;

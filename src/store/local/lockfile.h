@@ -24,8 +24,9 @@
  *
  * Losing. A holder has lost its lock if the lock's name, or the path of the directory, is absent or
  * leads elsewhere: other processes make, or have made, another lock there. A name that cannot be
- * looked up (the directory was closed to the holder) says nothing. Then the open file serves on,
- * and the byte below stays locked until the lock is lost for certain.
+ * looked up (the directory was closed to the holder) says nothing by itself. Then the open file
+ * serves on, and the byte below stays locked, unless the kernel says that the file or the directory
+ * has moved (directory.h).
  *
  * Looking. lockfile_enter() takes flock(2), which the kernel takes back from a process that dies.
  * Each process holds it for some microseconds, but a stopped one holds it for ever. So

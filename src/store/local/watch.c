@@ -68,6 +68,7 @@ void local_watch_listen(struct local_lock *lock, const struct request *request) 
         return;
     }
     lock->hold.token_hash = text_hash(request->token, strlen(request->token));
+    directory_note_place(&local_store_of(lock)->dir);
     local_watch_look(local_store_of(lock));
     if (readable(lock) >= 0)
         local_watch_file(lock);
