@@ -63,11 +63,14 @@ static bool read_from(int fd, struct floor *out) {
     return true;
 }
 
-/* A draft_fill. */
+/* A draft_fill. Everybody may read the floor: the directory may be opened to more users later. */
 static bool fill(int fd, const char *arg) {
     const struct floor none = {.fd = -1};
+    struct stat status;
 
     (void)arg;
+    if (fstat(fd, &status) == 0)
+        (void)!fchmod(fd, (status.st_mode & 07777) | 0444);
     return write_to(fd, &none);
 }
 
@@ -78,9 +81,9 @@ static bool is_ours(const struct directory *dir, int fd) {
            (!dir->own || status.st_uid == geteuid());
 }
 
-/* Opens the file, making it if it is missing. */
-static int open_file(const struct directory *dir) {
-    const int flags = O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC;
+/* Opens the file with `access` (O_RDWR or O_RDONLY), making it if it is missing. */
+static int open_file(const struct directory *dir, int access) {
+    const int flags = access | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC;
     int fd = openat(dir->fd, FLOOR_NAME, flags);
 
     if (fd < 0 && errno == ENOENT && draft_make(dir, FLOOR_NAME, fill, "") == 0)
@@ -93,14 +96,16 @@ static int open_file(const struct directory *dir) {
 }
 
 bool floor_of_new_file(const struct directory *dir, uint64_t *fence, bool *due) {
-    struct floor floor = {.fd = open_file(dir)};
-    bool ours, read = false;
+    struct floor floor = {.fd = open_file(dir, O_RDWR)};
+    bool writable = floor.fd >= 0, ours, read = false;
 
     *due = false;
     *fence = 0;
+    if (!writable && errno == EACCES)
+        floor.fd = open_file(dir, O_RDONLY);
     if (floor.fd < 0)
         return errno != EMFILE && errno != ENFILE && errno != ENOMEM && errno != EINTR;
-    ours = flock(floor.fd, LOCK_EX | LOCK_NB) == 0;
+    ours = writable && flock(floor.fd, LOCK_EX | LOCK_NB) == 0;
     for (int tries = 0; !read && tries < READ_TRIES; tries++) {
         read = read_from(floor.fd, &floor);
         if (!read && ours)
@@ -122,7 +127,7 @@ bool floor_of_new_file(const struct directory *dir, uint64_t *fence, bool *due) 
 enum floor_state floor_enter(struct floor *floor, const struct directory *dir) {
     enum floor_state state = FLOOR_UNRELIABLE;
 
-    *floor = (struct floor){.fd = open_file(dir)};
+    *floor = (struct floor){.fd = open_file(dir, O_RDWR)};
     if (floor->fd < 0)
         return errno == EPERM || errno == EACCES || errno == ELOOP || errno == EISDIR ||
                        errno == ENXIO

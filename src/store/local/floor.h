@@ -42,7 +42,7 @@ enum floor_state {
     FLOOR_ENTERED,
     FLOOR_BUSY,      /* another process has it flocked */
     FLOOR_REFUSED,   /* it cannot be opened or made just now */
-    FLOOR_UNRELIABLE /* it is damaged, not ours to read, or not vlock's */
+    FLOOR_UNRELIABLE /* it is damaged, not ours to write, or not vlock's */
 };
 
 /* Counts a new file. Sets *fence to the floor, which the file's first fence must exceed; 0: not

@@ -404,6 +404,23 @@ static void test_holes(void) {
     chmod(directory, 0700);
 }
 
+static void test_shared_later(void) {
+    uint64_t ahead = (uint64_t)clock_wall_us() + 2000000000000;
+
+    if (geteuid() != 0) {
+        check_skip("a directory that is shared later", "needs root");
+        return;
+    }
+    unlink(in_directory("shared"));
+    unlink(in_directory(FLOOR_NAME));
+    if (as_user(0, looks) != 0 || chmod(directory, 01777) != 0 || as_user(BOB, uses_shared) != 0)
+        exit(2);
+    rewrite_fence("shared", ahead);
+    check(as_user(0, looks) == 0 && !is_there("shared") && as_user(BOB, uses_shared) == 0 &&
+              record_of(directory, "shared").fence > ahead,
+          "the floor also counts for a user that the directory was opened to later");
+}
+
 int main(void) {
     struct local local;
 
@@ -419,6 +436,7 @@ int main(void) {
     test_bounds(&local);
     test_other_files(&local);
     test_holes();
+    test_shared_later();
     local_close(&local);
     local_remove(directory);
     return check_done();
