@@ -68,12 +68,23 @@ static bool is_free(const struct reclaiming *r, const struct record *record) {
     return r->expired && local_lease_has_ended(r->store, record, host_ms);
 }
 
+/* A waiter that was killed stays in the queue until the lock is next used. */
+static bool is_waited_for(const struct directory *dir, int fd, const struct record_queue *queue) {
+    struct queue_entry entry;
+
+    for (uint64_t at = queue->first; at < queue->next; at++)
+        if (queue_read(fd, queue, at, &entry) == QUEUE_WAITS &&
+            doorbell_look(dir, entry.bell) != DOORBELL_DEAD)
+            return true;
+    return false;
+}
+
 /* Returns true if the record is that of a lock with this file's name, and it is unused. */
 static bool is_unused(const struct reclaiming *r, int fd, const char *name, struct record *record) {
     struct lockfile file;
 
     if (record_read(fd, record) != RECORD_GOOD || !is_free(r, record) ||
-        record->queue.first != record->queue.next || lockfile_sees_any_life(fd))
+        is_waited_for(&r->store->dir, fd, &record->queue) || lockfile_sees_any_life(fd))
         return false;
     lockfile_init(&file, record->key);
     return strcmp(file.name, name) == 0;

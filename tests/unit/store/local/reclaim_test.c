@@ -141,6 +141,20 @@ static void test_in_use(struct local *local) {
     local_close(&other);
 }
 
+static void test_dead_waiter(struct local *local) {
+    struct local waiter;
+    struct record record;
+
+    local_ask(local, ASK_ACQUIRE, "left", token_of(0), 0, WAIT_TTL_MS);
+    if (stand(&waiter, directory, "left", 1) != HELD)
+        exit(2);
+    local_close(&waiter);
+    free_it("left");
+    record = record_of(directory, "left");
+    check(queue_waiting(&record.queue) == 1 && look(local) && !is_there("left"),
+          "a waiter that died in the queue keeps no file");
+}
+
 static void test_opened_before(struct local *local) {
     struct local other;
 
@@ -429,6 +443,7 @@ int main(void) {
         return 2;
     test_what_is_removed(&local);
     test_in_use(&local);
+    test_dead_waiter(&local);
     test_opened_before(&local);
     test_fences(&local);
     test_hostile_floors(&local);
