@@ -53,7 +53,7 @@ counted() {
             waitid=2
     else
         counted \
-            close=5 execve=1 exit_group=2 fcntl=7 flock=5 fork=1 fstat=3 fstatfs=2 geteuid=1 getpid=4 \
+            close=5 execve=1 exit_group=2 fcntl=7 flock=5 fork=1 fstat=3 fstatfs=3 geteuid=1 getpid=4 \
             getppid=3 getrandom=2 gettid=1 lstat=2 newfstatat=2 open=1 openat=6 poll=5 prctl=5 \
             pread64=4 prlimit64=4 pwrite64=2 read=6 readlink=1 readlinkat=1 rt_sigaction=7 rt_sigtimedwait=1 \
             sendmsg=1 signalfd4=4 socketpair=1 stat=1 uname=1 vfork=1 wait4=5 waitid=2

@@ -71,6 +71,42 @@ names() { seq -f "$K.%g" "$NAMES"; }
     ((${#lines[@]} > 1 && ${#lines[@]} < NAMES))
 }
 
+# as USER ARG...: vlock, quiet, as that user
+as() { setpriv --reuid "$1" --clear-groups "$VLOCK_BIN" -q "${@:2}"; }
+
+# fills_and_releases USER: that user holds locks until there is no room for another, and releases them all.
+fills_and_releases() {
+    local count=0
+    while as "$1" acquire --token token -t 1h "$K.$count" >/dev/null 2>refused; do
+        ((++count < NAMES))
+    done
+    has refused 'No space left'
+    while ((count-- > 0)); do
+        as "$1" release --token token "$K.$count"
+    done
+}
+
+@test "what one user has released leaves room for another, who cannot remove it" {
+    as 54321 --version || skip 'vlock is not open to all'
+    VLOCK_URL=local:$DIR/locks/alice fills_and_releases 54321
+    VLOCK_URL=local:$DIR/locks/bob as 54322 run "$K" -- true
+}
+
+@test "it leaves inodes, too, which a hole does not free" {
+    as 54321 --version || skip 'vlock is not open to all'
+    mount -o remount,size=4m,nr_inodes=30 locks
+    fills_and_releases 54321
+    as 54322 run other -- true
+}
+
+@test "many names in a directory that cannot be listed" {
+    as 54321 --version || skip 'vlock is not open to all'
+    chmod 1733 locks
+    for name in $(names); do
+        as 54321 run -n "$name" -- true
+    done
+}
+
 @test "a fence grows although its file was removed" {
     first=$(fence_of "$K")
     for name in $(names); do

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "base/file.h"
@@ -17,7 +18,9 @@
 
 enum {
     OPEN_FLAGS = O_RDONLY | O_DIRECTORY | O_CLOEXEC,
-    OPEN_TRIES = 3 /* a tidy-up daemon may remove a new directory before our flock is on it */
+    OPEN_TRIES = 3, /* a tidy-up daemon may remove a new directory before our flock is on it */
+    PLENTY_FILES = 512,
+    PLENTY_BYTES = 4 << 20 /* for so many files */
 };
 
 /* The result of opening the directory in one parent. */
@@ -259,6 +262,21 @@ bool directory_is_gone(const struct directory *dir) {
         return status.st_dev != dir->device || status.st_ino != dir->inode;
     return errno == ENOENT || errno == ENOTDIR ||
            (fstat(dir->fd, &status) == 0 && status.st_nlink == 0) || has_moved(dir);
+}
+
+static bool is_scarce(uint64_t left, uint64_t all, uint64_t plenty) {
+    return left < all / 2 && left < plenty;
+}
+
+bool directory_is_tight(const struct directory *dir) {
+    struct statfs room;
+    uint64_t block_bytes;
+
+    if (fstatfs(dir->fd, &room) != 0)
+        return false;
+    block_bytes = (uint64_t)room.f_bsize;
+    return is_scarce(room.f_bavail * block_bytes, room.f_blocks * block_bytes, PLENTY_BYTES) ||
+           is_scarce(room.f_ffree, room.f_files, PLENTY_FILES);
 }
 
 void directory_adopt(const struct directory *dir, int file) {

@@ -58,6 +58,10 @@ void directory_note_place(struct directory *dir);
  * no right to search the directory. Returns false if that is not known. */
 bool directory_has_lost(const struct directory *dir, const char *name, int file);
 
+/* Returns true if room for files is scarce: more than half of the file system's bytes or inodes are
+ * in use, and what is left is enough for a few hundred locks at most. */
+bool directory_is_tight(const struct directory *dir);
+
 /* Gives a new file in `dir` the directory's group (and owner, when root makes it), and the read and
  * write bits of its mode whatever the umask. A user that may write may read, as a change is
  * both. */

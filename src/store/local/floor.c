@@ -160,10 +160,13 @@ bool floor_raise(struct floor *floor, uint64_t fence) {
     return true;
 }
 
-void floor_leave(struct floor *floor, uint32_t kept) {
+void floor_note_look(struct floor *floor, uint32_t kept) {
     floor->made = 0;
     floor->kept = kept;
     write_to(floor->fd, floor); /* if that fails, the next look comes sooner */
+}
+
+void floor_leave(struct floor *floor) {
     close(floor->fd);
     floor->fd = -1;
 }

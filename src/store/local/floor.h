@@ -57,7 +57,10 @@ enum floor_state floor_enter(struct floor *floor, const struct directory *dir);
  * that fence must stay. */
 bool floor_raise(struct floor *floor, uint64_t fence);
 
-/* Notes that `kept` files are left, releases the flock, and closes the file. */
-void floor_leave(struct floor *floor, uint32_t kept);
+/* Notes that all files were looked at, and that `kept` of them are left. */
+void floor_note_look(struct floor *floor, uint32_t kept);
+
+/* Releases the flock, and closes the file. */
+void floor_leave(struct floor *floor);
 
 #endif

@@ -237,6 +237,9 @@ enum local_reclaimed {
  * ended, because there is no room. */
 enum local_reclaimed local_reclaim(struct local_store *store, bool expired);
 
+/* Removes the file of this lock, if it is unused. */
+void local_reclaim_one(struct local_lock *lock);
+
 /* ---- wait.c ---- */
 
 /* Call it before a request that waits. */

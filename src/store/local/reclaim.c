@@ -4,6 +4,9 @@
  * changing it, on a disk a hundred times longer. All files are looked at together, by a process
  * that has just made some more of them (floor.h says when), or that has no room for another.
  *
+ * Where room is scarce, a released lock's file goes at once. Other users share that room in
+ * /run/lock, and cannot remove our files when they need it.
+ *
  * A file is unused if its lock was released, has no waiter, and no former holder may still look at
  * it. A lock whose lease has expired is in use, as its holder may come back (`reacquire
  * --recover`), unless there is no room otherwise. A process that may not remove another user's file
@@ -91,7 +94,7 @@ static bool is_unused(const struct reclaiming *r, int fd, const char *name, stru
 }
 
 /* Returns true if the file is gone, or as good as that. */
-static bool reclaim(struct reclaiming *r, int fd, const char *name) {
+static bool reclaim_open(struct reclaiming *r, int fd, const char *name) {
     int directory = r->store->dir.fd;
     struct record record;
 
@@ -99,6 +102,16 @@ static bool reclaim(struct reclaiming *r, int fd, const char *name) {
         return unlinkat(directory, name, 0) == 0;
     return is_unused(r, fd, name, &record) && floor_raise(&r->floor, record.fence) &&
            (unlinkat(directory, name, 0) == 0 || record_reclaim(fd, name));
+}
+
+/* The same for a file that is not open yet. */
+static bool reclaim(struct reclaiming *r, const char *name) {
+    int fd = open_idle(&r->store->dir, name);
+    bool gone = fd >= 0 && reclaim_open(r, fd, name);
+
+    if (fd >= 0)
+        close(fd);
+    return gone;
 }
 
 static bool is_old(const struct directory *dir, const char *name) {
@@ -132,17 +145,9 @@ static uint32_t reclaim_all(struct reclaiming *r, DIR *list) {
     const struct dirent *entry;
     uint32_t kept = 0;
 
-    while ((entry = readdir(list))) {
-        int fd;
-
-        if (reclaim_other(dir, entry->d_name))
-            continue;
-        fd = open_idle(dir, entry->d_name);
-        if (fd < 0 || !reclaim(r, fd, entry->d_name))
+    while ((entry = readdir(list)))
+        if (!reclaim_other(dir, entry->d_name) && !reclaim(r, entry->d_name))
             kept++;
-        if (fd >= 0)
-            close(fd);
-    }
     return kept;
 }
 
@@ -174,9 +179,20 @@ enum local_reclaimed local_reclaim(struct local_store *store, bool expired) {
         return RECLAIM_REFUSED;
     }
     list = open_list(&store->dir);
-    floor_leave(&r.floor, list ? reclaim_all(&r, list) : r.floor.kept);
+    floor_note_look(&r.floor, list ? reclaim_all(&r, list) : r.floor.kept);
+    floor_leave(&r.floor);
     if (!list)
         return RECLAIM_REFUSED;
     closedir(list);
     return RECLAIM_DONE;
+}
+
+void local_reclaim_one(struct local_lock *lock) {
+    struct reclaiming r = {.store = local_store_of(lock)};
+
+    if (floor_enter(&r.floor, &r.store->dir) != FLOOR_ENTERED)
+        return;
+    if (reclaim(&r, lock->file.name))
+        lockfile_close(&lock->file); /* an open file would keep its room */
+    floor_leave(&r.floor);
 }

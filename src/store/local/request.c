@@ -303,5 +303,7 @@ bool local_request_try(struct local_lock *lock, struct store_event *out) {
     local_watch_answered(&step, out->outcome);
     if (step.reclaim_due)
         local_reclaim(store, false);
+    else if (step.changed && !*step.record.token && directory_is_tight(&store->dir))
+        local_reclaim_one(lock);
     return true;
 }

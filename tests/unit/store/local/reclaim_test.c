@@ -236,7 +236,8 @@ static void test_hostile_floors(struct local *local) {
     if (floor_enter(&floor, &((struct local_store *)local->store)->dir) != FLOOR_ENTERED)
         exit(2);
     floor.fence = FLOOR_MAX * 4; /* as any user of the directory may write */
-    floor_leave(&floor, 0);
+    floor_note_look(&floor, 0);
+    floor_leave(&floor);
     unlink(in_directory("idle"));
     check(use(local, "idle") == FLOOR_MAX + 1 && use(local, "idle") == FLOOR_MAX + 2,
           "a floor beyond all clocks counts for as much as clocks will ever say");
@@ -252,7 +253,7 @@ static void test_others_at_the_floor(struct local *local) {
         exit(2);
     check(!reclaim_by(local, clock_now_ms() + 5) && is_there("idle") && use(local, "more"),
           "a process that was stopped while it removed files keeps nobody from a new lock");
-    floor_leave(&floor, 0);
+    floor_leave(&floor);
     check(look(local) && !is_there("idle"), "and others remove them afterwards");
 }
 
