@@ -42,6 +42,10 @@ nothing() {
     LC_ALL=C.UTF-8 grep -rnE '.{101}' src | nothing
 }
 
+@test "no C file has a control character" {
+    LC_ALL=C grep -n '[[:cntrl:]]' $(sources src tests) | nothing
+}
+
 @test "no function is longer than 60 lines" {
     awk '/^[a-z].*\(.*/ { start = FNR; name = $0 }
          /^}/ && start { if (FNR - start + 1 > 60) print FILENAME ":" start ": " FNR - start + 1 \

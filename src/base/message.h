@@ -36,7 +36,7 @@ struct messages {
 void message_error(const struct messages *messages, const struct error *why);
 
 /* Does the same if vlock exits with another `status` than that of `why`, and with further members
- * for --json, as in ",\"fence\":7". */
+ * for --json, as in ",\"fence\":7". */
 void message_error_with(const struct messages *messages, const struct error *why, int status,
                         const char *members);
 

@@ -1,4 +1,4 @@
-/* procfile.h - reads what /proc says about one process: see proc_pid_stat(5). */
+/* procfile.h - reads what /proc says about one process: see proc_pid_stat(5). */
 #ifndef VLOCK_BASE_PROCFILE_H
 #define VLOCK_BASE_PROCFILE_H
 

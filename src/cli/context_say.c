@@ -44,7 +44,7 @@ int context_end_held(const struct context *ctx, int status, const struct answer 
 }
 
 /* Returns true if the token was made on another machine, but the lock was looked for on this
- * one. */
+ * one. */
 static bool is_elsewhere(const struct context *ctx, struct token_holder *holder) {
     char here[TOKEN_HOST_BYTES];
 

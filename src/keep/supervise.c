@@ -303,7 +303,7 @@ static bool over(struct supervised *s) {
 }
 
 /* Returns when act() has something to do next. The end of the lease is not handled here: LOCK_LOST
- * arrives at lease_stop_at(). */
+ * arrives at lease_stop_at(). */
 static int64_t next_ms(const struct supervised *s) {
     switch (s->stage) {
     case STAGE_RUNNING:

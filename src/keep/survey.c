@@ -237,7 +237,7 @@ static void name_search(struct search *s) {
 
 /* Writes the prefix, in which a special character stands for itself, and the beginning of the
  * pattern: SCAN and fnmatch(3) read brackets differently, so fnmatch() alone decides about
- * those. */
+ * those. */
 static void write_pattern(struct search *s) {
     char *to = s->strings;
     size_t plain;

@@ -20,7 +20,7 @@
 #include "store/store.h"
 
 /* Returns the next event of a lock of `store`. Sleeps until there is one, or until
- * `deadline_ms`. */
+ * `deadline_ms`. */
 enum wake turn_next(struct store *store, struct loop *loop, int64_t deadline_ms,
                     struct lock_event *out);
 

@@ -102,7 +102,7 @@ enum outcome tokenfile_open(const char *path, struct tokenfile *out, struct toke
 enum { TOKENFILE_BUSY_MS = 10 };
 
 /* Returns true if the descriptor `fd`, which a `path` stands for, was given to vlock by its
- * caller. */
+ * caller. */
 bool tokenfile_is_inherited(int fd);
 
 /* Reads a token file of which the caller has read all `length` bytes of `text` from the descriptor

@@ -60,7 +60,7 @@ enum tokenfile_take {
 };
 
 /* Opens the file at `path`, looked up from `directory`, and takes its flock, at once or not at
- * all. */
+ * all. */
 enum tokenfile_take tokenfile_take(int directory, const char *path, int *fd);
 
 /* Opens the regular file at `path`, looked up from `directory`, for reading, and for writing too if

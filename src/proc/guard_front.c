@@ -116,7 +116,7 @@ static void stop(const struct front *front) {
 }
 
 /* The job goes on. `fg` has given the terminal to FRONT's group. If the command had it for a group
- * of its own, as an interactive shell does, gives it back. */
+ * of its own, as an interactive shell does, gives it back. */
 static void go_on(const struct front *front) {
     pid_t group = front->shared->told.terminal_of;
     int terminal = group ? open("/dev/tty", O_RDWR | O_NOCTTY | O_CLOEXEC) : -1;

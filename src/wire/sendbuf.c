@@ -13,7 +13,7 @@ enum {
 };
 
 /* Removes what was sent, once that is at least half: so each byte is moved at most once for each
- * byte sent. Wipes the old place. */
+ * byte sent. Wipes the old place. */
 static void drop_sent(struct sendbuf *sendbuf) {
     size_t left = sendbuf->length - sendbuf->at;
 

@@ -103,7 +103,7 @@ static void note_missing(struct missing *m, const char *refusal, const char *nam
 }
 
 /* The remedy is all that a user needs: what a server refuses first hides what it would refuse
- * next. */
+ * next. */
 static void say_missing(struct doctor *d, const struct missing *missing) {
     const char *user = d->ctx.connect.user ? d->ctx.connect.user : "default", *p = d->ctx.prefix;
     char commands[512] = "", keys[KEY_MAX_BYTES * 3 + 64] = " ~*";

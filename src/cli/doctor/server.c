@@ -50,7 +50,7 @@ static const char *refusal(enum outcome outcome) {
 }
 
 /* Asks for a setting of the server. Returns false, with a finding for `check`, if it does not
- * say. */
+ * say. */
 static bool setting(struct doctor *d, const char *check, const char *name, char *value,
                     size_t size) {
     const char *const words[] = {"CONFIG", "GET", name, NULL};

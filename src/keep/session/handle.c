@@ -81,7 +81,7 @@ int64_t handle_left_ms(const struct handle *h) {
 
 /* A wake-up costs more than a renewal, so those that are due at about the same time are sent
  * together. Measured with 10,000 locks of 60 s: 3.2 % of a processor without this, 0.7 % with
- * it. */
+ * it. */
 void handle_renew_by(struct handle *h, int64_t at_ms) {
     int64_t step_ms = h->lock.life.lease.span_ms / 512 + 1;
 

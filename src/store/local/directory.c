@@ -292,7 +292,7 @@ void directory_adopt(const struct directory *dir, int file) {
         (void)!fchown(file, (uid_t)-1, status.st_gid);
     mode = (status.st_mode & 0666) | (status.st_mode & 0222) << 1;
     /* A file cannot be given to a group that we are not in. Our own group does not get its
-     * rights. */
+     * rights. */
     if (fstat(file, &now) == 0 && now.st_gid != status.st_gid)
         mode = (mode & ~(mode_t)070) | (mode & 7) << 3;
     /* A sticky file is one that systemd-tmpfiles leaves alone. A file system without such bits

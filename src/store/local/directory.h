@@ -47,7 +47,7 @@ enum outcome directory_open_own(const char *const parents[], struct directory *o
 
 /* Returns true if the path does not lead to the open directory any more: that directory, or one
  * above it, was removed, renamed or mounted over. The locks of all others are in what the path
- * leads to now, or will lead to. Returns false if the path cannot be followed just now. */
+ * leads to now, or will lead to. Returns false if the path cannot be followed just now. */
 bool directory_is_gone(const struct directory *dir);
 
 /* Notes where the directory is, once. That takes the way through /proc, which a short run spares.
@@ -64,7 +64,7 @@ bool directory_is_tight(const struct directory *dir);
 
 /* Gives a new file in `dir` the directory's group (and owner, when root makes it), and the read and
  * write bits of its mode whatever the umask. A user that may write may read, as a change is
- * both. */
+ * both. */
 void directory_adopt(const struct directory *dir, int file);
 
 /* Closes the directory, and frees its path. */

@@ -79,7 +79,7 @@ static void tell(const char *text, size_t length, doorbell_heard *heard, void *a
 }
 
 /* Returns true if the pipe may have been full: then it held at least as much as was read from it
- * without a pause, which is `total`. */
+ * without a pause, which is `total`. */
 static bool may_have_been_full(int fd, size_t total) {
     int size = fcntl(fd, F_GETPIPE_SZ);
 

@@ -47,7 +47,7 @@ struct doorbell {
 };
 
 /* Makes sure that our bell hangs under its name, also if it was removed. Returns false with
- * errno. */
+ * errno. */
 bool doorbell_hang(struct doorbell *bell, const struct directory *dir);
 
 /* Removes our bell and forgets its name. */
@@ -68,7 +68,7 @@ enum doorbell_state doorbell_reach(const struct directory *dir, const char *name
 enum doorbell_state doorbell_look(const struct directory *dir, const char *name);
 
 /* Rings for the waiter with this id, and closes `fd`. Returns false if its process has just
- * ended. */
+ * ended. */
 bool doorbell_ring(int fd, enum doorbell_call call, const char *id);
 
 /* Removes a bell that was found dead. */

@@ -42,7 +42,7 @@ enum filewatch_event {
 };
 
 /* Watches the file that `file` stands for, and nothing else for `watched`. Returns false with errno
- * if the kernel gives us no watch. */
+ * if the kernel gives us no watch. */
 bool filewatch_add(struct filewatch *watch, struct watched_file *watched, struct lockfile *file,
                    const struct directory *dir);
 

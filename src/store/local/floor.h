@@ -54,7 +54,7 @@ bool floor_of_new_file(const struct directory *dir, uint64_t *fence, bool *due);
 enum floor_state floor_enter(struct floor *floor, const struct directory *dir);
 
 /* Raises the floor to `fence` at least, and syncs it. Returns false with errno: then the file with
- * that fence must stay. */
+ * that fence must stay. */
 bool floor_raise(struct floor *floor, uint64_t fence);
 
 /* Notes that all files were looked at, and that `kept` of them are left. */

@@ -44,7 +44,7 @@ static void pop(struct local_step *step, enum queue_state state) {
 
 /* The first waiter in the queue that lives, and a descriptor to ring its bell with. A waiter that
  * is dead, has left or cannot be read is dropped: that is all that the dead cost those behind
- * them. */
+ * them. */
 static enum finding find_first(struct local_step *step, struct queue_entry *out, int *bell) {
     const struct record_queue *queue = &step->record.queue;
     const struct directory *dir = &step->store->dir;
@@ -82,7 +82,7 @@ void local_queue_tell_first(struct local_step *step) {
 }
 
 /* Returns true if the record names the bell of a waiter that has not confirmed its claim. Anybody
- * may have written that name. */
+ * may have written that name. */
 static bool names_bell(const struct record *record) {
     return strlen(record->bell) == DOORBELL_NAME_BYTES &&
            strspn(record->bell, "0123456789abcdef") == DOORBELL_NAME_BYTES;
@@ -146,7 +146,7 @@ bool local_queue_hand_off(struct local_step *step) {
 }
 
 /* Returns true if we came before `entry`: our claim has expired, and we have lost our place with
- * it. */
+ * it. */
 static bool came_before(const struct local_step *step, const struct queue_entry *entry) {
     const struct local_wait *wait = &step->lock->wait;
 
@@ -293,7 +293,7 @@ void local_queue_leave(struct local_step *step) {
         break;
     }
     /* If that cannot be written, the waiter is handed the lock in its turn, and the claim
-     * expires. */
+     * expires. */
     if (queue_find(step->file->fd, queue, step->request->id, &position) &&
         queue_leave(step->file->fd, queue, position))
         step->changed = true;

@@ -105,7 +105,7 @@ bool lockfile_is_gone(const struct lockfile *file, const struct directory *dir);
 /* From now on, until lockfile_hide_life() or the end of all processes that share the descriptor
  * file->living, this shows that the holder with `fence` lives. Returns false if the kernel has no
  * lock or no descriptor for us. lockfile_hide_life() ends it for all of them, lockfile_close() for
- * this process alone. */
+ * this process alone. */
 bool lockfile_show_life(struct lockfile *file, const struct directory *dir, uint64_t fence);
 void lockfile_hide_life(struct lockfile *file);
 
@@ -116,7 +116,7 @@ bool lockfile_shows_life(const struct lockfile *file, uint64_t fence);
 bool lockfile_sees_life(const struct lockfile *file, uint64_t fence);
 
 /* Returns true if any process shows, or may show, that a holder with whatever fence lives. That
- * holder may have lost the lock without knowing it yet. */
+ * holder may have lost the lock without knowing it yet. */
 bool lockfile_sees_any_life(int fd);
 
 /* Closes the file, but goes on showing that the holder lives. */

@@ -57,7 +57,7 @@ typedef bool queue_keep(void *arg, const struct queue_entry *entry);
 
 /* Puts `entry` where its ticket belongs, at the end if that is 0. If the area is full, `keep` is
  * asked for each entry. Returns false with errno: ENOSPC, or EOVERFLOW when no area is large
- * enough. */
+ * enough. */
 bool queue_join(int fd, struct record_queue *queue, struct queue_entry *entry, uint64_t *position,
                 queue_keep *keep, void *arg);
 

@@ -114,7 +114,7 @@ uint64_t record_queue_room(unsigned level);
 
 /* Writes both slots of a new file: a free lock named `key`. Later changes of the record need no
  * more room on the disk; only waiters make the file grow (queue.h). Returns false with errno on
- * failure. */
+ * failure. */
 bool record_create(int fd, const char *key);
 
 /* Reads what the file says now. *out is untouched unless RECORD_GOOD.
@@ -124,14 +124,14 @@ bool record_create(int fd, const char *key);
 enum record_state record_read(int fd, struct record *out);
 
 /* Writes `record` as the next one, and notes in it where it now stands. Returns false with errno,
- * and the record that was read still what the file says, on failure. */
+ * and the record that was read still what the file says, on failure. */
 bool record_write(int fd, struct record *record);
 
 /* Makes the file of a free lock take no room, for a process that may write the file `name` but not
  * remove it (another user's, in a sticky directory). What is left has no record, but a size that
  * only this name has. That tells it from a damaged file, and from any file that was given the name.
  * record_create() fills it again. Returns false with errno if that cannot be done: then the file
- * says what it said. */
+ * says what it said. */
 bool record_reclaim(int fd, const char *name);
 
 /* Returns true if record_reclaim() has made the file a hole. */

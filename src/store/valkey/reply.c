@@ -124,7 +124,7 @@ static bool read_waiters(const struct request *request, const redisReply *reply,
 }
 
 /* Returns true if the lock is ours after the request, as the reply says: then it names our
- * token. */
+ * token. */
 static bool names_holder(const struct request *request, enum verdict verdict) {
     switch (request->kind) {
     case ASK_ACQUIRE:

@@ -4,7 +4,7 @@
  * scripts that may write (scripts/prelude.lua), but not a request that only reads (ASK_PEEK), whose
  * answer may be old. So vlock asks for the role in the same write, unless the greeting has just
  * told it: with HELLO, which every user may run, or with ROLE where the server does not know
- * HELLO. */
+ * HELLO. */
 #include <string.h>
 
 #include "store/valkey/internal.h"

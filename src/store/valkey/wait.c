@@ -143,7 +143,7 @@ static void know(struct wait *wait, const struct answer *answer) {
     bool same = wait->fence == answer->fence && wait->holder == holder;
 
     /* If the lock is only `kept`, the server may have lost the holder, which is still known
-     * here. */
+     * here. */
     if (!answer->kept) {
         /* Our own request may have handed the lock off. A change that we make ends the tracking
          * without a message (NOLOOP). */

@@ -1,5 +1,5 @@
 /* token_output_test.c - how a token is handed over: what is written, where, and all of it or
- * nothing. */
+ * nothing. */
 #include "cli/token_output.h"
 
 #include <fcntl.h>

@@ -71,7 +71,7 @@ static inline bool take_event(struct local *local) {
 }
 
 /* Goes on, sleeping in between, until all of them have this outcome; false if that takes too
- * long. */
+ * long. */
 static inline bool all_are(struct local *local, const struct member *members, int count,
                            enum outcome outcome) {
     int64_t until_ms = clock_now_ms() + LONG_MS;
