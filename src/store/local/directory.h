@@ -47,7 +47,8 @@ enum outcome directory_open_own(const char *const parents[], struct directory *o
 
 /* Returns true if the path does not lead to the open directory any more: that directory, or one
  * above it, was removed, renamed or mounted over. The locks of all others are in what the path
- * leads to now, or will lead to. Returns false if the path cannot be followed just now. */
+ * leads to now, or will lead to. If the path cannot be followed just now, returns true only if the
+ * directory was removed, or has moved since directory_note_place(). */
 bool directory_is_gone(const struct directory *dir);
 
 /* Notes where the directory is, once. That takes the way through /proc, which a short run spares.
