@@ -122,6 +122,20 @@ leaves_something_stubborn() { # URL TTL
     rm -rf "$theirs"
 }
 
+# So short a lease may be lost on a busy machine, so this asks for one run in which it is not.
+# bats test_tags=long
+@test "killing what cannot be killed leaves time to renew a short lease" {
+    with_setuid_program
+    for try in {1..20}; do
+        K=$K.$try leaves_something_stubborn "redis://127.0.0.1:$PORT" 600ms
+        [ ! -s stubborn.pid ] || kill -KILL "$(<stubborn.pid)" || :
+        [ "$status" -eq 79 ] || break
+    done
+    rm -rf "$theirs"
+    [ "$status" -eq 7 ]
+    says 'these processes could not be stopped: sleep'
+}
+
 # A setuid timeout(1) does what sudo does: its user may signal it, and it passes SIGTERM on to a child
 # that the user may not signal.
 @test "after SIGKILL of vlock or its guard, a command under sudo ends, and the lock is released" {

@@ -16,7 +16,8 @@
 enum {
     LEFT_AFTER_MS = 100, /* for processes that end together with the command, as in `> >(tee)` */
     ANSWERED_MS = 1000,  /* ... and this much longer for an answer of the store */
-    KILL_AGAIN_MS = 100  /* kill for this time, then let a renewal go on */
+    KILL_FOR_MS = 100,   /* kill for this time at most, then look at the lease */
+    KILL_AGAIN_MS = 5    /* ... and wait this long for the store before going on */
 };
 
 /* ---- signals ---- */
@@ -93,8 +94,10 @@ static void kill_tree(struct supervised *s) {
         tree_kill_but(s->tree, GUARD_NAME, due_ms);
     child_signal(&s->child, SIGKILL);
     deadline_ms = supervised_give_up_at(s);
-    if (supervised_keeps(s)) /* a renewal may be under way */
-        deadline_ms = clock_earlier(deadline_ms, clock_after(clock_now_ms(), KILL_AGAIN_MS));
+    if (supervised_keeps(s)) { /* while a renewal is due, kill only once: it needs several turns */
+        deadline_ms = clock_earlier(deadline_ms, clock_now_ms() + KILL_FOR_MS);
+        deadline_ms = clock_earlier(deadline_ms, s->lock->life.lease.renew_at_ms);
+    }
     if (tree_kill(s->tree, deadline_ms))
         s->stage = STAGE_KILLED;
     else if (clock_now_ms() >= supervised_give_up_at(s))
@@ -311,7 +314,7 @@ static int64_t next_ms(const struct supervised *s) {
     case STAGE_STOPPING:
         return s->kill_at_ms;
     case STAGE_KILLING:
-        return 0; /* kill again at once */
+        return clock_earlier(clock_now_ms() + KILL_AGAIN_MS, supervised_give_up_at(s));
     case STAGE_KILLED:
     case STAGE_STUCK:
         break;
