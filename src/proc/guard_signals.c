@@ -82,25 +82,29 @@ static void gather(struct guard *guard) {
 }
 
 /* Uses up what the ear got together with FRONT's `note`. FRONT gets signals that follow each other
- * closely as one, the ear perhaps one by one: so all count that the ear had before FRONT. Returns
- * false if there is none. */
+ * closely as one, the ear perhaps one by one. So all of that sender are used up: one that was left
+ * would hide the next signal to FRONT alone. Returns false if there is none. */
 static bool use_heard(struct guard *guard, const struct note *note) {
     struct evidence *heard = &guard->evidence->heard[note->signo];
 
     if (!use(heard, note->sender))
         return false;
     for (unsigned i = 0; i < SENDERS; i++)
-        if (heard->of[i].sender == note->sender && heard->of[i].at_ms <= note->at_ms)
+        if (heard->of[i].sender == note->sender)
             heard->of[i].count = 0;
     return true;
+}
+
+/* The ear will get the signal, but that will mean nothing. */
+static void expect_unheard(struct guard *guard, const struct note *note) {
+    add_sender(&guard->evidence->unheard[note->signo], note->sender, clock_now_ms() + EAR_LATE_MS);
 }
 
 /* The ear has the signal, or will get it, but that means nothing. */
 static void ignore_heard(struct guard *guard, const struct note *note) {
     gather(guard);
     if (!use_heard(guard, note))
-        add_sender(&guard->evidence->unheard[note->signo], note->sender,
-                   clock_now_ms() + EAR_LATE_MS);
+        expect_unheard(guard, note);
 }
 
 static bool in_group_of(pid_t pid, pid_t command) {
@@ -140,17 +144,18 @@ static bool ear_has(struct guard *guard, const struct note *note, pid_t command)
     for (int looks = 0; looks < EAR_LOOKS; looks++) {
         /* In this order: before a signal stops being pending, the ear has set `ear_reads`. */
         bool pending = guard_waits_for(shared->ear, (unsigned)note->signo);
-        bool reads = shared->ear_reads;
+        bool idle = !pending && !shared->ear_reads;
 
         gather(guard);
-        if (use_heard(guard, note))
+        if (idle && use_heard(guard, note))
             return true;
-        if (!pending && !reads && looks >= EAR_FIRST)
+        if (idle && looks >= EAR_FIRST)
             return false;
         if (!wait_a_moment(guard))
             break;
     }
-    ignore_heard(guard, note); /* else its late copy would hide the next signal */
+    use_heard(guard, note);
+    expect_unheard(guard, note); /* else its late copy would hide the next signal */
     return false;
 }
 

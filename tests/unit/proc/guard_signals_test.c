@@ -97,6 +97,17 @@ static void to_the_group(void) {
     check(sent(SIGINT) == 0, "what the terminal sends is not sent again");
 }
 
+static void a_burst_to_the_group(void) {
+    begin();
+    ear_gets(SIGTERM, SENDER, 0);
+    sent(SIGTERM);                 /* GUARD collects it, so the next one is another note */
+    ear_gets(SIGTERM, SENDER, -5); /* noted after FRONT's */
+    front_gets(SIGTERM, SENDER, false);
+    check(sent(SIGTERM) == 0, "two to the group, which FRONT got as one, are not sent");
+    front_gets(SIGTERM, SENDER, false);
+    check(sent(SIGTERM) == 1, "and hide no later one to vlock alone");
+}
+
 static void to_the_group_long_ago(void) {
     begin();
     ear_gets(SIGTERM, SENDER, 5000);
@@ -206,6 +217,7 @@ int main(void) {
     ear = start(false);
     to_vlock_alone();
     to_the_group();
+    a_burst_to_the_group();
     to_the_group_long_ago();
     to_a_group_that_the_command_has_left();
     to_each_of_them();
