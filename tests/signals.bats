@@ -83,6 +83,29 @@ reached() {
     is_free "$K"
 }
 
+# As system(3) does, the command ignores the signal, and leaves it to the child that it waits for.
+WAITS_FOR_CHILD='import os, sys; os.setpgid(0, 0); sys.exit(os.system(": >child; exec sleep 3000") & 127)'
+
+@test "Ctrl-C reaches the whole group that CMD has made for itself" {
+    open_terminal
+    enter "./locked $PYTHON -c '$WAITS_FOR_CHILD'"
+    until_true 30 test -e child
+    press key C
+    prompt_is 2
+    is_free "$K"
+}
+
+@test "so does a signal to vlock's group; one to vlock alone is for CMD alone" {
+    lead ./cmd 'os.setpgid(0, 0)' 'import subprocess; child = subprocess.Popen(["sleep", "3000"])' \
+        'import threading; threading.Thread(target=lambda: got.append(100 - child.wait())).start()'
+    until_true 30 has_ear
+    kill -USR1 "$FRONT"
+    until_true 30 came 10
+    kill -USR2 -- "-$FRONT"
+    until_true 30 came 112 # the child died of the second signal, not of the first
+    reached 12
+}
+
 # all_of PID: as start-stop-daemon --exec and killall find them, by their executable
 all_of() {
     local pid

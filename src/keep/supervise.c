@@ -37,6 +37,20 @@ static bool see_children(struct supervised *s) {
     return there;
 }
 
+/* Sends the command the signals that are meant for it. */
+static void relay_signals(const struct supervised *s) {
+    bool to_group;
+    int signo;
+
+    while ((signo = guard_next_signal(s->guard, s->child.pid, &to_group)) != 0) {
+        void (*send)(const struct child *, int) = to_group ? child_signal_group : child_signal;
+
+        send(&s->child, signo);
+        if (s->child.stopped) /* only then can it handle the signal; timeout(1) does the same */
+            send(&s->child, SIGCONT);
+    }
+}
+
 bool supervise_on_signal(void *arg, const struct signalfd_siginfo *info) {
     struct supervised *s = arg;
     int signo = (int)info->ssi_signo;
@@ -61,11 +75,8 @@ bool supervise_on_signal(void *arg, const struct signalfd_siginfo *info) {
     guard_note(s->guard, info);
     /* Ignore signals once the command has ended: they must not interrupt the release of the lock,
      * which takes limited time anyway. A service manager signals the command first and then us. */
-    while (!s->child.ended && (signo = guard_next_signal(s->guard, s->child.pid)) != 0) {
-        child_signal(&s->child, signo);
-        if (s->child.stopped) /* only then can it handle the signal; timeout(1) does the same */
-            child_signal(&s->child, SIGCONT);
-    }
+    if (!s->child.ended)
+        relay_signals(s);
     return false;
 }
 

@@ -237,6 +237,11 @@ void child_signal(const struct child *child, int signo) {
         kill(child->pid, signo);
 }
 
+void child_signal_group(const struct child *child, int signo) {
+    if (child->pid && !child->ended)
+        kill(getpgid(child->pid) == child->pid ? -child->pid : child->pid, signo);
+}
+
 int child_end_signal(const struct child *child) {
     return WIFSIGNALED(child->status) ? WTERMSIG(child->status) : 0;
 }

@@ -74,6 +74,9 @@ bool child_reap(struct child *child);
  * process can have the command's pid. */
 void child_signal(const struct child *child, int signo);
 
+/* The same for the whole process group of the command, if the command leads one. */
+void child_signal_group(const struct child *child, int signo);
+
 /* Returns the exit status that a shell would report: the command's own, or 128+N for signal N. */
 int child_exit_status(const struct child *child);
 

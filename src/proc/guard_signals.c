@@ -5,11 +5,14 @@
  * got the signal. So GUARD compares FRONT's copy, which names the sender, with the copies that
  * GUARD and the ear got:
  *
- *   the command is in another group   it has nothing: send            (timeout, setsid, a shell)
- *   the terminal sent the signal      the group has it: do not send   (Ctrl-C)
- *   GUARD got one from that sender    it went to single pids: send    (pidof, killall)
- *   the ear got one from that sender  it went to the group: do not send
- *   neither got one                   it went to FRONT alone: send
+ *   the terminal sent the signal      it went to the group     (Ctrl-C)
+ *   GUARD got one from that sender    it went to single pids   (pidof, killall)
+ *   the ear got one from that sender  it went to the group
+ *   neither got one                   it went to FRONT alone
+ *
+ * A signal that went to the group is not sent if the command is in that group. If the command has a
+ * group of its own (timeout, setsid, a shell), that whole group gets it, as it would without vlock:
+ * system(3) ignores Ctrl-C, and leaves it to its child. Every other signal is sent to the command.
  *
  * A copy may arrive late. After the first 20 ms GUARD is in a session of its own. So a signal that
  * reaches both GUARD and the ear was sent to each of them by pid, and the higher pid gets it later.
@@ -107,8 +110,8 @@ static void ignore_heard(struct guard *guard, const struct note *note) {
         expect_unheard(guard, note);
 }
 
-static bool in_group_of(pid_t pid, pid_t command) {
-    pid_t group = getpgid(command);
+static bool in_group_of(pid_t pid, pid_t other) {
+    pid_t group = getpgid(other);
 
     return group >= 0 && group == getpgid(pid);
 }
@@ -135,10 +138,10 @@ static bool wait_a_moment(struct guard *guard) {
  * kernel's list of processes meanwhile, and setpgid() waits for it, as it changes that list. If a
  * sender signals one process after the other (a service manager), GUARD waits a few milliseconds.
  * If the signal is still pending in the ear, GUARD waits until the ear has noted it. */
-static bool ear_has(struct guard *guard, const struct note *note, pid_t command) {
+static bool ear_has(struct guard *guard, const struct note *note) {
     const struct shared *shared = guard->shared;
 
-    if (shared->ear <= 0 || !in_group_of(shared->ear, command))
+    if (shared->ear <= 0 || !in_group_of(guard->front, shared->ear))
         return false;
     setpgid(0, 0); /* fails for the leader of a session, but only after waiting */
     for (int looks = 0; looks < EAR_LOOKS; looks++) {
@@ -159,10 +162,8 @@ static bool ear_has(struct guard *guard, const struct note *note, pid_t command)
     return false;
 }
 
-/* Returns true if the command has the signal already, by the table at the head of this file. */
-static bool command_has(struct guard *guard, const struct note *note, pid_t command) {
-    if (!in_group_of(guard->front, command))
-        return false;
+/* Returns true if the signal went to FRONT's group, by the table at the head of this file. */
+static bool went_to_group(struct guard *guard, const struct note *note) {
     if (note->terminal) {
         if (guard->shared->ear > 0)
             ignore_heard(guard, note);
@@ -172,11 +173,14 @@ static bool command_has(struct guard *guard, const struct note *note, pid_t comm
         ignore_heard(guard, note);
         return false;
     }
-    if (!ear_has(guard, note, command))
-        return false;
-    if (add_sender(&guard->evidence->hushed[note->signo], note->sender, clock_now_ms()))
+    return ear_has(guard, note);
+}
+
+/* Notes a signal that is not sent. It is sent after all if GUARD gets a copy of it. */
+static void hush(struct guard *guard, const struct note *note) {
+    if (!note->terminal &&
+        add_sender(&guard->evidence->hushed[note->signo], note->sender, clock_now_ms()))
         guard->late |= (uint64_t)1 << note->signo; /* GUARD may yet get the replaced one's copy */
-    return true;
 }
 
 /* ---- for the loop of GUARD ---- */
@@ -198,14 +202,18 @@ void guard_note(struct guard *guard, const struct signalfd_siginfo *info) {
         add_sender(&guard->evidence->own[signo], sender, clock_now_ms());
 }
 
-int guard_next_signal(struct guard *guard, pid_t command) {
+int guard_next_signal(struct guard *guard, pid_t command, bool *to_group) {
     struct notes *passed = &guard->shared->passed;
     struct note note;
 
     gather(guard);
-    while (passed->taken != guard->due_notes && guard_take_note(passed, &note))
-        if (!command_has(guard, &note, command))
+    while (passed->taken != guard->due_notes && guard_take_note(passed, &note)) {
+        *to_group = went_to_group(guard, &note);
+        if (!*to_group || !in_group_of(guard->front, command))
             return note.signo;
+        hush(guard, &note);
+    }
+    *to_group = false;
     guard->late |= guard_take_lost(passed);
     for (int signo = 1; guard->late && signo < SIGNALS; signo++) {
         uint64_t bit = (uint64_t)1 << signo;
