@@ -49,14 +49,14 @@ counted() {
             close=2 connect=1 execve=1 exit_group=2 fcntl=3 fork=1 fstat=4 fstatfs=1 geteuid=1 getpid=4 \
             getppid=3 getrandom=2 getsockopt=1 gettid=1 lstat=2 openat=2 poll=8 prctl=5 \
             prlimit64=3 read=4 readlinkat=1 recvfrom=3 rt_sigaction=7 rt_sigtimedwait=1 sendto=2 \
-            setsockopt=2 signalfd4=4 socket=1 timerfd_create=1 timerfd_settime=3 uname=1 vfork=1 wait4=5 \
+            setsid=1 setsockopt=2 signalfd4=4 socket=1 timerfd_create=1 timerfd_settime=3 uname=1 vfork=1 wait4=5 \
             waitid=2
     else
         counted \
             close=5 execve=1 exit_group=2 fcntl=7 flock=5 fork=1 fstat=3 fstatfs=3 geteuid=1 getpid=4 \
             getppid=3 getrandom=2 gettid=1 lstat=2 newfstatat=2 open=1 openat=6 poll=5 prctl=5 \
             pread64=4 prlimit64=4 pwrite64=2 read=6 readlink=1 readlinkat=1 rt_sigaction=7 rt_sigtimedwait=1 \
-            sendmsg=1 signalfd4=4 socketpair=1 stat=1 uname=1 vfork=1 wait4=5 waitid=2
+            sendmsg=1 setsid=1 signalfd4=4 socketpair=1 stat=1 uname=1 vfork=1 wait4=5 waitid=2
     fi
 }
 
@@ -86,6 +86,13 @@ counted() {
     ! on_server || skip 'there is no file here'
     # The first is on the directory, against tidy-up daemons.
     traced 'flock,pwrite64' 'flock flock pwrite64 flock flock pwrite64 flock'
+}
+
+# Until then, a SIGSTOP or SIGKILL to the group hits both of vlock's processes.
+@test "the guard leaves vlock's process group as its first step after starting the command" {
+    strace -o /dev/null true || skip 'nothing can be traced here'
+    strace -ff -o trace "$VLOCK_BIN" run "$K" -- true
+    grep -h -A 1 -e '^vfork(' -e CLONE_VFORK trace.* | tail -n 1 | grep '^setsid('
 }
 
 @test "a run reads the user's name for the log only after its command" {

@@ -423,7 +423,7 @@ PY
     [ "$(ps -o ppid= -p "$(<cmd.pid)" | tr -d ' ')" = "$guard" ]
     [ "$(ps -o pgid= -p "$(<cmd.pid)")" = "$(ps -o pgid= -p "$FRONT")" ]
     [ "$(ps -o sid= -p "$(<cmd.pid)")" = "$(ps -o sid= -p "$FRONT")" ]
-    until_true 30 leads_a_group "$guard" # not before CMD has lasted
+    until_true 30 leads_a_group "$guard"
     touch end
     ends 5 "$FRONT"
 }

@@ -364,7 +364,9 @@ enum outcome supervise_start(struct supervised *s, char *const argv[], struct er
     enum outcome outcome = start_in_time(s, argv, why);
     int64_t now_ms;
 
-    if (outcome != DONE)
+    if (outcome == DONE)
+        guard_leave_group();
+    else
         guard_due(s->guard, CLOCK_NEVER);
     s->starting = outcome == DONE;
     loop_sleep(s->loop, 0); /* handle the signals that came meanwhile */

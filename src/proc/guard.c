@@ -31,10 +31,13 @@ static void wake_front(const struct guard *guard) {
         kill(guard->front, GUARD_WAKE);
 }
 
+void guard_leave_group(void) {
+    setsid();
+}
+
 void guard_listen(struct guard *guard) {
     if (guard->listens || guard_is_orphan(guard))
         return;
-    setsid();
     guard->listens = true;
     guard->shared->ear_wanted = true;
     wake_front(guard);

@@ -34,11 +34,10 @@
  * no other process needs what it has in hand, and does not start the command before FRONT
  * continues.
  *
- * Once the command has run for 20 ms, GUARD moves to a session of its own, where no terminal and no
+ * As soon as the command runs, GUARD moves to a session of its own, where no terminal and no
  * `kill -- -GROUP` reaches it, and goes on renewing. Another group in the same session would not
  * do: the kernel would take GUARD for a shell that can continue the command's group when that is
- * stopped. The session costs 12 us, 1 % of a short run. During the first 20 ms, a SIGKILL to the
- * group is the case "both are killed".
+ * stopped.
  *
  * A signal for vlock is meant for the command. The command gets it once if GUARD can tell whether
  * the command has it already, otherwise perhaps twice, but never zero times. The rule is in
@@ -142,9 +141,11 @@ bool guard_say(const void *guard, const char *bytes, size_t length, bool needed)
 /* Returns true if FRONT has been killed. Ask when GUARD_FRONT_GONE arrives. */
 bool guard_is_orphan(const struct guard *guard);
 
-/* Call it, as often as you like, once the command has run for a moment. Moves GUARD out of FRONT's
- * session and group, and has FRONT start the ear: a process that only notes which signals were sent
- * to the whole process group. */
+/* Call it as soon as the command runs. Moves GUARD out of FRONT's session and group. */
+void guard_leave_group(void);
+
+/* Call it, as often as you like, once the command has run for a moment. Has FRONT start the ear: a
+ * process that only notes which signals were sent to the whole process group. */
 void guard_listen(struct guard *guard);
 
 /* Notes a signal from the loop: one that was sent to GUARD itself, or FRONT's word that it has one

@@ -14,7 +14,7 @@
  * group of its own (timeout, setsid, a shell), that whole group gets it, as it would without vlock:
  * system(3) ignores Ctrl-C, and leaves it to its child. Every other signal is sent to the command.
  *
- * A copy may arrive late. After the first 20 ms GUARD is in a session of its own. So a signal that
+ * A copy may arrive late. GUARD is in a session of its own. So a signal that
  * reaches both GUARD and the ear was sent to each of them by pid, and the higher pid gets it later.
  * If GUARD gets its copy after deciding not to send the signal, it sends the signal then. If the
  * ear gets its copy after GUARD has sent the signal, that copy is dropped. So a signal is never
