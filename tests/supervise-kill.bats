@@ -246,6 +246,20 @@ has_failed() {
     has_failed "$FRONT"
 }
 
+@test "SIGKILL of the guard of a job that was stopped from its start, as a whole" {
+    supervised setsid "$VLOCK_BIN" run -t 10m "$K" -- sh -c 'setsid sh -c ": >apart; exec sleep 3000" &
+        until [ -e apart ]; do :; done; kill -STOP 0'
+    until_true 30 state_is "$FRONT" T
+    guard=$(guard_of "$FRONT")
+    if state_is "$guard" T; then kill -CONT "$guard"; fi # it had no processor to leave the group
+    until_true 30 eval 'ls -l "/proc/$guard/fd" | grep -q /children' # it has seen the command last
+    until_true 30 state_is "$guard" S
+    kill -KILL "$guard"
+    ends 137 "$FRONT"
+    until_true 30 nothing_left
+    is_free "$K"
+}
+
 @test "SIGKILL of the guard while it stops what CMD left behind: the status is CMD's" {
     grow -t 10m --kill-after 1m -- deaf polite
     touch family/end

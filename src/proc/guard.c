@@ -2,6 +2,7 @@
 #include "proc/guard.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -35,9 +36,27 @@ void guard_leave_group(void) {
     setsid();
 }
 
+/* Has the kernel continue FRONT when GUARD ends: if GUARD is killed while FRONT is stopped, FRONT
+ * must kill what is left of the command. GUARD alone has both ends of this pipe. The kernel closes
+ * them in an order of its own, and the end that is left signals its owner: see F_SETSIG in
+ * fcntl(2). The pipe takes the place of two descriptors that only FRONT uses. */
+static void continue_front_at_end(const struct guard *guard) {
+    int ends[2];
+
+    for (int i = 0; i < 2; i++)
+        if (guard->fronts[i] >= 0)
+            close(guard->fronts[i]);
+    if (pipe2(ends, O_CLOEXEC) != 0)
+        return;
+    for (int i = 0; i < 2; i++)
+        if (fcntl(ends[i], F_SETSIG, SIGCONT) == 0 && fcntl(ends[i], F_SETOWN, guard->front) == 0)
+            fcntl(ends[i], F_SETFL, O_ASYNC);
+}
+
 void guard_listen(struct guard *guard) {
     if (guard->listens || guard_is_orphan(guard))
         return;
+    continue_front_at_end(guard);
     guard->listens = true;
     guard->shared->ear_wanted = true;
     wake_front(guard);

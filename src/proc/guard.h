@@ -16,7 +16,8 @@
  *     FRONT is killed    The kernel tells GUARD, which kills all of its descendants and releases
  *                        the lock over the connection that it has.
  *     GUARD is killed    The command dies with it (child.h). FRONT kills the rest, which it has
- *                        inherited, and releases the lock (cleanup.h).
+ *                        inherited, and releases the lock (cleanup.h). After guard_listen(), the
+ *                        kernel continues a FRONT that is stopped.
  *     both are killed    The command dies. What it had started lives on, and the lock expires.
  *     GUARD is overdue   It missed the deadline of guard_due(), because of SIGSTOP, a debugger or
  *                        a disk that hangs. FRONT kills it and goes on as above.

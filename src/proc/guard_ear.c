@@ -1,11 +1,7 @@
 /* guard_ear.c - the ear: a process in FRONT's process group that only notes the signals it gets.
- * They show guard_signals.c which signals were sent to the whole group.
- *
- * Ctrl-Z does not stop the ear. So it also continues FRONT if GUARD is killed while FRONT is
- * stopped: FRONT must then kill what is left of the command. */
+ * They show guard_signals.c which signals were sent to the whole group. */
 #include <poll.h>
 #include <sys/prctl.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -13,25 +9,17 @@
 #include "proc/guard_internal.h"
 
 /* Starts with all signals blocked. */
-_Noreturn static void be_ear(struct shared *shared, const sigset_t *taken, pid_t front,
-                             pid_t guard) {
-    struct pollfd fds[] = {{.events = POLLIN}, {.events = POLLIN}};
+_Noreturn static void be_ear(struct shared *shared, const sigset_t *taken, pid_t front) {
+    struct pollfd signals = {.events = POLLIN};
     struct signalfd_siginfo info;
 
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    fds[0].fd = signalfd(-1, taken, SFD_CLOEXEC);
-    fds[1].fd = (int)syscall(SYS_pidfd_open, guard, 0); /* -1 before Linux 5.3 */
+    signals.fd = signalfd(-1, taken, SFD_CLOEXEC);
     if (getppid() != front)
         _exit(EXIT_SYSTEM);
-    while (fds[0].fd >= 0 && poll(fds, 2, -1) > 0) {
-        if (fds[1].revents) {
-            kill(front, SIGCONT);
-            fds[1].fd = -1;
-        }
-        if (!fds[0].revents)
-            continue;
+    while (signals.fd >= 0 && poll(&signals, 1, -1) > 0) {
         shared->ear_reads = true;
-        if (read(fds[0].fd, &info, sizeof info) != sizeof info)
+        if (read(signals.fd, &info, sizeof info) != sizeof info)
             break;
         if (info.ssi_signo < SIGNALS)
             guard_put_note(&shared->heard, &(struct note){.signo = (int)info.ssi_signo,
@@ -43,8 +31,7 @@ _Noreturn static void be_ear(struct shared *shared, const sigset_t *taken, pid_t
 }
 
 /* The ear is a child of FRONT, as GUARD's children are the command's tree. */
-void guard_start_ear(struct shared *shared, const struct title *title, const sigset_t *taken,
-                     pid_t guard) {
+void guard_start_ear(struct shared *shared, const struct title *title, const sigset_t *taken) {
     pid_t front = getpid(), pid;
     sigset_t all, before;
 
@@ -55,7 +42,7 @@ void guard_start_ear(struct shared *shared, const struct title *title, const sig
     pid = fork();
     if (pid == 0) {
         title_set(title, "lock-ear", "lock-ear");
-        be_ear(shared, taken, front, guard);
+        be_ear(shared, taken, front);
     }
     shared->ear = pid > 0 ? pid : 0;
     sigprocmask(SIG_SETMASK, &before, NULL);

@@ -53,7 +53,7 @@ static int until_due_ms(const struct front *front) {
 static void hear_guard(const struct front *front) {
     int left_ms = until_due_ms(front);
 
-    guard_start_ear(front->shared, front->title, &front->taken, front->guard);
+    guard_start_ear(front->shared, front->title, &front->taken);
     guard_speak(front->shared, left_ms < 0 || left_ms > PATIENCE_MS ? PATIENCE_MS : left_ms);
 }
 
@@ -259,6 +259,8 @@ enum outcome guard_run(struct loop *loop, const struct guard_job *job,
                          strerror(errno));
     take_more(loop);
     front.stops = take_stops();
+    guard.fronts[0] = front.signals;
+    guard.fronts[1] = front.stops;
     prctl(PR_SET_CHILD_SUBREAPER, 1);
     front.guard = fork();
     if (front.guard == 0)

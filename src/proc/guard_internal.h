@@ -69,7 +69,8 @@ struct all_evidence {
 struct guard {
     struct shared *shared;
     pid_t self, front;
-    int keeping; /* the socket of guard_keep(), which nobody reads; or -1 */
+    int keeping;   /* the socket of guard_keep(), which nobody reads; or -1 */
+    int fronts[2]; /* FRONT's signalfds, which GUARD has inherited; or -1 */
     struct loop *loop;
     const struct guard_job *job;
     bool listens;                  /* guard_listen() was called */
@@ -93,11 +94,10 @@ bool guard_take_note(struct notes *notes, struct note *note);
 /* Takes the signals for which there was no room, a bit each. */
 uint64_t guard_take_lost(struct notes *notes);
 
-/* In FRONT: start and end the ear. guard_start_ear() does nothing if GUARD, whose pid is `guard`,
- * wants no ear or there is one. `taken` are the signals that FRONT takes; `title` is that of
+/* In FRONT: start and end the ear. guard_start_ear() does nothing if GUARD wants no ear or
+ * there is one. `taken` are the signals that FRONT takes; `title` is that of
  * FRONT. */
-void guard_start_ear(struct shared *shared, const struct title *title, const sigset_t *taken,
-                     pid_t guard);
+void guard_start_ear(struct shared *shared, const struct title *title, const sigset_t *taken);
 void guard_end_ear(struct shared *shared);
 
 /* Writes the lines in the ring to stderr. If nobody reads stderr, waits at most `patience_ms`. Only
