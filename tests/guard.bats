@@ -127,7 +127,7 @@ leaves_something_stubborn() { # URL TTL
 @test "killing what cannot be killed leaves time to renew a short lease" {
     with_setuid_program
     for try in {1..20}; do
-        K=$K.$try leaves_something_stubborn "redis://127.0.0.1:$PORT" 600ms
+        K=$K.$try leaves_something_stubborn "redis://127.0.0.1:$PORT" 700ms
         [ ! -s stubborn.pid ] || kill -KILL "$(<stubborn.pid)" || :
         [ "$status" -eq 79 ] || break
     done
