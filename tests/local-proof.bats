@@ -131,7 +131,7 @@ stalls() {
     until_true 20 test -s flocked
 }
 
-@test "so is one whose flock another process keeps" {
+@test "a file that lost its name is a lost lock, also while another process keeps its flock" {
     holds
     stalls
     rm "above/d/$K"
@@ -139,7 +139,7 @@ stalls() {
     kill "$STALLED"
 }
 
-@test "a waiter leaves such a file, too" {
+@test "a waiter leaves a file that lost its name, although another process keeps its flock" {
     gives 0 run "$K" -- true
     stalls
     background "$VLOCK_BIN" run -w 1h --reply-timeout 1h "$K" -- true

@@ -92,7 +92,7 @@ fills_and_releases() {
     VLOCK_URL=local:$DIR/locks/bob as 54322 run "$K" -- true
 }
 
-@test "it leaves inodes, too, which a hole does not free" {
+@test "what one user has released leaves inodes for another, whose holes would free none" {
     as 54321 --version || skip 'vlock is not open to all'
     mount -o remount,size=4m,nr_inodes=30 locks
     fills_and_releases 54321

@@ -95,7 +95,7 @@ WAITS_FOR_CHILD='import os, sys; os.setpgid(0, 0); sys.exit(os.system(": >child;
     is_free "$K"
 }
 
-@test "so does a signal to vlock's group; one to vlock alone is for CMD alone" {
+@test "a signal to vlock's group reaches CMD's whole group, one to vlock alone only CMD" {
     lead ./cmd 'os.setpgid(0, 0)' 'import subprocess; child = subprocess.Popen(["sleep", "3000"])' \
         'import threading; threading.Thread(target=lambda: got.append(100 - child.wait())).start()'
     until_true 30 has_ear

@@ -251,8 +251,8 @@ has_failed() {
         until [ -e apart ]; do :; done; kill -STOP 0'
     until_true 30 state_is "$FRONT" T
     guard=$(guard_of "$FRONT")
-    if state_is "$guard" T; then kill -CONT "$guard"; fi # it had no processor to leave the group
-    until_true 30 eval 'ls -l "/proc/$guard/fd" | grep -q /children' # it has seen the command last
+    kill -CONT "$guard" # in case it had no processor to leave the group
+    until_true 30 eval 'ls -l "/proc/$guard/fd" | grep -q /children' # guard_listen() comes next
     until_true 30 state_is "$guard" S
     kill -KILL "$guard"
     ends 137 "$FRONT"
@@ -343,7 +343,7 @@ has_failed() {
         "$PYTHON" "$TESTS/tools/tree.py" family "${ALL_KINDS[@]}"
     until_true 30 test -e family/ready
     next_in_line
-    until_true 30 pgrep -P "$FRONT" -x lock-ear # the guard is not of that group any more
+    until_true 30 pgrep -P "$FRONT" -x lock-ear # so the guard has left that group long ago
     kill -KILL -- "-$FRONT"
     next_found_nothing
     until_true 30 nothing_left

@@ -105,7 +105,7 @@ static void kill_tree(struct supervised *s) {
         tree_kill_but(s->tree, GUARD_NAME, due_ms);
     child_signal(&s->child, SIGKILL);
     deadline_ms = supervised_give_up_at(s);
-    if (supervised_keeps(s)) { /* while a renewal is due, kill only once: it needs several turns */
+    if (supervised_keeps(s)) { /* a renewal that is due needs several turns of the loop: return */
         deadline_ms = clock_earlier(deadline_ms, clock_now_ms() + KILL_FOR_MS);
         deadline_ms = clock_earlier(deadline_ms, s->lock->life.lease.renew_at_ms);
     }

@@ -69,7 +69,7 @@ struct supervised {
     int64_t end_at_ms;     /* --max-runtime */
     int64_t watch_from_ms; /* from then on, notice a lost lock at once: see lock_watch() */
     int64_t leave_at_ms;   /* what lives then was left behind by the command; 0: it still runs */
-    bool starting;         /* until GUARD has left the command's process group */
+    bool starting;         /* GUARD reads the signals that it got in the command's group */
     struct error late;     /* why the last renewal failed; empty: it succeeded */
 };
 

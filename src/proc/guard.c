@@ -39,13 +39,13 @@ void guard_leave_group(void) {
 /* Has the kernel continue FRONT when GUARD ends: if GUARD is killed while FRONT is stopped, FRONT
  * must kill what is left of the command. GUARD alone has both ends of this pipe. The kernel closes
  * them in an order of its own, and the end that is left signals its owner: see F_SETSIG in
- * fcntl(2). The pipe takes the place of two descriptors that only FRONT uses. */
+ * fcntl(2). GUARD closes FRONT's two signalfds first, so the pipe needs no more descriptors. */
 static void continue_front_at_end(const struct guard *guard) {
     int ends[2];
 
     for (int i = 0; i < 2; i++)
-        if (guard->fronts[i] >= 0)
-            close(guard->fronts[i]);
+        if (guard->front_fds[i] >= 0)
+            close(guard->front_fds[i]);
     if (pipe2(ends, O_CLOEXEC) != 0)
         return;
     for (int i = 0; i < 2; i++)

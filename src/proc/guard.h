@@ -154,7 +154,7 @@ void guard_listen(struct guard *guard);
 void guard_note(struct guard *guard, const struct signalfd_siginfo *info);
 
 /* Returns the next signal that must be sent to `command`, a child of GUARD; 0 if there is none.
- * *to_group: it was meant for a whole process group, and the command has left that one. */
+ * Sets *to_group if the signal went to FRONT's group, and the command is in another group. */
 int guard_next_signal(struct guard *guard, pid_t command, bool *to_group);
 
 /* Returns true if FRONT sent this signal, or the kernel did when FRONT died. */

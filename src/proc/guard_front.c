@@ -87,8 +87,7 @@ static void pass_on(const struct front *front, const struct signalfd_siginfo *in
     guard_put_note(&front->shared->passed,
                    &(struct note){.signo = (int)info->ssi_signo,
                                   .sender = (pid_t)info->ssi_pid,
-                                  .terminal = info->ssi_code == SI_KERNEL && !alone,
-                                  .at_ms = clock_now_ms()});
+                                  .terminal = info->ssi_code == SI_KERNEL && !alone});
     kill(front->guard, GUARD_WAKE);
 }
 
@@ -259,8 +258,8 @@ enum outcome guard_run(struct loop *loop, const struct guard_job *job,
                          strerror(errno));
     take_more(loop);
     front.stops = take_stops();
-    guard.fronts[0] = front.signals;
-    guard.fronts[1] = front.stops;
+    guard.front_fds[0] = front.signals;
+    guard.front_fds[1] = front.stops;
     prctl(PR_SET_CHILD_SUBREAPER, 1);
     front.guard = fork();
     if (front.guard == 0)

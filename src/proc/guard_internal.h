@@ -22,7 +22,7 @@ struct note {
     int signo;
     pid_t sender;  /* 0: the kernel, or a process outside our pid namespace */
     bool terminal; /* the terminal sent it to its foreground process group */
-    int64_t at_ms; /* when it was seen (CLOCK_BOOTTIME) */
+    int64_t at_ms; /* when the ear saw it (CLOCK_BOOTTIME) */
 };
 
 /* A ring that one process writes and another reads. A signal for which there is no room sets its
@@ -69,8 +69,8 @@ struct all_evidence {
 struct guard {
     struct shared *shared;
     pid_t self, front;
-    int keeping;   /* the socket of guard_keep(), which nobody reads; or -1 */
-    int fronts[2]; /* FRONT's signalfds, which GUARD has inherited; or -1 */
+    int keeping;      /* the socket of guard_keep(), which nobody reads; or -1 */
+    int front_fds[2]; /* FRONT's signalfds, which GUARD has inherited; or -1 */
     struct loop *loop;
     const struct guard_job *job;
     bool listens;                  /* guard_listen() was called */

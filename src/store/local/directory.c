@@ -20,7 +20,7 @@ enum {
     OPEN_FLAGS = O_RDONLY | O_DIRECTORY | O_CLOEXEC,
     OPEN_TRIES = 3, /* a tidy-up daemon may remove a new directory before our flock is on it */
     PLENTY_FILES = 512,
-    PLENTY_BYTES = 4 << 20 /* for so many files */
+    PLENTY_BYTES = 4 << 20 /* enough for PLENTY_FILES */
 };
 
 /* The result of opening the directory in one parent. */
@@ -246,7 +246,7 @@ static bool has_moved(const struct directory *dir) {
     return dir->place && read_place(dir->fd, place) && strcmp(place, dir->place) != 0;
 }
 
-bool directory_has_lost(const struct directory *dir, const char *name, int file) {
+bool directory_file_has_moved(const struct directory *dir, const char *name, int file) {
     char parent[PATH_MAX], place[PATH_MAX], *slash;
 
     if (!read_place(dir->fd, parent) || !read_place(file, place) || !(slash = strrchr(place, '/')))
@@ -268,7 +268,7 @@ static bool is_scarce(uint64_t left, uint64_t all, uint64_t plenty) {
     return left < all / 2 && left < plenty;
 }
 
-bool directory_is_tight(const struct directory *dir) {
+bool directory_room_is_scarce(const struct directory *dir) {
     struct statfs room;
     uint64_t block_bytes;
 

@@ -51,24 +51,23 @@ enum outcome directory_open_own(const char *const parents[], struct directory *o
  * directory was removed, or has moved since directory_note_place(). */
 bool directory_is_gone(const struct directory *dir);
 
-/* Notes where the directory is, once. That takes the way through /proc, which a short run spares.
- */
+/* Notes the kernel's path of the directory, once. It reads /proc, so a short run does without. */
 void directory_note_place(struct directory *dir);
 
 /* Returns true if `file`, which was opened as `name` in `dir`, was renamed or removed since. Needs
  * no right to search the directory. Returns false if that is not known. */
-bool directory_has_lost(const struct directory *dir, const char *name, int file);
+bool directory_file_has_moved(const struct directory *dir, const char *name, int file);
 
 /* Returns true if room for files is scarce: more than half of the file system's bytes or inodes are
  * in use, and what is left is enough for a few hundred locks at most. */
-bool directory_is_tight(const struct directory *dir);
+bool directory_room_is_scarce(const struct directory *dir);
 
 /* Gives a new file in `dir` the directory's group (and owner, when root makes it), and the read and
  * write bits of its mode whatever the umask. A user that may write may read, as a change is
  * both. */
 void directory_adopt(const struct directory *dir, int file);
 
-/* Closes the directory, and frees its path. */
+/* Closes the directory, and frees its paths. */
 void directory_close(struct directory *dir);
 
 #endif

@@ -13,7 +13,8 @@
  * process that was stopped with the flock, or keeps it on purpose, stops the removing and nothing
  * else. Others read without it if need be. The checksum tells them that a write is under way.
  *
- * All users of a shared directory may write the floor, and its name may lead to anything. It is
+ * All users may read the floor. Those that could write to the directory when the floor was made
+ * may write it, too, and its name may lead to anything. It is
  * written only after it was read and found valid. If it is damaged or another kind of file, it is
  * left alone, nothing is removed as long as it is there, and fences follow the clock alone. A floor
  * above FLOOR_MAX counts as FLOOR_MAX: no clock says more before the year 2255, programs that read
@@ -45,9 +46,10 @@ enum floor_state {
     FLOOR_UNRELIABLE /* it is damaged, not ours to write, or not vlock's */
 };
 
-/* Counts a new file. Sets *fence to the floor, which the file's first fence must exceed; 0: not
- * known. Sets *due if it is time to remove unused files. Returns false with errno if the system has
- * no descriptor or no memory left: the floor may be known again in a moment. */
+/* Counts a new file, if we may write the floor. Sets *fence to the floor, which the file's first
+ * fence must exceed; 0: not known. Sets *due if it is time to remove unused files. Returns false
+ * with errno if the system has no descriptor or no memory left: the floor may be known again in a
+ * moment. */
 bool floor_of_new_file(const struct directory *dir, uint64_t *fence, bool *due);
 
 /* Opens, or makes, and flocks the file. */

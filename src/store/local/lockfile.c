@@ -125,7 +125,7 @@ static enum standing look_up(const struct lockfile *file, const struct directory
         return is_same(file, &status) ? STANDS : GONE;
     reason = errno;
     if (reason == ENOENT || (fstat(fd, &status) == 0 && status.st_nlink == 0) ||
-        directory_has_lost(dir, file->name, fd))
+        directory_file_has_moved(dir, file->name, fd))
         return GONE;
     errno = reason;
     return UNREACHABLE;

@@ -9,8 +9,8 @@
  *
  * Removing. An unused file is removed one day (reclaim.c), by a process that has it flocked and has
  * seen that its name leads to it. Another process may have opened the file before that. When that
- * process gets the flock it looks up the name, finds that it leads elsewhere, and opens or makes
- * the file again. Nothing that it read before counts.
+ * process gets the flock, or is refused it, it looks up the name, finds that it leads elsewhere,
+ * and opens or makes the file again. Nothing that it read before counts.
  *
  * Opening never makes, follows or waits: no O_CREAT (fs.protected_regular would refuse it for
  * another user's file in a sticky directory), no symbolic links, no FIFO that blocks.

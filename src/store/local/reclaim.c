@@ -4,11 +4,11 @@
  * changing it, on a disk a hundred times longer. All files are looked at together, by a process
  * that has just made some more of them (floor.h says when), or that has no room for another.
  *
- * Where room is scarce, a released lock's file goes at once. Other users share that room in
+ * Where room is scarce, a release also tries to remove its own file. Other users share that room in
  * /run/lock, and cannot remove our files when they need it.
  *
- * A file is unused if its lock was released, has no waiter, and no former holder may still look at
- * it. A lock whose lease has expired is in use, as its holder may come back (`reacquire
+ * A file is unused if its lock was released, has no living waiter, and no former holder may still
+ * look at it. A lock whose lease has expired is in use, as its holder may come back (`reacquire
  * --recover`), unless there is no room otherwise. A process that may not remove another user's file
  * makes it a hole instead (record.h).
  *
@@ -55,7 +55,7 @@ static int open_idle(const struct directory *dir, const char *name) {
     return -1;
 }
 
-/* One pass over the directory. */
+/* One pass, over the directory or over one file. */
 struct reclaiming {
     struct local_store *store;
     bool expired; /* see local_reclaim() */

@@ -5,8 +5,8 @@
  * occur, and a withdrawn acquire needs no mark against its late arrival.
  *
  * Two things can keep a request from that. Another process has the file flocked: the request is
- * tried again, in steps that grow. Or there is no room for the file: unused files are removed
- * first. */
+ * tried again, in steps that grow, unless the record shows a later holder. Or there is no room for
+ * the file: unused files are removed first. */
 #include <errno.h>
 #include <string.h>
 
@@ -174,7 +174,7 @@ static bool may_be_lost(enum request_kind kind) {
 
 /* Returns true if we show that we live, but the record has a later holder. That can be read without
  * the flock: a record that is just being written is not valid yet, and fences only grow. */
-static bool is_overtaken(struct local_step *step) {
+static bool find_successor(struct local_step *step) {
     const struct lockfile *file = step->file;
 
     return may_be_lost(step->request->kind) && file->living >= 0 && look_at_file(step) == DONE &&
@@ -191,7 +191,7 @@ static enum outcome ask_once(struct local_step *step) {
     outcome =
         lockfile_enter(step->file, &store->dir, need_of(kind), step->lock->asked.tries, step->why);
     /* A holder must not wait for the flock of a stopped process to learn that it has to stop. */
-    if (step->file->obstacle == LOCKFILE_FLOCKED && is_overtaken(step)) {
+    if (step->file->obstacle == LOCKFILE_FLOCKED && find_successor(step)) {
         lockfile_hide_life(step->file);
         return LOST;
     }
@@ -303,7 +303,7 @@ bool local_request_try(struct local_lock *lock, struct store_event *out) {
     local_watch_answered(&step, out->outcome);
     if (step.reclaim_due)
         local_reclaim(store, false);
-    else if (step.changed && !*step.record.token && directory_is_tight(&store->dir))
+    else if (step.changed && !*step.record.token && directory_room_is_scarce(&store->dir))
         local_reclaim_one(lock);
     return true;
 }
