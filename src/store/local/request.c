@@ -176,9 +176,14 @@ static bool may_be_lost(enum request_kind kind) {
  * the flock: a record that is just being written is not valid yet, and fences only grow. */
 static bool find_successor(struct local_step *step) {
     const struct lockfile *file = step->file;
+    struct error *why = step->why;
+    bool found;
 
-    return may_be_lost(step->request->kind) && file->living >= 0 && look_at_file(step) == DONE &&
-           step->record.fence > file->fence_shown;
+    step->why = NULL; /* a record that seems damaged is no error here */
+    found = may_be_lost(step->request->kind) && file->living >= 0 && look_at_file(step) == DONE &&
+            step->record.fence > file->fence_shown;
+    step->why = why;
+    return found;
 }
 
 static enum outcome ask_once(struct local_step *step) {
