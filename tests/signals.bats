@@ -96,14 +96,17 @@ WAITS_FOR_CHILD='import os, sys; os.setpgid(0, 0); sys.exit(os.system(": >child;
 }
 
 @test "a signal to vlock's group reaches CMD's whole group, one to vlock alone only CMD" {
-    lead ./cmd 'os.setpgid(0, 0)' 'import subprocess; child = subprocess.Popen(["sleep", "3000"])' \
-        'import threading; threading.Thread(target=lambda: got.append(100 - child.wait())).start()'
-    until_true 30 has_ear
-    kill -USR1 "$FRONT"
-    until_true 30 came 10
-    kill -USR2 -- "-$FRONT"
-    until_true 30 came 112 # the child died of the second signal, not of the first
-    reached 12
+    for ear in CONT STOP; do # also if the ear is late
+        lead ./cmd 'os.setpgid(0, 0)' 'import subprocess; child = subprocess.Popen(["sleep", "3000"])' \
+            'import threading; threading.Thread(target=lambda: got.append(100 - child.wait())).start()'
+        until_true 30 has_ear
+        kill -$ear "$EAR"
+        kill -USR1 "$FRONT"
+        until_true 30 came 10
+        kill -USR2 -- "-$FRONT"
+        until_true 30 came 112 # the child died of the second signal, not of the first
+        reached 12
+    done
 }
 
 # all_of PID: as start-stop-daemon --exec and killall find them, by their executable

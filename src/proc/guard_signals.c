@@ -11,8 +11,8 @@
  *   neither got one                   it went to FRONT alone
  *
  * A signal that went to the group is not sent if the command is in that group. If the command has a
- * group of its own (timeout, setsid, a shell), that whole group gets it, as it would without vlock:
- * system(3) ignores Ctrl-C, and leaves it to its child. Every other signal is sent to the command.
+ * group of its own (timeout, setsid, a shell), that whole group gets it: system(3) ignores
+ * Ctrl-C, and leaves it to its child. Every other signal is sent to the command.
  *
  * A copy may arrive late. GUARD is in a session of its own. So a signal that
  * reaches both GUARD and the ear was sent to each of them by pid, and the higher pid gets it later.
@@ -35,6 +35,13 @@ enum {
     WAITS_MOST_MS = 300,    /* a stream of signals must not keep it from renewing the lease */
     OLD_MS = 1000,
     EAR_LATE_MS = 60000 /* the ear may be stopped for so long, and then note an old signal */
+};
+
+/* Where a signal that FRONT got was sent. */
+enum aim {
+    AIM_PIDS,
+    AIM_GROUP,
+    AIM_PERHAPS_GROUP /* the ear got such a signal, but is too late to say from whom */
 };
 
 /* ---- evidence ---- */
@@ -132,48 +139,49 @@ static bool wait_a_moment(struct guard *guard) {
     return true;
 }
 
-/* Returns true if the ear got the signal as well.
+/* Finds out whether the ear got the signal as well.
  *
  * FRONT may get its copy before kill(2) has gone through the whole group. kill(2) holds the
  * kernel's list of processes meanwhile, and setpgid() waits for it, as it changes that list. If a
  * sender signals one process after the other (a service manager), GUARD waits a few milliseconds.
  * If the signal is still pending in the ear, GUARD waits until the ear has noted it. */
-static bool ear_has(struct guard *guard, const struct note *note) {
+static enum aim ask_ear(struct guard *guard, const struct note *note) {
     const struct shared *shared = guard->shared;
+    bool idle = true;
 
     if (shared->ear <= 0 || !in_group_of(guard->front, shared->ear))
-        return false;
+        return AIM_PIDS;
     setpgid(0, 0); /* fails for the leader of a session, but only after waiting */
     for (int looks = 0; looks < EAR_LOOKS; looks++) {
         /* In this order: before a signal stops being pending, the ear has set `ear_reads`. */
-        bool pending = guard_waits_for(shared->ear, (unsigned)note->signo);
-        bool idle = !pending && !shared->ear_reads;
-
+        idle = !guard_waits_for(shared->ear, (unsigned)note->signo) && !shared->ear_reads;
         gather(guard);
         if (idle && use_heard(guard, note))
-            return true;
+            return AIM_GROUP;
         if (idle && looks >= EAR_FIRST)
-            return false;
+            return AIM_PIDS;
         if (!wait_a_moment(guard))
             break;
     }
+    /* The ear may have noted one copy and have another to come. Either would hide the next signal.
+     */
     use_heard(guard, note);
-    expect_unheard(guard, note); /* else its late copy would hide the next signal */
-    return false;
+    expect_unheard(guard, note);
+    return idle ? AIM_PIDS : AIM_PERHAPS_GROUP;
 }
 
-/* Returns true if the signal went to FRONT's group, by the table at the head of this file. */
-static bool went_to_group(struct guard *guard, const struct note *note) {
+/* Finds out where the signal was sent, by the table at the head of this file. */
+static enum aim find_aim(struct guard *guard, const struct note *note) {
     if (note->terminal) {
         if (guard->shared->ear > 0)
             ignore_heard(guard, note);
-        return true;
+        return AIM_GROUP;
     }
     if (use(&guard->evidence->own[note->signo], note->sender)) {
         ignore_heard(guard, note);
-        return false;
+        return AIM_PIDS;
     }
-    return ear_has(guard, note);
+    return ask_ear(guard, note);
 }
 
 /* Notes a signal that is not sent. It is sent after all if GUARD gets a copy of it. */
@@ -208,8 +216,10 @@ int guard_next_signal(struct guard *guard, pid_t command, bool *to_group) {
 
     gather(guard);
     while (passed->taken != guard->due_notes && guard_take_note(passed, &note)) {
-        *to_group = went_to_group(guard, &note);
-        if (!*to_group || !in_group_of(guard->front, command))
+        enum aim aim = find_aim(guard, &note);
+
+        *to_group = aim != AIM_PIDS && !in_group_of(guard->front, command);
+        if (*to_group || aim != AIM_GROUP)
             return note.signo;
         hush(guard, &note);
     }
