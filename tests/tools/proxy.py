@@ -97,7 +97,8 @@ class Proxy:
                 os.unlink(path)
                 self.count = 0
             self.count += 1
-            if self.rule and not self.rule[1].isdigit() and self.rule[1].encode() in frame:
+            which = self.rule[1] if self.rule and self.rule[1:] else "0"
+            if not which.isdigit() and which.encode() in frame:
                 self.rule[1] = str(self.count)
             return self.count
 
