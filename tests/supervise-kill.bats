@@ -260,6 +260,24 @@ has_failed() {
     is_free "$K"
 }
 
+@test "SIGKILL of the guard while vlock is stopped, with few descriptors and Ctrl-Z ignored" {
+    for most in {11..16}; do
+        rm -f apart
+        supervised env --ignore-signal=TSTP prlimit --nofile=$most: "$VLOCK_BIN" run -t 10m "$K" -- \
+            prlimit --nofile=64: sh -c 'setsid sh -c ": >apart; exec sleep 3000" & wait'
+        until_true 30 eval 'pgrep -P "$FRONT" -x lock-ear && [ -e apart ] || is_over "$FRONT"'
+        if is_over "$FRONT" && ((most < 16)); then # too few for a run
+            has_failed "$FRONT"
+            continue
+        fi
+        kill -STOP "$FRONT"
+        kill -KILL "$(guard_of "$FRONT")"
+        ends 137 "$FRONT"
+        until_true 30 nothing_left
+        gives 0 break --yes "$K"
+    done
+}
+
 @test "SIGKILL of the guard while it stops what CMD left behind: the status is CMD's" {
     grow -t 10m --kill-after 1m -- deaf polite
     touch family/end

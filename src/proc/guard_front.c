@@ -27,7 +27,7 @@ struct front {
     pid_t guard;
     int signals;
     sigset_t taken;        /* the signals for the command, from `signals` */
-    int stops;             /* signalfd for SIGTSTP; -1: SIGTSTP is ignored */
+    int stops;             /* signalfd for SIGTSTP, or -1 */
     int64_t look_at_ms;    /* GUARD was overdue, but so was FRONT: look again then; or 0 */
     int64_t give_up_at_ms; /* FRONT has killed GUARD, and waits for it until then; or 0 */
 };
@@ -138,17 +138,19 @@ static void take_more(const struct loop *loop) {
         sigprocmask(SIG_BLOCK, &set, NULL);
 }
 
-/* Has FRONT take Ctrl-Z as well, unless it is ignored. Returns the signalfd, or -1. */
+/* Has FRONT take Ctrl-Z as well, unless it is ignored. Returns the signalfd, or -1. It is made in
+ * either case, as GUARD counts on its place: see continue_front_at_end(). */
 static int take_stops(void) {
     struct sigaction found;
-    sigset_t set;
-    int fd = -1;
+    bool takes = sigaction(SIGTSTP, NULL, &found) == 0 && found.sa_handler != SIG_IGN;
+    sigset_t set, none;
+    int fd;
 
+    sigemptyset(&none);
     sigemptyset(&set);
     sigaddset(&set, SIGTSTP);
-    if (sigaction(SIGTSTP, NULL, &found) == 0 && found.sa_handler != SIG_IGN)
-        fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
-    sigprocmask(fd >= 0 ? SIG_BLOCK : SIG_UNBLOCK, &set, NULL);
+    fd = signalfd(-1, takes ? &set : &none, SFD_CLOEXEC | SFD_NONBLOCK);
+    sigprocmask(takes && fd >= 0 ? SIG_BLOCK : SIG_UNBLOCK, &set, NULL);
     return fd;
 }
 
