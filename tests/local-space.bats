@@ -150,6 +150,15 @@ fills_and_releases() {
     not test -s err
 }
 
+@test "where room is scarce, a command may release the lock of a vlock that cannot show its life" {
+    head -c 160k /dev/zero >locks/.filler
+    # The last quarter of a process's descriptors is not used for that.
+    # shellcheck disable=SC2016 # for those shells
+    observe bash -c 'for fd in {3..52}; do eval "exec $fd</dev/null"; done; ulimit -n 70
+        exec "$VLOCK_BIN" run -t 1h "$K" -- sh -c "\"\$VLOCK_BIN\" release $K && exit 5"'
+    [ "$status" -eq 5 ]
+}
+
 @test "what has expired makes room if there is no other" {
     for name in $(names); do
         gives 0 -q acquire -n -t 1ms "$name"

@@ -25,15 +25,17 @@ void local_grant_show_life(struct local_step *step) {
     const struct store *store = &step->store->base;
     bool shown = lockfile_shows_life(step->file, step->record.fence);
 
-    if (!step->request->alive ||
-        !lockfile_show_life(step->file, &step->store->dir, step->record.fence))
+    if (!step->request->alive)
+        return;
+    step->changed = step->changed || !step->record.alive;
+    step->record.alive = true;
+    if (!lockfile_show_life(step->file, &step->store->dir, step->record.fence))
         return;
     if (!shown && store->share && !store->share(store->share_arg, step->file->living)) {
         lockfile_hide_life(step->file);
         return;
     }
-    step->changed = step->changed || !step->record.alive;
-    step->record.alive = step->lives = true;
+    step->lives = true;
 }
 
 void local_grant_hide_life(struct local_step *step) {

@@ -133,6 +133,7 @@ struct local_step {
     bool held;            /* a client holds the lock */
     bool ours;            /* the token of the request holds it */
     bool lives;           /* the holder shows that it lives */
+    bool unseen;          /* the holder meant to show that, but did not: it may live all the same */
     bool handed;          /* the lock was free, and this request has handed it off */
     bool kept;            /* the lock is free, but reserved for a waiter that cannot be told now */
     bool changed;         /* `record` must be written */

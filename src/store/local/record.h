@@ -85,7 +85,7 @@ struct record {
     int64_t expires_ms; /* the machine's boot clock (hostclock.h) of that boot; 0: never */
     int64_t since_ms;   /* wall clock of the grant */
     uint64_t grants;    /* how often the lock was granted */
-    bool alive;         /* the holder shows with a kernel lock that it lives (lockfile.h) */
+    bool alive;         /* the holder means to show with a kernel lock that it lives (lockfile.h) */
     unsigned claims;    /* hand-offs in a row, the last one included, that no waiter confirmed */
     char bell[DOORBELL_NAME_BYTES + 1]; /* of the last waiter with an unconfirmed claim; or empty */
     struct record_queue queue;

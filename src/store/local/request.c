@@ -64,6 +64,7 @@ static enum outcome judge(struct local_step *step) {
         return DONE;
     here = strcmp(record->place.machine, store->here.machine) == 0;
     step->lives = record->alive && lockfile_sees_life(step->file, record->fence);
+    step->unseen = record->alive && !step->lives;
     step->held = step->lives || !local_lease_has_ended(store, record, step->host_ms);
     if (strcmp(record->place.boot, store->here.boot) == 0)
         step->held = step->held && !local_queue_claim_is_dead(step);
@@ -274,6 +275,12 @@ void local_request_begin(struct local_lock *lock, const struct request *request,
                              .lived = lock->file.living >= 0};
 }
 
+/* Returns true if the request has freed the lock. A holder that could not show its life needs the
+ * file to learn that another process has released the lock with its token. */
+static bool leaves_file_unused(const struct local_step *step) {
+    return step->changed && !*step->record.token && (step->request->id || !step->unseen);
+}
+
 bool local_request_try(struct local_lock *lock, struct store_event *out) {
     struct local_store *store = local_store_of(lock);
     const struct request *request = &lock->asked.request;
@@ -308,7 +315,7 @@ bool local_request_try(struct local_lock *lock, struct store_event *out) {
     local_watch_answered(&step, out->outcome);
     if (step.reclaim_due)
         local_reclaim(store, false);
-    else if (step.changed && !*step.record.token && directory_room_is_scarce(&store->dir))
+    else if (leaves_file_unused(&step) && directory_room_is_scarce(&store->dir))
         local_reclaim_one(lock);
     return true;
 }
