@@ -94,9 +94,8 @@ bool guard_take_note(struct notes *notes, struct note *note);
 /* Takes the signals for which there was no room, a bit each. */
 uint64_t guard_take_lost(struct notes *notes);
 
-/* In FRONT: start and end the ear. guard_start_ear() does nothing if GUARD wants no ear or
- * there is one. `taken` are the signals that FRONT takes; `title` is that of
- * FRONT. */
+/* In FRONT: start and end the ear. guard_start_ear() does nothing if GUARD wants no ear or there is
+ * one. `taken` are the signals that FRONT takes; `title` is that of FRONT. */
 void guard_start_ear(struct shared *shared, const struct title *title, const sigset_t *taken);
 void guard_end_ear(struct shared *shared);
 

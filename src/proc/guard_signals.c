@@ -11,14 +11,14 @@
  *   neither got one                   it went to FRONT alone
  *
  * A signal that went to the group is not sent if the command is in that group. If the command has a
- * group of its own (timeout, setsid, a shell), that whole group gets it: system(3) ignores
- * Ctrl-C, and leaves it to its child. Every other signal is sent to the command.
+ * group of its own (timeout, setsid, a shell), that whole group gets it: system(3) ignores Ctrl-C,
+ * and leaves it to its child. Every other signal is sent to the command.
  *
- * A copy may arrive late. GUARD is in a session of its own. So a signal that
- * reaches both GUARD and the ear was sent to each of them by pid, and the higher pid gets it later.
- * If GUARD gets its copy after deciding not to send the signal, it sends the signal then. If the
- * ear gets its copy after GUARD has sent the signal, that copy is dropped. So a signal is never
- * sent zero times, and twice at worst.
+ * A copy may arrive late. GUARD is in a session of its own. So a signal that reaches both GUARD and
+ * the ear was sent to each of them by pid, and the higher pid gets it later. If GUARD gets its copy
+ * after deciding not to send the signal, it sends the signal then. If the ear gets its copy after
+ * GUARD has sent the signal, that copy is dropped. So a signal is never sent zero times, and twice
+ * at worst.
  *
  * If a sender signals FRONT and the ear but not GUARD, that looks like a signal to the group. A
  * copy older than one second does not count, as another process may have got the sender's pid. */

@@ -13,12 +13,12 @@
  * process that was stopped with the flock, or keeps it on purpose, stops the removing and nothing
  * else. Others read without it if need be. The checksum tells them that a write is under way.
  *
- * All users may read the floor. Those that could write to the directory when the floor was made
- * may write it, too, and its name may lead to anything. It is
- * written only after it was read and found valid. If it is damaged or another kind of file, it is
- * left alone, nothing is removed as long as it is there, and fences follow the clock alone. A floor
- * above FLOOR_MAX counts as FLOOR_MAX: no clock says more before the year 2255, programs that read
- * JSON keep it exact, and it leaves room for all the fences to come. */
+ * All users may read the floor. Those that could write to the directory when the floor was made may
+ * write it, too, and its name may lead to anything. It is written only after it was read and found
+ * valid. If it is damaged or another kind of file, it is left alone, nothing is removed as long as
+ * it is there, and fences follow the clock alone. A floor above FLOOR_MAX counts as FLOOR_MAX: no
+ * clock says more before the year 2255, programs that read JSON keep it exact, and it leaves room
+ * for all the fences to come. */
 #ifndef VLOCK_STORE_LOCAL_FLOOR_H
 #define VLOCK_STORE_LOCAL_FLOOR_H
 
