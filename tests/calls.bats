@@ -91,7 +91,7 @@ counted() {
 # Until then, a SIGSTOP or SIGKILL to the group hits both of vlock's processes.
 @test "the guard leaves vlock's process group as its first step after starting the command" {
     strace -o /dev/null true || skip 'nothing can be traced here'
-    strace -ff -o trace "$VLOCK_BIN" run "$K" -- true
+    strace -ff -o trace -e 'trace=!%memory' "$VLOCK_BIN" run "$K" -- true # the sanitizers map some
     grep -h -A 1 -e '^vfork(' -e CLONE_VFORK trace.* | tail -n 1 | grep '^setsid('
 }
 
