@@ -105,11 +105,12 @@ step() {
     fi
 }
 
-# The README as a newcomer follows it, where that can be tried: on each release as each kind of user,
-# beside the tests, as it mostly waits.
+# The README as a newcomer follows it, where that can be tried, beside the tests. Each root installs and
+# builds everything, so this takes each release and each kind of user once; `sh tests/roots.sh` has all four.
 begin_roots() {
     roots_begun=$(date +%s)
-    TEST_MARK="$mark" timeout -k 60 "$limit" sh "$here/roots.sh" >"$results/roots.log" 2>&1 &
+    TEST_MARK="$mark" timeout -k 60 "$limit" sh "$here/roots.sh" bookworm/root trixie/user \
+        >"$results/roots.log" 2>&1 &
     roots=$!
 }
 
