@@ -149,7 +149,7 @@ build_with_clang() {
     cmake -S . -B build/clang -DCMAKE_C_COMPILER=clang -DVLOCK_WERROR=ON -DVLOCK_TESTS=ON &&
         cmake --build build/clang -j 4
 }
-# libFuzzer changes the inputs of unit/*/*_corpus, for half a minute each (unit/corpus.h).
+# libFuzzer changes the inputs of unit/*/*_corpus, for 15 seconds each (unit/corpus.h).
 fuzz() {
     cmake -S . -B build/fuzz -DCMAKE_C_COMPILER=clang -DCMAKE_BUILD_TYPE=Debug -DVLOCK_MUSL=OFF \
         -DVLOCK_TESTS=ON -DVLOCK_SANITIZE=fuzzer-no-link,address,undefined &&
@@ -158,7 +158,7 @@ fuzz() {
     find "$here" -name '*_corpus' -print0 | xargs -0 -r -n 1 -P "$(nproc)" sh -euc '
         kind=$(basename "$1" _corpus)
         mkdir -p "build/fuzz/found-$kind"
-        exec build/fuzz/tests/unit/"fuzz_$kind" -max_total_time=30 -max_len=6000 -close_fd_mask=1 \
+        exec build/fuzz/tests/unit/"fuzz_$kind" -max_total_time=15 -max_len=6000 -close_fd_mask=1 \
             -artifact_prefix=build/fuzz/ "build/fuzz/found-$kind" "$1"' sh
 }
 

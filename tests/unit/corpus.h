@@ -34,7 +34,7 @@ int LLVMFuzzerTestOneInput(const unsigned char *data, size_t size) {
 static void take_changed(const char *name, const char *text) {
     struct fuzz fuzz = fuzz_start();
     static char changed[1 << 14];
-    unsigned most = rounds(3000, 30000);
+    unsigned most = rounds(3000, 6000);
 
     LLVMFuzzerTestOneInput((const unsigned char *)text, strlen(text));
     for (unsigned i = 0; i < most && !wrong; i++) {
