@@ -148,6 +148,8 @@ leaves_something_stubborn() { # URL TTL
                 ./sudo 300 setpriv --reuid 0 sh -c 'echo $$; exec sleep 300'
             front=$!
             until_true 10 test -s out
+            # Before its fork() has returned, timeout of coreutils 9.1 exits without passing a signal on.
+            until_true 10 state_is "$(($(ps -o ppid= -p "$(<out)")))" S
             if [ $victim = vlock ]; then kill -KILL $front; else pkill -KILL -P $front -x lock-guard; fi
             ends 137 $front
             gives 0 -u "$url" wait -w 60s "$K"
