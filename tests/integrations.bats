@@ -130,10 +130,13 @@ main_js() { pgrep -P "$JOB" -f main.js; }
     gives 0 owned --token "$TOKEN" "$K"
 }
 
+# step_waits: vlock waits, and main.js is ready for signals. It saves the pid last, and may be slower than vlock.
+step_waits() { wait_for_it "$K" 1 && grep -qs '^pid<<' temp/GITHUB_STATE_main; }
+
 @test "github: a job that is cancelled during the wait leaves no waiter and no lock" {
     take -t 10m "$K"
     job true name="$K"
-    until_true 30 wait_for_it "$K" 1
+    until_true 30 step_waits
     kill -INT "$JOB"
     fails "$K was not acquired" 'the step was cancelled'
     wait_for_it "$K" 0
@@ -145,7 +148,7 @@ main_js() { pgrep -P "$JOB" -f main.js; }
     export IN_CONTAINER=1
     take -t 10m "$K"
     job true name="$K"
-    until_true 30 wait_for_it "$K" 1
+    until_true 30 step_waits
     kill -INT "$JOB"
     ends 1 "$JOB"
     wait_for_it "$K" 0
@@ -156,7 +159,7 @@ main_js() { pgrep -P "$JOB" -f main.js; }
 @test "github: a lock that comes at the same time as the cancellation is released at once" {
     take -t 10m "$K"
     job true name="$K" ttl=10m
-    until_true 30 wait_for_it "$K" 1
+    until_true 30 step_waits
     step=$(main_js)
     waiter=$(pgrep -P "$step" -f acquire)
     kill -STOP "$JOB" "$step" # no post.js
@@ -178,7 +181,7 @@ main_js() { pgrep -P "$JOB" -f main.js; }
     printf '#!/bin/sh\nexec "%s" "$@" 2>>"%s"\n' "$VLOCK_BIN" "$PWD/messages" >"$PROGRAM"
     sum_up
     job true name="$K"
-    until_true 30 wait_for_it "$K" 1
+    until_true 30 step_waits
     kill -STOP "$JOB" # no post.js
     kill -KILL "$(main_js)"
     until_true 30 wait_for_it "$K" 0
@@ -196,7 +199,7 @@ main_js() { pgrep -P "$JOB" -f main.js; }
     mkdir second
     cd second || return
     job true name="$K"
-    until_true 30 wait_for_it "$K" 1
+    until_true 30 step_waits
     kill -KILL "$JOB"
     until_true 30 wait_for_it "$K" 0
     cd "$OLDPWD" || return
@@ -268,7 +271,7 @@ main_js() { pgrep -P "$JOB" -f main.js; }
     export VLOCK_URL=valkey://127.0.0.1:$PORT
     VLOCK_PASSWORD=$SERVER_PASSWORD take -t 10m "$K"
     job true name="$K" password="$SERVER_PASSWORD"
-    until_true 30 wait_for_it "$K" 1
+    until_true 30 step_waits
     waiter=$(pgrep -fx "$PROGRAM .*acquire .*")
     tr '\0' '\n' <"/proc/$waiter/cmdline" >arguments
     has arguments "$K"
