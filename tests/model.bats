@@ -61,9 +61,17 @@ found() {
     found "late: a connection that only the server knows is cut: ended by an earlier timer"
 }
 
-# --- mutants ---------------------------------------------------------------------------------
-
 # bats file_tags=once,whole,all
+
+@test "model, late: the two first are killed, then the holder: the slow check ends it" {
+    found "late: the two first are killed, then the holder: ended by the slow check"
+}
+
+@test "model, late: the two first are dark: an earlier timer ends it" {
+    found "late: the two first are dark: ended by an earlier timer"
+}
+
+# --- mutants ---------------------------------------------------------------------------------
 
 @test "model, mutant: CMD starts before the confirmation" {
     found "mutant: CMD starts before the confirmation: caught by "

@@ -40,8 +40,6 @@ replies are lost, one gives up    | | BREAKS=1 LEAVES=1 LOOKS=1
 replies come too late             | | BREAKS=1 LAPSES=1 STOPS=1
 a stranger, and replies are lost  | | FOREIGN=1 BREAKS=1
 a stranger, and one is stopped    | | FOREIGN=1 STOPS=1
-four, two hosts dark, old timers  | | CLIENTS=4 DARKS=2 RANKS=3 HELP=1
-four, two killed, slow checks     | | CLIENTS=4 KILLS=2 RANKS=1 HELP=2
 '
 
 # Mutants, and the property that catches each.
@@ -66,7 +64,8 @@ a broken connection wakes no waiter | no_lost_wake_up | MUTANT=16 BREAKS=1 CLIEN
 '
 
 # What no wake-up in time covers: EXPECTED is the least HELP that does (1: a timer set by an earlier
-# lease, 2: the slow check). One HELP less must fail, and only by a waiter that sleeps on.
+# lease, 2: the slow check). With it, everything that is promised holds. One HELP less must fail, and
+# only by a waiter that sleeps on.
 helped='
 the first is killed, a stranger deletes       | 2 | FOREIGN=1 KILLS=1 CLIENTS=2 RANKS=1
 a connection that only the server knows is cut| 1 | CUTS=1
@@ -91,7 +90,7 @@ explore() {
     cd "$1"
     cp "$here/queue.pml" .
     case $1 in
-        holds*) set -- "$1" '-O1 -DSAFETY' -c1 ;;
+        holds* | helped*) set -- "$1" '-O1 -DSAFETY' -c1 ;;
         circles*) set -- "$1" '-O1 -DNP' -l ;;
         mutants*) set -- "$1" '-O0 -DSAFETY' -c0 ;; # small: most of the time gcc's
         *) set -- "$1" '-O0 -DSAFETY' -c1 ;;
