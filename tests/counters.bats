@@ -11,6 +11,11 @@ setup_file() {
     start_store "$(store_of_this_file)"
 }
 
+# turns FEW MANY: as rounds. Over TLS the race is that of TCP, and the handshakes take all the time.
+turns() {
+    if [ -n "${STORE_CACERT-}" ]; then echo "$1"; else rounds "$@"; fi
+}
+
 # many_at_once TIMES TEXT: 8 shells run TEXT TIMES times each; all end with 0.
 many_at_once() {
     local pids=()
@@ -25,7 +30,7 @@ many_at_once() {
 }
 
 @test "8 processes increment a counter under run: none is lost" {
-    times=$(rounds 40 200)
+    times=$(turns 40 200)
     echo 0 >counter
     printf 'read -r n <counter; echo $((n + 1)) >counter\n' >increment
     many_at_once "$times" '"$VLOCK_BIN" run "$K" sh increment'
@@ -34,7 +39,7 @@ many_at_once() {
 }
 
 @test "8 processes increment a counter between acquire and release: none is lost" {
-    times=$(rounds 15 50)
+    times=$(turns 15 50)
     echo 0 >counter
     many_at_once "$times" 't=$("$VLOCK_BIN" acquire -t 60s "$K") && read -r n <counter &&
         echo $((n + 1)) >counter && "$VLOCK_BIN" release --token "$t" "$K"'
@@ -43,7 +48,7 @@ many_at_once() {
 }
 
 @test "two acquires at the same instant, again and again: exactly one wins" {
-    times=$(rounds 100 500)
+    times=$(turns 100 500)
     python "$TESTS/tools/duel.py" "$times" "$VLOCK_BIN" >result
     cat result
     [ "$(<result)" = "$times duels: one winner and one 75 in each" ]
