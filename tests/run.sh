@@ -45,6 +45,8 @@ if [ "${1-}" = --all ]; then
     [ $# -gt 0 ] || roots=yes
 fi
 case ${1-} in -*) die "usage: run.sh [--all | FILE...]" ;; esac
+units=$roots
+case $* in *unit_*) units=yes ;; esac
 
 # For roots.sh and packages.bats.
 making=''
@@ -135,11 +137,12 @@ end_roots() {
     esac
 }
 
-# A warning is an error here, as it is not for users. By default the last build alone has the unit tests.
+# A warning is an error here, as it is not for users. The last build alone has the unit tests, unless
+# they are asked for, by --all or by name.
 # RULE_MESSAGES: CMake would start a process for each line that says what is compiled.
 build() {
     cmake --preset "$1" -DVLOCK_TESTS=ON -DVLOCK_WERROR=ON -DCMAKE_RULE_MESSAGES=OFF || return
-    if [ -n "$full" ] || [ "$1" = "${builds##* }" ]; then
+    if [ -n "$units" ] || [ "$1" = "${builds##* }" ]; then
         cmake --build --preset "$1"
     else
         cmake --build --preset "$1" --target vlock watcher many
