@@ -1,5 +1,5 @@
 #!/bin/sh
-# roots.sh [-k] [RELEASE[/USER]...] [-- COMMAND...]: the set-up as a newcomer meets it. Makes minimal
+# roots.sh [RELEASE[/USER]...] [-- COMMAND...]: the set-up as a newcomer meets it. Makes minimal
 # roots of Debian releases (default: bookworm trixie) with debootstrap, from the mirror that this
 # machine's apt knows, and runs COMMAND (default: sh tests/newcomer.sh) in a copy of this checkout
 # there: as root, and as a user with sudo and umask 002 (USER: `root` or `user`, default both), each in
@@ -7,8 +7,10 @@
 # install vlock itself.
 #
 # Nothing is left: what runs in a root ends with its pid namespace, its mounts with its mount
-# namespace, and the roots are removed. -k keeps the roots without packages in build/roots, and uses
-# those that are there: debootstrap takes the most time.
+# namespace, and the roots are removed.
+#
+#   VLOCK_TEST_ROOTS  a directory that keeps what debootstrap made for other runs, which may go on at
+#                     the same time: it takes most of a minute for each release.
 #
 # The last line counts. Status 77, with the reason as the last line, where it cannot be done: it needs
 # root, debootstrap and namespaces.
@@ -17,12 +19,11 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../packaging/lib.sh"
 cd "$here/.."
 
-keep='' releases=''
+releases=''
 while [ $# -gt 0 ]; do
     case $1 in
-        -k) keep=yes ;;
         --) shift; break ;;
-        -*) die "usage: roots.sh [-k] [RELEASE[/USER]...] [-- COMMAND...]" ;;
+        -*) die "usage: roots.sh [RELEASE[/USER]...] [-- COMMAND...]" ;;
         *) releases="$releases $1" ;;
     esac
     shift
@@ -42,8 +43,7 @@ trap 'rm -rf "$work"' EXIT
 trap 'exit 129' HUP
 trap 'exit 130' INT
 trap 'exit 143' TERM
-bases=$work
-[ -z "$keep" ] || bases=$PWD/build/roots
+bases=${VLOCK_TEST_ROOTS:-$work}
 mkdir -p "$bases"
 
 # How this machine's apt reaches the network, for the apt of a root.
@@ -130,7 +130,7 @@ for wanted in $releases; do
         */*) users=${wanted#*/} ;;
         *) users='root user' ;;
     esac
-    if ! base "$release"; then
+    if ! { flock 9 && base "$release"; } 9>"$bases/$release.lock"; then
         say "FAILED  $release: debootstrap"
         failed=$((failed + 1))
         continue

@@ -78,8 +78,10 @@ mkdir -p "$results"
 # without blanks, which the sanitizers' options cannot hold, and open to every user that a test
 # may become.
 temporary=$(mktemp -d /tmp/vlock-test.XXXXXX)
-mkdir "$temporary/found"
+mkdir -m 700 "$temporary/found" "$temporary/roots"
 chmod 1777 "$temporary" "$temporary/found"
+# The README and the packages are tried in copies of the same roots (roots.sh).
+export VLOCK_TEST_ROOTS="$temporary/roots"
 mark=$$.$(date +%s)
 trap 'end_marked "$mark" "$temporary"; rm -rf "$temporary"' EXIT
 trap 'exit 129' HUP
