@@ -53,7 +53,9 @@ apt_settings() { apt-config dump | grep '^Acquire::' || :; }
 base() {
     [ ! -e "$bases/$1" ] || return 0
     rm -rf "$bases/$1.new"
-    debootstrap --variant=minbase --include=sudo,ca-certificates \
+    # debootstrap mounts /proc there, and leaves it mounted if it is killed.
+    unshare --mount --pid --fork --kill-child \
+        debootstrap --variant=minbase --include=sudo,ca-certificates \
         --keyring=/usr/share/keyrings/debian-archive-keyring.gpg "$1" "$bases/$1.new" "$uri" \
         >"$work/$1.log" 2>&1 || {
         tail -n 5 "$work/$1.log"

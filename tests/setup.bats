@@ -81,3 +81,21 @@ configured() {
     *) return 1 ;;
     esac
 }
+
+@test "a debootstrap that is killed leaves no mount behind" {
+    mkdir bin roots
+    cat >bin/debootstrap <<'SH'
+#!/bin/sh
+mkdir -p "$5/proc" && mount -t proc proc "$5/proc" && : >"$HOME/mounted"
+exit 137
+SH
+    chmod +x bin/debootstrap
+    observe env PATH="$PWD/bin:$PATH" VLOCK_TEST_ROOTS="$PWD/roots" sh "$TESTS/roots.sh" bookworm/root
+    [ "$status" -ne 77 ] || skip "${lines[-1]}"
+    [ -e mounted ] || skip 'proc cannot be mounted here'
+    [ "${lines[-1]}" = '0 passed, 1 failed' ]
+    if mountpoint -q roots/bookworm.new/proc; then
+        umount roots/bookworm.new/proc
+        return 1
+    fi
+}
