@@ -52,8 +52,7 @@ endif()
 # What every target of ours is compiled with. hiredis is not ours: it counts on the POSIX
 # strerror_r, which _GNU_SOURCE replaces.
 add_library(vlock_flags INTERFACE)
-target_compile_definitions(vlock_flags INTERFACE
-    _GNU_SOURCE VLOCK_VERSION="${PROJECT_VERSION}" VLOCK_PROGRAM="${VLOCK_INSTALL_NAME}")
+target_compile_definitions(vlock_flags INTERFACE _GNU_SOURCE VLOCK_VERSION="${PROJECT_VERSION}")
 target_compile_options(vlock_flags INTERFACE
     -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wstrict-prototypes -Wmissing-prototypes
     -Wswitch-enum -Wvla -Wformat=2 -Wundef -Wcast-qual -Wwrite-strings
@@ -92,10 +91,9 @@ if(musl)
     target_link_libraries(vlock PRIVATE vlock_flags)
     file(RELATIVE_PATH sibling "${CMAKE_INSTALL_FULL_BINDIR}"
         "${CMAKE_INSTALL_FULL_LIBEXECDIR}/vlock/vlock-full")
-    file(RELATIVE_PATH origin "${CMAKE_INSTALL_FULL_LIBEXECDIR}/vlock"
+    file(RELATIVE_PATH VLOCK_ORIGIN "${CMAKE_INSTALL_FULL_LIBEXECDIR}/vlock"
         "${CMAKE_INSTALL_FULL_BINDIR}/${VLOCK_INSTALL_NAME}")
     target_compile_definitions(vlock PRIVATE VLOCK_SIBLING="${sibling}")
-    target_compile_definitions(vlock_core PRIVATE VLOCK_ORIGIN="${origin}")
     add_executable(vlock-full src/main.c)
     target_link_libraries(vlock-full PRIVATE vlock_core)
     add_dependencies(vlock vlock-full)
@@ -106,6 +104,7 @@ else()
 endif()
 
 set_target_properties(vlock PROPERTIES OUTPUT_NAME "${VLOCK_INSTALL_NAME}")
+configure_file(cmake/install_name.h.in "${generated}/install_name.h")
 
 if(VLOCK_TESTS)
     add_subdirectory(tests/unit)

@@ -28,20 +28,22 @@ provide need gcc libc6-dev make cmake pkg-config libssl-dev musl-dev file dpkg-d
     $(sh packaging/get-source.sh --packages)
 sh packaging/get-source.sh
 
-# build NAME: a clean build of the program under that name, as the preset `release` has it
+# build NAME: the program under that name, as the preset `release` has it. A second name compiles only
+# the few files that know the name.
 build() {
-    cmake --preset release -B "build/package/$1" -DVLOCK_INSTALL_NAME="$1" \
+    cmake --preset release -B build/package/build -DVLOCK_INSTALL_NAME="$1" \
         -DCMAKE_INSTALL_PREFIX=/usr
-    cmake --build "build/package/$1" -j "$(nproc)"
+    cmake --build build/package/build -j "$(nproc)"
 }
 
 rm -rf build/package
 build vlock
-[ -x build/package/vlock/vlock-full ] || die "vlock could not be linked statically: see above"
-(cd build/package/vlock && cpack -G 'DEB;TGZ' && cpack -G TGZ -D VLOCK_STATIC=ON)
+[ -x build/package/build/vlock-full ] || die "vlock could not be linked statically: see above"
+(cd build/package/build && cpack -G 'DEB;TGZ' && cpack -G TGZ -D VLOCK_STATIC=ON)
+cp build/package/build/vlock-full build/package # for the GitHub action
 # On systems with .rpm files, /usr/bin/vlock is another program: it locks the console.
 build valkey-lock
-(cd build/package/valkey-lock && cpack -G RPM)
+(cd build/package/build && cpack -G RPM)
 
 mkdir build/package/made
 cd build/package/made
@@ -59,5 +61,5 @@ case $(uname -m) in
 esac
 mkdir -p "$into/github-action/bin"
 cd "$into/github-action/bin"
-strip -o "$program" "$here/../build/package/vlock/vlock-full"
+strip -o "$program" "$here/../build/package/vlock-full"
 sha256sum linux-* >SHA256SUMS

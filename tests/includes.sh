@@ -3,7 +3,8 @@
 set -eu
 folders='base proc conf wire store lock keep cli'
 # Beside that: an internal.h is for its own folder; a folder of store for itself and store.c; the
-# scripts for store; hiredis for that and wire. Paths are written from src.
+# scripts for store; hiredis for that and wire. Paths are written from src. install_name.h,
+# which CMake writes, is for all.
 cd "$(dirname "$0")/../src"
 grep -rnE --include='*.[ch]' '^ *# *include *("|<hiredis)' . | awk -v folders="$folders" '
     function say(what) { print $0 ": " what; bad = 1 }
@@ -18,7 +19,7 @@ grep -rnE --include='*.[ch]' '^ *# *include *("|<hiredis)' . | awk -v folders="$
             if (from !~ /^(wire|store\/valkey)\//) say("hiredis is for wire and store/valkey")
         } else if (to ~ /^script(s|_constants)\.h$/) {
             if (from !~ /^store\//) say("the scripts are for store")
-        } else if (folder(from) == folder(to)) {
+        } else if (to == "install_name.h" || folder(from) == folder(to)) {
             next
         } else if (to ~ /internal\.h$/) {
             say("is for its own folder")

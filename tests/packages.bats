@@ -5,7 +5,7 @@
 
 load helpers
 
-# Each test compiles all of vlock twice, or waits for a mirror.
+# Each test compiles all of vlock, or waits for a mirror.
 BATS_TEST_TIMEOUT=3000
 
 # make_packages FOLDER: in a copy of this checkout there, as someone has it who unpacked a release

@@ -13,6 +13,7 @@
 #include <stdio.h>
 
 #include "conf/options.h"
+#include "install_name.h"
 
 void completion_put_bash(FILE *to);
 void completion_put_zsh(FILE *to);

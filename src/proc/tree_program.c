@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "install_name.h"
 #include "proc/tree_internal.h"
 
 /* Where the other of the two programs is installed, as seen from ours. */
