@@ -9,8 +9,9 @@
 # Nothing is left: what runs in a root ends with its pid namespace, its mounts with its mount
 # namespace, and the roots are removed.
 #
-#   VLOCK_TEST_ROOTS  a directory that keeps what debootstrap made for other runs, which may go on at
-#                     the same time: it takes most of a minute for each release.
+#   VLOCK_TEST_ROOTS  the absolute path of a directory that keeps what debootstrap made, which saves most
+#                     of a minute for each release. Runs may share it at the same time. run.sh sets it
+#                     to a directory of its own.
 #
 # The last line counts. Status 77, with the reason as the last line, where it cannot be done: it needs
 # root, debootstrap and namespaces.
@@ -52,14 +53,14 @@ apt_settings() { apt-config dump | grep '^Acquire::' || :; }
 # base RELEASE: a root without anything but what Debian calls required, and apt and sudo.
 base() {
     [ ! -e "$bases/$1" ] || return 0
-    rm -rf "$bases/$1.new"
+    rm -rf --one-file-system "$bases/$1.new"
     # debootstrap mounts /proc there, and leaves it mounted if it is killed.
     unshare --mount --pid --fork --kill-child \
         debootstrap --variant=minbase --include=sudo,ca-certificates \
         --keyring=/usr/share/keyrings/debian-archive-keyring.gpg "$1" "$bases/$1.new" "$uri" \
         >"$work/$1.log" 2>&1 || {
         tail -n 5 "$work/$1.log"
-        rm -rf "$bases/$1.new"
+        rm -rf --one-file-system "$bases/$1.new"
         return 1
     }
     apt_settings >"$bases/$1.new/etc/apt/apt.conf.d/99-as-on-the-host"

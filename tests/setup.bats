@@ -86,16 +86,19 @@ configured() {
     mkdir bin roots
     cat >bin/debootstrap <<'SH'
 #!/bin/sh
-mkdir -p "$5/proc" && mount -t proc proc "$5/proc" && : >"$HOME/mounted"
+shift $(($# - 2)) # TARGET MIRROR
+echo "$1" >"$HOME/target"
+mkdir -p "$1/proc" && mount -t proc proc "$1/proc" && : >"$HOME/mounted"
 exit 137
 SH
     chmod +x bin/debootstrap
     observe env PATH="$PWD/bin:$PATH" VLOCK_TEST_ROOTS="$PWD/roots" sh "$TESTS/roots.sh" bookworm/root
     [ "$status" -ne 77 ] || skip "${lines[-1]}"
+    [ -s target ]
     [ -e mounted ] || skip 'proc cannot be mounted here'
     [ "${lines[-1]}" = '0 passed, 1 failed' ]
-    if mountpoint -q roots/bookworm.new/proc; then
-        umount roots/bookworm.new/proc
+    if mountpoint -q "$(<target)/proc"; then
+        umount "$(<target)/proc"
         return 1
     fi
 }
