@@ -212,13 +212,12 @@ while IFS='|' read -r n what expected switches; do
 done <rows
 rows "$helped" >rows
 while IFS='|' read -r n what expected switches; do
-    : "$switches"
     good=0
     [ "$(sort -u "alone$n/found" | grep -vx nothing_left)" = no_lost_wake_up ] || good=1
     [ ! -s "helped$n/found" ] || good=1
     by="the slow check"
     [ "$expected" = 2 ] || by="an earlier timer"
     verdict "$good" "late: $what: ended by $by"
-    [ "$good" = 0 ] || tell "helped$n" "$what"
+    [ "$good" = 0 ] || tell "helped$n" "$what ($switches): $(cat "helped$n/found")"
 done <rows
 exit $status
