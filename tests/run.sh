@@ -38,14 +38,13 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/processes.sh"
 cd "$here/.."
 
-full='' roots=''
+full='' roots='' units=''
 [ $# -eq 0 ] || full=yes
 if [ "${1-}" = --all ]; then
     shift
-    [ $# -gt 0 ] || roots=yes
+    [ $# -gt 0 ] || roots=yes units=yes
 fi
 case ${1-} in -*) die "usage: run.sh [--all | FILE...]" ;; esac
-units=$roots
 case $* in *unit_*) units=yes ;; esac
 
 # For roots.sh and packages.bats.

@@ -91,6 +91,7 @@ SH
     echo 'exit "${ROOTS:-0}"' >repo/tests/roots.sh
     cat >bin/cmake <<'SH'
 #!/bin/sh
+echo "$*" >>cmake.log
 [ "$1" != --preset ] || mkdir -p "build/$2/tests/unit"
 SH
     chmod +x bin/cmake
@@ -167,6 +168,18 @@ logged() { LC_ALL=C sort -u log | paste -sd, -; }
     runs --fast
     [ "$status" -ne 0 ]
     says usage
+}
+
+@test "the unit tests are built on the last build, and on each if they are asked for" {
+    repository
+    tell_only
+    put plain.bats '' plain true
+    for case in :asan plain.bats:asan unit_x_test:release,asan --all:release,asan; do
+        : >repo/cmake.log
+        # shellcheck disable=SC2086 # one argument or none
+        runs ${case%:*}
+        [ "$(sed -n 's/^--build --preset \([a-z]*\)$/\1/p' repo/cmake.log | paste -sd,)" = "${case#*:}" ]
+    done
 }
 
 @test "the README in fresh roots is part of --all, and left out, with the reason, where it cannot be" {
