@@ -3,6 +3,7 @@
 #ifndef VLOCK_BASE_LIMITS_H
 #define VLOCK_BASE_LIMITS_H
 
+#include <limits.h>
 #include <stdint.h>
 
 enum {
@@ -17,5 +18,9 @@ enum {
 #define TTL_NONE INT64_MAX
 /* The longest time to live, 2^53 ms: a Lua number counts exactly up to there. */
 #define TTL_MAX_MS ((int64_t)1 << 53)
+
+/* How many may hold a lock at a time: any number, and the most that --slots can name. */
+#define LIMIT_NONE UINT_MAX
+enum { SLOTS_MAX = 65535 };
 
 #endif

@@ -6,6 +6,7 @@
 enum {
     TAKE = FOR_ACQUIRE | FOR_RUN,
     OWN = FOR_RELEASE | FOR_EXTEND | FOR_REACQUIRE | FOR_OWNED,
+    END = FOR_BREAK | FOR_STOP,
     STORE = FOR_STORES | OF_STORE | IN_CONFIG
 };
 
@@ -13,7 +14,7 @@ const struct option_row option_rows[OPTIONS] = {
     [OPT_NONBLOCK] = {'n', "nonblock", NULL, NULL, NULL, TAKE | FOR_WAIT | LINE_ACQUIRE | LINE_WAIT,
                       "do not wait: exit 75 if the lock is held"},
     [OPT_WAIT] = {'w', "wait", "DUR", "VLOCK_WAIT", NULL,
-                  TAKE | FOR_WAIT | IN_CONFIG | LINE_ACQUIRE | LINE_WAIT,
+                  TAKE | FOR_WAIT | FOR_STOP | IN_CONFIG | LINE_ACQUIRE | LINE_WAIT,
                   "wait at most DUR, connecting included (default: for ever); none undoes "
                   "VLOCK_WAIT"},
     [OPT_TTL] =
@@ -21,6 +22,18 @@ const struct option_row option_rows[OPTIONS] = {
          TAKE | FOR_REACQUIRE | FOR_SESSION | IN_CONFIG | LINE_ACQUIRE | LINE_REACQUIRE,
          "the lock's time to live: a DUR, or none (default 60s; reacquire: a DUR, by default the "
          "lock's own)"},
+    [OPT_SHARED] = {'s', "shared", NULL, NULL, NULL, TAKE | LINE_ACQUIRE,
+                    "hold the lock together with any number of others that share it"},
+    [OPT_SLOTS] = {0, "slots", "N", NULL, NULL, TAKE | LINE_ACQUIRE,
+                   "hold the lock as one of at most N; VLOCK_SLOT is the slot's number, 1 to N"},
+    [OPT_LOCK] = {'l', "lock", "NAME", NULL, NULL, FOR_RUN,
+                  "take this lock, too: CMD runs under all of them (up to 32; write the --)"},
+    [OPT_LATEST] = {0, "latest", NULL, NULL, NULL, TAKE,
+                    "of the waiters with this option only the newest stays; the others exit 75"},
+    [OPT_PREEMPT] = {0, "preempt", NULL, NULL, NULL, FOR_RUN,
+                     "as --latest, and stop the holder's command if it has --preempt, too"},
+    [OPT_ONCE] = {0, "once", "DUR", NULL, NULL, FOR_RUN,
+                  "exit 0 without running CMD if a run with --once has succeeded within DUR"},
     [OPT_TOKEN] = {0, "token", "T", "VLOCK_TOKEN", NULL, TAKE | OWN | LINE_ACQUIRE,
                    "the token that shows ownership; acquire, run: acquire the lock with this one. "
                    "ps shows it to every user: use VLOCK_TOKEN or --token-file"},
@@ -30,8 +43,9 @@ const struct option_row option_rows[OPTIONS] = {
                         "stdout"},
     [OPT_FORMAT] = {0, "format", "FMT", NULL, "shell json github dotenv", FOR_ACQUIRE,
                     "how to print the token: shell, json, github or dotenv (vlock help formats)"},
-    [OPT_NOTE] = {0, "note", "TEXT", "VLOCK_NOTE", NULL, TAKE | IN_CONFIG | LINE_ACQUIRE,
-                  "what others see beside the holder, up to 128 bytes; '' for none"},
+    [OPT_NOTE] = {0, "note", "TEXT", "VLOCK_NOTE", NULL, TAKE | END | IN_CONFIG | LINE_ACQUIRE,
+                  "what others see beside the holder, up to 128 bytes; '' for none; break, stop: "
+                  "the reason"},
     [OPT_CONFLICT] = {'E', "conflict-exit-code", "N", NULL, NULL, TAKE | FOR_WAIT,
                       "exit with N (0 to 255) instead of 75 if the lock is held"},
     [OPT_IF_HELD] = {0, "if-held", NULL, NULL, NULL, FOR_RELEASE,
@@ -61,6 +75,8 @@ const struct option_row option_rows[OPTIONS] = {
                         "background until then"},
     [OPT_ALL] = {'a', "all", NULL, NULL, NULL, FOR_LIST,
                  "also locks that are free and were held within the last month"},
+    [OPT_RUNS] = {0, "runs", NULL, NULL, NULL, FOR_LIST,
+                  "show each lock's last run, last success and skips; implies -a"},
     [OPT_SORT] = {0, "sort", "KEY", NULL, "name held left waiting", FOR_LIST,
                   "sort by name (default), by held or waiting, the longest first, or by left"},
     [OPT_JSON] = {0, "json", NULL, NULL, NULL, FOR_STORES,
@@ -68,12 +84,12 @@ const struct option_row option_rows[OPTIONS] = {
     [OPT_PLAIN_NAMES] = {0, "names", NULL, NULL, NULL, FOR_LIST, "print only names, one a line"},
     [OPT_OPENMETRICS] = {0, "openmetrics", NULL, NULL, NULL, FOR_LIST,
                          "print metrics, in the format OpenMetrics"},
-    [OPT_FENCE] = {0, "fence", "N", NULL, NULL, FOR_BREAK,
-                   "break the lock only if its fence, as status shows it, is N"},
-    [OPT_FOREIGN] = {0, "foreign", NULL, NULL, NULL, FOR_BREAK | FOR_LIST,
+    [OPT_FENCE] = {0, "fence", "N", NULL, NULL, END,
+                   "only if the holder's fence, as status shows it, is N"},
+    [OPT_FOREIGN] = {0, "foreign", NULL, NULL, NULL, END | FOR_LIST,
                      "include locks of clients other than vlock; list: also strings that "
                      "may be locks"},
-    [OPT_YES] = {0, "yes", NULL, NULL, NULL, FOR_BREAK, "do not ask"},
+    [OPT_YES] = {0, "yes", NULL, NULL, NULL, END, "do not ask"},
     [OPT_AS] = {0, "as", "HANDLE", NULL, NULL, LINE_ACQUIRE, "what later requests call the lock"},
     [OPT_NO_RENEW] = {0, "no-renew", NULL, NULL, NULL, LINE_ACQUIRE,
                       "let the lock expire unless it is extended"},
@@ -119,9 +135,9 @@ const struct option_row option_rows[OPTIONS] = {
     [OPT_CHECK] = {0, "check", "FILE", NULL, NULL, FOR_CONFIG,
                    "only check this configuration file"},
     [OPT_LOG] = {0, "log", "F", "VLOCK_LOG", NULL,
-                 TAKE | FOR_RELEASE | FOR_BREAK | FOR_SESSION | IN_CONFIG,
-                 "append a line of JSON to F for each lock that is acquired, released, broken or "
-                 "lost, and for each run; - is stdout"},
+                 TAKE | FOR_RELEASE | END | FOR_SESSION | IN_CONFIG,
+                 "append a line of JSON to F for each lock that is acquired, released, broken, "
+                 "stopped or lost, and for each run; - is stdout"},
     [OPT_QUIET] = {'q', "quiet", NULL, NULL, NULL, FOR_STORES, "print only errors and warnings"},
     [OPT_VERBOSE] = {'v', "verbose", NULL, NULL, NULL, FOR_STORES | FOR_VERSION,
                      "say what happens; twice (-vv): what is sent and received, too"},

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/duration.h"
+#include "base/limits.h"
 #include "base/text.h"
 #include "conf/hints.h"
 
@@ -15,6 +16,14 @@ void options_show(const struct options *options, enum option option,
         snprintf(shown, OPTION_SHOWN_BYTES, "-%c", option_rows[option].letter);
     else
         snprintf(shown, OPTION_SHOWN_BYTES, "--%s", option_rows[option].name);
+}
+
+static enum outcome add_lock(struct options *out, const char *name, struct error *why) {
+    if (out->lock_count == RUN_LOCKS_MAX)
+        return error_set(why, FAILED, EXIT_USAGE, "too many locks: a run takes %d at most",
+                         RUN_LOCKS_MAX);
+    out->locks[out->lock_count++] = name;
+    return DONE;
 }
 
 /* Stores the value of an option. If an option is given twice, the last value counts, as in
@@ -27,7 +36,7 @@ static enum outcome given(struct options *out, enum option option, const char *v
     if (option == OPT_VERBOSE)
         out->verbose++;
     out->value[option] = value;
-    return DONE;
+    return option == OPT_LOCK ? add_lock(out, value, why) : DONE;
 }
 
 /* Stores the next word, **at, as the value of an option. */
@@ -119,9 +128,12 @@ static enum outcome parse_run(char **at, struct options *out, struct error *why)
     } else if (*at && **at == '-' && (*at)[1]) {
         out->unknown_after_name = true;
         return unknown(out, *at, (*at)[1] == '-' ? '\0' : (*at)[1], why);
+    } else if (out->lock_count) { /* else the command's name would count as a lock */
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "with -l, write -- before the command: vlock run -l NAME -l NAME -- CMD");
     }
     out->run = at;
-    return DONE;
+    return out->lock_count ? add_lock(out, out->operands[0], why) : DONE;
 }
 
 enum outcome options_parse(char **argv, struct options *out, struct error *why) {
@@ -171,6 +183,32 @@ enum outcome options_check(const struct options *options, const char *name, unsi
             return error_set(why, FAILED, EXIT_USAGE, "'%s' takes no option '%s'%s%s", name, shown,
                              hint ? ": " : "", hint ? hint : "");
         }
+    return DONE;
+}
+
+enum outcome options_exclude(const struct options *options, enum option one, enum option other,
+                             const char *reason, struct error *why) {
+    char shown[2][OPTION_SHOWN_BYTES];
+
+    if (!options->value[one] || !options->value[other])
+        return DONE;
+    options_show(options, one, shown[0]);
+    options_show(options, other, shown[1]);
+    return error_set(why, FAILED, EXIT_USAGE, "%s and %s do not go together: %s", shown[0],
+                     shown[1], reason);
+}
+
+enum outcome options_limit(const struct options *options, unsigned *limit, struct error *why) {
+    const char *slots = options->value[OPT_SLOTS];
+    unsigned long long number = 0;
+
+    if (options_exclude(options, OPT_SHARED, OPT_SLOTS,
+                        "the first lets any number in, the second at most N", why) != DONE)
+        return FAILED;
+    if (slots && (!text_number(slots, SLOTS_MAX, &number) || number == 0))
+        return error_set(why, FAILED, EXIT_USAGE, "bad --slots '%s': use a number from 1 to %d",
+                         slots, SLOTS_MAX);
+    *limit = options->value[OPT_SHARED] ? LIMIT_NONE : (unsigned)number;
     return DONE;
 }
 

@@ -17,7 +17,7 @@
 #define COMMANDS(X) \
     /* take the name of a lock: */ \
     X(ACQUIRE) X(RELEASE) X(EXTEND) X(REACQUIRE) X(OWNED) X(LOCKED) X(RUN) X(STATUS) X(WAIT) \
-    X(BREAK) \
+    X(BREAK) X(STOP) \
     /* work on many locks: */ X(SESSION) X(LIST) \
     /* only find the store: */ X(CONFIG) X(DOCTOR) \
     /* the others: */ X(HELP) X(COMPLETION) X(VERSION)
@@ -52,6 +52,12 @@ enum option {
     OPT_NONBLOCK,
     OPT_WAIT,
     OPT_TTL,
+    OPT_SHARED,
+    OPT_SLOTS,
+    OPT_LOCK,
+    OPT_LATEST,
+    OPT_PREEMPT,
+    OPT_ONCE,
     OPT_TOKEN,
     OPT_TOKEN_FILE,
     OPT_FORMAT,
@@ -69,6 +75,7 @@ enum option {
     OPT_ON_LOST,
     OPT_KEEP_ALIVE,
     OPT_ALL,
+    OPT_RUNS,
     OPT_SORT,
     OPT_JSON,
     OPT_PLAIN_NAMES,
@@ -120,6 +127,8 @@ struct option_row {
 
 extern const struct option_row option_rows[OPTIONS];
 
+enum { RUN_LOCKS_MAX = 32 }; /* how many locks one run takes at most */
+
 /* The parsed command line: all strings are those of argv. */
 struct options {
     const struct setting *files; /* what the configuration files say of each option (config.h), or
@@ -133,6 +142,8 @@ struct options {
     char **operands;             /* the operands behind it, in order, then NULL */
     unsigned operand_count;
     char **run; /* for `run`: the command and its arguments, then NULL; otherwise NULL */
+    const char *locks[RUN_LOCKS_MAX]; /* with -l: all NAMEs of `run`, in the order as typed */
+    unsigned lock_count;
 
     /* The word with an unknown option, for hint_option(); NULL: there was none. */
     const char *unknown;
@@ -154,6 +165,14 @@ bool options_takes_path(const struct option_row *row);
 
 /* Returns true if the value of the option is a password. */
 bool options_is_password(enum option option);
+
+/* Reads --shared and --slots: how many may hold the lock, as in struct request. Sets *limit to 0
+ * without either, to N, or to LIMIT_NONE. FAILED/64 for a bad N, and for both together. */
+enum outcome options_limit(const struct options *options, unsigned *limit, struct error *why);
+
+/* FAILED/64 if both options were given. `reason` says why they do not go together. */
+enum outcome options_exclude(const struct options *options, enum option one, enum option other,
+                             const char *reason, struct error *why);
 
 /* Writes the option the way the user did: "--url" or "-u". */
 enum { OPTION_SHOWN_BYTES = 32 };

@@ -12,6 +12,28 @@ enum {
     LEAST_REPLY_MS = 100
 };
 
+void lock_init(struct lock *lock, struct store_lock *at, const char *name, const char *token,
+               const struct lock_terms *terms) {
+    *lock = (struct lock){.at = at,
+                          .name = name,
+                          .token = token,
+                          .ttl_ms = terms->ttl_ms,
+                          .first_ttl_ms = terms->first_ttl_ms,
+                          .shell = terms->shell,
+                          .limit = terms->limit,
+                          .insists = terms->insists,
+                          .alive = terms->alive,
+                          .life = {.lease.kill_after_ms = terms->kill_after_ms,
+                                   .withdraw_ms = terms->withdraw_ms,
+                                   .stops_command = terms->stops_command,
+                                   .expires = terms->expires}};
+    at->owner = lock;
+}
+
+bool lock_is_stale(const struct lock *lock, int64_t now_ms) {
+    return lock->ttl_ms >= LOCK_LEAST_CHECKED_MS && now_ms >= life_trusted_ms(&lock->life);
+}
+
 /* ---- requests ---- */
 
 static struct request request_for(const struct lock *lock, enum request_kind kind) {

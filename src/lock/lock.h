@@ -26,16 +26,28 @@
 #include "lock/life.h"
 #include "store/store.h"
 
-struct lock {
-    /* set by the caller */
-    struct store_lock *at; /* the lock at its store; its `owner` must be this struct */
-    const char *name;      /* NAME, to find the lock in VLOCK_HELD */
-    const char *token;     /* ours */
+/* On what terms a lock is acquired and held. Zero is the usual case for all but ttl_ms. */
+struct lock_terms {
     int64_t ttl_ms;        /* the time to live, or TTL_NONE */
     int64_t first_ttl_ms;  /* --hold-for: acquire with this time to live if it is longer */
+    int64_t kill_after_ms; /* see struct lease */
+    int64_t withdraw_ms;   /* see struct life */
+    unsigned limit;        /* how many may hold the lock: see options_limit() */
     const struct enclosing_shell *shell; /* the tokens of the shell around us, or NULL */
+    bool stops_command, expires;         /* see struct life */
     bool insists; /* if the store cannot be reached, try to release until the deadline */
     bool alive;   /* hold the lock for as long as this process lives: see struct request */
+};
+
+struct lock {
+    /* from lock_init() */
+    struct store_lock *at; /* the lock at its store; its `owner` is this struct */
+    const char *name;      /* NAME, to find the lock in VLOCK_HELD */
+    const char *token;     /* ours */
+    int64_t ttl_ms, first_ttl_ms;
+    const struct enclosing_shell *shell;
+    unsigned limit;
+    bool insists, alive;
     /* set by lock.c */
     bool adopted;      /* see lock_adopt() */
     bool endless;      /* ... and it has no expiry, so it is looked at instead of renewed */
@@ -43,6 +55,7 @@ struct lock {
     bool changes;      /* the request of lock_change() is under way */
     struct life life;
     char id[REQUEST_ID_BYTES + 1]; /* of the last acquire */
+    unsigned slot;                 /* with --slots: ours, from 1; else 0 */
     uint64_t fence;
 };
 
@@ -73,6 +86,15 @@ struct lock_event {
     enum lock_news news;
     struct store_event by;
 };
+
+/* Sets all of *lock, and makes it the owner of `at`. The strings must outlive it. */
+void lock_init(struct lock *lock, struct store_lock *at, const char *name, const char *token,
+               const struct lock_terms *terms);
+
+/* Returns true if a lock that was acquired can no longer be handed to a command or a caller: this
+ * process or the machine was stopped for too long. A lease under LOCK_LEAST_CHECKED_MS is too short
+ * to tell. */
+bool lock_is_stale(const struct lock *lock, int64_t now_ms);
 
 /* Begins to acquire the lock, and waits for it until `deadline_ms` (0: does not wait; CLOCK_NEVER).
  * If the store cannot be reached, a wait with an end goes on; a wait without one only if the store
