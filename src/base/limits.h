@@ -1,5 +1,5 @@
-/* limits.h - the longest name, token, note and time to live. They are the same for every kind of
- * store. */
+/* limits.h - the longest name, token, note and time to live, and the most slots. They are the same
+ * for every kind of store. */
 #ifndef VLOCK_BASE_LIMITS_H
 #define VLOCK_BASE_LIMITS_H
 
@@ -13,6 +13,10 @@ enum {
     NOTE_MAX_BYTES = 128,  /* in a token */
     REQUEST_ID_BYTES = 32  /* hex digits of 128 random bits */
 };
+
+/* A limit says how many may hold a lock together: 1 to SLOTS_MAX, or LIMIT_NONE for any number. */
+enum { SLOTS_MAX = 65535 };
+#define LIMIT_NONE UINT_MAX
 
 /* The time to live of a lock that never expires, in requests and answers. 0 never means that. */
 #define TTL_NONE INT64_MAX

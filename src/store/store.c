@@ -2,6 +2,7 @@
 #include "store/store.h"
 
 #include <stddef.h>
+#include <string.h>
 
 #include "base/clock.h"
 #include "conf/address.h"
@@ -85,6 +86,15 @@ unsigned store_traces(struct store_lock *lock, const char *id,
 
 unsigned store_forked(struct store *store, int kept[STORE_KEEPS]) {
     return store->kind->forked(store, kept);
+}
+
+bool store_is_marker(const char *token) {
+    return strncmp(token, STORE_GROUP_MARKER, strlen(STORE_GROUP_MARKER)) == 0 ||
+           strncmp(token, STORE_STOP_MARKER, strlen(STORE_STOP_MARKER)) == 0;
+}
+
+bool store_can(const struct store *store, enum store_ability ability) {
+    return !(store->kind->lacks & ability);
 }
 
 bool store_shows_life(const struct store *store) {

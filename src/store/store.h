@@ -34,6 +34,25 @@
  *
  * Holding. Between two renewals, store_listen() reports at once that the lock may be lost.
  *
+ * Groups. Every acquire has a `limit`. A client is let in if no earlier client waits, and holders
+ * + 1 is at most the smallest limit among the holders and the client itself. A holder with another
+ * limit than 1 has a share, with its own token, lease and fence. A token has one share at most. The
+ * shares of a lock form a group, which holds the plain lock under a marker (STORE_GROUP_MARKER).
+ * Every request finds a share by its token alone. A marker whose table of shares is missing or
+ * damaged is an unknown holder. A share that has expired is not recovered.
+ *
+ * Stops. ASK_STOP puts a marker (STORE_STOP_MARKER) in place of the holder's token. The holder has
+ * then lost the lock, and no other client gets it before the marker expires, is broken, or is
+ * removed by the holder (`ends_stop`).
+ *
+ * Results. A request can record how a run has ended, or that a run has given up (`result`, `by`,
+ * `skips`). That happens in the request's own step, and once, however often the request is sent. If
+ * the store cannot record it, the request still does its work. A peek reads it (`history`).
+ *
+ * Names. The store never records or tells the token of a past holder. It tells a name instead: the
+ * token with 32 zeros for its RANDOM, from which token_read() gets host, pid and note. The name of
+ * a token of another form is empty.
+ *
  * To add a kind of store, write a folder with a file that defines a `struct store_kind`, and add a
  * kind to conf/address.h and a row to store.c. */
 #ifndef VLOCK_STORE_STORE_H
@@ -51,6 +70,12 @@
 #define STORE_ENDLESS       "the lock never expires, so it cannot be extended or reset"
 #define STORE_RESET_TO_NONE "cannot reset the lock to -t none: use a DUR"
 #define STORE_TOO_LONG      "the lock would last longer than 2^53 ms: extend it by less"
+#define STORE_STOP_GROUP    "the lock is shared, so it cannot be stopped: use break --fence N"
+
+/* What markers begin with. 32 random hex digits follow for a group, and for a stop the 40 of the
+ * SHA1 of the token that was stopped. */
+#define STORE_GROUP_MARKER "vlock:shared:"
+#define STORE_STOP_MARKER  "vlock:stopping:"
 
 struct address;
 struct connect_options;
@@ -71,7 +96,11 @@ enum request_kind {
     ASK_RECOVER, /* ASK_RESET. If the lease has expired and `fence` is still the last fence, acquire
                     the lock again under that fence */
     ASK_BREAK,   /* release the lock for an operator if `token` holds it and, unless `fence` is 0,
-                    got it under that fence */
+                    got it under that fence. A share's token ends that share, a marker all */
+    ASK_STOP,    /* ASK_BREAK, but put the marker of a stop in place of the token, and keep the
+                    expiry. DONE also if that marker is there already, or is `token` itself */
+    ASK_ADOPT,   /* if the lock is free or `token`'s: hold it under `id` for at least ttl_ms, past
+                    all waiters, and raise the last fence to `fence`. Only on a server */
     ASK_PEEK,    /* tell the holder, the time left and the waiters; changes nothing */
     ASK_LIST     /* name some of the locks of the store: see struct listing; changes nothing */
 };
@@ -79,7 +108,47 @@ enum request_kind {
 /* A client that waits for the lock. */
 struct waiter {
     int64_t since_ms; /* wall clock of its arrival */
+    unsigned limit;   /* 1, N or LIMIT_NONE */
     char token[TOKEN_MAX_BYTES + 1];
+};
+
+/* A client that holds the lock. */
+struct holding {
+    uint64_t fence;   /* 0: not known (a foreign holder) */
+    int64_t since_ms; /* wall clock of its grant; 0: not known */
+    int64_t ttl_ms;   /* the time left of its lease, or TTL_NONE */
+    unsigned limit;   /* 1, N or LIMIT_NONE */
+    unsigned slot;    /* 1 to N; 0 with the limits 1 and LIMIT_NONE */
+    char token[TOKEN_MAX_BYTES + 1];
+};
+
+enum { RUN_OUTCOME_BYTES = 24 }; /* with the NUL */
+
+/* How a run has ended, as the run tells the store. A success is the status 0 with the outcome
+ * "done". The store adds the times, the fence and the holder's name. */
+struct run_end {
+    const char *outcome; /* as --log names it: a-z and '-'. NULL: record nothing */
+    int status;          /* 0 to 255; -1: none */
+    int64_t once_ms;     /* not 0: the run had --once, so a success counts for later `once_ms` */
+};
+
+/* The last result that was recorded for a lock. Times are those of the store's wall clock. */
+struct run_result {
+    int status; /* -1: none */
+    char outcome[RUN_OUTCOME_BYTES];
+    int64_t started_ms, duration_ms; /* from the grant to the step that has recorded the result */
+    uint64_t fence;
+    char who[TOKEN_MAX_BYTES + 1]; /* the holder's name */
+    char by[TOKEN_MAX_BYTES + 1];  /* the name of who has broken or stopped it; else empty */
+};
+
+struct history {
+    bool has_run; /* `last` is filled in */
+    bool stale;   /* a grant after `last` (without has_run: any grant) has ended without a result */
+    struct run_result last;
+    int64_t success_ms; /* when the last success began; 0: there was none */
+    int64_t skip_ms;    /* when the last skip was; 0: there was none */
+    uint64_t skips;
 };
 
 /* One step of a search for all locks of a store. The store names a lock if a vlock has had it
@@ -114,7 +183,7 @@ struct request {
                           ASK_ACQUIRE. ASK_RELEASE, ASK_RENEW: the id of the acquire if the holder
                           itself asks (another process may have the same token), else NULL */
     int64_t ttl_ms;    /* 1 to TTL_MAX_MS, or TTL_NONE (ASK_ACQUIRE, ASK_RENEW) */
-    uint64_t fence;    /* ASK_RECOVER: the fence of the expired lease; ASK_BREAK */
+    uint64_t fence;    /* ASK_RECOVER: that of the expired lease; ASK_BREAK, ASK_STOP, ASK_ADOPT */
     bool waits;        /* ASK_ACQUIRE: if the lock is held, join the queue or stay in it, until a
                           request is DONE or withdrawn. ASK_PEEK: store_listen() follows */
     bool alive;       /* ASK_ACQUIRE, ASK_RENEW: hold the lock for as long as this process lives, if
@@ -125,7 +194,42 @@ struct request {
     struct listing *listing; /* ASK_LIST. The key of the lock is any that the user may read */
     struct waiter *waiters;  /* ASK_PEEK: room for `room` waiters, filled in their order; or NULL */
     unsigned room;
-    bool patient; /* retry an unreachable store until the deadline, instead of failing early */
+    bool patient;    /* retry an unreachable store until the deadline, instead of failing early */
+    bool identifies; /* fill in the answer's `server` */
+
+    unsigned limit; /* ASK_ACQUIRE: 0 or 1 for the plain lock, 2 to SLOTS_MAX, or LIMIT_NONE. Other
+                       requests never need it; above 1 it hints that `token` has a share, which
+                       saves a server one round trip */
+    struct holding *holders; /* ASK_PEEK: room for `holders_room` holders; or NULL. The store fills
+                                in as many of `holding` as fit, in the order of their fences. A
+                                plain lock or a marker is one holder */
+    unsigned holders_room;
+    struct history *history; /* ASK_PEEK: filled in; or NULL */
+
+    struct run_end result; /* ASK_RELEASE, ASK_RESET, ASK_RENEW: recorded if the answer is DONE and
+                              the grant has no result yet */
+    const char *by; /* ASK_BREAK, ASK_STOP: a token that names who does it, or NULL. With it, a
+                       vlock's grant gets the result "lost", without a status. An ASK_ACQUIRE that
+                       `preempts` is named by its own token */
+    bool skips;     /* ASK_ACQUIRE that does not wait, if it is HELD and not declined; ASK_WITHDRAW:
+                       count a skip, once for this id */
+    bool ends_stop; /* ASK_RELEASE by the run that acquired the lock, whose command is dead: also
+                       release the lock if it has the marker of `token`'s stop (still LOST) */
+
+    /* Only for an ASK_ACQUIRE of the plain lock: */
+    int64_t once_ms; /* not 0: decline if a success with `once_ms` began less than this ago. Decided
+                        in each step: the first, the grant, and the confirmation of a claim */
+    bool latest;     /* with `waits`: supersede the earlier waiters that have `latest` */
+    bool preempts; /* implies `latest`, and is recorded with the grant. With `waits`: stop a holder
+                      that had `preempts` */
+};
+
+/* Why an ASK_ACQUIRE is answered HELD for good. Nothing of it is left in the store, so it needs no
+ * ASK_WITHDRAW. A claim that it had was passed on, and does not make the history `stale`. */
+enum declined {
+    DECLINED_NOT,
+    DECLINED_DONE,      /* see `once_ms`. `since_ms` is when that success began */
+    DECLINED_SUPERSEDED /* see `latest`. `holder` is the name of the waiter that took the place */
 };
 
 /* Filled in completely on DONE, HELD and LOST; unchanged otherwise.
@@ -136,11 +240,19 @@ struct request {
  *  EXTEND RESET  ours: the new ttl             -                  not ours
  *  RENEW RECOVER ours: the new ttl             -                  not ours
  *  BREAK         released                      -                  another token or fence, or free
+ *  STOP          the marker: its ttl           -                  another token or fence, or free
+ *  ADOPT         ours: fence, ttl              busy: the holder   -
  *  PEEK          ttl_ms == 0: free             -                  `token` is not the holder's
  *  LIST          see struct listing            -                  -
- * An ACQUIRE whose id was withdrawn is answered SPENT: ask with a new one.
+ * An ACQUIRE or ADOPT whose id was withdrawn is answered SPENT: ask with a new one.
  * For a lock without expiry, EXTEND, RESET, RECOVER, and RENEW without an id, return FAILED/65 and
- * change nothing. An EXTEND to more than TTL_MAX_MS returns FAILED/64. */
+ * change nothing. An EXTEND to more than TTL_MAX_MS returns FAILED/64, and so does a STOP of a
+ * share or of its group.
+ *
+ * In an answer about a group, `holder`, `fence`, `since_ms`, `ttl_ms`, `share_limit` and `slot` are
+ * those of the share of `token`, if it has one. Otherwise they are those of the share that ends
+ * first, except `ttl_ms`: HELD tells when the client fits by time alone, and other answers tell
+ * when the last lease ends. */
 struct answer {
     int64_t asked_ms; /* when the request was sent (CLOCK_BOOTTIME): a lease counts from here */
     int64_t ttl_ms;   /* the time left; TTL_NONE: no expiry; 0: the lock is free */
@@ -158,7 +270,17 @@ struct answer {
     bool forgotten; /* LOST: a server knows nothing of the lock, so it has lost its data */
     bool no_lock;   /* LOST: the key holds a value of another type, which `holder` names ("list")
                        or, if it is not known, leaves empty */
-    bool while_alive;                 /* our lease does not end by time while this process lives */
+    bool while_alive;       /* our lease does not end by time while this process lives */
+    unsigned holding;       /* how many hold the lock: 0 if it is free, 1 for a plain lock */
+    unsigned limit;         /* the smallest among the holders: 1, N or LIMIT_NONE; 0: free */
+    unsigned share_limit;   /* the limit of `holder` itself; 0: free */
+    unsigned slot;          /* of `holder`: as in struct holding */
+    enum declined declined; /* HELD */
+    bool stopping;          /* the lock has the marker of a stop */
+    bool stopped; /* LOST on RENEW, RELEASE: that marker is, or was until this request, the one of
+                     `token`. `holder` is then the name of who stopped it */
+    bool unrecorded; /* DONE: the store could not record the request's `result` */
+    uint64_t server; /* with `identifies`: tells this server from others; 0: not known */
     char holder[TOKEN_MAX_BYTES + 1]; /* the holder's token, cut if it is longer; empty: free */
 };
 
@@ -194,9 +316,19 @@ enum { STORE_KEEPS = 4 }; /* the most descriptors that store_forked() keeps */
  * errno on failure. */
 typedef bool store_sharer(void *arg, int fd);
 
+/* What some kinds of store cannot do. */
+enum store_ability {
+    STORE_CAN_GROUP = 1,   /* a `limit` above 1 */
+    STORE_CAN_RECORD = 2,  /* `once_ms`, `history`. Without it, results and skips are ignored */
+    STORE_CAN_ENDLESS = 4, /* TTL_NONE */
+    STORE_CAN_RECOVER = 8, /* ASK_RECOVER */
+    STORE_CAN_STOP = 16    /* ASK_STOP, `latest`, `preempts` */
+};
+
 /* One kind of store. The functions are those below without their `store_`. */
 struct store_kind {
     bool shows_life;
+    unsigned lacks; /* bits of enum store_ability */
     enum outcome (*open)(const struct address *, const struct connect_options *, struct store **out,
                          struct error *why);
     struct store_lock *(*lock_new)(struct store *, const char *key);
@@ -300,6 +432,12 @@ unsigned store_traces(struct store_lock *lock, const char *id,
 static inline bool store_only_reads(enum request_kind kind) {
     return kind == ASK_PEEK || kind == ASK_LIST;
 }
+
+/* Returns true if `token` begins like the marker of a group or of a stop. */
+bool store_is_marker(const char *token);
+
+/* Returns true if the store has this ability. A command asks before it sends any request. */
+bool store_can(const struct store *store, enum store_ability ability);
 
 /* Returns true if the store can see whether a holder lives (`alive`). Otherwise store_share() has
  * no effect. */

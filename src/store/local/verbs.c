@@ -170,6 +170,8 @@ enum outcome local_carry_out(struct local_step *step) {
         return recover(step);
     case ASK_PEEK:
         return peek(step);
+    case ASK_STOP:
+    case ASK_ADOPT:
     case ASK_LIST: /* see list.c */
         break;
     }

@@ -140,10 +140,12 @@ static bool names_holder(const struct request *request, enum verdict verdict) {
     case ASK_RESET:
     case ASK_RENEW:
     case ASK_RECOVER:
+    case ASK_ADOPT:
         return verdict == YES;
     case ASK_WITHDRAW:
     case ASK_RELEASE:
     case ASK_BREAK:
+    case ASK_STOP:
     case ASK_PEEK:
     case ASK_LIST:
         break;

@@ -163,6 +163,8 @@ int64_t valkey_fewer_after_ms(const struct request *request, int64_t left_ms) {
     case ASK_WITHDRAW:
     case ASK_EXTEND:
     case ASK_RECOVER:
+    case ASK_STOP:
+    case ASK_ADOPT:
         break;
     }
     return CLOCK_NEVER;
