@@ -38,6 +38,7 @@ enum error_cause {
     CAUSE_REPLICA,      /* the server is not the primary */
     CAUSE_FEW_REPLICAS, /* too few replicas are connected, or have acknowledged */
     CAUSE_TOPOLOGY,     /* the URL is for another kind of server, or may not lead to that node */
+    CAUSE_STRANGER,     /* the file of this one lock belongs to another user */
     CAUSE_DAMAGE        /* the keys of this one lock hold something that vlock cannot read */
 };
 

@@ -101,6 +101,35 @@ void holder_count_down(struct answer *answer) {
     answer->asked_ms = now_ms;
 }
 
+enum {
+    BEFORE_TOKEN = offsetof(struct answer, holder),
+    BEHIND_TOKEN = BEFORE_TOKEN + sizeof((struct answer *)NULL)->holder
+};
+
+struct holder_copy {
+    char others[BEFORE_TOKEN + sizeof(struct answer) - BEHIND_TOKEN]; /* all other members */
+    char token[];
+};
+
+struct holder_copy *holder_copy(const struct answer *answer) {
+    size_t bytes = strlen(answer->holder) + 1;
+    struct holder_copy *copy = malloc(sizeof *copy + bytes);
+
+    if (!copy)
+        return NULL;
+    memcpy(mempcpy(copy->others, answer, BEFORE_TOKEN), (const char *)answer + BEHIND_TOKEN,
+           sizeof *answer - BEHIND_TOKEN);
+    memcpy(copy->token, answer->holder, bytes);
+    return copy;
+}
+
+struct answer *holder_restore(const struct holder_copy *copy, struct answer *out) {
+    memcpy(out, copy->others, BEFORE_TOKEN);
+    memcpy(out->holder, copy->token, strlen(copy->token) + 1);
+    memcpy((char *)out + BEHIND_TOKEN, copy->others + BEFORE_TOKEN, sizeof *out - BEHIND_TOKEN);
+    return out;
+}
+
 uint64_t holder_fence(const struct answer *answer) {
     return answer->fenced ? answer->fence : 0; /* else that of an earlier holder */
 }

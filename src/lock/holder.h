@@ -55,6 +55,15 @@ void holder_left(char text[HOLDER_WHEN_BYTES], int64_t ttl_ms);
  * left of the lease. */
 void holder_count_down(struct answer *answer);
 
+/* An answer without the unused room of its token, for a caller that keeps thousands. */
+struct holder_copy;
+
+/* Returns a copy of `answer`, which the caller frees; NULL without memory. */
+struct holder_copy *holder_copy(const struct answer *answer);
+
+/* Writes the answer that was copied to *out, and returns `out`. */
+struct answer *holder_restore(const struct holder_copy *copy, struct answer *out);
+
 /* Returns the fence that the holder got; 0: none, because it is no vlock. */
 uint64_t holder_fence(const struct answer *answer);
 

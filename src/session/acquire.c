@@ -13,7 +13,7 @@ enum { PROGRESS_MS = 1000 };
 
 /* The acquire did not get the lock, because another client has it. */
 static void answer_busy(struct session *s, struct handle *h, struct task *task) {
-    struct answer *seen = task->seen;
+    struct answer room, *seen = task->seen ? holder_restore(task->seen, &room) : NULL;
     const char *deadlock = seen ? enclosing_reason(task->name, seen->holder, NULL) : NULL;
     char holder[HOLDER_BYTES] = "another client holds the lock", text[2 * HOLDER_BYTES];
     struct messages messages = *s->set->messages;
@@ -49,17 +49,11 @@ void handle_answer_taken(struct session *s, struct handle *h, struct task *task)
     session_answer(s, task, &reply);
 }
 
-/* Thousands may wait, so the room behind the holder's token is left out. */
 void session_note_holder(struct task *task, const struct answer *answer) {
-    size_t bytes = offsetof(struct answer, holder) + strlen(answer->holder) + 1;
-
     free(task->seen);
-    task->seen = malloc(bytes);
-    if (task->seen)
-        memcpy(task->seen, answer, bytes);
+    task->seen = holder_copy(answer);
 }
 
-/* Makes the strings of the lock, see struct handle. */
 static enum outcome make_grant(struct session *s, struct handle *h, struct task *task,
                                struct error *why) {
     const char *file = task->file ? task->file : "";
@@ -75,13 +69,15 @@ static enum outcome make_grant(struct session *s, struct handle *h, struct task 
         outcome = session_file_prepare(s, task, token, why);
     if (outcome != DONE)
         return outcome;
-    h->grant = malloc(key + strlen(token) + strlen(task->id) + strlen(file) + 3);
+    h->grant = malloc(sizeof *h->grant + key + strlen(token) + strlen(task->id) + strlen(file) + 3);
     if (!h->grant)
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
-    at = stpcpy(stpcpy(h->grant, s->set->prefix), task->name) + 1;
-    at = stpcpy(at, token) + 1;
-    stpcpy(stpcpy(at, task->id) + 1, file);
-    h->lock = (struct lock){.name = h->grant + prefix, .token = h->grant + key};
+    h->grant->key = h->grant->text;
+    at = stpcpy(stpcpy(h->grant->text, s->set->prefix), task->name) + 1;
+    h->grant->token = session_keep(&at, token);
+    h->grant->id = session_keep(&at, task->id);
+    h->grant->file = session_keep(&at, file);
+    h->lock = (struct lock){.name = h->grant->key + prefix, .token = h->grant->token};
     h->by_id = (struct table_entry){.owner = h, .hash = text_hash(task->id, strlen(task->id))};
     return DONE;
 }
@@ -104,7 +100,7 @@ static enum outcome begin_acquire(struct session *s, struct handle *h, struct ta
     h->lock.life.withdraw_ms = s->set->connect->reply_timeout_ms;
     h->lock.life.stops_command = !task->no_renew;
     h->lock.life.lease.kill_after_ms = grace_ms(s, task->ms);
-    h->lock.at = store_lock_new(s->set->store, h->grant, &h->lock);
+    h->lock.at = store_lock_new(s->set->store, h->grant->key, &h->lock);
     if (!h->lock.at)
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
     h->state = HANDLE_ACQUIRING;
@@ -142,11 +138,13 @@ void handle_log_acquire(const struct session *s, const struct handle *h, const s
                               .outcome = log_outcome(outcome, status),
                               .wait_ms = clock_now_ms() - task->begun_ms,
                               .place = task->place,
-                              .held_by = outcome == HELD ? task->seen : NULL,
                               .hold_ms = -1};
+    struct answer seen;
 
     if (!s->set->events.path)
         return;
+    if (outcome == HELD && task->seen)
+        entry.held_by = holder_restore(task->seen, &seen);
     if (h->grant) /* else the store was not asked */
         log_entry_of_lock(&entry, &h->lock);
     entry.name = task->name;

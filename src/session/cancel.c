@@ -8,7 +8,7 @@ static struct handle *find_grant(const struct session *s, const char *id) {
     struct table_entry *entry = table_first(&s->grants, text_hash(id, strlen(id)));
 
     for (; entry; entry = table_next(entry))
-        if (strcmp(handle_acquire_id(entry->owner), id) == 0)
+        if (strcmp(((const struct handle *)entry->owner)->grant->id, id) == 0)
             return entry->owner;
     return NULL;
 }

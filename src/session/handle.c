@@ -61,14 +61,6 @@ int64_t session_reply_deadline_ms(const struct session *s) {
     return s->stage == SESSION_CLOSING ? clock_earlier(answer_by_ms, s->close_by_ms) : answer_by_ms;
 }
 
-const char *handle_acquire_id(const struct handle *h) {
-    return h->lock.token + strlen(h->lock.token) + 1;
-}
-
-const char *handle_token_file(const struct handle *h) {
-    return handle_acquire_id(h) + strlen(handle_acquire_id(h)) + 1;
-}
-
 int64_t handle_left_ms(const struct handle *h) {
     int64_t left = h->lock.life.lease.ends_ms - clock_now_ms();
 

@@ -53,8 +53,8 @@ struct task {
     int64_t deadline_ms;    /* acquire, wait: the end of the wait; 0: do not wait; CLOCK_NEVER */
     int64_t file_by_ms;     /* acquire: how long to wait for a busy token file; 0: not tried yet */
     struct task *canceller; /* the `cancel` that is answered once this task is */
-    struct answer *seen;    /* the last answer about the holder, or NULL */
-    struct query *query;    /* owned, locked, status, wait: the request to the store */
+    struct holder_copy *seen;            /* the last answer about the holder, or NULL */
+    struct query *query;                 /* owned, locked, status, wait: the request to the store */
     struct tokenfile_draft *draft;       /* acquire --token-file: until it is published; or NULL */
     char store_id[REQUEST_ID_BYTES + 1]; /* extend, reacquire: the id of the request to the store */
     const char *id;
@@ -72,6 +72,14 @@ enum handle_state {
     HANDLE_LOST,     /* the program was told. NAME may still hold our token */
     HANDLE_ABANDONED /* the program has given the lock up, but the store did not confirm that it is
                         free: it is asked again */
+};
+
+/* The strings of a lock, from its acquire to its end. */
+struct grant {
+    const char *key, *token;
+    const char *id;   /* of the request that acquires the lock */
+    const char *file; /* the path of its token file; "": none */
+    char text[];      /* what these point to */
 };
 
 /* A lock, as the program calls it. */
@@ -92,9 +100,8 @@ struct handle {
     int64_t told_ms;       /* --progress: when the last event was written, and what it said */
     uint64_t told_fence;
     int told_place;
-    char *grant; /* the strings of `lock`: key, token, the ID of the acquire, and the path of
-                    the token file or "" */
-    char text[]; /* HANDLE */
+    struct grant *grant; /* NULL: the handle is IDLE */
+    char text[];         /* HANDLE */
 };
 
 enum session_stage {
@@ -155,6 +162,9 @@ struct session {
 #define HANDLE_OF(lock_) ((struct handle *)(void *)((char *)(lock_)-offsetof(struct handle, lock)))
 
 /* ---- line.c ---- */
+
+/* Copies `text` to *to, moves *to behind it, and returns the copy. NULL stays NULL. */
+const char *session_keep(char **to, const char *text);
 
 /* Reads from stdin, which is ready. */
 void session_read(struct session *s);
@@ -266,12 +276,6 @@ void handle_answer(struct session *s, struct handle *h, int status, const char *
 
 /* Returns what is left of the lease by our clock: at least 1 ms, or TTL_NONE. */
 int64_t handle_left_ms(const struct handle *h);
-
-/* Returns the ID of the acquire that got the lock. */
-const char *handle_acquire_id(const struct handle *h);
-
-/* Returns the path of the lock's token file; "" if it has none. */
-const char *handle_token_file(const struct handle *h);
 
 /* Returns the deadline for a release or a change that begins now (CLOCK_BOOTTIME ms). */
 int64_t session_reply_deadline_ms(const struct session *s);

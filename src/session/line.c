@@ -170,8 +170,7 @@ static enum outcome read_times(const struct session *s, const struct request_row
     return DONE;
 }
 
-/* Copies `text` to *to, moves *to behind it, and returns the copy. NULL stays NULL. */
-static const char *keep(char **to, const char *text) {
+const char *session_keep(char **to, const char *text) {
     const char *copy = *to;
 
     if (!text)
@@ -215,12 +214,12 @@ static struct task *make_task(const struct session *s, const char *id,
     }
     *task = read;
     at = task->text;
-    task->id = keep(&at, id);
-    task->handle = keep(&at, as);
-    task->name = keep(&at, first);
-    task->note = keep(&at, note);
-    task->token = keep(&at, token);
-    task->file = keep(&at, file);
+    task->id = session_keep(&at, id);
+    task->handle = session_keep(&at, as);
+    task->name = session_keep(&at, first);
+    task->note = session_keep(&at, note);
+    task->token = session_keep(&at, token);
+    task->file = session_keep(&at, file);
     return task;
 }
 

@@ -68,7 +68,7 @@ static void log_release(struct session *s, const struct handle *h, int status) {
 /* The lock is free by our doing: removes its token file, if there is one. */
 static void note_released(struct session *s, const struct handle *h) {
     log_release(s, h, EXIT_DONE);
-    session_file_remove(handle_token_file(h), h->lock.token);
+    session_file_remove(h->grant->file, h->lock.token);
 }
 
 /* The former lock is gone. Puts h->task, the acquire that has waited for that, back at the head of
@@ -147,7 +147,7 @@ static void released(struct session *s, struct handle *h, const struct store_eve
 
     log_release(s, h, !gone ? (int)by->why.status : lost ? EXIT_NOT_OWNED : EXIT_DONE);
     if (gone)
-        session_file_remove(handle_token_file(h), h->lock.token);
+        session_file_remove(h->grant->file, h->lock.token);
     if (task && task->verb == VERB_ACQUIRE && (task->cancelled || s->stage != SESSION_OPEN)) {
         withdrawn(s, h, gone);
     } else if (task && task->verb == VERB_ACQUIRE) { /* the former lock had to go first */

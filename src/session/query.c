@@ -68,7 +68,7 @@ static void ask(struct session *s, struct query *query) {
 void session_query(struct session *s, struct task *task) {
     const struct handle *h = task->verb == VERB_OWNED ? session_ask_for(s, task->handle) : NULL;
     bool holds = h && h->grant && h->state != HANDLE_ABANDONED;
-    const char *key = holds ? h->grant : "", *token = holds ? h->lock.token : "";
+    const char *key = holds ? h->grant->key : "", *token = holds ? h->lock.token : "";
     const char *prefix = h ? "" : s->set->prefix;
     size_t key_bytes = strlen(prefix) + strlen(h ? key : task->name) + 1;
     bool lists = task->verb == VERB_STATUS && s->set->json;
@@ -160,11 +160,12 @@ static void answer(struct session *s, struct query *query, int status, const cha
  * wait. */
 static bool end_late(struct session *s, struct query *query) {
     const struct task *task = query->task;
+    struct answer seen;
 
     if (task->verb != VERB_WAIT || !task->seen || clock_now_ms() < task->deadline_ms)
         return false;
-    holder_count_down(task->seen);
-    answer(s, query, EXIT_BUSY, "busy", task->seen);
+    holder_count_down(holder_restore(task->seen, &seen));
+    answer(s, query, EXIT_BUSY, "busy", &seen);
     return true;
 }
 

@@ -76,20 +76,58 @@ static bool note_error(void *arg, const char *key, const struct error *why) {
 
 /* ---- what is printed ---- */
 
-static bool is_wanted(const struct finding *f, const struct surveyed *lock) {
-    return lock->answer &&
-           (lock->answer->ttl_ms || lock->answer->waiting || f->ctx.options->value[OPT_ALL]);
+/* The orders of --sort. The lock with the smaller rank is first; then the names decide. */
+typedef int64_t ranking(const struct answer *answer);
+
+static int64_t by_name(const struct answer *answer) {
+    (void)answer;
+    return 0;
 }
 
-/* Takes out the locks that are not to be printed. */
-static void sift(struct finding *f) {
+/* The longest first; what is not held is last. */
+static int64_t by_held(const struct answer *answer) {
+    int64_t since_ms = holder_since_ms(answer);
+
+    return since_ms ? since_ms : INT64_MAX;
+}
+
+static int64_t by_left(const struct answer *answer) {
+    return answer->ttl_ms;
+}
+
+static int64_t by_waiting(const struct answer *answer) {
+    return -(int64_t)answer->waiting;
+}
+
+static const struct {
+    const char *name;
+    ranking *rank;
+} orders[] = {{"name", by_name}, {"held", by_held}, {"left", by_left}, {"waiting", by_waiting}};
+
+static int compare(const void *a, const void *b) {
+    const struct surveyed *first = *(struct surveyed *const *)a;
+    const struct surveyed *second = *(struct surveyed *const *)b;
+
+    if (first->rank != second->rank)
+        return first->rank < second->rank ? -1 : 1;
+    return strcmp(first->key, second->key);
+}
+
+static bool is_wanted(const struct finding *f, const struct answer *answer) {
+    return answer->ttl_ms || answer->waiting || f->ctx.options->value[OPT_ALL];
+}
+
+/* Takes out the locks that are not to be printed, and sorts the others. */
+static void arrange(struct finding *f, ranking *rank) {
     struct survey *survey = &f->survey;
     unsigned kept = 0;
 
     for (unsigned i = 0; i < survey->count; i++) {
         struct surveyed *lock = survey->locks[i];
+        struct answer answer;
 
-        if (is_wanted(f, lock)) {
+        if (lock->answer && is_wanted(f, holder_restore(lock->answer, &answer))) {
+            lock->rank = rank(&answer);
             survey->locks[kept++] = lock;
         } else {
             free(lock->answer);
@@ -97,39 +135,9 @@ static void sift(struct finding *f) {
         }
     }
     survey->count = kept;
+    if (kept)
+        qsort(survey->locks, kept, sizeof(struct surveyed *), compare);
 }
-
-static int by_name(const void *a, const void *b) {
-    return strcmp((*(struct surveyed *const *)a)->key, (*(struct surveyed *const *)b)->key);
-}
-
-/* Compares what stands first if it is smaller, then the names. */
-static int compare(int64_t first, int64_t second, const void *a, const void *b) {
-    return first < second ? -1 : first > second ? 1 : by_name(a, b);
-}
-
-/* The longest first; what is not held is last. */
-static int by_held(const void *a, const void *b) {
-    int64_t first = holder_since_ms((*(struct surveyed *const *)a)->answer);
-    int64_t second = holder_since_ms((*(struct surveyed *const *)b)->answer);
-
-    return compare(first ? first : INT64_MAX, second ? second : INT64_MAX, a, b);
-}
-
-static int by_left(const void *a, const void *b) {
-    return compare((*(struct surveyed *const *)a)->answer->ttl_ms,
-                   (*(struct surveyed *const *)b)->answer->ttl_ms, a, b);
-}
-
-static int by_waiting(const void *a, const void *b) {
-    return compare(-(int64_t)(*(struct surveyed *const *)a)->answer->waiting,
-                   -(int64_t)(*(struct surveyed *const *)b)->answer->waiting, a, b);
-}
-
-static const struct {
-    const char *name;
-    int (*compare)(const void *a, const void *b);
-} orders[] = {{"name", by_name}, {"held", by_held}, {"left", by_left}, {"waiting", by_waiting}};
 
 static enum outcome print(struct finding *f, enum outcome found, const struct child_found *process,
                           struct error *why) {
@@ -198,15 +206,14 @@ static void tell_gaps(struct finding *f) {
 
 /* ---- the command ---- */
 
-static enum outcome check(const struct options *options, int (**order)(const void *, const void *),
-                          struct error *why) {
+static enum outcome check(const struct options *options, ranking **order, struct error *why) {
     const char *sort = options->value[OPT_SORT] ? options->value[OPT_SORT] : "name";
     int formats = (options->value[OPT_JSON] != NULL) + (options->value[OPT_PLAIN_NAMES] != NULL) +
                   (options->value[OPT_OPENMETRICS] != NULL);
 
     for (size_t i = 0; i < sizeof orders / sizeof *orders; i++)
         if (strcmp(orders[i].name, sort) == 0)
-            *order = orders[i].compare;
+            *order = orders[i].rank;
     if (!*order)
         return error_set(why, FAILED, EXIT_USAGE,
                          "bad --sort '%s': use name, held, left or waiting", sort);
@@ -254,7 +261,7 @@ static enum outcome find(struct finding *f, struct error *why) {
 int cmd_list(const struct options *options, const struct child_found *found) {
     struct finding f = {.status = EXIT_DONE};
     struct error why = {0};
-    int (*order)(const void *, const void *) = NULL;
+    ranking *order = NULL;
     enum outcome outcome, searched;
     int status;
 
@@ -263,9 +270,7 @@ int cmd_list(const struct options *options, const struct child_found *found) {
         return context_end(&f.ctx, FAILED, &why);
     searched = outcome = find(&f, &why);
     if (searched != FAILED) {
-        sift(&f);
-        if (f.survey.count)
-            qsort(f.survey.locks, f.survey.count, sizeof(struct surveyed *), order);
+        arrange(&f, order);
         outcome = print(&f, searched, found, &why);
     }
     tell_gaps(&f);

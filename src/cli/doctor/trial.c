@@ -302,7 +302,8 @@ static bool has_time(void *arg, const struct survey *survey) {
 static void look_at(struct doctor *d, const struct surveyed *lock, unsigned *stale) {
     const char *name = lock->key + strlen(d->ctx.prefix);
     const char *word = text_is_plain(name, "._-/:@%+,=") && *name != '-' ? name : "NAME";
-    const struct answer *answer = lock->answer;
+    struct answer room;
+    const struct answer *answer = lock->answer ? holder_restore(lock->answer, &room) : NULL;
     int64_t since_ms = answer ? holder_since_ms(answer) : 0;
     struct finding *f = NULL;
 

@@ -25,10 +25,11 @@ void list_json(FILE *to, const struct list *list) {
             (unsigned long long)survey->scanned, list->complete ? "true" : "false");
     for (unsigned i = 0; i < survey->count; i++) {
         const struct surveyed *lock = survey->locks[i];
+        struct answer answer;
         const struct report report = {.name = name_of(survey, lock),
                                       .key = lock->key,
                                       .store = list->store,
-                                      .answer = lock->answer,
+                                      .answer = holder_restore(lock->answer, &answer),
                                       .string = lock->string};
 
         fputs(i ? "," : "", to);
@@ -117,9 +118,11 @@ unsigned list_metrics(FILE *to, const struct list *list) {
         fprintf(to, "# HELP %s %s\n", metrics[metric].name, metrics[metric].help);
         for (unsigned i = 0; i < survey->count; i++) {
             const char *name = name_of(survey, survey->locks[i]);
+            struct answer answer;
             double value;
 
-            if (!is_label(name) || !read_metric(metric, survey->locks[i]->answer, &value))
+            holder_restore(survey->locks[i]->answer, &answer);
+            if (!is_label(name) || !read_metric(metric, &answer, &value))
                 continue;
             fprintf(to, "%s%s{name=\"", metrics[metric].name, metrics[metric].suffix);
             put_label(to, name);

@@ -61,7 +61,8 @@ static void fill_holder(struct row *row, const struct answer *answer, int64_t no
 
 static void fill(struct row *row, const struct survey *survey, const struct surveyed *lock,
                  int64_t now_ms) {
-    const struct answer *answer = lock->answer;
+    struct answer room;
+    const struct answer *answer = holder_restore(lock->answer, &room);
 
     row->colour = NULL;
     write_cell(row, NAME, lock->key + strlen(survey->prefix));

@@ -281,7 +281,6 @@ static void ask_more(struct search *s) {
 
 /* Returns false if the survey must end. */
 static bool answered(struct search *s, struct question *question, const struct store_event *event) {
-    size_t bytes = offsetof(struct answer, holder) + strlen(event->answer.holder) + 1;
     struct surveyed *about = question->about;
 
     store_lock_free(question->at);
@@ -290,9 +289,7 @@ static bool answered(struct search *s, struct question *question, const struct s
     if (event->outcome != DONE)
         return misses_primary(s, &event->why) ||
                s->survey->on_error(s->survey->arg, about->key, &event->why);
-    about->answer = malloc(bytes);
-    if (about->answer)
-        memcpy(about->answer, &event->answer, bytes);
+    about->answer = holder_copy(&event->answer);
     about->string = about->string && !event->answer.fence; /* it was acquired meanwhile */
     s->no_memory = s->no_memory || !about->answer;
     return true;

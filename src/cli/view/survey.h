@@ -25,13 +25,14 @@
 #include "base/outcome.h"
 #include "base/table.h"
 #include "conf/connect.h"
+#include "lock/holder.h"
 #include "store/store.h"
 
 struct surveyed {
     struct table_entry by_key;
-    struct answer *answer; /* its memory ends behind the text in `holder`, so never copy it whole;
-                              NULL: the store was not asked in time, or refused */
-    bool string;           /* found by `strings` alone: it may be no lock at all */
+    struct holder_copy *answer; /* NULL: the store was not asked in time, or refused */
+    int64_t rank;               /* for the caller, to sort by */
+    bool string;                /* found by `strings` alone: it may be no lock at all */
     char key[];
 };
 
