@@ -98,6 +98,7 @@ static enum outcome use_token_file(struct context *ctx, unsigned *url_level, str
 
     snprintf(source, sizeof source, "in the token file '%s'", ctx->token_path);
     *url_level = LEVEL_OPTION;
+    address_end(&ctx->address);
     if (address_parse_from(ctx->file.store, source, &ctx->address, why) == DONE)
         return DONE;
     why->status = EXIT_DATA;
@@ -109,6 +110,7 @@ static enum outcome refuse_store(const struct context *ctx, struct error *why) {
     struct address other;
 
     address_parse(ctx->file.store, &other, NULL);
+    address_end(&other);
     return error_set(why, FAILED, EXIT_DATA, "the token file '%s' is for the store %s, not %s",
                      ctx->token_path, *other.shown ? other.shown : "of a bad URL",
                      ctx->address.shown);
@@ -226,5 +228,5 @@ void context_close(struct context *ctx) {
     /* Keep the signals blocked until vlock exits. If one ended vlock now, the caller would think
      * that the command had failed. */
     login_end(&ctx->login);
-    explicit_bzero(ctx->address.password, sizeof ctx->address.password);
+    address_end(&ctx->address);
 }

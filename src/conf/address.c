@@ -54,22 +54,38 @@ static const struct scheme *find_scheme(struct span url) {
     return NULL;
 }
 
+/* Returns the number of words in `text` if each begins with a scheme, else 0. */
+static unsigned count_urls(struct span text) {
+    unsigned count = 0;
+
+    for (; text.length > 0; count++)
+        if (!find_scheme(span_take_word(&text)))
+            return 0;
+    return count;
+}
+
+/* Returns what is wrong with a text whose first blank is at `blank`, and that is no list of URLs.
+ */
+static const char *blank_fault(const struct reading *r, const char *blank) {
+    for (struct span rest = r->url; rest.length > 0;) {
+        struct span word = span_take_word(&rest);
+
+        if (rest.length > 0 && (strchr("#;", word.at[word.length - 1]) || strchr("#;", *rest.at) ||
+                                span_begins(rest, "//")))
+            return "it is followed by a comment: remove what follows it";
+    }
+    return strchr(blank, ':') && !strchr(blank, '@')
+               ? "it holds a blank: write %20, or begin each URL of a quorum with its scheme"
+               : "it holds a blank: write %20";
+}
+
 /* Refuses blanks and control characters anywhere in the URL: a line end could do harm later. */
 static enum outcome check_bytes(const struct reading *r) {
     const char *end = r->url.at + r->url.length;
 
     for (const char *c = r->url.at; c < end; c++) {
-        if (strchr(ADDRESS_BLANKS, *c)) {
-            const char *next = c + strspn(c, ADDRESS_BLANKS);
-
-            return address_refuse(r,
-                                  find_scheme(span_from(r->url, next))
-                                      ? "a quorum of several servers is not supported yet: name one"
-                                  : strchr("#;", c[-1]) || strchr("#;", *next) ||
-                                          text_begins(next, "//")
-                                      ? "it is followed by a comment: remove what follows it"
-                                      : "it holds a blank: write %20");
-        }
+        if (strchr(ADDRESS_BLANKS, *c))
+            return address_refuse(r, blank_fault(r, c));
         if ((unsigned char)*c < 0x20 || *c == 0x7f)
             return address_refuse(r, "it holds a control character: percent-encode it");
     }
@@ -256,6 +272,8 @@ static enum outcome read_url(struct reading *r, const struct scheme *scheme) {
         return read_unix(r, rest);
     case ADDRESS_LOCAL:
         return read_local(r, rest);
+    case ADDRESS_QUORUM: /* it has no scheme */
+        break;
     }
     return FAILED;
 }
@@ -319,29 +337,34 @@ static enum outcome refuse_scheme(const struct reading *r) {
     return address_refuse(r, reason);
 }
 
-/* Returns true if `url` names the same server. Sets *db to its database. */
-static bool is_same(const struct address *ours, const char *url, unsigned *db) {
-    struct address other;
-    bool same = address_parse(url, &other, NULL) == DONE && other.kind == ours->kind &&
-                other.tls == ours->tls && other.topology == ours->topology &&
-                other.host_count == ours->host_count && strcmp(other.service, ours->service) == 0 &&
-                strcmp(other.path, ours->path) == 0;
+/* Returns true if both name the same server or servers; `with_db`: and the same database. */
+static bool are_alike(const struct address *ours, const struct address *other, bool with_db) {
+    bool same = other->kind == ours->kind && other->tls == ours->tls &&
+                other->topology == ours->topology && other->host_count == ours->host_count &&
+                other->member_count == ours->member_count && (!with_db || other->db == ours->db) &&
+                strcmp(other->service, ours->service) == 0 && strcmp(other->path, ours->path) == 0;
 
     for (unsigned i = 0; same && i < ours->host_count; i++)
-        same = address_lists(&other, &ours->hosts[i]);
-    *db = other.db;
+        same = address_lists(other, &ours->hosts[i]);
+    return same;
+}
+
+static bool is_same(const struct address *ours, const char *url, bool with_db) {
+    struct address other;
+    bool same = address_parse(url, &other, NULL) == DONE && are_alike(ours, &other, with_db);
+
+    for (unsigned i = 0; same && i < ours->member_count; i++)
+        same = are_alike(&ours->members[i], &other.members[i], with_db);
     address_wipe(&other);
     return same;
 }
 
 bool address_is_store(const struct address *ours, const char *url) {
-    unsigned db;
-
-    return is_same(ours, url, &db) && db == ours->db;
+    return is_same(ours, url, true);
 }
 
 bool address_is_server(const struct address *ours, const char *url) {
-    return is_same(ours, url, &(unsigned){0});
+    return is_same(ours, url, false);
 }
 
 void address_of_server(const struct address *url, const struct endpoint *server,
@@ -389,7 +412,7 @@ enum outcome address_set_user(struct address *address, const char *user, struct 
     return DONE;
 }
 
-char *address_url(const struct address *address, bool with_password) {
+static char *url_of_one(const struct address *address, bool with_password) {
     const char *store = address_with_user(address), *query = address->query.text;
     const char *password = with_password ? address->password : "";
     size_t room = 3 * strlen(password) + 1;
@@ -412,6 +435,29 @@ char *address_url(const struct address *address, bool with_password) {
     return url;
 }
 
+char *address_url(const struct address *address, bool with_password) {
+    char *urls = url_of_one(address->member_count ? address->members : address, with_password);
+
+    for (unsigned i = 1; urls && i < address->member_count; i++) {
+        char *before = urls, *next = url_of_one(&address->members[i], with_password);
+
+        if (!next || asprintf(&urls, "%s %s", before, next) < 0)
+            urls = NULL;
+        free(before);
+        free(next);
+    }
+    return urls;
+}
+
+enum outcome address_read_one(struct reading *r) {
+    const struct scheme *scheme = find_scheme(r->url);
+
+    r->scheme = scheme ? strlen(scheme->name) + 1 : 0;
+    if (check_url(r, scheme) != DONE)
+        return FAILED;
+    return scheme ? read_url(r, scheme) : refuse_scheme(r);
+}
+
 enum outcome address_parse(const char *url, struct address *out, struct error *why) {
     return address_parse_from(url, NULL, out, why);
 }
@@ -419,8 +465,8 @@ enum outcome address_parse(const char *url, struct address *out, struct error *w
 enum outcome address_parse_from(const char *url, const char *source, struct address *out,
                                 struct error *why) {
     struct reading reading = {.source = source, .out = out, .why = why};
-    const struct scheme *scheme;
     enum outcome outcome;
+    unsigned count;
 
     *out = (struct address){0};
     url += strspn(url, ADDRESS_BLANKS);
@@ -431,16 +477,23 @@ enum outcome address_parse_from(const char *url, const char *source, struct addr
         return error_set(why, FAILED, EXIT_CONFIG,
                          "the store's URL%s%s is empty: set it, or write local: for this machine",
                          source ? " " : "", source ? source : "");
-    scheme = find_scheme(reading.url);
-    reading.scheme = scheme ? strlen(scheme->name) + 1 : 0;
-    outcome = check_url(&reading, scheme);
-    if (outcome == DONE)
-        outcome = scheme ? read_url(&reading, scheme) : refuse_scheme(&reading);
+    count = count_urls(reading.url);
+    outcome = count > 1 ? address_read_quorum(&reading, count) : address_read_one(&reading);
     if (outcome != DONE)
         address_wipe(out);
     return outcome;
 }
 
+void address_end(struct address *address) {
+    explicit_bzero(address->password, sizeof address->password);
+    if (address->members)
+        explicit_bzero(address->members, address->member_count * sizeof *address->members);
+    free(address->members);
+    address->members = NULL;
+    address->member_count = 0;
+}
+
 void address_wipe(struct address *address) {
+    address_end(address);
     explicit_bzero(address, sizeof *address);
 }

@@ -5,6 +5,7 @@
  *     valkey+sentinel://[user[:pass]@]host[:port],host.../SERVICE[/db]
  *     unix://[user[:pass]@]/path/to.sock[?db=N]   or valkey+unix:, redis+unix:
  *     local:    local:/dir
+ *     URL URL URL                                 a quorum: 3, 5 or 7 plain servers or sockets
  *
  * All but local: may end with a query as redis-py reads it (address_query.c).
  *
@@ -24,9 +25,10 @@
 #include "base/outcome.h"
 #include "conf/options.h"
 
-enum { ADDRESS_URL_BYTES = 4608, ADDRESS_HOSTS = 9, PASSWORD_MAX_BYTES = 16384 };
+enum { ADDRESS_URL_BYTES = 4608, ADDRESS_HOSTS = 9, ADDRESS_MEMBERS = 7 };
+enum { PASSWORD_MAX_BYTES = 16384 };
 
-enum address_kind { ADDRESS_TCP, ADDRESS_UNIX, ADDRESS_LOCAL };
+enum address_kind { ADDRESS_TCP, ADDRESS_UNIX, ADDRESS_LOCAL, ADDRESS_QUORUM };
 
 /* What the scheme says. A plain URL is ADDRESS_ONE, even if its server is a node of a cluster. */
 enum address_topology { ADDRESS_ONE, ADDRESS_CLUSTER, ADDRESS_SENTINEL };
@@ -57,8 +59,12 @@ struct address {
     bool user_alone; /* no ':' follows the user: it may be a password */
     bool user_set;   /* by address_set_user() */
     unsigned db;     /* number of the database; 0 if the URL names none */
-    char port[6];    /* ADDRESS_TCP: where to connect, as in struct endpoint; those of */
-    char host[256];  /* hosts[0], unless address_of_server() has made the address */
+    /* ADDRESS_QUORUM: its servers, each ADDRESS_TCP or ADDRESS_UNIX, and in the same order for
+     * every client. A quorum has no host, login or query of its own. */
+    struct address *members;
+    unsigned member_count;
+    char port[6];   /* ADDRESS_TCP: where to connect, as in struct endpoint; those of */
+    char host[256]; /* hosts[0], unless address_of_server() has made the address */
     enum address_topology topology;
     enum address_trust trust;
     bool learnt;         /* by address_of_server(): `host` and `port` are not in the URL */
@@ -74,7 +80,8 @@ struct address {
 };
 
 /* Parses `url` into *out, without blanks around it. FAILED/78, with *out wiped and a message that
- * does not contain the password, if it is not one of the URLs above, or several of them. */
+ * does not contain the password, if it is none of the forms above. After DONE the caller calls
+ * address_end() or address_wipe(). */
 enum outcome address_parse(const char *url, struct address *out, struct error *why);
 
 /* address_parse() with messages that say where the URL comes from: `source` is "in VLOCK_URL" or
@@ -93,7 +100,8 @@ void address_of_server(const struct address *url, const struct endpoint *server,
 enum { ENDPOINT_TEXT_BYTES = sizeof(struct endpoint) + 8 };
 void address_write_endpoint(const struct endpoint *endpoint, char text[ENDPOINT_TEXT_BYTES]);
 
-/* Returns the value that the URL's query gives `option`, or NULL. The value is a good one. */
+/* Returns the value that the URL's query gives `option`, or NULL. The value is a good one. A
+ * quorum has only the timeouts: the longest that the URL of a member gives. */
 const char *address_setting(const struct address *address, enum option option);
 
 /* Returns true if `url` names the same store as `address`. User and password may differ. */
@@ -113,7 +121,10 @@ enum outcome address_set_user(struct address *address, const char *user, struct 
  * asked for, the password. The caller frees it. NULL without memory. */
 char *address_url(const struct address *address, bool with_password);
 
-/* Overwrites all of *address, because of the password. */
+/* Overwrites the passwords, and frees the members of a quorum. The texts stay. */
+void address_end(struct address *address);
+
+/* Does that, and overwrites all of *address. */
 void address_wipe(struct address *address);
 
 #endif

@@ -49,6 +49,18 @@ static inline bool span_begins(struct span s, const char *prefix) {
     return s.length >= length && memcmp(s.at, prefix, length) == 0;
 }
 
+/* Takes the first word, and the blanks behind it, off *rest. */
+static inline struct span span_take_word(struct span *rest) {
+    struct span word = {.at = rest->at};
+
+    while (word.length < rest->length && !strchr(ADDRESS_BLANKS, word.at[word.length]))
+        word.length++;
+    *rest = span_from(*rest, word.at + word.length);
+    while (rest->length > 0 && strchr(ADDRESS_BLANKS, *rest->at))
+        *rest = span_from(*rest, rest->at + 1);
+    return word;
+}
+
 /* Instead of tolower(3): the user's locale must not change the meaning of a URL. */
 static inline char address_lower(char c) {
     return (char)(c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c);
@@ -62,6 +74,12 @@ enum outcome address_refuse(const struct reading *r, const char *reason);
  * '@' is missing ('redis://:secret') or encoded ('u:p%40host'), and before a query, where other
  * tools put a password. A host and its port are no secret. */
 size_t address_showable(const struct reading *r);
+
+/* Reads a whole URL, which is not empty. */
+enum outcome address_read_one(struct reading *r);
+
+/* Reads `count` URLs that have blanks between them. */
+enum outcome address_read_quorum(const struct reading *r, unsigned count);
 
 /* Reads the text before the '@': a user, or a user and a password. */
 enum outcome address_read_userinfo(const struct reading *r, struct span info);

@@ -231,8 +231,24 @@ enum outcome address_read_query(const struct reading *r, struct span query) {
     return DONE;
 }
 
-const char *address_setting(const struct address *address, enum option option) {
+static const char *setting_of_one(const struct address *address, enum option option) {
     uint16_t at = address->query.value_at[option];
 
     return at ? address->query.values + at : NULL;
+}
+
+const char *address_setting(const struct address *address, enum option option) {
+    bool is_timeout = option == OPT_CONNECT_TIMEOUT || option == OPT_REPLY_TIMEOUT;
+    const char *found = setting_of_one(address, option);
+    int64_t longest_ms = 0, ms;
+
+    for (unsigned i = 0; is_timeout && i < address->member_count; i++) {
+        const char *value = setting_of_one(&address->members[i], option);
+
+        if (value && duration_parse(value, &ms) && ms > longest_ms) {
+            longest_ms = ms;
+            found = value;
+        }
+    }
+    return found;
 }

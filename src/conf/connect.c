@@ -3,12 +3,44 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "base/clock.h"
+#include "conf/address.h"
+
+static const char *own_or(const struct address *url, enum option option, const char *common) {
+    return address_setting(url, option) ? address_setting(url, option) : common;
+}
+
+/* What a member's URL says wins over every other setting, because that is for all members. */
+static void change_member(const struct connect_options *common, const struct address *url,
+                          struct connect_options *member) {
+    const char *insecure = address_setting(url, OPT_INSECURE);
+    struct connect_options copy = *common;
+
+    if (*url->user)
+        copy.user = url->user;
+    if (*url->password) {
+        copy.password = url->password;
+        copy.renew_login = NULL;
+    }
+    copy.cacert = own_or(url, OPT_CACERT, common->cacert);
+    copy.cert = own_or(url, OPT_CERT, common->cert);
+    copy.key = own_or(url, OPT_KEY, address_setting(url, OPT_CERT) ? NULL : common->key);
+    if (insecure || address_setting(url, OPT_CACERT))
+        copy.insecure = insecure && strcmp(insecure, "yes") == 0;
+    copy.quorum = NULL;
+    copy.members = NULL;
+    copy.away = member->away;
+    copy.away_arg = member->away_arg;
+    *member = copy;
+}
 
 void connect_changed(const struct connect_options *connect) {
     struct connect_options *sentinel = connect->sentinel, copy = *connect;
 
+    for (unsigned i = 0; connect->quorum && i < connect->quorum->member_count; i++)
+        change_member(connect, &connect->quorum->members[i], &connect->members[i]);
     if (!sentinel)
         return;
     copy.user = sentinel->user;

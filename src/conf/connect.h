@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct address;
+
 /* From options, variables and files alike. A string is NULL if it was not given. */
 struct connect_options {
     const char *user;
@@ -22,6 +24,9 @@ struct connect_options {
     unsigned min_replicas; /* so many replicas must acknowledge a grant or a renewal; 0: none */
     struct connect_options *sentinel; /* for the connections to Sentinels: the same with their
                                                own login. NULL unless the URL is +sentinel */
+    const struct address *quorum;     /* the URL if it is ADDRESS_QUORUM, else NULL */
+    struct connect_options *members;  /* for each of its members, in their order: the same, but the
+                                         login and the TLS settings of the member's URL win */
     /* Callbacks that report on the connection. Each may be NULL. None is ever given a token or a
      * password. */
     void (*wire_log)(void *arg, const char *line); /* the traffic with the server */
@@ -33,7 +38,8 @@ struct connect_options {
 };
 
 /* Call it after you have changed `connect`: gives connect->sentinel, if there is one, all but the
- * login and `away`. One Sentinel that does not answer is no outage. */
+ * login and `away`. One Sentinel that does not answer is no outage. Does the like for the members
+ * of a quorum, whose `away` is the quorum store's to set. */
 void connect_changed(const struct connect_options *connect);
 
 /* Returns the instant by which a request that begins now is answered or given up: one connection

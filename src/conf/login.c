@@ -189,6 +189,11 @@ enum outcome login_find(struct login *login, const struct options *options,
         connect->user = address->user;
     if (!connect->password && *address->password)
         connect->password = address->password;
+    if (address->kind == ADDRESS_QUORUM) {
+        connect->quorum = address;
+        connect->members = login->to_members;
+        connect_changed(connect);
+    }
     if (address->topology != ADDRESS_SENTINEL)
         return DONE;
     connect->sentinel = &login->to_sentinels;

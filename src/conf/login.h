@@ -18,6 +18,7 @@ struct login {
     const char *password_from; /* "VLOCK_PASSWORD", or the file that has the server's password */
     struct password_file of_server, of_sentinels;
     struct connect_options to_sentinels; /* what connect_options.sentinel points to */
+    struct connect_options to_members[ADDRESS_MEMBERS]; /* and connect_options.members */
 };
 
 /* Fills in `connect`, except its callbacks. Its timeouts must be set; those of the URL's query may

@@ -430,6 +430,12 @@ enum outcome settings_min_replicas(const struct options *options, const struct a
     bool local = address->kind == ADDRESS_LOCAL;
 
     *count = 0;
+    if (address->kind == ADDRESS_QUORUM)
+        return setting.level != LEVEL_OPTION
+                   ? DONE
+                   : error_set(why, FAILED, EXIT_USAGE,
+                               "--min-replicas is not for a quorum, whose members stand alone: "
+                               "leave the option out");
     if (local && setting.level == LEVEL_OPTION)
         return error_set(
             why, FAILED, EXIT_USAGE,

@@ -117,8 +117,8 @@ bool settings_flag(const struct setting *setting);
 enum outcome settings_timeout(const struct options *options, enum option option, int64_t *ms,
                               struct error *why);
 
-/* --min-replicas for the store `address`; default 0. With local: the option is FAILED/64, and a
- * variable or a file does not count. */
+/* --min-replicas for the store `address`; default 0. With local: or a quorum the option is
+ * FAILED/64, and a variable or a file does not count. */
 enum outcome settings_min_replicas(const struct options *options, const struct address *address,
                                    unsigned *count, struct error *why);
 
