@@ -151,7 +151,7 @@ start_store() {
         start_server "$STORE"
         STORE_URL=$SERVER_KIND://127.0.0.1:$PORT
         ;;
-    cluster* | sentinel*) start_topology "$STORE" ;;
+    cluster* | sentinel* | quorum*) start_topology "$STORE" ;;
     newest-* | *dragonfly | serverless | enterprise) start_dialect_store "$STORE" ;;
     *) return 1 ;;
     esac
@@ -161,6 +161,7 @@ start_store() {
 store_of_this_file() { echo "${VLOCK_TEST_STORE:-local}"; }
 
 on_server() { [ "$STORE" != local ]; }
+on_quorum() { [[ $STORE == quorum* ]]; }
 
 # --- facts about a key -----------------------------------------------------------------------
 

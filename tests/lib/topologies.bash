@@ -1,9 +1,10 @@
-# topologies.bash - clusters, Sentinels and replicas of real servers (tools/rig.py). Part of
-# helpers.bash.
+# topologies.bash - clusters, Sentinels, replicas and quorums of real servers (tools/rig.py). Part
+# of helpers.bash.
 #
 #     start_cluster                  three primaries, each with a replica
 #     start_sentinel                 one primary, two replicas, three Sentinels
 #     start_replicated               the same without the Sentinels
+#     start_quorum                   five servers that stand alone; --members N, --durable
 #     use_rig                        this test's vlocks use the topology, with its logins
 #     rig failover kill "$K"         an order: any public method in rig.py. A node is named by its port.
 #
@@ -12,8 +13,10 @@
 #     rig kill PORT... | freeze PORT... | revive PORT... | detach PORT... | cut | heal
 #     rig failover planned|kill|freeze [KEY] | replace PORT | promote PORT | patience MS
 #     rig begin-move KEY | unmoved KEY | move-key KEY | end-move KEY | move KEY | name-on PORT STEM
+#     rig restart PORT... | cut-off PORT... | join PORT... | having KEY           of a quorum
 #
-# cli, value_of, is_free and the like reach the primary that has the key now.
+# cli, value_of, is_free and the like reach the primary that has the key now. On a quorum they ask
+# every running member, and give the reply of most.
 # shellcheck shell=bash
 
 # start_rig TOPOLOGY [--tls] [--password] [--shards N] [--replicas N] [--program SERVER] [--conf LINE]
@@ -49,6 +52,7 @@ rig_up_or_ended() { [ -e "$RIG/env" ] || is_over "$RIG_PID"; }
 start_cluster() { start_rig cluster "$@"; }
 start_sentinel() { start_rig sentinel "$@"; }
 start_replicated() { start_rig replicated "$@"; }
+start_quorum() { start_rig quorum "$@"; }
 
 stop_rig() {
     rig stop
@@ -87,6 +91,7 @@ start_topology() {
     cluster-plain) start_cluster && STORE_URL=$(rig plain-url "$(rig replicas)") ;;
     cluster-braces) start_cluster && STORE_URL=$RIG_URL && export STORE_NAME_PART='}' ;;
     cluster-tls) start_cluster --tls --password && STORE_URL=$(rig cluster-url "$(rig replicas)") ;;
+    quorum) start_quorum && STORE_URL=$RIG_URL ;;
     sentinel) start_sentinel && STORE_URL=$RIG_URL ;;
     sentinel-tls)
         start_sentinel --tls --password && STORE_URL=$RIG_URL

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Topologies of real servers on loopback, for the suites, the soak and the benchmarks.
 
-    rig.py DIR replicated|sentinel|cluster [--tls] [--password] [--shards N] [--replicas N]
-           [--program SERVER] [--conf LINE]...
+    rig.py DIR replicated|sentinel|cluster|quorum [--tls] [--password] [--shards N] [--replicas N]
+           [--members N] [--durable] [--program SERVER] [--conf LINE]...
 
 As a program it starts the servers, writes shell variables to DIR/env, and takes orders from
 lib/topologies.bash. An order is a public method of the topology. A node is named by its port.
@@ -277,7 +277,7 @@ class Replicated:
             until(lambda: not node.runs(), f"{node} stops")
 
     def revive(self, *ports):
-        """Thaws a frozen node, and starts a dead one again. That one has forgotten its keys."""
+        """Thaws a frozen node, and starts a dead one again. That one has lost its keys, unless it is durable."""
         for node in map(self._node, ports):
             if node.is_dead():
                 if os.path.exists(f"{node.dir}/dump.rdb"):
@@ -567,7 +567,64 @@ class Cluster(Replicated):
             self.end_move(next(str(n) for n in itertools.count() if slot_of(str(n)) == slot))
 
 
-TOPOLOGIES = {"replicated": Replicated, "sentinel": Sentinel, "cluster": Cluster}
+class Quorum(Replicated):
+    """Servers that know nothing of each other. nodes() has them in vlock's order."""
+
+    def __init__(self, directory, members=5, durable=False, conf=(), **options):
+        """durable: a member that was killed comes back with its keys."""
+        conf = [*conf, "appendonly yes", "appendfsync always"] if durable else conf
+        super().__init__(directory, shards=members, replicas=0, conf=conf, **options)
+
+    def _arrange(self):
+        self.servers.sort(key=lambda node: node.port)
+
+    def _is_whole(self):
+        return True
+
+    def _gather(self, nodes):
+        """No member follows another."""
+
+    def _set_port(self, node, port):
+        node.ask("CONFIG", "SET", "tls-port" if self.tls else "port", port)
+
+    def url(self):
+        return " ".join(map(self.plain_url, self.servers))
+
+    def primary(self, key=""):
+        return self._running()[0]
+
+    def primaries(self):
+        return self.servers
+
+    def cli(self, *words):
+        """Sends a command to every running member, and returns the reply that most of them give."""
+        replies = self.each(*words)
+        return max(replies, key=replies.count)
+
+    def having(self, key):
+        """The running members on which the key exists."""
+        return [node for node in self._running() if node.ask("EXISTS", key)]
+
+    def restart(self, *ports):
+        self.kill(*ports)
+        self.revive(*ports)
+
+    def cut_off(self, *ports):
+        """No client reaches these members until join() or heal(). They run on, and keep their keys."""
+        for node in map(self._node, ports):
+            self._set_port(node, 0)
+            node.ask("CLIENT", "KILL", "USER", "default")
+
+    def join(self, *ports):
+        for node in map(self._node, ports):
+            until(lambda: not self._set_port(node, node.port), f"{node} listens again")
+
+    def heal(self):
+        self.revive(*self.servers)
+        self.join(*self.servers)
+
+
+TOPOLOGIES = {"replicated": Replicated, "sentinel": Sentinel, "cluster": Cluster, "quorum": Quorum}
 
 
 def as_text(reply):
@@ -602,6 +659,8 @@ def main():
     parser.add_argument("--password", action="store_true")
     parser.add_argument("--shards", type=int)
     parser.add_argument("--replicas", type=int)
+    parser.add_argument("--members", type=int)
+    parser.add_argument("--durable", action="store_true")
     parser.add_argument("--program")
     parser.add_argument("--conf", action="append")
     options = vars(parser.parse_args())
