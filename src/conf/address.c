@@ -349,12 +349,13 @@ static bool are_alike(const struct address *ours, const struct address *other, b
     return same;
 }
 
-static bool is_same(const struct address *ours, const char *url, bool with_db) {
+static bool is_same(const struct address *ours, const char *url, bool as_store) {
     struct address other;
-    bool same = address_parse(url, &other, NULL) == DONE && are_alike(ours, &other, with_db);
+    bool same = address_parse(url, &other, NULL) == DONE && are_alike(ours, &other, as_store);
 
     for (unsigned i = 0; same && i < ours->member_count; i++)
-        same = are_alike(&ours->members[i], &other.members[i], with_db);
+        same = are_alike(&ours->members[i], &other.members[i], as_store) &&
+               (as_store || *ours->members[i].password || !*other.members[i].password);
     address_wipe(&other);
     return same;
 }
@@ -390,6 +391,13 @@ void address_of_server(const struct address *url, const struct endpoint *server,
     else
         snprintf(out->shown, sizeof out->shown, "%.*s (%s %s)",
                  (int)(sizeof out->shown - sizeof place - 16), url->shown, role, place);
+}
+
+bool address_has_password(const struct address *address) {
+    for (unsigned i = 0; i < address->member_count; i++)
+        if (*address->members[i].password)
+            return true;
+    return *address->password;
 }
 
 const char *address_with_user(const struct address *address) {

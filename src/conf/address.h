@@ -107,8 +107,13 @@ const char *address_setting(const struct address *address, enum option option);
 /* Returns true if `url` names the same store as `address`. User and password may differ. */
 bool address_is_store(const struct address *address, const char *url);
 
-/* Does the same for the server alone: the database may differ, too. */
+/* Does the same for the server alone: the database may differ, too. Is false if `url` gives a
+ * member a password that `address` lacks: a password that is set beside `url` is not for that one.
+ */
 bool address_is_server(const struct address *address, const char *url);
+
+/* Returns true if the URL, or that of a member, has a password. */
+bool address_has_password(const struct address *address);
 
 /* Returns `shown` for a token file: always with the user. */
 const char *address_with_user(const struct address *address);

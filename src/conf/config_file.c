@@ -150,7 +150,7 @@ static enum outcome check_secret(struct reading *r, enum option option, const ch
     struct address address;
 
     if (option == OPT_URL && address_parse(value, &address, NULL) == DONE) {
-        secret = *address.password;
+        secret = address_has_password(&address);
         address_wipe(&address);
     }
     if (secret && strcmp(path, CONFIG_OF_SYSTEM) == 0)
@@ -169,7 +169,8 @@ static enum outcome check_value(struct reading *r, enum option option, const cha
 
     for (const struct config_entry *entry = r->config->entries; entry; entry = entry->next)
         if (entry->option == option && entry->place == r->place && config_is_of(entry, r->profile))
-            return refuse(r, "'%s' is in line %u already: remove one of them", key, entry->line);
+            return refuse(r, "'%s' is in line %u already: remove one of them%s", key, entry->line,
+                          option == OPT_URL ? ", or write the URLs of a quorum on one line" : "");
     if (r->profile && option == OPT_PROFILE)
         return refuse(r, "a profile cannot choose a profile: write this above the sections");
     if (!length && option != OPT_PREFIX)

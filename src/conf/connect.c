@@ -36,11 +36,25 @@ static void change_member(const struct connect_options *common, const struct add
     *member = copy;
 }
 
+static bool is_same_file(const char *one, const char *other) {
+    return one && other ? strcmp(one, other) == 0 : one == other;
+}
+
+static bool has_same_tls(const struct connect_options *one, const struct connect_options *other) {
+    return one->insecure == other->insecure && is_same_file(one->cacert, other->cacert) &&
+           is_same_file(one->cert, other->cert) && is_same_file(one->key, other->key);
+}
+
 void connect_changed(const struct connect_options *connect) {
     struct connect_options *sentinel = connect->sentinel, copy = *connect;
 
-    for (unsigned i = 0; connect->quorum && i < connect->quorum->member_count; i++)
-        change_member(connect, &connect->quorum->members[i], &connect->members[i]);
+    for (unsigned i = 0; connect->quorum && i < connect->quorum->member_count; i++) {
+        struct connect_options *member = &connect->members[i];
+
+        change_member(connect, &connect->quorum->members[i], member);
+        while (!has_same_tls(member, &connect->members[member->tls_set]))
+            member->tls_set++;
+    }
     if (!sentinel)
         return;
     copy.user = sentinel->user;

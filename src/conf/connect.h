@@ -16,8 +16,9 @@ struct connect_options {
     void *renew_login_arg;
     const char *cacert, *cert, *key, *sni; /* TLS files and server name, as in redis-cli */
     bool insecure;                         /* TLS without any verification */
-    int64_t connect_timeout_ms;            /* for one connection, resolving the name included */
-    int64_t reply_timeout_ms;              /* for one reply */
+    unsigned tls_set; /* 0; in a quorum, the first member that has the same files and `insecure` */
+    int64_t connect_timeout_ms; /* for one connection, resolving the name included */
+    int64_t reply_timeout_ms;   /* for one reply */
     bool
         awaits_server; /* the user has set connect_timeout_ms: for that long, every request is tried
                           again while the server refuses it for the moment, or is not there */

@@ -99,14 +99,14 @@ static bool verify_again(const struct openssl *o, X509_STORE_CTX *chain) {
     return good;
 }
 
-int tls_verify(X509_STORE_CTX *chain, void *unused) {
-    const struct openssl *o = &tls_context()->ssl;
-    const char *bundle = tls_context()->bundle;
+int tls_verify(X509_STORE_CTX *chain, void *arg) {
+    const struct tls_context *context = arg;
+    const struct openssl *o = &context->ssl;
+    const char *bundle = context->bundle;
     SSL *session = o->X509_STORE_CTX_get_ex_data(chain, o->SSL_get_ex_data_X509_STORE_CTX_idx());
     struct tls *tls = o->SSL_get_ex_data(session, 0);
     bool good;
 
-    (void)unused;
     if (!choose_name(tls, chain)) {
         o->X509_STORE_CTX_set_error(chain, X509_V_ERR_OUT_OF_MEM);
         return 0;
@@ -125,7 +125,7 @@ int tls_verify(X509_STORE_CTX *chain, void *unused) {
 
 enum outcome tls_open(int fd, const struct address *address, const struct connect_options *connect,
                       struct tls **out, struct error *why) {
-    const struct openssl *o = &tls_context()->ssl;
+    const struct openssl *o = &tls_context(connect)->ssl;
     struct tls *tls = calloc(1, sizeof *tls);
     enum outcome outcome;
 
@@ -135,7 +135,7 @@ enum outcome tls_open(int fd, const struct address *address, const struct connec
     tls->address = address;
     tls->connect = connect;
     list_names(tls);
-    tls->session = o->SSL_new(tls_context()->loaded);
+    tls->session = o->SSL_new(tls_context(connect)->loaded);
     if (!tls->session || !ask_for_name(tls) || o->SSL_set_ex_data(tls->session, 0, tls) != 1 ||
         o->SSL_set_fd(tls->session, fd) != 1) {
         outcome = error_set(why, FAILED, EXIT_CONFIG,

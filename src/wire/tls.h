@@ -26,8 +26,8 @@ void tls_describe_library(char text[TLS_LIBRARY_BYTES]);
 
 /* ---- what all connections share ----
  *
- * A process has one store, so it loads OpenSSL and the files connect->cacert, ->cert and ->key once
- * for all its connections. A connection whose `connect` has no certificate shows none. */
+ * A process loads the files connect->cacert, ->cert and ->key once for all connections that have
+ * the same connect->tls_set. A connection whose `connect` has no certificate shows none. */
 
 /* If one of the files is a pipe, waits for its writer until `deadline_ms`, and loads them all. A
  * pipe can be read only once, so call this before a fork. tls_files_load() reports a failure. */

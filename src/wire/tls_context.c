@@ -12,10 +12,10 @@
 
 #include "wire/tls_internal.h"
 
-static struct tls_context shared;
+static struct tls_context contexts[ADDRESS_MEMBERS];
 
-const struct tls_context *tls_context(void) {
-    return &shared;
+const struct tls_context *tls_context(const struct connect_options *connect) {
+    return &contexts[connect->tls_set];
 }
 
 /* Refuses a key that has a passphrase: OpenSSL would ask for the passphrase on the terminal. */
@@ -140,7 +140,7 @@ static enum outcome trust(struct tls_context *context, SSL_CTX *made, struct err
     o->SSL_CTX_set_verify(made, insecure ? SSL_VERIFY_NONE : SSL_VERIFY_PEER, NULL);
     if (insecure)
         return DONE;
-    o->SSL_CTX_set_cert_verify_callback(made, tls_verify, NULL);
+    o->SSL_CTX_set_cert_verify_callback(made, tls_verify, context);
     if (!cacert->path)
         return trust_system(context, made, why);
     if (o->SSL_CTX_load_verify_locations(made, tls_file_name(cacert), NULL) != 1)
@@ -294,42 +294,45 @@ static enum outcome read_pipes(struct tls_file files[TLS_FILES], struct loop *lo
 static enum outcome read_files(const struct connect_options *connect,
                                const struct stat stamps[TLS_FILES], struct loop *loop,
                                int64_t deadline_ms, struct error *why) {
+    struct tls_context *context = &contexts[connect->tls_set];
     bool done;
 
-    shared.connect = connect;
-    tls_file_init(&shared.files[CACERT], "CA certificate");
-    tls_file_init(&shared.files[CERT], "certificate");
-    tls_file_init(&shared.files[KEY], "key");
-    done = (shared.loaded || openssl_load(&shared.ssl, why) == DONE) &&
-           open_files(&shared, why) == DONE &&
-           read_pipes(shared.files, loop, deadline_ms, why) == DONE && load(&shared, why) == DONE;
+    context->connect = connect;
+    tls_file_init(&context->files[CACERT], "CA certificate");
+    tls_file_init(&context->files[CERT], "certificate");
+    tls_file_init(&context->files[KEY], "key");
+    done = (context->loaded || openssl_load(&context->ssl, why) == DONE) &&
+           open_files(context, why) == DONE &&
+           read_pipes(context->files, loop, deadline_ms, why) == DONE && load(context, why) == DONE;
     for (size_t i = 0; i < TLS_FILES; i++)
-        tls_file_close(&shared.files[i]);
+        tls_file_close(&context->files[i]);
     if (done)
-        memcpy(shared.stamps, stamps, sizeof shared.stamps);
+        memcpy(context->stamps, stamps, sizeof context->stamps);
     return done ? DONE : FAILED;
 }
 
 void tls_files_await(const struct connect_options *connect, struct loop *loop,
                      int64_t deadline_ms) {
+    struct tls_context *context = &contexts[connect->tls_set];
     struct stat stamps[TLS_FILES];
 
-    if (take_stamps(connect, stamps))
-        read_files(connect, stamps, loop, deadline_ms, &shared.of_pipe);
+    if (!context->connect && take_stamps(connect, stamps))
+        read_files(connect, stamps, loop, deadline_ms, &context->of_pipe);
 }
 
 enum outcome tls_files_load(const struct connect_options *connect, struct error *why) {
+    const struct tls_context *context = tls_context(connect);
     struct stat stamps[TLS_FILES];
     struct error fault;
 
-    if (*shared.of_pipe.text) {
-        *why = shared.of_pipe;
+    if (*context->of_pipe.text) {
+        *why = context->of_pipe;
         return FAILED;
     }
     take_stamps(connect, stamps);
-    if (!shared.loaded)
+    if (!context->loaded)
         return read_files(connect, stamps, NULL, 0, why);
-    if (are_same(shared.stamps, stamps) || (shared.has_certificate && !connect->cert))
+    if (are_same(context->stamps, stamps) || (context->has_certificate && !connect->cert))
         return DONE;
     if (read_files(connect, stamps, NULL, 0, &fault) != DONE)
         connect_log(connect, "%s: using what was read before", fault.text);

@@ -25,13 +25,12 @@ struct tls_context {
     struct error of_pipe; /* why tls_files_await() failed; else without a text */
 };
 
-/* Returns the one context of this process. */
-const struct tls_context *tls_context(void);
+/* Returns the context for the connections of `connect`. */
+const struct tls_context *tls_context(const struct connect_options *connect);
 
 /* An SSL_CTX_set_cert_verify_callback(): verifies the server's certificate. Returns 1 if it is
- * good.
- */
-int tls_verify(X509_STORE_CTX *chain, void *unused);
+ * good. `arg` is the context. */
+int tls_verify(X509_STORE_CTX *chain, void *arg);
 
 /* A connection whose TLS handshake failed. */
 struct tls_refusal {

@@ -52,8 +52,12 @@ struct settings {
 
 /* Returns true if the URL has the value itself. */
 static bool is_in_url(const struct settings *s, enum option option) {
-    return (option == OPT_USER && *s->address.user) ||
-           (option == OPT_PASSWORD && *s->address.password);
+    bool has_user = *s->address.user;
+
+    for (unsigned i = 0; i < s->address.member_count; i++)
+        has_user = has_user || *s->address.members[i].user;
+    return (option == OPT_USER && has_user) ||
+           (option == OPT_PASSWORD && address_has_password(&s->address));
 }
 
 /* Checks the values that count. */

@@ -68,7 +68,8 @@ static enum outcome open_store(struct doctor *d, struct error *why) {
     snprintf(d->name, sizeof d->name, "vlock-doctor-%.*s", DIGITS, id);
     if ((size_t)snprintf(d->key, sizeof d->key, "%s%s", d->ctx.prefix, d->name) >= sizeof d->key)
         return error_set(why, FAILED, EXIT_CONFIG, "the prefix is too long");
-    d->lock = store_lock_new(d->ctx.store, d->key, NULL);
+    d->store = d->ctx.store;
+    d->lock = store_lock_new(d->store, d->key, NULL);
     return d->lock ? DONE : error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
 }
 
@@ -78,11 +79,12 @@ static void tidy_up(struct doctor *d) {
     const char *del[] = {"DEL", d->key, names[0], names[1], names[2], NULL};
     struct error why;
 
-    store_traces(d->lock, NULL, names);
     if (d->home.talk && talk_has_connected(d->home.talk)) {
+        store_traces(d->lock, NULL, names);
         talk_ask(d->home.talk, del, doctor_tidy_by_ms(d), &answer, &why);
         free(answer);
-    } else if (d->ctx.address.kind == ADDRESS_LOCAL) {
+    } else if (d->url->kind == ADDRESS_LOCAL) {
+        store_traces(d->lock, NULL, names);
         unlink(names[0]);
     }
 }
@@ -154,6 +156,41 @@ static void check_remote(struct doctor *d) {
         doctor_check_stale(d);
 }
 
+/* Makes the checks, and tidies up after them. No signal stops the tidying. */
+static void check_and_tidy(struct doctor *d, void (*check)(struct doctor *d)) {
+    struct error why;
+
+    check(d);
+    loop_wait(&d->ctx.loop, NULL, 0, 0); /* reads a signal that came when there was no time left */
+    loop_take_signals(&d->ctx.loop, NULL, NULL, &why);
+    tidy_up(d);
+    loop_take_signals(&d->ctx.loop, interrupt_on_signal, &d->interrupt, &why);
+}
+
+static void check_member(struct doctor *d) {
+    d->member->answers = doctor_reach(d);
+    if (d->member->answers)
+        check_home(d);
+}
+
+/* Each member has the time of a whole store, so that a silent one takes none from the others. */
+static void check_members(struct doctor *d) {
+    struct error why;
+
+    for (unsigned i = 0; i < d->ctx.address.member_count && !d->interrupt.signo; i++) {
+        d->deadline_ms = clock_after(clock_now_ms(), MOST_MS);
+        if (doctor_enter_member(d, i, &why) == DONE)
+            check_and_tidy(d, check_member);
+        else
+            doctor_miss_server(d, "reach", &why);
+        doctor_leave_member(d);
+    }
+    d->about = NULL;
+    d->deadline_ms = clock_after(clock_now_ms(), MOST_MS);
+    if (doctor_check_quorum(d))
+        doctor_check_stale(d);
+}
+
 static void examine(struct doctor *d, struct options *options, struct config *config,
                     const struct child_found *found) {
     struct error why;
@@ -177,13 +214,10 @@ static void examine(struct doctor *d, struct options *options, struct config *co
         doctor_fail(d, "kernel", &why);
         return;
     }
-    if (d->ctx.address.kind != ADDRESS_LOCAL)
-        check_remote(d);
-    else
-        check_local(d);
-    loop_wait(&d->ctx.loop, NULL, 0, 0); /* reads a signal that came when there was no time left */
-    loop_take_signals(&d->ctx.loop, NULL, NULL, &why); /* no signal stops the tidying */
-    tidy_up(d);
+    if (d->url->kind != ADDRESS_QUORUM)
+        check_and_tidy(d, d->url->kind == ADDRESS_LOCAL ? check_local : check_remote);
+    else if (await_server(d))
+        check_members(d);
 }
 
 /* ---- the report ---- */
@@ -197,7 +231,15 @@ static unsigned count(const struct doctor *d, enum result result) {
 }
 
 /* Where a check is made. */
-enum scope { AT_DIRECTORY = 1, AT_STORE = 2, AT_PRIMARY = 4, AT_SENTINELS = 8, AT_CLUSTER = 16 };
+enum scope {
+    AT_DIRECTORY = 1,
+    AT_STORE = 2,
+    AT_PRIMARY = 4,
+    AT_SENTINELS = 8,
+    AT_CLUSTER = 16,
+    AT_QUORUM = 32,
+    AT_MEMBER = 64
+};
 
 enum { AT_SERVERS = AT_STORE | AT_PRIMARY, AT_ANY = AT_DIRECTORY | AT_STORE };
 
@@ -205,13 +247,17 @@ enum { AT_SERVERS = AT_STORE | AT_PRIMARY, AT_ANY = AT_DIRECTORY | AT_STORE };
 static const struct {
     char name[12];
     unsigned scope;
-} due[] = {{"config", AT_ANY},      {"directory", AT_DIRECTORY}, {"sentinel", AT_SENTINELS},
-           {"cluster", AT_CLUSTER}, {"reach", AT_STORE},         {"server", AT_SERVERS},
-           {"role", AT_SERVERS},    {"acl", AT_SERVERS},         {"push", AT_STORE},
-           {"lock", AT_ANY},        {"round trip", AT_ANY},      {"eviction", AT_SERVERS},
-           {"memory", AT_SERVERS},  {"persistence", AT_SERVERS}, {"replicas", AT_SERVERS},
-           {"clients", AT_SERVERS}, {"idle", AT_SERVERS},        {"clock", AT_SERVERS},
-           {"stale", AT_ANY},       {"formats", AT_ANY}};
+} due[] = {{"config", AT_ANY},           {"directory", AT_DIRECTORY},
+           {"sentinel", AT_SENTINELS},   {"cluster", AT_CLUSTER},
+           {"quorum", AT_QUORUM},        {"reach", AT_STORE},
+           {"server", AT_SERVERS},       {"role", AT_SERVERS},
+           {"acl", AT_SERVERS},          {"push", AT_STORE | AT_MEMBER},
+           {"lock", AT_ANY | AT_MEMBER}, {"round trip", AT_ANY | AT_MEMBER},
+           {"eviction", AT_SERVERS},     {"memory", AT_SERVERS},
+           {"persistence", AT_SERVERS},  {"replicas", AT_SERVERS},
+           {"clients", AT_SERVERS},      {"idle", AT_SERVERS},
+           {"clock", AT_SERVERS},        {"stale", AT_ANY},
+           {"formats", AT_ANY}};
 
 enum { DUE = sizeof due / sizeof *due, MOST_CHECKS = 2 * DUE };
 
@@ -233,14 +279,16 @@ static bool is_due(const struct doctor *d, unsigned scope) {
     const struct address *url = &d->ctx.address;
 
     if (!*url->shown)
-        return scope == AT_ANY;
+        return (scope & AT_ANY) == AT_ANY;
     if (url->kind == ADDRESS_LOCAL)
         return scope & AT_DIRECTORY;
     return scope & AT_STORE || (scope & AT_SENTINELS && url->topology == ADDRESS_SENTINEL) ||
+           (scope & AT_QUORUM && url->kind == ADDRESS_QUORUM) ||
            (scope & AT_CLUSTER && (d->is_cluster || url->topology == ADDRESS_CLUSTER));
 }
 
 static struct unchecked find_unchecked(const struct doctor *d) {
+    unsigned of_each = AT_PRIMARY | (d->url->kind == ADDRESS_QUORUM ? AT_MEMBER : 0);
     struct unchecked all = {.count = 0};
 
     for (unsigned i = 0; i < d->count; i++)
@@ -251,7 +299,7 @@ static struct unchecked find_unchecked(const struct doctor *d) {
 
         for (unsigned j = 0; missing && j < d->count; j++)
             missing = strcmp(d->findings[j].check, due[i].name) != 0;
-        if (missing || (due[i].scope & AT_PRIMARY && d->missed_server))
+        if (missing || (due[i].scope & of_each && d->missed_server))
             add_unchecked(&all, due[i].name);
     }
     return all;
@@ -272,10 +320,11 @@ static void put_line(FILE *to, const char *before, const char *text) {
     fprintf(to, "%s%s\n", before, safe);
 }
 
-/* Without -v what is well is left out, except two things and what has a remedy. */
+/* Without -v what is well is left out, except three things and what has a remedy. */
 static bool is_shown(const struct doctor *d, const struct finding *f) {
     return f->result != RESULT_OK || *f->remedy || d->ctx.options->verbose ||
-           strcmp(f->check, "server") == 0 || strcmp(f->check, "round trip") == 0;
+           strcmp(f->check, "server") == 0 || strcmp(f->check, "quorum") == 0 ||
+           strcmp(f->check, "round trip") == 0;
 }
 
 static bool is_alike(const struct finding *a, const struct finding *b) {
@@ -366,6 +415,8 @@ int cmd_doctor(const struct options *options, const struct child_found *found) {
     struct print print;
     int status;
 
+    doctor.url = &doctor.ctx.address;
+    doctor.connect = &doctor.ctx.connect;
     doctor.server = &doctor.home;
     doctor.findings = doctor.few;
     doctor.room = FEW_FINDINGS;

@@ -146,7 +146,7 @@ static void check_state(struct doctor *d) {
 bool doctor_reach_node(struct doctor *d, const struct endpoint *node) {
     enum address_trust trust = TRUST_URL;
     struct error why;
-    enum outcome outcome = cluster_may_follow(&d->ctx.address, &d->ctx.connect, node, &trust, &why);
+    enum outcome outcome = cluster_may_follow(d->url, d->connect, node, &trust, &why);
 
     doctor_turn_to(d, node, trust);
     return outcome == DONE ? doctor_reach_server(d) : doctor_miss_server(d, "reach", &why);
@@ -157,7 +157,7 @@ static bool is_alone(const struct doctor *d, const struct endpoint *home) {
     enum address_trust trust;
 
     return !d->other_count && talk_role(d->home.talk) == ROLE_PRIMARY &&
-           cluster_may_follow(&d->ctx.address, &d->ctx.connect, home, &trust, NULL) != DONE;
+           cluster_may_follow(d->url, d->connect, home, &trust, NULL) != DONE;
 }
 
 bool doctor_check_cluster(struct doctor *d) {

@@ -52,7 +52,7 @@ static enum outcome run(struct doctor *d, const char *script, unsigned *number,
     struct error why;
     enum outcome outcome;
 
-    snprintf(database, sizeof database, "%u", d->ctx.address.db);
+    snprintf(database, sizeof database, "%u", d->url->db);
     outcome = talk_ask(d->home.talk, words, d->deadline_ms, &answer, &why);
     *number = outcome == DONE ? (unsigned)strtoul(answer, NULL, 10) : 0;
     *leave = talk_leave(outcome, answer);

@@ -14,6 +14,7 @@
  *     reach.c         which servers keep the locks, and whether they answer
  *     sentinels.c     the Sentinels, and the primary that they name
  *     cluster.c       the state of a cluster, and its primaries
+ *     quorum.c        the members of a quorum, each of which is examined as a store of its own
  *     server.c        what a server says of itself
  *     permissions.c   what its user may do
  *     dialect.c       what it lets a script do
@@ -29,6 +30,8 @@
 #include "cli/interrupt.h"
 #include "cli/view/survey.h"
 
+#define STANDS_ALONE "name a server that stands alone as this member"
+
 enum result { RESULT_OK, RESULT_SKIP, RESULT_WARN, RESULT_FAIL };
 
 struct finding {
@@ -37,7 +40,7 @@ struct finding {
     enum exit_status status;          /* RESULT_FAIL */
     bool late;                        /* RESULT_WARN: there was no time for the check */
     const char *reason;               /* why that matters; NULL: `found` says it */
-    char server[ENDPOINT_TEXT_BYTES]; /* the primary that it is about; empty: the whole store */
+    char server[ENDPOINT_TEXT_BYTES]; /* the primary or member; empty: the whole store */
     char found[1024], remedy[1024];
 };
 
@@ -49,6 +52,13 @@ struct examined {
     char *info;                     /* its answer to INFO, or NULL */
     const char *info_refusal;       /* why a field of that is missing: "is not permitted" */
     unsigned refused;               /* the features that permissions.c has found wanting */
+};
+
+/* What is kept of a member of a quorum. */
+struct member {
+    char name[ENDPOINT_TEXT_BYTES]; /* HOST:PORT, or the path of its socket */
+    char run_id[64];                /* empty: not known */
+    bool answers;
 };
 
 /* What vlock can do without. */
@@ -67,13 +77,18 @@ enum {
 
 struct doctor {
     struct context ctx;
+    const struct address *url; /* the store under examination: that of `ctx`, or `member` */
+    const struct connect_options *connect;
+    struct store *store;
+    struct member *member; /* one of `members`, or NULL */
+    struct member members[ADDRESS_MEMBERS];
     struct interrupt interrupt; /* the signal that has stopped doctor */
     int64_t deadline_ms;        /* no check goes on after that (CLOCK_BOOTTIME) */
     struct examined home;       /* the server that has doctor's own lock; local: without `talk` */
     struct examined *server;    /* the one under examination: `home`, or another primary */
     const char *about;          /* for `server` of the findings that are added now, or NULL */
     bool is_cluster;            /* by its URL, or by the greeting of its server */
-    bool missed_server;         /* a primary was not examined */
+    bool missed_server;         /* a primary or a member was not examined */
     struct endpoint *others;    /* the primaries of a cluster beside `home` */
     unsigned other_count;
     char name[40]; /* of the lock that is tried, and its key */
@@ -144,6 +159,14 @@ bool doctor_check_cluster(struct doctor *d);
 /* Turns to that primary of the cluster and reaches it. Returns false, with a finding, if vlock may
  * not follow it or it does not answer. */
 bool doctor_reach_node(struct doctor *d, const struct endpoint *node);
+
+/* Makes a member of the quorum the store under examination, and sets d->lock. Whatever it returns,
+ * call doctor_leave_member() next. */
+enum outcome doctor_enter_member(struct doctor *d, unsigned index, struct error *why);
+void doctor_leave_member(struct doctor *d);
+
+/* Judges the quorum, after its members. Returns true if it can grant locks. */
+bool doctor_check_quorum(struct doctor *d);
 
 void doctor_check_server(struct doctor *d);
 

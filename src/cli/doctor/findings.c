@@ -36,7 +36,10 @@ struct finding *doctor_note(struct doctor *d, const char *check, enum result res
     va_list args;
 
     *finding = (struct finding){.check = check, .result = result};
-    snprintf(finding->server, sizeof finding->server, "%s", d->about ? d->about : "");
+    snprintf(finding->server, sizeof finding->server, "%s",
+             d->member  ? d->member->name
+             : d->about ? d->about
+                        : "");
     va_start(args, format);
     vsnprintf(finding->found, sizeof finding->found, format, args);
     va_end(args);
@@ -45,7 +48,7 @@ struct finding *doctor_note(struct doctor *d, const char *check, enum result res
 
 const char *doctor_remedy(const struct doctor *d, const char *check, const struct error *why) {
     if (why->cause == CAUSE_FEW_REPLICAS) /* the advice is "retry", and the trial has */
-        return d->ctx.connect.min_replicas
+        return d->connect->min_replicas
                    ? "connect its replicas again, or lower --min-replicas or min-replicas-to-write"
                    : "connect its replicas again, or lower min-replicas-to-write";
     if (why->cause == CAUSE_REPLICA)
@@ -59,11 +62,11 @@ const char *doctor_remedy(const struct doctor *d, const char *check, const struc
         return "correct that setting: see vlock.conf(5)";
     if (strcmp(check, "kernel") == 0 || why->status == EXIT_SYSTEM)
         return "check the limits of this process, and what its container allows and mounts";
-    if (why->cause == CAUSE_CERTIFICATE && d->ctx.address.topology == ADDRESS_SENTINEL)
+    if (why->cause == CAUSE_CERTIFICATE && d->url->topology == ADDRESS_SENTINEL)
         return "check --cacert; set replica-announce-ip to a name in the certificate, or use --sni";
     if (strcmp(check, "tls") == 0)
         return "check --cacert, --cert and --key, and that the port speaks TLS";
-    if (d->ctx.address.kind == ADDRESS_LOCAL)
+    if (d->url->kind == ADDRESS_LOCAL)
         return "mend the directory, or name another one: -u local:/DIR";
     if (why->status == EXIT_UNREACHABLE)
         return "check the URL, the network, and that the server runs and is not overloaded";
@@ -84,7 +87,8 @@ void doctor_retract(struct doctor *d, const char *check) {
     unsigned kept = 0;
 
     for (unsigned i = 0; i < d->count; i++)
-        if (d->findings[i].result != RESULT_OK || strcmp(d->findings[i].check, check) != 0)
+        if (d->findings[i].result != RESULT_OK || strcmp(d->findings[i].check, check) != 0 ||
+            (d->member && strcmp(d->findings[i].server, d->member->name) != 0))
             d->findings[kept++] = d->findings[i];
     d->count = kept;
 }

@@ -264,7 +264,7 @@ static void advise_rule(const struct doctor *d, const struct tries *t, const cha
 }
 
 static void say_forbidden(struct doctor *d, const struct tries *t) {
-    const char *user = d->ctx.connect.user ? d->ctx.connect.user : "default";
+    const char *user = d->connect->user ? d->connect->user : "default";
     enum loss loss = t->forbidden.loss;
     struct finding *f;
 
@@ -319,19 +319,19 @@ static void name_all(struct doctor *d, struct tries *t) {
 
     store_traces(d->lock, NULL, t->names);
     snprintf(key, sizeof key, "%.*s}", (int)strlen(d->key) - 1, d->key);
-    odd = store_lock_new(d->ctx.store, key, NULL);
+    odd = store_lock_new(d->store, key, NULL);
     store_traces(odd ? odd : d->lock, NULL, t->odd);
     store_lock_free(odd);
-    snprintf(t->come, sizeof t->come, "vlock:come:%u", d->ctx.address.db);
-    snprintf(t->db, sizeof t->db, "%u", d->ctx.address.db);
+    snprintf(t->come, sizeof t->come, "vlock:come:%u", d->url->db);
+    snprintf(t->db, sizeof t->db, "%u", d->url->db);
 }
 
 static bool applies(const struct doctor *d, const struct tries *t, const struct need *need) {
-    return !(need->ways & NOT_IN_0 && !d->ctx.address.db) &&
+    return !(need->ways & NOT_IN_0 && !d->url->db) &&
            !(need->ways & PUSHED && !talk_is_pushed_to(d->server->talk)) &&
            !(need->ways & SHARDED && t->unsharded) &&
            !(need->ways & (d->is_cluster ? UNCLUSTERED : CLUSTERED)) &&
-           !(need->ways & ACKNOWLEDGED && !d->ctx.connect.min_replicas) &&
+           !(need->ways & ACKNOWLEDGED && !d->connect->min_replicas) &&
            !(need->ways & TIMELESS && !(d->server->refused & FEATURE_TIME));
 }
 

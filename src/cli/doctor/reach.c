@@ -29,10 +29,10 @@ void doctor_turn_to(struct doctor *d, const struct endpoint *endpoint, enum addr
     doctor_leave(server);
     *server->name = '\0';
     if (endpoint) {
-        address_of_server(&d->ctx.address, endpoint, trust, &server->address);
+        address_of_server(d->url, endpoint, trust, &server->address);
         address_write_endpoint(endpoint, server->name);
     } else {
-        server->address = d->ctx.address;
+        server->address = *d->url;
         memset(server->address.password, 0, sizeof server->address.password);
     }
     d->about = server->name;
@@ -47,7 +47,7 @@ static enum outcome ping(struct doctor *d, int tries, struct error *why) {
     char *answer;
 
     if (!server->talk)
-        server->talk = talk_new(&server->address, &d->ctx.connect, &d->ctx.loop);
+        server->talk = talk_new(&server->address, d->connect, &d->ctx.loop);
     if (!server->talk)
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
     do {
@@ -71,10 +71,9 @@ static bool fail(struct doctor *d, const struct error *why) {
                                                        : "reach";
 
     if (!d->server->talk || !talk_has_connected(d->server->talk))
-        check =
-            d->ctx.address.tls && why->status != EXIT_UNREACHABLE && why->cause != CAUSE_TOPOLOGY
-                ? "tls"
-                : "reach";
+        check = d->url->tls && why->status != EXIT_UNREACHABLE && why->cause != CAUSE_TOPOLOGY
+                    ? "tls"
+                    : "reach";
     return doctor_miss_server(d, check, why);
 }
 
@@ -93,7 +92,7 @@ bool doctor_reach_server(struct doctor *d) {
 
 /* Reaches the first host of a +cluster URL that answers. */
 static enum outcome reach_seed(struct doctor *d, struct error *why) {
-    const struct address *url = &d->ctx.address;
+    const struct address *url = d->url;
 
     for (unsigned i = 0;; i++) {
         doctor_turn_to(d, &url->hosts[i], TRUST_SERVER_OR_URL);
@@ -110,12 +109,19 @@ static enum outcome reach_seed(struct doctor *d, struct error *why) {
 /* Returns true, with a finding, if the URL is for another kind of server. The store's own refusal
  * names the right URL. */
 static bool is_wrong_url(struct doctor *d) {
-    const struct address *url = &d->ctx.address;
+    const struct address *url = d->url;
     const struct request peek = {.kind = ASK_PEEK};
     enum server_mode mode = talk_mode(d->server->talk);
     struct answer answer;
     struct error why;
 
+    if (mode == MODE_CLUSTER && d->member) {
+        struct finding *f = doctor_note(d, "role", RESULT_FAIL, "the server is part of a cluster");
+
+        f->status = EXIT_CONFIG;
+        doctor_advise(f, "its keys may be on another node", STANDS_ALONE);
+        return true;
+    }
     if (mode != MODE_SENTINEL && !(mode == MODE_STANDALONE && url->topology == ADDRESS_CLUSTER) &&
         !(mode == MODE_CLUSTER && url->db))
         return false;
@@ -137,7 +143,7 @@ static void name_bell(struct doctor *d) {
 }
 
 bool doctor_reach(struct doctor *d) {
-    enum address_topology topology = d->ctx.address.topology;
+    enum address_topology topology = d->url->topology;
     struct endpoint home;
     struct error why;
 

@@ -17,7 +17,7 @@ enum { ENOUGH_SENTINELS = 3 }; /* fewer cannot replace a primary once one of the
 static bool has_heard_all(const struct doctor *d, const struct sentinel *finder) {
     const struct error *why;
 
-    for (unsigned i = 0; i < d->ctx.address.host_count; i++)
+    for (unsigned i = 0; i < d->url->host_count; i++)
         if (sentinel_report(finder, i, &why)->state == SENTINEL_ASKED)
             return false;
     return true;
@@ -48,7 +48,7 @@ static enum outcome ask_all(struct doctor *d, struct sentinel *finder, struct en
 
 static void advise(const struct doctor *d, struct finding *f, const char *reason,
                    const struct error *why) {
-    const char *user = d->ctx.connect.sentinel->user;
+    const char *user = d->connect->sentinel->user;
 
     if (why->cause == CAUSE_ACL)
         doctor_advise(f, reason, "ACL SETUSER %s +sentinel|master +subscribe &+switch-master",
@@ -74,7 +74,7 @@ static void check_one(struct doctor *d, const struct sentinel *finder, unsigned 
     char name[ENDPOINT_TEXT_BYTES], primary[ENDPOINT_TEXT_BYTES];
     struct error late;
 
-    address_write_endpoint(&d->ctx.address.hosts[index], name);
+    address_write_endpoint(&d->url->hosts[index], name);
     address_write_endpoint(&report->primary, primary);
     if (report->state == SENTINEL_ASKED) {
         error_set(&late, FAILED, EXIT_UNREACHABLE, "the Sentinel %s did not answer in time", name);
@@ -98,7 +98,7 @@ static void check_one(struct doctor *d, const struct sentinel *finder, unsigned 
 
 /* `known`: the most Sentinels that one of them knows. */
 static void check_number(struct doctor *d, unsigned known) {
-    unsigned listed = d->ctx.address.host_count;
+    unsigned listed = d->url->host_count;
 
     if (listed < known && listed < ADDRESS_HOSTS)
         doctor_advise(
@@ -147,13 +147,13 @@ static void check_ttl(struct doctor *d, int64_t down_after_ms) {
 
 /* For a Sentinel on another host, which has answered. */
 static void check_login(struct doctor *d) {
-    const struct connect_options *login = d->ctx.connect.sentinel;
+    const struct connect_options *login = d->connect->sentinel;
 
     if (!hello_logs_in(login) && !login->cert)
         doctor_advise(doctor_note(d, "open", RESULT_WARN, "a Sentinel answers without a login"),
                       "whoever may configure it can send clients and their password elsewhere",
                       "set a password on the Sentinels, and use --sentinel-password-file");
-    else if (login->password && !d->ctx.address.tls)
+    else if (login->password && !d->url->tls)
         doctor_advise(doctor_note(d, "plaintext", RESULT_WARN,
                                   "the Sentinels' password is sent to another host without TLS"),
                       "anyone on the network path can read it", "use valkeys+sentinel://");
@@ -164,7 +164,7 @@ static void check_together(struct doctor *d, const struct sentinel *finder) {
     unsigned known = 0;
     bool remote = false;
 
-    for (unsigned i = 0; i < d->ctx.address.host_count; i++) {
+    for (unsigned i = 0; i < d->url->host_count; i++) {
         const struct error *why;
         const struct sentinel_report *report = sentinel_report(finder, i, &why);
 
@@ -173,7 +173,7 @@ static void check_together(struct doctor *d, const struct sentinel *finder) {
         known = report->sentinels > known ? report->sentinels : known;
         if (report->down_after_ms > down_after_ms)
             down_after_ms = report->down_after_ms;
-        remote = remote || !doctor_is_loopback(d->ctx.address.hosts[i].host);
+        remote = remote || !doctor_is_loopback(d->url->hosts[i].host);
     }
     if (known) {
         check_number(d, known);
@@ -184,7 +184,7 @@ static void check_together(struct doctor *d, const struct sentinel *finder) {
 }
 
 bool doctor_check_sentinels(struct doctor *d, struct endpoint *primary) {
-    struct sentinel *finder = sentinel_new(&d->ctx.address, &d->ctx.connect);
+    struct sentinel *finder = sentinel_new(d->url, d->connect);
     struct sentinel_report chosen = {.state = SENTINEL_ANSWERED};
     struct error why;
     enum outcome outcome = finder ? ask_all(d, finder, &chosen.primary, &why)
@@ -194,7 +194,7 @@ bool doctor_check_sentinels(struct doctor *d, struct endpoint *primary) {
         *primary = chosen.primary;
     else
         advise(d, doctor_fail(d, CHECK, &why), NULL, &why);
-    for (unsigned i = 0; finder && i < d->ctx.address.host_count; i++)
+    for (unsigned i = 0; finder && i < d->url->host_count; i++)
         check_one(d, finder, i, outcome == DONE ? &chosen : NULL);
     if (finder)
         check_together(d, finder);

@@ -112,6 +112,8 @@ static void read_info(struct doctor *d) {
         free(server->info);
         server->info = NULL;
     }
+    if (d->member)
+        field(d, "run_id", d->member->run_id, sizeof d->member->run_id);
 }
 
 /* Finds out whether a client without a login may delete a lock: doctor's own, which is free. */
@@ -137,11 +139,11 @@ static enum talk_leave try_without_login(struct doctor *d) {
 }
 
 static void check_login(struct doctor *d) {
-    const struct connect_options *connect = &d->ctx.connect;
+    const struct connect_options *connect = d->connect;
     enum talk_leave leave;
     struct finding *f;
 
-    if (d->ctx.address.kind == ADDRESS_UNIX || doctor_is_loopback(d->server->address.host))
+    if (d->url->kind == ADDRESS_UNIX || doctor_is_loopback(d->server->address.host))
         return;
     leave = try_without_login(d);
     if (leave == TALK_PERMITTED) {
@@ -154,7 +156,7 @@ static void check_login(struct doctor *d) {
         f = doctor_note(d, "open", RESULT_SKIP, "a client without a login got no clear answer");
         doctor_advise(f, NULL, "make sure that the server asks for a password");
     }
-    if (connect->password && !d->ctx.address.tls) {
+    if (connect->password && !d->url->tls) {
         f = doctor_note(d, "plaintext", RESULT_WARN,
                         "the password is sent to another host without TLS");
         doctor_advise(f, "anyone on the network path can read it", "use valkeys://");
@@ -165,9 +167,9 @@ static void check_certificate(struct doctor *d) {
     int days = talk_certificate_days(d->server->talk);
     struct finding *f;
 
-    if (!d->ctx.address.tls)
+    if (!d->url->tls)
         return;
-    if (d->ctx.connect.insecure) {
+    if (d->connect->insecure) {
         f = doctor_note(d, "tls", RESULT_WARN, "the server is not verified (--insecure)");
         doctor_advise(f, "another server could take its place", "name its CA with --cacert");
     } else if (days < 0) {
@@ -240,15 +242,17 @@ static void check_version(struct doctor *d, enum server_role role) {
 static void advise_primary(const struct doctor *d, struct finding *f) {
     char host[256], port[8], db[16] = "";
 
-    if (d->ctx.address.db)
-        snprintf(db, sizeof db, "/%u", d->ctx.address.db);
-    if (*d->server->name)
+    if (d->url->db)
+        snprintf(db, sizeof db, "/%u", d->url->db);
+    if (d->member)
+        doctor_advise(f, "locks are on its primary", STANDS_ALONE);
+    else if (*d->server->name)
         doctor_advise(f, "it is still named as a primary",
                       "vlock doctor again, once the failover is over");
     else if (field(d, "master_host", host, sizeof host) &&
              field(d, "master_port", port, sizeof port))
         doctor_advise(f, "locks are on its primary", "-u valkey%s://%s%s%s:%s%s",
-                      d->ctx.address.tls ? "s" : "", strchr(host, ':') ? "[" : "", host,
+                      d->url->tls ? "s" : "", strchr(host, ':') ? "[" : "", host,
                       strchr(host, ':') ? "]" : "", port, db);
     else
         doctor_advise(f, "locks are on its primary", "name the primary: -u URL");
@@ -267,7 +271,7 @@ static void check_role(struct doctor *d, enum server_role role) {
         f = doctor_note(d, "role", RESULT_FAIL, "the server is part of a cluster");
         f->status = EXIT_CONFIG;
         doctor_advise(f, "its greeting does not say so, and its keys may move to another node",
-                      "use a URL that begins with valkey+cluster://");
+                      d->member ? STANDS_ALONE : "use a URL that begins with valkey+cluster://");
     } else if (role == ROLE_UNKNOWN) {
         skip_field(d, "role", "the role");
     } else if (role == ROLE_PRIMARY && cluster < 0 && talk_mode(d->server->talk) == MODE_UNKNOWN) {
@@ -322,11 +326,20 @@ static void check_memory(struct doctor *d) {
     }
 }
 
+#define VOTES_TWICE "a member that forgets a lock in a restart may give it to a second holder"
+#define STAY_DOWN   ", or keep the member down for the longest TTL after a crash"
+
 static void check_fsync(struct doctor *d) {
     struct told flush = setting(d, NULL, "appendfsync"), pauses;
     bool always = strcmp(flush.value, "always") == 0;
     struct finding *f;
 
+    if (d->member && !always && *flush.value) {
+        f = doctor_note(d, "persistence", RESULT_WARN, "appendonly, appendfsync is %s",
+                        flush.value);
+        doctor_advise(f, VOTES_TWICE, "CONFIG SET appendfsync always" STAY_DOWN);
+        return;
+    }
     if (strcmp(flush.value, "no") == 0) {
         f = doctor_note(d, "persistence", RESULT_WARN, "appendonly, appendfsync is no");
         doctor_advise(f, "after a crash of its host all that the kernel had not written is lost",
@@ -366,15 +379,17 @@ static void check_persistence(struct doctor *d) {
                     : *save.value ? "only snapshots"
                                   : "nothing");
     doctor_advise(f,
-                  save.refusal || *save.value
+                  d->member ? VOTES_TWICE
+                  : save.refusal || *save.value
                       ? "after a crash recent locks are free, although they are held"
                       : "after a restart all locks are free, although they are held",
-                  "configure 'appendonly yes' and 'appendfsync always'");
+                  "configure 'appendonly yes' and 'appendfsync always'%s",
+                  d->member ? STAY_DOWN : "");
 }
 
 /* Compares --min-replicas with the `count` replicas that are connected. */
 static void check_acknowledgements(struct doctor *d, long long count) {
-    unsigned wanted = d->ctx.connect.min_replicas;
+    unsigned wanted = d->connect->min_replicas;
     struct finding *f;
 
     if (wanted == count) {
@@ -403,11 +418,19 @@ static void check_replicas(struct doctor *d) {
         skip_field(d, "replicas", "the number of replicas");
         return;
     }
-    if (d->ctx.connect.min_replicas) {
+    if (d->member && count > 0) {
+        f = doctor_note(d, "replicas", RESULT_WARN, "the member has %lld replica%s", count,
+                        count == 1 ? "" : "s");
+        doctor_advise(
+            f, "a replica that takes its place may lack a lock, and give it to a second holder",
+            "let no failover replace a member: the quorum does without it");
+        return;
+    }
+    if (d->connect->min_replicas) {
         check_acknowledgements(d, count);
         return;
     }
-    if (count == 0 && d->ctx.address.topology == ADDRESS_SENTINEL) {
+    if (count == 0 && d->url->topology == ADDRESS_SENTINEL) {
         doctor_advise(doctor_note(d, "replicas", RESULT_WARN, "no replica is connected"),
                       "the Sentinels cannot replace the primary", "connect a replica: REPLICAOF");
         return;

@@ -86,7 +86,7 @@ struct client {
 
 static enum outcome make_client(struct doctor *d, struct client *c, struct error *why) {
     if (token_make(c->token, (long)getpid(), "vlock doctor", why) != DONE ||
-        store_open(&d->ctx.address, &d->ctx.connect, &c->store, why) != DONE)
+        store_open(d->url, d->connect, &c->store, why) != DONE)
         return FAILED;
     c->lock = (struct lock){.name = d->name, .token = c->token, .ttl_ms = TRIAL_TTL_MS};
     c->lock.at = store_lock_new(c->store, d->key, &c->lock);
@@ -190,7 +190,7 @@ static void check_other_names(struct doctor *d) {
     struct error why;
 
     snprintf(key, sizeof key, "%s%s", d->ctx.prefix, strrchr(d->name, '-') + 1);
-    lock = store_lock_new(d->ctx.store, key, NULL);
+    lock = store_lock_new(d->store, key, NULL);
     if (lock &&
         turn_ask(lock, &d->ctx.loop, &peek, clock_earlier(d->deadline_ms, clock_now_ms() + TRY_MS),
                  &answer, &why) == FAILED &&
@@ -254,7 +254,7 @@ void doctor_check_push(struct doctor *d) {
                       *const track[] = {"CLIENT", "TRACKING", "ON", NULL},
                       *const look[] = {"GET", d->key, NULL}, *const set[] = {"SET", d->key, "x",
                                                                              "PX",  "1000", NULL};
-    struct talk *other = talk_new(&d->home.address, &d->ctx.connect, &d->ctx.loop);
+    struct talk *other = talk_new(&d->home.address, d->connect, &d->ctx.loop);
     bool rings, tracks;
     struct finding *f;
 
@@ -376,9 +376,9 @@ static void look_at_all(struct doctor *d, const struct survey *survey) {
 }
 
 void doctor_check_stale(struct doctor *d) {
-    struct survey survey = {.store = d->ctx.store,
+    struct survey survey = {.store = d->store,
                             .loop = &d->ctx.loop,
-                            .connect = &d->ctx.connect,
+                            .connect = d->connect,
                             .prefix = d->ctx.prefix,
                             .pattern = "*",
                             .progress = has_time,

@@ -1,0 +1,100 @@
+/* quorum.c - checks what the members of a quorum are together: enough, and each another server. */
+#include <stdio.h>
+#include <string.h>
+
+#include "cli/doctor/doctor.h"
+
+enum outcome doctor_enter_member(struct doctor *d, unsigned index, struct error *why) {
+    d->member = &d->members[index];
+    d->url = &d->ctx.address.members[index];
+    d->connect = &d->ctx.connect.members[index];
+    d->store = NULL;
+    d->lock = NULL;
+    if (d->url->kind == ADDRESS_TCP)
+        address_write_endpoint(d->url->hosts, d->member->name);
+    else
+        snprintf(d->member->name, sizeof d->member->name, "%.200s", d->url->path);
+    if (store_open(d->url, d->connect, &d->store, why) != DONE)
+        return FAILED;
+    d->lock = store_lock_new(d->store, d->key, NULL);
+    return d->lock ? DONE : error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+}
+
+void doctor_leave_member(struct doctor *d) {
+    doctor_leave(&d->home);
+    store_close(d->store);
+    d->member = NULL;
+    d->url = &d->ctx.address;
+    d->connect = &d->ctx.connect;
+    d->store = d->ctx.store;
+    d->lock = NULL;
+}
+
+static bool has_failed(const struct doctor *d, const struct member *member) {
+    for (unsigned i = 0; i < d->count; i++)
+        if (d->findings[i].result == RESULT_FAIL &&
+            strcmp(d->findings[i].server, member->name) == 0)
+            return true;
+    return false;
+}
+
+/* Returns true, with a finding, if an earlier member is the same server. */
+static bool is_repeated(struct doctor *d, const struct member *member) {
+    for (const struct member *earlier = d->members; *member->run_id && earlier < member; earlier++)
+        if (strcmp(earlier->run_id, member->run_id) == 0) {
+            struct finding *f = doctor_note(d, "quorum", RESULT_FAIL, "%s and %s are one server",
+                                            earlier->name, member->name);
+
+            f->status = EXIT_CONFIG;
+            doctor_advise(f, "it would vote twice", "name each server once");
+            return true;
+        }
+    return false;
+}
+
+static void say_untold(struct doctor *d, const struct member *member) {
+    d->about = member->name;
+    doctor_advise(doctor_note(d, "quorum", RESULT_SKIP, "INFO tells no run_id"),
+                  "only the address tells this member from the others",
+                  "allow INFO, or make sure that no other URL leads to this server");
+    d->about = NULL;
+}
+
+/* A quorum is there to do without some members. */
+static void excuse_unreachable(struct doctor *d) {
+    for (struct finding *f = d->findings; f < d->findings + d->count; f++)
+        if (f->result == RESULT_FAIL && f->status == EXIT_UNREACHABLE && *f->server)
+            f->result = RESULT_WARN;
+}
+
+bool doctor_check_quorum(struct doctor *d) {
+    unsigned count = d->ctx.address.member_count, needed = count / 2 + 1, fit = 0;
+    bool repeats = false;
+    struct finding *f;
+
+    for (const struct member *member = d->members; member < d->members + count; member++) {
+        if (is_repeated(d, member))
+            repeats = true;
+        else if (member->answers && !has_failed(d, member))
+            fit++;
+        if (member->answers && !*member->run_id)
+            say_untold(d, member);
+    }
+    if (repeats)
+        return false;
+    if (fit >= needed)
+        excuse_unreachable(d);
+    f = doctor_note(d, "quorum",
+                    fit == count    ? RESULT_OK
+                    : fit >= needed ? RESULT_WARN
+                                    : RESULT_FAIL,
+                    "%u of %u members can be used, %u are needed", fit, count, needed);
+    f->status = EXIT_UNREACHABLE;
+    if (fit < count)
+        doctor_advise(f,
+                      fit < needed    ? "no lock is granted or renewed"
+                      : fit == needed ? "the loss of another one stops all locking"
+                                      : NULL,
+                      "mend the others; keep one that has lost its data down for the longest TTL");
+    return fit >= needed;
+}
