@@ -23,8 +23,4 @@ enum { SLOTS_MAX = 65535 };
 /* The longest time to live, 2^53 ms: a Lua number counts exactly up to there. */
 #define TTL_MAX_MS ((int64_t)1 << 53)
 
-/* How many may hold a lock at a time: any number, and the most that --slots can name. */
-#define LIMIT_NONE UINT_MAX
-enum { SLOTS_MAX = 65535 };
-
 #endif
