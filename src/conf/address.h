@@ -63,6 +63,7 @@ struct address {
      * every client. A quorum has no host, login or query of its own. */
     struct address *members;
     unsigned member_count;
+    bool is_member; /* of a quorum: its server must stand alone */
     char port[6];   /* ADDRESS_TCP: where to connect, as in struct endpoint; those of */
     char host[256]; /* hosts[0], unless address_of_server() has made the address */
     enum address_topology topology;

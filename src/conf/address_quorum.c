@@ -35,6 +35,7 @@ static enum outcome read_member(const struct reading *r, struct span url, unsign
     if (out->topology != ADDRESS_ONE)
         return refuse(r, which,
                       "is that of a cluster or of Sentinels: name servers that stand alone");
+    out->is_member = true;
     return DONE;
 }
 
