@@ -156,11 +156,13 @@ static enum outcome take_second(struct context *ctx, struct error *why) {
 static bool names_another_store(const struct context *ctx) {
     struct setting url = settings_find(ctx->options, OPT_URL);
     struct address address;
-    bool another = url.level >= LEVEL_ENVIRONMENT && *ctx->file.store &&
-                   address_parse(url.value, &address, NULL) == DONE &&
-                   !address_is_store(&address, ctx->file.store);
+    bool another;
 
-    explicit_bzero(address.password, sizeof address.password);
+    if (url.level < LEVEL_ENVIRONMENT || !*ctx->file.store ||
+        address_parse(url.value, &address, NULL) != DONE)
+        return false;
+    another = !address_is_store(&address, ctx->file.store);
+    address_end(&address);
     return another;
 }
 

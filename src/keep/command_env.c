@@ -53,10 +53,11 @@ static bool set_url(const struct options *options, const struct address *address
     bool overridden =
         *address->password && (settings_find_in(options, OPT_PASSWORD, scope).value ||
                                settings_find_in(options, OPT_PASSWORD_FILE, scope).value);
+    bool several = address->topology != ADDRESS_ONE || address->kind == ADDRESS_QUORUM;
     char *anew;
     bool done;
 
-    if (!url.value || !(overridden || address->user_set || address->topology != ADDRESS_ONE))
+    if (!url.value || !(overridden || address->user_set || several))
         return pass_on(OPT_URL, &url);
     anew = address_url(address, !overridden);
     done = anew && set(option_rows[OPT_URL].variable, anew);

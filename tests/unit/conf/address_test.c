@@ -11,6 +11,7 @@ static struct error why;
 
 static bool parses(const char *url) {
     why = (struct error){0};
+    address_end(&address);
     return address_parse(url, &address, &why) == DONE;
 }
 
@@ -374,6 +375,41 @@ static void test_long_when_encoded(void) {
     check(!parses(strcat(url, "x")), "one byte more is refused, not cut");
 }
 
+static void test_quorum(void) {
+    char *url;
+
+    shown_as("redis://c unix:///s\n\trediss://u:p@B/2",
+             "valkeys://u@b:6379/2 valkey://c:6379 unix:///s");
+    shown_as("redis://h:10 redis://h:9 redis://h:100", "valkey://h:9 valkey://h:10 valkey://h:100");
+    shown_as("redis://z:1@a redis://y@b redis://x:3@c",
+             "valkey://z@a:6379 valkey://b:6379 valkey://x@c:6379");
+    check(address.kind == ADDRESS_QUORUM && address.member_count == 3 && !*address.password &&
+              strcmp(address.members[2].password, "3") == 0,
+          "each member has its own password");
+    check(address_is_store(&address, "redis://c redis://a/0 valkey://u:p@b:6379"),
+          "the order does not count");
+    check(!address_is_store(&address, "redis://a redis://b redis://c/1"), "a database does");
+    check(!address_is_store(&address, "redis://a redis://b redis://d"), "and so does each host");
+    check(!address_is_store(&address, "redis://a"), "a member is not the quorum");
+    url = address_url(&address, true);
+    check(strcmp(url, "valkey://z:1@a:6379 valkey://y@b:6379 valkey://x:3@c:6379") == 0,
+          "written anew, it has the logins");
+    free(url);
+    shown_as("unix:///a,unix:///b,unix:///c", "unix:///a,unix:/b,unix:/c");
+    refused("redis://a redis://b", "2 URLs are given: name 3, 5 or 7");
+    refused("unix:/1 unix:/2 unix:/3 unix:/4 unix:/5 unix:/6 unix:/7 unix:/8 unix:/9", "9 URLs");
+    refused("redis://a redis://b rediss://u:p@A:6379/3", "names a server a second time");
+    refused("unix:///s redis://b unix:/s/?db=1", "names a server a second time");
+    refused("redis://a local: redis://c", "URL 2 is local:");
+    refused("redis://a redis://b redis+cluster://c", "URL 3 is that of a cluster");
+    refused("redis+sentinel://a/s redis://b redis://c",
+            "URL 1 is that of a cluster or of Sentinels");
+    refused("unix:///a, unix:///b, unix:///c", "put only blanks between the URLs");
+    refused("redis://a redis://b:0 redis://c", "'redis://b:0' (number 2): the port");
+    refused("redis://a b:6379 c:6379", "begin each URL of a quorum with its scheme");
+    refused("redis://a redis://b redis://c # three", "followed by a comment");
+}
+
 int main(void) {
     test_canonical();
     test_user_alone();
@@ -384,6 +420,7 @@ int main(void) {
     test_topologies();
     test_servers();
     test_query();
+    test_quorum();
     test_written_anew();
     test_long();
     test_long_when_encoded();

@@ -12,12 +12,15 @@ static const char *wrong;
 /* Returns true if `url`, a canonical one, is a URL of the store `first`. */
 static bool leads_to(const char *url, const struct address *first) {
     struct address again;
+    bool same = address_parse(url, &again, NULL) == DONE &&
+                strcmp(address_with_user(&again), url) == 0 && again.kind == first->kind &&
+                again.tls == first->tls && again.db == first->db &&
+                strcmp(again.host, first->host) == 0 && strcmp(again.port, first->port) == 0 &&
+                strcmp(again.path, first->path) == 0 && !address_has_password(&again) &&
+                address_is_store(first, url);
 
-    return address_parse(url, &again, NULL) == DONE &&
-           strcmp(address_with_user(&again), url) == 0 && again.kind == first->kind &&
-           again.tls == first->tls && again.db == first->db &&
-           strcmp(again.host, first->host) == 0 && strcmp(again.port, first->port) == 0 &&
-           strcmp(again.path, first->path) == 0 && !*again.password;
+    address_end(&again);
+    return same;
 }
 
 static void take(const char *bytes, size_t length) {
@@ -31,12 +34,14 @@ static void take(const char *bytes, size_t length) {
     if (address_parse(url, &address, &why) != DONE) {
         if (why.status != EXIT_CONFIG || !*why.text)
             wrong = "a bad URL has no message";
-    } else if (text_has_control(address.shown) || strpbrk(address.shown, " \t\n")) {
+    } else if (text_has_control(address.shown) ||
+               (!address.member_count && strchr(address.shown, ' '))) {
         wrong = "what is shown has a blank or a control character";
     } else if (!leads_to(address.shown, &address) ||
                !leads_to(address_with_user(&address), &address)) {
         wrong = "what is shown is another store";
     }
+    address_end(&address);
     free(url);
 }
 
