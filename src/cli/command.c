@@ -34,11 +34,12 @@ const struct command command_rows[] = {
      "vlock renews the lease until CMD ends, then stops what CMD left in the background, releases "
      "the lock, and returns CMD's own status. If the lock cannot be renewed, vlock stops CMD and "
      "all that it started before the lease ends. If the lock is taken away, it stops them at once. "
-     "Then it returns 79.",
+     "Then it returns 79. With -l it takes several locks, with --slots or -s it is one of several "
+     "holders.",
      "vlock run -w 5m deploy -- make deploy", cmd_run},
     {"status", FOR_STATUS, "[OPTION...] NAME", 1, 1, "show who holds a lock and who waits for it",
      "Shows the holder, since when, the time to live, the fence, the note, the waiters in order, "
-     "and the store. Exits 0 also if the lock is free.",
+     "the store, and how the last run has ended. Exits 0 also if the lock is free.",
      "vlock status deploy", cmd_status},
     {"list", FOR_LIST, "[OPTION...] [PATTERN]", 0, 1, "show the locks that are held or waited for",
      "PATTERN is for NAME, as in a shell: *, ?, [a-z]. Looks at all keys of a server, in steps of "
@@ -56,8 +57,14 @@ const struct command command_rows[] = {
     {"break", FOR_BREAK, "[OPTION...] NAME", 1, 1, "take a lock from its holder",
      "vlock does not ask the holder. It shows the holder first, and breaks only that lock. On a "
      "terminal it asks you to confirm; elsewhere --yes or --fence N is needed. The lock goes to "
-     "the first waiter. The old command may still run when the next one starts.",
+     "the first waiter. The old command may still run when the next one starts: 'vlock stop' "
+     "avoids that. If several hold the lock, --fence N chooses one.",
      "vlock break --yes deploy", cmd_break},
+    {"stop", FOR_STOP, "[OPTION...] NAME", 1, 1, "stop a lock's holder, then hand the lock on",
+     "Shows the holder and asks, as break does. The holder loses the lock at once, but nobody else "
+     "gets it until a 'vlock run' has stopped its command, or else until the lease ends. Waits for "
+     "that; if -w ends first, the status is 75 and the stop goes on.",
+     "vlock stop --yes --note 'it hangs' deploy", cmd_stop},
     {"doctor", FOR_DOCTOR, "[OPTION...]", 0, 0, "check whether the store is fit for locks",
      "Says what is wrong, why that matters, and what to do. Tries a lock of its own, and changes "
      "nothing else. Exits 0 if all is well, 1 if there are warnings, else with the status of the "

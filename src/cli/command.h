@@ -53,6 +53,7 @@ int cmd_config(const struct options *options, const struct child_found *found);
 int cmd_doctor(const struct options *options, const struct child_found *found);
 int cmd_session(const struct options *options, const struct child_found *found);
 int cmd_break(const struct options *options, const struct child_found *found);
+int cmd_stop(const struct options *options, const struct child_found *found);
 int cmd_help(const struct options *options, const struct child_found *found);
 int cmd_completion(const struct options *options, const struct child_found *found);
 int cmd_version(const struct options *options, const struct child_found *found);

@@ -78,8 +78,9 @@ static void say_line(struct progress *progress, const struct answer *answer) {
     text_copy(progress->holder, sizeof progress->holder, answer->holder, strlen(answer->holder));
 }
 
+/* An answer about a group names the share that ends first, which each renewal changes. */
 static bool holder_changed(const struct progress *progress, const struct answer *answer) {
-    return progress->said_ms && !answer->kept &&
+    return progress->said_ms && !answer->kept && !holder_is_group(answer) &&
            (answer->fence != progress->fence || strcmp(answer->holder, progress->holder) != 0);
 }
 

@@ -16,6 +16,7 @@
 #include "base/output.h"
 #include "base/text.h"
 #include "conf/settings.h"
+#include "lock/report.h"
 
 static const struct {
     const char *name;
@@ -163,6 +164,8 @@ static void put_variables(FILE *to, const struct context *ctx, const struct lock
                           const char *ttl) {
     fprintf(to, "VLOCK_NAME=%s\nVLOCK_TOKEN=%s\nVLOCK_FENCE=%llu\nVLOCK_TTL=%s\n", ctx->name,
             lock->token, (unsigned long long)lock->fence, ttl);
+    if (lock->slot)
+        fprintf(to, "VLOCK_SLOT=%u\n", lock->slot);
 }
 
 static void put_json_object(FILE *to, const struct context *ctx, const struct lock *lock) {
@@ -177,7 +180,11 @@ static void put_json_object(FILE *to, const struct context *ctx, const struct lo
         fprintf(to, "%lld", (long long)lock->ttl_ms);
     fputs(",\"store\":", to);
     json_string(to, ctx->address.shown);
-    fputs("}\n", to);
+    report_limit(to, lock->limit ? lock->limit : 1);
+    if (lock->slot)
+        fprintf(to, ",\"slot\":%u}\n", lock->slot);
+    else
+        fputs(",\"slot\":null}\n", to);
 }
 
 static void put_exports(FILE *to, const struct context *ctx, const struct lock *lock,
@@ -186,7 +193,10 @@ static void put_exports(FILE *to, const struct context *ctx, const struct lock *
     put_shell(to, ctx->name);
     fputs(" VLOCK_TOKEN=", to);
     put_shell(to, lock->token);
-    fprintf(to, " VLOCK_FENCE=%llu VLOCK_TTL=%s\n", (unsigned long long)lock->fence, ttl);
+    fprintf(to, " VLOCK_FENCE=%llu VLOCK_TTL=%s", (unsigned long long)lock->fence, ttl);
+    if (lock->slot)
+        fprintf(to, " VLOCK_SLOT=%u", lock->slot);
+    putc('\n', to);
 }
 
 static void put(FILE *to, enum token_format form, const struct context *ctx,

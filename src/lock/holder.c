@@ -13,9 +13,10 @@
 #include "base/duration.h"
 #include "base/file.h"
 #include "base/procfile.h"
+#include "base/text.h"
 #include "lock/note.h"
 
-enum { SLACK_MS = 2000, UNTIL_BYTES = 40 };
+enum { SLACK_MS = 2000, UNTIL_BYTES = 40, CLIENT_BYTES = 512 };
 
 static bool local_time(int64_t wall_ms, struct tm *local) {
     time_t seconds = (time_t)(wall_ms / 1000);
@@ -79,6 +80,12 @@ void holder_who(char text[HOLDER_WHO_BYTES], const char *token, bool fenced) {
     struct token_holder holder;
     long pid;
 
+    if (store_is_marker(token)) {
+        snprintf(text, HOLDER_WHO_BYTES, "%s",
+                 text_begins(token, STORE_STOP_MARKER) ? "a holder that is being stopped"
+                                                       : "a group whose table of shares is lost");
+        return;
+    }
     if (!token_read(token, &holder)) {
         token_shorten(shortened, token);
         snprintf(text, HOLDER_WHO_BYTES, "'%s' (%s)", shortened,
@@ -101,33 +108,27 @@ void holder_count_down(struct answer *answer) {
     answer->asked_ms = now_ms;
 }
 
-enum {
-    BEFORE_TOKEN = offsetof(struct answer, holder),
-    BEHIND_TOKEN = BEFORE_TOKEN + sizeof((struct answer *)NULL)->holder
-};
+static const struct shape shape = {sizeof(struct answer), {SHAPE_STRING(struct answer, holder)}};
 
-struct holder_copy {
-    char others[BEFORE_TOKEN + sizeof(struct answer) - BEHIND_TOKEN]; /* all other members */
-    char token[];
-};
-
-struct holder_copy *holder_copy(const struct answer *answer) {
-    size_t bytes = strlen(answer->holder) + 1;
-    struct holder_copy *copy = malloc(sizeof *copy + bytes);
-
-    if (!copy)
-        return NULL;
-    memcpy(mempcpy(copy->others, answer, BEFORE_TOKEN), (const char *)answer + BEHIND_TOKEN,
-           sizeof *answer - BEHIND_TOKEN);
-    memcpy(copy->token, answer->holder, bytes);
-    return copy;
+struct packed *holder_copy(const struct answer *answer) {
+    return packed_new(&shape, answer);
 }
 
-struct answer *holder_restore(const struct holder_copy *copy, struct answer *out) {
-    memcpy(out, copy->others, BEFORE_TOKEN);
-    memcpy(out->holder, copy->token, strlen(copy->token) + 1);
-    memcpy((char *)out + BEHIND_TOKEN, copy->others + BEFORE_TOKEN, sizeof *out - BEHIND_TOKEN);
-    return out;
+struct answer *holder_restore(const struct packed *packed, struct answer *out) {
+    return packed_open(&shape, packed, out);
+}
+
+bool holder_is_group(const struct answer *answer) {
+    return answer->share_limit > 1;
+}
+
+void holder_of_share(struct answer *answer, const struct holding *share) {
+    memcpy(answer->holder, share->token, strlen(share->token) + 1);
+    answer->fence = share->fence;
+    answer->fenced = share->fence != 0;
+    answer->since_ms = share->since_ms;
+    answer->ttl_ms = share->ttl_ms;
+    answer->holding = answer->limit = answer->share_limit = 1;
 }
 
 uint64_t holder_fence(const struct answer *answer) {
@@ -145,7 +146,7 @@ int64_t holder_since_ms(const struct answer *answer) {
 bool holder_is_foreign(const struct answer *answer) {
     struct token_holder holder;
 
-    return !answer->fenced && !token_read(answer->holder, &holder);
+    return !answer->fenced && !answer->stopping && !token_read(answer->holder, &holder);
 }
 
 /* Returns " (NOTE)", or "" if there is no note. */
@@ -193,12 +194,53 @@ bool holder_kept(char text[HOLDER_WHO_BYTES], const struct answer *answer) {
     return true;
 }
 
-void holder_describe(char *text, size_t size, const struct answer *answer) {
-    char who[HOLDER_WHO_BYTES], left[HOLDER_WHEN_BYTES], note[NOTE_MAX_BYTES + 4];
-    char span[DURATION_TEXT_BYTES];
-    int64_t since_ms = holder_since_ms(answer);
+/* Writes "HOST pid PID for SPAN (NOTE)", without the span if `since_ms` is 0. Returns `text`. */
+static const char *write_client(char text[CLIENT_BYTES], const char *token, bool fenced,
+                                int64_t since_ms) {
+    char who[HOLDER_WHO_BYTES], span[DURATION_TEXT_BYTES], note[NOTE_MAX_BYTES + 4];
     struct token_holder holder = {.pid = 0};
 
+    token_read(token, &holder);
+    holder_who(who, token, fenced);
+    duration_span(span, clock_wall_ms() - since_ms);
+    snprintf(text, CLIENT_BYTES, "%s%s%s%s", who, since_ms ? " for " : "", since_ms ? span : "",
+             in_parentheses(note, sizeof note, holder.note));
+    return text;
+}
+
+static void describe_group(char *text, size_t size, const struct answer *answer) {
+    char client[CLIENT_BYTES], left[HOLDER_WHEN_BYTES];
+
+    write_client(client, answer->holder, answer->fenced, holder_since_ms(answer));
+    holder_left(left, answer->ttl_ms);
+    if (answer->holding == 1)
+        snprintf(text, size, "held by 1 that shares it: %s, %s", client, left);
+    else if (answer->holding >= answer->limit)
+        snprintf(text, size, "all %u slots are taken, by %s and %u more, %s", answer->limit, client,
+                 answer->holding - 1, left);
+    else
+        snprintf(text, size, "held by %u that share it: %s and %u more, %s", answer->holding,
+                 client, answer->holding - 1, left);
+}
+
+/* For an answer that is `stopped`. */
+static void describe_stop(char *text, size_t size, const struct answer *answer) {
+    char client[CLIENT_BYTES];
+
+    snprintf(text, size, "the holder was stopped by %s",
+             *answer->holder && !store_is_marker(answer->holder)
+                 ? write_client(client, answer->holder, true, 0)
+                 : "'vlock stop' or --preempt");
+}
+
+void holder_describe(char *text, size_t size, const struct answer *answer) {
+    char client[CLIENT_BYTES], left[HOLDER_WHEN_BYTES], note[NOTE_MAX_BYTES + 4];
+    struct token_holder holder = {.pid = 0};
+
+    if (answer->stopped) {
+        describe_stop(text, size, answer);
+        return;
+    }
     if (answer->no_lock) {
         snprintf(text, size, "the key holds a %s, not a lock",
                  *answer->holder ? answer->holder : "value of another type");
@@ -216,33 +258,71 @@ void holder_describe(char *text, size_t size, const struct answer *answer) {
         return;
     }
     token_read(answer->holder, &holder);
-    if (holder_kept(who, answer)) {
-        snprintf(text, size, "%s%s", who, in_parentheses(note, sizeof note, holder.note));
+    if (holder_is_group(answer))
+        describe_group(text, size, answer);
+    else if (holder_kept(client, answer))
+        snprintf(text, size, "%s%s", client, in_parentheses(note, sizeof note, holder.note));
+    else
+        snprintf(text, size, "held by %s, %s",
+                 write_client(client, answer->holder, answer->fenced,
+                              answer->stopping ? 0 : holder_since_ms(answer)),
+                 left);
+}
+
+bool holder_has_room(const struct answer *answer, unsigned limit) {
+    return holder_is_group(answer) && !answer->kept && answer->holding < answer->limit &&
+           answer->holding < limit;
+}
+
+void holder_describe_refusal(char *text, size_t size, const struct answer *answer, unsigned limit,
+                             const struct waiter *first) {
+    char client[CLIENT_BYTES];
+    size_t length;
+
+    holder_describe(text, size, answer);
+    length = strlen(text);
+    if (!holder_has_room(answer, limit))
         return;
-    }
-    holder_who(who, answer->holder, answer->fenced);
-    duration_span(span, clock_wall_ms() - since_ms);
-    snprintf(text, size, "held by %s%s%s%s, %s", who, since_ms ? " for " : "", since_ms ? span : "",
-             in_parentheses(note, sizeof note, holder.note), left);
+    if (!first)
+        snprintf(text + length, size - length, "; an earlier waiter goes first");
+    else
+        snprintf(text + length, size - length, "; an earlier waiter %s: %s",
+                 first->limit <= 1 ? "wants the lock alone" : "goes first",
+                 write_client(client, first->token, true, 0));
+}
+
+void holder_describe_share(char *text, size_t size, const struct holding *share) {
+    char client[CLIENT_BYTES], left[HOLDER_WHEN_BYTES], slot[40] = "";
+
+    if (share->slot)
+        snprintf(slot, sizeof slot, ", slot %u of %u", share->slot, share->limit);
+    holder_left(left, share->ttl_ms);
+    snprintf(text, size, "%s%s, %s, fence %llu",
+             write_client(client, share->token, true, share->since_ms), slot, left,
+             (unsigned long long)share->fence);
 }
 
 void holder_describe_instead(char *text, size_t size, const struct answer *answer) {
-    if (answer->ttl_ms == 0 && !answer->no_lock)
+    if (answer->ttl_ms == 0 && !answer->no_lock && !answer->stopped)
         snprintf(text, size, "it is free: if it expired, give vlock acquire a longer -t");
     else
         holder_describe(text, size, answer);
 }
 
 void holder_describe_loss(char *text, size_t size, const struct answer *answer, bool expired) {
-    char who[HOLDER_WHO_BYTES], note[NOTE_MAX_BYTES + 4];
-    struct token_holder holder = {.pid = 0};
+    char client[CLIENT_BYTES];
 
+    if (answer->stopped) {
+        describe_stop(text, size, answer);
+        return;
+    }
     if (answer->no_lock) {
         snprintf(text, size, "the lock was overwritten: the key holds a %s",
                  *answer->holder ? answer->holder : "value of another type");
         return;
     }
-    if (answer->ttl_ms == 0 || answer->kept) {
+    /* The other holders of a group have taken nothing from us. */
+    if (answer->ttl_ms == 0 || answer->kept || holder_is_group(answer)) {
         snprintf(text, size, "%s",
                  expired             ? "the lease expired"
                  : answer->released  ? "another process has released the lock"
@@ -251,9 +331,7 @@ void holder_describe_loss(char *text, size_t size, const struct answer *answer, 
                                      : "the lock was broken or deleted");
         return;
     }
-    token_read(answer->holder, &holder);
-    holder_who(who, answer->holder, answer->fenced);
-    snprintf(text, size, "%s by %s%s",
+    snprintf(text, size, "%s by %s",
              expired ? "the lease expired, and the lock was acquired" : "the lock was taken over",
-             who, in_parentheses(note, sizeof note, holder.note));
+             write_client(client, answer->holder, answer->fenced, 0));
 }

@@ -12,20 +12,36 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/packed.h"
 #include "lock/token.h"
 #include "store/store.h"
 
-enum { HOLDER_WHO_BYTES = 320, HOLDER_WHEN_BYTES = 80, HOLDER_BYTES = 640 };
+enum { HOLDER_WHO_BYTES = 320, HOLDER_WHEN_BYTES = 80, HOLDER_BYTES = 768 };
 
 /* Writes the holder phrase, the same in every message, into `text` (`size` bytes):
  *     held by HOST pid PID for SPAN (NOTE), LEFT left
  *     held by 'fc1e...' (no vlock token), never expires
  *     kept by HOST until 14:05:00 (NOTE)      after the command of run --hold-for
+ *     all 3 slots are taken, by HOST pid PID for SPAN (NOTE) and 2 more, LEFT left
+ *     held by 4 that share it: HOST pid PID for SPAN (NOTE) and 3 more, LEFT left
+ *     held by a holder that is being stopped, LEFT left
  * A lock that is free or reserved, and a key that holds no lock, have sentences of their own. */
 void holder_describe(char *text, size_t size, const struct answer *answer);
 
-/* Does the same for a command whose token does not hold the lock. If the lock is free, the text
- * says that it may have expired. */
+/* Returns true if `answer` has refused a client with this `limit` although the group has room for
+ * it. So an earlier waiter keeps it out. */
+bool holder_has_room(const struct answer *answer, unsigned limit);
+
+/* Writes the holder phrase for a client with this `limit` that was refused. If holder_has_room(),
+ * adds that an earlier waiter goes first. `first` is the first waiter; NULL: it is not known. */
+void holder_describe_refusal(char *text, size_t size, const struct answer *answer, unsigned limit,
+                             const struct waiter *first);
+
+/* Writes one share: "HOST pid PID for SPAN (NOTE), slot 2 of 3, LEFT left, fence N". */
+void holder_describe_share(char *text, size_t size, const struct holding *share);
+
+/* Writes the holder phrase for a command whose token does not hold the lock. If the lock is free,
+ * the text says that it may have expired. */
 void holder_describe_instead(char *text, size_t size, const struct answer *answer);
 
 /* Describes how this process lost its lock, as in "the lock was taken over by web1 pid 7 (NOTE)".
@@ -55,14 +71,17 @@ void holder_left(char text[HOLDER_WHEN_BYTES], int64_t ttl_ms);
  * left of the lease. */
 void holder_count_down(struct answer *answer);
 
-/* An answer without the unused room of its token, for a caller that keeps thousands. */
-struct holder_copy;
-
-/* Returns a copy of `answer`, which the caller frees; NULL without memory. */
-struct holder_copy *holder_copy(const struct answer *answer);
+/* Returns a small copy of `answer`, which the caller frees; NULL without memory. */
+struct packed *holder_copy(const struct answer *answer);
 
 /* Writes the answer that was copied to *out, and returns `out`. */
-struct answer *holder_restore(const struct holder_copy *copy, struct answer *out);
+struct answer *holder_restore(const struct packed *packed, struct answer *out);
+
+/* Returns true if the lock is held by shares, one or more. */
+bool holder_is_group(const struct answer *answer);
+
+/* Makes *answer tell of this one share, as if it were the plain lock. */
+void holder_of_share(struct answer *answer, const struct holding *share);
 
 /* Returns the fence that the holder got; 0: none, because it is no vlock. */
 uint64_t holder_fence(const struct answer *answer);
@@ -71,7 +90,8 @@ uint64_t holder_fence(const struct answer *answer);
  * when the holder's token was made; 0 if the token does not tell either. */
 int64_t holder_since_ms(const struct answer *answer);
 
-/* Returns true if the value of the key was not written by a vlock. */
+/* Returns true if the value of the key was not written by a vlock, or may not have been: the
+ * marker of a group without a table, on a server. */
 bool holder_is_foreign(const struct answer *answer);
 
 #endif

@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include "base/json.h"
+#include "lock/history.h"
 #include "lock/holder.h"
 #include "lock/token.h"
 
@@ -13,6 +14,24 @@ unsigned report_listed(const struct answer *answer, const struct waiter *waiters
     while (count < room && count < answer->waiting && *waiters[count].token)
         count++;
     return count;
+}
+
+unsigned report_holders(const struct answer *answer, const struct holding *holders) {
+    unsigned count = 0;
+
+    while (count < REPORT_LISTED && count < answer->holding && *holders[count].token)
+        count++;
+    return count;
+}
+
+struct request report_peek(const struct store *store, struct details *details) {
+    return (struct request){.kind = ASK_PEEK,
+                            .waiters = details->waiters,
+                            .room = REPORT_LISTED,
+                            .holders = details->holders,
+                            .holders_room = REPORT_LISTED,
+                            .history =
+                                store_can(store, STORE_CAN_RECORD) ? &details->history : NULL};
 }
 
 /* Writes the last `width` digits of `number`, and `behind`. Returns where they end. */
@@ -48,36 +67,54 @@ void report_instant(FILE *to, int64_t wall_ms) {
     json_string(to, report_instant_text(text, wall_ms));
 }
 
-/* Prints the members that name a process: "vlock":...,"host":...,"pid":...,"note":... */
-static void put_who(FILE *to, const char *token, bool vlock) {
+/* Writes a further member whose value is a number, or null unless it `is_known`. */
+static void put_number(FILE *to, const char *member, bool is_known, uint64_t number) {
+    if (is_known)
+        fprintf(to, ",\"%s\":%llu", member, (unsigned long long)number);
+    else
+        fprintf(to, ",\"%s\":null", member);
+}
+
+static void put_instant(FILE *to, const char *member, int64_t wall_ms) {
+    fprintf(to, ",\"%s\":", member);
+    report_instant(to, wall_ms);
+}
+
+void report_limit(FILE *to, unsigned limit) {
+    put_number(to, "limit", limit && limit != LIMIT_NONE, limit);
+}
+
+/* Opens an object with the members that name a process: vlock, host, pid, note. The pid of a
+ * process that `has_ended` is the one that it had. */
+static void open_who(FILE *to, const char *token, bool vlock, bool has_ended) {
     struct token_holder holder;
     bool named = token_read(token, &holder);
-    long pid = named ? holder_pid(&holder) : 0;
+    long pid = !named ? 0 : has_ended ? holder.pid : holder_pid(&holder);
 
-    fprintf(to, "\"vlock\":%s,\"host\":", vlock || named ? "true" : "false");
+    fprintf(to, "{\"vlock\":%s,\"host\":", vlock || named ? "true" : "false");
     json_string(to, named ? holder.host : NULL);
-    if (pid)
-        fprintf(to, ",\"pid\":%ld,\"note\":", pid);
-    else
-        fputs(",\"pid\":null,\"note\":", to);
+    put_number(to, "pid", pid != 0, (uint64_t)pid);
+    fputs(",\"note\":", to);
     json_string(to, named && *holder.note ? holder.note : NULL);
 }
 
-static void put_process(FILE *to, const char *token, bool vlock, int64_t since_ms) {
+static void open_process(FILE *to, const char *token, bool vlock, int64_t since_ms) {
     char shortened[TOKEN_SHORT_BYTES];
 
     token_shorten(shortened, token);
-    putc('{', to);
-    put_who(to, token, vlock);
+    open_who(to, token, vlock, false);
     fputs(",\"token\":", to);
     json_string(to, shortened);
-    fputs(",\"since\":", to);
-    report_instant(to, since_ms);
-    putc('}', to);
+    put_instant(to, "since", since_ms);
+}
+
+static void open_holder(FILE *to, const struct answer *answer) {
+    open_process(to, answer->holder, !holder_is_foreign(answer), holder_since_ms(answer));
 }
 
 void report_holder(FILE *to, const struct answer *answer) {
-    put_process(to, answer->holder, answer->fenced, holder_since_ms(answer));
+    open_holder(to, answer);
+    putc('}', to);
 }
 
 const char *report_holder_for_log(char text[REPORT_HELD_BYTES], const struct answer *answer) {
@@ -85,10 +122,8 @@ const char *report_holder_for_log(char text[REPORT_HELD_BYTES], const struct ans
 
     if (!to)
         return NULL;
-    putc('{', to);
-    put_who(to, answer->holder, answer->fenced);
-    fputs(",\"since\":", to);
-    report_instant(to, holder_since_ms(answer));
+    open_who(to, answer->holder, !holder_is_foreign(answer), false);
+    put_instant(to, "since", holder_since_ms(answer));
     putc('}', to);
     return ferror(to) | fclose(to) ? NULL : text;
 }
@@ -97,14 +132,13 @@ const char *report_holder_for_log(char text[REPORT_HELD_BYTES], const struct ans
 static void put_lease(FILE *to, const struct answer *answer) {
     bool held = answer->ttl_ms != 0;
 
-    if (held && answer->ttl_ms != TTL_NONE)
-        fprintf(to, ",\"ttl_ms\":%lld", (long long)answer->ttl_ms);
-    else
-        fputs(",\"ttl_ms\":null", to);
-    if (held && answer->fenced)
-        fprintf(to, ",\"fence\":%llu", (unsigned long long)answer->fence);
-    else
-        fputs(",\"fence\":null", to);
+    put_number(to, "ttl_ms", held && answer->ttl_ms != TTL_NONE, (uint64_t)answer->ttl_ms);
+    put_number(to, "fence", held && answer->fenced, answer->fence);
+}
+
+static void put_holding(FILE *to, const struct answer *answer) {
+    report_limit(to, answer->limit);
+    put_number(to, "holding", true, answer->holding);
 }
 
 void report_held(char members[REPORT_HELD_BYTES], const struct answer *answer) {
@@ -115,14 +149,72 @@ void report_held(char members[REPORT_HELD_BYTES], const struct answer *answer) {
     fputs(",\"holder\":", to);
     report_holder(to, answer);
     put_lease(to, answer);
+    put_holding(to, answer);
     if (ferror(to) | fclose(to)) /* half an object is none */
         *members = '\0';
+}
+
+static void put_details(FILE *to, const struct answer *answer, const struct details *details) {
+    unsigned count = report_listed(answer, details->waiters, REPORT_LISTED);
+    struct answer one = *answer;
+
+    fputs(",\"waiters\":[", to);
+    for (unsigned i = 0; i < count; i++) {
+        fputs(i ? "," : "", to);
+        open_process(to, details->waiters[i].token, true, details->waiters[i].since_ms);
+        report_limit(to, details->waiters[i].limit);
+        putc('}', to);
+    }
+    fputs("],\"holders\":[", to);
+    count = report_holders(answer, details->holders);
+    for (unsigned i = 0; i < count; i++) {
+        const struct holding *holder = &details->holders[i];
+
+        holder_of_share(&one, holder);
+        fputs(i ? "," : "", to);
+        open_holder(to, &one);
+        put_lease(to, &one);
+        report_limit(to, holder->limit);
+        put_number(to, "slot", holder->slot != 0, holder->slot);
+        putc('}', to);
+    }
+    putc(']', to);
+}
+
+static void put_run(FILE *to, const struct run_result *run, bool stale) {
+    struct token_holder author = {.pid = 0};
+
+    fputs("{\"outcome\":", to);
+    json_string(to, run->outcome);
+    put_number(to, "status", run->status >= 0, (uint64_t)run->status);
+    put_instant(to, "started", run->started_ms);
+    put_number(to, "duration_ms", run->duration_ms >= 0, (uint64_t)run->duration_ms);
+    put_number(to, "fence", run->fence != 0, run->fence);
+    fputs(",\"holder\":", to);
+    open_who(to, run->who, true, true);
+    fputs("},\"by\":", to);
+    if (*run->by)
+        open_who(to, run->by, true, true);
+    fputs(*run->by ? "},\"note\":" : "null,\"note\":", to);
+    token_read(history_author(run), &author);
+    json_string(to, *author.note ? author.note : NULL);
+    fprintf(to, ",\"stale\":%s}", stale ? "true" : "false");
+}
+
+static void put_history(FILE *to, const struct history *history) {
+    fputs(",\"last_run\":", to);
+    if (history && history->has_run)
+        put_run(to, &history->last, history->stale);
+    else
+        fputs("null", to);
+    put_instant(to, "last_success", history ? history->success_ms : 0);
+    put_number(to, "skips", history != NULL, history ? history->skips : 0);
+    put_instant(to, "last_skip", history ? history->skip_ms : 0);
 }
 
 void report_lock(FILE *to, const struct report *report) {
     const struct answer *answer = report->answer;
     bool held = answer->ttl_ms != 0;
-    unsigned count;
 
     fputs("{\"version\":1,\"name\":", to);
     json_string(to, report->name);
@@ -140,23 +232,14 @@ void report_lock(FILE *to, const struct report *report) {
     else
         fputs("null", to);
     put_lease(to, answer);
-    if (answer->grants)
-        fprintf(to,
-                ",\"acquisitions\":%llu,\"last_acquired\":", (unsigned long long)answer->grants);
-    else
-        fputs(",\"acquisitions\":null,\"last_acquired\":", to);
-    report_instant(to,
-                   (int64_t)(answer->fence / 1000)); /* a fence is the time of its grant in us */
-    fprintf(to, ",\"waiting\":%u", answer->waiting);
-    if (!report->waiters) {
-        putc('}', to);
-        return;
-    }
-    count = report_listed(answer, report->waiters, report->room);
-    fputs(",\"waiters\":[", to);
-    for (unsigned i = 0; i < count; i++) {
-        fputs(i ? "," : "", to);
-        put_process(to, report->waiters[i].token, true, report->waiters[i].since_ms);
-    }
-    fputs("]}", to);
+    put_number(to, "acquisitions", answer->grants != 0, answer->grants);
+    /* A fence is the time of its grant in us. */
+    put_instant(to, "last_acquired", (int64_t)(answer->fence / 1000));
+    put_number(to, "waiting", true, answer->waiting);
+    if (report->details)
+        put_details(to, answer, report->details);
+    put_holding(to, answer);
+    fprintf(to, ",\"stopping\":%s", answer->stopping ? "true" : "false");
+    put_history(to, report->history);
+    putc('}', to);
 }

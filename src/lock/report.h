@@ -2,7 +2,8 @@
  *
  *     {"version":1,"name":...,"key":...,"store":...,"kind":"vlock","held":true,"holder":{...},
  *      "ttl_ms":...,"fence":...,"acquisitions":918,"last_acquired":"...","waiting":1,
- *      "waiters":[{...}]}
+ *      "waiters":[{...}],"holders":[{...}],"limit":1,"holding":1,"stopping":false,
+ *      "last_run":{...},"last_success":"...","skips":0,"last_skip":null}
  *
  * vlock-status(1) has the members. */
 #ifndef VLOCK_LOCK_REPORT_H
@@ -14,16 +15,30 @@
 
 #include "store/store.h"
 
-enum { REPORT_WAITERS = 1000 }; /* the most that are listed: one reply of a server holds so many */
+/* The most holders, and the most waiters, that are listed: one reply of a server holds so many. */
+enum { REPORT_LISTED = 1000 };
+
+/* What a peek tells beside its answer. Get it from calloc(): few of its pages are ever touched. */
+struct details {
+    struct history history;
+    struct holding holders[REPORT_LISTED];
+    struct waiter waiters[REPORT_LISTED];
+};
 
 struct report {
     const char *name, *key;
     const char *store; /* its address, as it may be shown */
     const struct answer *answer;
-    const struct waiter *waiters; /* room for `room`; unused ones are all zero. NULL: no list */
-    unsigned room;
-    bool string; /* it may be no lock at all, only a string */
+    const struct details *details; /* NULL: holders and waiters are not listed */
+    const struct history *history; /* NULL: the store has none */
+    bool string;                   /* it may be no lock at all, only a string */
 };
+
+/* Returns an ASK_PEEK that fills in all of *details that `store` can tell. */
+struct request report_peek(const struct store *store, struct details *details);
+
+/* Writes ,"limit":N, with null for any number and for 0. */
+void report_limit(FILE *to, unsigned limit);
 
 /* Writes an instant of the wall clock as RFC 3339 has it, in UTC; null if it is 0 or no date. */
 void report_instant(FILE *to, int64_t wall_ms);
@@ -39,7 +54,7 @@ void report_lock(FILE *to, const struct report *report);
 void report_holder(FILE *to, const struct answer *answer);
 
 /* Writes who holds the lock as further members of an object:
- * ,"holder":{...},"fence":...,"ttl_ms":... */
+ * ,"holder":{...},"ttl_ms":...,"fence":...,"limit":...,"holding":... */
 enum { REPORT_HELD_BYTES = 2560 };
 void report_held(char members[REPORT_HELD_BYTES], const struct answer *answer);
 
@@ -49,5 +64,8 @@ const char *report_holder_for_log(char text[REPORT_HELD_BYTES], const struct ans
 
 /* Returns how many of the waiters are listed. (The store may know of more than it has told.) */
 unsigned report_listed(const struct answer *answer, const struct waiter *waiters, unsigned room);
+
+/* Does the same for the holders, for which there is room for REPORT_LISTED. */
+unsigned report_holders(const struct answer *answer, const struct holding *holders);
 
 #endif

@@ -27,7 +27,7 @@ static void answer_busy(struct session *s, struct handle *h, struct task *task) 
         reply.fence = holder_fence(seen);
         reply.ttl_ms = seen->ttl_ms;
         reply.holder = seen;
-        holder_describe(holder, sizeof holder, seen);
+        holder_describe_refusal(holder, sizeof holder, seen, task->limit, NULL);
     }
     snprintf(text, sizeof text, "%s%s%s", holder, deadlock ? ": " : "", deadlock ? deadlock : "");
     reply.message = text;
@@ -57,7 +57,7 @@ void session_note_holder(struct task *task, const struct answer *answer) {
 static enum outcome make_grant(struct session *s, struct handle *h, struct task *task,
                                struct error *why) {
     const char *file = task->file ? task->file : "";
-    size_t prefix = strlen(s->set->prefix), key = prefix + strlen(task->name) + 1;
+    size_t key = strlen(s->set->prefix) + strlen(task->name) + 1;
     char token[TOKEN_MAX_BYTES + 1], *at;
     enum outcome outcome = DONE;
 
@@ -77,7 +77,6 @@ static enum outcome make_grant(struct session *s, struct handle *h, struct task 
     h->grant->token = session_keep(&at, token);
     h->grant->id = session_keep(&at, task->id);
     h->grant->file = session_keep(&at, file);
-    h->lock = (struct lock){.name = h->grant->key + prefix, .token = h->grant->token};
     h->by_id = (struct table_entry){.owner = h, .hash = text_hash(task->id, strlen(task->id))};
     return DONE;
 }
@@ -89,20 +88,24 @@ static int64_t grace_ms(const struct session *s, int64_t ttl_ms) {
 
 static enum outcome begin_acquire(struct session *s, struct handle *h, struct task *task,
                                   struct error *why) {
+    const struct lock_terms terms = {
+        .ttl_ms = task->ms,
+        .limit = task->limit,
+        .alive = !task->no_renew,
+        .expires = task->no_renew && task->ms != TTL_NONE,
+        .stops_command = !task->no_renew,
+        .kill_after_ms = grace_ms(s, task->ms),
+        /* The program has its answer by then, and all locks share the connection: no hurry. */
+        .withdraw_ms = s->set->connect->reply_timeout_ms};
     enum outcome outcome = make_grant(s, h, task, why);
+    struct store_lock *at;
 
     if (outcome != DONE)
         return outcome;
-    h->lock.ttl_ms = task->ms;
-    h->lock.alive = !task->no_renew;
-    h->lock.life.expires = task->no_renew && task->ms != TTL_NONE;
-    /* The program has its answer by then, and all locks share the connection: no hurry. */
-    h->lock.life.withdraw_ms = s->set->connect->reply_timeout_ms;
-    h->lock.life.stops_command = !task->no_renew;
-    h->lock.life.lease.kill_after_ms = grace_ms(s, task->ms);
-    h->lock.at = store_lock_new(s->set->store, h->grant->key, &h->lock);
-    if (!h->lock.at)
+    at = store_lock_new(s->set->store, h->grant->key, NULL);
+    if (!at)
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+    lock_init(&h->lock, at, h->grant->key + strlen(s->set->prefix), h->grant->token, &terms);
     h->state = HANDLE_ACQUIRING;
     h->was_lost = h->asked = false;
     h->unconfirmed = 0;
@@ -145,16 +148,10 @@ void handle_log_acquire(const struct session *s, const struct handle *h, const s
         return;
     if (outcome == HELD && task->seen)
         entry.held_by = holder_restore(task->seen, &seen);
-    if (h->grant) /* else the store was not asked */
+    if (h->lock.at) /* else the store was not asked */
         log_entry_of_lock(&entry, &h->lock);
     entry.name = task->name;
     event_log_write(&s->set->events, &entry);
-}
-
-/* Returns true if the program must not be told any more that it has the lock. */
-static bool is_stale(const struct handle *h) {
-    return h->lock.ttl_ms >= LOCK_LEAST_CHECKED_MS &&
-           clock_now_ms() >= life_trusted_ms(&h->lock.life);
 }
 
 void handle_hand_out(struct session *s, struct handle *h) {
@@ -169,7 +166,7 @@ void handle_hand_out(struct session *s, struct handle *h) {
         timers_set(&s->timers, &h->timer, clock_now_ms() + TOKENFILE_BUSY_MS);
         return;
     }
-    if (outcome == DONE && task->file && is_stale(h))
+    if (outcome == DONE && task->file && lock_is_stale(&h->lock, clock_now_ms()))
         outcome = error_set(&why, LOST, EXIT_NOT_OWNED,
                             "the lease expired while its token file was written: use a longer -t");
     h->state = HANDLE_HELD;
@@ -193,7 +190,7 @@ void handle_hand_out(struct session *s, struct handle *h) {
 
 void handle_acquired(struct session *s, struct handle *h) {
     /* This process was held up, and may not have the lock any more: asks again. */
-    if (is_stale(h) || h->lock.life.state == LIFE_LOST) {
+    if (lock_is_stale(&h->lock, clock_now_ms()) || h->lock.life.state == LIFE_LOST) {
         timers_set(&s->timers, &h->timer, CLOCK_NEVER);
         lock_acquire_again(&h->lock, h->task->deadline_ms);
         return;

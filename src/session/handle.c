@@ -107,7 +107,7 @@ void handle_answer(struct session *s, struct handle *h, int status, const char *
                                 .handle = h->text,
                                 .name = h->lock.name,
                                 .message = session_sentence(word),
-                                .token = h->task->verb == VERB_ACQUIRE ? h->lock.token : NULL};
+                                .acquired = h->task->verb == VERB_ACQUIRE ? &h->lock : NULL};
     struct task *task = h->task;
 
     h->task = NULL;

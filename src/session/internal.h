@@ -47,14 +47,15 @@ struct task {
     bool replace;  /* extend: --replace */
     bool no_renew; /* acquire: --no-renew */
     bool cancelled;
+    unsigned limit;   /* acquire: see options_limit() */
     int64_t ms;       /* acquire: the time to live; reacquire: 0: that of the lock; extend: DUR */
     int64_t begun_ms; /* acquire: when it was asked for, ... */
     unsigned place;   /* ... and the place in the queue that it began with; 0: none */
     int64_t deadline_ms;    /* acquire, wait: the end of the wait; 0: do not wait; CLOCK_NEVER */
     int64_t file_by_ms;     /* acquire: how long to wait for a busy token file; 0: not tried yet */
     struct task *canceller; /* the `cancel` that is answered once this task is */
-    struct holder_copy *seen;            /* the last answer about the holder, or NULL */
-    struct query *query;                 /* owned, locked, status, wait: the request to the store */
+    struct packed *seen;    /* the last answer about the holder, or NULL */
+    struct query *query;    /* owned, locked, status, wait: the request to the store */
     struct tokenfile_draft *draft;       /* acquire --token-file: until it is published; or NULL */
     char store_id[REQUEST_ID_BYTES + 1]; /* extend, reacquire: the id of the request to the store */
     const char *id;
@@ -124,18 +125,18 @@ struct session {
     enum session_stage stage;
     int signo; /* the first signal, and when it came */
     int64_t signalled_ms;
-    int64_t slice_ends_ms;  /* from then on, work that can wait is left to the next turn */
-    int64_t close_by_ms;    /* CLOSING: when the session ends at the latest */
-    struct table tasks;     /* those that are not answered yet, by ID */
-    struct table handles;   /* by HANDLE */
-    struct table grants;    /* handles by the ID of their acquire */
-    struct table waits;     /* the queries of `wait` that have found their lock held, by key */
-    struct timers timers;   /* of the handles */
-    unsigned queries;       /* how many struct query there are */
-    struct waiter *waiters; /* --json: the room for those in one answer; or NULL */
-    unsigned kept;          /* locks that could not be released, ... */
-    int64_t kept_until_ms;  /* ... and when the last of them expires */
-    bool lost;              /* a lock was lost, and the program did not ask about it */
+    int64_t slice_ends_ms;   /* from then on, work that can wait is left to the next turn */
+    int64_t close_by_ms;     /* CLOSING: when the session ends at the latest */
+    struct table tasks;      /* those that are not answered yet, by ID */
+    struct table handles;    /* by HANDLE */
+    struct table grants;     /* handles by the ID of their acquire */
+    struct table waits;      /* the queries of `wait` that have found their lock held, by key */
+    struct timers timers;    /* of the handles */
+    unsigned queries;        /* how many struct query there are */
+    struct details *details; /* --json: the room for those of one `status`; or NULL */
+    unsigned kept;           /* locks that could not be released, ... */
+    int64_t kept_until_ms;   /* ... and when the last of them expires */
+    bool lost;               /* a lock was lost, and the program did not ask about it */
     struct outage outage;
     bool no_memory;
     struct task *quit; /* is answered last */
@@ -347,11 +348,11 @@ struct reply {
     const char *name;            /* with --json; NULL: none */
     const char *message;         /* a sentence for people; NULL: none */
     const char *reason;          /* lost: why, for programs */
-    const char *token;           /* acquired */
+    const struct lock *acquired; /* its token, limit and slot are told */
     const struct answer *holder; /* busy, waiting, held */
-    const struct answer *lock;   /* status: the whole lock, with its key and waiters */
+    const struct answer *lock;   /* status: the whole lock, with its key, and what was asked */
     const char *key;
-    const struct waiter *waiters;
+    const struct request *peek;
 };
 
 /* Returns FAILED/71 without memory. */

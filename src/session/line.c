@@ -170,6 +170,20 @@ static enum outcome read_times(const struct session *s, const struct request_row
     return DONE;
 }
 
+/* Reads the limit of an acquire, and checks that the store can do what it asks for. */
+static enum outcome read_terms(const struct session *s, const struct options *options,
+                               struct task *out, struct error *why) {
+    if (options_limit(options, &out->limit, why) != DONE)
+        return FAILED;
+    if (out->limit > 1 && !store_can(s->set->store, STORE_CAN_GROUP))
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "a quorum has one holder at a time: leave out --shared and --slots");
+    if (out->ms == TTL_NONE && !store_can(s->set->store, STORE_CAN_ENDLESS))
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "a quorum has no locks without expiry: use a DUR for -t");
+    return DONE;
+}
+
 const char *session_keep(char **to, const char *text) {
     const char *copy = *to;
 
@@ -204,7 +218,8 @@ static struct task *make_task(const struct session *s, const char *id,
     if ((row->operands && row->verb != VERB_CANCEL &&
          check_texts(s, row->verb, options, why) != DONE) ||
         (row->verb == VERB_ACQUIRE && settings_note(options, &note, why) != DONE) ||
-        read_times(s, row, options, &read, why) != DONE)
+        read_times(s, row, options, &read, why) != DONE ||
+        (row->verb == VERB_ACQUIRE && read_terms(s, options, &read, why) != DONE))
         return NULL;
     task = malloc(sizeof *task + bytes_of(id) + bytes_of(as) + bytes_of(first) + bytes_of(note) +
                   bytes_of(token) + bytes_of(file));

@@ -203,6 +203,8 @@ static const char *reason_for(const struct handle *h, const struct store_event *
         return "expired";
     if (by->answer.released || h->unconfirmed)
         return "released-elsewhere";
+    if (by->answer.stopped || (h->lock.limit > 1 && holder_is_group(&by->answer)))
+        return "broken";
     return by->answer.ttl_ms ? "taken" : "broken";
 }
 

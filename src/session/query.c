@@ -72,8 +72,12 @@ void session_query(struct session *s, struct task *task) {
     const char *prefix = h ? "" : s->set->prefix;
     size_t key_bytes = strlen(prefix) + strlen(h ? key : task->name) + 1;
     bool lists = task->verb == VERB_STATUS && s->set->json;
+    char around[TOKEN_MAX_BYTES + 1];
     struct query *query;
 
+    /* If a command around us has one of several shares, only its token makes the store name it. */
+    if (task->verb == VERB_WAIT && enclosing_token(task->name, around, sizeof around))
+        token = around;
     if (task->verb == VERB_OWNED && !*token) { /* there is no such lock */
         session_answer_word(s, task, EXIT_NO, "no");
         return;
@@ -82,11 +86,11 @@ void session_query(struct session *s, struct task *task) {
         session_answer_word(s, task, EXIT_BUSY, "ending");
         return;
     }
-    /* An answer is written before the next one is read, so all of them need room for the waiters of
+    /* An answer is written before the next one is read, so all of them need room for the details of
      * one. */
-    if (lists && !s->waiters)
-        s->waiters = calloc(REPORT_WAITERS, sizeof *s->waiters);
-    query = lists && !s->waiters ? NULL : calloc(1, sizeof *query + key_bytes + strlen(token) + 1);
+    if (lists && !s->details)
+        s->details = calloc(1, sizeof *s->details);
+    query = lists && !s->details ? NULL : calloc(1, sizeof *query + key_bytes + strlen(token) + 1);
     if (!query) {
         s->no_memory = true;
         return;
@@ -96,10 +100,9 @@ void session_query(struct session *s, struct task *task) {
     query->task = task;
     query->by_key =
         (struct table_entry){.owner = query, .hash = text_hash(query->text, key_bytes - 1)};
-    query->request = (struct request){.kind = ASK_PEEK,
-                                      .token = *token ? query->text + key_bytes : NULL,
-                                      .waiters = lists ? s->waiters : NULL,
-                                      .room = lists ? REPORT_WAITERS : 0};
+    query->request =
+        lists ? report_peek(s->set->store, s->details) : (struct request){.kind = ASK_PEEK};
+    query->request.token = *token ? query->text + key_bytes : NULL;
     query->lock.at = store_lock_new(s->set->store, query->text, &query->lock);
     if (!query->lock.at) {
         free(query);
@@ -148,7 +151,7 @@ static void answer(struct session *s, struct query *query, int status, const cha
                                 .holder = shows && found->ttl_ms ? found : NULL,
                                 .lock = task->verb == VERB_STATUS ? found : NULL,
                                 .key = query->text,
-                                .waiters = s->waiters};
+                                .peek = &query->request};
 
     if (busy)
         holder_describe(message, sizeof message, found);

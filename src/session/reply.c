@@ -114,6 +114,15 @@ static void put_holder(FILE *to, const struct answer *holder) {
     if (holder->place >= 0)
         fprintf(to, ",\"place\":%d", holder->place + 1);
     fprintf(to, ",\"waiting\":%u", holder->waiting);
+    report_limit(to, holder->limit);
+    fprintf(to, ",\"holding\":%u", holder->holding);
+}
+
+static void put_grant(FILE *to, const struct lock *lock, bool with_token) {
+    put_text(to, "token", with_token ? lock->token : NULL);
+    report_limit(to, lock->limit ? lock->limit : 1);
+    if (lock->slot)
+        fprintf(to, ",\"slot\":%u", lock->slot);
 }
 
 static void put_json(const struct session *s, const char *id, const struct reply *reply) {
@@ -121,8 +130,8 @@ static void put_json(const struct session *s, const char *id, const struct reply
                                 .key = reply->key,
                                 .store = s->set->shown,
                                 .answer = reply->lock,
-                                .waiters = reply->waiters,
-                                .room = REPORT_WAITERS};
+                                .details = s->details,
+                                .history = reply->peek ? reply->peek->history : NULL};
     FILE *to = s->json;
 
     fputs(id ? "{\"id\":" : "{\"event\":", to);
@@ -137,7 +146,8 @@ static void put_json(const struct session *s, const char *id, const struct reply
         fputs(",\"ttl_ms\":null", to);
     else if (reply->ttl_ms)
         fprintf(to, ",\"ttl_ms\":%lld", (long long)reply->ttl_ms);
-    put_text(to, "token", s->set->tokens ? reply->token : NULL);
+    if (reply->acquired)
+        put_grant(to, reply->acquired, s->set->tokens);
     put_text(to, "reason", reply->reason);
     put_text(to, "message", reply->message);
     if (reply->lock) {

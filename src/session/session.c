@@ -300,7 +300,7 @@ int session_serve(const struct session_settings *settings, int *signo) {
     table_free(&s->grants);
     table_free(&s->waits);
     timers_free(&s->timers);
-    free(s->waiters);
+    free(s->details);
     free(s);
     return status;
 }

@@ -49,6 +49,10 @@ static const struct {
      "renew the lock in the background, and release it when process PID ends"},
     {OPT_KEEP_ALIVE, FOR_SESSION, "release all locks when process PID ends"},
     {OPT_FOREIGN, FOR_BREAK, "break the lock also if its holder is not vlock"},
+    {OPT_FOREIGN, FOR_STOP, "stop the holder also if it is not vlock"},
+    {OPT_WAIT, FOR_STOP, "wait at most DUR for the holder to end (default: for ever)"},
+    {OPT_NOTE, FOR_BREAK | FOR_STOP, "the reason, which status shows: up to 128 bytes"},
+    {OPT_NOTE, FOR_ALL, "what others see beside the holder, up to 128 bytes; '' for none"},
     {OPT_FOREIGN, FOR_LIST, "also strings that match PATTERN: they may be locks of other clients"},
 };
 
@@ -127,7 +131,7 @@ static void put_overview(FILE *to) {
           "           session    many locks through one pipe, for programs\n"
           "Look       list       all locks            status   who holds a lock, who waits\n"
           "           wait       until it is free     owned, locked   status 0 or 1\n"
-          "Operate    break      take a lock from its holder\n"
+          "Operate    stop       end a lock's holder  break    free a lock at once\n"
           "           doctor     is the store fit?    config     what is set, and where\n"
           "           help       explain a command     completion, version\n"
           "\n"
@@ -207,6 +211,7 @@ static void put_formats(FILE *to) {
           "  --format json      one JSON object\n"
           "  --format github    nothing: the variables are appended to $GITHUB_ENV\n"
           "  --format dotenv    the variables as KEY=value lines\n"
+          "With --slots, the variables include VLOCK_SLOT.\n"
           "status --json prints one JSON object; man vlock-status has its fields.\n",
           to);
 }

@@ -61,7 +61,7 @@ static bool note_error(void *arg, const char *key, const struct error *why) {
     struct finding *f = arg;
     struct messages messages = f->ctx.messages;
 
-    if (f->ctx.address.kind != ADDRESS_LOCAL && why->status != EXIT_PROTOCOL)
+    if (f->ctx.address.kind != ADDRESS_LOCAL && why->cause != CAUSE_DAMAGE)
         return false;
     if (why->status == EXIT_REFUSED) {
         f->hidden++;
@@ -114,7 +114,8 @@ static int compare(const void *a, const void *b) {
 }
 
 static bool is_wanted(const struct finding *f, const struct answer *answer) {
-    return answer->ttl_ms || answer->waiting || f->ctx.options->value[OPT_ALL];
+    return answer->ttl_ms || answer->waiting || f->ctx.options->value[OPT_ALL] ||
+           f->ctx.options->value[OPT_RUNS];
 }
 
 /* Takes out the locks that are not to be printed, and sorts the others. */
@@ -130,8 +131,7 @@ static void arrange(struct finding *f, ranking *rank) {
             lock->rank = rank(&answer);
             survey->locks[kept++] = lock;
         } else {
-            free(lock->answer);
-            free(lock);
+            survey_forget(lock);
         }
     }
     survey->count = kept;
@@ -144,6 +144,7 @@ static enum outcome print(struct finding *f, enum outcome found, const struct ch
     const struct options *options = f->ctx.options;
     const struct list list = {.survey = &f->survey,
                               .store = f->ctx.address.shown,
+                              .runs = options->value[OPT_RUNS] != NULL,
                               .complete = found == DONE && !f->status && !f->hidden &&
                                           !f->survey.unreadable && !*f->survey.damaged &&
                                           !f->survey.sharded && !*f->survey.missing.text};
@@ -161,8 +162,9 @@ static enum outcome print(struct finding *f, enum outcome found, const struct ch
     else if (f->survey.count)
         list_table(print.to, &list, isatty(STDOUT_FILENO));
     else if (list.complete && isatty(STDERR_FILENO))
-        message_note(&f->ctx.messages, "no lock%s is held on %s",
-                     options->operand_count ? " that matches" : "", f->ctx.address.shown);
+        message_note(&f->ctx.messages, "no lock%s is %s on %s",
+                     options->operand_count ? " that matches" : "", list.runs ? "known" : "held",
+                     f->ctx.address.shown);
     return print_end(&print, process, why);
 }
 
@@ -234,14 +236,21 @@ static enum outcome check(const struct options *options, ranking **order, struct
 
 static enum outcome find(struct finding *f, struct error *why) {
     const struct options *options = f->ctx.options;
+    bool records = store_can(f->ctx.store, STORE_CAN_RECORD);
+    bool tells_runs =
+        options->value[OPT_RUNS] || options->value[OPT_JSON] || options->value[OPT_OPENMETRICS];
     enum outcome outcome;
 
+    if (options->value[OPT_RUNS] && !records)
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "a quorum records no results of runs: use -a, and --log for the runs");
     f->survey = (struct survey){.store = f->ctx.store,
                                 .loop = &f->ctx.loop,
                                 .connect = &f->ctx.connect,
                                 .prefix = f->ctx.prefix,
                                 .pattern = options->operand_count ? options->operands[0] : "*",
                                 .strings = options->value[OPT_FOREIGN] != NULL,
+                                .histories = records && tells_runs,
                                 .progress = show_progress,
                                 .on_error = note_error,
                                 .arg = f};

@@ -1,4 +1,4 @@
-/* cmd_status.c - vlock status: shows the holder of a lock, and its waiters.
+/* cmd_status.c - vlock status: shows the holders of a lock, its waiters, and its last run.
  *
  * What it shows comes from other machines, and from every client that may write to the key. So it
  * is made harmless: for a terminal line by line, for JSON string by string. No token is shown
@@ -12,6 +12,7 @@
 #include "cli/command.h"
 #include "cli/context.h"
 #include "cli/print.h"
+#include "lock/history.h"
 #include "lock/holder.h"
 #include "lock/report.h"
 #include "lock/token.h"
@@ -21,7 +22,8 @@ enum { SHOWN_WAITERS = 20 };
 struct status {
     struct context ctx;
     struct answer answer;
-    struct waiter *waiters; /* room for REPORT_WAITERS */
+    struct details *details;
+    const struct history *history; /* NULL: the store has none */
 };
 
 __attribute__((format(printf, 2, 3))) static void put_line(FILE *to, const char *format, ...) {
@@ -56,19 +58,41 @@ static void put_holder(FILE *to, const struct answer *answer) {
         put_line(to, "  note     %s", holder.note);
 }
 
+static void put_shares(FILE *to, const struct status *s) {
+    const struct answer *answer = &s->answer;
+    unsigned count = report_holders(answer, s->details->holders);
+    char text[HOLDER_BYTES];
+
+    if (answer->limit == LIMIT_NONE)
+        put_line(to, "  holders  %u of any number", answer->holding);
+    else
+        put_line(to, "  holders  %u of at most %u", answer->holding, answer->limit);
+    for (unsigned i = 0; i < count; i++) {
+        holder_describe_share(text, sizeof text, &s->details->holders[i]);
+        put_line(to, "           %s", text);
+    }
+    if (answer->holding > count)
+        put_line(to, "           and %u more", answer->holding - count);
+}
+
 static void put_waiters(FILE *to, const struct status *s) {
-    unsigned count = report_listed(&s->answer, s->waiters, SHOWN_WAITERS);
+    const struct waiter *waiters = s->details->waiters;
+    unsigned count = report_listed(&s->answer, waiters, SHOWN_WAITERS);
 
     put_line(to, "  waiting  %u", s->answer.waiting);
     for (unsigned i = 0; i < count; i++) {
-        char who[HOLDER_WHO_BYTES], since[HOLDER_WHEN_BYTES];
+        char who[HOLDER_WHO_BYTES], since[HOLDER_WHEN_BYTES], limit[32] = "";
         struct token_holder holder = {.pid = 0};
 
-        token_read(s->waiters[i].token, &holder);
-        holder_who(who, s->waiters[i].token, true);
-        holder_when(since, s->waiters[i].since_ms);
-        put_line(to, "   %5u.  %s since %s%s%s%s", i + 1, who, since, *holder.note ? " (" : "",
-                 holder.note, *holder.note ? ")" : "");
+        token_read(waiters[i].token, &holder);
+        holder_who(who, waiters[i].token, true);
+        holder_when(since, waiters[i].since_ms);
+        if (waiters[i].limit == LIMIT_NONE)
+            snprintf(limit, sizeof limit, ", to share it");
+        else if (waiters[i].limit > 1)
+            snprintf(limit, sizeof limit, ", for one of %u slots", waiters[i].limit);
+        put_line(to, "   %5u.  %s since %s%s%s%s%s", i + 1, who, since, *holder.note ? " (" : "",
+                 holder.note, *holder.note ? ")" : "", limit);
     }
     if (s->answer.waiting > count)
         put_line(to, "           and %u more", s->answer.waiting - count);
@@ -81,11 +105,34 @@ static void put_last(FILE *to, int64_t wall_ms) {
     put_line(to, "  last taken %s", when);
 }
 
+static void put_history(FILE *to, const struct history *history) {
+    char text[2 * HOLDER_BYTES];
+
+    if (history->has_run) {
+        history_describe(text, sizeof text, &history->last);
+        put_line(to, "  last run      %s", text);
+    }
+    if (history->stale)
+        put_line(to, "  no result     from %s holder: it has died, or was no 'vlock run'",
+                 history->has_run ? "a later" : "the last");
+    if (history->success_ms) {
+        holder_when(text, history->success_ms);
+        put_line(to, "  last success  %s", text);
+    }
+    if (history->skips) {
+        holder_when(text, history->skip_ms);
+        put_line(to, "  skipped       %llu time%s, last %s", (unsigned long long)history->skips,
+                 history->skips == 1 ? "" : "s", text);
+    }
+}
+
 static void put_text(FILE *to, const struct status *s) {
     bool held = s->answer.ttl_ms != 0;
 
     put_line(to, "%s: %s", s->ctx.name, held ? "held" : "free");
-    if (held)
+    if (holder_is_group(&s->answer))
+        put_shares(to, s);
+    else if (held)
         put_holder(to, &s->answer);
     else if (s->answer.fence) /* the time of its grant in us */
         put_last(to, (int64_t)(s->answer.fence / 1000));
@@ -95,6 +142,8 @@ static void put_text(FILE *to, const struct status *s) {
     put_line(to, "  store    %s", s->ctx.address.shown);
     if (held || s->answer.waiting)
         put_waiters(to, s);
+    if (s->history)
+        put_history(to, s->history);
 }
 
 static void put_json(FILE *to, const struct status *s) {
@@ -102,21 +151,23 @@ static void put_json(FILE *to, const struct status *s) {
                                   .key = s->ctx.key,
                                   .store = s->ctx.address.shown,
                                   .answer = &s->answer,
-                                  .waiters = s->waiters,
-                                  .room = REPORT_WAITERS};
+                                  .details = s->details,
+                                  .history = s->history};
 
     report_lock(to, &report);
     putc('\n', to);
 }
 
 static enum outcome ask_status(struct status *s, struct error *why) {
-    bool json = s->ctx.options->value[OPT_JSON];
-    struct request request = {.kind = ASK_PEEK, .room = json ? REPORT_WAITERS : SHOWN_WAITERS};
+    struct request request;
 
-    s->waiters = calloc(REPORT_WAITERS, sizeof *s->waiters);
-    request.waiters = s->waiters;
-    if (!s->waiters)
+    s->details = calloc(1, sizeof *s->details);
+    if (!s->details)
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+    request = report_peek(s->ctx.store, s->details);
+    if (!s->ctx.options->value[OPT_JSON])
+        request.room = SHOWN_WAITERS;
+    s->history = request.history;
     return context_ask(&s->ctx, &request, &s->answer, why);
 }
 
@@ -142,13 +193,13 @@ static enum outcome show(struct status *s, struct error *why) {
 
 int cmd_status(const struct options *options, const struct child_found *found) {
     struct error why = {0};
-    struct status s = {.waiters = NULL};
+    struct status s = {.details = NULL};
     enum outcome outcome = context_open(&s.ctx, options, found, false, &why);
     int status;
 
     if (outcome == DONE)
         outcome = show(&s, &why);
     status = context_end(&s.ctx, outcome, &why);
-    free(s.waiters);
+    free(s.details);
     return status;
 }

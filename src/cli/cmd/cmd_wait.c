@@ -38,6 +38,26 @@ static enum outcome explain(struct wait *w, struct error *why) {
     return context_explain_held(&w->ctx, w->wait_ms, holder, why);
 }
 
+/* An answer names only one of several holders. If a command or the shell around us is one of them,
+ * has it name that one. */
+static enum outcome find_own_share(struct wait *w, struct error *why) {
+    char around[TOKEN_MAX_BYTES + 1] = "";
+    const char *tokens[] = {around, w->ctx.shell.token, w->ctx.shell.file_token};
+
+    enclosing_token(w->ctx.name, around, sizeof around);
+    for (size_t i = 0; i < sizeof tokens / sizeof *tokens; i++) {
+        const struct request request = {.kind = ASK_PEEK, .token = tokens[i], .waits = true};
+        enum outcome outcome = LOST;
+
+        if (*tokens[i])
+            outcome = turn_ask(w->ctx.at, &w->ctx.loop, &request,
+                               connect_deadline_ms(&w->ctx.connect), &w->holder, why);
+        if (outcome != LOST)
+            return outcome;
+    }
+    return DONE;
+}
+
 /* Asks once whether the lock is free. `heard`: the store has answered before, so if it cannot be
  * reached now, keep trying. */
 static enum outcome ask_holder(struct wait *w, int64_t deadline_ms, bool heard, struct error *why) {
@@ -47,6 +67,8 @@ static enum outcome ask_holder(struct wait *w, int64_t deadline_ms, bool heard, 
 
     request.patient = deadline_ms != 0 && (deadline_ms != CLOCK_NEVER || heard);
     outcome = turn_ask(w->ctx.at, &w->ctx.loop, &request, answer_by_ms, &w->holder, why);
+    if (outcome == DONE && !heard && w->holder.holding > 1)
+        outcome = find_own_share(w, why);
     if (outcome != DONE || w->holder.ttl_ms == 0)
         return outcome;
     outcome = explain(w, why);

@@ -10,6 +10,7 @@
 struct list {
     const struct survey *survey; /* sorted, and without the locks that are not to be printed */
     const char *store;           /* its address, as it may be shown */
+    bool runs;                   /* --runs */
     bool complete;               /* the survey has seen all locks */
 };
 

@@ -5,6 +5,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cli/view/list.h"
+#include "lock/history.h"
 #include "lock/holder.h"
 #include "lock/report.h"
 
@@ -26,10 +27,14 @@ void list_json(FILE *to, const struct list *list) {
     for (unsigned i = 0; i < survey->count; i++) {
         const struct surveyed *lock = survey->locks[i];
         struct answer answer;
+        struct history history;
         const struct report report = {.name = name_of(survey, lock),
                                       .key = lock->key,
                                       .store = list->store,
                                       .answer = holder_restore(lock->answer, &answer),
+                                      .history = lock->history
+                                                     ? history_restore(lock->history, &history)
+                                                     : NULL,
                                       .string = lock->string};
 
         fputs(i ? "," : "", to);
@@ -66,7 +71,19 @@ static void put_label(FILE *to, const char *text) {
             fprintf(to, "%s%c", *text == '\\' || *text == '"' ? "\\" : "", *text);
 }
 
-enum metric { HELD_NOW, HELD_SECONDS, LEASE_SECONDS, WAITERS, ACQUISITIONS, METRICS };
+enum metric {
+    HELD_NOW,
+    HELD_SECONDS,
+    LEASE_SECONDS,
+    WAITERS,
+    ACQUISITIONS,
+    HOLDERS,
+    SUCCESS_SECONDS,
+    RUN_STATUS,
+    RUN_SECONDS,
+    SKIPS,
+    METRICS
+};
 
 static const struct {
     const char *name, *suffix, *type, *unit, *help;
@@ -76,17 +93,30 @@ static const struct {
     {"vlock_lease_seconds", "", "gauge", "seconds", "What is left of its lease."},
     {"vlock_waiting", "", "gauge", NULL, "How many clients wait for it."},
     {"vlock_acquisitions", "_total", "counter", NULL, "How often a vlock has acquired it."},
+    {"vlock_holding", "", "gauge", NULL, "How many clients hold it."},
+    {"vlock_last_success_timestamp_seconds", "", "gauge", "seconds",
+     "When the last run began that has succeeded."},
+    {"vlock_last_run_status", "", "gauge", NULL,
+     "The exit status of the last run; 79 if its lock was taken away."},
+    {"vlock_last_run_duration_seconds", "", "gauge", "seconds", "How long the last run took."},
+    {"vlock_skips", "_total", "counter", NULL, "How often a run gave up because it was busy."},
 };
 
 /* Returns false if the lock has no such value. */
-static bool read_metric(enum metric metric, const struct answer *answer, double *value) {
-    int64_t since_ms = holder_since_ms(answer);
+static bool read_metric(enum metric metric, const struct surveyed *lock, double *value) {
+    struct answer room;
+    const struct answer *answer = holder_restore(lock->answer, &room);
+    struct history history = {.has_run = false};
+    int64_t since_ms;
 
+    if (lock->history)
+        history_restore(lock->history, &history);
     switch (metric) {
     case HELD_NOW:
         *value = answer->ttl_ms ? 1 : 0;
         return true;
     case HELD_SECONDS:
+        since_ms = holder_since_ms(answer);
         *value = (double)(clock_wall_ms() - since_ms) / 1000;
         return answer->ttl_ms && since_ms;
     case LEASE_SECONDS:
@@ -98,10 +128,37 @@ static bool read_metric(enum metric metric, const struct answer *answer, double 
     case ACQUISITIONS:
         *value = (double)answer->grants;
         return answer->grants != 0;
+    case HOLDERS:
+        *value = answer->holding;
+        return true;
+    case SUCCESS_SECONDS:
+        *value = (double)history.success_ms / 1000;
+        return history.success_ms != 0;
+    case RUN_STATUS: /* an alert on a status other than 0 must see a break, too */
+        *value = history.last.status < 0 ? EXIT_NOT_OWNED : history.last.status;
+        return history.has_run;
+    case RUN_SECONDS:
+        *value = (double)history.last.duration_ms / 1000;
+        return history.has_run;
+    case SKIPS:
+        *value = (double)history.skips;
+        return lock->history != NULL;
     case METRICS:
         break;
     }
     return false;
+}
+
+/* OpenMetrics describes a counter under its name without the suffix, and the text format of
+ * Prometheus under its name with it. Only a counter without a type is right in `both`. */
+static void put_head(FILE *to, enum metric metric, bool both) {
+    const char *name = metrics[metric].name, *suffix = both ? metrics[metric].suffix : "";
+
+    if (!*suffix)
+        fprintf(to, "# TYPE %s %s\n", name, metrics[metric].type);
+    if (metrics[metric].unit)
+        fprintf(to, "# UNIT %s %s\n", name, metrics[metric].unit);
+    fprintf(to, "# HELP %s%s %s\n", name, suffix, metrics[metric].help);
 }
 
 /* The samples of one metric stand together: the format demands that. */
@@ -112,17 +169,12 @@ unsigned list_metrics(FILE *to, const struct list *list) {
     for (unsigned i = 0; i < survey->count; i++)
         left_out += !is_label(name_of(survey, survey->locks[i]));
     for (enum metric metric = HELD_NOW; metric < METRICS; metric++) {
-        fprintf(to, "# TYPE %s %s\n", metrics[metric].name, metrics[metric].type);
-        if (metrics[metric].unit)
-            fprintf(to, "# UNIT %s %s\n", metrics[metric].name, metrics[metric].unit);
-        fprintf(to, "# HELP %s %s\n", metrics[metric].name, metrics[metric].help);
+        put_head(to, metric, list->runs);
         for (unsigned i = 0; i < survey->count; i++) {
             const char *name = name_of(survey, survey->locks[i]);
-            struct answer answer;
             double value;
 
-            holder_restore(survey->locks[i]->answer, &answer);
-            if (!is_label(name) || !read_metric(metric, &answer, &value))
+            if (!is_label(name) || !read_metric(metric, survey->locks[i], &value))
                 continue;
             fprintf(to, "%s%s{name=\"", metrics[metric].name, metrics[metric].suffix);
             put_label(to, name);

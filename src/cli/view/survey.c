@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/text.h"
 #include "keep/turn.h"
+#include "lock/history.h"
 
 enum {
     QUESTIONS = 64,  /* under way at a time */
@@ -25,6 +26,7 @@ enum {
 struct question {
     struct store_lock *at; /* NULL: none is under way */
     struct surveyed *about;
+    struct history history;
 };
 
 /* The search of the server that `key` leads to. */
@@ -261,7 +263,9 @@ static bool stepped(struct search *s, struct route *route, const struct store_ev
 
 static void ask(struct search *s, struct question *question, struct surveyed *about) {
     static struct waiter none;
-    const struct request request = {.kind = ASK_PEEK, .waiters = &none};
+    const struct request request = {.kind = ASK_PEEK,
+                                    .waiters = &none,
+                                    .history = s->survey->histories ? &question->history : NULL};
 
     question->about = about;
     question->at = store_lock_new(s->survey->store, about->key, question);
@@ -291,7 +295,9 @@ static bool answered(struct search *s, struct question *question, const struct s
                s->survey->on_error(s->survey->arg, about->key, &event->why);
     about->answer = holder_copy(&event->answer);
     about->string = about->string && !event->answer.fence; /* it was acquired meanwhile */
-    s->no_memory = s->no_memory || !about->answer;
+    if (s->survey->histories)
+        about->history = history_copy(&question->history);
+    s->no_memory = s->no_memory || !about->answer || (s->survey->histories && !about->history);
     return true;
 }
 
@@ -396,11 +402,15 @@ enum outcome survey_run(struct survey *survey, struct error *why) {
     return outcome;
 }
 
+void survey_forget(struct surveyed *lock) {
+    free(lock->answer);
+    free(lock->history);
+    free(lock);
+}
+
 void survey_free(struct survey *survey) {
-    for (unsigned i = 0; i < survey->count; i++) {
-        free(survey->locks[i]->answer);
-        free(survey->locks[i]);
-    }
+    for (unsigned i = 0; i < survey->count; i++)
+        survey_forget(survey->locks[i]);
     free(survey->locks);
     survey->locks = NULL;
     survey->count = 0;

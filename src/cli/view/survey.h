@@ -30,9 +30,10 @@
 
 struct surveyed {
     struct table_entry by_key;
-    struct holder_copy *answer; /* NULL: the store was not asked in time, or refused */
-    int64_t rank;               /* for the caller, to sort by */
-    bool string;                /* found by `strings` alone: it may be no lock at all */
+    struct packed *answer;  /* NULL: the store was not asked in time, or refused */
+    struct packed *history; /* NULL: it was not asked for */
+    int64_t rank;           /* for the caller, to sort by */
+    bool string;            /* found by `strings` alone: it may be no lock at all */
     char key[];
 };
 
@@ -44,6 +45,7 @@ struct survey {
     const char *prefix;  /* of every NAME */
     const char *pattern; /* NAME must match it: see fnmatch(3) */
     bool strings;        /* find all strings that match, too: another client's lock is one */
+    bool histories;      /* ask for the last run of each lock, too */
     /* Called once a second. Returns false to end the survey. */
     bool (*progress)(void *arg, const struct survey *survey);
     /* Called if the store cannot tell about a lock. Returns false to end the survey. */
@@ -62,6 +64,9 @@ struct survey {
 /* Fills in the result, also if it ends early: DONE; STOPPED: the loop had to stop, or `progress`
  * said so; FAILED: see `why`. */
 enum outcome survey_run(struct survey *survey, struct error *why);
+
+/* Frees a lock that the caller has taken out of `locks`. */
+void survey_forget(struct surveyed *lock);
 
 void survey_free(struct survey *survey);
 

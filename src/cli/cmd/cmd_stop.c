@@ -1,0 +1,114 @@
+/* cmd_stop.c - vlock stop: an operator takes a lock from its holder, and no other client gets it
+ * before the holder's command has ended.
+ *
+ * The store puts a marker in place of the token (store.h). The holder does the rest, or else the
+ * end of its lease. So this process only watches, and the stop goes on if it ends early. */
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/duration.h"
+#include "cli/command.h"
+#include "cli/eviction.h"
+#include "keep/turn.h"
+#include "lock/life.h"
+
+/* A store need not notify us of a hand-off, because the lock is never free in it. So we also look,
+ * after a quarter of the time that we have waited, within these bounds. */
+enum { LEAST_LOOK_MS = 50, MOST_LOOK_MS = 3000 };
+
+/* Writes how long the marker can last. */
+static void describe_marker(char text[HOLDER_BYTES], struct answer *marker) {
+    char span[DURATION_TEXT_BYTES];
+
+    holder_count_down(marker);
+    duration_span(span, marker->ttl_ms);
+    if (marker->ttl_ms == TTL_NONE)
+        snprintf(text, HOLDER_BYTES,
+                 "the lock is kept until a 'vlock run' has stopped its command; it never expires, "
+                 "so any other holder needs 'vlock break'");
+    else
+        snprintf(text, HOLDER_BYTES,
+                 "the lock is kept until a 'vlock run' has stopped its command, or else until the "
+                 "lease ends in %s",
+                 span);
+}
+
+/* Waits until `marker` is gone (DONE), or until `deadline_ms` (HELD/75). */
+static enum outcome await_end(struct context *ctx, struct answer *marker, int64_t deadline_ms,
+                              struct error *why) {
+    const struct request peek = {.kind = ASK_PEEK, .waits = true, .patient = true};
+    int64_t began_ms = clock_now_ms(), now_ms;
+    char text[HOLDER_BYTES];
+    struct answer now;
+
+    while (clock_now_ms() < deadline_ms) {
+        enum outcome outcome = turn_ask(ctx->at, &ctx->loop, &peek,
+                                        clock_after(deadline_ms, LIFE_GRACE_MS), &now, why);
+
+        if (outcome == UNSURE && clock_now_ms() >= deadline_ms)
+            break; /* the store has answered before, so report the marker */
+        if (outcome != DONE || strcmp(now.holder, marker->holder) != 0)
+            return outcome;
+        now_ms = clock_now_ms();
+        now_ms += clock_earlier(LEAST_LOOK_MS + (now_ms - began_ms) / 4, MOST_LOOK_MS);
+        if (turn_listen(ctx->at, &ctx->loop, &peek, clock_earlier(deadline_ms, now_ms)) ==
+            WAKE_STOP)
+            return error_set(why, STOPPED, EXIT_BUSY, "stopped");
+    }
+    describe_marker(text, marker);
+    return error_set(why, HELD, EXIT_BUSY, "not stopped yet: %s", text);
+}
+
+static enum outcome watch_stop(struct eviction *e, struct answer *marker, int64_t wait_ms,
+                               struct error *why) {
+    int64_t began_ms = clock_now_ms();
+    char text[HOLDER_BYTES];
+    enum outcome outcome;
+
+    if (loop_take_signals(&e->ctx.loop, interrupt_on_signal, &e->interrupt, why) != DONE)
+        return FAILED;
+    describe_marker(text, marker);
+    message_note(&e->ctx.messages, "stopping: it was %s", e->shown);
+    if (wait_ms)
+        message_note(&e->ctx.messages, "waiting: %s", text);
+    outcome = await_end(&e->ctx, marker, clock_after(began_ms, wait_ms), why);
+    duration_span(text, clock_now_ms() - began_ms);
+    if (outcome == DONE)
+        message_note(&e->ctx.messages, "stopped after %s", text);
+    return outcome;
+}
+
+static enum outcome stop_holder(struct eviction *e, struct error *why) {
+    struct answer marker;
+    enum outcome outcome;
+    int64_t wait_ms;
+
+    if (settings_wait(e->ctx.options, &wait_ms, why) != DONE)
+        return FAILED;
+    if (!store_can(e->ctx.store, STORE_CAN_STOP))
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "a quorum cannot keep a lock while its holder is stopped: end the "
+                         "holder's process, or use 'vlock break'");
+    outcome = eviction_choose(e, why);
+    if (outcome != DONE || e->seen.ttl_ms == 0)
+        return outcome;
+    if (e->seen.stopping) /* there is nothing left to confirm or to change */
+        return watch_stop(e, &e->seen, wait_ms, why);
+    outcome = eviction_confirm(e, why);
+    if (outcome == DONE)
+        outcome = eviction_send(e, &marker, why);
+    return outcome == DONE ? watch_stop(e, &marker, wait_ms, why) : outcome;
+}
+
+int cmd_stop(const struct options *options, const struct child_found *found) {
+    struct eviction e = {.kind = ASK_STOP,
+                         .verb = "stop",
+                         .done = "stopped",
+                         .risk = "the holder's command is ended in the middle of its work"};
+    struct error why = {0};
+    enum outcome outcome = eviction_open(&e, options, found, &why);
+
+    if (outcome == DONE)
+        outcome = stop_holder(&e, &why);
+    return eviction_end(&e, outcome, &why);
+}

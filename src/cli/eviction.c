@@ -1,0 +1,213 @@
+/* eviction.c - chooses a holder, asks the operator, and has the store take the lock away. */
+#include "cli/eviction.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/text.h"
+#include "lock/note.h"
+#include "lock/report.h"
+
+enum { LINE_BYTES = 4096 }; /* a terminal delivers a line of up to this length at once */
+
+static enum outcome read_options(struct eviction *e, struct error *why) {
+    const char *text = e->ctx.options->value[OPT_FENCE], *note;
+    unsigned long long fence = 0;
+    char made[NOTE_MAX_BYTES + 1];
+
+    if (text && (!text_number(text, UINT64_MAX, &fence) || fence == 0))
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "bad fence '%s': use the number that 'vlock status' shows", text);
+    e->fence = fence;
+    if (settings_note(e->ctx.options, &note, why) != DONE)
+        return FAILED;
+    if (!note)
+        note_make(made, e->verb, getpid());
+    return token_make(e->by, getpid(), note ? note : made, why);
+}
+
+enum outcome eviction_open(struct eviction *e, const struct options *options,
+                           const struct child_found *found, struct error *why) {
+    if (context_open(&e->ctx, options, found, false, why) != DONE || read_options(e, why) != DONE)
+        return FAILED;
+    return context_store(&e->ctx, why);
+}
+
+/* ---- the holder ---- */
+
+static void show(struct eviction *e) {
+    size_t length;
+
+    holder_describe(e->shown, HOLDER_BYTES, &e->seen);
+    length = strlen(e->shown);
+    if (e->seen.ttl_ms && e->seen.fenced && !holder_is_group(&e->seen))
+        snprintf(e->shown + length, sizeof e->shown - length, ", fence %llu",
+                 (unsigned long long)e->seen.fence);
+}
+
+/* e->seen is a group: replaces it by the share that is meant. */
+static enum outcome choose_share(struct eviction *e, const struct holding *holders,
+                                 struct error *why) {
+    unsigned count = report_holders(&e->seen, holders), all = e->seen.holding;
+    char text[HOLDER_BYTES];
+
+    if (e->kind == ASK_STOP)
+        return error_set(why, FAILED, EXIT_USAGE, STORE_STOP_GROUP);
+    for (unsigned i = 0; i < count; i++) {
+        if (e->fence ? holders[i].fence != e->fence : all > 1)
+            continue;
+        holder_of_share(&e->seen, &holders[i]);
+        show(e);
+        return DONE;
+    }
+    if (e->fence)
+        return error_set(why, LOST, EXIT_NOT_OWNED,
+                         "%s: none of %s has the fence %llu: the lock was not broken", e->shown,
+                         count < all ? "those that 'vlock status' shows" : "them",
+                         (unsigned long long)e->fence);
+    for (unsigned i = 0; i < count; i++) {
+        holder_describe_share(text, sizeof text, &holders[i]);
+        message_note(&e->ctx.messages, "held by %s", text);
+    }
+    return error_set(why, FAILED, EXIT_USAGE,
+                     "%u hold the lock together: choose one of them with --fence N", all);
+}
+
+static enum outcome ask_holder(struct eviction *e, struct error *why) {
+    struct request request = {.kind = ASK_PEEK,
+                              .holders = calloc(REPORT_LISTED, sizeof(struct holding)),
+                              .holders_room = REPORT_LISTED};
+    enum outcome outcome;
+
+    if (!request.holders)
+        return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+    outcome = context_ask(&e->ctx, &request, &e->seen, why);
+    if (outcome == DONE)
+        show(e);
+    if (outcome == DONE && holder_is_group(&e->seen))
+        outcome = choose_share(e, request.holders, why);
+    free(request.holders);
+    return outcome;
+}
+
+enum outcome eviction_choose(struct eviction *e, struct error *why) {
+    enum outcome outcome = ask_holder(e, why);
+
+    if (outcome != DONE)
+        return outcome;
+    if (e->seen.ttl_ms == 0) {
+        message_note(&e->ctx.messages, "%s: there is nothing to %s", e->shown, e->verb);
+        return DONE;
+    }
+    if (holder_is_foreign(&e->seen) && !e->ctx.options->value[OPT_FOREIGN])
+        return error_set(why, FAILED, EXIT_USAGE, "%s: %s: to %s its lock, use --foreign", e->shown,
+                         store_is_marker(e->seen.holder) ? "the holders are not known"
+                                                         : "the holder is not vlock",
+                         e->verb);
+    if (e->fence && holder_fence(&e->seen) != e->fence)
+        return error_set(why, LOST, EXIT_NOT_OWNED,
+                         "%s: its fence is not %llu: the lock was not %s", e->shown,
+                         (unsigned long long)e->fence, e->done);
+    return DONE;
+}
+
+/* ---- the question ---- */
+
+/* Reads a line from the terminal. Returns DONE for y and yes, HELD/75 for everything else, also if
+ * the line has no end. */
+static enum outcome read_answer(struct eviction *e, struct error *why) {
+    struct pollfd in = {.fd = STDIN_FILENO, .events = POLLIN};
+    char line[LINE_BYTES] = "", *end;
+    size_t length = 0;
+    ssize_t got = 1;
+
+    while (got > 0 && length < sizeof line - 1 && !strpbrk(line, "\r\n")) {
+        if (loop_wait(&e->ctx.loop, &in, 1, CLOCK_NEVER) == WAKE_STOP)
+            return error_set(why, STOPPED, EXIT_BUSY, "stopped");
+        got = read(STDIN_FILENO, line + length, sizeof line - 1 - length);
+        if (got < 0 && (errno == EAGAIN || errno == EINTR))
+            got = 1;
+        else if (got > 0)
+            line[length += (size_t)got] = '\0';
+    }
+    end = strpbrk(line, "\r\n");
+    if (end)
+        *end = '\0';
+    else
+        fputc('\n', stderr); /* the next message needs a line of its own */
+    if (end && (strcasecmp(line, "y") == 0 || strcasecmp(line, "yes") == 0))
+        return DONE;
+    return error_set(why, HELD, EXIT_BUSY, "not confirmed: the lock was not %s", e->done);
+}
+
+enum outcome eviction_confirm(struct eviction *e, struct error *why) {
+    char question[32];
+    enum outcome outcome;
+
+    if (e->fence || e->ctx.options->value[OPT_YES])
+        return DONE;
+    if (!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO) || e->ctx.messages.json)
+        return error_set(why, FAILED, EXIT_USAGE, "%s: there is no terminal to ask on: use %s (%s)",
+                         e->shown, e->seen.fenced ? "--yes, or --fence with that number" : "--yes",
+                         e->risk);
+    outcome = loop_take_signals(&e->ctx.loop, interrupt_on_signal, &e->interrupt, why);
+    if (outcome != DONE)
+        return outcome;
+    message_warning(&e->ctx.messages, "%s", e->shown);
+    message_warning(&e->ctx.messages, "if you %s the lock, %s", e->verb, e->risk);
+    snprintf(question, sizeof question, "%s it? [y/N]", e->verb);
+    message_question(&e->ctx.messages, question);
+    return read_answer(e, why);
+}
+
+/* ---- the request ---- */
+
+static void log_end(const struct eviction *e, int status) {
+    struct log_entry entry = {.event = e->verb,
+                              .token = e->by,
+                              .status = status,
+                              .wait_ms = -1,
+                              .hold_ms = -1,
+                              .fence = holder_fence(&e->seen)};
+
+    context_log(&e->ctx, &entry);
+}
+
+enum outcome eviction_send(struct eviction *e, struct answer *now, struct error *why) {
+    struct request request = {.kind = e->kind,
+                              .by = e->by,
+                              .token = e->seen.holder,
+                              .fence = holder_fence(&e->seen)};
+    enum outcome outcome = context_ask(&e->ctx, &request, now, why);
+    char holder[HOLDER_BYTES];
+
+    log_end(e, outcome == DONE ? EXIT_DONE : outcome == LOST ? EXIT_NOT_OWNED : (int)why->status);
+    if (outcome != LOST)
+        return outcome;
+    if (now->ttl_ms && now->fenced == e->seen.fenced && now->fence == e->seen.fence &&
+        strcmp(now->holder, e->seen.holder) == 0)
+        return error_set(why, LOST, EXIT_NOT_OWNED,
+                         "%s: vlock cannot compare its value, which is too long or has a NUL: "
+                         "delete the key on the server",
+                         e->shown);
+    holder_describe(holder, sizeof holder, now);
+    return error_set(why, LOST, EXIT_NOT_OWNED,
+                     "the holder has changed: the lock was not %s: now %s", e->done, holder);
+}
+
+int eviction_end(struct eviction *e, enum outcome outcome, const struct error *why) {
+    int status;
+
+    if (outcome != STOPPED)
+        return context_end(&e->ctx, outcome, why);
+    status = interrupt_status(&e->interrupt, &e->ctx.loop);
+    interrupt_die(status, e->ctx.found, &e->ctx.loop);
+    context_close(&e->ctx);
+    return status;
+}

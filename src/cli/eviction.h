@@ -1,0 +1,54 @@
+/* eviction.h - an operator takes a lock from its holder: what `vlock break` and `vlock stop` share.
+ *
+ *     eviction_open()       reads the options, and opens the store
+ *     eviction_choose()     finds the holder, and checks that the options permit it
+ *     eviction_confirm()    shows the holder and asks, unless an option has answered
+ *     eviction_send()       has the store do it
+ *     eviction_end()
+ *
+ * Only the holder that was shown loses the lock: the store compares the holder's token, and its
+ * fence if it has one, in the same step. A client that has acquired the lock in between keeps it
+ * (79). */
+#ifndef VLOCK_CLI_EVICTION_H
+#define VLOCK_CLI_EVICTION_H
+
+#include <stdint.h>
+
+#include "cli/context.h"
+#include "cli/interrupt.h"
+#include "lock/holder.h"
+
+struct eviction {
+    /* set by the caller; all else is zero */
+    enum request_kind kind; /* ASK_BREAK or ASK_STOP */
+    const char *verb;       /* "break" */
+    const char *done;       /* "broken" */
+    const char *risk;       /* what may happen then, for the question */
+
+    struct context ctx;
+    struct interrupt interrupt;
+    uint64_t fence;                /* --fence; 0: not given */
+    char by[TOKEN_MAX_BYTES + 1];  /* names this process, with the note */
+    struct answer seen;            /* the holder that was chosen; ttl_ms 0: the lock is free */
+    char shown[HOLDER_BYTES + 40]; /* the same in words */
+};
+
+enum outcome eviction_open(struct eviction *e, const struct options *options,
+                           const struct child_found *found, struct error *why);
+
+/* DONE also if the lock is free, which it tells the user. FAILED/64: the holder needs --foreign,
+ * several hold the lock and --fence is missing, or a group cannot be stopped. LOST/79: no holder
+ * has that fence. */
+enum outcome eviction_choose(struct eviction *e, struct error *why);
+
+/* HELD/75: the user has not said yes. FAILED/64: there is no terminal to ask on. STOPPED. */
+enum outcome eviction_confirm(struct eviction *e, struct error *why);
+
+/* Writes the store's answer to *now, and a line to the log. LOST/79: the holder has changed. */
+enum outcome eviction_send(struct eviction *e, struct answer *now, struct error *why);
+
+/* Prints the message of `why` unless `outcome` is DONE, and returns the exit status. After STOPPED
+ * the process dies of the signal. */
+int eviction_end(struct eviction *e, enum outcome outcome, const struct error *why);
+
+#endif

@@ -1,0 +1,35 @@
+/* history.h - how the last run under a lock has ended (struct history), in words for people. As
+ * with holder.h, the texts may contain control characters. */
+#ifndef VLOCK_LOCK_HISTORY_H
+#define VLOCK_LOCK_HISTORY_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "base/packed.h"
+#include "store/store.h"
+
+enum { HISTORY_END_BYTES = RUN_OUTCOME_BYTES + 24 };
+
+/* Returns true if the run has ended by itself, with the status 0. */
+bool history_is_success(const struct run_result *run);
+
+/* Writes how the run has ended: "exit 3", "stopped, exit 124", "taken away". */
+void history_end(char text[HISTORY_END_BYTES], const struct run_result *run);
+
+/* Writes all that is known of the run:
+ *     web2, 2026-03-04 02:00:01 (6h ago), took 41s, exit 3 (root: backup)
+ *     web2, 2026-03-04 02:00:01 (6h ago), took 2h5m, taken away by ops1 (it hangs) */
+void history_describe(char *text, size_t size, const struct run_result *run);
+
+/* Returns the name whose note belongs to the result: that of who has taken the lock away, else
+ * that of the holder. It may be empty. */
+const char *history_author(const struct run_result *run);
+
+/* Returns a small copy, which the caller frees; NULL without memory. */
+struct packed *history_copy(const struct history *history);
+
+/* Writes the history that was copied to *out, and returns `out`. */
+struct history *history_restore(const struct packed *packed, struct history *out);
+
+#endif
