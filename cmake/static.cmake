@@ -1,11 +1,17 @@
 # The target vlock-static: static/vlock in the build directory, which has the C library and OpenSSL in it
-# and runs on every Linux. It is built on request only, and needs libc.a, libssl.a and libcrypto.a.
+# and runs on every Linux. It is built on request only, and needs libc.a, libssl.a, libcrypto.a,
+# and libhiredis.a or the source of hiredis. Without one of the last three there is no such target.
 #
 # Two files differ from those of vlock. The linker takes them before it looks into vlock_core.
 find_library(VLOCK_SSL_ARCHIVE libssl.a HINTS "${OPENSSL_INCLUDE_DIR}/../lib")
 find_library(VLOCK_CRYPTO_ARCHIVE libcrypto.a HINTS "${OPENSSL_INCLUDE_DIR}/../lib")
 mark_as_advanced(VLOCK_SSL_ARCHIVE VLOCK_CRYPTO_ARCHIVE)
 if(VLOCK_SANITIZE OR NOT VLOCK_SSL_ARCHIVE OR NOT VLOCK_CRYPTO_ARCHIVE)
+    return()
+endif()
+get_target_property(hiredis_type vlock_hiredis TYPE)
+if(NOT hiredis_type STREQUAL STATIC_LIBRARY AND NOT VLOCK_HIREDIS_ARCHIVE)
+    message(STATUS "No libhiredis.a: for the target vlock-static, run sh packaging/get-source.sh --always")
     return()
 endif()
 

@@ -4,7 +4,7 @@
 # first release that has such a hiredis into build/hiredis, where CMake looks. A private apt fetches it and
 # checks the signatures; the machine's apt configuration stays as it is. Needs root only to install
 # packages.
-#   --always     unpack the source in any case, to compile it for another kind of machine
+#   --always     unpack the source in any case, for the static program or another kind of machine
 #   --packages   print the packages that it would install, if there is no hiredis yet
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)

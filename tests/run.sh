@@ -138,7 +138,10 @@ end_roots() {
 build() {
     cmake --preset "$1" -DVLOCK_TESTS=ON -DVLOCK_WERROR=ON -DCMAKE_RULE_MESSAGES=OFF \
         -DVLOCK_TEST_BUILDS="$builds" || return
-    [ "$1" != release ] || cmake --build --preset "$1" --target vlock-static || return
+    # Debian 13 has no libhiredis.a, and so no such target (cmake/static.cmake).
+    if cmake --build --preset "$1" --target help | grep -qw vlock-static; then
+        cmake --build --preset "$1" --target vlock-static || return
+    fi
     if [ -n "$units" ] || [ "$1" = "${builds##* }" ]; then
         cmake --build --preset "$1"
     else

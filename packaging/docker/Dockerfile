@@ -17,12 +17,14 @@
 
 FROM debian:trixie-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends \
-    gcc libc6-dev make cmake pkg-config libhiredis-dev libssl-dev zlib1g-dev libzstd-dev
+    gcc libc6-dev make cmake pkg-config libssl-dev zlib1g-dev libzstd-dev
 WORKDIR /vlock
 COPY CMakeLists.txt ./
 COPY cmake cmake
 COPY packaging packaging
 COPY src src
+# Debian has no libhiredis.a.
+RUN sh packaging/get-source.sh --always
 RUN cmake -S . -B build/image -DCMAKE_INSTALL_PREFIX=/usr
 RUN cmake --build build/image --target vlock-static -j 4
 RUN DESTDIR=$PWD/root cmake --install build/image --component static --strip

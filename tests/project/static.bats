@@ -7,13 +7,13 @@ load ../lib/helpers
 
 setup_file() {
     export STATIC=${VLOCK_TEST_STATIC:-${VLOCK_BIN%/*}/static/vlock}
-    [ -x "$STATIC" ] || skip 'this build has no static program'
-    { [ "$(id -u)" = 0 ] && unshare -m true 2>/dev/null; } || skip 'only root can make a root'
     start_server valkey --tls
 }
 
 # make_root: ./root has the program, a static shell, and the address of localhost.
 make_root() {
+    [ -x "$STATIC" ] || skip 'this build has no static program'
+    { [ "$(id -u)" = 0 ] && unshare -m true 2>/dev/null; } || skip 'only root can make a root'
     unset SSL_CERT_FILE SSL_CERT_DIR
     mkdir -p root/{bin,etc,proc}
     cp "$STATIC" root/bin/vlock
