@@ -51,6 +51,7 @@ sweep() { # SCENE of tools/sweep.py
 # bats test_tags=same
 @test "a call that run needs is named before the store is asked, also on a pipe, and by doctor" {
     need_filters
+    export ASAN_OPTIONS=${ASAN_OPTIONS-}:detect_leaks=0 # the search for leaks needs these calls itself
     for call in wait4 prctl:1; do
         VLOCK_URL=unix://$PWD/nobody run "${REFUSE[@]}" $call EPERM "$VLOCK_BIN" run "$K" -- true
         [ "$status" -eq 71 ]

@@ -81,6 +81,8 @@ class Session:
         while found < count and not self.over and time.monotonic() < until:
             new = self.lines()
             seen += new
+            if new:
+                until = time.monotonic() + LONG
             found += sum(word in (None, line[2]) for line in new)
             if found < count:
                 select.select([self.process.stdout], [], [], 1)
@@ -132,7 +134,8 @@ def bounds(begin, _count):
 
 
 def many(begin, count):
-    held, waiting = begin("-t", "60s"), begin("-t", "60s")
+    patient = ("-t", "1h", "--reply-timeout", "10m")  # a busy machine takes minutes for all of them
+    held, waiting = begin(*patient), begin(*patient)
     before = held.memory()
     held.send("".join(f"{i} acquire many{i}\n" for i in range(count)))
     held.wait_for(count, "acquired")
