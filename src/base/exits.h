@@ -16,7 +16,7 @@
       "lock has no expiry to extend or reset")                                               \
     X(EXIT_NO_TOKEN, 66, "no token, or the named token file is missing or empty")            \
     X(EXIT_UNREACHABLE, 69, "the store cannot be reached, or did not answer in time")        \
-    X(EXIT_BUG, 70, "a bug in vlock, or parts of two versions")                              \
+    X(EXIT_BUG, 70, "a bug in vlock")                                                        \
     X(EXIT_SYSTEM, 71, "the system refused something (fork, memory, local I/O)")             \
     X(EXIT_CANNOT_WRITE, 73,                                                                 \
       "the token file, the answer, or the local store's directory "                          \

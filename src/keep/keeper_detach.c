@@ -141,7 +141,8 @@ enum outcome keeper_become(struct keeper *keeper, const struct lock *lock, struc
         return kernel_refuses("setsid", why);
     keeper->events.mode = 0666 & ~umask(077);
     if (chdir("/") != 0 || !leave_outputs())
-        return error_set(why, FAILED, EXIT_SYSTEM, "cannot leave this directory and terminal: %s",
+        return error_set(why, FAILED, EXIT_SYSTEM,
+                         "cannot go to the background: %s: the keeper needs / and /dev/null",
                          strerror(errno));
     keeper->connect->wire_log = NULL;
     connect_changed(keeper->connect);

@@ -118,7 +118,7 @@ bool lookup_answered(const struct lookup *lookup) {
 enum outcome lookup_late(const struct lookup *lookup, const char *shown, struct error *why) {
     return error_set(why, FAILED, EXIT_UNREACHABLE,
                      "cannot connect to %s: the name server does not answer for '%s': check "
-                     "/etc/resolv.conf, or use the server's IP address",
+                     "/etc/resolv.conf and /etc/hosts, or use the server's IP address",
                      shown, lookup->host);
 }
 

@@ -119,8 +119,9 @@ static enum outcome trust_system(struct tls_context *context, SSL_CTX *made, str
         file = find_bundle(o);
     if (o->SSL_CTX_load_verify_locations(made, file, directory) != 1)
         return error_set(why, FAILED, EXIT_CONFIG,
-                         "cannot use the system's CA store '%s': %s: name a CA with --cacert",
-                         file ? file : directory, complaint(o));
+                         "cannot use the system's CA store '%s': %s: %sname a CA with --cacert",
+                         file ? file : directory, complaint(o),
+                         getenv("SSL_CERT_FILE") ? "correct SSL_CERT_FILE, or " : "");
     return DONE;
 }
 
