@@ -10,7 +10,8 @@ set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 
 # Everything that is promised holds in each of these, only by the wake-ups that come in time. In
-# the small ones is nearly every kind of event; the largest has 200,000 states.
+# the small ones is nearly every kind of event; the largest has 200,000 states. Groups have HELP=1
+# for the reason that `helped` gives.
 holds='
 nothing goes wrong                | | CLIENTS=3
 one is killed, then another       | | KILLS=2
@@ -19,6 +20,8 @@ replies come too late             | | BREAKS=1 LAPSES=1 CLIENTS=2 CONNS=3 KILLS=
 a host goes dark                  | | DARKS=1 KILLS=1
 the lock pauses, one is killed    | | PAUSES=1 KILLS=1
 the queue is flushed              | | FLUSHES=1 FOREIGN=1 CLIENTS=2
+a limit goes with its holder      | | LIMITS=2999 CLIENTS=4 IN_TURN=1 STAYS=3 HELP=1
+an older client between sharers   | | LIMITS=219 OLDER=2 IN_TURN=1 LEAVES=1 STAYS=1 HELP=1
 '
 holds_more='
 replies are lost                  | | BREAKS=1 LOOKS=1
@@ -31,6 +34,12 @@ a stranger, and one gives up      | | FOREIGN=1 LEAVES=1 RANKS=1
 the lock pauses for the stranger  | | PAUSES=1 FOREIGN=1
 the lock pauses, one is stopped   | | PAUSES=1 STOPS=1
 the lock pauses, a host goes dark | | PAUSES=1 DARKS=1
+three limits, in any order        | | LIMITS=291 STAYS=2 HELP=1
+replies to sharers are lost       | | LIMITS=221 IN_TURN=1 BREAKS=1 LAPSES=1 HELP=1
+the claim of a share lapses       | | LIMITS=222 IN_TURN=1 STOPS=1 STAYS=1 HELP=1
+the table is lost                 | | LIMITS=222 IN_TURN=1 DAMAGES=1 HELP=1
+the marker is deleted             | | LIMITS=219 IN_TURN=1 DELETES=1 HELP=1
+a stranger among sharers          | | LIMITS=29 CLIENTS=2 FOREIGN=1 KILLS=1 HELP=2
 '
 holds_large='
 four, one gives up                | | CLIENTS=4 LEAVES=1
@@ -61,6 +70,11 @@ the first has nothing tracked | no_lost_wake_up | MUTANT=14 FOREIGN=1
 a confirmation does not look at the lock | mutual_exclusion | MUTANT=15 STOPS=1 CLIENTS=2 FOREIGN=1
 an unanswered question is followed by a confirmation | the_ended_stay_ended | MUTANT=17 BREAKS=1 LOOKS=1 CLIENTS=2
 a broken connection wakes no waiter | no_lost_wake_up | MUTANT=16 BREAKS=1 CLIENTS=2
+a sharer that fits passes the first waiter | order | MUTANT=18 LIMITS=919 IN_TURN=1 HELP=1
+the smallest limit outlives its holder | no_room_is_wasted | MUTANT=19 LIMITS=2999 CLIENTS=4 IN_TURN=1 STAYS=3 HELP=1
+a new share does not lower the smallest limit | mutual_exclusion | MUTANT=20 LIMITS=929 IN_TURN=1 HELP=1
+a table counts without its marker | mutual_exclusion | MUTANT=21 LIMITS=919 OLDER=2 IN_TURN=1 DELETES=1 HELP=1
+a lost table counts as an empty one | mutual_exclusion | MUTANT=22 LIMITS=21 CLIENTS=2 DAMAGES=1 HELP=1
 '
 
 # What no wake-up in time covers: EXPECTED is the least HELP that does (1: a timer set by an earlier
@@ -73,6 +87,8 @@ a connection that only the server knows is cut| 1 | CUTS=1
 helped_large='
 the two first are killed, then the holder     | 2 | CLIENTS=4 KILLS=2 RANKS=1
 the two first are dark                        | 1 | CLIENTS=4 DARKS=2 RANKS=3
+one sharer releases, the other is killed      | 1 | LIMITS=221 IN_TURN=1 KILLS=1
+a sharer behind a first waiter that is killed | 2 | LIMITS=919 IN_TURN=1 KILLS=1 STAYS=1
 '
 
 # shellcheck disable=SC2034 # by eval
@@ -185,7 +201,7 @@ jobs | xargs -d '\n' -n 2 -P "${VLOCK_MODEL_JOBS:-2}" sh "$here/check.sh" --expl
 
 status=0
 for property in mutual_exclusion no_lost_wake_up order the_dead_are_passed the_ended_stay_ended \
-    the_living_are_not_refused nothing_left; do
+    the_living_are_not_refused no_room_is_wasted nothing_left; do
     good=0
     if grep -qx "$property" holds*/found; then good=1; fi
     verdict "$good" "$property: in $(rows "$holds" | wc -l) configurations, $(cat holds*/states |
@@ -213,7 +229,8 @@ done <rows
 rows "$helped" >rows
 while IFS='|' read -r n what expected switches; do
     good=0
-    [ "$(sort -u "alone$n/found" | grep -vx nothing_left)" = no_lost_wake_up ] || good=1
+    [ "$(sort -u "alone$n/found" | grep -vx nothing_left | sed 's/no_room_is_wasted/no_lost_wake_up/')" = \
+        no_lost_wake_up ] || good=1
     [ ! -s "helped$n/found" ] || good=1
     by="the slow check"
     [ "$expected" = 2 ] || by="an earlier timer"

@@ -17,7 +17,7 @@ found() {
     grep -qF "ok      $1" "$BATS_FILE_TMPDIR/report"
 }
 
-@test "model: two are never inside at once" {
+@test "model: never more are inside than their limits allow" {
     found "mutual_exclusion: "
 }
 
@@ -39,6 +39,10 @@ found() {
 
 @test "model: a living client is not refused" {
     found "the_living_are_not_refused: "
+}
+
+@test "model: a first waiter that fits beside the sharers is let in" {
+    found "no_room_is_wasted: "
 }
 
 @test "model: when all is over nothing is left" {
@@ -69,6 +73,14 @@ found() {
 
 @test "model, late: the two first are dark: an earlier timer ends it" {
     found "late: the two first are dark: ended by an earlier timer"
+}
+
+@test "model, late: one sharer releases, the other is killed: an earlier timer ends it" {
+    found "late: one sharer releases, the other is killed: ended by an earlier timer"
+}
+
+@test "model, late: a sharer behind a first waiter that is killed: the slow check ends it" {
+    found "late: a sharer behind a first waiter that is killed: ended by the slow check"
 }
 
 # --- mutants ---------------------------------------------------------------------------------
@@ -139,4 +151,24 @@ found() {
 
 @test "model, mutant: a broken connection wakes no waiter" {
     found "mutant: a broken connection wakes no waiter: caught by "
+}
+
+@test "model, mutant: a sharer that fits passes the first waiter" {
+    found "mutant: a sharer that fits passes the first waiter: caught by "
+}
+
+@test "model, mutant: the smallest limit outlives its holder" {
+    found "mutant: the smallest limit outlives its holder: caught by "
+}
+
+@test "model, mutant: a new share does not lower the smallest limit" {
+    found "mutant: a new share does not lower the smallest limit: caught by "
+}
+
+@test "model, mutant: a table counts without its marker" {
+    found "mutant: a table counts without its marker: caught by "
+}
+
+@test "model, mutant: a lost table counts as an empty one" {
+    found "mutant: a lost table counts as an empty one: caught by "
 }

@@ -27,6 +27,11 @@
  *                  one, or end unheard. It may be killed at any moment, stopped and continued at
  *                  any other, or its host may go dark: it is gone, and its connection looks alive
  *                  for ever (which is also what a client is that was stopped and never goes on).
+ *   groups         With LIMITS, a digit for each client (9: none), the scripts are their twins for
+ *                  groups. NAME holds MARKER, `share` is the table, `room` its smallest limit, and
+ *                  settle() ends each script. The client OLDER runs the plain scripts, which take
+ *                  the marker for a stranger's token. The table may be damaged at any moment. NAME
+ *                  may be deleted while no sharer is inside, which leaves a stale table.
  *   time           There is none, but for its order. A lease or claim may end at any moment,
  *                  except while its client trusts in it (`trust`, which it has from the reply to
  *                  its confirmation to its own deadline): that the client's deadline, counted from
@@ -51,7 +56,10 @@
  * check.sh lists what it is needed for. LOOKS are questions for no reason at all.
  *
  * WHAT MUST HOLD
- *   mutual_exclusion          no two are inside, the stranger included
+ *   mutual_exclusion          no more are inside than the smallest of their limits allows. That of
+ *                             the stranger is 1
+ *   no_room_is_wasted         if some sharers stay for ever (STAYS), a first waiter that fits
+ *                             beside them is let in
  *   no_lost_wake_up           when nothing can happen any more, no living client waits any more.
  *                             As no run goes round in circles (check.sh has spin show that), this
  *                             is progress: every run comes to that point, however slow a client is
@@ -112,12 +120,33 @@
 #ifndef FLUSHES
 #define FLUSHES 0
 #endif
+#ifndef LIMITS /* 0: all locks are plain, and nothing of groups is compiled */
+#define LIMITS 0
+#endif
+#ifndef OLDER /* the number of a client with the limit 1 that knows nothing of groups */
+#define OLDER 0
+#endif
+#ifndef STAYS /* sharers that never release */
+#define STAYS 0
+#endif
+#ifndef DAMAGES /* of the table */
+#define DAMAGES 0
+#endif
+#ifndef DELETES /* of a marker */
+#define DELETES 0
+#endif
+#ifndef IN_TURN /* 1: the clients reach the server in the order of their numbers */
+#define IN_TURN 0
+#endif
 #ifndef HELP
 #define HELP 0
 #endif
 #ifndef MUTANT
 #define MUTANT 0
 #endif
+
+/* The first waiter always tracks NAME, but only a change by a stranger needs that. */
+#define TRACKS (FOREIGN || DELETES)
 
 /* ---- a client's state, in this order ----
  * Those of enum life_state (lock/life.h), with what the model needs no difference for in one:
@@ -148,6 +177,7 @@
 #define NOT_OURS 6
 
 #define STRANGER (CLIENTS + 1)
+#define MARKER (CLIENTS + 2)
 #define GONE 15 /* the mark that a withdrawal leaves */
 #define AT(c, k) ((c) * CONNS + (k))
 #define NOW(c) AT(c, conn[c])
@@ -193,6 +223,41 @@ byte breaks = BREAKS, cuts = CUTS, kills = KILLS, darks = DARKS, stops = STOPS, 
      lapses = LAPSES, looks = LOOKS, pauses = PAUSES, flushes = FLUSHES;
 
 hidden byte first, i, rank, tk, best, handed, was_first;
+hidden byte limit[CLIENTS + 2]; /* never changes */
+
+#if LIMITS
+/* ---- the group ---- */
+#define LIVE 1
+#define EXPIRED 2 /* but still in the table */
+byte share[CLIENTS + 1], holding, room;
+bool damaged, stays[CLIENTS + 1];
+byte staying = STAYS, damages = DAMAGES, deletes = DELETES;
+bool no_room_is_wasted = true;
+
+/* For up to four clients. A number beyond CLIENTS becomes another one, or 0, which is no client. */
+#define NTH(n) (n % (CLIENTS + 1))
+#define ANY(is) (is(1) || is(2) || is(NTH(3)) || is(NTH(4)))
+#define is_live(c) (share[c] == LIVE)
+#define has_expired(c) (share[c] == EXPIRED)
+#define is_inside(c) (trust[c])
+#define before(a, b) (score[a] && score[a] < score[b])
+#define is_dead_first(c) (score[c] && !subs[c] && !before(1, c) && !before(2, c) && \
+                          !before(NTH(3), c) && !before(NTH(4), c))
+#if MUTANT == 21
+#define table_counts (holding && !damaged)
+#elif MUTANT == 22
+#define table_counts (lock == MARKER)
+#else
+#define table_counts (lock == MARKER && !damaged)
+#endif
+#define in_group(c) (table_counts && c != OLDER)
+/* The waiter x has come before the client that asks, whose ticket is tk, if it has one. */
+#define is_ahead(x) (score[x] && (!tk || score[x] < tk))
+#define fits(c) (holding < room && holding < limit[c])
+#define has_share(c) (share[c])
+#else
+#define has_share(c) false
+#endif
 
 /* ==== the scripts' parts ==== */
 
@@ -271,7 +336,7 @@ inline judge_grant(x) {
     :: i > CLIENTS -> break
     :: else ->
        MUST(order, i == x || (st[i] != ASKING && st[i] != WAITING) || !came[i] || excused[i] ||
-                   (came[x] && came[x] < came[i]));
+                   (came[x] && came[x] < came[i]) || has_share(i));
        i++
     od;
     i = 0
@@ -311,6 +376,104 @@ inline let_go(actor) {
     :: else
     fi
 }
+
+#if LIMITS
+/* ==== groups ==== */
+
+inline add_share(x) {
+    share[x] = LIVE;
+    holding++;
+#if MUTANT != 20
+    room = (limit[x] < room -> limit[x] : room);
+#endif
+    score[x] = 0
+}
+
+inline compute_room() {
+    i = 1; best = 9; holding = 0;
+    do
+    :: i > CLIENTS -> break
+    :: else -> holding = holding + (share[i] != 0);
+       best = (share[i] && limit[i] < best -> limit[i] : best); i++
+    od;
+#if MUTANT != 19 && MUTANT != 20
+    room = best;
+#elif MUTANT == 20
+    room = (best > room -> best : room);
+#endif
+    i = 0; best = 0
+}
+
+/* Removes the shares that have expired, or all. */
+inline drop_shares(all) {
+    i = 1;
+    do
+    :: i > CLIENTS -> break
+    :: else -> share[i] = (all || has_expired(i) -> 0 : share[i]); i++
+    od;
+    compute_room()
+}
+
+/* A sharer has the plain lock, by a grant or by a claim that it confirms. */
+inline begin_group(c) {
+    printf(", %d begins a group", c);
+    drop_shares(true);
+    lock = MARKER; grant = 0; damaged = false; room = limit[c];
+    add_share(c);
+    written(c)
+}
+
+/* Drops what has expired. An empty group releases the lock. Otherwise each first waiter that fits
+ * gets a share as a claim, and the new first one is told. */
+inline settle(actor) {
+    drop_shares(false);
+    if
+    :: !holding -> let_go(actor)
+    :: else ->
+       handed = false;
+       do
+       :: find_first();
+          if
+          :: first && fits(first) ->
+             printf(", a share for %d", first);
+             judge_grant(first);
+             granted[first] = granted[first] || hears(first);
+             add_share(first);
+             handed = true
+          :: else -> break
+          fi
+       od;
+       if
+       :: handed -> new_lease(); ring_first()
+       :: else
+       fi
+    fi;
+    handed = false
+}
+
+/* A release or a withdrawal. What a waiter knew of the time when it fits is of no use now. */
+inline leave_group(c) {
+    if
+    :: in_group(c) && share[c] -> share[c] = 0; new_lease()
+    :: else
+    fi
+}
+
+/* When nothing can happen any more, and some stay inside: the first waiter does not fit. */
+inline judge_room() {
+    find_first();
+    i = 1; best = limit[first]; rank = 0;
+    do
+    :: i > CLIENTS -> break
+    :: else -> rank = rank + stays[i];
+       best = (stays[i] && limit[i] < best -> limit[i] : best);
+       MUST(no_lost_wake_up, !runs(i) || stays[i] || score[i]);
+       i++
+    od;
+    MUST(no_room_is_wasted, !first || rank >= best);
+    i = 0; best = 0; rank = 0; first = 0
+}
+#endif
 
 /* ==== the scripts ==== */
 
@@ -432,6 +595,9 @@ inline ask(c, k) {
 #endif
        claimed = false;
        answer(c, k, YES)
+#if LIMITS
+    :: in_group(c) && share[c] -> answer(c, k, YES)
+#endif
     :: else ->
 #if MUTANT == 7
        if
@@ -441,6 +607,16 @@ inline ask(c, k) {
 #endif
        if
        :: mark[c] > q_attempt[AT(c, k)] -> answer(c, k, REFUSED)
+#if LIMITS
+#if MUTANT == 18
+       :: mark[c] <= q_attempt[AT(c, k)] && in_group(c) && fits(c) ->
+#else
+       :: mark[c] <= q_attempt[AT(c, k)] && in_group(c) && fits(c) && !ANY(is_ahead) ->
+#endif
+          judge_grant(c);
+          add_share(c);
+          answer(c, k, YES)
+#endif
        :: else ->
           if /* the queue was lost: all come back before the first takes the lock */
           :: flushed && tk && !score[c] && !lock && !paused -> paused = true; come_all(c)
@@ -566,7 +742,20 @@ inline serve(c, k, pausing) {
     if
     :: q1[AT(c, k)] == ASK ->
        printf("server: acquire of %d, copy %d, from its connection %d", c, q_attempt[AT(c, k)], k);
+#if LIMITS
+       subs[c] = subs[c] | (1 << k);
+       if
+       :: in_group(c) -> settle(c)
+       :: else
+       fi;
+       ask(c, k);
+       if
+       :: lock == c && !claimed && limit[c] > 1 -> begin_group(c)
+       :: else
+       fi
+#else
        ask(c, k)
+#endif
     :: q1[AT(c, k)] == CONFIRM ->
        printf("server: confirm of %d, from its connection %d", c, k);
        confirm(c, k)
@@ -577,6 +766,16 @@ inline serve(c, k, pausing) {
        printf("server: release of %d, from its connection %d", c, k);
        release(c, k, pausing)
     fi;
+#if LIMITS
+    if
+    :: q1[AT(c, k)] == WITHDRAW || q1[AT(c, k)] == RELEASE -> leave_group(c)
+    :: else
+    fi;
+    if
+    :: in_group(c) -> settle(c)
+    :: else
+    fi;
+#endif
     if
     :: lock -> printf(": the lock holds %d\n", lock)
     :: else -> printf(": the lock is free\n")
@@ -621,7 +820,7 @@ inline send_ask(c) {
 #if MUTANT != 9
     q_ticket[NOW(c)] = ticket[c];
 #endif
-#if FOREIGN && MUTANT != 14
+#if TRACKS && MUTANT != 14
     if /* wants_tracking() */
     :: place[c] == 1 && !thinks_tracked[c] ->
        q_track[NOW(c)] = true;
@@ -673,16 +872,28 @@ inline look(c) {
 #define due(c) (true)
 #endif
 
-inline go_inside(c) {
-    trust[c] = true;
-    st[c] = HELD;
-    i = 1; best = 0;
+/* Asking again would change something. */
+#if LIMITS
+#define is_ripe(c) ((!lock && !paused) || (in_group(c) && ANY(has_expired)) || \
+                    (HELP == 2 && in_group(c) && ANY(is_dead_first)))
+#else
+#define is_ripe(c) (!lock && !paused)
+#endif
+
+inline enter(x) {
+    trust[x] = true;
+    i = 1; rank = 0; best = 9;
     do
     :: i > CLIENTS + 1 -> break
-    :: else -> best = best + trust[i]; i++
+    :: else -> rank = rank + trust[i]; best = (trust[i] && limit[i] < best -> limit[i] : best); i++
     od;
-    MUST(mutual_exclusion, best == 1);
-    i = 0; best = 0
+    MUST(mutual_exclusion, rank <= best);
+    i = 0; rank = 0; best = 0
+}
+
+inline go_inside(c) {
+    st[c] = HELD;
+    enter(c)
 }
 
 inline send_release(c) {
@@ -779,8 +990,9 @@ end:
 proctype client(byte c) {
 end:
     do
-    /* All are alike before their first question: this order costs nothing and saves states. */
-    :: d_step { st[c] == FREE && (c == 1 || st[c - 1] != FREE) ->
+    /* Their first questions still reach the server in any order: this one only saves states. */
+    :: d_step { st[c] == FREE && (c == 1 || st[c - 1] != FREE) &&
+                (!IN_TURN || !q1[AT(c - 1, 0)] || st[c - 1] > ASKING) ->
                 printf("%d: comes\n", c); send_ask(c) }
     :: d_step { runs(c) && reply[c] -> read_reply(c) }
     /* the bell and the pushes */
@@ -789,7 +1001,11 @@ end:
                 printf("%d: hears 'granted' and begins\n", c); hear_nothing(c); go_inside(c) }
 #else
     :: d_step { runs(c) && st[c] == WAITING && granted[c] ->
-                printf("%d: hears 'granted'\n", c); granted[c] = false; send_confirm(c) }
+                printf("%d: hears 'granted'\n", c); granted[c] = false;
+                if /* a sharer confirms with an acquire */
+                :: limit[c] > 1 -> send_ask(c)
+                :: else -> send_confirm(c)
+                fi }
 #endif
     :: d_step { runs(c) && st[c] == WAITING && rung[c] ->
                 printf("%d: hears 'first'\n", c); rung[c] = false; place[c] = 1; look(c) }
@@ -799,15 +1015,20 @@ end:
                 printf("%d: hears that the key was changed\n", c);
                 changed[c] = false; thinks_tracked[c] = false; look(c) }
 #if MUTANT != 14
-    :: d_step { runs(c) && st[c] == WAITING && FOREIGN && place[c] == 1 && !thinks_tracked[c] ->
+    :: d_step { runs(c) && st[c] == WAITING && TRACKS && place[c] == 1 && !thinks_tracked[c] ->
                 printf("%d: is first and looks with tracking\n", c); look(c) }
 #endif
     /* timers */
-    :: d_step { runs(c) && st[c] == WAITING && !lock && !paused && due(c) ->
+    :: d_step { runs(c) && st[c] == WAITING && is_ripe(c) && due(c) ->
                 printf("%d: its timer ends\n", c); look(c) }
     :: d_step { runs(c) && st[c] == WAITING && looks ->
                 printf("%d: looks for no reason\n", c); looks--; look(c) }
     /* CMD ends, or is ended because its deadline has come */
+#if STAYS
+    :: d_step { runs(c) && st[c] == HELD && trust[c] && staying && limit[c] > 1 ->
+                printf("%d: stays for ever\n", c); staying--; stays[c] = true };
+       break
+#endif
     :: d_step { runs(c) && st[c] == HELD -> send_release(c) }
     :: d_step { alive(c) && stopped[c] && trust[c] ->
                 printf("%d: its deadline passes\n", c); trust[c] = false }
@@ -841,13 +1062,7 @@ end:
     :: d_step { rounds && !lock ->
                 printf("stranger: SET NX\n");
                 rounds--; lock = STRANGER; claimed = false; written(STRANGER); new_lease();
-                trust[STRANGER] = true; i = 1; best = 0;
-                do
-                :: i > CLIENTS + 1 -> break
-                :: else -> best = best + trust[i]; i++
-                od;
-                MUST(mutual_exclusion, best == 1);
-                i = 0; best = 0 }
+                enter(STRANGER) }
     :: d_step { trust[STRANGER] -> printf("stranger: DEL\n"); trust[STRANGER] = false;
                 lock = 0; written(STRANGER); new_lease() }
     :: d_step { trust[STRANGER] && kills ->
@@ -860,26 +1075,54 @@ end:
 #define may_lapse(c) (!runs(c) || st[c] >= RELEASING || lapses || \
                       (st[c] == WAITING && !granted[c] && !rung[c] && !come[c] && !changed[c]))
 
+/* The lease or claim of x ends. */
+inline lapse(x) {
+    printf("the lease of %d ends\n", x);
+    if
+    :: runs(x) && (st[x] == ASKING ||
+                   (st[x] == WAITING && (granted[x] || rung[x] || come[x] || changed[x]))) ->
+       lapses--
+    :: else
+    fi;
+    excused[x] = alive(x);
+    if
+    :: reply[x] == YES -> reply[x] = LATE
+    :: else
+    fi
+}
+
+#define share_ends(x) is_live(x) && !trust[x] && may_lapse(x) -> lapse(x); share[x] = EXPIRED
+
 proctype world() {
 end:
     do
     :: d_step { lock == STRANGER && !trust[STRANGER] ->
                 printf("the lease of the stranger ends\n"); lock = 0 }
     :: d_step { lock && lock <= CLIENTS && !trust[lock] && may_lapse(lock) ->
-                printf("the lease of %d ends\n", lock);
+                lapse(lock); lock = 0; claimed = false }
+#if LIMITS
+    :: d_step { share_ends(1) }
+    :: d_step { share_ends(2) }
+    :: d_step { share_ends(NTH(3)) }
+    :: d_step { share_ends(NTH(4)) }
+    /* The marker lasts as long as every share, and as every lease that a damaged table has lost. */
+    :: d_step { lock == MARKER && !ANY(is_live) && !ANY(is_inside) ->
+                printf("the lease of the marker ends\n"); lock = 0; damaged = false;
+                drop_shares(true) }
+    :: d_step { lock == MARKER && !damaged && (damages || (deletes && !ANY(is_inside))) ->
                 if
-                :: runs(lock) && (st[lock] == ASKING ||
-                                  (st[lock] == WAITING && (granted[lock] || rung[lock] ||
-                                                           come[lock] || changed[lock]))) ->
-                   lapses--
-                :: else
+                :: damages -> printf("the table is lost\n"); damages--; damaged = true
+                :: else -> printf("the marker is deleted\n"); deletes--;
+                   lock = 0; written(0); new_lease()
                 fi;
-                excused[lock] = alive(lock);
-                if
-                :: reply[lock] == YES -> reply[lock] = LATE
-                :: else
-                fi;
-                lock = 0; claimed = false }
+                i = 1;
+                do
+                :: i > CLIENTS -> break
+                :: else -> excused[i] = excused[i] || (share[i] && alive(i));
+                   reply[i] = (reply[i] == YES -> LATE : reply[i]); i++
+                od;
+                drop_shares(damaged) }
+#endif
     :: d_step { paused -> printf("the pause ends\n"); paused = false }
     :: d_step { flushes && st[CLIENTS] != FREE && !(lock && trust[lock]) ->
                 printf("everything is flushed\n");
@@ -896,7 +1139,14 @@ end:
                    i++
                 od;
                 i = 0 }
+#if STAYS
+    :: timeout && staying < STAYS ->
+       d_step { printf("nothing can happen any more\n"); judge_room() };
+       break
+    :: timeout && staying == STAYS ->
+#else
     :: timeout ->
+#endif
        d_step {
            printf("nothing can happen any more\n");
            i = 1;
@@ -913,8 +1163,21 @@ end:
     od
 }
 
+#define DIGIT(unit) (LIMITS -> LIMITS / unit % 10 : 1)
+
 init {
     atomic {
+        d_step {
+            limit[STRANGER] = 1;
+            limit[CLIENTS] = DIGIT(1);
+            limit[CLIENTS - 1] = DIGIT(10);
+#if CLIENTS > 2
+            limit[CLIENTS - 2] = DIGIT(100);
+#endif
+#if CLIENTS > 3
+            limit[CLIENTS - 3] = DIGIT(1000);
+#endif
+        };
         i = 1;
         do
         :: i > CLIENTS -> break
