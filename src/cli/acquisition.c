@@ -1,13 +1,17 @@
-/* acquisition.c - acquires a lock for acquire and run, and releases it if a later step fails. */
+/* acquisition.c - acquires the locks of acquire and run, and releases them if a later step fails.
+ */
 #include "cli/acquisition.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/duration.h"
 #include "base/text.h"
+#include "cli/context_internal.h"
 #include "conf/settings.h"
+#include "keep/cleanup.h"
 #include "keep/turn.h"
 #include "lock/enclosing.h"
 #include "lock/holder.h"
@@ -46,15 +50,123 @@ static enum outcome choose_token(const struct acquisition *acq, struct context *
     return DONE;
 }
 
+/* FAILED/64 if an option for jobs comes with more than one plain lock of our own. */
+static enum outcome check_job(const struct options *options, unsigned limit, struct error *why) {
+    static const enum option jobs[] = {OPT_ONCE, OPT_LATEST, OPT_PREEMPT};
+    static const struct {
+        enum option option;
+        const char *reason;
+    } others[] = {{OPT_SHARED, "the first is for a lock with one holder"},
+                  {OPT_SLOTS, "the first is for a lock with one holder"},
+                  {OPT_LOCK, "the first is for one lock"},
+                  {OPT_REENTER, "the first is for a lock that this run acquires itself"}};
+
+    for (size_t i = 0; i < sizeof jobs / sizeof *jobs; i++)
+        for (size_t j = 0; j < sizeof others / sizeof *others; j++)
+            if ((others[j].option != OPT_SLOTS || limit > 1) &&
+                options_exclude(options, jobs[i], others[j].option, others[j].reason, why) != DONE)
+                return FAILED;
+    return DONE;
+}
+
+/* FAILED/64 for a bad NAME of -l, or one that is given twice. */
+static enum outcome check_names(const struct options *options, struct error *why) {
+    for (unsigned i = 1; i < options->lock_count; i++) {
+        if (settings_check_name(options->locks[i], EXIT_USAGE, why) != DONE)
+            return FAILED;
+        for (unsigned j = 0; j < i; j++)
+            if (strcmp(options->locks[i], options->locks[j]) == 0)
+                return error_set(why, FAILED, EXIT_USAGE,
+                                 "the lock '%s' is named twice: name it once", options->locks[i]);
+    }
+    return DONE;
+}
+
 enum outcome acquisition_prepare(struct acquisition *acq, struct context *ctx, struct error *why) {
-    if (settings_ttl(ctx->options, context_environment_is_of_another(ctx), &acq->lock.ttl_ms,
+    const struct options *options = ctx->options;
+
+    if (settings_ttl(options, context_environment_is_of_another(ctx), &acq->terms.ttl_ms,
                      &acq->ttl_given, why) != DONE ||
-        settings_wait(ctx->options, &acq->wait_ms, why) != DONE ||
-        settings_conflict(ctx->options, &acq->conflict, why) != DONE)
+        settings_wait(options, &acq->wait_ms, why) != DONE ||
+        settings_conflict(options, &acq->conflict, why) != DONE ||
+        options_limit(options, &acq->terms.limit, why) != DONE ||
+        check_job(options, acq->terms.limit, why) != DONE || check_names(options, why) != DONE)
         return FAILED;
     context_shell(ctx);
-    acq->lock.shell = &ctx->shell;
+    acq->terms.shell = &ctx->shell;
+    acq->terms.job = &acq->job;
+    acq->job.preempts = options->value[OPT_PREEMPT] != NULL;
+    acq->job.latest = options->value[OPT_LATEST] || acq->job.preempts;
     return choose_token(acq, ctx, why);
+}
+
+/* FAILED/64 if the store cannot do what was asked for. */
+static enum outcome check_store(const struct acquisition *acq, const struct store *store,
+                                struct error *why) {
+    const struct {
+        bool asked;
+        enum store_ability ability;
+        const char *what;
+    } needs[] = {
+        {acq->terms.limit > 1, STORE_CAN_GROUP, "has no shared locks and no slots"},
+        {acq->terms.ttl_ms == TTL_NONE, STORE_CAN_ENDLESS, "has no locks without a TTL (-t none)"},
+        {acq->job.once_ms != 0, STORE_CAN_RECORD, "records no results, which --once needs"},
+        {acq->job.latest, STORE_CAN_STOP, "has no common queue, which --latest and --preempt need"},
+    };
+
+    for (size_t i = 0; i < sizeof needs / sizeof *needs; i++)
+        if (needs[i].asked && !store_can(store, needs[i].ability))
+            return error_set(why, FAILED, EXIT_USAGE,
+                             "a quorum %s: use one server, a cluster or Sentinels for that",
+                             needs[i].what);
+    return DONE;
+}
+
+/* What a lock of -l needs beyond the first, which has all that in the context. */
+struct further_lock {
+    char key[KEY_MAX_BYTES + 1];
+    struct enclosing_shell shell;
+};
+
+static enum outcome bind_further(struct acquisition *acq, const struct context *ctx, unsigned i,
+                                 struct error *why) {
+    struct further_lock *further = &acq->further[i - 1];
+    const char *name = ctx->options->locks[i];
+    struct lock_terms terms = acq->terms;
+    struct store_lock *at;
+
+    if (snprintf(further->key, sizeof further->key, "%s%s", ctx->prefix, name) > KEY_MAX_BYTES)
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "prefix and NAME together are too long: %d bytes at most", KEY_MAX_BYTES);
+    at = store_lock_new(ctx->store, further->key, NULL);
+    if (!at)
+        return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+    context_shell_for(ctx, name, &further->shell);
+    terms.shell = &further->shell;
+    lock_init(&acq->set.members[i].lock, at, name, ctx->token, &terms);
+    return DONE;
+}
+
+enum outcome acquisition_bind(struct acquisition *acq, struct context *ctx, struct error *why) {
+    unsigned count = ctx->options->lock_count ? ctx->options->lock_count : 1;
+
+    if (check_store(acq, ctx->store, why) != DONE)
+        return FAILED;
+    acq->set.members = calloc(count, sizeof *acq->set.members);
+    acq->further = count > 1 ? calloc(count - 1, sizeof *acq->further) : NULL;
+    if (!acq->set.members || (count > 1 && !acq->further))
+        return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+    acq->lock = &acq->set.members->lock;
+    lock_init(acq->lock, ctx->at, ctx->name, ctx->token, &acq->terms);
+    for (acq->set.count = 1; acq->set.count < count; acq->set.count++)
+        if (bind_further(acq, ctx, acq->set.count, why) != DONE)
+            return FAILED;
+    return DONE;
+}
+
+void acquisition_end(struct acquisition *acq) {
+    free(acq->set.members);
+    free(acq->further);
 }
 
 enum outcome acquisition_take_signals(struct acquisition *acq, struct context *ctx,
@@ -64,21 +176,57 @@ enum outcome acquisition_take_signals(struct acquisition *acq, struct context *c
 
 /* ---- the wait ---- */
 
+/* Makes `lock` the one that waits and messages are about. */
+static void turn_to(struct acquisition *acq, struct context *ctx, struct lock *lock) {
+    acq->lock = lock;
+    ctx->messages.name = lock->name;
+}
+
 /* Writes the holder phrase into `why`, and the reason if waiting would never end. */
-static void describe_holder(struct acquisition *acq, const struct context *ctx, struct error *why) {
-    const char *reason = enclosing_reason(ctx->name, acq->holder.holder, acq->lock.shell);
+static void describe_holder(struct acquisition *acq, const struct waiter *first,
+                            struct error *why) {
+    const char *reason = enclosing_reason(acq->lock->name, acq->holder.holder, acq->lock->shell);
     char holder[HOLDER_BYTES];
 
+    if (reason && !lock_is_covered(acq->lock, &acq->holder))
+        reason = "this command or its shell has a share of that lock, which cannot be upgraded: "
+                 "take it with the smaller limit from the start";
     holder_count_down(&acq->holder);
-    holder_describe(holder, sizeof holder, &acq->holder);
+    if (reason)
+        holder_describe(holder, sizeof holder, &acq->holder);
+    else
+        holder_describe_refusal(holder, sizeof holder, &acq->holder, acq->lock->limit, first);
     acq->busy = true;
     acq->deadlock = reason != NULL;
     error_set(why, HELD, EXIT_BUSY, "%s%s%s", holder, reason ? ": " : "", reason ? reason : "");
 }
 
+enum outcome acquisition_refuse(struct acquisition *acq, const struct answer *held,
+                                struct error *why) {
+    acq->holder = *held;
+    describe_holder(acq, NULL, why);
+    return HELD;
+}
+
+/* Writes why the store has declined the acquire for good. */
+static enum outcome describe_declined(const struct answer *answer, struct error *why) {
+    char when[HOLDER_WHEN_BYTES], who[HOLDER_WHO_BYTES] = "a later waiter";
+    struct token_holder named = {.pid = 0};
+
+    if (answer->declined == DECLINED_DONE) {
+        holder_when(when, answer->since_ms);
+        return error_set(why, HELD, EXIT_DONE, "already done by the run of %s (--once)", when);
+    }
+    if (token_read(answer->holder, &named))
+        holder_who(who, answer->holder, true);
+    return error_set(why, HELD, EXIT_BUSY,
+                     "superseded by %s%s%s%s: only the newest waiter with --latest stays", who,
+                     *named.note ? " (" : "", named.note, *named.note ? ")" : "");
+}
+
 /* Adds to `why` that the acquire could not be withdrawn, so the lock may have been acquired. */
 static void explain_open(struct acquisition *acq, struct error *why) {
-    int64_t ttl_ms = acq->lock.ttl_ms;
+    int64_t ttl_ms = acq->lock->ttl_ms;
     char ttl[DURATION_TEXT_BYTES];
     struct error before = *why;
 
@@ -90,59 +238,123 @@ static void explain_open(struct acquisition *acq, struct error *why) {
                   before.text);
         return;
     }
-    if (acq->lock.first_ttl_ms > ttl_ms)
-        ttl_ms = acq->lock.first_ttl_ms;
+    if (acq->lock->first_ttl_ms > ttl_ms)
+        ttl_ms = acq->lock->first_ttl_ms;
     duration_format(ttl, ttl_ms);
     error_set(why, FAILED, before.status, "%s: if it was acquired after all, it expires in %s",
               before.text, ttl);
 }
 
-/* Ends a wait that has not led to the lock. */
-static enum outcome conclude(struct acquisition *acq, const struct context *ctx,
-                             enum outcome outcome, struct error *why) {
-    /* The wait ended during a request. The store has answered before, so report the holder. */
-    bool late = outcome == UNSURE && acq->seen && clock_now_ms() >= acq->deadline_ms;
+/* If the group has room for us, asks which waiter keeps us out. That must not delay the end of -w.
+ */
+static bool find_first(const struct acquisition *acq, struct context *ctx, struct waiter *first) {
+    enum { FREELY_MS = 1000 };
+    struct request request = {.kind = ASK_PEEK, .waiters = first, .room = 1};
+    int64_t by_ms = clock_now_ms() + (acq->deadline_ms ? LIFE_GRACE_MS : FREELY_MS);
+    struct answer answer;
 
-    if (acq->lock.life.unanswered && outcome != HELD) {
+    return acq->set.count == 1 && holder_has_room(&acq->holder, acq->lock->limit) &&
+           turn_ask(acq->lock->at, &ctx->loop, &request, by_ms, &answer, NULL) == DONE &&
+           answer.waiting > 0;
+}
+
+/* Ends a wait that has not led to the lock. */
+static enum outcome conclude(struct acquisition *acq, struct context *ctx, enum outcome outcome,
+                             struct error *why) {
+    const struct lock *lock = acq->lock;
+    /* The wait ended during a request. The store has answered before, so report the holder. */
+    bool late = outcome == UNSURE && lock->was_held && clock_now_ms() >= acq->deadline_ms;
+    struct waiter first;
+
+    if (outcome == HELD && acq->holder.declined)
+        return describe_declined(&acq->holder, why);
+    if (lock->life.unanswered && outcome != HELD) {
         explain_open(acq, why);
     } else if (outcome == HELD || late) {
-        describe_holder(acq, ctx, why);
-        if (acq->lock.life.unanswered)
+        describe_holder(acq, find_first(acq, ctx, &first) ? &first : NULL, why);
+        if (lock->life.unanswered && (lock->life.joins || outcome != HELD))
             explain_open(acq, why);
         return HELD;
     }
     return outcome == UNSURE ? FAILED : outcome;
 }
 
-/* Notes and shows the present holder. */
-static void note_holder(struct acquisition *acq, const struct answer *answer) {
-    acq->holder = *answer;
-    acq->seen = true;
-    if (!acq->place && answer->place >= 0)
-        acq->place = (unsigned)answer->place + 1;
-    lock_look_at(&acq->lock, progress_held(&acq->progress, answer));
+enum { NESTED_BYTES = 4 * NAME_MAX_BYTES };
+
+/* Two nested runs that take their locks in opposite order wait for each other. Writes how to avoid
+ * that; returns false if this is no nested run. */
+static bool advise_nested(const struct acquisition *acq, char advice[NESTED_BYTES]) {
+    char outer[NAME_MAX_BYTES + 1];
+
+    if (!acq->program || !enclosing_innermost(outer) || strcmp(outer, acq->lock->name) == 0)
+        return false;
+    snprintf(advice, NESTED_BYTES, "this command holds %s: to take both, use -l %s -l %s", outer,
+             outer, acq->lock->name);
+    return true;
 }
 
-/* Waits until the lock is ours (DONE), or until the wait has ended: then `why` has the reason. */
+/* Notes and shows the present holder. */
+static void note_holder(struct acquisition *acq, const struct answer *answer) {
+    struct progress *progress = &acq->progress;
+    char advice[NESTED_BYTES];
+    bool told = progress->told;
+
+    acq->holder = *answer;
+    acq->waited = true;
+    if (!acq->place && answer->place >= 0)
+        acq->place = (unsigned)answer->place + 1;
+    set_watch(&acq->set);
+    lock_look_at(acq->lock, progress_held(progress, answer));
+    if (!told && progress->told && advise_nested(acq, advice)) {
+        live_line_erase(&progress->live);
+        message_progress(progress->messages, "%s", advice);
+    }
+}
+
+/* Passes the event to the set, and tells FRONT what we have. */
+static void hear(struct acquisition *acq, const struct lock_event *event) {
+    set_hear(&acq->set, event);
+    if (acq->told)
+        cleanup_tell(acq->told, &acq->set);
+}
+
+/* A lock is lost before we have all of them. */
+static enum outcome note_loss(struct acquisition *acq, const struct lock_event *event,
+                              struct error *why) {
+    char holder[HOLDER_BYTES] = "the lease was not renewed in time";
+
+    if (event->by.news == STORE_ANSWERED && event->by.outcome == LOST)
+        holder_describe_loss(holder, sizeof holder, &event->by.answer, false);
+    acq->lost = event->lock;
+    return error_set(why, LOST, EXIT_NOT_OWNED, "lost before the command could start: %s", holder);
+}
+
+/* Waits until acq->lock is ours (DONE), or until the wait has ended: then `why` has the reason. */
 static enum outcome wait_until_decided(struct acquisition *acq, struct context *ctx,
                                        struct error *why) {
+    struct lock *lock = acq->lock;
     enum outcome outcome = STOPPED;
     struct lock_event event;
 
-    for (;;) {
-        if (turn_next(ctx->store, &ctx->loop, CLOCK_NEVER, &event) == WAKE_STOP) {
-            if (acq->lock.life.state == LIFE_WITHDRAWING)
-                continue;
-            error_set(why, STOPPED, EXIT_BUSY, "stopped");
+    while (lock->life.state != LIFE_WITHDRAWN) {
+        bool stops = turn_next(ctx->store, &ctx->loop, CLOCK_NEVER, &event) == WAKE_STOP;
+        bool is_own = !stops && event.lock == lock;
+
+        if (!stops)
+            hear(acq, &event);
+        if ((stops || event.news == LOCK_LOST) && lock->life.state != LIFE_WITHDRAWING) {
+            outcome =
+                stops ? error_set(why, STOPPED, EXIT_BUSY, "stopped") : note_loss(acq, &event, why);
             loop_watch_outputs(&ctx->loop, false); /* a lost reader must not stop the withdrawal */
-            lock_cancel(&acq->lock);
-            continue;
+            lock_cancel(lock);
         }
-        if (event.news == LOCK_ACQUIRED)
+        if (is_own && event.news == LOCK_ACQUIRED) {
+            acq->holder = event.by.answer;
             return DONE;
-        if (event.news == LOCK_WAITS)
+        }
+        if (is_own && event.news == LOCK_WAITS)
             note_holder(acq, &event.by.answer);
-        if (event.news == LOCK_GIVES_UP) {
+        if (is_own && event.news == LOCK_GIVES_UP) {
             outcome = event.by.outcome;
             if (outcome == HELD && event.by.news == STORE_ANSWERED)
                 acq->holder = event.by.answer;
@@ -150,43 +362,36 @@ static enum outcome wait_until_decided(struct acquisition *acq, struct context *
                 *why = event.by.why;
             loop_watch_outputs(&ctx->loop, false);
         }
-        if (acq->lock.life.state == LIFE_WITHDRAWN)
-            return conclude(acq, ctx, outcome, why);
     }
-}
-
-/* Checks that we can still use the lock: no signal came, and the lease has not expired. */
-static enum outcome check_lease(struct acquisition *acq, struct context *ctx, struct error *why) {
-    if (loop_sleep(&ctx->loop, 0) == WAKE_STOP)
-        return acquisition_release(acq, ctx, error_set(why, STOPPED, EXIT_BUSY, "stopped"), why);
-    /* This process or the machine was stopped. (A lease under LOCK_LEAST_CHECKED_MS is too short to
-     * check.) */
-    if (acq->lock.ttl_ms >= LOCK_LEAST_CHECKED_MS && clock_now_ms() >= acq->lock.life.lease.ends_ms)
-        return acquisition_release(
-            acq, ctx,
-            error_set(why, LOST, EXIT_NOT_OWNED,
-                      "the lease expired before the command or the caller had it: use a longer -t"),
-            why);
-    return DONE;
+    return conclude(acq, ctx, outcome, why);
 }
 
 /* Adds to `why` what the user can do about a lock that is held. */
 static enum outcome advise(const struct acquisition *acq, const struct context *ctx,
                            struct error *why) {
     struct error before = *why;
+    char advice[NESTED_BYTES];
 
-    if (acq->deadlock || acq->open) /* `why` has the advice already */
+    if (acq->deadlock || acq->open || acq->holder.declined) /* `why` has the advice already */
         return HELD;
-    return context_explain_held(ctx, acq->wait_ms, before.text, why);
+    context_explain_held(ctx, acq->wait_ms, before.text, why);
+    before = *why;
+    if (acq->wait_ms && advise_nested(acq, advice))
+        error_set(why, HELD, EXIT_BUSY, "%s; %s", before.text, advice);
+    return HELD;
 }
 
-/* Waits for the lock, and tells the user about the wait. */
+/* Waits for acq->lock, and tells the user about the wait. */
 static enum outcome wait_for_it(struct acquisition *acq, struct context *ctx, struct error *why) {
     struct progress *progress = &acq->progress;
+    const struct lock *lock = acq->lock;
+    int64_t began_ms = clock_now_ms();
     char span[DURATION_TEXT_BYTES];
     enum outcome outcome;
 
-    acq->began_ms = clock_now_ms();
+    if (!acq->began_ms)
+        acq->began_ms = began_ms;
+    acq->busy = false;
     progress_begin(progress, &ctx->messages, ctx->address.shown);
     ctx->connect.away = progress_away;
     ctx->connect.away_arg = progress;
@@ -196,85 +401,303 @@ static enum outcome wait_for_it(struct acquisition *acq, struct context *ctx, st
     ctx->connect.away = NULL;
     progress_end(progress, outcome == DONE ? "taken" : NULL);
     acq->taken_ms = clock_now_ms();
-    duration_span(span, acq->taken_ms - acq->began_ms);
+    duration_span(span, acq->taken_ms - began_ms);
     if (outcome == HELD)
         return advise(acq, ctx, why);
     if (outcome != DONE)
         return outcome;
-    text_copy(acq->holder.holder, sizeof acq->holder.holder, acq->lock.token,
-              strlen(acq->lock.token));
+    text_copy(acq->holder.holder, sizeof acq->holder.holder, lock->token, strlen(lock->token));
     if (progress->told) /* progress_end() has said how long it took */
-        message_event(&ctx->messages, "fence %llu", (unsigned long long)acq->lock.fence);
+        message_event(&ctx->messages, "fence %llu", (unsigned long long)lock->fence);
     else
         message_event(&ctx->messages, "taken %s%s, fence %llu",
                       progress->held ? "after " : "at once", progress->held ? span : "",
-                      (unsigned long long)acq->lock.fence);
-    return check_lease(acq, ctx, why);
+                      (unsigned long long)lock->fence);
+    return DONE;
+}
+
+/* ---- the tokens around us ---- */
+
+enum { TOKENS_AROUND = 3 };
+
+/* Finds the tokens that a command or the shell around us has for `lock`. Returns their number. */
+static unsigned find_around(const struct lock *lock, char of_command[TOKEN_MAX_BYTES + 1],
+                            const char *tokens[TOKENS_AROUND]) {
+    const char *all[TOKENS_AROUND] = {of_command, lock->shell->token, lock->shell->file_token};
+    unsigned count = 0;
+
+    if (!enclosing_token(lock->name, of_command, TOKEN_MAX_BYTES + 1))
+        *of_command = '\0';
+    for (unsigned i = 0; i < TOKENS_AROUND; i++)
+        if (*all[i] && (!count || strcmp(all[i], tokens[count - 1]) != 0))
+            tokens[count++] = all[i];
+    return count;
+}
+
+/* An answer about a group names only one holder. So this asks for each token around us, before any
+ * lock is held. HELD: one of them holds acq->lock-> DONE: none does. */
+static enum outcome ask_around(struct acquisition *acq, struct context *ctx, struct error *why) {
+    bool bounded = acq->deadline_ms > clock_now_ms() && acq->deadline_ms != CLOCK_NEVER;
+    int64_t deadline_ms =
+        bounded ? acq->deadline_ms + LIFE_GRACE_MS : connect_deadline_ms(&ctx->connect);
+    char of_command[TOKEN_MAX_BYTES + 1];
+    const char *tokens[TOKENS_AROUND];
+    unsigned count = find_around(acq->lock, of_command, tokens);
+
+    for (unsigned i = 0; i < count; i++) {
+        struct request request = {.kind = ASK_PEEK, .token = tokens[i], .patient = bounded};
+        struct answer answer;
+        struct error failure;
+        enum outcome outcome =
+            turn_ask(acq->lock->at, &ctx->loop, &request, deadline_ms, &answer, &failure);
+
+        if (outcome == DONE)
+            return acquisition_refuse(acq, &answer, why);
+        if (outcome != LOST) {
+            *why = failure;
+            return outcome == UNSURE ? FAILED : outcome;
+        }
+    }
+    return DONE;
+}
+
+/* ---- all locks ---- */
+
+/* Acquires the only lock, a plain one. That asks about the tokens around us only if it meets a
+ * group, so that the usual case needs no further request. */
+static enum outcome take_plain(struct acquisition *acq, struct context *ctx, struct error *why) {
+    struct lock *lock = acq->lock;
+    char of_command[TOKEN_MAX_BYTES + 1];
+    const char *tokens[TOKENS_AROUND];
+    enum outcome outcome;
+
+    lock->is_enclosed = !lock->adopted && find_around(lock, of_command, tokens) > 0;
+    outcome = lock_acquire(lock, acq->deadline_ms, why);
+    if (outcome == DONE)
+        outcome = wait_for_it(acq, ctx, why);
+    if (outcome != HELD || !lock->is_enclosed || lock->life.joins || acq->holder.limit <= 1 ||
+        acq->deadlock || acq->holder.declined)
+        return outcome;
+    lock->is_enclosed = false;
+    outcome = ask_around(acq, ctx, why);
+    if (outcome != DONE || acq->deadline_ms <= clock_now_ms())
+        return outcome == DONE ? HELD : outcome;
+    outcome = lock_acquire(lock, acq->deadline_ms, why);
+    return outcome == DONE ? wait_for_it(acq, ctx, why) : outcome;
+}
+
+/* After a wait: renews the locks, as the news of a loss may still be on its way. */
+static enum outcome confirm(struct acquisition *acq, struct context *ctx, struct error *why) {
+    int64_t since_ms = clock_now_ms();
+    uint64_t open = ((uint64_t)1 << acq->set.count) - 1;
+    struct lock_event event;
+
+    for (unsigned i = 0; i < acq->set.count; i++)
+        if (&acq->set.members[i].lock == acq->lock) /* it has just been acquired */
+            open &= ~((uint64_t)1 << i);
+        else
+            lock_renew_by(&acq->set.members[i].lock, 0);
+    while (open) {
+        if (turn_next(ctx->store, &ctx->loop, CLOCK_NEVER, &event) == WAKE_STOP)
+            return error_set(why, STOPPED, EXIT_BUSY, "stopped");
+        hear(acq, &event);
+        if (event.news == LOCK_LOST)
+            return note_loss(acq, &event, why);
+        if (event.news == LOCK_RENEWED && event.by.answer.asked_ms < since_ms)
+            lock_renew_by(event.lock, 0);
+        else /* if the renewal has failed, the lease still counts */
+            open &= ~((uint64_t)1 << ((struct set_member *)event.lock - acq->set.members));
+    }
+    return DONE;
+}
+
+/* Acquires the locks one after the other. */
+static enum outcome take_in_order(struct acquisition *acq, struct context *ctx, struct error *why) {
+    enum { LEAST_WAIT_MS = 50 }; /* with less time left, a later lock is only tried */
+    int64_t began_ms = clock_now_ms();
+    struct lock *lock;
+
+    acq->lost = NULL;
+    acq->waited = false;
+    while ((lock = set_next_wanted(&acq->set)) != NULL) {
+        bool tries = acq->began_ms && acq->deadline_ms < clock_now_ms() + LEAST_WAIT_MS;
+        enum outcome outcome;
+
+        turn_to(acq, ctx, lock);
+        lock->patient = acq->began_ms != 0;
+        outcome = lock_acquire(lock, tries ? 0 : acq->deadline_ms, why);
+        if (outcome == DONE)
+            outcome = wait_for_it(acq, ctx, why);
+        if (outcome != DONE)
+            return outcome;
+    }
+    return acq->waited || clock_now_ms() - began_ms >= LOCK_WATCH_AFTER_MS ? confirm(acq, ctx, why)
+                                                                           : DONE;
+}
+
+/* Releases all locks to begin again. Returns DONE unless a lock may stay in our own way for ever,
+ * or a signal has come. */
+static enum outcome start_over(struct acquisition *acq, struct context *ctx, struct error *why) {
+    enum outcome outcome =
+        turn_release_set(&acq->set, &ctx->loop, 0, connect_deadline_ms(&ctx->connect), why);
+
+    for (unsigned i = 0; i < acq->set.count && outcome == DONE; i++) {
+        struct set_member *member = &acq->set.members[i];
+
+        if (member->lock.life.state == LIFE_RELEASED && member->lock.life.unanswered &&
+            member->lock.life.lease.ends_ms == CLOCK_NEVER) {
+            member->state = MEMBER_HELD;
+            *why = member->released.why;
+            outcome = FAILED;
+        }
+    }
+    if (acq->told)
+        cleanup_tell(acq->told, &acq->set);
+    return acq->interrupt.signo ? error_set(why, STOPPED, EXIT_BUSY, "stopped") : outcome;
+}
+
+/* Acquires all locks. If one is lost meanwhile, begins again while the wait lasts. */
+static enum outcome take_all(struct acquisition *acq, struct context *ctx, struct error *why) {
+    for (;;) {
+        enum outcome outcome = take_in_order(acq, ctx, why);
+
+        if (!acq->lost)
+            return outcome;
+        turn_to(acq, ctx, acq->lost);
+        /* A very short lease would be lost again and again. */
+        if (clock_now_ms() >= acq->deadline_ms || acq->terms.ttl_ms < LOCK_LEAST_CHECKED_MS ||
+            (acq->open && acq->terms.ttl_ms == TTL_NONE))
+            return outcome;
+        message_note(&ctx->messages, "%s: releasing all locks to begin again", why->text);
+        acq->open = false;
+        outcome = start_over(acq, ctx, why);
+        if (outcome != DONE)
+            return outcome;
+    }
+}
+
+/* Checks that we can still use the locks: no signal came, and no lease has expired. */
+static enum outcome check_leases(struct acquisition *acq, struct context *ctx, struct error *why) {
+    if (loop_sleep(&ctx->loop, 0) == WAKE_STOP)
+        return error_set(why, STOPPED, EXIT_BUSY, "stopped");
+    if (lock_is_stale(set_first_to_end(&acq->set), clock_now_ms()))
+        return error_set(
+            why, LOST, EXIT_NOT_OWNED,
+            "the lease expired before the command or the caller had it: use a longer -t");
+    turn_to(acq, ctx, &acq->set.members->lock);
+    return DONE;
+}
+
+/* Ends the acquiring with all locks, or with none. */
+static enum outcome settle(struct acquisition *acq, struct context *ctx, enum outcome outcome,
+                           struct error *why) {
+    if (outcome == DONE)
+        outcome = check_leases(acq, ctx, why);
+    return outcome == DONE ? DONE : acquisition_release(acq, ctx, outcome, why);
+}
+
+enum outcome acquisition_acquire(struct acquisition *acq, struct context *ctx, struct error *why) {
+    bool plain = acq->set.count == 1 && (acq->terms.limit <= 1 || acq->lock->adopted);
+    enum outcome outcome = enclosing_check(why);
+
+    acq->deadline_ms = acq->wait_ms ? clock_after(clock_now_ms(), acq->wait_ms) : 0;
+    if (loop_sleep(&ctx->loop, 0) == WAKE_STOP) /* a signal came before the first request */
+        return error_set(why, STOPPED, EXIT_BUSY, "stopped");
+    for (unsigned i = 0; i < acq->set.count && outcome == DONE && !plain; i++) {
+        turn_to(acq, ctx, &acq->set.members[i].lock);
+        outcome = ask_around(acq, ctx, why);
+    }
+    if (outcome != DONE)
+        return outcome;
+    return settle(acq, ctx, (plain ? take_plain : take_all)(acq, ctx, why), why);
 }
 
 enum outcome acquisition_acquire_again(struct acquisition *acq, struct context *ctx,
                                        struct error *why) {
-    lock_acquire_again(&acq->lock, acq->deadline_ms);
-    return wait_for_it(acq, ctx, why);
+    enum outcome outcome;
+
+    if (acq->set.count > 1) {
+        outcome = start_over(acq, ctx, why);
+        return settle(acq, ctx, outcome == DONE ? take_all(acq, ctx, why) : outcome, why);
+    }
+    acq->set.members->state = MEMBER_FREE; /* another client may hold it, so FRONT must leave it */
+    if (acq->told)
+        cleanup_tell(acq->told, &acq->set);
+    lock_acquire_again(acq->lock, acq->deadline_ms);
+    return settle(acq, ctx, wait_for_it(acq, ctx, why), why);
 }
 
-void acquisition_bind(struct acquisition *acq, struct context *ctx) {
-    acq->lock.at = ctx->at;
-    acq->lock.at->owner = &acq->lock;
-    acq->lock.name = ctx->name;
-    acq->lock.token = ctx->token;
+/* ---- the end ---- */
+
+static int status_of(const struct acquisition *acq, const struct context *ctx, enum outcome outcome,
+                     const struct error *why) {
+    if (outcome == STOPPED)
+        return interrupt_status(&acq->interrupt, &ctx->loop);
+    if (outcome == HELD && !acq->deadlock && acq->holder.declined != DECLINED_DONE)
+        return acq->conflict;
+    return outcome == DONE ? EXIT_DONE : (int)why->status;
 }
 
-enum outcome acquisition_acquire(struct acquisition *acq, struct context *ctx, struct error *why) {
-    enum outcome outcome = enclosing_check(why);
-
-    acq->deadline_ms = acq->wait_ms ? clock_after(clock_now_ms(), acq->wait_ms) : 0;
-    acquisition_bind(acq, ctx);
-    if (loop_sleep(&ctx->loop, 0) == WAKE_STOP) /* a signal came before the first request */
-        return error_set(why, STOPPED, EXIT_BUSY, "stopped");
-    if (outcome == DONE)
-        outcome = lock_acquire(&acq->lock, acq->deadline_ms, why);
-    return outcome == DONE ? wait_for_it(acq, ctx, why) : outcome;
+const char *acquisition_outcome(const struct acquisition *acq, enum outcome outcome, int status) {
+    if (outcome == HELD && acq->holder.declined)
+        return acq->holder.declined == DECLINED_DONE ? "already-done" : "superseded";
+    return log_outcome(outcome, status);
 }
 
 enum outcome acquisition_release(struct acquisition *acq, struct context *ctx, enum outcome outcome,
                                  struct error *why) {
-    struct error other = {0}, before = *why;
-    enum outcome released;
-    bool on_purpose;
+    struct lock_set *set = &acq->set;
+    struct error other;
 
-    loop_take_signals(&ctx->loop, NULL, NULL, why); /* a second signal must not stop this */
+    if (!set_has(set, MEMBER_HELD) && !set_has(set, MEMBER_STOPPED) &&
+        !set_has(set, MEMBER_RELEASING))
+        return outcome;
+    if (acq->program) {
+        acq->job.result.status = status_of(acq, ctx, outcome, why);
+        acq->job.result.outcome = log_outcome(outcome, acq->job.result.status);
+    }
+    loop_take_signals(&ctx->loop, NULL, NULL, &other); /* a second signal must not stop this */
     loop_watch_end(&ctx->loop, -1);
-    released = turn_release(&acq->lock, &ctx->loop, 0, connect_deadline_ms(&ctx->connect),
-                            &on_purpose, &other);
-    acq->kept = released != DONE && released != LOST; /* LOST: the lock is no longer ours */
-    if (acq->kept)
-        error_set(why, outcome, before.status, "%s; and the lock could not be released: %s",
-                  before.text, other.text);
+    turn_release_set(set, &ctx->loop, 0, connect_deadline_ms(&ctx->connect), &other);
+    for (unsigned i = 0; i < set->count; i++) {
+        const struct set_member *member = &set->members[i];
+        enum outcome released = turn_released(&member->lock, &member->released, &other);
+        struct error before = *why;
+
+        if (released == DONE || released == LOST) /* LOST: the lock is no longer ours */
+            continue;
+        acq->kept = true;
+        error_set(why, outcome, before.status, "%s; and %s could not be released: %s", before.text,
+                  set->count > 1 ? member->lock.name : "the lock", other.text);
+    }
     return outcome;
 }
 
-void acquisition_log(const struct acquisition *acq, struct log_entry *entry) {
-    log_entry_of_lock(entry, &acq->lock);
+void acquisition_log(const struct acquisition *acq, const struct lock *lock,
+                     struct log_entry *entry) {
+    log_entry_of_lock(entry, lock);
     entry->wait_ms = acq->began_ms ? acq->taken_ms - acq->began_ms : -1;
     entry->place = acq->place;
-    entry->held_by = acq->busy ? &acq->holder : NULL;
+    entry->held_by = acq->busy && lock == acq->lock ? &acq->holder : NULL;
 }
 
 int acquisition_status(const struct acquisition *acq, const struct context *ctx,
                        enum outcome outcome, const struct error *why) {
-    if (outcome == DONE)
-        return EXIT_DONE;
-    if (outcome == STOPPED) {
-        if (acq->kept)
-            message_error(&ctx->messages, why);
-        return interrupt_status(&acq->interrupt, &ctx->loop);
-    }
-    if (outcome == HELD && !acq->deadlock)
-        return context_end_held(ctx, acq->conflict, &acq->holder, why);
-    if (outcome == HELD)
-        context_say_held(ctx, (int)why->status, &acq->holder, why);
-    else
+    enum declined declined = outcome == HELD ? acq->holder.declined : DECLINED_NOT;
+    const struct answer *holder = &acq->holder;
+    int status = status_of(acq, ctx, outcome, why);
+
+    if (declined == DECLINED_DONE || (declined && (ctx->messages.quiet || status == 0)))
+        message_event(&ctx->messages, "%s", why->text);
+    else if (declined)
+        message_error_with(&ctx->messages, why, status, ",\"superseded\":true");
+    else if (outcome == HELD && (acq->deadlock || acq->kept))
+        context_say_held(ctx, status, holder, why);
+    else if (outcome == HELD)
+        context_end_held(ctx, status, holder, why);
+    else if (outcome == STOPPED && acq->kept)
+        message_error(&ctx->messages, why);
+    else if (outcome != STOPPED && outcome != DONE)
         context_say(ctx, outcome, why);
-    return (int)why->status;
+    return status;
 }

@@ -1,4 +1,9 @@
-/* acquisition.h - acquires a lock for acquire and run, and waits for it.
+/* acquisition.h - acquires the locks of acquire and run, and waits for them.
+ *
+ *     acquisition_prepare()    reads the options; the caller may then add to `terms` and `job`
+ *     acquisition_bind()       once the store is open: makes the locks
+ *     acquisition_acquire()    ends with all locks, or with none
+ *     acquisition_end()
  *
  * From acquisition_take_signals() on, the loop takes the signals. So only SIGKILL can end vlock
  * between the moment when the store grants the lock and the moment when another process is
@@ -13,13 +18,20 @@
 #include "cli/context.h"
 #include "cli/interrupt.h"
 #include "cli/progress.h"
-#include "lock/lock.h"
+#include "lock/set.h"
 #include "proc/child.h"
+#include "proc/guard.h"
 
 struct acquisition {
-    long pid;            /* the process that the lock is for: the token names it */
-    const char *program; /* the command that this process runs; NULL: see note.h */
-    struct lock lock;
+    long pid;                /* the process that the lock is for: the token names it */
+    const char *program;     /* the command that this process runs; NULL: see note.h */
+    struct guard_told *told; /* in GUARD: where FRONT learns of each lock; else NULL */
+    struct lock_terms terms;
+    struct lock_job job;
+    struct lock_set set;
+    struct further_lock *further;
+    struct lock *lock; /* the lock that is waited for, or has failed; after DONE the first NAME */
+    struct lock *lost; /* the lock that was lost during the wait for another; or NULL */
     struct interrupt interrupt;
     struct progress progress;
     int64_t began_ms, taken_ms; /* when the wait began and ended (CLOCK_BOOTTIME); 0: there was
@@ -30,15 +42,16 @@ struct acquisition {
     int conflict;        /* the exit status if another client holds the lock */
     bool ttl_given;
     struct answer holder; /* the last answer about the holder; `holder` is empty if there is none */
-    bool seen;            /* there was such an answer */
+    bool waited;          /* there was such an answer */
     bool busy;            /* the wait has ended with HELD */
     bool deadlock;        /* HELD: waiting would never end, see enclosing_reason() */
     bool open;            /* the store may still have acquired the lock for us */
     bool kept;            /* acquisition_release() could not release the lock */
 };
 
-/* Reads --ttl, --wait, --nonblock, -E, --token and --note, and makes the token for acq->pid.
- * Returns FAILED/64 or 78 for a bad value, FAILED/71 if the kernel gives no random bits. */
+/* Reads the options that acquire and run have in common, and the NAMEs of -l. Makes the token for
+ * acq->pid. Returns FAILED/64 or 78 for a bad value, FAILED/71 if the kernel gives no random bits.
+ */
 enum outcome acquisition_prepare(struct acquisition *acq, struct context *ctx, struct error *why);
 
 /* From now on a signal only ends a wait, not vlock. Call it before making anything that must be
@@ -46,26 +59,38 @@ enum outcome acquisition_prepare(struct acquisition *acq, struct context *ctx, s
 enum outcome acquisition_take_signals(struct acquisition *acq, struct context *ctx,
                                       struct error *why);
 
-/* Ties acq->lock to its name, its token and its place in ctx->store. acquisition_acquire() does
- * that too. */
-void acquisition_bind(struct acquisition *acq, struct context *ctx);
+/* Makes the locks in ctx->store. Call it before changing the environment for CMD. Returns FAILED/64
+ * if the store cannot do what the options ask for; FAILED/71. */
+enum outcome acquisition_bind(struct acquisition *acq, struct context *ctx, struct error *why);
 
-/* Acquires the lock in ctx->store, and waits for it. DONE: the lock is ours. HELD: another client
- * holds it. STOPPED: a signal came. LOST/79: the lease expired at once. FAILED. */
+/* Frees what acquisition_bind() has made. */
+void acquisition_end(struct acquisition *acq);
+
+/* Acquires the locks, and waits for them. DONE: all are ours. HELD: another client holds one, or
+ * the store has declined (acq->holder). STOPPED: a signal came. LOST/79: a lease expired at once.
+ * FAILED. ctx->messages then name the lock in question. */
 enum outcome acquisition_acquire(struct acquisition *acq, struct context *ctx, struct error *why);
 
-/* Acquires the lock again, if the lease has expired before the command could start. Returns the
+/* Returns HELD/75: a token around us holds acq->lock, as `held` says, and we cannot use it. */
+enum outcome acquisition_refuse(struct acquisition *acq, const struct answer *held,
+                                struct error *why);
+
+/* Acquires the locks again, if a lease has expired before the command could start. Returns the
  * same as acquisition_acquire(). */
 enum outcome acquisition_acquire_again(struct acquisition *acq, struct context *ctx,
                                        struct error *why);
 
-/* Releases the lock after a later step has failed with `outcome` and `why`. Returns `outcome`. If
- * the lock cannot be released, adds that to `why`. */
+/* Releases the locks after a later step has failed with `outcome` and `why`; a run records that.
+ * Returns `outcome`. If a lock cannot be released, adds that to `why`. */
 enum outcome acquisition_release(struct acquisition *acq, struct context *ctx, enum outcome outcome,
                                  struct error *why);
 
-/* Writes how it went into a line of the log (event_log.h). */
-void acquisition_log(const struct acquisition *acq, struct log_entry *entry);
+/* Writes how it went into a line of the log (event_log.h) for one of the locks. */
+void acquisition_log(const struct acquisition *acq, const struct lock *lock,
+                     struct log_entry *entry);
+
+/* log_outcome(), or "already-done" or "superseded". */
+const char *acquisition_outcome(const struct acquisition *acq, enum outcome outcome, int status);
 
 /* Prints the message of `why`, unless `outcome` is DONE, and returns the exit status. */
 int acquisition_status(const struct acquisition *acq, const struct context *ctx,

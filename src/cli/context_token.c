@@ -13,9 +13,7 @@
 #include "lock/token.h"
 
 bool context_environment_is_of_another(const struct context *ctx) {
-    const char *name = getenv("VLOCK_NAME");
-
-    return getenv("VLOCK_TOKEN") && name && strcmp(name, ctx->name) != 0;
+    return enclosing_is_of_another(ctx->name);
 }
 
 /* Reads a token file from the descriptor that `path` stands for. */
@@ -71,6 +69,8 @@ static enum outcome read_token_file(struct context *ctx, const char *path, struc
 
     if (outcome != DONE)
         return outcome;
+    if (store_is_marker(ctx->file.token))
+        return error_set(why, FAILED, EXIT_DATA, "bad token in '%s': " TOKEN_IS_MARKER, path);
     ctx->token_path = path;
     memcpy(ctx->token, ctx->file.token, sizeof ctx->token);
     if (ctx->file.bare)
@@ -111,6 +111,8 @@ static enum outcome take_token(struct context *ctx, const char *token, const cha
     if (!*token || strlen(token) > TOKEN_MAX_BYTES)
         return error_set(why, FAILED, status, "the token is empty or too long: 1 to %d bytes",
                          TOKEN_MAX_BYTES);
+    if (store_is_marker(token))
+        return error_set(why, FAILED, status, "bad %s: " TOKEN_IS_MARKER, from);
     ctx->token_from = from;
     text_copy(ctx->token, sizeof ctx->token, token, strlen(token));
     return DONE;
@@ -133,6 +135,8 @@ static enum outcome take_from_environment(struct context *ctx, struct error *why
         return error_set(why, FAILED, EXIT_CONFIG, "VLOCK_FENCE is not a fence: '%s'", fence);
     if (fence)
         ctx->fence = number;
+    if (name && strcmp(name, ctx->name) != 0) /* another lock of the same run */
+        ctx->fence = enclosing_fence(ctx->name);
     return take_token(ctx, token, "VLOCK_TOKEN", EXIT_CONFIG, why);
 }
 
@@ -207,16 +211,30 @@ enum outcome context_token(struct context *ctx, struct error *why) {
                                                : read_file_of_variable(ctx, path, why);
 }
 
+/* Returns true if `token` holds the lock, which the store has described as `seen`. That names only
+ * one holder of a group. */
+static bool holds(struct context *ctx, const char *token, const struct answer *seen,
+                  int64_t deadline_ms) {
+    struct request request = {.kind = ASK_PEEK, .token = token};
+    struct answer answer;
+
+    if (store_is_marker(token) || !*token || strlen(token) > TOKEN_MAX_BYTES)
+        return false;
+    return strcmp(seen->holder, token) == 0 ||
+           (seen->holding > 1 &&
+            turn_ask(ctx->at, &ctx->loop, &request, deadline_ms, &answer, NULL) == DONE);
+}
+
 enum outcome context_ask(struct context *ctx, const struct request *request, struct answer *out,
                          struct error *why) {
     int64_t deadline_ms = connect_deadline_ms(&ctx->connect);
     enum outcome outcome = turn_ask(ctx->at, &ctx->loop, request, deadline_ms, out, why);
     const char *second = ctx->has_second ? getenv("VLOCK_TOKEN") : NULL;
 
-    if (outcome == LOST && second && strcmp(out->holder, second) == 0) {
+    if (outcome == LOST && second && holds(ctx, second, out, deadline_ms)) {
         tokenfile_close(&ctx->hold); /* the file may be of use elsewhere: it must stay */
         ctx->token_from = "VLOCK_TOKEN";
-        memcpy(ctx->token, out->holder, sizeof ctx->token);
+        text_copy(ctx->token, sizeof ctx->token, second, strlen(second));
         outcome = turn_ask(ctx->at, &ctx->loop, request, deadline_ms, out, why);
     }
     /* The default store is one for each user, so its answer says nothing about another's token. */
@@ -232,14 +250,20 @@ void context_keep_file(struct context *ctx) {
     tokenfile_unlock(&ctx->hold);
 }
 
-void context_shell(struct context *ctx) {
+void context_shell_for(const struct context *ctx, const char *name, struct enclosing_shell *shell) {
     const char *token = getenv("VLOCK_TOKEN"), *path = getenv("VLOCK_TOKEN_FILE");
 
-    ctx->shell.can_reenter = strcmp(ctx->options->command, "run") == 0;
-    if (token && !context_environment_is_of_another(ctx))
-        text_copy(ctx->shell.token, sizeof ctx->shell.token, token, strlen(token));
+    shell->can_reenter = strcmp(ctx->options->command, "run") == 0 && !ctx->options->lock_count;
+    if (token && !enclosing_is_of_another(name) && !store_is_marker(token))
+        text_copy(shell->token, sizeof shell->token, token, strlen(token));
     if (path)
-        tokenfile_peek(path, ctx->options->value[OPT_TOKEN_FILE], ctx->name, ctx->shell.file_token);
+        tokenfile_peek(path, ctx->options->value[OPT_TOKEN_FILE], name, shell->file_token);
+    if (store_is_marker(shell->file_token))
+        *shell->file_token = '\0';
+}
+
+void context_shell(struct context *ctx) {
+    context_shell_for(ctx, ctx->name, &ctx->shell);
 }
 
 /* Reads VLOCK_TOKEN_FILE, and forgets it unless it has a token that may be for this lock. A file

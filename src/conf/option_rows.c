@@ -100,7 +100,8 @@ const struct option_row option_rows[OPTIONS] = {
     [OPT_TOKENS] = {0, "tokens", NULL, NULL, NULL, FOR_SESSION,
                     "with --json: print the token of each lock that is acquired"},
     [OPT_URL] = {'u', "url", "URL", "VLOCK_URL", NULL, STORE,
-                 "the store: valkey://host, valkeys://host, unix:///path, local:, local:/dir"},
+                 "the store: valkey://host, valkeys://host, unix:///path, local:, local:/dir; "
+                 "3, 5 or 7 servers are a quorum"},
     [OPT_PREFIX] = {0, "prefix", "P", "VLOCK_PREFIX", NULL, STORE, "prefix for NAME in the store"},
     [OPT_USER] = {0, "user", "USER", "VLOCK_USER", NULL, STORE, "the user to log in as"},
     [OPT_PASSWORD] = {0, "password", "PASSWORD", "VLOCK_PASSWORD", NULL, OF_STORE | IN_CONFIG, ""},

@@ -3,6 +3,7 @@
 
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/duration.h"
@@ -18,7 +19,7 @@ void options_show(const struct options *options, enum option option,
         snprintf(shown, OPTION_SHOWN_BYTES, "--%s", option_rows[option].name);
 }
 
-static enum outcome add_lock(struct options *out, const char *name, struct error *why) {
+static enum outcome add_lock(struct options *out, char *name, struct error *why) {
     if (out->lock_count == RUN_LOCKS_MAX)
         return error_set(why, FAILED, EXIT_USAGE, "too many locks: a run takes %d at most",
                          RUN_LOCKS_MAX);
@@ -26,16 +27,28 @@ static enum outcome add_lock(struct options *out, const char *name, struct error
     return DONE;
 }
 
-/* Stores the value of an option. If an option is given twice, the last value counts, as in
- * timeout(1). -u is refused: several URLs are reserved for naming several servers. */
-static enum outcome given(struct options *out, enum option option, const char *value,
-                          struct error *why) {
-    if (option == OPT_URL && out->value[OPT_URL])
-        return error_set(why, FAILED, EXIT_USAGE,
-                         "-u given twice: several servers are not supported yet");
+/* Several -u are one list, the members of a quorum. */
+static enum outcome add_url(struct options *out, const char *url, struct error *why) {
+    static char *urls; /* lasts as long as argv */
+    char *longer;
+
+    if (!*url || !*out->value[OPT_URL])
+        return error_set(why, FAILED, EXIT_USAGE, "one of several -u is empty: name a server");
+    if (asprintf(&longer, "%s %s", out->value[OPT_URL], url) < 0)
+        return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+    free(urls);
+    out->value[OPT_URL] = urls = longer;
+    return DONE;
+}
+
+/* Stores the value of an option; NULL: it takes none. If an option is given twice, the last value
+ * counts, as in timeout(1). -u and -l add up. */
+static enum outcome given(struct options *out, enum option option, char *value, struct error *why) {
+    if (option == OPT_URL && value && out->value[OPT_URL])
+        return add_url(out, value, why);
     if (option == OPT_VERBOSE)
         out->verbose++;
-    out->value[option] = value;
+    out->value[option] = value ? value : "";
     return option == OPT_LOCK ? add_lock(out, value, why) : DONE;
 }
 
@@ -74,7 +87,7 @@ static enum outcome parse_long(char ***at, struct options *out, struct error *wh
     if (equals)
         return error_set(why, FAILED, EXIT_USAGE, "option '--%s' takes no value",
                          option_rows[option].name);
-    return given(out, option, "", why);
+    return given(out, option, NULL, why);
 }
 
 /* FAILED/64 for -w=5. The message does not repeat a URL, which may hold a password. */
@@ -112,7 +125,7 @@ static enum outcome parse_short(char ***at, struct options *out, struct error *w
         out->by_letter[option] = true;
         out->apart[option] = false;
         if (!option_rows[option].argument)
-            outcome = given(out, option, "", why);
+            outcome = given(out, option, NULL, why);
         else if (*letters == '=')
             return equals_after_letter(option, letters + 1, why);
         else
@@ -128,12 +141,26 @@ static enum outcome parse_run(char **at, struct options *out, struct error *why)
     } else if (*at && **at == '-' && (*at)[1]) {
         out->unknown_after_name = true;
         return unknown(out, *at, (*at)[1] == '-' ? '\0' : (*at)[1], why);
-    } else if (out->lock_count) { /* else the command's name would count as a lock */
+    } else if (*at && text_is_url(*at) && text_is_url(out->operands[0])) {
         return error_set(why, FAILED, EXIT_USAGE,
-                         "with -l, write -- before the command: vlock run -l NAME -l NAME -- CMD");
+                         "several URLs behind one -u: put them in quotes, or repeat -u");
+    } else if (out->lock_count) {
+        return DONE; /* the command's name would count as a lock: see end_locks() */
     }
     out->run = at;
-    return out->lock_count ? add_lock(out, out->operands[0], why) : DONE;
+    return DONE;
+}
+
+/* For `run -l`: adds the operand to the locks. The first of them becomes the operand. */
+static enum outcome end_locks(struct options *out, struct error *why) {
+    if (!out->run)
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "with -l, write -- before the command: vlock run -l NAME -l NAME -- CMD");
+    if (out->operand_count && add_lock(out, out->operands[0], why) != DONE)
+        return FAILED;
+    out->operands[0] = out->locks[0]; /* in the place of the word "run" */
+    out->operand_count = 1;
+    return DONE;
 }
 
 enum outcome options_parse(char **argv, struct options *out, struct error *why) {
@@ -167,6 +194,9 @@ enum outcome options_parse(char **argv, struct options *out, struct error *why) 
     }
     if (!out->run && at > operands + out->operand_count)
         operands[out->operand_count] = NULL;
+    if (outcome == DONE && out->lock_count && out->command && strcmp(out->command, "run") == 0 &&
+        !out->value[OPT_HELP])
+        return end_locks(out, why);
     return outcome;
 }
 

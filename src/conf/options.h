@@ -142,7 +142,7 @@ struct options {
     char **operands;             /* the operands behind it, in order, then NULL */
     unsigned operand_count;
     char **run; /* for `run`: the command and its arguments, then NULL; otherwise NULL */
-    const char *locks[RUN_LOCKS_MAX]; /* with -l: all NAMEs of `run`, in the order as typed */
+    char *locks[RUN_LOCKS_MAX]; /* with -l: all NAMEs of `run`, in the order as typed */
     unsigned lock_count;
 
     /* The word with an unknown option, for hint_option(); NULL: there was none. */

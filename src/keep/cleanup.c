@@ -2,18 +2,20 @@
 #include "keep/cleanup.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "base/clock.h"
 #include "base/duration.h"
 #include "base/exits.h"
 #include "keep/turn.h"
 
-void cleanup_say_kept(const struct messages *messages, const struct lock *lock,
-                      const char *reason) {
+void cleanup_say_kept(const struct messages *of_run, const struct lock *lock, const char *reason) {
+    struct messages named = *of_run, *messages = &named;
     const struct lease *lease = &lock->life.lease;
     int64_t now_ms = clock_now_ms();
     char left[DURATION_TEXT_BYTES];
 
+    named.name = lock->name;
     if (lock->ttl_ms == TTL_NONE) {
         message_warning(messages, "%s: the lock never expires: use vlock break", reason);
         return;
@@ -27,40 +29,62 @@ void cleanup_say_kept(const struct messages *messages, const struct lock *lock,
     message_warning(messages, "%s: the lock lapses in %s", reason, left);
 }
 
-/* Releases the lock, or keeps it for the rest of --hold-for. If another process may have our token,
- * only the fence shows that the lock is still that of GUARD. */
-static enum outcome release(const struct cleanup *cleanup, const struct guard_told *told,
-                            struct error *why) {
-    const struct lock *lock = cleanup->lock;
-    int64_t left_ms = told->hold_until - clock_now_ms();
-    int64_t deadline_ms = connect_deadline_ms(cleanup->connect);
-    enum outcome outcome;
-    struct request request = {.kind = cleanup->ours ? ASK_RELEASE : ASK_BREAK,
-                              .token = lock->token,
-                              .fence = told->fence,
-                              .patient = lock->insists};
-    struct answer answer;
+void cleanup_tell(struct guard_told *told, const struct lock_set *locks) {
+    for (unsigned i = 0; i < locks->count; i++) {
+        const struct set_member *member = &locks->members[i];
+        struct guard_grant *grant = &told->grants[i];
 
-    loop_take_signals(cleanup->loop, NULL, NULL, why); /* no signal stops this */
-    lock->at->store->proven = told->armed;
-    if (told->hold_until && left_ms > 0) {
-        request.kind = ASK_PEEK;
-        outcome = cleanup->ours
-                      ? DONE
-                      : turn_ask(lock->at, cleanup->loop, &request, deadline_ms, &answer, why);
-        if (outcome != DONE || (!cleanup->ours && answer.fence != told->fence))
-            return outcome;
-        request.kind = ASK_RESET;
-        request.ttl_ms = left_ms;
+        if (member->state != MEMBER_FREE && !grant->armed) {
+            grant->fence = member->lock.fence;
+            memcpy(grant->id, member->lock.id, sizeof grant->id);
+        }
+        grant->armed = member->state != MEMBER_FREE && !member->lock.adopted;
     }
-    return turn_ask(lock->at, cleanup->loop, &request, deadline_ms, &answer, why);
 }
 
-/* Returns the exit status: the command's own if it had ended, whatever became of GUARD. */
-static int settled_status(const struct guard_told *told) {
+/* Returns true if FRONT must release the lock, or keep it for `left_ms` more. If another process
+ * may have our token, only the id or the fence shows that the lock is still that of GUARD. */
+static bool is_left(const struct cleanup *cleanup, struct set_member *member,
+                    const struct guard_grant *grant, int64_t left_ms, int64_t deadline_ms) {
+    struct request request = {.kind = ASK_PEEK, .token = member->lock.token};
+    struct store_event *peek = &member->released;
+
+    if (cleanup->ours || !grant->armed)
+        return cleanup->ours;
+    memcpy(member->lock.id, grant->id, sizeof member->lock.id);
+    if (!left_ms)
+        return true;
+    peek->outcome =
+        turn_ask(member->lock.at, cleanup->loop, &request, deadline_ms, &peek->answer, &peek->why);
+    if (peek->outcome == DONE)
+        return peek->answer.fence == grant->fence;
+    return peek->outcome == LOST && peek->answer.stopping;
+}
+
+/* Releases the locks, or keeps them for the rest of --hold-for. */
+static void release(const struct cleanup *cleanup, const struct guard_told *told) {
+    struct lock_set *locks = cleanup->locks;
+    struct store *store = locks->members->lock.at->store;
+    int64_t left_ms = told->hold_until > clock_now_ms() ? told->hold_until - clock_now_ms() : 0;
+    int64_t deadline_ms = connect_deadline_ms(cleanup->connect);
+    struct error why;
+
+    loop_take_signals(cleanup->loop, NULL, NULL, &why); /* no signal stops this */
+    for (unsigned i = 0; i < locks->count; i++) {
+        store->proven = store->proven || told->grants[i].armed;
+        if (is_left(cleanup, &locks->members[i], &told->grants[i], left_ms, deadline_ms))
+            locks->members[i].state = MEMBER_HELD;
+    }
+    turn_release_set(locks, cleanup->loop, left_ms, deadline_ms, &why);
+}
+
+/* Returns how the run has ended: as the command did if it had ended, whatever became of GUARD. */
+static struct run_end settled_end(const struct guard_told *told) {
     if (told->over || (told->known && !told->overdue))
-        return told->status;
-    return told->overdue ? EXIT_NOT_OWNED : EXIT_SIGNAL_BASE + told->killed_by;
+        return (struct run_end){.status = told->status, .outcome = told->outcome};
+    if (told->overdue)
+        return (struct run_end){.status = EXIT_NOT_OWNED, .outcome = "lost"};
+    return (struct run_end){.status = EXIT_SIGNAL_BASE + told->killed_by, .outcome = "stopped"};
 }
 
 /* Says what became of GUARD and of the command. */
@@ -81,11 +105,24 @@ static void say_killed(const struct cleanup *cleanup, const struct guard_told *t
         message_warning(messages, "lock-guard was killed (signal %d): %s", told->killed_by, left);
 }
 
-int cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told *told) {
-    bool dead = told->over, armed = told->armed && !cleanup->borrowed;
-    enum outcome outcome = DONE;
-    struct error why = {0};
-    char kept[sizeof why.text + 32] = "not released";
+/* Warns of a lock that GUARD had, if FRONT could not release it. FRONT does not know its lease. */
+static void say_left(const struct cleanup *cleanup, const struct guard_told *told,
+                     struct set_member *member, bool dead) {
+    const struct store_event *released = &member->released;
+    char kept[sizeof released->why.text + 32] = "not released";
+    bool held_for = told->hold_until > clock_after(clock_now_ms(), member->lock.ttl_ms);
+
+    if (dead && (released->outcome == DONE || released->outcome == LOST))
+        return;
+    if (dead)
+        snprintf(kept, sizeof kept, "not released: %s", released->why.text);
+    member->lock.life.lease.ends_ms = held_for ? told->hold_until : CLOCK_NEVER;
+    cleanup_say_kept(cleanup->messages, &member->lock, kept);
+}
+
+void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told *told) {
+    struct run_end end = settled_end(told);
+    bool dead = told->over;
 
     if (told->beside)
         tree_spare(cleanup->tree, told->beside);
@@ -94,13 +131,15 @@ int cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told *
         tree_kill_but(cleanup->tree, GUARD_NAME, told->due_ms);
         dead = tree_kill(cleanup->tree, clock_after(clock_now_ms(), KILLED_WITHIN_MS));
     }
-    if (dead && (armed || (cleanup->ours && !cleanup->borrowed)))
-        outcome = release(cleanup, told, &why);
-    if (*why.text)
-        snprintf(kept, sizeof kept, "not released: %s", why.text);
+    cleanup->result->status = end.status;
+    cleanup->result->outcome = end.outcome;
+    if (dead && !cleanup->borrowed)
+        release(cleanup, told);
     /* Only now: stderr may be a pipe that nobody reads. */
     say_killed(cleanup, told, dead);
-    if (armed && (!dead || (outcome != DONE && outcome != LOST)))
-        cleanup_say_kept(cleanup->messages, cleanup->lock, kept);
-    return settled_status(told);
+    for (unsigned i = 0; i < cleanup->locks->count; i++) {
+        cleanup->locks->members[i].lock.fence = told->grants[i].fence;
+        if (told->grants[i].armed)
+            say_left(cleanup, told, &cleanup->locks->members[i], dead);
+    }
 }

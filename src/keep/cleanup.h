@@ -7,7 +7,7 @@
 #include "base/loop.h"
 #include "base/message.h"
 #include "conf/connect.h"
-#include "lock/lock.h"
+#include "lock/set.h"
 #include "proc/guard.h"
 #include "proc/tree.h"
 
@@ -15,9 +15,8 @@ struct cleanup {
     const struct messages *messages;
     const struct connect_options *connect;
     struct loop *loop;
-    /* FRONT's own: it was never asked for, and its store has no connection. FRONT does not know the
-     * lease: life.lease.ends_ms is the end of --hold-for, or CLOCK_NEVER. */
-    const struct lock *lock;
+    struct lock_set *locks; /* FRONT's own: never asked for, and the store has no connection */
+    struct run_end *result; /* what the releases of these locks record */
     bool ours; /* no other client has this token: FRONT can release the lock even if GUARD did not
                   say that it was acquired */
     bool borrowed;     /* --reenter: the lock belongs to a command around us */
@@ -25,11 +24,14 @@ struct cleanup {
                           before GUARD was made */
 };
 
-/* In FRONT: kills what is left of the command, and releases the lock, or leaves it for the rest of
- * --hold-for. Returns the exit status. */
-int cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told *told);
+/* In GUARD: tells FRONT which locks it has. Call it whenever it has got or given up one. */
+void cleanup_tell(struct guard_told *told, const struct lock_set *locks);
+
+/* In FRONT: kills what is left of the command, and releases the locks, or leaves them for the rest
+ * of --hold-for. Sets the status and the outcome of *cleanup->result. */
+void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told *told);
 
 /* Warns that the lock was not released because of `reason`, and when it expires. */
-void cleanup_say_kept(const struct messages *messages, const struct lock *lock, const char *reason);
+void cleanup_say_kept(const struct messages *of_run, const struct lock *lock, const char *reason);
 
 #endif

@@ -104,8 +104,8 @@ static bool set_ttl(const char *name, const char *token, int64_t ttl_ms, bool bo
     char ttl[DURATION_TEXT_BYTES] = "none";
 
     if (borrowed)
-        return (around && strcmp(around, name) == 0 && its_token &&
-                strcmp(its_token, token) == 0) ||
+        return (around && its_token && strcmp(its_token, token) == 0 &&
+                !enclosing_is_of_another(name)) ||
                unsetenv("VLOCK_TTL") == 0;
     if (ttl_ms != TTL_NONE)
         duration_format(ttl, ttl_ms);
@@ -134,12 +134,27 @@ enum outcome command_env_prepare(const struct options *options, const struct add
     return DONE;
 }
 
-enum outcome command_env_grant(const char *name, const char *token, uint64_t fence, bool borrowed,
-                               struct error *why) {
+static bool set_number(const char *variable, uint64_t value) {
     char number[24];
 
-    snprintf(number, sizeof number, "%llu", (unsigned long long)fence);
-    if (!set("VLOCK_FENCE", number))
+    snprintf(number, sizeof number, "%llu", (unsigned long long)value);
+    return set(variable, number);
+}
+
+enum outcome command_env_grant(const struct lock_set *locks, bool listed, bool borrowed,
+                               struct error *why) {
+    const struct lock *first = &locks->members->lock;
+
+    if (!set_number("VLOCK_FENCE", first->fence) ||
+        (first->slot && !set_number("VLOCK_SLOT", first->slot)) ||
+        (listed && unsetenv("VLOCK_FENCES") != 0))
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
-    return borrowed ? DONE : enclosing_add(name, token, why);
+    for (unsigned i = 0; i < locks->count && !borrowed; i++) {
+        const struct lock *lock = &locks->members[i].lock;
+
+        if (enclosing_add(lock->name, lock->token, why) != DONE ||
+            (listed && enclosing_add_fence(lock->name, lock->fence, why) != DONE))
+            return FAILED;
+    }
+    return DONE;
 }

@@ -10,6 +10,7 @@
 
 #include "base/outcome.h"
 #include "conf/settings.h"
+#include "lock/set.h"
 
 /* Before the lock is acquired: sets all variables but those of command_env_grant(). `address` and
  * `scope` are those of the store. `ttl_ms` is the lock's time to live, or TTL_NONE. `borrowed`: the
@@ -23,9 +24,10 @@ enum outcome command_env_prepare(const struct options *options, const struct add
 enum outcome command_env_adopt(const char *name, const char *token, int64_t ttl_ms,
                                struct error *why);
 
-/* After the lock was acquired: sets VLOCK_FENCE and, unless `borrowed`, adds the lock to
- * VLOCK_HELD. Returns FAILED/71. */
-enum outcome command_env_grant(const char *name, const char *token, uint64_t fence, bool borrowed,
+/* After the locks were acquired: sets VLOCK_FENCE and, with --slots, VLOCK_SLOT to those of the
+ * first. Adds all to VLOCK_HELD, unless they are `borrowed`. `listed`: they were named with -l, so
+ * it sets VLOCK_FENCES. Returns FAILED/71. */
+enum outcome command_env_grant(const struct lock_set *locks, bool listed, bool borrowed,
                                struct error *why);
 
 #endif

@@ -26,6 +26,8 @@ void log_entry_of_lock(struct log_entry *entry, const struct lock *lock) {
     entry->ttl_ms = lock->ttl_ms;
     entry->life = &lock->life;
     entry->fence = lock->fence;
+    entry->limit = lock->limit ? lock->limit : 1;
+    entry->slot = lock->slot;
 }
 
 const char *log_outcome(enum outcome outcome, int status) {
@@ -228,6 +230,8 @@ static void write_entry(const struct event_log *log, const struct log_entry *ent
         number_member("renewal_failures", life ? (int64_t)life->renewal_failures : -1, -1),
         number_member("least_left_ms", life && life->has_least ? life->least_left_ms : -1, -1),
         number_member("fence", (int64_t)entry->fence, 0),
+        number_member("limit", entry->limit == LIMIT_NONE ? 0 : entry->limit, 0),
+        number_member("slot", entry->slot, 0),
         text_member("command", entry->command),
         holder_member(other, entry->held_by),
         {.name = NULL},

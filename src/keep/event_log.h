@@ -35,7 +35,7 @@ struct event_log {
 /* A member that is 0 or NULL is written as null, except `status`, `wait_ms` and `hold_ms`: there -1
  * means null. */
 struct log_entry {
-    const char *event; /* "run", "acquire", "release", "break", "lost" */
+    const char *event; /* "run", "acquire", "release", "break", "stop", "lost" */
     const char *name, *key;
     const char *token;       /* the holder's: its host, pid and note are written, not the token */
     int status;              /* the exit status */
@@ -46,7 +46,8 @@ struct log_entry {
     int64_t ttl_ms;          /* or TTL_NONE */
     const struct life *life; /* the renewals of the lease */
     uint64_t fence;
-    const char *command; /* the program that ran, without its arguments */
+    unsigned limit, slot; /* LIMIT_NONE is null, too */
+    const char *command;  /* the program that ran, without its arguments */
 
     const struct answer *held_by; /* the answer that made the request end as "busy" */
 

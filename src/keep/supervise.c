@@ -30,10 +30,27 @@ int supervised_status(const struct supervised *s) {
     return s->child.ended ? child_exit_status(&s->child) : EXIT_SYSTEM;
 }
 
+const char *supervised_outcome(const struct supervised *s) {
+    if (s->lease == LEASE_LOST)
+        return "lost";
+    if (!s->child.ended)
+        return "stopped";
+    return s->timed_out || s->asked_to_end || child_end_signal(&s->child) ? "stopped" : "done";
+}
+
 enum {
     OVERDUE_MS = 100,  /* if SIGKILL is later than this, GUARD is stuck */
     AT_WORK_MS = 1000, /* if GUARD is late already: the time to stop the command */
 };
+
+/* Returns the lease that governs: the one that ends first. */
+static const struct lease *lease_of(const struct supervised *s) {
+    return &set_first_to_end(s->locks)->life.lease;
+}
+
+static struct store *store_of(const struct supervised *s) {
+    return s->locks->members->lock.at->store;
+}
 
 /* Returns true as long as the lease is renewed. */
 static bool supervised_keeps(const struct supervised *s) {
@@ -42,15 +59,14 @@ static bool supervised_keeps(const struct supervised *s) {
 
 /* Returns true if the lease has not expired yet: it is renewed, or a renewal has failed. */
 static bool lease_runs(const struct supervised *s, int64_t now_ms) {
-    return (supervised_keeps(s) || (s->lease == LEASE_LOST && !s->not_ours)) &&
-           now_ms < lease_overdue_at(&s->lock->life.lease);
+    return set_has(s->locks, MEMBER_HELD) && now_ms < lease_overdue_at(lease_of(s));
 }
 
 /* Returns when FRONT must kill this process (CLOCK_BOOTTIME ms), because it has then missed a
  * deadline of the lease; or CLOCK_NEVER. */
 static int64_t supervised_overdue_at(const struct supervised *s, int64_t now_ms) {
     bool warn = s->options->on_lost == LOST_WARN, lost = s->lease == LEASE_LOST;
-    int64_t overdue_ms = lease_overdue_at(&s->lock->life.lease), due_ms = CLOCK_NEVER;
+    int64_t overdue_ms = lease_overdue_at(lease_of(s)), due_ms = CLOCK_NEVER;
 
     if (warn && s->stage != STAGE_KILLING)
         return CLOCK_NEVER;
@@ -78,8 +94,8 @@ static int64_t supervised_overdue_at(const struct supervised *s, int64_t now_ms)
 /* Returns when to give up killing the command (CLOCK_BOOTTIME ms). If the lease cannot be renewed,
  * killing must end before it does: otherwise FRONT would take this process for stuck. */
 static int64_t supervised_give_up_at(const struct supervised *s) {
-    int64_t kill_at_ms = lease_kill_at(&s->lock->life.lease);
-    int64_t overdue_at_ms = lease_overdue_at(&s->lock->life.lease);
+    int64_t kill_at_ms = lease_kill_at(lease_of(s));
+    int64_t overdue_at_ms = lease_overdue_at(lease_of(s));
 
     if (!lease_runs(s, clock_now_ms()) || kill_at_ms == CLOCK_NEVER)
         return s->give_up_at_ms;
@@ -92,11 +108,14 @@ static int64_t supervised_give_up_at(const struct supervised *s) {
  * Returns false if there is no child left. */
 static bool see_children(struct supervised *s) {
     int stopped = s->child.stopped;
-    bool there = child_reap(&s->child);
+    bool ended = s->child.ended, there = child_reap(&s->child);
 
     if (s->child.stopped != stopped)
         guard_show_stopped(s->guard, s->child.pid, s->child.stopped);
+    if (s->child.ended && !ended)
+        s->asked_to_end = guard_was_asked_to_end(s->guard, s->options->once_ms != 0);
     if (s->child.ended) { /* FRONT must know the status if this process is killed */
+        guard_told(s->guard)->outcome = supervised_outcome(s);
         guard_told(s->guard)->status = supervised_status(s);
         guard_told(s->guard)->known = true;
     }
@@ -163,7 +182,7 @@ static void tell_due(const struct supervised *s) {
  * again. */
 static void kill_tree(struct supervised *s) {
     bool first = s->stage != STAGE_KILLING, asked = s->stage != STAGE_RUNNING;
-    int64_t due_ms = supervised_keeps(s) ? lease_stop_at(&s->lock->life.lease) : CLOCK_NEVER;
+    int64_t due_ms = supervised_keeps(s) ? lease_stop_at(lease_of(s)) : CLOCK_NEVER;
     int64_t deadline_ms;
 
     s->stage = STAGE_KILLING;
@@ -178,7 +197,7 @@ static void kill_tree(struct supervised *s) {
     deadline_ms = supervised_give_up_at(s);
     if (supervised_keeps(s)) { /* a renewal that is due needs several turns of the loop: return */
         deadline_ms = clock_earlier(deadline_ms, clock_now_ms() + KILL_FOR_MS);
-        deadline_ms = clock_earlier(deadline_ms, s->lock->life.lease.renew_at_ms);
+        deadline_ms = clock_earlier(deadline_ms, set_renews_at_ms(s->locks));
     }
     if (tree_kill(s->tree, deadline_ms))
         s->stage = STAGE_KILLED;
@@ -224,9 +243,10 @@ static void run_hook(struct supervised *s, const struct error *lost) {
         guard_told(s->guard)->beside = hook;
 }
 
-/* Stops the command, because the lock is lost or about to expire. */
-static void lose(struct supervised *s, int64_t kill_at_ms, const struct error *why) {
-    bool warn = s->options->on_lost == LOST_WARN;
+/* Stops the command, because a lock is lost or about to expire. `messages` name that lock. */
+static void lose(struct supervised *s, const struct messages *messages, int64_t kill_at_ms,
+                 const struct error *why) {
+    bool warn = s->options->on_lost == LOST_WARN, first = s->lease != LEASE_LOST;
     struct error said;
 
     s->lease = LEASE_LOST;
@@ -235,92 +255,87 @@ static void lose(struct supervised *s, int64_t kill_at_ms, const struct error *w
         stop_tree(s, kill_at_ms); /* before the warning, which may take long */
     tell_due(s);
     if (warn) {
-        message_warning(s->messages, "%s: the command goes on without it", why->text);
+        message_warning(messages, "%s: the command goes on without it", why->text);
     } else {
         error_set(&said, LOST, EXIT_NOT_OWNED, "%s: %s", why->text,
                   s->child.ended ? "stopping the processes that the command left"
                                  : "stopping the command");
-        message_error(s->messages, &said);
+        message_error(messages, &said);
     }
-    if (s->options->on_lost == LOST_EXEC)
+    if (s->options->on_lost == LOST_EXEC && first)
         run_hook(s, why);
 }
 
-static void say_renewed(const struct supervised *s) {
-    const struct lease *lease = &s->lock->life.lease;
+static void say_renewed(const struct messages *messages, const struct lease *lease) {
     char left[DURATION_TEXT_BYTES];
 
     duration_span(left, lease->ends_ms - clock_now_ms());
     if (lease->ends_ms == CLOCK_NEVER)
-        message_event(s->messages, "renewed");
+        message_event(messages, "renewed");
     else
-        message_event(s->messages, "renewed, %s left", left);
+        message_event(messages, "renewed, %s left", left);
 }
 
 /* Tells the user about the first of several renewals that fail in a row. */
-static void note_late(struct supervised *s, const struct error *why) {
-    if (!*s->late.text)
-        message_note(s->messages, "the lease could not be renewed yet: %s", why->text);
-    s->late = *why;
+static void note_late(struct supervised *s, const struct messages *messages,
+                      const struct lock_event *event) {
+    if (!s->late_lock) {
+        message_note(messages, "the lease could not be renewed yet: %s", event->by.why.text);
+        s->late_lock = event->lock;
+    }
+    s->late = event->by.why;
 }
 
 /* The store says that the lock is not ours any more. */
-static void lose_to(struct supervised *s, const struct answer *answer) {
+static void lose_to(struct supervised *s, const struct messages *messages, const struct lock *lock,
+                    const struct answer *answer) {
     struct error why;
     char holder[HOLDER_BYTES];
 
-    s->not_ours = true;
     if (answer->released) { /* by the command, or by another process that has the token */
-        s->lease = LEASE_FREED;
+        if (supervised_keeps(s) && !set_has(s->locks, MEMBER_HELD))
+            s->lease = LEASE_FREED;
         return;
     }
-    holder_describe_loss(holder, sizeof holder, answer,
-                         clock_now_ms() >= s->lock->life.lease.ends_ms);
+    holder_describe_loss(holder, sizeof holder, answer, clock_now_ms() >= lock->life.lease.ends_ms);
     /* The store tells only the process that acquired a lock whether it was released on purpose. */
-    error_set(&why, LOST, EXIT_NOT_OWNED, "%s%s", s->lock->adopted ? "released or lost: " : "",
-              holder);
-    lose(s, after_grace_ms(s), &why);
+    error_set(&why, LOST, EXIT_NOT_OWNED, "%s%s",
+              lock->adopted && !answer->stopping ? "released or lost: " : "", holder);
+    lose(s, messages, after_grace_ms(s), &why);
 }
 
 /* `last_error` is why the last attempt to renew has failed, or empty. */
-static void lose_to_time(struct supervised *s, const struct error *last_error) {
+static void lose_to_time(struct supervised *s, const struct messages *messages,
+                         const struct lock *lock, const struct error *last_error) {
     struct error why;
 
-    if (!*last_error->text)
+    if (!*last_error->text && s->late_lock)
         last_error = &s->late;
     error_set(&why, LOST, EXIT_NOT_OWNED, "the lease was not renewed in time");
     if (*last_error->text)
         error_set(&why, LOST, EXIT_NOT_OWNED, "the lease could not be renewed: %s",
                   last_error->text);
-    lose(s, lease_kill_at(&s->lock->life.lease), &why);
+    lose(s, messages, lease_kill_at(&lock->life.lease), &why);
 }
 
 static void hear_lock_event(struct supervised *s, const struct lock_event *event) {
-    if (!supervised_keeps(s))
+    const struct lock *lock = event->lock;
+    struct messages messages = *s->messages;
+
+    set_hear(s->locks, event);
+    messages.name = lock->name;
+    if (lock == s->late_lock && event->news == LOCK_RENEWED)
+        s->late_lock = NULL;
+    if (event->news == LOCK_RENEWED)
+        say_renewed(&messages, &lock->life.lease);
+    if (event->news == LOCK_NOT_RENEWED)
+        note_late(s, &messages, event);
+    if (event->news != LOCK_LOST)
         return;
-    switch (event->news) {
-    case LOCK_RENEWED:
-        *s->late.text = '\0';
-        say_renewed(s);
-        return;
-    case LOCK_NOT_RENEWED:
-        note_late(s, &event->by.why);
-        return;
-    case LOCK_LOST:
-        if (event->by.news == STORE_ANSWERED && event->by.outcome == LOST)
-            lose_to(s, &event->by.answer);
-        else
-            lose_to_time(s, &event->by.why);
-        return;
-    case LOCK_WAITS:
-    case LOCK_ACQUIRED:
-    case LOCK_GIVES_UP:
-    case LOCK_WITHDRAWN:
-    case LOCK_RELEASED:
-    case LOCK_CHANGED:
-    case LOCK_ANSWERED:
-        return;
-    }
+    if (event->by.news == STORE_ANSWERED && event->by.outcome == LOST)
+        lose_to(s, &messages, lock, &event->by.answer);
+    else
+        lose_to_time(s, &messages, lock, &event->by.why);
 }
 
 /* ---- the loop ---- */
@@ -328,7 +343,7 @@ static void hear_lock_event(struct supervised *s, const struct lock_event *event
 /* Returns when to stop the processes that the command has left: once the store has said whether the
  * lock is still ours, if it answers in time. */
 static int64_t leave_at(const struct supervised *s) {
-    bool asks = supervised_keeps(s) && s->lock->life.state == LIFE_RENEWING;
+    bool asks = supervised_keeps(s) && set_is_renewing(s->locks);
 
     return asks ? clock_after(s->leave_at_ms, ANSWERED_MS) : s->leave_at_ms;
 }
@@ -342,7 +357,7 @@ static void look_after_the_end(struct supervised *s) {
     if (!s->leave_at_ms) {
         s->leave_at_ms = clock_after(clock_now_ms(), LEFT_AFTER_MS);
         if (supervised_keeps(s)) /* the command may have released the lock: LEASE_FREED */
-            lock_renew_by(s->lock, 0);
+            set_renew_now(s->locks);
     }
     if (clock_now_ms() < leave_at(s))
         return;
@@ -420,16 +435,16 @@ static void rest(struct supervised *s) {
         tree_hold(s->tree);
         guard_listen(s->guard);
         if (supervised_keeps(s))
-            lock_watch(s->lock);
+            set_watch(s->locks);
     }
-    if (turn_next(s->lock->at->store, s->loop, deadline_ms, &event) == WAKE_READY)
+    if (turn_next(store_of(s), s->loop, deadline_ms, &event) == WAKE_READY)
         hear_lock_event(s, &event);
 }
 
 /* Tells FRONT the deadline before checking it: FRONT acts if this process is stopped then. */
 static enum outcome start_in_time(struct supervised *s, char *const argv[], struct error *why) {
     tell_due(s);
-    if (supervised_keeps(s) && clock_now_ms() >= lease_stop_at(&s->lock->life.lease))
+    if (supervised_keeps(s) && clock_now_ms() >= lease_stop_at(lease_of(s)))
         return error_set(why, LOST, EXIT_NOT_OWNED,
                          "the lease expired before the command could start: use a longer -t");
     return child_start(&s->child, argv, s->found, &s->loop->mask_found, true, why);
@@ -458,7 +473,7 @@ enum outcome supervise_start(struct supervised *s, char *const argv[], struct er
 static void look_at_the_lease(struct supervised *s) {
     struct lock_event event;
 
-    while (lock_next(s->lock->at->store, &event))
+    while (lock_next(store_of(s), &event))
         hear_lock_event(s, &event);
 }
 

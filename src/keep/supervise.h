@@ -27,6 +27,9 @@
  * If the lease is FREED, nothing is stopped for it. --max-runtime and the death of FRONT still stop
  * the tree, but processes that the command leaves running live on.
  *
+ * With several locks, the lease that ends first governs. The lease is LOST with any of them, and
+ * FREED with all. The others are renewed until the tree is gone.
+ *
  * A lock that the shell around us holds (--reenter, lock_adopt()) is KEPT as our own is. It is
  * never FREED: if it is released, it is LOST.
  *
@@ -42,7 +45,7 @@
 #include "base/loop.h"
 #include "base/message.h"
 #include "keep/run_options.h"
-#include "lock/lock.h"
+#include "lock/set.h"
 #include "proc/child.h"
 #include "proc/guard.h"
 #include "proc/tree.h"
@@ -52,7 +55,7 @@ enum stage { STAGE_RUNNING, STAGE_STOPPING, STAGE_KILLING, STAGE_KILLED, STAGE_S
 
 struct supervised {
     /* set by the caller */
-    struct lock *lock;
+    struct lock_set *locks;
     struct loop *loop;
     const struct messages *messages;
     const struct run_options *options;
@@ -62,9 +65,9 @@ struct supervised {
     enum lease_state lease;
     /* the result */
     struct child child;
-    bool not_ours;  /* LEASE_LOST: the store says that the lock is not ours, so do not release it */
-    bool timed_out; /* stopped by --max-runtime */
-    bool orphaned;  /* FRONT was killed */
+    bool asked_to_end; /* vlock got SIGTERM or SIGINT before the command ended */
+    bool timed_out;    /* stopped by --max-runtime */
+    bool orphaned;     /* FRONT was killed */
     enum stage stage;
     /* its own. Instants are CLOCK_BOOTTIME ms */
     int64_t kill_at_ms;    /* STAGE_STOPPING: when to send SIGKILL */
@@ -73,7 +76,8 @@ struct supervised {
     int64_t watch_from_ms; /* from then on, notice a lost lock at once: see lock_watch() */
     int64_t leave_at_ms;   /* what lives then was left behind by the command; 0: it still runs */
     bool starting;         /* GUARD reads the signals that it got in the command's group */
-    struct error late;     /* why the last renewal failed; empty: it succeeded */
+    const struct lock *late_lock; /* its last renewal has failed; or NULL */
+    struct error late;            /* ... for this reason */
 };
 
 /* The handler for loop_take_signals(): set it before supervise_start(). `arg` is a struct
@@ -90,5 +94,8 @@ void supervise(struct supervised *s);
 /* Returns the exit status of the run as far as it is known: 124 after --max-runtime, 79 if the lock
  * was lost, else the command's own. */
 int supervised_status(const struct supervised *s);
+
+/* Returns how the command has ended, as the log names it: "done", "stopped" or "lost". */
+const char *supervised_outcome(const struct supervised *s);
 
 #endif

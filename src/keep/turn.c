@@ -66,30 +66,57 @@ enum wake turn_listen(struct store_lock *lock, struct loop *loop, const struct r
     }
 }
 
-enum outcome turn_release(struct lock *lock, struct loop *loop, int64_t leave_ms,
-                          int64_t deadline_ms, bool *on_purpose, struct error *why) {
-    int64_t ends_ms = lock->life.lease.ends_ms;
-    struct lock_event event;
+enum outcome turn_released(const struct lock *lock, const struct store_event *by,
+                           struct error *why) {
     char holder[HOLDER_BYTES];
 
+    if (by->outcome == LOST) {
+        holder_describe_loss(holder, sizeof holder, &by->answer,
+                             clock_now_ms() >= lock->life.lease.ends_ms);
+        return error_set(why, LOST, EXIT_NOT_OWNED, "%s: %s",
+                         lock->adopted ? "released or lost" : "not owned at the release", holder);
+    }
+    if (by->outcome != DONE)
+        *why = by->why;
+    return by->outcome;
+}
+
+enum outcome turn_release(struct lock *lock, struct loop *loop, int64_t leave_ms,
+                          int64_t deadline_ms, bool *on_purpose, struct error *why) {
+    struct lock_event event;
+
     *on_purpose = false;
-    if (leave_ms)
-        lock_leave(lock, leave_ms, deadline_ms);
-    else
-        lock_release(lock, deadline_ms);
+    lock_leave(lock, leave_ms, deadline_ms);
     do {
         if (turn_next(lock->at->store, loop, CLOCK_NEVER, &event) == WAKE_STOP) {
             store_drop(lock->at);
             return error_set(why, STOPPED, EXIT_UNREACHABLE, "stopped while waiting for an answer");
         }
     } while (event.lock != lock || event.news != LOCK_RELEASED);
-    if (event.by.outcome == LOST) {
-        *on_purpose = event.by.answer.released;
-        holder_describe_loss(holder, sizeof holder, &event.by.answer, clock_now_ms() >= ends_ms);
-        return error_set(why, LOST, EXIT_NOT_OWNED, "%s: %s",
-                         lock->adopted ? "released or lost" : "not owned at the release", holder);
+    *on_purpose = event.by.outcome == LOST && event.by.answer.released;
+    return turn_released(lock, &event.by, why);
+}
+
+enum outcome turn_release_set(struct lock_set *set, struct loop *loop, int64_t leave_ms,
+                              int64_t deadline_ms, struct error *why) {
+    struct lock_event event;
+
+    set_release(set, leave_ms, deadline_ms);
+    while (set_has(set, MEMBER_RELEASING)) {
+        if (turn_next(set->members->lock.at->store, loop, CLOCK_NEVER, &event) == WAKE_STOP)
+            break;
+        set_hear(set, &event);
     }
-    if (event.by.outcome != DONE)
-        *why = event.by.why;
-    return event.by.outcome;
+    if (!set_has(set, MEMBER_RELEASING))
+        return DONE;
+    error_set(why, STOPPED, EXIT_UNREACHABLE, "stopped while waiting for an answer");
+    for (unsigned i = 0; i < set->count; i++) {
+        struct set_member *member = &set->members[i];
+
+        if (member->state != MEMBER_RELEASING)
+            continue;
+        store_drop(member->lock.at);
+        member->released = (struct store_event){.outcome = STOPPED, .why = *why};
+    }
+    return STOPPED;
 }

@@ -17,6 +17,7 @@
 #include "base/loop.h"
 #include "base/outcome.h"
 #include "lock/lock.h"
+#include "lock/set.h"
 #include "store/store.h"
 
 /* Returns the next event of a lock of `store`. Sleeps until there is one, or until
@@ -28,7 +29,9 @@ enum wake turn_next(struct store *store, struct loop *loop, int64_t deadline_ms,
  * handles the events of the store itself. */
 enum wake turn_sleep(struct store *store, struct loop *loop, int64_t deadline_ms);
 
-/* Sends `request` for `lock`, which has no owner, and waits for the answer. Returns the outcome of
+/* The next three are for a process that holds no other lock: they ignore the events of others. */
+
+/* Sends `request` for `lock`, which is not held, and waits for the answer. Returns the outcome of
  * the struct store_event, with its answer in *out and its message in *why (may be NULL). STOPPED:
  * the loop had to stop before there was an answer. */
 enum outcome turn_ask(struct store_lock *lock, struct loop *loop, const struct request *request,
@@ -44,5 +47,14 @@ enum wake turn_listen(struct store_lock *lock, struct loop *loop, const struct r
  * released it. FAILED: the store could not be reached. UNSURE: it did not answer. STOPPED. */
 enum outcome turn_release(struct lock *lock, struct loop *loop, int64_t leave_ms,
                           int64_t deadline_ms, bool *on_purpose, struct error *why);
+
+/* Does that for all locks of a set: see set_release(). Returns DONE once each has its answer, which
+ * turn_released() explains; or STOPPED. */
+enum outcome turn_release_set(struct lock_set *set, struct loop *loop, int64_t leave_ms,
+                              int64_t deadline_ms, struct error *why);
+
+/* Returns how the release of `lock` has ended with `by`, as turn_release() does. */
+enum outcome turn_released(const struct lock *lock, const struct store_event *by,
+                           struct error *why);
 
 #endif

@@ -25,13 +25,13 @@ static const char *next_entry(const char *entry, bool *well_formed, char name[NA
         equals && equals > entry &&
         text_percent_decode(name, NAME_MAX_BYTES + 1, entry, (size_t)(equals - entry)) &&
         text_percent_decode(token, TOKEN_MAX_BYTES + 1, value, length - (size_t)(value - entry)) &&
-        *token;
+        *token && !store_is_marker(token);
     return entry[length] == ',' ? entry + length + 1 : NULL;
 }
 
 /* Returns true if VLOCK_HELD has the lock. Sets *renamed if it is there under another NAME: the
  * same key may be prefix and NAME in different ways, and a token that vlock made belongs to one
- * key. */
+ * run. */
 static bool find_entry(const char *name, const char *token, bool *renamed) {
     const char *entry = getenv("VLOCK_HELD");
     char entry_name[NAME_MAX_BYTES + 1], entry_token[TOKEN_MAX_BYTES + 1];
@@ -42,8 +42,10 @@ static bool find_entry(const char *name, const char *token, bool *renamed) {
         entry = next_entry(entry, &well_formed, entry_name, entry_token);
         if (!well_formed || strcmp(entry_token, token) != 0)
             continue;
-        if (strcmp(entry_name, name) == 0)
+        if (strcmp(entry_name, name) == 0) {
+            *renamed = false;
             return true;
+        }
         *renamed = unique;
     }
     return *renamed;
@@ -53,8 +55,27 @@ bool enclosing_has(const char *name, const char *token) {
     return find_entry(name, token, &(bool){false});
 }
 
-bool enclosing_token(const char *name, char *out, size_t bytes) {
-    const char *entry = getenv("VLOCK_HELD");
+bool enclosing_is_of_another(const char *name) {
+    const char *token = getenv("VLOCK_TOKEN"), *its_name = getenv("VLOCK_NAME");
+    bool renamed;
+
+    return token && its_name && strcmp(its_name, name) != 0 &&
+           (!find_entry(name, token, &renamed) || renamed);
+}
+
+bool enclosing_innermost(char name[NAME_MAX_BYTES + 1]) {
+    const char *all = getenv("VLOCK_HELD"), *comma = all ? strrchr(all, ',') : NULL;
+    char token[TOKEN_MAX_BYTES + 1];
+    bool well_formed = false;
+
+    if (all)
+        next_entry(comma ? comma + 1 : all, &well_formed, name, token);
+    return well_formed;
+}
+
+/* Copies the last value that the list in `variable` has for `name`. */
+static bool find_value(const char *variable, const char *name, char *out, size_t bytes) {
+    const char *entry = getenv(variable);
     char entry_name[NAME_MAX_BYTES + 1], entry_token[TOKEN_MAX_BYTES + 1],
         last[TOKEN_MAX_BYTES + 1] = "";
     bool well_formed;
@@ -65,6 +86,20 @@ bool enclosing_token(const char *name, char *out, size_t bytes) {
             memcpy(last, entry_token, sizeof last);
     }
     return *last && strlen(last) < bytes && text_copy(out, bytes, last, strlen(last));
+}
+
+bool enclosing_token(const char *name, char *out, size_t bytes) {
+    return find_value("VLOCK_HELD", name, out, bytes);
+}
+
+uint64_t enclosing_fence(const char *name) {
+    unsigned long long fence;
+    char text[24];
+
+    return find_value("VLOCK_FENCES", name, text, sizeof text) &&
+                   text_number(text, UINT64_MAX, &fence)
+               ? fence
+               : 0;
 }
 
 const char *enclosing_reason(const char *name, const char *token,
@@ -103,8 +138,9 @@ enum outcome enclosing_check(struct error *why) {
                                    "VLOCK_HELD is malformed, only vlock run sets it: unset it");
 }
 
-enum outcome enclosing_add(const char *name, const char *token, struct error *why) {
-    const char *before = getenv("VLOCK_HELD");
+static enum outcome add_entry(const char *variable, const char *name, const char *token,
+                              struct error *why) {
+    const char *before = getenv(variable);
     char encoded_name[ENCODED_NAME_BYTES], encoded_token[ENCODED_TOKEN_BYTES];
     char *whole = NULL;
     bool added;
@@ -114,7 +150,18 @@ enum outcome enclosing_add(const char *name, const char *token, struct error *wh
     if (asprintf(&whole, "%s%s%s=%s", before ? before : "", before ? "," : "", encoded_name,
                  encoded_token) < 0)
         whole = NULL;
-    added = whole && setenv("VLOCK_HELD", whole, 1) == 0;
+    added = whole && setenv(variable, whole, 1) == 0;
     free(whole);
     return added ? DONE : error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+}
+
+enum outcome enclosing_add(const char *name, const char *token, struct error *why) {
+    return add_entry("VLOCK_HELD", name, token, why);
+}
+
+enum outcome enclosing_add_fence(const char *name, uint64_t fence, struct error *why) {
+    char text[24];
+
+    snprintf(text, sizeof text, "%llu", (unsigned long long)fence);
+    return add_entry("VLOCK_FENCES", name, text, why);
 }

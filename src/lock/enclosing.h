@@ -3,7 +3,9 @@
  *
  * `NAME=TOKEN,NAME=TOKEN,...`, the outermost lock first, NAME and TOKEN percent-encoded. A lock
  * that is held with one of these tokens does not become free before this process ends, so waiting
- * for it would deadlock. */
+ * for it would deadlock.
+ *
+ * VLOCK_FENCES has the same form, with the fences of one `run -l` in place of the tokens. */
 #ifndef VLOCK_LOCK_ENCLOSING_H
 #define VLOCK_LOCK_ENCLOSING_H
 
@@ -21,6 +23,16 @@ bool enclosing_has(const char *name, const char *token);
  * bytes with the NUL. If the lock is listed more than once, the innermost entry counts. Returns
  * false, with `out` unchanged, if there is no entry or no room for the token. */
 bool enclosing_token(const char *name, char *out, size_t bytes);
+
+/* Returns the fence that VLOCK_FENCES has for the lock `name`; 0 if there is none. */
+uint64_t enclosing_fence(const char *name);
+
+/* Writes the NAME of the innermost lock. Returns false if there is none. */
+bool enclosing_innermost(char name[NAME_MAX_BYTES + 1]);
+
+/* Returns true if VLOCK_TOKEN is not for the lock `name`: VLOCK_NAME is another, and VLOCK_HELD
+ * does not list `name` with this very token. */
+bool enclosing_is_of_another(const char *name);
 
 /* Tokens that the shell around this command may hold. No `vlock run` put them into VLOCK_HELD: the
  * shell acquired these locks with `vlock acquire`. */
@@ -42,7 +54,9 @@ const char *enclosing_reason(const char *name, const char *token,
 /* Returns FAILED/78 if VLOCK_HELD is set and malformed. */
 enum outcome enclosing_check(struct error *why);
 
-/* Adds the lock to VLOCK_HELD in this process. Returns FAILED/71 if there is no memory. */
+/* Add the lock to VLOCK_HELD, or to VLOCK_FENCES, in this process. Return FAILED/71 if there is no
+ * memory. */
 enum outcome enclosing_add(const char *name, const char *token, struct error *why);
+enum outcome enclosing_add_fence(const char *name, uint64_t fence, struct error *why);
 
 #endif

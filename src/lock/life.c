@@ -51,7 +51,7 @@ static enum life_action ask(struct life *life, enum life_state state) {
 static enum life_action held_by_another(struct life *life, const struct life_answer *answer,
                                         int64_t now_ms) {
     if (answer->deadlock || now_ms >= life->deadline_ms)
-        return give_up(life, HELD, now_ms);
+        return (answer->counted ? withdraw : give_up)(life, HELD, now_ms);
     if (!life->joins) { /* the first acquire does not join the queue */
         life->joins = true;
         return ask(life, LIFE_ASKING);
@@ -80,6 +80,10 @@ static enum life_action ours(struct life *life, const struct life_answer *answer
 }
 
 static enum life_action asked(struct life *life, const struct life_answer *answer, int64_t now_ms) {
+    if (answer->declined) {
+        life->joined = false;
+        return give_up(life, answer->outcome, now_ms);
+    }
     switch (answer->outcome) {
     case DONE:
         return ours(life, answer);

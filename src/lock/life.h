@@ -111,6 +111,8 @@ struct life_answer {
     int64_t asked_ms, ttl_ms; /* DONE: see lease_given() */
     bool while_alive;         /* DONE: the lease does not end by time */
     bool deadlock;            /* HELD: the holder waits for us, so waiting would never end */
+    bool declined;            /* HELD, FAILED: the wait ends, and the store has nothing of it */
+    bool counted; /* HELD: if the wait ends now, withdraw in any case, so that the store knows */
 };
 
 /* Changes the state after `event`, and returns what to do now. `answer` is NULL, except for

@@ -20,6 +20,7 @@ void lock_init(struct lock *lock, struct store_lock *at, const char *name, const
                           .ttl_ms = terms->ttl_ms,
                           .first_ttl_ms = terms->first_ttl_ms,
                           .shell = terms->shell,
+                          .job = terms->job,
                           .limit = terms->limit,
                           .insists = terms->insists,
                           .alive = terms->alive,
@@ -34,12 +35,40 @@ bool lock_is_stale(const struct lock *lock, int64_t now_ms) {
     return lock->ttl_ms >= LOCK_LEAST_CHECKED_MS && now_ms >= life_trusted_ms(&lock->life);
 }
 
+bool lock_is_covered(const struct lock *lock, const struct answer *held) {
+    return held->share_limit <= 1 || held->share_limit <= lock->limit;
+}
+
+void lock_take_grant(struct lock *lock, const struct answer *held) {
+    lock->fence = held->fence;
+    if (lock->limit && lock->limit != LIMIT_NONE)
+        lock->slot = held->slot ? held->slot : 1; /* the plain lock is the only slot */
+}
+
 /* ---- requests ---- */
+
+static void add_job(struct request *request, const struct lock *lock) {
+    const struct lock_job *job = lock->job;
+    const struct life *life = &lock->life;
+
+    if (request->kind == ASK_ACQUIRE) {
+        request->once_ms = job->once_ms;
+        request->latest = job->latest;
+        request->preempts = job->preempts;
+        request->skips = job->skips && life->deadline_ms == 0;
+    } else if (request->kind == ASK_WITHDRAW) { /* UNSURE: the wait has ended during a request */
+        request->skips = job->skips && lock->was_held && (life->end == HELD || life->end == UNSURE);
+    } else if (life->state == LIFE_RELEASING) {
+        request->result = job->result;
+        request->ends_stop = job->ends_stop && request->kind == ASK_RELEASE;
+    }
+}
 
 static struct request request_for(const struct lock *lock, enum request_kind kind) {
     struct request request = {.kind = kind,
                               .token = lock->token,
-                              .id = lock->id,
+                              .id = *lock->id ? lock->id : NULL,
+                              .limit = lock->limit,
                               .ttl_ms = lock->ttl_ms,
                               .alive = lock->alive};
 
@@ -47,6 +76,8 @@ static struct request request_for(const struct lock *lock, enum request_kind kin
         request.kind = lock->endless ? ASK_PEEK : ASK_RENEW;
         request.id = NULL;
     }
+    if (lock->job && !lock->adopted)
+        add_job(&request, lock);
     return request;
 }
 
@@ -57,7 +88,8 @@ static void ask(struct lock *lock) {
     if (lock->first_ttl_ms > request.ttl_ms)
         request.ttl_ms = lock->first_ttl_ms;
     request.waits = life->joins && life->deadline_ms != 0 && !lock->adopted;
-    request.patient = life->deadline_ms != 0 && (life->deadline_ms != CLOCK_NEVER || life->joins);
+    request.patient = life->deadline_ms != 0 &&
+                      (life->deadline_ms != CLOCK_NEVER || lock->was_held || lock->patient);
     store_begin(lock->at, &request, life->answer_by_ms);
 }
 
@@ -79,10 +111,11 @@ static void renew(struct lock *lock) {
 }
 
 static void listen_for(struct lock *lock) {
-    struct request request = request_for(lock, ASK_RENEW);
+    bool waits = lock->life.state == LIFE_WAITING;
+    struct request request = request_for(lock, waits ? ASK_ACQUIRE : ASK_RENEW);
 
-    request.waits = lock->life.state == LIFE_WAITING;
-    request.kind = request.waits ? ASK_ACQUIRE : ASK_RENEW;
+    request.waits = waits;
+    request.kind = waits ? ASK_ACQUIRE : ASK_RENEW; /* also for an adopted lock */
     store_listen(lock->at, &request);
 }
 
@@ -149,7 +182,10 @@ enum outcome lock_acquire(struct lock *lock, int64_t deadline_ms, struct error *
     lock->life.lease.ttl_ms = lock->ttl_ms;
     lock->life.deadline_ms = deadline_ms;
     lock->life.look_ms = CLOCK_NEVER;
-    lock->life.joins = false;
+    /* Even if it finds the lock free, the newest must supersede a waiter that has missed its turn.
+     * But it must not stop the command around it. */
+    lock->life.joins = lock->job && lock->job->latest && deadline_ms != 0 && !lock->is_enclosed;
+    lock->was_held = false;
     tell_life(lock, LIFE_WANTED, NULL);
     return DONE;
 }
@@ -157,7 +193,7 @@ enum outcome lock_acquire(struct lock *lock, int64_t deadline_ms, struct error *
 void lock_adopt(struct lock *lock, const struct answer *held) {
     lock->adopted = true;
     lock->endless = held->ttl_ms == TTL_NONE;
-    lock->fence = held->fence;
+    lock_take_grant(lock, held);
 }
 
 void lock_acquire_again(struct lock *lock, int64_t deadline_ms) {
@@ -166,7 +202,7 @@ void lock_acquire_again(struct lock *lock, int64_t deadline_ms) {
     /* The wait may have ended while this process was stopped. */
     lock->life.deadline_ms = deadline_ms < least_ms ? least_ms : deadline_ms;
     lock->life.look_ms = CLOCK_NEVER;
-    lock->life.joins = true;
+    lock->life.joins = lock->patient = true;
     tell_life(lock, LIFE_WANTED, NULL);
 }
 
@@ -238,8 +274,15 @@ static struct life_answer answer_for_life(const struct lock *lock,
         out.ttl_ms = answer->ttl_ms;
         out.while_alive = answer->while_alive;
     }
-    if (event->outcome == HELD)
-        out.deadlock = enclosing_reason(lock->name, answer->holder, lock->shell) != NULL;
+    out.declined = event->outcome == FAILED && !lock->was_held && !lock->patient;
+    if (event->outcome == HELD) {
+        bool shuns = lock->is_enclosed && !lock->life.joins && answer->limit > 1;
+
+        out.deadlock = shuns || enclosing_reason(lock->name, answer->holder, lock->shell);
+        out.declined = answer->declined != DECLINED_NOT;
+        /* An acquire that does not wait is counted by itself. */
+        out.counted = lock->job && lock->job->skips && lock->life.deadline_ms != 0 && !shuns;
+    }
     return out;
 }
 
@@ -311,7 +354,8 @@ static bool hear_store_event(struct lock *lock, struct lock_event *out) {
             hear_of_adopted(lock, by);
         answer = answer_for_life(lock, by);
         if (by->outcome == DONE && (before == LIFE_ASKING || before == LIFE_CLAIMED))
-            lock->fence = by->answer.fence;
+            lock_take_grant(lock, &by->answer);
+        lock->was_held = lock->was_held || by->outcome == HELD;
         tell_life(lock, LIFE_ANSWERED, &answer);
     } else {
         by->outcome = HELD; /* the reason if this ends the wait */

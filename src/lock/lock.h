@@ -26,6 +26,15 @@
 #include "lock/life.h"
 #include "store/store.h"
 
+/* What a job asks of the store beyond the lock itself: see struct request. */
+struct lock_job {
+    int64_t once_ms;
+    bool latest, preempts;
+    bool skips;            /* giving up on a busy lock counts as a skip */
+    bool ends_stop;        /* nothing of the job runs when the lock is released */
+    struct run_end result; /* for the release to record */
+};
+
 /* On what terms a lock is acquired and held. Zero is the usual case for all but ttl_ms. */
 struct lock_terms {
     int64_t ttl_ms;        /* the time to live, or TTL_NONE */
@@ -34,6 +43,7 @@ struct lock_terms {
     int64_t withdraw_ms;   /* see struct life */
     unsigned limit;        /* how many may hold the lock: see options_limit() */
     const struct enclosing_shell *shell; /* the tokens of the shell around us, or NULL */
+    const struct lock_job *job;          /* or NULL */
     bool stops_command, expires;         /* see struct life */
     bool insists; /* if the store cannot be reached, try to release until the deadline */
     bool alive;   /* hold the lock for as long as this process lives: see struct request */
@@ -46,12 +56,18 @@ struct lock {
     const char *token;     /* ours */
     int64_t ttl_ms, first_ttl_ms;
     const struct enclosing_shell *shell;
+    const struct lock_job *job;
     unsigned limit;
     bool insists, alive;
+    /* the caller may set these before lock_acquire() */
+    bool patient;     /* the store has answered before */
+    bool is_enclosed; /* a token around us may hold the lock: give up at once if the first answer
+                         shows a group */
     /* set by lock.c */
     bool adopted;      /* see lock_adopt() */
     bool endless;      /* ... and it has no expiry, so it is looked at instead of renewed */
     int64_t leaves_ms; /* lock_leave(): the time to live to leave; else 0 */
+    bool was_held;     /* the last acquire was answered HELD */
     bool changes;      /* the request of lock_change() is under way */
     struct life life;
     char id[REQUEST_ID_BYTES + 1]; /* of the last acquire */
@@ -95,6 +111,12 @@ void lock_init(struct lock *lock, struct store_lock *at, const char *name, const
  * process or the machine was stopped for too long. A lease under LOCK_LEAST_CHECKED_MS is too short
  * to tell. */
 bool lock_is_stale(const struct lock *lock, int64_t now_ms);
+
+/* Returns true if the holder of `held` keeps out all whom this lock's limit keeps out. */
+bool lock_is_covered(const struct lock *lock, const struct answer *held);
+
+/* Takes the fence and the slot from an answer about the lock's token. */
+void lock_take_grant(struct lock *lock, const struct answer *held);
 
 /* Begins to acquire the lock, and waits for it until `deadline_ms` (0: does not wait; CLOCK_NEVER).
  * If the store cannot be reached, a wait with an end goes on; a wait without one only if the store
@@ -143,8 +165,8 @@ void lock_change(struct lock *lock, enum request_kind kind, int64_t ms, const ch
  * acquired together: they need not all be renewed together. */
 void lock_renew_by(struct lock *lock, int64_t at_ms);
 
-/* Lets the lock expire `ttl_ms` from now, instead of releasing it. LOCK_RELEASED follows, by
- * `deadline_ms`. */
+/* Lets the lock expire `ttl_ms` from now, instead of releasing it; 0: releases it. LOCK_RELEASED
+ * follows, by `deadline_ms`. */
 void lock_leave(struct lock *lock, int64_t ttl_ms, int64_t deadline_ms);
 
 /* Returns true if *out reports an event of a lock of this store; false if there is none before the

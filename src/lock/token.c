@@ -100,6 +100,8 @@ void token_host(char host[TOKEN_HOST_BYTES]) {
 }
 
 enum outcome token_check(const char *token, struct error *why) {
+    if (store_is_marker(token))
+        return error_set(why, FAILED, EXIT_USAGE, "bad --token: " TOKEN_IS_MARKER);
     if (*token && strlen(token) <= TOKEN_MAX_BYTES && !text_has_control(token))
         return DONE;
     return error_set(why, FAILED, EXIT_USAGE, "bad --token: 1 to %d bytes, no control characters",

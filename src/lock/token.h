@@ -21,7 +21,8 @@
 #include "base/outcome.h"
 #include "store/store.h"
 
-#define TOKEN_FORM "vl1"
+#define TOKEN_FORM      "vl1"
+#define TOKEN_IS_MARKER "vlock marks shared and stopped locks with such values: use another token"
 enum { TOKEN_SHORT_BYTES = 24, TOKEN_HOST_BYTES = 256 };
 
 struct token_holder {

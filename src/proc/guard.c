@@ -30,6 +30,25 @@ struct guard_told *guard_told(const struct guard *guard) {
     return &guard->shared->told;
 }
 
+static bool is_ignored(int signo) {
+    struct sigaction found;
+
+    return sigaction(signo, NULL, &found) == 0 && found.sa_handler == SIG_IGN;
+}
+
+bool guard_asks_to_end(int signo) {
+    return (signo == SIGTERM || signo == SIGINT) && !is_ignored(signo);
+}
+
+bool guard_was_asked_to_end(const struct guard *guard, bool thorough) {
+    static const int signals[] = {SIGTERM, SIGINT};
+
+    for (size_t i = 0; thorough && i < sizeof signals / sizeof *signals; i++)
+        if (guard_asks_to_end(signals[i]) && guard_waits_for(guard->front, (unsigned)signals[i]))
+            return true;
+    return guard->shared->told.asked_to_end;
+}
+
 /* Has FRONT look into the shared memory, if FRONT lives. */
 static void wake_front(const struct guard *guard) {
     if (!guard_is_orphan(guard))
@@ -178,11 +197,7 @@ bool guard_begin(const struct guard *guard) {
 /* Passes a signal to the job's handler. Returns true if it ends the wait. A signal that vlock was
  * started to ignore means nothing before there is a command. */
 static bool show(const struct guard *guard, const struct signalfd_siginfo *info) {
-    struct sigaction found;
-
-    if (sigaction((int)info->ssi_signo, NULL, &found) == 0 && found.sa_handler == SIG_IGN)
-        return false;
-    return guard->job->on_signal(guard->job->signal_arg, info);
+    return !is_ignored((int)info->ssi_signo) && guard->job->on_signal(guard->job->signal_arg, info);
 }
 
 /* Does the same for the signals that FRONT got. */

@@ -53,6 +53,7 @@
 #include <sys/signalfd.h>
 #include <sys/types.h>
 
+#include "base/limits.h"
 #include "base/loop.h"
 #include "base/outcome.h"
 #include "proc/title.h"
@@ -68,24 +69,35 @@ enum { GUARD_FRONT_STOPS = SIGTSTP };
 /* GUARD's name and command line, as ps shows them. */
 #define GUARD_NAME "lock-guard"
 
+enum { GUARD_GRANTS = 32 };
+
+/* Something that FRONT must release if GUARD is killed. Only the caller of guard_run() reads it. */
+struct guard_grant {
+    _Atomic bool armed; /* there is something to release, and the other fields tell what */
+    uint64_t fence;
+    char id[REQUEST_ID_BYTES + 1];
+};
+
 /* What GUARD tells FRONT, in shared memory. */
 struct guard_told {
-    _Atomic bool ended;         /* GUARD has finished: `status` and `signo` are valid */
-    _Atomic bool known;         /* the command has ended: `status` is valid */
-    _Atomic bool over;          /* the same, and nothing of the command is left to stop */
-    _Atomic int status;         /* the exit status of the run */
-    _Atomic int signo;          /* the signal that ended the run, or 0 */
-    _Atomic bool running;       /* the command may run from here on: guard_begin() */
-    _Atomic bool armed;         /* there is something to release */
-    _Atomic uint64_t fence;     /* ... and this tells which, for the caller of guard_run() */
-    _Atomic int64_t hold_until; /* ... but not before this (CLOCK_BOOTTIME ms); 0: at once */
-    _Atomic pid_t beside;       /* a child of FRONT outside the command's tree, or 0 */
-    _Atomic pid_t terminal_of;  /* the process group that had the terminal when the command stopped
-                                   itself, or 0 */
-    _Atomic int64_t due_ms;     /* see guard_due() */
+    _Atomic bool ended;          /* GUARD has finished: `status` and `signo` are valid */
+    _Atomic bool known;          /* the command has ended: `status` is valid */
+    _Atomic bool over;           /* the same, and nothing of the command is left to stop */
+    _Atomic int status;          /* the exit status of the run */
+    const char *_Atomic outcome; /* a constant that says how the command ended, with `status` */
+    _Atomic int signo;           /* the signal that ended the run, or 0 */
+    _Atomic bool running;        /* the command may run from here on: guard_begin() */
+    _Atomic int64_t hold_until;  /* release nothing before this (CLOCK_BOOTTIME ms); 0: at once */
+    _Atomic pid_t beside;        /* a child of FRONT outside the command's tree, or 0 */
+    _Atomic pid_t terminal_of;   /* the process group that had the terminal when the command stopped
+                                    itself, or 0 */
+    _Atomic int64_t due_ms;      /* see guard_due() */
     /* FRONT sets these: */
-    int killed_by; /* the signal that killed GUARD, or 0 */
-    bool overdue;  /* FRONT killed GUARD, as it had missed due_ms */
+    int killed_by;             /* the signal that killed GUARD, or 0 */
+    bool overdue;              /* FRONT killed GUARD, as it had missed due_ms */
+    _Atomic bool asked_to_end; /* FRONT has got SIGTERM or SIGINT, and does not ignore it */
+    /* GUARD again: */
+    struct guard_grant grants[GUARD_GRANTS];
 };
 
 struct guard;
@@ -138,6 +150,10 @@ bool guard_keep(void *guard, int fd);
  *
  * While a write hangs, FRONT passes no signals on, and does not notice that GUARD was killed. */
 bool guard_say(const void *guard, const char *bytes, size_t length, bool needed);
+
+/* Returns true if vlock has got SIGTERM or SIGINT. A signal to the whole group can end the command
+ * before FRONT has seen it. `thorough` finds that one, too, and reads /proc for it. */
+bool guard_was_asked_to_end(const struct guard *guard, bool thorough);
 
 /* Returns true if FRONT has been killed. Ask when GUARD_FRONT_GONE arrives. */
 bool guard_is_orphan(const struct guard *guard);

@@ -91,7 +91,7 @@ use one of them" --hold-for 1s --reenter
     ttl_between "$K" 1 300000
     gives 3 acquire -n -E 4 -E 3 "$K"
     gives 0 release --token X --token T "$K"
-    refuses '-u given twice: several servers are not supported yet' -u local: -u local:
+    refuses 'one of several -u is empty: name a server' -u local: -u ''
 }
 
 @test "what belongs to another command, or takes no value, is refused" {

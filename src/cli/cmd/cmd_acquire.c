@@ -4,6 +4,7 @@
  * token is handed over, acquire releases the lock whenever it fails. If it is killed in between,
  * the token is already on disk with --token-file; without it, the lock expires, unless it is one
  * without expiry. For --keep-alive see keeper.h. */
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +12,7 @@
 
 #include "base/clock.h"
 #include "base/duration.h"
+#include "base/output.h"
 #include "cli/acquisition.h"
 #include "cli/command.h"
 #include "cli/context.h"
@@ -29,10 +31,10 @@ struct acquire {
  * this very command asks for both on stdout. */
 static struct event_log events_of(const struct acquire *a, const struct messages *messages) {
     struct event_log log = context_events(&a->ctx, messages);
+    bool prints = a->output.form == FORM_FILE ? a->ctx.options->value[OPT_SLOTS] != NULL
+                                              : a->output.form != FORM_GITHUB;
 
-    log.stdout_taken = a->output.form == FORM_SHELL ||
-                       (a->output.form != FORM_FILE && a->output.form != FORM_GITHUB &&
-                        !a->ctx.options->value[OPT_LOG]);
+    log.stdout_taken = a->output.form == FORM_SHELL || (prints && !a->ctx.options->value[OPT_LOG]);
     return log;
 }
 
@@ -43,22 +45,39 @@ static enum outcome start_keeper(struct acquire *a, struct error *why) {
                      "the keeper will not log the end of the lock, because process %ld does not "
                      "write to that output: name a file with --log",
                      (long)a->keeper.process);
-    return keeper_start(&a->keeper, &a->acquisition.lock, why);
+    return keeper_start(&a->keeper, a->acquisition.lock, why);
+}
+
+/* A token file has no field for the slot, so stdout tells it. */
+static enum outcome tell_slot(const struct acquire *a, struct error *why) {
+    enum { PATIENCE_MS = 1000 };
+    unsigned slot = a->acquisition.lock->slot;
+    char line[32];
+
+    if (!slot || a->output.form != FORM_FILE)
+        return DONE;
+    snprintf(line, sizeof line, a->ctx.messages.json ? "{\"slot\":%u}\n" : "%u\n", slot);
+    return output_line(STDOUT_FILENO, line, strlen(line), PATIENCE_MS)
+               ? DONE
+               : error_set(why, FAILED, EXIT_CANNOT_WRITE, "cannot write the slot to stdout: %s",
+                           strerror(errno));
 }
 
 /* Hands the lock over: the token to the caller and, with --keep-alive, the lease to the keeper. */
 static enum outcome hand_over(struct acquire *a, struct error *why) {
-    struct lock *lock = &a->acquisition.lock;
+    struct lock *lock = a->acquisition.lock;
     enum outcome outcome = start_keeper(a, why);
 
     if (outcome != DONE)
         return outcome;
     outcome = token_output_give(&a->output, &a->ctx, lock, why);
+    if (outcome == DONE)
+        outcome = tell_slot(a, why);
     if (outcome != DONE)
         return outcome;
     /* The token file may have been in use, or the pipe full. */
-    if ((a->keeper.asked || lock->ttl_ms >= LOCK_LEAST_CHECKED_MS) &&
-        clock_now_ms() >= lock->life.lease.ends_ms)
+    if (lock_is_stale(lock, clock_now_ms()) ||
+        (a->keeper.asked && clock_now_ms() >= lock->life.lease.ends_ms))
         return error_set(why, LOST, EXIT_NOT_OWNED,
                          "the lease expired before the token was handed over: use a longer -t");
     return keeper_trust(&a->keeper, why);
@@ -90,7 +109,7 @@ static long held_for(const struct acquire *a) {
 
 /* If process 1 of a container ends, the kernel kills all others, and nobody releases the lock. */
 static enum outcome check_first_process(const struct acquire *a, struct error *why) {
-    return a->keeper.asked && a->keeper.process == 1 && a->acquisition.lock.ttl_ms == TTL_NONE
+    return a->keeper.asked && a->keeper.process == 1 && a->acquisition.terms.ttl_ms == TTL_NONE
                ? error_set(why, FAILED, EXIT_USAGE,
                            "--keep-alive=1 with -t none: the keeper would end with process 1, and "
                            "the lock would stay: use a TTL")
@@ -106,29 +125,33 @@ static enum outcome prepare(struct acquire *a, struct error *why) {
     if (keeper_settle(&a->keeper, why) != DONE)
         return FAILED;
     a->acquisition.pid = held_for(a);
-    a->acquisition.lock.alive = a->keeper.asked;
+    a->acquisition.terms.alive = a->keeper.asked;
     if (acquisition_prepare(&a->acquisition, &a->ctx, why) != DONE ||
         token_output_choose(&a->output, &a->ctx, why) != DONE ||
         check_first_process(a, why) != DONE || context_store(&a->ctx, why) != DONE ||
+        acquisition_bind(&a->acquisition, &a->ctx, why) != DONE ||
         acquisition_take_signals(&a->acquisition, &a->ctx, why) != DONE)
         return FAILED;
-    return token_output_prepare(&a->output, &a->ctx, a->acquisition.lock.ttl_ms, a->ctx.found, why);
+    return token_output_prepare(&a->output, &a->ctx, a->acquisition.terms.ttl_ms, a->ctx.found,
+                                why);
 }
 
 static enum outcome acquire(struct acquire *a, struct error *why) {
+    const struct answer *seen = &a->acquisition.holder;
     enum outcome outcome = prepare(a, why);
 
     if (outcome != DONE)
         return outcome;
     outcome = acquisition_acquire(&a->acquisition, &a->ctx, why);
-    token_output_clear(&a->output, a->acquisition.holder.holder);
+    if (seen->holding <= 1 && !seen->declined) /* else it does not name all who hold the lock */
+        token_output_clear(&a->output, seen->holder);
     return outcome == DONE ? pass_on(a, why) : outcome;
 }
 
 static void note_expiry(const struct acquire *a) {
     char ttl[DURATION_TEXT_BYTES];
 
-    duration_format(ttl, a->acquisition.lock.ttl_ms);
+    duration_format(ttl, a->acquisition.terms.ttl_ms);
     message_note(
         &a->ctx.messages,
         "the lock expires in %s unless it is extended (--keep-alive=$$ renews it, -t says how "
@@ -140,14 +163,13 @@ static void log_end(const struct acquire *a, enum outcome outcome, int status) {
     const struct event_log log = events_of(a, &a->ctx.messages);
     struct log_entry entry = {.event = "acquire",
                               .status = status,
-                              .outcome = log_outcome(outcome, status),
+                              .outcome = acquisition_outcome(&a->acquisition, outcome, status),
                               .hold_ms = -1};
 
-    acquisition_log(&a->acquisition, &entry);
-    entry.name = a->ctx.name; /* the lock may not know them yet */
-    entry.key = a->ctx.key;
-    if (a->ctx.store)
-        event_log_write(&log, &entry);
+    if (!a->acquisition.lock)
+        return;
+    acquisition_log(&a->acquisition, a->acquisition.lock, &entry);
+    event_log_write(&log, &entry);
 }
 
 int cmd_acquire(const struct options *options, const struct child_found *found) {
@@ -184,5 +206,6 @@ int cmd_acquire(const struct options *options, const struct child_found *found) 
     if (outcome == STOPPED)
         interrupt_die(status, found, &a.ctx.loop);
     context_close(&a.ctx);
+    acquisition_end(&a.acquisition);
     return status;
 }

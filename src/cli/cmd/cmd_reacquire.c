@@ -76,6 +76,10 @@ static enum outcome reacquire(struct context *ctx, struct error *why) {
     context_keep_file(ctx);
     if (context_store(ctx, why) != DONE)
         return FAILED;
+    if (ctx->options->value[OPT_RECOVER] && !store_can(ctx->store, STORE_CAN_RECOVER))
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "a quorum cannot tell whether another client has held the lock since: "
+                         "leave out --recover");
     return ttl_ms == TTL_NONE ? explain_endless(ctx, why) : ask_to_reset(ctx, ttl_ms, why);
 }
 

@@ -34,6 +34,8 @@ enum {
     LATE_MS = 1000 /* if the release takes this much longer than it may, GUARD is stuck */
 };
 
+_Static_assert((int)RUN_LOCKS_MAX <= (int)GUARD_GRANTS, "FRONT must know of every lock");
+
 struct run {
     struct context ctx;
     struct acquisition acq;
@@ -41,7 +43,7 @@ struct run {
     struct tree tree;   /* the command's: GUARD's descendants, or FRONT's once GUARD is dead */
     int proc;           /* /proc, from tree_find_proc() */
     bool borrowed;      /* --reenter: the lock belongs to a command around us, which releases it */
-    bool lost;          /* the lock was not ours any more when it was to be released */
+    bool lost;          /* a lock was not ours any more when it was to be released */
     int64_t hold_until; /* --hold-for: CLOCK_BOOTTIME ms, 0: not */
     struct token_holder holder; /* for the log; pid 0: not read */
     struct supervised supervised;
@@ -58,26 +60,41 @@ static void borrow(struct run *run) {
         text_copy(run->ctx.token, sizeof run->ctx.token, token, strlen(token));
 }
 
+/* Says on what terms a run holds its locks. With --hold-for a lock must last that long even if we
+ * are killed, so that is its first time to live; renewals do not shorten it. */
+static void set_terms(struct run *run) {
+    const struct enclosing_shell *shell = &run->ctx.shell;
+    struct lock_terms *terms = &run->acq.terms;
+    struct lock_job *job = &run->acq.job;
+
+    terms->first_ttl_ms = run->options.hold_for_ms;
+    terms->kill_after_ms = run->options.kill_after_ms;
+    terms->stops_command = terms->alive = true;
+    terms->insists = terms->ttl_ms == TTL_NONE; /* what is left behind stays for ever */
+    job->once_ms = job->result.once_ms = run->options.once_ms;
+    job->ends_stop = true;
+    /* With --reenter, the lock that is found busy may be the one to use. */
+    job->skips = !run->options.reenter || (!*shell->token && !*shell->file_token);
+}
+
 /* Reads and checks all settings. */
 static enum outcome settle(struct run *run, struct error *why) {
-    struct lock *lock = &run->acq.lock;
+    struct context *ctx = &run->ctx;
+    struct acquisition *acq = &run->acq;
 
-    run->acq.pid = (long)getpid();
-    run->acq.program = run->ctx.options->run[0];
-    if (acquisition_prepare(&run->acq, &run->ctx, why) != DONE ||
-        run_options_read(&run->options, run->ctx.options, lock->ttl_ms, why) != DONE)
+    acq->pid = (long)getpid();
+    acq->program = ctx->options->run[0];
+    if (acquisition_prepare(acq, ctx, why) != DONE ||
+        run_options_read(&run->options, ctx->options, acq->terms.ttl_ms, why) != DONE)
         return FAILED;
     borrow(run);
-    if ((run->options.reenter && !run->borrowed ? context_store_of_shell(&run->ctx, why)
-                                                : context_store(&run->ctx, why)) != DONE ||
-        tree_find_proc(&run->proc, why) != DONE)
+    set_terms(run);
+    if ((run->options.reenter && !run->borrowed ? context_store_of_shell(ctx, why)
+                                                : context_store(ctx, why)) != DONE ||
+        acquisition_bind(acq, ctx, why) != DONE || tree_find_proc(&run->proc, why) != DONE)
         return FAILED;
-    lock->life.lease.kill_after_ms = run->options.kill_after_ms;
-    lock->life.stops_command = true;
-    lock->alive = true;
-    lock->insists = lock->ttl_ms == TTL_NONE; /* what is left behind stays for ever */
-    return command_env_prepare(run->ctx.options, &run->ctx.address, &run->ctx.scope, run->ctx.name,
-                               run->ctx.token, lock->ttl_ms, run->borrowed, why);
+    return command_env_prepare(ctx->options, &ctx->address, &ctx->scope, ctx->name, ctx->token,
+                               acq->terms.ttl_ms, run->borrowed, why);
 }
 
 /* --reenter: checks that the command around us still holds the lock. */
@@ -95,9 +112,12 @@ static enum outcome look_at_borrowed(struct run *run, struct error *why) {
                          "taken in another store?): %s",
                          holder);
     }
-    acquisition_bind(&run->acq, ctx);
-    run->acq.lock.fence = answer.fence;
-    return outcome;
+    if (outcome != DONE)
+        return outcome;
+    if (!lock_is_covered(run->acq.lock, &answer))
+        return acquisition_refuse(&run->acq, &answer, why);
+    lock_take_grant(run->acq.lock, &answer);
+    return DONE;
 }
 
 /* --reenter: the shell around us holds the lock. Keeps it alive with the shell's token, and with
@@ -105,50 +125,49 @@ static enum outcome look_at_borrowed(struct run *run, struct error *why) {
  * cannot release the lock after GUARD was killed. */
 static enum outcome adopt(struct run *run, struct error *why) {
     struct context *ctx = &run->ctx;
-    struct lock *lock = &run->acq.lock;
+    struct lock_terms *terms = &run->acq.terms;
+    struct lock *lock = run->acq.lock;
     const struct answer *held = &run->acq.holder;
 
     memcpy(ctx->token, held->holder, sizeof ctx->token);
     if (!ctx->options->value[OPT_TTL] && ctx->file.ttl_ms && !strcmp(ctx->token, ctx->file.token))
-        lock->ttl_ms = ctx->file.ttl_ms;
-    if (lock->ttl_ms == TTL_NONE)
-        lock->ttl_ms = DEFAULT_TTL_MS;
-    lock->insists = run->acq.busy = false;
-    lock_adopt(lock, held);
-    if (run_options_read(&run->options, ctx->options, lock->ttl_ms, why) != DONE ||
-        command_env_adopt(ctx->name, ctx->token, lock->endless ? TTL_NONE : lock->ttl_ms, why) !=
-            DONE)
+        terms->ttl_ms = ctx->file.ttl_ms;
+    if (terms->ttl_ms == TTL_NONE)
+        terms->ttl_ms = DEFAULT_TTL_MS;
+    if (run_options_read(&run->options, ctx->options, terms->ttl_ms, why) != DONE)
         return FAILED;
-    lock->life.lease.kill_after_ms = run->options.kill_after_ms;
+    set_terms(run);
+    lock_init(lock, ctx->at, ctx->name, ctx->token, terms);
+    lock_adopt(lock, held);
+    run->acq.busy = false;
+    if (command_env_adopt(ctx->name, ctx->token, lock->endless ? TTL_NONE : lock->ttl_ms, why) !=
+        DONE)
+        return FAILED;
     message_event(&ctx->messages, "this shell holds the lock: using its token");
     return acquisition_acquire(&run->acq, ctx, why);
 }
 
-/* Acquires the lock. With --hold-for the lock must last that long even if we are killed, so that is
- * its first time to live; renewals do not shorten it. `again`: an earlier lease has expired. */
+/* Acquires the locks. `again`: an earlier lease has expired. */
 static enum outcome take_own(struct run *run, struct guard *guard, bool again, struct error *why) {
-    enum outcome outcome;
+    enum outcome outcome = again ? acquisition_acquire_again(&run->acq, &run->ctx, why)
+                                 : acquisition_acquire(&run->acq, &run->ctx, why);
 
-    run->acq.lock.first_ttl_ms = run->options.hold_for_ms;
-    outcome = again ? acquisition_acquire_again(&run->acq, &run->ctx, why)
-                    : acquisition_acquire(&run->acq, &run->ctx, why);
     if (outcome == HELD && run->options.reenter &&
-        enclosing_shell_has(&run->ctx.shell, run->acq.holder.holder))
+        enclosing_shell_has(&run->ctx.shell, run->acq.holder.holder) &&
+        lock_is_covered(run->acq.lock, &run->acq.holder))
         outcome = adopt(run, why);
     else if (outcome == DONE && !again && *run->ctx.file.name)
         message_warning(
             &run->ctx.messages,
             "the token in VLOCK_TOKEN_FILE does not hold the lock any more: the command "
             "runs under a lock of its own");
-    if (outcome == LOST && run->acq.lock.adopted)
+    if (outcome == LOST && run->acq.lock->adopted)
         error_set(why, LOST, EXIT_NOT_OWNED, "released or lost before the command could start");
     if (outcome != DONE)
         return outcome;
     if (run->options.hold_for_ms)
         run->hold_until = clock_after(clock_now_ms(), run->options.hold_for_ms);
     guard_told(guard)->hold_until = run->hold_until;
-    guard_told(guard)->fence = run->acq.lock.fence;
-    guard_told(guard)->armed = !run->acq.lock.adopted;
     return DONE;
 }
 
@@ -174,17 +193,15 @@ static enum outcome take(struct run *run, struct guard *guard, struct error *why
     return run->borrowed ? look_at_borrowed(run, why) : take_own(run, guard, false, why);
 }
 
-/* Releases our lock, because the command cannot start. Returns `outcome`. */
+/* Releases our locks, because the command cannot start. Returns `outcome`. */
 static enum outcome give_up(struct run *run, enum outcome outcome, struct error *why) {
-    return run->borrowed ? outcome : acquisition_release(&run->acq, &run->ctx, outcome, why);
+    return acquisition_release(&run->acq, &run->ctx, outcome, why);
 }
 
-/* Waits while FRONT is stopped. If the lease has expired meanwhile, acquires the lock again. Until
- * then FRONT must not release it (`armed`): another client may hold it. */
+/* Waits while FRONT is stopped. If a lease has expired meanwhile, acquires the locks again. */
 static enum outcome begin_run(struct run *run, struct guard *guard, struct error *why) {
-    const struct lease *lease = &run->acq.lock.life.lease;
-
     for (;;) {
+        const struct lease *lease = &set_first_to_end(&run->acq.set)->life.lease;
         bool in_time = run->borrowed || clock_now_ms() < lease_stop_at(lease);
         enum outcome outcome;
 
@@ -194,7 +211,6 @@ static enum outcome begin_run(struct run *run, struct guard *guard, struct error
         if (run->borrowed || !in_time || clock_now_ms() < lease_stop_at(lease))
             return DONE;
         guard_told(guard)->running = false;
-        guard_told(guard)->armed = false;
         outcome = take_own(run, guard, true, why);
         if (outcome != DONE)
             return outcome;
@@ -206,7 +222,8 @@ static enum outcome start_now(struct run *run, struct error *why) {
     const struct context *ctx = &run->ctx;
     enum outcome outcome;
 
-    if (command_env_grant(ctx->name, ctx->token, run->acq.lock.fence, run->borrowed, why) != DONE ||
+    if (command_env_grant(&run->acq.set, ctx->options->lock_count > 0, run->borrowed, why) !=
+            DONE ||
         loop_take_signals(&run->ctx.loop, supervise_on_signal, s, why) != DONE)
         return FAILED;
     outcome = supervise_start(s, ctx->options->run, why);
@@ -221,7 +238,7 @@ static enum outcome start(struct run *run, struct guard *guard, struct error *wh
     struct supervised *s = &run->supervised;
     enum outcome outcome;
 
-    s->lock = &run->acq.lock;
+    s->locks = &run->acq.set;
     s->loop = &run->ctx.loop;
     s->messages = &run->ctx.messages;
     s->options = &run->options;
@@ -243,78 +260,85 @@ static enum outcome start(struct run *run, struct guard *guard, struct error *wh
 
 /* ---- releasing ---- */
 
-/* Releases the lock or, with --hold-for, lets it expire when that time has passed. */
-static enum outcome let_go(struct run *run, bool *on_purpose, struct error *why) {
-    struct lock *lock = &run->acq.lock;
-    int64_t deadline_ms = connect_deadline_ms(&run->ctx.connect),
-            left_ms = run->hold_until - clock_now_ms();
-    int64_t expires_in_ms = lock->life.lease.ends_ms - clock_now_ms();
+/* Releases the locks or, with --hold-for, lets them expire when that time has passed. Either
+ * records how the command has ended. */
+static void let_go(struct run *run) {
+    struct lock_set *set = &run->acq.set;
+    int64_t now_ms = clock_now_ms(), deadline_ms = connect_deadline_ms(&run->ctx.connect);
+    int64_t leave_ms = run->hold_until > now_ms ? run->hold_until - now_ms : 0;
+    int64_t ends_ms = clock_after(now_ms, TRY_MS);
+    struct error why;
 
-    if (run->hold_until && left_ms > 0)
-        return turn_release(lock, &run->ctx.loop, left_ms, deadline_ms, on_purpose, why);
-    /* Do not try for longer than the lease lasts, but at least for TRY_MS. */
-    if (lock->life.lease.ends_ms != CLOCK_NEVER)
-        deadline_ms = clock_earlier(deadline_ms,
-                                    clock_after(clock_now_ms(),
-                                                expires_in_ms > TRY_MS ? expires_in_ms : TRY_MS));
-    return turn_release(lock, &run->ctx.loop, 0, deadline_ms, on_purpose, why);
+    /* Do not try for longer than a lease lasts, but at least for TRY_MS. The marker of a stop lasts
+     * as long as the store says. */
+    for (unsigned i = 0; i < set->count; i++)
+        if (set->members[i].lock.life.lease.ends_ms > ends_ms)
+            ends_ms = set->members[i].lock.life.lease.ends_ms;
+    if (!leave_ms && !set_has(set, MEMBER_STOPPED))
+        deadline_ms = clock_earlier(deadline_ms, ends_ms);
+    run->acq.job.result.status = supervised_status(&run->supervised);
+    run->acq.job.result.outcome = supervised_outcome(&run->supervised);
+    turn_release_set(set, &run->ctx.loop, leave_ms, deadline_ms, &why);
 }
 
-/* Leaves an adopted lock to the shell, with its full time to live. That also shows whether it was
- * held to the end. */
-static int hand_back(struct run *run, int status) {
+/* Says how the release of one lock has gone. An adopted lock was left to the shell instead, with
+ * its full time to live. Either shows whether the lock was held to the end. */
+static void say_released(struct run *run, const struct set_member *member) {
+    const struct answer *answer = &member->released.answer;
+    struct messages messages = run->ctx.messages;
+    const struct lock *lock = &member->lock;
     struct error why = {0};
-    enum outcome outcome;
-
-    if (run->supervised.lease == LEASE_LOST)
-        return EXIT_NOT_OWNED;
-    outcome = let_go(run, &(bool){false}, &why);
-    run->lost = outcome == LOST;
-    if (run->lost)
-        message_error(&run->ctx.messages, &why);
-    else if (outcome != DONE)
-        message_warning(&run->ctx.messages,
-                        "the command exited, but the lease could not be renewed: %s", why.text);
-    return run->lost ? EXIT_NOT_OWNED : status;
-}
-
-static int release(struct run *run, int status) {
-    const struct supervised *s = &run->supervised;
-    bool on_purpose = false;
-    struct error why = {0};
-    enum outcome outcome;
+    enum outcome outcome = turn_released(lock, &member->released, &why);
     char text[sizeof why.text + 80];
 
-    if (s->lease == LEASE_LOST) { /* if the lock is still ours, the next client need not wait */
-        if (!s->not_ours && s->stage != STAGE_STUCK)
-            let_go(run, &on_purpose, &why);
-        return EXIT_NOT_OWNED;
-    }
-    if (s->lease == LEASE_FREED)
-        return status;
-    if (s->stage == STAGE_STUCK) {
-        cleanup_say_kept(&run->ctx.messages, &run->acq.lock,
-                         "not released: part of the command is still running");
-        return status;
-    }
-    outcome = let_go(run, &on_purpose, &why);
-    if (outcome == DONE || on_purpose) {
+    messages.name = lock->name;
+    if (outcome == LOST && (lock->adopted || !answer->released)) {
+        run->lost = true;
+        message_error(&messages, &why);
+    } else if (outcome != DONE && lock->adopted) {
+        message_warning(&messages, "the command exited, but the lease could not be renewed: %s",
+                        why.text);
+    } else if (outcome != DONE && outcome != LOST) {
+        snprintf(text, sizeof text, "the command exited, but the lock could not be released: %s",
+                 why.text);
+        cleanup_say_kept(&messages, lock, text);
+    } else if (!lock->adopted) {
         duration_span(text, clock_now_ms() - run->acq.taken_ms);
-        message_event(&run->ctx.messages,
+        message_event(&messages,
                       run->hold_until ? "the command exited after %s: the lock is kept (--hold-for)"
                                       : "released after %s",
                       text);
-        return status;
     }
-    if (outcome == LOST) {
-        run->lost = true;
-        message_error(&run->ctx.messages, &why);
-        return EXIT_NOT_OWNED;
+    if (outcome == DONE && answer->unrecorded && run->options.once_ms &&
+        run->acq.job.result.status == 0)
+        message_warning(&messages, "the store could not record the success: the next run with "
+                                   "--once will run the command again: see 'vlock doctor'");
+}
+
+static int release(struct run *run) {
+    const struct supervised *s = &run->supervised;
+    struct lock_set *set = &run->acq.set;
+    bool adopted = run->acq.lock->adopted, lost = s->lease == LEASE_LOST;
+
+    if (s->lease == LEASE_FREED || (lost && (adopted || s->stage == STAGE_STUCK)))
+        return supervised_status(s);
+    if (s->stage == STAGE_STUCK && !adopted) {
+        for (unsigned i = 0; i < set->count; i++)
+            if (set->members[i].state == MEMBER_HELD)
+                cleanup_say_kept(&run->ctx.messages, &set->members[i].lock,
+                                 "not released: part of the command is still running");
+        return supervised_status(s);
     }
-    snprintf(text, sizeof text, "the command exited, but the lock could not be released: %s",
-             why.text);
-    cleanup_say_kept(&run->ctx.messages, &run->acq.lock, text);
-    return status;
+    let_go(run); /* also after a loss: if a lock is still ours, the next client need not wait */
+    for (unsigned i = 0; i < set->count; i++) {
+        const struct set_member *member = &set->members[i];
+
+        /* After a loss, only a lock that stays for ever is worth another line. */
+        if (member->lock.life.state == LIFE_RELEASED &&
+            (!lost || (member->lock.life.unanswered && member->lock.ttl_ms == TTL_NONE)))
+            say_released(run, member);
+    }
+    return run->lost ? EXIT_NOT_OWNED : supervised_status(s);
 }
 
 /* After the command has ended: releases the lock. Returns the exit status of the run. */
@@ -328,24 +352,14 @@ static int finish(struct run *run, struct guard *guard) {
     }
     if (!s->timed_out && s->child.ended)
         guard_told(guard)->signo = child_end_signal(&s->child);
+    guard_told(guard)->outcome = supervised_outcome(s);
     guard_told(guard)->status = supervised_status(s);
     guard_told(guard)->over = s->stage != STAGE_STUCK;
     guard_due(guard, clock_after(connect_deadline_ms(&run->ctx.connect), LATE_MS));
-    return (run->acq.lock.adopted ? hand_back : release)(run, supervised_status(s));
+    return release(run);
 }
 
 /* ---- the log ---- */
-
-/* Returns how the run went, apart from its status, which is the command's own. */
-static const char *outcome_of(const struct run *run, enum outcome outcome, int status) {
-    const struct supervised *s = &run->supervised;
-
-    if (!s->child.ended && s->lease != LEASE_LOST)
-        return log_outcome(outcome, status);
-    if (s->lease == LEASE_LOST || run->lost)
-        return "lost";
-    return s->timed_out || child_end_signal(&s->child) ? "stopped" : "done";
-}
 
 /* Reads the token while the command starts, which saves a run with --log 0.3 %. No file may be read
  * now: the lease depends on this process. */
@@ -354,20 +368,26 @@ static void prepare_log(struct run *run) {
         token_read(run->ctx.token, &run->holder);
 }
 
-static void log_end(const struct run *run, enum outcome outcome, int status) {
+/* Writes a line for each lock. `outcome` is how the run went, apart from its status, which is the
+ * command's own. */
+static void log_end(const struct run *run, const char *outcome, int status) {
     const char *command = run->ctx.options->run[0], *slash = strrchr(command, '/');
-    struct log_entry entry = {.event = "run",
-                              .status = status,
-                              .outcome = outcome_of(run, outcome, status),
-                              .hold_ms = -1,
-                              .command = slash ? slash + 1 : command,
-                              .holder = run->holder.pid ? &run->holder : NULL};
+    const struct event_log log = context_events(&run->ctx, &run->ctx.messages);
 
-    acquisition_log(&run->acq, &entry);
-    if (entry.fence && !run->borrowed) /* FRONT only knows the fence */
-        entry.hold_ms =
-            run->acq.taken_ms ? clock_now_ms() - run->acq.taken_ms : log_held_ms(entry.fence);
-    context_log(&run->ctx, &entry);
+    for (unsigned i = 0; log.path && i < run->acq.set.count; i++) {
+        struct log_entry entry = {.event = "run",
+                                  .status = status,
+                                  .outcome = outcome,
+                                  .hold_ms = -1,
+                                  .command = slash ? slash + 1 : command,
+                                  .holder = run->holder.pid ? &run->holder : NULL};
+
+        acquisition_log(&run->acq, &run->acq.set.members[i].lock, &entry);
+        if (entry.fence && !run->borrowed) /* FRONT only knows the fence */
+            entry.hold_ms =
+                run->acq.taken_ms ? clock_now_ms() - run->acq.taken_ms : log_held_ms(entry.fence);
+        event_log_write(&log, &entry);
+    }
 }
 
 /* ---- the two processes ---- */
@@ -381,19 +401,21 @@ static int guard_work_of(struct guard *guard, void *arg) {
 
     tree_forked(&run->tree);
     store_share(run->ctx.store, guard_keep, guard);
+    run->acq.told = guard_told(guard);
     outcome = take(run, guard, &why);
     if (outcome == DONE)
         outcome = start(run, guard, &why);
     if (outcome != DONE) {
         status = acquisition_status(&run->acq, &run->ctx, outcome, &why);
         guard_told(guard)->signo = outcome == STOPPED ? run->acq.interrupt.signo : 0;
-    } else {
-        prepare_log(run);
-        supervise(&run->supervised);
-        loop_take_signals(&run->ctx.loop, NULL, NULL, &why); /* no signal stops the release */
-        status = finish(run, guard);
+        log_end(run, acquisition_outcome(&run->acq, outcome, status), status);
+        return status;
     }
-    log_end(run, outcome, status);
+    prepare_log(run);
+    supervise(&run->supervised);
+    loop_take_signals(&run->ctx.loop, NULL, NULL, &why); /* no signal stops the release */
+    status = finish(run, guard);
+    log_end(run, run->lost ? "lost" : supervised_outcome(&run->supervised), status);
     return status;
 }
 
@@ -402,25 +424,21 @@ static int clean_up(struct run *run, const struct guard_told *told) {
     struct cleanup cleanup = {.messages = &run->ctx.messages,
                               .connect = &run->ctx.connect,
                               .loop = &run->ctx.loop,
-                              .lock = &run->acq.lock,
+                              .locks = &run->acq.set,
+                              .result = &run->acq.job.result,
                               .ours = !run->ctx.options->value[OPT_TOKEN],
                               .borrowed = run->borrowed,
                               .tree = &run->tree};
 
-    acquisition_bind(&run->acq, &run->ctx);
-    run->acq.lock.life.lease.ends_ms =
-        told->hold_until > clock_after(clock_now_ms(), run->acq.lock.ttl_ms) ? told->hold_until
-                                                                             : CLOCK_NEVER;
-    run->acq.lock.fence = told->fence;
-    return cleanup_after_guard(&cleanup, told);
+    cleanup_after_guard(&cleanup, told);
+    log_end(run, cleanup.result->outcome, cleanup.result->status);
+    return cleanup.result->status;
 }
 
 /* In FRONT: ends vlock with the status of the run. */
 _Noreturn static void conclude(struct run *run, const struct guard_told *told) {
     int status = told->ended ? told->status : clean_up(run, told);
 
-    if (!told->ended) /* FRONT knows little more than that */
-        log_end(run, DONE, status);
     if ((told->ended || told->over) && told->signo == SIGINT)
         interrupt_die(status, run->ctx.found, &run->ctx.loop);
     /* The kernel closes and frees everything faster than we can. */

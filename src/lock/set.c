@@ -1,0 +1,107 @@
+/* set.c - keeps track of which locks of a set are ours. */
+#include "lock/set.h"
+
+#include <string.h>
+
+#include "base/clock.h"
+
+struct lock *set_next_wanted(const struct lock_set *set) {
+    struct lock *next = NULL;
+
+    for (unsigned i = 0; i < set->count; i++) {
+        struct set_member *member = &set->members[i];
+
+        if (member->state != MEMBER_HELD &&
+            (!next || strcmp(member->lock.at->key, next->at->key) < 0))
+            next = &member->lock;
+    }
+    return next;
+}
+
+static void hear_released(struct set_member *member, const struct store_event *by) {
+    struct lock *lock = &member->lock;
+
+    if (lock->leaves_ms && by->outcome == LOST && by->answer.stopping) {
+        lock_leave(lock, 0, lock->life.answer_by_ms); /* only a release ends a stop */
+        return;
+    }
+    member->state = MEMBER_FREE;
+    member->released = *by;
+}
+
+void set_hear(struct lock_set *set, const struct lock_event *event) {
+    const struct store_event *by = &event->by;
+
+    for (unsigned i = 0; i < set->count; i++) {
+        struct set_member *member = &set->members[i];
+
+        if (&member->lock != event->lock)
+            continue;
+        if (event->news == LOCK_ACQUIRED)
+            member->state = MEMBER_HELD;
+        if (event->news == LOCK_LOST && by->news == STORE_ANSWERED && by->outcome == LOST)
+            member->state = by->answer.stopping ? MEMBER_STOPPED : MEMBER_FREE;
+        if (event->news == LOCK_RELEASED)
+            hear_released(member, by);
+    }
+}
+
+bool set_has(const struct lock_set *set, enum member_state state) {
+    for (unsigned i = 0; i < set->count; i++)
+        if (set->members[i].state == state)
+            return true;
+    return false;
+}
+
+const struct lock *set_first_to_end(const struct lock_set *set) {
+    const struct set_member *first = set->members;
+
+    for (unsigned i = 1; i < set->count; i++) {
+        const struct set_member *member = &set->members[i];
+
+        if (member->state == MEMBER_HELD &&
+            (first->state != MEMBER_HELD ||
+             member->lock.life.lease.ends_ms < first->lock.life.lease.ends_ms))
+            first = member;
+    }
+    return &first->lock;
+}
+
+int64_t set_renews_at_ms(const struct lock_set *set) {
+    int64_t at_ms = CLOCK_NEVER;
+
+    for (unsigned i = 0; i < set->count; i++)
+        if (set->members[i].state == MEMBER_HELD)
+            at_ms = clock_earlier(at_ms, set->members[i].lock.life.lease.renew_at_ms);
+    return at_ms;
+}
+
+bool set_is_renewing(const struct lock_set *set) {
+    for (unsigned i = 0; i < set->count; i++)
+        if (set->members[i].lock.life.state == LIFE_RENEWING)
+            return true;
+    return false;
+}
+
+void set_watch(struct lock_set *set) {
+    for (unsigned i = 0; i < set->count; i++)
+        if (set->members[i].state == MEMBER_HELD)
+            lock_watch(&set->members[i].lock);
+}
+
+void set_renew_now(struct lock_set *set) {
+    for (unsigned i = 0; i < set->count; i++)
+        if (set->members[i].state == MEMBER_HELD)
+            lock_renew_by(&set->members[i].lock, 0);
+}
+
+void set_release(struct lock_set *set, int64_t leave_ms, int64_t deadline_ms) {
+    for (unsigned i = 0; i < set->count; i++) {
+        struct set_member *member = &set->members[i];
+
+        if (member->state == MEMBER_FREE)
+            continue;
+        lock_leave(&member->lock, member->state == MEMBER_STOPPED ? 0 : leave_ms, deadline_ms);
+        member->state = MEMBER_RELEASING;
+    }
+}

@@ -1,0 +1,65 @@
+/* set.h - the locks of one command: usually one, with `run -l` several. They share a store and a
+ * token, and each has its own lease.
+ *
+ * They are acquired one after the other, in the order of their keys, so two sets cannot wait for
+ * each other. Nothing here sleeps. The owner passes every event of lock_next() to set_hear():
+ *
+ *     FREE --acquired--> HELD --the store says: not ours--> FREE
+ *                          |  --the store says: stopped---> STOPPED
+ *     HELD, STOPPED --set_release()--> RELEASING --answered, or not in time--> FREE
+ *
+ * A lock that is lost by time stays HELD: the store may still keep it for us. */
+#ifndef VLOCK_LOCK_SET_H
+#define VLOCK_LOCK_SET_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "lock/lock.h"
+
+enum member_state {
+    MEMBER_FREE,
+    MEMBER_HELD,
+    MEMBER_STOPPED, /* the marker of a stop has the lock, until we release it */
+    MEMBER_RELEASING
+};
+
+struct set_member {
+    struct lock lock;
+    enum member_state state;
+    struct store_event
+        released; /* how its last release has ended; outcome DONE if there was none */
+};
+
+struct lock_set {
+    struct set_member *members; /* in the order in which the user has named them */
+    unsigned count;             /* at least 1 */
+};
+
+/* Returns the lock that must be acquired next; NULL if all are HELD. */
+struct lock *set_next_wanted(const struct lock_set *set);
+
+/* Notes what has happened to a lock of the set. */
+void set_hear(struct lock_set *set, const struct lock_event *event);
+
+/* Returns true if any lock is in this state. */
+bool set_has(const struct lock_set *set, enum member_state state);
+
+/* Returns the lock whose lease ends first, of those that are HELD if there are any. */
+const struct lock *set_first_to_end(const struct lock_set *set);
+
+/* Returns when the next renewal of a lock that is HELD is due; CLOCK_NEVER. */
+int64_t set_renews_at_ms(const struct lock_set *set);
+
+/* Returns true while a renewal is under way. */
+bool set_is_renewing(const struct lock_set *set);
+
+/* lock_watch(), and a renewal at once, for each lock that is HELD. */
+void set_watch(struct lock_set *set);
+void set_renew_now(struct lock_set *set);
+
+/* Begins to release all locks that are not FREE, together. If `leave_ms` is not 0, lets those that
+ * are HELD expire after that time instead. By `deadline_ms` none is RELEASING any more. */
+void set_release(struct lock_set *set, int64_t leave_ms, int64_t deadline_ms);
+
+#endif
