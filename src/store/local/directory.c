@@ -19,6 +19,7 @@
 enum {
     OPEN_FLAGS = O_RDONLY | O_DIRECTORY | O_CLOEXEC,
     OPEN_TRIES = 3, /* a tidy-up daemon may remove a new directory before our flock is on it */
+    SMALL_PARTS = 8,
     PLENTY_FILES = 512,
     PLENTY_BYTES = 4 << 20 /* enough for PLENTY_FILES */
 };
@@ -264,19 +265,44 @@ bool directory_is_gone(const struct directory *dir) {
            (fstat(dir->fd, &status) == 0 && status.st_nlink == 0) || has_moved(dir);
 }
 
-static bool is_scarce(uint64_t left, uint64_t all, uint64_t plenty) {
-    return left < all / 2 && left < plenty;
+static bool is_short(uint64_t left, uint64_t part, uint64_t plenty) {
+    return left < part && left < plenty;
 }
 
-bool directory_room_is_scarce(const struct directory *dir) {
+/* Returns true if less than plenty is left, and less than one of so many `parts`. */
+static bool has_less_than(const struct directory *dir, unsigned parts) {
     struct statfs room;
     uint64_t block_bytes;
 
     if (fstatfs(dir->fd, &room) != 0)
         return false;
     block_bytes = (uint64_t)room.f_bsize;
-    return is_scarce(room.f_bavail * block_bytes, room.f_blocks * block_bytes, PLENTY_BYTES) ||
-           is_scarce(room.f_ffree, room.f_files, PLENTY_FILES);
+    return is_short(room.f_bavail * block_bytes, room.f_blocks * block_bytes / parts,
+                    PLENTY_BYTES) ||
+           is_short(room.f_ffree, room.f_files / parts, PLENTY_FILES);
+}
+
+bool directory_room_is_scarce(const struct directory *dir) {
+    return has_less_than(dir, 2);
+}
+
+bool directory_is_nearly_full(const struct directory *dir) {
+    return has_less_than(dir, SMALL_PARTS);
+}
+
+/* A file system says 0 for what it does not limit. */
+unsigned directory_files_to_spare(const struct directory *dir, unsigned most) {
+    struct statfs room;
+    uint64_t files;
+
+    if (fstatfs(dir->fd, &room) != 0)
+        return 0;
+    files = room.f_blocks * (uint64_t)room.f_bsize / (PLENTY_BYTES / PLENTY_FILES);
+    if (room.f_blocks && files / SMALL_PARTS < most)
+        most = (unsigned)(files / SMALL_PARTS);
+    if (room.f_files && room.f_files / SMALL_PARTS < most)
+        most = (unsigned)(room.f_files / SMALL_PARTS);
+    return most;
 }
 
 void directory_adopt(const struct directory *dir, int file) {

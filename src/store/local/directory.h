@@ -62,6 +62,12 @@ bool directory_file_has_moved(const struct directory *dir, const char *name, int
  * in use, and what is left is enough for a few hundred locks at most. */
 bool directory_room_is_scarce(const struct directory *dir);
 
+/* The same, but more than seven eighths are in use. */
+bool directory_is_nearly_full(const struct directory *dir);
+
+/* Returns how many files of locks fit into an eighth of the file system, but at most `most`. */
+unsigned directory_files_to_spare(const struct directory *dir, unsigned most);
+
 /* Gives a new file in `dir` the directory's group (and owner, when root makes it), and the read and
  * write bits of its mode whatever the umask. A user that may write may read, as a change is
  * both. */

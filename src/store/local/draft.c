@@ -40,7 +40,7 @@ static bool publish(int dir, int fd, const char *temporary, const char *name) {
     return result == 0 || errno == EEXIST || (*temporary && errno == ENOENT);
 }
 
-int draft_make(const struct directory *dir, const char *name, draft_fill *fill, const char *arg) {
+int draft_make(const struct directory *dir, const char *name, draft_fill *fill, const void *arg) {
     char temporary[TEMPORARY_BYTES];
     int fd = open_draft(dir->fd, temporary);
     int reason = 0;

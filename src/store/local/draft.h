@@ -15,10 +15,10 @@
 #define DRAFT_BEGINS ".new-"
 
 /* Writes the contents of the file. Returns false with errno. */
-typedef bool draft_fill(int fd, const char *arg);
+typedef bool draft_fill(int fd, const void *arg);
 
 /* Makes the file `name` in `dir`, with the group and mode of the directory. Returns 0 or errno.
  * After 0 look the name up again: another process may have made the file, or removed the draft. */
-int draft_make(const struct directory *dir, const char *name, draft_fill *fill, const char *arg);
+int draft_make(const struct directory *dir, const char *name, draft_fill *fill, const void *arg);
 
 #endif

@@ -76,7 +76,7 @@ static enum record_state read_from(int fd, struct floor *out) {
 }
 
 /* A draft_fill. Everybody may read the floor: the directory may be opened to more users later. */
-static bool fill(int fd, const char *arg) {
+static bool fill(int fd, const void *arg) {
     const struct floor none = {.fd = -1};
     struct stat status;
 

@@ -10,26 +10,56 @@
 enum { HALVINGS = 5 };
 
 bool local_lease_has_ended(const struct local_store *store, const struct record *record,
-                           int64_t host_ms) {
+                           int64_t expires_ms, int64_t host_ms) {
     if (strcmp(record->place.boot, store->here.boot) == 0)
-        return record->expires_ms != 0 && record->expires_ms <= host_ms;
+        return expires_ms != 0 && expires_ms <= host_ms;
     return strcmp(record->place.machine, store->here.machine) == 0;
 }
 
-void local_grant_ttl(struct local_step *step, int64_t ttl_ms) {
-    step->record.expires_ms = ttl_ms == TTL_NONE ? 0 : clock_after(step->host_ms, ttl_ms);
+/* At least 1: 0 would say that the lock is free. */
+int64_t local_ttl_of(const struct local_step *step, int64_t expires_ms) {
+    if (expires_ms == 0)
+        return TTL_NONE;
+    return expires_ms > step->host_ms ? expires_ms - step->host_ms : 1;
+}
+
+uint64_t local_fence_of(const struct local_step *step) {
+    return step->share ? step->share->fence : step->record.fence;
+}
+
+int64_t local_expiry_of(const struct local_step *step) {
+    return step->share ? step->share->expires_ms : step->record.expires_ms;
+}
+
+static void note_change(struct local_step *step) {
     step->changed = true;
+    step->regrouped = step->regrouped || step->share;
+}
+
+void local_grant_ttl(struct local_step *step, int64_t ttl_ms) {
+    int64_t *expires_ms = step->share ? &step->share->expires_ms : &step->record.expires_ms;
+
+    *expires_ms = ttl_ms == TTL_NONE ? 0 : clock_after(step->host_ms, ttl_ms);
+    note_change(step);
+}
+
+static void set_alive(struct local_step *step, bool alive) {
+    bool *now = step->share ? &step->share->alive : &step->record.alive;
+
+    if (*now != alive)
+        note_change(step);
+    *now = alive;
 }
 
 void local_grant_show_life(struct local_step *step) {
     const struct store *store = &step->store->base;
-    bool shown = lockfile_shows_life(step->file, step->record.fence);
+    bool shown = lockfile_shows_life(step->file, local_fence_of(step));
 
     if (!step->request->alive)
         return;
-    step->changed = step->changed || !step->record.alive;
-    step->record.alive = true;
-    if (!lockfile_show_life(step->file, &step->store->dir, step->record.fence))
+    set_alive(step, true);
+    if (!lockfile_show_life(step->file, &step->store->dir, local_fence_of(step),
+                            step->record.fence))
         return;
     if (!shown && store->share && !store->share(store->share_arg, step->file->living)) {
         lockfile_hide_life(step->file);
@@ -40,8 +70,8 @@ void local_grant_show_life(struct local_step *step) {
 
 void local_grant_hide_life(struct local_step *step) {
     lockfile_hide_life(step->file);
-    step->record.alive = step->lives = false;
-    step->changed = true;
+    set_alive(step, false);
+    step->lives = false;
 }
 
 void local_grant_to(struct local_step *step, const char *token) {
@@ -57,14 +87,20 @@ void local_grant_to(struct local_step *step, const char *token) {
     step->lives = false;
 }
 
+uint64_t local_fence_after(uint64_t last) {
+    uint64_t wall_us = (uint64_t)clock_wall_us();
+
+    return last < wall_us ? wall_us : last + 1;
+}
+
 enum outcome local_grant_fence(struct local_step *step, const char *id) {
     struct record *record = &step->record;
-    uint64_t wall_us = (uint64_t)clock_wall_us(), last = record->fence;
+    uint64_t last = record->fence;
 
     if (last == 0 &&
         floor_of_new_file(&step->store->dir, &last, &step->reclaim_due, step->why) != DONE)
         return FAILED;
-    record->fence = last < wall_us ? wall_us : last + 1;
+    record->fence = local_fence_after(last);
     record->grants++;
     text_copy(record->grant_id, sizeof record->grant_id, id, strlen(id));
     return DONE;
@@ -72,18 +108,23 @@ enum outcome local_grant_fence(struct local_step *step, const char *id) {
 
 /* If claims in a row are not confirmed, each is shorter than the last: there may be many waiters,
  * all of them stopped. */
-void local_grant_claim(struct local_step *step, const struct queue_entry *entry) {
-    struct record *record = &step->record;
-    unsigned claims = record->claims;
+int64_t local_claim_ms(const struct queue_entry *entry, unsigned claims) {
     int64_t claim_ms = entry->ttl_ms < MOST_CLAIM_MS ? entry->ttl_ms : MOST_CLAIM_MS;
 
     claim_ms >>= claims < HALVINGS ? claims : HALVINGS;
+    return claim_ms < LEAST_CLAIM_MS ? LEAST_CLAIM_MS : claim_ms;
+}
+
+void local_grant_claim(struct local_step *step, const struct queue_entry *entry) {
+    struct record *record = &step->record;
+    unsigned claims = record->claims;
+
     (void)local_grant_fence(step, entry->id); /* a lock that was held has a fence */
     local_grant_to(step, entry->token);
     memcpy(record->place.machine, entry->machine, sizeof record->place.machine);
     memcpy(record->bell, entry->bell, sizeof record->bell);
     record->claims = claims < RECORD_CLAIMS_MAX ? claims + 1 : claims;
-    local_grant_ttl(step, claim_ms < LEAST_CLAIM_MS ? LEAST_CLAIM_MS : claim_ms);
+    local_grant_ttl(step, local_claim_ms(entry, claims));
 }
 
 void local_grant_none(struct local_step *step) {

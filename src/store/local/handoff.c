@@ -11,6 +11,9 @@
  * not give the claim up. That happens only to a process that forgets a lock without an
  * ASK_WITHDRAW, which takes the waiter out of the queue.
  *
+ * A hand-off of the whole lock ignores limits: a sharer turns its claim into a group when it
+ * confirms. While a group lasts, each first waiter that fits gets a share as its claim.
+ *
  * Bells are rung before the record is written. A kill in between then leaves a waiter that was
  * woken, looks, finds the lock as it was, and waits on. The other order would leave a waiter that
  * has the lock and does not know. A waiter that is woken early waits for our flock for as long as
@@ -35,10 +38,6 @@ enum finding {
     UNTOLD /* a waiter that may live, but cannot be told now, or is not understood */
 };
 
-static bool is_asker(const struct local_step *step, const char *id) {
-    return step->request->id && strcmp(step->request->id, id) == 0;
-}
-
 static void pop(struct local_step *step, enum queue_state state) {
     queue_pop(&step->record.queue, state);
     step->changed = true;
@@ -57,7 +56,7 @@ static enum finding find_first(struct local_step *step, struct queue_entry *out,
         step->unknown_waiter = state == QUEUE_UNKNOWN;
         if (step->unknown_waiter)
             return UNTOLD;
-        if (state == QUEUE_WAITS && is_asker(step, out->id))
+        if (state == QUEUE_WAITS && local_is_asker(step, out->id))
             return MYSELF;
         if (state == QUEUE_WAITS) {
             switch (doorbell_reach(dir, out->bell, bell)) {
@@ -96,7 +95,7 @@ static bool names_bell(const struct record *record) {
 bool local_queue_claim_is_dead(const struct local_step *step) {
     const struct record *record = &step->record;
 
-    return record->claims > 0 && names_bell(record) && !is_asker(step, record->grant_id) &&
+    return record->claims > 0 && names_bell(record) && !local_is_asker(step, record->grant_id) &&
            doorbell_look(&step->store->dir, record->bell) == DOORBELL_DEAD;
 }
 
@@ -109,7 +108,7 @@ static void end_claim(struct local_step *step) {
 
     if (!names_bell(record))
         return;
-    if (record->claims == 0 || !is_asker(step, record->grant_id)) {
+    if (record->claims == 0 || !local_is_asker(step, record->grant_id)) {
         if (doorbell_look(dir, record->bell) != DOORBELL_DEAD)
             return;
         doorbell_remove(dir, record->bell);
@@ -188,6 +187,50 @@ bool local_queue_turn(struct local_step *step) {
     }
 }
 
+/* Returns true if the waiter fits into the group, and the table has room for it. If only the room
+ * is missing, the waiter learns that when it asks. */
+static bool can_be_handed(const struct local_step *step, const struct queue_entry *entry) {
+    return local_group_fits(step, entry->limit, entry->token) &&
+           strcmp(entry->machine, step->store->here.machine) == 0 &&
+           shares_make_room(step->file->fd, step->group, entry->token);
+}
+
+static bool asker_fits(const struct local_step *step) {
+    return local_group_fits(step, step->request->limit, step->request->token);
+}
+
+bool local_queue_admit(struct local_step *step, bool asks) {
+    struct queue_entry entry;
+    enum finding first;
+    int bell;
+
+    while ((first = find_first(step, &entry, &bell)) == SOMEBODY) {
+        if (asks && came_before(step, &entry)) {
+            close(bell);
+            return asker_fits(step);
+        }
+        if (!can_be_handed(step, &entry)) {
+            if (step->stirred)
+                doorbell_ring(bell, DOORBELL_FIRST, entry.id);
+            else
+                close(bell);
+            step->stirred = false;
+            return false;
+        }
+        pop(step, QUEUE_WAITS);
+        step->stirred = true;
+        if (doorbell_ring(bell, DOORBELL_GRANTED, entry.id))
+            local_group_claim(step, &entry);
+        else
+            doorbell_remove(&step->store->dir, entry.bell);
+    }
+    if (first == UNTOLD || !asks || !asker_fits(step))
+        return false;
+    if (first == MYSELF)
+        pop(step, QUEUE_WAITS);
+    return true;
+}
+
 /* A queue_keep: a waiter that is certainly dead does not matter. */
 static bool keep_unless_dead(void *arg, const struct queue_entry *entry) {
     const struct directory *dir = &((const struct local_step *)arg)->store->dir;
@@ -214,7 +257,9 @@ static bool join(struct local_step *step) {
     struct local_store *store = step->store;
     struct local_wait *wait = &step->lock->wait;
     const char *bell = step->record.version_2 ? request->id : step->store->bell.name;
-    struct queue_entry entry = {.ticket = wait->ticket, .ttl_ms = request->ttl_ms};
+    struct queue_entry entry = {.ticket = wait->ticket,
+                                .ttl_ms = request->ttl_ms,
+                                .limit = request->limit > 1 ? request->limit : 0};
     bool full = queue_is_full(&step->record.queue);
 
     if (full && store->full_inode == step->file->inode && step->now_ms < store->full_until_ms) {
@@ -327,6 +372,24 @@ void local_queue_leave(struct local_step *step) {
         step->changed = true;
 }
 
+void local_queue_turn_out(struct local_step *step, const char *id) {
+    struct record_queue *queue = &step->record.queue;
+    uint64_t position = queue->first;
+    struct queue_entry entry;
+    int bell;
+
+    if (!queue_find(step->file->fd, queue, id, &position) ||
+        queue_read(step->file->fd, queue, position, &entry) != QUEUE_WAITS)
+        return;
+    if (doorbell_reach(&step->store->dir, entry.bell, &bell) == DOORBELL_LIVES)
+        doorbell_ring(bell, DOORBELL_NEAR, id);
+    if (!queue_leave(step->file->fd, queue, position))
+        return; /* it leaves when it asks */
+    step->changed = true;
+    if (queue_before(step->file->fd, queue, position) == 0)
+        local_queue_tell_first(step);
+}
+
 void local_queue_list(struct local_step *step) {
     const struct request *request = step->request;
     const struct record_queue *queue = &step->record.queue;
@@ -342,6 +405,7 @@ void local_queue_list(struct local_step *step) {
             struct waiter *waiter = &request->waiters[step->waiting];
 
             waiter->since_ms = entry.ticket / 1000;
+            waiter->limit = entry.limit ? entry.limit : 1;
             memcpy(waiter->token, entry.token, sizeof waiter->token);
         }
         step->waiting++;

@@ -3,11 +3,13 @@
  *     local.c      the store object: its locks, what is due, what it sleeps for
  *     request.c    one request: what the file says, what is asked, the next record
  *     verbs.c      what the requests change in the record
+ *     jobs.c       results, skips, once, latest, stops
  *     handoff.c    whose turn it is, and the hand-off
  *     watch.c      when a holder asks before its time
  *     wait.c       when a waiter asks again
  *     reclaim.c    removing unused files
  *     list.c       naming all locks
+ *     group.c      the shares of a lock
  *     grant.c      who holds the lock, and until when
  *     locks.c      the timer, the open file and the watch of each lock
  *
@@ -30,6 +32,7 @@
 #include "store/local/lockfile.h"
 #include "store/local/queue.h"
 #include "store/local/record.h"
+#include "store/local/shares.h"
 #include "store/store.h"
 
 /* What to do about a file with data that this vlock does not understand. */
@@ -59,14 +62,14 @@ struct local_wait {
     struct table_entry entry;      /* in store->waiters */
     char id[REQUEST_ID_BYTES + 1]; /* of the acquire that waits; empty: none */
     bool looks_on;                 /* an ASK_PEEK waits */
-    bool overdue;                  /* the holder's lease has ended, but the holder lives */
+    bool overdue;                  /* a holder's lease has ended, but the holder lives */
     bool told_first;               /* the bell said 'first', and no request followed yet */
     bool queue_refused;            /* there is no place in the queue, and the log says so */
     int place;                     /* of the last answer; -1: not in the queue, so we poll */
     int64_t ticket;                /* 0: none yet */
     uint64_t position;             /* of our entry in the queue, when it was last seen */
     int64_t known_ms;              /* when the last answer was given */
-    int64_t ends_ms;               /* when the holder's lease ends, or CLOCK_NEVER */
+    int64_t ends_ms;               /* when the next lease ends, or CLOCK_NEVER */
     int64_t look_ms;  /* ask again then, because of a ring or an event; or CLOCK_NEVER */
     int64_t echo_ms;  /* ask again after this time, doubled each time: see filewatch.h; or 0 */
     int64_t pause_ms; /* between two requests of a waiter that polls */
@@ -75,9 +78,11 @@ struct local_wait {
 /* What the record said of our lease when a request was last answered. */
 struct local_hold {
     uint64_t fence;      /* 0: the lock is not ours */
-    uint64_t token_hash; /* text_hash() of our token */
-    int64_t ends_ms;     /* on the machine's clock; CLOCK_NEVER */
-    int64_t looked_ms;   /* the last look */
+    uint64_t token_hash; /* text_hash() of our token, or of our group's marker */
+    uint64_t cuts;       /* of our group: see shares.h */
+    bool shares;
+    int64_t ends_ms;   /* on the machine's clock; CLOCK_NEVER */
+    int64_t looked_ms; /* the last look */
 };
 
 /* A member of a doubly linked ring. */
@@ -97,6 +102,7 @@ struct local_lock {
     struct local_asked asked;
     struct local_wait wait;
     struct local_hold hold;
+    char arrived[REQUEST_ID_BYTES + 1]; /* the id with which it has arrived as the latest waiter */
 };
 
 _Static_assert(sizeof(struct local_lock) <= 1024, "a process may have ten thousand of them");
@@ -119,6 +125,7 @@ struct local_store {
     struct filewatch watch;
     unsigned bell_at, watch_at; /* their places in the struct sleeper */
     struct local_lock *open;    /* see local_open_only() */
+    struct shares *shares;      /* for the request under way, whatever its lock; or NULL */
     ino_t full_inode;           /* the queue in this file had no room, ... */
     int64_t full_until_ms;      /* ... which is not checked again before this instant */
 };
@@ -145,6 +152,18 @@ struct local_step {
     bool unknown_waiter;  /* an entry of the queue was not understood (intact.h) */
     bool changed;         /* `record` must be written */
     bool reclaim_due;     /* after this request */
+
+    struct shares *group; /* the shares that last, if there are any and their table counts */
+    struct share *share;  /* the one of the request's token, or NULL */
+    bool regrouped;       /* `group` must be written, and then `record` */
+    bool stirred;         /* the first waiter may fit now, or sooner than it knows */
+
+    uint64_t found_fence; /* the record's, before the request */
+    int64_t success_ms;   /* DECLINED_DONE: when that success began */
+    enum declined declined;
+    bool noted;               /* the journal has changed. If nothing else has, its write may fail */
+    bool arrived;             /* the asker is the latest waiter now */
+    bool stopped, unrecorded; /* as in struct answer */
 };
 
 /* ---- locks.c ---- */
@@ -162,6 +181,12 @@ void local_open_only(struct local_lock *lock);
 
 /* Watches the lock's file. If the kernel refuses, logs that once and returns false. */
 bool local_watch_file(struct local_lock *lock);
+
+/* Returns true if the request has this id. */
+bool local_is_asker(const struct local_step *step, const char *id);
+
+/* Says that the lock's file cannot be written, for the reason in errno. FAILED/73. */
+enum outcome local_explain_write(const struct local_step *step);
 
 void local_for_each(struct local_store *store, void (*act)(struct local_lock *lock));
 
@@ -181,10 +206,25 @@ enum outcome local_carry_out(struct local_step *step);
 
 /* ---- grant.c ---- */
 
-/* Returns true if the lease in the record has ended: by time, or because this machine was booted
- * since. Its holder may live all the same. `host_ms`: now, by the machine's clock. */
+/* Returns true if a lease of the record, its own or a share's, has ended: by time, or because this
+ * machine was booted since. Its holder may live all the same. `host_ms`: now, by the machine's
+ * clock. */
 bool local_lease_has_ended(const struct local_store *store, const struct record *record,
-                           int64_t host_ms);
+                           int64_t expires_ms, int64_t host_ms);
+
+/* Returns the time left of a lease that is held, as an answer tells it. */
+int64_t local_ttl_of(const struct local_step *step, int64_t expires_ms);
+
+/* These two, local_grant_ttl() and the two about life concern the asker's share if it has one, and
+ * else the plain lock. */
+uint64_t local_fence_of(const struct local_step *step);
+int64_t local_expiry_of(const struct local_step *step);
+
+/* Returns the fence that follows `last`. */
+uint64_t local_fence_after(uint64_t last);
+
+/* Returns how long a claim of this waiter lasts, after so many in a row that were not confirmed. */
+int64_t local_claim_ms(const struct queue_entry *entry, unsigned claims);
 
 /* Writes the next fence, for the acquire with this id. The wall clock makes the fence grow even if
  * the file was lost, and the last fence with it. The floor has the fences of the files that vlock
@@ -208,6 +248,73 @@ void local_grant_claim(struct local_step *step, const struct queue_entry *entry)
 /* Leaves the lock free. */
 void local_grant_none(struct local_step *step);
 
+/* ---- group.c ---- */
+
+/* Call it if the record has the marker of a group. If the table counts, sets step->held by the
+ * shares, step->group and step->share. FAILED/71. */
+enum outcome local_group_judge(struct local_step *step);
+
+bool local_group_has_fence(const struct shares *group, uint64_t fence);
+
+/* Returns true if a client with this limit and token may join the group now. */
+bool local_group_fits(const struct local_step *step, unsigned limit, const char *token);
+
+/* Turns the plain lock, which the asker has just got, into a group with the asker's share. On
+ * failure nothing is to be written: FAILED/71, FAILED/73. */
+enum outcome local_group_begin(struct local_step *step);
+
+/* Gives a share to the asker, which fits. Fails as local_group_begin(). */
+enum outcome local_group_join(struct local_step *step);
+
+/* Gives a share to the waiter `entry`, as a claim. The waiter fits, and the table has room. */
+void local_group_claim(struct local_step *step, const struct queue_entry *entry);
+
+/* Ends the asker's share. Returns false if it was the last. */
+bool local_group_leave(struct local_step *step);
+
+/* Writes the table, and what the record says about it. Returns false with errno. */
+bool local_group_write(struct local_step *step);
+
+/* Returns when the next lease ends, by the machine's clock, or CLOCK_NEVER. Sets *overdue if a
+ * share has outlasted its lease. */
+int64_t local_group_next_end(const struct local_step *step, bool *overdue);
+
+/* Fills in the fields of an answer that describe the holders. */
+void local_group_answer(const struct local_step *step, enum outcome outcome, struct answer *out);
+
+/* Lists the shares for ASK_PEEK. */
+void local_group_list(const struct local_step *step);
+
+/* ---- jobs.c ---- */
+
+/* Call it first for an ASK_ACQUIRE. Sets step->declined, or has the asker supersede and preempt
+ * others. Fails as once_read() does. */
+enum outcome local_job_begin(struct local_step *step);
+
+/* Call it when the asker has got the lock. */
+void local_job_granted(struct local_step *step);
+
+/* Call one of these before the asker's grant ends or is kept. It has the request's `result`; it is
+ * taken away by the token `by`, which may be NULL; or it is passed on unused. */
+void local_job_ended(struct local_step *step);
+void local_job_lost(struct local_step *step, const char *by);
+void local_job_unused(struct local_step *step);
+
+/* Counts a skip, if the request wants that. */
+void local_job_skipped(struct local_step *step);
+
+void local_job_history(const struct local_step *step, struct history *out);
+
+/* Puts the marker of a stop in place of the token of the plain lock, unless it is there. */
+void local_job_stop(struct local_step *step, const char *by);
+
+/* Return true if the lock has the marker of a stop: of any token, or of the request's. */
+bool local_job_is_stopping(const struct local_step *step);
+bool local_job_is_stopped(const struct local_step *step);
+
+/* Fills in the fields of an answer that are about runs. Call it last: it may replace `holder`. */
+void local_job_answer(const struct local_step *step, struct answer *out);
+
 /* ---- handoff.c ---- */
 
 /* Call it if the lock is free. Returns true if it is our turn: we have left the queue. Otherwise
@@ -216,6 +323,10 @@ bool local_queue_turn(struct local_step *step);
 
 /* Hands the lock off to the first waiter. Returns false if there is none, or none can be told. */
 bool local_queue_hand_off(struct local_step *step);
+
+/* Call it if there is a group. Hands a share to each first waiter that fits, and tells the next
+ * one. If `asks`, returns true once it is our turn and we fit: we have left the queue. */
+bool local_queue_admit(struct local_step *step, bool asks);
 
 /* Returns true if the lock was handed off to a waiter that died before confirming it. */
 bool local_queue_claim_is_dead(const struct local_step *step);
@@ -230,6 +341,9 @@ enum outcome local_queue_stay(struct local_step *step);
 /* Leaves the queue. */
 void local_queue_leave(struct local_step *step);
 
+/* Takes the waiter with this id out of the queue, if it is there, and has it ask at once. */
+void local_queue_turn_out(struct local_step *step, const char *id);
+
 /* Counts the waiters, and lists them for ASK_PEEK. */
 void local_queue_list(struct local_step *step);
 
@@ -242,7 +356,7 @@ enum local_reclaimed {
 };
 
 /* Removes the files of unused locks from the directory. `expired`: also of locks whose lease has
- * ended, because there is no room. */
+ * ended, and all that have a result, because there is no room. */
 enum local_reclaimed local_reclaim(struct local_store *store, bool expired);
 
 /* Removes the file of this lock, if it is unused. */

@@ -194,12 +194,20 @@ static unsigned forked(struct store *base, int kept[]) {
     local_for_each(store, let_go);
     kept[count++] = store->dir.fd;
     for (struct local_link *at = store->locks.after; at != &store->locks; at = at->after) {
-        struct lockfile *file = &LOCAL_LOCK_OF(at, of_store)->file;
+        struct local_lock *lock = LOCAL_LOCK_OF(at, of_store);
 
-        if (file->living >= 0 && count < STORE_KEEPS)
-            kept[count++] = file->living;
-        else
-            lockfile_close(file);
+        if (lock->file.living < 0)
+            continue;
+        if (count < STORE_KEEPS) {
+            kept[count++] = lock->file.living;
+            continue;
+        }
+        /* The lease ends by time now. The holder learns that even if it does not listen, and its
+         * renewal shows its life again. */
+        lockfile_close(&lock->file);
+        if (lock->stage == LOCAL_IDLE)
+            lock->stage = LOCAL_HOLDS;
+        local_wake_at(lock, 0);
     }
     return count;
 }
@@ -218,6 +226,7 @@ static void close_store(struct store *base) {
     table_free(&store->waiters);
     timers_free(&store->timers);
     directory_close(&store->dir);
+    free(store->shares);
     free(store);
 }
 

@@ -43,7 +43,7 @@ void lockfile_init(struct lockfile *file, const char *key) {
 }
 
 /* A draft_fill. */
-static bool fill(int fd, const char *key) {
+static bool fill(int fd, const void *key) {
     return record_create(fd, key);
 }
 
@@ -66,10 +66,12 @@ static enum outcome make(struct lockfile *file, const struct directory *dir, str
 static enum outcome explain_open(const struct lockfile *file, const struct directory *dir,
                                  int reason, struct error *why) {
     if (reason == EACCES || reason == EPERM)
-        return error_set(why, FAILED, EXIT_REFUSED,
-                         "cannot open '%s/%s': its owner or mode forbids it: see ls -l, and ask "
-                         "the owner",
-                         dir->path, file->name);
+        return error_because(
+            why, CAUSE_STRANGER,
+            error_set(why, FAILED, EXIT_REFUSED,
+                      "cannot open '%s/%s': its owner or mode forbids it: see ls -l, and ask "
+                      "the owner",
+                      dir->path, file->name));
     if (reason == EROFS)
         return error_set(why, FAILED, EXIT_CANNOT_WRITE,
                          "cannot write to '%s': %s: name another directory (-u local:/dir)",
@@ -108,8 +110,10 @@ static enum outcome check_file(struct lockfile *file, const struct directory *di
     if (!S_ISREG(status.st_mode))
         return explain_open(file, dir, EISDIR, why);
     if (dir->own && status.st_uid != geteuid())
-        return error_set(why, FAILED, EXIT_REFUSED, "'%s/%s' belongs to user %u: remove it",
-                         dir->path, file->name, (unsigned)status.st_uid);
+        return error_because(why, CAUSE_STRANGER,
+                             error_set(why, FAILED, EXIT_REFUSED,
+                                       "'%s/%s' belongs to user %u: remove it", dir->path,
+                                       file->name, (unsigned)status.st_uid));
     return DONE;
 }
 
@@ -313,7 +317,7 @@ static struct flock byte_of(uint64_t fence, short type) {
 }
 
 bool lockfile_shows_life(const struct lockfile *file, uint64_t fence) {
-    return file->living >= 0 && file->fence_shown == fence;
+    return file->living >= 0 && (file->fence_shown == fence || file->lock_shown == fence);
 }
 
 /* Returns false for the last descriptors of this process: its next requests need them. */
@@ -345,9 +349,14 @@ static int open_again(const struct lockfile *file, const struct directory *dir) 
     return open(path, O_RDONLY | O_NOCTTY | O_CLOEXEC);
 }
 
-bool lockfile_show_life(struct lockfile *file, const struct directory *dir, uint64_t fence) {
+static bool lock_byte(int fd, uint64_t fence) {
     struct flock byte = byte_of(fence, F_RDLCK);
 
+    return fcntl(fd, F_OFD_SETLK, &byte) == 0;
+}
+
+bool lockfile_show_life(struct lockfile *file, const struct directory *dir, uint64_t fence,
+                        uint64_t lock_fence) {
     if (lockfile_shows_life(file, fence))
         return true;
     lockfile_hide_life(file);
@@ -355,7 +364,9 @@ bool lockfile_show_life(struct lockfile *file, const struct directory *dir, uint
     if (file->living < 0)
         return false;
     file->fence_shown = fence;
-    if (is_to_spare(file->living) && fcntl(file->living, F_OFD_SETLK, &byte) == 0)
+    file->lock_shown = lock_fence;
+    if (is_to_spare(file->living) && lock_byte(file->living, fence) &&
+        (lock_fence == fence || lock_byte(file->living, lock_fence)))
         return true;
     lockfile_hide_life(file);
     return false;
@@ -375,11 +386,11 @@ bool lockfile_sees_any_life(int fd) {
 
 /* Unlocked, not only closed: another process may keep it open. */
 void lockfile_hide_life(struct lockfile *file) {
-    struct flock byte = byte_of(file->fence_shown, F_UNLCK);
+    struct flock all = {.l_type = F_UNLCK, .l_whence = SEEK_SET, .l_start = RECORD_BYTES};
 
     if (file->living < 0)
         return;
-    fcntl(file->living, F_OFD_SETLK, &byte);
+    fcntl(file->living, F_OFD_SETLK, &all);
     close(file->living);
     file->living = -1;
 }

@@ -38,7 +38,8 @@
  * byte locked when we die, and must not keep the flock. It is a read lock, so that all who have the
  * token can show that they live; a process that looks tests for a write lock. There is a byte for
  * each fence, because a holder that gave the lock away (a release by its own command, a break) may
- * live on while the next one holds it. */
+ * live on while the next one holds it. A sharer locks two bytes: that of its own fence, and that of
+ * its group's. An older vlock looks at the second, so it waits for as long as any sharer lives. */
 #ifndef VLOCK_STORE_LOCAL_LOCKFILE_H
 #define VLOCK_STORE_LOCAL_LOCKFILE_H
 
@@ -66,6 +67,7 @@ struct lockfile {
     ino_t inode;          /* 0: none was */
     int living;           /* the descriptor that locks the byte of a fence, or -1 */
     uint64_t fence_shown; /* that fence */
+    uint64_t lock_shown;  /* the record's fence then, whose byte is locked, too */
     const char *key;      /* the caller's */
     char name[LOCKFILE_NAME_BYTES];
 };
@@ -103,10 +105,12 @@ int lockfile_readable(struct lockfile *file, const struct directory *dir);
 bool lockfile_is_gone(const struct lockfile *file, const struct directory *dir);
 
 /* From now on, until lockfile_hide_life() or the end of all processes that share the descriptor
- * file->living, this shows that the holder with `fence` lives. Returns false if the kernel has no
- * lock or no descriptor for us. lockfile_hide_life() ends it for all of them, lockfile_close() for
- * this process alone. */
-bool lockfile_show_life(struct lockfile *file, const struct directory *dir, uint64_t fence);
+ * file->living, this shows that the holder with `fence` lives, and so the one that the record has
+ * under `lock_fence`: the same, or its group. Returns false if the kernel has no lock or no
+ * descriptor for us. lockfile_hide_life() ends it for all of them, lockfile_close() for this
+ * process alone. */
+bool lockfile_show_life(struct lockfile *file, const struct directory *dir, uint64_t fence,
+                        uint64_t lock_fence);
 void lockfile_hide_life(struct lockfile *file);
 
 /* Returns true if this process shows now that the holder with `fence` lives. */

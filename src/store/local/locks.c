@@ -8,6 +8,20 @@ struct local_store *local_store_of(const struct local_lock *lock) {
     return (struct local_store *)lock->base.store;
 }
 
+bool local_is_asker(const struct local_step *step, const char *id) {
+    return step->request->id && strcmp(step->request->id, id) == 0;
+}
+
+enum outcome local_explain_write(const struct local_step *step) {
+    bool limited = errno == EFBIG && step->group;
+
+    if (errno == ENOSPC || errno == EDQUOT)
+        step->file->obstacle = LOCKFILE_FULL;
+    return error_set(step->why, FAILED, EXIT_CANNOT_WRITE, "cannot write '%s/%s': %s%s",
+                     step->store->dir.path, step->file->name, strerror(errno),
+                     limited ? ": raise ulimit -f to 49 MiB, which a shared lock needs" : "");
+}
+
 void local_for_each(struct local_store *store, void (*act)(struct local_lock *lock)) {
     struct local_link *next;
 

@@ -20,7 +20,7 @@ struct stored {
     char id[REQUEST_ID_BYTES];
     uint16_t machine_bytes;
     uint16_t token_bytes;
-    uint32_t nothing;
+    uint32_t limit;
     char bell[DOORBELL_NAME_BYTES];
 };
 
@@ -54,6 +54,7 @@ static bool write_entry(int fd, unsigned level, uint64_t position,
         .ttl_ms = entry->ttl_ms,
         .machine_bytes = (uint16_t)machine,
         .token_bytes = (uint16_t)token,
+        .limit = entry->limit,
     };
     char bytes[QUEUE_ENTRY_BYTES];
     size_t head = strcmp(entry->bell, entry->id) == 0 ? VERSION_2_BYTES : sizeof stored;
@@ -82,8 +83,9 @@ static bool is_hex(const char *digits, size_t length) {
 static bool is_valid(const struct stored *stored, const char *bytes, size_t head) {
     size_t rest = (size_t)stored->machine_bytes + stored->token_bytes;
 
-    if (stored->nothing != 0 || stored->ticket <= 0 || stored->ticket >= RECORD_TICKET_MAX ||
-        stored->ttl_ms <= 0 || (stored->ttl_ms > TTL_MAX_MS && stored->ttl_ms != TTL_NONE) ||
+    if (stored->limit == 1 || (stored->limit > SLOTS_MAX && stored->limit != LIMIT_NONE) ||
+        stored->ticket <= 0 || stored->ticket >= RECORD_TICKET_MAX || stored->ttl_ms <= 0 ||
+        (stored->ttl_ms > TTL_MAX_MS && stored->ttl_ms != TTL_NONE) ||
         stored->machine_bytes >= RECORD_MACHINE_BYTES || stored->token_bytes == 0 ||
         stored->token_bytes > TOKEN_MAX_BYTES)
         return false;
@@ -114,7 +116,9 @@ enum queue_state queue_read(int fd, const struct record_queue *queue, uint64_t p
     rest = bytes + head;
     if (stored.left)
         return QUEUE_LEFT;
-    *out = (struct queue_entry){.ticket = stored.ticket, .ttl_ms = stored.ttl_ms};
+    *out = (struct queue_entry){.ticket = stored.ticket,
+                                .ttl_ms = stored.ttl_ms,
+                                .limit = stored.limit};
     memcpy(out->id, stored.id, REQUEST_ID_BYTES);
     if (head == VERSION_2_BYTES)
         memcpy(out->bell, stored.id, REQUEST_ID_BYTES);

@@ -12,7 +12,12 @@
  * at level 0 again, so that a file stays as small as its queues.
  *
  *     entry  left (not 0: the waiter has left; written alone, so outside the checksum), checksum,
- *            position, ticket, TTL, id, lengths, bell, machine, token; the rest means nothing
+ *            position, ticket, TTL, id, lengths, limit, bell, machine, token; the rest means
+ * nothing
+ *
+ * The limit is 0 for the plain lock, and all ones for none. An older vlock ignores it, and writes 0
+ * when it copies the queue. Such a waiter is handed no share. It is told when it is the first,
+ * asks, and lets itself in.
  *
  * In a file of version 2 (record.h) an entry lacks `bell`: the bell is named after the id. An entry
  * that is intact but not understood (intact.h) keeps its place, and nobody passes it.
@@ -38,6 +43,7 @@ enum {
 struct queue_entry {
     int64_t ticket; /* arrival in microseconds; 0: the next one is given */
     int64_t ttl_ms;
+    unsigned limit;                      /* 0 for the plain lock, 2 to SLOTS_MAX, or LIMIT_NONE */
     char id[REQUEST_ID_BYTES + 1];       /* of the waiter's acquire */
     char bell[DOORBELL_ALIAS_BYTES + 1]; /* of its process; in version 2 the same as `id` */
     char machine[RECORD_MACHINE_BYTES];  /* as in struct record_place */

@@ -12,6 +12,10 @@
  * --recover`), unless there is no room otherwise. A process that may not remove another user's file
  * makes it a hole instead (record.h).
  *
+ * A file also has the last result of its lock (journal.h). So a look at all files keeps the newest
+ * of those with a result of the last month: as many as fit into an eighth of the file system, and
+ * at most RESULTS_MOST. Where room is scarce it keeps none.
+ *
  *     the floor is raised (floor.h)   a kill after that has done no harm: fences grow somewhat more
  *     the name is removed             under the file's flock, after it was seen to lead to the file
  *
@@ -21,10 +25,12 @@
  * when it has the new file flocked. A file that is flocked at the moment is in use.
  *
  * Dead bells go with the files, and so do the drafts of processes that were killed while they made
- * a file. Both must be OLD_S old: a new bell may not be open yet, a new draft not be written. */
+ * a file. Both must be OLD_S old: a new bell may not be open yet, a new draft not be written. The
+ * file of a success (once.h) goes when its DUR has ended. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -37,8 +43,11 @@
 #include "store/local/draft.h"
 #include "store/local/floor.h"
 #include "store/local/internal.h"
+#include "store/local/once.h"
 
-enum { OLD_S = 60 };
+enum { OLD_S = 60, RESULTS_MOST = 1000 };
+
+static const int64_t month_ms = (int64_t)31 * 24 * 60 * 60 * 1000;
 
 /* Opens the file of a lock and flocks it; -1 if it is none, or in use. */
 static int open_idle(const struct directory *dir, const char *name) {
@@ -55,11 +64,20 @@ static int open_idle(const struct directory *dir, const char *name) {
     return -1;
 }
 
+/* An unused file that stays for its result. */
+struct result_file {
+    int64_t at_ms; /* of its last result or skip */
+    char name[LOCKFILE_NAME_BYTES];
+};
+
 /* One pass, over the directory or over one file. */
 struct reclaiming {
     struct local_store *store;
     bool expired; /* see local_reclaim() */
     struct floor floor;
+    unsigned spare;              /* how many files may stay for their results */
+    struct result_file *results; /* those that have stayed so far */
+    size_t count, room;
 };
 
 static bool is_free(const struct reclaiming *r, const struct record *record) {
@@ -68,7 +86,7 @@ static bool is_free(const struct reclaiming *r, const struct record *record) {
     if (!*record->token)
         return true;
     hostclock_read(&r->store->clock, &now_ms, &host_ms);
-    return r->expired && local_lease_has_ended(r->store, record, host_ms);
+    return r->expired && local_lease_has_ended(r->store, record, record->expires_ms, host_ms);
 }
 
 /* A waiter that was killed stays in the queue until the lock is next used. */
@@ -96,6 +114,29 @@ static bool is_unused(const struct reclaiming *r, int fd, const char *name, stru
     return strcmp(file.name, name) == 0;
 }
 
+/* Returns true if the unused file stays for its result, and notes that. */
+static bool stays(struct reclaiming *r, const struct record *record, const char *name) {
+    const struct history *history = &record->journal.history;
+    int64_t at_ms = clock_after(history->last.started_ms, history->last.duration_ms);
+
+    if (at_ms < history->skip_ms)
+        at_ms = history->skip_ms;
+    if (!r->spare || at_ms == 0 || at_ms < clock_wall_ms() - month_ms)
+        return false;
+    if (r->count == r->room) {
+        size_t room = 2 * r->room + r->spare;
+        struct result_file *more = realloc(r->results, room * sizeof *more);
+
+        if (!more)
+            return false;
+        r->results = more;
+        r->room = room;
+    }
+    r->results[r->count].at_ms = at_ms;
+    text_copy(r->results[r->count++].name, LOCKFILE_NAME_BYTES, name, strlen(name));
+    return true;
+}
+
 /* Returns true if the file is gone, or as good as that. */
 static bool reclaim_open(struct reclaiming *r, int fd, const char *name) {
     int directory = r->store->dir.fd;
@@ -103,7 +144,8 @@ static bool reclaim_open(struct reclaiming *r, int fd, const char *name) {
 
     if (record_is_reclaimed(fd, name))
         return unlinkat(directory, name, 0) == 0;
-    return is_unused(r, fd, name, &record) && floor_raise(&r->floor, record.fence) &&
+    return is_unused(r, fd, name, &record) && !stays(r, &record, name) &&
+           floor_raise(&r->floor, shares_last_fence(&record)) &&
            (unlinkat(directory, name, 0) == 0 || record_reclaim(fd, name));
 }
 
@@ -142,16 +184,42 @@ static bool reclaim_other(const struct directory *dir, const char *name) {
     return *name == '.';
 }
 
-/* Removes all unused files. Returns how many files of locks are left. */
+static int newer_first(const void *a, const void *b) {
+    int64_t one = ((const struct result_file *)a)->at_ms;
+    int64_t other = ((const struct result_file *)b)->at_ms;
+
+    return one > other ? -1 : one < other;
+}
+
+/* Removes the files that have stayed for their results, but for the newest. Returns how many. */
+static uint32_t reclaim_results(struct reclaiming *r) {
+    size_t spare = r->spare;
+    uint32_t gone = 0;
+
+    r->spare = 0;
+    if (r->count > spare)
+        qsort(r->results, r->count, sizeof *r->results, newer_first);
+    for (size_t i = spare; i < r->count; i++)
+        gone += reclaim(r, r->results[i].name);
+    free(r->results);
+    return gone;
+}
+
+/* Removes all unused files. Returns how many files of locks and of successes are left. */
 static uint32_t reclaim_all(struct reclaiming *r, DIR *list) {
     const struct directory *dir = &r->store->dir;
     const struct dirent *entry;
     uint32_t kept = 0;
 
-    while ((entry = readdir(list)))
-        if (!reclaim_other(dir, entry->d_name) && !reclaim(r, entry->d_name))
-            kept++;
-    return kept;
+    if (!r->expired && !directory_room_is_scarce(dir))
+        r->spare = directory_files_to_spare(dir, RESULTS_MOST);
+    while ((entry = readdir(list))) {
+        if (text_begins(entry->d_name, ONCE_BEGINS))
+            kept += !once_reclaim(dir, entry->d_name);
+        else if (!reclaim_other(dir, entry->d_name))
+            kept += !reclaim(r, entry->d_name);
+    }
+    return kept - reclaim_results(r);
 }
 
 static DIR *open_list(const struct directory *dir) {

@@ -52,13 +52,17 @@ enum {
     BACK_BYTES = offsetof(struct head, bell) - offsetof(struct head, boot)
 };
 
-/* No record takes more of its slot than this. */
-enum { USED_MAX_BYTES = sizeof(struct head) + sizeof(struct record) };
+/* No record takes more of its slot than this, and the journal begins here. */
+enum { USED_MAX_BYTES = SLOT_BYTES - JOURNAL_BYTES };
 
 _Static_assert(sizeof(struct head) == 232, "the layout has no padding");
 _Static_assert(FRONT_BYTES + BACK_BYTES == 208, "the head of version 2");
 _Static_assert(sizeof(off_t) == 8, "fences are used as offsets: _FILE_OFFSET_BITS must be 64");
-_Static_assert((size_t)USED_MAX_BYTES <= SLOT_BYTES, "a slot holds it all");
+_Static_assert(sizeof(struct head) + RECORD_MACHINE_BYTES +
+                       (size_t)RECORD_FREED_IDS * REQUEST_ID_BYTES + KEY_MAX_BYTES +
+                       TOKEN_MAX_BYTES <=
+                   USED_MAX_BYTES,
+               "a slot holds it all");
 
 uint64_t record_queue_room(unsigned level) {
     return (uint64_t)RECORD_QUEUE_LEAST << level;
@@ -231,9 +235,8 @@ static enum record_state examine(int fd, unsigned number) {
     return intact_at_any_length(slot, sizeof slot) ? RECORD_OTHER_VERSION : RECORD_DAMAGED;
 }
 
-/* Reads only what a record can fill. */
 enum record_state record_read(int fd, struct record *out) {
-    char slots[2][USED_MAX_BYTES];
+    char slots[2][SLOT_BYTES];
     const char *parts[2];
     struct head heads[2];
     bool valid[2];
@@ -242,7 +245,7 @@ enum record_state record_read(int fd, struct record *out) {
     for (unsigned i = 0; i < 2; i++) {
         enum record_state state;
 
-        if (!read_slot(fd, i, slots[i], USED_MAX_BYTES))
+        if (!read_slot(fd, i, slots[i], SLOT_BYTES))
             return RECORD_UNREADABLE;
         valid[i] = is_valid(slots[i], &heads[i], &parts[i]);
         if (!valid[i] && (state = examine(fd, i)) != RECORD_DAMAGED)
@@ -252,13 +255,31 @@ enum record_state record_read(int fd, struct record *out) {
         return RECORD_DAMAGED;
     newer = valid[1] && (!valid[0] || heads[1].sequence > heads[0].sequence);
     decode(heads[newer], parts[newer], newer, out);
+    journal_decode((const char *const[]){slots[0] + USED_MAX_BYTES, slots[1] + USED_MAX_BYTES},
+                   out->sequence, &out->journal);
     return RECORD_GOOD;
 }
 
+/* The record counts if its own bytes were written, even if the journal met RLIMIT_FSIZE. */
+static bool write_slot(int fd, unsigned number, struct record *record, uint64_t sequence) {
+    char slot[SLOT_BYTES];
+    size_t needed = encode(slot, record, sequence), used = needed;
+    ssize_t length;
+
+    if (record->journal.exists) {
+        memset(slot + needed, 0, USED_MAX_BYTES - needed);
+        used = USED_MAX_BYTES + journal_encode(slot + USED_MAX_BYTES, &record->journal, sequence);
+    }
+    do
+        length = pwrite(fd, slot, used, (off_t)number * SLOT_BYTES);
+    while (length < 0 && errno == EINTR); /* by a file system in user space */
+    if (length >= 0)
+        errno = ENOSPC;
+    return length >= (ssize_t)needed;
+}
+
 bool record_write(int fd, struct record *record) {
-    char slot[USED_MAX_BYTES];
     unsigned other = !record->slot;
-    size_t used;
 
     /* Hostile numbers may be at their end: the next one would not be read back, and we would report
      * a lock that the file does not hold. */
@@ -266,8 +287,7 @@ bool record_write(int fd, struct record *record) {
         errno = EOVERFLOW;
         return false;
     }
-    used = encode(slot, record, record->sequence + 1);
-    if (!file_write_at(fd, slot, used, (off_t)other * SLOT_BYTES))
+    if (!write_slot(fd, other, record, record->sequence + 1))
         return false;
     record->sequence++;
     record->slot = other;

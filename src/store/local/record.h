@@ -7,12 +7,13 @@
  * a file open to which the name still leads sees what all see.
  *
  *     slot   head (fixed size, native byte order), machine, freed, key, token (their lengths
- *            are in the head); the rest of the slot means nothing
+ *            are in the head); at a fixed place behind them, the journal (journal.h)
  *     head   checksum (FNV-1a, 64 bits, of all that follows it up to the token's end), magic,
  *            version, flags, sequence, fence, ...
  *
  * Behind the slots is the queue of the waiters (queue.h). The record says which part of it means
- * anything, so that writing the record is what changes the queue, too.
+ * anything, so that writing the record is what changes the queue, too. The same is true of the
+ * table of a group (shares.h).
  *
  * What a kill leaves, at each instant:
  *   before the write                 the old record
@@ -52,6 +53,7 @@
 #include "base/limits.h"
 #include "base/outcome.h"
 #include "store/local/doorbell.h"
+#include "store/local/journal.h"
 
 enum {
     SLOT_BYTES = 4096,
@@ -105,6 +107,7 @@ struct record {
                                                             purpose, newest first */
     char key[KEY_MAX_BYTES + 1];
     char token[TOKEN_MAX_BYTES + 1]; /* empty: released, or never granted */
+    struct journal journal;
 };
 
 enum record_state {

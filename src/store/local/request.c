@@ -48,7 +48,8 @@ static enum outcome explain_record(const struct local_step *step, enum record_st
  * the record names: a container may have a boot id of its own, and a reboot would have ended that
  * life. The end of the lease, or a reboot, frees the lock from any other holder. The death of a
  * waiter frees it from that waiter's claim. Another machine's boot cannot be judged from here,
- * unless it is ours too: that is a container, whose kernel keeps our clock. */
+ * unless it is ours too: that is a container, whose kernel keeps our clock. A group whose table
+ * counts is judged by its shares instead. */
 static enum outcome judge(struct local_step *step) {
     const struct record *record = &step->record;
     const struct local_store *store = step->store;
@@ -63,25 +64,21 @@ static enum outcome judge(struct local_step *step) {
     here = strcmp(record->place.machine, store->here.machine) == 0;
     step->lives = record->alive && lockfile_sees_life(step->file, record->fence);
     step->unseen = record->alive && !step->lives;
-    step->held = step->lives || !local_lease_has_ended(store, record, step->host_ms);
+    step->held =
+        step->lives || !local_lease_has_ended(store, record, record->expires_ms, step->host_ms);
     if (strcmp(record->place.boot, store->here.boot) == 0)
         step->held = step->held && !local_queue_claim_is_dead(step);
+    if (shares_are_named(record) && local_group_judge(step) != DONE)
+        return FAILED;
     if (step->held && !here)
         return error_set(step->why, FAILED, EXIT_SYSTEM,
                          "another machine or container (%s) holds '%s/%s': use a server for locks "
                          "between machines, or remove the file once no command runs under that "
                          "lock",
                          record->place.machine, store->dir.path, step->file->name);
-    step->ours =
-        step->held && step->request->token && strcmp(record->token, step->request->token) == 0;
+    step->ours = step->share || (step->held && step->request->token &&
+                                 strcmp(record->token, step->request->token) == 0);
     return DONE;
-}
-
-static enum outcome explain_write(const struct local_step *step) {
-    if (errno == ENOSPC || errno == EDQUOT)
-        step->file->obstacle = LOCKFILE_FULL;
-    return error_set(step->why, FAILED, EXIT_CANNOT_WRITE, "cannot write '%s/%s': %s",
-                     step->store->dir.path, step->file->name, strerror(errno));
 }
 
 /* The file was made a hole: it is a free lock, and gets a record before anything changes. */
@@ -94,7 +91,7 @@ static enum outcome look_into_hole(struct local_step *step) {
     }
     if (record_create(file->fd, file->key) && record_read(file->fd, &step->record) == RECORD_GOOD)
         return DONE;
-    return explain_write(step);
+    return local_explain_write(step);
 }
 
 static enum outcome look_at_file(struct local_step *step) {
@@ -106,7 +103,14 @@ static enum outcome look_at_file(struct local_step *step) {
     state = record_read(step->file->fd, &step->record);
     if (state == RECORD_DAMAGED && record_is_reclaimed(step->file->fd, step->file->name))
         return look_into_hole(step);
-    return state == RECORD_GOOD ? judge(step) : explain_record(step, state);
+    if (state != RECORD_GOOD)
+        return explain_record(step, state);
+    if (judge(step) != DONE)
+        return FAILED;
+    if (!step->held)
+        shares_forget(&step->record);
+    step->found_fence = step->record.fence;
+    return DONE;
 }
 
 /* ---- one request ---- */
@@ -127,15 +131,17 @@ static void fill_answer(const struct local_step *step, enum outcome outcome, str
     out->kept = step->kept;
     if (step->kept)
         out->ttl_ms = KEPT_MS;
-    if (!step->held)
-        return;
-    out->since_ms = record->since_ms;
     /* Another process that shows its life (it has the same token) may end before we do. */
-    out->while_alive = step->ours && lockfile_shows_life(step->file, record->fence);
-    out->ttl_ms = record->expires_ms == 0 ? TTL_NONE : record->expires_ms - step->host_ms;
-    if (out->ttl_ms <= 0)
-        out->ttl_ms = 1; /* 0 would say that the lock is free */
-    memcpy(out->holder, record->token, sizeof record->token);
+    out->while_alive = step->ours && lockfile_shows_life(step->file, local_fence_of(step));
+    if (step->group) {
+        local_group_answer(step, outcome, out);
+    } else if (step->held) {
+        out->since_ms = record->since_ms;
+        out->ttl_ms = local_ttl_of(step, record->expires_ms);
+        out->holding = out->limit = out->share_limit = 1;
+        memcpy(out->holder, record->token, sizeof record->token);
+    }
+    local_job_answer(step, out);
 }
 
 /* Call it when a request on a file of version 2 is DONE. An acquire upgrades the file, unless an
@@ -152,26 +158,50 @@ static void leave_version_2(struct local_step *step, bool lived_in) {
         record_upgrade(step->file->fd, &step->record);
 }
 
+/* Writes what the request has changed: the record last, because that makes the rest count. Returns
+ * false with errno. */
+static bool commit(struct local_step *step) {
+    queue_settle(&step->record.queue);
+    if (!step->changed && !step->noted)
+        return true;
+    if (step->group && step->regrouped && !local_group_write(step))
+        return false;
+    if (record_write(step->file->fd, &step->record))
+        return true;
+    step->unrecorded = true;
+    return !step->changed;
+}
+
+/* Returns true if a process may look at the byte that we have locked. Under the marker of a stop,
+ * or of a group whose table is lost, it keeps the lock from others until our command has ended. */
+static bool life_counts(const struct local_step *step) {
+    if (step->group)
+        return step->file->living >= 0 &&
+               local_group_has_fence(step->group, step->file->fence_shown);
+    return step->held && lockfile_shows_life(step->file, step->record.fence);
+}
+
 static enum outcome step_through(struct local_step *step) {
     enum outcome outcome = look_at_file(step);
-    uint64_t fence = step->record.fence;
+    uint64_t fence = local_fence_of(step);
     bool lived_in = step->record.version_2 && lockfile_sees_any_life(step->file->fd);
     bool shown = lockfile_shows_life(step->file, fence);
 
     if (outcome == DONE)
         outcome = local_carry_out(step);
-    queue_settle(&step->record.queue);
-    if (step->changed && !record_write(step->file->fd, &step->record)) {
-        outcome = explain_write(step);
+    if (!commit(step)) {
+        outcome = local_explain_write(step);
         /* The file says what it said before; so does the byte. */
         if (!shown || !lockfile_shows_life(step->file, fence))
             lockfile_hide_life(step->file);
+    } else if (step->arrived) {
+        memcpy(step->lock->arrived, step->record.journal.latest_id, sizeof step->lock->arrived);
     }
     if (outcome == DONE && step->record.version_2)
         leave_version_2(step, lived_in);
     /* Unlock the byte after writing the record. Also unlock it if another process has released or
-     * acquired the lock: then no process looks at our byte any more. */
-    if (outcome != FAILED && !(step->held && lockfile_shows_life(step->file, step->record.fence)))
+     * acquired the lock. */
+    if (outcome != FAILED && !life_counts(step))
         lockfile_hide_life(step->file);
     return outcome;
 }
@@ -290,10 +320,12 @@ void local_request_begin(struct local_lock *lock, const struct request *request,
                              .lived = lock->file.living >= 0};
 }
 
-/* Returns true if the request has freed the lock. A holder that could not show its life needs the
- * file to learn that another process has released the lock with its token. */
+/* Returns true if the request has freed the lock, or declined a free one. A holder that could not
+ * show its life needs the file to learn that another process has released the lock with its token.
+ */
 static bool leaves_file_unused(const struct local_step *step) {
-    return step->changed && !*step->record.token && (step->request->id || !step->unseen);
+    return (step->changed || step->declined) && !*step->record.token &&
+           (step->request->id || !step->unseen);
 }
 
 bool local_request_try(struct local_lock *lock, struct store_event *out) {

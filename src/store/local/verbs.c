@@ -7,20 +7,37 @@
 
 /* Returns the time left; 0 if the lease has expired, but its holder lives. */
 static int64_t time_left(const struct local_step *step) {
-    int64_t left_ms = step->record.expires_ms - step->host_ms;
+    int64_t left_ms = local_expiry_of(step) - step->host_ms;
 
     return left_ms > 0 ? left_ms : 0;
 }
 
-/* A lock that its holder or an operator gives up goes to the first waiter. */
+/* Ends the asker's share, or else the whole lock. A lock without a holder goes to the first
+ * waiter. */
 static void let_go(struct local_step *step) {
+    if (step->share && local_group_leave(step))
+        return;
+    step->group = NULL;
+    shares_forget(&step->record);
     step->record.claims = 0;
     if (!local_queue_hand_off(step))
         local_grant_none(step);
 }
 
+/* Has the sharers ask, because one of them does not know what is done to its share. */
+static void cut(struct local_step *step) {
+    if (!step->share)
+        return;
+    step->group->cuts++;
+    step->stirred = true;
+}
+
+static const char *grant_id_of(const struct local_step *step) {
+    return step->share ? step->share->id : step->record.grant_id;
+}
+
 static bool granted_to_id(const struct local_step *step) {
-    return step->ours && strcmp(step->record.grant_id, step->request->id) == 0;
+    return step->ours && local_is_asker(step, grant_id_of(step));
 }
 
 /* Returns true if our token holds the lock. If the holder itself asks, the id must match, too:
@@ -29,7 +46,22 @@ static bool is_ours(const struct local_step *step) {
     const struct request *request = step->request;
     bool by_holder = request->id && (request->kind == ASK_RENEW || request->kind == ASK_RELEASE);
 
+    /* The marker of a group has no lease of its own to change. */
+    if (step->group && !step->share)
+        return false;
     return by_holder ? granted_to_id(step) : step->ours;
+}
+
+/* Call it if the lock is not ours. */
+static enum outcome lost(struct local_step *step) {
+    const struct request *request = step->request;
+
+    step->stopped = (request->kind == ASK_RENEW || request->kind == ASK_RELEASE) &&
+                    local_job_is_stopped(step) &&
+                    (!request->id || local_is_asker(step, step->record.grant_id));
+    if (step->stopped && request->kind == ASK_RELEASE && request->ends_stop)
+        let_go(step);
+    return LOST;
 }
 
 static enum outcome refuse_unknown_waiter(const struct local_step *step) {
@@ -38,35 +70,10 @@ static enum outcome refuse_unknown_waiter(const struct local_step *step) {
                      step->store->dir.path, step->file->name);
 }
 
-static enum outcome acquire(struct local_step *step) {
-    struct record *record = &step->record;
-
-    /* The lock is ours already: the request was sent again, or it confirms a claim. The id decides,
-     * as two processes may have the same token. */
-    if (granted_to_id(step)) {
-        record->claims = 0;
-        record->bell[0] = '\0';
-        local_grant_ttl(step, step->request->ttl_ms);
-        local_grant_show_life(step);
-        return DONE;
-    }
-    if (!step->held && local_queue_turn(step)) {
-        if (local_grant_fence(step, step->request->id) != DONE)
-            return FAILED;
-        local_grant_to(step, step->request->token);
-        local_grant_ttl(step, step->request->ttl_ms);
-        local_grant_show_life(step);
-        local_queue_tell_first(step);
-        return DONE;
-    }
-    if (!step->held && step->unknown_waiter) /* it is that waiter's turn */
-        return refuse_unknown_waiter(step);
-    return step->request->waits ? local_queue_stay(step) : HELD;
-}
-
 static enum outcome withdraw(struct local_step *step) {
     if (granted_to_id(step)) {
         step->record.bell[0] = '\0';
+        local_job_unused(step);
         let_go(step);
     } else {
         local_queue_leave(step);
@@ -74,77 +81,164 @@ static enum outcome withdraw(struct local_step *step) {
     return DONE;
 }
 
+/* Call it if the asker cannot have the lock now. */
+static enum outcome stay_out(struct local_step *step) {
+    if (!step->held && step->unknown_waiter) /* it is that waiter's turn */
+        return refuse_unknown_waiter(step);
+    if (step->request->waits)
+        return local_queue_stay(step);
+    local_job_skipped(step);
+    return HELD;
+}
+
+/* Gives the asker the plain lock or a share, without a lease yet; or returns as stay_out(). */
+static enum outcome get_in(struct local_step *step) {
+    /* The lock is ours already: the request was sent again, or it confirms a claim. The id decides,
+     * as two processes may have the same token. */
+    if (granted_to_id(step)) {
+        step->record.claims = 0;
+        *(step->share ? step->share->bell : step->record.bell) = '\0';
+        return DONE;
+    }
+    if (step->group)
+        return local_queue_admit(step, true) ? local_group_join(step) : stay_out(step);
+    if (step->held || !local_queue_turn(step))
+        return stay_out(step);
+    if (local_grant_fence(step, step->request->id) != DONE)
+        return FAILED;
+    local_grant_to(step, step->request->token);
+    local_queue_tell_first(step);
+    return DONE;
+}
+
+static enum outcome acquire(struct local_step *step) {
+    enum outcome outcome = local_job_begin(step);
+
+    if (step->declined) {
+        withdraw(step);
+        return HELD;
+    }
+    if (outcome == DONE)
+        outcome = get_in(step);
+    if (outcome == DONE && !step->group && step->request->limit > 1)
+        outcome = local_group_begin(step);
+    if (outcome != DONE)
+        return outcome;
+    local_grant_ttl(step, step->request->ttl_ms);
+    local_grant_show_life(step);
+    local_job_granted(step);
+    step->stirred = true;
+    return DONE;
+}
+
 static enum outcome release(struct local_step *step) {
     if (!is_ours(step))
-        return LOST;
+        return lost(step);
     if (step->request->tell)
-        record_note_freed(&step->record, step->record.grant_id);
+        record_note_freed(&step->record, grant_id_of(step));
+    if (!step->request->id)
+        cut(step);
+    local_job_ended(step);
     let_go(step);
     return DONE;
 }
 
-/* As a release, but the asker is neither the holder nor has its token. */
-static enum outcome break_lock(struct local_step *step) {
-    const struct request *request = step->request;
+static bool has_other_fence(const struct local_step *step) {
+    return step->request->fence && step->request->fence != local_fence_of(step);
+}
 
-    if (!step->ours || (request->fence && request->fence != step->record.fence))
+/* As a release, but the asker is not the holder. */
+static enum outcome break_lock(struct local_step *step) {
+    if (!step->ours || has_other_fence(step))
         return LOST;
+    cut(step);
+    local_job_lost(step, step->request->by);
     let_go(step);
     return DONE;
+}
+
+static enum outcome stop(struct local_step *step) {
+    if (step->ours && shares_are_named(&step->record))
+        return error_set(step->why, FAILED, EXIT_USAGE, STORE_STOP_GROUP);
+    if (!(step->ours || local_job_is_stopped(step)) || has_other_fence(step))
+        return LOST;
+    local_job_stop(step, step->request->by);
+    return DONE;
+}
+
+static void list_holders(const struct local_step *step) {
+    const struct record *record = &step->record;
+    struct holding *first = step->request->holders;
+
+    if (step->group) {
+        local_group_list(step);
+    } else if (step->held && step->request->holders_room > 0) {
+        *first = (struct holding){.fence = record->fence,
+                                  .since_ms = record->since_ms,
+                                  .ttl_ms = local_ttl_of(step, record->expires_ms),
+                                  .limit = 1};
+        memcpy(first->token, record->token, sizeof first->token);
+    }
 }
 
 static enum outcome peek(struct local_step *step) {
-    if (step->request->waiters)
+    const struct request *request = step->request;
+
+    if (request->waiters)
         local_queue_list(step);
     if (step->unknown_waiter)
         return refuse_unknown_waiter(step);
-    return step->request->token && !step->ours ? LOST : DONE;
+    if (request->holders)
+        list_holders(step);
+    if (request->history)
+        local_job_history(step, request->history);
+    return request->token && !step->ours ? LOST : DONE;
 }
 
 static enum outcome extend(struct local_step *step) {
-    struct record *record = &step->record;
+    char *extend_id = step->share ? step->share->extend_id : step->record.extend_id;
     int64_t left_ms = time_left(step);
 
-    if (strcmp(record->extend_id, step->request->id) == 0)
+    if (local_is_asker(step, extend_id))
         return DONE;
     if (step->request->ttl_ms > TTL_MAX_MS - left_ms)
         return error_set(step->why, FAILED, EXIT_USAGE, STORE_TOO_LONG);
-    text_copy(record->extend_id, sizeof record->extend_id, step->request->id,
-              strlen(step->request->id));
+    text_copy(extend_id, REQUEST_ID_BYTES + 1, step->request->id, strlen(step->request->id));
     local_grant_ttl(step, left_ms + step->request->ttl_ms);
     return DONE;
 }
 
 /* EXTEND, RESET, RENEW, and RECOVER of what is still ours. */
 static enum outcome prolong(struct local_step *step) {
-    if (!is_ours(step))
-        return LOST;
+    const struct request *request = step->request;
     /* The lease was made one without expiry: the holder, which has the id, need not renew it. */
-    if (step->record.expires_ms == 0 && step->request->kind == ASK_RENEW && step->request->id) {
-        local_grant_show_life(step);
-        return DONE;
-    }
-    if (step->record.expires_ms == 0)
+    bool endless = local_expiry_of(step) == 0;
+
+    if (!is_ours(step))
+        return lost(step);
+    if (endless && !(request->kind == ASK_RENEW && request->id))
         return error_set(step->why, FAILED, EXIT_DATA, STORE_ENDLESS);
-    if (step->request->kind == ASK_EXTEND)
+    if (request->kind == ASK_EXTEND)
         return extend(step);
-    if (step->request->kind != ASK_RENEW || time_left(step) < step->request->ttl_ms)
-        local_grant_ttl(step, step->request->ttl_ms);
-    if (step->request->alive)
+    if (request->kind != ASK_RENEW && request->ttl_ms < time_left(step))
+        cut(step);
+    if (!endless && (request->kind != ASK_RENEW || time_left(step) < request->ttl_ms))
+        local_grant_ttl(step, request->ttl_ms);
+    if (request->alive)
         local_grant_show_life(step);
-    else if (lockfile_shows_life(step->file, step->record.fence))
-        local_grant_hide_life(
-            step); /* the holder itself asks: what is left of the lease must end by time */
+    else if (!endless && lockfile_shows_life(step->file, local_fence_of(step)))
+        local_grant_hide_life(step); /* the holder itself asks: the lease must now end by time */
+    local_job_ended(step);
     return DONE;
 }
 
 /* Acquires a lock again under its old fence, if no other client has held it since its lease
  * expired. An expired lease leaves its token in the file; a release or a withdrawal removes it
- * (local_grant_none()). */
+ * (local_grant_none()). A marker is nobody's token. */
 static enum outcome recover(struct local_step *step) {
     const struct record *record = &step->record;
 
-    if (step->held || !*record->token || record->fence == 0 ||
+    if (step->held || !*record->token || store_is_marker(record->token) || record->fence == 0 ||
         record->fence != step->request->fence)
         return prolong(step);
     local_grant_to(step, step->request->token);
@@ -152,11 +246,12 @@ static enum outcome recover(struct local_step *step) {
     return DONE;
 }
 
-enum outcome local_carry_out(struct local_step *step) {
+static enum outcome by_kind(struct local_step *step) {
     switch (step->request->kind) {
     case ASK_ACQUIRE:
         return acquire(step);
     case ASK_WITHDRAW:
+        local_job_skipped(step);
         return withdraw(step);
     case ASK_RELEASE:
         return release(step);
@@ -171,9 +266,20 @@ enum outcome local_carry_out(struct local_step *step) {
     case ASK_PEEK:
         return peek(step);
     case ASK_STOP:
-    case ASK_ADOPT:
-    case ASK_LIST: /* see list.c */
+        return stop(step);
+    case ASK_ADOPT: /* only for the members of a quorum */
+    case ASK_LIST:  /* see list.c */
         break;
     }
     return error_set(step->why, FAILED, EXIT_BUG, "unknown request: report this bug");
+}
+
+/* An acquire that stays out of a group has let in the waiters before it. */
+enum outcome local_carry_out(struct local_step *step) {
+    enum outcome outcome = by_kind(step);
+
+    if (step->group && step->request->kind != ASK_PEEK && outcome != FAILED &&
+        (outcome != HELD || step->declined))
+        local_queue_admit(step, false);
+    return outcome;
 }

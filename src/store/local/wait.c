@@ -14,6 +14,8 @@
  *                               SLOW_STEP_MS for each place: the file may have been removed or
  *                               replaced, the first may be stopped, or a ring was lost
  *
+ * Behind a group, the lease is the one that ends next, and any sharer may be the holder that lives.
+ *
  * An ASK_PEEK that waits watches the file, and the lease. It looks at a file that is written to
  * every LAZY_MS at most.
  *
@@ -90,23 +92,32 @@ static void watch(const struct local_step *step) {
         lock->wait.look_ms = step->now_ms;
 }
 
+/* As local_group_next_end(), for any lock. */
+static int64_t next_end(const struct local_step *step, bool *overdue) {
+    int64_t end_ms = step->held && step->record.expires_ms ? step->record.expires_ms : CLOCK_NEVER;
+
+    if (step->group)
+        return local_group_next_end(step, overdue);
+    *overdue = step->lives && end_ms <= step->host_ms;
+    return *overdue ? CLOCK_NEVER : end_ms;
+}
+
 void local_wait_answered(const struct local_step *step, enum outcome outcome) {
-    const struct record *record = &step->record;
     struct local_lock *lock = step->lock;
     struct local_wait *wait = &lock->wait;
+    int64_t end_ms;
 
     if (!is_of_wait(step) || outcome == FAILED)
         return;
-    if (step->request->kind != ASK_PEEK && outcome != HELD) {
+    if (step->request->kind != ASK_PEEK && (outcome != HELD || step->declined)) {
         local_wait_end(lock);
         return;
     }
     wait->place = wait->looks_on ? 0 : step->place;
     wait->known_ms = step->now_ms;
-    wait->ends_ms = !step->held || record->expires_ms == 0
-                        ? CLOCK_NEVER
-                        : clock_after(step->now_ms, record->expires_ms - step->host_ms);
-    wait->overdue = step->held && step->lives && wait->ends_ms <= step->now_ms;
+    end_ms = next_end(step, &wait->overdue);
+    wait->ends_ms =
+        end_ms == CLOCK_NEVER ? end_ms : clock_after(step->now_ms, end_ms - step->host_ms);
     wait->told_first = false;
     wait->look_ms = CLOCK_NEVER;
     wait->echo_ms = wait->overdue && wait->echo_ms <= SLOW_FIRST_MS ? wait->echo_ms * 2 : 0;
@@ -143,7 +154,7 @@ static int64_t look_at(const struct local_lock *lock) {
         clock_after(wait->known_ms, clock_spread_ms(span_ms > least_ms ? span_ms : least_ms));
 
     at_ms = clock_earlier(at_ms, wait->look_ms);
-    if (wait->place >= 0 && wait->place < RANKS && !wait->overdue)
+    if (wait->place >= 0 && wait->place < RANKS)
         at_ms = clock_earlier(at_ms, clock_after(wait->ends_ms, wait->place * RANK_MS));
     if (wait->echo_ms)
         at_ms = clock_earlier(at_ms, clock_after(wait->known_ms, wait->echo_ms));

@@ -7,6 +7,9 @@
  * what we write ourselves, is no reason to ask. The holder also reads the record when it begins to
  * listen, as soon as the file is watched, so that no change is missed.
  *
+ * A sharer reads only the record, too. It looks for its group's marker in place of its token, and
+ * asks when a process has ended or shortened the share of another (`cuts` in shares.h).
+ *
  * Where nothing can be watched (inotify is limited for each user) the record is read now and then.
  * A directory above that was renamed is not watched: the next renewal finds that. */
 #include <string.h>
@@ -53,10 +56,17 @@ void local_watch_look(struct local_store *store) {
 }
 
 void local_watch_answered(const struct local_step *step, enum outcome outcome) {
-    int64_t expires_ms = step->record.expires_ms;
+    const struct record *record = &step->record;
+    struct local_hold *hold = &step->lock->hold;
+    int64_t expires_ms = local_expiry_of(step);
 
-    step->lock->hold = (struct local_hold){.fence = outcome == DONE ? step->record.fence : 0,
-                                           .ends_ms = expires_ms ? expires_ms : CLOCK_NEVER};
+    *hold = (struct local_hold){.fence = outcome == DONE ? record->fence : 0,
+                                .ends_ms = expires_ms ? expires_ms : CLOCK_NEVER};
+    if (!step->share)
+        return;
+    hold->shares = true;
+    hold->token_hash = text_hash(record->token, strlen(record->token));
+    hold->cuts = step->group->cuts;
 }
 
 /* Of a lock that is not ours there is nothing to hear. The events until now, of our own writes too,
@@ -67,7 +77,8 @@ void local_watch_listen(struct local_lock *lock, const struct request *request) 
         local_wake_at(lock, CLOCK_NEVER);
         return;
     }
-    lock->hold.token_hash = text_hash(request->token, strlen(request->token));
+    if (!lock->hold.shares)
+        lock->hold.token_hash = text_hash(request->token, strlen(request->token));
     directory_note_place(&local_store_of(lock)->dir);
     local_watch_look(local_store_of(lock));
     if (readable(lock) >= 0)
@@ -86,7 +97,7 @@ static bool is_unchanged(struct local_lock *lock) {
         return false;
     if (record.expires_ms && record.expires_ms < hold->ends_ms)
         return false;
-    return record.fence == hold->fence &&
+    return record.fence == hold->fence && shares_cuts(&record) == hold->cuts &&
            text_hash(record.token, strlen(record.token)) == hold->token_hash;
 }
 

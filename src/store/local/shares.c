@@ -1,0 +1,215 @@
+/* shares.c - reading and writing the table of a group. */
+#include "store/local/shares.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "base/file.h"
+#include "base/text.h"
+#include "store/local/queue.h"
+
+enum { ALIVE = 1, REPORTED = 2, SHORT_DIGITS = 8, LONG_DIGITS = 16 };
+
+struct stored {
+    uint64_t fence;
+    int64_t since_ms;
+    int64_t expires_ms;
+    uint32_t limit;
+    uint16_t slot;
+    uint16_t token_bytes;
+    uint64_t flags;
+    char id[REQUEST_ID_BYTES];
+    char extend_id[REQUEST_ID_BYTES];
+    char bell[DOORBELL_ALIAS_BYTES];
+};
+
+_Static_assert(sizeof(struct stored) == SHARES_ROW_BYTES, "the layout has no padding");
+_Static_assert(RECORD_BYTES + 2 * QUEUE_MOST * QUEUE_ENTRY_BYTES <= SHARES_FIRST_AT,
+               "the areas of the queue end before the table");
+
+/* ---- what the record says ---- */
+
+/* What grant_id and extend_id say. */
+struct reference {
+    uint64_t at, bytes, checksum, cuts, last_fence;
+};
+
+static uint64_t hex_at(const char *from, size_t digits) {
+    char number[LONG_DIGITS + 1] = {0};
+
+    memcpy(number, from, digits);
+    return strtoull(number, NULL, 16);
+}
+
+/* Does not ask for the marker: an older vlock that breaks a group removes only that. */
+static bool read_reference(const struct record *record, struct reference *out) {
+    out->at = hex_at(record->grant_id, SHORT_DIGITS);
+    if ((out->at != SHARES_FIRST_AT && out->at != SHARES_SECOND_AT) ||
+        strlen(record->extend_id) != REQUEST_ID_BYTES)
+        return false;
+    out->bytes = hex_at(record->grant_id + SHORT_DIGITS, SHORT_DIGITS);
+    out->checksum = hex_at(record->grant_id + LONG_DIGITS, LONG_DIGITS);
+    out->cuts = hex_at(record->extend_id, LONG_DIGITS);
+    out->last_fence = hex_at(record->extend_id + LONG_DIGITS, LONG_DIGITS);
+    return out->bytes <= SHARES_MOST_BYTES && out->last_fence > record->fence &&
+           out->last_fence < RECORD_FENCE_MAX;
+}
+
+bool shares_are_named(const struct record *record) {
+    return text_begins(record->token, STORE_GROUP_MARKER);
+}
+
+uint64_t shares_cuts(const struct record *record) {
+    struct reference reference;
+
+    return read_reference(record, &reference) ? reference.cuts : 0;
+}
+
+uint64_t shares_last_fence(const struct record *record) {
+    struct reference reference;
+
+    return read_reference(record, &reference) ? reference.last_fence : record->fence;
+}
+
+/* The token goes, too: with it, an older vlock would recover the share of the last fence. */
+void shares_forget(struct record *record) {
+    uint64_t last_fence = shares_last_fence(record);
+
+    if (last_fence == record->fence)
+        return;
+    record->fence = last_fence;
+    record->token[0] = record->grant_id[0] = record->extend_id[0] = '\0';
+}
+
+/* ---- the table ---- */
+
+void shares_begin(struct shares *out, const struct record *record) {
+    out->at = SHARES_SECOND_AT;
+    out->room = out->cuts = out->count = 0;
+    out->last_fence = record->fence;
+}
+
+/* The bell becomes part of a file's name. */
+static bool makes_sense(const struct share *row, const struct shares *shares) {
+    bool has_slot = row->limit > 1 && row->limit <= SLOTS_MAX && row->slot > 0;
+
+    return (has_slot || (row->limit == LIMIT_NONE && row->slot == 0)) && row->slot <= SHARES_MOST &&
+           row->fence <= shares->last_fence && row->expires_ms >= 0 && *row->token &&
+           strspn(row->bell, "0123456789abcdef") == strlen(row->bell);
+}
+
+/* Adds the row that `from` begins with. Returns its length, or 0 if it is not understood. */
+static size_t decode_row(const char *from, size_t left, struct shares *shares) {
+    struct stored stored;
+    struct share *row;
+
+    if (left < sizeof stored || shares->count == SHARES_MOST)
+        return 0;
+    memcpy(&stored, from, sizeof stored);
+    if (stored.token_bytes > TOKEN_MAX_BYTES || stored.token_bytes > left - sizeof stored ||
+        stored.flags > (ALIVE | REPORTED))
+        return 0;
+    row = &shares->rows[shares->count++];
+    *row = (struct share){.fence = stored.fence,
+                          .since_ms = stored.since_ms,
+                          .expires_ms = stored.expires_ms,
+                          .limit = stored.limit,
+                          .slot = stored.slot,
+                          .alive = stored.flags & ALIVE,
+                          .reported = stored.flags & REPORTED};
+    memcpy(row->id, stored.id, sizeof stored.id);
+    memcpy(row->extend_id, stored.extend_id, sizeof stored.extend_id);
+    memcpy(row->bell, stored.bell, sizeof stored.bell);
+    memcpy(row->token, from + sizeof stored, stored.token_bytes);
+    return makes_sense(row, shares) ? sizeof stored + stored.token_bytes : 0;
+}
+
+bool shares_read(int fd, const struct record *record, struct shares *out) {
+    struct reference reference;
+
+    if (!read_reference(record, &reference) ||
+        pread(fd, out->bytes, reference.bytes, (off_t)reference.at) != (ssize_t)reference.bytes ||
+        text_hash(out->bytes, reference.bytes) != reference.checksum)
+        return false;
+    out->at = reference.at;
+    out->room = reference.bytes;
+    out->cuts = reference.cuts;
+    out->last_fence = reference.last_fence;
+    out->count = 0;
+    for (size_t used = 0, length; used < reference.bytes; used += length) {
+        length = decode_row(out->bytes + used, reference.bytes - used, out);
+        if (length == 0)
+            return false;
+    }
+    return out->count > 0;
+}
+
+static size_t encode_row(char *to, const struct share *row) {
+    struct stored stored = {.fence = row->fence,
+                            .since_ms = row->since_ms,
+                            .expires_ms = row->expires_ms,
+                            .limit = row->limit,
+                            .slot = (uint16_t)row->slot,
+                            .token_bytes = (uint16_t)strlen(row->token),
+                            .flags = (row->alive ? ALIVE : 0) | (row->reported ? REPORTED : 0)};
+
+    memcpy(stored.id, row->id, strlen(row->id));
+    memcpy(stored.extend_id, row->extend_id, strlen(row->extend_id));
+    memcpy(stored.bell, row->bell, strlen(row->bell));
+    memcpy(to, &stored, sizeof stored);
+    memcpy(to + sizeof stored, row->token, stored.token_bytes);
+    return sizeof stored + stored.token_bytes;
+}
+
+/* A write beyond RLIMIT_FSIZE would raise a signal. */
+static bool is_allowed(void) {
+    struct rlimit size;
+
+    if (getrlimit(RLIMIT_FSIZE, &size) != 0 ||
+        size.rlim_cur >= (rlim_t)SHARES_SECOND_AT + SHARES_MOST_BYTES)
+        return true;
+    errno = EFBIG;
+    return false;
+}
+
+/* Writes zeros, which every file system takes. They begin behind the table that counts. */
+bool shares_make_room(int fd, struct shares *shares, const char *token) {
+    static const char zeros[SHARES_ROW_BYTES + TOKEN_MAX_BYTES];
+    size_t need = SHARES_ROW_BYTES + strlen(token);
+    off_t from = (off_t)shares->room;
+
+    for (unsigned i = 0; i < shares->count; i++)
+        need += SHARES_ROW_BYTES + strlen(shares->rows[i].token);
+    if (!is_allowed())
+        return false;
+    if (need <= shares->room)
+        return true;
+    if (!file_write_at(fd, zeros, need - shares->room, SHARES_FIRST_AT + from) ||
+        !file_write_at(fd, zeros, need - shares->room, SHARES_SECOND_AT + from))
+        return false;
+    shares->room = need;
+    return true;
+}
+
+bool shares_write(int fd, struct shares *shares, struct record *record) {
+    unsigned at = shares->at == SHARES_FIRST_AT ? SHARES_SECOND_AT : SHARES_FIRST_AT;
+    size_t used = 0;
+
+    if (shares->last_fence >= RECORD_FENCE_MAX) { /* it would not be read back */
+        errno = EOVERFLOW;
+        return false;
+    }
+    for (unsigned i = 0; i < shares->count; i++)
+        used += encode_row(shares->bytes + used, &shares->rows[i]);
+    if (!is_allowed() || !file_write_at(fd, shares->bytes, used, at))
+        return false;
+    snprintf(record->grant_id, sizeof record->grant_id, "%08x%08x%016llx", at, (unsigned)used,
+             (unsigned long long)text_hash(shares->bytes, used));
+    snprintf(record->extend_id, sizeof record->extend_id, "%016llx%016llx",
+             (unsigned long long)shares->cuts, (unsigned long long)shares->last_fence);
+    return true;
+}
