@@ -21,7 +21,7 @@ _vlock_profiles() { sed -n 's/^[[:blank:]]*\[profile *\([[:alnum:]._-]*\) *\].*/
 _vlock() {
     local line=${COMP_LINE:-${COMP_WORDS[*]}} words=() at=() command='' ended='' from=0
     local named='' before=''
-    local letters='^-[naqvhV]*([wtEuP])$' word cur prev last i
+    local letters='^-[nsaqvhV]*([wtlEuP])$' word cur prev last i
     COMPREPLY=()
     # The words as vlock gets them: bash splits them at = and : as well.
     for ((i = 0; i <= COMP_CWORD; i++)); do
@@ -36,7 +36,7 @@ _vlock() {
     last=$((${#words[@]} - 1))
     for ((i = 1; i < last && !from; i++)); do
         case ${words[i]} in
-        --wait|--ttl|--token|--token-file|--format|--note|--conflict-exit-code|--signal|--kill-after|--max-runtime|--hold-for|--on-lost|--keep-alive|--sort|--fence|--grace|--url|--prefix|--user|--password-file|--sentinel-user|--sentinel-password-file|--min-replicas|--cacert|--cert|--key|--sni|--connect-timeout|--reply-timeout|--config|--profile|--check|--log) ((++i)) ;;
+        --wait|--ttl|--slots|--lock|--once|--token|--token-file|--format|--note|--conflict-exit-code|--signal|--kill-after|--max-runtime|--hold-for|--on-lost|--keep-alive|--sort|--fence|--grace|--url|--prefix|--user|--password-file|--sentinel-user|--sentinel-password-file|--min-replicas|--cacert|--cert|--key|--sni|--connect-timeout|--reply-timeout|--config|--profile|--check|--log) ((++i)) ;;
         --) if [[ $command == run ]]; then from=$((i + 1)); else ended=1; fi ;;
         -*) [[ ${words[i]} =~ $letters ]] && ((++i)) ;;
         *)
@@ -67,6 +67,8 @@ _vlock() {
     case $prev in
     -w|--wait) return ;;
     -t|--ttl) return ;;
+    --slots) return ;;
+    --once) return ;;
     --token) return ;;
     --token-file) compopt -o default 2>/dev/null; return ;;
     --format) mapfile -t COMPREPLY < <(compgen -W 'shell json github dotenv' -- "$cur"); return ;;
@@ -99,7 +101,7 @@ _vlock() {
     --check) compopt -o default 2>/dev/null; return ;;
     --log) compopt -o default 2>/dev/null; return ;;
     esac
-    if [[ -z $named && $cur != -* && ' acquire release extend reacquire owned locked run status wait break ' == *" $command "* ]]; then
+    if [[ -z $named && $cur != -* && ' acquire release extend reacquire owned locked run status wait break stop ' == *" $command "* ]]; then
         # For bash some characters end a word.
         word=${COMP_WORDBREAKS//[^:=@]/}
         [[ -z $word ]] || before=${cur%"${cur##*["$word"]}"}
@@ -110,24 +112,25 @@ _vlock() {
         ((${#COMPREPLY[@]} == 0)) || return
     fi
     case $command in
-    acquire) word=' --nonblock --wait --ttl --token --token-file --format --note --conflict-exit-code --keep-alive --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
+    acquire) word=' --nonblock --wait --ttl --shared --slots --latest --token --token-file --format --note --conflict-exit-code --keep-alive --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
     release) word=' --token --token-file --if-held --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
     extend) word=' --token --token-file --replace --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     reacquire) word=' --ttl --token --token-file --recover --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     owned) word=' --token --token-file --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     locked) word=' --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
-    run) word=' --nonblock --wait --ttl --token --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --leave-children --reenter --on-lost --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
+    run) word=' --nonblock --wait --ttl --shared --slots --lock --latest --preempt --once --token --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --leave-children --reenter --on-lost --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
     status) word=' --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
-    list) word=' --all --sort --json --names --openmetrics --foreign --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
+    list) word=' --all --runs --sort --json --names --openmetrics --foreign --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     wait) word=' --nonblock --wait --conflict-exit-code --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     session) word=' --ttl --keep-alive --json --grace --progress --tokens --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
-    break) word=' --json --fence --foreign --yes --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
+    break) word=' --note --json --fence --foreign --yes --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
+    stop) word=' --wait --note --json --fence --foreign --yes --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
     doctor) word=' --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     config) word=' --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --check --quiet --verbose --help --version' ;;
-    help) word='acquire release extend reacquire owned locked run status list wait session break doctor config help completion version exit store formats --help --version' ;;
+    help) word='acquire release extend reacquire owned locked run status list wait session break stop doctor config help completion version exit store formats --help --version' ;;
     completion) word='bash zsh fish --help --version' ;;
     version) word=' --verbose --help --version' ;;
-    *) word='acquire release extend reacquire owned locked run status list wait session break doctor config help completion version --help --version' ;;
+    *) word='acquire release extend reacquire owned locked run status list wait session break stop doctor config help completion version --help --version' ;;
     esac
     mapfile -t COMPREPLY < <(compgen -W "$word" -- "$cur")
 }

@@ -153,6 +153,25 @@ def list_():
         return [terminal.result()]
 
 
+def runs():
+    """How the last run of each job has ended"""
+    def run(host, name, *options, command="true"):
+        on_host(host, 500, "vlock", "run", "-q", "--note", "", *options, "--prefix", "cron:", name,
+                "--", "sh", "-c", command, stderr=subprocess.DEVNULL).wait()
+
+    run("db-1", "backup", command="sleep 1.2")
+    run("web-1", "mail")
+    run("web-2", "mail", command="exit 3")
+    run("web-2", "report", "--max-runtime", "500ms", command="sleep 60")
+    run("web-1", "import")
+    terminal = Terminal()
+    with held("web-1", 2276, "import", "--prefix", "cron:"):
+        for _ in range(2):
+            run("web-2", "import", "-n")
+        terminal.enter("vlock list --runs --prefix cron:")
+        return [terminal.result()]
+
+
 def doctor():
     """What the doctor says of a server, and what is to be done"""
     terminal = Terminal()
@@ -193,7 +212,7 @@ def picture(title, screens):
 
 def main():
     with server():
-        for scene in (wait, list_, doctor):
+        for scene in (wait, list_, runs, doctor):
             path = os.path.join(sys.argv[1], scene.__name__.rstrip("_") + ".svg")
             drawing = picture(scene.__doc__, scene())
             with open(path, "w", encoding="utf-8") as file:

@@ -62,6 +62,7 @@ long holder_pid(const struct token_holder *holder);
 
 /* Writes an instant of the wall clock in local time, and how long ago it was:
  * "2026-12-01 02:58:38 (3m12s ago)". Writes "an unknown time" if there is no such date. */
+enum { HOLDER_DATE_BYTES = sizeof "2026-12-01 02:58:38" - 1 };
 void holder_when(char text[HOLDER_WHEN_BYTES], int64_t wall_ms);
 
 /* Writes the time that is left of a lease: "42s left", or "never expires" for TTL_NONE. */

@@ -98,6 +98,7 @@ completes_names() {
     completes 'vlock status quasi\ m' '[status][quasi modo]'
     completes "vlock -u $VLOCK_URL break quarry:" "[-u][$VLOCK_URL][break][quarry:7]"
     completes 'vlock run quix' '[run][quixote/night]'
+    completes 'vlock run -l a -l quix' '[run][-l][a][-l][quixote/night]'
 }
 
 @test "bash completes the names of locks" {
@@ -114,8 +115,9 @@ completes_names() {
 
 @test "fish completes the names of locks" {
     locks_there_are
-    for line in 'vlock status qua' "vlock -u $VLOCK_URL status qua"; do
-        got=$(fish --no-config -c '. $argv[1]; complete -C $argv[2]' "$(completions)/vlock.fish" "$line" | sort)
+    for line in 'vlock status qua' 'vlock run -l qua' "vlock -u $VLOCK_URL status qua"; do
+        got=$(fish --no-config -c '. $argv[1]; complete -C $argv[2]' "$(completions)/vlock.fish" "$line" |
+            cut -f1 | sort)
         [ "$got" = $'quarry:7\nquasi modo' ] || { echo "$line: $got"; return 1; }
     done
 }

@@ -151,6 +151,7 @@ uses_every_command() {
         gives 0 wait -w 1m "$name"
         ends 0 "$waiter"
         take -t none "$name"
+        gives 75 stop --yes -w 0.1s "$name"
         gives 0 break --yes "$name"
     done
     coproc SESSION { exec "$VLOCK_BIN" session; }
@@ -169,7 +170,7 @@ uses_every_command() {
 
 @test "acl: a user with just the rule that doctor advises can run every command of vlock" {
     [ "$(commands_on_locks | sort | xargs)" = \
-        'acquire break config doctor extend list locked owned reacquire release run session status wait' ]
+        'acquire break config doctor extend list locked owned reacquire release run session status stop wait' ]
     export VLOCK_USER=ci VLOCK_PASSWORD=pw
     for setup in 'valkey 2 ci:' 'redis 0' 'old-redis 1 ci:'; do
         read -r server database prefix <<<"$setup"

@@ -79,6 +79,7 @@ with_pipe() {
     runs acquire
     runs break
     gives 1 locked deploy
+    runs stop
     runs help
     runs completion
 }
@@ -156,7 +157,7 @@ takes() {
 @test "what a command says of a lock that is free or held names only options that it takes" {
     take -t 1h "$K-held"
     for words in 'release --token x @' 'extend --token x @ 1m' 'reacquire -t 1m --token x @' \
-        'release @' 'wait -n @' 'break @' 'acquire -n @' 'run -n @ true'; do
+        'release @' 'wait -n @' 'break @' 'stop @' 'acquire -n @' 'run -n @ true'; do
         for name in "$K-free" "$K-held"; do
             # shellcheck disable=SC2086 # words
             vlock ${words/@/$name} </dev/null

@@ -74,7 +74,7 @@ waits() { [ "$("$VLOCK_BIN" status --json -- "$1" | jq .waiting)" = "$2" ]; }
         (.locks | length) == 1 and .locks[0].name == $k' <<<"$output"
     jq -cS '.locks[0] | del(.ttl_ms)' <<<"$output" >listed
     gives 0 status --json "$K-1"
-    jq -cS 'del(.ttl_ms, .waiters)' <<<"$output" | diff listed -
+    jq -cS 'del(.ttl_ms, .waiters, .holders)' <<<"$output" | diff listed -
     jq -e '.kind == "vlock" and .acquisitions == 2 and .last_acquired == .holder.since' <<<"$output"
 }
 

@@ -72,7 +72,8 @@ forged() {
     gives 0 status --json --prefix p: "$K"
     [ "${#lines[@]}" -eq 1 ]
     [ "$(json 'keys_unsorted | join(" ")')" = \
-        'version name key store kind held holder ttl_ms fence acquisitions last_acquired waiting waiters' ]
+        'version name key store kind held holder ttl_ms fence acquisitions last_acquired waiting waiters'\
+' holders limit holding stopping last_run last_success skips last_skip' ]
     [ "$(json .version)" = 1 ]
     [ "$(json '.holder | keys_unsorted | join(" ")')" = 'vlock host pid note token since' ]
     [ "$(json .name,.key | xargs)" = "$K p:$K" ]

@@ -184,6 +184,7 @@ static void put_store(FILE *to) {
           "  valkeys+cluster://..., valkeys+sentinel://...\n"
           "                             the same with TLS\n"
           "  unix:///PATH[?db=N]        one server, over a socket of this machine\n"
+          "  'URL URL URL...'           a quorum of 3, 5 or 7 servers; or repeat -u\n"
           "  local:                     this user on this machine\n"
           "  local:/DIR                 the users of this machine who can write to DIR\n\n"
           "A server's URL may have redis-py's parameters, as in ?db=2&socket_timeout=1.\n\n"

@@ -121,8 +121,8 @@ static void put_history(FILE *to, const struct history *history) {
     }
     if (history->skips) {
         holder_when(text, history->skip_ms);
-        put_line(to, "  skipped       %llu time%s, last %s", (unsigned long long)history->skips,
-                 history->skips == 1 ? "" : "s", text);
+        put_line(to, "  skipped       %llu time%s, last %.*s", (unsigned long long)history->skips,
+                 history->skips == 1 ? "" : "s", HOLDER_DATE_BYTES, text);
     }
 }
 

@@ -70,7 +70,8 @@ static void bash_values(FILE *to) {
           to);
     for (int i = 0; i < OPTIONS; i++) {
         const struct option_row *row = &option_rows[i];
-        if (!row->argument || !(row->commands & FOR_ALL))
+        /* Behind -l stands a NAME, for which bash_names() follows. */
+        if (!row->argument || !(row->commands & FOR_ALL) || i == OPT_LOCK)
             continue;
         if (row->letter)
             fprintf(to, "    -%c|--%s)", row->letter, row->name);

@@ -124,6 +124,8 @@ static void fish_option(FILE *to, const struct option_row *row) {
         fprintf(to, " -a '%s'", row->choices);
     if (row == &option_rows[OPT_PROFILE])
         fputs(" -a '(__vlock_profiles)'", to);
+    if (row == &option_rows[OPT_LOCK])
+        fputs(" -a '(__vlock_names)'", to);
     fputs(" -d '", to);
     put_fish_text(to, row->help);
     fputs("'\n", to);

@@ -19,7 +19,7 @@ static void zsh_choices(FILE *to, const char *choices) {
 }
 
 static void zsh_option(FILE *to, const struct option_row *row) {
-    fputs("            ", to);
+    fputs(row == &option_rows[OPT_LOCK] ? "            '*'" : "            ", to); /* repeatable */
     if (row->letter)
         fprintf(to, "{-%c,--%s}", row->letter, row->name);
     else
@@ -35,6 +35,8 @@ static void zsh_option(FILE *to, const struct option_row *row) {
         fputs("_files", to);
     else if (row == &option_rows[OPT_PROFILE])
         fputs("_vlock_profile", to);
+    else if (row == &option_rows[OPT_LOCK])
+        fputs("_vlock_name", to);
     fputs("'\n", to);
 }
 

@@ -1,0 +1,215 @@
+#!/usr/bin/env bats
+# What operators and programs see of a lock that several hold: status, list, break, wait, the messages,
+# the formats of acquire, and the session.
+# also on: valkey! cluster sentinel
+
+load ../lib/helpers
+load ../lib/queues
+load ../lib/session
+
+BATS_TEST_NAME_PREFIX="$(store_of_this_file): "
+export BATS_TEST_NAME_PREFIX
+
+setup_file() { start_store "$(store_of_this_file)"; }
+
+holds() { jq -e "$@" <<<"$output"; }
+has_line() { grep -qE "^$1\$" <<<"$output" || { echo "no line: $1"; return 1; }; }
+
+# share OPTIONS NOTE...: one holder for each NOTE. Their tokens are in ${TOKENS[NOTE]}, their fences in
+# ${FENCES[NOTE]}.
+share() {
+    local note
+    declare -gA TOKENS FENCES
+    for note in "${@:2}"; do
+        # shellcheck disable=SC2086 # words
+        gives 0 acquire -n -t 1h $1 --note "$note" --format json "$K"
+        read -r "TOKENS[$note]" "FENCES[$note]" < <(jq -r '"\(.token) \(.fence)"' <<<"$output")
+    done
+}
+leave() { for note; do gives 0 release --token "${TOKENS[$note]}" "$K"; done; }
+
+@test "status has a line for each holder, and tells what a waiter asks for" {
+    share '--slots 3' a b
+    stand alone
+    stand reader -s
+    stand slot --slots 4
+    gives 0 status "$K"
+    has_line "$K: held"
+    has_line '  holders  2 of at most 3'
+    has_line " +$HOSTNAME.* \(a\), slot 1 of 3, .* left, fence ${FENCES[a]}"
+    has_line " +$HOSTNAME.* \(b\), slot 2 of 3, .* left, fence ${FENCES[b]}"
+    has_line ' +1\. .*\)'
+    has_line ' +2\. .*, to share it'
+    has_line ' +3\. .*, for one of 4 slots'
+    hides "$(cut -d: -f2 <<<"${TOKENS[a]}")"
+    gives 0 status --json "$K"
+    holds --argjson a "${FENCES[a]}" --argjson b "${FENCES[b]}" '.held and .kind == "vlock" and
+        .limit == 3 and .holding == 2 and [.waiters[].limit] == [1, null, 4] and
+        [.holders[] | [.note, .fence, .limit, .slot]] == [["a", $a, 3, 1], ["b", $b, 3, 2]] and
+        all(.holders[]; .vlock and .ttl_ms > 0 and .since)'
+    hides "$(cut -d: -f2 <<<"${TOKENS[a]}")"
+    leave a b
+    for label in alone reader slot; do ends 0 "${WAITER[$label]}"; done
+}
+
+@test "JSON tells the smallest limit: 1 of a plain lock, null of any number and of a free one" {
+    gives 0 status --json "$K"
+    holds '[.limit, .holding, .holders] == [null, 0, []]'
+    share '' plain
+    gives 0 status --json "$K"
+    holds '.limit == 1 and .holding == 1 and .holders[0].fence == .fence and
+        (.holders | map(del(.ttl_ms, .fence))) == [.holder + {limit: 1, slot: null}]'
+    leave plain
+    share -s a b
+    gives 0 status --json "$K"
+    holds '[.limit, .holding] == [null, 2] and all(.holders[]; .limit == null and .slot == null)'
+    share '--slots 5' c
+    gives 0 list --json "$K"
+    holds '.locks[0] | [.limit, .holding] == [5, 3]'
+}
+
+@test "list names one holder and counts the others, and so do the metrics" {
+    share -s a b c
+    gives 0 list "$K"
+    has_line "$K +$HOSTNAME(:[0-9]+)? \+2 .*"
+    gives 0 list --openmetrics "$K"
+    has_line "vlock_holding.name=\"$K\". 3"
+    has_line "vlock_held.name=\"$K\". 1"
+}
+
+@test "75 says that all slots are taken, how many share, or which waiter is first" {
+    share '--slots 2' a b
+    gives 75 acquire -n --slots 2 "$K"
+    says "all 2 slots are taken, by $HOSTNAME" 'and 1 more'
+    leave a b
+    share -s a b c
+    gives 75 --json acquire -n "$K"
+    says 'held by 3 that share it' '"holding":3'
+    stand writer --note migration
+    gives 75 acquire -n -s "$K"
+    says 'an earlier waiter wants the lock alone' '(migration)'
+    until_true 20 has err.writer 'waiting, 1st of 1: held by 3 that share it'
+    leave a b c
+    all_served writer
+}
+
+@test "locked and wait take the lock for held while it has a holder" {
+    share -s a b
+    background "$VLOCK_BIN" wait "$K"
+    leave a
+    gives 0 locked "$K"
+    gives 75 wait -n "$K"
+    says 'held by 1 that shares it' '(b)'
+    not is_over $!
+    leave b
+    ends 0 $!
+    gives 1 locked "$K"
+}
+
+@test "wait under one of several shares is 75 at once, also in a session" {
+    gives 0 acquire -s -t 10m "$K" # its lease ends first
+    gives 75 run -s -t 1h "$K" -- "$VLOCK_BIN" wait "$K"
+    says deadlock
+    share -s a
+    VLOCK_TOKEN=${TOKENS[a]} gives 75 wait "$K"
+    says deadlock
+    echo "1 wait $K" | gives 0 run -s -t 1h "$K" -- sh -c '"$0" session | grep "^1 75 busy"' "$VLOCK_BIN"
+}
+
+@test "break lists several holders, and --fence ends one share" {
+    share '--slots 3' a b c
+    gives 64 break --yes "$K"
+    says '3 hold the lock' --fence "fence ${FENCES[a]}" "fence ${FENCES[b]}" "fence ${FENCES[c]}"
+    gives 79 break --fence 5 "$K"
+    says 'none of them has the fence 5'
+    gives 0 break --fence "${FENCES[b]}" "$K"
+    says broken '(b)'
+    gives 0 status --json "$K"
+    holds '[.holders[].note] == ["a", "c"]'
+    leave a
+    gives 0 break --yes "$K"
+    says '(c)'
+    is_free "$K"
+}
+
+@test "a run whose share is broken does not blame the other holders" {
+    share -s a
+    : >hold.b
+    serve_later b -s
+    until_true 20 was_served b
+    gives 0 break --fence "$(cut -d' ' -f2 served)" "$K"
+    ends 79 "${WAITER[b]}"
+    has err.b 'broken or deleted'
+    leave a
+}
+
+@test "a group without its table is shown as that, and break needs --foreign" {
+    on_server || skip 'only a server can lose the table alone'
+    share -s a b
+    cli del "$(beside "$K" sharers)"
+    gives 0 status "$K"
+    has_line '  holder   a group whose table of shares is lost'
+    gives 0 list "$K"
+    has_line "$K .*\(a group without its table\)"
+    gives 64 break --yes "$K"
+    says --foreign
+    gives 0 break --yes --foreign "$K"
+    is_free "$K"
+}
+
+@test "the formats of acquire have the slot, and only with --slots" {
+    gives 0 acquire --slots 4 --format json "$K"
+    holds '[.limit, .slot] == [4, 1]'
+    gives 0 acquire --slots 4 --format shell "$K"
+    has_line 'export .* VLOCK_SLOT=2'
+    gives 0 acquire --slots 4 --format dotenv "$K"
+    has_line VLOCK_SLOT=3
+    : >variables
+    GITHUB_ENV=variables gives 0 acquire --slots 4 --format github "$K"
+    grep -qx VLOCK_SLOT=4 variables
+    gives 0 acquire --slots 1 --format json "$K-one"
+    holds '[.limit, .slot] == [1, 1]'
+    gives 0 acquire --format json "$K-plain"
+    holds '[.limit, .slot] == [1, null]'
+    gives 0 acquire -s --format json "$K-shared"
+    holds '[.limit, .slot] == [null, null]'
+    gives 0 acquire -s --format shell "$K-shared"
+    hides VLOCK_SLOT
+}
+
+@test "the handles of a session share a lock, wait for a slot, and lose their own share alone" {
+    session -t 1h
+    asks 64 usage acquire -s --slots 2 "$K"
+    asks 64 usage acquire --slots 0 "$K"
+    asks 0 acquired acquire --slots 2 --as a "$K"
+    asks 0 acquired acquire --slots 2 --as b "$K"
+    second=$fence
+    asks 75 busy acquire -n -s --as c "$K"
+    tell c acquire --slots 2 --as c "$K"
+    until_true 20 waits_in_line "$K" 1
+    asks 0 extended extend b 1h
+    gives 0 break --fence "$second" "$K"
+    hear '!lost'
+    [ "$handle" = b ]
+    hear c
+    [ "$word" = acquired ]
+    asks 0 yes owned a
+    asks 79 lost release b
+    asks 0 released release a
+    asks 0 yes locked "$K"
+    hangs_up 0
+    is_free "$K"
+}
+
+@test "the JSON of a session has limit, slot and holders" {
+    session --json -t 1h
+    read -r _ <&"$FROM"
+    answers() { tell 1 "${@:2}" && read -rt 60 output <&"$FROM" && echo "$output" && holds "$1"; }
+    answers '[.limit, .slot] == [2, 1]' acquire --slots 2 --as a "$K"
+    answers '.limit == null and has("limit") and (has("slot") | not)' acquire -s --as b "$K"
+    answers '[.word, .limit, .holding] == ["busy", 2, 2]' acquire -n -s --as c "$K"
+    answers '[.lock.holders[].slot] == [1, null]' status "$K"
+    answers '.limit == 1' acquire "$K-plain"
+    answers '.lock.holders | length == 1' status "$K-plain"
+    hangs_up 0
+}

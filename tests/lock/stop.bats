@@ -1,0 +1,151 @@
+#!/usr/bin/env bats
+# vlock stop: the holder loses the lock, and the next one gets it only when the old command is gone.
+# also on: valkey! cluster sentinel
+
+load ../lib/helpers
+load ../lib/queues
+load ../lib/session
+
+BATS_TEST_NAME_PREFIX="$(store_of_this_file): "
+export BATS_TEST_NAME_PREFIX
+
+setup_file() { start_store "$(store_of_this_file)"; }
+
+has_line() { grep -qE "^$1\$" <<<"$output" || { echo "no line: $1"; return 1; }; }
+status_is() { "$VLOCK_BIN" status --json "$K" | jq -e "$1" >/dev/null; }
+
+# stubborn OPTION...: starts a run, as $HOLDER, whose command outlives SIGTERM until there is a file `end`.
+# The command has the flock of `inside`.
+stubborn() {
+    setpriv --pdeathsig KILL "$VLOCK_BIN" run "$@" "$K" -- sh -c 'exec 9>inside; flock 9
+        trap ": >asked" TERM; : >started; until [ -e end ]; do sleep 0.05; done' 2>err.holder 3>&- &
+    HOLDER=$!
+    until_true 20 test -e started
+}
+
+# successor: starts a run, as $NEXT, that fails if the old command still lives.
+successor() {
+    setpriv --pdeathsig KILL "$VLOCK_BIN" run -q "$K" -- flock -n inside touch ran 3>&- &
+    NEXT=$!
+    until_true 20 waits_in_line "$K" 1
+}
+
+@test "the successor starts when the stopped command has ended, not before" {
+    stubborn -t 1h --kill-after 5m --note job
+    successor
+    background "$VLOCK_BIN" stop --yes --note 'it hangs' --log log "$K"
+    stopper=$!
+    until_true 20 test -e asked
+    gives 0 status "$K"
+    has_line "$K: held"
+    has_line '  holder   a holder that is being stopped'
+    has_line "  last run .* taken away by $HOSTNAME \(it hangs\)"
+    status_is '.stopping and .held and .kind == "vlock" and .waiting == 1'
+    gives 0 list "$K"
+    has_line "$K .*\(being stopped\)"
+    gives 0 list --runs "$K"
+    has_line "$K +stopping .* taken away .* it hangs"
+    gives 75 acquire -n "$K"
+    says 'being stopped'
+    [ ! -e ran ]
+    not is_over "$stopper"
+    : >end
+    ends 79 "$HOLDER"
+    ends 0 "$NEXT"
+    ends 0 "$stopper"
+    grep -E "stopped by $HOSTNAME.*\(it hangs\)" err.holder
+    has err 'until the lease ends in'
+    has err 'stopped after'
+    jq -e '[.event, .status, .note] == ["stop", 0, "it hangs"]' log
+}
+
+@test "a command that ignores SIGTERM is killed, and stop ends although the lock is never free" {
+    stubborn -t 1h --kill-after 200ms
+    setpriv --pdeathsig KILL "$VLOCK_BIN" run -q "$K" -- flock -n inside \
+        sh -c 'until [ -e end ]; do sleep 0.05; done' 3>&- &
+    next=$!
+    until_true 20 waits_in_line "$K" 1
+    gives 0 stop --yes "$K"
+    ends 79 "$HOLDER"
+    : >end
+    ends 0 "$next"
+}
+
+@test "if -w ends first the status is 75, the marker stays, and break removes it" {
+    take -t 1h "$K"
+    gives 75 stop --yes -w 100ms "$K"
+    says 'not stopped yet' 'until the lease ends in'
+    gives 1 owned --token "$TOKEN" "$K"
+    gives 79 release --token "$TOKEN" "$K"
+    says stopped
+    gives 75 stop -w 0 "$K" </dev/null # it only waits, so it need not ask
+    status_is '.stopping and .ttl_ms > 1800000'
+    gives 0 break --yes "$K"
+    is_free "$K"
+}
+
+@test "with a holder that is no run, stop ends with the lease, which is not recovered" {
+    gives 0 acquire -t 1h --token-file f "$K"
+    gives 0 extend --replace --token-file f "$K" 1500ms
+    gives 0 stop --yes "$K"
+    is_free "$K"
+    # On a slow machine the lease may have ended before.
+    [[ $stderr == *'nothing to stop'* ]] || gives 79 reacquire --recover --token-file f "$K"
+}
+
+@test "the marker of a lock without expiry does not expire, and stop says so" {
+    take -t none "$K"
+    gives 75 stop --yes -w 0 "$K"
+    says 'never expires' 'vlock break'
+    status_is '.stopping and .ttl_ms == null'
+}
+
+@test "a signal ends the wait of stop, and the marker stays" {
+    take -t 1h "$K"
+    background "$VLOCK_BIN" stop --yes "$K"
+    until_true 20 has err waiting
+    kill -TERM $!
+    ends 143 $!
+    status_is .stopping
+}
+
+@test "stop changes nothing without a confirmation, with another fence or with bad options" {
+    gives 0 stop "$K"
+    says 'nothing to stop'
+    take -t 1h "$K"
+    gives 64 stop "$K" </dev/null
+    says --yes
+    gives 79 stop --fence 5 "$K"
+    says 'not stopped'
+    gives 64 stop --yes -w soon "$K"
+    gives 64 stop --yes --note $'a\nb' "$K"
+    held_by "$K" "$TOKEN"
+    gives 75 stop -w 0 --fence "$("$VLOCK_BIN" status --json "$K" | jq .fence)" "$K"
+    status_is .stopping
+}
+
+@test "a group cannot be stopped" {
+    take -s -t 1h "$K"
+    gives 64 stop --yes "$K"
+    says shared 'break --fence'
+    gives 0 owned --token "$TOKEN" "$K"
+}
+
+@test "a foreign holder is stopped only with --foreign" {
+    set_key "$K" theirs 3600000
+    gives 64 stop --yes "$K"
+    says --foreign
+    gives 75 stop --yes --foreign -w 0 "$K"
+    [ "$(value_of "$K")" = "vlock:stopping:$(printf theirs | sha1sum | cut -d' ' -f1)" ]
+}
+
+@test "a session hears of a stop, and its release leaves the marker" {
+    session -t 1h
+    asks 0 acquired acquire "$K"
+    gives 75 stop --yes -w 0 --note enough "$K"
+    hear '!lost'
+    asks 79 lost release "$K"
+    hangs_up 0
+    has err '(enough)'
+    status_is .stopping
+}
