@@ -1,110 +1,124 @@
 # cmake -DDIRECTORY=.../src/store/valkey/scripts -DOUTPUT=scripts.h -DCONSTANTS=script_constants.h
 #       -P embed.cmake
-# Each NAME.lua, with prelude.lua and the parts that its second line names joined in front of it,
-# becomes `script_NAME` in one header: how many keys it declares, its text with the '#!lua' line
-# that its first line names, and the text for servers that do not know that line (prelude.lua says
-# what is different), each with the SHA1 that EVALSHA knows it by. Joined in files and read as hex,
-# because CMake would take semicolons and brackets in the text for list syntax; written as
-# characters, because C promises no string literal beyond 4095 bytes.
-file(GLOB prelude "${DIRECTORY}/prelude.lua")
-file(GLOB scripts "${DIRECTORY}/*.lua")
-set(parts state queue)
-list(REMOVE_ITEM scripts ${prelude})
-foreach(part IN LISTS parts)
-    list(REMOVE_ITEM scripts "${DIRECTORY}/${part}.lua")
+# Each file of DIRECTORY becomes a text in one header, once. Each script NAME.lua also becomes
+# `script_NAME`: how many keys it declares and, for each of its forms, which texts are to be joined,
+# and the SHA1 that EVALSHA knows the result by. prelude.lua says what the forms are. The texts are
+# written as characters, because C promises no string literal beyond 4095 bytes.
+file(GLOB files "${DIRECTORY}/*.lua")
+list(SORT files)
+set(texts "")
+set(table "")
+set(count 0)
+set(most_bytes 0)
+
+# Adds the text in the variable text_NAME to the header, and sets number_NAME.
+macro(add_text name)
+    string(HEX "${text_${name}}" hex)
+    string(REGEX REPLACE "(................................)" "\\1\n   " hex "${hex}")
+    string(REGEX REPLACE "([0-9a-f][0-9a-f])" " '\\\\x\\1'," hex "${hex}")
+    math(EXPR count "${count} + 1")
+    set(number_${name} ${count})
+    string(APPEND texts "static const char script_text_${count}[] = {\n   ${hex} '\\0',\n};\n")
+    string(APPEND table "    script_text_${count},\n")
+endmacro()
+
+# Appends to `scripts` the form that is joined from the texts with these names.
+function(add_form)
+    set(whole "")
+    set(numbers "")
+    foreach(name IN LISTS ARGN)
+        if(NOT DEFINED number_${name})
+            message(FATAL_ERROR "${DIRECTORY}/${name}.lua: a script needs it, but it is not there")
+        endif()
+        string(APPEND whole "${text_${name}}")
+        string(APPEND numbers "${number_${name}}, ")
+    endforeach()
+    string(SHA1 sha1 "${whole}")
+    string(LENGTH "${whole}" bytes)
+    if(bytes GREATER most_bytes)
+        set(most_bytes ${bytes} PARENT_SCOPE)
+    endif()
+    set(scripts "${scripts}        {\"${sha1}\", {${numbers}0}},\n" PARENT_SCOPE)
+endfunction()
+
+set(names "")
+foreach(file IN LISTS files)
+    get_filename_component(name "${file}" NAME_WLE)
+    if(NOT name MATCHES "^[A-Za-z0-9_]+$")
+        message(FATAL_ERROR "${file}: its name cannot stand in a C identifier")
+    endif()
+    file(READ "${file}" text_${name})
+    add_text(${name})
+    list(APPEND names ${name})
 endforeach()
-list(SORT scripts)
-set(header "/* Made from src/store/valkey/scripts by cmake/embed.cmake: edit those. */
+string(REPLACE "\n-- OLD: " "\n" text_old_prelude "${text_prelude}")
+add_text(old_prelude)
+
+set(scripts "")
+foreach(name IN LISTS names)
+    set(head "^-- (#!lua[^\n]*\n|no #!lua\n)-- keys ([0-9]+)(, with )?([a-z ]*)\n")
+    if(NOT text_${name} MATCHES "${head}")
+        continue() # a part
+    endif()
+    set(text_line_${name} "${CMAKE_MATCH_1}")
+    set(keys "${CMAKE_MATCH_2}")
+    string(REPLACE " " ";" parts "${CMAKE_MATCH_4}")
+    set(twin state queue result shares)
+    set(new prelude)
+    set(old prelude)
+    if(text_line_${name} MATCHES "^#")
+        add_text(line_${name})
+        list(APPEND twin group)
+        set(new line_${name} prelude)
+        set(old old_prelude)
+    endif()
+    string(APPEND scripts "__attribute__((unused)) static const struct script script_${name} = {
+    .name = \"${name}\",\n    .keys = ${keys},\n    .forms = {\n")
+    add_form(${new} ${parts} ${name})
+    add_form(${old} ${parts} ${name})
+    add_form(${new} ${twin} ${name})
+    add_form(${old} ${twin} ${name})
+    string(APPEND scripts "    },\n};\n")
+endforeach()
+
+file(WRITE "${OUTPUT}" "/* Made from src/store/valkey/scripts by cmake/embed.cmake: edit those. */
 #ifndef VLOCK_SCRIPTS_H
 #define VLOCK_SCRIPTS_H
 
-struct script_text {
-    const char *text;
-    const char *sha1;
+enum { SCRIPT_MOST_BYTES = ${most_bytes} };
+
+/* The number of a form is the sum of these. OLD: for servers that do not know '#!lua'. */
+enum { SCRIPT_OLD = 1, SCRIPT_TWIN = 2 };
+
+struct script_form {
+    char sha1[41];
+    unsigned char texts[9]; /* of script_texts, up to a 0 */
 };
 
 struct script {
-    const char *name;
-    const char *keys; /* how many it declares, as text */
-    struct script_text text;
-    struct script_text old_text; /* for servers that do not know '#!lua' */
+    char name[16];
+    unsigned keys; /* how many it declares */
+    struct script_form forms[4];
 };
+
+${texts}
+static const char *const script_texts[] = {
+    \"\",
+${table}};
+
+${scripts}
+#endif
 ")
-get_filename_component(directory "${OUTPUT}" DIRECTORY)
-file(MAKE_DIRECTORY "${directory}")
 
-# Adds the file `path` to the header as `variable`, removes it, and sets *sha1.
-function(add_text variable path sha1)
-    file(READ "${path}" hex HEX)
-    file(SHA1 "${path}" sum)
-    file(REMOVE "${path}")
-    string(REGEX REPLACE "(................................)" "\\1\n   " lines "${hex}")
-    string(REGEX REPLACE "([0-9a-f][0-9a-f])" " '\\\\x\\1'," bytes "${lines}")
-    set(header "${header}
-static const char ${variable}[] = {
-   ${bytes} '\\0',
-};
-" PARENT_SCOPE)
-    set(${sha1} "${sum}" PARENT_SCOPE)
-endfunction()
-
-foreach(script IN LISTS scripts)
-    get_filename_component(name "${script}" NAME_WLE)
-    if(NOT name MATCHES "^[A-Za-z0-9_]+$")
-        message(FATAL_ERROR "${script}: its name cannot stand in a C identifier")
-    endif()
-    file(STRINGS "${script}" lines LIMIT_COUNT 2)
-    list(GET lines 0 first)
-    list(GET lines 1 second)
-    if(NOT second MATCHES "^-- keys ([0-9]+)")
-        message(FATAL_ERROR "${script}: its second line does not say how many keys it declares")
-    endif()
-    set(keys "${CMAKE_MATCH_1}")
-    set(joined_from ${prelude})
-    foreach(part IN LISTS parts)
-        if(second MATCHES "with .*${part}")
-            list(APPEND joined_from "${DIRECTORY}/${part}.lua")
-        endif()
-    endforeach()
-    set(old "${OUTPUT}.${name}.old")
-    set(new "${OUTPUT}.${name}")
-    set(line "${OUTPUT}.line")
-    set(old_edit "")
-    file(WRITE "${line}" "")
-    if(first MATCHES "^-- (#!lua.*)$")
-        file(WRITE "${line}" "${CMAKE_MATCH_1}\n")
-        set(old_edit "s/^-- OLD: //")
-    endif()
-    execute_process(COMMAND cat "${line}" ${joined_from} "${script}"
-        OUTPUT_FILE "${new}" RESULT_VARIABLE new_status)
-    execute_process(COMMAND sed "${old_edit}" ${joined_from} "${script}"
-        OUTPUT_FILE "${old}" RESULT_VARIABLE old_status)
-    file(REMOVE "${line}")
-    if(new_status OR old_status)
-        message(FATAL_ERROR "${script}: cannot be read")
-    endif()
-    add_text(script_text_${name} "${new}" sha1)
-    add_text(script_old_text_${name} "${old}" old_sha1)
-    string(APPEND header "
-__attribute__((unused)) static const struct script script_${name} = {
-    .name = \"${name}\",
-    .keys = \"${keys}\",
-    .text = {script_text_${name}, \"${sha1}\"},
-    .old_text = {script_old_text_${name}, \"${old_sha1}\"},
-};
-")
-endforeach()
-string(APPEND header "\n#endif\n")
-file(WRITE "${OUTPUT}" "${header}")
-
-# The verdicts and the times that all scripts share, for the source: `local A_MS, B_MS = 1, 2`.
+# The names and times that all scripts share, for the source: `local A_MS, B_MS = 1, 2`.
 set(constants "/* Made from src/store/valkey/scripts by cmake/embed.cmake: edit those. */
 #ifndef VLOCK_SCRIPT_CONSTANTS_H
 #define VLOCK_SCRIPT_CONSTANTS_H
 
 ")
 foreach(part prelude queue)
-    file(STRINGS "${DIRECTORY}/${part}.lua" lines REGEX "^local ([A-Z_]+_MS|NO)(,[^=]*)? = ")
+    file(STRINGS "${DIRECTORY}/${part}.lua" lines
+        REGEX "^local ([A-Z_]+_MS|NO|AT_[A-Z]+|BIT_[A-Z]+)(,[^=]*)? = ")
     foreach(line IN LISTS lines)
         string(REGEX MATCH "^local ([A-Z_, ]+) = ([0-9, ]*[0-9])" found "${line}")
         string(REPLACE ", " ";" names "${CMAKE_MATCH_1}")

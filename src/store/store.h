@@ -99,10 +99,11 @@ enum request_kind {
                     got it under that fence. A share's token ends that share, a marker all */
     ASK_STOP,    /* ASK_BREAK, but put the marker of a stop in place of the token, and keep the
                     expiry. DONE also if that marker is there already, or is `token` itself */
-    ASK_ADOPT,   /* if the lock is free or `token`'s: hold it under `id` for at least ttl_ms, past
-                    all waiters, and raise the last fence to `fence`. Only on a server */
-    ASK_PEEK,    /* tell the holder, the time left and the waiters; changes nothing */
-    ASK_LIST     /* name some of the locks of the store: see struct listing; changes nothing */
+    ASK_ADOPT, /* if the lock is free, or `token`'s under no other id: hold it under `id` (or NULL)
+                  for at least ttl_ms, past all waiters, and raise the last fence to `fence`. Only
+                  on a server */
+    ASK_PEEK,  /* tell the holder, the time left and the waiters; changes nothing */
+    ASK_LIST   /* name some of the locks of the store: see struct listing; changes nothing */
 };
 
 /* A client that waits for the lock. */
@@ -277,9 +278,10 @@ struct answer {
     unsigned slot;          /* of `holder`: as in struct holding */
     enum declined declined; /* HELD */
     bool stopping;          /* the lock has the marker of a stop */
-    bool stopped; /* LOST on RENEW, RELEASE: that marker is, or was until this request, the one of
-                     `token`. `holder` is then the name of who stopped it */
+    bool stopped;    /* LOST on RENEW, RELEASE: our grant was stopped. `holder` is then the name of
+                           who did that */
     bool unrecorded; /* DONE: the store could not record the request's `result` */
+    bool split;      /* PEEK of a quorum: no token has a majority, and `holder` has the most */
     uint64_t server; /* with `identifies`: tells this server from others; 0: not known */
     char holder[TOKEN_MAX_BYTES + 1]; /* the holder's token, cut if it is longer; empty: free */
 };
@@ -310,7 +312,8 @@ struct store_event {
 
 enum { STORE_TRACES = 4, STORE_TRACE_BYTES = 4608 }; /* see store_traces() */
 
-enum { STORE_KEEPS = 4 }; /* the most descriptors that store_forked() keeps */
+/* The most descriptors that store_forked() keeps: a few, and one for each lock of a run. */
+enum { STORE_KEEPS = 40 };
 
 /* Has another process keep the open file description behind `fd` open as well. Returns false with
  * errno on failure. */

@@ -174,7 +174,7 @@ def script(name, directory):
 
     first, second = text(name).split(b"\n")[:2]
     line = first[3:] + b"\n" if first.startswith(b"-- #!lua") else b""
-    parts = [part for part in ("state", "queue") if part.encode() in second]
+    parts = second.decode().partition(" with ")[2].split()
     return line + b"".join(text(part) for part in ["prelude", *parts, name])
 
 

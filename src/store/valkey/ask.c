@@ -34,11 +34,22 @@ static bool is_connected(const struct valkey_lock *lock) {
     return lock->ask.ends == lock->node->ends;
 }
 
+/* Returns true if the request is a waiter's that confirm.lua can carry out. That script knows no
+ * terms, and would remove an expiry before the replicas have the grant. */
+static bool only_confirms(const struct valkey_lock *lock) {
+    const struct request *request = &lock->request;
+    struct terms terms;
+
+    if (request->kind != ASK_ACQUIRE || !request->waits || lock->ask.retry.again ||
+        (request->ttl_ms == TTL_NONE && valkey_of(lock)->connect->min_replicas) ||
+        !valkey_wait_granted(lock))
+        return false;
+    valkey_write_terms(request, &terms);
+    return !terms.count;
+}
+
 void valkey_send(struct valkey_lock *lock) {
     struct ask *ask = &lock->ask;
-    /* confirm.lua would remove the expiry before the replicas have the grant. */
-    bool persists_early =
-        lock->request.ttl_ms == TTL_NONE && valkey_of(lock)->connect->min_replicas;
 
     ask->state = SENT;
     retry_leave_time(&ask->retry, clock_now_ms());
@@ -46,8 +57,7 @@ void valkey_send(struct valkey_lock *lock) {
         valkey_wait_prepare(lock);
     if (store_only_reads(lock->request.kind))
         valkey_ask_role(lock);
-    if (lock->request.kind == ASK_ACQUIRE && lock->request.waits && !ask->retry.again &&
-        !persists_early && valkey_wait_granted(lock))
+    if (only_confirms(lock))
         ask->step = STEP_CLAIM;
     valkey_send_script(lock);
     valkey_wake_at(lock, valkey_late_at(lock, clock_now_ms()));
@@ -113,6 +123,17 @@ void valkey_begin(struct store_lock *base, const struct request *request, int64_
 
 /* ---- the end of an attempt ---- */
 
+/* Returns true if the script may have written the lock's key. Most changes of a group do not, and
+ * must not make all sharers of this process look. */
+static bool has_changed(const struct valkey_lock *lock, enum outcome outcome,
+                        const struct answer *answer) {
+    if (outcome != DONE && outcome != HELD && outcome != LOST)
+        return false;
+    if (*lock->group.marker)
+        return !lock->group.unchanged;
+    return outcome == DONE || (outcome == HELD && lock->request.preempts && answer->stopping);
+}
+
 /* Ends the request, and reports that in *out. */
 static bool answered(struct valkey_lock *lock, enum outcome outcome, struct store_event *out) {
     valkey_lock_drop(&lock->base);
@@ -121,7 +142,7 @@ static bool answered(struct valkey_lock *lock, enum outcome outcome, struct stor
     out->outcome = outcome;
     /* The server does not push what this connection changes (NOLOOP), but other locks of the store
      * may listen for it. */
-    if (outcome == DONE && !store_only_reads(lock->request.kind))
+    if (!store_only_reads(lock->request.kind) && has_changed(lock, outcome, &out->answer))
         valkey_hear_change(lock->node, lock->base.key, strlen(lock->base.key));
     valkey_watch_asked(lock, outcome, &out->answer);
     return true;

@@ -26,7 +26,7 @@ enum { WAIT_MOST_MS = 1000 };
 /* Returns true if the request gives or prolongs a lease. Losing any other costs a TTL at most. */
 static bool gives_lease(enum request_kind kind) {
     return kind == ASK_ACQUIRE || kind == ASK_RENEW || kind == ASK_EXTEND || kind == ASK_RESET ||
-           kind == ASK_RECOVER;
+           kind == ASK_RECOVER || kind == ASK_ADOPT;
 }
 
 /* Sends a barrier. `anew`: the hash was deleted, and PEXPIRE needs one. */
@@ -81,6 +81,12 @@ bool valkey_barrier_holds(struct valkey_lock *lock, const struct answer *answer,
                                         answer->ttl_ms <= ttl_ms,
                                .claims = claims,
                                .fenced = answer->fenced,
+                               .unrecorded = answer->unrecorded,
+                               .holding = answer->holding,
+                               .limit = answer->limit,
+                               .share_limit = answer->share_limit,
+                               .slot = answer->slot,
+                               .server = answer->server,
                                .fence = answer->fence,
                                .ttl_ms = answer->ttl_ms,
                                .since_ms = answer->since_ms};
@@ -175,6 +181,12 @@ bool valkey_barrier_next(struct node *node, struct store_event *out) {
                                           .since_ms = held->since_ms,
                                           .fence = held->fence,
                                           .fenced = held->fenced,
+                                          .unrecorded = held->unrecorded,
+                                          .holding = held->holding,
+                                          .limit = held->limit,
+                                          .share_limit = held->share_limit,
+                                          .slot = held->slot,
+                                          .server = held->server,
                                           .place = -1};
             text_copy(out->answer.holder, sizeof out->answer.holder, lock->request.token,
                       strlen(lock->request.token));

@@ -56,8 +56,9 @@ static void hear_come(struct valkey *v, const char *key) {
  * malformed ones. */
 void valkey_hear_message(struct valkey *v, const char *text) {
     const char *granted = behind(text, "granted"), *first = behind(text, "first"),
-               *near = behind(text, "near"), *come = behind(text, "come");
-    const char *id = granted ? granted : first ? first : near, *rest;
+               *near = behind(text, "near"), *come = behind(text, "come"),
+               *superseded = behind(text, "superseded");
+    const char *id = granted ? granted : first ? first : near ? near : superseded, *rest;
     unsigned long long left_ms;
     struct valkey_lock *lock;
 
@@ -69,6 +70,8 @@ void valkey_hear_message(struct valkey *v, const char *text) {
     if (granted && !*rest) {
         lock->wait.rung = lock->wait.granted = true;
         lock->wait.queued_on = 0;
+    } else if (superseded && !*rest) {
+        lock->wait.rung = true;
     } else if (first && *rest == ' ' && text_number(rest + 1, TTL_MAX_MS, &left_ms)) {
         valkey_wait_moved(lock, 0, (int64_t)left_ms);
         valkey_wait_look_by(lock, clock_now_ms() + LAZY_MS);

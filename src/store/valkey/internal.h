@@ -12,6 +12,7 @@
  *     ask.c      one request: makes its attempts
  *     retry.c    decides whether to make another one, and when (retry.h)
  *     script.c   chooses the script of a request, and sends it
+ *     terms.c    writes the named arguments of a script
  *     role.c     finds out whether the server is what the URL says, and the primary
  *     shards.c   finds a key for each primary of a cluster, for a listing
  *     bell.c     handles the messages that a waiter gets
@@ -19,6 +20,7 @@
  *     watch.c    tells a holder when its lock may be lost
  *     track.c    has the server push the change of a key
  *     reply.c    reads and checks the reply to a script
+ *     facts.c    ... and the named facts at its end
  *     keys.c     names the keys beside a lock
  *     locks.c    makes, finds and frees locks
  *     route.c    chooses the node, with the help of cluster.h and sentinel.h
@@ -42,8 +44,12 @@ enum {
     BELL_BYTES = 32,
     TICKET_BYTES = 24,
     RUN_BYTES = 41,
+    MARKER_BYTES = sizeof STORE_GROUP_MARKER + 32,
     SLOT_TAG_BYTES = 8
 };
+
+/* A twin declares the lock, its fence hash and the table of the group at least. */
+enum { TWIN_LEAST_KEYS = 4 };
 
 /* The scripts: one for each kind of request, and this one. */
 enum { CONFIRM = ASK_LIST + 1, SCRIPTS };
@@ -78,6 +84,8 @@ struct ask {
     unsigned serial;        /* of the script that was sent last */
     unsigned ends;          /* of the node when the attempt began */
     unsigned keys;          /* how many keys the script has declared */
+    bool twin;              /* it was the twin, which knows groups */
+    bool no_table;          /* the slot moves, and the twin's keys are not all there */
     bool whole;             /* the script was sent as text, not by its hash */
     unsigned misses;        /* how often the server did not know the hash */
     uint64_t nth;           /* the script's number among those sent over the connection */
@@ -98,9 +106,17 @@ struct held {
     struct valkey_lock *next, **at; /* the list of the node; `at` is NULL outside of it */
     bool wrote;                     /* the script itself has written: it needs only the WAIT */
     bool claims;                    /* see valkey_barrier_holds() */
-    bool fenced;
-    uint64_t fence;
+    bool fenced, unrecorded;
+    unsigned holding, limit, share_limit, slot;
+    uint64_t fence, server;
     int64_t ttl_ms, since_ms;
+};
+
+/* The group that held the lock at the last answer. */
+struct group {
+    char marker[MARKER_BYTES]; /* empty: there was none */
+    uint64_t cuts;             /* see scripts/shares.lua */
+    bool unchanged;            /* the script has not written the marker */
 };
 
 /* The place in the queue, and what the last answer said about the lock. */
@@ -169,6 +185,7 @@ struct valkey_lock {
     struct wait wait;
     struct hold hold;
     struct held held;
+    struct group group;
 };
 
 /* ---- one server ---- */
@@ -195,8 +212,9 @@ struct on_connection {
     bool selected;  /* the server has accepted SELECT */
     bool bell_refused, tracking_refused;
     int64_t retry_ms; /* the server was busy: try to track keys again at this instant; 0: no */
-    uint64_t sent, answered;    /* how many scripts were */
-    uint64_t text_nth[SCRIPTS]; /* when each script was last sent as text, as `nth` of struct ask */
+    uint64_t sent, answered;       /* how many scripts were */
+    uint64_t text_nth[2][SCRIPTS]; /* when each script, and each twin, was last sent as text, as
+                                      `nth` of struct ask */
     struct barrier barrier;
     uint8_t bells[CLUSTER_SLOTS / 8]; /* in a cluster: the slots whose bell it has subscribed to */
 };
@@ -458,6 +476,9 @@ const char *valkey_script_name(const struct valkey_lock *lock);
  * its slot moves; CLOCK_NEVER: it needs all. `left_ms` is the time until its deadline. */
 int64_t valkey_fewer_after_ms(const struct request *request, int64_t left_ms);
 
+/* Returns true if the script that was sent last has met a group, and its twin must follow. */
+bool valkey_needs_twin(const struct valkey_lock *lock, enum verdict verdict);
+
 /* Sends the script for the present step. */
 void valkey_send_script(struct valkey_lock *lock);
 
@@ -465,13 +486,40 @@ void valkey_send_script(struct valkey_lock *lock);
  * the script in another form and returns true. Returns false for any other error. */
 bool valkey_resend_script(struct valkey_lock *lock, const char *error);
 
+/* ---- terms.c ---- */
+
+enum { MOST_TERMS = 6 };
+
+/* Arguments of the form NAME=VALUE: see scripts/state.lua. */
+struct terms {
+    const char *all[MOST_TERMS];
+    unsigned count;
+    size_t used; /* of `text` */
+    char text[TOKEN_MAX_BYTES + MOST_TERMS * 48];
+};
+
+/* Sets the terms of the script that carries out `request` itself. */
+void valkey_write_terms(const struct request *request, struct terms *terms);
+
 /* ---- reply.c ---- */
 
-/* What the reply to acquire has beyond struct answer. A text is empty if it is missing. */
-struct place_told {
+/* What a reply has beyond struct answer. A text is empty if it is missing. */
+struct told {
     char ticket[TICKET_BYTES];
     char run[RUN_BYTES];
+    /* About the lock as a whole, where the answer is about one share: */
+    struct group group;
+    uint64_t fence, holder; /* the last fence, and the hash of the lock's value */
+    bool fenced;
+    int64_t longest_ms; /* until the last lease ends */
 };
+
+/* Returns the time to live of an answer for the milliseconds of a script: -1 for no expiry, -2 for
+ * a free lock. */
+int64_t valkey_ttl_of(long long left_ms);
+
+/* Copies a token, cut if it is too long. None of ours has a NUL, which becomes a '?'. */
+void valkey_copy_token(char token[TOKEN_MAX_BYTES + 1], const char *bytes, size_t length);
 
 /* Returns true if the reply is the string `text`. */
 bool valkey_is_text(const redisReply *reply, const char *text);
@@ -479,7 +527,13 @@ bool valkey_is_text(const redisReply *reply, const char *text);
 /* Reads the reply, which is no error reply, to the script that was sent last. Returns false if no
  * script of ours can have sent it. */
 bool valkey_read_reply(const struct valkey_lock *lock, const redisReply *reply,
-                       enum verdict *verdict, struct answer *out, struct place_told *told);
+                       enum verdict *verdict, struct answer *out, struct told *told);
+
+/* ---- facts.c ---- */
+
+/* Reads the last element of a reply with BIT_FACTS. Returns false if it is malformed. */
+bool valkey_read_facts(const struct request *request, const redisReply *facts, struct answer *out,
+                       struct told *told);
 
 /* ---- keys.c ---- */
 
@@ -487,6 +541,7 @@ enum { NAME_BYTES = KEY_MAX_BYTES + SUFFIX_BYTES };
 
 struct keys {
     char fence[NAME_BYTES], mark[NAME_BYTES], queue[NAME_BYTES], waiters[NAME_BYTES];
+    char shares[NAME_BYTES], sharers[NAME_BYTES];
 };
 
 /* Writes the names of the keys beside the lock. `id` is that of the request, or NULL. */
@@ -537,7 +592,7 @@ bool valkey_wait_granted(const struct valkey_lock *lock);
 
 /* Notes the answer to a request; for a waiter also its place in the queue. */
 void valkey_wait_answered(struct valkey_lock *lock, const struct answer *answer,
-                          const struct place_told *told);
+                          const struct told *told);
 
 /* For a request that was refused. If the connection turns out to be in RESP2, notes that. Returns
  * true if our subscription is then the reason: the connection cannot be used any more. */

@@ -46,4 +46,6 @@ void valkey_name_keys(struct valkey_lock *lock, struct keys *keys, const char *i
     name_one(keys->mark, of, key, "gone:", id ? id : "");
     name_one(keys->queue, of, key, "queue", "");
     name_one(keys->waiters, of, key, "waiters", "");
+    name_one(keys->shares, of, key, "shares", "");
+    name_one(keys->sharers, of, key, "sharers", "");
 }

@@ -10,8 +10,7 @@ bool valkey_is_text(const redisReply *reply, const char *text) {
     return reply->type == REDIS_REPLY_STRING && strcmp(reply->str, text) == 0;
 }
 
-/* Copies a token. None of ours has a NUL, which becomes a '?'. */
-static void copy_token(char token[TOKEN_MAX_BYTES + 1], const char *bytes, size_t length) {
+void valkey_copy_token(char token[TOKEN_MAX_BYTES + 1], const char *bytes, size_t length) {
     if (length > TOKEN_MAX_BYTES)
         length = TOKEN_MAX_BYTES;
     memcpy(token, bytes, length);
@@ -21,78 +20,121 @@ static void copy_token(char token[TOKEN_MAX_BYTES + 1], const char *bytes, size_
             token[i] = '?';
 }
 
-/* Reads the parts that every script returns. Returns false if they are malformed. */
-static bool read_answer(const struct request *request, const redisReply *reply,
-                        enum verdict *verdict, struct answer *out) {
-    redisReply **part = reply->element;
-    struct answer read = {.asked_ms = out->asked_ms, .place = -1};
+int64_t valkey_ttl_of(long long left_ms) {
+    if (left_ms < 0)
+        return left_ms == -1 ? TTL_NONE : 0;
+    if (left_ms == 0) /* less than 1 ms is left; 0 would mean that the lock is free */
+        return 1;
+    return left_ms < TTL_MAX_MS ? left_ms : TTL_MAX_MS;
+}
 
-    if (reply->type != REDIS_REPLY_ARRAY || reply->elements < 5 ||
-        part[0]->type != REDIS_REPLY_INTEGER || part[1]->type != REDIS_REPLY_STRING ||
-        part[2]->type != REDIS_REPLY_INTEGER || part[3]->type != REDIS_REPLY_STRING ||
-        part[4]->type != REDIS_REPLY_INTEGER)
-        return false;
-    if (part[0]->integer < 0 || part[0]->integer >= VERDICTS || part[2]->integer < -2 ||
-        part[3]->len > TOKEN_MAX_BYTES)
-        return false;
-    *verdict = (enum verdict)part[0]->integer;
-    if (store_only_reads(request->kind) && !request->token && *verdict != YES)
-        return false;
-    read.fence = strtoull(part[1]->str, NULL, 10);
-    read.fenced = part[4]->integer & 2;
-    read.kept = part[4]->integer & 4;
-    if (read.fenced)
-        read.since_ms = (int64_t)(read.fence / 1000); /* a fence is the time of its grant in us */
-    if (part[2]->integer == -1)
-        read.ttl_ms = TTL_NONE;
-    else if (part[2]->integer == 0)
-        read.ttl_ms = 1; /* less than 1 ms is left; 0 would mean that the lock is free */
-    else if (part[2]->integer > 0)
-        read.ttl_ms = part[2]->integer < TTL_MAX_MS ? part[2]->integer : TTL_MAX_MS;
-    copy_token(read.holder, part[3]->str, part[3]->len);
-    read.released = part[4]->integer & 1;
-    read.forgotten = *verdict == NO && read.ttl_ms == 0 && read.fence == 0;
-    *out = read;
+/* Returns the element that scripts/prelude.lua names `at`. */
+static const redisReply *part(const redisReply *reply, unsigned at) {
+    return reply->element[at - 1];
+}
+
+/* Returns true if the elements from `at` on have these types: i an integer, s a string, a an
+ * array. */
+static bool has_types(const redisReply *reply, unsigned at, const char *types) {
+    for (; *types; types++, at++) {
+        int type = *types == 'i'   ? REDIS_REPLY_INTEGER
+                   : *types == 's' ? REDIS_REPLY_STRING
+                                   : REDIS_REPLY_ARRAY;
+
+        if (at > reply->elements || part(reply, at)->type != type)
+            return false;
+    }
     return true;
 }
 
-/* Reads what acquire.lua adds: ticket, place, run and, if the lock is held, the waiters' count. */
-static bool read_place(const redisReply *reply, struct answer *out, struct place_told *told) {
-    redisReply **part = reply->element;
+/* Reads the elements that every script returns. Returns false if they are malformed. */
+static bool read_answer(const struct request *request, const redisReply *reply,
+                        enum verdict *verdict, struct answer *out) {
+    long long said, bits;
 
-    if (reply->elements < 8 || reply->elements > 9 || part[5]->type != REDIS_REPLY_STRING ||
-        part[6]->type != REDIS_REPLY_INTEGER || part[7]->type != REDIS_REPLY_STRING ||
-        part[6]->integer < -1 || part[6]->integer > INT32_MAX)
+    if (reply->type != REDIS_REPLY_ARRAY || !has_types(reply, AT_VERDICT, "isisi"))
         return false;
-    if (reply->elements == 9 && (part[8]->type != REDIS_REPLY_INTEGER || part[8]->integer < 0 ||
-                                 part[8]->integer > INT32_MAX))
+    said = part(reply, AT_VERDICT)->integer;
+    bits = part(reply, AT_BITS)->integer;
+    if (said < 0 || said >= (request->kind == ASK_ACQUIRE ? VERDICTS : SUCCEEDED) ||
+        part(reply, AT_LEFT)->integer < -2 || part(reply, AT_VALUE)->len > TOKEN_MAX_BYTES)
         return false;
-    out->place = (int)part[6]->integer;
-    if (reply->elements == 9)
-        out->waiting = (unsigned)part[8]->integer;
-    return text_copy(told->ticket, sizeof told->ticket, part[5]->str, part[5]->len) &&
-           text_copy(told->run, sizeof told->run, part[7]->str, part[7]->len);
+    *verdict = (enum verdict)said;
+    if (store_only_reads(request->kind) && !request->token && *verdict != YES)
+        return false;
+    *out = (struct answer){.asked_ms = out->asked_ms,
+                           .place = -1,
+                           .ttl_ms = valkey_ttl_of(part(reply, AT_LEFT)->integer),
+                           .fence = strtoull(part(reply, AT_FENCE)->str, NULL, 10),
+                           .fenced = bits & BIT_FENCED,
+                           .kept = bits & BIT_RESERVED,
+                           .released = bits & BIT_RELEASED,
+                           .stopped = bits & BIT_STOPPED,
+                           .unrecorded = bits & BIT_UNRECORDED};
+    if (out->fenced)
+        out->since_ms = (int64_t)(out->fence / 1000); /* a fence is the time of its grant in us */
+    valkey_copy_token(out->holder, part(reply, AT_VALUE)->str, part(reply, AT_VALUE)->len);
+    out->holding = out->limit = out->share_limit = out->ttl_ms && !out->kept;
+    out->stopping = text_begins(out->holder, STORE_STOP_MARKER);
+    out->forgotten = *verdict == NO && out->ttl_ms == 0 && out->fence == 0;
+    return true;
+}
+
+/* Notes the state of the whole lock, before the facts make the answer one about a share. A value
+ * that only begins like a marker is cut. */
+static void note_whole(const struct answer *answer, long long bits, struct told *told) {
+    size_t length = strlen(answer->holder);
+
+    *told = (struct told){.fence = answer->fence,
+                          .fenced = answer->fenced,
+                          .holder = text_hash(answer->holder, length),
+                          .longest_ms = answer->ttl_ms};
+    if (!text_begins(answer->holder, STORE_GROUP_MARKER))
+        return;
+    text_copy(told->group.marker, MARKER_BYTES, answer->holder,
+              length < MARKER_BYTES ? length : MARKER_BYTES - 1);
+    told->group.unchanged = !(bits & BIT_WROTE);
+}
+
+static bool is_count(const redisReply *number, long long least) {
+    return number->integer >= least && number->integer <= INT32_MAX;
+}
+
+/* Reads what acquire.lua adds: ticket, place, run and, if the lock is held, the waiters' count.
+ * Here and below, `count` is the number of elements before the facts. */
+static bool read_place(const redisReply *reply, size_t count, struct answer *out,
+                       struct told *told) {
+    bool counts = count == AT_QUEUED;
+
+    if ((count != AT_RUN && !counts) || !has_types(reply, AT_TICKET, counts ? "sisi" : "sis") ||
+        !is_count(part(reply, AT_PLACE), -1) || (counts && !is_count(part(reply, AT_QUEUED), 0)))
+        return false;
+    out->place = (int)part(reply, AT_PLACE)->integer;
+    if (counts)
+        out->waiting = (unsigned)part(reply, AT_QUEUED)->integer;
+    return text_copy(told->ticket, sizeof told->ticket, part(reply, AT_TICKET)->str,
+                     part(reply, AT_TICKET)->len) &&
+           text_copy(told->run, sizeof told->run, part(reply, AT_RUN)->str,
+                     part(reply, AT_RUN)->len);
 }
 
 /* Reads what list.lua adds: where the next step begins, names, the number of keys, and in the first
  * step which server this is, and whether its cluster has other shards. */
-static bool read_names(struct listing *listing, const redisReply *reply) {
-    const redisReply *names;
+static bool read_names(struct listing *listing, const redisReply *reply, size_t count) {
+    const redisReply *names, *server;
 
-    if (reply->elements != 10 || reply->element[5]->type != REDIS_REPLY_STRING ||
-        reply->element[6]->type != REDIS_REPLY_ARRAY ||
-        reply->element[7]->type != REDIS_REPLY_INTEGER || reply->element[7]->integer < 0 ||
-        reply->element[8]->type != REDIS_REPLY_STRING ||
-        reply->element[9]->type != REDIS_REPLY_INTEGER)
+    if (count != AT_SHARD || !has_types(reply, AT_NEXT, "saisi") ||
+        part(reply, AT_KEYS)->integer < 0)
         return false;
-    if (reply->element[8]->len) {
-        listing->server = text_hash(reply->element[8]->str, reply->element[8]->len) | 1;
+    server = part(reply, AT_SERVER);
+    if (server->len) {
+        listing->server = text_hash(server->str, server->len) | 1;
         listing->is_shard =
-            reply->element[9]->integer != 0 && !cluster_has_hash_tag(listing->begins);
+            part(reply, AT_SHARD)->integer != 0 && !cluster_has_hash_tag(listing->begins);
     }
-    listing->next = strtoull(reply->element[5]->str, NULL, 10);
-    listing->keys = (uint64_t)reply->element[7]->integer;
-    names = reply->element[6];
+    listing->next = strtoull(part(reply, AT_NEXT)->str, NULL, 10);
+    listing->keys = (uint64_t)part(reply, AT_KEYS)->integer;
+    names = part(reply, AT_NAMES);
     for (size_t i = 0; i < names->elements; i++) {
         const redisReply *name = names->element[i];
 
@@ -106,29 +148,58 @@ static bool read_names(struct listing *listing, const redisReply *reply) {
 
 /* Reads what peek.lua adds: the number of waiters, the first of them as 'TICKET TOKEN', and how
  * often the lock was granted. */
-static bool read_waiters(const struct request *request, const redisReply *reply,
+static bool read_waiters(const struct request *request, const redisReply *reply, size_t count,
                          struct answer *out) {
     const redisReply *list;
 
-    if (reply->elements != 8 || reply->element[5]->type != REDIS_REPLY_INTEGER ||
-        reply->element[6]->type != REDIS_REPLY_ARRAY || reply->element[5]->integer < 0 ||
-        reply->element[7]->type != REDIS_REPLY_INTEGER)
+    if (count != AT_GRANTS || !has_types(reply, AT_WAITING, "iai") ||
+        part(reply, AT_WAITING)->integer < 0)
         return false;
-    list = reply->element[6];
-    if (list->elements > request->room || (long long)list->elements > reply->element[5]->integer)
+    list = part(reply, AT_WAITERS);
+    if (list->elements > request->room ||
+        (long long)list->elements > part(reply, AT_WAITING)->integer)
         return false;
     for (size_t i = 0; i < list->elements; i++) {
         const redisReply *one = list->element[i];
         const char *blank = one->type == REDIS_REPLY_STRING ? strchr(one->str, ' ') : NULL;
+        struct waiter *waiter = &request->waiters[i];
+
         if (!blank)
             return false;
         /* A ticket is the time of arrival in us. */
-        request->waiters[i].since_ms = (int64_t)(strtoull(one->str, NULL, 10) / 1000);
-        copy_token(request->waiters[i].token, blank + 1, one->len - (size_t)(blank + 1 - one->str));
+        waiter->since_ms = (int64_t)(strtoull(one->str, NULL, 10) / 1000);
+        waiter->limit = 1;
+        valkey_copy_token(waiter->token, blank + 1, one->len - (size_t)(blank + 1 - one->str));
     }
-    out->waiting = (unsigned)reply->element[5]->integer;
-    out->grants = (uint64_t)reply->element[7]->integer;
+    out->waiting = (unsigned)part(reply, AT_WAITING)->integer;
+    out->grants = (uint64_t)part(reply, AT_GRANTS)->integer;
     return true;
+}
+
+/* Fills in what a peek has room for as if there were no facts: no history, and one holder. */
+static void fill_plain(const struct request *request, const struct answer *answer) {
+    if (request->history)
+        *request->history = (struct history){.last.status = -1};
+    if (!request->holders || !request->holders_room || !answer->holding)
+        return;
+    request->holders[0] = (struct holding){.fence = answer->fenced ? answer->fence : 0,
+                                           .since_ms = answer->since_ms,
+                                           .ttl_ms = answer->ttl_ms,
+                                           .limit = 1};
+    stpcpy(request->holders[0].token, answer->holder);
+}
+
+/* Reads what the script of this request adds. */
+static bool read_additions(const struct request *request, const redisReply *reply, size_t count,
+                           struct answer *out, struct told *told) {
+    if (request->kind == ASK_ACQUIRE) /* a confirmation adds nothing */
+        return count == AT_BITS || read_place(reply, count, out, told);
+    if (request->kind == ASK_LIST)
+        return read_names(request->listing, reply, count);
+    if (request->kind != ASK_PEEK)
+        return true;
+    fill_plain(request, out);
+    return !request->waiters || read_waiters(request, reply, count, out);
 }
 
 /* Returns true if the lock is ours after the request, as the reply says: then it names our
@@ -154,18 +225,21 @@ static bool names_holder(const struct request *request, enum verdict verdict) {
 }
 
 bool valkey_read_reply(const struct valkey_lock *lock, const redisReply *reply,
-                       enum verdict *verdict, struct answer *out, struct place_told *told) {
+                       enum verdict *verdict, struct answer *out, struct told *told) {
     const struct request *request = &lock->request;
+    bool has_facts;
 
     out->asked_ms = lock->ask.asked_ms;
-    if (!read_answer(request, reply, verdict, out) ||
-        (names_holder(request, *verdict) && strcmp(out->holder, request->token) != 0))
+    if (!read_answer(request, reply, verdict, out))
         return false;
+    note_whole(out, part(reply, AT_BITS)->integer, told);
+    has_facts = part(reply, AT_BITS)->integer & BIT_FACTS;
     if (lock->ask.keys < 2) /* the script has not looked at the fence */
         out->forgotten = false;
-    if (request->kind == ASK_ACQUIRE) /* confirm.lua returns 5 elements */
-        return reply->elements == 5 || read_place(reply, out, told);
-    if (request->kind == ASK_LIST)
-        return read_names(request->listing, reply);
-    return request->kind != ASK_PEEK || !request->waiters || read_waiters(request, reply, out);
+    if (out->stopped) /* a fact names who did it, if that is known */
+        *out->holder = '\0';
+    if (!read_additions(request, reply, reply->elements - has_facts, out, told) ||
+        (has_facts && !valkey_read_facts(request, reply->element[reply->elements - 1], out, told)))
+        return false;
+    return !names_holder(request, *verdict) || strcmp(out->holder, request->token) == 0;
 }

@@ -225,7 +225,7 @@ void valkey_route_heard(struct node *node, const redisReply *reply) {
 
     if (url->topology == ADDRESS_ONE && shows_cluster(node, reply)) {
         route->clustered = true;
-        route->follows = url->kind == ADDRESS_TCP && !url->db;
+        route->follows = url->kind == ADDRESS_TCP && !url->db && !url->is_member;
     }
     if (route->follows && !route->mapped_ms && route->map_ms == CLOCK_NEVER)
         route->map_ms = clock_now_ms() + MAP_FIRST_MS;

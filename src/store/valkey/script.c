@@ -15,7 +15,7 @@ enum { RESTART_ENDLESS_MS = 60000 };
 /* Behind a proxy, the text of a script may have gone to another server than the hash goes to. */
 enum { MOST_MISSES = 3 };
 
-enum { MOST_KEYS = 5, MOST_ARGS = 20 };
+enum { MOST_KEYS = 5, MOST_ARGS = 28 };
 
 static const struct script *const scripts[SCRIPTS] = {
     [ASK_ACQUIRE] = &script_acquire, [ASK_WITHDRAW] = &script_withdraw,
@@ -23,6 +23,7 @@ static const struct script *const scripts[SCRIPTS] = {
     [ASK_RESET] = &script_reset,     [ASK_RENEW] = &script_renew,
     [ASK_RECOVER] = &script_recover, [ASK_BREAK] = &script_break,
     [ASK_PEEK] = &script_peek,       [ASK_LIST] = &script_list,
+    [ASK_STOP] = &script_stop,       [ASK_ADOPT] = &script_adopt,
     [CONFIRM] = &script_confirm,
 };
 
@@ -33,8 +34,9 @@ static unsigned script_number(const struct valkey_lock *lock) {
     case STEP_SHARDS:
         return lock->request.kind;
     case STEP_CLAIM:
-    case STEP_EXPIRY:
         return CONFIRM;
+    case STEP_EXPIRY: /* confirm.lua has no twin, and a renewal does the same */
+        return lock->request.limit > 1 ? ASK_RENEW : CONFIRM;
     case STEP_UNDO:
         return lock->ask.undo;
     }
@@ -43,6 +45,22 @@ static unsigned script_number(const struct valkey_lock *lock) {
 
 const char *valkey_script_name(const struct valkey_lock *lock) {
     return scripts[script_number(lock)]->name;
+}
+
+static bool has_twin(unsigned number) {
+    return number != CONFIRM && number != ASK_LIST && number != ASK_STOP && number != ASK_ADOPT;
+}
+
+/* Returns true if the lock is likely to be a group's, or is to become one. */
+static bool wants_twin(const struct valkey_lock *lock, unsigned number) {
+    return has_twin(number) && !lock->ask.no_table &&
+           (lock->request.limit > 1 || *lock->group.marker ||
+            text_begins(lock->request.token, STORE_GROUP_MARKER));
+}
+
+bool valkey_needs_twin(const struct valkey_lock *lock, enum verdict verdict) {
+    return *lock->group.marker && !lock->ask.twin && has_twin(script_number(lock)) &&
+           (verdict == NO || verdict == YES);
 }
 
 /* Arguments beyond the fifth, as text. */
@@ -68,6 +86,8 @@ static void words_for(const struct valkey_lock *lock, unsigned number, struct mo
         return;
     case ASK_RECOVER:
     case ASK_BREAK:
+    case ASK_STOP:
+    case ASK_ADOPT:
         if (request->fence)
             snprintf(more->words, sizeof more->words, "%llu", (unsigned long long)request->fence);
         return;
@@ -170,15 +190,15 @@ int64_t valkey_fewer_after_ms(const struct request *request, int64_t left_ms) {
     return CLOCK_NEVER;
 }
 
-/* Returns how many keys script `number` declares. */
+/* Returns how many of the first five keys script `number` declares. */
 static unsigned count_keys(const struct valkey_lock *lock, unsigned number) {
     if (lock->ask.retry.fewer && number == ASK_LIST)
         return 0;
     if (lock->ask.retry.fewer)
-        return number == ASK_RELEASE || number == ASK_BREAK ? 2 : 1;
+        return lock->ask.twin || number == ASK_RELEASE || number == ASK_BREAK ? 2 : 1;
     if (number == ASK_PEEK && lock->request.waiters) /* they are in two more keys */
         return MOST_KEYS;
-    return (unsigned)(scripts[number]->keys[0] - '0');
+    return scripts[number]->keys;
 }
 
 /* Sends the command of the present step, whose reply is for valkey_replied(). */
@@ -195,26 +215,50 @@ static void send_step(struct valkey_lock *lock, unsigned argc, const char **argv
                                   argc, argv, lengths);
 }
 
-/* Sends script `number` by its hash, or as its whole text. */
+/* Returns the text of a script, which lasts until the next call. */
+static const char *join(const struct script_form *form) {
+    static char text[SCRIPT_MOST_BYTES + 1];
+    char *end = text;
+
+    for (const unsigned char *number = form->texts; *number; number++)
+        end = stpcpy(end, script_texts[*number]);
+    return text;
+}
+
+/* Appends the keys of script `number` to argv. Returns the new argc. */
+static unsigned add_keys(const struct valkey_lock *lock, unsigned number, const struct keys *keys,
+                         const char **argv, unsigned argc) {
+    const char *all[MOST_KEYS] = {lock->base.key, keys->fence, keys->mark, keys->queue,
+                                  keys->waiters};
+    unsigned count = count_keys(lock, number);
+
+    for (unsigned i = 0; i < count && i < MOST_KEYS; i++)
+        argv[argc++] = all[i];
+    if (lock->ask.twin) {
+        argv[argc++] = keys->shares;
+        argv[argc++] = keys->sharers;
+    }
+    return argc;
+}
+
+/* Sends script `number`, or its twin if ask.twin is set, by its hash or as its whole text. */
 static void send_script(struct valkey_lock *lock, unsigned number, bool whole) {
     struct valkey *v = valkey_of(lock);
     const struct request *request = &lock->request;
     const struct script *script = scripts[number];
-    const struct script_text *text = v->old_scripts ? &script->old_text : &script->text;
-    unsigned declared = count_keys(lock, number), argc = 3 + declared;
+    const struct script_form *form =
+        &script->forms[(v->old_scripts ? SCRIPT_OLD : 0) + (lock->ask.twin ? SCRIPT_TWIN : 0)];
     struct keys keys;
+    struct terms terms;
     struct more more = {"", "", "", "", "", "", ""};
-    char ms[TEXT_DECIMAL_BYTES], database[1 + TEXT_DECIMAL_BYTES] = "+";
-    const char count[] = {(char)('0' + declared), '\0'}, *asking[] = {"ASKING"};
-    const char *argv[MOST_ARGS] = {whole ? "EVAL" : "EVALSHA",
-                                   whole ? text->text : text->sha1,
-                                   count,
-                                   lock->base.key,
-                                   keys.fence,
-                                   keys.mark,
-                                   keys.queue,
-                                   keys.waiters};
+    char ms[TEXT_DECIMAL_BYTES], count[TEXT_DECIMAL_BYTES], database[1 + TEXT_DECIMAL_BYTES] = "+";
+    const char *asking[] = {"ASKING"};
+    const char *argv[MOST_ARGS] = {whole ? "EVAL" : "EVALSHA", whole ? join(form) : form->sha1,
+                                   count};
+    unsigned argc = add_keys(lock, number, &keys, argv, 3);
 
+    lock->ask.keys = argc - 3;
+    text_decimal(count, lock->ask.keys);
     argv[argc++] = request->token ? request->token : "";
     argv[argc++] = request->id ? request->id : "";
     argv[argc++] = ms;
@@ -231,16 +275,19 @@ static void send_script(struct valkey_lock *lock, unsigned number, bool whole) {
         argc = add_place(lock, &more, argv, argc);
     if ((number == ASK_PEEK && request->waiters) || number == ASK_LIST)
         argc = add_search(request, &more, argv, argc);
+    valkey_write_terms(request, &terms);
+    for (unsigned i = 0; number == request->kind && i < terms.count; i++)
+        argv[argc++] = terms.all[i];
     if (lock->ask.retry.asking)
         valkey_send_aside(lock->node, NULL, ASIDE_IGNORED, 1, asking);
     send_step(lock, argc, argv);
-    lock->ask.keys = declared;
     lock->ask.old_form = v->old_scripts;
     lock->ask.selected = lock->node->on.selected;
     lock->ask.whole = whole;
     if (whole)
-        lock->node->on.text_nth[number] = lock->ask.nth;
-    connect_log(v->connect, "> %s %s %s", argv[0], script->name, lock->base.key);
+        lock->node->on.text_nth[lock->ask.twin][number] = lock->ask.nth;
+    connect_log(v->connect, "> %s %s %s%s", argv[0], script->name, lock->base.key,
+                lock->ask.twin ? " (twin)" : "");
 }
 
 /* Returns true if the script must be sent as text, not by its hash. A withdrawal must be: vlock may
@@ -251,13 +298,14 @@ static bool whole_at_once(const struct valkey_lock *lock, unsigned number) {
     const struct on_connection *on = &lock->node->on;
 
     return lock->ask.retry.asking ||
-           (number == ASK_WITHDRAW && on->text_nth[number] <= on->answered);
+           (number == ASK_WITHDRAW && on->text_nth[lock->ask.twin][number] <= on->answered);
 }
 
 void valkey_send_script(struct valkey_lock *lock) {
     unsigned number = script_number(lock);
     const char *slots[] = {"CLUSTER", "SLOTS"};
 
+    lock->ask.twin = wants_twin(lock, number);
     lock->ask.misses = 0;
     lock->ask.select_sent = false;
     if (valkey_shards_wanted(lock)) {
@@ -289,7 +337,7 @@ static bool send_selected(struct valkey_lock *lock, unsigned number) {
  * one sends the text, and the others send the hash again, which arrives later. */
 static void send_text(struct valkey_lock *lock, unsigned number) {
     struct valkey *v = valkey_of(lock);
-    bool text_followed = lock->node->on.text_nth[number] > lock->ask.nth;
+    bool text_followed = lock->node->on.text_nth[lock->ask.twin][number] > lock->ask.nth;
 
     connect_log(v->connect, "< %s is not loaded yet", scripts[number]->name);
     send_script(lock, number, !text_followed || ++lock->ask.misses == MOST_MISSES);

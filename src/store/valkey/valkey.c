@@ -8,6 +8,8 @@
  *     {NAME}:vlock:waiters     hash: what each of them waits with, see scripts/prelude.lua
  *     {NAME}:vlock:gone:ID     string: which copies of the acquire with this id are refused, as it
  *                              was withdrawn or sent again; kept two minutes
+ *     {NAME}:vlock:shares      sorted set and hash: the table of a group, see scripts/shares.lua.
+ *     {NAME}:vlock:sharers     NAME then holds the group's marker
  *
  * keys.c has the names for a NAME with a brace in it.
  *

@@ -32,12 +32,14 @@ static enum outcome verdict_means(const struct valkey_lock *lock, enum verdict v
     case YES:
         return DONE;
     case NO:
-        if (kind == ASK_ACQUIRE)
+        if (kind == ASK_ACQUIRE || kind == ASK_ADOPT)
             return HELD;
+        if (kind == ASK_STOP && *lock->group.marker && !lock->ask.retry.again)
+            return error_set(why, FAILED, EXIT_USAGE, STORE_STOP_GROUP);
         /* An earlier attempt, whose reply was lost, may have released the lock. If another client
          * holds it now, it acquired it later. */
-        return (kind == ASK_RELEASE || kind == ASK_BREAK) && lock->ask.retry.again &&
-                       !out->answer.released
+        return (kind == ASK_RELEASE || kind == ASK_BREAK || kind == ASK_STOP) &&
+                       lock->ask.retry.again && !out->answer.released && !out->answer.stopped
                    ? DONE
                    : LOST;
     case ENDLESS:
@@ -46,6 +48,10 @@ static enum outcome verdict_means(const struct valkey_lock *lock, enum verdict v
         return error_set(why, FAILED, EXIT_USAGE, STORE_TOO_LONG);
     case WITHDRAWN:
         return error_set(why, SPENT, EXIT_UNREACHABLE, "the request was withdrawn before");
+    case SUCCEEDED:
+    case SUPERSEDED:
+        out->answer.declined = verdict == SUCCEEDED ? DECLINED_DONE : DECLINED_SUPERSEDED;
+        return HELD;
     case VERDICTS:
         break;
     }
@@ -69,7 +75,7 @@ static bool peeked(struct valkey_lock *lock, struct store_event *out) {
     return valkey_attempt_over(lock, ATTEMPT_ANSWERED, out);
 }
 
-/* Returns true if the script was confirm.lua. */
+/* Returns true if the script was to confirm a claim. */
 static bool confirms(const struct valkey_lock *lock) {
     return lock->ask.step == STEP_CLAIM || lock->ask.step == STEP_EXPIRY;
 }
@@ -195,6 +201,8 @@ static enum attempt_end fault_means(struct valkey_lock *lock, const char *name, 
     case FAULT_CLUSTER_DOWN:
         return cluster_is_down(lock, name, error, &out->why);
     case FAULT_TRY_AGAIN:
+        /* If the group has ended, its keys will never arrive. The plain script finds that out. */
+        lock->ask.no_table = lock->ask.twin && lock->ask.keys == TWIN_LEAST_KEYS;
         return ATTEMPT_SPLIT;
     case FAULT_MOVED:
         return redirected(lock, ATTEMPT_MOVED, error, &out->why);
@@ -240,7 +248,7 @@ static bool hear_shards(struct valkey_lock *lock, const redisReply *reply,
 bool valkey_replied(struct valkey_lock *lock, redisReply *reply, struct store_event *out) {
     struct valkey *v = valkey_of(lock);
     struct node *node = lock->node;
-    struct place_told told = {"", ""};
+    struct told told;
     enum verdict verdict = NO;
 
     if (lock->ask.step == STEP_SHARDS)
@@ -264,6 +272,10 @@ bool valkey_replied(struct valkey_lock *lock, redisReply *reply, struct store_ev
     if (node->on.worked && !store_only_reads(lock->request.kind) && !valkey_greets_as_replica(node))
         v->served = true;
     valkey_route_served(lock);
+    lock->group = told.group;
+    lock->ask.no_table = false;
+    if (valkey_needs_twin(lock, verdict))
+        return valkey_go_on(lock, lock->ask.step);
     /* A refused confirmation tells nothing about the lock: acquire.lua follows. */
     if (!(confirms(lock) && verdict == NO))
         valkey_wait_answered(lock, &out->answer, &told);

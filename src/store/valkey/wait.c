@@ -7,6 +7,7 @@
  * when
  *
  *   the bell says 'granted ID'      At once. The lock is the waiter's once it has confirmed it.
+ *   the bell says 'superseded ID'   At once.
  *   the bell says 'first ID MS'     LAZY_MS later, unless 'granted' comes first. Only then is it
  *                                   worth having the key tracked: in a fast queue every waiter is
  *                                   first for less than that.
@@ -153,29 +154,28 @@ bool valkey_wait_note_no_push(struct valkey_lock *lock) {
 }
 
 /* Notes the state of the lock. */
-static void know(struct wait *wait, const struct answer *answer) {
-    uint64_t holder = text_hash(answer->holder, strlen(answer->holder));
-    bool same = wait->fence == answer->fence && wait->holder == holder;
+static void know(struct wait *wait, const struct answer *answer, const struct told *told) {
+    bool same = wait->fence == told->fence && wait->holder == told->holder;
 
     /* If the lock is only `kept`, the server may have lost the holder, which is still known
      * here. */
     if (!answer->kept) {
-        /* Our own request may have handed the lock off. A change that we make ends the tracking
-         * without a message (NOLOOP). */
-        if (!same)
+        /* Our own request may have handed the lock off, or written a marker. A change that we make
+         * ends the tracking without a message (NOLOOP). */
+        if (!same || (*told->group.marker && !told->group.unchanged))
             wait->tracked_on = 0;
-        if (!same || answer->ttl_ms > wait->longest_ms)
-            wait->longest_ms = answer->ttl_ms;
-        wait->fence = answer->fence;
-        wait->fenced = answer->fenced;
-        wait->holder = holder;
+        if (!same || told->longest_ms > wait->longest_ms)
+            wait->longest_ms = told->longest_ms;
+        wait->fence = told->fence;
+        wait->fenced = told->fenced;
+        wait->holder = told->holder;
     }
     wait->known_ms = answer->asked_ms;
     wait->left_ms = answer->ttl_ms;
 }
 
 void valkey_wait_answered(struct valkey_lock *lock, const struct answer *answer,
-                          const struct place_told *told) {
+                          const struct told *told) {
     struct valkey *v = valkey_of(lock);
     struct wait *wait = &lock->wait;
 
@@ -191,7 +191,7 @@ void valkey_wait_answered(struct valkey_lock *lock, const struct answer *answer,
         text_copy(wait->run, sizeof wait->run, told->run, strlen(told->run));
         wait->run_on = lock->node->on.number;
     }
-    know(wait, answer);
+    know(wait, answer, told);
     wait->place = *lock->id ? answer->place : 0;
     if (!wait->rung) { /* a message may overtake the answer to an earlier request */
         wait->granted = false;

@@ -12,12 +12,17 @@
  * time is left than we were told. A change that we make ends the tracking without a message
  * (NOLOOP), so it begins anew after each request.
  *
+ * A sharer expects the marker of its group in NAME, which must last at least as long as its lease.
+ * In place of `grant` it reads `cuts` of the sharers: a script that ends or shortens the share of
+ * another process changes that field, and writes NAME.
+ *
  * If the server cannot track keys, only the end of the connection is noticed. The same holds while
  * the keys of the lock are on their way to another node. That a key leaves looks like a deletion;
  * the next look is then redirected, and a renewal finds the lock. */
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/text.h"
 #include "store/valkey/internal.h"
 #include "wire/server_error.h"
 
@@ -67,10 +72,13 @@ void valkey_watch_change(struct valkey_lock *lock) {
 
 /* Returns true if the lease ends earlier than we were told, or has an expiry although it should
  * have none, or has none although it should. (If we died, such a lock would stay for ever.) */
-static bool is_changed(const struct hold *hold, int64_t left_ms) {
+static bool is_changed(const struct valkey_lock *lock, int64_t left_ms) {
+    const struct hold *hold = &lock->hold;
     int64_t since_ms = clock_now_ms() - hold->asked_ms;
 
     if (left_ms == -2) /* there is no key: the reply to GET tells that */
+        return false;
+    if (left_ms == -1 && *lock->group.marker) /* another share may have no expiry */
         return false;
     if (left_ms == -1 || hold->left_ms == TTL_NONE)
         return (left_ms == -1) != (hold->left_ms == TTL_NONE);
@@ -97,20 +105,26 @@ static void hear_error(struct valkey_lock *lock, const char *command, const char
 
 void valkey_watch_aside(struct valkey_lock *lock, const char *command, const redisReply *reply) {
     const struct request *request = &lock->request;
+    const char *marker = lock->group.marker;
+    char cuts[TEXT_DECIMAL_BYTES];
 
+    text_decimal(cuts, lock->group.cuts);
     if (lock->listens != TO_ITS_LOSS) /* the answer to the request under way will tell */
         return;
     if (reply->type == REDIS_REPLY_ERROR)
         hear_error(lock, command, reply->str);
     else if (lock->hold.check_refused)
         return;
-    else if (strcmp(command, "GET") == 0 && !valkey_is_text(reply, request->token))
+    else if (strcmp(command, "GET") == 0 &&
+             !valkey_is_text(reply, *marker ? marker : request->token))
         alarm_for(lock, "the key does not hold our token");
-    else if (strcmp(command, "HGET") == 0 && request->id && reply->type == REDIS_REPLY_STRING &&
-             !valkey_is_text(reply, request->id))
+    else if (strcmp(command, "HGET") == 0 && *marker && !valkey_is_text(reply, cuts))
+        alarm_for(lock, "a share was ended or shortened");
+    else if (strcmp(command, "HGET") == 0 && !*marker && request->id &&
+             reply->type == REDIS_REPLY_STRING && !valkey_is_text(reply, request->id))
         alarm_for(lock, "another acquire got it with the same token");
     else if (strcmp(command, "PTTL") == 0 && reply->type == REDIS_REPLY_INTEGER &&
-             is_changed(&lock->hold, reply->integer))
+             is_changed(lock, reply->integer))
         alarm_for(lock, "its lease was changed");
 }
 
@@ -119,6 +133,7 @@ void valkey_watch_aside(struct valkey_lock *lock, const char *command, const red
 static void look_at_key(struct valkey_lock *lock) {
     struct keys keys;
     const char *get[] = {"GET", lock->base.key}, *grant[] = {"HGET", keys.fence, "grant"};
+    const char *cuts[] = {"HGET", keys.sharers, "cuts"};
 
     valkey_name_keys(lock, &keys, NULL);
     lock->hold.look_at_ms = CLOCK_NEVER;
@@ -127,7 +142,7 @@ static void look_at_key(struct valkey_lock *lock) {
     valkey_select(lock->node, lock, ASIDE_WATCH);
     valkey_track(lock, ASIDE_WATCH);
     valkey_send_aside(lock->node, lock, ASIDE_WATCH, 2, get);
-    valkey_send_aside(lock->node, lock, ASIDE_WATCH, 3, grant);
+    valkey_send_aside(lock->node, lock, ASIDE_WATCH, 3, *lock->group.marker ? cuts : grant);
     lock->wait.tracked_on = 0; /* a later wait for this lock must track the key again */
 }
 

@@ -1,5 +1,5 @@
 -- #!lua
--- keys 5, with state queue
+-- keys 5, with state queue result
 -- Acquires the lock if it is free and no other waiter came earlier.
 -- ARGV 4   words with a comma between them:
 --          again    this is a re-send
@@ -16,18 +16,75 @@
 -- ARGV 10  the last fence as the caller knows it (with 'fenced' that of the holder), or 0
 -- ARGV 11  the bell of a waiter with 'bell', else '-'
 -- ARGV 12  ms left of the holder's lease as the caller knows it, or 0
+-- Terms:   limit=N  of a sharer, only to the twin; 0: none
+--          once=MS  decline if a success that had this term began less than MS ago
+--          latest   see is_superseded()
+--          preempt  stop a holder that had this term
+--          skip     count a skip if the lock is busy
 -- Adds to the answer: ticket, place in the queue (0: first; -1: not in it; at most 2 for a waiter
 -- that has handed off a lock that lay free), run; for a waiter also the number of waiters, those
 -- that are gone included.
 local function has(word) return string.find(ARGV[4], word, 1, true) end
 local attempt, ticket, run = tonumber(ARGV[6]), ARGV[7], ''
-if ARGV[9] ~= '' then
-  run = string.match(try('INFO', 'server') or '', 'run_id:(%x+)') or ''
-end
+local kind = has('bell') and 'b' or has('poll') and 'p'
+wants = groups and tonumber(terms.limit or '') or 1
+if ARGV[9] ~= '' then run = server_run() or '' end
+local restarted = run ~= '' and ARGV[9] ~= '?' and run ~= ARGV[9]
 -- Without TIME, and without a key that tells the time, the mark does so for a moment.
 if now_us == 0 and call('SET', mark, '0', 'NX', 'PX', MARK_MS) then
   read_clock()
   call('DEL', mark)
+end
+
+local function new_ticket(line) return digits(math.max(now_us, (tonumber(line[2]) or 0) + 1)) end
+
+-- Of the waiters with the term `latest`, only the last to arrive stays. The field `latest` says
+-- which: 'TICKET ID NAME EARLIER'. EARLIER has the beginnings of the ids that were superseded, for
+-- a waiter that has never learnt its ticket. Returns true if the caller was superseded. Otherwise
+-- the caller supersedes the waiter before it, if the caller is new.
+local function is_superseded()
+  local its_ticket, its, name, earlier =
+    string.match(try('HGET', fences, 'latest') or '', '^(%d+) (%S+) (%S+) (.*)$')
+  if its == id then return false end
+  if its and (string.find(earlier, string.sub(id, 1, 15) .. ' ', 1, true) or
+    ticket ~= '' and tonumber(ticket) < tonumber(its_ticket)) then
+    tell('name', name)
+    return true
+  end
+  local own = ticket ~= '' and ticket or
+    new_ticket(try('ZRANGE', queue, '-1', '-1', 'WITHSCORES') or {})
+  earlier = its and string.sub(string.sub(its, 1, 15) .. ' ' .. earlier, 1, 512) or ''
+  call('HSET', fences, 'latest', table.concat({own, id, name_of(token), earlier}, ' '))
+  call('PEXPIRE', fences, MONTH)
+  local place = its and try('ZRANK', queue, its)
+  local it = place and waiter(its)
+  if place then forget(its) end
+  if it and it.kind == 'b' then ring(it, 'superseded', '') end
+  if place == 0 then ring_first(math.max(call('PTTL', lock), 0)) end
+  return false
+end
+
+-- Returns the verdict if the caller is not to have the lock at all.
+local function declined()
+  local began = terms.once and tonumber(call('HGET', fences, 'once') or '')
+  if began and now_ms - began < tonumber(terms.once) then
+    tell('since', digits(began))
+    return SUCCEEDED
+  end
+  return terms.latest and kind and is_superseded() and SUPERSEDED
+end
+
+-- The caller has the lock or a share, or a claim to one.
+local function granted()
+  if terms.preempt then try('HSET', fences, 'preempts', last) end
+  return answer(YES, '', -1, run)
+end
+local function confirmed()
+  if wants ~= 1 and not group then groups.begin() end
+  local left = time_left()
+  if left >= 0 and left < ms then set_left(ms) end
+  note_confirmed()
+  return granted()
 end
 
 -- After a re-send the earlier copies must do nothing if they still arrive: they may have waited in
@@ -44,11 +101,23 @@ end
 -- But if a withdrawal or a later copy has overtaken this request, nobody waits for its answer any
 -- more, and the holder may have left the lock to expire.
 if newest and newest > attempt then return answer(WITHDRAWN, '', -1, run) end
-if ours and grant_id == id then
-  local left = call('PTTL', lock)
-  if left >= 0 and left < ms then call('PEXPIRE', lock, ARGV[3]) end
-  if claim then try('HDEL', fences, 'claim') end
-  return answer(YES, '', -1, run)
+local has_grant = ours and grant_id == id
+local refusal = (claim or not has_grant) and declined()
+if refusal then
+  back_out()
+  return answer(refusal, '', -1, run)
+end
+if has_grant then return confirmed() end
+-- This acquire was stopped before its caller has heard that it had the lock.
+if is_stopped() then
+  try('HDEL', fences, 'stopped')
+  call('DEL', lock)
+  held = false
+end
+-- A holder that has got the lock after the caller has arrived is the newer one.
+if terms.preempt and kind and ticket == '' and held and not share and grant_id and
+  is_fenced(held) and try('HGET', fences, 'preempts') == last then
+  stop_holder(token)
 end
 
 -- The server was restarted and has no lock. If it has lost the lock, the holder goes on under a
@@ -56,10 +125,10 @@ end
 -- all waiters; but the first to come back may know less of the lease than the next. The lock was
 -- not lost if the server knows that it was released: the last recorded grant is the holder's or a
 -- later one, and not open any more. Then the lock rests only until earlier waiters are connected
--- again.
-local known = tonumber(last) or 0
-if not held and run ~= '' and ARGV[9] ~= '?' and run ~= ARGV[9] then
-  local heard, left = tonumber(ARGV[10]), LOST_MS
+-- again. A group rests in the same way if it may have lost a share.
+local known, heard = tonumber(last) or 0, tonumber(ARGV[10])
+if restarted and (not held or group and known < heard) then
+  local left = LOST_MS
   if grant_id or known < heard or (known == heard and not has('fenced')) then
     left = tonumber(ARGV[8])
   end
@@ -70,8 +139,7 @@ end
 -- The server was restarted and has the lock, but perhaps not its last renewal, which the holder
 -- relies on and the waiter knows of. So the lock gets that time back.
 local promised = tonumber(ARGV[12] or '') or 0
-if held and run ~= '' and ARGV[9] ~= '?' and run ~= ARGV[9] and has('fenced') and
-  known == tonumber(ARGV[10]) and redis.sha1hex(held) == holder then
+if held and restarted and has('fenced') and known == heard and is_fenced(held) then
   local left = call('PTTL', lock)
   if left >= 0 and left < promised then call('PEXPIRE', lock, ARGV[12]) end
 end
@@ -80,7 +148,7 @@ end
 -- may acquire the lock before the earlier waiters are there again.
 if not held and ticket ~= '' and not is_paused() and try('ZRANK', queue, id) == false then
   local line = try('HGET', waiters, id) -- nil: nobody can join, so the pause would never end
-  if line or (line == false and (has('here') or known < tonumber(ARGV[10]) or
+  if line or (line == false and (has('here') or known < heard or
       (has('bell') and grant_id ~= id))) then
     rest(LOST_MS)
     call_all()
@@ -108,16 +176,19 @@ if not held and not paused then
     if has('endless') then call('PERSIST', lock) end
     call('DEL', lock)
     if it then forget(id) end
+    if wants ~= 1 then return confirmed() end
     call('SET', lock, token, 'PX', ARGV[3])
     if it then ring_first(ms) end
-    return answer(YES, '', -1, run)
+    return granted()
   end
   -- An earlier waiter comes first.
   handed = hand_off()
 end
 
+if group then groups.enter() end
+if share and grant_id == id then return confirmed() end
+
 local place, waiting = -1, 0
-local kind = has('bell') and 'b' or has('poll') and 'p'
 if kind then
   local line = try('ZRANGE', queue, '-1', '-1', 'WITHSCORES')
   if line and ticket ~= '' and not line[1] then call_all() end
@@ -127,13 +198,15 @@ if kind then
     local found = try('ZRANGE', queue, at, at, 'WITHSCORES')
     ticket = found and string.format('%.0f', found[2]) or '' -- Dragonfly's scores are numbers
   elseif line and ticket == '' then
-    ticket = string.format('%.0f', math.max(now_us, (tonumber(line[2]) or 0) + 1))
+    ticket = new_ticket(line)
   end
-  local is = string.format('%s %.0f %s %s 1 %s', kind, now_ms, ARGV[3], ARGV[11], token)
+  local is = string.format('%s %.0f %s %s %d %s', kind, now_ms, ARGV[3], ARGV[11], wants, token)
   if line and try('HSET', waiters, id, is) and not try('ZADD', queue, 'NX', ticket, id) then
     try('HDEL', waiters, id)
     ticket = '' -- it has no place
   elseif line then
+    if group then groups.let_in() end -- its ticket may have put the caller in front
+    if share and grant_id == id then return confirmed() end
     place = try('ZRANK', queue, id) or -1
     -- The first three look when the lease ends. Waiters that were killed must not be these.
     if held and place > 2 and first() then
@@ -144,15 +217,17 @@ if kind then
     try('PEXPIRE', waiters, QUEUE_MS)
     try('PEXPIRE', queue, QUEUE_MS)
   end
+elseif terms.skip and (groups or not is_marker(held, GROUP)) then -- else the twin will decide
+  note_skip()
 end
 local busy = answer(NO, ticket, place, run, waiting)
-if paused then busy[3] = math.max(1, tonumber(pause) - now_ms) end
-if busy[3] == -2 or paused then busy[5] = busy[5] + 4 end
+if paused then busy[AT_LEFT] = math.max(1, tonumber(pause) - now_ms) end
+if busy[AT_LEFT] == -2 or paused then busy[AT_BITS] = busy[AT_BITS] + BIT_RESERVED end
 -- The lock is free, but the user may not tell the first waiter, which will see it by itself.
-if busy[3] == -2 then busy[3] = 20 end
-if place == 0 and busy[3] >= 0 then ring_near(busy[3]) end
+if busy[AT_LEFT] == -2 then busy[AT_LEFT] = 20 end
+if place == 0 and busy[AT_LEFT] >= 0 then ring_near(busy[AT_LEFT]) end
 -- The lock lay free, so the waiters that should have looked did not: perhaps all of them are on one
 -- host that has lost its power. This waiter looks again when the claim ends, as one of the first
 -- three does.
-if handed and place > 2 then busy[7] = 2 end
+if handed and place > 2 then busy[AT_PLACE] = 2 end
 return busy

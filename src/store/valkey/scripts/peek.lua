@@ -1,5 +1,5 @@
 -- no #!lua
--- keys 2, with state queue
+-- keys 2, with state queue result
 -- Answers which token holds the lock, and for how long; with a token, whether it is the holder's.
 -- ARGV 6 is how many waiters to list, or absent. If it is there, the answer has three more parts:
 -- the number of waiters, 'TICKET TOKEN' of the first of them, and how often the lock was granted.
@@ -8,9 +8,11 @@
 -- This script also runs on a server that refuses writes, so it cannot know whether that server is
 -- the primary. The caller asks for the server's role.
 local verdict = (token == '' or ours) and YES or NO
-if not ARGV[6] then return answer(verdict) end
+local count, room, alive = 0, tonumber(ARGV[6] or ''), {}
+if terms.history then tell_history() end
+if terms.holders and group then groups.tell_holders(tonumber(terms.holders)) end
+if not room then return answer(verdict) end
 check_known()
-local count, room, alive = 0, tonumber(ARGV[6]), {}
 local function look_into(ids, lines, read)
   local all, before = read('ZRANGE', ids, '0', '-1', 'WITHSCORES') or {}, count
   if all[1] then read('HGET', lines, all[1]) end
@@ -29,8 +31,10 @@ if former then
   look_into(former .. 'queue', former .. 'waiters', try)
   table.sort(alive, function(a, b) return a.ticket < b.ticket end)
 end
-local list = {}
+local list, limits = {}, {}
 for at = 1, math.min(#alive, room) do
   list[at] = string.format('%.0f', alive[at].ticket) .. ' ' .. alive[at].token
+  limits[at] = alive[at].limit
 end
+if list[1] then tell('limits', table.concat(limits, ' ')) end
 return answer(verdict, count, list, tonumber(grants) or 0)

@@ -1,6 +1,9 @@
 -- Every script begins with this file. The build joins the '#!lua' line that the script's own first
 -- line names, this file, the parts that the script's second line names, and the script.
 --
+-- A script knows nothing of groups, so a plain lock pays nothing for them. Its twin does. That is
+-- the same script behind the parts state, queue, result, shares and, if it may write, group.
+--
 -- The '#!lua' line makes the server refuse the script before it begins where nothing may be
 -- written: on a replica, without a disk, with too few replicas. With 'allow-oom' the script runs
 -- even if the server's memory is full, because what it frees or keeps is worth more than what it
@@ -16,8 +19,7 @@
 --       In that state a node also refuses every command on a key that the script has deleted.
 -- ARGV  1 token   2 request id   3 milliseconds
 --       5 database, empty for 0; with a + before it if the connection has selected it
---       4, 6 and more: see the script
--- Verdicts: enum verdict in store/valkey/internal.h.
+--       4, 6 and more: see the script; and terms, see state.lua
 -- The fence hash:
 --       fence    the last fence given
 --       grant    id of the acquire that got it
@@ -29,13 +31,29 @@
 --       pause    until when, in ms, no vlock acquires the lock although it is free
 --       boot     the server's run in which the last pause for a restart was made
 --       grants   how often the lock was granted
+--       settled  how many of the grants cannot make the last result stale
+--       and those of result.lua, and `latest` and `preempts` of acquire.lua
 -- Harmless writes come first and the lock itself last. If an ACL forbids a command in the middle of
 -- a script, the lock then stays as it was. A command that may be missing is run with pcall.
 local lock, fences, mark, queue, waiters = KEYS[1], KEYS[2], KEYS[3], KEYS[4], KEYS[5]
 local token, id, ms = ARGV[1], ARGV[2], tonumber(ARGV[3])
 local MONTH, MARK_MS = 2592000000, 120000 -- a mark outlives what TCP still tries to deliver
 local MOST_CLAIM_MS, LEAST_CLAIM_MS = 2000, 100 -- of a lock that was handed off
-local NO, YES, ENDLESS, TOO_LONG, WITHDRAWN = 0, 1, 2, 3, 4
+local GONE = '9007199254740991' -- the mark of a withdrawal: more than any attempt
+
+-- The elements of every answer: the verdict, the last fence, the ms left (-1 no expiry, -2 free),
+-- what the lock holds, and bits. The build makes C constants of these names.
+local AT_VERDICT, AT_FENCE, AT_LEFT, AT_VALUE, AT_BITS = 1, 2, 3, 4, 5
+local NO, YES, ENDLESS, TOO_LONG, WITHDRAWN, SUCCEEDED, SUPERSEDED = 0, 1, 2, 3, 4, 5, 6
+-- The grant with this id was released on purpose; the last fence is the holder's; the lock is free,
+-- but kept for others; the last element is a list of facts.
+local BIT_RELEASED, BIT_FENCED, BIT_RESERVED, BIT_FACTS = 1, 2, 4, 8
+-- The script has written a marker; the caller's grant was stopped; its result was not recorded.
+local BIT_WROTE, BIT_STOPPED, BIT_UNRECORDED = 16, 32, 64
+-- What acquire, peek and list add.
+local AT_TICKET, AT_PLACE, AT_RUN, AT_QUEUED = 6, 7, 8, 9
+local AT_WAITING, AT_WAITERS, AT_GRANTS = 6, 7, 8
+local AT_NEXT, AT_NAMES, AT_KEYS, AT_SERVER, AT_SHARD = 6, 7, 8, 9, 10
 
 -- Ends the script with an error of its own. Servers before Redis 7.0 do not tell their version
 -- here, and know no error but a text.

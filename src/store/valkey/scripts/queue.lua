@@ -5,7 +5,7 @@
 -- long as it lives. It is of kind p if it polls (no RESP3, no such channels); it lives if it was
 -- seen a moment ago. Its entry says which bell it has: a connection has one bell for all locks that
 -- it waits for. On a cluster it has one for each slot, with a hash tag at its end, because a script
--- reaches only the channels of its own slot. LIMIT is reserved: it is always 1.
+-- reaches only the channels of its own slot. Its LIMIT is 0 if it has none.
 --
 -- The first vlock writes 'KIND SEEN MS TOKEN'. Its bell is an ordinary channel that is named after
 -- the lock and the id, and its messages have no ID. A line of any other form is unknown. Its waiter
@@ -16,27 +16,13 @@
 --       first ID MS       nobody is before you now; unless the holder renews the lock, it is free
 --                         in MS at the latest
 --       near ID PLACE MS  the same, but PLACE others are before you
+--       superseded ID     a later waiter has taken your place
 -- and on the channel of all waiters in this database, which a cluster does not have:
 --       come NAME         the queue of that lock was lost
 local POLLED_MS, LOOKED_MS, QUEUE_MS = 1000, 90000, 90000
 -- The pause after the queue was lost: longer than COME_MS in store/valkey/bell.c.
 local LOST_MS = 300
 
--- Some servers let no script run TIME. Any key that expires tells the time, too, in milliseconds.
--- If there is none, there is no queue either, and only a grant needs the time: see acquire.lua.
-local now_us, now_ms = 0, 0
-local function read_clock()
-  local time = try('TIME')
-  if time then now_us = time[1] * 1000000 + time[2] end
-  for at = 1, time and 0 or #KEYS do
-    local left = try('PTTL', KEYS[at]) or -1
-    if left > 0 and left <= MONTH then -- a later end may be too large to be exact
-      now_us = ((try('PEXPIRETIME', KEYS[at]) or call('TIME')) - left) * 1000
-      break
-    end
-  end
-  now_ms = math.floor(now_us / 1000)
-end
 read_clock()
 
 if database == '' then database = '0' end
@@ -102,11 +88,12 @@ local function waiter(of, lines)
   end
   local kind, seen, ttl, rest = string.match(line, '^([bp]) (%d+) (%d+) (.+)$')
   local it = {id = of, kind = kind, seen = tonumber(seen), ms = tonumber(ttl), line = line,
-              lines = lines}
+              lines = lines, limit = 1}
   local bell, more = string.match(rest or '', '^(%S+) (.+)$')
   if bell and is_bell(bell) then
-    it.bell, it.token = bell, string.match(more, '^1 (.+)$')
-    if not it.token then it.kind = nil end
+    local limit, to = string.match(more, '^(%d+) (.+)$')
+    it.bell, it.limit, it.token = bell, tonumber(limit), to
+    if not to or it.limit > 65535 then it.kind = nil end
   elseif kind then
     it.channel = string.sub(lines, 1, -1 - #'waiters') .. database .. ':' .. string.sub(of, 1, 16)
     it.token = rest
@@ -199,13 +186,18 @@ local function note_grant(of, to, ...)
   if not handing then call('PEXPIRE', fences, MONTH) end
 end
 
+-- A claim is short until its waiter confirms it. If claims in a row are not confirmed, each is
+-- shorter than the last: if a host loses its power, its waiters must not cost one whole claim each.
+local function claim_ms(it)
+  local left = math.min(it.ms, MOST_CLAIM_MS) / 2 ^ (tonumber(claim) or 0)
+  return math.max(LEAST_CLAIM_MS, math.floor(left))
+end
+
 -- Hands the lock off to the first waiter, which leaves the queue in the same step: no other release
 -- finds it there. If its claim expires, the waiter may join again with its ticket.
 -- Returns false if there is none, if it is unknown, or if it cannot be told.
--- The waiter gets a claim, which is short until the waiter confirms it. If claims in a row are not
--- confirmed, each is shorter than the last: if a host loses its power, its waiters must not cost
--- one whole claim each. The new holder is told last, because the server writes first to the client
--- that was told last.
+-- The waiter gets a claim to the whole lock, whatever its limit. It is told last, because the
+-- server writes first to the client that was told last.
 local function hand_off()
   while next_fence() do
     local ids, lines = front()
@@ -219,9 +211,8 @@ local function hand_off()
     end
     if it then try('HDEL', lines, it.id) end
     if it and lives(it) then
-      local claims = tonumber(claim) or 0
-      local left = math.max(LEAST_CLAIM_MS, math.floor(math.min(it.ms, MOST_CLAIM_MS) / 2 ^ claims))
-      note_grant(it.id, it.token, 'claim', claims + 1)
+      local left = claim_ms(it)
+      note_grant(it.id, it.token, 'claim', (tonumber(claim) or 0) + 1)
       call('SET', lock, it.token, 'PX', string.format('%.0f', left))
       ring_first(left)
       if it.kind == 'p' or ring(it, 'granted', '') then return true end
@@ -246,4 +237,21 @@ local function let_go()
   try('HDEL', fences, 'grant', 'claim', 'handing')
   call('DEL', lock)
   return false
+end
+
+-- Takes the acquire with this id out of the queue, and gives up what it has got. Its caller has not
+-- worked under that grant, so the grant needs no result, and a stop has nothing to wait for.
+local function back_out()
+  local place = try('ZRANK', queue, id)
+  local has_grant = ours and grant_id == id
+  if place then forget(id) end
+  if has_grant and grants and settled ~= grants then
+    try('HSET', fences, 'settled', digits((tonumber(settled) or 0) + 1))
+  end
+  if has_grant or is_stopped() then
+    claim = nil
+    if not (groups and groups.leave()) then let_go() end
+  elseif place == 0 then
+    ring_first(math.max(try('PTTL', lock) or 0, 0))
+  end
 end

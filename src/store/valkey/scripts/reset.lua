@@ -1,7 +1,8 @@
 -- #!lua flags=allow-oom
--- keys 2, with state
+-- keys 2, with state result
 -- Sets what is left to ms.
 if not ours then return answer(NO) end
-if call('PTTL', lock) == -1 then return answer(ENDLESS) end
-call('PEXPIRE', lock, ARGV[3])
+if time_left() == -1 then return answer(ENDLESS) end
+set_left(ms)
+note_own_result()
 return answer(YES)

@@ -1,0 +1,205 @@
+/* facts.c - reads the facts at the end of a reply: see tell() in scripts/state.lua. Each is a name
+ * and a value. Checks everything, as any server may be on the other end. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/text.h"
+#include "store/valkey/internal.h"
+
+/* What stands before the name that a script tells: see "Names" in store.h. */
+#define BLANK_TOKEN "vl1:00000000000000000000000000000000:"
+
+/* Reads `count` numbers, none below -1, each followed by a blank or the end of the text. Returns
+ * what follows them; NULL if the text is otherwise, or is NULL. */
+static const char *read_numbers(const char *text, unsigned count, long long number[]) {
+    for (unsigned i = 0; text && i < count; i++) {
+        char *end;
+
+        errno = 0;
+        number[i] = strtoll(text, &end, 10);
+        if (errno || end == text || number[i] < -1 || (*end && *end != ' '))
+            return NULL;
+        text = end + (*end == ' ');
+    }
+    return text;
+}
+
+static const char *text_of(const redisReply *value) {
+    return value->type == REDIS_REPLY_STRING ? value->str : NULL;
+}
+
+static bool read_limit(long long number, unsigned *limit) {
+    *limit = number ? (unsigned)number : LIMIT_NONE;
+    return number >= 0 && number <= SLOTS_MAX;
+}
+
+/* Reads a name up to the next blank, and returns what follows. */
+static const char *read_name(const char *text, char name[TOKEN_MAX_BYTES + 1]) {
+    size_t length = strcspn(text, " "), blank = strlen(BLANK_TOKEN);
+
+    *name = '\0';
+    if (length > 1 && blank + length <= TOKEN_MAX_BYTES)
+        text_copy(stpcpy(name, BLANK_TOKEN), length + 1, text, length);
+    return text + length + (text[length] == ' ');
+}
+
+/* ---- groups ---- */
+
+/* Reads 'FENCE LEFT LIMIT SLOT TOKEN'. */
+static bool read_share(const redisReply *value, struct holding *out) {
+    enum { FENCE, LEFT, LIMIT, SLOT, NUMBERS };
+    long long number[NUMBERS];
+    const char *token = read_numbers(text_of(value), NUMBERS, number);
+
+    if (!token || number[FENCE] < 0 || !read_limit(number[LIMIT], &out->limit) ||
+        number[SLOT] < 0 || number[SLOT] > SLOTS_MAX)
+        return false;
+    out->fence = (uint64_t)number[FENCE];
+    out->since_ms = number[FENCE] / 1000;
+    out->ttl_ms = valkey_ttl_of(number[LEFT]);
+    out->slot = (unsigned)number[SLOT];
+    valkey_copy_token(out->token, token, value->len - (size_t)(token - value->str));
+    return true;
+}
+
+/* Reads the share that the answer is about. */
+static bool read_named(const redisReply *value, struct answer *out) {
+    struct holding share;
+
+    if (!read_share(value, &share))
+        return false;
+    out->fence = share.fence;
+    out->fenced = true;
+    out->since_ms = share.since_ms;
+    out->share_limit = share.limit;
+    out->slot = share.slot;
+    stpcpy(out->holder, share.token);
+    return true;
+}
+
+static bool read_group(const redisReply *value, struct answer *out, struct told *told) {
+    enum { COUNT, LIMIT, LONGEST, CUTS, NUMBERS };
+    long long number[NUMBERS];
+
+    if (!read_numbers(text_of(value), NUMBERS, number) || number[COUNT] < 1 ||
+        number[COUNT] > INT32_MAX || !read_limit(number[LIMIT], &out->limit))
+        return false;
+    out->holding = (unsigned)number[COUNT];
+    told->longest_ms = valkey_ttl_of(number[LONGEST]);
+    told->group.cuts = (uint64_t)number[CUTS];
+    return true;
+}
+
+static int by_fence(const void *one, const void *other) {
+    uint64_t a = ((const struct holding *)one)->fence, b = ((const struct holding *)other)->fence;
+
+    return (a > b) - (a < b);
+}
+
+/* The table may lack the row of a share. That holder is then not known. */
+static bool read_holders(const struct request *request, const redisReply *list, unsigned holding) {
+    unsigned count = holding < request->holders_room ? holding : request->holders_room;
+
+    if (!request->holders || list->type != REDIS_REPLY_ARRAY || list->elements > count)
+        return false;
+    for (size_t i = 0; i < list->elements; i++)
+        if (!read_share(list->element[i], &request->holders[i]))
+            return false;
+    qsort(request->holders, list->elements, sizeof *request->holders, by_fence);
+    for (size_t i = list->elements; i < count; i++)
+        request->holders[i] = (struct holding){.ttl_ms = 1, .limit = 1, .token = "?"};
+    return true;
+}
+
+/* Reads the limits of the waiters that a peek lists. */
+static bool read_limits(const struct request *request, const char *text) {
+    for (unsigned i = 0; text && *text && request->waiters && i < request->room; i++) {
+        long long number;
+
+        text = read_numbers(text, 1, &number);
+        if (!text || !read_limit(number, &request->waiters[i].limit))
+            return false;
+    }
+    return text && !*text;
+}
+
+/* ---- results ---- */
+
+/* Reads 'FENCE ENDED STATUS OUTCOME WHO BY'. Any client can have written that text, so one of
+ * another form is no result, and no error. */
+static void read_result(const char *text, struct history *history) {
+    enum { FENCE, ENDED, NUMBERS };
+    long long number[NUMBERS], status = -1;
+    struct run_result *last = &history->last;
+    size_t length;
+
+    text = read_numbers(text, NUMBERS, number);
+    text = text_begins(text, "- ") ? text + strlen("- ") : read_numbers(text, 1, &status);
+    if (!text || number[FENCE] < 0 || number[ENDED] < 0 || status > 255)
+        return;
+    length = strspn(text, "abcdefghijklmnopqrstuvwxyz-");
+    if (text[length] != ' ' || !text_copy(last->outcome, sizeof last->outcome, text, length))
+        return;
+    last->status = (int)status;
+    last->fence = (uint64_t)number[FENCE];
+    last->started_ms = number[FENCE] / 1000 < number[ENDED] ? number[FENCE] / 1000 : number[ENDED];
+    last->duration_ms = number[ENDED] - last->started_ms;
+    read_name(read_name(text + length + 1, last->who), last->by);
+    history->has_run = true;
+}
+
+/* Reads 'STALE SUCCESS SKIPS SKIPPED', of which the same is true. */
+static void read_history(const char *text, struct history *history) {
+    enum { STALE, SUCCESS, SKIPS, SKIPPED, NUMBERS };
+    long long number[NUMBERS];
+
+    if (!read_numbers(text, NUMBERS, number) || number[SUCCESS] < 0 || number[SKIPS] < 0 ||
+        number[SKIPPED] < 0)
+        return;
+    history->stale = number[STALE] != 0;
+    history->success_ms = number[SUCCESS];
+    history->skips = (uint64_t)number[SKIPS];
+    history->skip_ms = number[SKIPPED];
+}
+
+/* ---- all facts ---- */
+
+static bool read_fact(const struct request *request, const redisReply *name,
+                      const redisReply *value, struct answer *out, struct told *told) {
+    const char *text = text_of(value);
+    long long number;
+
+    if (valkey_is_text(name, "group"))
+        return read_group(value, out, told);
+    if (valkey_is_text(name, "share"))
+        return read_named(value, out);
+    if (valkey_is_text(name, "holders"))
+        return read_holders(request, value, out->holding);
+    if (!text)
+        return false;
+    if (valkey_is_text(name, "limits"))
+        return read_limits(request, text);
+    if (valkey_is_text(name, "result") && request->history)
+        read_result(text, request->history);
+    else if (valkey_is_text(name, "history") && request->history)
+        read_history(text, request->history);
+    else if (valkey_is_text(name, "name"))
+        read_name(text, out->holder);
+    else if (valkey_is_text(name, "since") && read_numbers(text, 1, &number))
+        out->since_ms = number;
+    else if (valkey_is_text(name, "run") && *text)
+        out->server = text_hash(text, value->len) | 1;
+    return true;
+}
+
+bool valkey_read_facts(const struct request *request, const redisReply *facts, struct answer *out,
+                       struct told *told) {
+    if (facts->type != REDIS_REPLY_ARRAY || facts->elements % 2)
+        return false;
+    /* The facts about a group come last. The others build on them, or count for more. */
+    for (size_t i = facts->elements; i; i -= 2)
+        if (!read_fact(request, facts->element[i - 2], facts->element[i - 1], out, told))
+            return false;
+    return true;
+}

@@ -1,0 +1,69 @@
+/* terms.c - writes the arguments NAME=VALUE of a script. A plain lock without a result has none. */
+#include <string.h>
+
+#include "base/text.h"
+#include "store/valkey/internal.h"
+
+/* Adds the term with the value `text`, or `text` behind `before`. Leaves out what does not fit. */
+static void add(struct terms *terms, const char *name, const char *before, const char *text) {
+    char *term = terms->text + terms->used;
+    size_t bytes = strlen(name) + strlen("=") + strlen(before) + strlen(text) + 1;
+
+    if (terms->count == MOST_TERMS || bytes > sizeof terms->text - terms->used)
+        return;
+    stpcpy(stpcpy(stpcpy(stpcpy(term, name), "="), before), text);
+    terms->all[terms->count++] = term;
+    terms->used += bytes;
+}
+
+static void add_number(struct terms *terms, const char *name, uint64_t number) {
+    char digits[TEXT_DECIMAL_BYTES];
+
+    text_decimal(digits, number);
+    add(terms, name, "", digits);
+}
+
+static void add_if(struct terms *terms, const char *name, bool wanted) {
+    if (wanted)
+        add(terms, name, "", "1");
+}
+
+static void add_result(struct terms *terms, const struct run_end *result) {
+    char status[TEXT_DECIMAL_BYTES + 1] = "- ";
+
+    if (!result->outcome)
+        return;
+    if (result->status >= 0)
+        stpcpy(status + text_decimal(status, (uint64_t)result->status), " ");
+    add(terms, "result", status, result->outcome);
+    add_if(terms, "once", result->once_ms != 0);
+}
+
+static void add_of_acquire(struct terms *terms, const struct request *request) {
+    if (request->limit > 1)
+        add_number(terms, "limit", request->limit == LIMIT_NONE ? 0 : request->limit);
+    if (request->once_ms)
+        add_number(terms, "once", (uint64_t)request->once_ms);
+    add_if(terms, "latest", request->latest || request->preempts);
+    add_if(terms, "preempt", request->preempts);
+    add_if(terms, "skip", request->skips && !request->waits);
+}
+
+void valkey_write_terms(const struct request *request, struct terms *terms) {
+    enum request_kind kind = request->kind;
+
+    terms->count = 0;
+    terms->used = 0;
+    add_if(terms, "run", request->identifies && kind != ASK_LIST);
+    add_if(terms, "skip", kind == ASK_WITHDRAW && request->skips);
+    add_if(terms, "ends", kind == ASK_RELEASE && request->ends_stop);
+    add_if(terms, "history", kind == ASK_PEEK && request->history);
+    if (kind == ASK_ACQUIRE)
+        add_of_acquire(terms, request);
+    if (kind == ASK_RELEASE || kind == ASK_RESET || kind == ASK_RENEW)
+        add_result(terms, &request->result);
+    if ((kind == ASK_BREAK || kind == ASK_STOP) && request->by)
+        add(terms, "by", "", request->by);
+    if (kind == ASK_PEEK && request->holders)
+        add_number(terms, "holders", request->holders_room);
+}
