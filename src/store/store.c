@@ -12,6 +12,7 @@ static const struct store_kind *const kinds[] = {
     [ADDRESS_TCP] = &store_valkey,
     [ADDRESS_UNIX] = &store_valkey,
     [ADDRESS_LOCAL] = &store_local,
+    [ADDRESS_QUORUM] = &store_quorum,
 };
 
 enum outcome store_open(const struct address *address, const struct connect_options *connect,

@@ -348,7 +348,7 @@ struct store_kind {
     void (*close)(struct store *);
 };
 
-extern const struct store_kind store_valkey, store_local;
+extern const struct store_kind store_valkey, store_local, store_quorum;
 
 /* The struct of every kind of store begins with this one. */
 struct store {

@@ -4,6 +4,7 @@
 # also on: newest-valkey newest-redis dragonfly old-dragonfly serverless enterprise
 # also on: cluster cluster-plain cluster-braces cluster-tls sentinel sentinel-tls
 # also on: cluster-newest-valkey cluster-newest-redis sentinel-newest-valkey sentinel-newest-redis
+# also on: quorum
 
 load ../lib/helpers
 load ../lib/queues
@@ -12,6 +13,9 @@ BATS_TEST_NAME_PREFIX="$(store_of_this_file): "
 export BATS_TEST_NAME_PREFIX
 
 setup_file() { start_store "$(store_of_this_file)"; }
+
+needs_endless() { if on_quorum; then skip 'a quorum has no locks without a TTL'; fi; }
+needs_recover() { if on_quorum; then skip 'a quorum recovers no lock'; fi; }
 
 # json FIELD: a field of the last command's JSON answer
 json() { jq -r ".$1" <<<"$output"; }
@@ -53,6 +57,7 @@ fence_of_new_lock() {
 }
 
 @test "acquire --ttl none never expires" {
+    needs_endless
     gives 0 acquire --ttl none "$K"
     [ -z "$stderr" ]
     ttl_between "$K" -1 -1
@@ -84,6 +89,7 @@ fence_of_new_lock() {
 }
 
 @test "the busy message says when the lock never expires" {
+    needs_endless
     take --ttl none "$K"
     gives 75 acquire -n "$K"
     says 'never expires'
@@ -360,6 +366,7 @@ ended_by() {
 }
 
 @test "extend of a lock that never expires is 65 and changes nothing" {
+    needs_endless
     take --ttl none "$K"
     gives 65 extend --token "$TOKEN" "$K" 1h
     gives 65 extend --replace --token "$TOKEN" "$K" 1h
@@ -419,12 +426,14 @@ ended_by() {
 }
 
 @test "reacquire of a lock taken without a TTL is 65" {
+    needs_endless
     take --ttl none "$K"
     gives 65 reacquire -t 1h --token "$TOKEN" "$K"
     ttl_between "$K" -1 -1
 }
 
 @test "reacquire of a lock taken without a TTL and lost since is 79" {
+    needs_endless
     gives 0 acquire --ttl none --token-file f "$K"
     gives 0 break --yes "$K"
     gives 79 reacquire --token-file f "$K"
@@ -438,6 +447,7 @@ ended_by() {
 }
 
 @test "reacquire --recover takes a lapsed lock again with the same token and fence" {
+    needs_recover
     gives 0 acquire -t 1ms --token-file token "$K"
     token=$(sed -n 's/^token=//p' token)
     fence=$(sed -n 's/^fence=//p' token)
@@ -452,6 +462,7 @@ ended_by() {
 }
 
 @test "reacquire --recover refuses when the lock was held by another since" {
+    needs_recover
     gives 0 acquire -t 1ms --token-file token "$K"
     until_true 5 is_free "$K"
     take -t 60s "$K"
@@ -463,6 +474,7 @@ ended_by() {
 }
 
 @test "reacquire --recover of a lock that is still held is a reacquire" {
+    needs_recover
     gives 0 acquire -t 90s --token-file token "$K"
     gives 0 reacquire --recover -t 1h --token-file token "$K"
     ttl_between "$K" 3500000 3600000
@@ -582,11 +594,13 @@ ended_by() {
 }
 
 @test "run --ttl none works and needs no renewal" {
+    needs_endless
     gives 0 run --ttl none "$K" -- sh -c '"$VLOCK_BIN" owned "$VLOCK_NAME"'
     is_free "$K"
 }
 
 @test "the lock of a run --ttl none gets no time to live from inside: 65" {
+    needs_endless
     # shellcheck disable=SC2016
     gives 0 run --ttl none "$K" -- sh -c '
         "$VLOCK_BIN" extend --replace "$VLOCK_NAME" 5m; [ $? -eq 65 ] || exit 40
@@ -596,6 +610,7 @@ ended_by() {
 }
 
 @test "reacquire --recover from inside a run does not shorten its lease" {
+    needs_recover
     # shellcheck disable=SC2016
     gives 0 run -t 1h "$K" -- sh -c '"$VLOCK_BIN" reacquire --recover -t 1s "$VLOCK_NAME" &&
         "$VLOCK_BIN" status --json "$VLOCK_NAME" >status'
