@@ -110,7 +110,6 @@ use one of them" --hold-for 1s --reenter
         gives 64 run "$1" "$K" -- touch ran
         says "unknown option '$1'" "$2"
     }
-    hinted -s '--signal SIG'
     hinted -k '--kill-after DUR'
     hinted --timeout '--max-runtime DUR'
     hinted --preserve-status 'leave it out'

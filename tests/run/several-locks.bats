@@ -1,0 +1,184 @@
+#!/usr/bin/env bats
+# run -l: several locks at once, on every store.
+# also on: valkey! cluster sentinel
+# shellcheck disable=SC2016 # for the shell inside
+
+load ../lib/helpers
+load ../lib/queues
+load ../lib/holders
+
+BATS_TEST_NAME_PREFIX="$(store_of_this_file): "
+export BATS_TEST_NAME_PREFIX
+
+setup_file() { start_store "$(store_of_this_file)"; }
+
+# Three names in the order of their keys, and in THREE in another one.
+name_three() {
+    A=$K-a B=$K-b C=$K-c
+    THREE=(-l "$B" -l "$C" "$A")
+}
+all_free() { is_free "$A" && is_free "$B" && is_free "$C"; }
+fence_of() { "$VLOCK_BIN" status --json "$1" | jq '.fence // .last_run.fence'; }
+
+@test "the command has all locks, and the variables of the first one as typed" {
+    name_three
+    VLOCK_NAME=other VLOCK_FENCES=old=1 enter R --log log "${THREE[@]}"
+    for name in "$A" "$B" "$C"; do held_by "$name" "$(variable R VLOCK_TOKEN)"; done
+    [ "$(variable R VLOCK_NAME) $(variable R VLOCK_FENCE)" = "$B $(fence_of "$B")" ]
+    [ "$(variable R VLOCK_FENCES)" = "$B=$(fence_of "$B"),$C=$(fence_of "$C"),$A=$(fence_of "$A")" ]
+    is_free other
+    echo 3 >exit.R
+    rm hold.R
+    goes 3 R
+    all_free
+    [ "$(jq -r '.name, .status' log | xargs)" = "$B 3 $C 3 $A 3" ]
+    for name in "$A" "$B" "$C"; do is_so "$name" '.last_run.status == 3'; done
+    gives 0 run -l "$K,=" -- "$VLOCK_BIN" run "$K" printenv VLOCK_FENCES
+    prints "$K%2C%3D=$(fence_of "$K,=")"
+}
+
+@test "the token counts for each of the locks, but not for that of an outer run" {
+    name_three
+    gives 0 run -l "$A" -l "$B" -- "$VLOCK_BIN" extend "$B" 1m
+    gives 66 run "$C" -- "$VLOCK_BIN" run -l "$A" -l "$B" -- "$VLOCK_BIN" extend "$C" 1m
+    gives 75 run -l "$A" -l "$B" -- "$VLOCK_BIN" run "$B" true
+    says 'use --reenter'
+    gives 0 run -l "$A" -l "$B" -- "$VLOCK_BIN" run --reenter "$B" printenv VLOCK_FENCE
+    prints "$(fence_of "$B")"
+    gives 75 run "$C" -- "$VLOCK_BIN" run "${THREE[@]}" -- true
+    says "$C: " deadlock
+    all_free
+}
+
+@test "a lock that the command releases is not lost, and the others still count" {
+    name_three
+    gives 0 run -l "$A" -l "$B" -- sh -c '"$0" release "$1" && "$0" owned "$2" && ! "$0" locked "$1"' \
+        "$VLOCK_BIN" "$B" "$A"
+    all_free
+    gives 79 run -t 1h -l "$A" -l "$B" -- sh -c '"$0" release "$1"; "$0" break --yes "$2"; sleep 1000' \
+        "$VLOCK_BIN" "$A" "$B"
+}
+
+@test "-n and -w end with the busy lock's name, and leave nothing held" {
+    name_three
+    take -t 10m "$C"
+    gives 75 run -n "${THREE[@]}" -- touch ran
+    says "vlock: $C: held by"
+    waits_out 9 run -E 9 "${THREE[@]}" -- touch ran
+    is_free "$A"
+    is_free "$B"
+    is_so "$C" '.waiting == 0 and .skips >= 2'
+    is_so "$A" '.last_run | .outcome == "busy" and (.stale | not)'
+    [ ! -e ran ]
+}
+
+@test "the loss of any lock stops the command, and the others are held until it is dead" {
+    name_three
+    STUBBORN=1 ALONE=1 enter R -t 1h --kill-after 500ms "${THREE[@]}"
+    AT=$A ALONE=1 line_up next "$A"
+    gives 0 break --yes "$C"
+    goes 79 R
+    has err.R "vlock: $C: "
+    gets_in next
+    [ ! -e overlaps ]
+    leave next
+    all_free
+}
+
+@test "if the second lock is lost while the run waits for the third, it begins again" {
+    name_three
+    take -t 10m "$C"
+    AT=$C line_up R -t 1h "${THREE[@]}"
+    AT=$B line_up thief "$B"
+    gives 0 break --yes "$B"
+    gets_in thief
+    gives 0 release --token "$TOKEN" "$C"
+    until_true 20 wait_for_it "$B" 1
+    is_free "$C"
+    served_are thief
+    leave thief
+    gets_in R
+    for name in "$A" "$B" "$C"; do held_by "$name" "$(variable R VLOCK_TOKEN)"; done
+    leave R
+}
+
+@test "a loss that comes together with the last lock keeps the command from starting" {
+    name_three
+    take -t 10m "$C"
+    AT=$C line_up R -t 1h "${THREE[@]}"
+    stop_them R
+    gives 0 break --yes "$A"
+    enter thief "$A"
+    gives 0 release --token "$TOKEN" "$C"
+    go_on R
+    until_true 20 wait_for_it "$A" 1
+    served_are thief
+    is_free "$B"
+    leave thief
+    gets_in R
+    leave R
+}
+
+@test "the death of vlock or of its guard frees all that it held, at each step" {
+    for token in '' --token=mine; do
+        for step in -b -c ''; do
+            for victim in front guard; do
+                K=$K+ # a dead waiter may still stand in a queue
+                name_three
+                busy=${step:+$K$step}
+                if [ -n "$busy" ]; then
+                    take -t 10m "$busy"
+                    AT=$busy line_up R -t 1h ${token:+"$token"} "${THREE[@]}"
+                else
+                    without served
+                    enter R -t 1h ${token:+"$token"} "${THREE[@]}"
+                fi
+                kill -KILL "$([ $victim = front ] && echo "${WAITER[R]}" || guard_of_run R)"
+                goes 137 R
+                [ -z "$busy" ] || gives 0 release --token "$TOKEN" "$busy"
+                until_true 5 all_free
+            done
+        done
+    done
+}
+
+@test "runs that name two locks in opposite order all finish, one at a time" {
+    name_three
+    echo 0 >count
+    rounds=$(rounds 20 1000)
+    for order in "-l $A -l $B" "-l $B -l $A"; do
+        background sh -c 'for _ in $(seq "$2"); do
+            "$0" run $1 -- sh -c "read n <count; echo \$((n + 1)) >count" || exit; done' \
+            "$VLOCK_BIN" "$order" "$rounds"
+        loops+=($!)
+    done
+    for loop in "${loops[@]}"; do ends 0 "$loop"; done
+    [ "$(<count)" = $((2 * rounds)) ]
+}
+
+@test "32 locks, with slots and --hold-for" {
+    for i in {1..32}; do locks+=(-l "$K-$i"); done
+    take --slots 2 -t 10m "$K-1"
+    gives 0 run --slots 2 --hold-for 10m "${locks[@]}" -- printenv VLOCK_SLOT
+    prints 2
+    is_so "$K-1" '.holding == 2'
+    is_so "$K-32" '.holding == 1'
+    refused 'a run takes 32 at most' run "${locks[@]}" "$K" -- true
+}
+
+@test "a nested run that has waited in vain says how to take both locks" {
+    name_three
+    take -t 10m "$B"
+    gives 75 run "$A" -- "$VLOCK_BIN" run -w 2500ms "$B" true
+    says "this command holds $A: to take both, use -l $A -l $B"
+}
+
+@test "what -l cannot mean is refused" {
+    refused 'named twice' run -l "$K" -l other "$K" -- true
+    refused 'write -- before the command' run -l "$K" make deploy
+    refused 'write -- before the command' run -l "$K" true
+    refused 'no CMD' run -l "$K" --
+    refused 'NAME' run -l "$K" -l '' -- true
+    refused '-l and --reenter do not go together' run -l "$K" -l other --reenter -- true
+    refused "'acquire' takes no option '-l'" acquire -l other "$K"
+}
