@@ -118,11 +118,6 @@ setup_file() { start_store local; }
     done
 }
 
-@test "a quorum of several URLs is not built yet, and says so" {
-    gives 78 -u 'redis://a redis://b redis://c' acquire -n "$K"
-    says 'not supported yet'
-}
-
 @test "white space around a URL is trimmed" {
     gives 1 -u "  $STORE_URL "$'\n' locked "$K"
     VLOCK_URL=$'\t'"$STORE_URL"$'\r\n' gives 1 locked "$K"

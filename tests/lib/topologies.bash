@@ -13,7 +13,7 @@
 #     rig kill PORT... | freeze PORT... | revive PORT... | detach PORT... | cut | heal
 #     rig failover planned|kill|freeze [KEY] | replace PORT | promote PORT | patience MS
 #     rig begin-move KEY | unmoved KEY | move-key KEY | end-move KEY | move KEY | name-on PORT STEM
-#     rig restart PORT... | cut-off PORT... | join PORT... | having KEY           of a quorum
+#     rig restart PORT... | cut-off PORT... | join PORT... | set-clock PORT S | having KEY    of a quorum
 #
 # cli, value_of, is_free and the like reach the primary that has the key now. On a quorum they ask
 # every running member, and give the reply of most.

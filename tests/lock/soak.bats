@@ -19,3 +19,4 @@ soak() {
 @test "a soak: no two in one section at once, nothing left behind" { soak server; }
 @test "a soak on a cluster: no overlap with --min-replicas" { soak cluster; }
 @test "a soak through Sentinel: no overlap with --min-replicas" { soak sentinel; }
+@test "a soak on a quorum: no overlap, and no command loses its lock" { soak quorum; }

@@ -9,6 +9,8 @@
 #   cluster, sentinel
 #                  Nodes are killed, frozen, cut off and replaced, and slots migrate. One crowd has
 #                  --min-replicas with all replicas. The other has not, and its overlaps are only counted.
+#   quorum         One crowd has five servers, of which any two are killed, frozen or cut off. One that
+#                  loses its data stays down for a TTL. A lost lock (79) and 69 are failures, too.
 # Variables:
 #   VLOCK_BIN      the vlock to test, default build/dev/vlock
 #   SOAK_WORKERS   how many vlocks at once, default 12

@@ -19,6 +19,7 @@ import os
 import random
 import re
 import shlex
+import shutil
 import signal
 import socket
 import subprocess
@@ -28,6 +29,16 @@ LOGIN = ("rig", "rig-secret")
 PASSWORD, SENTINEL_PASSWORD, SERVICE = "data-secret", "sentinel-secret", "locks"
 PATIENT_MS, HASTY_MS = 25000, 1000
 SLOTS = 16384
+CLOCK_AHEAD = """
+#include <sys/syscall.h>
+#include <sys/time.h>
+#include <unistd.h>
+int gettimeofday(struct timeval *now, void *zone) {
+    int result = (int)syscall(SYS_gettimeofday, now, zone);
+    now->tv_sec += SECONDS;
+    return result;
+}
+"""
 
 
 class Refusal(Exception):
@@ -608,6 +619,20 @@ class Quorum(Replicated):
     def restart(self, *ports):
         self.kill(*ports)
         self.revive(*ports)
+
+    def destroy(self, *ports):
+        """Kills these members, and removes what they have on disk."""
+        self.kill(*ports)
+        for node in map(self._node, ports):
+            shutil.rmtree(f"{node.dir}/appendonlydir", ignore_errors=True)
+
+    def set_clock(self, port, seconds):
+        """Restarts the member with a clock that is so far ahead."""
+        node = self._node(port)
+        subprocess.run(["gcc", "-shared", "-fPIC", f"-DSECONDS={seconds}", "-o", f"{node.dir}/ahead.so", "-xc", "-"],
+                       input=CLOCK_AHEAD.encode(), check=True)
+        node.command = ["env", f"LD_PRELOAD={node.dir}/ahead.so", *node.command]
+        self.restart(node)
 
     def cut_off(self, *ports):
         """No client reaches these members until join() or heal(). They run on, and keep their keys."""

@@ -22,13 +22,13 @@ DIR = tempfile.mkdtemp(prefix="vlock-soak.")
 MARK = f"SOAK_MARK={os.getpid()}.{time.time():.0f}"
 TTL = float(os.environ.get("SOAK_TTL", "3"))
 NAMES = ["{a}", "{b}", "{c}"] if TOPOLOGY == "cluster" else ["a", "b", "c"]  # one for each shard
-# Seconds of a section. A failover takes a second or two, and some sections must outlast one.
-LENGTHS = [0, 0.01, 0.05, 0.1, 0.3] if TOPOLOGY == "server" else 5 * [0, 0.01, 0.05, 0.1, 0.3] + [4]
+# Seconds of a section. A failover takes a second or two, and some sections must outlast one, and a lease.
+LENGTHS = [0, 0.01, 0.05, 0.1, 0.3] if TOPOLOGY == "server" else 5 * [0, 0.01, 0.05, 0.1, 0.3] + [max(4, TTL + 1)]
 # What becomes of a run, and how often.
 DEEDS = {"plain": 10, "stray": 4, "deaf": 2, "daemon": 3, "front": 8, "guard": 6, "both": 3,
          "group": 2, "term": 3, "stop": 2}
 # The ends that a fault explains: no store, busy, lost, and our signals.
-EXPLAINED = {0, 69, 75, 79, 137, 143, -signal.SIGKILL, -signal.SIGTERM}
+EXPLAINED = {0, 69, 75, 79, 137, 143, -signal.SIGKILL, -signal.SIGTERM} - ({69, 79} if TOPOLOGY == "quorum" else set())
 done = collections.Counter()
 counting = threading.Lock()
 troubles = []
@@ -319,6 +319,29 @@ class Faults:
         return happened
 
 
+class MemberFaults:
+    """What can happen to a quorum: any two members fail at once, each in its own way."""
+
+    def __init__(self, quorum, rand):
+        self.it, self.rand = quorum, rand
+        self.all = {"killed": quorum.kill, "frozen": quorum.freeze, "cut off": quorum.cut_off,
+                    "killed with their data": quorum.destroy}
+
+    def go_on(self, until):
+        """Returns how often each fault has happened. A fault begins a TTL after the last has healed."""
+        faults, happened = [], collections.Counter()
+        while time.time() < until:
+            time.sleep(TTL)
+            faults = faults or self.rand.sample(list(self.all), len(self.all))
+            pair = [faults.pop(), self.rand.choice(list(self.all))]
+            for fault, member in zip(pair, self.rand.sample(self.it.nodes(), 2)):
+                self.all[fault](member)
+                happened["members " + fault] += 1
+            time.sleep(self.rand.uniform(1.1 if "killed with their data" in pair else 0.02, 1.6) * TTL)
+            self.it.heal()
+        return happened
+
+
 def end_and_judge(crowds):
     for crowd in crowds:
         crowd.over = True
@@ -360,10 +383,21 @@ def soak_topology(until):
             ", ".join(f"{n} {fault}" for fault, n in sorted(happened.items())))
 
 
+def soak_quorum(until):
+    """A majority always lives, so no run may lose its lock or find no store."""
+    quorum = rig.Quorum(DIR, durable=True)
+    crowd = Crowd("quorum", quorum.url())
+    happened = MemberFaults(quorum, random.Random(SEED)).go_on(until)
+    end_and_judge([crowd])
+    quorum.stop()
+    return (f"{done['quorum']} sections ran, {done['overlaps']} overlaps, {done['status 79']} locks lost",
+            ", ".join(f"{n} {fault}" for fault, n in sorted(happened.items())))
+
+
 def main():
     print(f"soak: {TOPOLOGY}, {SECONDS:.0f} s, seed {SEED}", flush=True)
     began = time.time()
-    result, faults = (soak_one_server if TOPOLOGY == "server" else soak_topology)(began + SECONDS)
+    result, faults = {"server": soak_one_server, "quorum": soak_quorum}.get(TOPOLOGY, soak_topology)(began + SECONDS)
     for text in troubles:
         print("soak:", text)
     print("soak: ends:", ", ".join(f"{n} x {k[7:]}" for k, n in sorted(done.items())

@@ -174,7 +174,6 @@ static void test_refused(void) {
     refused("redis://a b@h", "a blank");
     refused("redis://h\x01", "control character");
     refused("redis://h1,h2", "valkey+cluster://HOST,HOST");
-    refused("redis://h1 redis://h2 redis://h3", "not supported yet");
     refused("unix://s", "absolute");
     refused("unix:s", "absolute");
     refused("unix:", "absolute");
