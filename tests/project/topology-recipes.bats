@@ -66,6 +66,19 @@ has_every_permission() {
     all_served H A
 }
 
+@test "A quorum" {
+    start_quorum --members 3
+    prepare
+    follow 'A quorum'
+    has_every_permission
+    json_has '[.checks[] | select(.check == "quorum").result] == ["ok"]'
+    hold
+    rig kill "$PORT"
+    serve_later A
+    let_go
+    served_somehow H A
+}
+
 @test "Sentinel" {
     start_sentinel
     prepare

@@ -301,8 +301,8 @@ SH
 
 @test "a split vote gives nobody the lock, and a waiter has it once a majority is free" {
     five
-    put "vl1:$(printf %032d 1):a:1:1:" "${M[0]}" "${M[1]}"
-    put "vl1:$(printf %032d 2):b:1:1:" "${M[2]}" "${M[3]}"
+    put "vl1:$(printf %032d 1):1:1:a:" "${M[0]}" "${M[1]}"
+    put "vl1:$(printf %032d 2):1:1:b:" "${M[2]}" "${M[3]}"
     gives 75 acquire -n "$K"
     comes_to "$K" "${M[@]:0:4}"
     gives 0 list

@@ -22,8 +22,10 @@ DIR = tempfile.mkdtemp(prefix="vlock-soak.")
 MARK = f"SOAK_MARK={os.getpid()}.{time.time():.0f}"
 TTL = float(os.environ.get("SOAK_TTL", "3"))
 NAMES = ["{a}", "{b}", "{c}"] if TOPOLOGY == "cluster" else ["a", "b", "c"]  # one for each shard
-# Seconds of a section. A failover takes a second or two, and some sections must outlast one, and a lease.
-LENGTHS = [0, 0.01, 0.05, 0.1, 0.3] if TOPOLOGY == "server" else 5 * [0, 0.01, 0.05, 0.1, 0.3] + [max(4, TTL + 1)]
+# Seconds of a section. A failover takes a second or two, and some sections must outlast one.
+# On a quorum they must outlast a lease.
+LONG = TTL + 1 if TOPOLOGY == "quorum" else 4
+LENGTHS = [0, 0.01, 0.05, 0.1, 0.3] if TOPOLOGY == "server" else 5 * [0, 0.01, 0.05, 0.1, 0.3] + [LONG]
 # What becomes of a run, and how often.
 DEEDS = {"plain": 10, "stray": 4, "deaf": 2, "daemon": 3, "front": 8, "guard": 6, "both": 3,
          "group": 2, "term": 3, "stop": 2}
