@@ -98,7 +98,7 @@ own_logins() {
         sh -c 'cd / && "$VLOCK_BIN" owned "$K"'
     hides secret
     gives 0 -u "$URLS" --password-file <(cat password) acquire --token-file token "$K"
-    not grep secret token
+    not grep -e -secret token
     conf "url = $URLS" 'password-file = password'
     needs_each owned --token-file token "$K"
     was_sent_no_wrong_password

@@ -136,11 +136,13 @@ expires_after() { (($(rig on "$1" pexpiretime "$K") > $2)); }
         says quorum
     done
     [ ! -e ran ]
-    for options in '-t none' '--shared' '--slots 2' '--min-replicas 1' '--recover --token-file token'; do
+    for options in '-t none' '--shared' '--slots 2' '--min-replicas 1'; do
         # shellcheck disable=SC2086 # words
         gives 64 acquire $options "$K"
         says quorum
     done
+    gives 64 reacquire --recover -t 1m --token lost "$K"
+    says quorum
     gives 64 stop --yes "$K"
     says quorum
     session
