@@ -11,8 +11,9 @@ enum {
     DOUBT_MS = 20  /* until a waiter looks again at a lead that differs from the majority */
 };
 
-void ballot_init(struct ballot *b, struct panel *panel, struct seat *seats) {
+void ballot_init(struct ballot *b, struct panel *panel, struct seat *seats, const char *key) {
     *b = (struct ballot){.panel = panel, .seats = seats, .wake_ms = CLOCK_NEVER};
+    b->key = text_hash(key, strlen(key));
     b->contest.home = -1;
     memset(seats, 0, panel->count * sizeof *seats);
 }
@@ -272,8 +273,6 @@ void ballot_drop(struct ballot *b) {
 
 /* A listing goes on with the members that have answered all its steps. */
 static void begin_listing(struct ballot *b, int64_t now_ms) {
-    b->round_ms = now_ms;
-    b->took_ms = -1;
     for (unsigned i = 0; i < b->panel->count; i++)
         if (!b->request.listing->next || b->seats[i].vote == VOTE_YES)
             seats_ask(b, i, ASK_LIST, now_ms);
@@ -288,6 +287,7 @@ void ballot_begin(struct ballot *b, const struct request *request, int64_t deadl
     b->phase = PHASE_ASKING;
     b->deadline_ms = deadline_ms;
     b->round_ms = now_ms;
+    b->took_ms = -1;
     b->pause_ms = 1;
     b->unsure = b->misfit = false;
     if (request->kind == ASK_ACQUIRE) {

@@ -42,6 +42,11 @@ struct panel {
     unsigned count, needed; /* M and q */
     struct voter voters[ADDRESS_MEMBERS];
     unsigned twins[2]; /* two members that are the same server, if these differ */
+    struct {
+        uint64_t key;
+        int home;
+        int64_t at_ms;
+    } crowded; /* the last lock that was acquired after a wait, and where */
 };
 
 enum vote {
@@ -99,6 +104,8 @@ struct contest {
     unsigned ids;              /* how many the seats have had */
     uint64_t random;           /* from the id */
     int home;                  /* the member in whose queue we wait; -1: none */
+    bool alone;                /* this round has asked only that member so far */
+    int64_t all_ms;            /* when a round last asked all members */
     int64_t keeps_ms;          /* with the lead but no majority: until when we keep it; else 0 */
     int64_t least_ttl_ms;      /* a shorter lease has ended before the second round */
     unsigned yields;           /* how often this request has given a majority back */
@@ -121,6 +128,7 @@ struct ballot {
     struct panel *panel;
     struct seat *seats;
     /* the rest */
+    uint64_t key; /* a hash of the lock's key */
     char token[TOKEN_MAX_BYTES + 1], id[REQUEST_ID_BYTES + 1];
     bool by_holder; /* the request has the id of `contest`, so the members get those of the seats */
     bool unsure;    /* a member may have carried it out without an answer */
@@ -146,7 +154,7 @@ static inline bool ballot_is_answer(enum outcome outcome) {
 }
 
 /* `seats` has room for all members. */
-void ballot_init(struct ballot *b, struct panel *panel, struct seat *seats);
+void ballot_init(struct ballot *b, struct panel *panel, struct seat *seats, const char *key);
 
 /* These are store_begin(), store_listen() and store_drop(). ballot_step() must follow. A
  * withdrawal or release goes on after a drop. */

@@ -9,6 +9,9 @@
  * - Every other client gives back at once what it has got, and waits in the queue of the lead. If
  *   it has got a majority, it does so, too: the lead has just handed the lock off to a waiter.
  *
+ * - A waiter asks the lead alone, and the others once it has the lock there. So does a process that
+ *   has just had to wait for the same lock. After ALONE_MS it asks all members again.
+ *
  * - The lead may have a grant that nobody uses, because it has missed a release. So if a client
  *   finds the same grant there twice while the majority differs, the client passes the lead over.
  *
@@ -23,6 +26,7 @@
 enum {
     KEEP_MS = 60,       /* between half of this and all of it */
     LEAST_PAUSE_MS = 8, /* likewise */
+    ALONE_MS = 1000,
     MOST_YIELDS = 3,
     ROUNDS_MS = 1000 /* two rounds take no longer */
 };
@@ -42,6 +46,18 @@ static void give_all_back(struct ballot *b, int64_t now_ms) {
     b->contest.written = false;
 }
 
+/* Begins a round. Asks all members but those whose grant we keep, or still expect. */
+static void ask_others(struct ballot *b, int64_t now_ms) {
+    b->phase = PHASE_ASKING;
+    b->round_ms = now_ms;
+    b->took_ms = -1;
+    b->contest.alone = false;
+    b->contest.all_ms = now_ms;
+    for (unsigned i = 0; i < b->panel->count; i++)
+        if (b->seats[i].vote != VOTE_YES && b->seats[i].vote != VOTE_OPEN)
+            seats_ask(b, i, ASK_ACQUIRE, now_ms);
+}
+
 /* After a second round the ids must change. A late ASK_ADOPT would pass for a grant, with the fence
  * of whoever has held the lock meanwhile. */
 void contest_begin(struct ballot *b, int64_t now_ms) {
@@ -54,11 +70,21 @@ void contest_begin(struct ballot *b, int64_t now_ms) {
         for (unsigned i = 0; i < b->panel->count; i++)
             b->seats[i].spent = true;
         b->by_holder = true;
+        if (b->panel->crowded.key == b->key && now_ms < b->panel->crowded.at_ms + ALONE_MS) {
+            contest->home = b->panel->crowded.home;
+            contest->all_ms = b->panel->crowded.at_ms;
+        }
     }
     if (contest->written)
         give_all_back(b, now_ms);
     contest->keeps_ms = contest->yields = 0;
-    seats_ask_all(b, ASK_ACQUIRE, now_ms);
+    for (unsigned i = 0; i < b->panel->count; i++)
+        b->seats[i].vote = VOTE_ABSENT;
+    contest->alone = contest->home >= 0 && !contest->doubts && now_ms < contest->all_ms + ALONE_MS;
+    if (contest->alone)
+        seats_ask(b, (unsigned)contest->home, ASK_ACQUIRE, now_ms);
+    else
+        ask_others(b, now_ms);
 }
 
 /* ---- without the lock ---- */
@@ -155,8 +181,13 @@ static void write_fence(struct ballot *b, int64_t now_ms) {
     for (const struct seat *seat = b->seats; seat < b->seats + b->panel->count; seat++)
         if (seat->vote == VOTE_YES && seat->answer.fence > contest->fence)
             contest->fence = seat->answer.fence;
-    if (contest->home >= 0 && b->seats[contest->home].vote != VOTE_YES)
+    if (contest->home >= 0 && b->seats[contest->home].vote != VOTE_YES) {
         seats_give_back(b, (unsigned)contest->home, now_ms);
+    } else if (contest->home >= 0 && b->request.waits) {
+        b->panel->crowded.key = b->key;
+        b->panel->crowded.home = contest->home;
+        b->panel->crowded.at_ms = now_ms;
+    }
     contest->home = -1;
     contest->written = true;
     b->phase = PHASE_WRITING;
@@ -239,21 +270,25 @@ static void count_grants(struct ballot *b, int64_t now_ms) {
     }
 }
 
-/* Asks the members again, but for those whose grant we keep, or still expect. */
-static void resume(struct ballot *b, int64_t now_ms) {
-    b->phase = PHASE_ASKING;
-    b->round_ms = now_ms;
-    b->took_ms = -1;
-    for (unsigned i = 0; i < b->panel->count; i++)
-        if (b->seats[i].vote != VOTE_YES && b->seats[i].vote != VOTE_OPEN)
-            seats_ask(b, i, ASK_ACQUIRE, now_ms);
+/* A lock that rests at the lead, after its restart or for foreign clients, may be free elsewhere.
+ */
+static void hear_home(struct ballot *b, int64_t now_ms) {
+    int home = b->contest.home;
+    const struct seat *seat = &b->seats[home];
+
+    if (seat->vote == VOTE_NO && !seat->answer.kept)
+        stand_back(b, home, true, now_ms);
+    else if (seat->vote != VOTE_OPEN || !seats_await(b, (unsigned)home, careful, now_ms))
+        ask_others(b, now_ms);
 }
 
 void contest_step(struct ballot *b, int64_t now_ms) {
-    if (b->phase == PHASE_ASKING)
+    if (b->phase == PHASE_ASKING && b->contest.alone)
+        hear_home(b, now_ms);
+    else if (b->phase == PHASE_ASKING)
         count_grants(b, now_ms);
     else if (b->phase == PHASE_WRITING)
         count_written(b, now_ms);
     if (b->phase == PHASE_PAUSED && !seats_wait_until(b, b->resume_ms, now_ms))
-        resume(b, now_ms);
+        ask_others(b, now_ms);
 }

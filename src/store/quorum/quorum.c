@@ -308,7 +308,7 @@ static struct store_lock *lock_new(struct store *store, const char *key) {
         lock->next->before = lock;
     q->locks = lock;
     q->lock_count++;
-    ballot_init(&lock->ballot, &q->panel, lock->seats);
+    ballot_init(&lock->ballot, &q->panel, lock->seats, key);
     lock->key = strdup(key);
     for (unsigned i = 0; i < q->panel.count; i++) {
         lock->at[i] = lock->key ? store_lock_new(q->members[i], lock->key, lock) : NULL;

@@ -331,7 +331,7 @@ static void rest(struct client *c, bool crashes) {
     if (crashes || below(2)) {
         c->panel = (struct panel){.count = w.count, .needed = w.count / 2 + 1};
         c->panel.needed -= w.flaw == SMALL_MAJORITY;
-        ballot_init(&c->ballot, &c->panel, c->seats);
+        ballot_init(&c->ballot, &c->panel, c->seats, "job");
         for (unsigned i = 0; i < w.count; i++)
             c->links[i].serial = c->links[i].listens = false;
         c->token = ++w.serials;
