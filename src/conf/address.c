@@ -166,13 +166,28 @@ static enum outcome show_tcp(const struct reading *r) {
     return show(r, scheme, place, db);
 }
 
+/* Returns true if a ',' or a ';' and another URL with a "//" are in `rest`. */
+static bool has_further_url(struct span rest) {
+    for (const char *c = rest.at; c < rest.at + rest.length; c++) {
+        struct span next = span_from(rest, c + 1);
+        const struct scheme *scheme = *c == ',' || *c == ';' ? find_scheme(next) : NULL;
+
+        if (scheme && span_begins(span_from(next, next.at + strlen(scheme->name)), "://"))
+            return true;
+    }
+    return false;
+}
+
 static enum outcome read_tcp(const struct reading *r, struct span rest) {
     struct span place, path, query, tail;
 
     if (!span_begins(rest, "//"))
         return address_refuse(r, "no '//' after the scheme: write valkey://HOST");
-    if (address_cut_query(r, &rest, &query) != DONE ||
-        read_authority(r, span_from(rest, rest.at + 2), &place, &path) != DONE)
+    if (address_cut_query(r, &rest, &query) != DONE)
+        return FAILED;
+    if (r->out->topology == ADDRESS_ONE && has_further_url(rest))
+        return address_refuse(r, "put only blanks between the URLs of a quorum");
+    if (read_authority(r, span_from(rest, rest.at + 2), &place, &path) != DONE)
         return FAILED;
     tail = span_from(rest, place.at);
     if (span_find(tail, '@'))

@@ -404,6 +404,8 @@ static void test_quorum(void) {
     refused("redis+sentinel://a/s redis://b redis://c",
             "URL 1 is that of a cluster or of Sentinels");
     refused("unix:///a, unix:///b, unix:///c", "put only blanks between the URLs");
+    refused("redis://:p@a,redis://:p@b;redis://c", "put only blanks between the URLs");
+    shown_as("redis://:p,redis:@a?client_name=x,redis://b", "valkey://a:6379");
     refused("redis://a redis://b:0 redis://c", "'redis://b:0' (number 2): the port");
     refused("redis://a b:6379 c:6379", "begin each URL of a quorum with its scheme");
     refused("redis://a redis://b redis://c # three", "followed by a comment");
