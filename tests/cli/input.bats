@@ -162,7 +162,7 @@ setup_file() { start_store local; }
     says -Z
     gives 64 acquire --nonbloc "$K"
     gives 64 acquire --tt 5s "$K"
-    gives 64 -u local: -u local: locked "$K"
+    gives 64 -u local: -u "" locked "$K"
     gives 1 locked "$K"
 }
 
@@ -430,7 +430,7 @@ slip() {
 }
 
 @test "a command that is close to none, or too short to tell, gets no guess" {
-    for word in rn xx uire frobnicate sesame top; do
+    for word in rn xx uire frobnicate sesame ps; do
         slip "unknown command '$word': see 'vlock help'" "$word" "$K"
     done
     slip "unknown command '': see 'vlock help'" ''

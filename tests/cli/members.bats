@@ -131,6 +131,22 @@ own_logins() {
     is_about tls fail "${M[0]}"
 }
 
+# bats test_tags=all
+@test "a keeper finds the common CA and a new common password, although their paths were relative" {
+    three --tls --password
+    cp "$RIG_CACERT" ca.crt
+    echo "$RIG_PASSWORD" >password
+    keep_alive -u "$RIG_URL" --cacert ca.crt --password-file password -t 30s
+    echo next-secret >password
+    rig each acl setuser default resetpass '>next-secret'
+    rig cut
+    until_true 10 is_connected_to_all
+    kill "$OWNER"
+    await_keepers
+    [ "$(cli exists "$K")" = 0 ]
+}
+is_connected_to_all() { [ "$(rig each client list | grep -c " name=vlock ")" = 3 ]; }
+
 # --- doctor ----------------------------------------------------------------------------------
 
 # is_about CHECK RESULT PORT...: such findings name these members, and no others.

@@ -91,7 +91,7 @@ start_topology() {
     cluster-plain) start_cluster && STORE_URL=$(rig plain-url "$(rig replicas)") ;;
     cluster-braces) start_cluster && STORE_URL=$RIG_URL && export STORE_NAME_PART='}' ;;
     cluster-tls) start_cluster --tls --password && STORE_URL=$(rig cluster-url "$(rig replicas)") ;;
-    quorum) start_quorum && STORE_URL=$RIG_URL ;;
+    quorum) start_rig quorum && STORE_URL=$RIG_URL ;;
     sentinel) start_sentinel && STORE_URL=$RIG_URL ;;
     sentinel-tls)
         start_sentinel --tls --password && STORE_URL=$RIG_URL
