@@ -169,7 +169,8 @@ enum outcome address_read_hosts(const struct reading *r, struct span list) {
         comma = span_find(list, ',');
         if (comma && a->topology == ADDRESS_ONE)
             return address_refuse(r, "several servers: write valkey+cluster://HOST,HOST or "
-                                     "valkey+sentinel://HOST,HOST/SERVICE");
+                                     "valkey+sentinel://HOST,HOST/SERVICE, or for a quorum whole "
+                                     "URLs with blanks between them");
         if (read_host(r, comma ? span_before(list, comma) : list, &one) != DONE)
             return FAILED;
         list = comma ? span_from(list, comma + 1) : list;

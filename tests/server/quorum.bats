@@ -107,6 +107,29 @@ has_waiters() { [ "$("$VLOCK_BIN" status --json "$K" | jq .waiting)" = "$1" ]; }
     is_free "$K"
 }
 
+# breaks_in_turn: the holder hears of a break at the first member, and asks the others while the break
+# is still on its way to them.
+breaks_in_turn() {
+    local round
+    for round in $(seq "$(rounds 20 100)"); do
+        asks 0 acquired acquire -t 1h "$K-$1-$round"
+        gives 0 break --yes "$K-$1-$round"
+        hear '!lost'
+        asks 79 lost release "$K-$1-$round"
+        comes_to "$K-$1-$round"
+    done
+}
+
+# bats test_tags=all
+@test "a break that races with the holder's renewal stops the holder, and leaves nothing" {
+    five
+    session
+    breaks_in_turn all
+    rig kill "${M[0]}" "${M[3]}"
+    breaks_in_turn three
+    hangs_up 0
+}
+
 # bats test_tags=all
 @test "a keeper renews while two members are dead, and releases when its owner ends" {
     five
