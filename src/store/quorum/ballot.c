@@ -7,6 +7,7 @@
 #include "store/waiting.h"
 
 enum {
+    BREAK_MS = 250,
     FRESH_MS = 25, /* for the first answer of a member, before the process exits */
     DOUBT_MS = 20  /* until a waiter looks again at a lead that differs from the majority */
 };
@@ -29,7 +30,10 @@ static void mend_from_now(struct ballot *b) {
 }
 
 /* Has the members that lack the lock adopt it: at once, and then ever more seldom. Most often such
- * a member has a grant of another client, which gives it back within a moment. */
+ * a member has a grant of another client, which gives it back within a moment.
+ *
+ * A break reaches the members one by one, and the first of them has the holder renew. Mending at
+ * once would undo the break, so a member that has let go of the lock is left alone for BREAK_MS. */
 static void mend(struct ballot *b, int64_t now_ms) {
     bool due = now_ms >= b->mending.at_ms, lacks = false;
 
@@ -41,6 +45,10 @@ static void mend(struct ballot *b, int64_t now_ms) {
         if (seat->vote == VOTE_YES || seat->vote == VOTE_OPEN ||
             (seat->vote == VOTE_NO && seat->answer.released))
             continue;
+        if (seat->lost_ms && now_ms < seat->lost_ms + BREAK_MS) {
+            b->wake_ms = clock_earlier(b->wake_ms, seat->lost_ms + BREAK_MS);
+            continue;
+        }
         lacks = true;
         if (due)
             seats_ask(b, i, ASK_ADOPT, now_ms);
@@ -95,6 +103,20 @@ static void count_confirmations(struct ballot *b, int64_t now_ms) {
         end_with(b, LOST, VOTE_NO, now_ms);
     else
         fall_short(b, now_ms);
+}
+
+/* A renewal may overtake a break at one member. If the members that are away leave it undecided
+ * then, it must not wait for them: it asks the others again, and finds the loss. */
+static void count_renewals(struct ballot *b, int64_t now_ms) {
+    count_confirmations(b, now_ms);
+    if (b->phase != PHASE_ASKING || !tally_count(b, VOTE_NO) ||
+        seats_wait_until(b, b->round_ms + BRIEF_MS + b->pause_ms, now_ms))
+        return;
+    b->round_ms = now_ms;
+    b->pause_ms = clock_earlier(2 * b->pause_ms, PAUSE_MOST_MS);
+    for (unsigned i = 0; i < b->panel->count; i++)
+        if (b->seats[i].vote == VOTE_YES)
+            seats_ask(b, i, ASK_RENEW, now_ms);
 }
 
 /* Once a majority has answered, the token holds the lock no longer. */
@@ -193,6 +215,8 @@ static void decide(struct ballot *b, int64_t now_ms) {
         contest_step(b, now_ms);
     else if (kind == ASK_WITHDRAW)
         count_withdrawals(b, now_ms);
+    else if (kind == ASK_RENEW)
+        count_renewals(b, now_ms);
     else if (kind == ASK_RELEASE)
         count_releases(b, now_ms);
     else if (kind == ASK_BREAK)

@@ -70,6 +70,7 @@ struct seat {
     bool waits;                   /* the last request joins the member's queue */
     bool dirty;                   /* the member may have a grant or a place under `id` */
     bool spent;                   /* the next request needs another id */
+    int64_t lost_ms; /* since when renewals find that the member has let go of the lock; or 0 */
     char id[REQUEST_ID_BYTES + 1];
     struct answer answer; /* VOTE_YES, VOTE_NO */
 };

@@ -172,6 +172,11 @@ void ballot_hear(struct ballot *b, unsigned member, const struct store_event *ev
     if (seat->vote != VOTE_OPEN) /* the round has ended without it */
         return;
     seat->vote = vote_of(b, member, event);
+    if (seat->vote == VOTE_YES)
+        seat->lost_ms = 0;
+    else if (seat->vote == VOTE_NO && seat->kind == ASK_RENEW && b->by_holder &&
+             !seat->answer.forgotten && !seat->lost_ms)
+        seat->lost_ms = now_ms;
     if (b->took_ms < 0 && tally_answered(b) >= b->panel->needed)
         b->took_ms = now_ms - b->round_ms;
     if (b->phase == PHASE_LISTENING && b->request.kind == ASK_RENEW && seat->vote == VOTE_YES)
