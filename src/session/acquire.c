@@ -250,10 +250,24 @@ void handle_waits(struct session *s, struct handle *h, const struct answer *answ
         say_progress(s, h, answer);
         if (!h->task->place && answer->place >= 0)
             h->task->place = (unsigned)answer->place + 1;
+        if (!h->task->seen && answer->holding > 1) /* the answer names only one of them */
+            session_query(s, h->task);
         session_note_holder(h->task, answer);
     }
     if (s->stage != SESSION_OPEN)
         lock_cancel(&h->lock);
+}
+
+void session_refuse_enclosed(struct session *s, struct task *task, const struct answer *held) {
+    struct handle *h = handle_find(s, task->handle);
+
+    if (h->lock.life.state != LIFE_WAITING && h->lock.life.state != LIFE_ASKING)
+        return; /* the wait has ended meanwhile */
+    session_note_holder(task, held);
+    handle_log_acquire(s, h, task, HELD, EXIT_BUSY);
+    h->task = NULL;
+    answer_busy(s, h, task);
+    lock_cancel(&h->lock);
 }
 
 /* The store has refused the acquire, or the wait has ended. */

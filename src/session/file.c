@@ -30,7 +30,8 @@ enum outcome session_file_publish(struct task *task, const char *token, uint64_t
                                   struct error *why) {
     if (!task->draft)
         return DONE;
-    tokenfile_clear(task->draft, token);
+    if (task->limit <= 1) /* else another draft may have the token of another holder */
+        tokenfile_clear(task->draft, token);
     return tokenfile_publish(task->draft, fence, why);
 }
 

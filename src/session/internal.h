@@ -55,7 +55,7 @@ struct task {
     int64_t file_by_ms;     /* acquire: how long to wait for a busy token file; 0: not tried yet */
     struct task *canceller; /* the `cancel` that is answered once this task is */
     struct packed *seen;    /* the last answer about the holder, or NULL */
-    struct query *query;    /* owned, locked, status, wait: the request to the store */
+    struct query *query;    /* the request of session_query(), or NULL */
     struct tokenfile_draft *draft;       /* acquire --token-file: until it is published; or NULL */
     char store_id[REQUEST_ID_BYTES + 1]; /* extend, reacquire: the id of the request to the store */
     const char *id;
@@ -223,6 +223,10 @@ void handle_log_acquire(const struct session *s, const struct handle *h, const s
 /* Notes what the store said of the holder, for the answer if the wait ends. */
 void session_note_holder(struct task *task, const struct answer *answer);
 
+/* The store has said `held` of the token of a command around this session: ends the wait of the
+ * acquire `task`, which would never end by itself. */
+void session_refuse_enclosed(struct session *s, struct task *task, const struct answer *held);
+
 /* Ends the wait, if the handle waits. */
 void handle_stop_waiting(struct session *s, struct handle *h);
 
@@ -311,8 +315,12 @@ void session_file_remove(const char *path, const char *token);
 
 /* ---- query.c ---- */
 
-/* Takes over a task that asks the store: owned, locked, status, wait. */
+/* Takes over a task that asks the store: owned, locked, status, wait. For an acquire that waits, it
+ * only asks whether a command around this session is one of the holders. */
 void session_query(struct session *s, struct task *task);
+
+/* Gives up that question of an acquire, if it is under way. */
+void session_query_drop(struct session *s, struct task *task);
 
 /* The store has answered one of them, or it is worth asking again. */
 void session_query_hear(struct session *s, const struct lock_event *event);

@@ -76,8 +76,10 @@ void session_query(struct session *s, struct task *task) {
     struct query *query;
 
     /* If a command around us has one of several shares, only its token makes the store name it. */
-    if (task->verb == VERB_WAIT && enclosing_token(task->name, around, sizeof around))
-        token = around;
+    if (task->verb == VERB_WAIT || task->verb == VERB_ACQUIRE)
+        token = enclosing_token(task->name, around, sizeof around) ? around : "";
+    if (task->verb == VERB_ACQUIRE && !*token)
+        return;
     if (task->verb == VERB_OWNED && !*token) { /* there is no such lock */
         session_answer_word(s, task, EXIT_NO, "no");
         return;
@@ -112,6 +114,12 @@ void session_query(struct session *s, struct task *task) {
     task->query = query;
     s->queries++;
     ask(s, query);
+}
+
+void session_query_drop(struct session *s, struct task *task) {
+    if (task->query)
+        end(s, task->query);
+    task->query = NULL;
 }
 
 void session_query_end(struct session *s, struct task *task, int status, const char *word) {
@@ -206,6 +214,12 @@ static void answered(struct session *s, struct query *query, const struct store_
     struct task *task = query->task;
     bool held = found->ttl_ms != 0;
 
+    if (task->verb == VERB_ACQUIRE) {
+        session_query_drop(s, task);
+        if (by->outcome == DONE)
+            session_refuse_enclosed(s, task, found);
+        return;
+    }
     if (by->outcome != DONE && by->outcome != LOST) {
         if (end_late(s, query))
             return;

@@ -202,6 +202,8 @@ static void free_task(struct task *task) {
 void session_answer(struct session *s, struct task *task, const struct reply *reply) {
     const struct reply cancelled = {.word = "cancelled", .handle = task->handle};
 
+    if (task->verb == VERB_ACQUIRE)
+        session_query_drop(s, task);
     write_answer(s, task, reply);
     if (task->canceller) {
         write_answer(s, task->canceller, &cancelled);

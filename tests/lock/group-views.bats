@@ -106,14 +106,27 @@ leave() { for note; do gives 0 release --token "${TOKENS[$note]}" "$K"; done; }
     gives 1 locked "$K"
 }
 
-@test "wait under one of several shares is 75 at once, also in a session" {
+@test "a wait under one of several shares is 75 at once, also in a session" {
     gives 0 acquire -s -t 10m "$K" # its lease ends first
     gives 75 run -s -t 1h "$K" -- "$VLOCK_BIN" wait "$K"
     says deadlock
     share -s a
     VLOCK_TOKEN=${TOKENS[a]} gives 75 wait "$K"
     says deadlock
-    echo "1 wait $K" | gives 0 run -s -t 1h "$K" -- sh -c '"$0" session | grep "^1 75 busy"' "$VLOCK_BIN"
+    cat >script <<'SH'
+coproc V { exec "$VLOCK_BIN" session; }
+for request in wait acquire 'acquire --slots 2'; do
+    echo "1 $request $K" >&"${V[1]}"
+    read -r _ status word _ <&"${V[0]}"
+    echo "$status $word"
+done
+echo '1 quit' >&"${V[1]}"
+wait
+SH
+    gives 0 run -s -t 1h "$K" -- bash script
+    [ "${lines[*]}" = '75 busy 75 busy 75 busy' ]
+    says deadlock
+    waits_in_line "$K" 0
 }
 
 @test "break lists several holders, and --fence ends one share" {

@@ -212,7 +212,7 @@ static void put_formats(FILE *to) {
           "  --format json      one JSON object\n"
           "  --format github    nothing: the variables are appended to $GITHUB_ENV\n"
           "  --format dotenv    the variables as KEY=value lines\n"
-          "With --slots, the variables include VLOCK_SLOT.\n"
+          "With --slots, VLOCK_SLOT is set, too, and --token-file prints the slot.\n"
           "status --json prints one JSON object; man vlock-status has its fields.\n",
           to);
 }

@@ -63,7 +63,7 @@ static bool note_error(void *arg, const char *key, const struct error *why) {
 
     if (f->ctx.address.kind != ADDRESS_LOCAL && why->cause != CAUSE_DAMAGE)
         return false;
-    if (why->status == EXIT_REFUSED) {
+    if (why->cause == CAUSE_STRANGER) {
         f->hidden++;
         return true;
     }
