@@ -240,6 +240,7 @@ void report_lock(FILE *to, const struct report *report) {
         put_details(to, answer, report->details);
     put_holding(to, answer);
     fprintf(to, ",\"stopping\":%s", answer->stopping ? "true" : "false");
+    fputs(answer->split ? ",\"split\":true" : "", to);
     put_history(to, report->history);
     putc('}', to);
 }

@@ -260,8 +260,9 @@ void handle_waits(struct session *s, struct handle *h, const struct answer *answ
 
 void session_refuse_enclosed(struct session *s, struct task *task, const struct answer *held) {
     struct handle *h = handle_find(s, task->handle);
+    enum life_state state = h->lock.life.state;
 
-    if (h->lock.life.state != LIFE_WAITING && h->lock.life.state != LIFE_ASKING)
+    if (state != LIFE_WAITING && state != LIFE_ASKING && state != LIFE_CLAIMED)
         return; /* the wait has ended meanwhile */
     session_note_holder(task, held);
     handle_log_acquire(s, h, task, HELD, EXIT_BUSY);

@@ -68,7 +68,7 @@ ROW="$HOSTNAME +[0-9.ms]+ ago +[0-9.ms]+"
     gives 0 status --json "$K"
     jq -e '.held and .last_run.stale == false' <<<"$output"
     stop_them killed
-    signal_both KILL killed
+    kill -KILL "${SIGNALLED[1]}" "${SIGNALLED[0]}" # the guard first, which the other's end would wake
     ends 137 "${WAITER[killed]}"
     rm hold.killed
     vlock extend --replace --token killed "$K" 1ms # instead of waiting for the lease

@@ -114,7 +114,7 @@ static int compare(const void *a, const void *b) {
 }
 
 static bool is_wanted(const struct finding *f, const struct answer *answer) {
-    return answer->ttl_ms || answer->waiting || f->ctx.options->value[OPT_ALL] ||
+    return answer->ttl_ms || answer->waiting || answer->split || f->ctx.options->value[OPT_ALL] ||
            f->ctx.options->value[OPT_RUNS];
 }
 

@@ -136,6 +136,8 @@ static void put_text(FILE *to, const struct status *s) {
         put_holder(to, &s->answer);
     else if (s->answer.fence) /* the time of its grant in us */
         put_last(to, (int64_t)(s->answer.fence / 1000));
+    if (s->answer.split)
+        put_line(to, "  split    no token has a majority of the servers");
     if (s->answer.grants)
         put_line(to, "  acquired %llu time%s", (unsigned long long)s->answer.grants,
                  s->answer.grants == 1 ? "" : "s");

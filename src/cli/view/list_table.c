@@ -145,13 +145,15 @@ static void fill(struct row *row, const struct list *list, const struct surveyed
     snprintf(row->cell[WAITING], CELL_BYTES, "%u", answer.waiting);
     if (answer.ttl_ms) {
         fill_holder(row, &answer, now_ms);
-        if (lock->string)
-            write_cell(row, NOTE, "(a string: perhaps no lock)");
-        return;
+    } else {
+        for (enum column i = HOLDER; i <= LEFT; i++)
+            write_cell(row, i, "-");
+        write_cell(row, NOTE, answer.waiting ? "(free: being handed over)" : "(free)");
     }
-    for (enum column i = HOLDER; i <= LEFT; i++)
-        write_cell(row, i, "-");
-    write_cell(row, NOTE, answer.waiting ? "(free: being handed over)" : "(free)");
+    if (answer.split)
+        write_cell(row, NOTE, "(split: no token has a majority)");
+    else if (answer.ttl_ms && lock->string)
+        write_cell(row, NOTE, "(a string: perhaps no lock)");
 }
 
 /* Cuts the columns until the table is `most` wide. If that is not enough, leaves some out: their
