@@ -1,4 +1,4 @@
-# action.yml - holds a lock from this step to the end of the job, on GitHub Actions (Linux).
+# action.yml - holds a lock to the end of a job, or over several jobs, on GitHub Actions (Linux).
 #
 #     steps:
 #       - uses: OWNER/vlock/packaging/github-action@TAG
@@ -13,9 +13,15 @@
 # running may outlive the lock. Where that matters, install vlock and write the step as
 # `vlock run --reenter "$VLOCK_NAME" -- ./deploy.sh`, or let what it changes compare fences.
 #
-# Later steps have VLOCK_NAME, VLOCK_FENCE and VLOCK_TOKEN_FILE. They can check the lock with
+# Later steps have VLOCK_NAME, VLOCK_FENCE and VLOCK_TOKEN_FILE. With the inputs `slots`, `user` and
+# `cacert` they also have VLOCK_SLOT, VLOCK_USER and VLOCK_CACERT. They can check the lock with
 # `vlock owned "$VLOCK_NAME"`, or release it early with `vlock release`. Each vlock in a step needs
-# the password in VLOCK_PASSWORD.
+# the password in VLOCK_PASSWORD. Under `slots` or `shared`, `vlock run --reenter` needs that option.
+#
+# With `mode: acquire` the lock belongs to this attempt of the workflow run. It lasts until a step
+# has `mode: release`, or until `ttl` is over. `mode: check` gives it to the steps of a job in
+# between, without VLOCK_FENCE and VLOCK_SLOT: pass those on as outputs. Both modes fail if this
+# attempt does not hold the lock. docs/ci.md has a whole workflow.
 #
 # An input wins over the variables of the job and the configuration of the machine. The post step
 # releases the lock with the settings of this step. Until then they are in RUNNER_TEMP, password
@@ -30,7 +36,7 @@
 # container of any job. Nothing is downloaded, and no other program is run: a `vlock` in PATH may be any version, or
 # the program of the same name that locks a terminal. Without bin/ the step fails.
 name: vlock
-description: Hold a lock in Valkey or Redis until the job ends
+description: Hold a lock in Valkey or Redis until the job ends, or over several jobs
 inputs:
   name:
     description: The name of the lock
@@ -39,16 +45,51 @@ inputs:
     description: >-
       The store, for example valkeys://locks.example. Without it VLOCK_URL or the configuration of
       the runner's machine must name one. `local:` is for jobs on one self-hosted machine.
+  mode:
+    description: >-
+      hold: until the job ends. acquire: for the workflow run; needs `ttl`. check: fail unless the
+      run holds the lock, now and at the end of the job. release: release the lock of the run.
+    default: hold
+  scope:
+    description: >-
+      Tells apart the parts of one run that each acquire this lock, such as two calls of a reusable
+      workflow. The steps that acquire, check and release for one part have the same text here.
+  slots:
+    description: How many may hold the lock at a time, each with a slot number of its own
+  shared:
+    description: true holds the lock together with any others that share it
+    default: "false"
+  latest:
+    description: true gives up the wait when a newer job with this input begins to wait
+    default: "false"
+  optional:
+    description: >-
+      true lets the job go on without a lock that others have; see the output `acquired`. A store
+      that cannot be asked still fails the step.
+    default: "false"
   wait:
     description: How long to wait for the lock, for example 90s; 0 does not wait, none has no limit
     default: 30m
   ttl:
-    description: When the lock expires if the runner's machine vanishes (60s unless set)
+    description: >-
+      When the lock expires if the runner's machine vanishes (60s unless set). With `mode: acquire`,
+      the time that all jobs under the lock may take, their waits for a runner included. With
+      `mode: check`, what `vlock reacquire` in a step sets the lease to.
   note:
-    description: What others see beside the holder (the URL of the job unless set)
+    description: In the mode hold, what others see beside the holder (the URL of the job unless set)
+  prefix:
+    description: What is put before the name, to keep environments on one server apart
+  user:
+    description: The user of the store
   password:
     description: The password of the store, from a secret
+  cacert:
+    description: The CA that signed the server's certificate, as a path or as the PEM text itself
 outputs:
+  acquired:
+    description: true if the step got the lock, or found that the run held it; else false
+  slot:
+    description: With `slots`, the number of this job's slot, from 1
   fence:
     description: The fencing token, a number that grows with each acquisition of the lock
   waited:

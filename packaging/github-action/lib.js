@@ -15,6 +15,11 @@ function settingsFile(tokenFile) {
     return `${tokenFile}.settings`;
 }
 
+// The file beside the token file that holds the input `cacert`, if that is no path.
+function caFile(tokenFile) {
+    return `${tokenFile}.ca`;
+}
+
 // Returns `text` without anything that the runner would obey. The runner takes `##[...]` for a
 // command wherever it stands in a line, and the note of a holder can be anybody's text.
 function harmless(text) {
@@ -86,21 +91,23 @@ function parse(line) {
 }
 
 // Runs vlock, and shows its messages while it runs. Calls `started` with the process. Returns
-// { status, error }: the exit status, or the name of the signal that ended vlock, and its error
-// message, which is left to the caller.
+// { status, output, error, superseded }: the exit status, or the name of the signal that ended
+// vlock; its standard output; its error message, which is left to the caller; and whether a newer
+// waiter took its place.
 function vlock(settings, args, started = () => {}) {
     return new Promise((resolve, reject) => {
-        const stdio = ["ignore", "ignore", "pipe"];
+        const stdio = ["ignore", "pipe", "pipe"];
         const child = spawn(program(), ["--json", ...args], { env: environment(settings), stdio });
-        let error = "";
+        const result = { output: "", error: "", superseded: false };
 
         child.on("error", reject);
-        child.on("close", (code, signal) => resolve({ status: code ?? signal, error }));
+        child.on("close", (code, signal) => resolve({ ...result, status: code ?? signal }));
+        child.stdout.setEncoding("utf8").on("data", (text) => result.output += text);
         createInterface({ input: child.stderr }).on("line", (line) => {
-            const { level, name, message } = parse(line);
+            const { level, name, message, superseded } = parse(line);
 
             if (level === "error")
-                error = message;
+                Object.assign(result, { error: message, superseded });
             else
                 say(name ? `${name}: ${message}` : message);
         });
@@ -109,4 +116,6 @@ function vlock(settings, args, started = () => {}) {
     });
 }
 
-module.exports = { environment, fail, mask, program, say, settingsFile, settingsOfStep, vlock };
+module.exports = {
+    caFile, environment, fail, mask, program, say, settingsFile, settingsOfStep, vlock,
+};

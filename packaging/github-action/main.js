@@ -1,24 +1,32 @@
-// main.js - the step: waits for the lock, and leaves it to the job.
+// main.js - the step: acquires the lock for the job or the run, or checks or releases the latter.
 "use strict";
 
 const { spawn, spawnSync } = require("node:child_process");
 const { randomUUID } = require("node:crypto");
-const { appendFileSync, readFileSync, writeFileSync } = require("node:fs");
+const { appendFileSync, readdirSync, readFileSync, rmSync, writeFileSync } = require("node:fs");
 const path = require("node:path");
 const {
-    environment, fail, mask, program, say, settingsFile, settingsOfStep, vlock,
+    caFile, environment, fail, mask, program, say, settingsFile, settingsOfStep, vlock,
 } = require("./lib.js");
+const { tokenOfRun } = require("./run.js");
 
-const BUSY = 75;
+const NO = 1, BUSY = 75, LOST = 79;
+const MODES = { hold: acquire, acquire, check, release };
 
 // Returns an input, "" if it is not set.
 function input(name) {
     return (process.env[`INPUT_${name.toUpperCase()}`] || "").trim();
 }
 
+function flag(name) {
+    if (!/^(true|false|)$/i.test(input(name)))
+        throw new Error(`the input '${name}' is '${input(name)}': use true or false`);
+    return /^true$/i.test(input(name));
+}
+
 // Returns the settings of vlock. An input wins over the variables of the job and the machine. vlock
 // prefers a password file to a password, and both to the login in a URL, so those have to go.
-function readSettings() {
+function readSettings(tokenFile) {
     const settings = settingsOfStep();
     const [, user, password] = /^[^/]*\/\/([^:/]*)(?::([^/]*))?@/.exec(input("url")) ?? [];
 
@@ -28,10 +36,16 @@ function readSettings() {
         delete settings.VLOCK_PASSWORD;
         delete settings.VLOCK_PASSWORD_FILE;
     }
-    if (input("url"))
-        settings.VLOCK_URL = input("url");
-    if (input("password"))
-        settings.VLOCK_PASSWORD = input("password");
+    for (const name of ["url", "user", "password", "prefix"]) {
+        if (input(name))
+            settings[`VLOCK_${name.toUpperCase()}`] = input(name);
+    }
+    if (input("cacert").includes("-----BEGIN ")) {
+        settings.VLOCK_CACERT = caFile(tokenFile);
+        writeFileSync(settings.VLOCK_CACERT, `${input("cacert")}\n`, { mode: 0o600, flag: "wx" });
+    } else if (input("cacert")) {
+        settings.VLOCK_CACERT = path.resolve(input("cacert"));
+    }
     return settings;
 }
 
@@ -86,14 +100,17 @@ function processOfJob() {
     throw new Error("no process of the runner was found: use `vlock run` in a step instead");
 }
 
-// Without a named store vlock would lock this machine only. A hosted runner has the machine to
-// itself, so a variable that is missing in the workflow would go unnoticed. If the settings have an
-// error, acquire reports it.
-function isStoreNamed(settings) {
+// Returns { store, prefix } for a token file. Without a named store vlock would lock this machine
+// only. A hosted runner has the machine to itself, so a variable that is missing in the workflow
+// would go unnoticed. If the settings have an error, the next vlock reports it.
+function namedStore(settings) {
     const env = environment(settings);
     const { status, stdout } = spawnSync(program(), ["config", "--json"], { env });
+    const { url, prefix } = status === 0 ? JSON.parse(stdout).settings : {};
 
-    return status !== 0 || JSON.parse(stdout).settings.url.set;
+    if (url && !url.set)
+        throw new Error("no store is named: set the input 'url', or VLOCK_URL");
+    return { store: url?.value, prefix: prefix?.value };
 }
 
 // If this process is killed, vlock must not go on and acquire the lock for a step that has failed.
@@ -108,22 +125,19 @@ function guard(child) {
     child.on("exit", () => shell.stdin.end("done\n"));
 }
 
-// Acquires the lock. Returns { status, error, cancelled }.
-async function acquire(settings, name, tokenFile) {
-    const owner = processOfJob();
+// Runs a command of vlock on the lock and its token file.
+function ask({ settings, name, tokenFile }, args, started) {
+    return vlock(settings, [...args, `--token-file=${tokenFile}`, "--", name], started);
+}
+
+// Waits for the lock. Returns what vlock() does, and `cancelled`.
+async function waitFor(lock) {
     // With -E, vlock gives no advice for its command line.
-    const args = ["acquire", `-E${BUSY}`, `--keep-alive=${owner}`, `--token-file=${tokenFile}`];
+    const args = ["acquire", `-E${BUSY}`, ...lock.options];
     let cancelled = false;
 
-    for (const option of ["wait", "ttl", "note"]) {
-        if (input(option))
-            args.push(`--${option}=${input(option)}`);
-    }
-    // post.js cannot read these again: later steps change variables, and in nested composite
-    // actions the runner gives a post step the inputs of the outer action.
-    writeFileSync(settingsFile(tokenFile), JSON.stringify({ settings, owner }),
-                  { mode: 0o600, flag: "wx" });
-    const result = await vlock(settings, [...args, "--", name], (child) => {
+    args.push(lock.run ? `--token=${lock.run.token}` : `--keep-alive=${lock.owner}`);
+    const result = await ask(lock, args, (child) => {
         for (const signal of ["SIGINT", "SIGTERM"]) {
             process.on(signal, () => {
                 cancelled = true;
@@ -131,43 +145,143 @@ async function acquire(settings, name, tokenFile) {
             });
         }
         guard(child);
-        // Now, because post.js must know all this if the step does not come to its end.
-        save("GITHUB_STATE", { name, token_file: tokenFile, pid: child.pid });
+        save("GITHUB_STATE", { pid: child.pid });
     });
     return { ...result, cancelled };
 }
 
-function handOver(name, tokenFile, waited) {
-    const [, fence] = /^fence=(\d+)$/m.exec(readFileSync(tokenFile, "utf8"));
+// Gives the lock to the later steps. The token file tells them the store and the prefix.
+function handOver({ name, tokenFile, settings }, variables = {}) {
+    for (const option of ["user", "cacert"].filter(input)) {
+        const variable = `VLOCK_${option.toUpperCase()}`;
 
-    save("GITHUB_OUTPUT", { fence, waited });
-    save("GITHUB_ENV", { VLOCK_NAME: name, VLOCK_FENCE: fence, VLOCK_TOKEN_FILE: tokenFile });
-    say(`${name}: acquired, fence ${fence}`);
+        variables[variable] = settings[variable];
+    }
+    save("GITHUB_ENV", { VLOCK_NAME: name, VLOCK_TOKEN_FILE: tokenFile, ...variables });
+    save("GITHUB_OUTPUT", { acquired: true });
+}
+
+// The store has answered that the lock is not ours.
+function without({ name, optional }, title, reason, advice = "") {
+    if (optional)
+        say(`${name}: going on without the lock: ${reason}`);
+    else
+        fail(`${name} ${title}`, reason + advice);
+}
+
+async function acquire(lock) {
+    const { name } = lock, begun = performance.now();
+    const { status, output, error, superseded, cancelled } = await waitFor(lock);
+
+    save("GITHUB_OUTPUT", { waited: Math.floor((performance.now() - begun) / 1000) });
+    if (cancelled && status === 0)
+        await ask(lock, ["release", "--if-held"]);
+    if (cancelled)
+        return fail(`${name} was not acquired`, "the step was cancelled");
+    if (status === BUSY && superseded)
+        return without(lock, "went to a newer job", error);
+    if (status === BUSY)
+        return without(lock, "is busy", error, ": set the input 'wait' to wait longer");
+    if (status !== 0)
+        return fail(`${name} was not acquired`, error || `vlock ended with ${status}`);
+    const [, fence] = /^fence=(\d+)$/m.exec(readFileSync(lock.tokenFile, "utf8"));
+    const slot = input("slots") && JSON.parse(output).slot;
+
+    save("GITHUB_OUTPUT", { fence, slot });
+    handOver(lock, { VLOCK_FENCE: fence, ...(slot && { VLOCK_SLOT: slot }) });
+    if (lock.run)
+        save("GITHUB_STATE", { stays: true });
+    say(`${name}: acquired, fence ${fence}${slot && `, slot ${slot}`}`);
+}
+
+// Runs `command` with the token of the run. Returns whether that token held the lock.
+async function present(lock, command, undone) {
+    const { name, tokenFile, store, run } = lock;
+    const content = { version: 1, name, token: run.token, ttl: input("ttl") || "60s", ...store };
+    const lines = Object.entries(content).filter(([, value]) => value)
+        .map(([key, value]) => `${key}=${value}\n`);
+
+    writeFileSync(tokenFile, lines.join(""), { mode: 0o600, flag: "wx" });
+    const { status, error } = await ask(lock, [command]);
+    if (status === 0)
+        return true;
+    rmSync(tokenFile, { force: true });
+    if (status === NO || status === LOST)
+        without(lock, "is not held by this run", "the lock has expired, was broken, or was not " +
+                "acquired in this attempt", ": re-run all jobs, and see that 'ttl' covers them");
+    else
+        fail(`${name} was not ${undone}`, error || `vlock ended with ${status}`);
+    return false;
+}
+
+async function check(lock) {
+    save("GITHUB_STATE", { stays: true });
+    if (!await present(lock, "owned", "checked"))
+        return;
+    handOver(lock);
+    say(`${lock.name}: held by this run`);
+}
+
+async function release(lock) {
+    const folder = path.dirname(lock.tokenFile);
+
+    if (!await present(lock, "release", "released"))
+        return;
+    // Earlier steps of this job may have token files. Their post steps would report a lost lock.
+    for (const file of readdirSync(folder)) {
+        if (file.startsWith(`vlock-${lock.run.id}-`) && !path.extname(file))
+            rmSync(path.join(folder, file));
+    }
+    save("GITHUB_OUTPUT", { acquired: true });
+    say(`${lock.name}: released`);
+}
+
+// Returns the mode. Refuses an input that the mode would have to ignore to somebody's harm.
+function readMode() {
+    const mode = input("mode") || "hold";
+
+    if (!Object.hasOwn(MODES, mode))
+        throw new Error(`the input 'mode' is '${mode}': use ${Object.keys(MODES).join(", ")}`);
+    if (mode === "acquire" && !input("ttl"))
+        throw new Error("nothing renews the lock between jobs: set the input 'ttl' to the time " +
+                        "that all of them may take");
+    if (mode === "acquire" && input("note"))
+        throw new Error("the note of a run's lock is the URL of the run: remove the input 'note'");
+    if (mode === "hold" && input("scope"))
+        throw new Error("the input 'scope' is for the lock of a run: set the input 'mode'");
+    return mode;
+}
+
+function optionsOfAcquire() {
+    return [
+        ...["wait", "ttl", "note", "slots"].filter(input).map((name) => `--${name}=${input(name)}`),
+        ...["shared", "latest"].filter(flag).map((name) => `--${name}`),
+    ];
 }
 
 async function main() {
-    const name = input("name");
-    const settings = readSettings();
-    const tokenFile = path.join(process.env.RUNNER_TEMP, `vlock-${randomUUID()}`);
-    const begun = performance.now();
-
     if (input("password"))
         mask(input("password"));
+    save("GITHUB_OUTPUT", { acquired: false });
+    const name = input("name"), mode = readMode();
     if (!name)
         throw new Error("the lock has no name: set the input 'name'");
-    if (!isStoreNamed(settings))
-        throw new Error("no store is named: set the input 'url', or VLOCK_URL");
-    const { status, error, cancelled } = await acquire(settings, name, tokenFile);
-    if (cancelled && status === 0)
-        await vlock(settings, ["release", "--if-held", `--token-file=${tokenFile}`, "--", name]);
-    if (cancelled)
-        fail(`${name} was not acquired`, "the step was cancelled");
-    else if (status === BUSY)
-        fail(`${name} is busy`, `${error}: set the input 'wait' to wait longer`);
-    else if (status !== 0)
-        fail(`${name} was not acquired`, error || `vlock ended with ${status}`);
-    else
-        handOver(name, tokenFile, Math.floor((performance.now() - begun) / 1000));
+    const options = optionsOfAcquire(), optional = flag("optional");
+    const run = mode === "hold" ? undefined : tokenOfRun(name, input("scope"));
+    const owner = run ? undefined : processOfJob();
+    const tokenFile = path.join(process.env.RUNNER_TEMP,
+                                `vlock-${run ? `${run.id}-` : ""}${randomUUID()}`);
+    const settings = readSettings(tokenFile);
+
+    // Now, because post.js must know all this if the step does not come to its end. It cannot read
+    // the settings again: later steps change variables, and in nested composite actions the runner
+    // gives a post step the inputs of the outer action.
+    save("GITHUB_STATE", { name, token_file: tokenFile });
+    writeFileSync(settingsFile(tokenFile), JSON.stringify({ settings, owner }),
+                  { mode: 0o600, flag: "wx" });
+    await MODES[mode]({
+        name, options, optional, run, owner, tokenFile, settings, store: namedStore(settings),
+    });
 }
 
 main().catch((error) => fail("vlock", error.message));

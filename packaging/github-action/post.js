@@ -1,13 +1,14 @@
-// post.js - the end of the job: releases the lock, and fails the job if the lock was lost before.
+// post.js - the end of the job: releases the lock, unless it is that of the run. Fails the job if
+// the lock was lost before.
 // It reads no input and no setting of the job, only what main.js has left for it.
 "use strict";
 
 const { existsSync, readFileSync, rmSync } = require("node:fs");
 const path = require("node:path");
 const { setTimeout: sleep } = require("node:timers/promises");
-const { fail, say, settingsFile, vlock } = require("./lib.js");
+const { caFile, fail, say, settingsFile, vlock } = require("./lib.js");
 
-const LOST = 79;
+const NO = 1, LOST = 79;
 
 // Returns whether the vlock of main.js still runs. The number may belong to another process by now,
 // but the name of the token file is in no other command line.
@@ -49,24 +50,11 @@ function takeSaved(file) {
     return saved;
 }
 
-async function main() {
-    const { STATE_name: name, STATE_token_file: tokenFile, STATE_pid: pid } = process.env;
-
-    if (!tokenFile)
-        return;
-    await endWait(Number(pid), tokenFile);
-    if (!existsSync(settingsFile(tokenFile)))
-        return say(`${name}: a step has emptied RUNNER_TEMP, so the lock was not checked`);
-    const { settings, owner } = takeSaved(settingsFile(tokenFile));
-    if (owner !== 1 && !existsSync(`/proc/${owner}`))
-        return fail(`${name} was lost`, `it was held for process ${owner}, which ended before ` +
-                    "the job: with this runner, use `vlock run` in a step instead");
-    // There is no file if the step did not get the lock, or if a later step has released it.
-    if (!existsSync(tokenFile))
-        return;
+async function release(settings, name, tokenFile) {
     // Not --if-held, which would not tell a lock that was lost.
     const args = ["release", `--token-file=${tokenFile}`, "--", name];
     const { status, error } = await vlock(settings, args);
+
     showLog(`${tokenFile}.log`);
     if (status === 0)
         say(`${name}: released`);
@@ -74,6 +62,42 @@ async function main() {
         fail(`${name} was lost`, error);
     else
         fail(`${name} was not released`, error || `vlock ended with ${status}`);
+}
+
+// Leaves the lock to the later jobs of the run.
+async function leave(settings, name, tokenFile) {
+    const args = ["owned", `--token-file=${tokenFile}`, "--", name];
+    const { status, error } = await vlock(settings, args);
+
+    rmSync(tokenFile);
+    if (status === 0)
+        say(`${name}: still held by this run`);
+    else if (status === NO)
+        fail(`${name} was lost`, "the lock expired, or was broken or released, during this job");
+    else
+        fail(`${name} was not checked`, error || `vlock ended with ${status}`);
+}
+
+async function finish(name, tokenFile) {
+    if (!existsSync(settingsFile(tokenFile)))
+        return say(`${name}: a step has emptied RUNNER_TEMP, so the lock was not checked`);
+    const { settings, owner } = takeSaved(settingsFile(tokenFile));
+    if (owner > 1 && !existsSync(`/proc/${owner}`))
+        return fail(`${name} was lost`, `it was held for process ${owner}, which ended before ` +
+                    "the job: with this runner, use `vlock run` in a step instead");
+    // There is no file if the step did not get the lock, or if a later step has released it.
+    if (existsSync(tokenFile))
+        await (process.env.STATE_stays ? leave : release)(settings, name, tokenFile);
+}
+
+async function main() {
+    const { STATE_name: name, STATE_token_file: tokenFile, STATE_pid: pid } = process.env;
+
+    if (!tokenFile)
+        return;
+    await endWait(Number(pid), tokenFile);
+    await finish(name, tokenFile);
+    rmSync(caFile(tokenFile), { force: true });
 }
 
 main().catch((error) => fail("vlock", error.message));

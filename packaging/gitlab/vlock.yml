@@ -1,4 +1,4 @@
-# vlock.yml - a hidden job for GitLab CI: each job that extends it runs under a lock.
+# vlock.yml - hidden jobs for GitLab CI. Each job that extends .vlock runs under a lock.
 #
 #     include:
 #       - local: vlock.yml
@@ -13,7 +13,13 @@
 #
 # vlock must be installed in the job's image, or on the machine of a shell runner. Put the password
 # into the masked variable VLOCK_PASSWORD. The wait, at most VLOCK_WAIT, counts towards the timeout
-# of the job.
+# of the job. VLOCK_USER, VLOCK_PREFIX and VLOCK_CACERT (a variable of the type File) count as ever.
+#
+# VLOCK_OPTIONS has further options of `vlock acquire`: `--slots 3`, which gives the script
+# VLOCK_SLOT, `--shared`, or `--latest`. `vlock run --reenter` needs the first two as well.
+#
+# A job that does not get the lock ends with 75. With VLOCK_OPTIONAL: "true" its script runs all the
+# same, and VLOCK_ACQUIRED tells it whether it has the lock: true or false.
 #
 # GitLab replaces lists, and does not join them. So a job that has a before_script of its own, or
 # gets one from a second template, must include the one from here, and likewise for after_script:
@@ -51,8 +57,15 @@
     # waits for the command that is running.
     - trap 'exit 1' TERM
     - read -r vlock_shell _ </proc/self/stat
-    - vlock acquire --keep-alive="$vlock_shell" --token-file "$VLOCK_TOKEN_FILE" -- "$VLOCK_NAME"
+    - export VLOCK_ACQUIRED=true
+    - |
+      vlock_slot=$( vlock acquire ${VLOCK_OPTIONS-} --keep-alive="$vlock_shell" \
+        --token-file "$VLOCK_TOKEN_FILE" -- "$VLOCK_NAME" ) || {
+        vlock_status=$? VLOCK_ACQUIRED=false
+        [ "$vlock_status ${VLOCK_OPTIONAL-}" = "75 true" ] || exit $vlock_status
+      }
     - touch "$VLOCK_TOKEN_FILE.acquired"
+    - '[ -z "$vlock_slot" ] || export VLOCK_SLOT="$vlock_slot"'
   after_script:
     - |
       if ! rm "$VLOCK_TOKEN_FILE.acquired" 2>/dev/null && [ ! -e "$VLOCK_TOKEN_FILE" ]; then
@@ -71,3 +84,60 @@
     # here after a failure, too, and since version 17 after a cancelled job. If the store is away,
     # the lock expires, and the job has not failed.
     - vlock release --if-held --token-file "$VLOCK_TOKEN_FILE" -- "$VLOCK_NAME" || [ $? = 69 ]
+
+# One lock over several jobs of a pipeline: one job extends .vlock-acquire, those in between extend
+# .vlock-check, and the last one .vlock-release. docs/ci.md has a whole pipeline. Nothing renews the
+# lock, so VLOCK_TTL must cover all of these jobs. A cancelled pipeline keeps the lock that long.
+#
+# Each job computes the token from what names the pipeline, so no artifact holds it. The token is no
+# secret, and needs to be none: whoever may use the store may also break the lock. If several parts
+# of one pipeline acquire the same lock, give the jobs of each part a VLOCK_SCOPE of its own.
+.vlock-pipeline:
+  variables:
+    VLOCK_WAIT: 30m
+  before_script:
+    - true "${VLOCK_NAME:?is not set}" "${VLOCK_URL:?is not set}" "${CI_PIPELINE_URL:?is not set}"
+    - vlock_id=$(printf '%s\n' "$CI_PIPELINE_URL" "${VLOCK_SCOPE-}" | sha256sum)
+    # With this form of a token, others see the pipeline beside the lock.
+    - >-
+      export VLOCK_TOKEN="$(printf 'vl1:%.32s:0:1:gitlab-ci:%.128s' "${vlock_id:?}"
+      "$CI_PROJECT_PATH/-/pipelines/$CI_PIPELINE_ID")"
+    - export VLOCK_ACQUIRED=true
+    # vlock_failed STATUS NOT_OURS: vlock has ended with STATUS. Only an optional job goes on, and
+    # only if the store has said that the lock is not ours.
+    - |
+      vlock_failed() {
+        [ "$1" = "$2" ] || exit "$1"
+        [ "$1" != 1 ] || echo "vlock: $VLOCK_NAME: this pipeline does not hold the lock" >&2
+        [ "${VLOCK_OPTIONAL-}" = true ] || exit $(($1 == 75 ? 75 : 79))
+        VLOCK_ACQUIRED=false
+      }
+
+# Later jobs get VLOCK_ACQUIRED, VLOCK_FENCE, and with slots VLOCK_SLOT.
+.vlock-acquire:
+  extends: .vlock-pipeline
+  script:
+    - true "${VLOCK_TTL:?must cover all jobs under the lock}"
+    - >-
+      vlock_lock=$( vlock acquire ${VLOCK_OPTIONS-} --format dotenv --token "$VLOCK_TOKEN"
+      -- "$VLOCK_NAME" ) || vlock_failed $? 75
+    - >-
+      printf '%s\n' "$vlock_lock" "VLOCK_ACQUIRED=$VLOCK_ACQUIRED" |
+      grep -E '^VLOCK_(FENCE|SLOT|ACQUIRED)=' >vlock.env
+  artifacts:
+    reports:
+      dotenv: vlock.env
+
+# The job fails with 79 unless the pipeline holds the lock, as after a retry of this job alone.
+.vlock-check:
+  extends: .vlock-pipeline
+  before_script:
+    - !reference [.vlock-pipeline, before_script]
+    - vlock owned -- "$VLOCK_NAME" || vlock_failed $? 1
+
+# The job fails with 79 if the pipeline has lost the lock, or never had it.
+.vlock-release:
+  extends: .vlock-pipeline
+  when: always
+  script:
+    - vlock release -- "$VLOCK_NAME" || vlock_failed $? 79

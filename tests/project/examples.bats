@@ -88,7 +88,7 @@ start_unit() {
 # read_crontab: what cron makes of the example: its variables in $variables, its command lines in
 # $commands.
 read_crontab() {
-    example cron/vlock >crontab
+    example cron/vlock >./crontab
     python - crontab >words <<'PY'
 import pwd, sys, crontab
 table = crontab.CronTab(tabfile=sys.argv[1], user=False)
@@ -187,6 +187,7 @@ PY
     printf '#!/bin/sh\ntouch "%s/locked"\n' "$PWD" >bin/vlock
     for stage in script after_script; do PATH=$PWD/bin:$PATH bash <$stage; done
     [ ! -e locked ]
+    not grep -E '^[^#]*vlock (acquire|owned|release)' "$EXAMPLES/gitlab/vlock.yml"
     await_keepers
 }
 

@@ -31,6 +31,8 @@ COMMANDS = {"add-mask", "add-matcher", "add-path", "debug", "echo", "endgroup", 
             "notice", "remove-matcher", "save-state", "set-env", "set-output", "stop-commands",
             "warning"}
 FILES = {"GITHUB_ENV": "env", "GITHUB_OUTPUT": "outputs", "GITHUB_STATE": "state"}
+RUN = {"GITHUB_SERVER_URL": "https://github.example", "GITHUB_REPOSITORY": "shop/web",
+       "GITHUB_RUN_ID": "815", "GITHUB_RUN_ATTEMPT": "1"}  # unless these variables are set
 
 
 class Cancelled(Exception):
@@ -84,8 +86,8 @@ class Job:
         self.inputs = {f"INPUT_{name.upper()}": inputs.get(name, str(about.get("default", "")))
                        for name, about in declared.items()}
         os.makedirs("temp", exist_ok=True)
-        self.env = os.environ | {"RUNNER_TEMP": os.path.abspath("temp"), "GITHUB_ACTIONS": "true",
-                                 "RUNNER_TRACKING_ID": "github_1"}
+        self.env = RUN | os.environ | {"RUNNER_TEMP": os.path.abspath("temp"), "GITHUB_ACTIONS": "true",
+                                       "RUNNER_TRACKING_ID": "github_1"}
 
     def read_files(self):
         for variable, what in FILES.items():

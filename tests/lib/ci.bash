@@ -1,0 +1,71 @@
+# ci.bash - jobs of GitHub and GitLab, as their runners run them (tools/github.py, tools/gitlab.py).
+# shellcheck shell=bash disable=SC2034,SC2154 # variables of the suites and of helpers.bash
+
+# make_action: the action as a release has it, in $ACTION, with its program in $PROGRAM.
+make_action() {
+    local arch
+    export ACTION=$BATS_FILE_TMPDIR/action PROGRAM
+    arch=$(uname -m)
+    case $arch in x86_64) arch=x64 ;; aarch64) arch=arm64 ;; esac
+    PROGRAM=$ACTION/bin/linux-$arch
+    cp -r "$TESTS/../packaging/github-action" "$ACTION"
+    mkdir -p "$ACTION/bin"
+    cp "$VLOCK_BIN" "$PROGRAM"
+    sum_up
+}
+sum_up() { (cd "${PROGRAM%/*}" && sha256sum "${PROGRAM##*/}" >SHA256SUMS); }
+
+# job COMMAND [INPUT=VALUE...]: begins a job of two steps, the action and COMMAND. Its id is in
+# $JOB, its log in `out`.
+job() {
+    command -v node >/dev/null || skip 'there is no node here'
+    find_python
+    rm -f job.json begun go
+    background "$PYTHON" "$TESTS/tools/github.py" "$ACTION" "$@"
+    JOB=$!
+}
+
+# A step that lasts until there is a file `go`.
+LASTS='touch begun; until [ -e go ]; do sleep 0.1; done'
+
+# found FILTER: what the runner has found, in job.json
+found() { jq -r "$1" job.json; }
+
+# shows TEXT...: the log of the job holds each TEXT.
+shows() {
+    local text
+    for text; do has out "$text" || { echo "the log lacks: $text"; cat out; return 1; }; done
+}
+
+# fails TITLE TEXT...: the job fails, and shows one error, with this TITLE and each TEXT.
+fails() {
+    local title text error
+    ends 1 "$JOB"
+    title=$(found '.obeyed[] | select(.[0] == "error") | .[1]')
+    error=$(found '.obeyed[] | select(.[0] == "error") | .[2]')
+    [ "$title" = "title=$1" ] || { echo "title: $title"; cat out; return 1; }
+    shift
+    for text; do [[ $error == *"$text"* ]] || { echo "error: $error"; return 1; }; done
+}
+
+# is_left_alone: nobody holds $K, nobody waits for it, and there is no token file.
+is_left_alone() { is_free "$K" && wait_for_it "$K" 0 && [ -z "$(find temp -name 'vlock-*')" ]; }
+
+# gitlab LINE... [-- VARIABLE=VALUE...]: a job whose script has these LINEs; makes its two scripts.
+gitlab() {
+    printf '%s\n' "$@" | grep -x -- -- >/dev/null || set -- "$@" --
+    mkdir -p bin
+    ln -sf "$VLOCK_BIN" bin/vlock
+    PATH=$PWD/bin:$PATH
+    python "$TESTS/tools/gitlab.py" "$TESTS/../packaging/gitlab/vlock.yml" .vlock "$@" \
+        VLOCK_NAME="$K" VLOCK_TTL=10m
+}
+
+# bash_reads STATUS FILE: a bash with this standard input ends with STATUS.
+bash_reads() {
+    observe bash <"$2"
+    [ "$status" -eq "$1" ]
+}
+
+# no_token_left: nothing is left of a GitLab job.
+no_token_left() { [ -z "$(ls -A builds/project.tmp)" ]; }
