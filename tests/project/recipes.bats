@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
-# The recipes of docs/ run as they stand. Those for GitHub and GitLab are in integrations.bats.
+# The recipes of docs/ run as they stand. Those for GitHub and GitLab are in integrations.bats and
+# pipelines.bats.
 # bats file_tags=once
 
 load ../lib/helpers
@@ -51,10 +52,58 @@ tick() { recipe "$1" | sed -En 's/^([^ =]+ ){5} *//p'; }
     logged 'import-orders under import'
 }
 
-@test "Cron on many hosts" {
+@test "Once a day, on any host" {
     with_programs
-    for _ in 1 2 3; do runs "$(tick 'Cron on many hosts')"; done
-    logged 'send-report under mail'
+    tick 'Once a day, on any host' | sed 's/^/exec /' >script
+    begins sh ''
+    runs 'sh script'
+    kill -KILL "$FIRST"
+    ends 137 "$FIRST"
+    until_true 30 is_free backup
+    touch fail-
+    observe sh script
+    [ "$status" -eq 3 ]
+    rm fail-
+    for _ in 1 2 3; do
+        runs 'sh script'
+        [ -z "$output" ]
+    done
+    logged 'backup under backup'{,,}
+    runs "$(sed 's/--once 20h//' script)"
+    logged 'backup under backup'{,,,}
+}
+
+# alerts AGE COUNT: AGE seconds after the success in vlock.prom, the rule has COUNT alerts. The clock of
+# promtool begins at 0, so the success is put there.
+alerts() {
+    local series
+    series=$(grep -o '^vlock_last_success_timestamp_seconds{[^}]*}' vlock.prom || echo other)
+    jq -n --arg series "$series" --argjson age "$1" --argjson count "$2" '{
+        rule_files: ["rules.yml"], evaluation_interval: "1h",
+        tests: [{interval: "1h", input_series: [{series: $series, values: "0+0x30"}],
+                 alert_rule_test: [{eval_time: "\($age)s", alertname: "BackupIsLate",
+                                    exp_alerts: [range($count) | {exp_labels: {}}]}]}]}' >test.yml
+    promtool test rules test.yml
+}
+
+@test "An alert when a job has not succeeded" {
+    with_programs
+    command -v promtool || skip 'there is no promtool here'
+    recipe 'An alert when a job has not succeeded' | sed -n '/^groups:/,$p' >rules.yml
+    collect=$(recipe 'An alert when a job has not succeeded' |
+        sed -n "s|^\* \* \* \* \* *cd /var/lib/prometheus/node-exporter|cd $PWD|p")
+    gives 3 run backup -- sh -c 'exit 3'
+    runs "$collect"
+    alerts 3600 1
+    before=$EPOCHSECONDS
+    runs "$(tick 'Once a day, on any host')"
+    runs "$collect"
+    promtool check metrics <vlock.prom
+    success=$(sed -En 's/^vlock_last_success_timestamp_seconds\{name="backup"\} ([0-9]+).*/\1/p' vlock.prom)
+    [ "$success" -ge "$before" ]
+    [ "$success" -le "$EPOCHSECONDS" ]
+    alerts $((25 * 3600)) 0
+    alerts $((27 * 3600)) 1
 }
 
 @test "A job that may hang" {
@@ -184,6 +233,113 @@ begins() {
     observe sh -c "$(recipe 'A lock inside the same lock')"
     [ "$status" -eq 0 ]
     logged 'make build under deploy' 'make migrate under deploy'
+}
+
+# has_lines COUNT FILE, has_waiters COUNT NAME
+has_lines() { [ "$(grep -sc . "$2")" = "$1" ]; }
+has_waiters() { [ "$("$VLOCK_BIN" status --json -- "$2" | jq .waiting)" = "$1" ]; }
+
+# line TITLE N: makes ./lineN of that line of a recipe.
+line() { recipe "$1" | sed -n "$2s/^/exec /p" >"line$2"; }
+
+@test "A pool of devices" {
+    with_programs
+    install /dev/stdin bin/train-model <<'SH'
+#!/bin/sh
+exec 9>"device$CUDA_VISIBLE_DEVICES"
+flock -n 9 || echo overlap >>log
+echo "$CUDA_VISIBLE_DEVICES" >>log
+until rm "end$CUDA_VISIBLE_DEVICES" 2>/dev/null || [ -e end ]; do sleep 0.05 9>&-; done
+SH
+    recipe 'A pool of devices' >script
+    jobs=()
+    for _ in 1 2 3 4 5; do
+        background sh script
+        jobs+=($!)
+    done
+    until_true 30 has_lines 4 log
+    until_true 30 has_waiters 1 gpu
+    [ "$(sort log | xargs)" = '0 1 2 3' ]
+    touch end2
+    until_true 30 has_lines 5 log
+    touch end
+    for job in "${jobs[@]}"; do ends 0 "$job"; done
+    [ "$(sed 1,4d log)" = 2 ]
+}
+
+@test "Readers and a writer" {
+    with_programs
+    install /dev/stdin bin/backup <<'SH'
+#!/bin/sh
+exec 9>>inside
+flock -sn 9 || echo overlap >>log
+echo backup >>log
+until [ -e end ]; do sleep 0.05 9>&-; done
+SH
+    line 'Readers and a writer' 1
+    line 'Readers and a writer' 2
+    jobs=()
+    for step in '1 has_lines 1 log' '1 has_lines 2 log' '2 has_waiters 1 database' '1 has_waiters 2 database'; do
+        read -ra words <<<"$step"
+        background sh "line${words[0]}"
+        jobs+=($!)
+        until_true 30 "${words[@]:1}"
+    done
+    touch end
+    for job in "${jobs[@]}"; do ends 0 "$job"; done
+    logged backup backup 'migrate-database under database' backup
+}
+
+@test "Two locks" {
+    with_programs
+    line 'Two locks' 1
+    line 'Two locks' 2
+    # Both wait while they have what they can get: nested runs would now deadlock.
+    take -t 10m database
+    second_copy database sh line1
+    first=$SECOND
+    background sh line2
+    second=$!
+    until_true 30 has_waiters 2 database
+    touch hold-
+    gives 0 release --token "$TOKEN" database
+    until_true 30 test -e held
+    is_held database
+    gives 0 break --yes storage
+    until_true 30 test -e asked
+    rm held
+    ends 79 "$first"
+    ends 0 "$second"
+    logged 'backup under database' 'migrate-database under storage'
+}
+
+@test "Only the newest commit: --latest" {
+    with_programs
+    line 'Only the newest commit' 1
+    cp line1 script
+    begins sh deploy
+    second_copy deploy sh script
+    background sh script
+    third=$!
+    ends 75 "$SECOND"
+    [ ! -e asked ]
+    rm held
+    ends 0 "$FIRST"
+    ends 0 "$third"
+    logged 'make deploy under deploy'{,}
+}
+
+@test "Only the newest commit: --preempt" {
+    with_programs
+    recipe 'Only the newest commit' | sed -n '2s/^/exec /p' >script
+    begins sh preview
+    background sh script
+    second=$!
+    until_true 30 test -e asked
+    rm held
+    ends 79 "$FIRST"
+    ends 0 "$second"
+    logged 'make preview under preview'{,}
 }
 
 @test "A Makefile" {
@@ -424,20 +580,45 @@ SH
         diff - <(recipe 'A user for vlock' | commands_in)
 }
 
-@test "Look first, and A holder that hangs" {
+@test "Look first" {
     with_programs
     take deploy
-    observe sh -c "$(recipe 'Look first')"
-    [ "$status" -eq 0 ]
-    [ -z "$stderr" ]
+    runs "$(recipe 'Look first')"
     grep -q '^deploy: held' <<<"$output"
+}
+
+@test "Why did it not run?" {
+    with_programs
+    gives 0 run backup -- true
+    take backup
+    runs "$(tick 'Once a day, on any host')"
+    gives 0 release --token "$TOKEN" backup
+    runs "$(recipe 'Why did it not run?')"
+    grep -q '^  no result ' <<<"$output"
+    gives 3 run backup -- sh -c 'exit 3'
+    runs "$(recipe 'Why did it not run?')"
+    for text in '^  last run .* exit 3' '^  last success ' '^  skipped  *1 time' '^backup  '; do
+        grep -q "$text" <<<"$output"
+    done
+}
+
+@test "A holder that hangs" {
+    with_programs
+    echo 'exec vlock run deploy -- make deploy' >script
+    begins sh deploy
+    second_copy deploy sh script
     # Nobody is there to ask.
     observe sh -c "$(recipe 'A holder that hangs')" </dev/null
     says --yes
-    is_held deploy
-    observe sh -c "$(recipe 'A holder that hangs' | sed 's/break/& --yes/')"
-    [ "$status" -eq 0 ]
-    is_free deploy
+    [ ! -e asked ]
+    background sh -c "$(recipe 'A holder that hangs' | sed 's/stop/& --yes/')"
+    stopper=$!
+    until_true 30 test -e asked
+    rm held
+    ends 79 "$FIRST"
+    ends 0 "$stopper"
+    ends 0 "$SECOND"
+    logged 'make deploy under deploy'{,}
 }
 
 @test "every recipe is run" {
@@ -446,6 +627,6 @@ SH
     [ "$(wc -l <titles)" -ge 25 ]
     [ -z "$(sort titles | uniq -d)" ]
     while read -r title; do
-        grep -qE "(recipe|tick|follow|block) '?$title'?( |\)|\$)" "$TESTS"/*/*.bats || { echo "no test runs: $title"; return 1; }
+        grep -qE "(recipe|tick|line|follow|block) '?${title//\?/.}'?( |\)|\$)" "$TESTS"/*/*.bats || { echo "no test runs: $title"; return 1; }
     done <titles
 }
