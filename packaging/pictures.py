@@ -212,7 +212,7 @@ def picture(title, screens):
 
 def main():
     with server():
-        for scene in (wait, list_, runs, doctor):
+        for scene in (list_, wait, runs, doctor):
             path = os.path.join(sys.argv[1], scene.__name__.rstrip("_") + ".svg")
             drawing = picture(scene.__doc__, scene())
             with open(path, "w", encoding="utf-8") as file:
