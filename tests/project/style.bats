@@ -35,12 +35,13 @@ nothing() {
 }
 
 # A module is a folder. The table of commands points to `help` and `completion`, which read it. It calls neither: main does.
+# Likewise the table in store.c points to each kind of store, which may use store.h.
 @test "calls between modules point one way" {
     cd "${VLOCK_BIN%/*}/CMakeFiles/vlock_core.dir/src"
     nm -A -g -P $(find . -name '*.o') | awk '
         { sub(/\/[^\/]*$/, "", $1) }
         $3 != "U" { home[$2] = $1; next }
-        $2 !~ /^cmd_/ { user[NR] = $1; used[NR] = $2 }
+        $2 !~ /^(cmd_|store_(valkey|local|quorum)$)/ { user[NR] = $1; used[NR] = $2 }
         END { for (i in used) if (used[i] in home) print user[i], home[used[i]] }' >"$BATS_TEST_TMPDIR/calls"
     [ -s "$BATS_TEST_TMPDIR/calls" ]
     tsort "$BATS_TEST_TMPDIR/calls" >/dev/null
