@@ -101,6 +101,7 @@ has_waiters() { [ "$("$VLOCK_BIN" status --json "$K" | jq .waiting)" = "$1" ]; }
     asks 0 reset reacquire "$K"
     gives 0 break --yes "$K-2"
     hear '!lost'
+    asks 79 lost release "$K-2"
     asks 0 released release "$K"
     asks 0 acquired acquire "$K"
     hangs_up 0
