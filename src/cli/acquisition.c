@@ -268,6 +268,8 @@ static enum outcome conclude(struct acquisition *acq, struct context *ctx, enum 
 
     if (outcome == HELD && acq->holder.declined)
         return describe_declined(&acq->holder, why);
+    if (acq->lost && lock->ttl_ms != TTL_NONE) /* `why` is about that lock; this one expires */
+        return outcome;
     if (lock->life.unanswered && outcome != HELD) {
         explain_open(acq, why);
     } else if (outcome == HELD || late) {
@@ -342,7 +344,8 @@ static enum outcome wait_until_decided(struct acquisition *acq, struct context *
 
         if (!stops)
             hear(acq, &event);
-        if ((stops || event.news == LOCK_LOST) && lock->life.state != LIFE_WITHDRAWING) {
+        if ((stops || event.news == LOCK_LOST) &&
+            (lock->life.state != LIFE_WITHDRAWING || lock->life.anew)) {
             outcome =
                 stops ? error_set(why, STOPPED, EXIT_BUSY, "stopped") : note_loss(acq, &event, why);
             loop_watch_outputs(&ctx->loop, false); /* a lost reader must not stop the withdrawal */
@@ -435,7 +438,7 @@ static unsigned find_around(const struct lock *lock, char of_command[TOKEN_MAX_B
 }
 
 /* An answer about a group names only one holder. So this asks for each token around us, before any
- * lock is held. HELD: one of them holds acq->lock-> DONE: none does. */
+ * lock is held. HELD: one of them holds acq->lock. DONE: none does. */
 static enum outcome ask_around(struct acquisition *acq, struct context *ctx, struct error *why) {
     bool bounded = acq->deadline_ms > clock_now_ms() && acq->deadline_ms != CLOCK_NEVER;
     int64_t deadline_ms =
@@ -565,11 +568,9 @@ static enum outcome take_all(struct acquisition *acq, struct context *ctx, struc
             return outcome;
         turn_to(acq, ctx, acq->lost);
         /* A very short lease would be lost again and again. */
-        if (clock_now_ms() >= acq->deadline_ms || acq->terms.ttl_ms < LOCK_LEAST_CHECKED_MS ||
-            (acq->open && acq->terms.ttl_ms == TTL_NONE))
+        if (clock_now_ms() >= acq->deadline_ms || acq->terms.ttl_ms < LOCK_LEAST_CHECKED_MS || acq->open)
             return outcome;
         message_note(&ctx->messages, "%s: releasing all locks to begin again", why->text);
-        acq->open = false;
         outcome = start_over(acq, ctx, why);
         if (outcome != DONE)
             return outcome;

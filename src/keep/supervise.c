@@ -258,7 +258,7 @@ static void lose(struct supervised *s, const struct messages *messages, int64_t 
         message_warning(messages, "%s: the command goes on without it", why->text);
     } else {
         error_set(&said, LOST, EXIT_NOT_OWNED, "%s: %s", why->text,
-                  s->child.ended ? "stopping the processes that the command left"
+                  s->child.ended && first ? "stopping the processes that the command left"
                                  : "stopping the command");
         message_error(messages, &said);
     }

@@ -25,7 +25,7 @@ enum member_state {
 };
 
 struct set_member {
-    struct lock lock;
+    struct lock lock; /* comes first, so the lock of an event is its member, too */
     enum member_state state;
     struct store_event
         released; /* how its last release has ended; outcome DONE if there was none */

@@ -119,6 +119,20 @@ fence_of() { "$VLOCK_BIN" status --json "$1" | jq '.fence // .last_run.fence'; }
     leave R
 }
 
+# bats test_tags=all
+@test "the locks that are held renew themselves while the run waits" {
+    name_three
+    take -t 10m "$C"
+    AT=$C line_up R -t 30s "${THREE[@]}"
+    fences="$(fence_of "$A") $(fence_of "$B")"
+    until_true 20 shows "$A" '.ttl_ms < 25000'
+    until_true 20 shows "$A" '.ttl_ms > 25000'
+    gives 0 release --token "$TOKEN" "$C"
+    gets_in R
+    [ "$(fence_of "$A") $(fence_of "$B")" = "$fences" ]
+    leave R
+}
+
 @test "the death of vlock or of its guard frees all that it held, at each step" {
     for token in '' --token=mine; do
         for step in -b -c ''; do

@@ -315,16 +315,18 @@ static void say_released(struct run *run, const struct set_member *member) {
                                    "--once will run the command again: see 'vlock doctor'");
 }
 
+/* Returns the exit status. After a loss, only a lock that stays for ever is worth another line. */
 static int release(struct run *run) {
     const struct supervised *s = &run->supervised;
     struct lock_set *set = &run->acq.set;
     bool adopted = run->acq.lock->adopted, lost = s->lease == LEASE_LOST;
 
-    if (s->lease == LEASE_FREED || (lost && (adopted || s->stage == STAGE_STUCK)))
+    if (s->lease == LEASE_FREED || (lost && adopted))
         return supervised_status(s);
     if (s->stage == STAGE_STUCK && !adopted) {
         for (unsigned i = 0; i < set->count; i++)
-            if (set->members[i].state == MEMBER_HELD)
+            if (set->members[i].state != MEMBER_FREE &&
+                (!lost || run->acq.terms.ttl_ms == TTL_NONE))
                 cleanup_say_kept(&run->ctx.messages, &set->members[i].lock,
                                  "not released: part of the command is still running");
         return supervised_status(s);
@@ -333,7 +335,6 @@ static int release(struct run *run) {
     for (unsigned i = 0; i < set->count; i++) {
         const struct set_member *member = &set->members[i];
 
-        /* After a loss, only a lock that stays for ever is worth another line. */
         if (member->lock.life.state == LIFE_RELEASED &&
             (!lost || (member->lock.life.unanswered && member->lock.ttl_ms == TTL_NONE)))
             say_released(run, member);

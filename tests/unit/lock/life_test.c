@@ -358,6 +358,26 @@ static void walk(const struct world *from, struct fuzz *fuzz) {
     }
 }
 
+/* Returns what follows the first answer, to a wait that may have joined the queue with it. */
+static enum life_action after_first(bool joins, struct life_answer answer, int64_t now_ms) {
+    struct life life = {.deadline_ms = BEGAN_MS + 500, .joins = joins};
+
+    life_next(&life, LIFE_WANTED, NULL, BEGAN_MS);
+    return life_next(&life, LIFE_ANSWERED, &answer, now_ms);
+}
+
+static void test_ends_of_jobs(void) {
+    const struct life_answer held = {.outcome = HELD}, counted = {.outcome = HELD, .counted = true};
+
+    check(after_first(true, held, BEGAN_MS) == LIFE_LISTEN &&
+              after_first(true, (struct life_answer){.outcome = HELD, .declined = true}, BEGAN_MS) == LIFE_REST,
+          "an acquire that the store declines neither waits nor withdraws");
+    check(after_first(false, held, BEGAN_MS + 500) == LIFE_REST &&
+              after_first(false, counted, BEGAN_MS + 500) == LIFE_WITHDRAW &&
+              after_first(false, counted, BEGAN_MS) == LIFE_ASK,
+          "a wait that ends before it has joined the queue withdraws only to be counted");
+}
+
 int main(void) {
     const int64_t waits[] = {0, BEGAN_MS + 500, BEGAN_MS + 5000, CLOCK_NEVER};
     unsigned depth = rounds(7, 9);
@@ -379,5 +399,6 @@ int main(void) {
         walk(&w, &fuzz);
     }
     check(!check_failed, "random walks of 200 events: %lu states are as they should be", checked);
+    test_ends_of_jobs();
     return check_done();
 }
