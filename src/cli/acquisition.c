@@ -568,7 +568,8 @@ static enum outcome take_all(struct acquisition *acq, struct context *ctx, struc
             return outcome;
         turn_to(acq, ctx, acq->lost);
         /* A very short lease would be lost again and again. */
-        if (clock_now_ms() >= acq->deadline_ms || acq->terms.ttl_ms < LOCK_LEAST_CHECKED_MS || acq->open)
+        if (clock_now_ms() >= acq->deadline_ms || acq->terms.ttl_ms < LOCK_LEAST_CHECKED_MS ||
+            acq->open)
             return outcome;
         message_note(&ctx->messages, "%s: releasing all locks to begin again", why->text);
         outcome = start_over(acq, ctx, why);

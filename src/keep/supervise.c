@@ -259,7 +259,7 @@ static void lose(struct supervised *s, const struct messages *messages, int64_t 
     } else {
         error_set(&said, LOST, EXIT_NOT_OWNED, "%s: %s", why->text,
                   s->child.ended && first ? "stopping the processes that the command left"
-                                 : "stopping the command");
+                                          : "stopping the command");
         message_error(messages, &said);
     }
     if (s->options->on_lost == LOST_EXEC && first)

@@ -370,7 +370,8 @@ static void test_ends_of_jobs(void) {
     const struct life_answer held = {.outcome = HELD}, counted = {.outcome = HELD, .counted = true};
 
     check(after_first(true, held, BEGAN_MS) == LIFE_LISTEN &&
-              after_first(true, (struct life_answer){.outcome = HELD, .declined = true}, BEGAN_MS) == LIFE_REST,
+              after_first(true, (struct life_answer){.outcome = HELD, .declined = true},
+                          BEGAN_MS) == LIFE_REST,
           "an acquire that the store declines neither waits nor withdraws");
     check(after_first(false, held, BEGAN_MS + 500) == LIFE_REST &&
               after_first(false, counted, BEGAN_MS + 500) == LIFE_WITHDRAW &&
