@@ -24,8 +24,9 @@ part() { page | sed -n "/^\.S[hs] $1\$/,/^\.S[hs] $2\$/p"; }
 code() { sed 's/--.*//' "$(root)/src/store/valkey/scripts/$1.lua"; }
 
 scripts() {
-    (cd "$(root)/src/store/valkey/scripts" && ls -- *.lua) | sed 's/\.lua//' | grep -vx 'prelude\|state\|queue'
+    (cd "$(root)/src/store/valkey/scripts" && grep -l '^-- keys [0-9]' -- *.lua) | sed 's/\.lua//'
 }
+all_code() { sed 's/--.*//' "$(root)"/src/store/valkey/scripts/*.lua; }
 
 # --- the page and the source -----------------------------------------------------------------
 
@@ -60,6 +61,7 @@ PY
         numbers store/store.h | grep '_CLAIM_MS '
         numbers base/limits.h | grep '^\(KEY_MAX\|TOKEN_MAX\|REQUEST_ID\)_BYTES '
     } | grep -v '^\(MOST_\(ARGS\|KEYS\|MISSES\|PORT\|TAG\)\|MUTE_TRIES\|CLUSTER_SLOTS\|ENDLESS_LOOK_MS\) ' |
+        grep -v '^\(AT_[A-Z]*\|MOST_TERMS\|TWIN_LEAST_KEYS\) ' |
         sort -u >"$BATS_TEST_TMPDIR/source"
     page | sed -n 's/^\.It Dv \([A-Z_]*\) No = \([0-9]*\)$/\1 \2/p' | sort >"$BATS_TEST_TMPDIR/page"
     [ "$(wc -l <"$BATS_TEST_TMPDIR/page")" -ge 30 ]
@@ -69,22 +71,35 @@ PY
         comm -23 - <(sed 's/ .*//' "$BATS_TEST_TMPDIR/page" | sort -u) | not grep .
 }
 
-@test "the fields of the fence hash are those of the page" {
-    part 'The fence hash' Tickets | sed -n 's/^\.It Li //p' | sort >"$BATS_TEST_TMPDIR/page"
-    for script in $(scripts) state queue; do code "$script"; done >"$BATS_TEST_TMPDIR/code"
-    tr -d '\n' <"$BATS_TEST_TMPDIR/code" | grep -o "'HMGET', fences[^)]*" | grep -o "'[a-z]*'" |
-        tr -d "'" | sort -u >"$BATS_TEST_TMPDIR/read"
-    grep -o "'H\(SET\|DEL\)', fences.*\|keep('.*\|note_grant(it.*\|rest([^)]*)" "$BATS_TEST_TMPDIR/code" |
-        grep -o "'[a-z]\+'" | tr -d "'" | sort -u >"$BATS_TEST_TMPDIR/written"
-    [ -s "$BATS_TEST_TMPDIR/written" ]
-    diff "$BATS_TEST_TMPDIR/page" "$BATS_TEST_TMPDIR/read"
-    diff "$BATS_TEST_TMPDIR/page" "$BATS_TEST_TMPDIR/written"
+# fields PATTERN: the quoted words in all calls of the scripts that begin with this pattern.
+fields() {
+    all_code | tr -d '\n' | grep -oP "(?:$1)((?:[^(){}]|\((?1)\))*)" | grep -o "'[a-z]\+'" |
+        tr -d "'" | sort -u
+}
+
+@test "the fields of the fence hash and of a group's table are those of the page" {
+    part 'The fence hash' Tickets | sed -n 's/^\.It Li \([a-z]*\).*/\1/p' | sort >page
+    fields "'HM?GET', fences" | diff page -
+    fields "'H(?:SET|DEL)', fences| add\(|fields, count = \{|note_grant\(| rest\(" | diff page -
+    part 'The table' Twins | sed -n 's/^\.It Li \([a-z]\+\)$/\1/p' | sort >page
+    [ -s page ]
+    fields "'HMGET', sharers" | diff page -
+    fields "'HSET', sharers" | diff page -
+}
+
+@test "the terms and facts of the scripts are those of the source, and the page has them" {
+    all_code | grep -o 'terms\.[a-z]*' | sed 's/.*\.//' | sort -u >terms
+    grep -o '(terms, "[a-z]*"' "$(root)/src/store/valkey/terms.c" | cut -d'"' -f2 | sort -u | diff terms -
+    page | sed -n 's/^\.Ql \([a-z]*\)=.*/\1/p' | sort -u | diff terms -
+    all_code | grep -o "tell('[a-z]*'" | cut -d"'" -f2 | sort -u >facts
+    grep -o '(name, "[a-z]*"' "$(root)/src/store/valkey/facts.c" | cut -d'"' -f2 | sort -u | diff facts -
+    page | sed -n 's/^\.\(It \)\?Li \([a-z]*\).*/\2/p' | sort -u | comm -23 facts - | not grep .
 }
 
 @test "the messages are those of the page" {
     part Messages REQUESTS | sed -n 's/^\.It Li //p' | sort >"$BATS_TEST_TMPDIR/page"
     {
-        for script in $(scripts) queue; do code "$script"; done | tr -d '\n' |
+        all_code | tr -d '\n' |
             grep -o "ring(it, '[a-z]*', \(string.format(\)\?'[^']*'" |
             sed "s/ring(it, '\([a-z]*\)', [^']*'\(.*\)'/\1 ID\2/; s/%d/PLACE/; s/%.0f/MS/"
         code queue | grep -o "'come ' .. lock" | sed "s/'come ' .. lock/come NAME/"
@@ -99,14 +114,15 @@ PY
 @test "each script has its section, with its own arguments, words and verdicts" {
     part REQUESTS 'WHAT A CLIENT DOES' | sed -n 's/^\.Ss //p' | sort >"$BATS_TEST_TMPDIR/page"
     scripts | sort | diff - "$BATS_TEST_TMPDIR/page"
+    verdicts='NO\|YES\|ENDLESS\|TOO_LONG\|WITHDRAWN\|SUCCEEDED\|SUPERSEDED'
     for script in $(scripts); do
         echo "# $script"
         part "$script" '.*' | tail -n +2 >"$BATS_TEST_TMPDIR/section"
         diff <(code "$script" | grep -o 'ARGV\[\([4-9]\|1[0-9]\)\]' | tr -dc '0-9\n' | sort -u) \
             <(sed -n 's/^\.It ARGV \([4-9]\|1[0-9]\)$/\1/p' "$BATS_TEST_TMPDIR/section" | sort -u)
-        diff <(code "$script" | grep -ow 'NO\|YES\|ENDLESS\|TOO_LONG\|WITHDRAWN' | sort -u) \
+        diff <(code "$script" | grep -ow "$verdicts" | sort -u) \
             <(grep -v '^\.' "$BATS_TEST_TMPDIR/section" |
-                grep -ow 'NO\|YES\|ENDLESS\|TOO_LONG\|WITHDRAWN' | sort -u)
+                grep -ow "$verdicts" | sort -u)
         for word in $(code "$script" | grep -o "has('[a-z]*')\|ARGV\[4\]\( ==\|,\) '[a-z]\+'" |
             grep -o "'[a-z]*'" | tr -d "'"); do
             grep -q "^\.Li $word\b" "$BATS_TEST_TMPDIR/section"
@@ -139,7 +155,7 @@ both() {
 @test "numbers and names that the page has in its text are those of the source" {
     both store/valkey/scripts/release.lua "(freed or ''), 1, 512)" 'most 512 bytes'
     both store/valkey/scripts/state.lua 'string.sub(now, 1, 512)' 'its first 512 bytes'
-    both store/valkey/scripts/withdraw.lua "mark, '9007199254740991'" 'becomes 9007199254740991 for'
+    both store/valkey/scripts/prelude.lua "GONE = '9007199254740991'" 'becomes 9007199254740991 for'
     both store/valkey/scripts/extend.lua '> 9007199254740992 ' 'More than 2^53 ms'
     both lock/lease.c 'left_ms / 100 - DRIFT_MS' 'less 1 %'
     both lock/lease.c 'least_ms / 3)' 'after a third of the TTL'

@@ -290,15 +290,15 @@ static void send_script(struct valkey_lock *lock, unsigned number, bool whole) {
                 lock->ask.twin ? " (twin)" : "");
 }
 
-/* Returns true if the script must be sent as text, not by its hash. A withdrawal must be: vlock may
- * exit before the server can answer that it does not have the script. But if the text is on its way
- * for another lock, the hash is enough: it arrives behind the text. After ASK the hash would save
- * nothing, as a node that is new to the slot seldom has the script. */
+/* Returns true if the script must be sent as text, not by its hash. A withdrawal and an adoption
+ * must be: vlock may exit before the server can answer that it does not have the script. But if the
+ * text is on its way for another lock, the hash is enough: it arrives behind the text. After ASK
+ * the hash would save nothing, as a node that is new to the slot seldom has the script. */
 static bool whole_at_once(const struct valkey_lock *lock, unsigned number) {
     const struct on_connection *on = &lock->node->on;
 
-    return lock->ask.retry.asking ||
-           (number == ASK_WITHDRAW && on->text_nth[lock->ask.twin][number] <= on->answered);
+    return lock->ask.retry.asking || ((number == ASK_WITHDRAW || number == ASK_ADOPT) &&
+                                      on->text_nth[lock->ask.twin][number] <= on->answered);
 }
 
 void valkey_send_script(struct valkey_lock *lock) {

@@ -31,10 +31,11 @@ if former then
   look_into(former .. 'queue', former .. 'waiters', try)
   table.sort(alive, function(a, b) return a.ticket < b.ticket end)
 end
-local list, limits = {}, {}
+local list, limits, shares_wanted = {}, {}, false
 for at = 1, math.min(#alive, room) do
   list[at] = string.format('%.0f', alive[at].ticket) .. ' ' .. alive[at].token
-  limits[at] = alive[at].limit
+  limits[at] = alive[at].limit or 1
+  shares_wanted = shares_wanted or limits[at] ~= 1
 end
-if list[1] then tell('limits', table.concat(limits, ' ')) end
+if shares_wanted then tell('limits', table.concat(limits, ' ')) end
 return answer(verdict, count, list, tonumber(grants) or 0)
