@@ -320,7 +320,7 @@ reclaim() {
 
 @test "nobody passes an unknown waiter on a server, and it stays" {
     local line id=0123456789abcdef0123456789abcdef
-    for line in 'x 1 60000 - 1 token' 'p 1 60000 - 2 token' 'b 1 60000 0123456789abcdef token' \
+    for line in 'x 1 60000 - 1 token' 'p 1 60000 - 65536 token' 'b 1 60000 0123456789abcdef token' \
         '{"kind":"b"}'; do
         use_store server
         take "$K"

@@ -1,0 +1,74 @@
+#!/usr/bin/env bats
+# A group while its slot moves, through a failover, and with --min-replicas.
+# bats file_tags=all
+
+load ../lib/helpers
+load ../lib/queues
+load ../lib/holders
+
+start() {
+    export STORE=$1
+    start_rig "$@"
+    use_rig
+}
+
+share() { gives_in_time 0 -q acquire -n -t 10m --token "$1" "${@:2}" "$K"; }
+move_keys() {
+    local what
+    for what; do rig move-key "$([ "$what" = lock ] && echo "$K" || beside "$K" "$what")"; done
+}
+
+@test "while its slot moves, a share is extended, shown and released on the node that has its keys" {
+    start cluster --replicas 0
+    for token in A B C; do share $token --slots 3; done
+    line_up W "$K"
+    rig begin-move "$K"
+    gives 0 extend --token A "$K" 1m
+    gives 0 release --token A "$K"
+    move_keys lock shares
+    gives 69 release --token B "$K"
+    move_keys fence sharers
+    is_so "$K" '.holding == 2'
+    gives 0 extend --token B "$K" 1m
+    gives 0 release --token B "$K"
+    gives 0 release --token C "$K"
+    rig end-move "$K"
+    gets_in W
+    leave W
+}
+
+@test "while its slot moves, a sharer renews, and learns that its group has ended" {
+    start cluster --replicas 0
+    enter A -vv -t 1h --shared "$K"
+    enter B -t 1h --shared "$K"
+    rig begin-move "$K"
+    move_keys sharers shares fence lock
+    until_true 30 has err.A 'renew: verdict 1'
+    leave A
+    gives 0 break --yes "$K"
+    goes 79 B
+    rig end-move "$K"
+    is_free "$K"
+}
+
+# survives TOPOLOGY: a failover keeps the holders, the limit and the waiter.
+survives() {
+    start "$1"
+    export VLOCK_MIN_REPLICAS=1
+    enter A -t 5m --slots 2 "$K"
+    gives_in_time 0 acquire -t none --slots 2 --format json --token B "$K"
+    jq -e '.slot == 2 and .limit == 2' <<<"$output"
+    line_up C --slots 2 "$K"
+    unset VLOCK_MIN_REPLICAS
+    rig failover planned "$K"
+    gives_in_time 75 acquire -n --slots 2 "$K"
+    not was_served C
+    leave A
+    gets_in C
+    [ "$(variable C VLOCK_SLOT)" = 1 ]
+    gives 0 owned --token B "$K"
+    leave C
+}
+
+@test "a group outlasts a failover in a cluster, with --min-replicas" { survives cluster; }
+@test "a group outlasts a failover through Sentinel, with --min-replicas" { survives sentinel; }

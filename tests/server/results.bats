@@ -1,0 +1,154 @@
+#!/usr/bin/env bats
+# Results, skips, --latest and stops as a server keeps them. What they mean in every store:
+# run/jobs.bats, lock/last-run.bats and lock/stop.bats.
+# also on: redis
+
+load ../lib/helpers
+load ../lib/queues
+load ../lib/holders
+
+setup_file() { start_store "$(server_of_this_file)"; }
+
+fences() { beside "$K" fence; }
+
+# send SCRIPT TOKEN ID WORDS [ARG...]: runs the script on $K, and prints its verdict.
+send() {
+    cli eval "$(joined "$1")" 5 "$K" "$(fences)" "$(beside "$K" "gone:$3")" "$(beside "$K" queue)" \
+        "$(beside "$K" waiters)" "$2" "$3" 600000 "$4" '' "${@:5}" | head -n 1
+}
+# asks TOKEN ID WORDS ATTEMPT [TERM...]: an acquire without a ticket.
+asks() { send acquire "${@:1:4}" '' 0 '' 0 - 0 "${@:5}"; }
+
+@test "a result takes little memory, and has no token" {
+    take "$K"
+    gives 0 release --token "$TOKEN" "$K"
+    before=$(cli memory usage "$(fences)")
+    # shellcheck disable=SC2016 # of the shell inside
+    gives 0 run --once 1h --note "$(printf 'nightly-%.0s' {1..8})" "$K" sh -c 'echo "$VLOCK_TOKEN"'
+    secret=$(cut -d: -f2 <<<"$output")
+    [ ${#secret} = 32 ]
+    [ "$(cli object encoding "$(fences)")" = listpack ]
+    (($(cli memory usage "$(fences)") > before))
+    cli hvals "$(fences)" | tr -d '\n' | not grep "$secret"
+}
+
+@test "a result of any length is read whole, and a shorter one leaves nothing of it" {
+    for length in {1..66} 128 1; do
+        note=$(printf "%${length}s" | tr ' ' "$( ((length > 66)) && echo : || echo n)")
+        "$VLOCK_BIN" run --note "$note" "$K" true
+        [ "$("$VLOCK_BIN" status --json "$K" | jq -r .last_run.note)" = "$note" ]
+    done
+    [ "$(cli hexists "$(fences)" result4)" = 0 ]
+}
+
+@test "a result that another client has garbled is none, and harms no run" {
+    gives 0 run "$K" true
+    for text in '' x '1 2' '1 2 999 done - -' '1 2 0 DONE - -' '-5 2 0 done - -' \
+        '99999999999999999999 2 0 done - -'; do
+        cli hset "$(fences)" result1 "$text" success x skips x
+        is_so "$K" '.last_run == null and .last_success == null and .skips == 0'
+    done
+    gives 3 run "$K" sh -c 'exit 3'
+    is_so "$K" '.last_run.status == 3'
+}
+
+@test "a reply that is lost records no result and no skip twice" {
+    start_proxy
+    gives 0 run "$K" true
+    take "$K"
+    gives 75 run -n "$K" true
+    export VLOCK_URL=$PROXY_URL
+    rule 'cut skip=1 rst'
+    gives 75 run -n "$K" true
+    has "$PROXY/log" fired
+    is_so "$K" '.skips == 2'
+    rule 'cut skip=1 rst'
+    gives 75 run -w 3s "$K" true
+    has "$PROXY/log" fired
+    is_so "$K" '.skips == 3'
+    gives 0 release --token "$TOKEN" "$K"
+    rule 'cut result= rst'
+    gives 3 run "$K" sh -c 'exit 3'
+    has "$PROXY/log" fired
+    is_so "$K" '.last_run | .status == 3 and (.stale | not)'
+}
+
+@test "a copy of a request changes no result, also after other requests" {
+    [ "$(asks A a '' 0)" = 1 ]
+    [ "$(send reset A '' '' 'result=3 done')" = 1 ]
+    first=$(cli hget "$(fences)" result1)
+    [ "$(send reset A '' '' 'result=3 done')" = 1 ]
+    [ "$(send break A '' '' by=B)" = 1 ]
+    [ "$(cli hget "$(fences)" result1)" = "$first" ]
+    [ "$(asks A b '' 0)" = 1 ]
+    [ "$(send release A a '' 'result=0 done')" = 0 ]
+    for id in c d e c d; do [ "$(asks X $id '' 0 skip=1)" = 0 ]; done
+    [ "$(send withdraw X c '' skip=1)" = 1 ]
+    is_so "$K" '.skips == 3 and .last_success == null'
+}
+
+@test "a waiter that has never learnt its ticket supersedes nobody when it asks again" {
+    take "$K"
+    [ "$(asks A a poll 0 latest=1)" = 0 ]
+    [ "$(asks B b poll 0 latest=1)" = 0 ]
+    [ "$(asks C c poll 0 latest=1)" = 0 ]
+    [ "$(asks A a again,poll 1 latest=1)" = 6 ]
+    [ "$(asks C c again,poll 1 latest=1)" = 0 ]
+    line_is "$K" c
+}
+
+@test "an acquire that is stopped before it has heard of its grant leaves no marker" {
+    [ "$(asks A a poll 0 latest=1 preempt=1)" = 1 ]
+    [ "$(asks B b poll 0 latest=1 preempt=1)" = 0 ]
+    held_by "$K" "vlock:stopping:$(printf A | sha1sum | cut -d' ' -f1)"
+    [ "$(send withdraw A other '')" = 1 ]
+    [[ $(value_of "$K") == vlock:stopping:* ]]
+    [ "$(asks A a again,poll 1 latest=1 preempt=1)" = 6 ]
+    [[ $(value_of "$K") != vlock:stopping:* ]]
+}
+
+@test "a server that cannot record a result still releases the lock, and --once warns" {
+    own_server
+    enter A --once 1h "$K"
+    cli acl setuser default -hset
+    leave A
+    is_free "$K"
+    has err.A --once
+    cli acl setuser default +hset
+    is_so "$K" '.last_run == null'
+}
+
+@test "a full server records the result" {
+    own_server
+    enter A "$K"
+    cli config set maxmemory 1
+    leave A
+    is_free "$K"
+    is_so "$K" '.last_run.status == 0'
+}
+
+@test "a run that gives up on a foreign holder is a skip, and a break of that holder no result" {
+    set_key "$K" foreign 600000
+    gives 75 run -n "$K" true
+    gives 0 break --yes --foreign "$K"
+    is_so "$K" '.skips == 1 and .last_run == null'
+    ttl_between "$(fences)" 1 2592000000
+}
+
+@test "adopt takes a free lock past its waiters, keeps its own, and refuses all others" {
+    [ "$(asks H h '' 0)" = 1 ]
+    [ "$(asks W w poll 0)" = 0 ]
+    [ "$(send adopt A a 9000000000000000)" = 0 ]
+    [ "$(send adopt H other 9000000000000000)" = 0 ]
+    cli del "$K"
+    [ "$(send adopt A a 9000000000000000)" = 1 ]
+    held_by "$K" A
+    cli pexpire "$K" 7000000
+    [ "$(send adopt A '' 5)" = 1 ]
+    ttl_between "$K" 600001 7000000
+    [ "$(cli hmget "$(fences)" fence grant | xargs)" = '9000000000000000 a' ]
+    [ "$(send withdraw A a '')" = 1 ]
+    cli del "$K"
+    [ "$(send adopt A a 5)" = 4 ]
+    is_free "$K"
+}
