@@ -33,7 +33,7 @@ asks() { send acquire "${@:1:4}" '' 0 '' 0 - 0 "${@:5}"; }
 }
 
 @test "a result of any length is read whole, and a shorter one leaves nothing of it" {
-    for length in {1..66} 128 1; do
+    for length in $(seq 1 "$(rounds 16 1)" 66) 128 1; do
         note=$(printf "%${length}s" | tr ' ' "$( ((length > 66)) && echo : || echo n)")
         "$VLOCK_BIN" run --note "$note" "$K" true
         [ "$("$VLOCK_BIN" status --json "$K" | jq -r .last_run.note)" = "$note" ]

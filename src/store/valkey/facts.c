@@ -86,6 +86,7 @@ static bool read_group(const redisReply *value, struct answer *out, struct told 
         number[COUNT] > INT32_MAX || !read_limit(number[LIMIT], &out->limit))
         return false;
     out->holding = (unsigned)number[COUNT];
+    told->fenced = true; /* the last fence is the group's */
     told->longest_ms = valkey_ttl_of(number[LONGEST]);
     told->group.cuts = (uint64_t)number[CUTS];
     return true;
