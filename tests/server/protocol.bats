@@ -42,7 +42,7 @@ numbers() {
     python - "$@" <<'PY'
 import re, sys
 for name in sys.argv[1:]:
-    text = re.sub(r"--.*|/\*.*?\*/", "", open(name).read(), flags=re.S if name[-1] != "a" else 0)
+    text = re.sub(r"--.*" if name[-1] == "a" else r"(?s)/\*.*?\*/", "", open(name).read())
     pairs = re.findall(r"\b([A-Z][A-Z_]+) =\s+(\d+)\b", text) if name[-1] != "a" else []
     for names, values in re.findall(r"local ([A-Z_, ]+) = ([\d, ]+)", text):
         pairs += zip(names.split(", "), values.strip().split(", "))
