@@ -174,3 +174,41 @@ fills_and_releases() {
     says "locks/.fence'" 'Too many open files'
     gives 0 -q run -n "$K" -- true
 }
+
+# An eighth of 8 MiB is room for 128 files.
+@test "the newest results outlast many names where there is room" {
+    mount -o remount,size=8m locks
+    gives 3 -q run -n "$K" -- sh -c 'exit 3'
+    for name in $(names); do
+        gives 0 -q run -n "$name" -- true
+    done
+    gives 0 status --json "$K"
+    jq -e '.last_run.status == 3' <<<"$output"
+    for name in $(names) $(names | sed s/^/more/); do
+        gives 0 -q run -n "other$name" -- true
+    done
+    [ ! -e "locks/$K" ]
+    [ -e "locks/othermore$K.1" ]
+}
+
+@test "successes leave room for locks, and a run warns if its success has none" {
+    for name in $(names); do
+        gives 0 run -n --once 1h "$name" -- true
+    done
+    [ -n "$stderr" ]
+    gives 0 run -n --once 1h "$K.1" -- false
+    gives 0 -q run -n -l a -l b -- true
+}
+
+@test "successes whose time is over make room for others" {
+    for name in $(names); do
+        gives 0 run -n --once 1ms "$name" -- true
+        [ "$stderr" = '' ]
+    done
+}
+
+@test "many shared names, one after the other" {
+    for name in $(names); do
+        gives 0 -q run -n -s "$name" -- true
+    done
+}

@@ -65,12 +65,13 @@ static void report(struct local_step *step, const char *outcome, int status, con
     const struct record *record = &step->record;
     struct journal *journal = note(step);
     struct run_result *last = &journal->history.last;
-    int64_t now_ms = clock_wall_ms();
+    int64_t now_ms = clock_wall_ms(),
+            since_ms = step->share ? step->share->since_ms : record->since_ms;
     uint64_t open;
 
     last->status = status;
     snprintf(last->outcome, sizeof last->outcome, "%s", outcome);
-    last->started_ms = step->share ? step->share->since_ms : record->since_ms;
+    last->started_ms = since_ms > 0 ? since_ms : 0;
     last->duration_ms = now_ms > last->started_ms ? now_ms - last->started_ms : 0;
     last->fence = local_fence_of(step);
     name_of(step->share ? step->share->token : record->token, last->who);

@@ -2,8 +2,6 @@
  * killed between any two of its system calls: the others are served all the same, in order. */
 #include "store/local/handoff.h"
 
-#include <sys/ptrace.h>
-
 enum { STOPS_MAX = 2000, UNTRACED = 9, OTHERS_MAX = 17, ACTOR = 90 };
 
 static char directory[256];
@@ -75,19 +73,6 @@ static void world_end(struct world *world) {
     mkdir(directory, 0700);
 }
 
-/* Lets the child go on to its `stops`th stop and kills it there. False if it had ended by then. */
-static bool kill_at(pid_t child, int stops, int *status) {
-    waitpid(child, status, 0);
-    for (int i = 0; i < stops && WIFSTOPPED(*status); i++)
-        if (ptrace(PTRACE_SYSCALL, child, NULL, NULL) != 0 || waitpid(child, status, 0) != child)
-            break;
-    if (!WIFSTOPPED(*status))
-        return false;
-    kill(child, SIGKILL);
-    waitpid(child, status, 0);
-    return true;
-}
-
 static void act(bool (*body)(struct local *)) {
     struct local local;
 
@@ -115,7 +100,7 @@ static void test_kills(const char *sentence, bool (*body)(struct local *), int c
         child = fork();
         if (child == 0)
             act(body);
-        killed = kill_at(child, stops, &status);
+        killed = local_kill_at(child, stops, &status);
         well = is_well(&world);
         world_end(&world);
     }

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ptrace.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -173,6 +174,19 @@ static inline int local_reap(pid_t child) {
     while (waitpid(child, &status, 0) < 0)
         ;
     return WIFEXITED(status) ? WEXITSTATUS(status) : 1000 + WTERMSIG(status);
+}
+
+/* Lets the child go on to its `stops`th stop and kills it there. False if it had ended by then. */
+static inline bool local_kill_at(pid_t child, int stops, int *status) {
+    waitpid(child, status, 0);
+    for (int i = 0; i < stops && WIFSTOPPED(*status); i++)
+        if (ptrace(PTRACE_SYSCALL, child, NULL, NULL) != 0 || waitpid(child, status, 0) != child)
+            break;
+    if (!WIFSTOPPED(*status))
+        return false;
+    kill(child, SIGKILL);
+    waitpid(child, status, 0);
+    return true;
 }
 
 #endif

@@ -2,8 +2,6 @@
  * any two of its system calls: no lock is lost, none is stuck, and no fence falls. */
 #include "store/local/handoff.h"
 
-#include <sys/ptrace.h>
-
 #include "store/local/floor.h"
 
 enum { STOPS_MAX = 2000, UNTRACED = 9, NOT_ROOT = 10, IDLE = 2, ALICE = 54321 };
@@ -89,19 +87,6 @@ static void world_end(struct world *world) {
     mkdir(directory, 0700);
 }
 
-/* Lets the child go on to its `stops`th stop and kills it there. False if it had ended by then. */
-static bool kill_at(pid_t child, int stops, int *status) {
-    waitpid(child, status, 0);
-    for (int i = 0; i < stops && WIFSTOPPED(*status); i++)
-        if (ptrace(PTRACE_SYSCALL, child, NULL, NULL) != 0 || waitpid(child, status, 0) != child)
-            break;
-    if (!WIFSTOPPED(*status))
-        return false;
-    kill(child, SIGKILL);
-    waitpid(child, status, 0);
-    return true;
-}
-
 static void act(bool (*body)(struct local *), uid_t user) {
     struct local local;
 
@@ -130,7 +115,7 @@ static void test_kills(const char *sentence, bool (*body)(struct local *), uid_t
         child = fork();
         if (child == 0)
             act(body, user);
-        killed = kill_at(child, stops, &status);
+        killed = local_kill_at(child, stops, &status);
         well = is_well(&world);
         world_end(&world);
     }

@@ -1,0 +1,189 @@
+#!/usr/bin/env bats
+# Groups, results and stops in a directory that a release shares, which knows none of them.
+# bats file_tags=all,once,long
+
+load ../lib/helpers
+load ../lib/queues
+load ../lib/releases
+
+LAST=cc2dcee
+RELEASES=(0f8ef05 "$LAST")
+export STORE=local
+
+setup_file() { get_releases "${RELEASES[@]}"; }
+
+# beside_each FUNCTION [RELEASE...]: calls it for each release ($OLD), in an empty directory.
+beside_each() {
+    local act=$1 release
+    shift
+    [ -z "$MISSING" ] || skip "there is no history with the release $MISSING here"
+    (($#)) || set -- "${RELEASES[@]}"
+    for release; do
+        echo "# $release"
+        export OLD=$BATS_FILE_TMPDIR/$release/build/vlock
+        cd "$(mktemp -d "$BATS_TEST_TMPDIR/XXXX")" || return
+        export VLOCK_URL=local:$PWD/locks
+        "$act"
+    done
+}
+
+old() { VLOCK_BIN=$OLD "$@"; }
+shows() { "$VLOCK_BIN" status --json "$K" | jq -e "$1"; }
+
+# old_stand LABEL: as stand, for the release
+old_stand() {
+    local before
+    before=$(waiting "$K")
+    old serve_later "$1"
+    until_true 20 wait_for_it "$K" $((before + 1))
+}
+
+# enter LABEL OPTION...: a run that gets in at once, and stays until its file hold.LABEL is removed.
+enter() {
+    : >"hold.$1"
+    serve_later "$@"
+    until_true 20 was_served "$1"
+}
+
+# group_behind_release: the sharers a and b hold the lock, after a run of the release. Its `writer`
+# waits all the time, so the file keeps its version.
+group_behind_release() {
+    old enter first
+    touch hold.a hold.b
+    stand a --slots 3 --token a --on-lost warn
+    stand b -s --token b --on-lost warn
+    old_stand writer
+    rm hold.first
+    until_true 20 was_served a
+    until_true 20 was_served b
+}
+
+held_by_life() {
+    group_behind_release
+    stop_them a b
+    gives 0 extend --replace --token a "$K" 1ms
+    gives 0 extend --replace --token b "$K" 1ms
+    until_true 20 ttl_between "$K" 1 1
+    old gives 75 acquire -n "$K"
+    signal_both KILL a
+    until_true 20 shows '.holding == 1'
+    old gives 75 acquire -n "$K"
+    not was_served writer
+    signal_both KILL b
+    ends 0 "${WAITER[writer]}"
+    rm hold.a hold.b
+}
+
+@test "a release waits while a sharer lives past its lease, and gets the lock once all are dead" {
+    beside_each held_by_life
+}
+
+served_in_order() {
+    group_behind_release
+    stand c -s
+    old gives 79 release --token a "$K"
+    rm hold.a
+    ends 0 "${WAITER[a]}"
+    shows '.holding == 1 and .waiting == 2'
+    rm hold.b
+    ends 0 "${WAITER[c]}"
+    [ "$(sort -n -k 2 served | cut -d' ' -f1 | xargs)" = 'first a b writer c' ]
+    [ "$(tail -n 2 served | cut -d' ' -f1 | xargs)" = 'writer c' ]
+}
+
+@test "a release keeps its turn among sharers, and its fence is above theirs" {
+    beside_each served_in_order
+}
+
+# The 17th waiter makes the queue move, and the release writes no limits.
+limits_erased() {
+    local i
+    enter a --slots 2
+    enter b --slots 2
+    stand c --slots 2
+    for i in {1..16}; do old_stand "old$i"; done
+    shows '.waiters[0].limit == 1'
+    rm hold.b
+    ends 0 "${WAITER[c]}"
+    shows '.holding == 1 and .waiting == 16'
+    rm hold.a
+    ends 0 "${WAITER[old16]}"
+}
+
+@test "a sharer whose limit a release has erased from the queue lets itself in" {
+    beside_each limits_erased "$LAST"
+}
+
+file_is_removed() {
+    local name
+    gives 0 -q run -s "$K" -- true
+    gives 0 -q acquire -s -t 1ms --token-file share "$K"
+    until_true 20 shows '.held | not'
+    old gives 79 reacquire --recover --token-file share -t 1m "$K"
+    old gives 0 run -n "$K" -- true
+    for name in {1..20}; do old gives 0 run -n "$name" -- true; done
+    [ ! -e "locks/$K" ]
+}
+
+@test "a release recovers no share, and uses and removes the file after a group" {
+    beside_each file_is_removed "$LAST"
+}
+
+group_is_broken() {
+    enter a -s
+    enter b -s
+    old gives 0 list
+    old gives 0 break --yes "$K"
+    ends 79 "${WAITER[a]}"
+    ends 79 "${WAITER[b]}"
+    gives 0 run -n "$K" -- true
+}
+
+@test "the break of a release ends the whole group" {
+    beside_each group_is_broken "$LAST"
+}
+
+result_stays() {
+    gives 3 run "$K" -- sh -c 'exit 3'
+    old enter a
+    shows '.last_run.status == 3 and .last_run.stale == false'
+    gives 75 run -n "$K" -- true
+    rm hold.a
+    ends 0 "${WAITER[a]}"
+    old gives 0 run "$K" -- true
+    shows '.last_run.status == 3 and .last_run.stale and .skips == 1'
+}
+
+@test "the runs of a release keep the last result, and make it stale" {
+    beside_each result_stays "$LAST"
+}
+
+success_stays() {
+    local name
+    gives 0 run --once 1h "$K" -- true
+    old gives 0 list -a
+    for name in {1..20}; do old gives 0 run -n "$name" -- true; done
+    [ ! -e "locks/$K" ]
+    gives 0 run --once 1h "$K" -- false
+}
+
+@test "a release lists the directory and removes the lock's file, and the success stays" {
+    beside_each success_stays "$LAST"
+}
+
+# The holder cannot react while it is frozen.
+marker_lasts() {
+    old enter a --token a -t 1h
+    stop_them a
+    gives 0 extend --replace --token a "$K" 1ms
+    waits_out 75 stop --yes "$K"
+    old gives 75 run -n "$K" -- true
+    stand next
+    go_on a
+    ends 79 "${WAITER[a]}"
+    ends 0 "${WAITER[next]}"
+}
+
+@test "the marker of a stop lasts while a run of a release lives" {
+    beside_each marker_lasts
+}

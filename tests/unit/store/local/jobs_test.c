@@ -1,0 +1,264 @@
+/* jobs_test.c - what the local store keeps of runs: results, skips, successes, the latest waiter
+ * and stops. */
+#include "store/local/group.h"
+
+#include <glob.h>
+#include <sys/resource.h>
+
+#include "base/file.h"
+#include "base/text.h"
+#include "store/local/once.h"
+
+#define SECRET "vl1:0123456789abcdef0123456789abcdef"
+#define BLANK  "vl1:00000000000000000000000000000000"
+#define OF_BOB ":1:2:host:bob"
+
+enum { CLIENTS = 4, DAY_MS = 86400000 };
+
+static struct local all[CLIENTS];
+static struct local *const one = &all[0];
+static struct history history;
+
+static bool look(const char *key) {
+    return local_send(one, key, (struct request){.kind = ASK_PEEK, .history = &history}, NOBODYS) ==
+           DONE;
+}
+
+static bool is_stale(void) {
+    return look("k") && history.stale;
+}
+
+static bool has_result(const char *outcome, int status) {
+    return look("k") && history.has_run && !history.stale && history.last.status == status &&
+           strcmp(history.last.outcome, outcome) == 0;
+}
+
+static enum outcome end_with(int number, int status, int64_t once_ms) {
+    return send_as(one, number,
+                   (struct request){.kind = ASK_RELEASE, .result = {"done", status, once_ms}});
+}
+
+static bool run(const char *key, const char *token, int64_t once_ms) {
+    struct request request = {.token = token, .ttl_ms = DAY_MS, .result = {"done", 0, once_ms}};
+
+    if (local_send(one, key, request, 1) != DONE)
+        return false;
+    request.kind = ASK_RELEASE;
+    return local_send(one, key, request, 1) == DONE && !one->answer.unrecorded;
+}
+
+static void test_results(void) {
+    int64_t success_ms;
+
+    check(run("k", SECRET OF_BOB, 0) && has_result("done", 0) &&
+              strcmp(history.last.who, BLANK OF_BOB) == 0 &&
+              history.last.fence == one->answer.fence &&
+              history.success_ms == history.last.started_ms,
+          "a release records the result, with the holder's name for its token");
+    success_ms = history.success_ms;
+    check(share(one, 2, 1) == DONE && has_result("done", 0) && end_with(2, 3, 0) == DONE &&
+              end_with(2, 4, 0) == LOST && has_result("done", 3) && !*history.last.who &&
+              history.success_ms == success_ms,
+          "a failure keeps the last success, and a token of another form is not recorded");
+    check(share(one, 3, 1) == DONE && release(one, "k", 3) == DONE && is_stale() &&
+              share(one, 4, 1) == DONE && is_stale(),
+          "a grant that ends without a result makes the last one stale");
+    check(send_as(one, 4, (struct request){.kind = ASK_RESET, .result = {"done", 5, 0}}) == DONE &&
+              has_result("done", 5) && release(one, "k", 4) == DONE && has_result("done", 5),
+          "a grant that is kept has its result");
+    check(share(one, 1, 3) == DONE && share(one, 2, 3) == DONE && share(one, 3, 3) == DONE &&
+              end_with(2, 6, 0) == DONE && has_result("done", 6) && end_with(1, 7, 0) == DONE &&
+              has_result("done", 7),
+          "each sharer records its own, and neither the others nor the group make it stale");
+    run_out(one, 3);
+    check(is_stale(), "a share that expires does");
+}
+
+static void test_skips(void) {
+    const struct request skip = {.kind = ASK_ACQUIRE, .skips = true};
+    const struct request leave = {.kind = ASK_WITHDRAW, .skips = true};
+
+    check(send_as(one, 1, leave) == DONE && send_as(one, 2, skip) == DONE && look("k") &&
+              history.skips == 0 && history.skip_ms == 0,
+          "without a busy lock there is no skip");
+    check(send_as(one, 3, skip) == HELD && send_as(one, 3, leave) == DONE &&
+              queue_for(&all[1], 4, 1) == HELD && send_as(&all[1], 4, leave) == DONE &&
+              share(one, 5, 1) == HELD && look("k") && history.skips == 2 && history.skip_ms > 0,
+          "each run that gives up counts once");
+}
+
+static void test_damage(void) {
+    char longest[TOKEN_MAX_BYTES + 1], key[KEY_MAX_BYTES + 1], bytes[RECORD_BYTES];
+    bool well = run("k", SECRET OF_BOB, 0) && share(one, 1, 1) == DONE;
+    int fd = open_lock_file();
+
+    well = well && pread(fd, bytes, sizeof bytes, 0) == (ssize_t)sizeof bytes;
+    for (off_t at = SLOT_BYTES - JOURNAL_BYTES; well && at < SLOT_BYTES - JOURNAL_BYTES + 200; at++)
+        well = file_write_at(fd, "\xff", 1, at) && file_write_at(fd, "\xff", 1, SLOT_BYTES + at) &&
+               holds(one, 1) && look("k") && (!history.has_run || history.last.status == 0) &&
+               file_write_at(fd, bytes, sizeof bytes, 0);
+    close(fd);
+    check(well, "a damaged journal changes nothing of the lock, and tells of no other result");
+    snprintf(longest, sizeof longest, SECRET ":%0475d", 0);
+    snprintf(key, sizeof key, "%01024d", 0);
+    check(run(key, longest, DAY_MS) && look(key) && strlen(history.last.who) == TOKEN_MAX_BYTES,
+          "the longest key and token have room");
+}
+
+static void test_size_limit(void) {
+    struct rlimit found, small;
+    bool well = true;
+
+    getrlimit(RLIMIT_FSIZE, &found);
+    small = (struct rlimit){.rlim_cur = SLOT_BYTES + 1024, .rlim_max = found.rlim_max};
+    for (int i = 0; well && i < 2; i++) { /* with a renewal in between, the other slot */
+        well = share(one, i, 1) == DONE && (i == 0 || renew(one, i) == DONE);
+        setrlimit(RLIMIT_FSIZE, &small);
+        well = well && end_with(i, 0, 0) == DONE && local_is_free(one, "k");
+        setrlimit(RLIMIT_FSIZE, &found);
+    }
+    check(well, "a release that cannot write its result still releases");
+}
+
+static enum outcome ask_once(struct local *local, int number, int64_t once_ms) {
+    return send_as(local, number,
+                   (struct request){.kind = ASK_ACQUIRE, .waits = true, .once_ms = once_ms});
+}
+
+static bool is_done(struct local *local, int number) {
+    return ask_once(local, number, DAY_MS) == HELD && local->answer.declined == DECLINED_DONE;
+}
+
+/* Returns how many files of successes there are, and writes the path of the first. */
+static size_t successes(char path[400]) {
+    glob_t found = {0};
+    size_t count;
+
+    snprintf(path, 400, "%s/" ONCE_BEGINS "*", directory);
+    count = glob(path, 0, NULL, &found) == 0 ? found.gl_pathc : 0;
+    if (count)
+        snprintf(path, 400, "%s", found.gl_pathv[0]);
+    globfree(&found);
+    return count;
+}
+
+static void test_once(void) {
+    char path[400];
+
+    check(run("k", "forced", 0) && ask_once(one, 1, DAY_MS) == DONE &&
+              end_with(1, 3, DAY_MS) == DONE && ask_once(one, 2, DAY_MS) == DONE,
+          "neither a failure nor a run without --once holds a run back");
+    check(ask_once(&all[1], 3, DAY_MS) == HELD && queue_for(&all[2], 4, 1) == HELD &&
+              end_with(2, 0, DAY_MS) == DONE && is_done(&all[1], 3) && holds(one, 4) &&
+              has_result("done", 0) && all[1].answer.since_ms == history.success_ms,
+          "after a success a waiter passes its claim on, which leaves the result fresh");
+    snprintf(path, sizeof path, "%s/k", directory);
+    check(is_done(one, 5) && unlink(path) == 0 && reclaim_by(one, CLOCK_NEVER) && is_done(one, 5),
+          "the success outlasts the lock's file");
+    local_sleep_until(clock_now_ms() + 3);
+    check(ask_once(one, 6, 1) == DONE && end_with(6, 0, 1) == DONE, "the asker's DUR counts");
+    local_sleep_until(clock_now_ms() + 3);
+    check(successes(path) == 1 && reclaim_by(one, CLOCK_NEVER) && successes(path) == 0,
+          "the file of a success is removed after its DUR");
+}
+
+static void test_once_file(void) {
+    struct directory *dir = &((struct local_store *)one->store)->dir;
+    char path[400], other[400], text[8];
+    int64_t ahead_ms = clock_wall_ms() + 2 * DAY_MS;
+
+    check(once_write(dir, "k", ahead_ms, ahead_ms) && ask_once(one, 1, DAY_MS) == DONE,
+          "a success in the far future does not count");
+    snprintf(other, sizeof other, "%s/.other", directory);
+    local_put(other, "mine", 4);
+    check(successes(path) == 1 && unlink(path) == 0 && link(other, path) == 0 &&
+              end_with(1, 0, DAY_MS) == DONE && is_done(one, 2) &&
+              file_read_small(other, text, sizeof text) == 4,
+          "another file under the name is replaced, and not written to");
+    check(truncate(path, 20) == 0 && ask_once(one, 3, DAY_MS) == DONE,
+          "a damaged file tells of no success");
+    check(unlink(path) == 0 && mkdir(path, 0700) == 0 && end_with(3, 0, DAY_MS) == DONE &&
+              one->answer.unrecorded && local_is_free(one, "k"),
+          "if a success cannot be recorded, the release says so, and still releases");
+}
+
+static enum outcome ask_latest(struct local *local, int number, bool preempts) {
+    return send_as(
+        local, number,
+        (struct request){.kind = ASK_ACQUIRE, .waits = true, .latest = true, .preempts = preempts});
+}
+
+static bool is_superseded(struct local *local, int number) {
+    return ask_latest(local, number, false) == HELD &&
+           local->answer.declined == DECLINED_SUPERSEDED;
+}
+
+static void test_latest(void) {
+    check(ask_latest(one, 0, false) == DONE && ask_latest(&all[1], 1, false) == HELD &&
+              queue_for(&all[2], 2, 1) == HELD && ask_latest(&all[3], 3, false) == HELD &&
+              all[3].answer.place == 1 && is_woken(&all[1], "k", 1) && is_superseded(&all[1], 1),
+          "a newer waiter queues at the back, and the older one is told that it is superseded");
+    check(ask_latest(&all[3], 3, false) == HELD && !all[3].answer.declined &&
+              end_with(0, 0, 0) == DONE && queue_for(&all[2], 2, 1) == DONE &&
+              end_with(2, 0, 0) == DONE && holds(one, 3),
+          "the holder and a plain waiter are not touched");
+    check(ask_latest(&all[1], 4, false) == HELD && is_superseded(&all[3], 3) &&
+              ask_latest(&all[1], 4, false) == DONE && has_result("done", 0),
+          "a waiter that is superseded while it has a claim passes that on");
+}
+
+static void test_stop(void) {
+    const struct request stop = {.kind = ASK_STOP, .by = SECRET OF_BOB};
+    const struct request end = {.kind = ASK_RELEASE, .ends_stop = true, .result.outcome = "lost"};
+    uint64_t fence;
+
+    check(send_as(&all[1], 1, (struct request){.kind = ASK_ACQUIRE, .alive = true}) == DONE &&
+              queue_for(&all[2], 2, 1) == HELD && send_as(one, 1, stop) == DONE &&
+              send_as(one, 1, stop) == DONE && one->answer.stopping && has_result("lost", -1),
+          "a stop puts its marker in place of the token, and is the result");
+    lapse(directory, "k");
+    check(renew(&all[1], 1) == LOST && all[1].answer.stopped &&
+              strcmp(all[1].answer.holder, BLANK OF_BOB) == 0 && release(one, "k", 1) == LOST &&
+              queue_for(&all[2], 2, 1) == HELD,
+          "the holder learns who stopped it, and the marker lasts while the holder lives");
+    check(send_as(one, 3, end) == LOST && !holds(one, 2) && send_as(&all[1], 1, end) == LOST &&
+              all[1].answer.stopped && queue_for(&all[2], 2, 1) == DONE && has_result("lost", -1),
+          "only the holder removes it, which hands the lock off");
+    fence = all[2].answer.fence;
+    send_as(one, 2, stop);
+    lapse(directory, "k");
+    check(send_as(one, 2, (struct request){.kind = ASK_RECOVER, .fence = fence}) == LOST &&
+              local_is_free(one, "k"),
+          "otherwise it ends with the lease, and the grant is not recovered");
+    check(send_as(one, 4, (struct request){.kind = ASK_ACQUIRE, .ttl_ms = TTL_NONE}) == DONE &&
+              send_as(one, 4, stop) == DONE && one->answer.ttl_ms == TTL_NONE,
+          "the marker of a lock without expiry has none");
+}
+
+static void test_preempt(void) {
+    check(ask_latest(one, 0, false) == DONE && ask_latest(&all[1], 1, true) == HELD &&
+              holds(one, 0),
+          "a holder that does not preempt is waited for");
+    check(release(one, "k", 0) == DONE && ask_latest(&all[1], 1, true) == DONE &&
+              send_as(one, 2, (struct request){.kind = ASK_ACQUIRE, .preempts = true}) == HELD &&
+              holds(one, 1),
+          "a run that does not wait stops nobody");
+    check(ask_latest(&all[3], 3, true) == HELD && all[3].answer.stopping && !holds(one, 1),
+          "one that waits stops a holder that preempts");
+}
+
+int main(void) {
+    static void (*const tests[])(void) = {test_results,    test_skips, test_damage,
+                                          test_size_limit, test_once,  test_once_file,
+                                          test_latest,     test_stop,  test_preempt};
+
+    signal(SIGPIPE, SIG_IGN);
+    local_make(directory);
+    for (size_t i = 0; i < sizeof tests / sizeof *tests; i++) {
+        open_all(all, CLIENTS);
+        tests[i]();
+        close_all(all, CLIENTS);
+    }
+    local_remove(directory);
+    return check_done();
+}
