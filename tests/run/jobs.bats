@@ -123,6 +123,25 @@ ended() { is_so "$K" ".last_run | .status == $1 and .outcome == \"$2\" and (.sta
     done
 }
 
+@test "--once: a store that cannot record the success still releases the lock, and vlock warns" {
+    if on_server; then
+        start_server valkey
+        export VLOCK_URL=unix://$SOCK
+        enter A -q --once 1h "$K"
+        cli acl setuser default -hset
+    else
+        export VLOCK_URL=local:$PWD/locks
+        gives 0 run --once 1h "$K" true
+        success=$(echo locks/.once-*)
+        rm -r locks
+        mkdir -m 700 locks "$success"
+        enter A -q --once 1h "$K"
+    fi
+    leave A
+    has err.A 'could not record the success'
+    gives 1 locked "$K"
+}
+
 # --- --latest --------------------------------------------------------------------------------
 
 @test "of five waiters with --latest the newest stays, and plain waiters keep their order" {
