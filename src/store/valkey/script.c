@@ -194,7 +194,7 @@ int64_t valkey_fewer_after_ms(const struct request *request, int64_t left_ms) {
 static unsigned count_keys(const struct valkey_lock *lock, unsigned number) {
     if (lock->ask.retry.fewer && number == ASK_LIST)
         return 0;
-    if (lock->ask.retry.fewer)
+    if (lock->ask.retry.fewer || (lock->ask.no_table && number == ASK_RENEW))
         return lock->ask.twin || number == ASK_RELEASE || number == ASK_BREAK ? 2 : 1;
     if (number == ASK_PEEK && lock->request.waiters) /* they are in two more keys */
         return MOST_KEYS;
