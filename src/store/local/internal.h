@@ -158,8 +158,7 @@ struct local_step {
     bool regrouped;       /* `group` must be written, and then `record` */
     bool stirred;         /* the first waiter may fit now, or sooner than it knows */
 
-    uint64_t found_fence; /* the record's, before the request */
-    int64_t success_ms;   /* DECLINED_DONE: when that success began */
+    int64_t success_ms; /* DECLINED_DONE: when that success began */
     enum declined declined;
     bool noted;               /* the journal has changed. If nothing else has, its write may fail */
     bool arrived;             /* the asker is the latest waiter now */
@@ -311,6 +310,10 @@ void local_job_stop(struct local_step *step, const char *by);
 /* Return true if the lock has the marker of a stop: of any token, or of the request's. */
 bool local_job_is_stopping(const struct local_step *step);
 bool local_job_is_stopped(const struct local_step *step);
+
+/* Returns true if the last stop was that of the acquire with the request's id, also if its marker
+ * is gone. Without an id only the marker tells. */
+bool local_job_was_stopped(const struct local_step *step);
 
 /* Fills in the fields of an answer that are about runs. Call it last: it may replace `holder`. */
 void local_job_answer(const struct local_step *step, struct answer *out);

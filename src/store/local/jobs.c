@@ -163,6 +163,13 @@ bool local_job_is_stopped(const struct local_step *step) {
     return strcmp(marker, step->record.token) == 0;
 }
 
+bool local_job_was_stopped(const struct local_step *step) {
+    const char *id = step->request->id;
+
+    return id ? step->record.journal.stopped_id == text_hash(id, strlen(id))
+              : local_job_is_stopped(step);
+}
+
 /* The fence and `alive` stay, so the marker lasts as the token would have. */
 void local_job_stop(struct local_step *step, const char *by) {
     struct record *record = &step->record;
@@ -171,6 +178,8 @@ void local_job_stop(struct local_step *step, const char *by) {
     if (local_job_is_stopping(step))
         return;
     local_job_lost(step, by);
+    note(step)->stopped_id = text_hash(record->grant_id, strlen(record->grant_id));
+    record->journal.stopped_fence = record->fence;
     marker_of(record->token, record->fence, marker);
     memcpy(record->token, marker, sizeof marker);
     step->ours = false;
@@ -243,5 +252,6 @@ void local_job_answer(const struct local_step *step, struct answer *out) {
         memcpy(out->holder, journal->latest, sizeof out->holder);
     if (step->stopped)
         snprintf(out->holder, sizeof out->holder, "%s",
-                 journal->history.last.fence == step->found_fence ? journal->history.last.by : "");
+                 journal->history.last.fence == journal->stopped_fence ? journal->history.last.by
+                                                                       : "");
 }

@@ -22,13 +22,15 @@ struct stored {
     uint64_t skips;
     uint64_t skipper;
     uint64_t preempt_fence;
+    uint64_t stopped_id;
+    uint64_t stopped_fence;
     int16_t status;
     uint16_t lengths[NAMES];
     char outcome[RUN_OUTCOME_BYTES]; /* empty: there is no result */
     char latest_id[REQUEST_ID_BYTES];
 };
 
-_Static_assert(sizeof(struct stored) == 160, "the layout has no padding");
+_Static_assert(sizeof(struct stored) == 176, "the layout has no padding");
 _Static_assert(sizeof(struct stored) + (size_t)NAMES * TOKEN_MAX_BYTES <= JOURNAL_BYTES,
                "the longest names fit");
 
@@ -46,6 +48,8 @@ size_t journal_encode(char to[JOURNAL_BYTES], const struct journal *journal, uin
                             .skips = history->skips,
                             .skipper = journal->skipper,
                             .preempt_fence = journal->preempt_fence,
+                            .stopped_id = journal->stopped_id,
+                            .stopped_fence = journal->stopped_fence,
                             .status = (int16_t)history->last.status};
     size_t used = sizeof stored;
 
@@ -93,7 +97,9 @@ static void decode(const struct stored *stored, const char *bytes, struct journa
                                         .skips = stored->skips},
                             .accounted = stored->accounted,
                             .skipper = stored->skipper,
-                            .preempt_fence = stored->preempt_fence};
+                            .preempt_fence = stored->preempt_fence,
+                            .stopped_id = stored->stopped_id,
+                            .stopped_fence = stored->stopped_fence};
     memcpy(out->history.last.outcome, stored->outcome, sizeof stored->outcome);
     memcpy(out->latest_id, stored->latest_id, sizeof stored->latest_id);
     bytes += sizeof *stored;

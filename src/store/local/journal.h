@@ -29,6 +29,8 @@ struct journal {
     uint64_t accounted;     /* so many of the record's `grants` leave the history fresh */
     uint64_t skipper;       /* text_hash() of the id of the last skip */
     uint64_t preempt_fence; /* of the last grant to a run that preempts */
+    uint64_t stopped_id;    /* text_hash() of the id of the last grant that was stopped, ... */
+    uint64_t stopped_fence; /* ... and its fence */
     char latest_id[REQUEST_ID_BYTES + 1]; /* of the last waiter with `latest` to arrive */
     char latest[TOKEN_MAX_BYTES + 1];     /* its name */
 };

@@ -109,7 +109,6 @@ static enum outcome look_at_file(struct local_step *step) {
         return FAILED;
     if (!step->held)
         shares_forget(&step->record);
-    step->found_fence = step->record.fence;
     return DONE;
 }
 

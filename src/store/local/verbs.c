@@ -56,10 +56,10 @@ static bool is_ours(const struct local_step *step) {
 static enum outcome lost(struct local_step *step) {
     const struct request *request = step->request;
 
-    step->stopped = (request->kind == ASK_RENEW || request->kind == ASK_RELEASE) &&
-                    local_job_is_stopped(step) &&
-                    (!request->id || local_is_asker(step, step->record.grant_id));
-    if (step->stopped && request->kind == ASK_RELEASE && request->ends_stop)
+    step->stopped =
+        (request->kind == ASK_RENEW || request->kind == ASK_RELEASE) && local_job_was_stopped(step);
+    if (request->kind == ASK_RELEASE && request->ends_stop && local_job_is_stopped(step) &&
+        (!request->id || local_is_asker(step, step->record.grant_id)))
         let_go(step);
     return LOST;
 }

@@ -230,6 +230,10 @@ static void test_stop(void) {
     check(send_as(one, 2, (struct request){.kind = ASK_RECOVER, .fence = fence}) == LOST &&
               local_is_free(one, "k"),
           "otherwise it ends with the lease, and the grant is not recovered");
+    check(renew(one, 2) == LOST && one->answer.stopped && !one->answer.stopping &&
+              strcmp(one->answer.holder, BLANK OF_BOB) == 0 && renew(one, 3) == LOST &&
+              !one->answer.stopped,
+          "its holder still learns who stopped it");
     check(send_as(one, 4, (struct request){.kind = ASK_ACQUIRE, .ttl_ms = TTL_NONE}) == DONE &&
               send_as(one, 4, stop) == DONE && one->answer.ttl_ms == TTL_NONE,
           "the marker of a lock without expiry has none");

@@ -296,14 +296,15 @@ static void test_few_descriptors(void) {
 
 /* More lives are shown than a forked process can be told to keep. */
 static void test_fork(void) {
-    struct member all[6];
+    enum { LIVES = STORE_KEEPS + 2 };
+    static struct member all[LIVES];
     struct local local;
     int kept[STORE_KEEPS];
     unsigned count;
 
     if (local_open(&local, directory) != DONE)
         exit(2);
-    for (int i = 0; i < 6; i++) {
+    for (int i = 0; i < LIVES; i++) {
         char key[24];
 
         snprintf(key, sizeof key, "life %d", i);
@@ -311,7 +312,7 @@ static void test_fork(void) {
         all[i].request.alive = true;
         begin(&all[i]);
     }
-    if (!all_are(&local, all, 6, DONE))
+    if (!all_are(&local, all, LIVES, DONE))
         exit(2);
     count = store_forked(local.store, kept);
     for (int fd = 3; fd < 100; fd++) {
@@ -322,9 +323,9 @@ static void test_fork(void) {
         if (!keep)
             close(fd);
     }
-    for (int i = 0; i < 6; i++)
+    for (int i = 0; i < LIVES; i++)
         ask_for(&all[i], ASK_RENEW);
-    check(count == STORE_KEEPS && all_are(&local, all, 6, DONE),
+    check(count == STORE_KEEPS && all_are(&local, all, LIVES, DONE),
           "a forked process that closed all but what it was told to keep renews all leases");
     local_close(&local);
 }
