@@ -282,3 +282,24 @@ same_answers() {
 @test "a script gets from this vlock all that the last release has answered" {
     beside_each same_answers "$LAST"
 }
+
+# crowd URL [PORT]: tools/sharers.py, with runs of the release.
+crowd() {
+    python "$TESTS/tools/sharers.py" "$VLOCK_BIN" "$1" "$K" "$(rounds 3 15)" --old "$OLD" \
+        ${2:+--port "$2"} 3>&-
+}
+crowd_on_this_store() { if on_server; then crowd "$VLOCK_URL" "$PORT"; else crowd "$VLOCK_URL"; fi; }
+
+@test "a run of the last release overlaps with no sharer, and keeps its place among them" {
+    beside_each crowd_on_this_store "$LAST"
+}
+
+@test "a run of the last release overlaps with no sharer on a cluster, or through Sentinel" {
+    [ -z "$MISSING" ] || skip "there is no history with the release $MISSING here"
+    export OLD=$BATS_FILE_TMPDIR/$LAST/build/vlock
+    for topology in cluster sentinel; do
+        start_rig "$topology"
+        crowd "$RIG_URL" "$(rig primary "$K")"
+        stop_rig
+    done
+}

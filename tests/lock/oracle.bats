@@ -1,0 +1,32 @@
+#!/usr/bin/env bats
+# Random steps through store.h on the real stores, each compared with an oracle (tools/oracle.py).
+# A failure prints its requests. ORACLE_SEED chooses other steps.
+
+load ../lib/helpers
+
+setup_file() { start_server valkey; }
+
+# on_both_stores STEPS [jobs]: both agree with the oracle, and so have taken the same steps.
+on_both_stores() {
+    local asker=${VLOCK_BIN%/*}/tests/unit/asker seed=${ORACLE_SEED:-1}
+    export VLOCK_TEST_SOCKET=$SOCK
+    mkdir -m 0700 locks
+    python "$TESTS/tools/oracle.py" "$asker" "local:$PWD/locks" "$seed" "$@" >local.json 3>&-
+    python "$TESTS/tools/oracle.py" "$asker" "unix://$SOCK" "$seed" "$@" >server.json 3>&-
+    cat local.json
+    cmp local.json server.json
+}
+
+# happened WHAT...: the steps have had each of these several times.
+happened() { jq -e '[.[$ARGS.positional[]] >= 5] | all' local.json --args "$@"; }
+
+@test "10,000 random steps with mixed limits: none is broken, no waiter overtaken or left waiting" {
+    on_both_stores "$(rounds 10000 50000)"
+    happened shares 'plain grants' 'lost replies' withdraw death expiry foreign break \
+        'steps with a group and a queue'
+}
+
+@test "random steps with results, skips, --once, --latest, --preempt and stops" {
+    on_both_stores "$(rounds 3000 30000)" jobs
+    happened shares 'already done' superseded preempted stop 'end stop' 'lost replies'
+}

@@ -1,0 +1,174 @@
+/* asker URL: sends the requests of store.h that stdin names, one at a time, and prints each answer
+ * as a line of JSON. It decides nothing: oracle.py does that.
+ *
+ *     CLIENT KEY VERB [FIELD=VALUE]...    a request; the fields are those of struct request
+ *     CLIENT - close                      the client ends without a word, as if it was killed
+ *
+ * CLIENT is a number below CLIENTS. Each client has a store of its own, and so its own connection.
+ * It uses one KEY until it is closed. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "conf/address.h"
+#include "conf/connect.h"
+#include "keep/turn.h"
+
+enum { CLIENTS = 32, PATIENCE_MS = 120000, LINE_BYTES = 1024 };
+
+struct client {
+    struct store *store;
+    struct store_lock *lock;
+    char key[LINE_BYTES], line[LINE_BYTES]; /* the store keeps pointers into both */
+    struct request request;
+};
+
+static struct holding holders[CLIENTS];
+static struct waiter waiters[CLIENTS];
+static struct history history;
+
+static const char *const VERBS[] = {
+    [ASK_ACQUIRE] = "acquire", [ASK_WITHDRAW] = "withdraw", [ASK_RELEASE] = "release",
+    [ASK_EXTEND] = "extend",   [ASK_RESET] = "reset",       [ASK_RENEW] = "renew",
+    [ASK_RECOVER] = "recover", [ASK_BREAK] = "break",       [ASK_STOP] = "stop",
+    [ASK_ADOPT] = "adopt",     [ASK_PEEK] = "peek"};
+
+static const char *const OUTCOMES[] = {
+    [DONE] = "DONE",     [HELD] = "HELD",       [LOST] = "LOST",       [SPENT] = "SPENT",
+    [UNSURE] = "UNSURE", [STOPPED] = "STOPPED", [PENDING] = "PENDING", [FAILED] = "FAILED"};
+
+/* Returns the value of the field `name` among `words`, which ends with NULL; or NULL. */
+static const char *text_of(char *const words[], const char *name) {
+    size_t length = strlen(name);
+
+    for (; *words; words++)
+        if (strncmp(*words, name, length) == 0 && (*words)[length] == '=')
+            return *words + length + 1;
+    return NULL;
+}
+
+static int64_t number_of(char *const words[], const char *name) {
+    const char *text = text_of(words, name);
+
+    return text ? strtoll(text, NULL, 10) : 0;
+}
+
+static struct request request_of(char *const words[]) {
+    struct request request = {.token = text_of(words, "token"),
+                              .id = text_of(words, "id"),
+                              .ttl_ms = number_of(words, "ttl_ms"),
+                              .fence = (uint64_t)number_of(words, "fence"),
+                              .waits = number_of(words, "waits"),
+                              .limit = (unsigned)number_of(words, "limit"),
+                              .result = {.outcome = text_of(words, "outcome"),
+                                         .status = (int)number_of(words, "status"),
+                                         .once_ms = number_of(words, "result_once_ms")},
+                              .by = text_of(words, "by"),
+                              .skips = number_of(words, "skips"),
+                              .ends_stop = number_of(words, "ends_stop"),
+                              .once_ms = number_of(words, "once_ms"),
+                              .latest = number_of(words, "latest"),
+                              .preempts = number_of(words, "preempts")};
+
+    while (request.kind < ASK_PEEK && strcmp(VERBS[request.kind], words[2]) != 0)
+        request.kind++;
+    if (request.kind == ASK_PEEK) {
+        request.holders = holders;
+        request.waiters = waiters;
+        request.holders_room = request.room = CLIENTS;
+        request.history = &history;
+    }
+    return request;
+}
+
+static void print_peek(const struct answer *answer) {
+    printf(",\"holders\":[");
+    for (unsigned i = 0; i < answer->holding && i < CLIENTS; i++)
+        printf("%s{\"token\":\"%s\",\"fence\":%" PRIu64 ",\"limit\":%u,\"slot\":%u}", i ? "," : "",
+               holders[i].token, holders[i].fence, holders[i].limit, holders[i].slot);
+    printf("],\"waiters\":[");
+    for (unsigned i = 0; i < answer->waiting && i < CLIENTS; i++)
+        printf("%s{\"token\":\"%s\",\"limit\":%u}", i ? "," : "", waiters[i].token,
+               waiters[i].limit);
+    printf("],\"skips\":%" PRIu64 ",\"stale\":%d,\"has_success\":%d,\"last\":", history.skips,
+           history.stale, history.success_ms != 0);
+    if (history.has_run)
+        printf("[%d,\"%s\",%" PRIu64 ",\"%s\",\"%s\"]", history.last.status, history.last.outcome,
+               history.last.fence, history.last.who, history.last.by);
+    else
+        printf("null");
+}
+
+static void ask(struct client *client, struct loop *loop) {
+    struct answer answer = {0};
+    struct error why = {0};
+    enum outcome outcome =
+        turn_ask(client->lock, loop, &client->request, clock_now_ms() + PATIENCE_MS, &answer, &why);
+
+    if (outcome == HELD && client->request.waits && !answer.declined)
+        store_listen(client->lock, &client->request);
+    if (outcome == UNSURE || (outcome == FAILED && why.status != EXIT_USAGE))
+        fprintf(stderr, "%s\n", why.text);
+    printf("{\"outcome\":\"%s\",\"holder\":\"%s\",\"fence\":%" PRIu64 ",\"ttl_ms\":%" PRId64
+           ",\"holding\":%u,\"limit\":%u,\"share_limit\":%u,\"slot\":%u,\"kept\":%d,"
+           "\"declined\":%d,\"stopping\":%d,\"stopped\":%d",
+           OUTCOMES[outcome], answer.holder, answer.fence, answer.ttl_ms, answer.holding,
+           answer.limit, answer.share_limit, answer.slot, answer.kept, answer.declined,
+           answer.stopping, answer.stopped);
+    if (client->request.kind == ASK_PEEK)
+        print_peek(&answer);
+    puts("}");
+}
+
+static bool serve(struct client *client, const struct address *address, struct loop *loop) {
+    static const struct connect_options connect = {.connect_timeout_ms = PATIENCE_MS,
+                                                   .reply_timeout_ms = PATIENCE_MS};
+    char *words[32] = {strtok(client->line, " \n")};
+    struct error why;
+
+    for (unsigned i = 1; i + 1 < sizeof words / sizeof *words && words[i - 1]; i++)
+        words[i] = strtok(NULL, " \n");
+    if (!words[2])
+        return false;
+    if (strcmp(words[2], "close") == 0) {
+        store_close(client->store);
+        client->store = NULL;
+        return puts("{}") >= 0;
+    }
+    if (!client->store) {
+        if (store_open(address, &connect, &client->store, &why) != DONE)
+            return false;
+        snprintf(client->key, sizeof client->key, "%s", words[1]);
+        client->lock = store_lock_new(client->store, client->key, NULL);
+    }
+    client->request = request_of(words);
+    ask(client, loop);
+    return true;
+}
+
+int main(int argc, char **argv) {
+    static struct client clients[CLIENTS];
+    static struct address address;
+    char line[LINE_BYTES];
+    struct error why;
+    struct loop loop;
+
+    if (argc != 2 || address_parse(argv[1], &address, &why) != DONE)
+        return 64;
+    loop_init(&loop);
+    while (fgets(line, sizeof line, stdin)) {
+        struct client *client = &clients[strtoul(line, NULL, 10) % CLIENTS];
+
+        if (client->store)
+            store_drop(client->lock);
+        memcpy(client->line, line, sizeof line);
+        if (!serve(client, &address, &loop))
+            return 71;
+        fflush(stdout);
+    }
+    for (unsigned i = 0; i < CLIENTS; i++)
+        store_close(clients[i].store);
+    return 0;
+}
