@@ -5,39 +5,14 @@
 
 load ../lib/helpers
 load ../lib/queues
+load ../lib/releases
 
 LAST=cc2dcee
 RELEASES=(0f8ef05 "$LAST")
 
-# build COMMIT: builds that release as $BATS_FILE_TMPDIR/COMMIT/build/vlock, in the quickest way.
-build() {
-    local tree=$BATS_FILE_TMPDIR/$1 inih=$BATS_FILE_TMPDIR/inih
-    # shellcheck disable=SC2016 # of the shell inside
-    [ -e "$inih" ] || sh -c 'here=$1; . "$here/lib.sh"; fetch_source libinih "$2"' sh \
-        "$TESTS/../packaging" "$inih"
-    mkdir "$tree"
-    history archive "$1" | tar -x -C "$tree"
-    cmake -S "$tree" -B "$tree/build" -DCMAKE_BUILD_TYPE=None -DCMAKE_C_FLAGS=-O0 -DVLOCK_MUSL=OFF \
-        "-DVLOCK_HIREDIS_SOURCE=$TESTS/../build/hiredis" "-DVLOCK_INIH_SOURCE=$inih"
-    cmake --build "$tree/build" -j "$(nproc)" --target vlock
-}
-history() { git -c 'safe.directory=*' -C "$TESTS/.." "$@"; }
-
-# VLOCK_TEST_RELEASES names a folder that has COMMIT/vlock for each release: then nothing is built.
 setup_file() {
-    local release
     start_server valkey
-    export MISSING=
-    for release in "${RELEASES[@]}"; do
-        if [ -n "${VLOCK_TEST_RELEASES-}" ]; then
-            mkdir "$BATS_FILE_TMPDIR/$release"
-            ln -s "$VLOCK_TEST_RELEASES/$release" "$BATS_FILE_TMPDIR/$release/build"
-        elif history cat-file -e "$release^{commit}"; then
-            build "$release"
-        else
-            MISSING=$release
-        fi
-    done
+    get_releases "${RELEASES[@]}"
 }
 
 # beside_each FUNCTION [RELEASE...]: calls it for each release ($OLD) and each store, empty, with two
@@ -69,6 +44,7 @@ waits() { [ "$("$VLOCK_BIN" status --json "$K" | jq .waiting)" = "$1" ]; }
 # start PROGRAM LABEL [OPTION...]: a run that adds `LABEL FENCE` to `served`, and stays for as long
 # as there is a file hold.LABEL. Its id is in ${WAITER[LABEL]}.
 start() {
+    declare -gA WAITER
     # shellcheck disable=SC2016 # of the shell inside
     setpriv --pdeathsig KILL "$1" run "${@:3}" "$K" -- sh -c 'echo "$0 $VLOCK_FENCE" >>served
         while [ -e "hold.$0" ]; do sleep 0.02; done' "$2" 2>"err.$2" 3>&- &
@@ -302,4 +278,31 @@ crowd_on_this_store() { if on_server; then crowd "$VLOCK_URL" "$PORT"; else crow
         crowd "$RIG_URL" "$(rig primary "$K")"
         stop_rig
     done
+}
+
+# The release leaves the marker, so a break stands in for the end of its lease.
+stopped_and_told() {
+    gives 0 run --note first "$K" -- true
+    old gives 0 run "$K" -- true
+    gives 0 status --json "$K"
+    jq -e '.last_run | .note == "first" and .stale' <<<"$output"
+    : >hold.old
+    start "$OLD" old -t 1h
+    until_true 20 was_served old
+    start "$VLOCK_BIN" new
+    until_true 20 waits 1
+    gives 75 stop --yes -w 0 --note enough "$K"
+    ends 79 "${WAITER[old]}"
+    old gives 75 acquire -n "$K"
+    old gives 0 list
+    gives 0 status --json "$K"
+    jq -e '.stopping and .waiting == 1 and .last_run.note == "enough"' <<<"$output"
+    not was_served new
+    old gives 0 break --yes --foreign "$K"
+    ends 0 "${WAITER[new]}"
+    order_is old new
+}
+
+@test "a run of the last release leaves no result, and nobody overlaps it when it is stopped" {
+    beside_each stopped_and_told "$LAST"
 }
