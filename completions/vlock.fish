@@ -129,7 +129,7 @@ complete -c vlock -n '__vlock_is' -l no-renew -d 'let the lock expire unless it 
 complete -c vlock -n '__vlock_is session' -l grace -x -d 'say that a lock is lost DUR before its lease ends (default: a sixth of the TTL, at most 5s)'
 complete -c vlock -n '__vlock_is session' -l progress -d 'say how each wait goes on'
 complete -c vlock -n '__vlock_is session' -l tokens -d 'with --json: print the token of each lock that is acquired'
-complete -c vlock -n '__vlock_is "" acquire release extend reacquire owned locked run status list wait session break stop doctor config' -s u -l url -x -d 'the store: valkey://host, valkeys://host, unix:///path, local:, local:/dir'
+complete -c vlock -n '__vlock_is "" acquire release extend reacquire owned locked run status list wait session break stop doctor config' -s u -l url -x -d 'the store: valkey://host, valkeys://host, unix:///path, local:, local:/dir; 3, 5 or 7 servers are a quorum'
 complete -c vlock -n '__vlock_is "" acquire release extend reacquire owned locked run status list wait session break stop doctor config' -l prefix -x -d 'prefix for NAME in the store'
 complete -c vlock -n '__vlock_is "" acquire release extend reacquire owned locked run status list wait session break stop doctor config' -l user -x -d 'the user to log in as'
 complete -c vlock -n '__vlock_is' -l password -x -d ''

@@ -27,6 +27,7 @@ static enum outcome read_options(struct eviction *e, struct error *why) {
     e->fence = fence;
     if (settings_note(e->ctx.options, &note, why) != DONE)
         return FAILED;
+    e->has_note = note != NULL;
     if (!note)
         note_make(made, e->verb, getpid());
     return token_make(e->by, getpid(), note ? note : made, why);
@@ -170,7 +171,7 @@ enum outcome eviction_confirm(struct eviction *e, struct error *why) {
 
 static void log_end(const struct eviction *e, int status) {
     struct log_entry entry = {.event = e->verb,
-                              .token = e->by,
+                              .token = e->has_note ? e->by : NULL,
                               .status = status,
                               .wait_ms = -1,
                               .hold_ms = -1,

@@ -29,6 +29,7 @@ struct eviction {
     struct interrupt interrupt;
     uint64_t fence;                /* --fence; 0: not given */
     char by[TOKEN_MAX_BYTES + 1];  /* names this process, with the note */
+    bool has_note;                 /* the user has chosen that note */
     struct answer seen;            /* the holder that was chosen; ttl_ms 0: the lock is free */
     char shown[HOLDER_BYTES + 40]; /* the same in words */
 };
