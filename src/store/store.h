@@ -187,6 +187,8 @@ struct request {
     uint64_t fence;    /* ASK_RECOVER: that of the expired lease; ASK_BREAK, ASK_STOP, ASK_ADOPT */
     bool waits;        /* ASK_ACQUIRE: if the lock is held, join the queue or stay in it, until a
                           request is DONE or withdrawn. ASK_PEEK: store_listen() follows */
+    bool will_wait;   /* ASK_ACQUIRE that does not wait: after HELD the caller asks again and waits,
+                         so   a quorum may take the word of one member */
     bool alive;       /* ASK_ACQUIRE, ASK_RENEW: hold the lock for as long as this process lives, if
                          the store can see that (local): then the lease does not end by time */
     bool tell;        /* ASK_RELEASE by a process other than the holder: the holder's next ASK_RENEW
@@ -281,7 +283,7 @@ struct answer {
     bool stopped;    /* LOST on RENEW, RELEASE: our grant was stopped. `holder` is then the name of
                            who did that */
     bool unrecorded; /* DONE: the store could not record the request's `result` */
-    bool split;      /* PEEK of a quorum: no token has a majority, and `holder` has the most */
+    bool split;      /* PEEK, HELD of a quorum: no token has a majority; `holder` has the most */
     uint64_t server; /* with `identifies`: tells this server from others; 0: not known */
     char holder[TOKEN_MAX_BYTES + 1]; /* the holder's token, cut if it is longer; empty: free */
 };
@@ -325,7 +327,9 @@ enum store_ability {
     STORE_CAN_RECORD = 2,  /* `once_ms`, `history`. Without it, results and skips are ignored */
     STORE_CAN_ENDLESS = 4, /* TTL_NONE */
     STORE_CAN_RECOVER = 8, /* ASK_RECOVER */
-    STORE_CAN_STOP = 16    /* ASK_STOP, `latest`, `preempts` */
+    STORE_CAN_STOP = 16,   /* ASK_STOP, `latest`, `preempts` */
+    STORE_CAN_PASS_ID = 32 /* compare the `id` of an acquire that another process has sent. Without
+                              it, such an ASK_RELEASE goes by its token alone */
 };
 
 /* One kind of store. The functions are those below without their `store_`. */
