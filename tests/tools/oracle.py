@@ -18,7 +18,7 @@ import time
 NONE = 2**32 - 1
 HOUR_MS = 3600000
 SHORTEST_CLAIM = 0.1
-EPISODE, ATTEMPTS, MOST_CLIENTS = 100, 8, 12
+EPISODE, ATTEMPTS, MOST_CLIENTS = 100, 25, 12
 OPERATOR, FOREIGN = 30, 31  # the numbers of two connections that no client uses
 ALREADY_DONE, SUPERSEDED = 1, 2
 
