@@ -52,7 +52,7 @@ static bool is_left(const struct cleanup *cleanup, struct set_member *member,
     if (cleanup->ours || !grant->armed)
         return cleanup->ours;
     memcpy(member->lock.id, grant->id, sizeof member->lock.id);
-    if (!left_ms)
+    if (!left_ms && store_can(member->lock.at->store, STORE_CAN_PASS_ID))
         return true;
     peek->outcome =
         turn_ask(member->lock.at, cleanup->loop, &request, deadline_ms, &peek->answer, &peek->why);

@@ -87,6 +87,7 @@ static void ask(struct lock *lock) {
 
     if (lock->first_ttl_ms > request.ttl_ms)
         request.ttl_ms = lock->first_ttl_ms;
+    request.will_wait = life->deadline_ms != 0;
     request.waits = life->joins && life->deadline_ms != 0 && !lock->adopted;
     request.patient = life->deadline_ms != 0 &&
                       (life->deadline_ms != CLOCK_NEVER || lock->was_held || lock->patient);
