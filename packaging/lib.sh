@@ -32,7 +32,7 @@ apt_install() {
     set -- env DEBIAN_FRONTEND=noninteractive apt-get -q -y --no-install-recommends \
         -o DPkg::Lock::Timeout=300 install "$@"
     case $* in
-        *-server*) without_services as_root "$@" ;;
+        *-server* | *prometheus*) without_services as_root "$@" ;;
         *) as_root "$@" ;;
     esac
 }

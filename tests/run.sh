@@ -55,12 +55,13 @@ provide need gcc libc6-dev make cmake pkg-config libssl-dev zlib1g-dev libzstd-d
     bats clang bash busybox-static zsh fish mandoc jq openssl procps sqlite3 util-linux \
     python3 python3-crontab python3-pyte python3-redis python3-yaml python3-pytest python3-pytest-asyncio \
     redis-server redis-tools spin strace $(sh packaging/get-source.sh --packages) \
-    wish qemu-user nodejs \
+    wish qemu-user nodejs ${full:+prometheus} \
     $making \
     backport valkey-server valkey-tools
 sh packaging/get-source.sh
 sh packaging/get-old-redis.sh || say "going on without Redis 6.0"
 [ -z "$full" ] || sh packaging/get-newest-servers.sh || say "going on without the newest servers"
+[ -z "$full" ] || sh packaging/get-actionlint.sh || say "going on without actionlint"
 
 passed=0 failed=0 skipped=0
 results=$PWD/build/tests
