@@ -146,7 +146,7 @@ build() {
     if [ -n "$units" ] || [ "$1" = "${builds##* }" ]; then
         cmake --build --preset "$1"
     else
-        cmake --build --preset "$1" --target vlock watcher many
+        cmake --build --preset "$1" --target vlock watcher many asker
     fi
 }
 build_with_clang() {
