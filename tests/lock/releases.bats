@@ -5,6 +5,7 @@
 
 load ../lib/helpers
 load ../lib/queues
+load ../lib/holders
 load ../lib/releases
 
 LAST=cc2dcee
@@ -305,4 +306,71 @@ stopped_and_told() {
 
 @test "a run of the last release leaves no result, and nobody overlaps it when it is stopped" {
     beside_each stopped_and_told "$LAST"
+}
+
+# The release never removes the marker of a stop, so its successor waits out the lease.
+stopped_safely() {
+    PROGRAM=$OLD STUBBORN=1 ALONE=1 enter old -t 1h --kill-after 200ms "$K"
+    ALONE=1 line_up new --preempt "$K"
+    is_so "$K" ".holder.pid == ${WAITER[old]}"
+    waits_out 75 stop --yes "$K"
+    goes 79 old
+    served_are old
+    gives 0 break --yes "$K"
+    gets_in new
+    leave new
+    # The other way round, the release waits for the marker as for any holder.
+    STUBBORN=1 ALONE=1 enter stopped -t 1h --kill-after 200ms "$K"
+    PROGRAM=$OLD ALONE=1 line_up next "$K"
+    gives 0 stop --yes "$K"
+    goes 79 stopped
+    leave next
+    served_are old new stopped next
+    [ ! -e overlaps ]
+}
+
+@test "a stopped run never overlaps with its successor if either is of the last release" {
+    beside_each stopped_safely $LAST
+}
+
+jobs_in_line() {
+    PROGRAM=$OLD enter holder "$K"
+    line_up superseded --latest "$K"
+    line_up once --once 1h "$K"
+    PROGRAM=$OLD line_up old "$K"
+    line_up twice --once 1h "$K"
+    stop_them superseded
+    arrive latest --latest "$K"
+    until_true 20 shows "$K" ".waiters[-1].pid == ${WAITER[latest]}"
+    leave holder
+    go_on superseded
+    goes 75 superseded
+    leave once old latest
+    goes 0 twice
+    served_are holder once old latest
+    old gives 3 run "$K" -- sh -c 'exit 3'
+    is_so "$K" '.last_run | .status == 0 and .stale'
+    gives 0 run --once 1h "$K" echo again
+    prints ''
+    old gives 0 list
+}
+
+@test "--latest and --once keep their word if the last release hands the lock on" {
+    beside_each jobs_in_line $LAST
+}
+
+among_several() {
+    PROGRAM=$OLD ALONE=1 enter old "$K"
+    ALONE=1 line_up both -l "$K" -l A
+    old gives 75 run -n A -- true
+    leave old
+    gets_in both
+    leave both
+    [ ! -e overlaps ]
+    gives 75 run -l "$K" -l A -- "$OLD" run A -- true
+    gives 0 run -l "$K" -l A -- "$OLD" run --reenter A -- true
+}
+
+@test "the last release waits for each lock of run -l, and can reenter it" {
+    beside_each among_several $LAST
 }
