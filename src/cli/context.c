@@ -167,20 +167,6 @@ static int64_t patience_ms(const struct context *ctx) {
     return clock_earlier(ctx->connect.connect_timeout_ms, wait_ms ? wait_ms : CLOCK_NEVER);
 }
 
-static void await_tls_files(struct context *ctx) {
-    const struct address *url = &ctx->address;
-    int64_t deadline_ms;
-
-    if (!url->tls && !url->member_count)
-        return;
-    deadline_ms = clock_after(clock_now_ms(), patience_ms(ctx));
-    if (url->tls)
-        tls_files_await(&ctx->connect, &ctx->loop, deadline_ms);
-    for (unsigned i = 0; i < url->member_count; i++)
-        if (url->members[i].tls)
-            tls_files_await(&ctx->connect.members[i], &ctx->loop, deadline_ms);
-}
-
 enum outcome context_store(struct context *ctx, struct error *why) {
     struct connect_options *connect = &ctx->connect;
     unsigned url_level = LEVEL_DEFAULT;
@@ -203,7 +189,8 @@ enum outcome context_store(struct context *ctx, struct error *why) {
         connect->wire_log_arg = &ctx->messages;
     }
     connect_changed(connect);
-    await_tls_files(ctx);
+    if (ctx->address.tls || connect->quorum)
+        tls_files_await(connect, &ctx->loop, clock_after(clock_now_ms(), patience_ms(ctx)));
     if (ctx->address.kind == ADDRESS_LOCAL)
         message_event(&ctx->messages, "using %s", ctx->address.shown);
     if (!ctx->store_named)

@@ -30,7 +30,8 @@ void tls_describe_library(char text[TLS_LIBRARY_BYTES]);
  * the same connect->tls_set. A connection whose `connect` has no certificate shows none. */
 
 /* If one of the files is a pipe, waits for its writer until `deadline_ms`, and loads them all. A
- * pipe can be read only once, so call this before a fork. tls_files_load() reports a failure. */
+ * pipe can be read only once, so call this before a fork. tls_files_load() reports a failure. For
+ * a quorum, does so for each member that has TLS. */
 void tls_files_await(const struct connect_options *connect, struct loop *loop, int64_t deadline_ms);
 
 /* Loads the files for a new connection, unless they are as they were. Never waits, as a lease may

@@ -13,6 +13,7 @@
 #include "wire/tls_internal.h"
 
 static struct tls_context contexts[ADDRESS_MEMBERS];
+static struct tls_file all_files[ADDRESS_MEMBERS * TLS_FILES]; /* contexts may share a pipe */
 
 const struct tls_context *tls_context(const struct connect_options *connect) {
     return &contexts[connect->tls_set];
@@ -262,8 +263,8 @@ static enum outcome open_files(struct tls_context *context, struct error *why) {
                          "--key without --cert: name its certificate as well");
     for (size_t i = 0; i < TLS_FILES && outcome == DONE; i++)
         if (path_of(connect, i))
-            outcome =
-                tls_file_open(&context->files[i], path_of(connect, i), context->files, i, why);
+            outcome = tls_file_open(&context->files[i], path_of(connect, i), all_files,
+                                    (size_t)(&context->files[i] - all_files), why);
     return outcome;
 }
 
@@ -291,7 +292,13 @@ static enum outcome read_pipes(struct tls_file files[TLS_FILES], struct loop *lo
     }
 }
 
-/* Reads and loads the files, which had these `stamps` just before. */
+static void close_files(const struct tls_context *context) {
+    for (size_t i = 0; context->files && i < TLS_FILES; i++)
+        tls_file_close(&context->files[i]);
+}
+
+/* Reads and loads the files, which had these `stamps` just before. After DONE with a `loop`, the
+ * copies of the pipes stay open for the next context. */
 static enum outcome read_files(const struct connect_options *connect,
                                const struct stat stamps[TLS_FILES], struct loop *loop,
                                int64_t deadline_ms, struct error *why) {
@@ -299,26 +306,38 @@ static enum outcome read_files(const struct connect_options *connect,
     bool done;
 
     context->connect = connect;
+    context->files = &all_files[(size_t)connect->tls_set * TLS_FILES];
     tls_file_init(&context->files[CACERT], "CA certificate");
     tls_file_init(&context->files[CERT], "certificate");
     tls_file_init(&context->files[KEY], "key");
     done = (context->loaded || openssl_load(&context->ssl, why) == DONE) &&
            open_files(context, why) == DONE &&
            read_pipes(context->files, loop, deadline_ms, why) == DONE && load(context, why) == DONE;
-    for (size_t i = 0; i < TLS_FILES; i++)
-        tls_file_close(&context->files[i]);
+    if (!done || !loop)
+        close_files(context);
     if (done)
         memcpy(context->stamps, stamps, sizeof context->stamps);
     return done ? DONE : FAILED;
 }
 
-void tls_files_await(const struct connect_options *connect, struct loop *loop,
-                     int64_t deadline_ms) {
+static void await_set(const struct connect_options *connect, struct loop *loop,
+                      int64_t deadline_ms) {
     struct tls_context *context = &contexts[connect->tls_set];
     struct stat stamps[TLS_FILES];
 
     if (!context->connect && take_stamps(connect, stamps))
         read_files(connect, stamps, loop, deadline_ms, &context->of_pipe);
+}
+
+void tls_files_await(const struct connect_options *connect, struct loop *loop,
+                     int64_t deadline_ms) {
+    if (!connect->quorum)
+        await_set(connect, loop, deadline_ms);
+    for (unsigned i = 0; connect->quorum && i < connect->quorum->member_count; i++)
+        if (connect->quorum->members[i].tls)
+            await_set(&connect->members[i], loop, deadline_ms);
+    for (size_t i = 0; i < ADDRESS_MEMBERS; i++)
+        close_files(&contexts[i]);
 }
 
 enum outcome tls_files_load(const struct connect_options *connect, struct error *why) {

@@ -93,8 +93,8 @@ static void tidy_regular(struct tls_file *file) {
 static const struct tls_file *find_same(const struct tls_file *file, const struct tls_file *others,
                                         size_t count) {
     for (size_t i = 0; i < count; i++)
-        if (others[i].from >= 0 && others[i].device == file->device &&
-            others[i].inode == file->inode)
+        if (others[i].path && (others[i].from >= 0 || others[i].length > 0) &&
+            others[i].device == file->device && others[i].inode == file->inode)
             return &others[i];
     return NULL;
 }

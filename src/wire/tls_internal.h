@@ -20,9 +20,9 @@ struct tls_context {
     bool has_certificate;                  /* `loaded` has one of ours */
     const char *bundle;                    /* the system's CAs that `loaded` still lacks, or NULL */
     struct stat stamps[TLS_FILES];         /* what the files of `loaded` were like */
-    struct tls_file files[TLS_FILES];
-    bool encrypted;       /* the last key has a passphrase */
-    struct error of_pipe; /* why tls_files_await() failed; else without a text */
+    struct tls_file *files;                /* TLS_FILES of them */
+    bool encrypted;                        /* the last key has a passphrase */
+    struct error of_pipe;                  /* why tls_files_await() failed; else without a text */
 };
 
 /* Returns the context for the connections of `connect`. */

@@ -123,6 +123,9 @@ own_logins() {
     local a=valkeys://$A b="valkeys://$B?ssl_ca_certs=$PWD/own.crt"
     local c="valkeys://$C?ssl_certfile=$CERTS/client.crt&ssl_keyfile=$CERTS/client.key"
     needs_each -u "$a $b $c" --cacert "$RIG_CACERT" run "$K" -- "$VLOCK_BIN" owned "$K"
+    rig cut-off "${M[1]}"
+    gives 0 -u "$a $b $c" --cacert <(cat "$RIG_CACERT") run "$K" -- true
+    rig join "${M[1]}"
     rig cut-off "${M[2]}"
     gives 0 -u "$a valkeys://$B?ssl_cert_reqs=none valkeys://$C" --cacert <(cat "$RIG_CACERT") run "$K" -- true
     vlock -u "$a?ssl_cert_reqs=none valkeys://$B $c" --cacert "$RIG_CACERT" locked "$K"
