@@ -281,6 +281,8 @@ void holder_describe_refusal(char *text, size_t size, const struct answer *answe
 
     holder_describe(text, size, answer);
     length = strlen(text);
+    if (answer->split)
+        snprintf(text + length, size - length, "; split: no majority of the servers says so");
     if (!holder_has_room(answer, limit))
         return;
     if (!first)

@@ -188,7 +188,7 @@ struct request {
     bool waits;        /* ASK_ACQUIRE: if the lock is held, join the queue or stay in it, until a
                           request is DONE or withdrawn. ASK_PEEK: store_listen() follows */
     bool will_wait;   /* ASK_ACQUIRE that does not wait: after HELD the caller asks again and waits,
-                         so   a quorum may take the word of one member */
+                         so a quorum may take the word of one member */
     bool alive;       /* ASK_ACQUIRE, ASK_RENEW: hold the lock for as long as this process lives, if
                          the store can see that (local): then the lease does not end by time */
     bool tell;        /* ASK_RELEASE by a process other than the holder: the holder's next ASK_RENEW

@@ -147,10 +147,28 @@ expires_after() { (($(rig on "$1" pexpiretime "$K") > $2)); }
 # bats test_tags=all
 @test "after a SIGKILL of the guard, vlock releases on the members" {
     five
-    hold
-    kill -KILL "$(pgrep -P "${WAITER[H]}" -x lock-guard)"
-    until_true 30 is_over "${WAITER[H]}"
-    is_free "$K"
+    for option in --note=plain --token=given; do
+        without served
+        hold "$option"
+        kill -KILL "$(pgrep -P "${WAITER[H]}" -x lock-guard)"
+        until_true 30 is_over "${WAITER[H]}"
+        is_free "$K"
+    done
+}
+
+# bats test_tags=all
+@test "after a SIGKILL of the guard, another's lock with the same token stays" {
+    five
+    background "$VLOCK_BIN" run --token same -t 1h --on-lost warn "$K" -- sh -c 'touch began; exec sleep 600'
+    front=$!
+    until_true 30 test -e began
+    guard=$(pgrep -P "$front" -x lock-guard)
+    kill -STOP "$guard"
+    gives 0 break --yes "$K"
+    gives 0 acquire --token same -t 10m "$K"
+    kill -KILL "$guard"
+    until_true 30 is_over "$front"
+    held_by "$K" same
 }
 
 @test "what a quorum cannot do is 64, and nothing is taken" {
@@ -226,7 +244,7 @@ serves_without() {
     take -t 10m "$K-held"
     rig kill "${M[0]}" "${M[2]}" "${M[4]}"
     gives 69 run -n "$K" -- touch ran
-    says '2 of 5' '3 are needed'
+    says '2 of 5' '3 are needed' "${M[0]}" "${M[2]}" "${M[4]}"
     [ ! -e ran ]
     comes_to "$K"
     for command in locked status; do gives 69 $command "$K"; done
@@ -274,6 +292,20 @@ SH
         rig heal
         K=$K-again
     done
+}
+
+@test "a member that has missed a release blocks the lock when another one dies: it is split" {
+    five --members 3 --durable
+    take -t 10m "$K"
+    put "$TOKEN" "${M[2]}"
+    rig cut-off "${M[2]}"
+    gives 0 release --token "$TOKEN" "$K"
+    rig heal
+    rig kill "${M[0]}"
+    gives 75 acquire -v -n "$K"
+    says split "127.0.0.1:${M[0]}"
+    gives 0 break --yes "$K"
+    gives 0 run -n "$K" -- true
 }
 
 @test "a holder goes on if two members lose its lock, and is stopped if three do" {
@@ -395,6 +427,17 @@ holds_with_three() {
     export VLOCK_URL="valkey://127.0.0.1:${M[0]} unix://$RIG/${M[0]}/sock?db=1 valkey://127.0.0.1:${M[1]}"
     gives 78 run -n "$K" -- touch ran
     says 'same server'
+    [ ! -e ran ]
+    comes_to "$K"
+}
+
+# bats test_tags=all
+@test "without INFO, two names of one database give one grant" {
+    five --members 3
+    rig kill "${M[1]}"
+    rig on "${M[0]}" acl setuser default -info
+    export VLOCK_URL="valkey://127.0.0.1:${M[0]} unix://$RIG/${M[0]}/sock valkey://127.0.0.1:${M[1]}"
+    gives 75 run -n "$K" -- touch ran
     [ ! -e ran ]
     comes_to "$K"
 }

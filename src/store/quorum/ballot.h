@@ -110,6 +110,7 @@ struct contest {
     int64_t keeps_ms;          /* with the lead but no majority: until when we keep it; else 0 */
     int64_t least_ttl_ms;      /* a shorter lease has ended before the second round */
     unsigned yields;           /* how often this request has given a majority back */
+    bool split;                /* no majority has named one holder when we last asked all */
     bool doubts;               /* the lead has had a grant that the majority did not have, ... */
     uint64_t doubted;          /* ... under this fence */
     bool written;              /* the second round has begun */

@@ -10,7 +10,8 @@
  *   it has got a majority, it does so, too: the lead has just handed the lock off to a waiter.
  *
  * - A waiter asks the lead alone, and the others once it has the lock there. So does a process that
- *   has just had to wait for the same lock. After ALONE_MS it asks all members again.
+ *   has just had to wait for the same lock, and will wait again. After ALONE_MS it asks all
+ * members.
  *
  * - The lead may have a grant that nobody uses, because it has missed a release. So if a client
  *   finds the same grant there twice while the majority differs, the client passes the lead over.
@@ -70,7 +71,8 @@ void contest_begin(struct ballot *b, int64_t now_ms) {
         for (unsigned i = 0; i < b->panel->count; i++)
             b->seats[i].spent = true;
         b->by_holder = true;
-        if (b->panel->crowded.key == b->key && now_ms < b->panel->crowded.at_ms + ALONE_MS) {
+        if ((b->request.waits || b->request.will_wait) && b->panel->crowded.key == b->key &&
+            now_ms < b->panel->crowded.at_ms + ALONE_MS) {
             contest->home = b->panel->crowded.home;
             contest->all_ms = b->panel->crowded.at_ms;
         }
@@ -123,6 +125,7 @@ static void stand_back(struct ballot *b, int home, bool held, int64_t now_ms) {
     bool waits = b->request.waits, placed = seat && seat->waits;
 
     tally_answer(b, most);
+    b->answer.split = b->contest.split;
     b->answer.place = placed ? seat->answer.place : -1;
     b->answer.waiting = placed ? seat->answer.waiting : 0;
     seats_give_back_all(b, home, now_ms);
@@ -152,6 +155,7 @@ static void contend(struct ballot *b, int lead, int64_t now_ms) {
     bool may_be_held = alike + b->panel->count - tally_answered(b) >= b->panel->needed;
     int there = may_be_held ? (int)(most - b->seats) : -1; /* where to wait for that holder */
 
+    contest->split = !held;
     if (seat->vote == VOTE_NO) {
         if (there >= 0 && strcmp(seat->answer.holder, most->answer.holder) == 0)
             contest->doubts = false;

@@ -23,6 +23,7 @@ struct quorum {
     const struct connect_options *connect;
     struct panel panel;
     struct store *members[ADDRESS_MEMBERS];
+    bool reported[ADDRESS_MEMBERS]; /* connect->event knows that the member fails */
     struct quorum_lock *locks;
     unsigned lock_count; /* those that are `freed` included */
     struct timers timers;
@@ -62,10 +63,18 @@ static void step_soon(struct quorum_lock *lock) {
 
 /* ---- errors ---- */
 
+/* Names the members whose last request has failed, if `fault` is not about the only one. */
 static void explain_few(const struct quorum *q, const char *verb, unsigned count,
                         const struct error *fault, struct error *why) {
-    error_set(why, FAILED, EXIT_UNREACHABLE, "only %u of %u %s, %u are needed%s%s", count,
-              q->panel.count, verb, q->panel.needed, fault ? ": " : "", fault ? fault->text : "");
+    char names[ADDRESS_URL_BYTES] = "", *end = names; /* they fit into the quorum's URL */
+    unsigned failed = 0;
+
+    for (unsigned i = 0; i < q->panel.count; i++)
+        if (!q->panel.voters[i].heard)
+            end = stpcpy(stpcpy(end, failed++ ? " " : ""), q->address->members[i].shown);
+    error_set(why, FAILED, EXIT_UNREACHABLE, "only %u of %u %s, %u are needed%s%s%s%s", count,
+              q->panel.count, verb, q->panel.needed, fault ? ": " : "", fault ? fault->text : "",
+              failed > 1 ? "; missing: " : "", failed > 1 ? names : "");
 }
 
 static void explain(const struct quorum_lock *lock, struct error *why) {
@@ -94,7 +103,12 @@ static int gravity(const struct error *why) {
     return why->status == EXIT_CONFIG ? 2 : why->cause != CAUSE_AWAY;
 }
 
-static void note_fault(struct quorum_lock *lock, const struct error *why) {
+static void note_fault(struct quorum_lock *lock, unsigned member, const struct error *why) {
+    struct quorum *q = quorum_of(lock);
+
+    if (q->connect->event && !q->reported[member])
+        q->connect->event(q->connect->event_arg, why->text);
+    q->reported[member] = true;
     if (lock->fault && gravity(lock->fault) >= gravity(why))
         return;
     if (!lock->fault)
@@ -347,9 +361,10 @@ static void hear_members(struct quorum *q) {
         while (store_next(q->members[i], &event)) {
             struct quorum_lock *lock = event.lock->owner;
 
-            if (event.news == STORE_ANSWERED && lock->seats[i].kind != ASK_WITHDRAW &&
-                !ballot_is_answer(event.outcome))
-                note_fault(lock, &event.why);
+            if (event.news == STORE_ANSWERED && ballot_is_answer(event.outcome))
+                q->reported[i] = false;
+            else if (event.news == STORE_ANSWERED && lock->seats[i].kind != ASK_WITHDRAW)
+                note_fault(lock, i, &event.why);
             ballot_hear(&lock->ballot, i, &event, clock_now_ms());
             step_soon(lock);
         }
@@ -521,8 +536,8 @@ static enum outcome open_store(const struct address *address, const struct conne
 }
 
 const struct store_kind store_quorum = {
-    .lacks =
-        STORE_CAN_GROUP | STORE_CAN_RECORD | STORE_CAN_ENDLESS | STORE_CAN_RECOVER | STORE_CAN_STOP,
+    .lacks = STORE_CAN_GROUP | STORE_CAN_RECORD | STORE_CAN_ENDLESS | STORE_CAN_RECOVER |
+             STORE_CAN_STOP | STORE_CAN_PASS_ID,
     .open = open_store,
     .lock_new = lock_new,
     .lock_free = lock_free,

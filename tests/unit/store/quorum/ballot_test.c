@@ -144,6 +144,31 @@ static void test_mending(void) {
     check(sends[2] == 1 && ends(LOST), "a renewal that overtakes a break finds the loss, too");
 }
 
+/* Begins the next acquire of a process that has just waited for the lock at member 0. */
+static void come_back(bool will_wait) {
+    const struct request request = {.kind = ASK_ACQUIRE,
+                                    .token = "t",
+                                    .id = "fedcba9876543210fedcba9876543210",
+                                    .ttl_ms = TTL_MS,
+                                    .will_wait = will_wait};
+
+    hold();
+    ballot_init(&b, &panel, seats, "job");
+    panel.crowded.key = b.key;
+    panel.crowded.at_ms = now_ms;
+    memset(sends, 0, sizeof sends);
+    ballot_begin(&b, &request, CLOCK_NEVER, now_ms);
+    carry_out();
+    say("0", HELD, (struct answer){.fence = 8, .ttl_ms = TTL_MS, .holder = "other"});
+}
+
+static void test_coming_back(void) {
+    come_back(true);
+    check(ends(HELD) && !sends[1], "a client that will wait again leaves the other members alone");
+    come_back(false);
+    check(news == BALLOT_NOTHING && sends[1] == 1, "one member tells no other client HELD");
+}
+
 static void test_operator(void) {
     fresh(ASK_BREAK, 7);
     say("01", FAILED, (struct answer){0});
@@ -171,6 +196,7 @@ int main(void) {
     test_fence();
     test_lease();
     test_mending();
+    test_coming_back();
     test_operator();
     return check_done();
 }

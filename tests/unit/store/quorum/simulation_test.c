@@ -316,6 +316,7 @@ static void ask(struct client *c, enum request_kind kind, enum stage stage, int6
                                     .id = c->id,
                                     .ttl_ms = TTL_MS,
                                     .waits = c->waits && kind == ASK_ACQUIRE,
+                                    .will_wait = c->until_ms != 0,
                                     .patient = c->waits};
 
     c->stage = stage;
