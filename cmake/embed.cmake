@@ -11,6 +11,14 @@ set(table "")
 set(count 0)
 set(most_bytes 0)
 
+# Leaves out comments and indentation, which are half of a script. Each line keeps its number. No
+# string in a script may have two hyphens in a row.
+function(shorten variable text)
+    string(REGEX REPLACE "--[^\n]*" "" text "${text}")
+    string(REGEX REPLACE " *\n *" "\n" text "${text}")
+    set(${variable} "${text}" PARENT_SCOPE)
+endfunction()
+
 # Adds the text in the variable text_NAME to the header, and sets number_NAME.
 macro(add_text name)
     string(HEX "${text_${name}}" hex)
@@ -47,17 +55,19 @@ foreach(file IN LISTS files)
     if(NOT name MATCHES "^[A-Za-z0-9_]+$")
         message(FATAL_ERROR "${file}: its name cannot stand in a C identifier")
     endif()
-    file(READ "${file}" text_${name})
+    file(READ "${file}" source_${name})
+    shorten(text_${name} "${source_${name}}")
     add_text(${name})
     list(APPEND names ${name})
 endforeach()
-string(REPLACE "\n-- OLD: " "\n" text_old_prelude "${text_prelude}")
+string(REPLACE "\n-- OLD: " "\n" old "${source_prelude}")
+shorten(text_old_prelude "${old}")
 add_text(old_prelude)
 
 set(scripts "")
 foreach(name IN LISTS names)
     set(head "^-- (#!lua[^\n]*\n|no #!lua\n)-- keys ([0-9]+)(, with )?([a-z ]*)\n")
-    if(NOT text_${name} MATCHES "${head}")
+    if(NOT source_${name} MATCHES "${head}")
         continue() # a part
     endif()
     set(text_line_${name} "${CMAKE_MATCH_1}")

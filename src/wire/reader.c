@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 enum {
-    MOST_BYTES = 1 << 20, /* of one reply; the longest of ours has some hundred */
+    MOST_BYTES = 5 << 18, /* of one reply: room for 1000 holders and 1000 waiters */
     MOST_ELEMENTS = 1024,
     MOST_DEPTH = 8,
     WIDER = 16 /* the map of a cluster may have a range for each of 16,384 slots */

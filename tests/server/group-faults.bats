@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # What groups cost a server, and what lost replies, restarts, permissions and redis-py do to them.
 # also on: redis
+# shellcheck disable=SC2016 # a $ of the protocol
 
 load ../lib/helpers
 load ../lib/queues
@@ -134,4 +135,31 @@ PY
     gets_in B
     gets_in C
     leave B C
+}
+
+@test "an acquire that ends while the server is frozen leaves no share, also with the longest name" {
+    own_server
+    K=$(printf '%512s' "$K" | tr ' ' n)
+    share A --shared
+    freeze "$SERVER_PID"
+    gives 69 -u "unix://$SOCK" --reply-timeout 500ms acquire -t 1h --shared "$K"
+    kill -CONT "$SERVER_PID"
+    until_true 10 has_one_client
+    is_so "$K" '.holding == 1'
+}
+has_one_client() { [ "$(cli client list | wc -l)" = 1 ]; }
+
+@test "facts that no script can have told are 76" {
+    local fact answer='*6\r\n:1\r\n$1\r\n1\r\n:1000\r\n$1\r\nt\r\n:8\r\n'
+    for fact in ':1' '*1\r\n$5\r\ngroup' '*2\r\n$5\r\ngroup\r\n:1' '*2\r\n$5\r\ngroup\r\n$7\r\n0 2 1 0' \
+        '*2\r\n$5\r\nshare\r\n$13\r\n1 1 70000 1 t' '*2\r\n$5\r\nshare\r\n$3\r\n1 1' \
+        '*2\r\n$7\r\nholders\r\n*0' '*2\r\n$6\r\nlimits\r\n$1\r\n2'; do
+        start_scripted 'ON HELLO %1\r\n$4\r\nrole\r\n$6\r\nmaster\r\n' 'ON * +OK\r\n' \
+            "ON EVALSHA $answer$fact\r\n" SERVE
+        gives 76 -u "redis://127.0.0.1:$SCRIPTED_PORT" locked "$K"
+        says 'unexpected reply'
+    done
+    start_scripted 'ON HELLO %1\r\n$4\r\nrole\r\n$6\r\nmaster\r\n' 'ON * +OK\r\n' \
+        "ON EVALSHA $answer"'*2\r\n$5\r\nlater\r\n$1\r\nx\r\n' SERVE
+    gives 0 -u "redis://127.0.0.1:$SCRIPTED_PORT" locked "$K"
 }

@@ -107,10 +107,14 @@ void valkey_begin(struct store_lock *base, const struct request *request, int64_
     const struct connect_options *connect = valkey_of(lock)->connect;
     int64_t now_ms = clock_now_ms();
     struct retry *retry = &lock->ask.retry;
+    bool undoes = request->kind == ASK_WITHDRAW && lock->request.kind == ASK_ACQUIRE;
+    unsigned limit = undoes && !request->limit ? lock->request.limit : request->limit;
 
     valkey_lock_drop(base);
     lock->request = *request;
-    lock->ask = (struct ask){.serial = lock->ask.serial};
+    lock->request.limit = limit;
+    lock->ask =
+        (struct ask){.serial = lock->ask.serial, .follows_acquire = undoes && lock->unanswered};
     choose_node(lock);
     *retry = (struct retry){.kind = retry_kind_of(request),
                             .patient = request->patient,

@@ -177,8 +177,8 @@ static bool read_fact(const struct request *request, const redisReply *name,
         return read_named(value, out);
     if (valkey_is_text(name, "holders"))
         return read_holders(request, value, out->holding);
-    if (!text)
-        return false;
+    if (!text) /* none that this version knows */
+        return true;
     if (valkey_is_text(name, "limits"))
         return read_limits(request, text);
     if (valkey_is_text(name, "result") && request->history)

@@ -53,7 +53,7 @@ static bool has_twin(unsigned number) {
 
 /* Returns true if the lock is likely to be a group's, or is to become one. */
 static bool wants_twin(const struct valkey_lock *lock, unsigned number) {
-    return has_twin(number) && !lock->ask.no_table &&
+    return has_twin(number) && (!lock->ask.no_table || number == ASK_ACQUIRE) &&
            (lock->request.limit > 1 || *lock->group.marker ||
             text_begins(lock->request.token, STORE_GROUP_MARKER));
 }
@@ -201,18 +201,38 @@ static unsigned count_keys(const struct valkey_lock *lock, unsigned number) {
     return scripts[number]->keys;
 }
 
-/* Sends the command of the present step, whose reply is for valkey_replied(). */
-static void send_step(struct valkey_lock *lock, unsigned argc, const char **argv) {
+static bool send_words(struct node *node, struct pending_reply sent, unsigned argc,
+                       const char **argv) {
     size_t lengths[MOST_ARGS];
 
     for (unsigned i = 0; i < argc; i++)
         lengths[i] = strlen(argv[i]);
+    return wire_send(node->wire, sent, argc, argv, lengths);
+}
+
+/* Sends the command of the present step, whose reply is for valkey_replied(). */
+static void send_step(struct valkey_lock *lock, unsigned argc, const char **argv) {
     lock->ask.serial = lock->ask.serial < ASIDES ? ASIDES : lock->ask.serial + 1;
     lock->ask.asked_ms = clock_now_ms();
     lock->ask.nth = ++lock->node->on.sent;
-    lock->unanswered += wire_send(lock->node->wire,
-                                  (struct pending_reply){.owner = lock, .serial = lock->ask.serial},
-                                  argc, argv, lengths);
+    lock->unanswered +=
+        send_words(lock->node, (struct pending_reply){.owner = lock, .serial = lock->ask.serial},
+                   argc, argv);
+}
+
+/* Sends the withdrawal in `argv` as an acquire with the word `undo`. A server that was stopped
+ * reads 16 KiB at a time, and drops a client that has gone once it has an answer for it. So it may
+ * run an acquire and never read the long text of the withdrawal behind it. This request is short,
+ * and a server that has run the acquire knows its hash. */
+static void send_undo(struct valkey_lock *lock, unsigned form, unsigned argc, const char **argv) {
+    const char *undo[MOST_ARGS];
+
+    memcpy(undo, argv, argc * sizeof *argv);
+    undo[0] = "EVALSHA";
+    undo[1] = script_acquire.forms[form].sha1;
+    undo[3 + lock->ask.keys + 3] = "undo"; /* ARGV 4 */
+    send_words(lock->node, (struct pending_reply){.serial = ASIDE_IGNORED}, argc, undo);
+    lock->ask.follows_acquire = false;
 }
 
 /* Returns the text of a script, which lasts until the next call. */
@@ -246,8 +266,8 @@ static void send_script(struct valkey_lock *lock, unsigned number, bool whole) {
     struct valkey *v = valkey_of(lock);
     const struct request *request = &lock->request;
     const struct script *script = scripts[number];
-    const struct script_form *form =
-        &script->forms[(v->old_scripts ? SCRIPT_OLD : 0) + (lock->ask.twin ? SCRIPT_TWIN : 0)];
+    unsigned which = (v->old_scripts ? SCRIPT_OLD : 0U) + (lock->ask.twin ? SCRIPT_TWIN : 0U);
+    const struct script_form *form = &script->forms[which];
     struct keys keys;
     struct terms terms;
     struct more more = {"", "", "", "", "", "", ""};
@@ -278,6 +298,8 @@ static void send_script(struct valkey_lock *lock, unsigned number, bool whole) {
     valkey_write_terms(request, &terms);
     for (unsigned i = 0; number == request->kind && i < terms.count; i++)
         argv[argc++] = terms.all[i];
+    if (lock->ask.follows_acquire && lock->unanswered)
+        send_undo(lock, which, argc, argv);
     if (lock->ask.retry.asking)
         valkey_send_aside(lock->node, NULL, ASIDE_IGNORED, 1, asking);
     send_step(lock, argc, argv);

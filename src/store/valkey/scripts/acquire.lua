@@ -9,6 +9,7 @@
 --                   ticket, and the lock has not been handed off to it since
 --          bell     if the lock is held, join the queue as a waiter of kind b, or stay in it
 --          poll     the same as a waiter of kind p
+--          undo     do as withdraw.lua does, with its arguments: see send_undo() in script.c
 -- ARGV 6   attempt: how often this acquire was sent before without an answer
 -- ARGV 7   the ticket of an earlier answer, or empty
 -- ARGV 8   ms to leave the lock alone if the server was restarted and has lost it, or 0
@@ -25,6 +26,11 @@
 -- that has handed off a lock that lay free), run; for a waiter also the number of waiters, those
 -- that are gone included.
 local function has(word) return string.find(ARGV[4], word, 1, true) end
+if has('undo') then
+  try('SET', mark, GONE, 'PX', MARK_MS)
+  back_out()
+  return answer(WITHDRAWN)
+end
 local attempt, ticket, run = tonumber(ARGV[6]), ARGV[7], ''
 local kind = has('bell') and 'b' or has('poll') and 'p'
 wants = groups and tonumber(terms.limit or '') or 1
