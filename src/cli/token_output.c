@@ -16,6 +16,7 @@
 #include "base/output.h"
 #include "base/text.h"
 #include "conf/settings.h"
+#include "keep/turn.h"
 #include "lock/report.h"
 
 static const struct {
@@ -292,22 +293,35 @@ void token_output_clear(struct token_output *output, const char *holder) {
         tokenfile_clear(&output->draft, holder);
 }
 
-static enum outcome give_file(struct token_output *output, struct context *ctx, uint64_t fence,
-                              struct error *why) {
-    int64_t deadline_ms = connect_deadline_ms(&ctx->connect);
-    enum outcome outcome;
+/* Asks whether the token in the old file holds the lock. PENDING: the draft has the answer. */
+static enum outcome ask_about_rival(struct tokenfile_draft *draft, struct context *ctx,
+                                    int64_t deadline_ms, struct error *why) {
+    struct request request = {.kind = ASK_PEEK, .token = draft->rival_token};
+    struct answer answer;
+    enum outcome outcome = turn_ask(ctx->at, &ctx->loop, &request, deadline_ms, &answer, why);
 
-    do
-        outcome = tokenfile_publish(&output->draft, fence, why);
-    while (outcome == PENDING &&
-           (outcome = context_token_file_busy(ctx, deadline_ms, why)) == PENDING);
+    if (outcome != DONE && outcome != LOST)
+        return outcome == UNSURE ? FAILED : outcome;
+    draft->rival = outcome == DONE ? RIVAL_HOLDS : RIVAL_GONE;
+    return PENDING;
+}
+
+static enum outcome give_file(struct tokenfile_draft *draft, struct context *ctx,
+                              const struct lock *lock, struct error *why) {
+    int64_t deadline_ms = connect_deadline_ms(&ctx->connect);
+    enum outcome outcome = PENDING;
+
+    draft->shares = lock->limit > 1;
+    while (outcome == PENDING && (outcome = tokenfile_publish(draft, lock->fence, why)) == PENDING)
+        outcome = draft->rival == RIVAL_UNKNOWN ? ask_about_rival(draft, ctx, deadline_ms, why)
+                                                : context_token_file_busy(ctx, deadline_ms, why);
     return outcome;
 }
 
 enum outcome token_output_give(struct token_output *output, struct context *ctx,
                                const struct lock *lock, struct error *why) {
     if (output->form == FORM_FILE)
-        return give_file(output, ctx, lock->fence, why);
+        return give_file(&output->draft, ctx, lock, why);
     return give_text(output, ctx, lock, why);
 }
 

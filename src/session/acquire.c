@@ -161,8 +161,10 @@ void handle_hand_out(struct session *s, struct handle *h) {
 
     if (!task->file_by_ms)
         task->file_by_ms = clock_after(clock_now_ms(), s->set->connect->reply_timeout_ms);
-    /* Another vlock is just releasing the lock that F was for. */
+    /* Another vlock is just releasing the lock that F was for, or may still share it. */
     if (outcome == PENDING && clock_now_ms() < task->file_by_ms) {
+        if (session_file_rival(task) && !task->query)
+            session_query(s, task);
         timers_set(&s->timers, &h->timer, clock_now_ms() + TOKENFILE_BUSY_MS);
         return;
     }
@@ -250,7 +252,7 @@ void handle_waits(struct session *s, struct handle *h, const struct answer *answ
         say_progress(s, h, answer);
         if (!h->task->place && answer->place >= 0)
             h->task->place = (unsigned)answer->place + 1;
-        if (!h->task->seen && answer->holding > 1) /* the answer names only one of them */
+        if (!h->task->seen && !h->task->query && answer->holding > 1) /* it names only one */
             session_query(s, h->task);
         session_note_holder(h->task, answer);
     }

@@ -30,9 +30,24 @@ enum outcome session_file_publish(struct task *task, const char *token, uint64_t
                                   struct error *why) {
     if (!task->draft)
         return DONE;
-    if (task->limit <= 1) /* else another draft may have the token of another holder */
+    task->draft->shares = task->limit > 1;
+    if (!task->draft->shares) /* else another draft may have the token of another holder */
         tokenfile_clear(task->draft, token);
     return tokenfile_publish(task->draft, fence, why);
+}
+
+const char *session_file_rival(const struct task *task) {
+    return task->draft && task->draft->rival == RIVAL_UNKNOWN ? task->draft->rival_token : NULL;
+}
+
+bool session_file_hear(struct task *task, const char *token, enum outcome outcome) {
+    struct tokenfile_draft *draft = task->draft;
+
+    if (!draft || draft->rival == RIVAL_NONE)
+        return false;
+    if (strcmp(token, draft->rival_token) == 0 && (outcome == DONE || outcome == LOST))
+        draft->rival = outcome == DONE ? RIVAL_HOLDS : RIVAL_GONE;
+    return true;
 }
 
 void session_file_end(struct task *task) {

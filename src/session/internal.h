@@ -307,6 +307,12 @@ enum outcome session_file_prepare(const struct session *s, struct task *task, co
 enum outcome session_file_publish(struct task *task, const char *token, uint64_t fence,
                                   struct error *why);
 
+/* Returns the token that the store must be asked about before the draft is published, or NULL. */
+const char *session_file_rival(const struct task *task);
+
+/* Notes how a peek with `token` has ended. Returns false if the draft has met no other token. */
+bool session_file_hear(struct task *task, const char *token, enum outcome outcome);
+
 /* Removes the draft if it was not published. */
 void session_file_end(struct task *task);
 
@@ -315,8 +321,8 @@ void session_file_remove(const char *path, const char *token);
 
 /* ---- query.c ---- */
 
-/* Takes over a task that asks the store: owned, locked, status, wait. For an acquire that waits, it
- * only asks whether a command around this session is one of the holders. */
+/* Takes over a task that asks the store: owned, locked, status, wait. For an acquire, it only asks
+ * whether the token of session_file_rival(), or else a command around this session, holds. */
 void session_query(struct session *s, struct task *task);
 
 /* Gives up that question of an acquire, if it is under way. */

@@ -78,6 +78,8 @@ void session_query(struct session *s, struct task *task) {
     /* If a command around us has one of several shares, only its token makes the store name it. */
     if (task->verb == VERB_WAIT || task->verb == VERB_ACQUIRE)
         token = enclosing_token(task->name, around, sizeof around) ? around : "";
+    if (session_file_rival(task))
+        token = session_file_rival(task);
     if (task->verb == VERB_ACQUIRE && !*token)
         return;
     if (task->verb == VERB_OWNED && !*token) { /* there is no such lock */
@@ -215,8 +217,10 @@ static void answered(struct session *s, struct query *query, const struct store_
     bool held = found->ttl_ms != 0;
 
     if (task->verb == VERB_ACQUIRE) {
+        bool of_file = session_file_hear(task, query->request.token, by->outcome);
+
         session_query_drop(s, task);
-        if (by->outcome == DONE)
+        if (!of_file && by->outcome == DONE)
             session_refuse_enclosed(s, task, found);
         return;
     }

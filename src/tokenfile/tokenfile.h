@@ -140,6 +140,9 @@ enum {
     LEFTOVERS_MAX = 128 /* the next acquire removes the rest */
 };
 
+/* What the store says of the token in the file that a sharer would replace. */
+enum rival { RIVAL_NONE, RIVAL_UNKNOWN, RIVAL_HOLDS, RIVAL_GONE };
+
 /* The draft of an acquire in progress. All zero: no draft. */
 struct tokenfile_draft {
     int fd;
@@ -150,6 +153,9 @@ struct tokenfile_draft {
     /* The letters of the drafts that killed acquires had left before this draft was made. */
     char leftovers[LEFTOVERS_MAX][DRAFT_LETTERS];
     unsigned leftover_count;
+    bool shares; /* the caller sets this if others may hold the lock at the same time */
+    enum rival rival;
+    char rival_token[TOKEN_MAX_BYTES + 1];
 };
 
 /* Step 1: writes the draft of a token file with `content` (whose fence is ignored) beside `path`.
@@ -172,7 +178,11 @@ void tokenfile_clear(struct tokenfile_draft *draft, const char *holder);
  * DONE: the file is in place, and there is no draft any more. Otherwise the draft is still on disk
  * under its own name; the caller must release the lock and then call tokenfile_discard().
  * PENDING: another vlock is just releasing F: call this again after TOKENFILE_BUSY_MS. FAILED/73;
- * FAILED/65 if F is now a file that tokenfile_prepare() refuses with 65. */
+ * FAILED/65 if F is now a file that tokenfile_prepare() refuses with 65.
+ *
+ * With `shares`, F may have the only copy of another holder's token. The outcome is then PENDING,
+ * and `rival` is RIVAL_UNKNOWN. The caller asks the store about `rival_token`, sets `rival`, and
+ * calls this again. If that token holds the lock, the outcome is FAILED/65. */
 enum outcome tokenfile_publish(struct tokenfile_draft *draft, uint64_t fence, struct error *why);
 
 /* Removes the draft, if there still is one, and closes everything. */

@@ -79,7 +79,7 @@ enum outcome tokenfile_check_replaceable(int directory, const char *base, const 
                                          const struct tokenfile *mine, struct error *why);
 
 /* Renames the draft, whose content is `mine`, to F. Returns what tokenfile_publish() returns. */
-enum outcome tokenfile_replace(const struct tokenfile_draft *draft, const struct tokenfile *mine,
+enum outcome tokenfile_replace(struct tokenfile_draft *draft, const struct tokenfile *mine,
                                struct error *why);
 
 #endif

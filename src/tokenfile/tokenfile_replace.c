@@ -55,9 +55,9 @@ static bool same_store(const struct tokenfile *one, const struct tokenfile *othe
 }
 
 /* Checks whether the file that `fd` has open may be replaced by a token file for `mine`: see
- * tokenfile_prepare(). */
+ * tokenfile_prepare(). Copies its token to `token`, if it has one. */
 static enum outcome check_content(int fd, const char *path, const struct tokenfile *mine,
-                                  struct error *why) {
+                                  char token[TOKEN_MAX_BYTES + 1], struct error *why) {
     struct tokenfile there;
     const char *fault;
 
@@ -74,6 +74,7 @@ static enum outcome check_content(int fd, const char *path, const struct tokenfi
     case LOAD_GOOD:
         break;
     }
+    memcpy(token, there.token, sizeof there.token);
     if (there.bare)
         return DONE;
     if (strcmp(there.name, mine->name) != 0 || strcmp(there.prefix, mine->prefix) != 0)
@@ -91,6 +92,7 @@ static enum outcome check_content(int fd, const char *path, const struct tokenfi
 
 enum outcome tokenfile_check_replaceable(int directory, const char *base, const char *path,
                                          const struct tokenfile *mine, struct error *why) {
+    char token[TOKEN_MAX_BYTES + 1];
     struct stat file;
     enum outcome outcome;
     int fd, error;
@@ -107,7 +109,7 @@ enum outcome tokenfile_check_replaceable(int directory, const char *base, const 
     fd = tokenfile_open_regular(directory, base);
     if (fd < 0)
         return errno == ENOENT ? DONE : tokenfile_explain_unwritable(path, errno, why);
-    outcome = check_content(fd, path, mine, why);
+    outcome = check_content(fd, path, mine, token, why);
     close(fd);
     return outcome;
 }
@@ -133,16 +135,39 @@ static int rename_to_nothing(const struct tokenfile_draft *draft) {
     return renameat(directory, draft->temporary, directory, draft->base) == 0 ? 0 : errno;
 }
 
+/* Returns DONE if the file with another's `token` may be replaced. */
+static enum outcome check_rival(struct tokenfile_draft *draft, const char *token,
+                                struct error *why) {
+    if (strcmp(draft->rival_token, token) != 0) {
+        stpcpy(draft->rival_token, token);
+        draft->rival = RIVAL_UNKNOWN;
+    }
+    if (draft->rival == RIVAL_GONE)
+        return DONE;
+    if (draft->rival == RIVAL_HOLDS)
+        return error_set(why, FAILED, EXIT_DATA,
+                         "the token file '%s' is that of another holder of this lock, so it stays "
+                         "as it is: name a file of its own for each holder",
+                         draft->base);
+    return error_set(why, PENDING, EXIT_UNREACHABLE,
+                     "the store has not said whether the token in '%s' still holds the lock: try "
+                     "again",
+                     draft->base);
+}
+
 /* Makes one attempt for tokenfile_replace(). *again: what was found at F has changed meanwhile. */
-static enum outcome replace_once(const struct tokenfile_draft *draft, const struct tokenfile *mine,
+static enum outcome replace_once(struct tokenfile_draft *draft, const struct tokenfile *mine,
                                  bool *again, struct error *why) {
+    char token[TOKEN_MAX_BYTES + 1] = "";
     enum outcome outcome;
     int fd = -1, error = 0;
 
     *again = false;
     switch (tokenfile_take(draft->directory, draft->base, &fd)) {
     case TAKEN:
-        outcome = check_content(fd, draft->base, mine, why);
+        outcome = check_content(fd, draft->base, mine, token, why);
+        if (outcome == DONE && draft->shares && *token && strcmp(token, mine->token) != 0)
+            outcome = check_rival(draft, token, why);
         if (outcome == DONE &&
             renameat(draft->directory, draft->temporary, draft->directory, draft->base) != 0)
             outcome = tokenfile_explain_unwritable(draft->base, errno, why);
@@ -166,7 +191,7 @@ static enum outcome replace_once(const struct tokenfile_draft *draft, const stru
     return tokenfile_explain_unwritable(draft->base, error, why);
 }
 
-enum outcome tokenfile_replace(const struct tokenfile_draft *draft, const struct tokenfile *mine,
+enum outcome tokenfile_replace(struct tokenfile_draft *draft, const struct tokenfile *mine,
                                struct error *why) {
     enum outcome outcome;
     bool again;
