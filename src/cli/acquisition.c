@@ -186,18 +186,22 @@ static void turn_to(struct acquisition *acq, struct context *ctx, struct lock *l
 static void describe_holder(struct acquisition *acq, const struct waiter *first,
                             struct error *why) {
     const char *reason = enclosing_reason(acq->lock->name, acq->holder.holder, acq->lock->shell);
+    bool has_share =
+        holder_is_group(&acq->holder) && strcmp(acq->holder.holder, acq->lock->token) == 0;
     char holder[HOLDER_BYTES];
 
     if (reason && !lock_is_covered(acq->lock, &acq->holder))
         reason = "this command or its shell has a share of that lock, which cannot be upgraded: "
                  "take it with the smaller limit from the start";
+    acq->deadlock = reason != NULL;
+    if (!reason && has_share)
+        reason = "this token has a share already, and cannot have two";
     holder_count_down(&acq->holder);
     if (reason)
         holder_describe(holder, sizeof holder, &acq->holder);
     else
         holder_describe_refusal(holder, sizeof holder, &acq->holder, acq->lock->limit, first);
     acq->busy = true;
-    acq->deadlock = reason != NULL;
     error_set(why, HELD, EXIT_BUSY, "%s%s%s", holder, reason ? ": " : "", reason ? reason : "");
 }
 

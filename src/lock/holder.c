@@ -202,6 +202,8 @@ static const char *write_client(char text[CLIENT_BYTES], const char *token, bool
 
     token_read(token, &holder);
     holder_who(who, token, fenced);
+    if (store_is_marker(token)) /* the time would read as that of the stop, or of the loss */
+        since_ms = 0;
     duration_span(span, clock_wall_ms() - since_ms);
     snprintf(text, CLIENT_BYTES, "%s%s%s%s", who, since_ms ? " for " : "", since_ms ? span : "",
              in_parentheses(note, sizeof note, holder.note));
@@ -264,8 +266,7 @@ void holder_describe(char *text, size_t size, const struct answer *answer) {
         snprintf(text, size, "%s%s", client, in_parentheses(note, sizeof note, holder.note));
     else
         snprintf(text, size, "held by %s, %s",
-                 write_client(client, answer->holder, answer->fenced,
-                              answer->stopping ? 0 : holder_since_ms(answer)),
+                 write_client(client, answer->holder, answer->fenced, holder_since_ms(answer)),
                  left);
 }
 
@@ -321,6 +322,10 @@ void holder_describe_loss(char *text, size_t size, const struct answer *answer, 
     if (answer->no_lock) {
         snprintf(text, size, "the lock was overwritten: the key holds a %s",
                  *answer->holder ? answer->holder : "value of another type");
+        return;
+    }
+    if (text_begins(answer->holder, STORE_GROUP_MARKER) && !expired) {
+        snprintf(text, size, "the store has lost its table of the lock's shares");
         return;
     }
     /* The other holders of a group have taken nothing from us. */

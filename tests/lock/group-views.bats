@@ -52,6 +52,13 @@ leave() { for note; do gives 0 release --token "${TOKENS[$note]}" "$K"; done; }
     for label in alone reader slot; do ends 0 "${WAITER[$label]}"; done
 }
 
+@test "status does not say of a sharer that holds that it has left no result" {
+    share -s a b
+    gives 0 release --token "${TOKENS[a]}" "$K"
+    gives 0 status "$K"
+    has_line '  no result     from a former holder: .*'
+}
+
 @test "JSON tells the smallest limit: 1 of a plain lock, null of any number and of a free one" {
     gives 0 status --json "$K"
     holds '[.limit, .holding, .holders] == [null, 0, []]'
@@ -159,7 +166,13 @@ SH
 @test "a group without its table is shown as that, and break needs --foreign" {
     on_server || skip 'only a server can lose the table alone'
     share -s a b
+    : >hold.c
+    serve_later c -s
+    until_true 20 was_served c
     cli del "$(beside "$K" sharers)"
+    rm hold.c
+    ends 79 "${WAITER[c]}"
+    has err.c 'the store has lost its table'
     gives 0 status "$K"
     has_line '  holder   a group whose table of shares is lost'
     gives 0 list "$K"
@@ -210,6 +223,20 @@ SH
     asks 79 lost release b
     asks 0 released release a
     asks 0 yes locked "$K"
+    hangs_up 0
+    is_free "$K"
+}
+
+@test "a session replaces the token file of a share only once that share has ended" {
+    session -t 1h
+    asks 0 acquired acquire -s --token-file f --as a "$K"
+    cp f stale
+    asks 65 data acquire -s --token-file f --as b "$K"
+    gives 0 owned --token-file f "$K"
+    asks 0 acquired acquire -s --as b "$K"
+    asks 0 released release a
+    asks 0 acquired acquire -s --token-file stale --as a "$K"
+    gives 0 owned --token-file stale "$K"
     hangs_up 0
     is_free "$K"
 }

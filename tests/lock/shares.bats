@@ -122,6 +122,32 @@ setup_file() { start_store "$(store_of_this_file)"; }
     is_free "$K"
 }
 
+@test "the token file of a share is replaced only once that share has ended" {
+    gives 0 acquire -t 10m --slots 9 --token other "$K"
+    for _ in 1 2 3 4; do
+        background "$VLOCK_BIN" acquire -t 10m --slots 9 --token-file f "$K"
+        racers+=($!)
+    done
+    for racer in "${racers[@]}"; do wait "$racer" || echo $? >>refusals; done
+    [ "$(xargs <refusals)" = '65 65 65' ]
+    gives 65 acquire --shared --token-file f "$K"
+    says 'that of another holder'
+    is_so "$K" '.holding == 2'
+    cp f stale
+    gives 0 release --token-file f "$K"
+    gives 0 acquire -t 10m --shared --keep-alive=$$ --token-file stale "$K"
+    gives 0 release --token-file stale "$K"
+    is_so "$K" '.holding == 1'
+    [ -z "$(find . -name '.*.vlock-*')" ]
+}
+
+@test "a token has one share at most" {
+    gives 0 acquire -t 10m --shared --token same "$K"
+    gives 75 acquire -n --shared --token same "$K"
+    says 'this token has a share already'
+    hides waiter
+}
+
 @test "a share that has expired is not recovered" {
     take --shared -t 10m "$K"
     gives 0 acquire --shared -t 1ms --token-file f "$K"

@@ -105,7 +105,7 @@ static void put_last(FILE *to, int64_t wall_ms) {
     put_line(to, "  last taken %s", when);
 }
 
-static void put_history(FILE *to, const struct history *history) {
+static void put_history(FILE *to, const struct history *history, bool held) {
     char text[2 * HOLDER_BYTES];
 
     if (history->has_run) {
@@ -114,7 +114,9 @@ static void put_history(FILE *to, const struct history *history) {
     }
     if (history->stale)
         put_line(to, "  no result     from %s holder: it has died, or was no 'vlock run'",
-                 history->has_run ? "a later" : "the last");
+                 held               ? "a former"
+                 : history->has_run ? "a later"
+                                    : "the last");
     if (history->success_ms) {
         holder_when(text, history->success_ms);
         put_line(to, "  last success  %s", text);
@@ -145,7 +147,7 @@ static void put_text(FILE *to, const struct status *s) {
     if (held || s->answer.waiting)
         put_waiters(to, s);
     if (s->history)
-        put_history(to, s->history);
+        put_history(to, s->history, s->answer.holding > 0);
 }
 
 static void put_json(FILE *to, const struct status *s) {
