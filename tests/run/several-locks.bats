@@ -72,6 +72,44 @@ fence_of() { "$VLOCK_BIN" status --json "$1" | jq '.fence // .last_run.fence'; }
     [ ! -e ran ]
 }
 
+# With a deadline for each lock, the wait would last 37 s or more.
+# bats test_tags=all
+@test "-w is one deadline for all locks" {
+    [ "$STORE" = local ] || skip 'the store has no part in it'
+    name_three
+    take -t 10m "$C"
+    take -t 10m "$A"
+    AT=$A line_up R -w 20s --log log "${THREE[@]}"
+    sleep 17
+    gives 0 release --token "$TOKEN" "$A"
+    goes 75 R
+    jq -es 'all(.wait_ms < 37000)' log
+    is_free "$A"
+    is_free "$B"
+}
+
+@test "a restart of the server makes a waiting run begin again, and stops a running one" {
+    [ "$STORE" = valkey ] || skip 'for one server'
+    own_server
+    name_three
+    take -t 10m "$C"
+    cli save
+    AT=$C line_up R -t 1h "${THREE[@]}"
+    before=$(fence_of "$A")
+    stop_server
+    start_again
+    until_true 30 has err.R 'begin again'
+    gives 0 release --token "$TOKEN" "$C"
+    gets_in R
+    for name in "$A" "$B" "$C"; do held_by "$name" "$(variable R VLOCK_TOKEN)"; done
+    (($(fence_of "$A") > before))
+    rm "${SOCK%/*}/dump.rdb"
+    stop_server
+    start_again
+    goes 79 R
+    all_free
+}
+
 @test "the loss of any lock stops the command, and the others are held until it is dead" {
     name_three
     STUBBORN=1 ALONE=1 enter R -t 1h --kill-after 500ms "${THREE[@]}"

@@ -184,6 +184,43 @@ static void test_damage(void) {
     close(fd);
 }
 
+/* Changes the record as another boot of this machine, or another machine, would have left it. */
+static void move_record(bool to_machine) {
+    struct record record = record_of(directory, "k");
+    int fd = open_lock_file();
+
+    if (to_machine)
+        snprintf(record.place.machine, sizeof record.place.machine, "host:elsewhere");
+    else
+        memset(record.place.boot, '0', RECORD_BOOT_BYTES);
+    if (!record_write(fd, &record))
+        exit(2);
+    close(fd);
+}
+
+static void test_places(void) {
+    struct request living = {.kind = ASK_ACQUIRE, .limit = 2, .alive = true};
+    uint64_t fence;
+
+    send_as(&all[1], 1, living);
+    share(one, 2, 2);
+    move_record(false);
+    check(holds(one, 1) && !holds(one, 2) && share(one, 9, 1) == HELD,
+          "under another boot id, only a sharer that lives keeps its share");
+    check(share(one, 3, 2) == DONE && one->answer.slot == 2 && holds(one, 3) &&
+              share(one, 4, 2) == HELD,
+          "its limit counts, and a new share lasts");
+    fence = record_of(directory, "k").fence;
+    local_close(&all[1]);
+    open_all(&all[1], 1);
+    move_record(false);
+    check(holding(one) == 0 && share(one, 5, 2) == DONE && one->answer.fence > fence,
+          "a reboot ends the group");
+    move_record(true);
+    check(share(one, 6, 2) == FAILED && one->why.status == EXIT_SYSTEM,
+          "no client joins the group of another machine");
+}
+
 static void test_most(void) {
     int count = 0;
 
@@ -279,9 +316,10 @@ static void test_full_disk(void) {
 }
 
 int main(void) {
-    static void (*const tests[])(
-        void) = {test_limits, test_time_to_fit, test_order, test_stopped_waiter, test_life,
-                 test_watch,  test_damage,      test_most,  test_size_limit,     test_fork};
+    static void (*const tests[])(void) = {test_limits,         test_time_to_fit, test_order,
+                                          test_stopped_waiter, test_life,        test_watch,
+                                          test_damage,         test_places,      test_most,
+                                          test_size_limit,     test_fork};
 
     signal(SIGPIPE, SIG_IGN);
     local_make(directory);
