@@ -15,7 +15,9 @@ start() {
 share() { gives_in_time 0 -q acquire -n -t 10m --token "$1" "${@:2}" "$K"; }
 move_keys() {
     local what
-    for what; do rig move-key "$([ "$what" = lock ] && echo "$K" || beside "$K" "$what")"; done
+    for what; do
+        if [ "$what" = lock ]; then rig move-key "$K"; else rig move-key "$(beside "$K" "$what")"; fi
+    done
 }
 
 @test "while its slot moves, a share is extended, shown and released on the node that has its keys" {

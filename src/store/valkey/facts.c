@@ -131,7 +131,7 @@ static bool read_limits(const struct request *request, const char *text) {
  * another form is no result, and no error. */
 static void read_result(const char *text, struct history *history) {
     enum { FENCE, ENDED, NUMBERS };
-    long long number[NUMBERS], status = -1;
+    long long number[NUMBERS] = {0}, status = -1;
     struct run_result *last = &history->last;
     size_t length;
 
