@@ -247,7 +247,10 @@ doctor_names() {
 # reclaim: makes so many files that vlock looks for unused ones, and removes them.
 reclaim() {
     local n
-    for n in {1..20}; do "$VLOCK_BIN" run "unused-$n" -- true; done
+    for n in {1..20}; do # not by run: a file with a result would stay
+        "$VLOCK_BIN" -q acquire --token unused -t 1m "unused-$n" >/dev/null
+        "$VLOCK_BIN" -q release --token unused "unused-$n"
+    done
     [ ! -e locks/unused-1 ]
 }
 

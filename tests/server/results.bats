@@ -107,6 +107,19 @@ asks() { send acquire "${@:1:4}" '' 0 '' 0 - 0 "${@:5}"; }
     [[ $(value_of "$K") != vlock:stopping:* ]]
 }
 
+@test "a success that lies far ahead of the server's clock holds no run back" {
+    gives 0 run --once 1h "$K" true
+    cli hset "$(fences)" once $((($(date +%s) + 86400) * 1000))
+    gives 3 run --once 1h "$K" sh -c 'exit 3'
+}
+
+@test "--preempt does not stop a lock that only --hold-for keeps" {
+    gives 0 run --preempt --hold-for 10m "$K" true
+    kept=$(value_of "$K")
+    line_up A --preempt "$K"
+    held_by "$K" "$kept"
+}
+
 @test "a server that cannot record a result still releases the lock, and --once warns" {
     own_server
     enter A --once 1h "$K"

@@ -73,7 +73,8 @@ end
 -- Returns the verdict if the caller is not to have the lock at all.
 local function declined()
   local began = terms.once and tonumber(call('HGET', fences, 'once') or '')
-  if began and now_ms - began < tonumber(terms.once) then
+  -- A success may lie ahead if the clock was wrong. It then counts for no longer than any other.
+  if began and math.abs(now_ms - began) < tonumber(terms.once) then
     tell('since', digits(began))
     return SUCCEEDED
   end
@@ -120,9 +121,10 @@ if is_stopped() then
   call('DEL', lock)
   held = false
 end
--- A holder that has got the lock after the caller has arrived is the newer one.
+-- A holder that has got the lock after the caller has arrived is the newer one. One that has its
+-- result has nothing left to stop.
 if terms.preempt and kind and ticket == '' and held and not share and grant_id and
-  is_fenced(held) and try('HGET', fences, 'preempts') == last then
+  settled ~= grants and is_fenced(held) and try('HGET', fences, 'preempts') == last then
   stop_holder(token)
 end
 
