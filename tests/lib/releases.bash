@@ -1,6 +1,9 @@
 # releases.bash - the programs of the releases, which are built from the history.
 # shellcheck shell=bash
 
+LAST=cc2dcee
+RELEASES=(0f8ef05 "$LAST")
+
 # build COMMIT: builds that release as $BATS_FILE_TMPDIR/COMMIT/build/vlock, in the quickest way.
 build() {
     local tree=$BATS_FILE_TMPDIR/$1 inih=$BATS_FILE_TMPDIR/inih
@@ -31,3 +34,28 @@ get_releases() {
         fi
     done
 }
+
+# beside_each FUNCTION [RELEASE...]: calls it for each release ($OLD) and each store (or those of
+# $BESIDE_STORES), empty, with two names ($K). The first release has other keys for the second one.
+beside_each() {
+    local act=$1 release
+    shift
+    [ -z "$MISSING" ] || skip "there is no history with the release $MISSING here"
+    (($#)) || set -- "${RELEASES[@]}"
+    for release; do
+        export OLD=$BATS_FILE_TMPDIR/$release/build/vlock
+        for STORE in ${BESIDE_STORES-local valkey}; do
+            for K in job 'a}b'; do
+                on_server || [ $K = job ] || continue
+                echo "# $release $STORE $K"
+                cd "$(mktemp -d "$BATS_TEST_TMPDIR/XXXX")" || return
+                ! on_server || cli flushall >/dev/null
+                export VLOCK_URL=local:$PWD/locks
+                ! on_server || VLOCK_URL=unix://$SOCK
+                "$act"
+            done
+        done
+    done
+}
+
+old() { VLOCK_BIN=$OLD "$@"; }

@@ -6,28 +6,10 @@ load ../lib/helpers
 load ../lib/queues
 load ../lib/releases
 
-LAST=cc2dcee
-RELEASES=(0f8ef05 "$LAST")
-export STORE=local
+export STORE=local BESIDE_STORES=local
 
 setup_file() { get_releases "${RELEASES[@]}"; }
 
-# beside_each FUNCTION [RELEASE...]: calls it for each release ($OLD), in an empty directory.
-beside_each() {
-    local act=$1 release
-    shift
-    [ -z "$MISSING" ] || skip "there is no history with the release $MISSING here"
-    (($#)) || set -- "${RELEASES[@]}"
-    for release; do
-        echo "# $release"
-        export OLD=$BATS_FILE_TMPDIR/$release/build/vlock
-        cd "$(mktemp -d "$BATS_TEST_TMPDIR/XXXX")" || return
-        export VLOCK_URL=local:$PWD/locks
-        "$act"
-    done
-}
-
-old() { VLOCK_BIN=$OLD "$@"; }
 shows() { "$VLOCK_BIN" status --json "$K" | jq -e "$1"; }
 
 # old_stand LABEL: as stand, for the release

@@ -8,38 +8,11 @@ load ../lib/queues
 load ../lib/holders
 load ../lib/releases
 
-LAST=cc2dcee
-RELEASES=(0f8ef05 "$LAST")
-
 setup_file() {
     start_server valkey
     get_releases "${RELEASES[@]}"
 }
 
-# beside_each FUNCTION [RELEASE...]: calls it for each release ($OLD) and each store, empty, with two
-# names ($K). The first release has other keys for the second name.
-beside_each() {
-    local act=$1 release
-    shift
-    [ -z "$MISSING" ] || skip "there is no history with the release $MISSING here"
-    (($#)) || set -- "${RELEASES[@]}"
-    for release; do
-        export OLD=$BATS_FILE_TMPDIR/$release/build/vlock
-        for STORE in local valkey; do
-            for K in job 'a}b'; do
-                on_server || [ $K = job ] || continue
-                echo "# $release $STORE $K"
-                cd "$(mktemp -d "$BATS_TEST_TMPDIR/XXXX")" || return
-                cli flushall >/dev/null
-                export VLOCK_URL=local:$PWD/locks
-                ! on_server || VLOCK_URL=unix://$SOCK
-                "$act"
-            done
-        done
-    done
-}
-
-old() { VLOCK_BIN=$OLD "$@"; }
 waits() { [ "$("$VLOCK_BIN" status --json "$K" | jq .waiting)" = "$1" ]; }
 
 # start PROGRAM LABEL [OPTION...]: a run that adds `LABEL FENCE` to `served`, and stays for as long
@@ -168,7 +141,7 @@ each_waits_for_the_other() {
 }
 
 not_recovered() {
-    on_server || [ "$release" = $LAST ] || return 0 # it refuses the file by then
+    on_server || [ "$release" = "$LAST" ] || return 0 # it refuses the file by then
     old gives 0 acquire --token-file f "$K"
     old gives 0 extend --replace --token-file f "$K" 1ms
     gives 0 run "$K" -- true
@@ -330,7 +303,7 @@ stopped_safely() {
 }
 
 @test "a stopped run never overlaps with its successor if either is of the last release" {
-    beside_each stopped_safely $LAST
+    beside_each stopped_safely "$LAST"
 }
 
 jobs_in_line() {
@@ -356,7 +329,7 @@ jobs_in_line() {
 }
 
 @test "--latest and --once keep their word if the last release hands the lock on" {
-    beside_each jobs_in_line $LAST
+    beside_each jobs_in_line "$LAST"
 }
 
 among_several() {
@@ -372,5 +345,5 @@ among_several() {
 }
 
 @test "the last release waits for each lock of run -l, and can reenter it" {
-    beside_each among_several $LAST
+    beside_each among_several "$LAST"
 }
