@@ -69,7 +69,8 @@ ttl_to_notice() { case $STORE in old-* | serverless | enterprise) echo 9s ;; *) 
     local base=$K damage n=0
     for damage in 'del shares' 'del sharers' 'zrem shares A' 'zadd shares 9e15 X' 'hdel sharers @A' \
         'hset sharers group vlock:shared:0' 'hset sharers count 1' 'hset sharers limits 5:1' \
-        'hdel sharers slots' 'hset sharers cuts x' 'set sharers text' 'set shares text'; do
+        'hdel sharers slots' 'hset sharers slots .x' 'hset sharers cuts x' \
+        'set sharers text' 'set shares text'; do
         echo "# $damage"
         K=$base-$((++n))
         share A --slots 5
@@ -97,6 +98,15 @@ ttl_to_notice() { case $STORE in old-* | serverless | enterprise) echo 9s ;; *) 
     cli del "$K"
     goes 79 A
     goes 79 C
+}
+
+@test "a sharer is stopped if its share lapses early, as after a step of the server's clock" {
+    enter A -t "$(ttl_to_notice)" --token A --slots 2 "$K"
+    enter B -t "$(ttl_to_notice)" --slots 2 "$K"
+    cli zadd "$(table shares)" 1 A
+    share C --slots 2
+    goes 79 A
+    leave B
 }
 
 @test "a sharer gives the marker its time back if another client shortens it" {

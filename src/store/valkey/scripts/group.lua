@@ -41,6 +41,12 @@ local function remove_table()
   group = nil
 end
 
+-- The holder of a share may not know what has happened to it. So all sharers look.
+local function cut()
+  group.cuts, must_touch = group.cuts + 1, true
+  save_head()
+end
+
 -- Leaves what the expiry of the marker would leave.
 local function expire()
   remove_table()
@@ -51,13 +57,14 @@ end
 if group and group.count == 0 then
   expire()
 elseif group and group.lapsed[1] then
-  local unconfirmed = false
+  local unconfirmed, was_held = false, false
   for _, it in ipairs(group.lapsed) do
     remove(it)
-    unconfirmed = unconfirmed or it.state == 'c'
+    unconfirmed, was_held = unconfirmed or it.state == 'c', was_held or it.state == 'h'
   end
   group.lapsed = {}
-  save_head()
+  -- If the server's clock has stepped forward, a holder still believes in its lease.
+  if was_held then cut() else save_head() end
   if unconfirmed and last then
     claim = digits((tonumber(claim) or 0) + 1)
     try('HSET', fences, 'claim', claim)
@@ -112,12 +119,6 @@ function groups.begin()
   held, claim = GROUP .. string.sub(redis.sha1hex(id .. last), 1, 32), nil
   group, is_new = {count = 0, limits = {}, slots = '', finished = 0, cuts = 0, lapsed = {}}, true
   admit(id, token, wants, ms, 'h')
-end
-
--- The holder of the caller's share may not know what has happened to it. So all sharers look.
-local function cut()
-  group.cuts, must_touch = group.cuts + 1, true
-  save_head()
 end
 
 -- Ends the caller's share, or the whole group if the token is its marker. Returns false if what is

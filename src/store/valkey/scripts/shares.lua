@@ -6,7 +6,7 @@
 --           limits    how many of them have each limit: 'LIMIT:COUNT ...'; the limit 0 is none
 --           slots     a character for each slot number: x if it is in use, else a dot
 --           finished  how many shares have a result already
---           cuts      how often a share was ended or shortened by a process other than its holder
+--           cuts      how often a share has lapsed, was shortened, or was ended by another process
 --           @TOKEN    'ID LIMIT FENCE SLOT STATE EXTENDS'. STATE is c for a claim, h for a share
 --                     that is held, r for one that has a result
 -- A table that is not whole counts for nothing. The marker is then an unknown holder.
@@ -49,7 +49,8 @@ local function read_table()
     group.limits[tonumber(limit)], sum = tonumber(count), sum + tonumber(count)
   end
   if head[1] ~= held or not (top and group.slots and group.finished and group.cuts) or
-    group.count ~= sum or group.count ~= call('ZRANK', shares, top) + 1 then
+    group.count ~= sum or group.count ~= call('ZRANK', shares, top) + 1 or
+    #string.gsub(group.slots, '%.', '') ~= sum - (group.limits[0] or 0) then
     return false
   end
   while group.count > 0 do
