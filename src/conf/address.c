@@ -74,7 +74,7 @@ static const char *blank_fault(const struct reading *r, const char *blank) {
                                 span_begins(rest, "//")))
             return "it is followed by a comment: remove what follows it";
     }
-    return strchr(blank, ':') && !strchr(blank, '@')
+    return strstr(blank, "://") || (strchr(blank, ':') && !strchr(blank, '@'))
                ? "it holds a blank: write %20, or begin each URL of a quorum with its scheme"
                : "it holds a blank: write %20";
 }

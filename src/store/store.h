@@ -72,8 +72,8 @@
 #define STORE_TOO_LONG      "the lock would last longer than 2^53 ms: extend it by less"
 #define STORE_STOP_GROUP    "the lock is shared, so it cannot be stopped: use break --fence N"
 
-/* What markers begin with. 32 random hex digits follow for a group, and for a stop the 40 of the
- * SHA1 of the token that was stopped. */
+/* What markers begin with. 32 hex digits follow for a group, new for each, and 40 for a stop: on a
+ * server the SHA1 of the token that was stopped. */
 #define STORE_GROUP_MARKER "vlock:shared:"
 #define STORE_STOP_MARKER  "vlock:stopping:"
 
@@ -199,6 +199,8 @@ struct request {
     unsigned room;
     bool patient;    /* retry an unreachable store until the deadline, instead of failing early */
     bool identifies; /* fill in the answer's `server` */
+    bool outranks;   /* ASK_ADOPT: also replace a grant that was adopted with an id and still has a
+                        smaller fence */
 
     unsigned limit; /* ASK_ACQUIRE: 0 or 1 for the plain lock, 2 to SLOTS_MAX, or LIMIT_NONE. Other
                        requests never need it; above 1 it hints that `token` has a share, which

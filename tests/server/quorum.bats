@@ -308,6 +308,29 @@ SH
     gives 0 run -n "$K" -- true
 }
 
+@test "the next holder replaces what a member has kept of a released lock, but no other grant" {
+    five --durable
+    hold -t 1h
+    until_true 10 has_adopted "${M[4]}"
+    rig cut-off "${M[4]}"
+    let_go
+    served_somehow H
+    rig heal
+    comes_to "$K" "${M[4]}"
+    gives 0 acquire -u "$(rig plain-url "${M[3]}")" -t 10m --token first-round "$K"
+    rm served
+    hold -t 10m
+    until_true 10 has_value "${M[4]}" "$(rig on "${M[0]}" get "$K")"
+    (($(rig on "${M[4]}" pttl "$K") <= 600000))
+    has_value "${M[3]}" first-round
+    rig kill "${M[0]}"
+    let_go
+    served_somehow H
+    comes_to "$K" "${M[3]}"
+}
+has_adopted() { [ "$(rig on "$1" hexists "{$K}:vlock:fence" adopted)" = 1 ]; }
+has_value() { [ "$(rig on "$1" get "$K")" = "$2" ]; }
+
 @test "a holder goes on if two members lose its lock, and is stopped if three do" {
     five
     hold
@@ -317,6 +340,7 @@ SH
     not is_over "${WAITER[H]}"
     put other "${M[2]}"
     ends 79 "${WAITER[H]}"
+    comes_to "$K" "${M[@]:0:3}"
 }
 
 # bats test_tags=all
@@ -407,7 +431,6 @@ holds_with_three() {
     holds_with_three
     first=$TOKEN
     take -w 5m "$K"
-    [ "$(rig on "${M[0]}" get "$K")" = "$first" ]
     held_by "$K" "$TOKEN"
     gives 79 extend --token "$first" "$K" 1m
 }

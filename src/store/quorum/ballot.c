@@ -23,7 +23,7 @@ void ballot_init(struct ballot *b, struct panel *panel, struct seat *seats, cons
 
 static void mend_from_now(struct ballot *b) {
     b->mending.ends_ms = clock_after(b->answer.asked_ms, b->answer.ttl_ms);
-    b->mending.fence = b->answer.fence;
+    b->mending.fence = b->contest.written ? b->contest.fence : b->answer.fence;
     b->mending.at_ms = 0;
     if (b->request.kind == ASK_ACQUIRE || !b->mending.pause_ms)
         b->mending.pause_ms = 1;
@@ -227,6 +227,8 @@ static void decide(struct ballot *b, int64_t now_ms) {
         count_listings(b, now_ms);
     else
         count_confirmations(b, now_ms);
+    if (b->phase == PHASE_CLOSING && b->outcome == LOST && kind == ASK_RENEW && b->by_holder)
+        seats_give_back_all(b, -1, now_ms); /* a holder does not release a lock that it has lost */
     if (b->phase != PHASE_CLOSING || b->outcome != DONE)
         return;
     if (kind == ASK_RENEW && b->by_holder && b->contest.written)
@@ -319,6 +321,7 @@ void ballot_begin(struct ballot *b, const struct request *request, int64_t deadl
     } else if (request->kind == ASK_WITHDRAW) {
         seats_give_back_all(b, -1, now_ms);
         b->contest.home = -1;
+        b->contest.written = false;
     } else if (request->kind == ASK_LIST) {
         begin_listing(b, now_ms);
     } else {

@@ -14,7 +14,9 @@
  *
  * Other requests go to all members. A lease begins with the earliest of the requests, and is as
  * long as the q-th longest. While q members confirm it, the others are made to adopt the lock.
- * Otherwise restarts would add up until the lock is lost.
+ * Otherwise restarts would add up until the lock is lost. That also replaces what a member has kept
+ * of an earlier holder: q members have our fence, so every later holder adopts under a greater one.
+ * The second round must not do so, because its fence may never reach q members.
  *
  * Each member gets ids of its own, and a new one after each withdrawal. So a late request is
  * refused, and a late withdrawal undoes no later grant.

@@ -103,7 +103,7 @@ int64_t ballot_request(const struct ballot *b, unsigned member, struct request *
     if (kind == ASK_ADOPT && b->mending.ends_ms) {
         out->ttl_ms = b->mending.ends_ms > now_ms ? b->mending.ends_ms - now_ms : 1;
         out->fence = b->mending.fence;
-        out->patient = true;
+        out->patient = out->outranks = true;
         return b->mending.ends_ms;
     }
     if (kind == ASK_ADOPT)

@@ -408,6 +408,7 @@ static void test_quorum(void) {
     shown_as("redis://:p,redis:@a?client_name=x,redis://b", "valkey://a:6379");
     refused("redis://a redis://b:0 redis://c", "'redis://b:0' (number 2): the port");
     refused("redis://a b:6379 c:6379", "begin each URL of a quorum with its scheme");
+    refused("redis://:p@a redis://:p@b rdis://:p@c", "begin each URL of a quorum with its scheme");
     refused("redis://a redis://b redis://c # three", "followed by a comment");
 }
 

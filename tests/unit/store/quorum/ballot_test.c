@@ -85,6 +85,7 @@ static void test_fence(void) {
     say("01", DONE, ours(7));
     say("2", DONE, ours(9));
     check(sent[4].kind == ASK_ADOPT && sent[4].fence == 9, "the greatest fence is written back");
+    check(!sent[4].outranks, "and outranks nobody before a majority has it");
     say("01", DONE, ours(9));
     say("34", DONE, ours(11));
     check(news == BALLOT_NOTHING, "a member with a greater fence does not confirm it");
@@ -140,8 +141,10 @@ static void test_mending(void) {
     say("2", DONE, ours(7));
     sends[2] = 0;
     pass(b.wake_ms - now_ms);
+    check(sends[2] == 1, "a renewal that overtakes a break asks again");
     say("2", LOST, (struct answer){.fence = 7});
-    check(sends[2] == 1 && ends(LOST), "a renewal that overtakes a break finds the loss, too");
+    check(ends(LOST), "and finds the loss");
+    check(sent[3].kind == ASK_WITHDRAW, "a member that may still have the lost lock is told");
 }
 
 /* Begins the next acquire of a process that has just waited for the lock at member 0. */

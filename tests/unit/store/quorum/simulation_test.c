@@ -27,7 +27,7 @@ enum {
     SEED_STEPS = 50000
 };
 
-enum flaw { SOUND, SMALL_MAJORITY, FENCE_NOT_WRITTEN };
+enum flaw { SOUND, SMALL_MAJORITY, FENCE_NOT_WRITTEN, OUTRANKS_ALL };
 
 enum happening { REQUEST, REPLY, SILENCE, BELL, WAKE, WEATHER };
 
@@ -37,7 +37,7 @@ struct event {
     unsigned client, member, serial;
     enum request_kind kind;
     enum outcome outcome;
-    bool waits;
+    bool waits, outranks;
     int place;
     unsigned token; /* 0: none */
     uint64_t id, fence;
@@ -49,7 +49,7 @@ struct member {
     int64_t ahead_us, ends_us;
     bool dead, frozen;
     unsigned token, waiting;
-    uint64_t id, fence;
+    uint64_t id, fence, adopted;
     struct event queue[QUEUE];
 };
 
@@ -76,6 +76,7 @@ struct client {
 
 struct totals {
     unsigned long steps, grants, overlaps, stale_fences, calms, idle_calms, calm_losses, mended;
+    unsigned long replaced, robbed; /* grants; those of a client that holds the lock */
 };
 
 static struct world {
@@ -205,9 +206,26 @@ static enum outcome acquire_at(struct member *m, struct event *e) {
     return HELD;
 }
 
+static uint64_t number_of(const char *id) {
+    return strtoull(id + REQUEST_ID_BYTES / 2, NULL, 16);
+}
+
+static bool is_counted_on(const struct member *m) {
+    for (const struct client *c = w.clients; c < w.clients + CLIENTS; c++)
+        if (clock_of(c) < c->lease.ends_ms && number_of(c->seats[m - w.members].id) == m->id)
+            return true;
+    return false;
+}
+
 static enum outcome adopt_at(struct member *m, struct event *e) {
-    if (m->token && m->id != e->id)
-        return HELD;
+    if (m->token && m->id != e->id) {
+        if (!e->outranks || m->adopted != m->fence ||
+            (m->fence >= e->fence && w.flaw != OUTRANKS_ALL))
+            return HELD;
+        w.totals->replaced++;
+        w.totals->robbed += is_counted_on(m);
+        m->ends_us = 0;
+    }
     w.totals->mended += !m->token;
     m->token = e->token;
     m->id = e->id;
@@ -216,6 +234,7 @@ static enum outcome adopt_at(struct member *m, struct event *e) {
         e->fence = m->fence;
     if (w.flaw != FENCE_NOT_WRITTEN)
         m->fence = e->fence;
+    m->adopted = m->fence;
     return DONE;
 }
 
@@ -279,10 +298,11 @@ static void carry_out(struct client *c, unsigned member) {
                                 : true_us(c, clock_earlier(until_ms, now_ms + REPLY_MS)));
     e.what = REQUEST;
     e.kind = request.kind;
-    e.id = strtoull(request.id + REQUEST_ID_BYTES / 2, NULL, 16);
+    e.id = number_of(request.id);
     e.ttl_ms = request.ttl_ms;
     e.fence = request.fence;
     e.waits = request.waits;
+    e.outranks = request.outranks;
     if (e.outcome != FAILED)
         transmit(e);
 }
@@ -511,14 +531,18 @@ static void simulate(unsigned seed, enum flaw flaw, struct totals *totals) {
     }
 }
 
+static unsigned long faults_in(const struct totals *t) {
+    return t->overlaps + t->stale_fences + t->idle_calms + t->calm_losses + t->robbed;
+}
+
 static struct totals run_seeds(unsigned first, unsigned count, enum flaw flaw) {
     struct totals t = {0};
 
     for (unsigned seed = first; seed < first + count; seed++) {
-        unsigned long faults = t.overlaps + t.stale_fences + t.idle_calms + t.calm_losses;
+        unsigned long faults = faults_in(&t);
 
         simulate(seed, flaw, &t);
-        if (flaw == SOUND && t.overlaps + t.stale_fences + t.idle_calms + t.calm_losses > faults)
+        if (flaw == SOUND && faults_in(&t) > faults)
             printf("# seed %u fails\n", seed);
     }
     printf("# %lu steps, %lu grants, %lu calms: %lu overlaps, %lu fences that did not grow\n",
@@ -535,6 +559,9 @@ int main(int argc, char **argv) {
     check(t.calms > 0 && t.idle_calms == 0, "a client gets the lock while a majority lives");
     check(t.calm_losses == 0, "no holder loses its lock while a majority lives");
     check(t.mended > 0, "members that lack the lock adopt it");
+    check(t.replaced > 0 && t.robbed == 0, "a holder replaces leftovers, and no holder's grant");
+    check(run_seeds(1, 3, OUTRANKS_ALL).robbed > 0,
+          "if it replaces grants under any fence, it robs a later holder");
     check(run_seeds(1, 3, SMALL_MAJORITY).overlaps > 0,
           "with a majority that is one too small, two clients hold the lock");
     check(run_seeds(1, 3, FENCE_NOT_WRITTEN).stale_fences > 0,
