@@ -8,7 +8,7 @@ function __vlock_where
     set -l i 2
     while test $i -le (count $words)
         switch $words[$i]
-            case --wait --ttl --slots --lock --once --token --token-file --format --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --on-lost --keep-alive --sort --fence --grace --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --cacert --cert --key --sni --connect-timeout --reply-timeout --config --profile --check --log
+            case --wait --ttl --slots --lock --once --token --token-env --token-file --format --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --on-lost --keep-alive --sort --fence --grace --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --cacert --cert --key --sni --connect-timeout --reply-timeout --config --profile --check --log
                 set i (math $i + 1)
             case --
                 test "$command" = run; and set command run:
@@ -100,6 +100,7 @@ complete -c vlock -n '__vlock_is acquire run' -l latest -d 'of the waiters with 
 complete -c vlock -n '__vlock_is run' -l preempt -d 'as --latest, and stop the holder\'s command if it has --preempt, too'
 complete -c vlock -n '__vlock_is run' -l once -x -d 'exit 0 without running CMD if a run with --once has succeeded within DUR'
 complete -c vlock -n '__vlock_is acquire release extend reacquire owned run' -l token -x -d 'the token that shows ownership; acquire, run: acquire the lock with this one. ps shows it to every user: use VLOCK_TOKEN or --token-file'
+complete -c vlock -n '__vlock_is acquire run' -l token-env -x -d 'acquire the lock with the token in this variable, which ps does not show'
 complete -c vlock -n '__vlock_is acquire release extend reacquire owned' -l token-file -rF -d 'the file that holds the token; acquire: write the token to it, not to stdout'
 complete -c vlock -n '__vlock_is acquire' -l format -x -a 'shell json github dotenv' -d 'how to print the token: shell, json, github or dotenv (vlock help formats)'
 complete -c vlock -n '__vlock_is acquire run break stop' -l note -x -d 'what others see beside the holder, up to 128 bytes; \'\' for none; break, stop: the reason'

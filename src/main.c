@@ -98,7 +98,7 @@ static enum outcome check_operands(const struct options *options, const struct c
 }
 
 /* Returns the command that the arguments name; NULL if they are wrong: `why` has the reason. */
-static const struct command *choose(const struct options *options, struct error *why) {
+static const struct command *choose(struct options *options, struct error *why) {
     const struct command *command;
 
     if (options->value[OPT_HELP] && !options->command)
@@ -115,7 +115,7 @@ static const struct command *choose(const struct options *options, struct error 
     if (options->value[OPT_HELP])
         return command_find("help");
     if (options_check(options, command->name, command->bit, why) != DONE ||
-        check_operands(options, command, why) != DONE)
+        check_operands(options, command, why) != DONE || options_take_token(options, why) != DONE)
         return NULL;
     return command;
 }

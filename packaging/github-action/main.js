@@ -135,9 +135,11 @@ async function waitFor(lock) {
     // With -E, vlock gives no advice for its command line.
     const args = ["acquire", `-E${BUSY}`, ...lock.options];
     let cancelled = false;
+    // Not in VLOCK_TOKEN: vlock would not wait for another part of the run that has this token.
+    const settings = { ...lock.settings, TOKEN_OF_RUN: lock.run?.token };
 
-    args.push(lock.run ? `--token=${lock.run.token}` : `--keep-alive=${lock.owner}`);
-    const result = await ask(lock, args, (child) => {
+    args.push(lock.run ? "--token-env=TOKEN_OF_RUN" : `--keep-alive=${lock.owner}`);
+    const result = await ask({ ...lock, settings }, args, (child) => {
         for (const signal of ["SIGINT", "SIGTERM"]) {
             process.on(signal, () => {
                 cancelled = true;
@@ -242,7 +244,7 @@ function readMode() {
 
     if (!Object.hasOwn(MODES, mode))
         throw new Error(`the input 'mode' is '${mode}': use ${Object.keys(MODES).join(", ")}`);
-    if (mode === "acquire" && !input("ttl"))
+    if (mode === "acquire" && ["", "none"].includes(input("ttl")))
         throw new Error("nothing renews the lock between jobs: set the input 'ttl' to the time " +
                         "that all of them may take");
     if (mode === "acquire" && input("note"))

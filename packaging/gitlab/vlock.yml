@@ -119,7 +119,7 @@
   script:
     - true "${VLOCK_TTL:?must cover all jobs under the lock}"
     - >-
-      vlock_lock=$( vlock acquire ${VLOCK_OPTIONS-} --format dotenv --token "$VLOCK_TOKEN"
+      vlock_lock=$( vlock acquire ${VLOCK_OPTIONS-} --format dotenv --token-env VLOCK_TOKEN
       -- "$VLOCK_NAME" ) || vlock_failed $? 75
     - >-
       printf '%s\n' "$vlock_lock" "VLOCK_ACQUIRED=$VLOCK_ACQUIRED" |

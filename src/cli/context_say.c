@@ -58,7 +58,7 @@ static bool is_elsewhere(const struct context *ctx, struct token_holder *holder)
 
     token_host(here);
     return ctx->address.kind == ADDRESS_LOCAL && token_read(ctx->token, holder) &&
-           strcmp(holder->host, here) != 0;
+           holder->made_ms && strcmp(holder->host, here) != 0; /* that of a CI run has no time */
 }
 
 /* Writes what is odd about the token file: its prefix, or its name if it was not found. */

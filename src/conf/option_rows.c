@@ -37,6 +37,8 @@ const struct option_row option_rows[OPTIONS] = {
     [OPT_TOKEN] = {0, "token", "T", "VLOCK_TOKEN", NULL, TAKE | OWN | LINE_ACQUIRE,
                    "the token that shows ownership; acquire, run: acquire the lock with this one. "
                    "ps shows it to every user: use VLOCK_TOKEN or --token-file"},
+    [OPT_TOKEN_ENV] = {0, "token-env", "VAR", NULL, NULL, TAKE,
+                       "acquire the lock with the token in this variable, which ps does not show"},
     [OPT_TOKEN_FILE] = {0, "token-file", "F", "VLOCK_TOKEN_FILE", NULL,
                         FOR_ACQUIRE | OWN | LINE_ACQUIRE,
                         "the file that holds the token; acquire: write the token to it, not to "

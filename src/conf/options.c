@@ -228,6 +228,22 @@ enum outcome options_exclude(const struct options *options, enum option one, enu
                      shown[1], reason);
 }
 
+/* The message does not repeat the variable's name: a user may have typed the token instead. */
+enum outcome options_take_token(struct options *options, struct error *why) {
+    const char *variable = options->value[OPT_TOKEN_ENV];
+
+    if (!variable)
+        return DONE;
+    if (options_exclude(options, OPT_TOKEN, OPT_TOKEN_ENV, "each names the token", why) != DONE)
+        return FAILED;
+    options->value[OPT_TOKEN] = getenv(variable);
+    if (options->value[OPT_TOKEN])
+        return DONE;
+    return error_set(why, FAILED, EXIT_USAGE,
+                     "the variable of --token-env is not set: export it, and write its name "
+                     "without a $");
+}
+
 enum outcome options_limit(const struct options *options, unsigned *limit, struct error *why) {
     const char *slots = options->value[OPT_SLOTS];
     unsigned long long number = 0;
@@ -259,7 +275,8 @@ static bool misfits(enum option option, const char *value) {
 
 /* Returns true if any text can be the option's value and may be repeated in a message. */
 static bool is_open_text(enum option option) {
-    return !option_rows[option].choices && !misfits(option, "") && option != OPT_TOKEN;
+    return !option_rows[option].choices && !misfits(option, "") && option != OPT_TOKEN &&
+           option != OPT_TOKEN_ENV;
 }
 
 enum option options_greedy(const struct options *options, bool sure) {

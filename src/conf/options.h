@@ -59,6 +59,7 @@ enum option {
     OPT_PREEMPT,
     OPT_ONCE,
     OPT_TOKEN,
+    OPT_TOKEN_ENV,
     OPT_TOKEN_FILE,
     OPT_FORMAT,
     OPT_NOTE,
@@ -188,5 +189,9 @@ enum option options_greedy(const struct options *options, bool sure);
  * its bit. */
 enum outcome options_check(const struct options *options, const char *name, unsigned command,
                            struct error *why);
+
+/* For --token-env: makes the value of its variable that of --token. FAILED/64 if the variable is
+ * not set, or --token is given too. */
+enum outcome options_take_token(struct options *options, struct error *why);
 
 #endif

@@ -629,6 +629,20 @@ EOF
     done
 }
 
+@test "--token-env acquires with the token in a variable, and never repeats what was typed" {
+    MINE=secret-1 gives 0 acquire --token-env MINE "$K"
+    VLOCK_TOKEN=secret-1 gives 0 release "$K"
+    MINE=secret-2 gives 0 run --token-env MINE "$K" printenv VLOCK_TOKEN
+    prints secret-2
+    gives 64 acquire --token-env secret-3 "$K"
+    says 'is not set'
+    [[ $stderr != *secret* ]]
+    MINE='' gives 64 acquire --token-env MINE "$K"
+    MINE=vlock:stopping:0 gives 64 acquire --token-env MINE "$K"
+    MINE=a gives 64 acquire --token b --token-env MINE "$K"
+    is_free "$K"
+}
+
 @test "acquire --token T --token-file F keeps T in F" {
     gives 0 acquire -t 60s --token mine --token-file f "$K"
     [ "$(field token f)" = mine ]

@@ -51,6 +51,8 @@ apart() {
         gives 0 locked "ci:$K"
         passes true mode=release prefix=ci:
         gives 1 locked "ci:$K"
+        passes true mode=check prefix=ci: optional=true
+        not has out 'use it there'
     done
     is_left_alone
 }
@@ -82,6 +84,8 @@ apart() {
         passes true mode=acquire ttl=10m
         job true name="$K" mode=acquire ttl=10m
         until_true 30 has out 'waiting, 1st of 1'
+        pgrep -afx "$PROGRAM .*acquire .*" >arguments
+        not has arguments vl1:
         kill -INT "$JOB"
         fails "$K was not acquired" 'the step was cancelled'
         passes true mode=release
@@ -133,6 +137,7 @@ refuses() {
 @test "github: bad inputs take nothing" {
     refuses vlock "'mode' is 'toString'" mode=toString
     refuses vlock "set the input 'ttl'" mode=acquire
+    refuses vlock "set the input 'ttl'" mode=acquire ttl=none
     refuses vlock "remove the input 'note'" mode=acquire ttl=1m note=mine
     refuses vlock "set the input 'mode'" scope=a
     refuses vlock 'use true or false' shared=yes

@@ -40,7 +40,7 @@ static const struct {
     {OPT_TTL, FOR_SESSION, "the time to live of its locks: a DUR, or none (default 60s)"},
     {OPT_TTL, FOR_ALL, "the lock's time to live: a DUR, or none (default 60s)"},
     {OPT_TOKEN, FOR_ACQUIRE | FOR_RUN,
-     "acquire the lock with this token, not with a new one. ps shows it to every user"},
+     "acquire the lock with this token, not a new one. ps shows it to every user: use --token-env"},
     {OPT_TOKEN, FOR_ALL,
      "the token that shows ownership. ps shows it to every user: use VLOCK_TOKEN or --token-file"},
     {OPT_TOKEN_FILE, FOR_ACQUIRE, "write the token to this file, not to stdout"},
