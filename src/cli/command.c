@@ -108,8 +108,8 @@ static const char *synonym(const char *word) {
         {"do", "run"},         {"with", "run"},           {"info", "status"},
         {"show", "status"},    {"who", "status"},         {"ls", "list"},
         {"locks", "list"},     {"force-unlock", "break"}, {"steal", "break"},
-        {"held", "locked"},    {"kill", "break"},         {"renew", "extend"},
-        {"refresh", "extend"},
+        {"held", "locked"},    {"kill", "stop"},          {"renew", "extend"},
+        {"refresh", "extend"}, {"cancel", "stop"},
     };
 
     for (size_t i = 0; i < sizeof synonyms / sizeof *synonyms; i++)

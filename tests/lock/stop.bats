@@ -71,6 +71,25 @@ successor() {
     ends 0 "$next"
 }
 
+@test "stop ends if its reply is lost, and the holder has gone by the time it asks again" {
+    [ "$(store_of_this_file)" = valkey ] || skip 'needs a proxy before one server'
+    start_proxy unix
+    ln -s "$PROXY/sock" way
+    take "$K-other" # the server learns the script
+    gives 75 stop --yes -w 0 "$K-other"
+    stubborn -t 1h --kill-after 5m
+    rule 'hold by='
+    background "$VLOCK_BIN" -u "unix://$PWD/way" stop --yes --reply-timeout 1m --connect-timeout 1m "$K"
+    stopper=$!
+    until_true 20 test -e asked
+    : >end
+    ends 79 "$HOLDER"
+    ln -sf "$SOCK" way
+    kill "$PROXY_PID"
+    ends 0 "$stopper"
+    has err 'stopped: it was held'
+}
+
 @test "if -w ends first the status is 75, the marker stays, and break removes it" {
     take -t 1h "$K"
     gives 75 stop --yes -w 100ms "$K"
@@ -88,6 +107,7 @@ successor() {
     gives 0 acquire -t 1h --token-file f "$K"
     gives 0 extend --replace --token-file f "$K" 1500ms
     gives 0 stop --yes "$K"
+    [[ $stderr == *'may still be at work'* || $stderr == *'nothing to stop'* ]]
     is_free "$K"
     # On a slow machine the lease may have ended before.
     [[ $stderr == *'nothing to stop'* ]] || gives 79 reacquire --recover --token-file f "$K"

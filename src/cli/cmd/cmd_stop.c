@@ -62,6 +62,9 @@ static enum outcome await_end(struct context *ctx, struct answer *marker, int64_
 static enum outcome watch_stop(struct eviction *e, struct answer *marker, int64_t wait_ms,
                                struct error *why) {
     int64_t began_ms = clock_now_ms();
+    int64_t lapses_ms = marker->ttl_ms == TTL_NONE
+                            ? CLOCK_NEVER
+                            : clock_after(marker->asked_ms, marker->ttl_ms - 1);
     char text[HOLDER_BYTES];
     enum outcome outcome;
 
@@ -73,7 +76,13 @@ static enum outcome watch_stop(struct eviction *e, struct answer *marker, int64_
         message_note(&e->ctx.messages, "waiting: %s", text);
     outcome = await_end(&e->ctx, marker, clock_after(began_ms, wait_ms), why);
     duration_span(text, clock_now_ms() - began_ms);
-    if (outcome == DONE)
+    if (outcome == DONE && clock_now_ms() >= lapses_ms)
+        message_note(
+            &e->ctx.messages,
+            "the lease has ended after %s: a holder that is no 'vlock run' may still be at "
+            "work",
+            text);
+    else if (outcome == DONE)
         message_note(&e->ctx.messages, "stopped after %s", text);
     return outcome;
 }
@@ -97,7 +106,13 @@ static enum outcome stop_holder(struct eviction *e, struct error *why) {
     outcome = eviction_confirm(e, why);
     if (outcome == DONE)
         outcome = eviction_send(e, &marker, why);
-    return outcome == DONE ? watch_stop(e, &marker, wait_ms, why) : outcome;
+    if (outcome != DONE)
+        return outcome;
+    if (marker.stopping)
+        return watch_stop(e, &marker, wait_ms, why);
+    /* A reply was lost, and the holder has gone before the request was sent again. */
+    message_note(&e->ctx.messages, "stopped: it was %s", e->shown);
+    return DONE;
 }
 
 int cmd_stop(const struct options *options, const struct child_found *found) {
