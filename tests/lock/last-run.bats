@@ -83,7 +83,7 @@ ROW="$HOSTNAME +[0-9.ms]+ ago +[0-9.ms]+"
 @test "status says so if the only holder has left no result" {
     take "$K"
     gives 0 release --token "$TOKEN" "$K"
-    shown '.last_run == null' '  no result     from the last holder: .*' 'free( +-){5} +0 *'
+    shown '.last_run == null' '  no result     from the last holder: .*' 'free( +-){3} +no result +- +0 *'
 }
 
 @test "runs that give up are counted" {
@@ -155,6 +155,21 @@ some_runs() {
         has_line "vlock_skips_total.name=\"$K-2\". 1"
         not grep "^vlock_last_.*$K-2" <<<"$output"
     done
+}
+
+@test "the status in the metrics is 0 only for a success, and they tell if it is stale" {
+    gives 0 run "$K-1" true
+    gives 0 list --runs --openmetrics "$K-*"
+    has_line "vlock_last_run_status.name=\"$K-1\". 0"
+    has_line "vlock_last_run_stale.name=\"$K-1\". 0"
+    gives 0 run "$K-1" -- "$VLOCK_BIN" release "$K-1"
+    background "$VLOCK_BIN" run "$K-2" -- sh -c 'trap "exit 0" TERM; sleep 1000 & touch began; wait'
+    until_true 20 test -e began
+    kill -TERM $!
+    ends 0 $!
+    gives 0 list --runs --openmetrics "$K-*"
+    has_line "vlock_last_run_stale.name=\"$K-1\". 1"
+    has_line "vlock_last_run_status.name=\"$K-2\". 75"
 }
 
 # bats test_tags=all,once

@@ -80,6 +80,7 @@ enum metric {
     HOLDERS,
     SUCCESS_SECONDS,
     RUN_STATUS,
+    RUN_STALE,
     RUN_SECONDS,
     SKIPS,
     METRICS
@@ -97,10 +98,20 @@ static const struct {
     {"vlock_last_success_timestamp_seconds", "", "gauge", "seconds",
      "When the last run began that has succeeded."},
     {"vlock_last_run_status", "", "gauge", NULL,
-     "The exit status of the last run; 79 if its lock was taken away."},
+     "The exit status of the last run; 79 if its lock was taken away; 0 only for a success."},
+    {"vlock_last_run_stale", "", "gauge", NULL,
+     "1 if a holder after the last run has ended without a result, else 0."},
     {"vlock_last_run_duration_seconds", "", "gauge", "seconds", "How long the last run took."},
     {"vlock_skips", "_total", "counter", NULL, "How often a run gave up because it was busy."},
 };
+
+/* Returns 0 only for a success: an alert on any other status must see every run that has not done
+ * its work. */
+static int status_to_alert_on(const struct run_result *run) {
+    if (run->status < 0)
+        return EXIT_NOT_OWNED;
+    return run->status || history_is_success(run) ? run->status : EXIT_BUSY;
+}
 
 /* Returns false if the lock has no such value. */
 static bool read_metric(enum metric metric, const struct surveyed *lock, double *value) {
@@ -134,8 +145,11 @@ static bool read_metric(enum metric metric, const struct surveyed *lock, double 
     case SUCCESS_SECONDS:
         *value = (double)history.success_ms / 1000;
         return history.success_ms != 0;
-    case RUN_STATUS: /* an alert on a status other than 0 must see a break, too */
-        *value = history.last.status < 0 ? EXIT_NOT_OWNED : history.last.status;
+    case RUN_STATUS:
+        *value = status_to_alert_on(&history.last);
+        return history.has_run;
+    case RUN_STALE:
+        *value = history.stale;
         return history.has_run;
     case RUN_SECONDS:
         *value = (double)history.last.duration_ms / 1000;

@@ -112,6 +112,8 @@ static void fill_run(struct row *row, const struct history *history, int64_t now
     if (history->has_run) {
         token_read(run->who, &holder);
         history_end(end, run);
+    } else if (history->stale) {
+        snprintf(end, sizeof end, "no result");
     }
     write_cell(row, HOST, holder.host);
     if (history->has_run)
