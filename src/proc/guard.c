@@ -36,17 +36,21 @@ static bool is_ignored(int signo) {
     return sigaction(signo, NULL, &found) == 0 && found.sa_handler == SIG_IGN;
 }
 
+/* Some commands end at SIGHUP or SIGQUIT. Others reload or report, and go on. */
+enum {
+    ENDING = 1 << SIGTERM | 1 << SIGINT,
+    PERHAPS_ENDING = ENDING | 1 << SIGHUP | 1 << SIGQUIT,
+};
+
 bool guard_asks_to_end(int signo) {
-    return (signo == SIGTERM || signo == SIGINT) && !is_ignored(signo);
+    return signo <= SIGTERM && PERHAPS_ENDING & 1 << signo && !is_ignored(signo);
 }
 
 bool guard_was_asked_to_end(const struct guard *guard, bool thorough) {
-    static const int signals[] = {SIGTERM, SIGINT};
-
-    for (size_t i = 0; thorough && i < sizeof signals / sizeof *signals; i++)
-        if (guard_asks_to_end(signals[i]) && guard_waits_for(guard->front, (unsigned)signals[i]))
+    for (int signo = 1; thorough && signo <= SIGTERM; signo++)
+        if (guard_asks_to_end(signo) && guard_waits_for(guard->front, (unsigned)signo))
             return true;
-    return guard->shared->told.asked_to_end;
+    return guard->shared->told.asked_to_end & (thorough ? PERHAPS_ENDING : ENDING);
 }
 
 /* Has FRONT look into the shared memory, if FRONT lives. */

@@ -93,9 +93,9 @@ struct guard_told {
                                     itself, or 0 */
     _Atomic int64_t due_ms;      /* see guard_due() */
     /* FRONT sets these: */
-    int killed_by;             /* the signal that killed GUARD, or 0 */
-    bool overdue;              /* FRONT killed GUARD, as it had missed due_ms */
-    _Atomic bool asked_to_end; /* FRONT has got SIGTERM or SIGINT, and does not ignore it */
+    int killed_by;            /* the signal that killed GUARD, or 0 */
+    bool overdue;             /* FRONT killed GUARD, as it had missed due_ms */
+    _Atomic int asked_to_end; /* a bit for each signal of guard_asks_to_end() that FRONT has got */
     /* GUARD again: */
     struct guard_grant grants[GUARD_GRANTS];
 };
@@ -152,7 +152,8 @@ bool guard_keep(void *guard, int fd);
 bool guard_say(const void *guard, const char *bytes, size_t length, bool needed);
 
 /* Returns true if vlock has got SIGTERM or SIGINT. A signal to the whole group can end the command
- * before FRONT has seen it. `thorough` finds that one, too, and reads /proc for it. */
+ * before FRONT has seen it. `thorough` finds that one, too, and reads /proc for it. It also
+ * counts SIGHUP and SIGQUIT. */
 bool guard_was_asked_to_end(const struct guard *guard, bool thorough);
 
 /* Returns true if FRONT has been killed. Ask when GUARD_FRONT_GONE arrives. */

@@ -84,7 +84,7 @@ static void pass_on(const struct front *front, const struct signalfd_siginfo *in
     bool alone = info->ssi_signo == SIGHUP && getsid(0) == getpid();
 
     if (guard_asks_to_end((int)info->ssi_signo))
-        front->shared->told.asked_to_end = true;
+        front->shared->told.asked_to_end |= 1 << info->ssi_signo;
     guard_put_note(&front->shared->passed,
                    &(struct note){.signo = (int)info->ssi_signo,
                                   .sender = (pid_t)info->ssi_pid,

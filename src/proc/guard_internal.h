@@ -84,7 +84,7 @@ struct guard {
 /* Returns true if the signal is pending for the process; false also if that cannot be seen. */
 bool guard_waits_for(pid_t pid, unsigned signo);
 
-/* Returns true for SIGTERM and SIGINT, unless vlock was started to ignore the signal. */
+/* Returns true for TERM, INT, HUP and QUIT, unless vlock was started to ignore the signal. */
 bool guard_asks_to_end(int signo);
 
 /* Adds a note for the process that reads `notes`. If an equal note is still unread, adds nothing,

@@ -92,6 +92,18 @@ fills_and_releases() {
     VLOCK_URL=local:$DIR/locks/bob as 54322 run "$K" -- true
 }
 
+@test "the success of one user holds back another, who records a later one" {
+    as 54321 --version || skip 'vlock is not open to all'
+    umask 077
+    [ "$(as 54321 run --once 1h "$K" -- echo ran)" = ran ]
+    [ "$(as 54322 run --once 1h "$K" -- echo ran)" = '' ]
+    before=$(cksum locks/.once-*)
+    runs_again() { [ "$(as 54322 run --once 1ms "$K" -- echo ran 2>&1)" = ran ]; }
+    until_true 10 runs_again
+    [ "$(cksum locks/.once-*)" != "$before" ]
+    [ "$(as 54321 run --once 1h "$K" -- echo ran)" = '' ]
+}
+
 @test "what one user has released leaves inodes for another, whose holes would free none" {
     as 54321 --version || skip 'vlock is not open to all'
     mount -o remount,size=4m,nr_inodes=30 locks

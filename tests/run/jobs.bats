@@ -60,6 +60,16 @@ ended() { is_so "$K" ".last_run | .status == $1 and .outcome == \"$2\" and (.sta
     is_so "$K" '.skips == 2'
 }
 
+@test "a run that gives up on one of its locks leaves the last result of the others" {
+    take -t 10m "$K-b"
+    gives 3 run "$K" sh -c 'exit 3'
+    for limit in --slots=1 --shared; do
+        gives 0 run -n -E 0 $limit -l "$K" -l "$K-b" -- true
+        ended 3 'done'
+        is_free "$K"
+    done
+}
+
 # --- --once ----------------------------------------------------------------------------------
 
 @test "of 20 runs with --once, whose command fails twice, exactly three run it" {
@@ -112,15 +122,38 @@ ended() { is_so "$K" ".last_run | .status == $1 and .outcome == \"$2\" and (.sta
 }
 
 @test "--once: a command that exits with 0 when it is told to end has not done the work" {
-    for target in '' -; do # vlock alone, and its whole group
-        without began
-        background setsid "$VLOCK_BIN" run --once 1h "$K" -- \
-            sh -c 'trap "exit 0" TERM; sleep 1000 & touch began; wait'
-        until_true 10 test -e began
-        kill -TERM -- "$target$!"
-        ends 0 $!
-        ended 0 stopped
+    for signal in TERM HUP QUIT; do
+        for target in '' -; do # vlock alone, and its whole group
+            without began
+            background setsid env --default-signal "$VLOCK_BIN" run --once 1h "$K" -- \
+                sh -c 'trap "exit 0" "$0"; sleep 1000 & touch began; wait' $signal
+            until_true 10 test -e began
+            kill -$signal -- "$target$!"
+            ends 0 $!
+            ended 0 stopped
+            is_so "$K" '.last_success == null'
+        done
     done
+}
+
+@test "--once warns if the command releases the lock, because no success is recorded then" {
+    gives 0 run -q --once 1h "$K" -- "$VLOCK_BIN" release "$K"
+    says 'no success is recorded'
+    # Here a renewal tells vlock of the release before the command ends.
+    gives 0 run -q --once 1h -t 3s "$K" -- sh -c '"$0" release "$1" && sleep 1.2' "$VLOCK_BIN" "$K"
+    says 'no success is recorded'
+    gives 0 run -q "$K" -- "$VLOCK_BIN" release "$K"
+    [ -z "$stderr" ]
+}
+
+@test "--once warns if the server is away when the command ends" {
+    on_server || skip 'a directory is never away'
+    start_server valkey
+    export VLOCK_URL=unix://$SOCK
+    enter A -q --once 1h --connect-timeout 1s "$K"
+    cli shutdown nosave
+    leave A
+    has err.A 'the next run with --once'
 }
 
 @test "--once: a store that cannot record the success still releases the lock, and vlock warns" {
@@ -262,6 +295,18 @@ ended() { is_so "$K" ".last_run | .status == $1 and .outcome == \"$2\" and (.sta
         has "err.$((i - 1))" "commit$i"
     done
     leave 10
+    ended 0 'done'
+    [ ! -e overlaps ]
+}
+
+@test "of runs with --preempt that arrive together one completes, and no two overlap" {
+    export STUBBORN=1 ALONE=1
+    for i in {1..10}; do arrive "$i" --preempt -t 1h --kill-after 50ms --log log "$K"; done
+    have_ended() { [ "$(grep -cs . log)" = "$1" ]; }
+    until_true 60 have_ended 9
+    rm hold.*
+    until_true 20 have_ended 10
+    jq -se '(.[:9] | all(.status == 75 or .status == 79)) and .[9].status == 0' log
     ended 0 'done'
     [ ! -e overlaps ]
 }

@@ -281,6 +281,19 @@ static void let_go(struct run *run) {
     turn_release_set(set, &run->ctx.loop, leave_ms, deadline_ms, &why);
 }
 
+/* --once: warns if the command has succeeded, and the store does not know that. */
+static void say_unrecorded(const struct run *run, const char *reason, const char *advice) {
+    if (run->options.once_ms && supervised_status(&run->supervised) == 0)
+        message_warning(&run->ctx.messages,
+                        "%s: the next run with --once may run the command again: %s", reason,
+                        advice);
+}
+
+static void say_released_early(const struct run *run) {
+    say_unrecorded(run, "the lock was released before the command ended, so no success is recorded",
+                   "leave the release to vlock");
+}
+
 /* Says how the release of one lock has gone. An adopted lock was left to the shell instead, with
  * its full time to live. Either shows whether the lock was held to the end. */
 static void say_released(struct run *run, const struct set_member *member) {
@@ -309,10 +322,12 @@ static void say_released(struct run *run, const struct set_member *member) {
                                       : "released after %s",
                       text);
     }
-    if (outcome == DONE && answer->unrecorded && run->options.once_ms &&
-        run->acq.job.result.status == 0)
-        message_warning(&messages, "the store could not record the success: the next run with "
-                                   "--once will run the command again: see 'vlock doctor'");
+    if (outcome == DONE && answer->unrecorded)
+        say_unrecorded(run, "the store could not record the success", "see 'vlock doctor'");
+    if (outcome != DONE && outcome != LOST)
+        say_unrecorded(run, "the store has not confirmed the success", "see 'vlock status'");
+    if (outcome == LOST && answer->released)
+        say_released_early(run);
 }
 
 /* Returns the exit status. After a loss, only a lock that stays for ever is worth another line. */
@@ -321,6 +336,8 @@ static int release(struct run *run) {
     struct lock_set *set = &run->acq.set;
     bool adopted = run->acq.lock->adopted, lost = s->lease == LEASE_LOST;
 
+    if (s->lease == LEASE_FREED)
+        say_released_early(run);
     if (s->lease == LEASE_FREED || (lost && adopted))
         return supervised_status(s);
     if (s->stage == STAGE_STUCK && !adopted) {

@@ -101,6 +101,11 @@ void local_job_ended(struct local_step *step) {
 
     if (!end->outcome || is_reported(step))
         return;
+    /* A run that has found another of its locks busy has not begun, so the last result stays. */
+    if (strcmp(end->outcome, "busy") == 0) {
+        local_job_unused(step);
+        return;
+    }
     report(step, end->outcome, end->status, NULL);
     if (end->status != 0 || strcmp(end->outcome, "done") != 0)
         return;

@@ -245,9 +245,7 @@ local function back_out()
   local place = try('ZRANK', queue, id)
   local has_grant = ours and grant_id == id
   if place then forget(id) end
-  if has_grant and grants and settled ~= grants then
-    try('HSET', fences, 'settled', digits((tonumber(settled) or 0) + 1))
-  end
+  if has_grant then note_unused() end
   if has_grant or is_stopped() then
     claim = nil
     if not (groups and groups.leave()) then let_go() end

@@ -43,9 +43,12 @@ local function note_result(ending, of, by)
   return true
 end
 
--- Records the result that the holder has sent, if it has.
+-- Records the result that the holder has sent, if it has. A run that has found another of its locks
+-- busy has not begun, so the last result stays.
 local function note_own_result()
-  if terms.result and not note_result(terms.result, token) then set_bit(BIT_UNRECORDED) end
+  if not terms.result then return end
+  if string.find(terms.result, ' busy$') then return note_unused() end
+  if not note_result(terms.result, token) then set_bit(BIT_UNRECORDED) end
 end
 
 -- Counts a skip, once for each id. No copy of a request comes later than MARK_MS.
