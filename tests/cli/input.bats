@@ -447,7 +447,8 @@ release unlock
 run exec do with
 status info show who
 list ls locks
-break force-unlock steal kill
+break force-unlock steal
+stop kill cancel
 extend renew refresh
 WORDS
 }
