@@ -155,7 +155,8 @@ static enum outcome parse_run(char **at, struct options *out, struct error *why)
 static enum outcome end_locks(struct options *out, struct error *why) {
     if (!out->run)
         return error_set(why, FAILED, EXIT_USAGE,
-                         "with -l, write -- before the command: vlock run -l NAME -l NAME -- CMD");
+                         "with -l, write -- before the command, and -l before each NAME: "
+                         "vlock run -l NAME -l NAME -- CMD");
     if (out->operand_count && add_lock(out, out->operands[0], why) != DONE)
         return FAILED;
     out->operands[0] = out->locks[0]; /* in the place of the word "run" */

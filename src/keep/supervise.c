@@ -228,13 +228,15 @@ static int64_t after_grace_ms(const struct supervised *s) {
 
 /* --on-lost=exec: starts the hook. It is no part of the command's tree, and vlock does not wait for
  * it. */
-static void run_hook(struct supervised *s, const struct error *lost) {
-    char pid[24];
+static void run_hook(struct supervised *s, const char *name, const struct error *lost) {
+    char pid[24], text[NAME_MAX_BYTES + sizeof ": " + sizeof lost->text];
+    bool several = s->locks->count > 1; /* VLOCK_NAME may be another lock */
     pid_t hook = -1;
 
     tree_unmark(s->tree);
     snprintf(pid, sizeof pid, "%ld", (long)s->child.pid);
-    if (setenv("VLOCK_LOST", lost->text, 1) == 0 && setenv("VLOCK_PID", pid, 1) == 0)
+    snprintf(text, sizeof text, "%s%s%s", several ? name : "", several ? ": " : "", lost->text);
+    if (setenv("VLOCK_LOST", text, 1) == 0 && setenv("VLOCK_PID", pid, 1) == 0)
         hook = child_start_beside(s->options->hook, s->found, &s->loop->mask_found);
     if (hook < 0)
         message_warning(s->messages, "the --on-lost command could not be started: %s",
@@ -263,7 +265,7 @@ static void lose(struct supervised *s, const struct messages *messages, int64_t 
         message_error(messages, &said);
     }
     if (s->options->on_lost == LOST_EXEC && first)
-        run_hook(s, why);
+        run_hook(s, messages->name, why);
 }
 
 static void say_renewed(const struct messages *messages, const struct lease *lease) {

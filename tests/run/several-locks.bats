@@ -68,7 +68,7 @@ fence_of() { "$VLOCK_BIN" status --json "$1" | jq '.fence // .last_run.fence'; }
     is_free "$A"
     is_free "$B"
     is_so "$C" '.waiting == 0 and .skips >= 2'
-    is_so "$A" '.last_run | .outcome == "busy" and (.stale | not)'
+    is_so "$A" '.last_run == null'
     [ ! -e ran ]
 }
 
@@ -112,11 +112,12 @@ fence_of() { "$VLOCK_BIN" status --json "$1" | jq '.fence // .last_run.fence'; }
 
 @test "the loss of any lock stops the command, and the others are held until it is dead" {
     name_three
-    STUBBORN=1 ALONE=1 enter R -t 1h --kill-after 500ms "${THREE[@]}"
+    STUBBORN=1 ALONE=1 enter R -t 1h --kill-after 500ms --on-lost 'exec:echo "$VLOCK_LOST" >why' "${THREE[@]}"
     AT=$A ALONE=1 line_up next "$A"
     gives 0 break --yes "$C"
     goes 79 R
     has err.R "vlock: $C: "
+    until_true 20 has why "$C: the lock was"
     gets_in next
     [ ! -e overlaps ]
     leave next
