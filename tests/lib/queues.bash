@@ -264,7 +264,7 @@ line_is() { [ "$(line_of "$1")" = "$2" ]; }
 # all_listen KEY N: N waiters do, each on a channel of its own
 all_listen() { [ "$(listeners "$1")" = "$2" ]; }
 
-# joined SCRIPT: as it is sent.
+# joined SCRIPT: as it is sent, but with its comments and indentation.
 joined() (
     cd "$TESTS/../src/store/valkey/scripts" || exit
     sed -n '1s/^-- #!lua/#!lua/p' "$1.lua"

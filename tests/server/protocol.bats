@@ -334,11 +334,13 @@ passes_on_in_turn() {
 @test "a client that sends vlock's scripts waits behind vlock, and vlock behind it" {
     passes_on_in_turn --scripts "$(root)/src/store/valkey/scripts"
     has one.out 'bell granted'
-    # They are byte for byte what vlock sends: its server knows them already.
+    # Without comments and indentation they are byte for byte what vlock sends: its server knows them.
     cli script flush >/dev/null
     gives 0 run "$K" -- true
-    [ "$(cli script exists "$(joined acquire | sha1sum | cut -d' ' -f1)")" = 1 ]
-    [ "$(cli script exists "$(joined release | sha1sum | cut -d' ' -f1)")" = 1 ]
+    for script in acquire release; do
+        hash=$(joined $script | sed 's/--.*//; s/^ *//; s/ *$//' | sha1sum | cut -d' ' -f1)
+        [ "$(cli script exists "$hash")" = 1 ]
+    done
 }
 
 @test "a client that only polls has its place in the queue" {
