@@ -13,9 +13,9 @@ struct sample {
     short last;
 };
 
-static const struct shape shape = {
-    sizeof(struct sample),
-    {SHAPE_STRING(struct sample, first), SHAPE_STRING(struct sample, second)}};
+static const struct shape shape = {sizeof(struct sample),
+                                   {SHAPE_STRING(struct sample, first),
+                                    SHAPE_STRING(struct sample, second)}};
 
 static bool comes_back(size_t first, size_t second) {
     struct sample in = {.between = -7, .last = 513}, out;

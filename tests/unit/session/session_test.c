@@ -37,6 +37,18 @@ enum outcome session_file_publish(struct task *task, const char *token, uint64_t
     return task->file && fence % 2 && now_ms % 2 ? PENDING : DONE;
 }
 
+const char *session_file_rival(const struct task *task) {
+    (void)task;
+    return NULL;
+}
+
+bool session_file_hear(struct task *task, const char *token, enum outcome outcome) {
+    (void)task;
+    (void)token;
+    (void)outcome;
+    return false;
+}
+
 void session_file_end(struct task *task) {
     (void)task;
 }
