@@ -386,6 +386,19 @@ nobody_waits() { [ "$(cli zcard "{$K}:vlock:queue")" = 0 ]; }
     done
 }
 
+# WAIT holds up the first connection, and a sharer's withdrawal is longer than a server reads at a time.
+@test "an unacknowledged acquire that ends while the server is frozen takes nothing" {
+    start_server valkey
+    background "$VLOCK_BIN" -u "unix://$SOCK" acquire -w 10m --min-replicas 1 -t 1h --shared "$K"
+    pid=$!
+    until_true 10 sh -c "valkey-cli -s '$SOCK' info clients | grep -q ^blocked_clients:1"
+    freeze "$SERVER_PID"
+    kill -TERM $pid
+    ends 143 $pid
+    kill -CONT "$SERVER_PID"
+    until_true 3 is_free "$K"
+}
+
 # A frozen server reads what was sent to it when it thaws, though the sender has gone by then.
 @test "an acquire that ends while the server is frozen takes nothing, whatever the server does later" {
     start_server valkey

@@ -108,13 +108,13 @@ void valkey_begin(struct store_lock *base, const struct request *request, int64_
     int64_t now_ms = clock_now_ms();
     struct retry *retry = &lock->ask.retry;
     bool undoes = request->kind == ASK_WITHDRAW && lock->request.kind == ASK_ACQUIRE;
+    bool unsettled = lock->unanswered || retry->again || lock->ask.step == STEP_BARRIER;
     unsigned limit = undoes && !request->limit ? lock->request.limit : request->limit;
 
     valkey_lock_drop(base);
     lock->request = *request;
     lock->request.limit = limit;
-    lock->ask =
-        (struct ask){.serial = lock->ask.serial, .follows_acquire = undoes && lock->unanswered};
+    lock->ask = (struct ask){.serial = lock->ask.serial, .follows_acquire = undoes && unsettled};
     choose_node(lock);
     *retry = (struct retry){.kind = retry_kind_of(request),
                             .patient = request->patient,

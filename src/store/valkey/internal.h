@@ -86,7 +86,7 @@ struct ask {
     unsigned keys;          /* how many keys the script has declared */
     bool twin;              /* it was the twin, which knows groups */
     bool no_table;          /* the slot moves, and the twin's keys are not all there */
-    bool follows_acquire;   /* ASK_WITHDRAW: the server has not answered the acquire */
+    bool follows_acquire;   /* ASK_WITHDRAW: the acquire may hold the lock, unknown to us */
     bool whole;             /* the script was sent as text, not by its hash */
     unsigned misses;        /* how often the server did not know the hash */
     uint64_t nth;           /* the script's number among those sent over the connection */

@@ -232,7 +232,6 @@ static void send_undo(struct valkey_lock *lock, unsigned form, unsigned argc, co
     undo[1] = script_acquire.forms[form].sha1;
     undo[3 + lock->ask.keys + 3] = "undo"; /* ARGV 4 */
     send_words(lock->node, (struct pending_reply){.serial = ASIDE_IGNORED}, argc, undo);
-    lock->ask.follows_acquire = false;
 }
 
 /* Returns the text of a script, which lasts until the next call. */
@@ -298,7 +297,7 @@ static void send_script(struct valkey_lock *lock, unsigned number, bool whole) {
     valkey_write_terms(request, &terms);
     for (unsigned i = 0; number == request->kind && i < terms.count; i++)
         argv[argc++] = terms.all[i];
-    if (lock->ask.follows_acquire && lock->unanswered)
+    if (lock->ask.follows_acquire)
         send_undo(lock, which, argc, argv);
     if (lock->ask.retry.asking)
         valkey_send_aside(lock->node, NULL, ASIDE_IGNORED, 1, asking);
