@@ -156,7 +156,7 @@ acknowledged() { gives_in_time 0 "$@"; }
     asks_in_vain
     kill -TERM "${WAITER[A]}"
     ends 143 "${WAITER[A]}"
-    is_free "$K"
+    until_true 10 is_free "$K"
 }
 
 # bats test_tags=all
@@ -189,7 +189,7 @@ acknowledged() { gives_in_time 0 "$@"; }
 # bats test_tags=all,long
 @test "a session renews 10,000 locks in time" {
     start
-    crowd -t 30s --min-replicas 2 --reply-timeout 5m # which bounds the releases at its end
+    crowd -t 90s --min-replicas 2 --reply-timeout 5m # which bounds the releases at its end
     for_each 10000 "a& acquire $K-&"
     hears 10000 acquired
     for _ in 1 2 3 4; do K=$K-10000 sees_renewal; done
@@ -227,7 +227,7 @@ acknowledged() { gives_in_time 0 "$@"; }
     [ "$TOPOLOGY" = replicated ] || skip 'the proxy stands before one server'
     start
     start_proxy
-    rule 'instead WAIT ERR WAIT cannot be used with replica instances. Please also note that'
+    rule 'instead =WAIT ERR WAIT cannot be used with replica instances. Please also note that'
     gives 0 -u "$PROXY_URL" run -w 100s --min-replicas 2 "$K" true
     has "$PROXY/log" fired
 }

@@ -22,7 +22,8 @@ requests from then on, counted from 1, over all connections, until it has fired 
     hold N              the reply to request N is held until DIR/go exists
     stray N TEXT        an error reply that nobody asked for stands before the reply to request N
     instead N TEXT      request N is not sent on, and answered with this error
-N may also be a word: it then means the first request that contains that word.
+N may also be a word: it then means the first request that contains that word. =WORD
+means the first request of that command.
 When a rule has fired, `fired` is added to the log.
 """
 import os
@@ -98,7 +99,7 @@ class Proxy:
                 self.count = 0
             self.count += 1
             which = self.rule[1] if self.rule and self.rule[1:] else "0"
-            if not which.isdigit() and which.encode() in frame:
+            if not which.isdigit() and (which.encode() in frame or which == "=" + request_name(frame)):
                 self.rule[1] = str(self.count)
             return self.count
 
