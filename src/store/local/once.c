@@ -30,7 +30,7 @@ struct stored {
 };
 
 static size_t length_of(const struct stored *stored) {
-    return offsetof(struct stored, key) + stored->key_bytes;
+    return offsetof(struct stored, key) + (size_t)stored->key_bytes;
 }
 
 static uint64_t checksum_of(const struct stored *stored) {
@@ -54,7 +54,7 @@ static bool read_from(int fd, const char *key, struct stored *out) {
     if (pread(fd, out, sizeof *out, 0) < 0 || out->magic != magic || out->started_ms <= 0 ||
         out->key_bytes > KEY_MAX_BYTES || out->checksum != checksum_of(out))
         return false;
-    return !key || (strlen(key) == out->key_bytes && memcmp(key, out->key, out->key_bytes) == 0);
+    return !key || (strlen(key) == out->key_bytes && memcmp(key, out->key, strlen(key)) == 0);
 }
 
 enum outcome once_read(const struct directory *dir, const char *key, int64_t *started_ms,
@@ -111,7 +111,7 @@ bool once_write(const struct directory *dir, const char *key, int64_t started_ms
                             .key_bytes = strlen(key)};
     int reason;
 
-    memcpy(stored.key, key, stored.key_bytes);
+    memcpy(stored.key, key, (size_t)stored.key_bytes);
     stored.checksum = checksum_of(&stored);
     reason = write_once(dir, key, &stored);
     for (int tries = 1; reason == EAGAIN && tries < WRITE_TRIES; tries++) {
