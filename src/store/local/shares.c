@@ -89,7 +89,8 @@ void shares_forget(struct record *record) {
 
 void shares_begin(struct shares *out, const struct record *record) {
     out->at = SHARES_SECOND_AT;
-    out->room = out->cuts = out->count = 0;
+    out->room = out->count = 0;
+    out->cuts = 0;
     out->last_fence = record->fence;
 }
 
@@ -130,18 +131,21 @@ static size_t decode_row(const char *from, size_t left, struct shares *shares) {
 
 bool shares_read(int fd, const struct record *record, struct shares *out) {
     struct reference reference;
+    size_t bytes;
 
-    if (!read_reference(record, &reference) ||
-        pread(fd, out->bytes, reference.bytes, (off_t)reference.at) != (ssize_t)reference.bytes ||
-        text_hash(out->bytes, reference.bytes) != reference.checksum)
+    if (!read_reference(record, &reference))
+        return false;
+    bytes = (size_t)reference.bytes;
+    if (pread(fd, out->bytes, bytes, (off_t)reference.at) != (ssize_t)bytes ||
+        text_hash(out->bytes, bytes) != reference.checksum)
         return false;
     out->at = reference.at;
-    out->room = reference.bytes;
+    out->room = bytes;
     out->cuts = reference.cuts;
     out->last_fence = reference.last_fence;
     out->count = 0;
-    for (size_t used = 0, length; used < reference.bytes; used += length) {
-        length = decode_row(out->bytes + used, reference.bytes - used, out);
+    for (size_t used = 0, length; used < bytes; used += length) {
+        length = decode_row(out->bytes + used, bytes - used, out);
         if (length == 0)
             return false;
     }
