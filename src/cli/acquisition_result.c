@@ -1,0 +1,78 @@
+/* acquisition_result.c - ends an acquisition: its release, status, message and line of the log. */
+#include "cli/acquisition.h"
+
+#include "keep/event_log.h"
+#include "keep/turn.h"
+
+static int status_of(const struct acquisition *acq, const struct context *ctx, enum outcome outcome,
+                     const struct error *why) {
+    if (outcome == STOPPED)
+        return interrupt_status(&acq->interrupt, &ctx->loop);
+    if (outcome == HELD && !acq->deadlock && acq->holder.declined != DECLINED_DONE)
+        return acq->conflict;
+    return outcome == DONE ? EXIT_DONE : (int)why->status;
+}
+
+const char *acquisition_outcome(const struct acquisition *acq, enum outcome outcome, int status) {
+    if (outcome == HELD && acq->holder.declined)
+        return acq->holder.declined == DECLINED_DONE ? "already-done" : "superseded";
+    return log_outcome(outcome, status);
+}
+
+enum outcome acquisition_release(struct acquisition *acq, struct context *ctx, enum outcome outcome,
+                                 struct error *why) {
+    struct lock_set *set = &acq->set;
+    struct error other;
+
+    if (!set_has(set, MEMBER_HELD) && !set_has(set, MEMBER_STOPPED) &&
+        !set_has(set, MEMBER_RELEASING))
+        return outcome;
+    if (acq->program) {
+        acq->job.result.status = status_of(acq, ctx, outcome, why);
+        acq->job.result.outcome = log_outcome(outcome, acq->job.result.status);
+    }
+    loop_take_signals(&ctx->loop, NULL, NULL, &other); /* a second signal must not stop this */
+    loop_watch_end(&ctx->loop, -1);
+    turn_release_set(set, &ctx->loop, 0, connect_deadline_ms(&ctx->connect), &other);
+    for (unsigned i = 0; i < set->count; i++) {
+        const struct set_member *member = &set->members[i];
+        enum outcome released = turn_released(&member->lock, &member->released, &other);
+        struct error before = *why;
+
+        if (released == DONE || released == LOST) /* LOST: the lock is no longer ours */
+            continue;
+        acq->kept = true;
+        error_set(why, outcome, before.status, "%s; and %s could not be released: %s", before.text,
+                  set->count > 1 ? member->lock.name : "the lock", other.text);
+    }
+    return outcome;
+}
+
+void acquisition_log(const struct acquisition *acq, const struct lock *lock,
+                     struct log_entry *entry) {
+    log_entry_of_lock(entry, lock);
+    entry->wait_ms = acq->began_ms ? acq->taken_ms - acq->began_ms : -1;
+    entry->place = acq->place;
+    entry->held_by = acq->busy && lock == acq->lock ? &acq->holder : NULL;
+}
+
+int acquisition_status(const struct acquisition *acq, const struct context *ctx,
+                       enum outcome outcome, const struct error *why) {
+    enum declined declined = outcome == HELD ? acq->holder.declined : DECLINED_NOT;
+    const struct answer *holder = &acq->holder;
+    int status = status_of(acq, ctx, outcome, why);
+
+    if (declined == DECLINED_DONE || (declined && (ctx->messages.quiet || status == 0)))
+        message_event(&ctx->messages, "%s", why->text);
+    else if (declined)
+        message_error_with(&ctx->messages, why, status, ",\"superseded\":true");
+    else if (outcome == HELD && (acq->deadlock || acq->kept))
+        context_say_held(ctx, status, holder, why);
+    else if (outcome == HELD)
+        context_end_held(ctx, status, holder, why);
+    else if (outcome == STOPPED && acq->kept)
+        message_error(&ctx->messages, why);
+    else if (outcome != STOPPED && outcome != DONE)
+        context_say(ctx, outcome, why);
+    return status;
+}

@@ -1,0 +1,165 @@
+/* acquisition_setup.c - turns the options of acquire and run into a token and a set of locks. */
+#include "cli/acquisition.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/duration.h"
+#include "base/text.h"
+#include "cli/context_internal.h"
+#include "conf/settings.h"
+#include "lock/enclosing.h"
+#include "lock/note.h"
+#include "lock/token.h"
+
+/* Chooses the note: --note, VLOCK_NOTE, or one that vlock makes up. --hold-for adds its mark. */
+static enum outcome choose_note(const struct acquisition *acq, const struct context *ctx,
+                                char note[NOTE_MAX_BYTES + 1], struct error *why) {
+    const char *hold_for = ctx->options->value[OPT_HOLD_FOR], *chosen;
+    int64_t hold_for_ms;
+
+    if (settings_note(ctx->options, &chosen, why) != DONE)
+        return FAILED;
+    if (chosen)
+        text_copy(note, NOTE_MAX_BYTES + 1, chosen, strlen(chosen));
+    else
+        note_make(note, acq->program, acq->pid);
+    if (hold_for && duration_parse(hold_for, &hold_for_ms))
+        note_add_hold_for(note, hold_for_ms);
+    return DONE;
+}
+
+static enum outcome choose_token(const struct acquisition *acq, struct context *ctx,
+                                 struct error *why) {
+    const char *token = ctx->options->value[OPT_TOKEN];
+    char note[NOTE_MAX_BYTES + 1];
+
+    if (!token)
+        return choose_note(acq, ctx, note, why) == DONE
+                   ? token_make(ctx->token, acq->pid, note, why)
+                   : FAILED;
+    if (token_check(token, why) != DONE)
+        return FAILED;
+    text_copy(ctx->token, sizeof ctx->token, token, strlen(token));
+    return DONE;
+}
+
+/* FAILED/64 if an option for jobs comes with more than one plain lock of our own. */
+static enum outcome check_job(const struct options *options, unsigned limit, struct error *why) {
+    static const enum option jobs[] = {OPT_ONCE, OPT_LATEST, OPT_PREEMPT};
+    static const struct {
+        enum option option;
+        const char *reason;
+    } others[] = {{OPT_SHARED, "the first is for a lock with one holder"},
+                  {OPT_SLOTS, "the first is for a lock with one holder"},
+                  {OPT_LOCK, "the first is for one lock"},
+                  {OPT_REENTER, "the first is for a lock that this run acquires itself"}};
+
+    for (size_t i = 0; i < sizeof jobs / sizeof *jobs; i++)
+        for (size_t j = 0; j < sizeof others / sizeof *others; j++)
+            if ((others[j].option != OPT_SLOTS || limit > 1) &&
+                options_exclude(options, jobs[i], others[j].option, others[j].reason, why) != DONE)
+                return FAILED;
+    return DONE;
+}
+
+/* FAILED/64 for a bad NAME of -l, or one that is given twice. */
+static enum outcome check_names(const struct options *options, struct error *why) {
+    for (unsigned i = 1; i < options->lock_count; i++) {
+        if (settings_check_name(options->locks[i], EXIT_USAGE, why) != DONE)
+            return FAILED;
+        for (unsigned j = 0; j < i; j++)
+            if (strcmp(options->locks[i], options->locks[j]) == 0)
+                return error_set(why, FAILED, EXIT_USAGE,
+                                 "the lock '%s' is named twice: name it once", options->locks[i]);
+    }
+    return DONE;
+}
+
+enum outcome acquisition_prepare(struct acquisition *acq, struct context *ctx, struct error *why) {
+    const struct options *options = ctx->options;
+
+    if (settings_ttl(options, context_environment_is_of_another(ctx), &acq->terms.ttl_ms,
+                     &acq->ttl_given, why) != DONE ||
+        settings_wait(options, &acq->wait_ms, why) != DONE ||
+        settings_conflict(options, &acq->conflict, why) != DONE ||
+        options_limit(options, &acq->terms.limit, why) != DONE ||
+        check_job(options, acq->terms.limit, why) != DONE || check_names(options, why) != DONE)
+        return FAILED;
+    context_shell(ctx);
+    acq->terms.shell = &ctx->shell;
+    acq->terms.job = &acq->job;
+    acq->job.preempts = options->value[OPT_PREEMPT] != NULL;
+    acq->job.latest = options->value[OPT_LATEST] || acq->job.preempts;
+    return choose_token(acq, ctx, why);
+}
+
+/* FAILED/64 if the store cannot do what was asked for. */
+static enum outcome check_store(const struct acquisition *acq, const struct store *store,
+                                struct error *why) {
+    const struct {
+        bool asked;
+        enum store_ability ability;
+        const char *what;
+    } needs[] = {
+        {acq->terms.limit > 1, STORE_CAN_GROUP, "has no shared locks and no slots"},
+        {acq->terms.ttl_ms == TTL_NONE, STORE_CAN_ENDLESS, "has no locks without a TTL (-t none)"},
+        {acq->job.once_ms != 0, STORE_CAN_RECORD, "records no results, which --once needs"},
+        {acq->job.latest, STORE_CAN_STOP, "has no common queue, which --latest and --preempt need"},
+    };
+
+    for (size_t i = 0; i < sizeof needs / sizeof *needs; i++)
+        if (needs[i].asked && !store_can(store, needs[i].ability))
+            return error_set(why, FAILED, EXIT_USAGE,
+                             "a quorum %s: use one server, a cluster or Sentinels for that",
+                             needs[i].what);
+    return DONE;
+}
+
+/* What a lock of -l needs beyond the first, which has all that in the context. */
+struct further_lock {
+    char key[KEY_MAX_BYTES + 1];
+    struct enclosing_shell shell;
+};
+
+static enum outcome bind_further(struct acquisition *acq, const struct context *ctx, unsigned i,
+                                 struct error *why) {
+    struct further_lock *further = &acq->further[i - 1];
+    const char *name = ctx->options->locks[i];
+    struct lock_terms terms = acq->terms;
+    struct store_lock *at;
+
+    if (snprintf(further->key, sizeof further->key, "%s%s", ctx->prefix, name) > KEY_MAX_BYTES)
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "prefix and NAME together are too long: %d bytes at most", KEY_MAX_BYTES);
+    at = store_lock_new(ctx->store, further->key, NULL);
+    if (!at)
+        return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+    context_shell_for(ctx, name, &further->shell);
+    terms.shell = &further->shell;
+    lock_init(&acq->set.members[i].lock, at, name, ctx->token, &terms);
+    return DONE;
+}
+
+enum outcome acquisition_bind(struct acquisition *acq, struct context *ctx, struct error *why) {
+    unsigned count = ctx->options->lock_count ? ctx->options->lock_count : 1;
+
+    if (check_store(acq, ctx->store, why) != DONE)
+        return FAILED;
+    acq->set.members = calloc(count, sizeof *acq->set.members);
+    acq->further = count > 1 ? calloc(count - 1, sizeof *acq->further) : NULL;
+    if (!acq->set.members || (count > 1 && !acq->further))
+        return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+    acq->lock = &acq->set.members->lock;
+    lock_init(acq->lock, ctx->at, ctx->name, ctx->token, &acq->terms);
+    for (acq->set.count = 1; acq->set.count < count; acq->set.count++)
+        if (bind_further(acq, ctx, acq->set.count, why) != DONE)
+            return FAILED;
+    return DONE;
+}
+
+void acquisition_end(struct acquisition *acq) {
+    free(acq->set.members);
+    free(acq->further);
+}
