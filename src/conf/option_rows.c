@@ -38,8 +38,8 @@ const struct option_row option_rows[OPTIONS] = {
     [OPT_PREEMPT] = {0, "preempt", NULL, NULL, NULL, FOR_RUN,
                      "as --latest, and stop the holder's command if it has --preempt, too"},
     [OPT_ONCE] = {0, "once", "WHEN", NULL, "hour day week month", FOR_RUN,
-                  "one success each hour, day, week or month, or within a DUR: after it, exit 0 "
-                  "without running CMD"},
+                  "one success for each tick of a schedule ('0 4 * * *'), each hour, day, week or "
+                  "month, or within a DUR: after it, exit 0 without running CMD"},
     [OPT_TOKEN] = {0, "token", "T", "VLOCK_TOKEN", NULL, TAKE | OWN | LINE_ACQUIRE,
                    "the token that shows ownership; acquire, run: acquire the lock with this one. "
                    "ps shows it to every user: use VLOCK_TOKEN or --token-file"},
@@ -73,6 +73,8 @@ const struct option_row option_rows[OPTIONS] = {
                       "keep the lock until DUR after it was acquired, even if CMD ends sooner"},
     [OPT_LEAVE_CHILDREN] = {0, "leave-children", NULL, NULL, NULL, FOR_RUN,
                             "do not stop what CMD leaves running in the background"},
+    [OPT_WAIT_CHILDREN] = {0, "wait-children", NULL, NULL, NULL, FOR_RUN,
+                           "hold the lock until all that CMD has started has ended by itself"},
     [OPT_REENTER] = {0, "reenter", NULL, NULL, NULL, FOR_RUN,
                      "if this shell, or a command around it, holds the lock, run CMD under it"},
     [OPT_ON_LOST] = {0, "on-lost", "WHAT", NULL, "stop warn exec:", FOR_RUN,
@@ -85,6 +87,9 @@ const struct option_row option_rows[OPTIONS] = {
                  "also locks that are free and were held within the last month"},
     [OPT_RUNS] = {0, "runs", NULL, NULL, NULL, FOR_LIST,
                   "show each lock's last run, last success and skips; implies -a"},
+    [OPT_LATE] =
+        {0, "late", "DUR", NULL, NULL, FOR_LIST,
+         "only jobs whose success has been due for more than DUR; exit 1 if there are any"},
     [OPT_SORT] = {0, "sort", "KEY", NULL, "name held left waiting", FOR_LIST,
                   "sort by name (default), by held or waiting, the longest first, or by left"},
     [OPT_JSON] = {0, "json", NULL, NULL, NULL, FOR_STORES,

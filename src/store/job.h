@@ -15,7 +15,7 @@
 
 #define JOB_SERIAL_MAX ((uint64_t)1 << 53)
 
-enum { RUN_OUTCOME_BYTES = 24 }; /* with the NUL */
+enum { RUN_OUTCOME_BYTES = 24, JOB_WHEN_BYTES = 256 }; /* with the NUL */
 
 /* What the end of a run means for the history of its lock. */
 enum run_ending {

@@ -148,6 +148,8 @@ struct history {
     uint64_t skips;
     char behind[TOKEN_MAX_BYTES + 1];     /* the name of a holder at the last skip, or empty */
     int64_t once_until_ms;                /* `until_ms` of struct success */
+    int64_t due_ms;                       /* when the next success is due; 0: no schedule says */
+    char once[JOB_WHEN_BYTES];            /* the WHEN of the last success, as typed; or empty */
     int64_t held_back_ms;                 /* when a run was last DECLINED_DONE; 0: never */
     int64_t superseded_ms;                /* when a run was last DECLINED_SUPERSEDED; 0: never */
     char superseder[TOKEN_MAX_BYTES + 1]; /* the name of who has done that, or empty */
