@@ -1,21 +1,30 @@
-/* period.c - finds the bounds of a period. mktime(3) is of no use here: C libraries disagree about
- * local times that do not exist, or exist twice. So this only asks what the time is at an instant.
- */
+/* period.c - reads WHEN, and finds the bounds of a period. mktime(3) is of no use here: C libraries
+ * disagree about local times that do not exist, or exist twice. So this only asks what the time is
+ * at an instant. */
 #include "lock/period.h"
 
+#include <ctype.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
+
+#include "base/duration.h"
+#include "base/text.h"
+
+#define SPACES " \t"
 
 enum {
     HOUR_S = 3600,
     DAY_S = 24 * HOUR_S,
     LONGEST_S = 33 * DAY_S /* no period is longer, even if its zone crosses the date line */
 };
+
+/* ---- the words ---- */
 
 enum period_unit period_unit_of(const char *word) {
     static const char *const words[] = {[PERIOD_HOUR] = "hour",
@@ -71,22 +80,181 @@ struct period period_at(enum period_unit unit, int64_t wall_ms) {
                            .is_hour = unit == PERIOD_HOUR};
 }
 
-/* A rule, as "CET-1" is, has an offset. Universal time needs no file either. */
-static bool needs_file(const char *zone) {
-    if (strchr(zone, '/'))
-        return !strchr(zone, ',');
-    return *zone && !strpbrk(zone, "0123456789") && strcasecmp(zone, "UTC") != 0 &&
-           strcasecmp(zone, "GMT") != 0;
+/* ---- the zone ---- */
+
+/* The C library knows only the zone of TZ. To ask it about another one, this puts a small
+ * environment in place of the real one, which it returns for leave_zone(). Unlike setenv(3), that
+ * cannot fail, leaves no trace, and frees nothing that the thread of a name lookup may be reading.
+ * `zone` "": stay in the zone of TZ. */
+static char **enter_zone(const char *zone) {
+    static char tz[sizeof "TZ=" + JOB_WHEN_BYTES], *variables[3] = {tz};
+    char **real = environ;
+
+    if (*zone) {
+        snprintf(tz, sizeof tz, "TZ=%s", zone);
+        variables[1] = NULL;
+        for (char **variable = real; variable && *variable && !variables[1]; variable++)
+            if (text_begins(*variable, "TZDIR="))
+                variables[1] = *variable;
+        environ = variables;
+    }
+    tzset();
+    return real;
+}
+
+static void leave_zone(char **real) {
+    if (environ == real)
+        return;
+    environ = real;
+    tzset();
+}
+
+/* Returns true if the C library's fallback, UTC, is what `zone` means if it has no file. */
+static bool is_universal(const char *zone) {
+    static const char *const names[] = {"UTC",   "UCT",  "UT",        "GMT",       "GMT0", "GMT+0",
+                                        "GMT-0", "UTC0", "Greenwich", "Universal", "Zulu", "Z"};
+    const char *slash = strrchr(zone, '/');
+
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        if (strcasecmp(slash ? slash + 1 : zone, names[i]) == 0)
+            return true;
+    return !*zone || strcmp(zone, "/etc/localtime") == 0;
+}
+
+/* A rule, as "CET-1" is, has an offset. */
+static bool is_rule(const char *zone) {
+    return strchr(zone, '/') ? strchr(zone, ',') != NULL : strpbrk(zone, "0123456789") != NULL;
+}
+
+static bool has_file(const char *zone) {
+    const char *zones = getenv("TZDIR");
+    char below[PATH_MAX];
+    const char *file = *zone == '/' ? zone : below;
+    struct stat facts;
+
+    snprintf(below, sizeof below, "%s/%s", zones && *zones ? zones : "/usr/share/zoneinfo", zone);
+    return stat(file, &facts) == 0 && S_ISREG(facts.st_mode) && access(file, R_OK) == 0;
+}
+
+const char *when_missing_zone(const struct when *when) {
+    const char *name = *when->zone ? when->zone : getenv("TZ");
+    const char *zone = name && *name == ':' ? name + 1 : name;
+    char **real;
+    bool has_offset;
+
+    if (when->kind == WHEN_DURATION || !zone || is_universal(zone) || is_rule(zone) ||
+        has_file(zone))
+        return NULL;
+    real = enter_zone(when->zone);
+    has_offset = timezone != 0; /* the C library has found it elsewhere */
+    leave_zone(real);
+    return has_offset ? NULL : name;
 }
 
 bool period_zone_is_missing(void) {
-    const char *zone = getenv("TZ"), *zones = getenv("TZDIR");
-    char file[PATH_MAX];
+    return when_missing_zone(&(struct when){.kind = WHEN_WORD}) != NULL;
+}
 
-    zone = zone && *zone == ':' ? zone + 1 : zone;
-    if (!zone || !needs_file(zone))
-        return false;
-    tzset();
-    snprintf(file, sizeof file, "%s/%s", zones ? zones : "/usr/share/zoneinfo", zone);
-    return timezone == 0 && access(*zone == '/' ? zone : file, R_OK) != 0;
+/* ---- WHEN ---- */
+
+static enum outcome refuse_value(const char *text, struct error *why) {
+    return error_set(why, FAILED, EXIT_USAGE,
+                     "bad value '%s' in --once: use a schedule in quotes, as in '0 4 * * *', or "
+                     "hour, day, week, month, or a DUR above 0, as in 15m",
+                     text);
+}
+
+/* Returns true if `text` is meant as a schedule, so that a message about its fields would help. */
+static bool looks_like_schedule(const char *text) {
+    int words = 0;
+
+    for (const char *at = text + strspn(text, SPACES); *at; at += strspn(at, SPACES), words++)
+        at += strcspn(at, SPACES);
+    return words >= FIELDS || strchr(text, '@') || (words > 1 && strpbrk(text, "*?"));
+}
+
+static enum outcome parse_schedule(const char *text, struct when *when, struct error *why) {
+    const char *at = text + strspn(text, SPACES), *variable = getenv("CRON_TZ");
+
+    for (const char *byte = text; *byte; byte++)
+        if (iscntrl((unsigned char)*byte) && *byte != '\t')
+            return refuse_value(text, why);
+    if (text_begins(at, "CRON_TZ=") || text_begins(at, "TZ=")) {
+        const char *zone = strchr(at, '=') + 1;
+
+        at = zone + strcspn(zone, SPACES);
+        text_copy(when->zone, sizeof when->zone, zone, (size_t)(at - zone));
+        at += strspn(at, SPACES);
+        if (!*when->zone || !looks_like_schedule(at))
+            return error_set(why, FAILED, EXIT_USAGE,
+                             "bad value '%s' in --once: write a zone and a schedule in one pair of "
+                             "quotes, as in 'CRON_TZ=Europe/Berlin 0 4 * * *'",
+                             text);
+        when->zone_from = "--once";
+    } else if (!looks_like_schedule(at)) {
+        return refuse_value(text, why);
+    } else if (variable && *variable) {
+        if (!text_copy(when->zone, sizeof when->zone, variable, strlen(variable)))
+            return error_set(
+                why, FAILED, EXIT_USAGE,
+                "CRON_TZ has more than %d bytes: set it to a zone, as in Europe/Berlin",
+                JOB_WHEN_BYTES - 1);
+        when->zone_from = "CRON_TZ";
+    }
+    return schedule_parse(at, &when->schedule, why);
+}
+
+enum outcome when_parse(const char *text, struct when *out, struct error *why) {
+    const int64_t longest_ms = (int64_t)30 * DAY_S * 1000;
+    struct when when = {.unit = period_unit_of(text), .zone_from = "TZ"};
+
+    if (strlen(text) >= JOB_WHEN_BYTES)
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "the value of --once has more than %d bytes: write its lists as ranges or "
+                         "steps, as in '*/5 8-18 * * *'",
+                         JOB_WHEN_BYTES - 1);
+    if (when.unit != PERIOD_NONE) {
+        when.kind = WHEN_WORD;
+    } else if (duration_parse(text, &when.duration_ms)) {
+        when.kind = WHEN_DURATION;
+        if (!when.duration_ms)
+            return refuse_value(text, why);
+        if (when.duration_ms > longest_ms)
+            return error_set(why, FAILED, EXIT_USAGE,
+                             "--once %s is longer than a store remembers a success: use at most "
+                             "30d, or --once month",
+                             text);
+    } else {
+        when.kind = WHEN_SCHEDULE;
+        if (parse_schedule(text, &when, why) != DONE)
+            return FAILED;
+    }
+    *out = when;
+    return DONE;
+}
+
+struct period when_period_at(const struct when *when, int64_t wall_ms) {
+    struct period period = {.ends_ms = 0};
+    char **real;
+
+    if (when->kind != WHEN_SCHEDULE)
+        return when->kind == WHEN_WORD ? period_at(when->unit, wall_ms) : period;
+    real = enter_zone(when->zone);
+    period.begins_ms = schedule_last_tick(&when->schedule, wall_ms / 1000) * 1000;
+    period.ends_ms = schedule_next_tick(&when->schedule, wall_ms / 1000) * 1000;
+    period.date = number_at(PERIOD_DAY, period.begins_ms / 1000);
+    period.is_hour = true;
+    leave_zone(real);
+    return period;
+}
+
+int64_t when_interval_ms(const struct when *when, int64_t wall_ms) {
+    struct period period;
+
+    if (when->kind == WHEN_DURATION)
+        return when->duration_ms;
+    if (when->kind == WHEN_SCHEDULE)
+        return schedule_interval_s(&when->schedule) * 1000;
+    period = period_at(when->unit, wall_ms);
+    return period.ends_ms - period.begins_ms;
 }

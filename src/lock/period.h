@@ -1,16 +1,49 @@
-/* period.h - the hours, days, weeks and months of the caller's calendar, for --once.
+/* period.h - WHEN, the value of --once, and the periods into which it divides time.
  *
- * A day is all instants with one local date, so it may have 23 or 25 hours, and need not begin at
- * midnight. A week begins on Monday. An hour that the end of summer time repeats is two periods. */
+ * The period of a schedule runs from one tick to the next (schedule.h). The words hour, day, week
+ * and month are periods of the caller's calendar. A day is all instants with one local date, so it
+ * may have 23 or 25 hours, and need not begin at midnight. A week begins on Monday. An hour that
+ * the end of summer time repeats is two periods. A DUR has no periods. */
 #ifndef VLOCK_LOCK_PERIOD_H
 #define VLOCK_LOCK_PERIOD_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/outcome.h"
+#include "lock/schedule.h"
 #include "store/job.h"
 
+enum when_kind { WHEN_DURATION, WHEN_WORD, WHEN_SCHEDULE };
+
 enum period_unit { PERIOD_NONE, PERIOD_HOUR, PERIOD_DAY, PERIOD_WEEK, PERIOD_MONTH };
+
+struct when {
+    enum when_kind kind;
+    int64_t duration_ms;       /* WHEN_DURATION; otherwise 0 */
+    enum period_unit unit;     /* WHEN_WORD */
+    struct schedule schedule;  /* WHEN_SCHEDULE */
+    char zone[JOB_WHEN_BYTES]; /* of a schedule's prefix, or of CRON_TZ; "": the zone of TZ */
+    const char *zone_from;     /* for messages: "--once", "CRON_TZ" or "TZ" */
+};
+
+/* Parses a DUR above 0 and up to 30d, a word, or a schedule. A schedule may have the prefix
+ * CRON_TZ=ZONE or TZ=ZONE; without one it has the zone of the variable CRON_TZ, else of TZ. Returns
+ * FAILED/64 for all else. */
+enum outcome when_parse(const char *text, struct when *out, struct error *why);
+
+/* Returns the period in which the instant `wall_ms` lies; none for a DUR. It reads no clock, and
+ * leaves the environment as it was. A schedule's period has `is_hour`. It can be two months long,
+ * if summer time skips the only ticks of a month. */
+struct period when_period_at(const struct when *when, int64_t wall_ms);
+
+/* Returns the DUR, the length of the word's period at `wall_ms`, or the shortest time between two
+ * ticks of the schedule, apart from changes of summer time. */
+int64_t when_interval_ms(const struct when *when, int64_t wall_ms);
+
+/* Returns the name of the zone if this machine has no file for it; else NULL. The C library then
+ * takes UTC, without a word. So no spelling of UTC is missing, and a DUR needs no zone. */
+const char *when_missing_zone(const struct when *when);
 
 /* Returns the unit called `word`, as in "day"; PERIOD_NONE if there is none. */
 enum period_unit period_unit_of(const char *word);
@@ -18,8 +51,7 @@ enum period_unit period_unit_of(const char *word);
 /* Returns the period in which the instant `wall_ms` lies, in the zone of TZ. It reads no clock. */
 struct period period_at(enum period_unit unit, int64_t wall_ms);
 
-/* Returns true if TZ names a zone that this machine has no file for. The C library then takes UTC,
- * without a word. */
+/* Returns true if TZ names a zone that this machine has no file for. */
 bool period_zone_is_missing(void);
 
 #endif

@@ -184,15 +184,30 @@ static void test_year(const char *word, long periods) {
           word, right, periods, year.failures, year.held_back);
 }
 
+static bool is_missing(const char *zone, const char *text) {
+    struct when when;
+
+    setenv("TZ", zone, 1);
+    return when_parse(text, &when, NULL) == DONE && when_missing_zone(&when);
+}
+
 static void test_missing_zone(void) {
-    const char *const known[] = {"UTC", "", BERLIN, "GMT0BST,M3.5.0/1,M10.5.0"};
+    const char *const known[] = {
+        "UTC", "",          "Etc/UTC",         ":Etc/Universal", "posix/Etc/GMT+0",         "Zulu",
+        "UCT", "Greenwich", ":/etc/localtime", BERLIN,           "GMT0BST,M3.5.0/1,M10.5.0"};
     bool any = false;
 
+    setenv("TZDIR", "/proc", 1); /* it has no zone, and the folder "self" */
+    unsetenv("CRON_TZ");
     for (size_t i = 0; i < sizeof known / sizeof *known; i++)
-        any = any || (setenv("TZ", known[i], 1) == 0 && period_zone_is_missing());
-    check(!any, "a rule needs no file");
-    setenv("TZ", ":Europe/Atlantis", 1);
-    check(period_zone_is_missing(), "a zone without a file is missing");
+        any = any || is_missing(known[i], "day");
+    check(!any, "neither a rule nor a spelling of UTC needs a file");
+    check(is_missing(":Europe/Atlantis", "day") && is_missing("Etc/GMT+5", "@daily") &&
+              is_missing("self", "day"),
+          "a zone without a file is missing");
+    check(is_missing("UTC", "TZ=Atlantis @daily") && !is_missing("Atlantis", "TZ=UTC @daily") &&
+              !is_missing("Atlantis", "1h"),
+          "only a zone that counts is missed");
 }
 
 int main(void) {

@@ -1,0 +1,203 @@
+/* schedule.c - finds the ticks of a schedule.
+ *
+ * A local time is counted like an instant, in seconds since 1970, but on the zone's clock: it is
+ * the instant plus the zone's offset. The calendar finds the next local time that matches, without
+ * any zone. first_tick() then looks for a change of the offset on the way there. */
+#include "lock/schedule.h"
+
+#include <limits.h>
+#include <time.h>
+
+enum {
+    MINUTE_S = 60,
+    HOUR_S = 60 * MINUTE_S,
+    DAY_S = 24 * HOUR_S,
+    DAY_MINUTES = 24 * 60,
+    LARGE_JUMP_S = 3 * HOUR_S, /* cron takes such a jump for a clock that was set, and goes on */
+    STEADY_S = 6 * DAY_S,      /* no zone changes its offset twice within this time */
+    CYCLE_YEARS = 28           /* so many years have every date on every day of the week */
+};
+
+/* ---- the calendar ---- */
+
+struct month {
+    int year, number; /* number: 1 to 12 */
+    int weekday;      /* of its first day; 0 is Sunday */
+};
+
+static int days_in(struct month month) {
+    static const int days[] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
+    bool is_leap = month.year % 4 == 0 && (month.year % 100 != 0 || month.year % 400 == 0);
+
+    return days[month.number - 1] + (month.number == 2 && is_leap);
+}
+
+static struct month month_after(struct month month) {
+    return (struct month){.year = month.year + month.number / 12,
+                          .number = month.number % 12 + 1,
+                          .weekday = (month.weekday + days_in(month)) % 7};
+}
+
+/* Returns the days of `month` that have ticks. Bit 0 is its first day. */
+static uint64_t days_with_ticks(const struct schedule *schedule, struct month month) {
+    const uint64_t six_weeks = 1 | 1 << 7 | 1 << 14 | 1 << 21 | 1 << 28 | (uint64_t)1 << 35;
+    uint64_t by_weekday = schedule->values[FIELD_WEEKDAY] * six_weeks >> month.weekday;
+    uint64_t by_date = schedule->values[FIELD_DAY] >> 1;
+
+    if (!(schedule->values[FIELD_MONTH] >> month.number & 1))
+        return 0;
+    return (schedule->needs_both_days ? by_date & by_weekday : by_date | by_weekday) &
+           (((uint64_t)1 << days_in(month)) - 1);
+}
+
+/* Returns the lowest bit of `bits` from `from` on, or -1. */
+static int first_bit(uint64_t bits, int from) {
+    return bits >> from ? from + __builtin_ctzll(bits >> from) : -1;
+}
+
+struct day_gaps schedule_day_gaps(const struct schedule *schedule) {
+    struct month month = {.year = 2001, .number = 1, .weekday = 1};
+    struct day_gaps gaps = {.least = INT_MAX};
+    int begins = 0, last = -1;
+
+    /* The second cycle is there for a schedule that ticks only once in each. */
+    for (int i = 0; i < 2 * CYCLE_YEARS * 12; i++, month = month_after(month)) {
+        for (uint64_t days = days_with_ticks(schedule, month); days; days &= days - 1) {
+            int day = begins + first_bit(days, 0);
+
+            if (last >= 0 && day - last < gaps.least)
+                gaps.least = day - last;
+            if (last >= 0 && day - last > gaps.most)
+                gaps.most = day - last;
+            if (i >= CYCLE_YEARS * 12)
+                return gaps;
+            last = day;
+        }
+        begins += days_in(month);
+    }
+    return (struct day_gaps){.least = 0};
+}
+
+/* Returns the first minute of a day that matches, from the minute `from` on; -1 if none does. */
+static int first_minute(const struct schedule *schedule, int from) {
+    uint64_t hours = schedule->values[FIELD_HOUR], minutes = schedule->values[FIELD_MINUTE];
+    int hour = from / 60, minute = first_bit(minutes, from % 60);
+
+    if (hours >> hour & 1 && minute >= 0)
+        return hour * 60 + minute;
+    hour = first_bit(hours, hour + 1);
+    return hour < 0 ? -1 : hour * 60 + first_bit(minutes, 0);
+}
+
+int64_t schedule_interval_s(const struct schedule *schedule) {
+    int first = first_minute(schedule, 0), last = first, least = INT_MAX, overnight;
+
+    for (int next; (next = first_minute(schedule, last + 1)) >= 0; last = next)
+        if (next - last < least)
+            least = next - last;
+    overnight = schedule_day_gaps(schedule).least * DAY_MINUTES + first - last;
+    return (int64_t)(overnight < least ? overnight : least) * MINUTE_S;
+}
+
+/* Returns the first local time that matches, from `local_s` on. */
+static int64_t first_match(const struct schedule *schedule, int64_t local_s) {
+    int64_t date = local_s / DAY_S - (local_s % DAY_S < 0);
+    int minute = first_minute(schedule, (int)(local_s - date * DAY_S + MINUTE_S - 1) / MINUTE_S);
+    time_t noon = (time_t)(date * DAY_S + DAY_S / 2);
+    struct tm today = {.tm_mday = 1};
+    struct month month;
+    int day;
+
+    gmtime_r(&noon, &today);
+    day = today.tm_mday - 1;
+    month = (struct month){today.tm_year + 1900, today.tm_mon + 1, (today.tm_wday + 35 - day) % 7};
+    if (minute >= 0 && days_with_ticks(schedule, month) >> day & 1)
+        return date * DAY_S + (int64_t)minute * MINUTE_S;
+    date -= day;
+    for (day++; first_bit(days_with_ticks(schedule, month), day) < 0; day = 0) {
+        date += days_in(month);
+        month = month_after(month);
+    }
+    date += first_bit(days_with_ticks(schedule, month), day);
+    return date * DAY_S + (int64_t)first_minute(schedule, 0) * MINUTE_S;
+}
+
+/* ---- the zone ---- */
+
+static int64_t offset_at(int64_t at_s) {
+    struct tm local = {.tm_gmtoff = 0};
+    time_t at = (time_t)at_s;
+
+    localtime_r(&at, &local);
+    return local.tm_gmtoff;
+}
+
+/* Returns the first instant after `after_s` with another offset, or `last_s` if it has the same. */
+static int64_t change_until(int64_t after_s, int64_t last_s) {
+    int64_t offset_s = offset_at(after_s);
+
+    if (offset_at(last_s) == offset_s)
+        return last_s;
+    while (last_s - after_s > 1) {
+        int64_t middle_s = after_s + (last_s - after_s) / 2;
+
+        if (offset_at(middle_s) != offset_s)
+            last_s = middle_s;
+        else
+            after_s = middle_s;
+    }
+    return last_s;
+}
+
+/* Returns the earliest local time whose tick is still to come at `at_s`, where the clock shows
+ * `local_s`. The two differ only for fixed times, soon after a jump of the clock. */
+static int64_t first_pending(const struct schedule *schedule, int64_t at_s, int64_t local_s) {
+    int64_t before_s, jump_s, change_s, reached_s;
+
+    if (schedule->follows_clock)
+        return local_s;
+    before_s = offset_at(at_s - LARGE_JUMP_S);
+    jump_s = local_s - at_s - before_s;
+    if (jump_s == 0 || jump_s >= LARGE_JUMP_S || jump_s < -LARGE_JUMP_S)
+        return local_s;
+    change_s = change_until(at_s - LARGE_JUMP_S, at_s);
+    reached_s = change_s + before_s;
+    if (change_s == at_s)
+        return reached_s;                             /* what the jump has skipped ticks now */
+    return reached_s > local_s ? reached_s : local_s; /* what it repeats has had its tick */
+}
+
+/* Returns the first tick from `from_s` on. */
+static int64_t first_tick(const struct schedule *schedule, int64_t from_s) {
+    for (;;) {
+        int64_t offset_s = offset_at(from_s);
+        int64_t pending_s = first_pending(schedule, from_s, from_s + offset_s);
+        int64_t tick_s = first_match(schedule, pending_s) - offset_s;
+
+        if (tick_s <= from_s)
+            return from_s;
+        from_s = change_until(from_s, tick_s < from_s + STEADY_S ? tick_s : from_s + STEADY_S);
+    }
+}
+
+int64_t schedule_next_tick(const struct schedule *schedule, int64_t at_s) {
+    return first_tick(schedule, at_s + 1);
+}
+
+int64_t schedule_last_tick(const struct schedule *schedule, int64_t at_s) {
+    int64_t back_s = MINUTE_S, tick_s, none_s = at_s + 1; /* no tick from none_s to at_s */
+
+    while ((tick_s = first_tick(schedule, at_s - back_s)) > at_s) {
+        none_s = at_s - back_s;
+        back_s *= 32;
+    }
+    while (schedule_next_tick(schedule, tick_s) <= at_s) {
+        int64_t middle_s = tick_s + (none_s - tick_s) / 2, found_s = first_tick(schedule, middle_s);
+
+        if (found_s <= at_s)
+            tick_s = found_s;
+        else
+            none_s = middle_s;
+    }
+    return tick_s;
+}

@@ -1,0 +1,55 @@
+/* schedule.h - the five fields of crontab(5), and the instants at which cron(8) runs a job that has
+ * them. Such an instant is a tick.
+ *
+ * At a change of summer time the ticks are those of Debian's cron. A fixed time that is skipped
+ * ticks at the jump, and one that is repeated ticks in the first pass. A schedule that follows the
+ * clock ticks whenever the clock shows a matching time: twice in a repeated hour, and never in a
+ * skipped one. */
+#ifndef VLOCK_LOCK_SCHEDULE_H
+#define VLOCK_LOCK_SCHEDULE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/outcome.h"
+
+/* The dates of two successive ticks are at most so far apart: five weeks, as "the first Sunday of
+ * each month" needs. */
+enum { SCHEDULE_MOST_DAYS = 35 };
+
+enum schedule_field { FIELD_MINUTE, FIELD_HOUR, FIELD_DAY, FIELD_MONTH, FIELD_WEEKDAY, FIELDS };
+
+struct schedule {
+    uint64_t values[FIELDS]; /* bit N: the field matches N. Sunday is 0 */
+    bool needs_both_days;    /* a day field begins with '*'. Otherwise either may match */
+    bool follows_clock;      /* the minute or the hour begins with '*' */
+};
+
+/* ---- the text (schedule_text.c) ---- */
+
+/* Parses five fields or a name such as @daily, with spaces or tabs around them. `text` is shorter
+ * than JOB_WHEN_BYTES. Returns FAILED/64 for a bad text, and for a schedule that never ticks or
+ * leaves more than SCHEDULE_MOST_DAYS between two ticks. */
+enum outcome schedule_parse(const char *text, struct schedule *out, struct error *why);
+
+/* Returns true if `word` would do as one of the five fields. */
+bool schedule_is_field(const char *word);
+
+/* ---- the ticks (schedule.c) ---- */
+
+/* By how many days the dates of two successive ticks differ, if they differ. */
+struct day_gaps {
+    int least, most; /* both 0: there is no tick on any day */
+};
+
+struct day_gaps schedule_day_gaps(const struct schedule *schedule);
+
+/* Returns the shortest time between two ticks, apart from changes of summer time. */
+int64_t schedule_interval_s(const struct schedule *schedule);
+
+/* Return the first tick after `at_s`, and the last one that is not after it. Times are seconds
+ * since 1970. The zone is the one that tzset(3) has last read. */
+int64_t schedule_next_tick(const struct schedule *schedule, int64_t at_s);
+int64_t schedule_last_tick(const struct schedule *schedule, int64_t at_s);
+
+#endif

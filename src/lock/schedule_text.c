@@ -1,0 +1,241 @@
+/* schedule_text.c - parses a schedule, and says which field is wrong. */
+#include <ctype.h>
+#include <stdio.h>
+#include <string.h>
+#include <strings.h>
+
+#include "lock/schedule.h"
+#include "store/job.h"
+
+#define SPACES " \t"
+
+static const char *const months[] = {"january",  "february", "march",  "april",     "may",
+                                     "june",     "july",     "august", "september", "october",
+                                     "november", "december", NULL};
+static const char *const weekdays[] = {"sunday",   "monday", "tuesday",  "wednesday",
+                                       "thursday", "friday", "saturday", NULL};
+
+static const struct field {
+    const char *title;
+    int least, most;
+    const char *const *names; /* of the values from `least` on */
+    const char *values;       /* for people */
+} fields[FIELDS] = {
+    [FIELD_MINUTE] = {"minute", 0, 59, NULL, "0 to 59"},
+    [FIELD_HOUR] = {"hour", 0, 23, NULL, "0 to 23"},
+    [FIELD_DAY] = {"day of month", 1, 31, NULL, "1 to 31"},
+    [FIELD_MONTH] = {"month", 1, 12, months, "1 to 12 or jan to dec"},
+    [FIELD_WEEKDAY] = {"day of week", 0, 7, weekdays, "0 to 7 or sun to sat"},
+};
+
+/* ---- one field ---- */
+
+enum fault { FAULT_NONE, FAULT_VALUE, FAULT_BACKWARDS, FAULT_STEP };
+
+static bool is_star(const char *text) {
+    return *text == '*' || *text == '?';
+}
+
+/* Each read_ function moves *at behind what it has read. This one returns -1 without a digit. */
+static int read_number(const char **at) {
+    enum { LARGE = 1000 }; /* beyond every field, so further digits change nothing */
+    int number = isdigit((unsigned char)**at) ? 0 : -1;
+
+    for (; isdigit((unsigned char)**at); ++*at)
+        if (number < LARGE)
+            number = number * 10 + (**at - '0');
+    return number;
+}
+
+/* Reads a number of the field, or a name in full or in three letters. Returns -1 for all else. */
+static int read_value(const struct field *field, const char **at) {
+    size_t length = 0;
+    int number;
+
+    while (isalpha((unsigned char)(*at)[length]))
+        length++;
+    for (int i = 0; field->names && field->names[i]; i++)
+        if ((length == 3 || length == strlen(field->names[i])) &&
+            strncasecmp(*at, field->names[i], length) == 0) {
+            *at += length;
+            return field->least + i;
+        }
+    number = read_number(at);
+    return number >= field->least && number <= field->most ? number : -1;
+}
+
+/* Reads one element of a list, and adds its values. */
+static enum fault read_range(const struct field *field, const char **at, uint64_t *values) {
+    int first = field->least, last = field->most, step = 1;
+
+    if (is_star(*at)) {
+        ++*at;
+    } else {
+        first = read_value(field, at);
+        if (**at == '-') {
+            ++*at;
+            last = read_value(field, at);
+        } else if (**at != '/') {
+            last = first;
+        }
+    }
+    if (first < 0 || last < 0)
+        return FAULT_VALUE;
+    if (first > last)
+        return FAULT_BACKWARDS;
+    if (**at == '/') {
+        ++*at;
+        step = read_number(at);
+    }
+    if (step < 1)
+        return FAULT_STEP;
+    for (int value = first; value <= last; value += step)
+        *values |= (uint64_t)1 << value;
+    return FAULT_NONE;
+}
+
+static enum fault parse_field(const struct field *field, const char *word, uint64_t *values) {
+    for (;; word++) {
+        enum fault fault = read_range(field, &word, values);
+
+        if (fault != FAULT_NONE || *word != ',')
+            return fault == FAULT_NONE && *word ? FAULT_VALUE : fault;
+    }
+}
+
+bool schedule_is_field(const char *word) {
+    uint64_t values = 0;
+
+    for (int i = 0; i < FIELDS; i++)
+        if (parse_field(&fields[i], word, &values) == FAULT_NONE)
+            return true;
+    return false;
+}
+
+/* Returns true if `word` has the L, W or # of other schedulers. The W of "WED" is none. */
+static bool has_extension(const char *word) {
+    for (const char *at = word; (at = strpbrk(at, "LWlw")); at++)
+        if (!isalpha((unsigned char)at[1]))
+            return true;
+    return strchr(word, '#') != NULL;
+}
+
+static enum outcome refuse_field(enum schedule_field index, const char *word, enum fault fault,
+                                 struct error *why) {
+    const struct field *field = &fields[index];
+    char advice[200];
+
+    if ((index == FIELD_DAY || index == FIELD_WEEKDAY) && has_extension(word))
+        snprintf(advice, sizeof advice, "crontab(5) has no L, W or #: use %s, or --once month",
+                 field->values);
+    else if (fault == FAULT_BACKWARDS)
+        snprintf(advice, sizeof advice, "the range runs backwards: %s",
+                 index == FIELD_WEEKDAY ? "end it with 7 for Sunday, or write two, as in 5-7,1-2"
+                                        : "write two ranges with a comma between them");
+    else if (fault == FAULT_STEP)
+        snprintf(advice, sizeof advice, "use a step above 0, as in '*/15 * * * *'");
+    else
+        snprintf(advice, sizeof advice,
+                 "use %s, with the lists, ranges and steps of crontab(5), as in '0 4 * * 1-5'",
+                 field->values);
+    return error_set(why, FAILED, EXIT_USAGE, "bad %s field '%s' in the schedule of --once: %s",
+                     field->title, word, advice);
+}
+
+/* ---- the whole ---- */
+
+/* Returns the fields that a name such as @daily stands for, or NULL. */
+static const char *fields_of_name(const char *name) {
+    static const char *const all[][2] = {{"@hourly", "0 * * * *"},   {"@daily", "0 0 * * *"},
+                                         {"@midnight", "0 0 * * *"}, {"@weekly", "0 0 * * 0"},
+                                         {"@monthly", "0 0 1 * *"},  {"@yearly", "0 0 1 1 *"},
+                                         {"@annually", "0 0 1 1 *"}};
+
+    for (size_t i = 0; i < sizeof all / sizeof *all; i++)
+        if (strcasecmp(name, all[i][0]) == 0)
+            return all[i][1];
+    return NULL;
+}
+
+struct words {
+    char text[JOB_WHEN_BYTES];
+    const char *word[FIELDS + 1]; /* the first ones */
+    int count;                    /* of all */
+};
+
+static void split(struct words *words, const char *text) {
+    char *rest;
+
+    snprintf(words->text, sizeof words->text, "%s", text);
+    words->count = 0;
+    for (char *word = strtok_r(words->text, SPACES, &rest); word;
+         word = strtok_r(NULL, SPACES, &rest), words->count++)
+        if (words->count <= FIELDS)
+            words->word[words->count] = word;
+}
+
+static enum outcome check_gaps(const struct schedule *schedule, const char *text,
+                               struct error *why) {
+    bool has_all_months = schedule->values[FIELD_MONTH] == 0x1ffe;
+    int days = schedule_day_gaps(schedule).most;
+
+    if (!days)
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "the schedule '%s' of --once never ticks: correct its day of month field, "
+                         "or its month field",
+                         text);
+    if (days > SCHEDULE_MOST_DAYS)
+        return error_set(
+            why, FAILED, EXIT_USAGE,
+            "the schedule '%s' of --once has ticks that are %d days apart, and a store "
+            "remembers a success for only %d: widen its %s field, or use --once month",
+            text, days, SCHEDULE_MOST_DAYS, fields[has_all_months ? FIELD_DAY : FIELD_MONTH].title);
+    return DONE;
+}
+
+static enum outcome refuse_count(const struct words *words, const char *text, struct error *why) {
+    static const char five[] =
+        "give the five of a crontab (minute, hour, day of month, month, day of week) in quotes, as "
+        "in '0 4 * * *'";
+
+    if (words->count > FIELDS)
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "the schedule '%s' of --once has a sixth field, '%s', but no field is for "
+                         "seconds or years: %s",
+                         text, words->word[FIELDS], five);
+    return error_set(why, FAILED, EXIT_USAGE, "the schedule '%s' of --once has no %s field: %s",
+                     text, fields[words->count].title, five);
+}
+
+enum outcome schedule_parse(const char *text, struct schedule *out, struct error *why) {
+    struct schedule schedule = {.follows_clock = false};
+    uint64_t *days = &schedule.values[FIELD_WEEKDAY];
+    struct words words;
+
+    split(&words, text);
+    if (words.count && *words.word[0] == '@') {
+        const char *meant = words.count == 1 ? fields_of_name(words.word[0]) : NULL;
+
+        if (!meant)
+            return error_set(why, FAILED, EXIT_USAGE,
+                             "bad schedule '%s' in --once: use @hourly, @daily, @weekly, @monthly, "
+                             "or five fields in quotes, as in '0 4 * * *'",
+                             text);
+        split(&words, meant);
+    }
+    if (words.count != FIELDS)
+        return refuse_count(&words, text, why);
+    for (enum schedule_field i = 0; i < FIELDS; i++) {
+        enum fault fault = parse_field(&fields[i], words.word[i], &schedule.values[i]);
+
+        if (fault != FAULT_NONE)
+            return refuse_field(i, words.word[i], fault, why);
+    }
+    *days = (*days | *days >> 7) & 0x7f; /* 7 is Sunday, too */
+    schedule.needs_both_days = is_star(words.word[FIELD_DAY]) || is_star(words.word[FIELD_WEEKDAY]);
+    schedule.follows_clock = is_star(words.word[FIELD_MINUTE]) || is_star(words.word[FIELD_HOUR]);
+    if (check_gaps(&schedule, text, why) != DONE)
+        return FAILED;
+    *out = schedule;
+    return DONE;
+}

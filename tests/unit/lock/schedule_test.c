@@ -1,0 +1,338 @@
+/* schedule_test.c - schedules (lock/schedule.h, lock/period.h): what is refused, whose zone counts,
+ * and random schedules against a model of cron(8) that wakes up each minute. The zones are rules,
+ * not names, so no file of the machine decides. */
+#include <string.h>
+#include <time.h>
+
+#include "check.h"
+#include "fuzz.h"
+#include "lock/period.h"
+
+#define MINUTE_MS ((int64_t)60000)
+#define HOUR_MS   (60 * MINUTE_MS)
+#define DAY_MS    (24 * HOUR_MS)
+
+#define BERLIN    "CET-1CEST,M3.5.0,M10.5.0/3"
+#define NEW_YORK  "EST5EDT,M3.2.0,M11.1.0"
+#define SANTIAGO  "<-04>4<-03>,M9.1.6/24,M4.1.6/24"      /* the clock jumps at midnight */
+#define LORD_HOWE "<+1030>-10:30<+11>-11,M10.1.0,M4.1.0" /* by half an hour */
+#define FAR_JUMPS "<+00>0<+05>-5,M3.5.0,M10.5.0/7"       /* by more than cron makes up for */
+
+/* Returns the instant that is written "2027-03-28 01:00" in UTC. */
+static int64_t utc(const char *text) {
+    struct tm time = {.tm_sec = 0};
+
+    strptime(text, "%Y-%m-%d %H:%M", &time);
+    return (int64_t)timegm(&time) * 1000;
+}
+
+static struct period period_of(const char *text, int64_t wall_ms) {
+    struct when when = {.kind = WHEN_DURATION};
+
+    when_parse(text, &when, NULL);
+    return when_period_at(&when, wall_ms);
+}
+
+static void test_periods(void) {
+    static const struct {
+        const char *text, *begins, *ends;
+    } all[] = {
+        {" 0\t4  * * * ", "2027-01-05 04:00", "2027-01-06 04:00"},
+        {"@hourly", "2027-01-05 23:00", "2027-01-06 00:00"},
+        {"@daily", "2027-01-05 00:00", "2027-01-06 00:00"},
+        {"@midnight", "2027-01-05 00:00", "2027-01-06 00:00"},
+        {"@weekly", "2027-01-03 00:00", "2027-01-10 00:00"},
+        {"@monthly", "2028-02-01 00:00", "2028-03-01 00:00"},
+        {"0 9 * * Monday-FRI", "2027-01-08 09:00", "2027-01-11 09:00"},
+        {"0 0 13 * fri", "2027-01-08 00:00", "2027-01-13 00:00"},
+        {"0 0 1-7 * */7", "2027-01-03 00:00", "2027-02-07 00:00"},
+        {"0 0 1 * *", "2100-02-01 00:00", "2100-03-01 00:00"},
+        {"0 4 * * *", "1969-12-31 04:00", "1970-01-01 04:00"},
+        {"TZ=" BERLIN " 30 2 * * *", "2027-03-28 01:00", "2027-03-29 00:30"},
+        {"TZ=" BERLIN " 30 2 * * *", "2027-10-31 00:30", "2027-11-01 01:30"},
+        {"TZ=" BERLIN " 0,30 2,3 * * *", "2027-03-28 01:00", "2027-03-28 01:30"},
+        {"TZ=" BERLIN " @hourly", "2027-10-31 00:00", "2027-10-31 01:00"},
+        {"TZ=" BERLIN " */30 2 28 * *", "2027-02-28 01:30", "2027-04-28 00:00"},
+    };
+
+    setenv("TZ", "UTC0", 1);
+    for (size_t i = 0; i < sizeof all / sizeof *all; i++) {
+        struct period it = period_of(all[i].text, utc(all[i].ends) - 1);
+
+        check(it.begins_ms == utc(all[i].begins) && it.ends_ms == utc(all[i].ends) && it.is_hour,
+              "'%s' has a period from %s to %s UTC", all[i].text, all[i].begins, all[i].ends);
+    }
+}
+
+static void test_refusals(void) {
+    static const char *const all[][2] = {
+        {"", "as in '0 4 * * *'"},
+        {"0", "as in '0 4 * * *'"},
+        {"*/15", "as in '0 4 * * *'"},
+        {"0 4 * * *\r", "bad value"},
+        {"31d", "at most 30d"},
+        {"0 4 * *", "no day of week field"},
+        {"0 0 4 * * ?", "sixth field, '?'"},
+        {"60 4 * * *", "bad minute field '60'"},
+        {"4294967296 4 * * *", "bad minute field"},
+        {"0, 4 * * *", "bad minute field '0,'"},
+        {"*/0 4 * * *", "step above 0"},
+        {"0 22-2 * * *", "hour field '22-2' in the schedule of --once: the range runs backwards"},
+        {"0 4 * * fri-sun", "7 for Sunday"},
+        {"0 4 0 * *", "bad day of month field '0'"},
+        {"0 4 L * *", "month field 'L' in the schedule of --once: crontab(5) has no L"},
+        {"0 4 15W * *", "month field '15W' in the schedule of --once: crontab(5) has no L"},
+        {"0 4 * * 5#3", "week field '5#3' in the schedule of --once: crontab(5) has no L"},
+        {"0 4 * * WED,8", "use 0 to 7"},
+        {"0 4 * sun *", "bad month field 'sun'"},
+        {"0 4 30 2 *", "never ticks"},
+        {"0 4 30 * *", "60 days apart"},
+        {"0 4 29 * *", "widen its day of month field"},
+        {"0 4 * 1-10 *", "widen its month field"},
+        {"0 4 29 2 */7", "10227 days apart"},
+        {"@yearly", "366 days apart"},
+        {"@reboot", "bad schedule '@reboot'"},
+        {"@daily 4", "bad schedule"},
+        {"CRON_TZ= 0 4 * * *", "a zone and a schedule"},
+        {"TZ=UTC day", "a zone and a schedule"},
+    };
+    char text[JOB_WHEN_BYTES + 1];
+    struct error why;
+    struct when when;
+
+    for (size_t i = 0; i < sizeof all / sizeof *all; i++)
+        if (!check(when_parse(all[i][0], &when, &why) == FAILED && why.status == EXIT_USAGE &&
+                       strstr(why.text, all[i][1]),
+                   "a refusal says: %s", all[i][1]))
+            printf("# %s: %s\n", all[i][0], why.text);
+    snprintf(text, sizeof text, "%*s", JOB_WHEN_BYTES, "@daily");
+    check(when_parse(text, &when, &why) == FAILED && when_parse(text + 1, &when, &why) == DONE,
+          "WHEN is at most as long as a store keeps it");
+    check(schedule_is_field("*/5") && schedule_is_field("sun") && !schedule_is_field("backup"),
+          "a field is told from another word");
+}
+
+static void test_zones(void) {
+    const int64_t at_ms = utc("2027-01-05 12:00"), date = at_ms / DAY_MS;
+    time_t at = (time_t)(at_ms / 1000);
+    struct period it;
+    struct tm local;
+
+    setenv("TZ", "AAA-1", 1);
+    setenv("CRON_TZ", "", 1);
+    check(period_of("@daily", at_ms).begins_ms == utc("2027-01-04 23:00"), "TZ is the zone");
+    setenv("CRON_TZ", "BBB-2", 1);
+    check(period_of("@daily", at_ms).begins_ms == utc("2027-01-04 22:00"), "CRON_TZ goes first");
+    check(period_of("day", at_ms).begins_ms == utc("2027-01-04 23:00"), "but not for a word");
+    it = period_of("CRON_TZ=CCC-3 @daily", at_ms);
+    check(it.begins_ms == utc("2027-01-04 21:00") && it.date == date, "a prefix goes before both");
+    check(strcmp(getenv("TZ"), "AAA-1") == 0 && localtime_r(&at, &local) && local.tm_hour == 13,
+          "the process keeps its own zone");
+    unsetenv("CRON_TZ");
+}
+
+static void test_intervals(void) {
+    static const struct {
+        const char *text;
+        int64_t ms;
+    } all[] = {{"*/25 * * * *", 10 * MINUTE_MS}, {"0 1,12,23 * * *", 2 * HOUR_MS},
+               {"0 1,23 * * mon", 22 * HOUR_MS}, {"0 4 * * mon,thu", 3 * DAY_MS},
+               {"@monthly", 28 * DAY_MS},        {"0 0 1 * mon", DAY_MS},
+               {"month", 31 * DAY_MS},           {"90m", 90 * MINUTE_MS}};
+    struct when when;
+
+    for (size_t i = 0; i < sizeof all / sizeof *all; i++)
+        check(when_parse(all[i].text, &when, NULL) == DONE &&
+                  when_interval_ms(&when, utc("2027-01-05 12:00")) == all[i].ms,
+              "the interval of '%s'", all[i].text);
+}
+
+/* ---- a model of cron ---- */
+
+/* A line of a crontab. Its text and its values are made side by side, so no parser takes part. */
+struct line {
+    char text[200];
+    bool has[5][60], star[5];
+};
+
+/* Appends a value of field `f`, now and then by its name. */
+static void add_value(struct line *line, struct fuzz *fuzz, int f, unsigned value) {
+    char *end = strchr(line->text, '\0');
+
+    if (f == 3 && fuzz_below(fuzz, 2))
+        sprintf(end, "%.3s", &"janfebmaraprMAYjunJULaugsepoctnovdec"[3 * (size_t)(value - 1)]);
+    else if (f == 4 && value < 7 && fuzz_below(fuzz, 2))
+        sprintf(end, "%.3s", &"sunmontueWEDthufriSat"[3 * (size_t)value]);
+    else
+        sprintf(end, "%u", value);
+}
+
+static void add_element(struct line *line, struct fuzz *fuzz, int f, bool is_first) {
+    static const unsigned least[] = {0, 0, 1, 1, 0}, most[] = {59, 23, 31, 12, 7};
+    unsigned from = least[f] + fuzz_below(fuzz, most[f] - least[f] + 1), to, step = 1;
+    enum { STAR, ONE, RANGE, OPEN } form = fuzz_below(fuzz, f >= 2 ? 8 : 4);
+
+    if (f == 1 && fuzz_below(fuzz, 3))
+        from = (23 + fuzz_below(fuzz, 5)) % 24; /* where clocks jump */
+    to = form == ONE ? from : form == RANGE ? from + fuzz_below(fuzz, most[f] - from + 1) : most[f];
+    if (form == STAR || form > OPEN) {
+        from = least[f];
+        line->star[f] = line->star[f] || is_first;
+        sprintf(strchr(line->text, '\0'), "%c", "***?"[fuzz_below(fuzz, 4)]);
+    } else {
+        add_value(line, fuzz, f, from);
+    }
+    if (form == RANGE) {
+        sprintf(strchr(line->text, '\0'), "-");
+        add_value(line, fuzz, f, to);
+    }
+    if (form == OPEN || (form != ONE && form < OPEN && fuzz_below(fuzz, 2))) {
+        step = 1 + fuzz_below(fuzz, most[f]);
+        sprintf(strchr(line->text, '\0'), "/%u", step);
+    }
+    for (unsigned value = from; value <= to; value += step)
+        line->has[f][f == 4 ? value % 7 : value] = true;
+}
+
+static struct line random_line(struct fuzz *fuzz) {
+    struct line line = {.text = ""};
+
+    for (int f = 0; f < 5; f++)
+        for (unsigned i = 0, count = fuzz_below(fuzz, 3) ? 1 : 3; i < count; i++) {
+            sprintf(strchr(line.text, '\0'), "%s", i ? "," : " ");
+            add_element(&line, fuzz, f, i == 0);
+        }
+    return line;
+}
+
+static bool has_day(const struct line *line, const struct tm *time) {
+    bool date = line->has[2][time->tm_mday], weekday = line->has[4][time->tm_wday];
+
+    return line->has[3][time->tm_mon + 1] &&
+           (line->star[2] || line->star[4] ? date && weekday : date || weekday);
+}
+
+static bool has_minute(const struct line *line, int64_t local_minute) {
+    time_t at = (time_t)(local_minute * 60);
+    struct tm time;
+
+    return line->has[0][local_minute % 60] && line->has[1][local_minute / 60 % 24] &&
+           has_day(line, gmtime_r(&at, &time));
+}
+
+/* Returns true if the line has a day in every 35, from 2024 to 2052. */
+static bool is_frequent(const struct line *line) {
+    static struct tm days[29 * 366];
+    const time_t first = (time_t)(utc("2024-01-01 00:00") / 1000);
+    int without = 0;
+
+    for (size_t i = 0; i < sizeof days / sizeof *days && without < 35; i++) {
+        time_t at = first + 86400 * (time_t)i;
+
+        if (!days[i].tm_mday)
+            gmtime_r(&at, &days[i]);
+        without = has_day(line, &days[i]) ? 0 : without + 1;
+    }
+    return without < 35;
+}
+
+/* Cron wakes up, and its clock shows the minute `shown`. *served is the last minute whose fixed
+ * times it has run. Returns true if it runs the line. */
+static bool cron_runs(const struct line *line, int64_t shown, int64_t *served) {
+    bool is_fixed = !line->star[0] && !line->star[1], runs = false;
+
+    if (shown - *served > 180 || shown - *served <= -180)
+        *served = shown - 1;
+    while (*served < shown)
+        runs = has_minute(line, ++*served) || runs;
+    return is_fixed ? runs : has_minute(line, shown);
+}
+
+enum { WALK_MINUTES = 80 * 24 * 60 };
+
+/* Returns how many periods were compared, or -1 if one differs. Of the short ones far from
+ * the middle of the walk it takes a sample. */
+static long walk(const struct line *line, const struct when *when, const int64_t *shown,
+                 int64_t from_ms, struct fuzz *fuzz) {
+    int64_t served = shown[0], last_ms = 0;
+    unsigned ticks = 0;
+    long compared = 0;
+
+    for (int i = 1; i < WALK_MINUTES; i++) {
+        int64_t tick_ms = from_ms + i * MINUTE_MS;
+        bool is_near = abs(i - WALK_MINUTES / 2) < 240 || tick_ms - last_ms > 12 * HOUR_MS;
+
+        if (!cron_runs(line, shown[i], &served))
+            continue;
+        ticks++;
+        if (last_ms && (is_near || !fuzz_below(fuzz, 1 + ticks / 8))) {
+            unsigned length_s = (unsigned)((tick_ms - last_ms) / 1000);
+            const int64_t instants[] = {last_ms, tick_ms - 1,
+                                        last_ms + (int64_t)fuzz_below(fuzz, length_s) * 1000};
+            struct period it = when_period_at(when, instants[fuzz_below(fuzz, 3)]);
+
+            if (it.begins_ms != last_ms || it.ends_ms != tick_ms) {
+                printf("# '%s': cron ticks at %lld and %lld\n", line->text,
+                       (long long)last_ms / 1000, (long long)tick_ms / 1000);
+                return -1;
+            }
+            compared++;
+        }
+        last_ms = tick_ms;
+    }
+    return compared;
+}
+
+static void test_like_cron(const char *zone, const char *change, struct fuzz *fuzz) {
+    static int64_t shown[WALK_MINUTES];
+    int64_t from_ms = utc(change) - WALK_MINUTES / 2 * MINUTE_MS;
+    long periods = 0, more = 0;
+    unsigned refused = 0;
+
+    setenv("TZ", zone, 1);
+    tzset();
+    for (int i = 0; i < WALK_MINUTES; i++) {
+        time_t at = (time_t)(from_ms / 1000 + (time_t)i * 60);
+        struct tm local;
+
+        shown[i] = (at + localtime_r(&at, &local)->tm_gmtoff) / 60;
+    }
+    for (unsigned i = 0; i < rounds(60, 1500) && more >= 0; i++) {
+        struct line line = random_line(fuzz);
+        struct when when;
+        bool taken = when_parse(line.text, &when, NULL) == DONE;
+
+        if (taken != is_frequent(&line)) {
+            printf("# '%s' is %s\n", line.text, taken ? "taken" : "refused");
+            more = -1;
+        } else if (taken) {
+            more = walk(&line, &when, shown, from_ms, fuzz);
+            periods += more;
+        }
+        refused += !taken;
+    }
+    check(
+        more >= 0 && periods && shown[WALK_MINUTES / 2] != shown[WALK_MINUTES / 2 - 1] + 1,
+        "%ld periods are those of cron around the jump of %s in %s; %u rare schedules are refused",
+        periods, change, zone, refused);
+}
+
+int main(void) {
+    static const char *const changes[][3] = {{BERLIN, "2027-03-28 01:00", "2027-10-31 01:00"},
+                                             {NEW_YORK, "2027-03-14 07:00", "2027-11-07 06:00"},
+                                             {SANTIAGO, "2027-04-04 03:00", "2027-09-05 04:00"},
+                                             {LORD_HOWE, "2027-04-03 15:00", "2027-10-02 15:30"},
+                                             {FAR_JUMPS, "2027-03-28 02:00", "2027-10-31 02:00"}};
+    struct fuzz fuzz = fuzz_start();
+
+    unsetenv("CRON_TZ");
+    test_periods();
+    test_refusals();
+    test_zones();
+    test_intervals();
+    for (size_t i = 0; i < sizeof changes / sizeof *changes; i++) {
+        test_like_cron(changes[i][0], changes[i][1], &fuzz);
+        test_like_cron(changes[i][0], changes[i][2], &fuzz);
+    }
+    return check_done();
+}
