@@ -37,6 +37,7 @@ enum error_cause {
     CAUSE_DATABASE,     /* the server has no such database, or the user may not select it */
     CAUSE_REPLICA,      /* the server is not the primary */
     CAUSE_FEW_REPLICAS, /* too few replicas are connected, or have acknowledged */
+    CAUSE_FULL,         /* the server refuses writes for now: it has no memory, or cannot save */
     CAUSE_TOPOLOGY,     /* the URL is for another kind of server, or may not lead to that node */
     CAUSE_STRANGER,     /* the file of this one lock belongs to another user */
     CAUSE_DAMAGE        /* the keys of this one lock hold something that vlock cannot read */
