@@ -48,8 +48,8 @@ const char *history_author(const struct run_result *run) {
 
 bool history_is_empty(const struct history *history) {
     return !history->has_run && !history->stale && !history->died && !history->success_ms &&
-           !history->once_until_ms && !history->held_back_ms && !history->skips &&
-           !history->superseded_ms && !history->has_serial;
+           !history->once_until_ms && !history->due_ms && !history->held_back_ms &&
+           !history->skips && !history->superseded_ms && !history->has_serial;
 }
 
 /* ---- in words ---- */
@@ -143,6 +143,22 @@ static void tell_once(const struct teller *t, const struct history *history) {
         say(t, "--once", "is due since %s (%s ago)", when, span);
 }
 
+static void tell_schedule(const struct teller *t, const struct history *history) {
+    int64_t left_ms = history->due_ms - clock_wall_ms();
+    char once[JOB_WHEN_BYTES], when[HOLDER_WHEN_BYTES], span[DURATION_TEXT_BYTES];
+
+    snprintf(once, sizeof once, "%s", history->once);
+    for (char *tab = once; (tab = strchr(tab, '\t'));) /* a crontab has them between its fields */
+        *tab = ' ';
+    if (*once)
+        say(t, "once", "%s", once);
+    holder_date(when, history->due_ms, t->zone);
+    duration_span(span, left_ms > 0 ? left_ms : -left_ms);
+    if (history->due_ms)
+        say(t, "due", "%s (%s%s%s)", when, left_ms > 0 ? "in " : "", span,
+            left_ms > 0 ? "" : " ago");
+}
+
 static void tell_superseded(const struct teller *t, const struct history *history) {
     char who[HOLDER_BYTES], when[HOLDER_WHEN_BYTES];
 
@@ -162,6 +178,7 @@ void history_tell(const struct history *history, bool held, bool zone, history_l
     holder_past(when, history->success_ms, zone);
     if (history->success_ms)
         say(&t, "last success", "%s", when);
+    tell_schedule(&t, history);
     tell_once(&t, history);
     if (history->skips)
         tell_skips(&t, history);

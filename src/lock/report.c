@@ -247,6 +247,9 @@ static void put_history(FILE *to, const struct answer *answer, const struct hist
     put_name(to, "skipped_behind", *history->behind != '\0', history->behind);
     put_instant(to, "last_held_back", history->held_back_ms);
     put_instant(to, "once_until", history->once_until_ms);
+    fputs(",\"once\":", to);
+    json_string(to, *history->once ? history->once : NULL);
+    put_instant(to, "due", history->due_ms);
     put_instant(to, "last_superseded", history->superseded_ms);
     put_name(to, "superseded_by", history->superseded_ms != 0, history->superseder);
     put_number(to, "serial", history->has_serial, history->serial);

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/duration.h"
 #include "base/text.h"
 #include "cli/command.h"
 #include "cli/context.h"
@@ -13,6 +14,7 @@
 #include "cli/print.h"
 #include "cli/view/list.h"
 #include "cli/view/terminal.h"
+#include "lock/history.h"
 #include "lock/holder.h"
 
 struct finding {
@@ -24,6 +26,11 @@ struct finding {
     unsigned partial; /* locks that could be read only in part */
     unsigned unnamed; /* locks whose names the format cannot hold */
     int status;       /* of the last lock that is damaged, or the like */
+    struct {
+        bool is_asked;
+        int64_t grace_ms; /* its DUR */
+        unsigned jobs;    /* how many locks have a `due` */
+    } late;               /* --late */
 };
 
 /* ---- the survey ---- */
@@ -122,9 +129,19 @@ static bool is_wanted(const struct finding *f, const struct answer *answer) {
            f->ctx.options->value[OPT_ALL] || f->ctx.options->value[OPT_RUNS];
 }
 
+/* Returns true if the lock is a job that is late. Counts the jobs that could be. */
+static bool judge(struct finding *f, const struct surveyed *lock, int64_t now_ms) {
+    struct history history;
+    int64_t due_ms = history_restore(lock->history, &history)->due_ms;
+
+    f->late.jobs += due_ms != 0;
+    return due_ms && due_ms < now_ms - f->late.grace_ms;
+}
+
 /* Takes out the locks that are not to be printed, and sorts the others. */
 static void arrange(struct finding *f, ranking *rank) {
     struct survey *survey = &f->survey;
+    int64_t now_ms = clock_wall_ms();
     unsigned kept = 0;
 
     for (unsigned i = 0; i < survey->count; i++) {
@@ -133,7 +150,7 @@ static void arrange(struct finding *f, ranking *rank) {
 
         if (lock->answer)
             f->partial += holder_restore(lock->answer, &answer)->partial;
-        if (lock->answer && is_wanted(f, &answer)) {
+        if (lock->answer && (f->late.is_asked ? judge(f, lock, now_ms) : is_wanted(f, &answer))) {
             lock->rank = rank(&answer);
             survey->locks[kept++] = lock;
         } else {
@@ -145,19 +162,37 @@ static void arrange(struct finding *f, ranking *rank) {
         qsort(survey->locks, kept, sizeof(struct surveyed *), compare);
 }
 
+static bool is_complete(const struct finding *f, enum outcome found) {
+    return found == DONE && !f->status && !f->hidden && !f->partial && !f->survey.unreadable &&
+           !*f->survey.damaged && !f->survey.sharded && !*f->survey.missing.text;
+}
+
+/* Silence would say that all jobs are on time, also after a typing error or a loss of data. */
+static enum outcome refuse_no_jobs(const struct finding *f, struct error *why) {
+    const char *prefix = f->ctx.prefix;
+
+    return error_set(
+        why, FAILED, EXIT_CONFIG,
+        "no job with a schedule matches '%s' on %s, so --late has checked nothing: "
+        "check the store and the prefix%s%s%s, and run the jobs with a schedule, as in "
+        "--once '0 4 * * *'",
+        f->survey.pattern, f->ctx.address.shown, *prefix ? " ('" : " (none)", prefix,
+        *prefix ? "')" : "");
+}
+
 static enum outcome print(struct finding *f, enum outcome found, const struct child_found *process,
                           struct error *why) {
     const struct options *options = f->ctx.options;
     const struct list list = {.survey = &f->survey,
                               .store = f->ctx.address.shown,
-                              .runs = options->value[OPT_RUNS] != NULL,
+                              .runs = options->value[OPT_RUNS] || f->late.is_asked,
+                              .late = f->late.is_asked,
                               .partial = f->partial > 0,
-                              .complete = found == DONE && !f->status && !f->hidden &&
-                                          !f->partial && !f->survey.unreadable &&
-                                          !*f->survey.damaged && !f->survey.sharded &&
-                                          !*f->survey.missing.text};
+                              .complete = is_complete(f, found)};
     struct print print;
 
+    if (list.late && list.complete && !f->late.jobs)
+        return refuse_no_jobs(f, why);
     print_begin(&print);
     if (!print.to)
         return print_end(&print, process, why);
@@ -169,7 +204,7 @@ static enum outcome print(struct finding *f, enum outcome found, const struct ch
         f->unnamed = list_metrics(print.to, &list);
     else if (f->survey.count)
         list_table(print.to, &list);
-    else if (list.complete && isatty(STDERR_FILENO))
+    else if (list.complete && !list.late && isatty(STDERR_FILENO))
         message_note(&f->ctx.messages, "no lock%s is %s on %s",
                      options->operand_count ? " that matches" : "", list.runs ? "known" : "held",
                      f->ctx.address.shown);
@@ -195,10 +230,13 @@ static void tell_members(struct finding *f) {
     }
 }
 
-static void tell_gaps(struct finding *f) {
-    struct error why;
+static void fail(struct finding *f, const struct error *why) {
+    message_error(&f->ctx.messages, why);
+    f->status = (int)why->status;
+}
 
-    f->hidden += f->survey.unreadable;
+/* A plain list is of use without these locks. */
+static void tell_unread(struct finding *f) {
     if (f->hidden)
         message_note(&f->ctx.messages, "%u lock%s of other users %s not shown", f->hidden,
                      f->hidden == 1 ? "" : "s", f->hidden == 1 ? "is" : "are");
@@ -208,13 +246,45 @@ static void tell_gaps(struct finding *f) {
             "%u lock%s could be read only in part, because the cluster is moving %s: retry soon",
             f->partial, f->partial == 1 ? "" : "s", f->partial == 1 ? "its slot" : "their slots");
     tell_members(f);
+}
+
+/* For --late, each of them may be a job that is late. A majority of a quorum knows all jobs, so a
+ * member that is away is no reason for a mail. */
+static void fail_unread(struct finding *f) {
+    struct error why;
+
+    if (f->hidden) {
+        error_set(&why, FAILED, EXIT_REFUSED,
+                  "--late cannot read %u lock%s of other users: run it as a user who can%s",
+                  f->hidden, f->hidden == 1 ? "" : "s",
+                  f->survey.unreadable ? "" : ", or give a PATTERN for your own jobs");
+        fail(f, &why);
+    }
+    if (f->partial) {
+        error_set(&why, FAILED, EXIT_UNREACHABLE,
+                  "--late cannot read %u lock%s, because the cluster is moving %s: retry soon",
+                  f->partial, f->partial == 1 ? "" : "s",
+                  f->partial == 1 ? "its slot" : "their slots");
+        fail(f, &why);
+    }
+    if (f->ctx.messages.verbose)
+        tell_members(f);
+}
+
+static void tell_gaps(struct finding *f) {
+    struct error why;
+
+    f->hidden += f->survey.unreadable;
+    if (f->late.is_asked)
+        fail_unread(f);
+    else
+        tell_unread(f);
     if (*f->survey.damaged) {
         error_set(&why, FAILED, EXIT_PROTOCOL,
                   "the file '%s' does not tell for which lock it is: it is damaged, or another "
                   "version of vlock wrote it: remove it once no command runs under that lock",
                   f->survey.damaged);
-        message_error(&f->ctx.messages, &why);
-        f->status = EXIT_PROTOCOL;
+        fail(f, &why);
     }
     if (f->unnamed)
         message_note(&f->ctx.messages,
@@ -224,8 +294,7 @@ static void tell_gaps(struct finding *f) {
     if (*f->survey.missing.text) {
         error_set(&why, FAILED, f->survey.missing.status, "the list may lack locks: %s",
                   f->survey.missing.text);
-        message_error(&f->ctx.messages, &why);
-        f->status = (int)why.status;
+        fail(f, &why);
     }
     if (f->survey.sharded) {
         error_set(&why, FAILED, EXIT_CONFIG,
@@ -233,8 +302,7 @@ static void tell_gaps(struct finding *f) {
                   "cluster, or a proxy for shards): for a cluster, use a valkey+cluster:// URL and "
                   "allow +cluster|slots; otherwise list each server by its own address",
                   f->ctx.address.shown);
-        message_error(&f->ctx.messages, &why);
-        f->status = EXIT_CONFIG;
+        fail(f, &why);
     }
 }
 
@@ -266,10 +334,26 @@ static enum outcome check(const struct options *options, ranking **order, struct
     return DONE;
 }
 
+static enum outcome read_late(struct finding *f, struct error *why) {
+    const char *const *given = f->ctx.options->value;
+
+    f->late.is_asked = given[OPT_LATE] != NULL;
+    if (f->late.is_asked && !duration_parse(given[OPT_LATE], &f->late.grace_ms))
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "bad value '%s' in --late: use a DUR that the slowest job has to succeed "
+                         "in, as in 5h",
+                         given[OPT_LATE]);
+    if (f->late.is_asked && given[OPT_OPENMETRICS])
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "--late does not work with --openmetrics: use --runs, and alert on "
+                         "vlock_due_timestamp_seconds");
+    return DONE;
+}
+
 static enum outcome find(struct finding *f, struct error *why) {
     const struct options *options = f->ctx.options;
-    bool tells_runs =
-        options->value[OPT_RUNS] || options->value[OPT_JSON] || options->value[OPT_OPENMETRICS];
+    bool tells_runs = f->late.is_asked || options->value[OPT_RUNS] || options->value[OPT_JSON] ||
+                      options->value[OPT_OPENMETRICS];
     enum outcome outcome;
 
     f->survey = (struct survey){.store = f->ctx.store,
@@ -303,7 +387,8 @@ int cmd_list(const struct options *options, const struct child_found *found) {
     int status;
 
     if (context_open_for_all(&f.ctx, options, found, &why) != DONE ||
-        check(options, &order, &why) != DONE || context_store(&f.ctx, &why) != DONE)
+        check(options, &order, &why) != DONE || read_late(&f, &why) != DONE ||
+        context_store(&f.ctx, &why) != DONE)
         return context_end(&f.ctx, FAILED, &why);
     searched = outcome = find(&f, &why);
     if (searched != FAILED) {
@@ -311,6 +396,8 @@ int cmd_list(const struct options *options, const struct child_found *found) {
         outcome = print(&f, searched, found, &why);
     }
     tell_gaps(&f);
+    if (f.late.is_asked && f.survey.count && !f.status)
+        f.status = EXIT_NO;
     survey_free(&f.survey);
     if (outcome == DONE && searched == STOPPED) {
         status = interrupt_status(&f.interrupt, &f.ctx.loop);

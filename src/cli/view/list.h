@@ -10,7 +10,8 @@
 struct list {
     const struct survey *survey; /* sorted, and without the locks that are not to be printed */
     const char *store;           /* its address, as it may be shown */
-    bool runs;                   /* --runs */
+    bool runs;                   /* --runs, or --late */
+    bool late;                   /* --late */
     bool partial;                /* an answer was: see struct answer */
     bool complete;               /* the survey has seen all locks */
 };

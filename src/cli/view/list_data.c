@@ -87,6 +87,7 @@ enum metric {
     SKIPS,
     DIED,
     ONCE_SECONDS,
+    DUE_SECONDS,
     SUPERSEDED_SECONDS,
     SERIAL,
     PARTIAL,
@@ -113,6 +114,8 @@ static const struct {
     {"vlock_died", "", "gauge", NULL, "1 if a holder has died since the last result, else 0."},
     {"vlock_once_until_timestamp_seconds", "", "gauge", "seconds",
      "Until when the last success holds back runs with --once."},
+    {"vlock_due_timestamp_seconds", "", "gauge", "seconds",
+     "When the next success of a job with a schedule is due."},
     {"vlock_last_superseded_timestamp_seconds", "", "gauge", "seconds",
      "When a run was last superseded."},
     {"vlock_serial", "", "gauge", NULL, "The greatest serial that was granted."},
@@ -165,6 +168,8 @@ static struct sample sample_of(enum metric metric, const struct answer *a, const
         return (struct sample){has_history, h->died};
     case ONCE_SECONDS:
         return seconds(h->once_until_ms != 0, h->once_until_ms);
+    case DUE_SECONDS:
+        return seconds(h->due_ms != 0, h->due_ms);
     case SUPERSEDED_SECONDS:
         return seconds(h->superseded_ms != 0, h->superseded_ms);
     case SERIAL:

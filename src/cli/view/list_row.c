@@ -195,6 +195,7 @@ static void fill_runs(struct row *row, const struct answer *answer, const struct
 
     write_cell(row, STATE, stopping ? "stopping" : answer->ttl_ms ? "held" : "free");
     fill_run(row, history_restore(lock->history, &history));
+    write_age(row, DUE, history.due_ms);
     if (history.died)
         fill_death(row, &history);
     if (answer->ttl_ms && !answer->stopping && row->form != ROW_PLAIN) /* a stop is the last run */

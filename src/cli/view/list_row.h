@@ -10,6 +10,7 @@
 enum column {
     NAME,
     STATE,
+    DUE,
     HOLDER,
     HELD_FOR,
     LEFT,

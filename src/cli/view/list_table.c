@@ -15,20 +15,21 @@
 
 enum { GAP = 2, USUAL_COLUMNS = 24 /* of a host or a note */ };
 
-enum { OF_HOLDERS = 1, OF_RUNS = 2, OF_BOTH = OF_HOLDERS | OF_RUNS }; /* the two tables */
+/* The two tables. That of --late is the second, with a column more. */
+enum { OF_HOLDERS = 1, OF_RUNS = 2, OF_BOTH = OF_HOLDERS | OF_RUNS, OF_LATE = 4 };
 
 static const struct {
     const char *head;
     unsigned tables;
     bool right;     /* aligned to the right */
     unsigned least; /* columns that it may be cut to; 0: never */
-} columns[COLUMNS] = {{"NAME", OF_BOTH, false, 0},       {"STATE", OF_RUNS, false, 0},
-                      {"HOLDER", OF_HOLDERS, false, 20}, {"HELD", OF_HOLDERS, true, 0},
-                      {"LEFT", OF_HOLDERS, true, 0},     {"WAITING", OF_HOLDERS, true, 0},
-                      {"HOST", OF_RUNS, false, 10},      {"STARTED", OF_RUNS, true, 0},
-                      {"TOOK", OF_RUNS, true, 0},        {"RESULT", OF_RUNS, false, 0},
-                      {"SUCCESS", OF_RUNS, true, 0},     {"SKIPS", OF_RUNS, true, 0},
-                      {"NOTE", OF_BOTH, false, 8}};
+} columns[COLUMNS] = {{"NAME", OF_BOTH, false, 0},      {"STATE", OF_RUNS, false, 0},
+                      {"DUE", OF_LATE, true, 0},        {"HOLDER", OF_HOLDERS, false, 20},
+                      {"HELD", OF_HOLDERS, true, 0},    {"LEFT", OF_HOLDERS, true, 0},
+                      {"WAITING", OF_HOLDERS, true, 0}, {"HOST", OF_RUNS, false, 10},
+                      {"STARTED", OF_RUNS, true, 0},    {"TOOK", OF_RUNS, true, 0},
+                      {"RESULT", OF_RUNS, false, 0},    {"SUCCESS", OF_RUNS, true, 0},
+                      {"SKIPS", OF_RUNS, true, 0},      {"NOTE", OF_BOTH, false, 8}};
 
 struct table_view {
     const struct list *list;
@@ -77,7 +78,7 @@ static unsigned total_of(const unsigned width[COLUMNS]) {
 /* Finds what each column wants. Names beyond `name_room` columns do not count. */
 static void measure(struct table_view *t, unsigned name_room) {
     const struct survey *survey = t->list->survey;
-    unsigned table = t->list->runs ? OF_RUNS : OF_HOLDERS;
+    unsigned table = (t->list->runs ? OF_RUNS : OF_HOLDERS) | (t->list->late ? OF_LATE : 0);
 
     for (enum column i = NAME; i < COLUMNS; i++)
         t->wanted[i] = columns[i].tables & table ? (unsigned)strlen(columns[i].head) : 0;
@@ -86,7 +87,7 @@ static void measure(struct table_view *t, unsigned name_room) {
         for (enum column i = NAME; i < COLUMNS; i++) {
             unsigned used = i == NOTE ? remarked_columns(t) : columns_of(t, t->row.cell[i]);
 
-            if (used > t->wanted[i] && (i != NAME || used <= name_room))
+            if (t->wanted[i] && used > t->wanted[i] && (i != NAME || used <= name_room))
                 t->wanted[i] = used;
         }
     }
