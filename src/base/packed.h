@@ -12,7 +12,7 @@ struct shape {
     size_t bytes;
     struct {
         size_t at, room; /* room 0: there are no more */
-    } strings[6];        /* the arrays of char that are worth shortening, in their order */
+    } strings[8];        /* the arrays of char that are worth shortening, in their order */
 };
 
 #define SHAPE_STRING(type, member) \
