@@ -27,7 +27,7 @@ static struct model model;
 static struct loop loop;
 static struct store_lock *lock;
 static struct call call;
-static unsigned seen[4]; /* promises, accepts, refusals, strangers */
+static unsigned seen[4]; /* promises, accepts, refusals, foreign keys */
 
 static uint64_t below(uint64_t limit) {
     state = state * 6364136223846793005U + 1442695040888963407U;
@@ -91,11 +91,11 @@ static void make_call(unsigned who) {
 static bool agree(const struct told *real, const struct told *told, const char *fields) {
     bool expires = told->left_ms <= 1; /* the server may find that it has just expired */
 
-    return SAME(yes) && SAME(twin) && SAME(urgent) && SAME(copy) && SAME(ended) && SAME(released) &&
-           SAME(rival) && SAME(place) && SAME(queued) && SAME(first) && SAME(turn_ms) &&
-           SAME(ticket) && SAME(promise_us) && SAME(version.time_us) && SAME(version.client) &&
-           SAME(version.step) && SAME(grant.fence) && SAME(grant.lease) && SAME(fence) &&
-           SAME(stranger) && strcmp(real->grant.id, told->grant.id) == 0 &&
+    return SAME(yes) && SAME(other_seat) && SAME(urgent) && SAME(copy) && SAME(ended) &&
+           SAME(released) && SAME(rival) && SAME(place) && SAME(queued) && SAME(first) &&
+           SAME(turn_ms) && SAME(ticket) && SAME(promise_us) && SAME(version.time_us) &&
+           SAME(version.client) && SAME(version.step) && SAME(grant.fence) && SAME(grant.lease) &&
+           SAME(fence) && SAME(foreign_key) && strcmp(real->grant.id, told->grant.id) == 0 &&
            strcmp(fields, model.value.fields) == 0 &&
            (llabs(real->left_ms - told->left_ms) < LONG_MS / 2 || SAME(left_ms)) &&
            ((expires && real->left_ms <= 1) ||
@@ -121,7 +121,7 @@ static bool try_call(unsigned who) {
     if (member_read(&answer, reply, &real, &fields)) {
         model.now_us = (int64_t)real.now_us;
         model_call(&model, seat, &call, &told);
-        seen[real.yes ? call.kind == CALL_ACCEPT : 2 + real.stranger]++;
+        seen[real.yes ? call.kind == CALL_ACCEPT : 2 + real.foreign_key]++;
         if (call.ttl_ms == 1)
             usleep(3000);
         if (agree(&real, &told, fields))
@@ -181,7 +181,7 @@ int main(int argc, char *argv[]) {
         }
         agrees = (below(5) ? try_call : try_plain)((unsigned)below(IDS));
     }
-    printf("%s: %u promises, %u accepts, %u refusals, %u beside a stranger\n", key, seen[0],
+    printf("%s: %u promises, %u accepts, %u refusals, %u beside a foreign key\n", key, seen[0],
            seen[1], seen[2], seen[3]);
     store_close(store);
     return !agrees;

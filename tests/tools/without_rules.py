@@ -44,7 +44,7 @@ RULES = [
     ("a first ballot fits the member's clock", "model.h", "(call->guesses &&", "(false &&"),
     ("a stranger's key is left alone", "model.h", "if (*grant->id && stranger)", "if (false)"),
     ("a stranger's token goes to the scripts for one server", "rules.c",
-     "!*b->target.id && view_strangers_with(b, b->token) ?", "false ?"),
+     "!*b->target.id && foreign_count(b, b->token) ?", "false ?"),
     ("a break by 0.2.0 ends a grant", "view.c", "if (seat->told.ended &&", "if (false &&"),
     ("a fence exceeds the last one", "rules.c", "greater(last + 1, rules_clock_us(b, now_ms))",
      "greater(view->most.adopted + 1, rules_clock_us(b, now_ms))"),

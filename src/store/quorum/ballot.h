@@ -3,7 +3,7 @@
  * A quorum is M independent servers, its members, of which q = M/2 + 1 decide. A lock is one
  * register on all of them, as in Paxos. Every write has a version, a release is a write, and the
  * newest value in any majority is the truth. So a member that has missed any number of writes is
- * merely old. member.h has what a member does. It knows no rule of locks: those are in rules.c.
+ * merely old. member.h has what a member does, and internal.h says which file has which rules.
  *
  * A request takes rounds, each of which asks all members and ends when the answers decide it:
  *
@@ -18,8 +18,8 @@
  * A grant is over when no member of a majority has time left for it. Its holder counts the lease
  * from before a round that a majority has accepted, and any two majorities have a member in common.
  *
- * A NAME that the register has not written is a stranger's, such as a vlock before 0.3.0. Its
- * member takes no grant. Requests with a stranger's token go to the scripts for one server.
+ * A NAME that the register has not written is a foreign key, such as one of vlock 0.2.0. Its member
+ * takes no grant. Requests with its token go to the scripts for one server.
  *
  * A waiter has the same ticket in the queue of every member, and listens to all of them. Order is
  * no matter of safety: no member hands a lock off.
@@ -45,7 +45,7 @@ struct panel {
         uint64_t key, ticket;
         int64_t at_ms;
     } passed; /* the last lock that was released to a waiter, and the next place in its queue */
-    unsigned twins[2]; /* two members that are the same server, if these differ */
+    unsigned same_server[2]; /* two members that are the same server, if these differ */
 };
 
 /* What the caller must do at a member. It then sets ORDER_NONE. */
@@ -85,13 +85,13 @@ enum phase {
 
 /* Why a request is FAILED or UNSURE. */
 enum shortfall {
-    SHORT_OF_ANSWERS, /* only `counted` members have answered */
-    SHORT_OF_VOTES,   /* enough have answered, but only `counted` have agreed */
-    SHORT_FAULTY,     /* the error of a member is the quorum's: too many have one, or a misfit */
-    SHORT_OF_MEMORY,  /* so many extends have passed ours that it may be among them or not */
-    SHORT_OF_TIME,    /* the deadline has come while other clients outbid it */
-    SHORT_TWINS,      /* see struct panel */
-    SHORT_TOO_LONG    /* see STORE_TOO_LONG */
+    SHORT_OF_ANSWERS,  /* only `counted` members have answered */
+    SHORT_OF_VOTES,    /* enough have answered, but only `counted` have agreed */
+    SHORT_FAULTY,      /* the error of a member is the quorum's: too many have one, or a misfit */
+    SHORT_OF_MEMORY,   /* so many extends have passed ours that it may be among them or not */
+    SHORT_OF_TIME,     /* the deadline has come while other clients outbid it */
+    SHORT_SAME_SERVER, /* see struct panel */
+    SHORT_TOO_LONG     /* see STORE_TOO_LONG */
 };
 
 /* What the caller knows beside the request. */

@@ -1,31 +1,48 @@
 /* internal.h - what the files behind ballot.h share.
  *
- *     ballot.c  the rounds of a request, and listening
- *     view.c    what the answers of a round say together
- *     rules.c   what a request makes of that: the rules of locks
- *     plain.c   a round with the scripts for one server */
+ * Exclusion rests on these, and on scripts/register.lua:
+ *
+ *     ballot.c   the rounds of a request
+ *     view.c     what the answers of a round say together
+ *     rules.c    what a request makes of that: the rules of locks
+ *
+ * Only beside vlock 0.2.0 and the keys of other programs, with scripts/foreign.lua:
+ *
+ *     foreign.c  what such clients have done to the lock
+ *     plain.c    a round with the scripts for one server
+ *
+ * No matter of exclusion:
+ *
+ *     timing.c   how long to wait, when to ask again, and whose turn it is
+ *     answer.c   what the caller is told */
 #ifndef VLOCK_STORE_QUORUM_INTERNAL_H
 #define VLOCK_STORE_QUORUM_INTERNAL_H
 
 #include "store/quorum/ballot.h"
 
-/* How long a member may owe an answer that would change the outcome, or that an operator wants. */
-enum { PATIENCE_MS = 1000 };
+#define RAISE(to, value) ((to) = (value) > (to) ? (value) : (to))
+
+enum {
+    /* How long a member may owe an answer that would change the outcome, or that an operator wants
+     */
+    PATIENCE_MS = 1000,
+    MOST_TRIES = 40 /* beside foreign keys. Rivals end sooner or later */
+};
 
 /* The members that have answered, taken together. */
 struct view {
-    unsigned heard, yes, open, strangers, blanks;
-    bool rival; /* as in struct told, of any member */
-    bool
-        settled; /* a majority has the newest grant from one ballot, so every later value follows */
-    bool pending;                /* a newer ballot has a promise, so its write may be on its way */
-    int64_t left_ms;             /* of the newest grant; 0: it is over */
-    const struct told *holder;   /* a member that has so much left, and so the token */
-    const struct told *stranger; /* one of the most members with the same stranger, or NULL; ... */
-    unsigned alike;              /* ... and how many these are */
+    unsigned heard, yes, open, foreign_keys, blanks;
+    bool rival;  /* as in struct told, of any member */
+    bool chosen; /* a majority has the newest grant from one ballot, so every later value follows */
+    bool pending;              /* a newer ballot has a promise, so its write may be on its way */
+    int64_t left_ms;           /* of the newest grant; 0: it is over */
+    const struct told *holder; /* a member that has so much left, and so the token */
+    const struct told
+        *foreign;   /* one of the most members with the same foreign key, or NULL; ... */
+    unsigned alike; /* ... and how many these are */
     struct {
         uint64_t fence, adopted, grants, skips, ticket;
-        int64_t skip_ms, rested_ms, turn_ms;
+        int64_t skip_ms, held_back_ms, turn_ms;
         int place;
         unsigned queued;
     } most;              /* the greatest that any member tells */
@@ -38,40 +55,42 @@ enum plan {
     PLAN_PLAIN,
     PLAN_SHORT, /* the answers decide nothing: see b->shortfall */
     PLAN_ANSWER,
-    PLAN_TIDY,   /* answer, and send the value of b->call if that needs no further promise */
-    PLAN_WRITE,  /* write the change that b->call has, and answer */
-    PLAN_SETTLE, /* the same, but the request changes nothing: the value must only not go back */
+    PLAN_TIDY,    /* answer, and send the value of b->call if that needs no further promise */
+    PLAN_WRITE,   /* write the change that b->call has, and answer */
+    PLAN_REWRITE, /* the same, but the request changes nothing: the value must only not go back */
 };
 
+/* ---- ballot.c ---- */
+
+/* Each begins a round. */
+void ballot_read(struct ballot *b, int64_t now_ms);
+void ballot_prepare(struct ballot *b, enum condition condition, int64_t now_ms);
+
+void ballot_ask(struct ballot *b, unsigned member, enum order order, int64_t now_ms);
+
+/* Ends the request without an answer. */
+void ballot_fail(struct ballot *b, enum shortfall shortfall, unsigned counted);
+
 /* ---- view.c ---- */
+
+/* Returns the next member that has answered, or NULL. `after` is NULL for the first. */
+static inline const struct seat *view_next(const struct ballot *b, const struct seat *after) {
+    for (const struct seat *seat = after ? after + 1 : b->seats; seat < b->seats + b->panel->count;
+         seat++)
+        if (seat->state == SEAT_HEARD)
+            return seat;
+    return NULL;
+}
 
 void view_take(const struct ballot *b, struct view *out);
 
 /* Returns true if the member has a lease for this grant. */
 bool view_runs(const struct told *told, const struct grant *grant);
 
-/* Returns how a client that knows no register has ended the grant, as far as any member tells. */
-enum loss view_voids(const struct ballot *b, const struct grant *grant);
-
-/* Returns how many members have a stranger's key with this token. */
-unsigned view_strangers_with(const struct ballot *b, const char *token);
-
-/* Set b->answer to: the newest grant, or a free lock if that is over; the stranger like `like`; the
- * value of b->call. */
-void view_answer(struct ballot *b, const struct view *view);
-void view_answer_stranger(struct ballot *b, const struct view *view, const struct told *like);
-void view_answer_written(struct ballot *b);
-
-/* Fills in the `holders` and `history` of a peek, after b->answer. */
-void view_details(const struct ballot *b, const struct view *view);
-
 /* ---- rules.c ---- */
 
 /* Returns the members' wall clock. */
 uint64_t rules_clock_us(const struct ballot *b, int64_t now_ms);
-
-/* Returns a ticket behind all waiters, whatever the clocks say. */
-uint64_t rules_next_ticket(const struct ballot *b, const struct view *view, int64_t now_ms);
 
 /* Call it when a majority has answered. */
 enum plan rules_decide(struct ballot *b, const struct view *view, int64_t now_ms);
@@ -79,8 +98,28 @@ enum plan rules_decide(struct ballot *b, const struct view *view, int64_t now_ms
 /* Returns true if the request can be the next step of the last ballot, as b->call then is. */
 bool rules_go_on(struct ballot *b, int64_t now_ms);
 
-/* Returns true if the members that are still open can change what the rules decide. */
-bool rules_want_more(const struct ballot *b, const struct view *view);
+/* ---- foreign.c ---- */
+
+/* Returns how many members have a foreign key with this token. */
+unsigned foreign_count(const struct ballot *b, const char *token);
+
+/* Marks the copies that 0.2.0 has made as foreign keys, unless they are of the newest grant. */
+void foreign_sort_copies(struct ballot *b);
+
+/* Returns how a client that knows no register has ended the grant, as far as any member tells. */
+enum loss foreign_loss(const struct ballot *b, const struct grant *grant);
+
+/* Returns true if foreign keys leave no majority for a grant among those that have answered. */
+bool foreign_blocks(const struct ballot *b, const struct view *view);
+
+/* Returns true if the register has not made the last grant. */
+bool foreign_has_passed(const struct ballot *b, const struct view *view);
+
+/* Sets b->answer to the holder of the foreign key that `like` has. */
+void foreign_answer(struct ballot *b, const struct view *view, const struct told *like);
+
+/* Returns a bit for each member with a foreign key whose holder may be at work. */
+uint8_t foreign_rivals(const struct ballot *b);
 
 /* ---- plain.c ---- */
 
@@ -89,21 +128,59 @@ bool plain_begin(struct ballot *b, int64_t now_ms);
 void plain_hear(struct ballot *b, unsigned member, const struct store_event *event);
 void plain_step(struct ballot *b, int64_t now_ms);
 
-/* ---- ballot.c ---- */
+/* ---- timing.c ---- */
 
-/* Begins a round that reads. */
-void ballot_read(struct ballot *b, int64_t now_ms);
-
-void ballot_ask(struct ballot *b, unsigned member, enum order order, int64_t now_ms);
+/* Returns true while members that fail are asked again. */
+bool timing_persists(const struct ballot *b, int64_t now_ms);
 
 /* Returns true, and has the ballot woken in time, while a member has owed its answer for less than
  * `span_ms`. So a process waits once for a member that is frozen, not once for each request. */
-bool ballot_awaits(struct ballot *b, int64_t span_ms, int64_t now_ms);
+bool timing_awaits(struct ballot *b, int64_t span_ms, int64_t now_ms);
+
+/* Returns true if the members that are still open can change what the rules decide. */
+bool timing_wants_more(const struct ballot *b, const struct view *view);
+
+/* Returns true, and has the ballot woken in time, while a round with a refusal is worth a wait. */
+bool timing_may_succeed(struct ballot *b, const struct view *view, int64_t now_ms);
 
 /* For a round that no majority has answered so far: waits, asks again, or ends the request. */
-void ballot_lacks(struct ballot *b, const struct view *view, int64_t now_ms);
+void timing_lacks(struct ballot *b, const struct view *view, int64_t now_ms);
 
-/* Ends the request without an answer. */
-void ballot_fail(struct ballot *b, enum shortfall shortfall, unsigned counted);
+/* For a round that was refused: pauses before a new ballot, or ends the request. */
+void timing_try_again(struct ballot *b, const struct view *view, int64_t now_ms);
+
+/* Ends a request at its deadline, and a pause in time. */
+void timing_step(struct ballot *b, int64_t now_ms);
+
+void timing_allow_withdrawal(struct ballot *b, int64_t now_ms);
+
+/* Returns a ticket behind all waiters, whatever the clocks say. */
+uint64_t timing_next_ticket(const struct ballot *b, const struct view *view, int64_t now_ms);
+
+/* Returns true if an acquire is to leave a free lock to an earlier waiter. */
+bool timing_must_yield(const struct ballot *b, const struct view *view);
+
+/* Returns true if an acquire has its answer, HELD, without a round. */
+bool timing_goes_to_queue(struct ballot *b, int64_t now_ms);
+
+/* Call it when a request begins. A renewal then takes a new ballot if a member needs one. */
+void timing_plan_mending(struct ballot *b, int64_t now_ms);
+
+/* For PHASE_LISTENING. */
+bool timing_is_notified(struct ballot *b, int64_t now_ms);
+void timing_listen_at(struct ballot *b, struct seat *seat);
+
+/* ---- answer.c ---- */
+
+/* Set b->answer to: the newest grant, or a free lock if that is over; the same, or the holder of
+ * foreign keys; the value of b->call. */
+void answer_newest(struct ballot *b, const struct view *view);
+void answer_whoever(struct ballot *b, const struct view *view);
+void answer_written(struct ballot *b);
+
+void answer_holder(struct answer *answer, const char *token, int64_t left_ms, bool fenced);
+
+/* Fills in the `holders` and `history` of a peek, after b->answer. */
+void answer_details(const struct ballot *b, const struct view *view);
 
 #endif

@@ -26,13 +26,14 @@ void member_write(const struct call *call, char text[CALL_TEXT_BYTES]) {
     static const char *const kinds[] = {"read", "prepare", "accept"};
     static const char *const conditions[] = {"always", "free", "held"};
     const struct grant *grant = &call->value.grant;
-    int length = snprintf(text, CALL_TEXT_BYTES,
-                          "%s %s -%s%s%s%s%s %016" PRIu64 "%015" PRIu64 "%010" PRIu32 " %" PRId64
-                          " %" PRIu64 " %" PRIu64 " ",
-                          kinds[call->kind], conditions[call->condition], call->guesses ? "g" : "",
-                          call->urgent ? "u" : "", call->leaves ? "l" : "", call->skips ? "s" : "",
-                          call->rests ? "r" : "", call->version.time_us, call->version.client,
-                          call->version.step, call->keep_ms, call->ticket, call->skipped);
+    int length =
+        snprintf(text, CALL_TEXT_BYTES,
+                 "%s %s -%s%s%s%s%s %016" PRIu64 "%015" PRIu64 "%010" PRIu32 " %" PRId64 " %" PRIu64
+                 " %" PRIu64 " ",
+                 kinds[call->kind], conditions[call->condition], call->guesses ? "g" : "",
+                 call->urgent ? "u" : "", call->leaves ? "l" : "", call->skips ? "s" : "",
+                 call->notes_held_back ? "r" : "", call->version.time_us, call->version.client,
+                 call->version.step, call->keep_ms, call->ticket, call->skipped);
 
     if (call->kind == CALL_ACCEPT)
         snprintf(text + length, CALL_TEXT_BYTES - (size_t)length,
@@ -107,19 +108,19 @@ bool member_read(const struct answer *answer, const char *text, struct told *out
                  const char **fields) {
     const char *at = text;
     char signs[16];
-    const char *twin;
+    const char *seat;
 
     read_word(&at, signs, sizeof signs);
-    twin = strpbrk(signs, "0123456789");
+    seat = strpbrk(signs, "0123456789");
     *out = (struct told){.yes = strchr(signs, 'y'),
-                         .stranger = strchr(signs, 's'),
+                         .foreign_key = strchr(signs, 's'),
                          .copy = strchr(signs, 'c'),
                          .ended = strchr(signs, 'e'),
                          .released = strchr(signs, 'r'),
                          .rival = strchr(signs, 'v'),
                          .urgent = strchr(signs, 'u'),
                          .blank = strchr(signs, 'b'),
-                         .twin = twin ? *twin - '0' : -1,
+                         .other_seat = seat ? *seat - '0' : -1,
                          .fenced = answer->fenced,
                          .place = answer->place,
                          .queued = answer->waiting,
@@ -133,7 +134,7 @@ bool member_read(const struct answer *answer, const char *text, struct told *out
     out->grants = read_number(&at);
     out->skips = read_number(&at);
     out->skip_ms = (int64_t)read_number(&at);
-    out->rested_ms = (int64_t)read_number(&at);
+    out->held_back_ms = (int64_t)read_number(&at);
     out->ticket = read_number(&at);
     out->turn_ms = (int64_t)read_number(&at);
     out->first = read_hash(&at);
@@ -143,5 +144,5 @@ bool member_read(const struct answer *answer, const char *text, struct told *out
     read_register(&at, out);
     *fields = at;
     out->ticket = out->ticket < GREATEST ? out->ticket : GREATEST;
-    return at && can_grow(out) && out->twin < ADDRESS_MEMBERS && value_is_readable(at);
+    return at && can_grow(out) && out->other_seat < ADDRESS_MEMBERS && value_is_readable(at);
 }

@@ -42,30 +42,30 @@ struct call {
     bool guesses; /* the ballot is from the client's own clock: refuse it if that is wrong */
     bool urgent;  /* a lease depends on it: for a second its promise yields only to another such */
     bool leaves;  /* take `id` out of the queue, unless an accept is refused */
-    bool rests;   /* note that a success has held a run back */
-    bool skips;   /* count a skip for `id`, once, behind `token`, ... */
-    uint64_t skipped; /* ... beyond at least so many */
-    uint64_t ticket;  /* not 0: prepare gives `id` this place in the queue */
-    int64_t ttl_ms;   /* accept: the lease lasts at least so long. Else what a waiter asks for */
-    int64_t keep_ms;  /* the member keeps the register for so long, and JOB_KEPT_MS more */
+    bool notes_held_back; /* note that a success has held a run back */
+    bool skips;           /* count a skip for `id`, once, behind `token`, ... */
+    uint64_t skipped;     /* ... beyond at least so many */
+    uint64_t ticket;      /* not 0: prepare gives `id` this place in the queue */
+    int64_t ttl_ms;  /* accept: the lease lasts at least so long. Else what a waiter asks for */
+    int64_t keep_ms; /* the member keeps the register for so long, and JOB_KEPT_MS more */
     const char *token, *id; /* or NULL */
     struct value value;
 };
 
 /* What a member tells of itself, as it is after the call. */
 struct told {
-    bool yes;      /* it has promised, or accepted */
-    bool stranger; /* NAME is there, and the register has not written it */
-    bool copy;     /* 0.2.0 has put NAME there for an extend: of the register's grant, if that has
-                      `fence` */
-    bool fenced;   /* NAME has the token that got `fence` */
-    bool ended;    /* a client that knows no register has ended `grant`, ... */
-    bool released; /* ... and that was no break */
-    bool rival;    /* another ballot has just had the promise, and has not written yet */
-    bool urgent;   /* ... and that promise is urgent */
-    bool blank;    /* its database is empty: it is new, or has lost its data */
-    int twin;      /* this ballot has come before, for the member with that number; or -1 */
-    int place;     /* how many wait before the caller; -1: it has no place */
+    bool yes;         /* it has promised, or accepted */
+    bool foreign_key; /* NAME is there, and the register has not written it */
+    bool copy;      /* 0.2.0 has put NAME there for an extend: of the register's grant, if that has
+                       `fence` */
+    bool fenced;    /* NAME has the token that got `fence` */
+    bool ended;     /* a client that knows no register has ended `grant`, ... */
+    bool released;  /* ... and that was no break */
+    bool rival;     /* another ballot has just had the promise, and has not written yet */
+    bool urgent;    /* ... and that promise is urgent */
+    bool blank;     /* its database is empty: it is new, or has lost its data */
+    int other_seat; /* this ballot has come before, for the member with that number; or -1 */
+    int place;      /* how many wait before the caller; -1: it has no place */
     unsigned queued;
     uint64_t first;      /* tells apart the first waiter, if that is before the caller; or 0 */
     int64_t turn_ms;     /* what is left of that waiter's turn */
@@ -78,7 +78,7 @@ struct told {
     /* As the scripts for one server keep them: */
     uint64_t fence, grants, skips;
     uint64_t adopted; /* the last fence of a client that knows no register */
-    int64_t skip_ms, rested_ms;
+    int64_t skip_ms, held_back_ms;
     const char *behind; /* a read: the name of the holder at that skip, up to a blank; or NULL */
     uint64_t server;    /* tells it from other servers; 0: not known */
     char token[TOKEN_MAX_BYTES + 1];

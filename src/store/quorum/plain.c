@@ -1,10 +1,10 @@
-/* plain.c - a round with the scripts for one server: for a stranger's grant, a listing, or the
+/* plain.c - a round with the scripts for one server: for a foreign grant, a listing, or the
  * waiters of a peek. */
 #include <string.h>
 
 #include "store/quorum/internal.h"
 
-enum { LEFTOVER_MS = 100 }; /* a stranger's key stays on a member that does not answer by then */
+enum { LEFTOVER_MS = 100 }; /* a foreign key stays on a member that does not answer by then */
 
 /* Every member has the same waiters, apart from those that it has missed. Returns the member that
  * knows the last to arrive; NULL: nobody waits. */
@@ -19,10 +19,10 @@ static struct seat *find_queue(struct ballot *b) {
     return best;
 }
 
-/* The members may have a stranger's grant under different fences. If one has the fence that a break
+/* The members may have a foreign grant under different fences. If one has the fence that a break
  * names, each is asked for its own. */
 static bool has_fence(const struct ballot *b, const struct seat *seat) {
-    return seat->state == SEAT_HEARD && seat->told.stranger &&
+    return seat->state == SEAT_HEARD && seat->told.foreign_key &&
            strcmp(seat->told.token, b->token) == 0 &&
            (b->request.kind != ASK_BREAK || !b->request.fence ||
             seat->told.fence == b->request.fence);
@@ -33,7 +33,7 @@ static bool is_asked(const struct ballot *b, const struct seat *seat, bool fence
     if (b->request.kind == ASK_LIST)
         return !b->request.listing->next || seat->state == SEAT_HEARD;
     return seat->state != SEAT_HEARD ||
-           (fenced && seat->told.stranger && strcmp(seat->told.token, b->token) == 0);
+           (fenced && seat->told.foreign_key && strcmp(seat->told.token, b->token) == 0);
 }
 
 bool plain_begin(struct ballot *b, int64_t now_ms) {
@@ -68,9 +68,9 @@ void plain_hear(struct ballot *b, unsigned member, const struct store_event *eve
     struct told *told = &b->seats[member].told;
     bool yes = event->outcome == DONE;
 
-    /* Another key of a member that has not told of a stranger may be the register's. */
+    /* Another key of a member that has not told of a foreign key may be the register's. */
     *told = (struct told){.yes = yes,
-                          .stranger = answer->holding && (yes || told->stranger),
+                          .foreign_key = answer->holding && (yes || told->foreign_key),
                           .fenced = answer->fenced,
                           .place = -1,
                           .left_ms = answer->ttl_ms,
@@ -81,15 +81,16 @@ void plain_hear(struct ballot *b, unsigned member, const struct store_event *eve
 }
 
 static void end_with(struct ballot *b, enum outcome outcome, const struct view *view) {
-    const struct told *like = outcome == DONE ? NULL : view->stranger;
+    const struct told *like = outcome == DONE ? NULL : view->foreign;
 
     for (const struct seat *seat = b->seats; seat < b->seats + b->panel->count; seat++)
-        if (outcome == DONE && seat->state == SEAT_HEARD && seat->told.yes && seat->told.stranger)
+        if (outcome == DONE && seat->state == SEAT_HEARD && seat->told.yes &&
+            seat->told.foreign_key)
             like = &seat->told;
     if (like)
-        view_answer_stranger(b, view, like);
+        foreign_answer(b, view, like);
     else
-        view_answer(b, view);
+        answer_newest(b, view);
     b->outcome = outcome;
     b->phase = PHASE_ANSWERED;
 }
@@ -100,7 +101,7 @@ static void count_waiters(struct ballot *b, const struct view *view, int64_t now
         b->phase = PHASE_ANSWERED;
     else if (b->tries == b->panel->count && !view->open)
         ballot_fail(b, SHORT_FAULTY, 0);
-    else if (b->tries < b->panel->count && !ballot_awaits(b, PATIENCE_MS, now_ms) && ++b->tries)
+    else if (b->tries < b->panel->count && !timing_awaits(b, PATIENCE_MS, now_ms) && ++b->tries)
         ballot_read(b, now_ms);
 }
 
@@ -116,11 +117,11 @@ void plain_step(struct ballot *b, int64_t now_ms) {
     if (kind == ASK_PEEK) {
         count_waiters(b, &view, now_ms);
     } else if (view.heard < needed) {
-        ballot_lacks(b, &view, now_ms);
+        timing_lacks(b, &view, now_ms);
     } else if (view.yes >= needed) {
-        if (!ballot_awaits(b, kind == ASK_LIST ? PATIENCE_MS : LEFTOVER_MS, now_ms))
+        if (!timing_awaits(b, kind == ASK_LIST ? PATIENCE_MS : LEFTOVER_MS, now_ms))
             end_with(b, DONE, &view);
-    } else if (!ballot_awaits(b, PATIENCE_MS, now_ms)) {
+    } else if (!timing_awaits(b, PATIENCE_MS, now_ms)) {
         if (view.heard - view.yes >= needed && !(kind == ASK_BREAK && view.yes))
             end_with(b, LOST, &view);
         else if (ends)

@@ -85,12 +85,12 @@ static void explain(const struct quorum_lock *lock, struct error *why) {
         if (!fault && *q->members[i]->last_error.text)
             fault = &q->members[i]->last_error;
     }
-    if (b->shortfall == SHORT_TWINS)
+    if (b->shortfall == SHORT_SAME_SERVER)
         error_because(why, CAUSE_TOPOLOGY,
                       error_set(why, FAILED, EXIT_CONFIG,
                                 "%s and %s are the same server: a quorum needs independent ones",
-                                q->address->members[q->panel.twins[0]].shown,
-                                q->address->members[q->panel.twins[1]].shown));
+                                q->address->members[q->panel.same_server[0]].shown,
+                                q->address->members[q->panel.same_server[1]].shown));
     else if (b->shortfall == SHORT_TOO_LONG)
         error_set(why, FAILED, EXIT_USAGE, STORE_TOO_LONG);
     else if (b->shortfall == SHORT_OF_TIME)

@@ -20,10 +20,6 @@ static uint64_t greater(uint64_t a, uint64_t b) {
     return a > b ? a : b;
 }
 
-uint64_t rules_next_ticket(const struct ballot *b, const struct view *view, int64_t now_ms) {
-    return greater(rules_clock_us(b, now_ms), view->most.ticket + 1);
-}
-
 /* ---- the value to write ---- */
 
 /* Begins with the newest value as it is. Its lease is counted from the last answer, so that no
@@ -40,7 +36,7 @@ static struct value *take_newest(struct ballot *b, const struct view *view, int6
 /* The same, but a grant without time left has ended. */
 static struct value *take_running(struct ballot *b, const struct view *view, int64_t now_ms) {
     struct value *value = take_newest(b, view, now_ms);
-    enum loss loss = view_voids(b, &value->grant);
+    enum loss loss = foreign_loss(b, &value->grant);
 
     if (*value->grant.id && !view->left_ms)
         value_free(value, loss ? loss : LOSS_EXPIRED);
@@ -118,40 +114,11 @@ bool rules_go_on(struct ballot *b, int64_t now_ms) {
     return change(b, 0, now_ms);
 }
 
-/* ---- strangers ---- */
-
-/* Returns true if strangers leave no majority for a grant among those that have answered. */
-static bool is_blocked(const struct ballot *b, const struct view *view) {
-    return view->heard - view->strangers < b->panel->needed;
-}
-
-/* Sets b->answer to whoever has the lock. */
-static void describe(struct ballot *b, const struct view *view) {
-    if (view->alike >= b->panel->needed || (!view->left_ms && is_blocked(b, view)))
-        view_answer_stranger(b, view, view->stranger);
-    else
-        view_answer(b, view);
-}
-
-/* A member that has lost its data may have had the lease, or the last fence. */
-bool rules_want_more(const struct ballot *b, const struct view *view) {
-    const struct request *request = &b->request;
-    unsigned needed = b->panel->needed;
-
-    if (request->waiters || request->history)
-        return true;
-    if (view->left_ms)
-        return view_voids(b, &b->newest.grant) && request->kind != ASK_RENEW;
-    if (request->kind == ASK_ACQUIRE && view->heard - view->blanks < needed)
-        return true;
-    return is_blocked(b, view) && view->alike < needed;
-}
-
 /* ---- acquiring ---- */
 
 /* Returns true if no member can still bring up a grant of our acquire. */
 static bool has_no_grant(const struct ballot *b, const struct view *view) {
-    return !b->acquire.open || (view->settled && strcmp(b->newest.grant.id, b->id) != 0 &&
+    return !b->acquire.open || (view->chosen && strcmp(b->newest.grant.id, b->id) != 0 &&
                                 version_compare(&b->version, &b->acquire.sent) > 0);
 }
 
@@ -165,11 +132,11 @@ static enum plan back_out(struct ballot *b, const struct view *view, int64_t now
     }
     if (strcmp(b->newest.grant.id, b->id) != 0) {
         take_running(b, view, now_ms);
-        return PLAN_SETTLE;
+        return PLAN_REWRITE;
     }
     take_newest(b, view, now_ms);
     change(b, 0, now_ms);
-    return PLAN_SETTLE;
+    return PLAN_REWRITE;
 }
 
 /* A new fence exceeds the clocks, so that it grows even if the members have forgotten the lock. */
@@ -201,14 +168,6 @@ static bool is_declined(struct ballot *b, int64_t now_ms) {
     return true;
 }
 
-/* One member may keep the place of a waiter that has left. So it takes a majority to say that
- * another client comes first, and for a client that will not wait it must be the same one. */
-static bool must_yield(const struct ballot *b, const struct view *view) {
-    bool waits = b->request.waits || b->request.will_wait;
-
-    return !b->acquire.open && (waits ? view->behind : view->behind_one) >= b->panel->needed;
-}
-
 /* Returns true if another client has had the lock since this request found it free. The loser of a
  * duel pauses, and must not run a job again that the winner has finished meanwhile. */
 static bool was_busy(struct ballot *b) {
@@ -224,13 +183,13 @@ static enum plan decide_acquire(struct ballot *b, const struct view *view, int64
     bool own = strcmp(newest->id, b->id) == 0, busy = view->left_ms && !own;
 
     if (!b->acquire.ticket)
-        b->acquire.ticket = rules_next_ticket(b, view, now_ms);
+        b->acquire.ticket = timing_next_ticket(b, view, now_ms);
     b->outcome = HELD;
-    describe(b, view);
+    answer_whoever(b, view);
     if (is_declined(b, now_ms) || busy)
         return back_out(b, view, now_ms);
-    if (is_blocked(b, view)) {
-        view_answer_stranger(b, view, view->stranger);
+    if (foreign_blocks(b, view)) {
+        foreign_answer(b, view, view->foreign);
         return back_out(b, view, now_ms);
     }
     if (!own && was_busy(b)) {
@@ -238,12 +197,12 @@ static enum plan decide_acquire(struct ballot *b, const struct view *view, int64
         b->answer.ttl_ms = 1;
         return back_out(b, view, now_ms);
     }
-    if (!own && must_yield(b, view)) {
+    if (!own && timing_must_yield(b, view)) {
         b->answer.kept = true;
         b->answer.ttl_ms = view->most.turn_ms > 0 ? view->most.turn_ms : 1;
         return PLAN_ANSWER;
     }
-    if (own && view->left_ms && !view_voids(b, newest))
+    if (own && view->left_ms && !foreign_loss(b, newest))
         take_newest(b, view, now_ms); /* a grant has one fence */
     else
         grant(b, view, now_ms);
@@ -257,7 +216,7 @@ static enum plan decide_acquire(struct ballot *b, const struct view *view, int64
 
 /* Returns how the target has ended, if that was not its holder's doing. */
 static enum loss find_loss(const struct ballot *b) {
-    enum loss loss = view_voids(b, &b->target);
+    enum loss loss = foreign_loss(b, &b->target);
 
     if (loss && loss != LOSS_EXPIRED)
         return loss;
@@ -278,8 +237,8 @@ static bool has_ended_well(const struct ballot *b, enum loss loss, int64_t now_m
     if ((request->kind != ASK_RELEASE && !leaves) || b->newest.grant.fence < b->target.fence)
         return false;
     if (loss == LOSS_EXPIRED)
-        return in_time &&
-               (now_ms >= b->target_ends_ms || (b->wrote && (leaves || view_voids(b, &b->target))));
+        return in_time && (now_ms >= b->target_ends_ms ||
+                           (b->wrote && (leaves || foreign_loss(b, &b->target))));
     if (loss)
         return loss == LOSS_RELEASED && request->tell && b->wrote;
     return in_time || value_remembers(&b->newest, b->target.fence);
@@ -293,9 +252,9 @@ static enum plan decide_over(struct ballot *b, const struct view *view, int64_t 
     enum loss loss = *b->target.id ? find_loss(b) : LOSS_NONE;
     bool ends = kind == ASK_RELEASE || kind == ASK_BREAK;
     /* A holder does not release a lock that it has lost, so it removes what is left here. */
-    bool is_ousted = kind == ASK_RENEW && b->request.id && view->strangers >= b->panel->needed;
+    bool is_ousted = kind == ASK_RENEW && b->request.id && view->foreign_keys >= b->panel->needed;
 
-    describe(b, view);
+    answer_whoever(b, view);
     b->outcome = *b->target.id && has_ended_well(b, loss, now_ms) ? DONE : LOST;
     b->answer.released = loss == LOSS_RELEASED;
     b->answer.forgotten = !b->answer.fence && !b->answer.ttl_ms;
@@ -308,7 +267,7 @@ static enum plan decide_over(struct ballot *b, const struct view *view, int64_t 
         if (b->outcome == DONE)
             record(b, now_ms);
         value_free(&b->call.value, loss);
-        return PLAN_SETTLE;
+        return PLAN_REWRITE;
     }
     /* The renewal's promise may have kept a break from a member, which then still has the key. */
     if (b->call.urgent && !*newest->id && newest->fence) {
@@ -316,10 +275,10 @@ static enum plan decide_over(struct ballot *b, const struct view *view, int64_t 
         return PLAN_TIDY;
     }
     if (!ends ||
-        (view->settled && (!*newest->id || view->left_ms) && newest->fence >= b->target.fence))
+        (view->chosen && (!*newest->id || view->left_ms) && newest->fence >= b->target.fence))
         return PLAN_ANSWER;
     take_running(b, view, now_ms);
-    return PLAN_SETTLE;
+    return PLAN_REWRITE;
 }
 
 /* ---- requests with a token ---- */
@@ -336,20 +295,20 @@ static enum plan decide_token(struct ballot *b, const struct view *view, int64_t
     bool ends = kind == ASK_RELEASE || kind == ASK_BREAK;
 
     if (!view->left_ms || !is_about(b, newest, view->holder->token))
-        return !*b->target.id && view_strangers_with(b, b->token) ? PLAN_PLAIN
-                                                                  : decide_over(b, view, now_ms);
+        return !*b->target.id && foreign_count(b, b->token) ? PLAN_PLAIN
+                                                            : decide_over(b, view, now_ms);
     if (!*b->target.id || b->target_ends_ms <= b->occasion.now_ms)
         b->target_ends_ms = clock_after(b->round_ms, view->left_ms);
     b->target = *newest;
-    if (kind != ASK_BREAK && (view_voids(b, newest) || view->strangers >= b->panel->needed)) {
+    if (kind != ASK_BREAK && (foreign_loss(b, newest) || view->foreign_keys >= b->panel->needed)) {
         enum plan plan = decide_over(b, view, now_ms);
 
         if (view->alike < b->panel->needed) /* what is left of the grant holds nothing */
             b->answer = (struct answer){.place = -1, .released = b->answer.released};
         return plan;
     }
-    if (!ends && view->heard + view->open - view->strangers < b->panel->needed)
-        return fall_short(b, SHORT_OF_VOTES, view->heard - view->strangers);
+    if (!ends && view->heard + view->open - view->foreign_keys < b->panel->needed)
+        return fall_short(b, SHORT_OF_VOTES, view->heard - view->foreign_keys);
     if (kind == ASK_EXTEND && b->wrote && !value_has_changes(&b->newest, b->changed))
         return fall_short(b, SHORT_OF_MEMORY, 0);
     take_newest(b, view, now_ms);
@@ -359,27 +318,27 @@ static enum plan decide_token(struct ballot *b, const struct view *view, int64_t
 
 static enum plan decide_peek(struct ballot *b, const struct view *view, int64_t now_ms) {
     const struct request *request = &b->request;
-    unsigned with = request->token ? view_strangers_with(b, b->token) : 0;
+    unsigned with = request->token ? foreign_count(b, b->token) : 0;
     unsigned unheard = b->panel->count - view->heard;
-    bool is_stranger = view->alike >= b->panel->needed || !view->left_ms;
+    bool is_foreign = view->alike >= b->panel->needed || !view->left_ms;
 
-    describe(b, view);
-    view_details(b, view);
+    answer_whoever(b, view);
+    answer_details(b, view);
     b->outcome = DONE;
-    if (request->token && is_stranger && with < b->panel->needed) {
+    if (request->token && is_foreign && with < b->panel->needed) {
         if (with && with + unheard >= b->panel->needed)
             return fall_short(b, SHORT_OF_VOTES, with);
         b->outcome = LOST;
-    } else if (request->token && !is_stranger &&
-               (strcmp(view->holder->token, b->token) != 0 || view_voids(b, &b->newest.grant))) {
+    } else if (request->token && !is_foreign &&
+               (strcmp(view->holder->token, b->token) != 0 || foreign_loss(b, &b->newest.grant))) {
         b->outcome = LOST;
     }
     if (!request->settles || b->answer.ttl_ms)
         return PLAN_ANSWER;
-    if (view->settled && !view->pending && !*b->newest.grant.id)
+    if (view->chosen && !view->pending && !*b->newest.grant.id)
         return PLAN_ANSWER;
     take_running(b, view, now_ms);
-    return PLAN_SETTLE;
+    return PLAN_REWRITE;
 }
 
 enum plan rules_decide(struct ballot *b, const struct view *view, int64_t now_ms) {
@@ -390,11 +349,11 @@ enum plan rules_decide(struct ballot *b, const struct view *view, int64_t now_ms
     if (b->request.kind != ASK_WITHDRAW && b->request.kind != ASK_FORGET)
         return decide_token(b, view, now_ms);
     b->outcome = DONE;
-    describe(b, view);
+    answer_whoever(b, view);
     if (b->request.kind == ASK_WITHDRAW)
         return back_out(b, view, now_ms);
     if (!b->newest.grant.fence && !view->most.skips)
         return PLAN_ANSWER;
     value_forget(take_running(b, view, now_ms), view->most.skips, wall_ms(b, now_ms));
-    return PLAN_SETTLE;
+    return PLAN_REWRITE;
 }

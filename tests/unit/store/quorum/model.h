@@ -165,7 +165,7 @@ static inline void model_set_key(struct model *m, const struct call *call) {
 
 static inline bool model_accept(struct model *m, const struct call *call) {
     const struct grant *grant = &call->value.grant;
-    bool stranger =
+    bool foreign_key =
         model_left(m) && !model_runs(m) &&
         !(model_is_copy(m) && strcmp(m->key, call->token) == 0 && m->fence == grant->fence);
 
@@ -175,7 +175,7 @@ static inline bool model_accept(struct model *m, const struct call *call) {
         return false;
     if (call->condition == IF_HELD && !(model_runs(m) && m->value.grant.fence == grant->fence))
         return false;
-    if (*grant->id && stranger)
+    if (*grant->id && foreign_key)
         return false;
     if (*grant->id && model_has_ended(m) && grant_equals(grant, &m->value.grant))
         return false;
@@ -183,11 +183,11 @@ static inline bool model_accept(struct model *m, const struct call *call) {
         return false;
     if (*grant->id) {
         model_set_key(m, call);
-    } else if (!stranger) {
+    } else if (!foreign_key) {
         *m->key = *m->grant = '\0';
         m->fence = grant->fence > m->fence ? grant->fence : m->fence;
     }
-    if (!stranger && grant->fence == m->fence)
+    if (!foreign_key && grant->fence == m->fence)
         m->grants = value_number(&call->value, "grants");
     m->promise = m->version = call->version;
     m->promised_ms = 0;
@@ -197,14 +197,14 @@ static inline bool model_accept(struct model *m, const struct call *call) {
 
 static inline void model_tell(struct model *m, const struct call *call, struct told *out) {
     out->left_ms = model_left(m);
-    out->stranger = out->left_ms && !model_runs(m);
+    out->foreign_key = out->left_ms && !model_runs(m);
     out->fenced = model_is_fenced(m);
     out->copy = model_is_copy(m);
     out->ended = model_has_ended(m);
     out->released = false;
     for (size_t i = 0; out->ended && i < sizeof m->freed / sizeof *m->freed; i++)
         out->released = out->released || strcmp(m->freed[i], m->value.grant.id) == 0;
-    out->place = call->ticket && out->twin < 0 ? model_place(m, call->id) : -1;
+    out->place = call->ticket && out->other_seat < 0 ? model_place(m, call->id) : -1;
     if ((call->kind == CALL_ACCEPT ? !out->left_ms : !out->yes) && m->queued) {
         out->queued = m->queued;
         out->ticket = m->waiters[m->queued - 1].ticket;
@@ -226,13 +226,13 @@ static inline void model_call(struct model *m, unsigned seat, const struct call 
 
     memset(out, 0, offsetof(struct told, token));
     out->blank = !m->used;
-    out->twin =
+    out->other_seat =
         call->kind != CALL_READ && model_is_ballot(&call->version, &m->promise) && seat != m->seat
             ? (int)m->seat
             : -1;
     out->rival = m->promised_ms && m->now_us / 1000 < m->promised_ms + MODEL_FRESH_MS &&
                  m->promise.client != call->version.client;
-    if (call->kind != CALL_READ && out->twin < 0)
+    if (call->kind != CALL_READ && out->other_seat < 0)
         out->yes = call->kind == CALL_PREPARE ? model_prepare(m, call, out) : model_accept(m, call);
     if (out->yes && (is_new || call->kind == CALL_PREPARE))
         m->seat = seat;

@@ -1,0 +1,85 @@
+/* answer.c - makes the caller's struct answer from what a round has found. It decides nothing. */
+#include <string.h>
+
+#include "store/quorum/internal.h"
+
+void answer_holder(struct answer *answer, const char *token, int64_t left_ms, bool fenced) {
+    stpcpy(answer->holder, token);
+    answer->ttl_ms = left_ms;
+    answer->fenced = fenced;
+    answer->since_ms = fenced ? (int64_t)(answer->fence / 1000) : 0;
+    answer->holding = answer->limit = answer->share_limit = 1;
+}
+
+void answer_newest(struct ballot *b, const struct view *view) {
+    struct answer *answer = &b->answer;
+    bool passed = !view->left_ms && foreign_has_passed(b, view);
+
+    *answer =
+        (struct answer){.asked_ms = b->round_ms,
+                        .fence = passed ? view->most.fence : b->newest.grant.fence,
+                        .grants = passed ? view->most.grants : value_number(&b->newest, "grants"),
+                        .place = view->most.place,
+                        .waiting = view->most.place >= 0 ? view->most.queued : 0,
+                        .members.count = (uint8_t)b->panel->count};
+    for (unsigned i = 0; i < b->panel->count; i++) {
+        const struct seat *seat = &b->seats[i];
+        uint8_t bit = (uint8_t)(1U << i);
+
+        if (seat->state == SEAT_FAULTY && seat->damaged)
+            answer->members.unreadable |= bit;
+        if (seat->state != SEAT_HEARD)
+            answer->members.silent |= bit;
+        else if (seat->told.foreign_key && foreign_count(b, seat->told.token) < b->panel->needed)
+            answer->members.strangers |= bit;
+    }
+    if (view->left_ms)
+        answer_holder(answer, view->holder->token, view->left_ms, true);
+}
+
+void answer_whoever(struct ballot *b, const struct view *view) {
+    if (view->alike >= b->panel->needed || (!view->left_ms && foreign_blocks(b, view)))
+        foreign_answer(b, view, view->foreign);
+    else
+        answer_newest(b, view);
+}
+
+/* Each member that has accepted has the lease that was sent, or a longer one from before. */
+void answer_written(struct ballot *b) {
+    int64_t left_ms = TTL_MAX_MS;
+
+    for (const struct seat *seat = view_next(b, NULL); seat; seat = view_next(b, seat))
+        if (seat->told.yes && seat->told.left_ms < left_ms)
+            left_ms = seat->told.left_ms;
+    RAISE(left_ms, b->call.ttl_ms);
+    b->answer = (struct answer){.asked_ms = b->round_ms,
+                                .fence = b->call.value.grant.fence,
+                                .place = -1,
+                                .unrecorded = b->answer.unrecorded};
+    b->answer.members.strangers = foreign_rivals(b);
+    if (*b->call.value.grant.id)
+        answer_holder(&b->answer, b->holder, left_ms, true);
+}
+
+void answer_details(const struct ballot *b, const struct view *view) {
+    const struct request *request = &b->request;
+    const struct answer *answer = &b->answer;
+
+    if (request->history) {
+        *request->history = (struct history){.last.status = -1,
+                                             .skips = view->most.skips,
+                                             .skip_ms = view->most.skip_ms,
+                                             .held_back_ms = view->most.held_back_ms};
+        stpcpy(request->history->behind, b->behind);
+        value_history(&b->newest, view->left_ms != 0, request->history);
+        if (view->most.adopted && foreign_has_passed(b, view) && !answer->ttl_ms)
+            request->history->stale = true;
+    }
+    if (!request->holders || !request->holders_room || !answer->holding)
+        return;
+    *request->holders = (struct holding){.fence = answer->fenced ? answer->fence : 0,
+                                         .since_ms = answer->since_ms,
+                                         .ttl_ms = answer->ttl_ms,
+                                         .limit = 1};
+    stpcpy(request->holders->token, answer->holder);
+}

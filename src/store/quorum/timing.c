@@ -1,0 +1,282 @@
+/* timing.c - decides how long a request waits, and when it asks again.
+ *
+ * No rule here bears on exclusion. A wrong one costs time, fairness or an exit status. */
+#include "base/clock.h"
+#include "store/quorum/internal.h"
+#include "store/waiting.h"
+
+enum {
+    DEFERRED_TRIES = 4,     /* see is_overtaken() */
+    LONGEST_PAUSE_MS = 250, /* before a member that is away is asked again */
+    LONGEST_DUEL_MS = 8000, /* of a pause after another client has outbid us */
+    OLD_ROUND_MS = 2000,    /* no answer of a read or a prepare counts for longer */
+    PASSED_MS = 10,         /* see timing_goes_to_queue() */
+    SPLIT_MS = 250          /* a waiter looks so often while foreign keys have no majority */
+};
+
+static int64_t random_below(struct ballot *b, int64_t limit) {
+    b->random = b->random * 6364136223846793005U + 1442695040888963407U;
+    return (int64_t)(b->random >> 33) % limit;
+}
+
+/* Returns true, and has the ballot woken then, if `until_ms` has not come yet. */
+static bool waits_until(struct ballot *b, int64_t until_ms, int64_t now_ms) {
+    if (now_ms < until_ms)
+        b->wake_ms = clock_earlier(b->wake_ms, until_ms);
+    return now_ms < until_ms;
+}
+
+bool timing_persists(const struct ballot *b, int64_t now_ms) {
+    return now_ms < b->occasion.persists_ms;
+}
+
+/* ---- waiting for answers ---- */
+
+bool timing_awaits(struct ballot *b, int64_t span_ms, int64_t now_ms) {
+    int64_t half_ms = b->round_ms + (b->occasion.deadline_ms - b->round_ms) / 2;
+
+    for (unsigned i = 0; i < b->panel->count; i++) {
+        int64_t owes_ms = b->panel->voters[i].owes_ms;
+
+        if (b->seats[i].state == SEAT_OPEN && !b->seats[i].failed &&
+            waits_until(b, clock_earlier((owes_ms ? owes_ms : b->round_ms) + span_ms, half_ms),
+                        now_ms))
+            return true;
+    }
+    return false;
+}
+
+/* A member that has lost its data may have had the lease, or the last fence. */
+bool timing_wants_more(const struct ballot *b, const struct view *view) {
+    const struct request *request = &b->request;
+    unsigned needed = b->panel->needed;
+
+    if (request->waiters || request->history)
+        return true;
+    if (view->left_ms)
+        return foreign_loss(b, &b->newest.grant) && request->kind != ASK_RENEW;
+    if (request->kind == ASK_ACQUIRE && view->heard - view->blanks < needed)
+        return true;
+    return foreign_blocks(b, view) && view->alike < needed;
+}
+
+/* After a refusal, the members that could still make a majority get as long again as the first
+ * have taken. A new ballot would take longer than that. */
+bool timing_may_succeed(struct ballot *b, const struct view *view, int64_t now_ms) {
+    return view->yes + view->open >= b->panel->needed &&
+           waits_until(b, b->asked_ms + 2 * b->trip_ms + 1, now_ms);
+}
+
+/* Those that have answered long ago are asked again, too, unless they have accepted. */
+static void ask_absent(struct ballot *b, int64_t now_ms) {
+    bool is_old = b->phase == PHASE_CALLING && b->call.kind != CALL_ACCEPT &&
+                  now_ms > b->round_ms + OLD_ROUND_MS;
+
+    if (is_old)
+        b->round_ms = now_ms;
+    for (unsigned i = 0; i < b->panel->count; i++)
+        if (b->seats[i].state == SEAT_AWAY || (is_old && b->seats[i].state == SEAT_HEARD))
+            ballot_ask(b, i, b->phase == PHASE_PLAIN ? ORDER_PLAIN : ORDER_CALL, now_ms);
+}
+
+/* Members that were away are asked again as long as the round goes on: one may be back by the time
+ * another one goes. */
+void timing_lacks(struct ballot *b, const struct view *view, int64_t now_ms) {
+    unsigned needed = b->panel->needed, faulty = 0, hopeful = view->heard, away = 0;
+
+    for (const struct seat *seat = b->seats; seat < b->seats + b->panel->count; seat++) {
+        faulty += seat->state == SEAT_FAULTY;
+        away += seat->state == SEAT_AWAY;
+        hopeful += seat->state == SEAT_OPEN && !seat->failed;
+    }
+    if (faulty >= needed || (b->misfit && hopeful < needed)) {
+        ballot_fail(b, SHORT_FAULTY, view->heard);
+    } else if (hopeful < needed && !timing_persists(b, now_ms)) {
+        if (!timing_awaits(b, LONGEST_PAUSE_MS, now_ms))
+            ballot_fail(b, SHORT_OF_ANSWERS, view->heard);
+    } else if (away && b->request.kind != ASK_LIST) {
+        if (!b->resume_ms) {
+            b->resume_ms = now_ms + b->pause_ms;
+            b->pause_ms = clock_earlier(2 * b->pause_ms, LONGEST_PAUSE_MS);
+        }
+        if (waits_until(b, b->resume_ms, now_ms))
+            return;
+        b->resume_ms = 0;
+        ask_absent(b, now_ms);
+    } else if (hopeful < needed) {
+        waits_until(b, b->occasion.persists_ms, now_ms);
+    }
+}
+
+/* ---- rivals ---- */
+
+/* Returns true if the next holder is at work on a release or a break. Its write will end that.
+ */
+static bool is_overtaken(const struct ballot *b, const struct view *view) {
+    return (b->request.kind == ASK_RELEASE || b->request.kind == ASK_BREAK) && *b->target.id &&
+           b->tries < DEFERRED_TRIES && (view->rival || b->newest.grant.fence > b->target.fence);
+}
+
+/* Clients that outbid each other pause for a random time, which grows. A holder and the first
+ * waiter do not at first: the others are polite to their promise. */
+void timing_try_again(struct ballot *b, const struct view *view, int64_t now_ms) {
+    enum request_kind kind = b->request.kind;
+    bool is_due = b->call.urgent || kind == ASK_WITHDRAW || (b->call.ticket && !view->behind);
+    bool defers = is_overtaken(b, view);
+    bool hurries = defers ? !b->tries : b->tries < 2 && (!view->rival || is_due);
+    unsigned doublings = defers ? 1 : b->tries < 5 ? b->tries + 1 : 6;
+    int64_t span_ms = clock_earlier(clock_earlier(b->trip_ms << doublings, LONGEST_DUEL_MS),
+                                    (b->occasion.deadline_ms - now_ms) / 3);
+
+    b->leads = false;
+    if (++b->tries > MOST_TRIES * (view->foreign_keys ? 1U : 10U) && !timing_persists(b, now_ms)) {
+        ballot_fail(b, SHORT_OF_VOTES, view->yes);
+        return;
+    }
+    b->phase = PHASE_PAUSED;
+    b->resume_ms = now_ms;
+    if (!hurries && span_ms > 0)
+        b->resume_ms += span_ms / 4 + random_below(b, span_ms);
+    /* The other client has most likely won by then, and is not to be disturbed. */
+    if (defers)
+        b->call.condition = IF_HELD;
+    else if (b->tries > 1 || hurries || b->call.condition != IF_FREE || b->acquire.open)
+        b->call.condition = IF_ALLOWED;
+}
+
+/* ---- the deadline ---- */
+
+static void run_out(struct ballot *b, int64_t now_ms) {
+    struct view view;
+
+    view_take(b, &view);
+    for (unsigned i = 0; i < b->panel->count; i++)
+        b->unsure = b->unsure || (b->seats[i].state == SEAT_OPEN && !b->seats[i].failed);
+    if (b->tries && b->phase != PHASE_PLAIN && now_ms < b->round_ms + PATIENCE_MS &&
+        view.heard + view.open >= b->panel->needed && !view.foreign_keys) {
+        b->unsure = true;
+        ballot_fail(b, SHORT_OF_TIME, 0);
+    } else if (view.heard < b->panel->needed) {
+        ballot_fail(b, SHORT_OF_ANSWERS, view.heard);
+    } else {
+        b->unsure = true;
+        ballot_fail(b, SHORT_OF_VOTES, view.yes);
+    }
+}
+
+/* An acquire that has found the lock free is finished, once, a little after its deadline. Nobody
+ * could call that lock busy, and a withdrawal would take about as long. So is one that has lost
+ * members in this round: in a rolling restart it misses each in turn, although a majority is up.
+ * `trip_ms` is that of the nearest majority, and the farthest may have to finish the acquire. */
+static void grant_overtime(struct ballot *b, int64_t now_ms) {
+    bool has_begun = b->wrote || b->tries, has_missed = false;
+    int64_t span_ms = 16 * b->trip_ms + (has_begun ? PATIENCE_MS : 0);
+
+    for (const struct seat *seat = b->seats; seat < b->seats + b->panel->count; seat++)
+        has_missed = has_missed || seat->failed;
+    if (b->request.kind != ASK_ACQUIRE || b->overtime || !(has_begun || has_missed))
+        return;
+    b->overtime = true;
+    b->occasion.deadline_ms = now_ms + clock_earlier(span_ms, 3 * (int64_t)PATIENCE_MS);
+    if (b->occasion.persists_ms)
+        b->occasion.persists_ms = b->occasion.deadline_ms;
+}
+
+void timing_step(struct ballot *b, int64_t now_ms) {
+    if (now_ms >= b->occasion.deadline_ms)
+        grant_overtime(b, now_ms);
+    if (!waits_until(b, b->occasion.deadline_ms, now_ms))
+        run_out(b, now_ms);
+    else if (b->phase == PHASE_PAUSED && !waits_until(b, b->resume_ms, now_ms))
+        ballot_prepare(b, b->call.condition, now_ms);
+}
+
+/* A grant that stays behind keeps everybody out for its TTL. So its withdrawal takes the time for a
+ * few rounds, even beyond the deadline. */
+void timing_allow_withdrawal(struct ballot *b, int64_t now_ms) {
+    if (b->occasion.deadline_ms < now_ms + PATIENCE_MS + 16 * b->trip_ms)
+        b->occasion.deadline_ms = now_ms + PATIENCE_MS + 16 * b->trip_ms;
+    b->occasion.persists_ms = b->occasion.deadline_ms;
+}
+
+/* ---- the queue ---- */
+
+uint64_t timing_next_ticket(const struct ballot *b, const struct view *view, int64_t now_ms) {
+    uint64_t clock_us = rules_clock_us(b, now_ms);
+
+    return clock_us > view->most.ticket ? clock_us : view->most.ticket + 1;
+}
+
+/* One member may keep the place of a waiter that has left. So it takes a majority to say that
+ * another client comes first, and for a client that will not wait it must be the same one. */
+bool timing_must_yield(const struct ballot *b, const struct view *view) {
+    bool waits = b->request.waits || b->request.will_wait;
+
+    return !b->acquire.open && (waits ? view->behind : view->behind_one) >= b->panel->needed;
+}
+
+/* A caller that waits asks twice, and takes its place with the second request. If its own release
+ * has just found waiters, that is the answer to the first. */
+bool timing_goes_to_queue(struct ballot *b, int64_t now_ms) {
+    struct panel *panel = b->panel;
+
+    if (!b->request.will_wait || b->request.waits || b->acquire.open ||
+        panel->passed.key != b->key || now_ms > panel->passed.at_ms + PASSED_MS ||
+        b->occasion.deadline_ms < now_ms + PATIENCE_MS)
+        return false;
+    panel->passed.key = 0;
+    b->acquire.ticket = panel->passed.ticket;
+    b->outcome = HELD;
+    b->answer = (struct answer){.asked_ms = now_ms, .ttl_ms = 1, .kept = true, .place = -1};
+    return true;
+}
+
+/* ---- listening ---- */
+
+/* Returns true if a member has refused our last write for a reason that a new ballot cures: it has
+ * missed the grant, lost it, or promised another client. */
+static bool needs_mending(const struct ballot *b) {
+    for (const struct seat *seat = b->seats; seat < b->seats + b->panel->count; seat++)
+        if (seat->state == SEAT_HEARD && !seat->told.yes && !seat->told.foreign_key)
+            return b->call.kind == CALL_ACCEPT;
+    return false;
+}
+
+/* Mending takes a new ballot. If it does not help, it is tried ever more seldom. */
+void timing_plan_mending(struct ballot *b, int64_t now_ms) {
+    if (!needs_mending(b)) {
+        b->mend_pause_ms /= 2;
+    } else if (b->request.kind == ASK_RENEW) {
+        b->leads = false;
+        b->mend_pause_ms = clock_earlier(2 * b->mend_pause_ms + 5, SLOW_MS);
+        b->mend_at_ms = now_ms + b->mend_pause_ms;
+    }
+}
+
+bool timing_is_notified(struct ballot *b, int64_t now_ms) {
+    if (b->request.kind != ASK_RENEW)
+        return b->notified || !waits_until(b, b->resume_ms, now_ms);
+    return b->notified || (needs_mending(b) && !waits_until(b, b->mend_at_ms, now_ms));
+}
+
+void timing_listen_at(struct ballot *b, struct seat *seat) {
+    if (seat->state == SEAT_HEARD && (b->request.kind != ASK_RENEW || seat->told.yes))
+        seat->order = ORDER_LISTEN;
+}
+
+/* The members ring the first waiter. The first few also look when the lease or the turn ends. */
+void ballot_listen(struct ballot *b, const struct request *request, int64_t now_ms) {
+    const struct answer *last = &b->answer;
+    int place = last->place > 0 ? last->place : 0;
+
+    b->request.kind = request->kind;
+    b->phase = PHASE_LISTENING;
+    b->notified = false;
+    b->resume_ms = now_ms + (last->split ? SPLIT_MS : waiting_slow_ms(place));
+    if ((place < RANKS || last->kept) && last->ttl_ms)
+        b->resume_ms =
+            clock_earlier(b->resume_ms,
+                          clock_after(b->heard_ms + 2 + (int64_t)place * RANK_MS, last->ttl_ms));
+    for (struct seat *seat = b->seats; seat < b->seats + b->panel->count; seat++)
+        timing_listen_at(b, seat);
+}
