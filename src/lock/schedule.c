@@ -187,14 +187,14 @@ int64_t schedule_next_tick(const struct schedule *schedule, int64_t at_s) {
 int64_t schedule_last_tick(const struct schedule *schedule, int64_t at_s) {
     int64_t back_s = MINUTE_S, tick_s, none_s = at_s + 1; /* no tick from none_s to at_s */
 
-    while ((tick_s = first_tick(schedule, at_s - back_s)) > at_s) {
+    while ((tick_s = first_tick(schedule, at_s - back_s)) >= none_s) {
         none_s = at_s - back_s;
         back_s *= 32;
     }
-    while (schedule_next_tick(schedule, tick_s) <= at_s) {
+    while (schedule_next_tick(schedule, tick_s) < none_s) {
         int64_t middle_s = tick_s + (none_s - tick_s) / 2, found_s = first_tick(schedule, middle_s);
 
-        if (found_s <= at_s)
+        if (found_s < none_s)
             tick_s = found_s;
         else
             none_s = middle_s;

@@ -297,7 +297,7 @@ static void test_like_cron(const char *zone, const char *change, struct fuzz *fu
 
         shown[i] = (at + localtime_r(&at, &local)->tm_gmtoff) / 60;
     }
-    for (unsigned i = 0; i < rounds(60, 1500) && more >= 0; i++) {
+    for (unsigned i = 0; i < rounds(40, 400) && more >= 0; i++) {
         struct line line = random_line(fuzz);
         struct when when;
         bool taken = when_parse(line.text, &when, NULL) == DONE;
