@@ -10,12 +10,11 @@
 #include "lock/holder.h"
 #include "lock/token.h"
 
-static const struct shape shape = {sizeof(struct history),
-                                   {SHAPE_STRING(struct history, last.who),
-                                    SHAPE_STRING(struct history, last.by),
-                                    SHAPE_STRING(struct history, behind),
-                                    SHAPE_STRING(struct history, superseder),
-                                    SHAPE_STRING(struct history, dead)}};
+static const struct shape shape = {
+    sizeof(struct history),
+    {SHAPE_STRING(struct history, last.who), SHAPE_STRING(struct history, last.by),
+     SHAPE_STRING(struct history, behind), SHAPE_STRING(struct history, once),
+     SHAPE_STRING(struct history, superseder), SHAPE_STRING(struct history, dead)}};
 
 static enum run_ending ending_of(const char *outcome, int status) {
     if (strcmp(outcome, "busy") == 0)
