@@ -326,6 +326,7 @@ struct store_lock {
     const char *key;  /* prefix and NAME, 1 to KEY_MAX_BYTES bytes; the caller's string */
     void *owner;      /* for the caller */
     struct timer due; /* of store_wake_at() */
+    struct store_lock *next_refused;
 };
 
 /* What a struct store_event reports. */
@@ -357,7 +358,8 @@ enum store_ability {
     STORE_CAN_GROUP = 1,   /* a `limit` above 1 */
     STORE_CAN_ENDLESS = 2, /* TTL_NONE */
     STORE_CAN_RECOVER = 4, /* ASK_RECOVER */
-    STORE_CAN_STOP = 8     /* ASK_STOP, `latest`, `preempts` */
+    STORE_CAN_STOP = 8,    /* ASK_STOP, `latest`, `preempts` */
+    STORE_CAN_CALL = 16    /* ASK_CALL */
 };
 
 /* One kind of store. The functions are those below without their `store_`. */
@@ -386,11 +388,12 @@ extern const struct store_kind store_valkey, store_local, store_quorum;
 struct store {
     const struct store_kind *kind;
     struct timers due;
-    unsigned count;          /* how many locks there are */
-    struct error last_error; /* why the last attempt to reach the store has failed, or empty */
-    bool hurries;            /* set by the owner after a signal: see store_begin() */
-    bool proven;             /* set by the owner: its login has worked for another process */
-    store_sharer *share;     /* or NULL */
+    struct store_lock *refused; /* those whose request the store lacks, until that is reported */
+    unsigned count;             /* how many locks there are */
+    struct error last_error;    /* why the last attempt to reach the store has failed, or empty */
+    bool hurries;               /* set by the owner after a signal: see store_begin() */
+    bool proven;                /* set by the owner: its login has worked for another process */
+    store_sharer *share;        /* or NULL */
     void *share_arg;
 };
 
@@ -413,7 +416,7 @@ void store_lock_free(struct store_lock *lock);
  * at once. But an ASK_RELEASE, and every request if connect->awaits_server is set, is tried again
  * for the connect timeout, unless the store `hurries`. A lock has one request at a time, and does
  * not listen meanwhile. If an ASK_ACQUIRE ends UNSURE, the caller must send an ASK_WITHDRAW with
- * the same id. */
+ * the same id. FAILED/64: the store lacks an ability that the request needs. */
 void store_begin(struct store_lock *lock, const struct request *request, int64_t deadline_ms);
 
 /* Reports STORE_NOTIFIED, once, when it is worth sending `request` again:
