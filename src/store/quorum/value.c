@@ -18,7 +18,7 @@ enum {
     CHANGE_DIGITS = 8,
     WORD_BYTES = TOKEN_MAX_BYTES + 1,
     /* No result may take this room: the fields on which a lock depends always fit. */
-    RESERVED_BYTES = WORD_BYTES + LOSSES * TEXT_DECIMAL_BYTES + CHANGES * (CHANGE_DIGITS + 1) + 96
+    RESERVED_BYTES = WORD_BYTES + LOSSES * TEXT_DECIMAL_BYTES + CHANGES * (CHANGE_DIGITS + 1) + 136
 };
 
 /* ---- fields ---- */
@@ -143,6 +143,27 @@ void value_grant(struct value *value, const char *id, const char *token, uint64_
     set(value, "settled", "");
     set_number(value, "grants", grants);
     set(value, "who", name_of(token));
+    set(value, "began", "");
+}
+
+void value_set_began(struct value *value, int64_t began_ms) {
+    char text[WORD_BYTES];
+
+    snprintf(text, sizeof text, "%" PRIu64 ",%" PRId64, value->grant.fence, began_ms);
+    set(value, "began", text);
+}
+
+/* The field may be of an earlier grant: 0.3.0 only carries it along. */
+static int64_t read_began_ms(const struct value *value, const char *name, uint64_t fence) {
+    char text[WORD_BYTES], *end = NULL;
+    bool is_its = strtoull(get(value->fields, name, text), &end, 10) == fence && *end == ',';
+    uint64_t noted_ms = is_its ? strtoull(end + 1, NULL, 10) : UINT64_MAX;
+
+    return (int64_t)(noted_ms < fence / 1000 ? noted_ms : fence / 1000);
+}
+
+int64_t value_began_ms(const struct value *value) {
+    return read_began_ms(value, "began", value->grant.fence);
 }
 
 void value_free(struct value *value, enum loss loss) {
@@ -214,9 +235,9 @@ void value_passed(struct value *value) {
     set(value, "stale", "1");
 }
 
-/* A fence is the time of its grant in us, unless a clock has gone back. */
-static int64_t began_ms(uint64_t fence, int64_t ended_ms) {
-    return (int64_t)(fence / 1000) < ended_ms ? (int64_t)(fence / 1000) : ended_ms;
+/* A clock may have gone back. */
+static int64_t not_after(int64_t began_ms, int64_t ended_ms) {
+    return began_ms < ended_ms ? began_ms : ended_ms;
 }
 
 void value_success(const struct value *value, struct success *out) {
@@ -245,7 +266,7 @@ static void add_success(struct value *value, const struct job *job, int64_t sinc
 
 bool value_record(struct value *value, const struct job *job, const char *by, int64_t now_ms) {
     const struct run_end *end = &job->result;
-    uint64_t since_ms = (uint64_t)began_ms(value->grant.fence, now_ms);
+    uint64_t since_ms = (uint64_t)not_after(value_began_ms(value), now_ms);
     char text[WORD_BYTES];
     struct value next;
 
@@ -265,6 +286,7 @@ bool value_record(struct value *value, const struct job *job, const char *by, in
     snprintf(text, sizeof text, "%" PRIu64 ",%" PRId64 ",%d,%s", value->grant.fence, now_ms,
              end->status, end->outcome);
     if (!set(&next, "result", text) || !set(&next, "ran", get(value->fields, "who", text)) ||
+        !set(&next, "started", get(value->fields, "began", text)) ||
         !set(&next, "by", by ? name_of(by) : "") ||
         strlen(next.fields) + RESERVED_BYTES > FIELDS_BYTES) {
         value_passed(value);
@@ -312,7 +334,7 @@ static bool read_result(const struct value *value, struct run_result *out) {
         return false;
     out->status = (int)number[STATUS];
     out->fence = (uint64_t)number[FENCE];
-    out->started_ms = began_ms(out->fence, number[ENDED]);
+    out->started_ms = not_after(read_began_ms(value, "started", out->fence), number[ENDED]);
     out->duration_ms = number[ENDED] - out->started_ms;
     read_name(value, "ran", out->who);
     read_name(value, "by", out->by);
@@ -336,6 +358,6 @@ void value_history(const struct value *value, bool runs, struct history *out) {
     out->success_ms = (int64_t)value_number(value, "success");
     out->once_until_ms = (int64_t)value_number(value, "until");
     out->died = died != 0;
-    out->died_since_ms = (int64_t)(died / 1000);
+    out->died_since_ms = read_began_ms(value, "began", died);
     read_name(value, has_expired ? "who" : "dead", out->dead);
 }

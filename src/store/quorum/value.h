@@ -5,11 +5,13 @@
  *
  *     grants    how often the lock was granted
  *     who       the name of the last grant's holder
+ *     began     FENCE,MS: when that grant began, if its fence is ahead of the time
  *     changes   the last extends and resets of this grant, so that each applies once
  *     changed   how many there were
  *     lost      the last grants that their holder has not ended, the newest first
  *     settled   1 if the last grant has its result, or needs none
  *     stale     1 if an earlier grant since the last result has ended without one
+ *     started   `began` of the grant of the last result
  *     result    FENCE,ENDED,STATUS,OUTCOME of the last result; `ran` and `by` are its names
  *     success   when the last success began
  *     once      the same for a run with --once. With until, dated, period, date: struct success
@@ -56,6 +58,13 @@ uint64_t value_number(const struct value *value, const char *name);
 /* Makes a free value one with a new grant. `grants` counts that one, too. */
 void value_grant(struct value *value, const char *id, const char *token, uint64_t fence,
                  uint64_t grants);
+
+/* A fence is the time of its grant in us, unless a clock is or was ahead. Call this after
+ * value_grant() in that case. */
+void value_set_began(struct value *value, int64_t began_ms);
+
+/* Returns when the last grant began. */
+int64_t value_began_ms(const struct value *value);
 
 /* Ends the grant. */
 void value_free(struct value *value, enum loss loss);
