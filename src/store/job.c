@@ -1,6 +1,12 @@
 /* job.c - the rules of job.h. */
 #include "store/job.h"
 
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/text.h"
+#include "store/store.h"
+
 /* What lies too far ahead was recorded while the store's own clock was wrong. It must not make the
  * job rest until that day. */
 static bool has_period(const struct success *success, int64_t now_ms) {
@@ -31,14 +37,46 @@ void success_add(struct success *success, const struct job *job, int64_t began_m
         success->period_ms = period->begins_ms;
     if (success->had_period && (!had_one || success->date < period->date))
         success->date = period->date;
+    success->from_ms = success->had_period ? period->begins_ms : 0;
+    success->due_ms = job->scheduled ? period->ends_ms : 0;
+    text_copy(success->when, sizeof success->when, job->when ? job->when : "",
+              job->when ? strlen(job->when) : 0);
+}
+
+bool success_expect(struct success *success, const struct job *job, int64_t now_ms) {
+    int64_t begins_ms = job->period.begins_ms;
+
+    if (!job->once_ms || !job->scheduled || success->due_ms || begins_ms <= 0 ||
+        begins_ms - JOB_AHEAD_MS > now_ms)
+        return false;
+    success->due_ms = begins_ms;
+    return true;
+}
+
+void job_tell_past(const struct job *job, const struct success *success, int64_t turned_away_ms,
+                   bool finished, int64_t now_ms) {
+    if (job->past)
+        *job->past = (struct past){.began_ms = now_ms - job_waited_ms(job, clock_now_ms()),
+                                   .turned_away_ms = turned_away_ms,
+                                   .finished = finished,
+                                   .success = *success};
 }
 
 int64_t job_waited_ms(const struct job *job, int64_t now_ms) {
     return job->began_ms && job->began_ms < now_ms ? now_ms - job->began_ms : 0;
 }
 
+bool rank_is_equal(const struct rank *a, const struct rank *b) {
+    return a->has_serial && b->has_serial && a->serial == b->serial;
+}
+
 bool rank_is_above(const struct rank *a, const struct rank *b, int64_t now_us) {
-    if (a->has_serial && b->has_serial && a->serial != b->serial)
+    if (a->has_serial && b->has_serial)
         return a->serial > b->serial;
     return a->start_us > b->start_us && a->start_us <= now_us;
+}
+
+void history_take_plan(struct history *history, const struct success *success) {
+    history->due_ms = success->due_ms;
+    memcpy(history->once, success->when, sizeof history->once);
 }

@@ -1,13 +1,14 @@
 /* job.h - what a run asks of a store beyond the lock itself, and the rules for that which all
- * stores share. The rules make no system call. scripts/once.lua and scripts/latest.lua have them in
- * Lua. */
+ * stores share. The rules read no clock, except job_tell_past(). scripts/once.lua and
+ * scripts/latest.lua have them in Lua. */
 #ifndef VLOCK_STORE_JOB_H
 #define VLOCK_STORE_JOB_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* For how long a store keeps results, successes and the serial after it has last written them. */
+/* For how long a store keeps results, successes and the serial after it has last written them, and
+ * after a success was due. */
 #define JOB_KEPT_MS ((int64_t)36 * 24 * 3600 * 1000)
 
 /* A period that begins further ahead of the store's clock comes from a wrong clock. */
@@ -32,11 +33,33 @@ struct run_end {
     enum run_ending ending;
 };
 
-/* An hour, a day, a week or a month of the caller's calendar. */
+/* An hour, a day, a week or a month of the caller's calendar, or the time from one tick of a
+ * schedule to the next. */
 struct period {
     int64_t begins_ms, ends_ms; /* by the caller's wall clock; ends_ms 0: there is no period */
     int64_t date;               /* on which it begins, in days since 1970-01-01 */
     bool is_hour;               /* it is compared by `begins_ms`; all others by `date` */
+};
+
+/* What a store keeps of the successes of runs with `once_ms`. */
+struct success {
+    int64_t began_ms;        /* when the last one began, by the store's clock; 0: there was none */
+    int64_t until_ms;        /* until when it holds back a run like itself; 0: not known */
+    bool had_period;         /* the last one had a period. 0.2.0 records none */
+    int64_t period_ms, date; /* the latest `begins_ms` and `date` of a period; period_ms 0: none */
+    /* Releases before 1.0.0 record none of the rest. A success of theirs makes it void. */
+    int64_t from_ms;           /* when the last one's period began */
+    int64_t due_ms;            /* when the next one is due; 0: no schedule says */
+    char when[JOB_WHEN_BYTES]; /* the last one's WHEN, as typed */
+};
+
+/* What an acquire has found of earlier runs, before it changed anything. Times are those of the
+ * store's clock. lock/ticks.h draws the conclusions. */
+struct past {
+    int64_t began_ms;       /* when the asking run began; 0: the store has told nothing */
+    int64_t turned_away_ms; /* when a run was last held back or skipped; 0: never */
+    bool finished;          /* the holder's command has ended: --hold-for keeps the lock */
+    struct success success;
 };
 
 /* Each request of a run carries all of this, and ignores what is for another kind of request. */
@@ -52,14 +75,19 @@ struct job {
      * the confirmation of a claim. */
     int64_t once_ms;      /* not 0: see success_holds_back(). With a period: its length */
     struct period period; /* only with `once_ms` */
+    const char *when;     /* only with `once_ms`: as typed, shorter than JOB_WHEN_BYTES; or NULL */
+    bool scheduled;       /* the period is a schedule's: see success_add() and success_expect() */
     bool latest;   /* ASK_ACQUIRE: decline if a run with `latest` outranks this one, and waits, has
                       a claim, or was the last to be granted; or if a greater serial was granted.
-                      Otherwise, with `waits`, supersede the waiter that has `latest` */
+                      Otherwise, with `waits`, supersede the waiters that have `latest`, except
+                      those with an equal serial */
     bool preempts; /* ASK_ACQUIRE: implies `latest`, and is recorded with the grant. With `waits`:
-                      stop a holder that had `preempts` */
+                      stop a holder that had `preempts`, unless its serial is equal */
     bool has_serial; /* only with `latest`. A grant raises the lock's serial to `serial` */
     uint64_t serial;
-    int64_t began_ms; /* with `latest`: when the run began (CLOCK_BOOTTIME); 0: with the request */
+    bool unranked;     /* ASK_ACQUIRE: decline if the lock has a serial, unless a group holds it */
+    int64_t began_ms;  /* when the run began (CLOCK_BOOTTIME); 0: with the request */
+    struct past *past; /* ASK_ACQUIRE: filled in; or NULL. Without `once_ms`, only if it is HELD */
 };
 
 /* Returns true if later runs with --once depend on the result of this one. */
@@ -67,20 +95,22 @@ static inline bool store_must_keep(const struct job *job) {
     return job->once_ms && job->result.ending == RUN_SUCCEEDED;
 }
 
-/* What a store keeps of the successes of runs with `once_ms`. */
-struct success {
-    int64_t began_ms;        /* when the last one began, by the store's clock; 0: there was none */
-    int64_t until_ms;        /* until when it holds back a run like itself; 0: not known */
-    bool had_period;         /* the last one had a period. An older vlock records none */
-    int64_t period_ms, date; /* the latest `begins_ms` and `date` of a period; period_ms 0: none */
-};
-
 /* Returns true if the job is not to run at `now_ms` (the store's clock): a success began less than
  * `once_ms` ago; or, with a period, there was one in the same or a later period. */
 bool success_holds_back(const struct success *success, const struct job *job, int64_t now_ms);
 
-/* Adds the success of a job that was granted at `began_ms`. */
+/* Adds the success of a job that was granted at `began_ms`. With a schedule, the next success is
+ * due at the next tick. */
 void success_add(struct success *success, const struct job *job, int64_t began_ms);
+
+/* Call it when a job is granted at `now_ms`. If it has a schedule and no success is due yet, one is
+ * due from the beginning of its period, so that a job that never succeeds is late, too. Returns
+ * true if that has changed *success. */
+bool success_expect(struct success *success, const struct job *job, int64_t now_ms);
+
+/* Fills in job->past, if there is one, at `now_ms` (the store's clock). */
+void job_tell_past(const struct job *job, const struct success *success, int64_t turned_away_ms,
+                   bool finished, int64_t now_ms);
 
 /* Where a run with `latest` stands among the others. */
 struct rank {
@@ -93,7 +123,10 @@ struct rank {
 /* Returns for how long the run has waited at `now_ms` (CLOCK_BOOTTIME). */
 int64_t job_waited_ms(const struct job *job, int64_t now_ms);
 
-/* Returns true if `a` has the greater serial or, unless both have one and they differ, the later
+/* Returns true if both have a serial, and it is the same: they are jobs of one build. */
+bool rank_is_equal(const struct rank *a, const struct rank *b);
+
+/* Returns true if `a` has the greater serial or, unless both have one, the later
  * start. A start after `now_us` was noted by a clock that was wrong, and outranks nothing. */
 bool rank_is_above(const struct rank *a, const struct rank *b, int64_t now_us);
 

@@ -162,6 +162,9 @@ struct history {
     char dead[TOKEN_MAX_BYTES + 1]; /* its holder's name, or empty */
 };
 
+/* Sets `due_ms` and `once`. */
+void history_take_plan(struct history *history, const struct success *success);
+
 /* One step of a search for all locks of a store. The store names a lock if a vlock has had it
  * within JOB_KEPT_MS. It may name one twice. */
 struct listing {
@@ -240,7 +243,8 @@ struct request {
 enum declined {
     DECLINED_NOT,
     DECLINED_DONE,      /* see `once_ms`. `since_ms` is when that success began */
-    DECLINED_SUPERSEDED /* see `latest`. `holder` is the name of the run that outranks ours */
+    DECLINED_SUPERSEDED /* see `latest`: `holder` is the name of the run that outranks ours. Or see
+                           `unranked`: it is the holder's token, as in any other answer */
 };
 
 /* What a quorum tells of its members. Each mask has a bit for each, in the order of the address. */

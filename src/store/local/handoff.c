@@ -390,6 +390,18 @@ void local_queue_turn_out(struct local_step *step, const char *id) {
         local_queue_tell_first(step);
 }
 
+void local_queue_ring_all(const struct local_step *step) {
+    const struct record_queue *queue = &step->record.queue;
+    struct queue_entry entry;
+    int bell;
+
+    for (uint64_t at = queue->first; at < queue->next; at++)
+        if (queue_read(step->file->fd, queue, at, &entry) == QUEUE_WAITS &&
+            !local_is_asker(step, entry.id) &&
+            doorbell_reach(&step->store->dir, entry.bell, &bell) == DOORBELL_LIVES)
+            doorbell_ring(bell, DOORBELL_NEAR, entry.id);
+}
+
 bool local_queue_has(const struct local_step *step, const char *id) {
     const struct record *record = &step->record;
     uint64_t position = record->queue.first;

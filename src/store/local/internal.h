@@ -392,6 +392,9 @@ void local_queue_leave(struct local_step *step);
 /* Takes the waiter with this id out of the queue, if it is there, and has it ask at once. */
 void local_queue_turn_out(struct local_step *step, const char *id);
 
+/* Has every other waiter ask again. */
+void local_queue_ring_all(const struct local_step *step);
+
 /* Returns true if the acquire with this id waits, or has a claim of the plain lock. */
 bool local_queue_has(const struct local_step *step, const char *id);
 

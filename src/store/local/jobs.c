@@ -1,7 +1,8 @@
 /* jobs.c - what an acquire decides for a job: once, latest, the serial, preempt.
  *
  * Of the waiters with `latest` only one has a place, and the journal has its id. A waiter that had
- * the place, and finds another id there, was superseded. It does not matter who has handed it the
+ * the place, and finds another id there, was superseded, unless their serials are equal: then both
+ * stay in the queue. It does not matter who has handed it the
  * lock meanwhile. It may be frozen for long, so the journal has its bell, which keeps the file from
  * being removed (reclaim.c). */
 #include <string.h>
@@ -61,7 +62,8 @@ static bool yields_to_waiter(const struct local_step *step) {
     const struct journal *journal = &step->record.journal;
     struct rank own = own_rank(step);
 
-    if (!*journal->latest_id || local_is_asker(step, journal->latest_id))
+    if (!*journal->latest_id || local_is_asker(step, journal->latest_id) ||
+        rank_is_equal(&own, &journal->waiter.rank))
         return false;
     if (local_is_asker(step, step->lock->arrived))
         return !journal->waiter.rank.start_us ||
@@ -81,13 +83,19 @@ static void compare_ranks(struct local_step *step, const struct ledger *ledger) 
         supersede(step, &(struct rank){.has_serial = true, .serial = ledger->serial}, "");
 }
 
+static bool is_peer(const struct local_step *step, const struct ranked *other) {
+    struct rank own = own_rank(step);
+
+    return rank_is_equal(&own, &other->rank);
+}
+
 /* A grant with a result is only kept (--hold-for): no command runs under it. */
 static void preempt(struct local_step *step) {
     const struct record *record = &step->record;
 
-    if (!step->held || record->journal.preempt_fence != record->fence ||
-        store_is_marker(record->token) || local_grant_is_reported(record) ||
-        local_is_asker(step, record->grant_id))
+    if (!step->held || is_peer(step, &record->journal.granted) ||
+        record->journal.preempt_fence != record->fence || store_is_marker(record->token) ||
+        local_grant_is_reported(record) || local_is_asker(step, record->grant_id))
         return;
     local_stop(step, step->request->token);
     local_journal(step)->preempted_fence = record->fence;
@@ -98,8 +106,11 @@ static void arrive(struct local_step *step) {
     const struct request *request = step->request;
     struct journal *journal = local_journal(step);
 
-    if (*journal->latest_id && !local_is_asker(step, journal->latest_id))
+    if (*journal->latest_id && !is_peer(step, &journal->waiter)) {
         local_queue_turn_out(step, journal->latest_id);
+        if (journal->waiter.rank.has_serial) /* others may have the same serial */
+            local_queue_ring_all(step);
+    }
     text_copy(journal->latest_id, sizeof journal->latest_id, request->id, strlen(request->id));
     put_asker(step, &journal->waiter);
     /* The clock was set back. That start would outrank the asker when its time comes. */
@@ -110,22 +121,44 @@ static void arrive(struct local_step *step) {
         preempt(step);
 }
 
+/* Returns true if the asker has the place, or keeps its own in the queue before a peer that has. */
+static bool has_arrived(const struct local_step *step) {
+    const struct journal *journal = &step->record.journal;
+
+    return local_is_asker(step, journal->latest_id) ||
+           (local_is_asker(step, step->lock->arrived) && is_peer(step, &journal->waiter) &&
+            local_queue_has(step, journal->latest_id));
+}
+
+static void tell_past(const struct local_step *step, const struct success *success) {
+    const struct history *history = &step->record.journal.history;
+
+    job_tell_past(&step->request->job, success,
+                  history->skip_ms > history->held_back_ms ? history->skip_ms
+                                                           : history->held_back_ms,
+                  !step->group && local_grant_is_reported(&step->record), clock_wall_ms());
+}
+
 enum outcome local_job_begin(struct local_step *step) {
     const struct request *request = step->request;
     const struct job *job = &request->job;
     struct ledger ledger;
 
-    if (!job->once_ms && !is_ranked(job))
+    if (!job->once_ms && !is_ranked(job) && !job->unranked) {
+        tell_past(step, &(struct success){0});
         return DONE;
+    }
     if (ledger_read(&step->store->dir, step->file->key, &ledger, step->why) != DONE &&
-        (job->once_ms || job->has_serial))
+        (job->once_ms || job->has_serial || job->unranked))
         return FAILED;
+    tell_past(step, &ledger.success);
     if (job->once_ms && success_holds_back(&ledger.success, job, clock_wall_ms()))
         hold_back(step, &ledger.success);
     else if (is_ranked(job))
         compare_ranks(step, &ledger);
-    if (!step->declined && is_ranked(job) && request->waits &&
-        !local_is_asker(step, step->record.journal.latest_id))
+    else if (job->unranked && ledger.has_serial && !step->group)
+        step->declined = DECLINED_SUPERSEDED;
+    if (!step->declined && is_ranked(job) && request->waits && !has_arrived(step))
         arrive(step);
     return DONE;
 }
@@ -157,6 +190,15 @@ static bool raise_serial(const struct local_step *step) {
     return local_keep_ledger(step, &ledger);
 }
 
+/* If this fails, so does the record of the success, and that draws a warning. */
+static void expect_success(const struct local_step *step) {
+    struct ledger ledger;
+
+    if (ledger_read(&step->store->dir, step->file->key, &ledger, NULL) == DONE &&
+        success_expect(&ledger.success, &step->request->job, clock_wall_ms()))
+        (void)local_keep_ledger(step, &ledger);
+}
+
 void local_job_granted(struct local_step *step) {
     const struct job *job = &step->request->job;
 
@@ -166,6 +208,8 @@ void local_job_granted(struct local_step *step) {
         put_asker(step, &local_journal(step)->granted);
     if (job->has_serial)
         step->unrecorded = !raise_serial(step);
+    if (job->once_ms && job->scheduled)
+        expect_success(step);
 }
 
 void local_job_answer(const struct local_step *step, enum outcome outcome, struct answer *out) {
@@ -181,7 +225,7 @@ void local_job_answer(const struct local_step *step, enum outcome outcome, struc
         if (!job->period.ends_ms)
             out->rests_ms = step->success_ms + job->once_ms - journal->history.held_back_ms;
     }
-    if (step->declined == DECLINED_SUPERSEDED) {
+    if (step->declined == DECLINED_SUPERSEDED && !job->unranked) {
         memcpy(out->holder, journal->history.superseder, sizeof out->holder);
         out->has_serial = step->superseder.has_serial;
         out->serial = step->superseder.serial;

@@ -15,8 +15,9 @@
 #include "base/text.h"
 #include "store/local/draft.h"
 
-/* "vlonce1" and "vlonce2" on a little-endian machine */
-static const uint64_t front_magic = 0x3165636e6f6c76, back_magic = 0x3265636e6f6c76;
+/* "vlonce1", "vlonce2" and "vlonce3" on a little-endian machine */
+static const uint64_t front_magic = 0x3165636e6f6c76, back_magic = 0x3265636e6f6c76,
+                      plan_magic = 0x3365636e6f6c76;
 
 /* To 0.2.0 a file without a success is damaged, but one this far ahead holds no run back. */
 #define NO_SUCCESS INT64_MAX
@@ -42,9 +43,17 @@ struct back {
     char journal[JOURNAL_BYTES];
 };
 
+struct plan {
+    uint64_t checksum;
+    uint64_t magic;
+    int64_t began_ms, from_ms, due_ms;
+    char when[JOB_WHEN_BYTES];
+};
+
 struct stored {
     struct front front;
     struct back back;
+    struct plan plan;
 };
 
 _Static_assert(sizeof(struct stored) <= 4096, "one page, which a kill does not tear");
@@ -59,9 +68,28 @@ static uint64_t sum_of_front(const struct front *front) {
     return sum_of(front, offsetof(struct front, key) + (size_t)front->key_bytes);
 }
 
+static void encode_plan(const struct success *success, struct plan *out) {
+    *out = (struct plan){.magic = plan_magic,
+                         .began_ms = success->began_ms,
+                         .from_ms = success->from_ms,
+                         .due_ms = success->due_ms};
+    memcpy(out->when, success->when, strlen(success->when));
+    out->checksum = sum_of(out, sizeof *out);
+}
+
+static void decode_plan(const struct plan *plan, struct success *out) {
+    if (plan->magic != plan_magic || plan->checksum != sum_of(plan, sizeof *plan) ||
+        plan->began_ms != out->began_ms || plan->from_ms < 0 || plan->due_ms < 0)
+        return;
+    out->from_ms = plan->from_ms;
+    out->due_ms = plan->due_ms;
+    text_copy(out->when, sizeof out->when, plan->when, strnlen(plan->when, sizeof plan->when));
+}
+
 static void encode(const char *key, const struct ledger *ledger, struct stored *out) {
     const struct success *success = &ledger->success;
-    int64_t kept_ms = ledger->used_ms ? clock_after(ledger->used_ms, JOB_KEPT_MS) : 0;
+    int64_t last_ms = ledger->used_ms > success->due_ms ? ledger->used_ms : success->due_ms;
+    int64_t kept_ms = last_ms ? clock_after(last_ms, JOB_KEPT_MS) : 0;
 
     *out = (struct stored){.front = {.magic = front_magic,
                                      .began_ms = success->began_ms ? success->began_ms : NO_SUCCESS,
@@ -82,6 +110,7 @@ static void encode(const char *key, const struct ledger *ledger, struct stored *
     memcpy(out->back.journal, ledger->journal, JOURNAL_BYTES);
     out->front.checksum = sum_of_front(&out->front);
     out->back.checksum = sum_of(&out->back, sizeof out->back);
+    encode_plan(success, &out->plan);
 }
 
 static void decode(const struct stored *stored, struct ledger *out) {
@@ -103,8 +132,11 @@ static void decode(const struct stored *stored, struct ledger *out) {
         memcpy(out->journal, back->journal, JOURNAL_BYTES);
     }
     out->exists = true;
-    if (front->began_ms == NO_SUCCESS || front->began_ms == out->success.began_ms)
+    if (front->began_ms == NO_SUCCESS || front->began_ms == out->success.began_ms) {
+        if (out->used_ms) /* or it was forgotten */
+            decode_plan(&stored->plan, &out->success);
         return;
+    }
     /* 0.2.0 has written the front, whose second time is then the end of its DUR. */
     out->used_ms = out->success.began_ms = front->began_ms;
     out->success.until_ms = front->stays_until_ms > 0 ? front->stays_until_ms : 0;
@@ -269,7 +301,7 @@ void ledger_restore(const struct ledger *ledger, struct record *record) {
 }
 
 bool ledger_binds(const struct ledger *ledger, int64_t now_ms) {
-    return ledger->success.until_ms > now_ms ||
+    return ledger->success.until_ms > now_ms || ledger->success.due_ms > now_ms - JOB_KEPT_MS ||
            (ledger->has_serial && ledger->used_ms > now_ms - JOB_KEPT_MS);
 }
 

@@ -7,9 +7,10 @@
  *     front   checksum (of the rest), magic, when the last success began, until when the file is
  *             to stay (wall clock, fixed size, native byte order), the key's length; the key
  *     back    checksum (of the rest), magic, numbers, the journal
+ *     plan    checksum (of the rest), magic, when the success began that it is about, numbers, WHEN
  *
- * 0.2.0 reads and overwrites only the front, and removes the file after the time that the front
- * names. Earlier releases leave a name alone if it begins with a dot.
+ * 0.3.0 leaves the plan as it is. 0.2.0 reads and overwrites only the front, and removes the file
+ * after the time that the front names. Earlier releases leave a name alone if it begins with a dot.
  *
  * The lock's flock puts the readers and writers of one key in order. The file has a flock of its
  * own, which is taken to write or remove it. So nothing is written to a file that is being removed.
@@ -56,7 +57,8 @@ bool ledger_read_file(const struct directory *dir, const char *name, char key[KE
                       struct ledger *out);
 
 /* Returns true if a run may still be declined because of the ledger: it has a success that holds
- * back a run like itself, or a serial of the last JOB_KEPT_MS. */
+ * back a run like itself, or a serial of the last JOB_KEPT_MS. Also returns true until JOB_KEPT_MS
+ * after a success was due, so that `list --late` sees the job. */
 bool ledger_binds(const struct ledger *ledger, int64_t now_ms);
 
 /* Removes the file `name`, unless it was written since it had this `used_ms` (0: it was no ledger).

@@ -149,6 +149,7 @@ void local_result_tell(const struct local_step *step, struct history *out) {
         (ledger.success.began_ms > out->success_ms && ledger.success.began_ms <= clock_wall_ms()))
         out->success_ms = ledger.success.began_ms;
     out->once_until_ms = ledger.success.until_ms;
+    history_take_plan(out, &ledger.success);
     out->has_serial = ledger.has_serial;
     out->serial = ledger.serial;
 }

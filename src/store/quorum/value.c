@@ -92,8 +92,9 @@ uint64_t value_number(const struct value *value, const char *name) {
 }
 
 bool value_is_readable(const char *fields) {
-    static const char *const numbers[] = {"grants", "success", "once",   "until",   "period",
-                                          "date",   "died",    "forgot", "skipped", "changed"};
+    static const char *const numbers[] = {"grants",  "success", "once",   "until",   "period",
+                                          "date",    "died",    "forgot", "skipped", "changed",
+                                          "planned", "from",    "due"};
     char text[WORD_BYTES];
 
     if (strlen(fields) >= FIELDS_BYTES || text_has_control(fields))
@@ -241,15 +242,58 @@ static int64_t not_after(int64_t began_ms, int64_t ended_ms) {
 }
 
 void value_success(const struct value *value, struct success *out) {
+    char when[WORD_BYTES];
+
     *out = (struct success){.began_ms = (int64_t)value_number(value, "once"),
                             .until_ms = (int64_t)value_number(value, "until"),
                             .had_period = value_number(value, "dated") != 0,
                             .period_ms = (int64_t)value_number(value, "period"),
                             .date = (int64_t)value_number(value, "date")};
+    if (value_number(value, "planned") != value_number(value, "once"))
+        return;
+    out->from_ms = (int64_t)value_number(value, "from");
+    out->due_ms = (int64_t)value_number(value, "due");
+    get(value->fields, "when", when);
+    text_percent_decode(out->when, sizeof out->when, when, strlen(when));
 }
 
 static void set_time(struct value *value, const char *name, int64_t time) {
     set_number(value, name, time > 0 ? (uint64_t)time : 0);
+}
+
+/* A WHEN that does not fit is left out, and then counts as one of 0.3.0. */
+static void set_plan(struct value *value, const struct success *success) {
+    char when[WORD_BYTES];
+
+    set_time(value, "planned", success->began_ms);
+    set_time(value, "from", success->from_ms);
+    set_time(value, "due", success->due_ms);
+    text_percent_encode(when, sizeof when, success->when, "*,-/?@=_+:.");
+    set(value, "when", when);
+    if (strlen(value->fields) + RESERVED_BYTES > FIELDS_BYTES)
+        set(value, "when", "");
+}
+
+void value_expect(struct value *value, const struct job *job, int64_t now_ms) {
+    struct success success;
+
+    value_success(value, &success);
+    if (success_expect(&success, job, now_ms))
+        set_plan(value, &success);
+}
+
+int64_t value_due_in_ms(const struct value *value, int64_t now_ms) {
+    int64_t left_ms = (int64_t)value_number(value, "due") - now_ms;
+
+    return left_ms <= 0 ? 0 : left_ms < 3 * JOB_KEPT_MS ? left_ms : 3 * JOB_KEPT_MS;
+}
+
+void value_tell_past(const struct value *value, const struct job *job, int64_t turned_away_ms,
+                     int64_t now_ms) {
+    struct success success;
+
+    value_success(value, &success);
+    job_tell_past(job, &success, turned_away_ms, value_number(value, "settled") != 0, now_ms);
 }
 
 static void add_success(struct value *value, const struct job *job, int64_t since_ms) {
@@ -262,6 +306,7 @@ static void add_success(struct value *value, const struct job *job, int64_t sinc
     set_number(value, "dated", success.had_period);
     set_time(value, "period", success.period_ms);
     set_time(value, "date", success.date);
+    set_plan(value, &success);
 }
 
 bool value_record(struct value *value, const struct job *job, const char *by, int64_t now_ms) {
@@ -297,8 +342,9 @@ bool value_record(struct value *value, const struct job *job, const char *by, in
 }
 
 void value_forget(struct value *value, uint64_t skips, int64_t now_ms) {
-    static const char *const fields[] = {"result", "ran",   "by",     "stale", "success", "once",
-                                         "until",  "dated", "period", "date",  "died",    "dead"};
+    static const char *const fields[] = {"result",  "ran",   "by",     "stale", "success", "once",
+                                         "until",   "dated", "period", "date",  "died",    "dead",
+                                         "planned", "from",  "due",    "when"};
 
     for (size_t i = 0; i < sizeof fields / sizeof *fields; i++)
         set(value, fields[i], "");
@@ -345,6 +391,7 @@ void value_history(const struct value *value, bool runs, struct history *out) {
     uint64_t skipped = value_number(value, "skipped");
     bool has_expired = *value->grant.id && !runs && !value_number(value, "settled");
     uint64_t died = has_expired ? value->grant.fence : value_number(value, "died");
+    struct success success;
 
     out->skips = out->skips > skipped ? out->skips - skipped : 0;
     if (!out->skips) {
@@ -357,6 +404,8 @@ void value_history(const struct value *value, bool runs, struct history *out) {
     out->stale = has_expired || value_number(value, "stale");
     out->success_ms = (int64_t)value_number(value, "success");
     out->once_until_ms = (int64_t)value_number(value, "until");
+    value_success(value, &success);
+    history_take_plan(out, &success);
     out->died = died != 0;
     out->died_since_ms = read_began_ms(value, "began", died);
     read_name(value, has_expired ? "who" : "dead", out->dead);

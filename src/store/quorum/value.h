@@ -15,6 +15,7 @@
  *     result    FENCE,ENDED,STATUS,OUTCOME of the last result; `ran` and `by` are its names
  *     success   when the last success began
  *     once      the same for a run with --once. With until, dated, period, date: struct success
+ *     planned   `once`, if due, from and when are about that success: 0.3.0 only carries them along
  *     died      the fence of a grant that has ended with its lease; `dead` is its holder's name
  *     forgot    when the last ASK_FORGET was; `skipped` is how many skips the members had by then
  */
@@ -95,6 +96,16 @@ bool value_record(struct value *value, const struct job *job, const char *by, in
 void value_forget(struct value *value, uint64_t skips, int64_t now_ms);
 
 void value_success(const struct value *value, struct success *out);
+
+/* Call it with a new grant to this job: see success_expect(). */
+void value_expect(struct value *value, const struct job *job, int64_t now_ms);
+
+/* Returns in how many ms a success is due, or 0. The members keep the value for so much longer. */
+int64_t value_due_in_ms(const struct value *value, int64_t now_ms);
+
+/* Fills in job->past. `turned_away_ms` is what the members keep outside the register. */
+void value_tell_past(const struct value *value, const struct job *job, int64_t turned_away_ms,
+                     int64_t now_ms);
 
 /* Completes *out, which has what the members count outside the register: skips, and runs that were
  * held back. `runs`: the grant still has a lease. */

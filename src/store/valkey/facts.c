@@ -187,7 +187,39 @@ static bool read_serial(const char *text, uint64_t *serial) {
     return true;
 }
 
-static void read_past(const redisReply *name, const char *text, struct history *history) {
+/* Reads 'NOW TURNED_AWAY FINISHED ONCE UNTIL PERIOD DUE FROM'. `text` may be NULL. */
+static void read_past(const struct request *request, const char *text, const char *when) {
+    enum { NOW, TURNED_AWAY, FINISHED, ONCE, UNTIL, PERIOD, DUE, FROM, NUMBERS };
+    long long number[NUMBERS];
+    struct success success;
+
+    if (!read_numbers(text, NUMBERS, number))
+        return;
+    for (unsigned i = 0; i < NUMBERS; i++)
+        if (number[i] < 0 || number[i] > TTL_MAX_MS)
+            return;
+    success = (struct success){.began_ms = number[ONCE],
+                               .until_ms = number[UNTIL],
+                               .had_period = number[PERIOD] != 0,
+                               .period_ms = number[PERIOD],
+                               .from_ms = number[FROM],
+                               .due_ms = number[DUE]};
+    text_copy(success.when, sizeof success.when, when, strlen(when));
+    if (request->history)
+        history_take_plan(request->history, &success);
+    else if (request->kind == ASK_ACQUIRE && number[NOW])
+        job_tell_past(&request->job, &success, number[TURNED_AWAY], number[FINISHED], number[NOW]);
+}
+
+/* Returns the text of the fact with this name; NULL if there is none. */
+static const char *find_fact(const redisReply *facts, const char *name) {
+    for (size_t i = 0; i < facts->elements; i += 2)
+        if (valkey_is_text(facts->element[i], name))
+            return text_of(facts->element[i + 1]);
+    return NULL;
+}
+
+static void read_of_history(const redisReply *name, const char *text, struct history *history) {
     if (valkey_is_text(name, "result")) {
         read_result(text, history);
     } else if (valkey_is_text(name, "history")) {
@@ -222,7 +254,7 @@ static bool read_fact(const struct request *request, const redisReply *name,
     if (valkey_is_text(name, "limits"))
         return read_limits(request, text);
     if (request->history)
-        read_past(name, text, request->history);
+        read_of_history(name, text, request->history);
     if (valkey_is_text(name, "serial"))
         out->has_serial = read_serial(text, &out->serial);
     else if (valkey_is_text(name, "rests") && read_numbers(text, 1, &number))
@@ -242,8 +274,12 @@ static bool read_fact(const struct request *request, const redisReply *name,
 
 bool valkey_read_facts(const struct request *request, const redisReply *facts, struct answer *out,
                        struct told *told) {
+    const char *when;
+
     if (facts->type != REDIS_REPLY_ARRAY || facts->elements % 2)
         return false;
+    when = find_fact(facts, "when");
+    read_past(request, find_fact(facts, "past"), when ? when : "");
     /* The facts about a group come last. The others build on them, or count for more. */
     for (size_t i = facts->elements; i; i -= 2)
         if (!read_fact(request, facts->element[i - 2], facts->element[i - 1], out, told))

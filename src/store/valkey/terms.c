@@ -37,8 +37,11 @@ static void add_once(struct terms *terms, const struct job *job) {
     if (!job->once_ms)
         return;
     add_number(terms, "once", (uint64_t)job->once_ms);
+    if (job->when && job->result.outcome)
+        add(terms, "when", "", job->when);
     if (!period->ends_ms)
         return;
+    add_if(terms, "scheduled", job->scheduled);
     snprintf(text, sizeof text, "%lld %lld %lld %c", (long long)period->date,
              (long long)period->begins_ms, (long long)period->ends_ms, period->is_hour ? 'h' : 'd');
     add(terms, "period", "", text);
@@ -69,6 +72,8 @@ static void add_of_acquire(struct terms *terms, const struct request *request) {
     if (job->has_serial)
         add_number(terms, "serial", job->serial);
     add_if(terms, "preempt", job->preempts);
+    add_if(terms, "unranked", job->unranked);
+    add_if(terms, "past", job->past && !job->once_ms);
     add_if(terms, "skip", job->skips && !request->waits);
 }
 

@@ -30,6 +30,7 @@
 -- ARG_CUTS      `cuts` of the group in the caller's last answer, or 0
 -- Terms: limit=N  of a sharer, only to the twin; 0: none
 --        skip     count a skip if the lock is busy
+--        unranked  decline if the lock has a serial
 --        and those of once.lua and latest.lua
 -- Adds to the answer: ticket, place in the queue (0: first; -1: not in it; at most 2 for a waiter
 -- that has handed off a lock that lay free), run; for a waiter also the number of waiters, those
@@ -40,8 +41,8 @@ local record, words = read_record(open_keys()), ARGV[ARG_WORDS]
 if words == '' and not (record.held or record.grant or record.pause or record.freed or
   group_of) then
   local keys, terms = record.keys, record.terms
-  local grants = not (terms.once or terms.latest or terms.run) and has_no_queue(keys) and
-    not call('GET', keys.mark) and now() > 0 and grants_of(record)
+  local grants = not (terms.once or terms.latest or terms.unranked or terms.run) and
+    has_no_queue(keys) and not call('GET', keys.mark) and now() > 0 and grants_of(record)
   local fence = grants and grants.next_fence()
   if fence then
     grants.note_own(fence)
@@ -85,6 +86,7 @@ end
 -- The caller has the lock or a share, or a claim to one.
 local function granted()
   if latest then latest.note_grant() end
+  if terms.once then once_of(lock).expect() end
   return answer(YES, '', -1, run)
 end
 
@@ -134,9 +136,11 @@ end
 -- A job may not be meant to have the lock at all, also if it has a claim to it.
 local function decline()
   latest = terms.latest and latest_of(lock, ticket)
+  if terms.once or terms.past and lock.held then once_of(lock).tell() end
   if has_grant and not lock.claim then return end
   local verdict = terms.once and once_of(lock).is_done() and SUCCEEDED or
-    latest and latest.is_superseded() and SUPERSEDED
+    (latest and latest.is_superseded() or terms.unranked and not lock.is_marked(GROUP) and
+    try('HGET', keys.fences, 'serial')) and SUPERSEDED
   if not verdict then return latest and kind and latest.take_over() end
   undo_of(lock, group).back_out()
   return answer(verdict, '', -1, run)

@@ -333,7 +333,7 @@ local function group_of(lock)
     if has_granted then -- so no version recovers a share
       lock.last = digits(lock.last + 1)
       keys.write(call, 'HSET', 'fence', lock.last)
-      if lock.handing then keys.write(try, 'PEXPIRE', KEPT) end
+      if lock.handing then keys.write(try, 'PEXPIRE', keys.kept) end
     end
     if fit_marker() then lock.set_bit(BIT_WROTE) end
     if lock.queue and lock.queue.lost then lock.queue.call_all() end

@@ -24,14 +24,15 @@ local function history_of(lock)
 
   -- Each grant that is neither settled nor still under way has ended without a result.
   function history.tell()
-    local success, skips, skipped, rested, once, lasts, serial, outrun = unpack(try(
+    local success, skips, skipped, rested, once, lasts, serial, outrun, plan = unpack(try(
       'HMGET', keys.fences, 'success', 'skips', 'skipped', 'rested', 'once', 'until', 'serial',
-      'outrun1') or {})
+      'outrun1', 'plan') or {})
     local stale = (tonumber(lock.grants) or 0) - (tonumber(lock.settled) or 0) > count_open()
     local of, until_ms = string.match(lasts or '', '^(%d+) (%d+)$')
     local count, behind = string.match(skips and texts.read('behind') or '', '^(%d+) (%S+)$')
     lock.tell('history', table.concat({stale and 1 or 0, success or 0, skips or 0, skipped or 0,
                                        rested or 0, of == once and until_ms or 0}, ' '))
+    if plan then once_of(lock).tell() end
     tell_text('result', lock.settled and texts.read('result'))
     tell_text('behind', count == skips and behind)
     tell_text('outrun', outrun and texts.read('outrun'))
@@ -40,9 +41,9 @@ local function history_of(lock)
   end
 
   function history.forget()
-    keys.write(call, 'HDEL', 'success', 'once', 'until', 'period', 'rested', 'serial', 'skips',
-               'skipped')
-    for _, field in ipairs({'result', 'behind', 'newest', 'outrun', 'died'}) do
+    keys.write(call, 'HDEL', 'success', 'once', 'until', 'period', 'plan', 'rested', 'serial',
+               'skips', 'skipped')
+    for _, field in ipairs({'result', 'behind', 'newest', 'outrun', 'died', 'when'}) do
       texts.erase(field)
     end
     local grants = tonumber(lock.grants)

@@ -5,7 +5,8 @@
 --        preempt    stop a holder that had this term
 -- The fence hash:
 --       latest     'TICKET ID NAME EARLIER': the last such waiter. EARLIER has the beginnings of
---                  the ids that were superseded
+--                  the ids that were superseded. Earlier waiters with an equal serial stay in the
+--                  queue, and compare themselves with this one whenever they ask
 --       rank       'ID START SERIAL' of that waiter. An older vlock writes none: its ticket counts
 --       newest     a text, 'ID START SERIAL NAME' of the last such run that was granted
 --       serial     the greatest that was granted
@@ -36,7 +37,7 @@ local function latest_of(lock, ticket)
   end
 
   local function is_above(a, b)
-    if a.serial and b.serial and a.serial ~= b.serial then return a.serial > b.serial end
+    if a.serial and b.serial then return a.serial > b.serial end
     return a.start > b.start and a.start <= now_us
   end
 
@@ -49,6 +50,8 @@ local function latest_of(lock, ticket)
   local is_newest = newest and newest.id == short(id)
   local own = is_newest and newest or its == id and waiter or
     {start = math.max(0, now_us - terms.latest * 1000), serial = tonumber(terms.serial or '')}
+
+  local function is_equal(rank) return rank and own.serial and rank.serial == own.serial end
 
   -- A run that asks anew, with another id, may seem to have begun a little earlier than before.
   local function is_callers(rank)
@@ -83,24 +86,36 @@ local function latest_of(lock, ticket)
     return true
   end
 
-  -- The caller, which waits, supersedes the waiter before it. One that only looks dead may come
-  -- back, so it is not turned away for good if it outranks the caller.
+  -- Has every waiter ask again. Those that the caller outranks then leave.
+  local function ring_all(queue)
+    for _, of in ipairs(try('ZRANGE', keys.queue, '0', '-1') or {}) do
+      local it = of ~= id and queue.waiter(of)
+      if it and it.kind == 'b' and it.bell then queue.ring(it, 'superseded', '') end
+    end
+  end
+
+  -- The caller, which waits, supersedes the waiters before it, unless their serial is equal. One
+  -- that only looks dead may come back, so it is not turned away for good if it outranks the caller.
   function latest.take_over()
-    if its == id then return end
+    local is_peer = is_equal(waiter)
+    if its == id or is_peer and ticket ~= '' and still_waits() then return end
     local queue = queue_of(lock)
     local own_ticket = ticket ~= '' and ticket or queue.new_ticket(queue.tail() or {})
-    local ids = its and (is_above(waiter, own) and '' or short(its) .. ' ') .. earlier or ''
+    local stays = its and (is_peer or is_above(waiter, own))
+    local ids = its and (stays and '' or short(its) .. ' ') .. earlier or ''
     keys.write(call, 'HSET', 'rank', rank_text(own), 'latest',
                table.concat({own_ticket, id, name_of(token), string.sub(ids, 1, 512)}, ' '))
-    keys.write(call, 'PEXPIRE', KEPT)
+    keys.write(call, 'PEXPIRE', keys.kept)
     if newest and newest.start > now_us then -- or it would outrank the caller when that time comes
       newest.start = own.start
       texts.write('newest', rank_text(newest) .. ' ' .. newest.name)
     end
+    if is_peer then return end
     local place = its and try('ZRANK', keys.queue, its)
     local it = place and queue.waiter(its)
     if place then queue.forget(its) end
     if it and it.kind == 'b' then queue.ring(it, 'superseded', '') end
+    if its and waiter.serial then ring_all(queue) end
     if place == 0 then queue.ring_first(math.max(lock.left(), 0)) end
   end
 
@@ -114,9 +129,9 @@ local function latest_of(lock, ticket)
   end
 
   -- A holder that has got the lock after the caller has arrived has passed it. One that has its
-  -- result has nothing left to stop.
+  -- result has nothing left to stop. One with an equal serial is a job of the same build.
   function latest.preempt()
-    if ticket == '' and lock.held and not lock.share and lock.grant and
+    if ticket == '' and lock.held and not lock.share and lock.grant and not is_equal(newest) and
       lock.settled ~= lock.grants and lock.is_fenced(lock.held) and
       try('HGET', keys.fences, 'preempts') == lock.last then
       stops_of(lock).stop_holder(token)

@@ -7,7 +7,7 @@ local function plain_lease(lock)
 
   function lease.note_extends(ids)
     write(call, 'HSET', 'extend', ids)
-    write(call, 'PEXPIRE', KEPT)
+    write(call, 'PEXPIRE', lock.keys.kept)
   end
 
   -- Turns a claim into a lease.

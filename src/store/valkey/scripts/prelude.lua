@@ -130,7 +130,8 @@ end
 local function open_keys()
   local name, fences, mirror = KEYS[KEY_LOCK], KEYS[KEY_FENCES], nil
   local keys = {lock = name, fences = fences, mark = KEYS[KEY_MARK], queue = KEYS[KEY_QUEUE],
-                waiters = KEYS[KEY_WAITERS], database = select_database(), write = false}
+                waiters = KEYS[KEY_WAITERS], database = select_database(), write = false,
+                kept = KEPT} -- for how long a write keeps the fence hash: see read_record()
 
   local former = fences and string.find(name, '}', 1, true) and
     fences ~= name .. ':vlock2:fence' and '{' .. name .. '}:vlock:'
@@ -150,12 +151,12 @@ local function open_keys()
     local reply = run(command, fences, ...)
     if mirror then
       run_command(command, mirror, ...)
-      run_command('PEXPIRE', mirror, KEPT)
+      run_command('PEXPIRE', mirror, keys.kept)
     end
     return reply
   end
 
   -- For old servers: a write that changes nothing, but is refused where nothing may be written.
--- OLD: if fences then keys.write(call, 'PEXPIRE', KEPT) end
+-- OLD: if fences then keys.write(call, 'PEXPIRE', math.max(KEPT, call('PTTL', fences))) end
   return keys
 end

@@ -33,7 +33,7 @@ local function queue_of(lock)
   function queue.rest(left, ...)
     lock.pause = digits(math.max(now() + left, tonumber(lock.pause) or 0))
     if not keys.write(try, 'HSET', 'pause', lock.pause, ...) then return false end
-    keys.write(try, 'PEXPIRE', KEPT)
+    keys.write(try, 'PEXPIRE', keys.kept)
     return true
   end
 

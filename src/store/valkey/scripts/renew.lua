@@ -17,7 +17,7 @@ if record.ours and record.grant == id and not (record.claim or record.freed or g
   local keys = record.keys
   local left = call('PTTL', keys.lock)
   if left < ms then call('PEXPIRE', keys.lock, ARGV[ARG_MS]) end
-  keys.write(try, 'PEXPIRE', KEPT)
+  keys.write(try, 'PEXPIRE', keys.kept)
   return {YES, record.last or '0', math.max(left, ms), token, BIT_FENCED}
 end
 
@@ -42,5 +42,5 @@ elseif left < ms then
 end
 lease.confirm() -- the first renewal confirms a hand-off
 if lock.terms.result then results_of(lock, group).note_own() end
-keys.write(try, 'PEXPIRE', KEPT)
+keys.write(try, 'PEXPIRE', keys.kept)
 return answer(YES)

@@ -35,7 +35,7 @@ local function results_of(lock, group)
     end
     lock.settled = settled
     if lock.died then deaths_of(lock).forget() end
-    if is_success then keys.write(try, 'PEXPIRE', KEPT) end
+    if is_success then keys.write(try, 'PEXPIRE', keys.kept) end
     return true
   end
 

@@ -24,7 +24,7 @@ local function skips_of(lock)
     local count = digits((tonumber(found[1]) or 0) + 1)
     texts_of(keys).write('behind', count .. ' ' .. name_behind(holder), 'skips', count, 'skipped',
                          digits(now_ms), 'skippers', string.sub(own .. ' ' .. recent, 1, 900))
-    keys.write(try, 'PEXPIRE', KEPT)
+    keys.write(try, 'PEXPIRE', keys.kept)
   end
 
   return skips
