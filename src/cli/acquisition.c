@@ -11,6 +11,7 @@
 #include "keep/cleanup.h"
 #include "keep/turn.h"
 #include "lock/enclosing.h"
+#include "lock/history.h"
 #include "lock/holder.h"
 
 enum outcome acquisition_take_signals(struct acquisition *acq, struct context *ctx,
@@ -272,6 +273,10 @@ static enum outcome wait_for_it(struct acquisition *acq, struct context *ctx, st
         return outcome;
     text_copy(acq->holder.holder, sizeof acq->holder.holder, lock->token, strlen(lock->token));
     warn_of_strangers(acq, ctx);
+    if (acq->holder.unrecorded && acq->job.has_serial)
+        message_warning(&ctx->messages,
+                        "the store could not keep the serial, so an older build may "
+                        "run after this one: see 'vlock doctor'");
     if (progress->told) /* progress_end() has said how long it took */
         message_event(&ctx->messages, "fence %llu", (unsigned long long)lock->fence);
     else
@@ -428,6 +433,26 @@ static enum outcome start_over(struct acquisition *acq, struct context *ctx, str
     return acq->interrupt.signo ? error_set(why, STOPPED, EXIT_BUSY, "stopped") : outcome;
 }
 
+/* A run whose period is done must not wait for its other locks. But to hold the job's lock during
+ * that wait would break the order of the keys. So it takes that lock first, and gives it back. */
+static enum outcome look_at_job(struct acquisition *acq, struct context *ctx, struct error *why) {
+    struct lock *lock = &set_job(&acq->set)->lock;
+    enum outcome outcome;
+
+    if (!acq->job.once_ms || lock == set_next_wanted(&acq->set))
+        return DONE;
+    turn_to(acq, ctx, lock);
+    outcome = lock_acquire(lock, acq->deadline_ms, why);
+    if (outcome == DONE)
+        outcome = wait_for_it(acq, ctx, why);
+    if (outcome != DONE)
+        return outcome;
+    history_run_end(&acq->job.result, "busy", -1);
+    outcome = start_over(acq, ctx, why);
+    acq->job.result = (struct run_end){.outcome = NULL};
+    return outcome;
+}
+
 /* Acquires all locks. If one is lost meanwhile, but not stopped, begins again while the wait
  * lasts. */
 static enum outcome take_all(struct acquisition *acq, struct context *ctx, struct error *why) {
@@ -481,7 +506,10 @@ enum outcome acquisition_acquire(struct acquisition *acq, struct context *ctx, s
     }
     if (outcome != DONE)
         return outcome;
-    return settle(acq, ctx, (plain ? take_plain : take_all)(acq, ctx, why), why);
+    outcome = look_at_job(acq, ctx, why);
+    if (outcome == DONE)
+        outcome = (plain ? take_plain : take_all)(acq, ctx, why);
+    return settle(acq, ctx, outcome, why);
 }
 
 enum outcome acquisition_acquire_again(struct acquisition *acq, struct context *ctx,

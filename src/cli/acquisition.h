@@ -18,6 +18,7 @@
 #include "cli/context.h"
 #include "cli/interrupt.h"
 #include "cli/progress.h"
+#include "lock/period.h"
 #include "lock/set.h"
 #include "proc/child.h"
 #include "proc/guard.h"
@@ -28,6 +29,8 @@ struct acquisition {
     struct guard_told *told; /* in GUARD: where FRONT learns of each lock; else NULL */
     struct lock_terms terms;
     struct job job;
+    struct when when; /* of --once */
+    struct past past; /* what the store has told of earlier runs */
     struct lock_set set;
     struct further_lock *further;
     struct lock *lock; /* the lock that is waited for, or has failed; after DONE the first NAME */
@@ -59,6 +62,14 @@ enum outcome acquisition_prepare(struct acquisition *acq, struct context *ctx, s
 enum outcome acquisition_read_job(struct acquisition *acq, const struct context *ctx,
                                   struct error *why);
 
+/* Returns the messages for what concerns --once: with -l they name the operand, which is the job.
+ */
+struct messages acquisition_job_messages(const struct context *ctx);
+
+/* Sleeps if the run has started just before its period. Returns DONE or STOPPED. */
+enum outcome acquisition_await_period(const struct acquisition *acq, struct context *ctx,
+                                      struct error *why);
+
 /* From now on a signal only ends a wait, not vlock. Call it before making anything that must be
  * removed again, such as the draft of a token file. Returns FAILED/71. */
 enum outcome acquisition_take_signals(struct acquisition *acq, struct context *ctx,
@@ -86,8 +97,9 @@ enum outcome acquisition_describe_declined(const struct acquisition *acq, struct
 /* Returns true if the store has declined it because of a greater serial, acq->holder.serial. */
 bool acquisition_is_outnumbered(const struct acquisition *acq);
 
-/* After DECLINED_DONE: warns if the user has probably meant the job to run. */
-void acquisition_check_rest(const struct acquisition *acq, const struct context *ctx);
+/* After acquiring has ended with `outcome`: warns if the line loses or doubles ticks. */
+void acquisition_check_ticks(const struct acquisition *acq, const struct context *ctx,
+                             enum outcome outcome);
 
 /* Returns HELD/75: a token around us holds acq->lock, as `held` says, and we cannot use it. */
 enum outcome acquisition_refuse(struct acquisition *acq, const struct answer *held,

@@ -3,43 +3,44 @@
 #include "cli/acquisition.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <time.h>
 
 #include "base/clock.h"
 #include "base/duration.h"
 #include "base/text.h"
 #include "lock/holder.h"
-#include "lock/period.h"
+#include "lock/ticks.h"
 #include "lock/token.h"
 
 /* ---- the options ---- */
 
-static enum outcome read_once(struct job *job, const struct context *ctx, struct error *why) {
-    const int64_t longest_ms = (int64_t)30 * 24 * 60 * 60 * 1000;
-    const char *value = ctx->options->value[OPT_ONCE];
-    enum period_unit unit = period_unit_of(value);
+struct messages acquisition_job_messages(const struct context *ctx) {
+    const struct options *options = ctx->options;
+    struct messages messages = ctx->messages;
 
-    if (unit != PERIOD_NONE) {
-        job->period = period_at(unit, ctx->found->began_wall_ms);
-        job->once_ms = job->period.ends_ms - job->period.begins_ms;
-        if (period_zone_is_missing())
-            message_warning(&ctx->messages,
-                            "this machine does not know the zone '%s' of TZ, so --once %s goes by "
-                            "UTC: correct the name, or install tzdata",
-                            getenv("TZ"), value);
-        return DONE;
-    }
-    if (!duration_parse(value, &job->once_ms) || !job->once_ms)
-        return error_set(why, FAILED, EXIT_USAGE,
-                         "bad value '%s' in --once: use hour, day, week, month, or a DUR above 0, "
-                         "as in 15m",
-                         value);
-    if (job->once_ms > longest_ms)
-        return error_set(why, FAILED, EXIT_USAGE,
-                         "--once %s is longer than a store remembers a success: use at most 30d, "
-                         "or --once month",
-                         value);
+    if (options->lock_is_operand)
+        messages.name = options->locks[options->lock_count - 1];
+    return messages;
+}
+
+static enum outcome read_once(struct acquisition *acq, const struct context *ctx,
+                              struct error *why) {
+    struct messages messages = acquisition_job_messages(ctx);
+    struct job *job = &acq->job;
+    const char *zone;
+
+    job->when = ctx->options->value[OPT_ONCE];
+    if (when_parse(job->when, &acq->when, why) != DONE)
+        return FAILED;
+    job->period = ticks_period(&acq->when, ctx->found->began_wall_ms);
+    job->once_ms = acq->when.duration_ms + job->period.ends_ms - job->period.begins_ms;
+    job->scheduled = acq->when.kind == WHEN_SCHEDULE;
+    zone = when_missing_zone(&acq->when);
+    if (zone)
+        message_warning(&messages,
+                        "this machine does not know the zone '%s' of %s, so --once goes by UTC: "
+                        "correct the name, or install tzdata",
+                        zone, acq->when.zone_from);
     return DONE;
 }
 
@@ -58,25 +59,24 @@ enum outcome acquisition_read_job(struct acquisition *acq, const struct context 
     job->latest = given[OPT_LATEST] || job->preempts || job->has_serial;
     job->began_ms = ctx->found->began_ms;
     job->ends_stop = true;
-    return given[OPT_ONCE] ? read_once(job, ctx, why) : DONE;
+    job->past = given[OPT_ONCE] || given[OPT_HOLD_FOR] ? &acq->past : NULL;
+    return given[OPT_ONCE] ? read_once(acq, ctx, why) : DONE;
+}
+
+enum outcome acquisition_await_period(const struct acquisition *acq, struct context *ctx,
+                                      struct error *why) {
+    int64_t early_ms = acq->job.period.begins_ms - ctx->found->began_wall_ms;
+
+    if (early_ms <= 0)
+        return DONE;
+    message_event(&ctx->messages, "waiting %lld ms for the period to begin", (long long)early_ms);
+    while (clock_now_ms() <= ctx->found->began_ms + early_ms)
+        if (loop_sleep(&ctx->loop, ctx->found->began_ms + early_ms + 1) == WAKE_STOP)
+            return error_set(why, STOPPED, EXIT_BUSY, "stopped");
+    return DONE;
 }
 
 /* ---- what the store has answered ---- */
-
-void acquisition_check_period(struct acquisition *acq, const struct context *ctx) {
-    int64_t ahead_ms = acq->job.period.begins_ms - acq->holder.since_ms;
-    char ahead[DURATION_TEXT_BYTES];
-
-    if (!acq->job.period.ends_ms || !acq->holder.since_ms || ahead_ms <= JOB_AHEAD_MS)
-        return;
-    acq->job.once_ms = 0;
-    acq->job.period = (struct period){.ends_ms = 0};
-    duration_span(ahead, ahead_ms);
-    message_warning(&ctx->messages,
-                    "this %s begins %s ahead of the store's clock, so a success will not count for "
-                    "--once: set the clock of this host, or of the store",
-                    ctx->options->value[OPT_ONCE], ahead);
-}
 
 static enum outcome describe_done(const struct acquisition *acq, struct error *why) {
     int64_t until_ms = acq->job.period.ends_ms;
@@ -108,6 +108,8 @@ enum outcome acquisition_describe_declined(const struct acquisition *acq, struct
 
     if (answer->declined == DECLINED_DONE)
         return describe_done(acq, why);
+    if (acq->job.unranked)
+        return error_set(why, HELD, EXIT_BUSY, "the lock has a serial");
     if (token_read(answer->holder, &named))
         holder_who(who, answer->holder, true);
     if (*named.note)
@@ -115,33 +117,12 @@ enum outcome acquisition_describe_declined(const struct acquisition *acq, struct
     if (acquisition_is_outnumbered(acq))
         return error_set(why, HELD, EXIT_BUSY,
                          "superseded by %s%s: its serial is %llu, and this one %llu: to go back, "
-                         "give a greater --serial, or leave it out",
+                         "give a greater --serial, or leave it out; if the build counter has begun "
+                         "again, run 'vlock forget' for this lock",
                          who, note, (unsigned long long)answer->serial,
                          (unsigned long long)acq->job.serial);
     return error_set(why, HELD, EXIT_BUSY,
                      "superseded by %s%s, which began later: only the newest run with --latest "
                      "stays",
                      who, note);
-}
-
-void acquisition_check_rest(const struct acquisition *acq, const struct context *ctx) {
-    enum { HAIR_MS = 60000, HAIR_SHARE = 100 };
-    const char *once = ctx->options->value[OPT_ONCE];
-    int64_t rests_ms = acq->holder.rests_ms, ahead_ms = acq->holder.since_ms - clock_wall_ms();
-    char span[DURATION_TEXT_BYTES];
-
-    if (acq->job.period.ends_ms && ahead_ms > JOB_AHEAD_MS) {
-        duration_span(span, ahead_ms);
-        message_warning(&ctx->messages,
-                        "not run: the last success lies %s ahead of this host's clock: set the "
-                        "clock of this host, or of the store",
-                        span);
-    } else if (!acq->job.period.ends_ms && rests_ms > 0 && rests_ms < HAIR_MS &&
-               rests_ms * HAIR_SHARE < acq->job.once_ms) {
-        duration_span(span, rests_ms);
-        message_warning(&ctx->messages,
-                        "not run: it came %s too early for --once %s: for a job on a schedule, use "
-                        "--once day (or hour, week, month), or a DUR well below its interval",
-                        span, once);
-    }
 }

@@ -78,14 +78,19 @@ int acquisition_status(const struct acquisition *acq, const struct context *ctx,
     enum declined declined = outcome == HELD ? acq->holder.declined : DECLINED_NOT;
     const struct answer *holder = &acq->holder;
     int status = status_of(acq, ctx, outcome, why);
+    bool is_hushed = outcome == HELD && (ctx->messages.quiet || status == 0);
 
-    if (declined == DECLINED_DONE)
-        acquisition_check_rest(acq, ctx);
     /* -n keeps it from joining the queue, and only a waiter stops a holder. */
-    if (outcome == HELD && !declined && !acq->deadlock && acq->job.preempts && !acq->wait_ms)
-        message_warning(&ctx->messages, "--preempt has no effect on the holder without a wait: %s",
-                        ctx->options->value[OPT_NONBLOCK] ? "leave out -n" : "use -w DUR");
-    if (declined == DECLINED_DONE || (declined && (ctx->messages.quiet || status == 0)))
+    if (outcome == HELD && !declined && !acq->deadlock && acq->job.preempts && !acq->wait_ms &&
+        status != 0)
+        message_note(&ctx->messages, "--preempt has no effect on the holder without a wait: %s",
+                     ctx->options->value[OPT_NONBLOCK] ? "leave out -n" : "use -w DUR");
+    if (is_hushed && acquisition_is_outnumbered(acq))
+        message_warning(&ctx->messages, "%s", why->text);
+    else if (is_hushed && outcome == HELD && !declined && acq->job.once_ms && acq->set.count > 1)
+        message_warning(&ctx->messages, "%s was not run: %s", set_job(&acq->set)->lock.name,
+                        why->text);
+    else if (declined == DECLINED_DONE || (declined && is_hushed))
         message_event(&ctx->messages, "%s", why->text);
     else if (declined)
         say_superseded(acq, ctx, status, why);

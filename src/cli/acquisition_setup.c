@@ -120,6 +120,7 @@ static enum outcome bind_further(struct acquisition *acq, const struct context *
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
     context_shell_for(ctx, name, &further->shell);
     terms.shell = &further->shell;
+    terms.beside_job = acq->job.once_ms && i + 1 < ctx->options->lock_count;
     lock_init(&acq->set.members[i].lock, at, name, ctx->token, &terms);
     return DONE;
 }
@@ -134,6 +135,7 @@ enum outcome acquisition_bind(struct acquisition *acq, struct context *ctx, stru
     if (!acq->set.members || (count > 1 && !acq->further))
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
     acq->lock = &acq->set.members->lock;
+    acq->terms.beside_job = acq->job.once_ms && count > 1;
     lock_init(acq->lock, ctx->at, ctx->name, ctx->token, &acq->terms);
     for (acq->set.count = 1; acq->set.count < count; acq->set.count++)
         if (bind_further(acq, ctx, acq->set.count, why) != DONE)

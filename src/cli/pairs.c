@@ -20,6 +20,19 @@ bool pairs_allow(const struct options *options, enum option advised) {
                                : !options->value[OPT_LOCK] && !options->value[OPT_HOLD_FOR];
 }
 
+/* For --once with -l. */
+static enum outcome check_job_locks(const struct options *options, struct error *why) {
+    if (!options->lock_is_operand)
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "--once and -l together need the job's own NAME: write it last, without "
+                         "-l: vlock run --once WHEN -l LOCK NAME -- CMD");
+    if (options->value[OPT_NONBLOCK])
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "-n with --once and -l would skip a tick whenever another job has the "
+                         "lock: leave out -n, or use -w DUR instead");
+    return DONE;
+}
+
 enum outcome pairs_check(const struct options *options, unsigned limit, struct error *why) {
     static const struct {
         enum option option;
@@ -33,8 +46,12 @@ enum outcome pairs_check(const struct options *options, unsigned limit, struct e
     for (size_t i = 0; i < sizeof jobs / sizeof *jobs; i++)
         for (size_t j = 0; j < sizeof others / sizeof *others; j++)
             if ((others[j].option != OPT_SLOTS || limit > 1) &&
+                (others[j].option != OPT_LOCK || jobs[i] != OPT_ONCE) &&
                 options_exclude(options, jobs[i], others[j].option, others[j].reason, why) != DONE)
                 return FAILED;
+    if (options->value[OPT_ONCE] && options->value[OPT_LOCK] &&
+        check_job_locks(options, why) != DONE)
+        return FAILED;
     return options_exclude(options, OPT_ONCE, OPT_HOLD_FOR,
                            "a kept lock would keep a failed job from being tried again: use one of "
                            "them",
@@ -66,13 +83,13 @@ void pairs_warn(const struct context *ctx, unsigned limit) {
                         "run beside it: leave out --on-lost, or use --latest");
     if (given[OPT_KILL_AFTER] && given[OPT_SIGNAL] && signame_parse(given[OPT_SIGNAL], &signo) &&
         signo == SIGKILL)
-        message_warning(&ctx->messages, "--kill-after has no effect with --signal KILL, which "
-                                        "leaves the command no time: leave out one of them");
+        message_event(&ctx->messages, "--kill-after has no effect with --signal KILL, which "
+                                      "leaves the command no time: leave out one of them");
     if (options->lock_is_operand && limit > 1 && limit != LIMIT_NONE)
-        message_warning(&ctx->messages,
-                        "VLOCK_SLOT is the slot in this lock, not in '%s': write -l before each "
-                        "NAME, and read VLOCK_SLOTS",
-                        options->locks[options->lock_count - 1]);
+        message_event(&ctx->messages,
+                      "VLOCK_SLOT is the slot in this lock, not in '%s': write -l before each "
+                      "NAME, and read VLOCK_SLOTS",
+                      options->locks[options->lock_count - 1]);
 }
 
 /* Returns true if the command around us has this TTL. */
@@ -101,10 +118,13 @@ void pairs_warn_reentered(const struct context *ctx, bool borrowed, int64_t ttl_
         {lacks_note(options, ctx->token), "--note"},
     };
 
+    /* A script needs the others when it runs alone. But it may rely on the first to hear of a loss.
+     */
     for (size_t i = 0; i < sizeof all / sizeof *all; i++)
         if (all[i].dropped)
-            message_warning(&ctx->messages,
-                            "%s has no effect with --reenter, because %s holds the lock: give the "
-                            "option to the vlock that acquires it",
-                            all[i].option, borrowed ? "a command around this one" : "this shell");
+            (i == 0 ? message_warning : message_event)(
+                &ctx->messages,
+                "%s has no effect with --reenter, because %s holds the lock: give the "
+                "option to the vlock that acquires it",
+                all[i].option, borrowed ? "a command around this one" : "this shell");
 }

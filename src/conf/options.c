@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/duration.h"
 #include "base/limits.h"
@@ -54,6 +55,45 @@ static enum outcome given(struct options *out, enum option option, char *value, 
     return option == OPT_LOCK ? add_lock(out, value, why) : DONE;
 }
 
+/* Returns true if the word looks like a field of a schedule, or like what the shell made of a `*`.
+ */
+static bool may_be_field(const char *word) {
+    static const char names[] =
+        "jan feb mar apr may jun jul aug sep oct nov dec sun mon tue wed thu fri sat";
+    struct stat file;
+
+    if (lstat(word, &file) == 0 && !strchr(word, '/'))
+        return true;
+    for (const char *at = word; *(at += strspn(at, "0123456789*?,-/")); at += 3) {
+        char name[4] = "";
+
+        if (!text_copy(name, sizeof name, at, strnlen(at, 3)) || strlen(name) < 3 ||
+            strchr(name, ' ') || !strcasestr(names, name))
+            return false;
+    }
+    return *word && *word != '-';
+}
+
+/* FAILED/64 for `--once 30 4 * * * NAME -- CMD`, which would be a DUR of 30 s for the lock `4`.
+ * `at` has the words behind the value. */
+static enum outcome check_quotes(const char *value, char **at, struct error *why) {
+    enum { MORE_FIELDS = 4 };
+
+    if (!*value || value[strspn(value, "0123456789")])
+        return DONE;
+    for (int i = 0; i < MORE_FIELDS; i++, at++)
+        if (!*at || !may_be_field(*at))
+            return DONE;
+    while (*at && strcmp(*at, "--") != 0)
+        at++;
+    return !*at ? DONE
+                : error_set(why, FAILED, EXIT_USAGE,
+                            "--once %s is followed by what looks like the rest of a schedule: put "
+                            "the five fields in quotes, as in --once '0 4 * * *', or write %ss for "
+                            "seconds",
+                            value, value);
+}
+
 /* Stores the next word, **at, as the value of an option. */
 static enum outcome given_apart(struct options *out, enum option option, char ***at,
                                 struct error *why) {
@@ -84,6 +124,9 @@ static enum outcome parse_long(char ***at, struct options *out, struct error *wh
         return unknown(out, word - 2, 0, why);
     out->by_letter[option] = false;
     out->apart[option] = false;
+    if (option == OPT_ONCE && (equals || **at) &&
+        check_quotes(equals ? equals + 1 : **at, *at + !equals, why) != DONE)
+        return FAILED;
     if (option_rows[option].argument)
         return equals ? given(out, option, equals + 1, why) : given_apart(out, option, at, why);
     if (equals)

@@ -9,6 +9,8 @@
 enum {
     MOST_MS = 60000,
     LEAST_MS = 500, /* for a request, even if the lease has ended */
+    LATE_MS = 1000, /* if an attempt takes this much longer than it may, GUARD is stuck */
+    AGAIN_MS = 250,
     TELL_MS = 2000,
     SIGNALLED_MS = 2000
 };
@@ -46,35 +48,83 @@ static bool is_recorded(const struct lock *lock, struct loop *loop, int64_t dead
            history_is_success(&history.last);
 }
 
+/* Returns true if the store has refused the release for a reason that may pass. */
+static bool is_refused(const struct set_member *member) {
+    return member->state == MEMBER_FREE && member->released.outcome != DONE &&
+           member->released.outcome != LOST && member->released.why.cause == CAUSE_FULL;
+}
+
+/* Returns the deadline of the next attempt, and tells FRONT. */
+static int64_t begin_attempt(struct guard *guard, int64_t ends_ms) {
+    int64_t deadline_ms = success_deadline_ms(ends_ms);
+
+    if (guard)
+        guard_due(guard, deadline_ms + LATE_MS);
+    return deadline_ms;
+}
+
+static void abandon(struct lock_set *locks) {
+    struct lock_event event;
+
+    for (unsigned i = 0; i < locks->count; i++) {
+        if (locks->members[i].state != MEMBER_RELEASING)
+            continue;
+        lock_abandon_release(&locks->members[i].lock, &event);
+        set_hear(locks, &event);
+    }
+}
+
+/* Sends each refused release again: the job's other locks would stay for their TTL. */
+static void ask_again(struct lock_set *locks, int64_t deadline_ms) {
+    for (unsigned i = 0; i < locks->count; i++) {
+        if (!is_refused(&locks->members[i]))
+            continue;
+        locks->members[i].state = MEMBER_RELEASING;
+        lock_end_again(&locks->members[i].lock, deadline_ms);
+    }
+}
+
 void success_record(struct lock_set *locks, struct loop *loop, struct guard *guard,
-                    const struct messages *messages, int64_t deadline_ms) {
-    struct set_member *member = locks->members;
+                    const struct messages *messages, int64_t ends_ms) {
+    struct set_member *job = set_job(locks);
+    int64_t deadline_ms = begin_attempt(guard, ends_ms), again_ms = CLOCK_NEVER;
     int64_t tell_ms = clock_now_ms() + TELL_MS, stop_ms = CLOCK_NEVER;
     struct lock_event event;
 
+    if (ends_ms == CLOCK_NEVER)
+        ends_ms = deadline_ms;
     loop_take_signals(loop, on_signal, guard, NULL);
     set_release(locks, 0, deadline_ms);
-    while (member->state == MEMBER_RELEASING) {
+    while (set_has(locks, MEMBER_RELEASING) || again_ms != CLOCK_NEVER) {
         enum wake wake =
-            turn_next(member->lock.at->store, loop, clock_earlier(tell_ms, stop_ms), &event);
+            turn_next(job->lock.at->store, loop,
+                      clock_earlier(clock_earlier(tell_ms, stop_ms), again_ms), &event);
+        int64_t now_ms = clock_now_ms();
 
         if (wake == WAKE_READY) {
             set_hear(locks, &event);
+            again_ms =
+                is_refused(job) && now_ms + AGAIN_MS < ends_ms ? now_ms + AGAIN_MS : CLOCK_NEVER;
         } else if (wake == WAKE_STOP) {
-            stop_ms = clock_earlier(stop_ms, clock_now_ms() + SIGNALLED_MS);
-        } else if (clock_now_ms() >= stop_ms) {
-            lock_abandon_release(&member->lock, &event);
-            set_hear(locks, &event);
+            stop_ms = clock_earlier(stop_ms, now_ms + SIGNALLED_MS);
+        } else if (now_ms >= stop_ms) {
+            abandon(locks);
+            break;
+        } else if (now_ms >= again_ms) {
+            deadline_ms = begin_attempt(guard, ends_ms);
+            ask_again(locks, deadline_ms);
+            again_ms = CLOCK_NEVER;
         } else {
-            say_trying(guard, messages, clock_earlier(deadline_ms, stop_ms));
+            say_trying(guard, messages,
+                       clock_earlier(is_refused(job) ? ends_ms : deadline_ms, stop_ms));
             tell_ms = CLOCK_NEVER;
         }
     }
     loop_take_signals(loop, NULL, NULL, NULL);
     /* The lock may also be gone because the server has lost it, and the success with it. */
-    if (member->released.outcome == DONE && member->released.answer.presumed)
-        member->released.answer.unrecorded =
-            !is_recorded(&member->lock, loop, clock_earlier(deadline_ms, stop_ms));
+    if (job->released.outcome == DONE && job->released.answer.presumed)
+        job->released.answer.unrecorded =
+            !is_recorded(&job->lock, loop, clock_earlier(deadline_ms, stop_ms));
 }
 
 static void warn(const struct messages *messages, const char *reason, const char *advice) {

@@ -1,9 +1,9 @@
 /* success.h - has the store record the success of a run with --once.
  *
  * A release that fails costs other clients a TTL. A success that is not recorded has the work done
- * twice. So this release is tried for as long as the lease lasts, a minute at most, and with
- * --min-replicas the replicas must acknowledge it. GUARD does that, or FRONT if GUARD was killed. A
- * signal that asks vlock to end leaves two more seconds. */
+ * twice. So this release is tried for as long as the lease lasts, but a store that does not answer
+ * gets a minute at most. With --min-replicas the replicas must acknowledge it. GUARD does that, or
+ * FRONT if GUARD was killed. A signal that asks vlock to end leaves two more seconds. */
 #ifndef VLOCK_KEEP_SUCCESS_H
 #define VLOCK_KEEP_SUCCESS_H
 
@@ -17,10 +17,10 @@
 /* Returns until when to try, for a lease that ends at `ends_ms`. */
 int64_t success_deadline_ms(int64_t ends_ms);
 
-/* Releases the only lock of `locks`, as turn_release_set() does. Its fence must be known. `guard`
- * is NULL in FRONT. */
+/* Releases the locks, as turn_release_set() does. The fence of set_job() must be known, and its
+ * lease ends at `ends_ms`. `guard` is NULL in FRONT. */
 void success_record(struct lock_set *locks, struct loop *loop, struct guard *guard,
-                    const struct messages *messages, int64_t deadline_ms);
+                    const struct messages *messages, int64_t ends_ms);
 
 /* Warns unless that release has recorded the success. */
 void success_check(const struct messages *messages, const struct store_event *released);

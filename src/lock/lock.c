@@ -24,6 +24,7 @@ void lock_init(struct lock *lock, struct store_lock *at, const char *name, const
                           .first_ttl_ms = terms->first_ttl_ms,
                           .shell = terms->shell,
                           .job = terms->job,
+                          .beside_job = terms->beside_job,
                           .limit = terms->limit,
                           .insists = terms->insists,
                           .alive = terms->alive,
@@ -73,6 +74,10 @@ static void add_job(struct request *request, const struct lock *lock) {
     const struct life *life = &lock->life;
 
     request->job = *lock->job;
+    if (lock->beside_job) {
+        request->job.once_ms = 0;
+        request->job.past = NULL;
+    }
     if (request->kind == ASK_WITHDRAW ? !life->busy : life->deadline_ms != 0)
         request->job.skips = false;
     if (life->state != LIFE_RELEASING)

@@ -35,7 +35,8 @@ struct lock_terms {
     unsigned limit;        /* how many may hold the lock: see options_limit() */
     const struct enclosing_shell *shell; /* the tokens of the shell around us, or NULL */
     const struct job *job;               /* or NULL */
-    bool stops_command, expires;         /* see struct life */
+    bool beside_job; /* --once is for another lock of the run: this one only gets the result */
+    bool stops_command, expires; /* see struct life */
     bool insists; /* if the store cannot be reached, try to release until the deadline */
     bool alive;   /* hold the lock for as long as this process lives: see struct request */
 };
@@ -49,7 +50,7 @@ struct lock {
     const struct enclosing_shell *shell;
     const struct job *job;
     unsigned limit;
-    bool insists, alive;
+    bool beside_job, insists, alive;
     /* the caller may set these before lock_acquire() */
     bool patient;     /* the store has answered before */
     bool is_enclosed; /* a token around us may hold the lock: give up at once if the first answer

@@ -18,6 +18,14 @@ struct lock *set_next_wanted(const struct lock_set *set) {
     return next;
 }
 
+struct set_member *set_job(const struct lock_set *set) {
+    struct set_member *member = set->members;
+
+    while (member->lock.beside_job)
+        member++;
+    return member;
+}
+
 static void hear_released(struct set_member *member, const struct store_event *by) {
     struct lock *lock = &member->lock;
 

@@ -39,6 +39,9 @@ struct lock_set {
 /* Returns the lock that must be acquired next; NULL if all are HELD. */
 struct lock *set_next_wanted(const struct lock_set *set);
 
+/* Returns the lock that --once is for. */
+struct set_member *set_job(const struct lock_set *set);
+
 /* Notes what has happened to a lock of the set. */
 void set_hear(struct lock_set *set, const struct lock_event *event);
 

@@ -85,4 +85,39 @@ setup_file() { start_store "$(store_of_this_file)"; }
     leave holder waiter
     gives 127 run --preempt "$K" ./missing
     is_so "$K" '.last_run.outcome == "not-started" and .skips == 0'
+    enter holder2 "$K"
+    line_up waiter2 --serial 1 "$K"
+    gives 127 run --serial 9 "$K" ./missing
+    gives 127 run --latest "$K" ./missing
+    leave holder2 waiter2
+    gives 127 run --serial 9 "$K" ./missing
+    gives 127 run -n --serial 9 "$K" ./missing
+    gives 0 run --serial 1 "$K" true
+}
+
+@test "runs with an equal serial all run in order, and a greater one supersedes them all" {
+    enter a1 --preempt --serial 1 "$K"
+    for label in a2 a3 a4; do line_up $label --preempt --serial 1 "$K"; done
+    for label in a1 a2 a3; do gets_in $label && leave $label; done
+    gets_in a4
+    for label in b1 b2 b3; do line_up $label --serial 2 "$K"; done
+    line_up plain "$K"
+    gives 0 run -q -E 0 --serial 1 "$K" echo ran
+    says superseded 'vlock forget'
+    arrive c --serial 3 "$K"
+    goes 75 b1 b2 b3
+    leave a4 plain c
+    served_are a1 a2 a3 a4 plain c
+}
+
+@test "a step whose token has lost a lock with a serial does not run, whether that is free or busy" {
+    take -t 1h --serial 5 "$K"
+    VLOCK_TOKEN=$TOKEN gives 0 run --reenter "$K" true
+    gives 0 break --yes "$K"
+    VLOCK_TOKEN=$TOKEN gives 79 run --reenter "$K" echo ran
+    prints ''
+    enter newer --serial 6 "$K"
+    for how in --wait=1h -nE0; do VLOCK_TOKEN=$TOKEN gives 79 run --reenter $how "$K" true; done
+    leave newer
+    gives 0 run --reenter "$K" true
 }

@@ -12,19 +12,19 @@ setup_file() { start_store local; }
 # Each option, with each value that makes a difference.
 OPTIONS=(--nonblock --wait=1m --ttl=1h --ttl=none --conflict-exit-code=9 --note=why --reenter --slots=2
     --shared --lock=other --once=day --latest --serial=1 --preempt --signal=INT --signal=KILL
-    --kill-after=1s --max-runtime=1h --hold-for=1ms --leave-children --on-lost=warn --on-lost=exec:true
+    --kill-after=1s --max-runtime=1h --hold-for=1ms --leave-children --wait-children --on-lost=warn --on-lost=exec:true
     --token=mine --token-env=SECRET --log=log --json --quiet)
 
 # The verdict on the pairs that are not just fine, on a lock that is free.
 verdict() {
+    [ "$1 $2" != '--lock=other --once=day' ] || { echo fine && return; }
     [[ "$1 $2" != --@(reenter|slots=2|shared|lock=other)' '--@(once=day|latest|serial=1|preempt) ]] ||
         { echo refused && return; }
     case "$1 $2" in
     '--nonblock --wait'* | '--slots=2 --shared' | '--token=mine --token-env'*) echo refused ;;
     '--reenter --lock'* | '--reenter --hold-for'* | '--ttl=none --hold-for'*) echo refused ;;
-    '--once=day --hold-for'*) echo refused ;;
-    '--note=why --token'* | '--slots=2 --lock'* | '--preempt --on-lost=warn') echo warns ;;
-    '--signal=KILL --kill-after'*) echo warns ;;
+    '--once=day --hold-for'* | '--leave-children --wait-children') echo refused ;;
+    '--note=why --token'* | '--preempt --on-lost=warn') echo warns ;;
     *) echo fine ;;
     esac
 }
@@ -53,23 +53,27 @@ verdict() {
     done
 }
 
-@test "under the lock of another, --reenter names each option that has no effect" {
+@test "under the lock of another, --reenter names the options that have no effect with -v, and --on-lost always" {
     for option in --on-lost=warn --ttl=5m --signal=INT --kill-after=1s --leave-children --note=why --token=mine; do
-        gives 0 run "$K" -- "$VLOCK_BIN" run -q --reenter $option "$K" -- true
+        gives 0 run "$K" -- "$VLOCK_BIN" run -v --reenter $option "$K" -- true
         says "${option%=*} has no effect with --reenter"
+        gives 0 run "$K" -- "$VLOCK_BIN" run --reenter $option "$K" -- true
+        if [ $option = --on-lost=warn ]; then says 'no effect'; else [ -z "$stderr" ]; fi
     done
     same=(-t 5m --note why --max-runtime 1h --signal INT --kill-after 1s -n -E 9)
     gives 0 run "${same[@]}" "$K" -- "$VLOCK_BIN" run --reenter "${same[@]}" "$K" -- true
     [ -z "$stderr" ]
     take -t 1h "$K"
-    VLOCK_TOKEN=$TOKEN gives 0 run --reenter --note why --on-lost=warn -t 5m --signal INT "$K" true
+    VLOCK_TOKEN=$TOKEN gives 0 run -v --reenter --note why --on-lost=warn -t 5m --signal INT "$K" true
     says '--note has no effect'
     hides --on-lost --ttl --signal
 }
 
 @test "--preempt says that it stops nobody with -n, if there is somebody to stop" {
     enter holder --preempt "$K"
-    gives 0 run -q -n -E 0 --preempt "$K" true
+    gives 0 run -n -E 0 --preempt "$K" true
+    [ -z "$stderr" ]
+    gives 75 run -n --preempt "$K" true
     says '--preempt has no effect'
     leave holder
 }
@@ -90,7 +94,7 @@ verdict() {
     gives 0 run --slots 4 -l 'a b' -l "$K" -- "$VLOCK_BIN" run -l c -l d -- sh -c 'echo $VLOCK_SLOT $VLOCK_SLOTS'
     prints "1 a%20b=1,$K=2"
     [ -z "$stderr" ]
-    VLOCK_SLOTS=outer=3 gives 0 run --slots 4 -l net "$K" -- printenv VLOCK_SLOTS
+    VLOCK_SLOTS=outer=3 gives 0 run -v --slots 4 -l net "$K" -- printenv VLOCK_SLOTS
     prints "net=1,$K=2"
     says VLOCK_SLOTS
 }

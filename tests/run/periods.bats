@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
-# --once with a period of the calendar, on every store. unit/lock/period_test.c has the awkward zones.
-# also on: valkey! cluster sentinel quorum
+# --once with a schedule or a period of the calendar, on every store. unit/lock/period_test.c has the awkward zones.
+# also on: valkey! cluster sentinel quorum!
 # shellcheck disable=SC2016 # for the shell inside
 
 load ../lib/helpers
@@ -101,17 +101,130 @@ rests() { gives 0 run -n "$@" "$K" echo ran && [ -z "$output$stderr" ]; }
     not on_server || prints ''
 }
 
-# bats test_tags=same
-@test "--once DUR warns, also with -q, only if it holds a run back by a hair" {
-    on_server && skip "it needs the store's clock"
+# age FIELD SECONDS: moves a time in the server's record back.
+age() { cli hincrby "$(beside "$K" fence)" "$1" $((-1000 * $2)) >/dev/null; }
+
+@test "a try that is left out warns, also with -q, only if no other came for nine tenths of the interval" {
+    on_quorum && skip "its times cannot be moved"
+    local later=(shifted 80000)
     runs --once 24h
-    shifted $((86400 - 3000)) rests --once 24h
-    shifted $((86400 - 59)) gives 0 run -q -n -E 0 --once 24h "$K" echo ran
-    [ "$output" = ran ] || says 'too early for --once 24h' '--once day'
+    rests --once 24h
+    ! on_server || { age once 80000 && age rested 80000 && later=(); }
+    "${later[@]}" gives 0 run -q -n -E 0 --once 24h "$K" echo ran
+    says "too early for --once '24h'" 'first try in 22h' "--once '0 4 * * *'"
+    prints ''
+    "${later[@]}" rests --once 24h # another host, or a throttle
+}
+
+@test "a hold as long as the interval warns the first try that it keeps out, and a long job does not" {
+    gives 0 run --hold-for 1h "$K" sh -c 'echo $VLOCK_TOKEN'
+    VLOCK_TOKEN=$output gives 0 extend --replace "$K" 5m # stands for 55 minutes
+    gives 0 run -q -n -E 0 --hold-for 1h "$K" echo ran
+    says 'not run: --hold-for 1h still keeps the lock' 'first try in 55m'
+    rests -E 0 --hold-for 1h
     K=$K+
-    runs --once 50m # a hundredth of that is less than a minute
-    shifted $((3000 - 59)) gives 0 run --once 50m "$K" true
-    [[ $stderr != *'it came '[3-5][0-9]s* ]]
+    enter long --hold-for 1h "$K"
+    VLOCK_TOKEN=$(variable long VLOCK_TOKEN) gives 0 extend --replace "$K" 1m
+    rests -E 0 --hold-for 1h
+    leave long
+}
+
+# daily_at SECONDS: the fields of a daily tick that is so far from now, in UTC.
+daily_at() { date -u -d "@$((EPOCHSECONDS + $1))" '+%-M %-H * * *'; }
+due() { "$VLOCK_BIN" status --json "$K" | jq -r .due; }
+
+@test "a schedule has one success from tick to tick, and the store keeps it with the next tick" {
+    export TZ=UTC
+    when=$(daily_at -7200)
+    gives 3 run --once "$when" "$K" sh -c 'exit 3'
+    gives 1 list --late 1h --names "$K" # it has never succeeded
+    first=$(due)
+    runs --once "$when"
+    rests --once "CRON_TZ=Etc/UTC $when"
+    gives 0 list --late 0 "$K"
+    is_so "$K" ".once == \"$when\" and .due != \"$first\" and .due != null"
+    shifted 86400 runs --once "$when"
+    gives 0 forget --yes "$K"
+    is_so "$K" '.once == null and .due == null'
+    runs --once 1h
+    is_so "$K" '.once == "1h" and .due == null'
+}
+
+# bats test_tags=same,server
+@test "a server keeps a job until 36 days after it is due, whatever else uses its lock" {
+    on_server || skip "unit/store/local has that for a directory"
+    runs --once "TZ=UTC 0 0 $(date -u -d '-5 days' +%-d | sed 's/^\(29\|3.\)$/28/') * *"
+    enter holder -t 1 "$K"
+    gives 75 run -n "$K" true
+    gives 0 run -n --once 1h "$K" true
+    leave holder
+    (($(pttl_of "$(beside "$K" fence)") > (36 + 19) * 86400000))
+}
+
+@test "a run warns if the last success had other periods, whether it runs, is held back or is busy" {
+    export TZ=UTC
+    when=$(daily_at -7200)
+    read -r _ hour _ <<<"$when"
+    runs --once "$when"
+    gives 0 run -q -n --once "$(daily_at -36000)" "$K" echo ran
+    says 'not run' "which had --once '$when'" ' -l ' CRON_TZ=
+    gives 0 run -q -n --once "CRON_TZ=ZZZ-1 ${when%% *} $(((hour + 1) % 24)) * * *" "$K" echo ran
+    [ -z "$output$stderr" ] # another spelling
+    gives 0 run -q -n --once 1h "$K" echo ran
+    says 'not run' "--once '1h'"
+    enter holder "$K"
+    gives 0 run -q -n -E 0 --once "$(daily_at -3600)" "$K" echo ran
+    says 'other periods'
+    leave holder
+    gives 0 run -q -n --once "$(daily_at -3600)" "$K" echo ran
+    says 'other periods'
+    prints ran
+    K=$K+
+    runs --once 1h
+    rests --once 2h
+    TZ=$(zone_at 43200) gives 0 run -q --once day "$K" echo ran
+    says 'not run' "--once '1h'"
+}
+
+# bats test_tags=same
+@test "a run that starts just before a period belongs to that period" {
+    # On a slow machine it starts in that period instead, which ends the same way.
+    TZ=$(zone_at 86399)
+    export TZ
+    runs --once day
+    rests --once day
+    [ "$(date +%H)" = 00 ]
+}
+
+@test "with -l a job waits for the other job, unless its period is done" {
+    when="TZ=UTC $(daily_at -7200)"
+    for job in "$K-a" "$K-z"; do # before and behind the other lock
+        enter other "$K-disk"
+        gives 0 run -q -E 0 -w 0.2 --once "$when" -l "$K-disk" "$job" -- echo ran
+        says "$job was not run"
+        is_so "$job" '.last_run == null and .due != null and .stale != true'
+        AT=$K-disk line_up job --once "$when" -l "$K-disk" "$job"
+        leave other job
+        is_so "$job" '.once != null'
+        is_so "$K-disk" '.once == null and .due == null and .last_run.status == 0'
+        rm served
+        enter other "$K-disk"
+        gives 0 run --once "$when" -l "$K-disk" "$job" -- echo ran
+        [ -z "$output$stderr" ]
+        leave other
+        rm served
+    done
+}
+
+# bats test_tags=same
+@test "a schedule without quotes is refused, and so is a line with -l that could lose ticks" {
+    touch a b c
+    refused "in quotes, as in --once '0 4 * * *'" run --once 30 4 a b c "$K" -- true
+    refused quotes run -l disk --once=30 4 '*' '*/2' mon-fri "$K" -- true
+    refused "'0 4 * * *'" run --once '*/15' a b c "$K" -- true
+    gives 0 run --once 30 a true b c -- x
+    refused 'leave out -n' run -n --once day -l disk "$K" -- true
+    refused "job's own NAME" run --once day -l disk -l "$K" -- true
 }
 
 # bats test_tags=same
@@ -124,7 +237,7 @@ rests() { gives 0 run -n "$@" "$K" echo ran && [ -z "$output$stderr" ]; }
         TZDIR=$PWD TZ=$zone gives 0 run -q --once day "$K-zone" true
         [ -z "$stderr" ]
     done
-    for word in daily Day '' 0; do refused 'use hour, day, week, month' run --once "$word" "$K" true; done
+    for word in daily Day '' 0; do refused 'or hour, day, week, month' run --once "$word" "$K" true; done
     refused "'$K' was taken as the WHEN of --once" run --once "$K" -- true
 }
 

@@ -19,6 +19,8 @@ succeeds_in_outage() {
     until_true 30 has err.A 'has not confirmed the success yet'
 }
 
+takes_writes() { [ "$(cli set probe 1 2>&1)" = OK ]; }
+
 is_done() {
     is_free "$K"
     gives 0 run -n --once 1h "$K" touch again
@@ -40,6 +42,22 @@ is_done() {
     start_again "${DURABLE[@]}"
     goes 0 A
     not has err.A "$AGAIN"
+    is_done
+}
+
+@test "a success outlasts a server that refuses writes for a while, and all locks of the job are released" {
+    own_server
+    enter A --once 1h -t 10m -l "$K-disk" "$K"
+    cli config set save '3600 1' >/dev/null
+    mkdir "$(cli config get dir | tail -n 1)/dump.rdb"
+    cli bgsave >/dev/null
+    until_true 30 not takes_writes
+    rm hold.A
+    until_true 30 has err.A 'has not confirmed the success yet'
+    cli config set save '' >/dev/null
+    goes 0 A
+    not has err.A "$AGAIN"
+    is_free "$K-disk"
     is_done
 }
 

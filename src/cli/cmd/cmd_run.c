@@ -76,6 +76,8 @@ static void set_terms(struct run *run) {
     terms->insists = terms->ttl_ms == TTL_NONE; /* what is left behind stays for ever */
     /* With --reenter, the lock that is found busy may be the one to use. */
     job->skips = !run->options.reenter || (!*shell->token && !*shell->file_token);
+    /* A lock of its own would let a step of an older build run after a newer build. */
+    job->unranked = !job->skips;
 }
 
 /* Reads and checks all settings. */
@@ -142,6 +144,7 @@ static enum outcome adopt(struct run *run, struct error *why) {
     lock_init(lock, ctx->at, ctx->name, ctx->token, terms);
     lock_adopt(lock, held);
     run->acq.busy = false;
+    run->acq.holder.declined = DECLINED_NOT;
     if (command_env_adopt(ctx->name, ctx->token, lock->endless ? TTL_NONE : lock->ttl_ms, why) !=
         DONE)
         return FAILED;
@@ -159,6 +162,10 @@ static enum outcome take_own(struct run *run, struct guard *guard, bool again, s
         enclosing_shell_has(&run->ctx.shell, run->acq.holder.holder) &&
         lock_is_covered(run->acq.lock, &run->acq.holder))
         outcome = adopt(run, why);
+    else if (outcome == HELD && run->acq.job.unranked && run->acq.holder.declined)
+        outcome = error_set(why, LOST, EXIT_NOT_OWNED,
+                            "the token of this shell does not hold the lock any more, and a build "
+                            "with a greater --serial may have had it: run the whole job again");
     else if (outcome == DONE && !again && *run->ctx.file.name)
         message_warning(
             &run->ctx.messages,
@@ -190,33 +197,38 @@ static enum outcome look_at_file(struct context *ctx, struct error *why) {
                      "file, or name the store and the prefix");
 }
 
-/* --preempt: a run whose command cannot start must neither stop a holder nor supersede a waiter. So
- * it does not wait. If the lock is free, it fails as any run does, and records that. */
-static enum outcome take_preempting(struct run *run, struct guard *guard, struct error *why) {
+/* A run whose command cannot start must not stop a holder, supersede another run or raise the
+ * serial. So it only tries the lock, as a plain run. If the lock is free, it records its failure.
+ */
+static enum outcome take_latest(struct run *run, struct guard *guard, struct error *why) {
     struct acquisition *acq = &run->acq;
     enum outcome outcome;
     struct error cannot;
 
-    if (!acq->wait_ms || child_foresee(acq->program, &cannot) == DONE)
+    if (child_foresee(acq->program, &cannot) == DONE)
         return take_own(run, guard, false, why);
     acq->wait_ms = 0;
-    acq->job.skips = false;
+    acq->job.skips = acq->job.latest = acq->job.preempts = acq->job.has_serial = false;
     outcome = take_own(run, guard, false, why);
-    if (outcome != HELD || acq->holder.declined)
+    if (outcome != DONE && (outcome != HELD || acq->holder.declined))
         return outcome;
     acq->busy = false;
     *why = cannot;
-    return FAILED;
+    return acquisition_release(acq, &run->ctx, FAILED, why);
 }
 
 static enum outcome take(struct run *run, struct guard *guard, struct error *why) {
     enum outcome outcome = run->ctx.led_by_file ? look_at_file(&run->ctx, why) : DONE;
 
+    if (outcome == DONE)
+        outcome = acquisition_await_period(&run->acq, &run->ctx, why);
     if (outcome != DONE)
         return outcome;
-    if (run->acq.job.preempts)
-        return take_preempting(run, guard, why);
-    return run->borrowed ? look_at_borrowed(run, why) : take_own(run, guard, false, why);
+    if (run->borrowed)
+        return look_at_borrowed(run, why);
+    outcome = run->acq.job.latest ? take_latest(run, guard, why) : take_own(run, guard, false, why);
+    acquisition_check_ticks(&run->acq, &run->ctx, outcome);
+    return outcome;
 }
 
 /* Releases our locks, because the command cannot start. Returns `outcome`. */
@@ -306,9 +318,7 @@ static void let_go(struct run *run, struct guard *guard) {
         turn_release_set(set, &run->ctx.loop, leave_ms, deadline_ms, &why);
         return;
     }
-    deadline_ms = success_deadline_ms(ends_ms);
-    guard_due(guard, deadline_ms + LATE_MS);
-    success_record(set, &run->ctx.loop, guard, &run->ctx.messages, deadline_ms);
+    success_record(set, &run->ctx.loop, guard, &run->ctx.messages, ends_ms);
 }
 
 /* Says how the release of one lock has gone. An adopted lock was left to the shell instead, with
@@ -342,7 +352,7 @@ static void say_released(struct run *run, const struct set_member *member) {
                                       : "released after %s",
                       text);
     }
-    if (store_must_keep(&run->acq.job))
+    if (store_must_keep(&run->acq.job) && !lock->beside_job)
         success_check(&messages, &member->released);
 }
 

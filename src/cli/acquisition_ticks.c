@@ -1,0 +1,122 @@
+/* acquisition_ticks.c - warns a run with --once or --hold-for that its line loses or doubles ticks
+ * (lock/ticks.h), or that a clock is wrong. */
+#include "cli/acquisition.h"
+
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/duration.h"
+#include "lock/note.h"
+#include "lock/ticks.h"
+#include "lock/token.h"
+
+void acquisition_check_period(struct acquisition *acq, const struct context *ctx) {
+    int64_t ahead_ms = acq->job.period.begins_ms - acq->holder.since_ms;
+    struct messages messages = acquisition_job_messages(ctx);
+    char ahead[DURATION_TEXT_BYTES];
+
+    if (!acq->job.period.ends_ms || !acq->holder.since_ms || ahead_ms <= JOB_AHEAD_MS)
+        return;
+    acq->job.once_ms = 0;
+    acq->job.period = (struct period){.ends_ms = 0};
+    duration_span(ahead, ahead_ms);
+    message_warning(&messages,
+                    "this %s begins %s ahead of the store's clock, so a success will not count for "
+                    "--once: set the clock of this host, or of the store",
+                    acq->when.kind == WHEN_WORD ? acq->job.when : "period", ahead);
+}
+
+static void warn_of_clash(const struct acquisition *acq, const struct messages *messages,
+                          bool held_back) {
+    const char *last = acq->past.success.when;
+
+    message_warning(
+        messages,
+        "%s--once '%s' has other periods than the last success, which had %s%s%s: if these are two "
+        "jobs, give each its own NAME, and add -l LOCK to keep them apart; if hosts are in two "
+        "zones, begin the schedule with CRON_TZ=ZONE; after a change of the schedule, do nothing",
+        held_back ? "not run: " : "", acq->job.when, *last ? "--once '" : "",
+        *last ? last : "--once hour, day, week or month", *last ? "'" : "");
+}
+
+static const char *advice_for_lost_tick(const struct when *when) {
+    const char *cron_zone = getenv("CRON_TZ");
+
+    if (when->kind == WHEN_DURATION)
+        return "give the five fields of the crontab line instead, as in --once '0 4 * * *'";
+    if (when->kind == WHEN_WORD && cron_zone && *cron_zone)
+        return "a word goes by TZ, not by CRON_TZ: set TZ, too, or give the five fields of the "
+               "crontab line";
+    if (when->kind == WHEN_WORD)
+        return "if the scheduler has another zone, set TZ to that zone";
+    if (cron_zone && *cron_zone)
+        return "check that the scheduler goes by CRON_TZ, which Debian's cron does not, and set "
+               "TZ, "
+               "too; or begin the schedule with CRON_TZ= and the scheduler's zone";
+    return "check that these are the fields of the crontab line; if the scheduler has another "
+           "zone, "
+           "begin them with CRON_TZ=ZONE";
+}
+
+/* The last success has held this run back. */
+static void check_held_back(const struct acquisition *acq, const struct messages *messages) {
+    int64_t now_ms = clock_wall_ms(), ahead_ms = acq->holder.since_ms - now_ms;
+    int64_t idle_ms =
+        ticks_lost_after_ms(&acq->past, acq->holder.since_ms, when_interval_ms(&acq->when, now_ms));
+    char span[DURATION_TEXT_BYTES];
+
+    if (acq->job.period.ends_ms && ahead_ms > JOB_AHEAD_MS) {
+        duration_span(span, ahead_ms);
+        message_warning(messages,
+                        "not run: the last success lies %s ahead of this host's clock: set the "
+                        "clock of this host, or of the store",
+                        span);
+    } else if (ticks_clash(&acq->when, acq->job.when, &acq->past.success, true)) {
+        warn_of_clash(acq, messages, true);
+    } else if (idle_ms) {
+        duration_span(span, idle_ms);
+        message_warning(messages,
+                        "not run: it came too early for --once '%s', although it is the first try "
+                        "in %s: %s",
+                        acq->job.when, span, advice_for_lost_tick(&acq->when));
+    }
+}
+
+/* The lock is busy. A hold is the lease of a holder that has finished, or one that is still the
+ * first of --hold-for, as that of a holder that was killed is. */
+static void check_hold(const struct acquisition *acq, const struct messages *messages) {
+    enum { SLACK_MS = 1000 };
+    const struct answer *held = &acq->holder;
+    int64_t hold_ms = acq->terms.first_ttl_ms, began_ms, idle_ms;
+    char hold[DURATION_TEXT_BYTES], idle[DURATION_TEXT_BYTES];
+    struct token_holder holder = {.pid = 0};
+
+    if (held->ttl_ms == TTL_NONE || !*held->holder || held->stopping)
+        return;
+    if (token_read(held->holder, &holder) && note_hold_for(holder.note))
+        hold_ms = note_hold_for(holder.note);
+    began_ms = acq->past.began_ms + (held->asked_ms - acq->job.began_ms) + held->ttl_ms - hold_ms;
+    idle_ms = ticks_lost_after_ms(&acq->past, began_ms, hold_ms);
+    if (!idle_ms || (!acq->past.finished && llabs(began_ms - held->since_ms) > SLACK_MS))
+        return;
+    duration_format(hold, hold_ms);
+    duration_span(idle, idle_ms);
+    message_warning(
+        messages,
+        "not run: --hold-for %s still keeps the lock, although this is the first try in "
+        "%s: replace --hold-for by the five fields of the crontab line, as in --once "
+        "'0 * * * *'",
+        hold, idle);
+}
+
+void acquisition_check_ticks(const struct acquisition *acq, const struct context *ctx,
+                             enum outcome outcome) {
+    struct messages messages = acquisition_job_messages(ctx);
+
+    if (outcome == HELD && acq->holder.declined == DECLINED_DONE)
+        check_held_back(acq, &messages);
+    else if (acq->job.once_ms && ticks_clash(&acq->when, acq->job.when, &acq->past.success, false))
+        warn_of_clash(acq, &messages, false);
+    else if (outcome == HELD && acq->terms.first_ttl_ms && !acq->holder.declined && !acq->deadlock)
+        check_hold(acq, &ctx->messages);
+}

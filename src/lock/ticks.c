@@ -1,0 +1,42 @@
+/* ticks.c - the rules of ticks.h. */
+#include "lock/ticks.h"
+
+#include <string.h>
+
+struct period ticks_period(const struct when *when, int64_t wall_ms) {
+    struct period period = when_period_at(when, wall_ms);
+
+    if (period.ends_ms && period.ends_ms - wall_ms < TICKS_EARLY_MS)
+        return when_period_at(when, period.ends_ms);
+    return period;
+}
+
+static bool has_period(const struct when *when, int64_t begins_ms, int64_t ends_ms) {
+    struct period period = when_period_at(when, begins_ms);
+
+    return period.begins_ms == begins_ms && period.ends_ms == ends_ms;
+}
+
+bool ticks_clash(const struct when *when, const char *text, const struct success *last,
+                 bool held_back) {
+    bool has_periods = when->kind != WHEN_DURATION;
+
+    if (!last->began_ms)
+        return false;
+    if (!*last->when) /* it is from 0.3.0, whose lines must stay as quiet as they were */
+        return when->kind == WHEN_SCHEDULE && last->had_period &&
+               !has_period(when, last->period_ms, last->until_ms);
+    if (!has_periods || !last->had_period)
+        return held_back && has_periods != last->had_period;
+    if (when->kind == WHEN_WORD && strcmp(text, last->when) == 0)
+        return false; /* the stores compare the dates of a word, whatever its zone */
+    return !has_period(when, last->from_ms, last->until_ms);
+}
+
+int64_t ticks_lost_after_ms(const struct past *past, int64_t since_ms, int64_t interval_ms) {
+    int64_t tried_ms = past->turned_away_ms > since_ms ? past->turned_away_ms : since_ms;
+    int64_t idle_ms = past->began_ms - tried_ms;
+
+    return past->began_ms && since_ms > 0 && idle_ms >= interval_ms - interval_ms / 10 ? idle_ms
+                                                                                       : 0;
+}

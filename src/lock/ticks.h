@@ -1,0 +1,33 @@
+/* ticks.h - finds the mistakes in a crontab line that lose a tick of its job, or double one.
+ *
+ * These rules only decide whether a run warns. The store decides whether it runs (store/job.h).
+ * They read no clock, so a simulation drives them through a year of ticks. */
+#ifndef VLOCK_LOCK_TICKS_H
+#define VLOCK_LOCK_TICKS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "lock/period.h"
+#include "store/job.h"
+
+/* Hosts start a tick at slightly different times. A run that starts less than this before a period
+ * sleeps for the rest, and belongs to that period. */
+enum { TICKS_EARLY_MS = 2000 };
+
+/* Returns the period of a run that starts at `wall_ms`. If that begins later, the run must sleep
+ * until then. */
+struct period ticks_period(const struct when *when, int64_t wall_ms);
+
+/* Returns true if the last success seems to be that of another job under the same name, or of the
+ * same job in another zone: `when`, typed as `text`, would have given it another period. Also
+ * returns true if the run was `held_back` although only one of the two has periods. */
+bool ticks_clash(const struct when *when, const char *text, const struct success *last,
+                 bool held_back);
+
+/* For a run that was left out because of a success or a hold that began at `since_ms`. Returns for
+ * how long no other run had come, if that was at least nine tenths of `interval_ms`: then this run
+ * was meant as the next tick. Otherwise returns 0. */
+int64_t ticks_lost_after_ms(const struct past *past, int64_t since_ms, int64_t interval_ms);
+
+#endif
