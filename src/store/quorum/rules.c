@@ -152,6 +152,7 @@ static void grant(struct ballot *b, const struct view *view, int64_t now_ms) {
             value_passed(value);
     }
     value_grant(value, b->id, b->token, greater(last + 1, rules_clock_us(b, now_ms)), grants + 1);
+    value_expect(value, &b->request.job, wall_ms(b, now_ms));
 }
 
 static bool is_declined(struct ballot *b, int64_t now_ms) {
@@ -186,6 +187,11 @@ static enum plan decide_acquire(struct ballot *b, const struct view *view, int64
         b->acquire.ticket = timing_next_ticket(b, view, now_ms);
     b->outcome = HELD;
     answer_whoever(b, view);
+    if (!own)
+        value_tell_past(&b->newest, &b->request.job,
+                        view->most.skip_ms > view->most.held_back_ms ? view->most.skip_ms
+                                                                     : view->most.held_back_ms,
+                        wall_ms(b, now_ms));
     if (is_declined(b, now_ms) || busy)
         return back_out(b, view, now_ms);
     if (foreign_blocks(b, view)) {
