@@ -26,7 +26,7 @@ enum {
 
 /* ---- the words ---- */
 
-enum period_unit period_unit_of(const char *word) {
+static enum period_unit unit_of(const char *word) {
     static const char *const words[] = {[PERIOD_HOUR] = "hour",
                                         [PERIOD_DAY] = "day",
                                         [PERIOD_WEEK] = "week",
@@ -69,7 +69,7 @@ static int64_t first_with(enum period_unit unit, int64_t number, int64_t after_s
     return last_s;
 }
 
-struct period period_at(enum period_unit unit, int64_t wall_ms) {
+static struct period period_at(enum period_unit unit, int64_t wall_ms) {
     int64_t now_s = wall_ms / 1000, number;
 
     tzset();
@@ -151,10 +151,6 @@ const char *when_missing_zone(const struct when *when) {
     return has_offset ? NULL : name;
 }
 
-bool period_zone_is_missing(void) {
-    return when_missing_zone(&(struct when){.kind = WHEN_WORD}) != NULL;
-}
-
 /* ---- WHEN ---- */
 
 static enum outcome refuse_value(const char *text, struct error *why) {
@@ -206,7 +202,7 @@ static enum outcome parse_schedule(const char *text, struct when *when, struct e
 
 enum outcome when_parse(const char *text, struct when *out, struct error *why) {
     const int64_t longest_ms = (int64_t)30 * DAY_S * 1000;
-    struct when when = {.unit = period_unit_of(text), .zone_from = "TZ"};
+    struct when when = {.unit = unit_of(text), .zone_from = "TZ"};
 
     if (strlen(text) >= JOB_WHEN_BYTES)
         return error_set(why, FAILED, EXIT_USAGE,

@@ -45,13 +45,4 @@ int64_t when_interval_ms(const struct when *when, int64_t wall_ms);
  * takes UTC, without a word. So no spelling of UTC is missing, and a DUR needs no zone. */
 const char *when_missing_zone(const struct when *when);
 
-/* Returns the unit called `word`, as in "day"; PERIOD_NONE if there is none. */
-enum period_unit period_unit_of(const char *word);
-
-/* Returns the period in which the instant `wall_ms` lies, in the zone of TZ. It reads no clock. */
-struct period period_at(enum period_unit unit, int64_t wall_ms);
-
-/* Returns true if TZ names a zone that this machine has no file for. */
-bool period_zone_is_missing(void);
-
 #endif

@@ -28,9 +28,16 @@ static int64_t utc(const char *text) {
     return (int64_t)timegm(&time) * 1000;
 }
 
+static enum period_unit unit_of(const char *word) {
+    struct when when = {.unit = PERIOD_NONE};
+
+    when_parse(word, &when, NULL);
+    return when.unit;
+}
+
 static struct period in_zone(const char *zone, enum period_unit unit, int64_t wall_ms) {
     setenv("TZ", zone, 1);
-    return period_at(unit, wall_ms);
+    return when_period_at(&(struct when){.kind = WHEN_WORD, .unit = unit}, wall_ms);
 }
 
 static void test_bounds(void) {
@@ -67,7 +74,7 @@ static void test_bounds(void) {
     for (size_t i = 0; i < sizeof all / sizeof *all; i++) {
         int64_t begins_ms = utc(all[i].begins), ends_ms = utc(all[i].ends);
         const int64_t instants[] = {begins_ms, (begins_ms + ends_ms) / 2, ends_ms - 1};
-        enum period_unit unit = period_unit_of(all[i].unit);
+        enum period_unit unit = unit_of(all[i].unit);
         bool right = true;
 
         for (size_t j = 0; j < sizeof instants / sizeof *instants; j++) {
@@ -78,8 +85,7 @@ static void test_bounds(void) {
         }
         check(right, "%s is the same from its first instant to its last", all[i].what);
     }
-    check(!period_unit_of("") && !period_unit_of("days") && !period_unit_of("1d"),
-          "other words are no periods");
+    check(!unit_of("") && !unit_of("days") && !unit_of("1d"), "other words are no periods");
 }
 
 /* Returns how many periods a year has; 0 if one does not begin where the last has ended. */
@@ -89,7 +95,7 @@ static unsigned count_of_year(const char *zone, enum period_unit unit) {
     unsigned count = 0;
 
     for (; at_ms < end_ms; count++) {
-        struct period it = period_at(unit, at_ms);
+        struct period it = in_zone(zone, unit, at_ms);
 
         if (it.begins_ms != at_ms)
             return 0;
@@ -120,7 +126,7 @@ struct year {
     unsigned successes[MOST_PERIODS], failures, held_back;
 };
 
-/* Numbers the periods from 2029 on by the host's own calendar, without period_at(). */
+/* Numbers the periods from 2029 on by the host's own calendar, without when_period_at(). */
 static long number_of(enum period_unit unit, int64_t wall_ms) {
     time_t at = (time_t)(wall_ms / 1000);
     struct tm local;
@@ -167,7 +173,7 @@ static void test_year(const char *word, long periods) {
     struct fuzz fuzz = fuzz_start();
     long right = 0;
 
-    year = (struct year){.unit = period_unit_of(word)};
+    year = (struct year){.unit = unit_of(word)};
     for (int64_t at_ms = utc("2028-12-31 12:00"); at_ms < utc("2030-01-01 12:00");
          at_ms += HOUR_MS) {
         unsigned first = fuzz_below(&fuzz, HOSTS), sound = fuzz_below(&fuzz, HOSTS);
