@@ -209,6 +209,7 @@ waits() { [ "$("$VLOCK_BIN" status --json -- "$1" | jq .waiting)" = "$2" ]; }
     [ "$status" -eq 76 ]
     prints "$K-2"
     says 'is damaged'
+    gives 76 list --late 1h "$K-*"
 }
 
 @test "locks of other users that may not be read are counted" {
@@ -221,8 +222,11 @@ waits() { [ "$("$VLOCK_BIN" status --json -- "$1" | jq .waiting)" = "$2" ]; }
     chmod 600 "$shared"/*
     other=(setpriv --reuid 65534 --clear-groups env -C / HOME=/)
     "${other[@]}" "$VLOCK_BIN" --version || skip 'vlock is not open to all'
+    observe "${other[@]}" "$VLOCK_BIN" list -q --late 1h
+    late="$status $stderr"
     observe "${other[@]}" "$VLOCK_BIN" list
     rm -rf "$shared"
+    [[ $late == '77 vlock: --late cannot read 2 locks of other users'* ]]
     [ "$status" -eq 0 ]
     says '2 locks of other users are not shown'
 }
