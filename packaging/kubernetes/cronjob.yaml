@@ -1,4 +1,4 @@
-# cronjob.yaml - a CronJob that succeeds once a day, in however many clusters it is started.
+# cronjob.yaml - a CronJob that succeeds once each night, in however many clusters it is started.
 #
 # `concurrencyPolicy: Forbid` alone does not promise that. It looks at the Jobs of this one CronJob,
 # so a second cluster does not count. And when a node stops answering, and its pod is deleted by
@@ -13,7 +13,8 @@ metadata:
   name: report
 spec:
   schedule: "0 2 * * *"
-  # --once day counts the days of the container, which are those of UTC unless it has TZ.
+  # Kubernetes tells the container neither its schedule nor its zone, so --once below repeats both.
+  # For a zone other than UTC, the job's image needs the package tzdata.
   timeZone: Etc/UTC
   concurrencyPolicy: Forbid
   jobTemplate:
@@ -39,7 +40,7 @@ spec:
             - name: report
               image: registry.example/report
               # -n -E 0: if the job runs or ran elsewhere, this pod succeeds and does nothing.
-              command: [/vlock/vlock, run, -n, -E, "0", --once, day, report, --, send-report]
+              command: [/vlock/vlock, run, -n, -E, "0", --once, "CRON_TZ=Etc/UTC 0 2 * * *", report, --, send-report]
               env:
                 - {name: VLOCK_URL, value: "valkey://locks.example"}
                 - {name: VLOCK_PASSWORD_FILE, value: /etc/vlock/password}

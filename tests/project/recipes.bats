@@ -25,7 +25,8 @@ done
 [ "\$VLOCK_URL" != valkey://locks.example ] || VLOCK_URL=$VLOCK_URL
 exec "$VLOCK_BIN" "\$@"
 SH
-    witness bin/{import-orders,send-report,make,migrate-database,run-scheduler,deploy.sh,backup}
+    witness bin/{import-orders,send-report,make,migrate-database,run-scheduler,deploy.sh} \
+        bin/{sync-orders,backup,incremental-backup,full-backup}
     chmod +x bin/*
     cp bin/deploy.sh .
     export PATH=$PWD/bin:$PATH
@@ -52,12 +53,38 @@ tick() { recipe "$1" | sed -En 's/^([^ =]+ ){5} *//p'; }
     logged 'import-orders under import'
 }
 
-@test "Once a day, on any host" {
+# at_half_past_noon: a zone in which a quarter of an hour has just begun, so that no tick falls into the test
+at_half_past_noon() {
+    local west=$(((EPOCHSECONDS / 60 + 690) % 1440))
+    printf -v TZ 'NOON%d:%02d' $((west / 60)) $((west % 60))
+    export TZ
+}
+
+# is_silent CODE: it succeeds, and cron has nothing to mail
+is_silent() {
+    runs "$1"
+    prints ''
+}
+
+@test "Every 15 minutes, on many hosts" {
     with_programs
-    export TZ=NOON$((EPOCHSECONDS / 3600 % 24 - 12)) # no midnight falls into the test
-    tick 'Once a day, on any host' | sed 's/^/exec /' >script
+    at_half_past_noon
+    tick 'Every 15 minutes, on many hosts' | sed 's/^/exec /' >script
     begins sh ''
-    runs 'sh script'
+    is_silent 'sh script'
+    rm held
+    ends 0 "$FIRST"
+    is_silent 'sh script'
+    logged 'sync-orders under sync'
+    is_silent "$(sed "s/--once '.*'//" script)"
+    logged 'sync-orders under sync'{,}
+}
+
+@test "A nightly job with three tries" {
+    with_programs
+    at_half_past_noon
+    tick 'A nightly job with three tries' | sed 's/^/exec /' >script
+    begins sh ''
     kill -KILL "$FIRST"
     ends 137 "$FIRST"
     until_true 30 is_free backup
@@ -65,61 +92,104 @@ tick() { recipe "$1" | sed -En 's/^([^ =]+ ){5} *//p'; }
     observe sh script
     [ "$status" -eq 3 ]
     rm fail-
-    for _ in 1 2 3; do
-        runs 'sh script'
-        [ -z "$output" ]
-    done
+    is_silent 'sh script'
+    is_silent 'sh script'
     logged 'backup under backup'{,,}
-    runs "$(sed 's/--once day//' script)"
-    logged 'backup under backup'{,,,}
 }
 
-@test "An alert by mail" {
+@test "A daily and a weekly job on one disk" {
     with_programs
-    runs "$(tick 'An alert by mail')"
-    grep -q '^backup: free' <<<"$output"
-    gives 0 run backup -- true
-    gives 3 run backup -- sh -c 'exit 3'
-    runs "$(tick 'An alert by mail')"
-    prints ''
-    runs "$(tick 'An alert by mail' | sed 's/now/now + 27 * 3600/')"
-    grep -q '^  last run .* exit 3' <<<"$output"
-    observe env VLOCK_URL=unix:///nowhere sh -c "$(tick 'An alert by mail')"
-    [ "$status" -eq 69 ]
-    says 'vlock: backup: '
+    at_half_past_noon
+    tick 'A daily and a weekly job on one disk' >both
+    sed -n '1s/^/exec /p' both >script
+    begins sh ''
+    second_copy disk sh -c "$(sed 1d both)"
+    rm held
+    ends 0 "$FIRST"
+    ends 0 "$SECOND"
+    [ ! -s second.out ]
+    is_silent 'sh -e both'
+    logged {incremental,full}'-backup under disk'
 }
 
-# alerts AGE COUNT: AGE seconds after the success in vlock.prom, the rule has COUNT alerts. The clock of
-# promtool begins at 0, so the success is put there.
+@test "Hosts in several time zones" {
+    with_programs
+    [ -e /usr/share/zoneinfo/Europe/Berlin ] || skip 'there is no tzdata here'
+    for zone in EST5 JST-9; do
+        TZ=$zone is_silent "$(tick 'Hosts in several time zones')"
+        gives 0 status --json report
+        [ "$(TZ=Europe/Berlin date -d "$(jq -r .due <<<"$output")" +%T)" = 04:00:00 ]
+    done
+}
+
+@test "Pause a job" {
+    with_programs
+    is_silent "$(recipe 'Pause a job' | sed 1q)"
+    is_silent "$(tick 'A nightly job with three tries')"
+    [ ! -e log ]
+    is_silent "$(recipe 'Pause a job' | sed 1d)"
+    is_silent "$(tick 'A nightly job with three tries')"
+    logged 'backup under backup'
+}
+
+@test "One alert for all jobs, by mail" {
+    with_programs
+    at_half_past_noon
+    alert=$(tick 'One alert for all jobs, by mail')
+    observe sh -c "$alert"
+    says 'no job with a schedule'
+    gives 3 run --once '0 9 * * *' began-at-nine -- sh -c 'exit 3'
+    is_silent "$alert"
+    touch fail-
+    observe sh -c "$(tick 'A nightly job with three tries')"
+    observe sh -c "$alert"
+    grep -q '^backup .* exit 3' <<<"$output"
+    rm fail-
+    is_silent "$(tick 'A nightly job with three tries')"
+    is_silent "$alert"
+    observe env VLOCK_URL=unix:///nowhere sh -c "$alert"
+    [ "$status" -eq 69 ]
+    says nowhere
+}
+
+# alerts VALUES MINUTE LATE UNWATCHED: if the due time of vlock.prom has these VALUES, one a minute, the two
+# rules have so many alerts in that MINUTE. The clock of promtool begins at 0.
 alerts() {
-    local series
-    series=$(grep -o '^vlock_last_success_timestamp_seconds{[^}]*}' vlock.prom || echo other)
-    jq -n --arg series "$series" --argjson age "$1" --argjson count "$2" '{
-        rule_files: ["rules.yml"], evaluation_interval: "1h",
-        tests: [{interval: "1h", input_series: [{series: $series, values: "0+0x30"}],
-                 alert_rule_test: [{eval_time: "\($age)s", alertname: "BackupIsLate",
-                                    exp_alerts: [range($count) | {exp_labels: {}}]}]}]}' >test.yml
+    jq -n --arg series "$(grep -o '^vlock_due_timestamp_seconds{[^}]*}' vlock.prom)" --arg values "$1" \
+        --arg at "$2m" --argjson late "$3" --argjson unwatched "$4" '{
+        rule_files: ["rules.yml"], evaluation_interval: "1m",
+        tests: [{interval: "1m", input_series: [{series: $series, values: $values}], alert_rule_test: [
+            {eval_time: $at, alertname: "JobIsLate", exp_alerts: [range($late) | {exp_labels: {name: "backup"}}]},
+            {eval_time: $at, alertname: "JobsAreNotWatched", exp_alerts: [range($unwatched) | {}]}]}]}' >test.yml
     promtool test rules test.yml
 }
 
-@test "An alert when a job has not succeeded" {
+@test "One alert for all jobs, by Prometheus" {
     with_programs
-    command -v promtool || skip 'there is no promtool here'
-    recipe 'An alert when a job has not succeeded' | sed -n '/^groups:/,$p' >rules.yml
-    collect=$(recipe 'An alert when a job has not succeeded' |
-        sed -n "s|^\* \* \* \* \* *cd /var/lib/prometheus/node-exporter|cd $PWD|p")
-    gives 3 run backup -- sh -c 'exit 3'
-    runs "$collect"
-    alerts 3600 1
-    before=$EPOCHSECONDS
-    runs "$(tick 'Once a day, on any host')"
-    runs "$collect"
+    at_half_past_noon
+    collect=$(tick 'One alert for all jobs, by Prometheus' | sed -n "s|^cd /var/lib/prometheus/node-exporter|cd $PWD|p")
+    VLOCK_URL=unix:///nowhere is_silent "$collect"
+    [ ! -s vlock.prom ]
+    has vlock.err nowhere
+    touch fail-
+    observe sh -c "$(tick 'A nightly job with three tries')"
+    is_silent "$collect"
+    grep -x "vlock_due_timestamp_seconds{name=\"backup\"} $(date -d 04:00 +%s)" vlock.prom
+    command -v promtool || return 0 # run.sh --all installs it
     promtool check metrics <vlock.prom
-    success=$(sed -En 's/^vlock_last_success_timestamp_seconds\{name="backup"\} ([0-9]+).*/\1/p' vlock.prom)
-    [ "$success" -ge "$before" ]
-    [ "$success" -le "$EPOCHSECONDS" ]
-    alerts $((25 * 3600)) 0
-    alerts $((27 * 3600)) 1
+    recipe 'One alert for all jobs, by Prometheus' | sed -n '/^groups:/,$p' >rules.yml
+    alerts '0x220 86400x200' 220 0 0 # the third try takes three hours
+    alerts '0x220 86400x200' 400 0 0
+    alerts '0x99 stale 0x99' 100 0 0 # one scrape fails
+    alerts '0x400' 301 1 0           # the job never succeeds
+    alerts '0x349 stale 0x99' 350 1 0
+    alerts '0x99 stale' 120 0 1
+}
+
+@test "packaging/cron has no line that docs/cron.md lacks" {
+    sed -n 's/  root  /  /p' "$TESTS/../packaging/cron/vlock" >commands
+    [ -s commands ]
+    not grep -vxFf "$TESTS/../docs/cron.md" commands
 }
 
 @test "A job that may hang" {
@@ -607,7 +677,7 @@ SH
     with_programs
     gives 0 run backup -- true
     take backup
-    runs "$(tick 'Once a day, on any host')"
+    runs "$(tick 'A nightly job with three tries')"
     gives 0 release --token "$TOKEN" backup
     runs "$(recipe 'Why did it not run?')"
     grep -q '^  no result ' <<<"$output"
