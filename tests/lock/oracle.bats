@@ -29,5 +29,5 @@ happened() { jq -e '[.[$ARGS.positional[]] >= 5] | all' local.json --args "$@"; 
 @test "random steps with results, skips, --once, --latest, --serial, --preempt, stops and forget" {
     on_both_stores "$(rounds 3000 30000)" jobs
     happened shares 'already done' superseded outranked preempted stop 'end stop' 'lost replies' \
-        'stops of shares' 'stops of what is only kept' died forget
+        'stops of shares' 'stops of what is only kept' died forget 'equal serials' unused
 }

@@ -64,6 +64,8 @@ static struct job job_of(char *const words[]) {
                                    .ends_ms = number_of(words, "ends_ms"),
                                    .date = number_of(words, "date"),
                                    .is_hour = number_of(words, "is_hour")},
+                        .when = text_of(words, "when"),
+                        .scheduled = number_of(words, "scheduled"),
                         .latest = number_of(words, "latest"),
                         .preempts = number_of(words, "preempts"),
                         .has_serial = text_of(words, "serial"),
@@ -111,6 +113,7 @@ static void print_history(void) {
            ",\"superseder\":\"%s\"",
            history.stale, history.success_ms, history.once_until_ms, history.skips, history.skip_ms,
            history.behind, history.held_back_ms, history.superseded_ms, history.superseder);
+    printf(",\"due_ms\":%" PRId64 ",\"when\":\"%s\"", history.due_ms, history.once);
     print_serial("greatest", history.has_serial, history.serial);
     if (history.died)
         printf(",\"died\":[\"%s\",%" PRId64 "]", history.dead, history.died_since_ms);

@@ -75,9 +75,12 @@ class Client:
     def rank(self):
         return self.name, self.options.get("serial")
 
+    def is_peer(self, other):
+        return "serial" in self.options and self.options["serial"] == other.options.get("serial")
+
     def outranks(self, other):
         own, its = self.options.get("serial"), other.options.get("serial")
-        if None not in (own, its) and own != its:
+        if None not in (own, its):
             return own > its
         return self.options["began_ms"] > other.options["began_ms"]
 
@@ -136,7 +139,7 @@ class History:
         self.behind = [""]  # the names that will do
         self.granted = self.greatest = None  # the last client with `latest` to hold; that with the greatest serial
         self.facts = {"skips": 0, "skip_ms": 0, "held_back_ms": 0, "superseded_ms": 0, "superseder": ""}
-        self.dead = None
+        self.dead, self.due_ms = None, 0
 
     def record(self, client, status, outcome, by=""):
         if not client.has_result:
@@ -145,7 +148,9 @@ class History:
             self.unrecorded, self.dead = [], None
             if (status, outcome) == (0, "done"):
                 self.successes.append(client)
-                self.once += [client] * ("once_ms" in client.options)
+            if (status, outcome) == (0, "done") and "once_ms" in client.options:
+                self.once.append(client)
+                self.due_ms = client.options["ends_ms"] if client.options.get("scheduled") else 0
 
     def skip(self, holders):
         self.facts.update(skips=self.facts["skips"] + 1, skip_ms=Instant())
@@ -190,6 +195,8 @@ class History:
             expect("behind", peek["behind"], self.behind)
         expect("the last success", peek["success_ms"], max((one.since.told for one in self.successes), default=0))
         expect("once_until_ms", peek["once_until_ms"], self.until_ms())
+        expect("when a success is due", peek["due_ms"], self.due_ms)
+        expect("the last WHEN", peek["when"], self.once[-1].options["when"] if self.once else "")
         expect("the serial", peek["greatest"], self.greatest and self.greatest.options["serial"])
         expect("who died", peek["died"], self.dead and [self.dead.name, self.dead.since])
         if not self.unrecorded:
@@ -253,7 +260,7 @@ class Episode:
         self.foreign.token, self.foreign.fence = "foreign", 0
         self.operator = Client(999, OPERATOR, 1)
         self.wall_ms, self.boot_ms = wall_ms(), time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1000000
-        self.once_is_hourly, self.serial_base = self.rand.random() < 0.3, self.rand.choice([0, 2**53 - 100])
+        self.once_is_hourly, self.serial_base = self.rand.random() < 0.5, self.rand.choice([0, 2**53 - 100])
         self.answer = None  # of the last acquire
 
     # ---- helpers
@@ -344,6 +351,8 @@ class Episode:
                 self.give_fence(client, answer["fence"])
             if "latest" in client.options:
                 self.history.grant(client)
+            if client.options.get("scheduled") and not self.history.due_ms:
+                self.history.due_ms = client.options["begins_ms"]
         elif declined:
             self.decline(client, answer, above)
         elif client not in self.rule.queue:
@@ -535,18 +544,20 @@ class Episode:
     def once(self):
         """Returns the options of a DUR, or of a period near the present one."""
         if self.rand.random() < 0.3:
-            return {"once_ms": self.rand.choice([HOUR_MS, DAY_MS])}
+            return {"once_ms": self.rand.choice([HOUR_MS, DAY_MS]), "when": f"dur{self.serial}"}
         length, number = HOUR_MS if self.once_is_hourly else DAY_MS, self.rand.randint(-3, 2)
         begins_ms = self.wall_ms + number * length - length // 2
         zone_ms = self.rand.choice([0, 0, length // 4])
         return {"once_ms": length, "begins_ms": begins_ms + zone_ms, "ends_ms": begins_ms + zone_ms + length,
-                "date": begins_ms // DAY_MS, "is_hour": int(self.once_is_hourly)}
+                "date": begins_ms // DAY_MS, "is_hour": int(self.once_is_hourly), "when": f"*/{self.serial}",
+                "scheduled": int(self.once_is_hourly and self.rand.random() < 0.7)}
 
     def result(self, client):
         """Records one, and returns the fields that have the store do the same."""
         status, outcome = self.rand.choice([(0, "done"), (0, "done"), (3, "done"), (0, "timeout")])
         self.history.record(client, status, outcome)
-        once = {name: client.options.get(name) for name in ("once_ms", "begins_ms", "ends_ms", "date", "is_hour")}
+        once = {name: client.options.get(name)
+                for name in ("once_ms", "begins_ms", "ends_ms", "date", "is_hour", "when", "scheduled")}
         return dict(once, status=status, outcome=outcome)
 
     def new_latest(self):
@@ -557,6 +568,11 @@ class Episode:
         client.options["began_ms"] = self.boot_ms + minutes * MINUTE_MS
         if self.rand.random() < 0.5:
             client.options["serial"] = self.serial_base + max(self.serial // 4 - self.rand.choice([0, 0, 1, 3]), 0)
+        peer = self.pick(self.latest_waiters(client) + self.rule.holders, lambda one: "serial" in one.options)
+        if peer and self.rand.random() < 0.3:
+            client.options["serial"] = peer.options["serial"]
+        if any(map(client.is_peer, self.latest_waiters(client))):  # the jobs of a build arrive as they began
+            client.options["began_ms"] = self.boot_ms + (201 * self.serial - 50000) * MINUTE_MS
         if self.rand.random() < 0.1:
             client.options.update(self.once())
         return client
@@ -564,14 +580,18 @@ class Episode:
     def step_latest(self):
         if len(self.rule.queue) >= MOST_CLIENTS:
             return False
+        waiters = self.latest_waiters(None)
+        if waiters and "serial" in waiters[-1].options:  # It takes the place of a later peer that has left.
+            self.acquire(waiters[-1])
         client, holder = self.new_latest(), self.pick(self.rule.holders, lambda client: client.confirmed)
         arrives = "waits" in client.options and not self.judge(client)[0]
-        earlier = self.latest_waiters(client) if arrives else []
+        earlier = [one for one in self.latest_waiters(client) if arrives and not one.is_peer(client)]
+        self.seen["equal serials"] += arrives and any(map(client.is_peer, self.latest_waiters(client)))
         for waiter in earlier:
             waiter.displaced_by = client
         self.rule.queue = [waiter for waiter in self.rule.queue if waiter not in earlier]
         preempts = arrives and "preempts" in client.options and holder
-        if preempts and "preempts" in holder.options and not holder.has_result:
+        if preempts and "preempts" in holder.options and not holder.has_result and not holder.is_peer(client):
             self.seen["preempted"] += 1
             self.stopped(holder, client)
         self.acquire(client)
@@ -611,6 +631,19 @@ class Episode:
         client = self.pick_holder()
         return client and self.send(client, "reset", "DONE", ttl_ms=HOUR_MS, **self.result(client))
 
+    def step_unused(self):
+        """A run with --once and -l gives its own lock back, before it waits for the others."""
+        client = self.pick(self.rule.holders, lambda one: one.confirmed and one.limit == 1 and
+                           not (one.stopped or one.has_result) and "once_ms" in one.options)
+        if not client:
+            return False
+        client.has_result, self.history.dead = True, None
+        self.send(client, "release", "DONE", id=client.id, status=-1, outcome="busy",
+                  once_ms=client.options["once_ms"])
+        self.end(client)
+        self.rule.settle()
+        return True
+
     def step_forget(self):
         self.history = History()
         expect("forget", self.store.ask(OPERATOR, "forget", token=self.operator.token)["outcome"], "DONE")
@@ -635,7 +668,7 @@ class Episode:
         weights = {"arrive": 26, "confirm": 30, "ask_again": 5, "release": 16, "withdraw": 4, "keep": 4, "break": 2,
                    "former_holder": 2, "same_token": 1, "expiry": 3, "death": 3, "foreign": 5}
         if self.jobs:
-            weights.update(latest=14, stop=4, end_stop=10, hold_for=3, forget=2, recover=6)
+            weights.update(latest=14, stop=4, end_stop=10, hold_for=3, forget=2, recover=6, unused=8)
         steps = 0
         while steps < EPISODE:
             step, = self.rand.choices(list(weights), list(weights.values()))
