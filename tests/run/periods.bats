@@ -6,6 +6,7 @@
 load ../lib/helpers
 load ../lib/queues
 load ../lib/holders
+load ../lib/releases
 
 BATS_TEST_NAME_PREFIX="$(store_of_this_file): "
 export BATS_TEST_NAME_PREFIX
@@ -252,4 +253,18 @@ due() { "$VLOCK_BIN" status --json "$K" | jq -r .due; }
     leave old
     gets_in new
     leave new
+}
+
+@test "a success of 0.3.0 has no WHEN, ends an earlier due, and warns only a schedule with other periods" {
+    get_releases b397bc6
+    use_release b397bc6
+    TZ=$(zone_at 43200)
+    export TZ
+    shifted -86400 runs --once '0 0 * * *'
+    old runs --once day
+    is_so "$K" '.once == null and .due == null'
+    for when in @daily day week 1h; do rests --once $when; done
+    gives 0 run -q --once '0 4 * * *' "$K" true
+    says 'other periods'
+    old rests --once 1h
 }
