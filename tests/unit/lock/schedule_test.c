@@ -115,6 +115,7 @@ static void test_refusals(void) {
 static void test_zones(void) {
     const int64_t at_ms = utc("2027-01-05 12:00"), date = at_ms / DAY_MS;
     time_t at = (time_t)(at_ms / 1000);
+    const char *zone;
     struct period it;
     struct tm local;
 
@@ -126,7 +127,8 @@ static void test_zones(void) {
     check(period_of("day", at_ms).begins_ms == utc("2027-01-04 23:00"), "but not for a word");
     it = period_of("CRON_TZ=CCC-3 @daily", at_ms);
     check(it.begins_ms == utc("2027-01-04 21:00") && it.date == date, "a prefix goes before both");
-    check(strcmp(getenv("TZ"), "AAA-1") == 0 && localtime_r(&at, &local) && local.tm_hour == 13,
+    zone = getenv("TZ");
+    check(zone && strcmp(zone, "AAA-1") == 0 && localtime_r(&at, &local) && local.tm_hour == 13,
           "the process keeps its own zone");
     unsetenv("CRON_TZ");
 }
