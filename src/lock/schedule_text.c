@@ -187,8 +187,8 @@ static enum outcome check_gaps(const struct schedule *schedule, const char *text
     if (days > SCHEDULE_MOST_DAYS)
         return error_set(
             why, FAILED, EXIT_USAGE,
-            "the schedule '%s' of --once has ticks that are %d days apart, and a store "
-            "remembers a success for only %d: widen its %s field, or use --once month",
+            "the schedule '%s' of --once has ticks that are %d days apart, and the limit is %d: "
+            "widen its %s field, or use --once month",
             text, days, SCHEDULE_MOST_DAYS, fields[has_all_months ? FIELD_DAY : FIELD_MONTH].title);
     return DONE;
 }
