@@ -95,7 +95,8 @@ local function latest_of(lock, ticket)
   end
 
   -- The caller, which waits, supersedes the waiters before it, unless their serial is equal. One
-  -- that only looks dead may come back, so it is not turned away for good if it outranks the caller.
+  -- that only looks dead may come back, so it is not turned away for good if it outranks the
+  -- caller.
   function latest.take_over()
     local is_peer = is_equal(waiter)
     if its == id or is_peer and ticket ~= '' and still_waits() then return end

@@ -1,6 +1,6 @@
 -- The successes of runs with the term `once`. The rules are those of store/job.c.
 -- Terms: once=MS
---        period='DATE BEGINS ENDS UNIT'  of the caller's calendar. UNIT is d if the date counts, else h
+--        period='DATE BEGINS ENDS UNIT'  of the caller. UNIT is d if the date counts, else h
 --        scheduled  the period is a schedule's
 --        when=TEXT  as the user has typed it
 --        past       an acquire without `once` wants the fact `past`, too
@@ -11,7 +11,7 @@
 --       plan    'ONCE DUE FROM': when the next success is due, and when the period of the last one
 --               began. Each may be 0
 --       when    a text: the WHEN of that success. It counts only with `plan`
--- 0.2.0 writes only `once`, and 0.3.0 no `plan`. So ONCE tells whether a field is about that success.
+-- 0.2.0 writes only `once`, and 0.3.0 no `plan`. ONCE tells whether a field is about that success.
 local AHEAD_MS = 172800000
 
 local function once_of(lock)
@@ -40,7 +40,8 @@ local function once_of(lock)
 
   -- Returns DUE and FROM for the success that began at `last`; nothing if there is no such plan.
   local function plan_of(last)
-    local of, due, from = string.match(try('HGET', keys.fences, 'plan') or '', '^(%d+) (%d+) (%d+)$')
+    local of, due, from =
+      string.match(try('HGET', keys.fences, 'plan') or '', '^(%d+) (%d+) (%d+)$')
     if of == (last or '0') then return due, from end
   end
 
