@@ -131,6 +131,24 @@ bool duration_parse(const char *text, int64_t *ms) {
     return true;
 }
 
+const char *duration_advice(const char *text, bool may_be_zero, const char *form) {
+    char small[DURATION_TEXT_BYTES];
+    size_t used = 0;
+    int64_t ms;
+
+    if (duration_parse(text + (*text == '-'), &ms))
+        return may_be_zero ? "it must not be negative" : "it must be more than 0";
+    /* With every number made 0, only a wrong form is left to refuse. */
+    for (text += *text == '-'; *text && used + 1 < sizeof small; text++)
+        if (!is_digit(*text) || !is_digit(text[1]))
+            small[used++] = is_digit(*text) ? '0' : *text;
+    small[used] = '\0';
+    if (*text || !duration_parse(small, &ms))
+        return form;
+    return may_be_zero ? "it must be whole milliseconds, from 0 to 104249991d"
+                       : "it must be whole milliseconds, from 1ms to 104249991d";
+}
+
 bool duration_is_split(const char *number, const char *word) {
     return *number && !number[strspn(number, "0123456789.")] && strlen(word) > 1 &&
            find_unit(word, strlen(word), 0) < UNITS;

@@ -25,6 +25,11 @@ enum { DURATION_TEXT_BYTES = 48 };
  * caller that needs at least 1 ms must check for it. */
 bool duration_parse(const char *text, int64_t *ms);
 
+/* Returns what to do about a `text` that duration_parse() refuses, or that is 0 where that is not
+ * allowed: the range for one that has the form of a DUR, else `form`. */
+#define DURATION_FORM "use a number with ms, s, m, h or d, as in 1.5s or 1h30m"
+const char *duration_advice(const char *text, bool may_be_zero, const char *form);
+
 /* Returns true if two words look like one DUR that the shell has split, as "5" and "min" do. */
 bool duration_is_split(const char *number, const char *word);
 

@@ -133,9 +133,7 @@ static enum outcome read_duration(enum option option, const struct setting *sett
                                   struct error *why) {
     bool waits = option == OPT_WAIT;
     const char *value = setting->value;
-    const char *advice = waits || option == OPT_TTL
-                             ? "use a number with ms, s, m, h or d, as in 1.5s or 1h30m, or none"
-                             : "use a number with ms, s, m, h or d, as in 1.5s or 1h30m";
+    const char *form = waits || option == OPT_TTL ? DURATION_FORM ", or none" : DURATION_FORM;
     int64_t read = waits ? CLOCK_NEVER : TTL_NONE;
 
     if (((waits || option == OPT_TTL) && strcmp(value, "none") == 0) ||
@@ -143,9 +141,7 @@ static enum outcome read_duration(enum option option, const struct setting *sett
         *ms = read;
         return DONE;
     }
-    if (duration_parse(value + (*value == '-'), &read)) /* so it is 0 or less */
-        advice = waits ? "it must not be negative" : "it must be more than 0";
-    return bad(option, setting, advice, why);
+    return bad(option, setting, duration_advice(value, waits, form), why);
 }
 
 /* address_parse() drops the blanks around a URL, and refuses quotes and comments. A password may

@@ -39,8 +39,7 @@ static enum outcome extend(struct context *ctx, struct error *why) {
 
     if (!duration_parse(given, &ms) || ms == 0)
         return error_set(why, FAILED, EXIT_USAGE, "bad DUR '%s': %s", given,
-                         ms == 0 ? "it must be more than 0"
-                                 : "use a number with ms, s, m, h or d, as in 30s");
+                         duration_advice(given, false, DURATION_FORM));
     outcome = context_token(ctx, why);
     if (outcome != DONE)
         return outcome;
