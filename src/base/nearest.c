@@ -1,6 +1,7 @@
 /* nearest.c - the distance between two words, and the closest of several candidates. */
 #include "base/nearest.h"
 
+#include <stdbool.h>
 #include <string.h>
 
 enum { MOST_BYTES = 31, FARTHEST = 2 };
@@ -28,11 +29,27 @@ static unsigned distance(const char *a, size_t a_length, const char *b, size_t b
     return row[a_length][b_length];
 }
 
+/* Returns true if `longer` is `word` with a prefix that negates it. */
+static bool negates(const char *longer, size_t longer_length, const char *word, size_t length) {
+    static const char *const prefixes[] = {"no", "no-", "non", "un", "in"};
+
+    for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++) {
+        size_t before = strlen(prefixes[i]);
+
+        if (longer_length == before + length && memcmp(longer, prefixes[i], before) == 0 &&
+            memcmp(longer + before, word, length) == 0)
+            return true;
+    }
+    return false;
+}
+
 void nearest_try(struct nearest *nearest, const char *candidate) {
     size_t length = strlen(candidate);
     unsigned found;
 
-    if (nearest->length > MOST_BYTES || length > MOST_BYTES)
+    if (nearest->length > MOST_BYTES || length > MOST_BYTES ||
+        negates(nearest->typed, nearest->length, candidate, length) ||
+        negates(candidate, length, nearest->typed, nearest->length))
         return;
     found = distance(nearest->typed, nearest->length, candidate, length);
     if (found > FARTHEST || 2 * (size_t)found >= nearest->length ||
