@@ -65,6 +65,15 @@ static unsigned count_urls(struct span text) {
     return count;
 }
 
+/* Returns true if `blank` is neither in the credentials of a URL, nor in its path or parameters. */
+static bool is_among_hosts(const struct reading *r, const char *blank) {
+    const char *slashes = strstr(r->url.at, "://");
+    const char *hosts = slashes && slashes < blank ? slashes + strlen("://") : NULL;
+
+    return hosts && hosts + strcspn(hosts, "/?") > blank &&
+           !memchr(blank, '@', strcspn(blank, "/"));
+}
+
 /* Returns what is wrong with a text whose first blank is at `blank`, and that is no list of URLs.
  */
 static const char *blank_fault(const struct reading *r, const char *blank) {
@@ -75,9 +84,13 @@ static const char *blank_fault(const struct reading *r, const char *blank) {
                                 span_begins(rest, "//")))
             return "it is followed by a comment: remove what follows it";
     }
-    return strstr(blank, "://") || (strchr(blank, ':') && !strchr(blank, '@'))
-               ? "it holds a blank: write %20, or begin each URL of a quorum with its scheme"
-               : "it holds a blank: write %20";
+    if (!is_among_hosts(r, blank))
+        return strstr(blank, "://")
+                   ? "it holds a space: write %20, or begin each URL of a quorum with its scheme"
+                   : "it holds a space: write %20";
+    return memchr(r->url.at, '+', strcspn(r->url.at, ":"))
+               ? "it holds a space: separate the hosts by commas alone"
+               : "it holds a space: for a quorum, begin each URL with its scheme";
 }
 
 /* Refuses blanks and control characters anywhere in the URL: a line end could do harm later. */
