@@ -233,7 +233,9 @@ static int run(char **argv, const struct child_found *found) {
     if (!*argv || !argv[1])
         return help_introduce();
     if (options_parse(argv + 1, &options, &why) != DONE) {
-        command = options.unknown && options.command ? command_find(options.command) : NULL;
+        command = options.command ? command_find(options.command) : NULL;
+        if (options.lacks_value && command) /* a value would not help if it has no such option */
+            options_check(&options, command->name, command->bit, &why);
         if (options.unknown)
             hint_option(&options, command ? command->bit : 0, &why);
         return refuse(manner, &why);

@@ -100,6 +100,8 @@ static enum outcome given_apart(struct options *out, enum option option, char **
     char shown[OPTION_SHOWN_BYTES];
 
     if (!**at) {
+        out->lacks_value = true;
+        out->value[option] = "";
         options_show(out, option, shown);
         return error_set(why, FAILED, EXIT_USAGE, "option '%s' needs a value: %s %s", shown, shown,
                          option_rows[option].argument);
@@ -211,6 +213,23 @@ static enum outcome end_locks(struct options *out, struct error *why) {
     return DONE;
 }
 
+/* Counts the operands among the words that were not parsed. Those of CMD are none. */
+static unsigned count_operands(char **at, bool runs) {
+    unsigned count = 0;
+
+    for (; *at && !(runs && strcmp(*at, "--") == 0); at++) {
+        const char *word = *at;
+        enum option option = word[0] != '-' || !word[1] ? OPTIONS
+                             : word[1] == '-'           ? options_find(word + 2, strlen(word + 2))
+                             : word[2]                  ? OPTIONS
+                                                        : options_find_letter(word[1]);
+
+        count += word[0] != '-';
+        at += option != OPTIONS && option_rows[option].argument && at[1];
+    }
+    return count;
+}
+
 enum outcome options_parse(char **argv, struct options *out, struct error *why) {
     char **at = argv, **operands = argv;
     enum outcome outcome = DONE;
@@ -240,6 +259,8 @@ enum outcome options_parse(char **argv, struct options *out, struct error *why) 
             outcome = (*at)[1] == '-' ? parse_long(&at, out, why) : parse_short(&at, out, why);
         }
     }
+    if (out->unknown && !out->unknown_after_name)
+        out->later_operands = count_operands(at, out->command && strcmp(out->command, "run") == 0);
     if (!out->run && at > operands + out->operand_count)
         operands[out->operand_count] = NULL;
     if (outcome == DONE && out->lock_count && out->command && strcmp(out->command, "run") == 0 &&
@@ -319,7 +340,8 @@ static bool misfits(enum option option, const char *value) {
     if (strcmp(argument, "DUR") == 0 || strcmp(argument, "TTL") == 0)
         return strcmp(value, "none") != 0 && !duration_parse(value, &ms);
     if (option == OPT_ONCE)
-        return !strstr(option_rows[option].choices, value) && !duration_parse(value, &ms);
+        return !strstr(option_rows[option].choices, value) && !duration_parse(value, &ms) &&
+               !strpbrk(value, " \t@");
     if (option == OPT_URL)
         return !strchr(value, ':');
     return option == OPT_MAP_ADDRESS && !strchr(value, '=');
