@@ -74,7 +74,8 @@ forged() {
     [ "$(json 'keys_unsorted | join(" ")')" = \
         'version name key store kind held holder ttl_ms fence acquisitions last_acquired waiting waiters'\
 ' holders limit holding stopping last_run last_success skips last_skip skipped_behind'\
-' last_held_back once_until last_superseded superseded_by serial died dead_holder dead_holder_since seen' ]
+' last_held_back once_until once due last_superseded superseded_by serial died dead_holder'\
+' dead_holder_since seen' ]
     [ "$(json .version)" = 1 ]
     [ "$(json '.holder | keys_unsorted | join(" ")')" = 'vlock host pid note token since' ]
     [ "$(json .name,.key | xargs)" = "$K p:$K" ]
