@@ -125,8 +125,8 @@ start_unit() {
     not grep ^SuccessExitStatus unit
 }
 
-# read_crontab: what cron makes of the example: its variables in $variables, its command lines in
-# $commands.
+# read_crontab: what cron makes of the example: its variables in $variables, the command lines of its jobs in
+# $commands, and that of its alert in $alert.
 read_crontab() {
     example cron/vlock >./crontab
     python - crontab >words <<'PY'
@@ -140,10 +140,12 @@ PY
     variables+=("PATH=$PWD/bin:$PATH")
     mapfile -t commands < <(sed '1,/^$/d' words)
     [ "${#commands[@]}" -eq 3 ]
+    alert=${commands[2]}
+    unset 'commands[2]'
 }
 
 @test "a cron job that runs already is left out, and nothing is said that cron would mail" {
-    with_jobs backup import-orders send-report
+    with_jobs sync-orders backup
     read_crontab
     mkfifo gate
     for command in "${commands[@]}"; do
@@ -163,13 +165,16 @@ PY
 }
 
 @test "of many hosts with the cron job for them one does the work" {
-    with_jobs backup import-orders send-report
+    with_jobs sync-orders backup
     read_crontab
     for command in "${commands[@]}" "${commands[@]}"; do
         observe env "${variables[@]}" sh -c "$command"
         [ "$status" -eq 0 ]
     done
-    logged 'backup: backup ' 'import: import-orders ' 'report: send-report ' 'import: import-orders '
+    logged 'sync: sync-orders ' 'backup: backup '
+    observe env "${variables[@]}" sh -c "$alert"
+    [ "$status" -eq 0 ]
+    [ -z "$output$stderr" ]
 }
 
 @test "the CronJob of Kubernetes names volumes that it has, and its container's command runs" {
@@ -216,7 +221,7 @@ PY
 @test "under the name valkey-lock, the examples that are installed never call the console locker" {
     cmake -S "$TESTS/.." -B build -DVLOCK_INSTALL_NAME=valkey-lock >cmake.log
     EXAMPLES=$PWD/build/examples
-    with_jobs backup import-orders send-report
+    with_jobs sync-orders backup
     mv bin/vlock bin/valkey-lock
     printf '#!/bin/sh\nexit 1\n' | install /dev/stdin bin/vlock
     example systemd/vlock@.service | sed -n 's/^#     \([A-Z_]*=\)/\1/p' >backup.env
