@@ -133,6 +133,22 @@ static void test_kept_time(void) {
           "but not 37");
 }
 
+static void test_kept_after_due(void) {
+    int64_t now_ms = clock_wall_ms();
+    struct job job = once;
+
+    job.scheduled = true;
+    job.period = (struct period){.begins_ms = now_ms - (int64_t)65 * DAY_MS, .is_hour = true};
+    job.period.ends_ms = now_ms - (int64_t)35 * DAY_MS;
+    check(run("k", job) && loses_file("k") && age_ledger("k", 65) && reclaim_by(one, CLOCK_NEVER) &&
+              look("k") && history.due_ms == job.period.ends_ms && is_listed(),
+          "a job stays 35 days after it was due, however long its lock was not used");
+    job.period.ends_ms = now_ms - (int64_t)37 * DAY_MS;
+    check(run("gone", job) && loses_file("gone") && age_ledger("gone", 65) &&
+              reclaim_by(one, CLOCK_NEVER) && look("gone") && !history.due_ms,
+          "but not 37");
+}
+
 static void test_one_hash(void) {
     check(text_hash(twins[0], strlen(twins[0])) == text_hash(twins[1], strlen(twins[1])) &&
               run(twins[0], once) && ask(twins[1], ASK_FORGET, 0, once) == DONE &&
@@ -244,9 +260,15 @@ static void test_long_names(void) {
 }
 
 int main(void) {
-    static void (*const tests[])(
-        void) = {test_history_outlasts_file, test_kept_time, test_one_hash,  test_useless_files,
-                 test_frozen_waiter,         test_own_rank,  test_recovered, test_long_names};
+    static void (*const tests[])(void) = {test_history_outlasts_file,
+                                          test_kept_time,
+                                          test_kept_after_due,
+                                          test_one_hash,
+                                          test_useless_files,
+                                          test_frozen_waiter,
+                                          test_own_rank,
+                                          test_recovered,
+                                          test_long_names};
 
     signal(SIGPIPE, SIG_IGN);
     local_make(directory);
