@@ -290,3 +290,29 @@ PY
     executable late 'exit 5\nbinary: \0\001\n'
     gives 5 -u "local:$PWD/locks" run "$K" -- ./late
 }
+
+# --- command lines as people type them -------------------------------------------------------
+
+@test "advice offers no opposite option, no second NAME, no %20 between hosts, and the range of a DUR" {
+    export VLOCK_URL=local:$PWD/locks
+    while IFS='|' read -r wanted unwanted line; do
+        eval "set -- $line"
+        gives "$([ "$1" = config ] && echo 78 || echo 64)" "$@"
+        says "$wanted"
+        hides "$unwanted"
+    done <<'LINES'
+--nonblock|--wait|run --nowait job -- true
+vlock help|--insecure|status --secure job
+--yes|NAME|break -f job
+vlock help extend|is the NAME|extend -Z job 5m
+is the NAME|--yes|extend -Z 5m
+is the NAME|--yes|status -Z -u local:
+takes no option|needs a value|list -l
+by commas|%20|config -u 'valkey+sentinel://a, b, c/locks'
+with its scheme|%20|config -u 'valkey://a b c'
+%20|scheme|config -u 'valkey://me:a b@host'
+from 0 to 104249991d|use a number|run -w 999999999d job -- true
+from 1ms to|use a number|extend job 0.1ms
+use a number|whole|run -t 5x job -- true
+LINES
+}

@@ -575,7 +575,7 @@ connection: --connect-timeout DUR" run "$K" --timeout=5 touch ran
     slip "unknown option '-Z': see 'vlock help extend'; if it is the NAME: vlock extend -- -Z DUR" \
         extend -Z 5s
     slip "unknown option '-Z': see 'vlock help run'; if it is the NAME: VLOCK_NAME=-Z vlock run -- \
-CMD" run -Z touch ran
+CMD" run -Z -- touch ran
     slip "unknown option '-Z': see 'vlock help status'" status "$K" -Z
     [ ! -e ran ]
 }
