@@ -31,9 +31,38 @@ struct store_lock *store_lock_new(struct store *store, const char *key, void *ow
     return lock;
 }
 
+/* Returns the bits of enum store_ability that the request needs. */
+static unsigned needs(const struct request *request) {
+    enum request_kind kind = request->kind;
+    bool acquires = kind == ASK_ACQUIRE;
+    unsigned bits = 0;
+
+    if (acquires && request->limit > 1)
+        bits |= STORE_CAN_GROUP;
+    if ((acquires || kind == ASK_RENEW) && request->ttl_ms == TTL_NONE)
+        bits |= STORE_CAN_ENDLESS;
+    if (kind == ASK_RECOVER)
+        bits |= STORE_CAN_RECOVER;
+    if (kind == ASK_STOP || (acquires && (request->job.latest || request->job.preempts)))
+        bits |= STORE_CAN_STOP;
+    if (kind == ASK_CALL)
+        bits |= STORE_CAN_CALL;
+    return bits;
+}
+
+static void forget_refusal(struct store_lock *lock) {
+    struct store_lock **link = &lock->store->refused;
+
+    while (*link && *link != lock)
+        link = &(*link)->next_refused;
+    if (*link)
+        *link = lock->next_refused;
+}
+
 void store_lock_free(struct store_lock *lock) {
     if (!lock)
         return;
+    forget_refusal(lock);
     store_wake_at(lock, CLOCK_NEVER);
     lock->store->count--;
     lock->store->kind->lock_free(lock);
@@ -44,7 +73,16 @@ void store_wake_at(struct store_lock *lock, int64_t at_ms) {
 }
 
 void store_begin(struct store_lock *lock, const struct request *request, int64_t deadline_ms) {
-    lock->store->kind->begin(lock, request, deadline_ms);
+    struct store *store = lock->store;
+
+    forget_refusal(lock);
+    if (!(needs(request) & store->kind->lacks)) {
+        store->kind->begin(lock, request, deadline_ms);
+        return;
+    }
+    store->kind->drop(lock);
+    lock->next_refused = store->refused;
+    store->refused = lock;
 }
 
 void store_listen(struct store_lock *lock, const struct request *request) {
@@ -56,6 +94,7 @@ int64_t store_busy_until(const struct store *store) {
 }
 
 void store_drop(struct store_lock *lock) {
+    forget_refusal(lock);
     lock->store->kind->drop(lock);
 }
 
@@ -63,6 +102,14 @@ void store_drop(struct store_lock *lock) {
 bool store_next(struct store *store, struct store_event *out) {
     struct timer *due = store->due.count ? timers_take_due(&store->due, clock_now_ms()) : NULL;
 
+    if (!due && store->refused) {
+        out->lock = store->refused;
+        out->news = STORE_ANSWERED;
+        out->outcome = error_set(&out->why, FAILED, EXIT_USAGE,
+                                 "this kind of store cannot do that: use one server");
+        forget_refusal(out->lock);
+        return true;
+    }
     if (!due)
         return store->kind->next(store, out);
     out->lock = due->owner;
@@ -72,7 +119,7 @@ bool store_next(struct store *store, struct store_event *out) {
 }
 
 void store_before_sleep(struct store *store, struct sleeper *sleeper) {
-    sleeper_until(sleeper, timers_next_ms(&store->due));
+    sleeper_until(sleeper, store->refused ? 0 : timers_next_ms(&store->due));
     store->kind->before_sleep(store, sleeper);
 }
 

@@ -565,7 +565,8 @@ static enum outcome open_store(const struct address *address, const struct conne
 }
 
 const struct store_kind store_quorum = {
-    .lacks = STORE_CAN_GROUP | STORE_CAN_ENDLESS | STORE_CAN_RECOVER | STORE_CAN_STOP,
+    .lacks =
+        STORE_CAN_GROUP | STORE_CAN_ENDLESS | STORE_CAN_RECOVER | STORE_CAN_STOP | STORE_CAN_CALL,
     .open = open_store,
     .lock_new = lock_new,
     .lock_free = lock_free,

@@ -1,0 +1,48 @@
+/* lacks_test.c - store_begin() refuses what a quorum cannot do, and asks no member. */
+#include "base/clock.h"
+#include "check.h"
+#include "conf/address.h"
+#include "conf/connect.h"
+#include "store/store.h"
+
+static const struct {
+    const char *what;
+    struct request request;
+} requests[] = {
+    {"a stop", {.kind = ASK_STOP, .token = "t"}},
+    {"a recovery", {.kind = ASK_RECOVER, .token = "t", .ttl_ms = 1, .fence = 1}},
+    {"the call of another quorum", {.kind = ASK_CALL}},
+    {"a share", {.kind = ASK_ACQUIRE, .token = "t", .ttl_ms = 1, .limit = 2}},
+    {"--latest", {.kind = ASK_ACQUIRE, .token = "t", .ttl_ms = 1, .job.latest = true}},
+    {"an acquire without expiry", {.kind = ASK_ACQUIRE, .token = "t", .ttl_ms = TTL_NONE}},
+    {"a renewal without expiry", {.kind = ASK_RENEW, .token = "t", .ttl_ms = TTL_NONE}},
+};
+
+int main(void) {
+    static struct address address;
+    static struct connect_options members[3], connect = {.members = members};
+    struct store_lock *lock, *dropped, *freed;
+    struct store *store = NULL;
+    struct store_event event;
+
+    if (address_parse("unix:///none/a unix:///none/b unix:///none/c", &address, NULL) != DONE ||
+        store_open(&address, &connect, &store, NULL) != DONE)
+        return 1;
+    lock = store_lock_new(store, "job", NULL);
+    dropped = store_lock_new(store, "job", NULL);
+    for (size_t i = 0; i < sizeof requests / sizeof *requests; i++) {
+        freed = store_lock_new(store, "job", NULL);
+        store_begin(freed, &requests[i].request, CLOCK_NEVER);
+        store_begin(lock, &requests[i].request, CLOCK_NEVER);
+        store_begin(dropped, &requests[i].request, CLOCK_NEVER);
+        store_drop(dropped);
+        store_lock_free(freed);
+        check(store_next(store, &event) && event.lock == lock && event.news == STORE_ANSWERED &&
+                  event.outcome == FAILED && event.why.status == EXIT_USAGE &&
+                  !store_next(store, &event),
+              "%s is refused with 64, once", requests[i].what);
+    }
+    store_close(store);
+    address_wipe(&address);
+    return check_done();
+}
