@@ -91,12 +91,12 @@ static void make_call(unsigned who) {
 static bool agree(const struct told *real, const struct told *told, const char *fields) {
     bool expires = told->left_ms <= 1; /* the server may find that it has just expired */
 
-    return SAME(yes) && SAME(other_seat) && SAME(urgent) && SAME(copy) && SAME(ended) &&
-           SAME(released) && SAME(rival) && SAME(place) && SAME(queued) && SAME(first) &&
-           SAME(turn_ms) && SAME(ticket) && SAME(promise_us) && SAME(version.time_us) &&
-           SAME(version.client) && SAME(version.step) && SAME(grant.fence) && SAME(grant.lease) &&
-           SAME(fence) && SAME(foreign_key) && strcmp(real->grant.id, told->grant.id) == 0 &&
-           strcmp(fields, model.value.fields) == 0 &&
+    return SAME(yes) && SAME(other_seat) && SAME(urgent) && SAME(copy) && SAME(claim) &&
+           SAME(ended) && SAME(expired) && SAME(released) && SAME(rival) && SAME(place) &&
+           SAME(queued) && SAME(first) && SAME(turn_ms) && SAME(ticket) && SAME(promise_us) &&
+           SAME(version.time_us) && SAME(version.client) && SAME(version.step) &&
+           SAME(grant.fence) && SAME(grant.lease) && SAME(fence) && SAME(foreign_key) &&
+           strcmp(real->grant.id, told->grant.id) == 0 && strcmp(fields, model.value.fields) == 0 &&
            (llabs(real->left_ms - told->left_ms) < LONG_MS / 2 || SAME(left_ms)) &&
            ((expires && real->left_ms <= 1) ||
             (SAME(fenced) && strcmp(real->token, told->token) == 0));

@@ -33,8 +33,10 @@ void answer_newest(struct ballot *b, const struct view *view) {
         else if (seat->told.foreign_key && foreign_count(b, seat->told.token) < b->panel->needed)
             answer->members.strangers |= bit;
     }
-    if (view->left_ms)
-        answer_holder(answer, view->holder->token, view->left_ms, true);
+    if (!view->left_ms)
+        return;
+    answer_holder(answer, view->holder->token, view->left_ms, true);
+    answer->since_ms = value_began_ms(&b->newest);
 }
 
 void answer_whoever(struct ballot *b, const struct view *view) {
@@ -57,8 +59,10 @@ void answer_written(struct ballot *b) {
                                 .place = -1,
                                 .unrecorded = b->answer.unrecorded};
     b->answer.members.strangers = foreign_rivals(b);
-    if (*b->call.value.grant.id)
-        answer_holder(&b->answer, b->holder, left_ms, true);
+    if (!*b->call.value.grant.id)
+        return;
+    answer_holder(&b->answer, b->holder, left_ms, true);
+    b->answer.since_ms = value_began_ms(&b->call.value);
 }
 
 void answer_details(const struct ballot *b, const struct view *view) {

@@ -56,7 +56,7 @@ static void call_all(struct ballot *b, enum call_kind kind, int64_t now_ms) {
         /* A write must not replace what a later version may have written. */
         if (accepts && b->seats[i].state == SEAT_FAULTY && b->seats[i].damaged)
             continue;
-        b->seats[i].failed = false;
+        b->seats[i].failed = b->seats[i].watched = false;
         ballot_ask(b, i, ORDER_CALL, now_ms);
     }
 }
@@ -136,7 +136,8 @@ static void answer(struct ballot *b, const struct view *view, int64_t now_ms) {
     const struct request *request = &b->request;
 
     if (request->kind == ASK_ACQUIRE && b->outcome == HELD) {
-        if (request->waits && !b->answer.declined && !b->call.ticket) {
+        if (request->waits && timing_will_wait(b, now_ms) && !b->answer.declined &&
+            !b->call.ticket) {
             ballot_prepare(b, IF_FREE, now_ms); /* only now can it take a place */
             return;
         }
@@ -213,26 +214,32 @@ static void count_promises(struct ballot *b, const struct view *view, int64_t no
     }
 }
 
-/* Only a new ballot or a lease that has run out can cure a refusal, unless a foreign key causes it.
- * The last word of an acquire has reached the members that had its grant, even if foreign keys
- * leave it no majority. */
+/* A new ballot cures no refusal that 0.2.0 or a foreign key has caused, so the other members get
+ * their time. Only an acquire can still choose a greater fence. The last word of an acquire has
+ * reached the members that had its grant, even if foreign keys leave it no majority. */
 static void count_accepts(struct ballot *b, const struct view *view, int64_t now_ms) {
-    unsigned needed = b->panel->needed;
-    bool foreign_only = *b->call.value.grant.id && view->yes + view->foreign_keys >= view->heard;
+    const struct grant *grant = &b->call.value.grant;
+    unsigned needed = b->panel->needed, lasting = 0;
+    bool acquires = b->request.kind == ASK_ACQUIRE;
     bool backs_out = b->outcome == HELD || b->request.kind == ASK_WITHDRAW;
+    bool foreign_only = *grant->id && view->yes + view->foreign_keys >= view->heard;
 
-    if (b->call.condition == IF_HELD && foreign_loss(b, &b->target)) {
-        timing_try_again(b, view, now_ms);
-    } else if (view->yes >= needed) {
-        written(b, view, now_ms);
-    } else if (foreign_only && view->yes + view->open >= needed
-                   ? !timing_awaits(b, PATIENCE_MS, now_ms)
-                   : !timing_may_succeed(b, view, now_ms)) {
-        if (foreign_only && backs_out)
+    if (view->yes >= needed) {
+        if (!acquires || backs_out || !foreign_watches(b, now_ms))
             written(b, view, now_ms);
-        else
-            timing_try_again(b, view, now_ms);
+        return;
     }
+    for (const struct seat *seat = view_next(b, NULL); seat; seat = view_next(b, seat))
+        lasting += !seat->told.yes && foreign_refuses(&seat->told, grant);
+    if ((acquires ? foreign_only : view->yes + lasting == view->heard) &&
+                view->yes + view->open >= needed
+            ? timing_awaits(b, PATIENCE_MS, now_ms)
+            : timing_may_succeed(b, view, now_ms))
+        return;
+    if (foreign_only && backs_out)
+        written(b, view, now_ms);
+    else
+        timing_try_again(b, view, now_ms);
 }
 
 static void count(struct ballot *b, int64_t now_ms) {
@@ -247,9 +254,7 @@ static void count(struct ballot *b, int64_t now_ms) {
     } else if (view.heard < b->panel->needed) {
         timing_lacks(b, &view, now_ms);
     } else {
-        if (!b->timed)
-            b->trip_ms = clock_earlier(now_ms - b->asked_ms + 1, PATIENCE_MS);
-        b->timed = true;
+        timing_note_majority(b, now_ms);
         (b->call.kind == CALL_ACCEPT ? count_accepts : count_promises)(b, &view, now_ms);
     }
 }
@@ -294,7 +299,10 @@ void ballot_told(struct ballot *b, unsigned member, const struct told *told, con
     for (unsigned i = 0; i < b->panel->count; i++)
         first = first && b->seats[i].state != SEAT_HEARD;
     seat->state = is_same_server(b, member, told) ? SEAT_FAULTY : SEAT_HEARD;
+    seat->damaged = false;
     seat->told = *told;
+    if (told->now_us && seat->state == SEAT_HEARD)
+        b->panel->voters[member].clock_us = clock_us;
     if (told->now_us && (first || clock_us > b->clock_us))
         b->clock_us = clock_us;
     if (!b->clock_us) /* the member has no clock for scripts */
@@ -318,6 +326,12 @@ void ballot_told(struct ballot *b, unsigned member, const struct told *told, con
         timing_listen_at(b, seat);
 }
 
+/* Returns true if a request to one server would outlast an error with this cause. */
+static bool is_passing(const struct ballot *b, enum error_cause cause) {
+    return cause == CAUSE_AWAY || cause == CAUSE_FEW_REPLICAS ||
+           (cause == CAUSE_FULL && b->request.waits);
+}
+
 void ballot_hear(struct ballot *b, unsigned member, const struct store_event *event) {
     struct seat *seat = &b->seats[member];
 
@@ -330,7 +344,7 @@ void ballot_hear(struct ballot *b, unsigned member, const struct store_event *ev
     } else if (seat->state == SEAT_OPEN) {
         if (event->outcome == FAILED) /* it is not frozen */
             b->panel->voters[member].owes_ms = 0;
-        seat->state = event->why.cause == CAUSE_AWAY ? SEAT_AWAY : SEAT_FAULTY;
+        seat->state = is_passing(b, event->why.cause) ? SEAT_AWAY : SEAT_FAULTY;
         seat->failed = true;
         seat->damaged = event->why.cause == CAUSE_DAMAGE;
         b->unsure = b->unsure || event->outcome == UNSURE;
@@ -394,7 +408,8 @@ static void take(struct ballot *b, const struct request *request, const struct o
     b->random = occasion->random;
     b->tries = 0;
     b->pause_ms = 5;
-    b->overtime = b->wrote = b->unsure = b->misfit = b->answer.unrecorded = false;
+    b->wait_ends_ms = occasion->deadline_ms;
+    b->wrote = b->unsure = b->misfit = b->answer.unrecorded = false;
     b->call.skips = request->kind == ASK_WITHDRAW && request->job.skips;
     b->call.skipped = 0;
     b->call.notes_held_back = false;

@@ -15,8 +15,9 @@
  * rounds, and its renewals and its release one each. If a round is refused, the request begins anew
  * with a greater ballot.
  *
- * A grant is over when no member of a majority has time left for it. Its holder counts the lease
- * from before a round that a majority has accepted, and any two majorities have a member in common.
+ * A grant is over when a majority has promised, and none of it has time left. Its holder counts the
+ * lease from before a round that a majority has accepted, and any two majorities have a member in
+ * common.
  *
  * A NAME that the register has not written is a foreign key, such as one of vlock 0.2.0. Its member
  * takes no grant. Requests with its token go to the scripts for one server.
@@ -40,6 +41,7 @@ struct panel {
         int64_t owes_ms; /* since when it has been asked without answering; 0: it owes nothing */
         bool known;      /* it has answered a call, and told `server` if it can */
         uint64_t server;
+        int64_t clock_us; /* its wall clock at instant 0; 0: not known */
     } voters[ADDRESS_MEMBERS];
     struct {
         uint64_t key, ticket;
@@ -61,15 +63,16 @@ enum order {
 enum seat_state {
     SEAT_UNASKED,
     SEAT_OPEN,
-    SEAT_AWAY,   /* it was not reached */
-    SEAT_FAULTY, /* it has an error that another attempt would have, too */
+    SEAT_AWAY,   /* it was not reached, or asks for patience */
+    SEAT_FAULTY, /* it has an error that would end the request on one server */
     SEAT_HEARD   /* see `told` */
 };
 
 struct seat {
     enum order order;
     enum seat_state state;
-    bool failed;  /* it was away before in this round */
+    bool failed;  /* it was away or faulty before in this round */
+    bool watched; /* see foreign_watches() */
     bool damaged; /* SEAT_FAULTY: it cannot read what it keeps of the lock */
     struct told told;
 };
@@ -133,19 +136,19 @@ struct ballot {
     char holder[TOKEN_MAX_BYTES + 1]; /* the token of `call` */
     uint64_t random;
     unsigned tries;
-    uint64_t grants;  /* how many the lock had at its first look; UINT64_MAX before that */
-    uint64_t changed; /* the least field of that name that it has changed */
-    bool wrote;       /* it has sent its change, which a member may have */
-    bool unsure;      /* a member has not answered in time */
-    bool misfit;      /* a member cannot be one as it is configured (78) */
-    bool overtime;    /* its deadline was put off */
+    uint64_t grants;      /* how many the lock had at its first look; UINT64_MAX before that */
+    uint64_t changed;     /* the least field of that name that it has changed */
+    bool wrote;           /* it has sent its change, which a member may have */
+    bool unsure;          /* a member has not answered in time */
+    bool misfit;          /* a member cannot be one as it is configured (78) */
+    int64_t wait_ends_ms; /* the caller's deadline, which an acquire may outlast */
     bool notified;
     struct grant target;    /* the grant that it is about, once that is known, ... */
     int64_t target_ends_ms; /* ... and the end of its lease */
 
     /* all requests */
     uint64_t key;        /* a hash of the lock's key */
-    int64_t clock_us;    /* the members' wall clock at instant 0 */
+    int64_t clock_us;    /* the greatest wall clock of a member, at instant 0 */
     uint64_t highest_us; /* of all ballots that were used or told */
     bool leads;          /* a majority has promised the ballot of `call`, which has a grant */
     struct {
@@ -175,6 +178,9 @@ void ballot_init(struct ballot *b, struct panel *panel, struct seat *seats, cons
 void ballot_begin(struct ballot *b, const struct request *request, const struct occasion *occasion);
 void ballot_listen(struct ballot *b, const struct request *request, int64_t now_ms);
 void ballot_drop(struct ballot *b);
+
+/* Returns the deadline for a member that is sent `call` now. */
+int64_t ballot_call_deadline_ms(const struct ballot *b, int64_t now_ms);
 
 /* Call it in a forked process. Two processes must never write under one ballot. */
 void ballot_forked(struct ballot *b);

@@ -3,9 +3,16 @@
  * A key that the register has not written is foreign, and its member takes no grant. A client of
  * 0.2.0 needs the keys of a majority, so it never holds the lock beside a grant of the register.
  * It can also release, break or extend such a grant, without writing the register. */
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "store/quorum/internal.h"
+
+enum {
+    MOMENT_MS = 1000, /* a waiter of 0.2.0 keeps a member no longer */
+    WATCH_MS = 20     /* between two looks at its key */
+};
 
 unsigned foreign_count(const struct ballot *b, const char *token) {
     unsigned count = 0;
@@ -23,18 +30,46 @@ void foreign_sort_copies(struct ballot *b) {
             seat->told.foreign_key = !*newest->id || seat->told.fence != newest->fence;
 }
 
-/* Such a client records its fence on a majority before it holds the lock. */
+/* Returns how the member says that the grant has ended. A client of 0.2.0 records its fence on a
+ * majority before it holds the lock. */
+static enum loss loss_at(const struct told *told, const struct grant *grant) {
+    if (!*grant->id)
+        return LOSS_NONE;
+    if (told->ended && grant_equals(&told->grant, grant))
+        return told->released ? LOSS_RELEASED : LOSS_BROKEN;
+    return told->adopted >= grant->fence ? LOSS_EXPIRED : LOSS_NONE;
+}
+
+bool foreign_refuses(const struct told *told, const struct grant *grant) {
+    return *grant->id && (told->foreign_key || loss_at(told, grant));
+}
+
+static unsigned count_contradictions(const struct ballot *b, const struct grant *grant) {
+    unsigned count = 0;
+
+    for (const struct seat *seat = view_next(b, NULL); seat; seat = view_next(b, seat))
+        count += view_runs(&seat->told, grant) && !loss_at(&seat->told, grant);
+    return count;
+}
+
+/* A grant or a break by 0.2.0 takes a majority. If a majority still has our grant, a member has
+ * only got a request that has failed, or that belongs to an earlier run and has come late. */
 enum loss foreign_loss(const struct ballot *b, const struct grant *grant) {
     enum loss loss = LOSS_NONE;
 
-    for (const struct seat *seat = view_next(b, NULL); seat && *grant->id;
-         seat = view_next(b, seat)) {
-        if (seat->told.ended && grant_equals(&seat->told.grant, grant))
-            return seat->told.released ? LOSS_RELEASED : LOSS_BROKEN;
-        if (seat->told.adopted >= grant->fence)
-            loss = LOSS_EXPIRED;
-    }
-    return loss;
+    for (const struct seat *seat = view_next(b, NULL); seat; seat = view_next(b, seat))
+        if ((!loss || loss == LOSS_EXPIRED) && loss_at(&seat->told, grant))
+            loss = loss_at(&seat->told, grant);
+    return loss && count_contradictions(b, grant) < b->panel->needed ? loss : LOSS_NONE;
+}
+
+bool foreign_loss_is_unsure(const struct ballot *b, const struct grant *grant) {
+    unsigned unheard = 0;
+
+    for (unsigned i = 0; i < b->panel->count; i++)
+        unheard += b->seats[i].state != SEAT_HEARD;
+    return foreign_loss(b, grant) == LOSS_EXPIRED &&
+           count_contradictions(b, grant) + unheard >= b->panel->needed;
 }
 
 bool foreign_blocks(const struct ballot *b, const struct view *view) {
@@ -78,13 +113,49 @@ void foreign_answer(struct ballot *b, const struct view *view, const struct told
     answer_holder(&b->answer, like->token, left_ms, least->fenced);
 }
 
-/* A key that 0.2.0 has granted as a quorum is a mere leftover by now. */
+/* ---- keys beside our grant ---- */
+
+/* A key that 0.2.0 has granted as a quorum is a mere leftover by now. Nobody works under a claim.
+ */
+static bool is_rival(const struct told *told) {
+    return told->foreign_key && !told->claim && !(told->adopted && told->adopted == told->fence);
+}
+
+/* A waiter of 0.2.0 takes one member, and gives it back when it finds the others busy. The fence of
+ * its key is the time when it did so. */
+static bool may_be_waiter(const struct told *told) {
+    return told->fenced && llabs((int64_t)told->now_us - (int64_t)told->fence) < 1000L * MOMENT_MS;
+}
+
+/* Sends the accept again, until the key has gone or is older. That costs little of the lease. */
+bool foreign_watches(struct ballot *b, int64_t now_ms) {
+    int64_t span_ms = clock_earlier(MOMENT_MS + timing_slack_ms(b), b->call.ttl_ms / 8);
+    bool any = false;
+
+    for (struct seat *seat = b->seats; seat < b->seats + b->panel->count; seat++) {
+        if (seat->state != SEAT_OPEN)
+            seat->watched =
+                seat->state == SEAT_HEARD && is_rival(&seat->told) && may_be_waiter(&seat->told);
+        any = any || seat->watched;
+    }
+    if (!any || !timing_waits_until(b, b->round_ms + span_ms, now_ms))
+        return false;
+    if (!b->resume_ms)
+        b->resume_ms = now_ms + WATCH_MS;
+    if (timing_waits_until(b, b->resume_ms, now_ms))
+        return true;
+    b->resume_ms = 0;
+    for (unsigned i = 0; i < b->panel->count; i++)
+        if (b->seats[i].watched && b->seats[i].state == SEAT_HEARD)
+            ballot_ask(b, i, ORDER_CALL, now_ms);
+    return true;
+}
+
 uint8_t foreign_rivals(const struct ballot *b) {
     unsigned mask = 0;
 
     for (const struct seat *seat = view_next(b, NULL); seat; seat = view_next(b, seat))
-        if (seat->told.foreign_key &&
-            !(seat->told.adopted && seat->told.adopted == seat->told.fence))
+        if (is_rival(&seat->told) && !may_be_waiter(&seat->told))
             mask |= 1U << (seat - b->seats);
     return (uint8_t)mask;
 }

@@ -14,6 +14,7 @@
  * No matter of exclusion:
  *
  *     timing.c   how long to wait, when to ask again, and whose turn it is
+ *     clocks.c   what time it is
  *     answer.c   what the caller is told */
 #ifndef VLOCK_STORE_QUORUM_INTERNAL_H
 #define VLOCK_STORE_QUORUM_INTERNAL_H
@@ -36,7 +37,7 @@ struct view {
     bool chosen; /* a majority has the newest grant from one ballot, so every later value follows */
     bool pending;              /* a newer ballot has a promise, so its write may be on its way */
     int64_t left_ms;           /* of the newest grant; 0: it is over */
-    const struct told *holder; /* a member that has so much left, and so the token */
+    const struct told *holder; /* a member that has time left, and so the token */
     const struct told
         *foreign;   /* one of the most members with the same foreign key, or NULL; ... */
     unsigned alike; /* ... and how many these are */
@@ -87,9 +88,13 @@ void view_take(const struct ballot *b, struct view *out);
 /* Returns true if the member has a lease for this grant. */
 bool view_runs(const struct told *told, const struct grant *grant);
 
+/* Returns the time left at a member that has had this very lease: 0 if it has seen the lease end.
+ * Returns -1 for another member. */
+int64_t view_lease_ms(const struct told *told, const struct grant *grant);
+
 /* ---- rules.c ---- */
 
-/* Returns the members' wall clock. */
+/* Returns the greatest of the members' clocks. */
 uint64_t rules_clock_us(const struct ballot *b, int64_t now_ms);
 
 /* Call it when a majority has answered. */
@@ -106,8 +111,16 @@ unsigned foreign_count(const struct ballot *b, const char *token);
 /* Marks the copies that 0.2.0 has made as foreign keys, unless they are of the newest grant. */
 void foreign_sort_copies(struct ballot *b);
 
-/* Returns how a client that knows no register has ended the grant, as far as any member tells. */
+/* Returns true if the member takes this grant under no ballot. */
+bool foreign_refuses(const struct told *told, const struct grant *grant);
+
+/* Returns how a client that knows no register has ended the grant, if a member says so and no
+ * majority contradicts it. */
 enum loss foreign_loss(const struct ballot *b, const struct grant *grant);
+
+/* Returns true if that loss is only a later fence, which the members that have not answered could
+ * still contradict. */
+bool foreign_loss_is_unsure(const struct ballot *b, const struct grant *grant);
 
 /* Returns true if foreign keys leave no majority for a grant among those that have answered. */
 bool foreign_blocks(const struct ballot *b, const struct view *view);
@@ -117,6 +130,10 @@ bool foreign_has_passed(const struct ballot *b, const struct view *view);
 
 /* Sets b->answer to the holder of the foreign key that `like` has. */
 void foreign_answer(struct ballot *b, const struct view *view, const struct told *like);
+
+/* For an acquire that a majority has accepted. Returns true while it waits to see whether a foreign
+ * key stays. */
+bool foreign_watches(struct ballot *b, int64_t now_ms);
 
 /* Returns a bit for each member with a foreign key whose holder may be at work. */
 uint8_t foreign_rivals(const struct ballot *b);
@@ -129,6 +146,18 @@ void plain_hear(struct ballot *b, unsigned member, const struct store_event *eve
 void plain_step(struct ballot *b, int64_t now_ms);
 
 /* ---- timing.c ---- */
+
+/* Returns true, and has the ballot woken then, if `until_ms` has not come yet. */
+bool timing_waits_until(struct ballot *b, int64_t until_ms, int64_t now_ms);
+
+/* Returns by how much the times that two members tell may differ without a reason. */
+int64_t timing_slack_ms(const struct ballot *b);
+
+/* Call it whenever a majority has answered the round. */
+void timing_note_majority(struct ballot *b, int64_t now_ms);
+
+/* Returns true if the caller of an acquire goes on waiting after the answer HELD. */
+bool timing_will_wait(const struct ballot *b, int64_t now_ms);
 
 /* Returns true while members that fail are asked again. */
 bool timing_persists(const struct ballot *b, int64_t now_ms);
@@ -169,6 +198,14 @@ void timing_plan_mending(struct ballot *b, int64_t now_ms);
 /* For PHASE_LISTENING. */
 bool timing_is_notified(struct ballot *b, int64_t now_ms);
 void timing_listen_at(struct ballot *b, struct seat *seat);
+
+/* ---- clocks.c ---- */
+
+/* Returns the wall clock on which most members agree. */
+int64_t clocks_time_ms(const struct ballot *b, int64_t now_ms);
+
+/* Returns true if the clocks that are known differ, and no majority agrees. */
+bool clocks_disagree(const struct ballot *b);
 
 /* ---- answer.c ---- */
 

@@ -115,6 +115,8 @@ bool member_read(const struct answer *answer, const char *text, struct told *out
     *out = (struct told){.yes = strchr(signs, 'y'),
                          .foreign_key = strchr(signs, 's'),
                          .copy = strchr(signs, 'c'),
+                         .claim = strchr(signs, 'h'),
+                         .expired = strchr(signs, 'x'),
                          .ended = strchr(signs, 'e'),
                          .released = strchr(signs, 'r'),
                          .rival = strchr(signs, 'v'),

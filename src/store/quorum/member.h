@@ -58,7 +58,9 @@ struct told {
     bool foreign_key; /* NAME is there, and the register has not written it */
     bool copy;      /* 0.2.0 has put NAME there for an extend: of the register's grant, if that has
                        `fence` */
+    bool claim;     /* the foreign key was handed off to a waiter, which has not confirmed it */
     bool fenced;    /* NAME has the token that got `fence` */
+    bool expired;   /* the lease of `grant` has run out here */
     bool ended;     /* a client that knows no register has ended `grant`, ... */
     bool released;  /* ... and that was no break */
     bool rival;     /* another ballot has just had the promise, and has not written yet */

@@ -18,8 +18,6 @@
 #include "store/quorum/ballot.h"
 #include "wire/server_error.h"
 
-enum { GOES_ON_MS = 2000 }; /* a call that nobody waits for any more still has so long */
-
 struct quorum {
     struct store store;
     const struct address *address;
@@ -72,6 +70,8 @@ static void explain_few(const struct quorum *q, const char *verb, unsigned count
     error_set(why, FAILED, EXIT_UNREACHABLE, "only %u of %u %s, %u are needed%s%s%s%s", count,
               q->panel.count, verb, q->panel.needed, fault ? ": " : "", fault ? fault->text : "",
               failed > (fault != NULL) ? "; missing: " : "", failed > (fault != NULL) ? names : "");
+    if (fault && fault->cause == CAUSE_FULL)
+        why->cause = CAUSE_FULL;
 }
 
 static void explain(const struct quorum_lock *lock, struct error *why) {
@@ -201,14 +201,12 @@ static void call_at(struct quorum_lock *lock, unsigned member, int64_t now_ms) {
                                          b->call.kind != CALL_READ,
                               .identifies = !q->panel.voters[member].known,
                               .call = {lock->call, member, goes_on, q->told}};
-    int64_t deadline_ms = b->occasion.deadline_ms;
 
     if (lock->round != b->round)
         member_write(&b->call, lock->call);
     lock->round = b->round;
     lock->calling |= 1U << member;
-    store_begin(lock->at[member], &request,
-                goes_on && deadline_ms < now_ms + GOES_ON_MS ? now_ms + GOES_ON_MS : deadline_ms);
+    store_begin(lock->at[member], &request, ballot_call_deadline_ms(b, now_ms));
 }
 
 static void ask_plainly(struct quorum_lock *lock, unsigned member) {

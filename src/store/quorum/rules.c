@@ -13,7 +13,7 @@ uint64_t rules_clock_us(const struct ballot *b, int64_t now_ms) {
 }
 
 static int64_t wall_ms(const struct ballot *b, int64_t now_ms) {
-    return (int64_t)(rules_clock_us(b, now_ms) / 1000);
+    return clocks_time_ms(b, now_ms);
 }
 
 static uint64_t greater(uint64_t a, uint64_t b) {
@@ -153,6 +153,8 @@ static void grant(struct ballot *b, const struct view *view, int64_t now_ms) {
     }
     value_grant(value, b->id, b->token, greater(last + 1, rules_clock_us(b, now_ms)), grants + 1);
     value_expect(value, &b->request.job, wall_ms(b, now_ms));
+    if ((int64_t)(value->grant.fence / 1000) > wall_ms(b, now_ms) + timing_slack_ms(b))
+        value_set_began(value, wall_ms(b, now_ms));
 }
 
 static bool is_declined(struct ballot *b, int64_t now_ms) {
@@ -171,12 +173,12 @@ static bool is_declined(struct ballot *b, int64_t now_ms) {
 
 /* Returns true if another client has had the lock since this request found it free. The loser of a
  * duel pauses, and must not run a job again that the winner has finished meanwhile. */
-static bool was_busy(struct ballot *b) {
+static bool was_busy(struct ballot *b, int64_t now_ms) {
     uint64_t grants = value_number(&b->newest, "grants");
 
     if (b->grants == UINT64_MAX)
         b->grants = grants;
-    return grants > b->grants && !b->request.waits && !b->request.will_wait;
+    return grants > b->grants && !timing_will_wait(b, now_ms);
 }
 
 static enum plan decide_acquire(struct ballot *b, const struct view *view, int64_t now_ms) {
@@ -198,7 +200,7 @@ static enum plan decide_acquire(struct ballot *b, const struct view *view, int64
         foreign_answer(b, view, view->foreign);
         return back_out(b, view, now_ms);
     }
-    if (!own && was_busy(b)) {
+    if (!own && was_busy(b, now_ms)) {
         b->answer.kept = true;
         b->answer.ttl_ms = 1;
         return back_out(b, view, now_ms);
@@ -306,6 +308,8 @@ static enum plan decide_token(struct ballot *b, const struct view *view, int64_t
     if (!*b->target.id || b->target_ends_ms <= b->occasion.now_ms)
         b->target_ends_ms = clock_after(b->round_ms, view->left_ms);
     b->target = *newest;
+    if (b->call.urgent && foreign_loss_is_unsure(b, newest))
+        return fall_short(b, SHORT_OF_VOTES, 0);
     if (kind != ASK_BREAK && (foreign_loss(b, newest) || view->foreign_keys >= b->panel->needed)) {
         enum plan plan = decide_over(b, view, now_ms);
 
@@ -360,6 +364,8 @@ enum plan rules_decide(struct ballot *b, const struct view *view, int64_t now_ms
         return back_out(b, view, now_ms);
     if (!b->newest.grant.fence && !view->most.skips)
         return PLAN_ANSWER;
-    value_forget(take_running(b, view, now_ms), view->most.skips, wall_ms(b, now_ms));
+    /* Each member has noted by its own clock when a run was held back. */
+    value_forget(take_running(b, view, now_ms), view->most.skips,
+                 (int64_t)(rules_clock_us(b, now_ms) / 1000));
     return PLAN_REWRITE;
 }

@@ -7,9 +7,11 @@
 
 enum {
     DEFERRED_TRIES = 4,     /* see is_overtaken() */
-    LONGEST_PAUSE_MS = 250, /* before a member that is away is asked again */
+    LONGEST_PAUSE_MS = 250, /* before a member that has failed is asked again */
     LONGEST_DUEL_MS = 8000, /* of a pause after another client has outbid us */
     OLD_ROUND_MS = 2000,    /* no answer of a read or a prepare counts for longer */
+    GOES_ON_MS = 2000,      /* a call that nobody waits for any more still has so long */
+    SLACK_MS = 250,         /* see timing_slack_ms() */
     PASSED_MS = 10,         /* see timing_goes_to_queue() */
     SPLIT_MS = 250          /* a waiter looks so often while foreign keys have no majority */
 };
@@ -19,8 +21,7 @@ static int64_t random_below(struct ballot *b, int64_t limit) {
     return (int64_t)(b->random >> 33) % limit;
 }
 
-/* Returns true, and has the ballot woken then, if `until_ms` has not come yet. */
-static bool waits_until(struct ballot *b, int64_t until_ms, int64_t now_ms) {
+bool timing_waits_until(struct ballot *b, int64_t until_ms, int64_t now_ms) {
     if (now_ms < until_ms)
         b->wake_ms = clock_earlier(b->wake_ms, until_ms);
     return now_ms < until_ms;
@@ -28,6 +29,10 @@ static bool waits_until(struct ballot *b, int64_t until_ms, int64_t now_ms) {
 
 bool timing_persists(const struct ballot *b, int64_t now_ms) {
     return now_ms < b->occasion.persists_ms;
+}
+
+int64_t timing_slack_ms(const struct ballot *b) {
+    return SLACK_MS + b->trip_ms;
 }
 
 /* ---- waiting for answers ---- */
@@ -39,24 +44,41 @@ bool timing_awaits(struct ballot *b, int64_t span_ms, int64_t now_ms) {
         int64_t owes_ms = b->panel->voters[i].owes_ms;
 
         if (b->seats[i].state == SEAT_OPEN && !b->seats[i].failed &&
-            waits_until(b, clock_earlier((owes_ms ? owes_ms : b->round_ms) + span_ms, half_ms),
-                        now_ms))
+            timing_waits_until(b,
+                               clock_earlier((owes_ms ? owes_ms : b->round_ms) + span_ms, half_ms),
+                               now_ms))
             return true;
     }
     return false;
 }
 
-/* A member that has lost its data may have had the lease, or the last fence. */
+/* Returns true if the members that are still open can show that the longest lease is that of a
+ * member which has executed a request late. */
+static bool may_be_shorter(const struct ballot *b, const struct view *view) {
+    unsigned shorter = 0;
+
+    for (const struct seat *seat = view_next(b, NULL); seat; seat = view_next(b, seat)) {
+        int64_t left_ms = view_lease_ms(&seat->told, &b->newest.grant);
+
+        shorter += left_ms == 0 || (left_ms > 0 && left_ms + timing_slack_ms(b) < view->left_ms);
+    }
+    return shorter + view->open >= b->panel->needed;
+}
+
 bool timing_wants_more(const struct ballot *b, const struct view *view) {
     const struct request *request = &b->request;
+    bool acquires = request->kind == ASK_ACQUIRE;
+    bool hurries = request->kind == ASK_RENEW || request->kind == ASK_RELEASE;
     unsigned needed = b->panel->needed;
 
     if (request->waiters || request->history)
         return true;
-    if (view->left_ms)
-        return foreign_loss(b, &b->newest.grant) && request->kind != ASK_RENEW;
-    if (request->kind == ASK_ACQUIRE && view->heard - view->blanks < needed)
+    if (acquires && request->job.once_ms && clocks_disagree(b))
         return true;
+    if (view->left_ms)
+        return foreign_loss(b, &b->newest.grant) || (!hurries && may_be_shorter(b, view));
+    if (acquires && view->heard - view->blanks < needed)
+        return true; /* a member that has lost its data may have had the lease, or the last fence */
     return foreign_blocks(b, view) && view->alike < needed;
 }
 
@@ -64,23 +86,28 @@ bool timing_wants_more(const struct ballot *b, const struct view *view) {
  * have taken. A new ballot would take longer than that. */
 bool timing_may_succeed(struct ballot *b, const struct view *view, int64_t now_ms) {
     return view->yes + view->open >= b->panel->needed &&
-           waits_until(b, b->asked_ms + 2 * b->trip_ms + 1, now_ms);
+           timing_waits_until(b, b->asked_ms + 2 * b->trip_ms + 1, now_ms);
 }
 
-/* Those that have answered long ago are asked again, too, unless they have accepted. */
+/* Those that have answered long ago are asked again, too, unless they have accepted. A member that
+ * cannot read its register must not get an accept. */
 static void ask_absent(struct ballot *b, int64_t now_ms) {
     bool is_old = b->phase == PHASE_CALLING && b->call.kind != CALL_ACCEPT &&
                   now_ms > b->round_ms + OLD_ROUND_MS;
 
     if (is_old)
         b->round_ms = now_ms;
-    for (unsigned i = 0; i < b->panel->count; i++)
-        if (b->seats[i].state == SEAT_AWAY || (is_old && b->seats[i].state == SEAT_HEARD))
+    for (unsigned i = 0; i < b->panel->count; i++) {
+        const struct seat *seat = &b->seats[i];
+        bool has_failed = seat->state == SEAT_AWAY || seat->state == SEAT_FAULTY;
+
+        if (has_failed ? !seat->damaged || is_old : seat->state == SEAT_HEARD && is_old)
             ballot_ask(b, i, b->phase == PHASE_PLAIN ? ORDER_PLAIN : ORDER_CALL, now_ms);
+    }
 }
 
-/* Members that were away are asked again as long as the round goes on: one may be back by the time
- * another one goes. */
+/* Members that have failed are asked again as long as the round goes on: one may be back by the
+ * time another one goes. */
 void timing_lacks(struct ballot *b, const struct view *view, int64_t now_ms) {
     unsigned needed = b->panel->needed, faulty = 0, hopeful = view->heard, away = 0;
 
@@ -89,29 +116,27 @@ void timing_lacks(struct ballot *b, const struct view *view, int64_t now_ms) {
         away += seat->state == SEAT_AWAY;
         hopeful += seat->state == SEAT_OPEN && !seat->failed;
     }
+    timing_waits_until(b, b->occasion.persists_ms, now_ms);
     if (faulty >= needed || (b->misfit && hopeful < needed)) {
         ballot_fail(b, SHORT_FAULTY, view->heard);
     } else if (hopeful < needed && !timing_persists(b, now_ms)) {
         if (!timing_awaits(b, LONGEST_PAUSE_MS, now_ms))
             ballot_fail(b, SHORT_OF_ANSWERS, view->heard);
-    } else if (away && b->request.kind != ASK_LIST) {
+    } else if (away + faulty && b->request.kind != ASK_LIST) {
         if (!b->resume_ms) {
             b->resume_ms = now_ms + b->pause_ms;
             b->pause_ms = clock_earlier(2 * b->pause_ms, LONGEST_PAUSE_MS);
         }
-        if (waits_until(b, b->resume_ms, now_ms))
+        if (timing_waits_until(b, b->resume_ms, now_ms))
             return;
         b->resume_ms = 0;
         ask_absent(b, now_ms);
-    } else if (hopeful < needed) {
-        waits_until(b, b->occasion.persists_ms, now_ms);
     }
 }
 
 /* ---- rivals ---- */
 
-/* Returns true if the next holder is at work on a release or a break. Its write will end that.
- */
+/* Returns true if the next holder is at work on a release or a break. Its write ends that. */
 static bool is_overtaken(const struct ballot *b, const struct view *view) {
     return (b->request.kind == ASK_RELEASE || b->request.kind == ASK_BREAK) && *b->target.id &&
            b->tries < DEFERRED_TRIES && (view->rival || b->newest.grant.fence > b->target.fence);
@@ -146,6 +171,15 @@ void timing_try_again(struct ballot *b, const struct view *view, int64_t now_ms)
 
 /* ---- the deadline ---- */
 
+/* The calls of an acquire may outlast its deadline: see timing_note_majority(). */
+int64_t ballot_call_deadline_ms(const struct ballot *b, int64_t now_ms) {
+    int64_t deadline_ms = b->request.kind == ASK_ACQUIRE ? CLOCK_NEVER : b->occasion.deadline_ms;
+
+    if (b->call.kind == CALL_ACCEPT || b->call.leaves)
+        RAISE(deadline_ms, now_ms + GOES_ON_MS);
+    return deadline_ms;
+}
+
 static void run_out(struct ballot *b, int64_t now_ms) {
     struct view view;
 
@@ -164,30 +198,25 @@ static void run_out(struct ballot *b, int64_t now_ms) {
     }
 }
 
-/* An acquire that has found the lock free is finished, once, a little after its deadline. Nobody
- * could call that lock busy, and a withdrawal would take about as long. So is one that has lost
- * members in this round: in a rolling restart it misses each in turn, although a majority is up.
- * `trip_ms` is that of the nearest majority, and the farthest may have to finish the acquire. */
-static void grant_overtime(struct ballot *b, int64_t now_ms) {
-    bool has_begun = b->wrote || b->tries, has_missed = false;
-    int64_t span_ms = 16 * b->trip_ms + (has_begun ? PATIENCE_MS : 0);
+/* An acquire that a majority has answered goes on as one with -n does. Cut off, it could call the
+ * lock neither busy nor out of reach, and its withdrawal would take about as long. Members that
+ * fail are asked again only until the old deadline. */
+void timing_note_majority(struct ballot *b, int64_t now_ms) {
+    if (!b->timed)
+        b->trip_ms = clock_earlier(now_ms - b->asked_ms + 1, PATIENCE_MS);
+    b->timed = true;
+    if (b->request.kind == ASK_ACQUIRE)
+        b->occasion.deadline_ms = CLOCK_NEVER;
+}
 
-    for (const struct seat *seat = b->seats; seat < b->seats + b->panel->count; seat++)
-        has_missed = has_missed || seat->failed;
-    if (b->request.kind != ASK_ACQUIRE || b->overtime || !(has_begun || has_missed))
-        return;
-    b->overtime = true;
-    b->occasion.deadline_ms = now_ms + clock_earlier(span_ms, 3 * (int64_t)PATIENCE_MS);
-    if (b->occasion.persists_ms)
-        b->occasion.persists_ms = b->occasion.deadline_ms;
+bool timing_will_wait(const struct ballot *b, int64_t now_ms) {
+    return (b->request.waits || b->request.will_wait) && now_ms < b->wait_ends_ms;
 }
 
 void timing_step(struct ballot *b, int64_t now_ms) {
-    if (now_ms >= b->occasion.deadline_ms)
-        grant_overtime(b, now_ms);
-    if (!waits_until(b, b->occasion.deadline_ms, now_ms))
+    if (!timing_waits_until(b, b->occasion.deadline_ms, now_ms))
         run_out(b, now_ms);
-    else if (b->phase == PHASE_PAUSED && !waits_until(b, b->resume_ms, now_ms))
+    else if (b->phase == PHASE_PAUSED && !timing_waits_until(b, b->resume_ms, now_ms))
         ballot_prepare(b, b->call.condition, now_ms);
 }
 
@@ -237,7 +266,8 @@ bool timing_goes_to_queue(struct ballot *b, int64_t now_ms) {
  * missed the grant, lost it, or promised another client. */
 static bool needs_mending(const struct ballot *b) {
     for (const struct seat *seat = b->seats; seat < b->seats + b->panel->count; seat++)
-        if (seat->state == SEAT_HEARD && !seat->told.yes && !seat->told.foreign_key)
+        if (seat->state == SEAT_HEARD && !seat->told.yes &&
+            !foreign_refuses(&seat->told, &b->call.value.grant))
             return b->call.kind == CALL_ACCEPT;
     return false;
 }
@@ -255,8 +285,8 @@ void timing_plan_mending(struct ballot *b, int64_t now_ms) {
 
 bool timing_is_notified(struct ballot *b, int64_t now_ms) {
     if (b->request.kind != ASK_RENEW)
-        return b->notified || !waits_until(b, b->resume_ms, now_ms);
-    return b->notified || (needs_mending(b) && !waits_until(b, b->mend_at_ms, now_ms));
+        return b->notified || !timing_waits_until(b, b->resume_ms, now_ms);
+    return b->notified || (needs_mending(b) && !timing_waits_until(b, b->mend_at_ms, now_ms));
 }
 
 void timing_listen_at(struct ballot *b, struct seat *seat) {

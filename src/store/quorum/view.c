@@ -8,27 +8,60 @@ bool view_runs(const struct told *told, const struct grant *grant) {
            (told->copy ? told->fence == grant->fence : grant_equals(&told->grant, grant));
 }
 
+int64_t view_lease_ms(const struct told *told, const struct grant *grant) {
+    if (told->copy || !grant_equals(&told->grant, grant) || told->grant.lease != grant->lease)
+        return -1;
+    return view_runs(told, grant) ? told->left_ms : told->expired ? 0 : -1;
+}
+
+/* Once a majority has promised, a write may follow. Then only these members count: the others may
+ * still accept a renewal. */
+static bool is_bound(const struct ballot *b, const struct view *view, const struct told *told) {
+    return told->yes || view->yes < b->panel->needed;
+}
+
+/* Returns true if a majority has had the newest lease, and has at most `most_ms` of it left. */
+static bool ends_within(const struct ballot *b, const struct view *view, int64_t most_ms) {
+    unsigned count = 0;
+
+    for (const struct seat *seat = view_next(b, NULL); seat; seat = view_next(b, seat)) {
+        int64_t left_ms = view_lease_ms(&seat->told, &b->newest.grant);
+
+        count += is_bound(b, view, &seat->told) && left_ms >= 0 && left_ms <= most_ms;
+    }
+    return count >= b->panel->needed;
+}
+
 /* The time left is the longest that any member has for the newest lease. Another lease of the
  * same grant may be longer, but was reset on purpose, or is that of an extend that has not counted.
  *
- * A void grant is never renewed, but its holder may not know yet. So it keeps others out unless a
- * majority is without it. Once a majority has promised, only these count: the others may still
- * accept a renewal. */
+ * A member that has executed a request late has too much time left. So a majority can overrule it:
+ * its answers alone would have been enough for a decision. But a member that has never had the
+ * lease must not count for that, because it may have lost its data.
+ *
+ * A grant that 0.2.0 has ended is never renewed, but its holder may not know yet. So it keeps
+ * others out unless a majority is without it. */
 static void find_lease(const struct ballot *b, struct view *view) {
     const struct grant *grant = &b->newest.grant;
-    unsigned without = 0, needed = b->panel->needed;
+    unsigned without = 0;
 
     for (const struct seat *seat = view_next(b, NULL); seat; seat = view_next(b, seat)) {
         const struct told *told = &seat->told;
 
-        without += !view_runs(told, grant) && (told->yes || view->yes < needed);
+        without += !view_runs(told, grant) && is_bound(b, view, told);
         if (view_runs(told, grant) && (told->copy || told->grant.lease == grant->lease) &&
             told->left_ms > view->left_ms) {
             view->left_ms = told->left_ms;
             view->holder = told;
         }
     }
-    if (without >= needed && foreign_loss(b, grant))
+    for (const struct seat *seat = view_next(b, NULL); seat; seat = view_next(b, seat)) {
+        int64_t left_ms = view_lease_ms(&seat->told, grant);
+
+        if (left_ms >= 0 && left_ms < view->left_ms && ends_within(b, view, left_ms))
+            view->left_ms = left_ms;
+    }
+    if (without >= b->panel->needed && foreign_loss(b, grant))
         view->left_ms = 0;
 }
 

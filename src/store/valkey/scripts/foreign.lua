@@ -9,7 +9,8 @@ local function foreign_of(lock, runs, its_id, its_fence, in_lease)
   local same_fence = lock.last == its_fence
 
   -- A script for one server may have handed the lock off to the caller. Nobody else relies on that.
-  local is_callers_claim = fenced and lock.claim and grant == id
+  local is_claim = fenced and lock.claim
+  local is_callers_claim = is_claim and grant == id
   -- An extend by 0.2.0 copies a grant to a member that lacks it, but without its id.
   local is_copy = fenced and not grant
   -- A release or a break by such a script changes `grant`. So does an acquire once the lease has
@@ -31,7 +32,7 @@ local function foreign_of(lock, runs, its_id, its_fence, in_lease)
 
   function foreign.signs()
     local released = lock.freed_ids and string.find(lock.freed_ids, its_id, 1, true)
-    return (foreign.has_key and (is_copy and 'sc' or 's') or '') ..
+    return (foreign.has_key and (is_copy and 'sc' or is_claim and 'sh' or 's') or '') ..
       (foreign.has_ended and (released and 'er' or 'e') or '')
   end
 

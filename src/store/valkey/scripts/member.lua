@@ -83,7 +83,8 @@ if request.notes_held_back and lock.last then keys.write(try, 'HSET', 'rested', 
 local function signs()
   local rival = not yes and register.rival
   return '-' .. (is_blank and 'b' or '') .. (other_seat or '') .. (yes and 'y' or '') ..
-    (rival and 'v' or '') .. (rival and register.is_urgent and 'u' or '') .. foreign.signs()
+    (rival and 'v' or '') .. (rival and register.is_urgent and 'u' or '') ..
+    (register.has_expired() and 'x' or '') .. foreign.signs()
 end
 
 local behind = kind == 'read' and lock.skips and

@@ -7,7 +7,7 @@
 -- ballot. So versions compare as texts.
 --
 -- Exclusion rests on three rules:
---   - Nothing older than the promise is promised or accepted.
+--   - Nothing older than the promise is promised or accepted. So each promise renews the hash.
 --   - An accept never shortens the lease that it repeats, and with the condition `held` it does not
 --     bring back a lease that has ended.
 --   - A register that cannot be read is never taken for free: the member abstains.
@@ -39,6 +39,11 @@ local function register_of(lock, request)
                       string.sub(promise, 17, 31) ~= string.sub(version, 17, 31)}
 
   function register.is_taken() return runs or foreign.has_key end
+
+  -- Returns true if the lease has run out. Not so if its key was deleted before its time.
+  function register.has_expired()
+    return its_id ~= '-' and not runs and now_ms >= tonumber(ends_ms)
+  end
 
   -- Returns the seat under which this ballot has come before, if that is another one. One server
   -- under two names must not vote twice.
@@ -72,7 +77,7 @@ local function register_of(lock, request)
     register.promise = version
     keys.write(call, 'HSET', 'promise', version .. ' ' .. request.seat .. ' ' .. digits(now_ms) ..
                  (request.urgent and '!' or ''))
-    if not lock.promise then register.keep() end
+    register.keep()
     return true
   end
 
@@ -118,6 +123,7 @@ local function register_of(lock, request)
     else
       write_grant(grants, new_id, fence, lease)
     end
+    its_id = new_id
     register.keep()
     return true
   end

@@ -13,11 +13,12 @@ enum { MODEL_WAITERS = 64, MODEL_FRESH_MS = 1000, ID_BYTES = REQUEST_ID_BYTES + 
 
 struct model {
     int64_t now_us; /* set before each call */
-    bool used;      /* the fence hash is there */
+    bool used;      /* its database is not empty */
     /* NAME */
     char key[64];
     int64_t ends_ms;
     /* the fence hash */
+    int64_t expires_ms;
     char grant[ID_BYTES], holder[64];
     char freed[16][ID_BYTES]; /* the newest first */
     uint64_t fence, adopted, grants;
@@ -37,6 +38,21 @@ struct model {
     bool (*lives)(const char *id);
     void (*ring)(const struct model *, const char *id);
 };
+
+/* Sets the member's clock. */
+static inline void model_set_time(struct model *m, int64_t now_us) {
+    size_t from = offsetof(struct model, expires_ms);
+
+    m->now_us = now_us;
+    if (m->expires_ms && m->expires_ms <= now_us / 1000)
+        memset((char *)m + from, 0, offsetof(struct model, waiters) - from);
+}
+
+static inline void model_keep(struct model *m, const struct call *call) {
+    int64_t until_ms = m->now_us / 1000 + JOB_KEPT_MS + call->keep_ms;
+
+    m->expires_ms = until_ms > m->expires_ms ? until_ms : m->expires_ms;
+}
 
 static inline int64_t model_left(struct model *m) {
     if (m->ends_ms <= m->now_us / 1000)
@@ -142,6 +158,7 @@ static inline bool model_prepare(struct model *m, const struct call *call, struc
         return false;
     if (call->condition == IF_HELD && !(model_runs(m) && strcmp(m->key, call->token) == 0))
         return false;
+    model_keep(m, call);
     m->promise = call->version;
     m->promised_ms = m->now_us / 1000;
     m->urgent = call->urgent;
@@ -192,6 +209,7 @@ static inline bool model_accept(struct model *m, const struct call *call) {
     m->promise = m->version = call->version;
     m->promised_ms = 0;
     value_copy(&m->value, &call->value);
+    model_keep(m, call);
     return true;
 }
 
@@ -200,6 +218,7 @@ static inline void model_tell(struct model *m, const struct call *call, struct t
     out->foreign_key = out->left_ms && !model_runs(m);
     out->fenced = model_is_fenced(m);
     out->copy = model_is_copy(m);
+    out->expired = *m->value.grant.id && !model_runs(m) && m->now_us / 1000 >= m->until_ms;
     out->ended = model_has_ended(m);
     out->released = false;
     for (size_t i = 0; out->ended && i < sizeof m->freed / sizeof *m->freed; i++)

@@ -25,6 +25,7 @@ static struct scene_state {
     int64_t ttl_ms, hold_ms, wait_ms, once_ms;
     int64_t first_ms;   /* no holder releases before this instant */
     bool stalls;        /* every holder does */
+    bool is_bounded;    /* `wait_ms` is for the whole wait, as with -w. Else for each request */
     unsigned turns;     /* until there were so many grants, a client asks again after its release */
     unsigned crashes;   /* in percent */
     char taken[GRANTS]; /* by the number in a token: somebody has tried to take that lock away */
@@ -116,7 +117,21 @@ static void job_acquires(struct client *c, bool waits) {
     request.will_wait = s.wait_ms != 0;
     request.job.once_ms = s.once_ms;
     c->state = ASKS;
-    ask(c, request, s.wait_ms ? s.wait_ms : CLOCK_NEVER);
+    if (s.is_bounded && !c->gives_up_ms)
+        c->gives_up_ms = now_of(c) + s.wait_ms;
+    ask(c, request,
+        c->gives_up_ms ? c->gives_up_ms - now_of(c)
+        : s.wait_ms    ? s.wait_ms
+                       : CLOCK_NEVER);
+}
+
+static bool has_waited_enough(const struct client *c) {
+    return c->gives_up_ms && now_of(c) >= c->gives_up_ms;
+}
+
+static void job_withdraws(struct client *c) {
+    c->state = WITHDRAWS;
+    ask(c, own(c, ASK_WITHDRAW), 25);
 }
 
 /* A holder that stalls renews after its lease has ended. */
@@ -145,20 +160,24 @@ static void job_releases(struct client *c) {
 static void job_was_answered(struct client *c) {
     const struct ballot *b = &c->ballot;
 
+    c->found_busy = c->found_busy || b->outcome == HELD;
     if (b->outcome == DONE) {
         c->of = note_grant(c->token, b->answer.fence, c->lease_ms = lease_ends_ms(c));
         c->grants++;
         expect(!s.once_ms || !s.successes, "a job runs again after its success");
         (c->of ? job_holds : job_releases)(c);
+    } else if (c->found_busy && b->outcome != FAILED && has_waited_enough(c)) {
+        job_withdraws(c);
     } else if (b->outcome == HELD && s.wait_ms && !b->request.waits && !b->answer.declined) {
         job_acquires(c, true);
     } else if (b->outcome == HELD && s.wait_ms && !b->answer.declined && !chance(s.crashes)) {
         c->state = WAITS;
         ballot_listen(&c->ballot, &b->request, now_of(c));
+        if (c->gives_up_ms)
+            alarm_in(c, when(c, c->gives_up_ms) + 1 - w.now_ms);
     } else if (b->outcome == UNSURE || b->request.waits) {
         s.failures += b->outcome != HELD;
-        c->state = WITHDRAWS;
-        ask(c, own(c, ASK_WITHDRAW), 25);
+        job_withdraws(c);
     } else {
         s.failures += b->outcome != HELD;
         end_client(c);
@@ -199,7 +218,9 @@ static void job_has_released(struct client *c) {
 static void job(struct client *c, enum ballot_news news) {
     if (news == BALLOT_ANSWERED)
         check_answer(c);
-    if (c->state == BEGINS || c->state == WAITS) {
+    if (c->state == WAITS && has_waited_enough(c)) {
+        job_withdraws(c);
+    } else if (c->state == BEGINS || c->state == WAITS) {
         c->looks += c->state == WAITS && w.now_ms < s.first_ms;
         job_acquires(c, c->state == WAITS);
     } else if (c->state == ASKS) {
@@ -267,6 +288,7 @@ static void sharer(struct client *c, enum ballot_news news) {
 
     if (news == BALLOT_NOTHING && s.granted) {
         c->of = &grants[s.granted - 1];
+        c->lease_ms = c->of->relies_ms; /* another request may still renew a lease that ends */
         if (kind == ASK_RELEASE)
             *is_taken(c->of->token) |= 1;
         ask(c,
@@ -282,7 +304,8 @@ static void sharer(struct client *c, enum ballot_news news) {
     }
     if (news != BALLOT_NOTHING) {
         check_answer(c);
-        expect(b->outcome != LOST || c->of->relies_ms <= w.now_ms || *is_taken(c->of->token),
+        expect(b->outcome != LOST || clock_earlier(c->of->relies_ms, c->lease_ms) <= w.now_ms ||
+                   *is_taken(c->of->token),
                "a token is refused while its lease lasts");
         if (b->outcome == DONE && kind == ASK_RELEASE)
             note_over(c->of);
@@ -363,7 +386,20 @@ static void weather(unsigned storm) {
 static void only_down(unsigned member) {
     w.shifts = false;
     for (unsigned i = 0; i < w.count; i++)
-        w.health[i] = i == member || (i == 3 && member < MEMBERS) ? DEAD : UP;
+        set_health(i, i == member || (i == 3 && member < MEMBERS) ? DEAD : UP);
+}
+
+static void change_health(struct client *c, enum ballot_news news) {
+    (void)news;
+    set_health(c->nearest, (enum health)c->state);
+    end_client(c);
+}
+
+static void set_health_in(int64_t ms, unsigned member, enum health health) {
+    struct client *c = start(change_health, ms);
+
+    c->nearest = member;
+    c->state = (int)health;
 }
 
 static void expect_free(const char *fault) {
@@ -427,6 +463,144 @@ static void interruptions(void) {
     }
 }
 
+/* The wait is long enough for one round, and hardly for more. */
+static void short_waits(void) {
+    s.ttl_ms = HOUR_MS;
+    s.hold_ms = below(2000);
+    s.is_bounded = true;
+    for (int i = 0; i < 4; i++) {
+        s.wins = 0;
+        s.wait_ms = 2 * w.reach_ms + 5 + below(6 * w.reach_ms);
+        weather(0);
+        crowd(job, 1 + below(6), w.reach_ms);
+        finish();
+        expect(s.wins && !s.failures, "a short wait fails although a majority answers");
+        expect_free("a grant stays behind");
+    }
+    for (unsigned i = 0; i < w.needed; i++)
+        set_health(i, CUT_OFF);
+    s.first_ms = w.now_ms + s.wait_ms + w.reach_ms + 20;
+    start(job, 0);
+    finish();
+    expect(s.failures && w.now_ms <= s.first_ms, "without a majority, a wait does not end in time");
+}
+
+/* A bare majority is left. One of it, or all, answer a waiter with an error for a while. */
+static void refusals(void) {
+    int64_t from_ms = 4000 + below(4000), until_ms = from_ms + below(8000);
+
+    s.ttl_ms = s.wait_ms = HOUR_MS;
+    only_down(2);
+    expect(tell(ASK_ACQUIRE, "token0", 6000) == DONE, "a free lock cannot be had");
+    for (unsigned i = 0; i < w.count; i++) {
+        if (w.health[i] != UP || (i && chance(50)))
+            continue;
+        set_health_in(from_ms, i, FULL);
+        set_health_in(until_ms, i, UP);
+    }
+    start(job, 0);
+    finish();
+    expect(s.wins && grants[0].since_ms < until_ms + 10000, "a waiter is stuck after an error");
+}
+
+/* The registers expire while clients ask, whose writes may be slow. */
+static void expiry(void) {
+    int64_t left_ms = 1 + below(REPLY_MS);
+
+    s.ttl_ms = HOUR_MS;
+    s.hold_ms = 20 * w.reach_ms + 2000;
+    weather(0);
+    expect_free("a free lock cannot be had");
+    w.now_ms += 2000;
+    for (unsigned i = 0; i < w.count; i++)
+        w.members[i].expires_ms = member_now(i)->now_us / 1000 + left_ms;
+    crowd(job, 4, 2 * w.reach_ms);
+    for (unsigned i = 0; i < w.clients; i++)
+        clients[i].writes_in_ms = below(REPLY_MS / 2);
+    finish();
+}
+
+/* A member executes the reset of --hold-for only when that lease has nearly ended. */
+static void late_member(void) {
+    enum { KEPT_MS = 60000 };
+    int64_t ends_ms;
+
+    only_down(MEMBERS);
+    expect(tell(ASK_ACQUIRE, "token0", HOUR_MS) == DONE, "a free lock cannot be had");
+    set_health(0, FROZEN);
+    expect(tell(ASK_RESET, "token0", KEPT_MS) == DONE, "a reset needs a frozen member");
+    ends_ms = w.now_ms + KEPT_MS + KEPT_MS / 100;
+    w.now_ms += KEPT_MS * 3 / 4;
+    set_health(0, UP);
+    finish();
+    expect(tell(ASK_PEEK, "token0", 0) == DONE && s.answer.ttl_ms < KEPT_MS / 2,
+           "a late member prolongs the time left");
+    s.ttl_ms = HOUR_MS;
+    s.is_bounded = chance(30);
+    s.wait_ms = s.is_bounded ? 5 : chance(50) ? HOUR_MS : 0;
+    start(job, s.wait_ms == HOUR_MS ? 0 : ends_ms - w.now_ms);
+    for (unsigned i = 0; i < w.needed && s.is_bounded; i++)
+        clients[0].distance_ms[i] = 0;
+    finish();
+    expect(s.wins && grants[0].since_ms < ends_ms + 3000, "a late member prolongs a lock");
+}
+
+/* One member has the time left, as after a stall. But here the lease is real: a minority has missed
+ * it, or has an earlier one of the same grant, and another member has lost its data. */
+static void lone_lease(void) {
+    only_down(chance(50) ? MEMBERS : 1);
+    expect(tell(ASK_ACQUIRE, "token0", 5000) == DONE, "a free lock cannot be had");
+    only_down(1);
+    expect(tell(chance(50) ? ASK_RENEW : ASK_RESET, "token0", HOUR_MS) == DONE, "a renewal fails");
+    w.now_ms += 10000;
+    only_down(MEMBERS);
+    wipe(0);
+    expect(tell(ASK_ACQUIRE, "token00", HOUR_MS) == HELD, "two hold the lock");
+}
+
+/* Only a late member has time left. The holder's renewal, under a new ballot, has seen that and
+ * has the promises of a majority. It reaches all but the last of them while another client asks. */
+static void late_renewal(struct client *c, enum ballot_news news) {
+    struct call *call = &c->ballot.call;
+    struct told told;
+
+    (void)news;
+    call->kind = c->state++ ? CALL_ACCEPT : CALL_PREPARE;
+    if (call->kind == CALL_PREPARE) {
+        call->version = (struct version){(uint64_t)member_now(0)->now_us - 1000, 1, 0};
+        call->token = "token0";
+        call->ttl_ms = HOUR_MS;
+        call->urgent = true;
+        value_copy(&call->value, &w.members[0].value);
+        for (unsigned i = 0; i < w.needed; i++)
+            model_call(member_now(i), i, call, &told);
+        call->kind = CALL_ACCEPT;
+        call->version.step++;
+        model_call(member_now(0), 0, call, &told);
+        c->count = told.yes;
+        alarm_in(c, below(MODEL_FRESH_MS));
+        return;
+    }
+    for (unsigned i = 1; i < w.needed; i++) {
+        model_call(member_now(i), i, call, &told);
+        c->count += told.yes;
+    }
+    s.successes += (unsigned)c->count >= w.needed;
+    end_client(c);
+}
+
+static void revival(void) {
+    only_down(MEMBERS);
+    expect(tell(ASK_ACQUIRE, "token0", 5000) == DONE, "a free lock cannot be had");
+    w.members[0].ends_ms += HOUR_MS;
+    w.now_ms += 10000;
+    s.ttl_ms = HOUR_MS;
+    start(late_renewal, 0);
+    crowd(job, 2, 2 * w.reach_ms);
+    finish();
+    expect(!s.wins || !s.successes, "two hold the lock");
+}
+
 static void majorities(void) {
     int64_t ttl_ms = HOUR_MS;
 
@@ -450,6 +624,8 @@ static void majorities(void) {
     } else {
         expect(tell(ASK_RESET, "token0", 1000) == DONE,
                "a reset does not work with every majority");
+        only_down(MEMBERS);
+        finish();
         w.now_ms += 3000;
     }
     expect_free("a lock that was broken, or has expired, cannot be had");
@@ -478,7 +654,7 @@ static void sessions(void) {
     unsigned count = 2 + (unsigned)below(5);
 
     s.ttl_ms = s.wait_ms = HOUR_MS;
-    s.hold_ms = 6 * w.reach_ms + 2;
+    s.hold_ms = 8 * w.reach_ms + 2;
     s.first_ms = 20 * w.reach_ms + 3000;
     s.turns = 10 * count;
     weather(0);
@@ -568,6 +744,28 @@ static void daily(void) {
     expect(s.wins == 1 || s.failures, "a job with --once does not run just once");
 }
 
+/* Starts a job at this minute, and returns true if it runs. One member may be down. */
+static bool runs_at(int64_t minute) {
+    int64_t down = below(2 * w.count);
+
+    s.wins = s.successes = 0;
+    for (unsigned i = 0; i < w.count; i++)
+        set_health(i, i == down ? DEAD : UP);
+    start(job, minute * 60000 - w.now_ms)->skew_ms = down < w.count || chance(50) ? 0 : DAY_MS;
+    finish();
+    return s.wins;
+}
+
+static void wrong_clock(void) {
+    s.ttl_ms = s.once_ms = HOUR_MS;
+    s.hold_ms = HOUR_MS / 6;
+    w.skew_ms[below(w.count)] = (chance(50) ? 1 : -1) * (chance(50) ? DAY_MS : HOUR_MS / 4);
+    for (int64_t minute = 0; minute < 180; minute += 63) {
+        expect(runs_at(minute), "a wrong clock holds a job back");
+        expect(!runs_at(minute + 12) && !runs_at(minute + 57), "a wrong clock runs a job twice");
+    }
+}
+
 /* A break has reached one member only. The next one finds the lock free. */
 static void half_a_break(void) {
     struct model *m = member_now(0);
@@ -640,6 +838,56 @@ static void old_and_new(void) {
     for (unsigned i = 16; i < 40; i++)
         clients[i].nearest = (unsigned)below(w.count);
     finish();
+}
+
+/* A run of 0.2.0 that has ended long ago reaches one member. */
+static void old_leftover(struct client *c, enum ballot_news news) {
+    struct model *m = member_now(2);
+
+    (void)news;
+    if (model_old_acquire(m, c->token, c->id, s.ttl_ms))
+        model_old_adopt(m, c->id, 0);
+    model_old_release(m, c->token, false);
+    only_down(MEMBERS);
+    end_client(c);
+}
+
+static void old_and_late(void) {
+    s.ttl_ms = 6000;
+    s.hold_ms = 3 * s.ttl_ms;
+    only_down(2);
+    start(job, 0);
+    start(old_leftover, 1500);
+    if (chance(50)) { /* the members that contradict it are too few for a moment */
+        set_health_in(2000, 0, DEAD);
+        set_health_in(3500, 0, UP);
+    }
+    finish();
+}
+
+static void old_gives_back(struct client *c, enum ballot_news news) {
+    (void)news;
+    model_old_release(member_now(0), "token00", false);
+    end_client(c);
+}
+
+/* The nearest member has a foreign key, which goes at once or stays. */
+static void old_waiter(void) {
+    bool stays = chance(50);
+
+    only_down(MEMBERS);
+    model_old_acquire(member_now(0), "token00", "old", HOUR_MS);
+    w.now_ms += stays ? below(2000) : 0;
+    s.request = (struct request){.kind = ASK_ACQUIRE, .token = "token0", .ttl_ms = HOUR_MS};
+    start(once, 0)->distance_ms[0] = 0;
+    for (unsigned i = 1; i < w.count; i++)
+        clients[0].distance_ms[i] = w.reach_ms + 1;
+    if (!stays)
+        start(old_gives_back, below(4 * w.reach_ms + 100));
+    finish();
+    expect(s.outcome == DONE, "one foreign key blocks a lock");
+    expect(s.answer.members.strangers == stays,
+           stays ? "no warning of a key that stays" : "a warning of an old waiter");
 }
 
 /* Each version breaks the other's grant, at a bare majority. */
@@ -724,6 +972,12 @@ static const struct scene {
     {short_turns, 3, "a command that ends within its lease loses it only to a break"},
     {ticks, 2, "of clients that begin together, exactly one runs"},
     {interruptions, 2, "a client that gives up leaves no grant behind"},
+    {short_waits, 2, "an acquire that a majority has answered outlasts a short wait"},
+    {refusals, 1, "a member that has answered with an error is asked again"},
+    {expiry, 1, "a register that is about to expire keeps its promise"},
+    {late_member, 1, "a member that executes a request late does not prolong a lock"},
+    {lone_lease, 1, "members that never had a lease do not outvote one that has it"},
+    {revival, 1, "members that may still accept a renewal do not end its lease"},
     {majorities, 1, "a token works with every majority, and an extend applies once"},
     {queues, 1, "waiters are served in order, and do not poll"},
     {sessions, 1, "clients that ask again at once get the lock evenly"},
@@ -732,12 +986,15 @@ static const struct scene {
     {busy_steps, 1, "clients with the holder's token do not starve it"},
     {stall, 1, "a renewal does not bring back a lease that has ended"},
     {daily, 1, "a job with --once succeeds once"},
+    {wrong_clock, 1, "one wrong clock neither repeats a job with --once nor holds it back"},
     {half_a_break, 1, "a lock that a break has found free stays free"},
     {half_a_grant, 1, "no grant that was on its way outlasts a break"},
     {replacement, 1, "a fast clock and a replaced member give no second holder"},
     {old_and_new, 3, "0.2.0 and this version never hold together, and their fences grow"},
     {many_extends, 1, "each of many extends at once applies once"},
     {old_extends, 1, "an extend by 0.2.0 neither hides its break nor blocks a token"},
+    {old_and_late, 1, "the late requests of 0.2.0 at one member stop no holder"},
+    {old_waiter, 1, "a foreign key draws a warning only if it stays"},
     {old_breaks, 1, "each version breaks the other's grants"},
 };
 
@@ -752,6 +1009,7 @@ int main(int argc, char *argv[]) {
             create(++seed);
             memset(&s, 0, sizeof s);
             scene->play();
+            destroy();
             taken += w.steps;
         } while (!w.fault && taken < steps * scene->weight);
         if (!check(!w.fault, "%s", scene->sentence))

@@ -1,22 +1,29 @@
 /* world.h - model members, the network to them, and clients that run the real ballots.
  *
  * A step is one event: a message, a timer or a change of the weather. Every clock drifts by up to
- * 0.4 %. Each link has a distance of its own, and jitter. A minority of the members is dead or
- * frozen. In a storm that minority changes, and messages are lost, late and doubled. */
+ * 0.4 %. Each link has a distance of its own, and jitter. A minority of the members is down. In a
+ * storm that minority changes, and messages are lost, late and doubled. */
 #ifndef VLOCK_WORLD_H
 #define VLOCK_WORLD_H
 
+#include <limits.h>
 #include <stdio.h>
 
 #include "base/clock.h"
 #include "model.h"
 #include "store/quorum/ballot.h"
 
-enum { MEMBERS = 5, CLIENTS = 64, EVENTS = 1 << 14, REPLY_MS = 1500 };
+enum { MEMBERS = 5, CLIENTS = 64, EVENTS = 1 << 14, BACKLOG = 256, REPLY_MS = 1500 };
 #define WALL_US ((int64_t)1800000000 * 1000000)
 #define DAY_MS  ((int64_t)86400000)
 
-enum health { UP, DEAD, FROZEN };
+enum health {
+    UP,
+    DEAD,    /* it refuses connections */
+    CUT_OFF, /* what is sent to it is lost */
+    FROZEN,  /* it executes what was sent to it once it is up again */
+    FULL     /* it answers with an error */
+};
 
 struct client;
 typedef void client_turn(struct client *, enum ballot_news);
@@ -29,6 +36,9 @@ struct client {
     int64_t skew_ms; /* of its wall clock */
     int64_t distance_ms[MEMBERS], last_ms[MEMBERS];
     int64_t cut_from_ms, cut_until_ms; /* its connections fail meanwhile */
+    int64_t gives_up_ms;               /* the end of its -w, by its own clock; or 0 */
+    bool found_busy;
+    int64_t writes_in_ms; /* its accepts take so much longer */
     int64_t alarm_ms, wake_ms, began_ms, lease_ms;
     unsigned serial[MEMBERS];
     unsigned grants;
@@ -52,7 +62,7 @@ struct message {
 struct event {
     int64_t at_ms;
     uint64_t order;
-    enum { ARRIVES, ANSWERED, FAILS, TIMES_OUT, RINGS, WAKES, ALARM, WEATHER } what;
+    enum { ARRIVES, ANSWERED, FAILS, REFUSES, TIMES_OUT, RINGS, WAKES, ALARM, WEATHER } what;
     unsigned client, member, serial;
     struct message *message;
 };
@@ -64,13 +74,14 @@ static struct world {
     bool shifts;                   /* the minority that is down changes */
     struct model members[MEMBERS];
     enum health health[MEMBERS];
+    unsigned backlog[MEMBERS];
     int drift[MEMBERS];
     int64_t skew_ms[MEMBERS];
     unsigned clients, running, queued, names;
     const char *fault;
 } w;
 static struct client clients[CLIENTS];
-static struct event events[EVENTS];
+static struct event events[EVENTS], backlogs[MEMBERS][BACKLOG];
 
 static inline int64_t below(int64_t limit) {
     w.random = w.random * 6364136223846793005U + 1442695040888963407U;
@@ -134,7 +145,8 @@ static inline int64_t when(const struct client *c, int64_t at_ms) {
 }
 
 static inline struct model *member_now(unsigned i) {
-    w.members[i].now_us = WALL_US + (w.now_ms + w.skew_ms[i]) * 1000 + w.now_ms * w.drift[i] / 1000;
+    model_set_time(&w.members[i],
+                   WALL_US + (w.now_ms + w.skew_ms[i]) * 1000 + w.now_ms * w.drift[i] / 1000);
     return &w.members[i];
 }
 
@@ -175,16 +187,21 @@ static inline void send_to(struct client *c, unsigned member, bool is_plain) {
     const struct ballot *b = &c->ballot;
     struct event event = {.client = (unsigned)(c - clients), .member = member};
     bool refused = w.health[member] == DEAD || is_cut(c);
+    int64_t deadline_ms =
+        is_plain ? b->occasion.deadline_ms : ballot_call_deadline_ms(b, now_of(c));
 
     event.serial = ++c->serial[member];
     event.what = refused ? FAILS : TIMES_OUT;
     event.at_ms = w.now_ms + (refused ? 2 * way_ms(c, member) : REPLY_MS);
+    if (deadline_ms != CLOCK_NEVER)
+        event.at_ms = clock_earlier(event.at_ms, when(c, deadline_ms));
     post(event);
     c->listens[member] = c->rung[member] = false;
     for (int copy = chance(w.storm); !refused && copy < 1 + (!is_plain && chance(w.storm));
          copy++) {
         event.what = ARRIVES;
         event.at_ms = w.now_ms + way_ms(c, member) + (copy ? below(40 * w.reach_ms + 500) : 0);
+        event.at_ms += b->call.kind == CALL_ACCEPT ? c->writes_in_ms : 0;
         if (!copy && event.at_ms < c->last_ms[member])
             event.at_ms = c->last_ms[member];
         if (!copy)
@@ -234,8 +251,17 @@ static inline void serve(struct event event) {
     struct model *m = member_now(event.member);
     const struct client *c = &clients[event.client];
 
+    if (w.health[event.member] == FROZEN && w.backlog[event.member] < BACKLOG) {
+        backlogs[event.member][w.backlog[event.member]++] = event;
+        return;
+    }
+    event.at_ms = w.now_ms + way_ms(c, event.member);
     if (w.health[event.member] != UP) {
         free(event.message);
+        event.message = NULL;
+        event.what = REFUSES;
+        if (w.health[event.member] == FULL)
+            post(event);
         return;
     }
     if (event.message->is_plain)
@@ -244,7 +270,6 @@ static inline void serve(struct event event) {
         model_call(m, event.member, &event.message->call, &event.message->told);
     value_copy(&event.message->call.value, &m->value);
     event.what = ANSWERED;
-    event.at_ms = w.now_ms + way_ms(c, event.member);
     if (chance(w.storm) || is_cut(c)) {
         free(event.message);
         event.message = NULL;
@@ -345,10 +370,10 @@ static inline void hear_answer(struct client *c, const struct event *event) {
                     now_of(c));
         return;
     }
-    told.why.cause = CAUSE_AWAY;
-    told.outcome = message                ? message->told.yes ? DONE : LOST
-                   : event->what == FAILS ? FAILED
-                                          : UNSURE;
+    told.why.cause = event->what == REFUSES ? CAUSE_FULL : CAUSE_AWAY;
+    told.outcome = message                    ? message->told.yes ? DONE : LOST
+                   : event->what == TIMES_OUT ? UNSURE
+                                              : FAILED;
     if (message) {
         told.answer = (struct answer){.ttl_ms = message->told.left_ms,
                                       .fence = message->told.fence,
@@ -361,18 +386,31 @@ static inline void hear_answer(struct client *c, const struct event *event) {
 
 /* ---- the world ---- */
 
+static inline void set_health(unsigned member, enum health health) {
+    w.health[member] = health;
+    if (health == FROZEN)
+        return;
+    for (unsigned i = 0; i < w.backlog[member]; i++) {
+        backlogs[member][i].at_ms = w.now_ms;
+        post(backlogs[member][i]);
+    }
+    w.backlog[member] = 0;
+}
+
 /* Takes another minority down. */
 static inline void shuffle(void) {
-    for (unsigned i = 0; i < w.count; i++)
-        w.health[i] = UP;
+    enum health health[MEMBERS] = {UP};
+
     for (int64_t down = below(w.count - w.needed + 2); down > 0; down--) {
         unsigned up = 0;
 
         for (unsigned i = 0; i < w.count; i++)
-            up += w.health[i] == UP;
+            up += health[i] == UP;
         if (up > w.needed)
-            w.health[below(w.count)] = chance(50) ? DEAD : FROZEN;
+            health[below(w.count)] = (enum health)(DEAD + below(FULL));
     }
+    for (unsigned i = 0; i < w.count; i++)
+        set_health(i, health[i]);
 }
 
 static inline void happen(struct event event) {
@@ -418,10 +456,20 @@ static inline void finish(void) {
     }
     expect(!w.running, "a request never ends");
     w.clients = w.running = 0;
+    for (unsigned member = 0; member < w.count; member++)
+        for (unsigned i = 0; i < w.backlog[member]; i++)
+            backlogs[member][i].serial = UINT_MAX; /* its client has ended */
 }
 
 static inline void wipe(unsigned member) {
     w.members[member] = (struct model){.lives = waiter_lives, .ring = ring_waiter};
+}
+
+static inline void destroy(void) {
+    for (unsigned i = 0; i < w.count; i++)
+        set_health(i, DEAD);
+    while (w.queued)
+        free(take_event().message);
 }
 
 static inline void create(uint64_t seed) {

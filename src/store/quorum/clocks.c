@@ -1,0 +1,55 @@
+/* clocks.c - tells the time from the members' clocks, of which a minority may be wrong.
+ *
+ * Results and --once go by this time. Ballots and fences go by the greatest clock instead
+ * (rules_clock_us), because they must only grow. */
+#include <stdlib.h>
+
+#include "store/quorum/internal.h"
+
+static int compare(const void *a, const void *b) {
+    int64_t one = *(const int64_t *)a, other = *(const int64_t *)b;
+
+    return (one > other) - (one < other);
+}
+
+/* Returns the median of the clocks at instant 0. The client's own breaks a tie. */
+static int64_t median_us(const struct ballot *b) {
+    int64_t clocks_us[ADDRESS_MEMBERS + 1];
+    size_t count = 0;
+
+    for (unsigned i = 0; i < b->panel->count; i++)
+        if (b->panel->voters[i].clock_us)
+            clocks_us[count++] = b->panel->voters[i].clock_us;
+    if (count % 2 == 0)
+        clocks_us[count++] = b->occasion.wall_us - b->occasion.now_ms * 1000;
+    qsort(clocks_us, count, sizeof *clocks_us, compare);
+    return clocks_us[count / 2];
+}
+
+static bool is_near(const struct ballot *b, int64_t clock_us, int64_t middle_us) {
+    return llabs(clock_us - middle_us) <= 1000 * timing_slack_ms(b);
+}
+
+/* A clock seems late by the time that its answer took. So of those that agree, the greatest is the
+ * best. */
+int64_t clocks_time_ms(const struct ballot *b, int64_t now_ms) {
+    int64_t middle_us = median_us(b), best_us = middle_us;
+
+    for (unsigned i = 0; i < b->panel->count; i++)
+        if (b->panel->voters[i].clock_us && is_near(b, b->panel->voters[i].clock_us, middle_us))
+            RAISE(best_us, b->panel->voters[i].clock_us);
+    return (best_us + now_ms * 1000) / 1000;
+}
+
+bool clocks_disagree(const struct ballot *b) {
+    int64_t middle_us = median_us(b);
+    unsigned known = 0, near = 0;
+
+    for (unsigned i = 0; i < b->panel->count; i++) {
+        int64_t clock_us = b->panel->voters[i].clock_us;
+
+        known += clock_us != 0;
+        near += clock_us && is_near(b, clock_us, middle_us);
+    }
+    return near < known && near < b->panel->needed;
+}
