@@ -539,14 +539,14 @@ void valkey_write_arguments(const struct valkey_lock *lock, unsigned script,
 
 /* ---- terms.c ---- */
 
-enum { MOST_TERMS = 8 };
+enum { MOST_TERMS = 12 };
 
 /* Arguments of the form NAME=VALUE: see scripts/state.lua. */
 struct terms {
     const char *all[MOST_TERMS];
     unsigned count;
     size_t used; /* of `text` */
-    char text[TOKEN_MAX_BYTES + MOST_TERMS * 48];
+    char text[TOKEN_MAX_BYTES + MOST_TERMS * 48]; /* a token or a WHEN, and short ones */
 };
 
 /* Sets the terms of the script that carries out `request` itself. */
