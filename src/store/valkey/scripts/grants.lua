@@ -32,7 +32,7 @@ local function grants_of(lock)
     if not grants.is_unconfirmed() then count = digits((tonumber(count) or 0) + 1) end
     keys.write(call, 'HSET', 'grant', of, 'fence', last, 'holder', holder, 'grants', count,
                pieces('who', count .. ' ' .. name_of(to), '1', ...)) -- see deaths.lua
-    if not lock.handing then keys.write(call, 'PEXPIRE', KEPT) end
+    if not lock.handing then keys.write(call, 'PEXPIRE', keys.kept) end
     lock.last, lock.holder, lock.grants = last, holder, count
   end
 
