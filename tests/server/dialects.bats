@@ -4,6 +4,7 @@
 
 load ../lib/helpers
 load ../lib/queues
+load ../lib/session
 
 setup_file() { start_store valkey; }
 
@@ -181,4 +182,52 @@ confined() {
         VLOCK_URL+=/99 gives 78 acquire -t 1m "$K"
         says 'DB index is out of range: it has no such database'
     done
+}
+
+# --- Kvrocks and tunnels ---------------------------------------------------------------------
+
+# Kvrocks knows the line '#!lua', but no flag in it.
+@test "a lock is released and extended, in whatever words the server refuses the flag" {
+    start_proxy
+    for words in 'ERR allow-oom is not supported yet' 'ERR that is not implemented'; do
+        cli script flush >/dev/null
+        rule instead allow-oom "$words"
+        gives 0 run -u "$PROXY_URL" "$K" true
+        [ -z "$stderr" ]
+        has "$PROXY/log" fired
+        is_free "$K"
+        take -t 1m "$K"
+        rule instead allow-oom "$words"
+        gives 0 extend -u "$PROXY_URL" --token "$TOKEN" "$K" 1h
+        has "$PROXY/log" fired
+        ttl_between "$K" 3000000 3660000
+        gives 0 release --token "$TOKEN" "$K"
+    done
+}
+
+waiter_polls() { cli hvals "{$K}:vlock:waiters" | grep -q '^p '; }
+tracks_both() { cli info stats | grep -q "^tracking_total_keys:2"; }
+
+# A tunnel accepts connections while its server is away, and closes them. vlock then tries a
+# connection without HELLO, on which nothing can be run after a subscription.
+@test "a waiter goes on over a connection without HELLO, beside a holder whose renewal is answered first" {
+    local tunnel
+    find_python
+    setpriv --pdeathsig KILL "$PYTHON" "$TESTS/tools/tunnel.py" "$PORT" >port 3>&- &
+    tunnel=$!
+    until_true 30 test -s port
+    gives 0 -q acquire -t 10m --token T "$K"
+    VLOCK_TOKEN=T gives 0 run --reenter "$K" -- true # the server now knows the script of a renewal
+    session -u "valkey://127.0.0.1:$(<port)" -t 10m
+    asks 0 acquired acquire "$K-held"
+    tell w acquire "$K"
+    until_true 30 waits_in_line "$K" 1
+    until_true 30 tracks_both
+    kill -USR1 "$tunnel"
+    until_true 30 waiter_polls
+    gives 0 release --token T "$K"
+    hear w
+    [ "$status $word" = '0 acquired' ]
+    hangs_up 0
+    kill "$tunnel"
 }

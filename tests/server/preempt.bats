@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# --preempt and --latest on a server that is far, or whose clock is set back.
+# --preempt and --latest on a server that is far, whose clock is set back, or that lacks a replica.
 
 load ../lib/helpers
 load ../lib/queues
@@ -50,4 +50,22 @@ takes_over() {
     leave old
     gets_in new
     leave new
+}
+
+@test "--preempt stops and supersedes nobody while a replica is missing" {
+    start_replicated --replicas 1
+    use_rig
+    enter A -t 1h --preempt "$K"
+    line_up L --latest "$K"
+    rig freeze "$(rig replicas)"
+    gives 69 run --min-replicas 1 --preempt -w 1s -E 0 "$K" -- touch ran
+    [ ! -e ran ]
+    held_by "$K" "$(variable A VLOCK_TOKEN)"
+    wait_for_it "$K" 1
+    rig revive "$(rig nodes | grep -vx "$PORT")"
+    gives 0 run --min-replicas 1 --preempt -w 5m "$K" -- touch ran
+    [ -e ran ]
+    goes 79 A
+    wait "${WAITER[L]}" || :
+    not was_served L
 }
