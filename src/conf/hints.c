@@ -34,6 +34,11 @@ static const struct {
     {"non-blocking", WAITS, "use -n or --nonblock"},
     {"nonblocking", WAITS, "use -n or --nonblock"},
     {"no-wait", WAITS, "use -n or --nonblock"},
+    {"nowait", WAITS, "use -n or --nonblock"},
+    {"block", WAITS, "vlock waits by default: leave it out"},
+    {"j", FOR_STORES, "use --json"},
+    {"y", FOR_BREAK | FOR_STOP | FOR_FORGET, "use --yes"},
+    {"f", FOR_BREAK | FOR_STOP | FOR_FORGET, "use --yes"},
     {"unlock", FOR_ALL, "use vlock release"},
     {"o", FOR_RUN, "CMD never inherits vlock's descriptors: leave it out"},
     {"close", FOR_RUN, "CMD never inherits vlock's descriptors: leave it out"},
@@ -62,8 +67,8 @@ static const struct {
     {"n", FOR_STOP, "to return at once: -w 0"},
     {"nonblock", FOR_STOP, "to return at once: -w 0"},
     {"preempt", FOR_ACQUIRE, "only a run can be stopped by the next: use --latest"},
-    {"once", FOR_ACQUIRE, "only a run has a result: vlock run --once day NAME -- CMD"},
-    {"every", FOR_RUN, "for one success in each period: --once day"},
+    {"once", FOR_ACQUIRE, "only a run has a result: vlock run --once '0 4 * * *' NAME -- CMD"},
+    {"every", FOR_RUN, "for one success in each period: --once '0 4 * * *'"},
     {"daily", FOR_RUN, "use --once day"},
     {"force", FOR_NAMES, "to take a lock from its holder: vlock break --yes NAME"},
     {"tls", FOR_STORES, "use -u valkeys://host"},
@@ -128,7 +133,8 @@ static enum outcome hint_name(const struct options *options, const struct word *
     bool may_hold_password = strpbrk(options->unknown, "=:@");
     const char *typed = may_hold_password ? word->shown : options->unknown;
 
-    if (!(command & FOR_NAMES) || options->operand_count > 0)
+    if (!(command & FOR_NAMES) || options->operand_count > 0 ||
+        options->later_operands > (command == FOR_EXTEND ? 1U : 0U))
         return error_set(why, FAILED, EXIT_USAGE, "unknown option '%s': see 'vlock help%s%s'",
                          word->shown, command ? " " : "", command ? options->command : "");
     if (command == FOR_RUN)
