@@ -160,7 +160,7 @@ SH
     done |
         awk '/^\.Bd/ {n++; on = 1; next} /^\.Ed/ {on = 0} on {print > sprintf("%s/example%d", d, n)}' \
             d="$BATS_TEST_TMPDIR"
-    [ -s "$BATS_TEST_TMPDIR/example10" ]
+    [ -s "$BATS_TEST_TMPDIR/example8" ]
     cd "$BATS_TEST_TMPDIR/at"
     for example in "$BATS_TEST_TMPDIR"/example*; do
         grep -q locks.example "$example" && continue

@@ -4,6 +4,7 @@
 # bats file_tags=all,once,long
 
 load ../lib/helpers
+load ../lib/releases
 
 # Each test compiles all of vlock, or waits for a mirror.
 BATS_TEST_TIMEOUT=3000
@@ -62,6 +63,25 @@ does_main_job() {
         make_packages "$PWD/second/deeper"
     )
     diff "$BATS_FILE_TMPDIR/first/packages/SHA256SUMS" second/deeper/packages/SHA256SUMS
+}
+
+@test "the .deb of the last release upgrades to this one, and a lock that it holds stays held" {
+    ((EUID == 0)) || skip 'only root can install a package'
+    history cat-file -e "$LAST^{commit}" || skip "there is no history with the release $LAST here"
+    mkdir -p old root/var/lib/dpkg
+    history archive "$LAST" | tar -x -C old
+    cmake -S old -B old/build -DCMAKE_BUILD_TYPE=None -DCMAKE_INSTALL_PREFIX=/usr \
+        "-DVLOCK_HIREDIS_SOURCE=$BATS_FILE_TMPDIR/first/build/hiredis"
+    cmake --build old/build -j "$(nproc)" --target vlock
+    (cd old/build && cpack -G DEB)
+    install=(dpkg --root="$PWD/root" --log="$PWD/log" --force-depends -i)
+    export VLOCK_URL=local:$PWD/locks
+    "${install[@]}" old/build/*.deb
+    root/usr/bin/vlock acquire -t 1h --token-file token job
+    "${install[@]}" "$BATS_FILE_TMPDIR/first/packages"/*_"$(dpkg --print-architecture)".deb | tee said
+    has said ') over ('
+    [ "$(root/usr/bin/vlock --version)" = "$("$VLOCK_BIN" --version)" ]
+    root/usr/bin/vlock release --token-file token job
 }
 
 # installs RELEASE: in a fresh root of it. What is in the checkout there, roots.sh takes along.

@@ -107,7 +107,7 @@ setup_system() {
     [ ! -e build ]
 }
 
-@test "the tar line of the manual picks this machine's file, and leaves existing folders as they are" {
+@test "the tar line of the manual picks this machine's file, leaves existing folders as they are, and ignores the umask" {
     mkdir dist
     for machine in "$(uname -m)" other; do
         top=$PWD/vlock-1.0-linux-$machine
@@ -115,14 +115,18 @@ setup_system() {
         echo "$machine" | tee "$top"/{bin/vlock,share/man/man1/vlock.1} >"$top/share/doc/valkey-lock/README.md"
         SOURCE_DATE_EPOCH=1 cmake -DCPACK_GENERATOR=TGZ "-DCPACK_TEMPORARY_DIRECTORY=$top" \
             "-DCPACK_PACKAGE_FILES=$PWD/dist/${top##*/}.tar.gz" -P "$TESTS/../cmake/package_sort.cmake"
+        rm -r "$top"
     done
     mkdir -p local/{bin,man,share}
     chmod 2775 local/bin local/share
     ln -s ../man local/share/man
     line=$(sed -n 's/.*`sudo \(tar [^`]*\)`.*/\1/p' "$TESTS/../docs/install.md")
-    (cd dist && sh -euc "${line/\/usr\/local/../local}")
+    (cd dist && umask 077 && sh -euc "${line/\/usr\/local/../local}")
     [ "$(sort -u local/{bin/vlock,man/man1/vlock.1,share/doc/valkey-lock/README.md})" = "$(uname -m)" ]
     [ "$(stat -c %a local/bin local/share | xargs)" = '2775 2775' ]
+    [ -z "$(find local/ -mindepth 1 ! -perm -o=r)" ]
+    (umask 077 && tar -xpf dist/*-other.tar.gz)
+    [ -z "$(find vlock-1.0-linux-other ! -perm -o=r)" ]
 }
 
 @test "the steps of a release put the action's programs into the tag, and into no branch" {
