@@ -223,8 +223,9 @@ bool ledger_read_file(const struct directory *dir, const char *name, char key[KE
                       struct ledger *out) {
     int fd = open_file(dir, name, O_RDONLY);
     struct stored stored;
-    bool valid = fd >= 0 && read_from(fd, &stored) &&
-                 text_copy(key, KEY_MAX_BYTES + 1, stored.front.key, stored.front.key_bytes);
+    bool valid =
+        fd >= 0 && read_from(fd, &stored) &&
+        text_copy(key, KEY_MAX_BYTES + 1, stored.front.key, (size_t)stored.front.key_bytes);
 
     if (fd >= 0)
         close(fd);
