@@ -29,8 +29,7 @@
  *   - In the last LIFE_FRESH_MS of a wait the store is asked. Without an answer the lock is not
  *     called busy.
  *
- * The model of the queue (tests/model/queue.pml) uses these names, but merges some states. All
- * instants are CLOCK_BOOTTIME milliseconds. */
+ * All instants are CLOCK_BOOTTIME milliseconds. */
 #ifndef VLOCK_LOCK_LIFE_H
 #define VLOCK_LOCK_LIFE_H
 

@@ -1,5 +1,14 @@
 -- Changes the queue of waiters.lua, and tells the waiters.
 --
+-- What must hold, in whatever order requests arrive and connections break:
+--   - A later waiter passes an earlier one only if that one was taken for dead or has let its claim
+--     expire. When it comes back, it presents its ticket and has its place again.
+--   - Whatever frees the lock, or removes the first waiter, tells the next one. Only where nobody
+--     is left to tell it (the first waiter is killed, and then a foreign client deletes the lock)
+--     does a waiter depend on its timer in wait.c.
+--   - A client that has been told of its release or withdrawal gets neither the lock nor a place by
+--     a late copy of a request. So an acquire that is sent again is marked before it is answered.
+--
 -- Messages on a bell:
 --       granted ID        the lock was handed off to you
 --       first ID MS       nobody is before you now; unless the holder renews the lock, it is free
