@@ -123,8 +123,8 @@ static const struct {
 static void put_run(FILE *to, bool shown[OPTIONS]) {
     fputs("\nI want ...\n"
           "  to skip the job quietly if it is running already     -n -E 0\n"
-          "  one success a day; a failure is tried again          --once day\n"
-          "  one try for each tick; a failure is not tried again  -n --hold-for DUR\n"
+          "  one success for each tick of cron, on any host       --once '0 4 * * *'\n"
+          "  at most one start in DUR, even after a failure       -n --hold-for DUR\n"
           "  only the newest to wait; the holder may finish       --latest\n"
           "  the same, and never an older build after a newer     --serial N\n"
           "  only the newest to run; the holder is stopped        --preempt\n"
