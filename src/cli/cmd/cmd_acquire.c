@@ -153,11 +153,12 @@ static enum outcome acquire(struct acquire *a, struct error *why) {
     return outcome == DONE ? pass_on(a, why) : outcome;
 }
 
+/* The default TTL surprises a person who tries vlock out. A script may mean it. */
 static void note_expiry(const struct acquire *a) {
     char ttl[DURATION_TEXT_BYTES];
 
     duration_format(ttl, a->acquisition.terms.ttl_ms);
-    message_note(
+    (isatty(STDERR_FILENO) ? message_note : message_event)(
         &a->ctx.messages,
         "the lock expires in %s unless it is extended (--keep-alive=$$ renews it, -t says how "
         "long)",
@@ -199,7 +200,8 @@ int cmd_acquire(const struct options *options, const struct child_found *found) 
         isatty(STDOUT_FILENO))
         message_note(&a.ctx.messages,
                      "this token releases the lock: use --token-file F to keep it");
-    if (outcome == DONE && !a.ctx.options->value[OPT_TOKEN_FILE] && getenv("VLOCK_TOKEN_FILE"))
+    if (outcome == DONE && !format && !a.ctx.options->value[OPT_TOKEN_FILE] &&
+        getenv("VLOCK_TOKEN_FILE"))
         message_note(&a.ctx.messages, "the token is not in the file that VLOCK_TOKEN_FILE names: "
                                       "only --token-file F writes one");
     if (outcome != DONE && format && strncmp(format, "shell", strlen("shell")) == 0)
