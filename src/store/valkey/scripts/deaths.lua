@@ -24,6 +24,14 @@ local function deaths_of(lock)
       it.fence .. ' ' .. name_of(it.token)
   end
 
+  -- Tells whose token the marker of a stop has replaced, if that was the last grant's.
+  function deaths.tell_stopped()
+    local count, name = string.match(texts.read('who'), '^(%d+) (%S+)$')
+    if count and count == lock.grants and lock.is_fenced(lock.held) then
+      lock.tell('whose', name)
+    end
+  end
+
   function deaths.note(text)
     if text and texts.write('died', text) then lock.died = text end
   end

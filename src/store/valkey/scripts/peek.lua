@@ -16,6 +16,7 @@ local answer = (shares or lock).answer
 local verdict, room = (token == '' or lock.ours) and YES or NO, tonumber(ARGV[ARG_ROOM] or '')
 
 if lock.terms.history then history_of(lock).tell() end
+if lock.is_marked(STOP) then deaths_of(lock).tell_stopped() end
 if lock.terms.holders and lock.head then shares.tell_holders(tonumber(lock.terms.holders)) end
 if not room then return answer(verdict) end
 
