@@ -157,8 +157,10 @@ notes() {
     [ -z "$stderr" ]
 }
 
-@test "acquire without -t says how long the lock lasts, and what keeps it" {
-    gives 0 acquire "$K"
+@test "acquire without -t says how long the lock lasts, and what keeps it, but in a script only with -v" {
+    VLOCK_TOKEN_FILE=other gives 0 acquire --format shell "$K-quiet"
+    [ -z "$stderr" ]
+    gives 0 acquire -v "$K"
     says 'the lock expires in 60s unless it is extended (--keep-alive=$$ renews it, -t says how long)'
 }
 
