@@ -210,6 +210,6 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told 
             cleanup_say_open(cleanup->messages, &member->lock, &member->released.why);
     }
     if (store_must_keep(cleanup->job))
-        success_check(cleanup->messages, dead ? &cleanup->locks->members->released
+        success_check(cleanup->messages, dead ? &set_job(cleanup->locks)->released
                                               : &(struct store_event){.outcome = FAILED});
 }
