@@ -2,8 +2,9 @@
 # shellcheck shell=bash
 
 PLAIN=cc2dcee # the last one that knows only plain locks, and only one server
-LAST=b8d934b
-RELEASES=(0f8ef05 "$PLAIN" "$LAST")
+SHARING=b8d934b # 0.2.0, the first with groups, results and a quorum
+LAST=b397bc6 # 0.3.0
+RELEASES=(0f8ef05 "$PLAIN" "$SHARING" "$LAST")
 
 # Has COMMIT/vlock for each release. All suites of a run share it. VLOCK_TEST_RELEASES keeps it for
 # the next run.
@@ -26,7 +27,7 @@ build() {
 }
 history() { git -c 'safe.directory=*' -C "$TESTS/.." "$@"; }
 
-# get_releases COMMIT...: for setup_file. Sets MISSING to a release that the history lacks.
+# get_releases COMMIT...: builds those that are not built yet. Sets MISSING to a release that the history lacks.
 get_releases() {
     local release turn
     export MISSING=
@@ -41,8 +42,9 @@ get_releases() {
     done
 }
 
-# use_release COMMIT: sets OLD to its program.
+# use_release COMMIT: sets OLD to its program. Without the history, the test is skipped.
 use_release() {
+    get_releases "$1"
     [ -z "$MISSING" ] || skip "there is no history with the release $MISSING here"
     export OLD=$BUILT/$1/vlock
 }

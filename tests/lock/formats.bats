@@ -4,8 +4,9 @@
 
 load ../lib/helpers
 load ../lib/queues
+load ../lib/clock
 
-RELEASES=(0f8ef05 cc2dcee b8d934b)
+RELEASES=(0f8ef05 cc2dcee b8d934b b397bc6)
 LONG=$(printf %0300d 0)
 AHEAD=8000000000000000 # a fence of the year 2223: as if the clock had been set back
 
@@ -43,7 +44,7 @@ restore() {
     local from=$TESTS/lock/samples/$1
     echo "# $*"
     use_store "$2"
-    copy_tokens "$from/$2.tokens"
+    [ ! -d "$from/$2.tokens" ] || copy_tokens "$from/$2.tokens"
     if on_server; then
         cli <"$from/server" >/dev/null
     elif [ -e "$from/local.tar" ]; then
@@ -52,7 +53,8 @@ restore() {
     else
         cp -R "$from/local/." locks
         stored revive locks/*
-        stored set locks/%7B%7Dexpired newer expires 1 # this boot may be younger than that one
+        # This boot may be younger than that one.
+        [ ! -e locks/%7B%7Dexpired ] || stored set locks/%7B%7Dexpired newer expires 1
     fi
 }
 
@@ -247,20 +249,50 @@ has_fields_of() {
 
 # --- shares, stops, results and quorums of a release -----------------------------------------
 
-# with_jobs FUNCTION: calls it for each store.
+# with_jobs FUNCTION: calls it for each store of each release that has them.
 with_jobs() {
-    local release=b8d934b kind
-    for kind in local server; do
-        restore $release/jobs $kind
-        "$1"
+    local release kind
+    for release in "${RELEASES[@]:2}"; do
+        for kind in local server; do
+            restore "$release/jobs" $kind
+            "$1"
+        done
     done
+}
+
+# use_members FOLDER: a quorum of three new servers with the keys of that sample.
+use_members() {
+    local file members=()
+    for file in "$1"/member*; do
+        start_server valkey
+        cli <"$file" >/dev/null
+        members+=("unix://$SOCK")
+    done
+    export VLOCK_URL=${members[*]}
+}
+
+# back_then SAMPLE KIND FUNCTION: restores the sample, and calls FUNCTION with the clocks of vlock and of
+# the servers set back to the time of the sample. $WAS has what the release's `status` said then.
+back_then() {
+    local made
+    WAS=$TESTS/lock/samples/$1/$2.json
+    made=$(jq -s 'map(.last_acquired // empty | .[:19] + "Z" | fromdate + 2) | max' "$WAS")
+    TZ=UTC shifted $((made - EPOCHSECONDS)) restore_and_call "$@"
+}
+restore_and_call() {
+    case $2 in
+    local) restore "$1" local ;;
+    server) start_server valkey && restore "$1" server ;;
+    quorum) use_members "$TESTS/lock/samples/$1" ;;
+    esac
+    "$3"
 }
 
 # Only the store's name and the times that are left may differ.
 shown_as_then() {
     local name
-    for name in slots 'shared}' stopped failed 'done}'; do "$VLOCK_BIN" status --json "$name"; done >is
-    jq -sc --slurpfile was "$TESTS/lock/samples/$release/jobs/$kind.json" '. as $is | $was |
+    for name in $(jq -r .name "$WAS"); do "$VLOCK_BIN" status --json "$name"; done >is
+    jq -sc --slurpfile was "$WAS" '. as $is | $was |
         paths(type != "object" and type != "array") as $at | [getpath($at), ($is | getpath($at))] |
         if $at[-1] == "store" or $at[-1] == "ttl_ms" then map(type) else . end |
         select(.[0] != .[1]) | [$at, .]' is >changed
@@ -268,7 +300,9 @@ shown_as_then() {
 }
 
 @test "shares, the marker of a stop, results and skips are shown as the release has shown them" {
-    with_jobs shown_as_then
+    for release in "${RELEASES[@]:2}"; do
+        for kind in local server; do back_then "$release/jobs" $kind shown_as_then; done
+    done
 }
 
 shares_go_on() {
@@ -330,15 +364,32 @@ success_counts() {
     with_jobs success_counts
 }
 
-@test "the grants of a release's quorum stay held, are released with their token files, and fences go on" {
-    local from=$TESTS/lock/samples/b8d934b/quorum members=() file name fence
-    for file in "$from"/member*; do
-        start_server valkey
-        cli <"$file" >/dev/null
-        members+=("unix://$SOCK")
-    done
-    export VLOCK_URL=${members[*]}
-    copy_tokens "$from/tokens"
+history_goes_on() {
+    shown_as_then
+    gives 0 run --once day daily -- false
+    gives 0 run --once '0 0 * * *' daily -- false
+    gives 1 run --once day failed -- false
+    if [ "$kind" != quorum ]; then
+        gives 75 run --serial 9007199254740990 'deploy}' -- true
+        gives 1 run --serial 9007199254740991 'deploy}' -- false
+    fi
+    if [ "$kind" = local ]; then # the ledgers outlast the files of the locks
+        rm locks/daily "$(file_of 'deploy}')"
+        gives 0 run --once day daily -- false
+        gives 75 run --serial 7 'deploy}' -- true
+    fi
+    SHIFT=$((SHIFT + 86400)) gives 1 run --once day daily -- false
+}
+
+@test "the periods, serials and deaths of a release are shown as it has shown them, and still count" {
+    for kind in local server quorum; do back_then b397bc6/history $kind history_goes_on; done
+}
+
+# quorum_goes_on SAMPLE
+quorum_goes_on() {
+    local file name fence member
+    use_members "$1"
+    copy_tokens "$1/tokens"
     gives 0 list --names
     prints "$(printf '%s\n' 'a}b' bare held)"
     shows held '.holder.host == "sample" and .holder.note == "a=b c"'
@@ -350,11 +401,15 @@ success_counts() {
         gives 0 run -w 5m "$name" -- printenv VLOCK_FENCE
         ((output > fence))
     done
-    for file in "${members[@]}"; do
-        [ "$(SOCK=${file#unix://} cli hset "$(beside released fence)" fence $AHEAD)" = 0 ]
+    for member in $VLOCK_URL; do
+        [ "$(SOCK=${member#unix://} cli hset "$(beside released fence)" fence $AHEAD)" = 0 ]
     done
     gives 0 run -n released -- printenv VLOCK_FENCE
     ((output > AHEAD))
+}
+
+@test "the grants of a release's quorum stay held, are released with their token files, and fences go on" {
+    for release in "${RELEASES[@]:2}"; do quorum_goes_on "$TESTS/lock/samples/$release/quorum"; done
 }
 
 # --- what a later version may store ----------------------------------------------------------

@@ -11,6 +11,8 @@
 #   jobs/             of a release with `vlock stop`: the same for shares, stops, results and successes,
 #                     with what its `status` says of each. A group's file is sparse, so local is a tar file
 #   quorum/           the commands for each of three members, and the token files
+#   history/          of a release with `vlock forget`: periods, serials and deaths in a directory, on a
+#                     server and on three members, with what its `status` says of each
 set -eu
 if [ $$ != 1 ]; then
     mkdir "$2"
@@ -118,6 +120,23 @@ store_quorum() {
     for n in 1 2 3; do sock=/tmp/sock$n dump >member$n; done
 }
 
+# store_history KIND
+store_history() {
+    ./vlock run --once day --note 'a=b c' daily -- true
+    ./vlock run --once day daily -- false
+    ./vlock run --once day failed -- false || [ $? = 1 ]
+    ./vlock acquire --token-file dead --note 'it died' died
+    ./vlock extend --replace --token-file dead died 1ms
+    rm dead
+    until shows died '"held":false'; do sleep 0.1; done
+    ./vlock acquire -t 36500d --token holder died >/dev/null
+    if [ "$1" != quorum ]; then
+        ./vlock run --serial 9007199254740991 'deploy}' -- true
+        ./vlock run --serial 6 'deploy}' -- true || [ $? = 75 ]
+    fi
+    for name in daily failed died 'deploy}'; do ./vlock status --json "$name"; done >"$1.json"
+}
+
 VLOCK_URL=local:/tmp/local
 store local
 rm local/.bell-*
@@ -144,9 +163,28 @@ serve /tmp/jobs.sock
 VLOCK_URL=unix://$sock
 store_jobs server
 dump >server
-rm -r local vlock
+rm vlock
 cd ../quorum
 ln -s ../vlock .
 store_quorum
 rm vlock
 cp -r /tmp/jobs /tmp/quorum "$out/"
+rm -r "$out/jobs/local"
+../vlock help forget >/dev/null 2>&1 || exit 0
+
+mkdir /tmp/history
+cd /tmp/history
+ln -s ../vlock .
+export TZ=UTC
+VLOCK_URL=local:/tmp/history/local
+store_history local
+serve /tmp/history.sock
+VLOCK_URL=unix://$sock
+store_history server
+dump >server
+VLOCK_URL='unix:///tmp/history1 unix:///tmp/history2 unix:///tmp/history3'
+for n in 1 2 3; do serve /tmp/history$n; done
+store_history quorum
+for n in 1 2 3; do sock=/tmp/history$n dump >member$n; done
+rm vlock
+cp -r /tmp/history "$out/"
