@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
-# This vlock beside the last release, on each kind of store. Each test has two rounds, and in the second
-# the programs change parts. releases.bats has the plain locks of all releases.
-# also on: valkey cluster! sentinel! quorum!
+# This vlock beside the last release, on each kind of store; with --all, also beside 0.2.0. Each test has two
+# rounds, and in the second the programs change parts. releases.bats has scripts and the earlier releases.
+# also on: valkey quorum! cluster sentinel
 # bats file_tags=long
 
 load ../lib/helpers
@@ -12,24 +12,24 @@ load ../lib/releases
 BATS_TEST_NAME_PREFIX="$(store_of_this_file): "
 export BATS_TEST_NAME_PREFIX
 
-setup_file() {
-    get_releases "$LAST"
-    start_store "$(store_of_this_file)"
-}
+setup_file() { start_store "$(store_of_this_file)"; }
 
-# both_ways FUNCTION: `one` and `other` are the release and this vlock, and then the reverse.
+# both_ways FUNCTION [last]: `one` and `other` are a release and this vlock, and then the reverse. With
+# `last`, the function needs what 0.2.0 cannot do.
 both_ways() {
-    local name=$K
-    use_release "$LAST"
-    set -- "$1" "$OLD" "$VLOCK_BIN"
-    for K in "$name" "$name}"; do
-        ONE=$2 OTHER=$3
-        echo "# one: $ONE, other: $OTHER"
-        cd "$(mktemp -d "$BATS_TEST_TMPDIR/XXXX")" || return
-        "$1"
-        [ ! -e overlaps ]
-        set -- "$1" "$3" "$2"
+    local name=$K release
+    for release in "$LAST" ${VLOCK_TEST_FULL:+"$SHARING"}; do
+        [ "$release" = "$LAST" ] || [ "${2-}" != last ] || continue
+        use_release "$release"
+        ONE=$OLD OTHER=$VLOCK_BIN K=$name-$release in_new_folder "$1"
+        ONE=$VLOCK_BIN OTHER=$OLD K="$name-$release}" in_new_folder "$1"
     done
+}
+in_new_folder() {
+    echo "# one: $ONE, other: $OTHER"
+    cd "$(mktemp -d "$BATS_TEST_TMPDIR/XXXX")" || return
+    "$1"
+    [ ! -e overlaps ]
 }
 one() { VLOCK_BIN=$ONE "$@"; }
 other() { VLOCK_BIN=$OTHER "$@"; }
@@ -37,7 +37,7 @@ other() { VLOCK_BIN=$OTHER "$@"; }
 # For line_up: in a quorum only one member has the queue.
 waiting() { "$VLOCK_BIN" status --json -- "$1" | jq .waiting; }
 
-not_on_quorum() { ! on_quorum || skip "the quorum of the release has no $1"; }
+not_on_quorum() { ! on_quorum || skip "a quorum has no $1"; }
 
 take_turns() {
     one gives 0 acquire -t 10m --note first --token-file token "$K"
@@ -58,8 +58,6 @@ take_turns() {
 @test "the last release and this vlock exclude each other, hand the lock on, and take each other's tokens" {
     both_ways take_turns
 }
-
-# bats file_tags=all,once
 
 broken() {
     one enter A "$K"
@@ -171,10 +169,31 @@ results() {
 }
 
 @test "each knows the other's results, skips, successes and latest waiter" {
-    not_on_quorum results
+    not_on_quorum 'latest waiter'
     both_ways results
 }
 
+periods() {
+    local east=$((12 - EPOCHSECONDS / 3600 % 24))
+    local -x TZ=ZZZ$((-east)) # far from midnight
+    one gives 3 run --once day "$K" -- sh -c 'exit 3'
+    other gives 0 run --once day --note first "$K" -- true
+    one gives 0 run --once day "$K" -- false
+    one is_so "$K" '.last_run | .status == 0 and .note == "first" and (.stale | not)'
+    one gives 0 forget --yes "$K"
+    other gives 1 run --once day "$K" -- false
+    ! on_quorum || return 0
+    one gives 0 run --serial 7 "$K" -- true
+    other gives 75 run --serial 6 "$K" -- true
+    other gives 0 run --serial 8 "$K" -- true
+    one gives 75 run --serial 7 "$K" -- true
+}
+
+@test "each goes by the other's success in a period, its serial and its forget" {
+    both_ways periods last
+}
+
+# bats test_tags=all
 @test "a crowd of both, with all kinds of limit, kills and stops, passes no limit" {
     not_on_quorum shares
     use_release "$LAST"

@@ -1,18 +1,127 @@
 #!/usr/bin/env bats
-# This vlock beside the releases, which are built from the history: the same locks at the same time,
-# and the same answers to a script. formats.bats has what needs no history, and last-release.bats
-# what only the last release can do.
-# bats file_tags=all,once,long
+# This vlock beside all releases, which are built from the history: the same answers to a script, and the
+# same locks at the same time. last-release.bats has what the releases since 0.2.0 can do, and formats.bats
+# what needs no history.
+# bats file_tags=once,long
 
 load ../lib/helpers
 load ../lib/queues
 load ../lib/holders
 load ../lib/releases
 
-setup_file() {
-    start_server valkey
-    get_releases "${RELEASES[@]}"
+setup_file() { start_server valkey; }
+
+# --- scripts --------------------------------------------------------------------------------
+
+# transcript PROGRAM: the status of each line of the script on stdin, and its stdout: of JSON each
+# field and its type, and other text without what differs from run to run.
+transcript() {
+    local line said
+    cli flushall >/dev/null
+    rm -rf locks f log
+    while IFS= read -r line; do
+        status=0
+        # shellcheck disable=SC2016 # of the shell inside
+        said=$(V=$1 sh -c 'vlock() { "$V" "$@"; }; eval "$0"' "$line" 2>/dev/null </dev/null) || status=$?
+        printf '%s\0' "$line" $status "$said"
+    done | jq -Rsr 'split("\u0000")[:-1] | range(0; length; 3) as $i | .[$i:$i + 3] |
+        .[0] + ": " + (.[1], (.[2] | split("\n")[] |
+            if startswith("{") then fromjson | paths as $at | "\($at) \(getpath($at) | type)"
+            else sub("vl1:[^ \u0027]*"; "TOKEN") | sub("[0-9]{16}"; "FENCE") end))'
 }
+
+plain_script() {
+    cat <<'SCRIPT'
+vlock acquire -t 1h --token-file f "$K" && grep -v '^#' f
+vlock acquire -n "$K"
+vlock acquire -n -E 9 "$K"
+vlock --json acquire -n "$K" 2>&1
+vlock wait -w 0 "$K"
+vlock owned --token-file f "$K"
+vlock owned --token other "$K"
+vlock locked "$K"
+vlock status --json "$K"
+vlock list --json
+vlock list --names
+vlock extend --token other "$K" 1m
+vlock reacquire --token-file f "$K"
+vlock release "$K"
+vlock release --token-file f "$K"
+vlock release --if-held --token-file f "$K"
+vlock acquire -t none --format shell shell
+vlock acquire --format dotenv dotenv
+vlock acquire --format json json
+vlock break shell
+vlock break --yes shell
+vlock run "$K" -- sh -c 'env | grep ^VLOCK_ | sort; exit 3'
+vlock run "$K" -- ./missing
+vlock run --max-runtime 50ms "$K" -- sleep 300
+vlock run --log log "$K" -- true && cat log
+vlock acquire -t soon "$K"
+vlock -u nonsense: locked "$K"
+vlock config --json
+echo '1 acquire -t none x' | vlock session
+SCRIPT
+}
+
+later_script() {
+    cat <<'SCRIPT'
+vlock acquire --slots 2 --format json slots
+vlock run --slots 2 slots -- sh -c 'env | grep ^VLOCK_ | sort'
+vlock acquire --slots 2 --format dotenv slots
+vlock acquire -n --slots 2 slots
+vlock status --json slots
+vlock break --yes --json slots
+vlock acquire --shared --token-file f shared && grep -v '^#' f
+vlock release --token-file f shared
+vlock run -l one -l two -- sh -c 'env | grep ^VLOCK_ | sed "s/[0-9]\{16\}/FENCE/g" | sort'
+vlock run --once 1h --log - once -- true
+vlock run --once 1h --log - once -- false
+vlock run --latest --preempt once -- sh -c 'exit 3'
+vlock status --json once
+vlock list --runs --json
+vlock acquire -t 1h stopped && vlock stop --yes -w 0 --note why stopped
+vlock status --json stopped
+SCRIPT
+}
+
+last_script() {
+    cat <<'SCRIPT'
+vlock run --once month --log - monthly -- true
+vlock run --serial 7 deploy -- sh -c 'env | grep ^VLOCK_ | sort'
+vlock run --serial 6 --log - deploy -- true
+vlock status --json deploy
+vlock list --runs --openmetrics | grep '^# TYPE'
+vlock forget --yes --json deploy
+vlock run --serial 6 deploy -- true
+SCRIPT
+}
+
+script() {
+    plain_script
+    [ "$release" = "$PLAIN" ] || later_script
+    [ "$release" != "$LAST" ] || last_script
+}
+
+same_answers() {
+    script | transcript "$OLD" | sort -u >was
+    script | transcript "$VLOCK_BIN" | sort -u >is
+    grep -qFx 'vlock acquire -n "$K": 75' was
+    grep -qFx 'vlock status --json "$K": ["fence"] number' was
+    comm -23 was is | not grep .
+}
+
+@test "a script gets from this vlock all that the last release has answered" {
+    beside_each same_answers "$LAST"
+}
+
+# bats file_tags=all,once,long
+
+@test "a script gets from this vlock all that an earlier release has answered" {
+    beside_each same_answers "$PLAIN" "$SHARING"
+}
+
+# --- plain locks ----------------------------------------------------------------------------
 
 waits() { [ "$("$VLOCK_BIN" status --json "$K" | jq .waiting)" = "$1" ]; }
 
@@ -53,7 +162,6 @@ looked_at_and_waited_for() {
 
 # The lease is cut short behind the back of a holder that is stopped.
 held_by_life() {
-    on_server && return
     : >hold.old
     start "$OLD" old --token mine --on-lost warn
     until_true 20 was_served old
@@ -67,7 +175,7 @@ held_by_life() {
 }
 
 @test "a local run of a release holds its lock for as long as it lives" {
-    beside_each held_by_life
+    in_a_directory held_by_life
 }
 
 nested() {
@@ -174,95 +282,7 @@ race() {
     beside_each race
 }
 
-# transcript PROGRAM: the status of each line of the script on stdin, and its stdout: of JSON each
-# field and its type, and other text without what differs from run to run.
-transcript() {
-    local line
-    cli flushall >/dev/null
-    rm -rf locks f log
-    while IFS= read -r line; do
-        status=0
-        # shellcheck disable=SC2016 # of the shell inside
-        V=$1 sh -c 'vlock() { "$V" "$@"; }; eval "$0"' "$line" >said 2>/dev/null </dev/null || status=$?
-        echo "$line: $status"
-        if [ "$(head -c 1 said)" = '{' ]; then
-            jq -r 'paths as $at | "\($at) \(getpath($at) | type)"' said
-        else
-            sed -E "s/vl1:[^ ']*/TOKEN/; s/[0-9]{16}/FENCE/" said
-        fi | while IFS= read -r text; do echo "$line: $text"; done
-    done
-}
-
-plain_script() {
-    cat <<'SCRIPT'
-vlock acquire -t 1h --token-file f "$K" && grep -v '^#' f
-vlock acquire -n "$K"
-vlock acquire -n -E 9 "$K"
-vlock --json acquire -n "$K" 2>&1
-vlock wait -w 0 "$K"
-vlock owned --token-file f "$K"
-vlock owned --token other "$K"
-vlock locked "$K"
-vlock status --json "$K"
-vlock list --json
-vlock list --names
-vlock extend --token other "$K" 1m
-vlock reacquire --token-file f "$K"
-vlock release "$K"
-vlock release --token-file f "$K"
-vlock release --if-held --token-file f "$K"
-vlock acquire -t none --format shell shell
-vlock acquire --format dotenv dotenv
-vlock acquire --format json json
-vlock break shell
-vlock break --yes shell
-vlock run "$K" -- sh -c 'env | grep ^VLOCK_ | sort; exit 3'
-vlock run "$K" -- ./missing
-vlock run --max-runtime 50ms "$K" -- sleep 300
-vlock run --log log "$K" -- true && cat log
-vlock acquire -t soon "$K"
-vlock -u nonsense: locked "$K"
-vlock config --json
-echo '1 acquire -t none x' | vlock session
-SCRIPT
-}
-
-later_script() {
-    cat <<'SCRIPT'
-vlock acquire --slots 2 --format json slots
-vlock run --slots 2 slots -- sh -c 'env | grep ^VLOCK_ | sort'
-vlock acquire --slots 2 --format dotenv slots
-vlock acquire -n --slots 2 slots
-vlock status --json slots
-vlock break --yes --json slots
-vlock acquire --shared --token-file f shared && grep -v '^#' f
-vlock release --token-file f shared
-vlock run -l one -l two -- sh -c 'env | grep ^VLOCK_ | sed "s/[0-9]\{16\}/FENCE/g" | sort'
-vlock run --once 1h --log - once -- true
-vlock run --once 1h --log - once -- false
-vlock run --latest --preempt once -- sh -c 'exit 3'
-vlock status --json once
-vlock list --runs --json
-vlock acquire -t 1h stopped && vlock stop --yes -w 0 --note why stopped
-vlock status --json stopped
-SCRIPT
-}
-
-script() {
-    plain_script
-    [ "$release" = "$PLAIN" ] || later_script
-}
-
-same_answers() {
-    script | transcript "$OLD" | sort -u >was
-    script | transcript "$VLOCK_BIN" | sort -u >is
-    grep -qFx 'vlock acquire -n "$K": 75' was
-    comm -23 was is | not grep .
-}
-
-@test "a script gets from this vlock all that a release has answered" {
-    beside_each same_answers "$PLAIN" "$LAST"
-}
+# --- groups, results and stops beside a release that knows none -----------------------------
 
 # crowd URL [PORT]: tools/sharers.py, with runs of the release.
 crowd() {
@@ -271,8 +291,8 @@ crowd() {
 }
 crowd_on_this_store() { if on_server; then crowd "$VLOCK_URL" "$PORT"; else crowd "$VLOCK_URL"; fi; }
 
-@test "a run of a release overlaps with no sharer, and keeps its place among them" {
-    beside_each crowd_on_this_store "$PLAIN" "$LAST"
+@test "a run of 0.1.0 overlaps with no sharer, and keeps its place among them" {
+    beside_each crowd_on_this_store "$PLAIN"
 }
 
 @test "a run of 0.1.0 overlaps with no sharer on a cluster, or through Sentinel" {
@@ -293,6 +313,8 @@ stopped_and_told() {
     : >hold.old
     start "$OLD" old -t 1h
     until_true 20 was_served old
+    gives 75 run -n "$K" -- true
+    is_so "$K" '.skips == 1'
     start "$VLOCK_BIN" new
     until_true 20 waits 1
     gives 75 stop --yes -w 0 --note enough "$K"
@@ -376,4 +398,233 @@ among_several() {
 
 @test "a release waits for each lock of run -l, and can reenter it" {
     beside_each among_several "$PLAIN" "$LAST"
+}
+
+# --- on a server ----------------------------------------------------------------------------
+
+with_plain_on_server() {
+    use_release "$PLAIN"
+    export STORE=valkey VLOCK_URL=unix://$SOCK
+}
+
+@test "0.1.0 waits for a group in its turn, and hands the lock to the next group" {
+    with_plain_on_server
+    enter A --shared "$K"
+    enter B --shared "$K"
+    old gives 75 run -n "$K" true
+    old line_up O "$K"
+    line_up C --slots 2 "$K"
+    line_up D --slots 2 "$K"
+    leave A
+    not was_served O
+    leave B
+    gets_in O
+    served_are A B O
+    leave O
+    gets_in C
+    gets_in D
+    leave C D
+    is_free "$K"
+}
+
+@test "0.1.0 that gives up lets the sharer behind it in" {
+    with_plain_on_server
+    enter A --shared "$K"
+    old line_up O "$K"
+    line_up B --shared "$K"
+    kill -TERM "${WAITER[O]}"
+    gets_in B
+    leave A B
+}
+
+@test "0.1.0 neither uses nor recovers a share, and its break ends the whole group" {
+    with_plain_on_server
+    enter A --shared "$K"
+    enter B --shared "$K"
+    old gives 79 release --token "$(variable B VLOCK_TOKEN)" "$K"
+    old gives 0 break --yes --foreign "$K"
+    goes 79 A B
+    enter C --shared "$K"
+    cli del "$K"
+    goes 79 C
+    VLOCK_NAME=$K VLOCK_TOKEN=$(variable C VLOCK_TOKEN) VLOCK_FENCE=$(variable C VLOCK_FENCE) \
+        old gives 79 reacquire --recover "$K"
+}
+
+@test "0.1.0 does not recover a lock that was stopped" {
+    with_plain_on_server
+    take -t 10m "$K"
+    fence=$(cli hget "$(beside "$K" fence)" fence)
+    waits_out 75 stop --yes "$K"
+    cli del "$K"
+    VLOCK_NAME=$K VLOCK_TOKEN=$TOKEN VLOCK_FENCE=$fence old gives 79 reacquire --recover "$K"
+}
+
+# --- in a directory -------------------------------------------------------------------------
+
+in_a_directory() { BESIDE_STORES=local beside_each "$@"; }
+
+# group_behind_release: the sharers a and b hold the lock, after a run of the release. Its `writer`
+# waits all the time, so the file keeps its version.
+group_behind_release() {
+    old enter first "$K"
+    touch hold.a hold.b
+    stand a --slots 3 --token a --on-lost warn
+    stand b -s --token b --on-lost warn
+    old stand writer
+    rm hold.first
+    until_true 20 was_served a
+    until_true 20 was_served b
+}
+
+sharers_held_by_life() {
+    group_behind_release
+    stop_them a b
+    gives 0 extend --replace --token a "$K" 1ms
+    gives 0 extend --replace --token b "$K" 1ms
+    until_true 20 ttl_between "$K" 1 1
+    old gives 75 acquire -n "$K"
+    signal_both KILL a
+    until_true 20 shows "$K" '.holding == 1'
+    old gives 75 acquire -n "$K"
+    not was_served writer
+    signal_both KILL b
+    ends 0 "${WAITER[writer]}"
+    rm hold.a hold.b
+}
+
+@test "a release waits while a sharer lives past its lease, and gets the lock once all are dead" {
+    in_a_directory sharers_held_by_life
+}
+
+served_among_sharers() {
+    group_behind_release
+    stand c -s
+    [[ $release == @("$SHARING"|"$LAST") ]] || old gives 79 release --token a "$K"
+    rm hold.a
+    ends 0 "${WAITER[a]}"
+    shows "$K" '.holding == 1 and .waiting == 2'
+    rm hold.b
+    ends 0 "${WAITER[c]}"
+    [ "$(sort -n -k 2 served | cut -d' ' -f1 | xargs)" = 'first a b writer c' ]
+    [ "$(tail -n 2 served | cut -d' ' -f1 | xargs)" = 'writer c' ]
+}
+
+@test "a release keeps its turn among sharers, and its fence is above theirs" {
+    in_a_directory served_among_sharers
+}
+
+# The 17th waiter makes the queue move, and the release writes no limits.
+limits_erased() {
+    local i
+    enter a --slots 2 "$K"
+    enter b --slots 2 "$K"
+    stand c --slots 2
+    for i in {1..16}; do old stand "old$i"; done
+    shows "$K" '.waiters[0].limit == 1'
+    rm hold.b
+    ends 0 "${WAITER[c]}"
+    shows "$K" '.holding == 1 and .waiting == 16'
+    rm hold.a
+    ends 0 "${WAITER[old16]}"
+}
+
+@test "a sharer whose limit a release has erased from the queue lets itself in" {
+    in_a_directory limits_erased "$PLAIN"
+}
+
+file_is_removed() {
+    local name
+    gives 0 -q run -s "$K" -- true
+    gives 0 -q acquire -s -t 1ms --token-file share "$K"
+    until_true 20 shows "$K" '.held | not'
+    old gives 79 reacquire --recover --token-file share -t 1m "$K"
+    old gives 0 run -n "$K" -- true
+    for name in {1..20}; do old gives 0 run -n "$name" -- true; done
+    [ ! -e "locks/$K" ]
+}
+
+@test "a release recovers no share, and uses and removes the file after a group" {
+    in_a_directory file_is_removed "$PLAIN"
+}
+
+group_is_broken() {
+    enter a -s "$K"
+    enter b -s "$K"
+    old gives 0 list
+    old gives 0 break --yes "$K"
+    ends 79 "${WAITER[a]}"
+    ends 79 "${WAITER[b]}"
+    gives 0 run -n "$K" -- true
+}
+
+@test "the break of a release ends the whole group" {
+    in_a_directory group_is_broken "$PLAIN"
+}
+
+# 0.2.0 writes both slots of the lock's file, and the front of the ledger.
+history_goes_on() {
+    gives 0 run --serial 7 "$K" -- true
+    old gives 3 run --once 30d "$K" -- sh -c 'exit 3'
+    gives 75 run --serial 6 "$K" -- true
+    old gives 0 run --once 1h "$K" -- true
+    gives 0 run --once 1h "$K" -- false
+    gives 75 run --serial 6 "$K" -- true
+    gives 0 forget --yes "$K"
+    old shows "$K" '.last_run == null'
+    gives 0 run --once month --serial 6 "$K" -- true
+    old gives 0 run --once 1h "$K" -- false
+    old shows "$K" '.last_run.status == 0 and .last_run.stale == false'
+}
+
+@test "0.2.0 and this vlock go by each other's successes, and the serial stays" {
+    in_a_directory history_goes_on "$SHARING"
+}
+
+ledger_stays() {
+    local name
+    gives 0 run --once 1ms "$K" -- true
+    gives 0 run --serial 7 deploy -- true
+    rm "locks/$K" locks/deploy
+    for name in {1..40}; do old gives 0 run -n "$name" -- true; done
+    gives 0 run --once 1h "$K" -- false
+    gives 75 run --serial 6 deploy -- true
+}
+
+@test "a release that removes unused files leaves the success and the serial" {
+    in_a_directory ledger_stays
+}
+
+share_is_stopped() {
+    old enter a --slots 2 --token a -t 1h "$K"
+    old enter b --slots 2 -t 1h "$K"
+    stop_them a
+    waits_out 75 stop --yes --fence "$(awk '$1 == "a" { print $2 }' served)" "$K"
+    old gives 75 run -n --slots 2 "$K" -- true
+    old shows "$K" '.holding == 2'
+    go_on a
+    ends 79 "${WAITER[a]}"
+    rm hold.b
+    ends 0 "${WAITER[b]}"
+}
+
+@test "the marker of a stop keeps the slot of 0.2.0 from 0.2.0" {
+    in_a_directory share_is_stopped "$SHARING"
+}
+
+# The holder cannot react while it is frozen.
+marker_lasts() {
+    old enter a --token a -t 1h "$K"
+    stop_them a
+    gives 0 extend --replace --token a "$K" 1ms
+    waits_out 75 stop --yes "$K"
+    old gives 75 run -n "$K" -- true
+    stand next
+    go_on a
+    ends 79 "${WAITER[a]}"
+    ends 0 "${WAITER[next]}"
+}
+
+@test "the marker of a stop lasts while a run of a release lives" {
+    in_a_directory marker_lasts
 }
