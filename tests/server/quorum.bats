@@ -156,7 +156,6 @@ expires_after() { (($(rig on "$1" pexpiretime "$K") > $2)); }
     done
 }
 
-# bats test_tags=all
 @test "after a SIGKILL of the guard, another's lock with the same token stays" {
     five
     background "$VLOCK_BIN" run --token same -t 1h --on-lost warn "$K" -- sh -c 'touch began; exec sleep 600'
@@ -303,7 +302,6 @@ expires_after() { (($(rig on "$1" pexpiretime "$K") > $2)); }
     [ ! -e ran ]
 }
 
-# bats test_tags=all
 @test "a member whose fence cannot grow abstains, and the others keep theirs" {
     five --members 3
     rig on "${M[0]}" hset "{$K}:vlock:fence" fence 9999999999999999
@@ -457,7 +455,6 @@ SH
 }
 
 # The other two are frozen, so that the first member has the promise and no more.
-# bats test_tags=all
 @test "a member that restarts between the two rounds of an acquire serves the next one" {
     five --members 3 --durable
     gives 0 run "$K" -- true
@@ -492,6 +489,55 @@ has_promised_after() { [ "$(rig on "$1" hget "{$K}:vlock:fence" promise)" != "$2
     is_on "$K"
 }
 
+@test "a waiter outlasts a member that refuses writes for a moment, while another one is dead" {
+    five --members 3
+    rig kill "${M[2]}"
+    hold
+    serve_later A -t 10m
+    until_true 20 has_waiters 1
+    rig on "${M[0]}" config set min-replicas-to-write 1
+    touch_bell "${M[1]}"
+    until_true 30 has_refused "${M[0]}"
+    rig on "${M[0]}" config set min-replicas-to-write 0
+    let_go
+    served_somehow H A
+}
+touch_bell() { rig on "$1" client kill type pubsub; }
+has_refused() { [[ $(rig on "$1" info errorstats) == *NOREPLICAS* ]]; }
+
+# As if the first member had executed the last write late. A key that is merely gone has not expired.
+@test "a lease is over once a majority has seen it end" {
+    five --members 3
+    take -t 10m "$K"
+    comes_to "$K" "${M[@]}"
+    for port in "${M[@]:1}"; do rig on "$port" del "$K"; done
+    gives 0 status --json "$K"
+    json_has .held
+    for port in "${M[@]:1}"; do
+        register=$(rig on "$port" hget "{$K}:vlock:fence" register)
+        rig on "$port" hset "{$K}:vlock:fence" register "1 1 ${register#1 * }"
+    done
+    gives 0 status --json "$K"
+    json_has '.held | not'
+    gives 0 run -w 2m "$K" -- true
+}
+
+@test "one wrong clock repeats no job with --once, and a promise never shortens the register's life" {
+    five --members 3
+    rig set-clock "${M[0]}" 7200
+    rig cut-off "${M[0]}"
+    gives 0 run --once 1h "$K" -- true
+    rig heal
+    rig cut-off "${M[2]}"
+    for ms in 600000 9000000000; do
+        rig on "${M[1]}" pexpire "{$K}:vlock:fence" $ms
+        gives 0 run --once 1h "$K" -- false
+        left=$(rig on "${M[1]}" pttl "{$K}:vlock:fence")
+        ((left > 3000000000))
+        ((left > ms - 600000))
+    done
+}
+
 @test "a holder leaves a stranger's key alone, and status and list tell of it" {
     five --members 3
     gives 0 acquire -u "$(rig plain-url "${M[1]}")" -t 10m --token stranger "$K"
@@ -504,6 +550,8 @@ has_promised_after() { [ "$(rig on "$1" hget "{$K}:vlock:fence" promise)" != "$2
     json_has --arg url "$(rig plain-url "${M[1]}")" '.held and .strangers == [$url] and .answered == 3'
     has_value "${M[1]}" stranger
     until_true 30 is_warned_of "${M[1]}"
+    rig on "${M[1]}" hset "{$K}:vlock:fence" claim 1 # as if 0.2.0 had handed it off to a waiter
+    for _ in 1 2 3; do not is_warned_of "${M[1]}"; done
 }
 # is_warned_of PORT: a run warns only if that member is among the first to answer.
 is_warned_of() { "$VLOCK_BIN" run "$K" -- true 2>&1 | grep -q "$1 has a stranger's key, whose holder"; }
@@ -540,7 +588,6 @@ has_value() { [ "$(rig on "$1" get "$K")" = "$2" ]; }
     served_somehow H
 }
 
-# bats test_tags=all
 @test "fences grow although the clock of one member is 5 s ahead, and that member comes and goes" {
     five
     rig set-clock "${M[0]}" 5
@@ -615,7 +662,6 @@ holds_with_three() {
     gives 79 extend --token "$first" "$K" 1m
 }
 
-# bats test_tags=all
 @test "no double vote if the member keeps its data" {
     five --durable
     holds_with_three
@@ -634,7 +680,6 @@ holds_with_three() {
     comes_to "$K"
 }
 
-# bats test_tags=all
 @test "without INFO, two names of one database are still one server" {
     five --members 3
     rig kill "${M[1]}"
