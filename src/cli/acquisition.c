@@ -38,6 +38,10 @@ static void describe_holder(struct acquisition *acq, const struct waiter *first,
     if (reason && !lock_is_covered(acq->lock, &acq->holder))
         reason = "this command or its shell has a share of that lock, which cannot be upgraded: "
                  "take it with the smaller limit from the start";
+    else if (reason && acq->holder.slot && acq->lock->limit != LIMIT_NONE)
+        reason = "this command or its shell has a slot already, and waiting for another could "
+                 "deadlock (--reenter gives no second slot): to take one anyway, use -w, and unset "
+                 "VLOCK_HELD, VLOCK_TOKEN and VLOCK_TOKEN_FILE for this call";
     acq->deadlock = reason != NULL;
     if (!reason && has_share)
         reason = "this token has a share already, and cannot have two";
