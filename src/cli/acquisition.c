@@ -269,6 +269,10 @@ static enum outcome wait_for_it(struct acquisition *acq, struct context *ctx, st
     loop_watch_outputs(&ctx->loop, false);
     ctx->connect.away = NULL;
     progress_end(progress, outcome == DONE ? "taken" : NULL);
+    if (*ctx->store->unchecked.text && (outcome == DONE || outcome == HELD)) {
+        message_warning(&ctx->messages, "%s", ctx->store->unchecked.text);
+        *ctx->store->unchecked.text = '\0';
+    }
     acq->taken_ms = clock_now_ms();
     duration_span(span, acq->taken_ms - began_ms);
     if (outcome == HELD)
@@ -323,7 +327,7 @@ static enum outcome ask_around(struct acquisition *acq, struct context *ctx, str
         struct request request = {.kind = ASK_PEEK,
                                   .token = tokens[i],
                                   .patient = bounded,
-                                  .will_wait = acq->deadline_ms == CLOCK_NEVER};
+                                  .will_wait = acq->deadline_ms != 0};
         struct answer answer;
         struct error failure;
         enum outcome outcome =
@@ -334,6 +338,10 @@ static enum outcome ask_around(struct acquisition *acq, struct context *ctx, str
         if (outcome != LOST) {
             *why = failure;
             return outcome == UNSURE ? FAILED : outcome;
+        }
+        if (clock_now_ms() >= acq->deadline_ms) { /* the store has answered: try once, as -n does */
+            acq->deadline_ms = 0;
+            deadline_ms = connect_deadline_ms(&ctx->connect);
         }
     }
     return DONE;

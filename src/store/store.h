@@ -395,9 +395,11 @@ struct store {
     struct store_lock *refused; /* those whose request the store lacks, until that is reported */
     unsigned count;             /* how many locks there are */
     struct error last_error;    /* why the last attempt to reach the store has failed, or empty */
-    bool hurries;               /* set by the owner after a signal: see store_begin() */
-    bool proven;                /* set by the owner: its login has worked for another process */
-    store_sharer *share;        /* or NULL */
+    struct error unchecked; /* a warning that a server could not be identified, or empty. It is set
+                               once at most; whoever prints it empties it */
+    bool hurries;           /* set by the owner after a signal: see store_begin() */
+    bool proven;            /* set by the owner: its login has worked for another process */
+    store_sharer *share;    /* or NULL */
     void *share_arg;
 };
 
