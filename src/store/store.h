@@ -124,7 +124,9 @@ struct holding {
     int64_t ttl_ms;   /* the time left of its lease, or TTL_NONE */
     unsigned limit;   /* 1, N or LIMIT_NONE */
     unsigned slot;    /* 1 to N; 0 with the limits 1 and LIMIT_NONE */
+    bool lives;       /* as in struct answer */
     char token[TOKEN_MAX_BYTES + 1];
+    char whose[TOKEN_MAX_BYTES + 1]; /* as in struct answer */
 };
 
 enum { TOLD_BYTES = 4096 }; /* see `call` of struct request */
@@ -292,8 +294,12 @@ struct answer {
     bool released;  /* LOST on RENEW, RELEASE: another process that has our token released the lock
                        on purpose (`tell`) */
     bool forgotten; /* LOST: a server knows nothing of the lock, so it has lost its data */
+    bool vanished;  /* LOST on RENEW, RELEASE: no vlock has ended our grant. Its key has expired, or
+                       was evicted or deleted on a server */
     bool no_lock;   /* LOST: the key holds a value of another type, which `holder` names ("list")
                        or, if it is not known, leaves empty */
+    bool lives; /* the lease of ttl_ms is not renewed any more (it has ended, or was stopped), but
+                   it keeps the lock for as long as its process lives. Ended: ttl_ms is 1 */
     bool while_alive;       /* our lease does not end by time while this process lives */
     unsigned holding;       /* how many hold the lock: 0 if it is free, 1 for a plain lock */
     unsigned limit;         /* the smallest among the holders: 1, N or LIMIT_NONE; 0: free */
@@ -316,12 +322,15 @@ struct answer {
     struct members members; /* PEEK, LIST. ACQUIRE, if DONE: only `strangers` */
     uint64_t server;        /* with `identifies`: tells this server from others; 0: not known */
     char holder[TOKEN_MAX_BYTES + 1]; /* the holder's token, cut if it is longer; empty: free */
+    char whose[TOKEN_MAX_BYTES + 1];  /* PEEK, HELD with `stopping`: the name of the holder that is
+                                         being stopped; empty if that is not known */
 };
 
-/* All of an answer but `holder`, which must stay its last member. */
+/* All of an answer but `holder` and `whose`, which must stay its last members. */
 enum { ANSWER_HEAD_BYTES = offsetof(struct answer, holder) };
-_Static_assert(sizeof(struct answer) - ANSWER_HEAD_BYTES < TOKEN_MAX_BYTES + 1 + sizeof(int64_t),
-               "`holder` is the last member of struct answer");
+_Static_assert(sizeof(struct answer) - ANSWER_HEAD_BYTES <
+                   2 * (size_t)(TOKEN_MAX_BYTES + 1) + sizeof(int64_t),
+               "`holder` and `whose` are the last members of struct answer");
 
 /* A lock that this process asks for, waits for or holds. There may be any number of them, even for
  * the same key: each is a client of its own. The struct of every kind begins with this one. */

@@ -46,7 +46,7 @@ static const char *read_name(const char *text, char name[TOKEN_MAX_BYTES + 1]) {
 
 /* ---- groups ---- */
 
-/* Reads 'FENCE LEFT LIMIT SLOT TOKEN'. */
+/* Reads 'FENCE LEFT LIMIT SLOT TOKEN'. A name may follow the marker of a stop. */
 static bool read_share(const redisReply *value, struct holding *out) {
     enum { FENCE, LEFT, LIMIT, SLOT, NUMBERS };
     long long number[NUMBERS];
@@ -60,6 +60,12 @@ static bool read_share(const redisReply *value, struct holding *out) {
     out->ttl_ms = valkey_ttl_of(number[LEFT]);
     out->slot = (unsigned)number[SLOT];
     valkey_copy_token(out->token, token, value->len - (size_t)(token - value->str));
+    out->lives = false;
+    *out->whose = '\0';
+    if (text_begins(token, STORE_STOP_MARKER) && strchr(token, ' ')) {
+        read_name(strchr(token, ' ') + 1, out->whose);
+        out->token[strcspn(out->token, " ")] = '\0';
+    }
     return true;
 }
 
@@ -76,6 +82,7 @@ static bool read_named(const redisReply *value, struct answer *out) {
     out->slot = share.slot;
     out->stopping = text_begins(share.token, STORE_STOP_MARKER);
     stpcpy(out->holder, share.token);
+    stpcpy(out->whose, share.whose);
     return true;
 }
 
@@ -238,6 +245,13 @@ static void read_of_history(const redisReply *name, const char *text, struct his
 
 /* ---- all facts ---- */
 
+/* Reads the name of the plain lock's holder, which is being stopped. */
+static void read_whose(const struct request *request, const char *text, struct answer *out) {
+    read_name(text, out->whose);
+    if (request->holders && request->holders_room)
+        stpcpy(request->holders[0].whose, out->whose);
+}
+
 static bool read_fact(const struct request *request, const redisReply *name,
                       const redisReply *value, struct answer *out, struct told *told) {
     const char *text = text_of(value);
@@ -263,6 +277,10 @@ static bool read_fact(const struct request *request, const redisReply *name,
         text_copy(request->call.told, TOLD_BYTES, text, value->len);
     else if (valkey_is_text(name, "name"))
         read_name(text, out->holder);
+    else if (valkey_is_text(name, "vanished"))
+        out->vanished = true;
+    else if (valkey_is_text(name, "whose"))
+        read_whose(request, text, out);
     else if (valkey_is_text(name, "since") && read_numbers(text, 1, &number))
         out->since_ms = number;
     else if (valkey_is_text(name, "grants") && read_numbers(text, 1, &number) && number > 0)

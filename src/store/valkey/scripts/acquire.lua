@@ -212,6 +212,7 @@ end
 
 local function busy(place, waiting)
   if kind and tonumber(ARGV[ARG_GRANTS] or '') then lock.tell('grants', lock.grants or '0') end
+  if lock.is_marked(STOP) then deaths_of(lock).tell_stopped() end
   local reply = answer(NO, ticket, place, run, waiting)
   if paused then reply[AT_LEFT] = queue_of(lock).pause_left() or 1 end
   if reply[AT_LEFT] == -2 or paused then reply[AT_BITS] = reply[AT_BITS] + BIT_RESERVED end
