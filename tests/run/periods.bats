@@ -7,30 +7,12 @@ load ../lib/helpers
 load ../lib/queues
 load ../lib/holders
 load ../lib/releases
+load ../lib/clock
 
 BATS_TEST_NAME_PREFIX="$(store_of_this_file): "
 export BATS_TEST_NAME_PREFIX
 
-setup_file() {
-    start_store "$(store_of_this_file)"
-    gcc -shared -fPIC -o "$BATS_FILE_TMPDIR/shift.so" -xc - <<'C'
-#include <stdlib.h>
-#include <sys/syscall.h>
-#include <time.h>
-#include <unistd.h>
-int clock_gettime(clockid_t id, struct timespec *now) {
-    int result = (int)syscall(SYS_clock_gettime, id, now);
-    if (id == CLOCK_REALTIME)
-        now->tv_sec += atol(getenv("SHIFT"));
-    return result;
-}
-C
-}
-
-# shifted SECONDS CMD...: with a wall clock that is so far ahead.
-shifted() {
-    SHIFT=$1 LD_PRELOAD=$BATS_FILE_TMPDIR/shift.so ASAN_OPTIONS=${ASAN_OPTIONS-}:verify_asan_link_order=0 "${@:2}"
-}
+setup_file() { start_store "$(store_of_this_file)"; }
 
 is_after() { ((${EPOCHREALTIME//[.,]/} > $1)); } # MICROSECONDS
 
@@ -256,7 +238,6 @@ due() { "$VLOCK_BIN" status --json "$K" | jq -r .due; }
 }
 
 @test "a success of 0.3.0 has no WHEN, ends an earlier due, and warns only a schedule with other periods" {
-    get_releases b397bc6
     use_release b397bc6
     TZ=$(zone_at 43200)
     export TZ
