@@ -18,7 +18,7 @@
     /* take the name of a lock: */ \
     X(ACQUIRE) X(RELEASE) X(EXTEND) X(REACQUIRE) X(OWNED) X(LOCKED) X(RUN) X(STATUS) X(WAIT) \
     X(BREAK) X(STOP) X(FORGET) \
-    /* work on many locks: */ X(SESSION) X(LIST) \
+    /* work on many locks: */ X(SESSION) X(LIST) X(REPAIR) \
     /* only find the store: */ X(CONFIG) X(DOCTOR) \
     /* the others: */ X(HELP) X(COMPLETION) X(VERSION)
 
