@@ -30,9 +30,8 @@ void foreign_sort_copies(struct ballot *b) {
             seat->told.foreign_key = !*newest->id || seat->told.fence != newest->fence;
 }
 
-/* Returns how the member says that the grant has ended. A client of 0.2.0 records its fence on a
- * majority before it holds the lock. */
-static enum loss loss_at(const struct told *told, const struct grant *grant) {
+/* A client of 0.2.0 records its fence on a majority before it holds the lock. */
+enum loss foreign_loss_at(const struct told *told, const struct grant *grant) {
     if (!*grant->id)
         return LOSS_NONE;
     if (told->ended && grant_equals(&told->grant, grant))
@@ -41,14 +40,14 @@ static enum loss loss_at(const struct told *told, const struct grant *grant) {
 }
 
 bool foreign_refuses(const struct told *told, const struct grant *grant) {
-    return *grant->id && (told->foreign_key || loss_at(told, grant));
+    return *grant->id && (told->foreign_key || foreign_loss_at(told, grant));
 }
 
 static unsigned count_contradictions(const struct ballot *b, const struct grant *grant) {
     unsigned count = 0;
 
     for (const struct seat *seat = view_next(b, NULL); seat; seat = view_next(b, seat))
-        count += view_runs(&seat->told, grant) && !loss_at(&seat->told, grant);
+        count += view_runs(&seat->told, grant) && !foreign_loss_at(&seat->told, grant);
     return count;
 }
 
@@ -58,8 +57,8 @@ enum loss foreign_loss(const struct ballot *b, const struct grant *grant) {
     enum loss loss = LOSS_NONE;
 
     for (const struct seat *seat = view_next(b, NULL); seat; seat = view_next(b, seat))
-        if ((!loss || loss == LOSS_EXPIRED) && loss_at(&seat->told, grant))
-            loss = loss_at(&seat->told, grant);
+        if ((!loss || loss == LOSS_EXPIRED) && foreign_loss_at(&seat->told, grant))
+            loss = foreign_loss_at(&seat->told, grant);
     return loss && count_contradictions(b, grant) < b->panel->needed ? loss : LOSS_NONE;
 }
 

@@ -111,6 +111,9 @@ unsigned foreign_count(const struct ballot *b, const char *token);
 /* Marks the copies that 0.2.0 has made as foreign keys, unless they are of the newest grant. */
 void foreign_sort_copies(struct ballot *b);
 
+/* Returns how the member says that a client without a register has ended the grant. */
+enum loss foreign_loss_at(const struct told *told, const struct grant *grant);
+
 /* Returns true if the member takes this grant under no ballot. */
 bool foreign_refuses(const struct told *told, const struct grant *grant);
 

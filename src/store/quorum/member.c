@@ -23,19 +23,24 @@ int version_compare(const struct version *a, const struct version *b) {
 }
 
 void member_write(const struct call *call, char text[CALL_TEXT_BYTES]) {
-    static const char *const kinds[] = {"read", "prepare", "accept"};
+    static const char *const kinds[] = {"read", "prepare", "accept", "copy"};
     static const char *const conditions[] = {"always", "free", "held"};
     const struct grant *grant = &call->value.grant;
-    int length =
-        snprintf(text, CALL_TEXT_BYTES,
-                 "%s %s -%s%s%s%s%s %016" PRIu64 "%015" PRIu64 "%010" PRIu32 " %" PRId64 " %" PRIu64
-                 " %" PRIu64 " ",
-                 kinds[call->kind], conditions[call->condition], call->guesses ? "g" : "",
-                 call->urgent ? "u" : "", call->leaves ? "l" : "", call->skips ? "s" : "",
-                 call->notes_held_back ? "r" : "", call->version.time_us, call->version.client,
-                 call->version.step, call->keep_ms, call->ticket, call->skipped);
+    int length = snprintf(text, CALL_TEXT_BYTES,
+                          "%s %s -%s%s%s%s%s%s %016" PRIu64 "%015" PRIu64 "%010" PRIu32 " %" PRId64
+                          " %" PRIu64 " %" PRIu64 " ",
+                          kinds[call->kind], conditions[call->condition], call->guesses ? "g" : "",
+                          call->urgent ? "u" : "", call->leaves ? "l" : "", call->skips ? "s" : "",
+                          call->notes_held_back ? "r" : "", call->asks_expiry ? "k" : "",
+                          call->version.time_us, call->version.client, call->version.step,
+                          call->keep_ms, call->ticket, call->skipped);
 
-    if (call->kind == CALL_ACCEPT)
+    if (call->kind == CALL_COPY)
+        length += snprintf(text + length, CALL_TEXT_BYTES - (size_t)length,
+                           "%" PRId64 " %" PRId64 " %" PRIu64 " %" PRId64 " %" PRId64 " ",
+                           call->carried.since_ms, call->carried.margin_ms, call->carried.skips,
+                           call->carried.skip_ms, call->carried.held_back_ms);
+    if (call->kind == CALL_ACCEPT || call->kind == CALL_COPY)
         snprintf(text + length, CALL_TEXT_BYTES - (size_t)length,
                  "%" PRIu64 " %s %" PRIu64 " %" PRIu64 " %s", value_number(&call->value, "grants"),
                  *grant->id ? grant->id : "-", grant->fence, grant->lease, call->value.fields);
@@ -130,6 +135,7 @@ bool member_read(const struct answer *answer, const char *text, struct told *out
                          .fence = answer->fence,
                          .server = answer->server};
     stpcpy(out->token, answer->holder);
+    out->kept_ms = (int64_t)read_number(&at);
     out->now_us = read_number(&at);
     out->promise_us = read_number(&at);
     out->adopted = read_number(&at);

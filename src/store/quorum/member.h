@@ -21,7 +21,8 @@ struct version {
 enum call_kind {
     CALL_READ,    /* tell */
     CALL_PREPARE, /* tell, and promise to refuse what is older than `version` */
-    CALL_ACCEPT   /* store `value` under `version`, and set or delete NAME */
+    CALL_ACCEPT,  /* store `value` under `version`, and set or delete NAME */
+    CALL_COPY     /* the same for copy.h. `keep_ms` is all the time, without JOB_KEPT_MS */
 };
 
 /* When a member does what it is asked for, provided that it has promised no greater ballot. */
@@ -34,6 +35,14 @@ enum condition {
 };
 
 enum { TURN_MS = 2000 }; /* the first waiter loses its place if it leaves a lock free for so long */
+
+/* What a CALL_COPY has beside its value. */
+struct carried {
+    int64_t since_ms;  /* `ttl_ms` counts from this instant of the member's clock; 0: no lease */
+    int64_t margin_ms; /* refuse the copy if no more of `ttl_ms` is left */
+    uint64_t skips;    /* the member raises its own three numbers to these */
+    int64_t skip_ms, held_back_ms;
+};
 
 struct call {
     enum call_kind kind;
@@ -49,6 +58,8 @@ struct call {
     int64_t ttl_ms;  /* accept: the lease lasts at least so long. Else what a waiter asks for */
     int64_t keep_ms; /* the member keeps the register for so long, and JOB_KEPT_MS more */
     const char *token, *id; /* or NULL */
+    bool asks_expiry;       /* tell `kept_ms` */
+    struct carried carried;
     struct value value;
 };
 
@@ -77,6 +88,7 @@ struct told {
     struct version version;
     struct grant grant;
     int64_t left_ms; /* of NAME; 0: it is not there */
+    int64_t kept_ms; /* until the register expires; 0: not asked for, or there is none */
     /* As the scripts for one server keep them: */
     uint64_t fence, grants, skips;
     uint64_t adopted; /* the last fence of a client that knows no register */
@@ -89,7 +101,7 @@ struct told {
 /* Returns less than 0, 0 or more than 0, as strcmp() does. */
 int version_compare(const struct version *a, const struct version *b);
 
-enum { CALL_TEXT_BYTES = FIELDS_BYTES + 320 };
+enum { CALL_TEXT_BYTES = FIELDS_BYTES + 420 };
 
 /* Writes the argument of member.lua. */
 void member_write(const struct call *call, char text[CALL_TEXT_BYTES]);

@@ -1,11 +1,12 @@
 -- #!lua flags=allow-oom
--- keys 5, with state waiters queue names skips foreign register turns
+-- keys 5, with state waiters queue names skips foreign register turns copy
 -- Serves one call at a member of a quorum. store/quorum/member.h has the terms.
 --
 -- The client decides who gets the lock. The member decides only whether it may promise or accept:
 --       register.lua  by the order of versions, on which exclusion rests, and by the running lease
 --       foreign.lua   by what vlock 0.2.0 and other programs have done to the lock
 --       turns.lua     by its queue, which gives order but no safety
+--       copy.lua      by its clock, if `vlock repair` sends it a lease
 --
 -- ARG_WORDS   'KIND CONDITION SIGNS VERSION KEEP TICKET SKIPPED', and for an accept
 --             'GRANTS ID FENCE LEASE FIELDS'
@@ -20,7 +21,7 @@ local function read_request()
   return {kind = kind, condition = condition, version = version, keep = keep, ticket = ticket,
           skipped = skipped, value = value, seat = seat, bell = bell, ms = tonumber(ARGV[ARG_MS]),
           guesses = has('g'), urgent = has('u'), leaves = has('l'), skips = has('s'),
-          notes_held_back = has('r')}
+          notes_held_back = has('r'), asks_expiry = has('k')}
 end
 
 -- As read_record(), with the fields that a member needs.
@@ -63,17 +64,19 @@ end
 
 -- ---- the steps ----
 
-local other_seat = kind ~= 'read' and register.other_seat()
+local other_seat = kind ~= 'read' and kind ~= 'copy' and register.other_seat()
 local is_repeated = request.version == register.version -- this accept was served before
 local yes = false
 if not other_seat and kind == 'prepare' then
   yes = register.prepare(turns and turns.look_ahead())
 elseif not other_seat and kind == 'accept' then
   yes = is_repeated or register.accept()
+elseif kind == 'copy' then
+  yes = accept_copy(lock, request, register)
 end
 local is_free = not register.is_taken()
 if turns and (yes or kind ~= 'accept') then
-  turns.tell_next(kind == 'accept' and not is_repeated and is_free)
+  turns.tell_next((kind == 'accept' or kind == 'copy') and not is_repeated and is_free)
 end
 if request.skips then count_skip() end
 if request.notes_held_back and lock.last then keys.write(try, 'HSET', 'rested', digits((now()))) end
@@ -93,7 +96,8 @@ local queued, last_ticket = 0, 0
 if turns and (kind == 'accept' and is_free or kind ~= 'accept' and not yes) then
   queued, last_ticket = turns.tail()
 end
-lock.tell('told', string.format('%s %.0f %s %s %s %s %s %s %.0f %.0f %s %s %s', signs(),
+local kept = request.asks_expiry and math.max(call('PTTL', keys.fences), 0) or 0
+lock.tell('told', string.format('%s %.0f %.0f %s %s %s %s %s %s %.0f %.0f %s %s %s', signs(), kept,
                                 select(2, now()), string.sub(register.promise, 1, 16),
                                 count(lock.adopted), count(lock.grants), count(lock.skips),
                                 count(lock.skipped), count(lock.held_back), last_ticket,
