@@ -172,6 +172,7 @@ bool valkey_barrier_next(struct node *node, struct store_event *out) {
         if (acknowledged) {
             end = ATTEMPT_ANSWERED;
             out->outcome = DONE;
+            out->answer = (struct answer){0};
             memcpy(&out->answer, held->answer, sizeof held->answer);
             text_copy(out->answer.holder, sizeof out->answer.holder, lock->request.token,
                       strlen(lock->request.token));
