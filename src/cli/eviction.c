@@ -75,7 +75,7 @@ static enum outcome choose_share(struct eviction *e, const struct holding *holde
 
 static enum outcome ask_holder(struct eviction *e, struct error *why) {
     struct request request = {.kind = ASK_PEEK,
-                              .settles = true,
+                              .seals = true,
                               .holders = calloc(REPORT_LISTED, sizeof(struct holding)),
                               .holders_room = REPORT_LISTED};
     enum outcome outcome;

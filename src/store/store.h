@@ -216,7 +216,7 @@ struct request {
     unsigned room;
     bool patient;    /* retry an unreachable store until the deadline, instead of failing early */
     bool identifies; /* fill in the answer's `server` */
-    bool settles; /* ASK_PEEK: if the lock is free, make sure that no earlier grant comes back. On a
+    bool seals; /* ASK_PEEK: if the lock is free, make sure that no earlier grant comes back. On a
                      quorum that may take a write */
     struct {
         const char *text; /* see store/quorum/member.h */

@@ -32,7 +32,7 @@ RULES = [
      "return in_time || value_remembers(&b->newest, b->target.fence);", "return false;"),
     ("a break is listed", "value.c", "    if (loss)\n        push", "    if (false)\n        push"),
     ("a release writes even if it reads free", "rules.c", "    if (!ends ||", "    if (true ||"),
-    ("a break writes even if it reads free", "rules.c", "if (!request->settles ||", "if (true ||"),
+    ("a break writes even if it reads free", "rules.c", "if (!request->seals ||", "if (true ||"),
     ("a break also writes over a promise", "rules.c", "!view->pending &&", ""),
     ("a member with a lease only tells", "ballot.c", "ASK_ACQUIRE) {\n        ballot_prepare(b, IF_FREE",
      "ASK_ACQUIRE) {\n        ballot_prepare(b, IF_ALLOWED"),

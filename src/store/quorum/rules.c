@@ -343,7 +343,7 @@ static enum plan decide_peek(struct ballot *b, const struct view *view, int64_t 
                (strcmp(view->holder->token, b->token) != 0 || foreign_loss(b, &b->newest.grant))) {
         b->outcome = LOST;
     }
-    if (!request->settles || b->answer.ttl_ms)
+    if (!request->seals || b->answer.ttl_ms)
         return PLAN_ANSWER;
     if (view->chosen && !view->pending && !*b->newest.grant.id)
         return PLAN_ANSWER;

@@ -259,7 +259,7 @@ static void breaker(struct client *c, enum ballot_news news) {
 
     if (news == BALLOT_NOTHING) {
         c->count = (int)s.granted;
-        ask(c, (struct request){.kind = ASK_PEEK, .settles = true}, CLOCK_NEVER);
+        ask(c, (struct request){.kind = ASK_PEEK, .seals = true}, CLOCK_NEVER);
         return;
     }
     check_answer(c);
@@ -364,7 +364,7 @@ static void once(struct client *c, enum ballot_news news) {
 /* Has a new client send one request, while those that were started before go on. */
 static enum outcome tell(enum request_kind kind, const char *token, int64_t ttl_ms) {
     s.request = (struct request){.kind = kind, .token = token, .ttl_ms = ttl_ms};
-    s.request.settles = kind == ASK_PEEK && !token;
+    s.request.seals = kind == ASK_PEEK && !token;
     start(once, 0);
     finish();
     return s.outcome;
