@@ -24,6 +24,7 @@ function(install_page_links page)
 endfunction()
 install_page_links(vlock-acquire.1 release extend reacquire owned locked)
 install_page_links(vlock-status.1 list wait break stop forget)
+install_page_links(vlock-doctor.1 repair)
 install_page_links(vlock.conf.5 config)
 
 # The completions complete the name that the program has.

@@ -43,7 +43,8 @@ const struct command command_rows[] = {
      "vlock status deploy", cmd_status},
     {"list", FOR_LIST, "[OPTION...] [PATTERN]", 0, 1, "show the locks that are held or waited for",
      "PATTERN is for NAME, as in a shell: *, ?, [a-z]. Looks at all keys of a server, in steps of "
-     "about a millisecond. Exits 0 also if there is none.",
+     "about a millisecond. Exits 0 also if there is none. With --late, exits 1 if a job is "
+     "overdue.",
      "vlock list 'deploy*'", cmd_list},
     {"wait", FOR_WAIT, "[OPTION...] NAME", 1, 1, "wait until a lock is free, without acquiring it",
      "Waits for ever unless -n or -w is given: then 75 if the lock is still held. As soon as vlock "
@@ -78,6 +79,12 @@ const struct command command_rows[] = {
      "nothing else. Exits 0 if all is well, 1 if there are warnings, else with the status of the "
      "first error.",
      "vlock doctor", cmd_doctor},
+    {"repair", FOR_REPAIR, "[OPTION...]", 0, 0,
+     "copy locks to the members of a quorum that lack them",
+     "Run it before and after you replace a member. It is safe while clients run: it changes no "
+     "holder, and shortens no lease. Exits 0 if every member has all that was written before it "
+     "began. With a member down it still repairs the others, and exits 69.",
+     "vlock repair", cmd_repair},
     {"config", FOR_CONFIG, "[OPTION...]", 0, 0, "show the settings, and where each comes from",
      "They come from the command line, from variables, and from configuration files: see "
      "vlock.conf(5). Passwords are not shown.",

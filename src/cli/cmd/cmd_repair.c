@@ -1,0 +1,190 @@
+/* cmd_repair.c - vlock repair: copies locks to the members of a quorum that lack them. */
+#include <signal.h>
+#include <stdio.h>
+
+#include "base/json.h"
+#include "cli/command.h"
+#include "cli/context.h"
+#include "cli/interrupt.h"
+#include "cli/print.h"
+#include "cli/repair.h"
+#include "cli/view/sheet.h"
+#include "cli/view/terminal.h"
+
+struct repairing {
+    struct context ctx;
+    struct repair repair;
+    struct interrupt interrupt;
+    struct live_line line;
+};
+
+static const char *const obstacles[OBSTACLES] = {
+    [OBSTACLE_NONE] = "it loses them again: see vlock doctor",
+    [OBSTACLE_NO_MAJORITY] =
+        "that takes a majority: run vlock repair again when more members are up",
+    [OBSTACLE_BUSY] = "other clients keep changing them: run vlock repair again",
+    [OBSTACLE_FOREIGN_KEY] = "a client that does not use the quorum's register has their keys "
+                             "there: run vlock repair again when those have expired",
+    [OBSTACLE_HALF_ENDED] = "vlock 0.2.0 has ended them on some members only: run vlock repair "
+                            "again when all members are up, or when their leases have ended",
+    [OBSTACLE_OLD_GRANT] = "vlock 0.2.0 holds them, and its grants are not copied: run vlock "
+                           "repair again when they have been renewed or have ended"};
+
+static const char *plural(unsigned count) {
+    return count == 1 ? "" : "s";
+}
+
+static bool show_progress(void *arg, const struct repair *repair) {
+    struct repairing *r = arg;
+    char text[96];
+
+    if (r->ctx.messages.quiet || !live_line_is_possible(&r->ctx.messages))
+        return true;
+    if (repair->pass)
+        snprintf(text, sizeof text, "pass %u: %u of %u locks", repair->pass, repair->done,
+                 repair->total);
+    else
+        snprintf(text, sizeof text, "found %u locks", repair->locks);
+    live_line_show(&r->line, &r->ctx.messages, text);
+    return true;
+}
+
+static enum outcome run(struct repairing *r, struct error *why) {
+    struct context *ctx = &r->ctx;
+    enum outcome outcome;
+
+    if (ctx->address.kind != ADDRESS_QUORUM)
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "%s is no quorum, so there is nothing to repair: name all members with -u",
+                         ctx->address.shown);
+    r->repair = (struct repair){.address = &ctx->address,
+                                .connect = &ctx->connect,
+                                .loop = &ctx->loop,
+                                .prefix = ctx->prefix,
+                                .writes = true,
+                                .progress = show_progress,
+                                .arg = r};
+    if (loop_take_signals(&ctx->loop, interrupt_on_signal, &r->interrupt, why) != DONE)
+        return FAILED;
+    outcome = repair_run(&r->repair, why);
+    live_line_erase(&r->line);
+    sigprocmask(SIG_SETMASK, &ctx->loop.mask_found, NULL); /* nothing is held */
+    return outcome;
+}
+
+/* ---- the report ---- */
+
+static void put_text(FILE *to, const struct repair *repair) {
+    const struct sheet sheet = sheet_for(to);
+    char uncovered[UNCOVERED_BYTES];
+
+    fprintf(to, "copied %u of %u lock%s\n", repair->copied, repair->locks, plural(repair->locks));
+    for (unsigned i = 0; i < repair->address->member_count; i++)
+        if (repair->members[i].copied)
+            sheet_put(&sheet, "  ", "%u to %s", repair->members[i].copied,
+                      repair->address->members[i].shown);
+    repair_name_uncovered(repair, uncovered);
+    sheet_put(&sheet, "not covered: ", "%s", uncovered);
+}
+
+static void put_json(FILE *to, const struct repair *repair, int status) {
+    fputs("{\"version\":1,\"store\":", to);
+    json_string(to, repair->address->shown);
+    fprintf(to,
+            ",\"status\":%d,\"locks\":%u,\"copied\":%u,\"outside_prefix\":%u,\"foreign_grants\":%u,"
+            "\"members\":[",
+            status, repair->locks, repair->copied, repair->outside, repair->foreign.count);
+    for (unsigned i = 0; i < repair->address->member_count; i++) {
+        const struct repaired_member *member = &repair->members[i];
+
+        fputs(i ? ",{\"url\":" : "{\"url\":", to);
+        json_string(to, repair->address->members[i].shown);
+        fprintf(to, ",\"copied\":%u,\"unreadable\":%u,\"lacking\":", member->copied,
+                member->unreadable.count);
+        if (*member->failure.text)
+            fputs("null", to);
+        else
+            fprintf(to, "%u", member->lacking);
+        fputs(",\"error\":", to);
+        json_string(to, *member->failure.text ? member->failure.text : NULL);
+        putc('}', to);
+    }
+    fputs("]}\n", to);
+}
+
+static enum outcome print(const struct repairing *r, int status, struct error *why) {
+    struct print print;
+
+    if (r->ctx.messages.quiet && !r->ctx.messages.json)
+        return DONE;
+    print_begin(&print);
+    if (print.to && r->ctx.messages.json)
+        put_json(print.to, &r->repair, status);
+    else if (print.to)
+        put_text(print.to, &r->repair);
+    return print_end(&print, r->ctx.found, why);
+}
+
+/* Prints the error. Of several statuses, 69 wins, and else the first. */
+static void complain(const struct repairing *r, const struct error *why, int *status) {
+    message_error(&r->ctx.messages, why);
+    if (!*status || why->status == EXIT_UNREACHABLE)
+        *status = (int)why->status;
+}
+
+/* Says what a member is left without. */
+static void tell_gaps(const struct repairing *r, unsigned index, int *status) {
+    const struct repaired_member *member = &r->repair.members[index];
+    const char *url = r->ctx.address.members[index].shown;
+    const struct tally *unreadable = &member->unreadable;
+    struct error why;
+
+    if (*member->failure.text) {
+        error_set(&why, FAILED, member->failure.status, "the member %s was not repaired: %s", url,
+                  member->failure.text);
+        complain(r, &why, status);
+    }
+    for (unsigned i = 0; i < OBSTACLES; i++) {
+        const struct tally *blocked = &member->blocked[i];
+
+        if (!blocked->count)
+            continue;
+        error_set(&why, FAILED, EXIT_UNREACHABLE, "the member %s still lacks %u lock%s (%s%s): %s",
+                  url, blocked->count, plural(blocked->count), blocked->name,
+                  blocked->count == 1 ? "" : ", ...", obstacles[i]);
+        complain(r, &why, status);
+    }
+    if (unreadable->count) {
+        error_set(&why, FAILED, EXIT_PROTOCOL,
+                  "the member %s has %u unreadable lock%s (%s%s): see vlock doctor", url,
+                  unreadable->count, plural(unreadable->count), unreadable->name,
+                  unreadable->count == 1 ? "" : ", ...");
+        complain(r, &why, status);
+    }
+}
+
+int cmd_repair(const struct options *options, const struct child_found *found) {
+    static struct repairing r; /* large */
+    struct error why = {0};
+    enum outcome outcome = context_open_for_all(&r.ctx, options, found, &why);
+    int status = EXIT_DONE;
+
+    if (outcome == DONE)
+        outcome = context_store(&r.ctx, &why);
+    if (outcome == DONE)
+        outcome = run(&r, &why);
+    if (outcome == STOPPED) {
+        message_warning(&r.ctx.messages, "stopped after copying %u lock%s: run vlock repair again",
+                        r.repair.copied, plural(r.repair.copied));
+        status = interrupt_status(&r.interrupt, &r.ctx.loop);
+        context_close(&r.ctx);
+        return interrupt_die(status, found, &r.ctx.loop);
+    }
+    if (outcome != DONE)
+        return context_end(&r.ctx, outcome, &why);
+    for (unsigned i = 0; i < r.ctx.address.member_count; i++)
+        tell_gaps(&r, i, &status);
+    outcome = print(&r, status, &why);
+    context_end(&r.ctx, outcome, &why);
+    return outcome == DONE ? status : (int)why.status;
+}

@@ -1,0 +1,406 @@
+/* repair.c - lists the locks of each member, and carries out what copy.h decides about them. */
+#include "cli/repair.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+
+#include "base/clock.h"
+#include "base/table.h"
+#include "base/text.h"
+
+enum {
+    LOOKS = 64,      /* under way at a time */
+    STEP_KEYS = 400, /* in one step of a listing: less than a millisecond of the server */
+    MOST_PASSES = 5,
+    PROGRESS_MS = 250
+};
+
+struct known_lock {
+    struct table_entry by_key;
+    struct known_lock *next;
+    struct level level;
+    char key[];
+};
+
+struct look {
+    struct known_lock *lock; /* NULL: none is under way */
+    struct store_lock *at[ADDRESS_MEMBERS];
+    struct copy copy;
+    char texts[ADDRESS_MEMBERS][CALL_TEXT_BYTES];
+};
+
+struct source {
+    struct walk *walk;
+    struct store *store;
+    struct store_lock *lister; /* NULL: it lists no more */
+    struct listing listing;
+    unsigned outside;
+};
+
+struct walk {
+    struct repair *repair;
+    unsigned count;
+    struct source sources[ADDRESS_MEMBERS];
+    struct table by_key;
+    struct known_lock *first;
+    bool no_memory;
+    uint64_t random;
+    int64_t tell_ms; /* when the next progress is due */
+
+    /* this pass */
+    struct known_lock *next;
+    bool only_unsure, writes, wrote;
+    unsigned open;     /* looks and listings under way */
+    unsigned unsure;   /* locks that need a second look, ... */
+    int64_t second_ms; /* ... from this instant on */
+    int64_t begins_ms;
+    struct look looks[LOOKS];
+
+    char key[KEY_MAX_BYTES + 1]; /* for the listings: any that the user may read */
+    char told[TOLD_BYTES];
+};
+
+static unsigned members_up(const struct walk *w) {
+    return ((1U << w->count) - 1) & ~w->repair->left_out;
+}
+
+static void leave_out(struct walk *w, unsigned member, const struct error *why) {
+    if (members_up(w) >> member & 1)
+        w->repair->members[member].failure = *why;
+    w->repair->left_out |= 1U << member;
+}
+
+static void send_to(struct walk *w, unsigned member, struct store_lock *at,
+                    const struct request *request) {
+    store_begin(at, request, connect_deadline_ms(&w->repair->connect->members[member]));
+}
+
+/* ---- listing ---- */
+
+/* The `found` of struct listing. */
+static void found(void *arg, const char *key) {
+    struct source *source = arg;
+    struct walk *w = source->walk;
+    uint64_t hash = text_hash(key, strlen(key));
+    struct known_lock *lock;
+
+    if (!text_begins(key, w->repair->prefix)) {
+        source->outside++;
+        return;
+    }
+    for (struct table_entry *at = table_first(&w->by_key, hash); at; at = table_next(at))
+        if (strcmp(((struct known_lock *)at->owner)->key, key) == 0)
+            return;
+    lock = calloc(1, sizeof *lock + strlen(key) + 1);
+    w->no_memory = w->no_memory || !lock;
+    if (!lock)
+        return;
+    stpcpy(lock->key, key);
+    lock->by_key = (struct table_entry){.owner = lock, .hash = hash};
+    table_add(&w->by_key, &lock->by_key);
+    lock->next = w->first;
+    w->first = lock;
+    w->repair->locks++;
+}
+
+static void list_more(struct walk *w, unsigned member) {
+    struct source *source = &w->sources[member];
+
+    send_to(w, member, source->lister,
+            &(struct request){.kind = ASK_LIST, .listing = &source->listing});
+}
+
+static void listed(struct walk *w, unsigned member, const struct store_event *event) {
+    struct source *source = &w->sources[member];
+
+    if (event->outcome == DONE && source->listing.next) {
+        list_more(w, member);
+        return;
+    }
+    if (event->outcome != DONE)
+        leave_out(w, member, &event->why);
+    store_lock_free(source->lister);
+    source->lister = NULL;
+    w->open--;
+}
+
+static enum outcome begin_listing(struct walk *w, unsigned member, struct error *why) {
+    const struct repair *repair = w->repair;
+    struct source *source = &w->sources[member];
+
+    if (store_open(&repair->address->members[member], &repair->connect->members[member],
+                   &source->store, why) != DONE)
+        return FAILED;
+    source->walk = w;
+    source->listing =
+        (struct listing){.begins = "", .most = STEP_KEYS, .found = found, .arg = source};
+    source->lister = store_lock_new(source->store, w->key, NULL);
+    if (!source->lister)
+        return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+    w->open++;
+    list_more(w, member);
+    return DONE;
+}
+
+static enum outcome check_servers(const struct walk *w, struct error *why) {
+    const struct address *members = w->repair->address->members;
+
+    for (unsigned i = 0; i < w->count; i++)
+        for (unsigned j = 0; j < i && w->sources[i].listing.server; j++)
+            if (w->sources[j].listing.server == w->sources[i].listing.server)
+                return error_set(why, FAILED, EXIT_CONFIG,
+                                 "%s and %s are the same server: a quorum needs independent ones",
+                                 members[j].shown, members[i].shown);
+    return DONE;
+}
+
+/* ---- looks ---- */
+
+static void call_member(struct walk *w, struct look *look, unsigned member) {
+    struct call call;
+
+    copy_call(&look->copy, member, &call);
+    member_write(&call, look->texts[member]);
+    send_to(w, member, look->at[member],
+            &(struct request){.kind = ASK_CALL,
+                              .token = call.token,
+                              .ttl_ms = call.ttl_ms,
+                              .call = {look->texts[member], member, false, w->told}});
+}
+
+static void free_look(struct look *look) {
+    for (unsigned i = 0; i < ADDRESS_MEMBERS; i++) {
+        store_lock_free(look->at[i]);
+        look->at[i] = NULL;
+    }
+    look->lock = NULL;
+}
+
+static void step_look(struct walk *w, struct look *look) {
+    enum copy_news news = copy_step(&look->copy, members_up(w), clock_now_ms());
+
+    for (unsigned i = 0; news == COPY_ASKS && i < w->count; i++)
+        if (look->copy.open >> i & 1)
+            call_member(w, look, i);
+    if (news != COPY_ENDED)
+        return;
+    w->wrote = w->wrote || look->copy.wrote;
+    if (look->lock->level.unsure) {
+        w->unsure++;
+        w->second_ms = clock_now_ms() + COPY_UNDER_WAY_MS;
+    }
+    w->repair->done++;
+    w->open--;
+    free_look(look);
+}
+
+/* Begins a look at the next lock of this pass, if there is one. */
+static void begin_look(struct walk *w, struct look *look) {
+    while (w->next && w->only_unsure && !w->next->level.unsure)
+        w->next = w->next->next;
+    if (!w->next)
+        return;
+    look->lock = w->next;
+    w->next = w->next->next;
+    for (unsigned i = 0; i < w->count; i++) {
+        look->at[i] =
+            w->sources[i].store ? store_lock_new(w->sources[i].store, look->lock->key, look) : NULL;
+        w->no_memory = w->no_memory || (w->sources[i].store && !look->at[i]);
+    }
+    look->copy = (struct copy){.level = &look->lock->level,
+                               .count = w->count,
+                               .writes = w->writes,
+                               .random = w->random += 0x9e3779b97f4a7c15U};
+    w->open++;
+    if (!w->no_memory)
+        step_look(w, look);
+}
+
+/* An error that is not about this one lock would come for all others, too. */
+static void answered(struct walk *w, unsigned member, const struct store_event *event) {
+    struct look *look = event->lock->owner;
+    bool is_answer = event->outcome == DONE || event->outcome == HELD || event->outcome == LOST;
+    const char *fields;
+    struct told told;
+
+    if (is_answer && member_read(&event->answer, w->told, &told, &fields)) {
+        copy_told(&look->copy, member, &told, fields, clock_now_ms());
+    } else if (is_answer || event->why.cause == CAUSE_DAMAGE) {
+        copy_missed(&look->copy, member, true);
+    } else {
+        leave_out(w, member, &event->why);
+        copy_missed(&look->copy, member, false);
+    }
+}
+
+/* ---- passes ---- */
+
+static void hear_members(struct walk *w) {
+    struct store_event event;
+
+    for (unsigned i = 0; i < w->count; i++)
+        while (w->sources[i].store && store_next(w->sources[i].store, &event))
+            if (event.news == STORE_ANSWERED)
+                (event.lock->owner ? answered : listed)(w, i, &event);
+}
+
+/* Returns when to call it again. */
+static int64_t step_looks(struct walk *w) {
+    int64_t wake_ms = CLOCK_NEVER;
+
+    if (clock_now_ms() < w->begins_ms)
+        return w->begins_ms;
+    for (struct look *look = w->looks; look < w->looks + LOOKS; look++) {
+        if (look->lock)
+            step_look(w, look);
+        while (!look->lock && w->next)
+            begin_look(w, look);
+        if (look->lock)
+            wake_ms = clock_earlier(wake_ms, look->copy.wake_ms);
+    }
+    return wake_ms;
+}
+
+static enum wake sleep_until(struct walk *w, int64_t deadline_ms) {
+    struct sleeper sleeper;
+    enum wake wake;
+
+    sleeper.deadline_ms = deadline_ms;
+    sleeper.count = 0;
+    for (unsigned i = 0; i < w->count; i++)
+        if (w->sources[i].store)
+            store_before_sleep(w->sources[i].store, &sleeper);
+    wake = loop_sleep_for(w->repair->loop, &sleeper);
+    for (unsigned i = 0; i < w->count; i++)
+        if (w->sources[i].store)
+            store_after_sleep(w->sources[i].store, &sleeper);
+    return wake;
+}
+
+static enum outcome finish_pass(struct walk *w, struct error *why) {
+    struct repair *repair = w->repair;
+
+    for (;;) {
+        int64_t wake_ms;
+
+        hear_members(w);
+        wake_ms = step_looks(w);
+        if (w->no_memory)
+            return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+        if (!w->open && !w->next)
+            return DONE;
+        if (clock_now_ms() >= w->tell_ms) {
+            w->tell_ms = clock_now_ms() + PROGRESS_MS;
+            if (!repair->progress(repair->arg, repair))
+                return STOPPED;
+        }
+        if (sleep_until(w, clock_earlier(wake_ms, w->tell_ms)) == WAKE_STOP)
+            return STOPPED;
+    }
+}
+
+/* Returns false if no further pass is needed. */
+static bool begin_pass(struct walk *w) {
+    struct repair *repair = w->repair;
+
+    w->only_unsure = repair->pass && !w->wrote;
+    if (w->only_unsure && !w->unsure)
+        return false;
+    repair->pass++;
+    repair->done = 0;
+    repair->total = w->only_unsure ? w->unsure : repair->locks;
+    w->writes = repair->writes && repair->pass < MOST_PASSES;
+    w->begins_ms = w->second_ms;
+    w->next = w->first;
+    w->wrote = false;
+    w->unsure = 0;
+    return true;
+}
+
+static enum outcome walk_all(struct walk *w, struct error *why) {
+    enum outcome outcome;
+
+    snprintf(w->key, sizeof w->key, "%.*svlock-list", KEY_MAX_BYTES - 10, w->repair->prefix);
+    if (getrandom(&w->random, sizeof w->random, GRND_NONBLOCK) != sizeof w->random)
+        w->random = (uint64_t)clock_now_us() * 0x9e3779b97f4a7c15U + (uintptr_t)w;
+    for (unsigned i = 0; i < w->count; i++)
+        if (members_up(w) >> i & 1 && begin_listing(w, i, why) != DONE)
+            return FAILED;
+    outcome = finish_pass(w, why);
+    if (outcome == DONE)
+        outcome = check_servers(w, why);
+    while (outcome == DONE && begin_pass(w))
+        outcome = finish_pass(w, why);
+    return outcome;
+}
+
+/* ---- the result ---- */
+
+static void add(struct tally *tally, const char *name) {
+    if (!tally->count++)
+        stpcpy(tally->name, name);
+}
+
+static void count_lock(const struct walk *w, const struct known_lock *lock) {
+    struct repair *repair = w->repair;
+    const struct level *level = &lock->level;
+    const char *name = lock->key + strlen(repair->prefix);
+
+    repair->copied += level->copied != 0;
+    if (level->is_foreign)
+        add(&repair->foreign, name);
+    for (unsigned i = 0; i < w->count; i++) {
+        struct repaired_member *member = &repair->members[i];
+
+        member->copied += level->copied >> i & 1;
+        if (level->unreadable >> i & 1) {
+            add(&member->unreadable, name);
+        } else if ((level->lacking & members_up(w)) >> i & 1) {
+            member->lacking++;
+            add(&member->blocked[level->obstacle], name);
+        }
+    }
+}
+
+enum outcome repair_run(struct repair *repair, struct error *why) {
+    struct walk *w = calloc(1, sizeof *w);
+    enum outcome outcome;
+
+    if (!w)
+        return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+    w->repair = repair;
+    w->count = repair->address->member_count;
+    w->tell_ms = clock_now_ms() + PROGRESS_MS;
+    outcome = walk_all(w, why);
+    for (struct look *look = w->looks; look < w->looks + LOOKS; look++)
+        free_look(look);
+    for (struct source *source = w->sources; source < w->sources + w->count; source++) {
+        if (source->outside > repair->outside)
+            repair->outside = source->outside;
+        store_close(source->store);
+    }
+    for (struct known_lock *lock = w->first, *next; lock; lock = next) {
+        count_lock(w, lock);
+        next = lock->next;
+        free(lock);
+    }
+    table_free(&w->by_key);
+    free(w);
+    return outcome;
+}
+
+void repair_name_uncovered(const struct repair *repair, char text[UNCOVERED_BYTES]) {
+    unsigned foreign = repair->foreign.count;
+    char *end = stpcpy(text, "other databases");
+
+    if (*repair->prefix)
+        end += snprintf(end, UNCOVERED_BYTES / 2, "; %u lock%s without the prefix '%s'",
+                        repair->outside, repair->outside == 1 ? "" : "s", repair->prefix);
+    if (foreign)
+        snprintf(end, (size_t)(text + UNCOVERED_BYTES - end),
+                 "; the last grant of %u lock%s by vlock 0.2.0 or a client of one member (%s%s)",
+                 foreign, foreign == 1 ? "" : "s", repair->foreign.name,
+                 foreign == 1 ? "" : ", ...");
+}

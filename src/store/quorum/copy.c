@@ -1,0 +1,378 @@
+/* copy.c - finds the members that lack a lock, and copies or rewrites its newest value. */
+#include "store/quorum/copy.h"
+
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/text.h"
+#include "store/quorum/internal.h"
+
+enum { LAST_TRY = 16, POLITE_TRIES = 3, FIRST_PAUSE_MS = 10, LONGEST_PAUSE_MS = 1000 };
+
+static unsigned size_of(unsigned mask) {
+    return (unsigned)__builtin_popcount(mask);
+}
+
+static bool is_majority(const struct copy *c, unsigned mask) {
+    return size_of(mask) > c->count / 2;
+}
+
+/* Returns the members that have answered, and of which `holds` is true. */
+static unsigned those(const struct copy *c,
+                      bool (*holds)(const struct copy *, const struct told *)) {
+    unsigned mask = 0;
+
+    for (unsigned i = 0; i < c->count; i++)
+        if (c->heard >> i & 1 && holds(c, &c->seats[i].told))
+            mask |= 1U << i;
+    return mask;
+}
+
+/* ---- what one answer says ---- */
+
+static bool runs(const struct copy *c, const struct told *told) {
+    return *c->value.grant.id && view_runs(told, &c->value.grant);
+}
+
+static bool has_newest(const struct copy *c, const struct told *told) {
+    return version_compare(&told->version, &c->version) == 0;
+}
+
+static bool misses_goal(const struct copy *c, const struct told *told) {
+    return version_compare(&told->version, &c->level->goal) < 0;
+}
+
+static bool refuses(const struct copy *c, const struct told *told) {
+    return foreign_refuses(told, &c->value.grant);
+}
+
+static bool tells_loss(const struct copy *c, const struct told *told) {
+    return foreign_loss_at(told, &c->value.grant) != LOSS_NONE;
+}
+
+/* A member that has missed an extend takes the next renewal, and then has the newest version with
+ * a short lease. The slack is for requests that arrive at different times, and for drift. */
+static bool is_short(const struct copy *c, const struct told *told) {
+    int64_t slack_ms = COPY_UNDER_WAY_MS + 2 * c->lease_took_ms + c->lease_ms / 1000;
+
+    return has_newest(c, told) && !refuses(c, told) && told->left_ms < c->lease_ms - slack_ms;
+}
+
+/* A copy needs a member that has promised nothing newer. With a lease it needs that member's
+ * clock. A grant without a lease cannot replace a key. */
+static bool takes_copy(const struct copy *c, const struct told *told) {
+    if (told->promise_us > c->version.time_us)
+        return false;
+    return !*c->value.grant.id || (c->lease_ms ? told->now_us != 0 : !told->left_ms);
+}
+
+static bool has_rival(const struct copy *c, const struct told *told) {
+    (void)c;
+    return told->rival;
+}
+
+/* The goal's ballot began long ago by this member's clock. */
+static bool finds_goal_old(const struct copy *c, const struct told *told) {
+    return told->now_us > c->level->goal.time_us + 2000 * (uint64_t)COPY_UNDER_WAY_MS;
+}
+
+static bool misses_ballot(const struct copy *c, const struct told *told) {
+    return told->promise_us < c->level->goal.time_us;
+}
+
+/* ---- what the answers say together ---- */
+
+/* Returns true if a majority of `bound` has had the newest lease, and has at most `most_ms` left.
+ */
+static bool is_overruled(const struct copy *c, unsigned bound, int64_t most_ms) {
+    unsigned mask = 0;
+
+    for (unsigned i = 0; i < c->count; i++) {
+        int64_t left_ms = bound >> i & 1 ? view_lease_ms(&c->seats[i].told, &c->value.grant) : -1;
+
+        mask |= (unsigned)(left_ms >= 0 && left_ms <= most_ms) << i;
+    }
+    return is_majority(c, mask);
+}
+
+/* The rule of find_lease() in view.c. Only the members in `bound` can overrule the longest lease.
+ */
+static void find_lease(struct copy *c, unsigned bound) {
+    const struct grant *grant = &c->value.grant;
+    unsigned running = those(c, runs);
+
+    c->lease_ms = c->lease_took_ms = 0;
+    for (unsigned i = 0; i < c->count; i++) {
+        const struct told *told = &c->seats[i].told;
+
+        if (!(running >> i & 1) || !(told->copy || told->grant.lease == grant->lease))
+            continue;
+        RAISE(c->lease_ms, clock_earlier(told->left_ms, TTL_MAX_MS));
+        RAISE(c->lease_took_ms, c->seats[i].took_ms);
+        stpcpy(c->token, told->token);
+    }
+    for (unsigned i = 0; i < c->count; i++) {
+        int64_t left_ms = bound >> i & 1 ? view_lease_ms(&c->seats[i].told, grant) : -1;
+
+        if (left_ms >= 0 && left_ms < c->lease_ms && is_overruled(c, bound, left_ms))
+            c->lease_ms = left_ms;
+    }
+}
+
+/* Returns true if the lease is at least that of a member with the newest version. */
+static bool lease_is_writers(const struct copy *c) {
+    unsigned sources = those(c, has_newest), running = those(c, runs);
+
+    for (unsigned i = 0; i < c->count; i++)
+        if (sources >> i & 1 && (!(running >> i & 1) || c->seats[i].told.left_ms <= c->lease_ms))
+            return true;
+    return false;
+}
+
+/* Returns how 0.2.0 has ended the grant, unless a majority contradicts that. */
+static enum loss find_loss(const struct copy *c) {
+    unsigned telling = those(c, tells_loss);
+    enum loss loss = LOSS_NONE;
+
+    if (is_majority(c, those(c, runs) & ~telling))
+        return LOSS_NONE;
+    for (unsigned i = 0; i < c->count; i++)
+        if (telling >> i & 1 && (!loss || loss == LOSS_EXPIRED))
+            loss = foreign_loss_at(&c->seats[i].told, &c->value.grant);
+    return loss;
+}
+
+/* Returns the members that have never seen the grant with which 0.2.0 holds the lock, if it held
+ * the lock with that grant at the first look, too. */
+static unsigned find_old_grant(struct copy *c) {
+    const struct told *holder = NULL;
+    uint64_t name;
+    unsigned unaware = 0;
+
+    for (unsigned i = 0; i < c->count; i++) {
+        const struct told *told = &c->seats[i].told;
+
+        if (c->heard >> i & 1 && told->foreign_key && told->fenced &&
+            told->adopted == told->fence && told->fence > c->value.grant.fence &&
+            (!holder || told->fence > holder->fence))
+            holder = told;
+    }
+    name = holder ? text_hash(holder->token, strlen(holder->token)) | 1 : 0;
+    if (!c->level->is_seen)
+        c->level->old_grant = name;
+    for (unsigned i = 0; holder && name == c->level->old_grant && i < c->count; i++)
+        if (c->heard >> i & 1 && c->seats[i].told.fence < holder->fence &&
+            strcmp(c->seats[i].told.token, holder->token) != 0)
+            unaware |= 1U << i;
+    return unaware;
+}
+
+/* Takes in what does not depend on the kind of the round. The goal goes back if no member that
+ * answers has it any more: then there is nothing to copy it from. */
+static void take_answers(struct copy *c) {
+    struct level *level = c->level;
+
+    if (!level->is_seen || version_compare(&c->version, &level->goal) < 0)
+        level->goal = c->version;
+    level->is_foreign = false;
+    for (unsigned i = 0; i < c->count; i++) {
+        struct told *told = &c->seats[i].told;
+
+        if (!(c->heard >> i & 1))
+            continue;
+        if (told->copy)
+            told->foreign_key = !*c->value.grant.id || told->fence != c->value.grant.fence;
+        level->is_foreign = level->is_foreign || told->fence > c->value.grant.fence;
+        RAISE(c->kept_ms, told->kept_ms);
+        RAISE(c->carried.skips, told->skips);
+        RAISE(c->carried.skip_ms, told->skip_ms);
+        RAISE(c->carried.held_back_ms, told->held_back_ms);
+    }
+}
+
+/* ---- rounds ---- */
+
+static enum copy_news ask(struct copy *c, enum call_kind kind, unsigned members, int64_t now_ms) {
+    c->kind = kind;
+    c->open = members;
+    c->agreed = 0;
+    c->round_ms = now_ms;
+    c->wake_ms = CLOCK_NEVER;
+    c->is_asking = true;
+    if (kind == CALL_COPY) {
+        c->wrote = true;
+    } else {
+        c->heard = 0;
+        c->version = (struct version){0};
+        c->value.grant = (struct grant){0};
+        *c->value.fields = '\0';
+    }
+    return members ? COPY_ASKS : COPY_ENDED;
+}
+
+/* `lacking` is what the last read has found. */
+static enum copy_news give_up(struct copy *c, enum obstacle obstacle) {
+    c->level->obstacle = (uint8_t)obstacle;
+    return COPY_ENDED;
+}
+
+/* Other clients are at work on the lock. Their write may make ours needless. */
+static enum copy_news try_again(struct copy *c, int64_t now_ms) {
+    int64_t span_ms =
+        clock_earlier((FIRST_PAUSE_MS + now_ms - c->round_ms) << c->tries / 2, LONGEST_PAUSE_MS);
+
+    if (++c->tries == LAST_TRY)
+        return give_up(c, OBSTACLE_BUSY);
+    c->random = c->random * 6364136223846793005U + 1442695040888963407U;
+    c->wake_ms = now_ms + 1 + span_ms / 2 + (int64_t)(c->random >> 33) % span_ms;
+    c->is_asking = false;
+    return COPY_WAITS;
+}
+
+/* The ballot is above all clocks and promises, as that of any client. */
+static enum copy_news prepare(struct copy *c, int64_t now_ms) {
+    if (!is_majority(c, c->heard))
+        return give_up(c, OBSTACLE_NO_MAJORITY);
+    if (c->tries < POLITE_TRIES && those(c, has_rival))
+        return try_again(c, now_ms);
+    c->ballot = (struct version){c->ballot.time_us + 1, c->random % VERSION_CLIENTS, 0};
+    for (unsigned i = 0; i < c->count; i++) {
+        const struct told *told = &c->seats[i].told;
+
+        if (!(c->heard >> i & 1))
+            continue;
+        RAISE(c->ballot.time_us, told->promise_us + 1);
+        RAISE(c->ballot.time_us, told->now_us + 1000 * (uint64_t)(now_ms - c->round_ms));
+    }
+    return ask(c, CALL_PREPARE, c->heard, now_ms);
+}
+
+/* Sets `lacking` and `unsure`. Returns the members of `lacking` that a write can help. */
+static unsigned find_lacking(struct copy *c, enum loss loss) {
+    struct level *level = c->level;
+    unsigned running = those(c, runs), unaware = find_old_grant(c);
+    unsigned behind = those(c, misses_goal) | (loss ? running : those(c, is_short));
+    bool is_old = those(c, finds_goal_old) == c->heard;
+
+    level->lacking = (uint8_t)(behind | unaware);
+    level->unsure = 0;
+    if (!level->is_seen && (!is_old || level->lacking & ~those(c, misses_ballot))) {
+        level->unsure = level->lacking;
+        level->lacking = 0;
+    }
+    level->is_seen = true;
+    level->copied |= (uint8_t)(c->wanting & c->heard & ~behind);
+    level->obstacle = unaware ? OBSTACLE_OLD_GRANT : OBSTACLE_NONE;
+    if (c->lease_ms && !loss && behind & those(c, refuses)) {
+        level->obstacle = OBSTACLE_FOREIGN_KEY;
+        behind &= ~those(c, refuses);
+    }
+    return behind & level->lacking;
+}
+
+static enum copy_news count_reads(struct copy *c, int64_t now_ms) {
+    enum loss loss;
+    unsigned targets;
+
+    take_answers(c);
+    find_lease(c, c->heard);
+    loss = find_loss(c);
+    targets = find_lacking(c, loss);
+    if (!targets || !c->writes)
+        return COPY_ENDED;
+    c->wanting = targets;
+    if (loss && c->lease_ms && !is_majority(c, c->heard & ~those(c, runs)))
+        return give_up(c, OBSTACLE_HALF_ENDED);
+    if (loss || c->was_refused || targets & ~those(c, takes_copy) || !lease_is_writers(c))
+        return prepare(c, now_ms);
+    return ask(c, CALL_COPY, targets, now_ms);
+}
+
+/* Only the members that have promised can tell that a grant is over: the others may still accept
+ * a renewal. */
+static enum copy_news count_promises(struct copy *c, int64_t now_ms) {
+    enum loss loss;
+
+    if (!is_majority(c, c->agreed) || version_compare(&c->version, &c->ballot) > 0)
+        return try_again(c, now_ms);
+    take_answers(c);
+    find_lease(c, c->agreed);
+    loss = find_loss(c);
+    if (loss && is_majority(c, c->agreed & ~those(c, runs)))
+        c->lease_ms = 0;
+    if ((loss && c->lease_ms) || !c->version.time_us)
+        return try_again(c, now_ms);
+    if (*c->value.grant.id && !c->lease_ms)
+        value_free(&c->value, loss ? loss : LOSS_EXPIRED);
+    c->version = c->ballot;
+    c->version.step = 1;
+    return ask(c, CALL_COPY, c->heard & ~those(c, refuses), now_ms);
+}
+
+static enum copy_news count_copies(struct copy *c, int64_t now_ms) {
+    c->level->copied |= (uint8_t)(c->wanting & c->agreed);
+    c->level->lacking &= (uint8_t) ~(c->wanting & c->agreed);
+    if (!(c->wanting & ~c->agreed))
+        return COPY_ENDED;
+    c->was_refused = c->wanting & c->heard & ~c->agreed;
+    return try_again(c, now_ms);
+}
+
+enum copy_news copy_step(struct copy *c, unsigned up, int64_t now_ms) {
+    if (c->open || (!c->is_asking && now_ms < c->wake_ms))
+        return COPY_WAITS;
+    if (!c->is_asking) {
+        c->level->unreadable = 0;
+        return ask(c, CALL_READ, up, now_ms);
+    }
+    if (c->kind == CALL_READ)
+        return count_reads(c, now_ms);
+    return c->kind == CALL_PREPARE ? count_promises(c, now_ms) : count_copies(c, now_ms);
+}
+
+/* ---- calls and answers ---- */
+
+/* A member has told its clock at some instant of its round trip, and so has each member its lease.
+ * The lease that is sent ends at the latest instant that this allows, and `margin_ms` before that
+ * is the earliest. */
+void copy_call(const struct copy *c, unsigned member, struct call *out) {
+    memset(out, 0, offsetof(struct call, value.fields) + 1);
+    out->kind = c->kind;
+    out->asks_expiry = c->kind == CALL_READ;
+    if (c->kind == CALL_PREPARE)
+        out->version = c->ballot;
+    if (c->kind != CALL_COPY)
+        return;
+    out->version = c->version;
+    value_copy(&out->value, &c->value);
+    out->keep_ms = c->kept_ms ? c->kept_ms : JOB_KEPT_MS;
+    out->carried = c->carried;
+    if (!c->lease_ms)
+        return;
+    out->token = c->token;
+    out->ttl_ms = clock_earlier(c->lease_ms + c->lease_took_ms, TTL_MAX_MS);
+    out->carried.since_ms = (int64_t)(c->seats[member].told.now_us / 1000);
+    out->carried.margin_ms = c->lease_took_ms + c->seats[member].took_ms;
+}
+
+void copy_told(struct copy *c, unsigned member, const struct told *told, const char *fields,
+               int64_t now_ms) {
+    c->open &= ~(1U << member);
+    c->agreed |= (unsigned)told->yes << member;
+    if (c->kind == CALL_COPY)
+        return;
+    c->heard |= 1U << member;
+    c->seats[member].told = *told;
+    c->seats[member].took_ms = now_ms - c->round_ms + 2; /* each clock rounds down */
+    if (version_compare(&told->version, &c->version) > 0) {
+        c->version = told->version;
+        c->value.grant = told->grant;
+        stpcpy(c->value.fields, fields);
+    }
+}
+
+void copy_missed(struct copy *c, unsigned member, bool unreadable) {
+    c->open &= ~(1U << member);
+    c->heard &= ~(1U << member);
+    c->level->unreadable |= (uint8_t)((unsigned)unreadable << member);
+}
