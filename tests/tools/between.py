@@ -16,6 +16,8 @@ import socket
 import sys
 import threading
 
+import resp
+
 UNKNOWN = {"HELLO", "CLIENT", "SELECT", "SUBSCRIBE", "SSUBSCRIBE", "PUBSUB", "SPUBLISH", "INFO",
            "ROLE"}
 DIR, MODE = sys.argv[1:]
@@ -50,35 +52,16 @@ def lead(client):
     pump(client, server)
 
 
-def reply_from(server):
-    line = server.readline()
-    out = line
-    if line[:1] == b"$" and int(line[1:]) >= 0:
-        out += server.read(int(line[1:]) + 2)
-    if line[:1] == b"*":
-        for _ in range(max(0, int(line[1:]))):
-            out += reply_from(server)
-    return out
-
-
-def request_from(client):
-    """The bytes of the next request, and its first word; b"" at the end."""
-    raw = line = client.readline()
-    words = []
-    for _ in range(int(line[1:]) if line else 0):
-        head = client.readline()
-        word = client.read(int(head[1:]) + 2)
-        raw += head + word
-        words.append(word[:-2].decode("latin-1"))
-    return raw, words[0].upper() if words else ""
-
-
 def filtered(client):
     server = primary()
     asked, answered = client.makefile("rb"), server.makefile("rb")
     while True:
-        raw, word = request_from(asked)
-        if not raw or (word in UNKNOWN and MODE == "close"):
+        try:
+            raw, _, words = resp.read(asked)
+        except EOFError:
+            break
+        word = words[0].decode("latin-1").upper()
+        if word in UNKNOWN and MODE == "close":
             break
         if word in UNKNOWN:
             client.sendall(b"-ERR handle request, command '%s' is not allowed\r\n" % word.encode())
@@ -88,7 +71,7 @@ def filtered(client):
                 break
             continue
         server.sendall(raw)
-        client.sendall(reply_from(answered))
+        client.sendall(resp.read(answered).raw)
     asked.close()
     answered.close()
     close(client, server)
@@ -97,7 +80,7 @@ def filtered(client):
 def serve(client):
     try:
         {"lead": lead, "shut": close}.get(MODE, filtered)(client)
-    except OSError:
+    except (EOFError, OSError):
         close(client)
 
 

@@ -11,6 +11,8 @@ import socket
 import sys
 import threading
 
+import resp
+
 NOT_IN_SCRIPTS = "ERR This Redis command is not allowed from script"
 DIALECTS = {
     # From its source. It selects a database in a script only if the connection has that one already.
@@ -101,11 +103,6 @@ def translated(words, database):
     return words
 
 
-def requests(stream):
-    while line := stream.readline():
-        yield [stream.read(int(stream.readline()[1:]) + 2)[:-2] for _ in range(int(line[1:]))]
-
-
 def pass_replies(server, client):
     try:
         while data := server.recv(65536):
@@ -123,13 +120,13 @@ def serve(client, log):
         replies.start()
         database = b"0"
         try:
-            for words in requests(stream):
+            while words := resp.read(stream).value:
                 log.write(words[0].upper() + b"\n")
                 words = translated(words, database)
                 if words[0].upper() == b"SELECT" and 0 <= int(words[1]) < 16:
                     database = words[1]
-                server.sendall(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(w), w) for w in words))
-        except (OSError, ValueError):
+                server.sendall(resp.encode(words))
+        except (EOFError, OSError, ValueError):
             pass
         try:
             server.shutdown(socket.SHUT_WR)

@@ -12,6 +12,8 @@ import shlex
 import socket
 import sys
 
+import resp
+
 
 class Client:
     def __init__(self, path):
@@ -23,22 +25,12 @@ class Client:
         self.receive()
 
     def send(self, words):
-        coded = [word.encode() for word in words]
-        self.socket.sendall(b"*%d\r\n" % len(coded) +
-                            b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in coded))
+        self.socket.sendall(resp.encode([word.encode() for word in words]))
 
     def receive(self):
         """What comes next, and whether it is a push message."""
-        line = self.heard.readline().decode()
-        kind, rest = line[:1], line[1:-2]
-        if kind == ":":
-            return int(rest), False
-        if kind == "$":
-            return self.heard.read(int(rest) + 2)[:-2].decode(), False
-        if kind in ("*", ">", "%"):
-            count = int(rest) * (2 if kind == "%" else 1)
-            return [self.receive()[0] for _ in range(count)], kind == ">"
-        return line[:-2], False
+        frame = resp.read(self.heard)
+        return json.loads(json.dumps(frame.value, default=bytes.decode)), frame.kind == b">"
 
 
 def is_like(shown, found, times):

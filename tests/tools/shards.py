@@ -15,6 +15,8 @@ import re
 import socket
 import socketserver
 
+import resp
+
 parser = argparse.ArgumentParser()
 parser.add_argument("socket")
 parser.add_argument("--hide")
@@ -22,18 +24,6 @@ parser.add_argument("--only")
 parser.add_argument("--close", action="store_true")
 parser.add_argument("shards", nargs="+")
 OPTIONS = parser.parse_intermixed_args()
-
-
-def read(stream):
-    """One value of RESP2: its bytes, and the strings in it."""
-    line = stream.readline()
-    if not line:
-        raise EOFError
-    if line[:1] == b"$" and int(line[1:]) >= 0:
-        body = stream.read(int(line[1:]) + 2)
-        return line + body, [body[:-2]]
-    parts = [read(stream) for _ in range(int(line[1:]))] if line[:1] == b"*" else []
-    return line + b"".join(raw for raw, _ in parts), [word for _, words in parts for word in words]
 
 
 def shard_of(words):
@@ -47,7 +37,7 @@ class Client(socketserver.StreamRequestHandler):
     def ask(self, shard, raw):
         self.links[shard].write(raw)
         self.links[shard].flush()
-        return read(self.links[shard])
+        return resp.read(self.links[shard])
 
     def answer(self, raw, words):
         command = words[0].decode()
@@ -57,11 +47,11 @@ class Client(socketserver.StreamRequestHandler):
                 raise EOFError
             return b"-ERR unknown command\r\n"
         if command == "AUTH":
-            return [self.ask(shard, raw)[0] for shard in range(len(self.links))][0]
-        reply, texts = self.ask(shard_of(words), raw)
-        if command != "INFO" or not OPTIONS.hide or not texts:
+            return [self.ask(shard, raw).raw for shard in range(len(self.links))][0]
+        reply, kind, text = self.ask(shard_of(words), raw)
+        if command != "INFO" or not OPTIONS.hide or kind != b"$":
             return reply
-        body = re.sub(b"(?m)^(%s).*\n" % OPTIONS.hide.encode(), b"", texts[0])
+        body = re.sub(b"(?m)^(%s).*\n" % OPTIONS.hide.encode(), b"", text)
         return b"$%d\r\n%s\r\n" % (len(body), body)
 
     def handle(self):
@@ -72,7 +62,8 @@ class Client(socketserver.StreamRequestHandler):
                 self.links.append(link.makefile("rwb"))
         try:
             while True:
-                self.wfile.write(self.answer(*read(self.rfile)))
+                raw, _, words = resp.read(self.rfile)
+                self.wfile.write(self.answer(raw, words))
         except (EOFError, OSError):
             pass
 
