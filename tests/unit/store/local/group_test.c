@@ -1,4 +1,4 @@
-/* group_test.c - shares of a lock on this machine: limits, order, leases, life, and what a lost
+/* group_test.c - shares of a lock on this machine: order, leases, life, and what a lost
  * table, a full disk or a fork does to them. */
 #include "store/local/group.h"
 
@@ -13,42 +13,6 @@ enum { CLIENTS = 6 };
 
 static struct local all[CLIENTS];
 static struct local *const one = &all[0];
-
-static void test_limits(void) {
-    struct holding holders[3];
-    uint64_t last;
-
-    check(share(one, 1, 3) == DONE && one->answer.slot == 1 && share(one, 2, 4) == DONE &&
-              one->answer.slot == 2 && share(one, 3, LIMIT_NONE) == DONE && one->answer.slot == 0 &&
-              one->answer.holding == 3 && one->answer.limit == 3 &&
-              one->answer.share_limit == LIMIT_NONE,
-          "three clients share a lock, and those with a limit get the first slots");
-    check(share(one, 4, LIMIT_NONE) == HELD, "the smallest limit among the holders counts");
-    check(release(one, "k", 1) == DONE && share(one, 4, 2) == HELD && share(one, 4, 0) == HELD,
-          "so does the client's own");
-    check(share(one, 4, 4) == DONE && one->answer.slot == 1 && share(one, 5, 9) == DONE &&
-              one->answer.slot == 3 && share(one, 6, 9) == HELD,
-          "a limit ends with its holder, and its slot is used again");
-    last = one->answer.fence;
-    check(local_send(one, "k",
-                     (struct request){.kind = ASK_PEEK, .holders = holders, .holders_room = 3},
-                     NOBODYS) == DONE &&
-              one->answer.holding == 4 && holders[0].fence < holders[1].fence &&
-              holders[1].fence < holders[2].fence && strcmp(holders[2].token, token_of(4)) == 0,
-          "a peek lists as many holders as fit, in the order of their fences");
-    check(release(one, "k", 4) == DONE &&
-              local_send(one, "k",
-                         (struct request){
-                             .kind = ASK_ACQUIRE, .token = token_of(2), .limit = 9, .ttl_ms = 9},
-                         7) == HELD,
-          "a token gets no second share");
-    check(share(one, 5, 9) == DONE && one->answer.holding == 3 && one->answer.fence > last,
-          "an acquire that is sent again has its share");
-    last = one->answer.fence;
-    check(release(one, "k", 5) == DONE && release(one, "k", 2) == DONE &&
-              release(one, "k", 3) == DONE && local_is_free(one, "k") && one->answer.fence == last,
-          "the last release frees the lock, which keeps the last fence");
-}
 
 static void test_time_to_fit(void) {
     static const unsigned limits[] = {LIMIT_NONE, 4, LIMIT_NONE, LIMIT_NONE};
@@ -316,10 +280,9 @@ static void test_full_disk(void) {
 }
 
 int main(void) {
-    static void (*const tests[])(void) = {test_limits,         test_time_to_fit, test_order,
-                                          test_stopped_waiter, test_life,        test_watch,
-                                          test_damage,         test_places,      test_most,
-                                          test_size_limit,     test_fork};
+    static void (*const tests[])(
+        void) = {test_time_to_fit, test_order,  test_stopped_waiter, test_life,       test_watch,
+                 test_damage,      test_places, test_most,           test_size_limit, test_fork};
 
     signal(SIGPIPE, SIG_IGN);
     local_make(directory);

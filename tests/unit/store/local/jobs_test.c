@@ -1,5 +1,5 @@
-/* jobs_test.c - what the local store keeps of runs: results, skips, successes, the latest waiter
- * and stops. */
+/* jobs_test.c - the files in which the local store keeps results, successes and stops.
+ * tools/oracle.py compares the rules themselves. */
 #include "store/local/group.h"
 
 #include <glob.h>
@@ -21,10 +21,6 @@ static struct history history;
 static bool look(const char *key) {
     return local_send(one, key, (struct request){.kind = ASK_PEEK, .history = &history}, NOBODYS) ==
            DONE;
-}
-
-static bool is_stale(void) {
-    return look("k") && history.stale;
 }
 
 static bool has_result(const char *outcome, int status) {
@@ -49,48 +45,6 @@ static bool run(const char *key, const char *token, int64_t once_ms) {
         return false;
     request.kind = ASK_RELEASE;
     return local_send(one, key, request, 1) == DONE && !one->answer.unrecorded;
-}
-
-static void test_results(void) {
-    int64_t success_ms;
-
-    check(run("k", SECRET OF_BOB, 0) && has_result("done", 0) &&
-              strcmp(history.last.who, BLANK OF_BOB) == 0 &&
-              history.last.fence == one->answer.fence &&
-              history.success_ms == history.last.started_ms,
-          "a release records the result, with the holder's name for its token");
-    success_ms = history.success_ms;
-    check(share(one, 2, 1) == DONE && has_result("done", 0) && end_with(2, 3, 0) == DONE &&
-              end_with(2, 4, 0) == LOST && has_result("done", 3) && !*history.last.who &&
-              history.success_ms == success_ms,
-          "a failure keeps the last success, and a token of another form is not recorded");
-    check(share(one, 3, 1) == DONE && release(one, "k", 3) == DONE && is_stale() &&
-              share(one, 4, 1) == DONE && is_stale(),
-          "a grant that ends without a result makes the last one stale");
-    check(send_as(one, 4,
-                  (struct request){.kind = ASK_RESET, .job.result = {"done", 5, RUN_FAILED}}) ==
-                  DONE &&
-              has_result("done", 5) && release(one, "k", 4) == DONE && has_result("done", 5),
-          "a grant that is kept has its result");
-    check(share(one, 1, 3) == DONE && share(one, 2, 3) == DONE && share(one, 3, 3) == DONE &&
-              end_with(2, 6, 0) == DONE && has_result("done", 6) && end_with(1, 7, 0) == DONE &&
-              has_result("done", 7),
-          "each sharer records its own, and neither the others nor the group make it stale");
-    run_out(one, 3);
-    check(is_stale(), "a share that expires does");
-}
-
-static void test_skips(void) {
-    const struct request skip = {.kind = ASK_ACQUIRE, .job.skips = true};
-    const struct request leave = {.kind = ASK_WITHDRAW, .job.skips = true};
-
-    check(send_as(one, 1, leave) == DONE && send_as(one, 2, skip) == DONE && look("k") &&
-              history.skips == 0 && history.skip_ms == 0,
-          "without a busy lock there is no skip");
-    check(send_as(one, 3, skip) == HELD && send_as(one, 3, leave) == DONE &&
-              queue_for(&all[1], 4, 1) == HELD && send_as(&all[1], 4, leave) == DONE &&
-              share(one, 5, 1) == HELD && look("k") && history.skips == 2 && history.skip_ms > 0,
-          "each run that gives up counts once");
 }
 
 static void test_damage(void) {
@@ -190,33 +144,6 @@ static void test_once_file(void) {
           "if a success cannot be recorded, the release says so, and still releases");
 }
 
-static enum outcome ask_latest(struct local *local, int number, bool preempts) {
-    return send_as(local, number,
-                   (struct request){.kind = ASK_ACQUIRE,
-                                    .waits = true,
-                                    .job.latest = true,
-                                    .job.preempts = preempts});
-}
-
-static bool is_superseded(struct local *local, int number) {
-    return ask_latest(local, number, false) == HELD &&
-           local->answer.declined == DECLINED_SUPERSEDED;
-}
-
-static void test_latest(void) {
-    check(ask_latest(one, 0, false) == DONE && ask_latest(&all[1], 1, false) == HELD &&
-              queue_for(&all[2], 2, 1) == HELD && ask_latest(&all[3], 3, false) == HELD &&
-              all[3].answer.place == 1 && is_woken(&all[1], "k", 1) && is_superseded(&all[1], 1),
-          "a newer waiter queues at the back, and the older one is told that it is superseded");
-    check(ask_latest(&all[3], 3, false) == HELD && !all[3].answer.declined &&
-              end_with(0, 0, 0) == DONE && queue_for(&all[2], 2, 1) == DONE &&
-              end_with(2, 0, 0) == DONE && holds(one, 3),
-          "the holder and a plain waiter are not touched");
-    check(ask_latest(&all[1], 4, false) == HELD && is_superseded(&all[3], 3) &&
-              ask_latest(&all[1], 4, false) == DONE && has_result("done", 0),
-          "a waiter that is superseded while it has a claim passes that on");
-}
-
 static void test_stop(void) {
     const struct request stop = {.kind = ASK_STOP, .by = SECRET OF_BOB};
     const struct request end = {.kind = ASK_RELEASE,
@@ -251,23 +178,9 @@ static void test_stop(void) {
           "the marker of a lock without expiry has none");
 }
 
-static void test_preempt(void) {
-    check(ask_latest(one, 0, false) == DONE && ask_latest(&all[1], 1, true) == HELD &&
-              holds(one, 0),
-          "a holder that does not preempt is waited for");
-    check(release(one, "k", 0) == DONE && ask_latest(&all[1], 1, true) == DONE &&
-              send_as(one, 2, (struct request){.kind = ASK_ACQUIRE, .job.preempts = true}) ==
-                  HELD &&
-              holds(one, 1),
-          "a run that does not wait stops nobody");
-    check(ask_latest(&all[3], 3, true) == HELD && all[3].answer.stopping && !holds(one, 1),
-          "one that waits stops a holder that preempts");
-}
-
 int main(void) {
-    static void (*const tests[])(void) = {test_results,    test_skips, test_damage,
-                                          test_size_limit, test_once,  test_once_file,
-                                          test_latest,     test_stop,  test_preempt};
+    static void (*const tests[])(void) = {test_damage, test_size_limit, test_once, test_once_file,
+                                          test_stop};
 
     signal(SIGPIPE, SIG_IGN);
     local_make(directory);

@@ -1,98 +1,10 @@
-/* requests_test.c - what the requests of store.h mean on this machine. */
+/* requests_test.c - what the requests of store.h mean on this machine, beyond lock/contract.bats
+ * and the oracle. */
 #include "store/local/local.h"
 
 #include <sys/prctl.h>
 
 static char directory[256];
-
-static void test_acquire_and_release(struct local *local) {
-    int64_t before_ms = clock_now_ms(), wall_ms = clock_wall_ms();
-    uint64_t fence;
-
-    check(local_is_free(local, "a") && local->answer.fence == 0, "a lock nobody ever had is free");
-    check(local_ask(local, ASK_ACQUIRE, "a", "alice", ID_1, 60000) == DONE &&
-              local->answer.ttl_ms == 60000 && local->answer.asked_ms >= before_ms &&
-              local->answer.asked_ms <= clock_now_ms() && local->answer.since_ms >= wall_ms &&
-              !local->answer.while_alive && strcmp(local->answer.holder, "alice") == 0,
-          "a free lock is given, for its time, counted from when it was asked for");
-    fence = local->answer.fence;
-    check(fence >= (uint64_t)wall_ms * 1000, "its fence is the wall clock's microseconds");
-    check(local_ask(local, ASK_ACQUIRE, "a", "bob", ID_2, 60000) == HELD &&
-              strcmp(local->answer.holder, "alice") == 0 && local->answer.ttl_ms > 59000 &&
-              local->answer.ttl_ms <= 60000 && local->answer.fence == fence,
-          "a held lock is not, and its holder is named");
-    check(local_ask(local, ASK_ACQUIRE, "a", "alice", ID_2, 60000) == HELD,
-          "nor to a second process with the same token");
-    check(local_ask(local, ASK_ACQUIRE, "a", "alice", ID_1, 90000) == DONE &&
-              local->answer.ttl_ms == 90000 && local->answer.fence == fence,
-          "the same acquire sent again succeeds again, its time set afresh");
-    check(local_ask(local, ASK_RELEASE, "a", "alic", ID_2, 0) == LOST &&
-              local_ask(local, ASK_RELEASE, "a", "alice2", ID_2, 0) == LOST &&
-              local_is_held(local, "a", "alice"),
-          "release by a stranger changes nothing");
-    check(local_ask(local, ASK_PEEK, "a", "alice", 0, 0) == DONE &&
-              local_ask(local, ASK_PEEK, "a", "bob", 0, 0) == LOST &&
-              strcmp(local->answer.holder, "alice") == 0 &&
-              local_ask(local, ASK_PEEK, "nobody's", "bob", 0, 0) == LOST,
-          "an asker with a token learns whether it is the holder's");
-    check(local_ask(local, ASK_RELEASE, "a", "alice", ID_1, 0) == DONE &&
-              local->answer.ttl_ms == 0 && local_is_free(local, "a"),
-          "release by the holder frees it");
-    check(local_ask(local, ASK_RELEASE, "a", "alice", ID_1, 0) == LOST && !local->answer.released,
-          "released again it is not ours");
-    check(local_ask(local, ASK_ACQUIRE, "a", "bob", ID_3, TTL_NONE) == DONE &&
-              local->answer.ttl_ms == TTL_NONE && local->answer.fence > fence,
-          "the next holder's fence is greater, and its lock need not end");
-    local_ask(local, ASK_RELEASE, "a", "bob", ID_3, 0);
-}
-
-static void test_withdraw(struct local *local) {
-    check(local_ask(local, ASK_WITHDRAW, "never", "alice", ID_1, 0) == DONE,
-          "an acquire that never arrived is withdrawn");
-    local_ask(local, ASK_ACQUIRE, "w", "alice", ID_1, 60000);
-    check(local_ask(local, ASK_WITHDRAW, "w", "alice", ID_2, 0) == DONE &&
-              local_ask(local, ASK_WITHDRAW, "w", "bob", ID_1, 0) == DONE &&
-              local_is_held(local, "w", "alice"),
-          "withdrawing another's acquire changes nothing");
-    check(local_ask(local, ASK_WITHDRAW, "w", "alice", ID_1, 0) == DONE &&
-              local_is_free(local, "w"),
-          "an acquire that was carried out is undone");
-}
-
-static void test_lapse(struct local *local) {
-    uint64_t fence;
-    int64_t end_ms;
-
-    local_ask(local, ASK_ACQUIRE, "l", "alice", ID_1, 1000);
-    fence = local->answer.fence;
-    end_ms = local->answer.asked_ms + 1000;
-    check(local_ask(local, ASK_ACQUIRE, "l", "bob", ID_2, 1000) == HELD,
-          "a lock is held for its time");
-    local_sleep_until(end_ms);
-    check(local_is_free(local, "l") && local->answer.fence == fence,
-          "and free after it, the fence remembered");
-    check(local_ask(local, ASK_RENEW, "l", "alice", ID_1, 1000) == LOST &&
-              local_ask(local, ASK_RELEASE, "l", "alice", ID_1, 0) == LOST,
-          "an expired lock is not ours to renew or release");
-    check(local_ask(local, ASK_RECOVER, "l", "alice", ID_1, 60000) == LOST,
-          "nor to recover without its fence");
-    check(local_send(local, "l",
-                     (struct request){
-                         .kind = ASK_RECOVER, .token = "alice", .ttl_ms = 60000, .fence = fence},
-                     ID_2) == DONE &&
-              local->answer.fence == fence && local->answer.ttl_ms == 60000 &&
-              local_is_held(local, "l", "alice"),
-          "with it, it is taken again under the same fence");
-    local_ask(local, ASK_RELEASE, "l", "alice", ID_1, 0);
-    local_ask(local, ASK_ACQUIRE, "l", "bob", ID_3, 1);
-    local_sleep_until(local->answer.asked_ms + 1);
-    check(local_send(local, "l",
-                     (struct request){
-                         .kind = ASK_RECOVER, .token = "alice", .ttl_ms = 60000, .fence = fence},
-                     ID_2) == LOST &&
-              local_is_free(local, "l"),
-          "but not once it was granted to another");
-}
 
 static enum outcome recover(struct local *local, const char *key, uint64_t fence) {
     struct request request = {.kind = ASK_RECOVER,
@@ -163,24 +75,6 @@ static void test_prolong(struct local *local) {
               strcmp(local->answer.holder, "alice") == 0,
           "a stranger prolongs nothing, and learns the holder");
     local_ask(local, ASK_RELEASE, "p", "alice", ID_1, 0);
-}
-
-static void test_no_expiry(struct local *local) {
-    const enum request_kind kinds[] = {ASK_EXTEND, ASK_RESET, ASK_RECOVER};
-    int wrong = 0;
-
-    local_ask(local, ASK_ACQUIRE, "n", "alice", ID_1, TTL_NONE);
-    for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++)
-        wrong += local_ask(local, kinds[i], "n", "alice", ID_2, 1000) != FAILED ||
-                 local->why.status != EXIT_DATA;
-    check(wrong == 0 && local_is_held(local, "n", "alice") && local->answer.ttl_ms == TTL_NONE,
-          "a lock without expiry has none to extend or reset");
-    check(local_ask(local, ASK_RENEW, "n", "alice", ID_1, 1000) == DONE &&
-              local->answer.ttl_ms == TTL_NONE && local_is_held(local, "n", "alice") &&
-              local->answer.ttl_ms == TTL_NONE,
-          "but its holder may go on renewing it, and learns that it has none");
-    check(local_ask(local, ASK_RENEW, "n", "bob", ID_1, 1000) == LOST, "a stranger may not");
-    local_ask(local, ASK_RELEASE, "n", "alice", ID_1, 0);
 }
 
 static void test_told(struct local *local) {
@@ -333,12 +227,8 @@ int main(void) {
         fprintf(stderr, "%s\n", local.why.text);
         return 2;
     }
-    test_acquire_and_release(&local);
-    test_withdraw(&local);
-    test_lapse(&local);
     test_recover(&local);
     test_prolong(&local);
-    test_no_expiry(&local);
     test_told(&local);
     test_life_of_another(&local);
     test_own_life(&local);
