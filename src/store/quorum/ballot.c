@@ -38,7 +38,7 @@ static void call_all(struct ballot *b, enum call_kind kind, int64_t now_ms) {
     if (accepts && *b->target.id && b->target_ends_ms > now_ms + call->ttl_ms)
         call->keep_ms = b->target_ends_ms - now_ms;
     if (accepts)
-        call->keep_ms += value_due_in_ms(&call->value, (int64_t)(rules_clock_us(b, now_ms) / 1000));
+        call->keep_ms += value_due_in_ms(&call->value, clocks_time_ms(b, now_ms));
     if (!accepts)
         call->ttl_ms = request->ttl_ms;
     b->acquire.queued = b->acquire.queued || call->ticket;
