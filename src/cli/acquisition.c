@@ -106,7 +106,7 @@ static enum outcome conclude(struct acquisition *acq, struct context *ctx, enum 
         return acquisition_describe_declined(acq, why);
     if (acq->lost && lock->ttl_ms != TTL_NONE) /* `why` is about that lock; this one expires */
         return outcome;
-    if (lock_may_stay(lock) && outcome != HELD) {
+    if (lock_may_stay(lock) && outcome != HELD && !late) {
         explain_open(acq, why);
     } else if (outcome == HELD || late) {
         describe_holder(acq, find_first(acq, ctx, &first) ? &first : NULL, why);
@@ -399,14 +399,17 @@ static enum outcome confirm(struct acquisition *acq, struct context *ctx, struct
 
 /* Acquires the locks one after the other. */
 static enum outcome take_in_order(struct acquisition *acq, struct context *ctx, struct error *why) {
-    enum { LEAST_WAIT_MS = 50 }; /* with less time left, a later lock is only tried */
+    enum { LEAST_WAIT_MS = 50 };
     int64_t began_ms = clock_now_ms();
     struct lock *lock;
 
     acq->lost = NULL;
     acq->waited = false;
     while ((lock = set_next_wanted(&acq->set)) != NULL) {
-        bool tries = acq->began_ms && acq->deadline_ms < clock_now_ms() + LEAST_WAIT_MS;
+        /* A later lock is only tried if the wait could end before the store's first answer. */
+        int64_t trip_ms = acq->holder.asked_ms ? acq->taken_ms - acq->holder.asked_ms : 0;
+        bool tries =
+            acq->began_ms && acq->deadline_ms < clock_now_ms() + LEAST_WAIT_MS + 2 * trip_ms;
         enum outcome outcome;
 
         turn_to(acq, ctx, lock);
