@@ -51,7 +51,7 @@ static void show(struct eviction *e) {
 static enum outcome choose_share(struct eviction *e, const struct holding *holders,
                                  struct error *why) {
     unsigned count = report_holders(&e->seen, holders), all = e->seen.holding;
-    char text[HOLDER_BYTES];
+    char text[HOLDER_BYTES], who[HOLDER_BYTES];
 
     for (unsigned i = 0; i < count; i++) {
         if (e->fence ? holders[i].fence != e->fence : all > 1)
@@ -67,7 +67,9 @@ static enum outcome choose_share(struct eviction *e, const struct holding *holde
                          (unsigned long long)e->fence, e->done);
     for (unsigned i = 0; i < count; i++) {
         holder_describe_share(text, sizeof text, &holders[i]);
-        message_note(&e->ctx.messages, "held by %s", text);
+        holder_name(who, sizeof who, holders[i].whose);
+        message_note(&e->ctx.messages, "held by %s%s%s", text,
+                     *holders[i].whose ? "; its process: " : "", *holders[i].whose ? who : "");
     }
     return error_set(why, FAILED, EXIT_USAGE,
                      "%u hold the lock together: choose one of them with --fence N", all);

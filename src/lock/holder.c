@@ -16,7 +16,9 @@
 #include "base/text.h"
 #include "lock/note.h"
 
-enum { SLACK_MS = 2000, UNTIL_BYTES = 48, CLIENT_BYTES = 512 };
+#define SEE_EVICTION " (check that the server's maxmemory-policy is noeviction)"
+
+enum { SLACK_MS = 2000, UNTIL_BYTES = 48, CLIENT_BYTES = 512, LEFT_BYTES = HOLDER_WHEN_BYTES + 2 };
 
 static bool local_time(int64_t wall_ms, struct tm *local) {
     time_t seconds = (time_t)(wall_ms / 1000);
@@ -55,6 +57,22 @@ void holder_left(char text[HOLDER_WHEN_BYTES], int64_t ttl_ms) {
         snprintf(text, HOLDER_WHEN_BYTES, "never expires");
     else
         snprintf(text, HOLDER_WHEN_BYTES, "%s left", span);
+}
+
+void holder_lasts(char text[HOLDER_WHEN_BYTES], int64_t ttl_ms, bool lives) {
+    if (lives)
+        snprintf(text, HOLDER_WHEN_BYTES, "%sheld until that process ends",
+                 ttl_ms == 1 ? "lease overdue (frozen?): " : "");
+    else
+        holder_left(text, ttl_ms);
+}
+
+bool holder_is_overdue(const struct answer *answer) {
+    return answer->lives && answer->ttl_ms == 1;
+}
+
+const char *holder_process(const struct answer *answer) {
+    return answer->stopping && *answer->whose ? answer->whose : answer->holder;
 }
 
 /* Returns when the process started, by the wall clock as it is set now; 0 if that is not known. */
@@ -116,7 +134,9 @@ void holder_count_down(struct answer *answer) {
     answer->asked_ms = now_ms;
 }
 
-static const struct shape shape = {sizeof(struct answer), {SHAPE_STRING(struct answer, holder)}};
+static const struct shape shape = {sizeof(struct answer),
+                                   {SHAPE_STRING(struct answer, holder),
+                                    SHAPE_STRING(struct answer, whose)}};
 
 struct packed *holder_copy(const struct answer *answer) {
     return packed_new(&shape, answer);
@@ -136,6 +156,8 @@ bool holder_is_stopping(const struct holding *share) {
 
 void holder_of_share(struct answer *answer, const struct holding *share) {
     memcpy(answer->holder, share->token, strlen(share->token) + 1);
+    memcpy(answer->whose, share->whose, strlen(share->whose) + 1);
+    answer->lives = share->lives;
     answer->fence = share->fence;
     answer->fenced = share->fence != 0;
     answer->since_ms = share->since_ms;
@@ -231,19 +253,38 @@ void holder_name(char *text, size_t size, const char *name) {
     snprintf(text, size, "%s", *name ? write_client(client, name, true, 0) : HOLDER_UNNAMED);
 }
 
-static void describe_group(char *text, size_t size, const struct answer *answer) {
-    char client[CLIENT_BYTES], left[HOLDER_WHEN_BYTES];
+/* As write_client(), for the holder that `answer` names. */
+static const char *write_holder(char text[CLIENT_BYTES], const struct answer *answer) {
+    size_t length;
 
-    write_client(client, answer->holder, answer->fenced, holder_since_ms(answer));
-    holder_left(left, answer->ttl_ms);
+    if (holder_process(answer) == answer->holder)
+        return write_client(text, answer->holder, answer->fenced, holder_since_ms(answer));
+    length = strlen(write_client(text, answer->whose, true, 0));
+    snprintf(text + length, CLIENT_BYTES - length, " (being stopped)");
+    return text;
+}
+
+/* Writes ", " and what is left of the lease. Writes nothing if holder_count_down() has passed its
+ * end: the holder may have renewed it since. */
+static void write_left(char text[LEFT_BYTES], const struct answer *answer) {
+    *text = '\0';
+    if (answer->ttl_ms != 1 || answer->lives)
+        holder_lasts(stpcpy(text, ", "), answer->ttl_ms, answer->lives);
+}
+
+static void describe_group(char *text, size_t size, const struct answer *answer) {
+    char client[CLIENT_BYTES], left[LEFT_BYTES];
+
+    write_holder(client, answer);
+    write_left(left, answer);
     if (answer->holding == 1)
-        snprintf(text, size, "held by 1 that shares it: %s, %s", client, left);
+        snprintf(text, size, "held by 1 that shares it: %s%s", client, left);
     else if (answer->holding >= answer->limit)
-        snprintf(text, size, "all %u slots are taken, by %s and %u more, %s", answer->limit, client,
+        snprintf(text, size, "all %u slots are taken, by %s and %u more%s", answer->limit, client,
                  answer->holding - 1, left);
     else
-        snprintf(text, size, "held by %u that share it: %s and %u more, %s", answer->holding,
-                 client, answer->holding - 1, left);
+        snprintf(text, size, "held by %u that share it: %s and %u more%s", answer->holding, client,
+                 answer->holding - 1, left);
 }
 
 /* For an answer that is `stopped`. */
@@ -257,7 +298,7 @@ static void describe_stop(char *text, size_t size, const struct answer *answer) 
 }
 
 void holder_describe(char *text, size_t size, const struct answer *answer) {
-    char client[CLIENT_BYTES], left[HOLDER_WHEN_BYTES], note[NOTE_MAX_BYTES + 4];
+    char client[CLIENT_BYTES], left[LEFT_BYTES], note[NOTE_MAX_BYTES + 4];
     struct token_holder holder = {.pid = 0};
 
     if (answer->stopped) {
@@ -273,11 +314,10 @@ void holder_describe(char *text, size_t size, const struct answer *answer) {
         snprintf(text, size, "it is free");
         return;
     }
-    holder_left(left, answer->ttl_ms);
+    write_left(left, answer);
     if (answer->kept) {
         snprintf(text, size,
-                 "free, but reserved for waiters or for a holder lost in a server restart, %s",
-                 left);
+                 "free, but reserved for waiters or for a holder lost in a server restart%s", left);
         return;
     }
     token_read(answer->holder, &holder);
@@ -286,9 +326,7 @@ void holder_describe(char *text, size_t size, const struct answer *answer) {
     else if (holder_kept(client, answer, false))
         snprintf(text, size, "%s%s", client, in_parentheses(note, sizeof note, holder.note));
     else
-        snprintf(text, size, "held by %s, %s",
-                 write_client(client, answer->holder, answer->fenced, holder_since_ms(answer)),
-                 left);
+        snprintf(text, size, "held by %s%s", write_holder(client, answer), left);
 }
 
 bool holder_has_room(const struct answer *answer, unsigned limit) {
@@ -320,7 +358,7 @@ void holder_describe_share(char *text, size_t size, const struct holding *share)
 
     if (share->slot)
         snprintf(slot, sizeof slot, ", slot %u of %u", share->slot, share->limit);
-    holder_left(left, share->ttl_ms);
+    holder_lasts(left, share->ttl_ms, share->lives);
     snprintf(text, size, "%s%s, %s, fence %llu",
              write_client(client, share->token, true, share->since_ms), slot, left,
              (unsigned long long)share->fence);
@@ -331,6 +369,18 @@ void holder_describe_instead(char *text, size_t size, const struct answer *answe
         snprintf(text, size, "it is free: if it expired, give vlock acquire a longer -t");
     else
         holder_describe(text, size, answer);
+}
+
+/* For a lease that had time left, and that no other client has taken. */
+static const char *cause_of_loss(const struct answer *answer) {
+    if (answer->released)
+        return "another process has released the lock";
+    if (answer->forgotten)
+        return "the server has lost its data, and the lock with it (by eviction under "
+               "maxmemory-policy, a restart, FLUSHALL or SWAPDB)";
+    if (answer->vanished)
+        return "the lock's key was evicted or deleted" SEE_EVICTION;
+    return "the lock was broken or deleted";
 }
 
 void holder_describe_loss(char *text, size_t size, const struct answer *answer, bool expired) {
@@ -346,20 +396,17 @@ void holder_describe_loss(char *text, size_t size, const struct answer *answer, 
         return;
     }
     if (text_begins(answer->holder, STORE_GROUP_MARKER) && !expired) {
-        snprintf(text, size, "the store has lost its table of the lock's shares");
+        snprintf(text, size, "the store has lost its table of the lock's shares" SEE_EVICTION);
         return;
     }
     /* The other holders of a group have taken nothing from us. */
     if (answer->ttl_ms == 0 || answer->kept || holder_is_group(answer)) {
-        snprintf(text, size, "%s",
-                 expired             ? "the lease expired"
-                 : answer->released  ? "another process has released the lock"
-                 : answer->forgotten ? "the server has lost its data, and the lock with it (by a "
-                                       "restart, FLUSHALL or SWAPDB)"
-                                     : "the lock was broken or deleted");
+        snprintf(text, size, "%s", expired ? "the lease expired" : cause_of_loss(answer));
         return;
     }
-    snprintf(text, size, "%s by %s",
+    snprintf(text, size, "%s by %s%s",
              expired ? "the lease expired, and the lock was acquired" : "the lock was taken over",
-             write_client(client, answer->holder, answer->fenced, 0));
+             write_holder(client, answer),
+             answer->vanished && !expired ? " after its key was evicted or deleted" SEE_EVICTION
+                                          : "");
 }

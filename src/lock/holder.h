@@ -26,7 +26,7 @@ enum { HOLDER_WHO_BYTES = 320, HOLDER_WHEN_BYTES = 80, HOLDER_BYTES = 768 };
  *     kept by HOST until 14:05:00 (NOTE)      after the command of run --hold-for
  *     all 3 slots are taken, by HOST pid PID for SPAN (NOTE) and 2 more, LEFT left
  *     held by 4 that share it: HOST pid PID for SPAN (NOTE) and 3 more, LEFT left
- *     held by a holder that is being stopped, LEFT left
+ *     held by HOST pid PID (NOTE) (being stopped), LEFT left
  * A lock that is free or reserved, and a key that holds no lock, have sentences of their own. */
 void holder_describe(char *text, size_t size, const struct answer *answer);
 
@@ -75,6 +75,15 @@ void holder_when(char text[HOLDER_WHEN_BYTES], int64_t wall_ms);
 
 /* Writes the time that is left of a lease: "42s left", or "never expires" for TTL_NONE. */
 void holder_left(char text[HOLDER_WHEN_BYTES], int64_t ttl_ms);
+
+/* The same, but with `lives` (struct answer) says that the lock lasts until the process ends. */
+void holder_lasts(char text[HOLDER_WHEN_BYTES], int64_t ttl_ms, bool lives);
+
+/* Returns true if the lease has ended, and only the life of its process keeps the lock. */
+bool holder_is_overdue(const struct answer *answer);
+
+/* Returns the name of the holder that is being stopped, if it is known; else the holder's token. */
+const char *holder_process(const struct answer *answer);
 
 /* Brings an answer that was given earlier up to date: subtracts the time since then from what was
  * left of the lease. */

@@ -128,6 +128,11 @@ static void open_process(FILE *to, const char *token, bool vlock, int64_t since_
 
 static void open_holder(FILE *to, const struct answer *answer) {
     open_process(to, answer->holder, !holder_is_foreign(answer), holder_since_ms(answer));
+    if (holder_process(answer) == answer->holder)
+        return;
+    fputs(",\"process\":", to);
+    open_who(to, answer->whose, true, false);
+    putc('}', to);
 }
 
 void report_holder(FILE *to, const struct answer *answer) {
@@ -152,6 +157,7 @@ static void put_lease(FILE *to, const struct answer *answer) {
 
     put_number(to, "ttl_ms", held && answer->ttl_ms != TTL_NONE, (uint64_t)answer->ttl_ms);
     put_number(to, "fence", held && answer->fenced, answer->fence);
+    fputs(holder_is_overdue(answer) ? ",\"overdue\":true" : "", to);
 }
 
 static void put_holding(FILE *to, const struct answer *answer) {

@@ -163,6 +163,25 @@ SH
     leave a
 }
 
+@test "a run whose key has vanished names eviction, also if the lock was taken since" {
+    [ "$(store_of_this_file)" = valkey ] || skip 'needs the socket of the one server'
+    for share in '' -s; do
+        gives 79 run $share "$K" -- sh -c 'valkey-cli -s "$0" del "$K"; sleep 60' "$SOCK"
+        says 'evicted or deleted' maxmemory-policy
+    done
+    gives 79 run "$K" -- sh -c 'kill -STOP $PPID; valkey-cli -s "$0" del "$K"
+        env -u VLOCK_TOKEN -u VLOCK_HELD "$VLOCK_BIN" acquire "$K"; kill -CONT $PPID; sleep 60' "$SOCK"
+    says 'taken over by' maxmemory-policy
+}
+
+@test "a run inside a slot is not told to use that slot twice, and the advice gives a second one" {
+    gives 75 run --slots 4 "$K" -- "$VLOCK_BIN" run -w 10 --slots 4 "$K" -- true
+    says '--reenter gives no second slot' 'unset VLOCK_HELD, VLOCK_TOKEN and VLOCK_TOKEN_FILE'
+    gives 0 run --slots 4 "$K" -- env -u VLOCK_HELD -u VLOCK_TOKEN -u VLOCK_TOKEN_FILE \
+        "$VLOCK_BIN" run -w 10 --slots 4 "$K" -- printenv VLOCK_SLOT
+    [ "$output" = 2 ]
+}
+
 @test "a group without its table is shown as that, and break needs --foreign" {
     on_server || skip 'only a server can lose the table alone'
     share -s a b

@@ -39,14 +39,19 @@ successor() {
     gives 0 status "$K"
     has_line "$K: held"
     has_line '  holder   a holder that is being stopped'
+    has_line "  process  $HOSTNAME pid $HOLDER \(job\)"
     has_line "  last run .* taken away by $HOSTNAME \(it hangs\)"
     status_is '.stopping and .held and .kind == "vlock" and .waiting == 1'
     gives 0 list "$K"
     has_line "$K .*\(being stopped\)"
     gives 0 list --runs "$K"
     has_line "$K +stopping .* taken away .* it hangs"
+    gives 0 forget --yes "$K"
+    status_is ".holder.process.pid == $HOLDER and .holders[0].process.note == \"job\""
+    gives 0 list "$K"
+    has_line "$K +$HOSTNAME:$HOLDER .*"
     gives 75 acquire -n "$K"
-    says 'being stopped'
+    says "$HOSTNAME pid $HOLDER (job) (being stopped)"
     [ ! -e ran ]
     not is_over "$stopper"
     : >end
@@ -54,7 +59,8 @@ successor() {
     ends 0 "$NEXT"
     ends 0 "$stopper"
     grep -E "stopped by $HOSTNAME.*\(it hangs\)" err.holder
-    has err 'until the lease ends in'
+    has err "until $HOSTNAME pid $HOLDER has finished"
+    if on_server; then has err 'until the lease ends in'; else has err 'however long'; fi
     has err 'stopped after'
     jq -e '[.event, .status, .note] == ["stop", 0, "it hangs"]' log
 }
@@ -105,7 +111,7 @@ successor() {
     gives 0 acquire -t 1h --token-file f "$K"
     gives 0 extend --replace --token-file f "$K" 1500ms
     gives 0 stop --yes "$K"
-    [[ $stderr == *'may still be at work'* || $stderr == *'nothing to stop'* ]]
+    [[ $stderr == *'may still be running'* || $stderr == *'nothing to stop'* ]]
     is_free "$K"
     # On a slow machine the lease may have ended before.
     [[ $stderr == *'nothing to stop'* ]] || gives 79 reacquire --recover --token-file f "$K"
@@ -178,11 +184,52 @@ successor() {
     status_is '.stopping == false and .holding == 1'
 }
 
+@test "each stopped sharer keeps its name after a later result and after forget" {
+    for note in one two; do
+        take --slots 3 -t 1h --note $note "$K"
+        gives 75 stop -w 0 --fence "$("$VLOCK_BIN" status --json "$K" | jq '.holders[-1].fence')" "$K"
+    done
+    gives 0 run -n --slots 3 "$K" -- true
+    gives 0 forget --yes "$K"
+    status_is '(.holders | map(.process.note)) == ["one", "two"]'
+    gives 0 status "$K"
+    has_line " +its process: $HOSTNAME.* \(two\)"
+    gives 75 run -n "$K" -- true
+    says '(one) (being stopped)'
+    gives 64 break --yes "$K"
+    says '(one)' '(two)'
+}
+
+@test "a frozen run that outlasts its lease is shown as overdue, not with a time left" {
+    [ "$(store_of_this_file)" = local ] || skip 'on a server the lock ends with the lease'
+    for share in '' -s; do
+        rm -f started end
+        stubborn $share -t 1h
+        guard=$(pgrep -P "$HOLDER" lock-guard)
+        freeze "$HOLDER"
+        freeze "$guard"
+        gives 0 extend --replace --token "$(tr '\0' '\n' <"/proc/$(pgrep -P "$guard" -x sh)/environ" |
+            sed -n 's/^VLOCK_TOKEN=//p')" "$K" 50ms
+        until_true 20 status_is '.overdue and .holders[0].overdue and .held and .ttl_ms == 1'
+        gives 0 status "$K"
+        has_line '.*lease overdue \(frozen\?\): held until that process ends.*'
+        gives 0 list "$K"
+        has_line "$K +$HOSTNAME:$HOLDER .* overdue .*"
+        gives 75 run -n "$K" -- true
+        says "$HOSTNAME pid $HOLDER" overdue
+        gives 75 wait -w 50ms "$K"
+        says overdue
+        : >end
+        kill -CONT "$guard" "$HOLDER"
+        ends 0 "$HOLDER"
+    done
+}
+
 @test "the only sharer needs no --fence, and if it is no run, its stop ends with its lease" {
     take -s -t 1h "$K"
     gives 0 extend --replace --token "$TOKEN" "$K" 1500ms
     gives 0 stop --yes "$K"
-    [[ $stderr == *'may still be at work'* || $stderr == *'nothing to stop'* ]]
+    [[ $stderr == *'may still be running'* || $stderr == *'nothing to stop'* ]]
     until_true 20 is_free "$K"
 }
 
@@ -202,7 +249,7 @@ successor() {
     gives 0 extend --replace --token "$(value_of "$K")" "$K" 3s
     gives 0 stop -q --yes "$K"
     if status_is .last_run.by; then # on a slow machine the lease may have ended before
-        says 'may still be at work' "$HOSTNAME pid $HOLDER"
+        says 'may still be running' "$HOSTNAME pid $HOLDER"
         gives 0 status "$K"
         has_line "  taken from    $HOSTNAME pid $HOLDER .*"
     fi

@@ -46,6 +46,16 @@ static struct label label(const struct status *s, const char *word) {
     return label;
 }
 
+/* The marker of a stop hides the holder's process, so that has a line of its own. */
+static void put_process(const struct status *s, const char *lead, const char *word,
+                        const char *name) {
+    char who[HOLDER_BYTES];
+
+    holder_name(who, sizeof who, name);
+    if (*name)
+        sheet_put(&s->sheet, label(s, lead).text, "%s%s", word, who);
+}
+
 static void put_holder(const struct status *s) {
     const struct answer *answer = &s->answer;
     char who[HOLDER_WHO_BYTES], text[HOLDER_WHEN_BYTES];
@@ -56,10 +66,11 @@ static void put_holder(const struct status *s) {
     if (!holder_kept(who, answer, s->zone))
         holder_who(who, answer->holder, answer->fenced);
     sheet_put(&s->sheet, label(s, "holder").text, "%s", who);
+    put_process(s, "process", "", answer->whose);
     holder_past(text, since_ms, s->zone);
     if (since_ms)
         sheet_put(&s->sheet, label(s, "since").text, "%s", text);
-    holder_left(text, answer->ttl_ms);
+    holder_lasts(text, answer->ttl_ms, answer->lives);
     sheet_put(&s->sheet, label(s, "ttl").text, "%s", text);
     if (answer->fenced)
         sheet_put(&s->sheet, label(s, "fence").text, "%llu", (unsigned long long)answer->fence);
@@ -91,6 +102,7 @@ static void put_shares(const struct status *s) {
 
         holder_describe_share(text, sizeof text, &s->details->holders[i]);
         sheet_put(&s->sheet, lead.text, "%s", text);
+        put_process(s, "", "its process: ", s->details->holders[i].whose);
     }
     if (answer->holding > count)
         sheet_put(&s->sheet, label(s, "").text, "and %u more", answer->holding - count);

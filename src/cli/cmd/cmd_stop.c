@@ -18,20 +18,28 @@
  * after a quarter of the time that we have waited, within these bounds. */
 enum { LEAST_LOOK_MS = 50, MOST_LOOK_MS = 3000 };
 
-/* Writes how long the marker can last. */
-static void describe_marker(char text[HOLDER_BYTES], struct answer *marker) {
-    char span[DURATION_TEXT_BYTES];
+/* Writes whom the marker waits for, and how long it can last. */
+static void describe_marker(char text[HOLDER_BYTES], const struct eviction *e,
+                            struct answer *marker) {
+    char span[DURATION_TEXT_BYTES], who[HOLDER_WHO_BYTES] = "the holder";
 
+    if (!store_is_marker(holder_process(&e->seen)))
+        holder_who(who, holder_process(&e->seen), e->seen.fenced);
     holder_count_down(marker);
     duration_span(span, marker->ttl_ms);
     if (marker->ttl_ms == TTL_NONE)
         snprintf(text, HOLDER_BYTES,
-                 "the lock is kept until the holder has ended its work; it never expires, so a "
-                 "holder that is gone needs 'vlock break'");
+                 "the lock stays held until %s has finished, and never expires: if that holder is "
+                 "dead, use 'vlock break'",
+                 who);
+    else if (marker->lives)
+        snprintf(text, HOLDER_BYTES,
+                 "the lock stays held until %s has finished, however long that takes: if that "
+                 "holder is frozen, resume or kill it and its children",
+                 who);
     else
         snprintf(text, HOLDER_BYTES,
-                 "the lock is kept until the holder has ended its work, or else until the lease "
-                 "ends in %s",
+                 "the lock stays held until %s has finished, or until the lease ends in %s", who,
                  span);
 }
 
@@ -42,8 +50,9 @@ static bool may_remain(const struct answer *marker, const struct answer *now) {
 }
 
 /* Waits until `marker` is gone (DONE), or until `deadline_ms` (HELD/75). */
-static enum outcome await_end(struct context *ctx, struct answer *marker, int64_t deadline_ms,
+static enum outcome await_end(struct eviction *e, struct answer *marker, int64_t deadline_ms,
                               struct error *why) {
+    struct context *ctx = &e->ctx;
     const struct request peek = {.kind = ASK_PEEK,
                                  .token = marker->holder,
                                  .waits = true,
@@ -62,24 +71,26 @@ static enum outcome await_end(struct context *ctx, struct answer *marker, int64_
             return outcome;
         if (!may_remain(marker, &now))
             return DONE;
+        marker->lives = now.lives;
         held_ms = clock_now_ms();
         look_ms = held_ms + clock_earlier(LEAST_LOOK_MS + (held_ms - began_ms) / 4, MOST_LOOK_MS);
         look_ms = clock_earlier(look_ms, life_last_look_ms(deadline_ms, held_ms));
         if (turn_listen(ctx->at, &ctx->loop, &peek, look_ms) == WAKE_STOP)
             return error_set(why, STOPPED, EXIT_BUSY, "stopped");
     }
-    describe_marker(text, marker);
+    describe_marker(text, e, marker);
     return error_set(why, HELD, EXIT_BUSY, "not stopped yet: %s", text);
 }
 
 static void warn_of_lapse(struct eviction *e, const char *span) {
+    bool is_named = !store_is_marker(holder_process(&e->seen));
     char who[HOLDER_WHO_BYTES];
 
-    holder_who(who, e->seen.holder, e->seen.fenced);
+    holder_who(who, holder_process(&e->seen), e->seen.fenced);
     message_warning(&e->ctx.messages,
-                    "the lease has ended after %s, but the command may still be at work: %s%s",
-                    span, e->seen.stopping ? "see whose it is with 'vlock status'" : "look for ",
-                    e->seen.stopping ? "" : who);
+                    "the lease has ended after %s, but the command may still be running: %s%s",
+                    span, is_named ? "look for " : "see whose it is with 'vlock status'",
+                    is_named ? who : "");
 }
 
 static enum outcome watch_stop(struct eviction *e, struct answer *marker, int64_t wait_ms,
@@ -93,11 +104,11 @@ static enum outcome watch_stop(struct eviction *e, struct answer *marker, int64_
 
     if (loop_take_signals(&e->ctx.loop, interrupt_on_signal, &e->interrupt, why) != DONE)
         return FAILED;
-    describe_marker(text, marker);
+    describe_marker(text, e, marker);
     message_note(&e->ctx.messages, "stopping: it was %s", e->shown);
     if (wait_ms)
         message_note(&e->ctx.messages, "waiting: %s", text);
-    outcome = await_end(&e->ctx, marker, clock_after(began_ms, wait_ms), why);
+    outcome = await_end(e, marker, clock_after(began_ms, wait_ms), why);
     duration_span(text, clock_now_ms() - began_ms);
     if (outcome == DONE && clock_now_ms() >= lapses_ms)
         warn_of_lapse(e, text);

@@ -63,12 +63,14 @@ static void fill_holder(struct row *row, const struct answer *answer) {
     char who[TOKEN_HOST_BYTES + 40], numbers[40] = "";
     int64_t since_ms = holder_since_ms(answer);
 
-    if (token_read(answer->holder, &holder)) {
+    if (token_read(holder_process(answer), &holder)) {
         long pid = holder_pid(&holder);
 
         if (pid)
             snprintf(numbers, sizeof numbers, ":%ld", pid);
         write_cell(row, NOTE, holder.note);
+        if (answer->stopping)
+            explain(row, "(being stopped)");
     } else if (store_is_marker(answer->holder)) {
         explain(row, answer->stopping ? "(being stopped)" : "(a group without its table)");
     } else {
@@ -86,6 +88,9 @@ static void fill_holder(struct row *row, const struct answer *answer) {
     write_span(row, LEFT, true, answer->ttl_ms);
     if (answer->ttl_ms == TTL_NONE) {
         write_cell(row, LEFT, "never");
+        row->red = LEFT;
+    } else if (answer->lives) { /* no time would be true */
+        write_cell(row, LEFT, holder_is_overdue(answer) ? "overdue" : "-");
         row->red = LEFT;
     }
 }
@@ -183,8 +188,8 @@ static void fill_holders_host(struct row *row, const struct answer *answer,
     const char *last = history->died ? history->dead : history->last.who;
     struct token_holder holder = {.pid = 0}, former = {.pid = 0};
 
-    token_read(answer->holder, &holder);
-    write_process(row, answer->holder);
+    token_read(holder_process(answer), &holder);
+    write_process(row, holder_process(answer));
     if (row->red == RESULT && token_read(last, &former) && strcmp(former.host, holder.host) != 0)
         remark_on_host(row, history->died ? "died" : "last run", last);
 }
@@ -198,7 +203,9 @@ static void fill_runs(struct row *row, const struct answer *answer, const struct
     write_age(row, DUE, history.due_ms);
     if (history.died)
         fill_death(row, &history);
-    if (answer->ttl_ms && !answer->stopping && row->form != ROW_PLAIN) /* a stop is the last run */
+    /* If the stop is the last run, the row names that holder already, and tells why. */
+    if (answer->ttl_ms && row->form != ROW_PLAIN &&
+        !(answer->stopping && history.has_run && history.last.fence == answer->fence))
         fill_holders_host(row, answer, &history);
     remark_on_stops(row, answer, lock->stopping);
     if (answer->partial && !answer->fence)

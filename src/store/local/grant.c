@@ -23,6 +23,11 @@ int64_t local_ttl_of(const struct local_step *step, int64_t expires_ms) {
     return expires_ms > step->host_ms ? expires_ms - step->host_ms : 1;
 }
 
+bool local_lease_is_unrenewed(const struct local_step *step, const char *token,
+                              int64_t expires_ms) {
+    return expires_ms != 0 && (expires_ms <= step->host_ms || store_is_marker(token));
+}
+
 uint64_t local_fence_of(const struct local_step *step) {
     return step->share ? step->share->fence : step->record.fence;
 }

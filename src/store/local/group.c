@@ -271,6 +271,12 @@ static const struct share *last_in_the_way(const struct share *const sorted[], u
     return sorted[at];
 }
 
+/* Returns `lives` of struct answer. */
+static bool lives_on(const struct local_step *step, const struct share *row) {
+    return row->alive && local_lease_is_unrenewed(step, row->token, row->expires_ms) &&
+           lockfile_sees_life(step->file, row->fence);
+}
+
 void local_group_answer(const struct local_step *step, enum outcome outcome, struct answer *out) {
     const struct shares *group = step->group;
     const struct share *sorted[SHARES_MOST], *shown = step->share, *timed = step->share;
@@ -285,6 +291,9 @@ void local_group_answer(const struct local_step *step, enum outcome outcome, str
     out->fence = shown->fence;
     out->since_ms = shown->since_ms;
     out->ttl_ms = local_ttl_of(step, timed->expires_ms);
+    /* It must be true of the holder that is shown, too. */
+    out->lives = lives_on(step, timed) && (timed == shown || timed->expires_ms <= step->host_ms);
+    shares_read_name(step->file->fd, shown, out->whose);
     out->holding = group->count;
     out->limit = smallest_limit(group);
     out->share_limit = shown->limit;
@@ -302,7 +311,9 @@ void local_group_list(const struct local_step *step) {
                                                .since_ms = row->since_ms,
                                                .ttl_ms = local_ttl_of(step, row->expires_ms),
                                                .limit = row->limit,
-                                               .slot = row->slot};
+                                               .slot = row->slot,
+                                               .lives = lives_on(step, row)};
+        shares_read_name(step->file->fd, row, request->holders[i].whose);
         memcpy(request->holders[i].token, row->token, sizeof row->token);
     }
 }

@@ -226,6 +226,9 @@ bool local_lease_has_ended(const struct local_store *store, const struct record 
 /* Returns the time left of a lease that is held, as an answer tells it. */
 int64_t local_ttl_of(const struct local_step *step, int64_t expires_ms);
 
+/* Returns true if the lease of `token` is not renewed any more: it has ended, or was stopped. */
+bool local_lease_is_unrenewed(const struct local_step *step, const char *token, int64_t expires_ms);
+
 /* These two, local_grant_ttl() and the two about life concern the asker's share if it has one, and
  * else the plain lock. */
 uint64_t local_fence_of(const struct local_step *step);
@@ -334,6 +337,9 @@ bool local_stop_find(struct local_step *step);
 
 /* Has the answer say if the asker's grant was stopped. `lasts`: local_stop_find() has found it. */
 void local_stop_tell(struct local_step *step, bool lasts);
+
+/* Writes the name of the plain lock's holder if that is being stopped; else an empty one. */
+void local_stop_whose(const struct local_step *step, char name[TOKEN_MAX_BYTES + 1]);
 
 /* Fills in the fields of an answer that are about stops. It may replace `holder`. */
 void local_stop_answer(const struct local_step *step, struct answer *out);

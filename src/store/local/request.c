@@ -149,6 +149,9 @@ static void fill_answer(const struct local_step *step, enum outcome outcome, str
         out->since_ms = record->since_ms;
         out->ttl_ms = local_ttl_of(step, record->expires_ms);
         out->holding = out->limit = out->share_limit = 1;
+        out->lives =
+            step->lives && local_lease_is_unrenewed(step, record->token, record->expires_ms);
+        local_stop_whose(step, out->whose);
         memcpy(out->holder, record->token, sizeof record->token);
     }
     local_stop_answer(step, out);

@@ -158,6 +158,7 @@ void local_result_tell(const struct local_step *step, struct history *out) {
 enum outcome local_result_forget(struct local_step *step) {
     const struct directory *dir = &step->store->dir;
     struct record *record = &step->record;
+    struct history nothing = {0};
     struct journal *journal;
 
     if (!ledger_forget(dir, step->file->key))
@@ -171,7 +172,9 @@ enum outcome local_result_forget(struct local_step *step) {
         journal->reported_fence = record->fence;
     if (!step->held)
         journal->lapsed_fence = record->fence;
-    journal->history = (struct history){0};
+    local_stop_whose(step, nothing.last.who); /* that is a holder, which stays */
+    nothing.last.fence = *nothing.last.who ? record->fence : 0;
+    journal->history = nothing;
     journal->granted = (struct ranked){0};
     account_for_all(step);
     step->changed = step->regrouped = true; /* or a row that has ended would die again */

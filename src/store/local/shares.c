@@ -217,3 +217,49 @@ bool shares_write(int fd, struct shares *shares, struct record *record) {
              (unsigned long long)shares->cuts, (unsigned long long)shares->last_fence);
     return true;
 }
+
+/* ---- the names of stopped holders ---- */
+
+struct name_entry {
+    uint64_t fence;
+    char name[TOKEN_MAX_BYTES];
+};
+
+/* Returns the number of the row's entry; SHARES_MOST if it has none. */
+static unsigned entry_of(const struct share *row) {
+    unsigned long long number;
+
+    return text_begins(row->token, STORE_STOP_MARKER) &&
+                   text_number(row->extend_id, SHARES_MOST, &number)
+               ? (unsigned)number
+               : SHARES_MOST;
+}
+
+static off_t entry_at(unsigned number) {
+    return SHARES_NAMES_AT + (off_t)(number * sizeof(struct name_entry));
+}
+
+void shares_keep_name(int fd, const struct shares *shares, struct share *row, const char *name) {
+    struct name_entry entry = {.fence = row->fence};
+    bool taken[SHARES_MOST + 1] = {false};
+    unsigned number = 0;
+
+    for (unsigned i = 0; i < shares->count; i++)
+        taken[entry_of(&shares->rows[i])] = true;
+    while (number < SHARES_MOST - 1 && taken[number])
+        number++;
+    memcpy(entry.name, name, strlen(name));
+    if (is_allowed() && file_write_at(fd, &entry, sizeof entry, entry_at(number)))
+        snprintf(row->extend_id, sizeof row->extend_id, "%u", number);
+}
+
+void shares_read_name(int fd, const struct share *row, char name[TOKEN_MAX_BYTES + 1]) {
+    unsigned number = entry_of(row);
+    struct name_entry entry;
+
+    *name = '\0';
+    if (number < SHARES_MOST &&
+        pread(fd, &entry, sizeof entry, entry_at(number)) == (ssize_t)sizeof entry &&
+        entry.fence == row->fence)
+        text_copy(name, TOKEN_MAX_BYTES + 1, entry.name, strnlen(entry.name, sizeof entry.name));
+}

@@ -23,7 +23,12 @@
  * no room on the disk.
  *
  * A table counts only if it has the record's checksum and all of it is understood. Otherwise the
- * marker is an unknown holder, which keeps the lock for as long as the record says. */
+ * marker is an unknown holder, which keeps the lock for as long as the record says.
+ *
+ * The marker of a stop does not tell whose share it was, and a row has no room for that. So the
+ * names (store.h) of such holders stand at 44 MiB, where no older vlock looks. Each entry is the
+ * share's fence and the name. The row has the number of its entry in place of the id of an extend.
+ * Who holds the lock never depends on an entry. */
 #ifndef VLOCK_STORE_LOCAL_SHARES_H
 #define VLOCK_STORE_LOCAL_SHARES_H
 
@@ -36,6 +41,7 @@
 enum {
     SHARES_MOST = 1024,
     SHARES_FIRST_AT = 40 << 20,
+    SHARES_NAMES_AT = 44 << 20,
     SHARES_SECOND_AT = 48 << 20,
     SHARES_ROW_BYTES = 136, /* without the token */
     SHARES_MOST_BYTES = SHARES_MOST * (SHARES_ROW_BYTES + TOKEN_MAX_BYTES)
@@ -89,5 +95,11 @@ bool shares_make_room(int fd, struct shares *shares, const char *token);
 /* Writes the table to its other place, and names that in the record. The caller writes the record.
  * Returns false with errno, as shares_make_room(). */
 bool shares_write(int fd, struct shares *shares, struct record *record);
+
+/* Keeps the name of the holder of `row`, which is about to be stopped, if the disk has room. */
+void shares_keep_name(int fd, const struct shares *shares, struct share *row, const char *name);
+
+/* Writes the name that was kept for `row`; empty if there is none. */
+void shares_read_name(int fd, const struct share *row, char name[TOKEN_MAX_BYTES + 1]);
 
 #endif

@@ -63,7 +63,11 @@ void local_stop(struct local_step *step, const char *by) {
     struct share *share = step->share;
     char *token = share ? share->token : step->record.token, marker[MARKER_BYTES];
     const char *id = share ? share->id : step->record.grant_id;
+    char name[TOKEN_MAX_BYTES + 1];
 
+    journal_name(token, name);
+    if (share)
+        shares_keep_name(step->file->fd, step->group, share, name);
     local_result_lost(step, by);
     local_journal(step)->stopped_id = text_hash(id, strlen(id));
     step->record.journal.stopped_fence = local_fence_of(step);
@@ -71,6 +75,15 @@ void local_stop(struct local_step *step, const char *by) {
     memcpy(token, marker, sizeof marker);
     step->ours = false;
     step->changed = step->regrouped = true;
+}
+
+/* The stop is the last result for as long as the marker of the plain lock lasts. */
+void local_stop_whose(const struct local_step *step, char name[TOKEN_MAX_BYTES + 1]) {
+    const struct record *record = &step->record;
+    const struct run_result *last = &record->journal.history.last;
+    bool is_named = text_begins(record->token, STORE_STOP_MARKER) && last->fence == record->fence;
+
+    stpcpy(name, step->held && is_named ? last->who : "");
 }
 
 void local_stop_answer(const struct local_step *step, struct answer *out) {

@@ -193,6 +193,9 @@ static void list_holders(const struct local_step *step) {
                                   .since_ms = record->since_ms,
                                   .ttl_ms = local_ttl_of(step, record->expires_ms),
                                   .limit = 1};
+        first->lives =
+            step->lives && local_lease_is_unrenewed(step, record->token, record->expires_ms);
+        local_stop_whose(step, first->whose);
         memcpy(first->token, record->token, sizeof first->token);
     }
 }

@@ -225,11 +225,11 @@ local function group_of(lock)
   -- Returns the token of the share that ends first.
   function group.oldest() return (shares.ranked(0)) end
 
-  -- Gives the caller's share another token. Its holder has then lost it.
-  function group.rename(to)
+  -- Gives the caller's share the marker of a stop as its token. Its holder has then lost it.
+  function group.rename(marker)
     local share = lock.share
     remove(share)
-    share.token = to
+    share.token, share.extends = marker, name_of(share.token)
     save_end(share, shares.left_until(share.ends))
     save_row(share)
     cut()

@@ -11,7 +11,7 @@
 --           run       the server's run in which a waiter last came; may be missing
 --           @TOKEN    'ID LIMIT FENCE SLOT STATE EXTENDS'. STATE is c for a claim, h for a share
 --                     that is held, r for one that has a result. The TOKEN of a share that is
---                     being stopped is the marker of that stop
+--                     being stopped is the marker of that stop, and its EXTENDS is its holder's name
 -- A table that is not whole counts for nothing. The marker is then an unknown holder.
 --
 -- `lock.head` is nil unless the lock has a group with a whole table. It does not count the shares
@@ -97,7 +97,10 @@ local function shares_of(lock)
 
   local function described(it)
     local left = digits(shares.left_until(it.ends))
-    return table.concat({it.fence, left, it.limit, it.slot, it.token}, ' ')
+    -- After the stop by an older vlock, EXTENDS still has ids.
+    local is_named = string.sub(it.token, 1, #STOP) == STOP and string.find(it.extends, ':')
+    return table.concat({it.fence, left, it.limit, it.slot, it.token}, ' ') ..
+      (is_named and ' ' .. it.extends or '')
   end
 
   function shares.tell_holders(room)

@@ -24,12 +24,23 @@ local function stops_of(lock, group)
     group.rename(STOP .. redis.sha1hex(token))
   end
 
-  -- Tells a caller that has lost the lock whether it was stopped, and who did that.
+  -- A release, a break and a stop remove `grant`. If it outlasts the key, the next acquire takes
+  -- that for the death of the holder.
+  local function has_vanished()
+    if not lock.held then return lock.grant end
+    local dead = lock.died and string.match(texts_of(keys).read('died'), ' (%S+)$')
+    return dead ~= '-' and dead == name_of(token)
+  end
+
+  -- Tells a caller that has lost the lock whether it was stopped, and who did that; or that its key
+  -- has vanished.
   function stops.tell()
     local share = lock.head and group.find_stopped()
     local its, fence = lock.last_stop()
     if share then its, fence = id, share.fence end
-    if its ~= id and not lock.is_stopped(true) then return end
+    if its ~= id and not lock.is_stopped(true) then
+      return has_vanished() and lock.tell('vanished', '1')
+    end
     local of, by = string.match(texts_of(keys).read('result'), '^(%d+) .* (%S+)$')
     lock.set_bit(BIT_STOPPED)
     lock.tell('name', of and of == fence and (its == id or fence == lock.last) and by or '-')
