@@ -1,0 +1,35 @@
+#!/usr/bin/env bats
+# What status and list say while a cluster cannot show a whole lock: never that all is well.
+
+load ../lib/helpers
+
+briefly() { gives "$1" "${@:2}" --reply-timeout 500ms --connect-timeout 500ms; }
+
+@test "list --late fails while a job's slot moves or its shard is down, and status does for a split share" {
+    start_cluster --replicas 0
+    use_rig
+    other=$(rig name-on "$(rig primaries | grep -vx "$(rig primary "$K")" | head -n 1)" other)
+    gives 0 run --once @monthly "$other" true
+    gives 0 run --once @monthly "$K" true
+    gives 0 list --late 1h
+    rig begin-move "$K" >/dev/null
+    gives 69 list --late 1h
+    says 'moving its slot'
+    rig move-key "$(rig unmoved "$K" | grep ':fence$')"
+    gives 69 list --late 1h
+    rig end-move "$K"
+
+    take --slots 2 -t 10m "$K"
+    rig begin-move "$K" >/dev/null
+    gives 0 status --json "$K"
+    jq -e '.partial and .holders[0].slot == 1' <<<"$output"
+    rig move-key "$K"
+    briefly 69 status "$K"
+    says 'the cluster is moving the key'
+    briefly 69 list --late 1h
+    rig end-move "$K"
+    gives 0 list --late 1h
+
+    rig kill "$(rig primary "$K")"
+    briefly 69 list --late 1h
+}
