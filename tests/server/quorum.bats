@@ -121,7 +121,6 @@ breaks_in_turn() {
     done
 }
 
-# bats test_tags=all
 @test "a break that races with the holder's renewal stops the holder, and leaves nothing" {
     five
     session
@@ -221,7 +220,6 @@ expires_after() { (($(rig on "$1" pexpiretime "$K") > $2)); }
     [[ $output == *"${M[2]} has not answered"* ]]
 }
 
-# bats test_tags=all
 @test "--once month holds a run back with every majority, until the lock's runs are forgotten" {
     five --members 3
     for port in "${M[@]}"; do
@@ -407,7 +405,6 @@ serves_without() {
     gives 0 run -w 2m "$K" -- true
 }
 
-# bats test_tags=all
 @test "with three members cut off, CMD is stopped while they still keep the lease" {
     five
     cat >job <<SH
@@ -569,7 +566,6 @@ has_value() { [ "$(rig on "$1" get "$K")" = "$2" ]; }
     comes_to "$K" "${M[@]:0:3}"
 }
 
-# bats test_tags=all
 @test "a holder repairs each member that restarts empty, so that restarts do not add up" {
     five
     hold -t 15s
@@ -626,7 +622,6 @@ contend() {
     CONTENDERS+=($!)
 }
 
-# bats test_tags=all
 @test "clients that reach different members take turns" {
     five
     for client in 0 1 2 3 4; do
@@ -691,7 +686,6 @@ holds_with_three() {
     comes_to "$K"
 }
 
-# bats test_tags=all
 @test "a node of a cluster is no member" {
     start_cluster --shards 1 --replicas 0
     node=$(rig plain-url "$PORT")
