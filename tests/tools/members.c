@@ -54,6 +54,18 @@ static enum outcome ask(const struct request *request, struct answer *answer) {
     exit(2);
 }
 
+/* The lease of a copy has begun a moment ago, has run out, or is not there. */
+static void make_copy(uint64_t now_us) {
+    call.kind = CALL_COPY;
+    call.condition = IF_ALLOWED;
+    call.leaves = false;
+    call.keep_ms = JOB_KEPT_MS;
+    call.ttl_ms = 2 * (int64_t)LONG_MS;
+    if (*call.value.grant.id && below(4))
+        call.carried.since_ms = (int64_t)(now_us / 1000) - (below(4) ? 1 : 3) * (int64_t)LONG_MS;
+    call.carried.margin_ms = below(4) ? 0 : LONG_MS;
+}
+
 /* Most calls go on with the last ballot or a greater one, so that they change something. */
 static void make_call(unsigned who) {
     struct grant *grant = &call.value.grant;
@@ -81,6 +93,8 @@ static void make_call(unsigned who) {
     grant->fence = below(2) ? grant->fence : below(4) ? now_us : grant->fence + 1;
     grant->lease = below(4) == 0;
     stpcpy(grant->id, below(3) ? ids[who] : "");
+    if (below(4) == 0)
+        make_copy(now_us);
     snprintf(call.value.fields, FIELDS_BYTES, "grants=%" PRIu64 " other=x", 1 + below(99));
 }
 
@@ -122,7 +136,7 @@ static bool try_call(unsigned who) {
         model.now_us = (int64_t)real.now_us;
         model_call(&model, seat, &call, &told);
         seen[real.yes ? call.kind == CALL_ACCEPT : 2 + real.foreign_key]++;
-        if (call.ttl_ms == 1)
+        if (call.ttl_ms == 1 || call.kind == CALL_COPY)
             usleep(3000);
         if (agree(&real, &told, fields))
             return true;

@@ -72,6 +72,13 @@ RULES = [
     ("a majority contradicts one member", "foreign.c", "count_contradictions(b, grant) < b->panel->needed", "true"),
     ("a holder waits for that majority", "rules.c", "b->call.urgent && foreign_loss_is_unsure(b, newest)", "false"),
     ("a young foreign key is watched", "ballot.c", "!foreign_watches(b, now_ms)", "true"),
+    ("a copy's lease counts from the member's last answer", "model.h", "call->ttl_ms - (now_ms - carried->since_ms)",
+     "call->ttl_ms"),
+    ("a copy allows for the round trips", "copy.c", "c->lease_ms + c->lease_took_ms, TTL", "c->lease_ms / 2, TTL"),
+    ("a lease that a majority overrules is not copied", "copy.c", "&& is_overruled(c, bound, left_ms)", "&& false"),
+    ("a short lease is a lack", "copy.c", "(loss ? running : those(c, is_short))", "(loss ? running : 0)"),
+    ("a grant that 0.2.0 has ended is not spread", "copy.c", "loss = find_loss(c);\n    targets",
+     "loss = LOSS_NONE;\n    targets"),
 ]
 
 

@@ -76,7 +76,7 @@ elseif kind == 'copy' then
 end
 local is_free = not register.is_taken()
 if turns and (yes or kind ~= 'accept') then
-  turns.tell_next((kind == 'accept' or kind == 'copy') and not is_repeated and is_free)
+  turns.tell_next(yes and kind ~= 'prepare' and not is_repeated and is_free)
 end
 if request.skips then count_skip() end
 if request.notes_held_back and lock.last then keys.write(try, 'HSET', 'rested', digits((now()))) end

@@ -186,7 +186,7 @@ static inline bool model_accept(struct model *m, const struct call *call) {
         model_left(m) && !model_runs(m) &&
         !(model_is_copy(m) && strcmp(m->key, call->token) == 0 && m->fence == grant->fence);
 
-    if (version_compare(&call->version, &m->version) == 0)
+    if (call->kind == CALL_ACCEPT && version_compare(&call->version, &m->version) == 0)
         return true;
     if (version_compare(&call->version, &m->promise) < 0)
         return false;
@@ -213,6 +213,30 @@ static inline bool model_accept(struct model *m, const struct call *call) {
     return true;
 }
 
+/* scripts/copy.lua */
+static inline bool model_copy(struct model *m, const struct call *call) {
+    const struct carried *carried = &call->carried;
+    bool is_over = *call->value.grant.id && !carried->since_ms;
+    bool has_seen = model_is_ballot(&call->version, &m->promise);
+    int64_t now_ms = m->now_us / 1000;
+    struct call accept = *call;
+
+    accept.ttl_ms = is_over ? 1 : call->ttl_ms - (now_ms - carried->since_ms);
+    accept.keep_ms -= JOB_KEPT_MS;
+    accept.token = call->token ? call->token : "";
+    if (carried->since_ms && (now_ms < carried->since_ms || accept.ttl_ms <= carried->margin_ms))
+        return false;
+    if ((is_over && model_left(m)) || !model_accept(m, &accept))
+        return false;
+    if (is_over)
+        *m->key = '\0';
+    if (!has_seen) {
+        m->promise = (struct version){call->version.time_us, call->version.client + 1, 0};
+        m->seat = 0;
+    }
+    return true;
+}
+
 static inline void model_tell(struct model *m, const struct call *call, struct told *out) {
     out->left_ms = model_left(m);
     out->foreign_key = out->left_ms && !model_runs(m);
@@ -228,6 +252,7 @@ static inline void model_tell(struct model *m, const struct call *call, struct t
         out->queued = m->queued;
         out->ticket = m->waiters[m->queued - 1].ticket;
     }
+    out->kept_ms = call->asks_expiry && m->expires_ms ? m->expires_ms - m->now_us / 1000 : 0;
     out->now_us = (uint64_t)m->now_us;
     out->promise_us = m->promise.time_us;
     out->version = m->version;
@@ -241,19 +266,21 @@ static inline void model_tell(struct model *m, const struct call *call, struct t
 static inline void model_call(struct model *m, unsigned seat, const struct call *call,
                               struct told *out) {
     bool is_new = version_compare(&call->version, &m->version) != 0, rings;
+    bool votes = call->kind == CALL_PREPARE || call->kind == CALL_ACCEPT;
     int place;
 
     memset(out, 0, offsetof(struct told, token));
     out->blank = !m->used;
-    out->other_seat =
-        call->kind != CALL_READ && model_is_ballot(&call->version, &m->promise) && seat != m->seat
-            ? (int)m->seat
-            : -1;
+    out->other_seat = votes && model_is_ballot(&call->version, &m->promise) && seat != m->seat
+                          ? (int)m->seat
+                          : -1;
     out->rival = m->promised_ms && m->now_us / 1000 < m->promised_ms + MODEL_FRESH_MS &&
                  m->promise.client != call->version.client;
-    if (call->kind != CALL_READ && out->other_seat < 0)
+    if (call->kind == CALL_COPY)
+        out->yes = model_copy(m, call);
+    else if (votes && out->other_seat < 0)
         out->yes = call->kind == CALL_PREPARE ? model_prepare(m, call, out) : model_accept(m, call);
-    if (out->yes && (is_new || call->kind == CALL_PREPARE))
+    if (votes && out->yes && (is_new || call->kind == CALL_PREPARE))
         m->seat = seat;
     m->used = m->used || out->yes;
     out->rival = out->rival && !out->yes;
@@ -261,7 +288,8 @@ static inline void model_call(struct model *m, unsigned seat, const struct call 
     place = call->leaves && (out->yes || call->kind != CALL_ACCEPT) ? model_place(m, call->id) : -1;
     if (place >= 0)
         model_forget(m, place);
-    rings = place == 0 || (call->kind == CALL_ACCEPT && out->yes && is_new && !model_left(m));
+    rings = place == 0 || (call->kind >= CALL_ACCEPT && out->yes && is_new && !model_left(m) &&
+                           !*m->value.grant.id);
     if (rings && model_first(m) && model_left(m))
         m->ring(m, m->waiters->id);
     else if (rings && m->queued)

@@ -963,6 +963,8 @@ static void many_extends(void) {
     expect(days == s.wins, "an extend does not apply just once");
 }
 
+#include "repair_scenes.h"
+
 static const struct scene {
     void (*play)(void);
     unsigned weight;
@@ -996,6 +998,13 @@ static const struct scene {
     {old_and_late, 1, "the late requests of 0.2.0 at one member stop no holder"},
     {old_waiter, 1, "a foreign key draws a warning only if it stays"},
     {old_breaks, 1, "each version breaks the other's grants"},
+    {repair_in_storms, 4, "repair changes no holder, in a storm and beside 0.2.0"},
+    {replace_all, 1, "replacing all members by the recipe loses no success and no lease"},
+    {missed_extend, 1, "repair gives a member the time of an extend that it has missed"},
+    {late_copies, 1, "a late or repeated copy neither lengthens nor shortens a lease"},
+    {stalled_source, 1, "repair spreads no lease that a majority has seen end"},
+    {old_break_and_repair, 1, "repair completes a break by 0.2.0"},
+    {copy_past_promise, 1, "a value that repair has spread is not undone by an earlier promise"},
 };
 
 int main(int argc, char *argv[]) {

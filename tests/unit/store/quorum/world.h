@@ -26,10 +26,12 @@ enum health {
 };
 
 struct client;
+struct event;
 typedef void client_turn(struct client *, enum ballot_news);
 
 struct client {
     client_turn *turn; /* its program; NULL: it has ended, or crashed */
+    void (*hears)(struct client *, const struct event *); /* in place of its ballot, or NULL */
     int state, count;
     char token[64], id[ID_BYTES];
     int drift;       /* in millionths */
@@ -201,7 +203,7 @@ static inline void send_to(struct client *c, unsigned member, bool is_plain) {
          copy++) {
         event.what = ARRIVES;
         event.at_ms = w.now_ms + way_ms(c, member) + (copy ? below(40 * w.reach_ms + 500) : 0);
-        event.at_ms += b->call.kind == CALL_ACCEPT ? c->writes_in_ms : 0;
+        event.at_ms += b->call.kind >= CALL_ACCEPT ? c->writes_in_ms : 0;
         if (!copy && event.at_ms < c->last_ms[member])
             event.at_ms = c->last_ms[member];
         if (!copy)
@@ -365,6 +367,10 @@ static inline void hear_answer(struct client *c, const struct event *event) {
     struct store_event told = {.news = STORE_ANSWERED};
 
     c->serial[event->member]++;
+    if (c->hears) {
+        c->hears(c, event);
+        return;
+    }
     if (message && !message->is_plain) {
         ballot_told(&c->ballot, event->member, &message->told, message->call.value.fields,
                     now_of(c));
