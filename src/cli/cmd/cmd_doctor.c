@@ -117,10 +117,15 @@ static bool await_server(struct doctor *d) {
     return !d->interrupt.signo;
 }
 
-static void check_home(struct doctor *d) {
+/* Returns false if the server cannot serve locks yet. */
+static bool check_home(struct doctor *d) {
     bool permitted;
 
     doctor_check_server(d);
+    if (told_is_loading(d)) {
+        d->missed_server = d->missed_server || d->member;
+        return false;
+    }
     doctor_check_round_trip(d);
     permitted = doctor_check_permissions(d);
     if (permitted)
@@ -128,6 +133,7 @@ static void check_home(struct doctor *d) {
     /* Without all permissions the trial might leave something behind. */
     if (permitted && doctor_check_lock(d))
         doctor_check_push(d);
+    return true;
 }
 
 /* Each node has settings and users of its own. It applies its ACL before it redirects a command. */
@@ -149,10 +155,8 @@ static void check_other_primaries(struct doctor *d) {
 }
 
 static void check_remote(struct doctor *d) {
-    bool reached = await_server(d) && doctor_reach(d);
+    bool reached = await_server(d) && doctor_reach(d) && check_home(d);
 
-    if (reached)
-        check_home(d);
     d->about = NULL;
     check_other_primaries(d);
     if (!reached)
@@ -173,9 +177,7 @@ static void check_and_tidy(struct doctor *d, void (*check)(struct doctor *d)) {
 }
 
 static void check_member(struct doctor *d) {
-    d->member->answers = doctor_reach(d);
-    if (d->member->answers)
-        check_home(d);
+    d->member->answers = doctor_reach(d) && check_home(d);
 }
 
 /* Each member has the time of a whole store, so that a silent one takes none from the others. */

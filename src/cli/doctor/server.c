@@ -265,8 +265,21 @@ static void check_fsync(struct doctor *d) {
     }
 }
 
+static void check_loading(struct doctor *d) {
+    struct finding *f;
+
+    if (!told_is_loading(d))
+        return;
+    f = doctor_note(d, "server", RESULT_FAIL, "the server is still loading its data");
+    f->status = EXIT_UNREACHABLE;
+    doctor_advise(f, "until it has finished, it grants and renews no lock",
+                  "wait for that, then run vlock doctor again");
+}
+
+/* A server turns aof_enabled on only after it has loaded the file. */
 static void check_persistence(struct doctor *d) {
-    struct told append = told_setting(d, "aof_enabled", "appendonly"), save;
+    struct told append = told_setting(d, told_is_loading(d) ? NULL : "aof_enabled", "appendonly"),
+                save;
     struct finding *f;
 
     if (strcmp(append.value, "1") == 0 || strcmp(append.value, "yes") == 0) {
@@ -376,8 +389,11 @@ void doctor_check_server(struct doctor *d) {
     check_idle(d);
     check_version(d, role);
     check_role(d, role);
+    check_loading(d);
     check_memory(d);
     check_persistence(d);
+    if (told_is_loading(d)) /* its replicas cannot connect yet */
+        return;
     if (d->is_cluster)
         doctor_check_shard(d);
     doctor_check_replicas(d);

@@ -51,6 +51,10 @@ long long told_number(const struct doctor *d, const char *name) {
     return told_field(d, name, text, sizeof text) ? told_as_number(text) : -1;
 }
 
+bool told_is_loading(const struct doctor *d) {
+    return told_number(d, "loading") == 1;
+}
+
 const char *told_refusal(enum outcome outcome, const char *answer) {
     enum talk_leave leave = talk_leave(outcome, answer);
 

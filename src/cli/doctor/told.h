@@ -27,6 +27,9 @@ long long told_as_number(const char *text);
 /* Returns a number of INFO; -1 if there is none. */
 long long told_number(const struct doctor *d, const char *name);
 
+/* Returns true if INFO says that the server is loading its data. */
+bool told_is_loading(const struct doctor *d);
+
 /* Returns why an answer of talk_ask() does not hold what was asked for. */
 const char *told_refusal(enum outcome outcome, const char *answer);
 
