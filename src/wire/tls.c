@@ -212,7 +212,8 @@ enum outcome tls_handshake(struct tls *tls, struct error *why) {
     if (errno == EPROTO)
         return tls_complain(tls, why);
     return error_set(why, FAILED, EXIT_UNREACHABLE,
-                     "%s closed the connection before TLS was set up: does it speak TLS?",
+                     "%s closed the connection before TLS was set up: it may have reached its "
+                     "maxclients, or not speak TLS on this port",
                      tls->address->shown);
 }
 
