@@ -2,6 +2,7 @@
 # An announced address may lead to another server than the one meant, or to none. A host of the URL may be
 # of no use. What vlock does then, and what --map-address changes.
 # shellcheck disable=SC2016 # the commands of `run` expand their own variables
+# shellcheck disable=SC2154 # observe sets stderr
 
 load ../lib/helpers
 load ../lib/queues
@@ -71,15 +72,18 @@ one_sentinel() {
 # later LABEL ARG...: vlock in the background, with its output in the file said.LABEL.
 later() { background sh -c 'exec "$@" >"$0" 2>&1' "said.$1" "$VLOCK_BIN" "${@:2}"; }
 
-# refused_in_time ARG...: vlock waits for the right server until its time is over, and says why.
-refused_in_time() {
-    local ms
-    for ms in 200 1000 5000 25000; do
-        gives 69 "$1" -w "${ms}ms" "${@:2}"
-        # shellcheck disable=SC2154 # observe sets it
-        [[ $stderr != *'is not '*--map-address* ]] || return 0
+# all_refused WORDS...: these commands wait side by side for the right server, in vain, and say why.
+all_refused() {
+    local words i pids=()
+    for words; do
+        # shellcheck disable=SC2086 # words
+        later "refused-${#pids[@]}" $words
+        pids+=($!)
     done
-    return 1
+    for i in "${!pids[@]}"; do
+        ends 69 "${pids[i]}"
+        grep 'is not .*--map-address' "said.refused-$i"
+    done
 }
 
 # --- a cluster -------------------------------------------------------------------------------
@@ -117,7 +121,7 @@ refused_in_time() {
     announce "$OTHER"
     session
     for name in "$K" "$K-2" "$K-3"; do asks 78 config acquire -n "$name"; done
-    refused_in_time run "$K" -- touch ran
+    all_refused "run -w 5s $K touch ran"
     later waiter run -vv -w 10m "$K" -- sh -c 'valkey-cli -p "$0" exists "$1" >seen' "$B" "$K"
     waiter=$!
     until_true 30 has said.waiter 'is not known to be'
@@ -147,7 +151,6 @@ refused_in_time() {
     [ ! -e ran ]
 }
 
-# bats test_tags=all
 @test "ASK leads to no stranger either" {
     two_clusters
     announce "$OTHER"
@@ -160,13 +163,14 @@ refused_in_time() {
     gives 78 run -n "$slot0" -- true
 }
 
-# bats test_tags=all
 @test "a user who may not ask for the slots gets locks, but none outside a cluster" {
     two_clusters
-    for port in "$B" "$A"; do
-        on "$port" acl setuser default '-cluster|slots'
-        gives 0 run -n "$K" -- true
-    done
+    on "$B" acl setuser default '-cluster|slots'
+    gives 0 run -q -n "$K" -- true
+    says '+cluster|slots'
+    on "$A" acl setuser default '-cluster|slots'
+    gives 0 run -n "$K" -- true
+    [ -z "$stderr" ]
     start_server valkey
     announce "$PORT"
     gives 78 run -n "$K" -- true
@@ -234,19 +238,25 @@ refused_in_time() {
     one_sentinel
     knows_locks "$OTHER"
     export VLOCK_MAP_ADDRESS=127.0.0.1:$PRIMARY=127.0.0.1:$OTHER
-    refused_in_time run "$K" -- touch ran
-    [ ! -e ran ]
-    [ "$(on "$OTHER" exists "$K")" = 0 ]
     gives 0 -u "valkey://127.0.0.1:$OTHER" acquire -t 10m "$K"
-    refused_in_time run --preempt "$K" -- true
-    refused_in_time acquire "$K"
-    refused_in_time wait "$K"
-    [ "$(on "$OTHER" exists "{$K}:vlock:queue")" = 0 ]
+    all_refused "run -w 5s $K-free touch ran" "run -w 5s --preempt $K touch ran" "acquire -w 5s $K" "wait -w 5s $K"
+    [ ! -e ran ]
+    [ "$(on "$OTHER" exists "$K-free" "{$K}:vlock:queue")" = 0 ]
+    shows "$OTHER" '^vl1:' get "$K"
     unset VLOCK_MAP_ADDRESS
     gives 0 run --map-address 127.0.0.1=localhost -n "$K" -- true
+    [ -z "$stderr" ]
+}
 
-    on "$PRIMARY" acl setuser default -info # vlock cannot check
-    gives 0 run --map-address 127.0.0.1=localhost -n "$K" -- true
+@test "a primary that refuses INFO gives locks, with one warning that names the permission" {
+    one_sentinel
+    on "$PRIMARY" acl setuser default -info
+    gives 0 run -q -n -l "$K" -l "$K-2" -- true
+    [ "$(grep -c '+info' <<<"$stderr")" = 1 ]
+    gives 0 acquire "$K"
+    says '+info'
+    gives 0 run -n -E 0 "$K" -- true
+    says '+info'
 }
 
 # bats test_tags=all
@@ -300,23 +310,29 @@ refused_in_time() {
     [ -e F ]
 }
 
-# bats test_tags=all
-@test "after a restart of the primary a holder goes on, and new clients wait for the Sentinel, even with -n" {
+@test "after a restart of the primary a holder goes on, and new clients wait for the Sentinel, even with -n or a short -w" {
     one_sentinel
     gives 0 acquire -t 10m --token-file F "$K"
+    learns_after 3600000
     cli save
     stop_server
     background valkey-server --port "$PRIMARY" --bind 127.0.0.1 --dir "${SOCK%/*}" --unixsocket "$SOCK"
     until_true 30 shows "$PRIMARY" 1 exists "$K"
     gives 0 extend --token-file F "$K" 1m
-    for words in "run -n $K-2 true" "run -n $K true" "run -w 10m $K true" "status $K"; do
+    for words in "run -n $K-2 true" "run -n $K true" "run -w 10m $K true" "status $K" "run -w 2s $K-3 true" \
+        "run -w 2s $K true"; do
         # shellcheck disable=SC2086 # words
-        background "$VLOCK_BIN" $words
+        later "${#pids[@]}" -vv $words
         pids+=($!)
     done
+    for i in 4 5; do until_true 30 has said.$i 'is not known to be'; done
+    sleep 2.1 # -w has ended
+    learns_after 100
     ends 0 "${pids[0]}"
     ends 75 "${pids[1]}"
     ends 0 "${pids[3]}"
+    ends 0 "${pids[4]}"
+    ends 75 "${pids[5]}"
     until_true 30 wait_for_it "$K" 1
     gives 0 release --token-file F "$K"
     ends 0 "${pids[2]}"
@@ -337,7 +353,7 @@ refused_in_time() {
     until_true 30 wait_for_it "$K" 1
     rig failover planned "$K"
     until_true 30 has said.waiter 'is not known to be'
-    refused_in_time run --map-address "$map" "$K" -- touch ran
+    all_refused "run -w 5s --map-address $map $K touch ran"
     [ ! -e ran ]
     [ "$(on "$other" dbsize)" -le 1 ] # the fence of a grant that was undone
     gives 75 run -n "$K" -- true
@@ -365,33 +381,40 @@ is_queued() { shows "$1" "^$2\$" zcard "{$K}:vlock:queue"; }
     [ ! -e ran ]
 }
 
-# bats test_tags=all
-@test "after a failover only a client that knew the old primary trusts a promoted replica at once" {
+@test "before the Sentinel has the new run id, a replica proves the primary, and so does the old primary's history" {
     start_server valkey --repl-diskless-sync-delay 0
     PRIMARY=$PORT S=$(free_port)
-    start_server valkey --replicaof 127.0.0.1 "$PRIMARY"
+    start_server valkey --replicaof 127.0.0.1 "$PRIMARY" --replica-priority 0
+    follower=$PORT
+    start_server valkey --replicaof 127.0.0.1 "$PRIMARY" --repl-diskless-sync-delay 0
     heir=$PORT
     start_server valkey --replicaof 127.0.0.1 1
     on "$PORT" replicaof no one
-    map=127.0.0.1:$heir=127.0.0.1:$PORT
-    until_true 30 shows "$heir" link_status:up info replication
-    start_watcher 127.0.0.1 "$S" "sentinel monitor locks 127.0.0.1 $PRIMARY 1"
+    for port in "$heir" "$follower"; do until_true 30 shows "$port" link_status:up info replication; done
+    start_watcher 127.0.0.1 "$S" "sentinel monitor locks 127.0.0.1 $PRIMARY 1" \
+        'user released on nopass &+switch-master +sentinel|master +subscribe'
     export VLOCK_URL=valkey+sentinel://127.0.0.1:$S/locks
-    until_true 30 shows "$S" '^ok$' sentinel replicas locks
-    session
+    until_true 30 shows "$S" '^100$' sentinel replicas locks
+    session --sentinel-user released
     asks 0 acquired acquire -t 10m "$K"
     learns_after 3600000
     until_true 30 shows "$S" OK sentinel failover locks
     until_true 60 eval '! has_run_id "$S"'
-    refused_in_time run --map-address "$map" "$K" -- touch ran
-    [ ! -e ran ]
-    asks 0 acquired acquire -n "$K-2"
-    [ "$(on "$heir" exists "$K-2")" = 1 ]
-    learns_after 100
+    later unproven run -vv --sentinel-user released "$K-2" -- true
+    unproven=$!
+    later astray run -vv --map-address "127.0.0.1:$heir=127.0.0.1:$PORT" "$K" -- touch ran
+    gives 0 run -n "$K-3" -- true
     gives 75 run -n "$K" -- true
+    asks 0 acquired acquire -n "$K-4"
+    [ "$(on "$heir" exists "$K-4")" = 1 ]
+    for label in unproven astray; do until_true 30 has said.$label 'is not known to be'; done
+    not has_run_id "$S"
+    not has said.unproven taken
+    learns_after 100
+    ends 0 "$unproven"
+    [ ! -e ran ]
 }
 
-# bats test_tags=all
 @test "a holder follows a failover after the epochs have begun anew" {
     start_server valkey
     old=$PORT S=$(free_port)
@@ -405,6 +428,37 @@ is_queued() { shows "$1" "^$2\$" zcard "{$K}:vlock:queue"; }
     until_true 30 is_over "$WATCHER"
     start_watcher 127.0.0.1 "$S" "sentinel monitor locks 127.0.0.1 $PORT 1"
     ends 79 "$holder"
+}
+
+# --- a server that has only stalled ----------------------------------------------------------
+
+# leaves_no_lock PORT: the frozen server goes on, and finds the withdrawal beside the acquire.
+leaves_no_lock() {
+    kill -CONT "$SERVER_PID"
+    until_true 30 shows "$1" gone keys '*'
+    until_true 30 shows "$1" '^connected_clients:[123].$' info clients
+    gives 0 -u "valkey://127.0.0.1:$1" run -n "$K" -- true
+}
+
+@test "an acquire is withdrawn from a stalled node, although the other nodes do not lead there" {
+    two_clusters
+    knows_locks "$B"
+    freeze "$SERVER_PID"
+    on "$A" cluster delslotsrange 1 16383
+    gives 69 -u "valkey+cluster://127.0.0.1:$B,127.0.0.1:$A" run -w 1s -t 1h "$K" -- true
+    leaves_no_lock "$B"
+}
+
+@test "an acquire is withdrawn from a stalled primary, although the Sentinel no longer names it" {
+    one_sentinel
+    knows_locks "$PRIMARY"
+    freeze "$SERVER_PID"
+    later waiter run -vv -w 4s --reply-timeout 500ms -t 1h "$K" -- true
+    waiter=$!
+    until_true 30 has said.waiter '> EVALSHA'
+    on "$S" sentinel set locks down-after-milliseconds 100
+    ends 69 "$waiter"
+    leaves_no_lock "$PRIMARY"
 }
 
 # --- one name, several addresses -------------------------------------------------------------

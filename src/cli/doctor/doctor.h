@@ -14,7 +14,7 @@
  *     reach.c         which servers keep the locks, and whether they answer
  *     sentinels.c     the Sentinels, and the primary that they name
  *     cluster.c       the state of a cluster, and its primaries
- *     strangers.c     whether the server at an announced address is the one meant
+ *     identity.c      whether the server at an announced address is the one meant
  *     shard.c         the open slots and the replicas of one primary of a cluster
  *     failover.c      whether the TTL outlasts a failover
  *     quorum.c        the members of a quorum, each of which is examined as a store of its own
@@ -69,6 +69,7 @@ enum { ID_BYTES = 64 };
 
 /* A replica that may be promoted. */
 struct standby {
+    bool hidden; /* the Sentinels do not list it, so its priority is not known */
     struct endpoint announced;
     char id[ID_BYTES]; /* its node id, or the run id that a Sentinel gives; empty: not known */
 };
@@ -167,10 +168,10 @@ void doctor_turn_to(struct doctor *d, const struct endpoint *endpoint, enum addr
 /* Has d->server answer. Returns false, with a finding, if it does not. */
 bool doctor_reach_server(struct doctor *d);
 
-/* Notes that d->server answers, once it is known to be no stranger. Returns true. */
+/* Notes that d->server answers, once it is known to be the one meant. Returns true. */
 bool doctor_note_reached(struct doctor *d);
 
-/* These return false, with a finding, if d->server is a stranger. */
+/* These return false, with a finding, if d->server is a wrong server. */
 bool doctor_is_primary_meant(struct doctor *d, const struct sentinel *finder);
 bool doctor_is_node_meant(struct doctor *d, const struct endpoint *announced);
 bool doctor_is_standby_meant(struct doctor *d, const struct standby *standby);
@@ -186,6 +187,9 @@ void doctor_leave(struct examined *server);
 
 /* Returns true if connections to `host` stay on this machine. */
 bool doctor_is_loopback(const char *host);
+
+/* Returns the name of the Sentinels' user for an ACL SETUSER in a remedy. */
+const char *doctor_sentinel_user(const struct doctor *d);
 
 /* Checks the Sentinels, and reaches their primary. Returns false, with a finding, if there is none.
  */

@@ -1,5 +1,6 @@
 /* sentinels.c - checks each Sentinel of the URL, and what they say together. */
 #include <stdio.h>
+#include <string.h>
 
 #include "base/clock.h"
 #include "base/text.h"
@@ -11,15 +12,6 @@
 #define CHECK "sentinel"
 
 enum { ENOUGH_SENTINELS = 3 }; /* fewer cannot replace a primary once one of them is dead */
-
-static bool has_heard_all(const struct doctor *d, const struct sentinel *finder) {
-    const struct error *why;
-
-    for (unsigned i = 0; i < d->url->host_count; i++)
-        if (sentinel_report(finder, i, &why)->state == SENTINEL_ASKED)
-            return false;
-    return true;
-}
 
 /* Asks as the store does, but also waits for the Sentinels beyond the majority. */
 static enum outcome ask_all(struct doctor *d, struct sentinel *finder, struct endpoint *primary,
@@ -34,7 +26,7 @@ static enum outcome ask_all(struct doctor *d, struct sentinel *finder, struct en
 
         while (sentinel_next(finder, &outcome, primary, why))
             ;
-        if (outcome != PENDING && has_heard_all(d, finder))
+        if (outcome != PENDING && !sentinel_is_busy(finder))
             return outcome;
         if (wake == WAKE_STOP || clock_now_ms() >= deadline_ms)
             return outcome == PENDING ? sentinel_late(finder, why) : outcome;
@@ -44,15 +36,25 @@ static enum outcome ask_all(struct doctor *d, struct sentinel *finder, struct en
     }
 }
 
-static void advise(const struct doctor *d, struct finding *f, const char *reason,
-                   const struct error *why) {
+const char *doctor_sentinel_user(const struct doctor *d) {
     const char *user = d->connect->sentinel->user;
 
+    return !user || !*user ? "default" : text_is_plain(user, "._-") ? user : "USER";
+}
+
+/* A Sentinel takes no pattern for a user that has all channels, and resetchannels would take away
+ * what others need. vlock subscribes first, so the refusal tells what is known of the channel. */
+static const char *missing_rule(const struct error *why) {
+    if (strstr(why->text, "'subscribe'"))
+        return "+sentinel|master +subscribe allchannels";
+    return strstr(why->text, " run ") ? "+sentinel|master"
+                                      : "+sentinel|master +subscribe &+switch-master";
+}
+
+static void advise(const struct doctor *d, struct finding *f, const char *reason,
+                   const struct error *why) {
     if (why->cause == CAUSE_ACL)
-        doctor_advise(f, reason, "ACL SETUSER %s +sentinel|master +subscribe &+switch-master",
-                      !user || !*user              ? "default"
-                      : text_is_plain(user, "._-") ? user
-                                                   : "USER");
+        doctor_advise(f, reason, "ACL SETUSER %s %s", doctor_sentinel_user(d), missing_rule(why));
     else
         doctor_advise(f, reason, "%s",
                       why->cause == CAUSE_LOGIN
@@ -194,7 +196,7 @@ static bool reach_primary(struct doctor *d, const struct sentinel *finder,
         const struct sentinel_report *report = sentinel_report(finder, i, &why);
 
         if (report->state == SENTINEL_ANSWERED && sentinel_same_primary(report, chosen) &&
-            report->replicas > d->home.replicas) {
+            (!d->informant || report->replicas > d->home.replicas)) {
             d->home.replicas = report->replicas;
             d->informant = &d->url->hosts[i];
         }

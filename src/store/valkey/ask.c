@@ -64,8 +64,9 @@ void valkey_send(struct valkey_lock *lock) {
 
     if (!valkey_identity_admits(lock)) {
         ask->state = QUEUED;
-        valkey_wake_at(lock,
-                       valkey_is_stranger(lock->node) ? 0 : valkey_late_at(lock, clock_now_ms()));
+        valkey_wake_at(lock, valkey_is_wrong_server(lock->node)
+                                 ? 0
+                                 : valkey_late_at(lock, clock_now_ms()));
         return;
     }
     ask->state = SENT;
@@ -101,7 +102,7 @@ static void attempt(struct valkey_lock *lock) {
 
     valkey_identity_leave(node);
     valkey_leave_useless(node);
-    valkey_route_connect(node);
+    valkey_route_connect(lock);
     ask->state = QUEUED;
     ask->step = STEP_REQUEST;
     ask->ends = node->ends;
@@ -129,18 +130,22 @@ void valkey_begin(struct store_lock *base, const struct request *request, int64_
     int64_t now_ms = clock_now_ms();
     struct retry *retry = &lock->ask.retry;
     bool undoes = request->kind == ASK_WITHDRAW && lock->request.kind == ASK_ACQUIRE;
-    bool unsettled = lock->unanswered || retry->again || lock->ask.step == STEP_BARRIER;
+    bool may_hold = lock->unanswered || retry->again || lock->ask.step == STEP_BARRIER;
     unsigned limit = undoes && !request->limit ? lock->request.limit : request->limit;
 
+    if (!undoes)
+        lock->debtors.count = 0;
+    else if (lock->ask.state == SENT)
+        valkey_route_note_debtor(lock);
     valkey_lock_drop(base);
     lock->request = *request;
     lock->request.limit = limit;
-    lock->ask = (struct ask){.serial = lock->ask.serial, .follows_acquire = undoes && unsettled};
+    lock->ask = (struct ask){.serial = lock->ask.serial, .follows_acquire = undoes && may_hold};
     choose_node(lock);
     *retry = (struct retry){.kind = retry_kind_of(request),
                             .patient = request->patient,
                             .outlasts = request->will_wait && !request->patient,
-                            .last_try = !wire_connected(lock->node->wire),
+                            .last_try = !wire_connected(lock->node->wire) && !lock->ask.goes_back,
                             .deadline_ms = deadline_ms,
                             .fewer_after_ms = valkey_fewer_after_ms(request, deadline_ms - now_ms)};
     retry_begin(retry, connect->connect_timeout_ms + connect->reply_timeout_ms, now_ms);
@@ -182,7 +187,7 @@ static void note_failure(struct valkey_lock *lock, enum attempt_end end) {
     bool broke = !silent && (end == ATTEMPT_CUT || lock->ask.retry.demoted);
     bool first = broke && !v->lost;
     bool connected = wire_connected(lock->node->wire) && !silent &&
-                     !valkey_is_stranger(lock->node) &&
+                     !valkey_is_wrong_server(lock->node) &&
                      !(end == ATTEMPT_NOT_SENT && v->route.follows);
 
     if (end != ATTEMPT_NOT_SENT && end != ATTEMPT_DEMOTED && end != ATTEMPT_CUT && !silent)
@@ -294,20 +299,28 @@ static int64_t elects_ms(const struct valkey *v, bool mute) {
     return v->route.follows && !mute ? RETRY_ELECTION_MS : 0;
 }
 
-/* Has a request that is not patient wait until the Sentinels can know a primary that was restarted.
- * The usual deadline is too short for that; one that the caller has chosen stands. Returns
- * `awaits_ms` of struct attempt. */
-static int64_t await_sentinels(struct valkey_lock *lock) {
+/* Returns true if the Sentinels and their primary have answered, and only its proof is missing. */
+static bool lacks_proof(const struct valkey_lock *lock) {
+    const struct valkey *v = valkey_of(lock);
+
+    return !v->store.hurries && v->route.finder && valkey_is_wrong_server(lock->node) &&
+           lock->request.kind != ASK_WITHDRAW;
+}
+
+/* Has the request wait until the Sentinels can know a primary that was restarted. The usual
+ * deadline is too short for that, and -w must not fail where -n would succeed. Any other deadline
+ * that the caller has chosen stands. Returns `awaits_ms` of struct attempt. */
+static int64_t await_proof(struct valkey_lock *lock) {
     const struct connect_options *connect = valkey_of(lock)->connect;
     struct retry *retry = &lock->ask.retry;
     int64_t usual_ms = connect->connect_timeout_ms + connect->reply_timeout_ms;
     int64_t until_ms = lock->node->doubted_ms + SENTINEL_STALE_MS;
+    bool is_usual = !lock->request.patient && retry->deadline_ms - retry->first_ms > usual_ms / 2;
 
     if (until_ms < retry->first_ms + FAIR_TRY_MS)
         until_ms = retry->first_ms + FAIR_TRY_MS;
-    if (!lock->request.patient && retry->deadline_ms - retry->first_ms > usual_ms / 2 &&
-        retry->give_up_ms < until_ms + FAIR_TRY_MS)
-        retry->give_up_ms = until_ms + FAIR_TRY_MS;
+    if (is_usual || lock->request.will_wait)
+        retry_prolong(retry, until_ms + FAIR_TRY_MS);
     return until_ms - retry->first_ms;
 }
 
@@ -318,6 +331,7 @@ static enum retry_action decide(struct valkey_lock *lock, enum attempt_end end, 
 
     if (end != ATTEMPT_ANSWERED) {
         over.heard = wire_heard_ms(lock->node->wire) > lock->ask.asked_ms;
+        over.owed = lock->request.kind == ASK_WITHDRAW && lock->debtors.count;
         over.half_done = lock->ask.step == STEP_EXPIRY;
         over.spread = clock_spread_ms(1000);
         for (const struct node *node = v->nodes; node; node = node->next)
@@ -325,9 +339,8 @@ static enum retry_action decide(struct valkey_lock *lock, enum attempt_end end, 
         over.elects_ms = elects_ms(v, over.mute);
         if (!v->store.hurries && (v->connect->awaits_server || lock->request.kind == ASK_RELEASE))
             over.awaits_ms = v->connect->connect_timeout_ms;
-        if (!v->store.hurries && v->route.finder && valkey_is_stranger(lock->node) &&
-            lock->request.kind != ASK_WITHDRAW && await_sentinels(lock) > over.awaits_ms)
-            over.awaits_ms = await_sentinels(lock);
+        if (lacks_proof(lock) && await_proof(lock) > over.awaits_ms)
+            over.awaits_ms = await_proof(lock);
     }
     return retry_next(&lock->ask.retry, &over, clock_now_ms());
 }
@@ -341,6 +354,10 @@ static bool end_attempt(struct valkey_lock *lock, enum attempt_end end, bool oth
         action = RETRY_NOW;
     valkey_barrier_leave(lock);
     lock->attempts += retry_may_have_run(end);
+    if (end == ATTEMPT_ANSWERED) /* the node that has the lock refuses the earlier copies */
+        lock->debtors.count = 0;
+    else if (retry_may_have_run(end) && lock->request.kind == ASK_ACQUIRE)
+        valkey_route_note_debtor(lock);
     note_error(lock, end, &out->why);
     switch (action) {
     case RETRY_ANSWER:
@@ -376,7 +393,7 @@ static bool end_attempt(struct valkey_lock *lock, enum attempt_end end, bool oth
 bool valkey_attempt_over(struct valkey_lock *lock, enum attempt_end end, struct store_event *out) {
     bool passed_over =
         (end == ATTEMPT_NOT_SENT || end == ATTEMPT_PUT_OFF) &&
-        (!is_connected(lock) || (lock->ask.guessed && valkey_is_stranger(lock->node)));
+        (!is_connected(lock) || (lock->ask.guessed && valkey_is_wrong_server(lock->node)));
 
     return end_attempt(lock, end, passed_over && valkey_route_has_another(lock), out);
 }
@@ -408,7 +425,7 @@ bool valkey_cut_off(struct valkey_lock *lock, struct store_event *out) {
 /* A withdrawal would cost a waiter its place at a primary that the Sentinels merely doubt. */
 static bool keeps_place(const struct valkey_lock *lock) {
     return lock->ask.undo == ASK_WITHDRAW && *lock->wait.ticket && valkey_of(lock)->route.finder &&
-           valkey_is_stranger(lock->node);
+           valkey_is_wrong_server(lock->node);
 }
 
 bool valkey_go_on(struct valkey_lock *lock, enum ask_step step) {
@@ -417,6 +434,8 @@ bool valkey_go_on(struct valkey_lock *lock, enum ask_step step) {
         valkey_wake_at(lock, 0);
         return false;
     }
+    if (step == STEP_UNDO && lacks_proof(lock)) /* -w may end before the reply */
+        await_proof(lock);
     lock->ask.step = step;
     valkey_send_script(lock);
     valkey_wake_at(lock, valkey_late_at(lock, clock_now_ms()));
@@ -426,7 +445,7 @@ bool valkey_go_on(struct valkey_lock *lock, enum ask_step step) {
 bool valkey_undone(struct valkey_lock *lock, bool surely, struct store_event *out) {
     enum attempt_end end;
 
-    if (valkey_is_stranger(lock->node)) {
+    if (valkey_is_wrong_server(lock->node)) {
         end = valkey_identity_refuse(lock, &out->why);
         if (surely) /* other locks may still have to undo theirs over this connection */
             return valkey_attempt_over(lock, end, out);
@@ -501,7 +520,7 @@ bool valkey_ask_due(struct valkey_lock *lock, struct store_event *out) {
     case IDLE:
         return false;
     case QUEUED:
-        if (wire_is_open(lock->node->wire) && valkey_is_stranger(lock->node))
+        if (wire_is_open(lock->node->wire) && valkey_is_wrong_server(lock->node))
             return valkey_undone(lock, true, out);
         return connects_too_long(lock, out);
     case SENT:

@@ -1,11 +1,7 @@
 /* identity.c - asks a server who it is, and decides what follows: see identity.h. */
 #include "store/valkey/identity.h"
 
-#include <stdlib.h>
-#include <string.h>
-
 #include "base/clock.h"
-#include "base/text.h"
 #include "store/valkey/internal.h"
 #include "store/valkey/sentinel.h"
 #include "wire/server_error.h"
@@ -23,8 +19,10 @@ void valkey_identity_ask(struct node *node) {
     const struct route *route = &node->store->route;
     const char *words[] = {route->finder ? "INFO" : "CLUSTER", "SLOTS"};
 
-    if (!is_announced(node) || (!route->finder && route->kin.told && !route->kin.count))
-        return;
+    if (!is_announced(node))
+        return; /* the user has named it */
+    if (!route->finder && route->kin.told && !route->kin.count)
+        return; /* the trusted node has refused, so there is nothing to compare with */
     connect_log(node->store->connect, "> %s", route->finder ? "INFO" : "CLUSTER SLOTS");
     valkey_send_aside(node, NULL, ASIDE_PROOF, route->finder ? 1 : 2, words);
     node->on.proof.state = PROOF_ASKED;
@@ -37,58 +35,70 @@ bool valkey_identity_awaits_map(const struct node *node) {
            wire_is_open(node->wire);
 }
 
-/* Has the requests go on that have waited for the proof, or for the Sentinels. */
-static void settle(struct node *node, enum kinship kinship) {
+/* Records the verdict, and has the requests go on that have waited for it. */
+static void conclude(struct node *node, bool accepted) {
+    struct sentinel *finder = node->store->route.finder;
     struct proof *proof = &node->on.proof;
-    bool stranger;
+    bool wrong;
 
-    proof->state = kinship == KIN_NO ? PROOF_FAILED : PROOF_ACCEPTED;
+    proof->state = accepted ? PROOF_ACCEPTED : PROOF_FAILED;
     proof->failed_ms = clock_now_ms();
-    stranger = valkey_is_stranger(node);
-    if (stranger || kinship == KIN_UNKNOWN)
-        connect_log(node->store->connect, "< %s %s", node->address->shown,
-                    stranger ? "is not known to be the server meant" : "cannot be identified");
-    if (!stranger || !node->doubted_ms)
-        node->doubted_ms = stranger ? proof->failed_ms : 0;
-    if (!stranger && node->store->route.finder)
-        sentinel_note_history(node->store->route.finder, proof->history);
+    wrong = valkey_is_wrong_server(node);
+    if (wrong)
+        connect_log(node->store->connect, "< %s is not known to be the server meant",
+                    node->address->shown);
+    if (!wrong || !node->doubted_ms)
+        node->doubted_ms = wrong ? proof->failed_ms : 0;
+    if (!wrong && finder)
+        sentinel_note_used(finder, proof->server.history);
     for (struct valkey_lock *lock = node->locks; lock; lock = lock->next) {
         if (lock->ask.state == QUEUED && wire_is_open(node->wire))
             valkey_send(lock);
-        else if (lock->ask.state == PAUSED && !stranger && node->store->route.finder)
+        else if (lock->ask.state == PAUSED && !wrong && finder)
             valkey_wake_at(lock, 0);
     }
 }
 
-/* Returns the value behind `head` in the reply to INFO, which goes on behind its line; or "". */
-static const char *value_in(const redisReply *info, const char *head) {
-    bool is_text = info->type == REDIS_REPLY_STRING || info->type == REDIS_REPLY_VERB;
-    const char *at = is_text ? strstr(info->str, head) : NULL;
+/* The server has turned off the check that is meant to find it out, so the user must know. */
+static void warn_unchecked(struct node *node) {
+    struct valkey *v = node->store;
 
-    return at ? at + strlen(head) : "";
+    if (v->warned || wire_refused(node->wire) || valkey_is_wrong_server(node))
+        return;
+    v->warned = true;
+    error_set(&v->store.unchecked, FAILED, EXIT_REFUSED,
+              v->route.finder
+                  ? "%s refuses INFO, so vlock cannot check that it is the primary that "
+                    "the Sentinels monitor: allow the user +info on every server"
+                  : "%s refuses CLUSTER SLOTS, so vlock cannot check that it is a node "
+                    "of this cluster: allow the user +cluster|slots on every node",
+              node->address->shown);
 }
 
-/* A server writes zeros for a replication id that it does not have. */
-static uint64_t hash_of_id(const char *id) {
-    size_t length = strcspn(id, "\r\n");
-
-    return strspn(id, "0") < length ? text_hash(id, length) | 1 : 0;
-}
-
-static enum kinship judge_primary(struct node *node, const redisReply *info) {
-    const struct sentinel *finder = node->store->route.finder;
-    const char *run = value_in(info, "\nrun_id:");
-    uint64_t former = hash_of_id(value_in(info, "\nmaster_replid2:"));
-    bool is_young = strtoll(value_in(info, "\nuptime_in_seconds:"), NULL, 10) < RESTARTED_S;
+static void hear_primary(struct node *node, const redisReply *info) {
+    struct service_facts service = sentinel_facts(node->store->route.finder);
     struct proof *proof = &node->on.proof;
+    enum identity identity;
+    bool restarted;
 
-    text_copy(proof->run, sizeof proof->run, run, strcspn(run, "\r\n"));
-    proof->history = hash_of_id(value_in(info, "\nmaster_replid:"));
-    proof->likely =
-        (is_young && sentinel_names_used(finder)) || sentinel_may_be_heir(finder, 0, former);
-    return sentinel_may_be_heir(finder, proof->history, former)
-               ? KIN_YES
-               : sentinel_knows(finder, proof->run);
+    proof->server = identity_read_info(info->type == REDIS_REPLY_ERROR ? NULL
+                                       : info->str                     ? info->str
+                                                                       : "");
+    identity = identity_judge(&proof->server, &service);
+    restarted = service.same_address && proof->server.up_s < RESTARTED_S;
+    proof->likely = restarted || identity == IDENTITY_PROMOTED;
+    if (identity == IDENTITY_NO_INFO)
+        warn_unchecked(node);
+    conclude(node, !identity_is_refused(identity));
+}
+
+static void hear_node(struct node *node, const redisReply *slots) {
+    struct kin *kin = &node->store->route.kin;
+    enum kinship kinship = cluster_is_kin(kin, slots);
+
+    if (kinship == KIN_UNKNOWN && kin->count && slots->type == REDIS_REPLY_ERROR)
+        warn_unchecked(node);
+    conclude(node, kinship != KIN_NO);
 }
 
 /* Only a refusal for good excuses a server. One that is busy with a script answers neither
@@ -103,9 +113,9 @@ void valkey_identity_hear(struct node *node, const redisReply *reply) {
                          reply->str);
         valkey_leave(node, &why);
     } else if (route->finder) {
-        settle(node, judge_primary(node, reply));
+        hear_primary(node, reply);
     } else if (route->kin.told || route->kin.count) {
-        settle(node, cluster_is_kin(&route->kin, reply));
+        hear_node(node, reply);
     } else {
         error_set(&why, FAILED, EXIT_UNREACHABLE, "no node has told whether %s is of the cluster",
                   node->address->shown);
@@ -114,9 +124,13 @@ void valkey_identity_hear(struct node *node, const redisReply *reply) {
 }
 
 void valkey_identity_review(struct node *node) {
-    if (node->on.proof.state == PROOF_FAILED &&
-        sentinel_knows(node->store->route.finder, node->on.proof.run) == KIN_YES)
-        settle(node, KIN_YES);
+    struct service_facts service;
+
+    if (node->on.proof.state != PROOF_FAILED)
+        return;
+    service = sentinel_facts(node->store->route.finder);
+    if (identity_is_proven(identity_judge(&node->on.proof.server, &service)))
+        conclude(node, true);
 }
 
 /* ---- what counts ---- */
@@ -128,7 +142,7 @@ static bool is_outside_cluster(const struct node *node) {
            (is_announced(node) || node->store->address->topology == ADDRESS_CLUSTER);
 }
 
-bool valkey_is_stranger(const struct node *node) {
+bool valkey_is_wrong_server(const struct node *node) {
     return node->on.proof.state == PROOF_FAILED || is_outside_cluster(node);
 }
 
@@ -149,47 +163,70 @@ static bool tells_of_holder(const struct valkey_lock *lock) {
 
 /* To undo an acquire would cost a waiter its place, and does not bring back whom it has stopped or
  * superseded. */
+static bool is_easy_to_undo(const struct valkey_lock *lock) {
+    const struct request *request = &lock->request;
+    bool has_place = request->waits && *lock->wait.ticket;
+
+    return request->kind == ASK_ACQUIRE && !has_place && !request->job.latest &&
+           !request->job.preempts;
+}
+
 bool valkey_identity_admits(const struct valkey_lock *lock) {
     const struct node *node = lock->node;
     const struct request *request = &lock->request;
 
     if (shows_token(request) || request->kind == ASK_WITHDRAW)
-        return true;
-    if (valkey_is_stranger(node))
+        return true; /* it changes only what is ours */
+    if (valkey_is_wrong_server(node))
         return tells_of_holder(lock);
-    if (node->on.proof.state == PROOF_ACCEPTED || store_only_reads(request->kind))
+    if (node->on.proof.state == PROOF_ACCEPTED)
         return true;
-    return request->kind == ASK_ACQUIRE && !node->doubted_ms && !request->job.latest &&
-           !request->job.preempts && !(request->waits && *lock->wait.ticket);
+    /* The proof is on its way, and arrives before the answer. */
+    if (store_only_reads(request->kind))
+        return true;
+    return is_easy_to_undo(lock) && !node->doubted_ms;
 }
 
-/* The Sentinels doubt a primary that was restarted. If it has lost the lock, the holder must not go
- * on until they know better. */
 bool valkey_identity_voids(const struct valkey_lock *lock, bool yes) {
     const struct valkey *v = valkey_of(lock);
 
-    if (!valkey_is_stranger(lock->node))
+    if (!valkey_is_wrong_server(lock->node))
         return false;
     if (lock->request.kind == ASK_WITHDRAW)
-        return !v->route.finder;
-    return !shows_token(&lock->request) || !(yes || (v->route.finder && v->served));
+        return !v->route.finder; /* in a cluster, another node may have the acquire */
+    if (!shows_token(&lock->request))
+        return true; /* any server could have given this answer */
+    if (yes)
+        return false; /* only the holder's own server knows the token */
+    /* The Sentinels doubt a primary that was restarted. If it has lost the lock, the holder must
+     * not go on until they know better. So its NO counts for a client that was served before. */
+    return !(v->route.finder && v->served);
 }
 
-/* ---- a stranger ---- */
+/* ---- a wrong server ---- */
 
 static enum attempt_end refuse_primary(struct node *node, struct error *why) {
     struct sentinel *finder = node->store->route.finder;
+    const char *run = node->on.proof.server.run;
 
     error_set(why, FAILED, EXIT_UNREACHABLE,
-              "%s is not the server that the Sentinels monitor: they do not give its run id %.8s",
-              node->address->shown, node->on.proof.run);
+              "%s is not the server that the Sentinels monitor: %s%.8s", node->address->shown,
+              *run ? "they do not give its run id " : "its INFO has no run id", run);
     address_advise_map(node->address, why);
     sentinel_refresh(finder);
     return ATTEMPT_NOT_SENT;
 }
 
-/* An address may be a stranger's for a moment only, until the cluster has replaced the node. So
- * whoever can wait takes the stranger for a dead node. Our own map may be the old one, too. */
+/* An address may lead to a wrong server for a moment only, until the cluster has replaced the node.
+ * Returns true if the request takes that server for a dead node, instead of failing for good. */
+static bool may_outlast(const struct valkey_lock *lock) {
+    if (valkey_of(lock)->served)
+        return true; /* the URL has worked before */
+    if (is_announced(lock->node) && lock->request.patient)
+        return true; /* the caller can wait for the cluster */
+    return lock->ask.guessed && valkey_route_has_another(lock); /* it was only asked for the way */
+}
+
 enum attempt_end valkey_identity_refuse(struct valkey_lock *lock, struct error *why) {
     struct node *node = lock->node;
     struct valkey *v = node->store;
@@ -204,26 +241,26 @@ enum attempt_end valkey_identity_refuse(struct valkey_lock *lock, struct error *
                                            : "not a node of this cluster");
         address_advise_map(node->address, why);
         why->cause = CAUSE_TOPOLOGY;
-        v->route.kin.told = false;
+        v->route.kin.told = false; /* our own map may be the outdated one */
     } else {
         valkey_refusal(node, why);
     }
-    if (!v->served && !(is_announced(node) && lock->request.patient) &&
-        !(lock->ask.guessed && valkey_route_has_another(lock)))
+    if (!may_outlast(lock))
         return ATTEMPT_REJECTED;
     why->status = EXIT_UNREACHABLE;
     why->cause = CAUSE_AWAY;
     return ATTEMPT_NOT_SENT;
 }
 
-/* Until the Sentinels have had their time, the connection may be that of holders, and right. */
 void valkey_identity_leave(struct node *node) {
     struct error why;
 
-    if (!valkey_is_stranger(node) || node->on.sent != node->on.answered ||
-        (node->store->route.finder &&
-         clock_now_ms() < node->on.proof.failed_ms + SENTINEL_STALE_MS))
+    if (!valkey_is_wrong_server(node))
         return;
+    if (node->on.sent != node->on.answered)
+        return; /* a grant may still have to be undone there */
+    if (node->store->route.finder && clock_now_ms() < node->on.proof.failed_ms + SENTINEL_STALE_MS)
+        return; /* the proof may still come, and holders use this connection meanwhile */
     error_set(&why, FAILED, EXIT_UNREACHABLE, "%s is not the server meant", node->address->shown);
     address_advise_map(node->address, &why);
     valkey_leave(node, &why);

@@ -1,18 +1,19 @@
 /* identity.h - finds out whether a server that was announced is the one meant.
  *
- * Behind a tunnel, a mapped port or a reused address, another server may answer where a Sentinel or
- * a node points: a stranger. Its locks exclude nobody. So each connection to an announced address
- * begins with a question, in the same write as its first request:
+ * Behind a tunnel, a mapped port or a reused address, a wrong server may answer where a Sentinel or
+ * a node points. Its locks exclude nobody. So each connection to an announced address begins with a
+ * question, in the same write as its first request:
  *
- *     behind Sentinels   INFO           the run id must be one that a Sentinel gives
+ *     behind Sentinels   INFO           see identity_rule.h
  *     in a cluster       CLUSTER SLOTS  it must share a node id with the map of a trusted node
  *
  * The hosts of the URL are trusted, and so is a node that has passed. If a server refuses the
- * question, vlock cannot check, and goes on. Just after a failover the Sentinels have no run id.
- * Then a client that has used the old primary knows the heir by its history, and any other waits.
+ * question, vlock cannot check. It goes on, and has a warning for the user. The real primary, too,
+ * counts as a wrong server for as long as its proof is missing.
  *
- * A stranger's answer does not count, and its grant is undone. Only a request that is easy to undo
- * is sent before the proof. A YES to a token needs no proof: no stranger knows the token. */
+ * A wrong server's answer does not count, and its grant is undone. Only a request that is easy to
+ * undo is sent before the proof. A YES to a token needs no proof: no other server knows the token.
+ */
 #ifndef VLOCK_STORE_VALKEY_IDENTITY_H
 #define VLOCK_STORE_VALKEY_IDENTITY_H
 
@@ -22,8 +23,8 @@
 
 #include "base/outcome.h"
 #include "store/valkey/cluster.h"
+#include "store/valkey/identity_rule.h"
 #include "store/valkey/retry.h"
-#include "store/valkey/sentinel_choice.h"
 
 struct node;
 struct valkey_lock;
@@ -33,12 +34,11 @@ struct proof {
     enum {
         PROOF_ACCEPTED, /* it is the one meant, or that cannot be checked */
         PROOF_ASKED,
-        PROOF_FAILED /* behind Sentinels: until one of them gives `run` */
+        PROOF_FAILED /* behind Sentinels: until they have a proof */
     } state;
     int64_t failed_ms;
-    char run[SENTINEL_RUN_BYTES];
-    uint64_t history; /* the hash of its replication id; 0: it has none */
-    bool likely;      /* it looks like the primary after a restart or a failover */
+    struct server_facts server; /* behind Sentinels */
+    bool likely;                /* it looks like the primary after a restart or a failover */
 };
 
 /* Sends the question on a new connection, if its address was announced; handles the reply. */
@@ -49,12 +49,12 @@ void valkey_identity_hear(struct node *node, const redisReply *reply);
  * is on its way from another node. */
 bool valkey_identity_awaits_map(const struct node *node);
 
-/* Call it when the Sentinels may have given another run id. */
+/* Call it when the Sentinels may have said more. */
 void valkey_identity_review(struct node *node);
 
 /* Returns true if the server of the present connection is not known to be the one meant, although
  * it has answered. */
-bool valkey_is_stranger(const struct node *node);
+bool valkey_is_wrong_server(const struct node *node);
 
 /* Returns true if the request may be sent to its node now. */
 bool valkey_identity_admits(const struct valkey_lock *lock);
@@ -62,10 +62,11 @@ bool valkey_identity_admits(const struct valkey_lock *lock);
 /* Returns true if the reply to the request does not count. `yes`: that is its verdict. */
 bool valkey_identity_voids(const struct valkey_lock *lock, bool yes);
 
-/* Explains in `why` that the lock's node is a stranger, and returns how the attempt ends. */
+/* Explains in `why` that the lock's node is a wrong server, and returns how the attempt ends. */
 enum attempt_end valkey_identity_refuse(struct valkey_lock *lock, struct error *why);
 
-/* Call it before an attempt: leaves a stranger if a new connection may lead to the right server. */
+/* Call it before an attempt: leaves a wrong server if a new connection may lead to the right one.
+ */
 void valkey_identity_leave(struct node *node);
 
 #endif

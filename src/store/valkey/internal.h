@@ -17,6 +17,7 @@
  *     terms.c    ... and those with a name at their end
  *     role.c     finds out whether the server is what the URL says, and the primary
  *     identity.c finds out whether a server that was announced is the one meant (identity.h)
+ *     identity_rule.c  ... behind Sentinels, as a pure function (identity_rule.h)
  *     shards.c   finds a key for each primary of a cluster, for a listing
  *     bell.c     handles the messages that a waiter gets
  *     wait.c     subscribes to the bell, and decides when a waiter asks again
@@ -120,6 +121,7 @@ struct ask {
     bool role_asked;   /* ASK_PEEK: sent again with ROLE, as the role was not known */
     bool shards_asked; /* ASK_LIST: STEP_SHARDS is over */
     bool guessed;      /* no node was known for the slot: the attempt went to the guide */
+    bool goes_back;    /* ASK_WITHDRAW: the attempt goes to a node of struct debtors */
     struct node *sent_on_to; /* the next attempt must go there; or NULL */
     int64_t begun_ms;        /* when this attempt began */
     int64_t asked_ms;        /* when its last script was sent */
@@ -180,6 +182,14 @@ struct companions {
     char tag[SLOT_TAG_BYTES]; /* FORM_SLOT */
 };
 
+/* The nodes that were sent the present acquire and have not answered it, the latest last. One that
+ * has only stalled will still carry it out, whatever the other nodes or the Sentinels say of it. So
+ * the withdrawal goes to these nodes first. */
+struct debtors {
+    uint16_t numbers[RETRY_HOPS];
+    uint8_t count;
+};
+
 struct valkey_lock {
     struct store_lock base;
     struct node *node;                 /* of the last attempt */
@@ -196,6 +206,7 @@ struct valkey_lock {
     unsigned attempts;   /* how often a request was sent and not answered */
     enum listening listens;
     unsigned listens_on; /* the connection */
+    struct debtors debtors;
     struct companions companions;
     struct request request; /* under way, or to be sent when it is worth it */
     struct ask ask;
@@ -251,7 +262,7 @@ struct node {
     enum address_trust trust;
     struct endpoint announced; /* how it was learnt; no host: from the URL */
     bool vouched;              /* a redirection has named it, or it has served a slot */
-    int64_t doubted_ms;        /* since when it has seemed a stranger; 0: it has not */
+    int64_t doubted_ms;        /* since when it has seemed a wrong server; 0: it has not */
     uint16_t number;           /* its place in the route, from 1 */
     bool listed;               /* by the URL or the cluster: it may be asked for the way */
     bool gone;                 /* the last CLUSTER SLOTS did not name it */
@@ -284,6 +295,7 @@ struct route {
     int64_t mapped_ms;    /* when that was last asked; 0: never */
     struct node *mapping; /* the node whose reply to it is outstanding; or NULL */
     struct sentinel *finder; /* or NULL */
+    bool unnamed;            /* its connection was made without that answer, for a withdrawal */
     bool finding;            /* the node waits for the finder's answer, to connect */
     struct kin kin;          /* see identity.h */
 };
@@ -303,6 +315,7 @@ struct valkey {
     bool served;       /* a script was answered: the URL leads, or led, to a primary */
     bool old_scripts;  /* the servers do not know '#!lua': see scripts/prelude.lua */
     bool lost;         /* a connection broke, and no new one was tried yet */
+    bool warned;       /* `unchecked` of the store was set */
     unsigned troubled; /* how many locks are */
     int64_t away_ms;   /* since when the store has not answered; 0: it does, or that was not
                           reported. See connect_away() */
@@ -378,6 +391,9 @@ void valkey_route_forked(struct valkey *v);
 /* Returns the node for the next attempt of the lock. It has a wire. */
 struct node *valkey_route(struct valkey_lock *lock);
 
+/* Notes that the lock's node has not answered its acquire. */
+void valkey_route_note_debtor(struct valkey_lock *lock);
+
 /* Returns true if the request may try a node that has not failed since the request began. */
 bool valkey_route_has_another(const struct valkey_lock *lock);
 
@@ -385,9 +401,9 @@ bool valkey_route_has_another(const struct valkey_lock *lock);
  * another node or address to try. */
 bool valkey_route_pass_over(struct valkey_lock *lock, const struct error *why);
 
-/* Begins to connect, unless there is a connection. valkey_route_connects() is true from then on,
- * until the connection ends. */
-void valkey_route_connect(struct node *node);
+/* Begins to connect to the lock's node, unless there is a connection. valkey_route_connects() is
+ * true from then on, until the connection ends. */
+void valkey_route_connect(const struct valkey_lock *lock);
 bool valkey_route_connects(const struct node *node);
 
 /* Says in `why` what a connection that was not made in time was waiting for. */
@@ -545,7 +561,7 @@ enum { MOST_TERMS = 12 };
 struct terms {
     const char *all[MOST_TERMS];
     unsigned count;
-    size_t used; /* of `text` */
+    size_t used;                                  /* of `text` */
     char text[TOKEN_MAX_BYTES + MOST_TERMS * 48]; /* a token or a WHEN, and short ones */
 };
 

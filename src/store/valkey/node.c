@@ -100,7 +100,7 @@ void valkey_end_connection(struct node *node, bool unsure, bool anew) {
 }
 
 void valkey_leave(struct node *node, const struct error *why) {
-    if (node->on.silent || why->cause == CAUSE_REPLICA || valkey_is_stranger(node))
+    if (node->on.silent || why->cause == CAUSE_REPLICA || valkey_is_wrong_server(node))
         wire_shun(node->wire);
     node->ended.why = *why;
     node->ended.why.cause = CAUSE_AWAY; /* whatever it was, the other requests are not to blame */

@@ -42,6 +42,13 @@ void retry_hear_out(struct retry *retry, int64_t span_ms, int64_t now_ms) {
     retry->give_up_ms = until_ms;
 }
 
+void retry_prolong(struct retry *retry, int64_t until_ms) {
+    if (retry->give_up_ms >= until_ms)
+        return;
+    retry->give_up_ms = until_ms;
+    retry->prolonged = true;
+}
+
 static enum retry_action give_up(const struct retry *retry) {
     return retry->again ? RETRY_UNSURE : RETRY_FAIL;
 }
@@ -53,7 +60,9 @@ static void note(struct retry *retry, const struct attempt *attempt, int64_t now
                    (retry->kind == RETRY_RELEASE && attempt->served);
 
     retry->again = retry->again || retry_may_have_run(end) || attempt->half_done;
-    if (retry->overtime && !retry->again)
+    if (retry->prolonged && now_ms >= retry->deadline_ms)
+        retry->patient = false;
+    if (retry->overtime && !retry->again && !retry->prolonged)
         retry->give_up_ms = retry->deadline_ms;
     retry->demoted = retry->demoted || end == ATTEMPT_DEMOTED;
     retry->lost += retry_may_have_run(end);
@@ -125,6 +134,11 @@ static enum retry_action withdraw_again(struct retry *retry, const struct attemp
 
     retry->last_try = true;
     retry->give_up_ms = retry->deadline_ms;
+    if (attempt->owed && !redirected && retry->hops < RETRY_HOPS) {
+        retry->give_up_ms = now_ms + (retry->deadline_ms - now_ms) / 2;
+        retry->hops++;
+        return attempt->end == ATTEMPT_SILENT ? RETRY_ANEW : RETRY_NOW;
+    }
     if (first && !redirected) {
         if (attempt->end == ATTEMPT_SILENT && attempt->heard) /* the server answers in turn */
             return RETRY_LINGER;

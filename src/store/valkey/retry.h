@@ -5,8 +5,8 @@
  * tests/unit/store/valkey/retry_test.c checks:
  *
  * - Once the server may have carried out an attempt, the request never ends as FAILED.
- * - No attempt begins after the deadline, except that a withdrawal has a second one, and
- *   follows redirections.
+ * - No attempt begins after the deadline, unless the request was prolonged. But a withdrawal has a
+ *   second one, follows redirections, and goes to each node that owes its acquire an answer.
  * - At most RETRY_HOPS attempts follow each other without a pause.
  *
  * For how long a request is sent again:
@@ -56,6 +56,7 @@ enum attempt_end {
 struct attempt {
     enum attempt_end end;
     bool other_way;    /* there is another node to try, or another greeting */
+    bool owed;         /* a withdrawal: its acquire lies unanswered on yet another node */
     bool half_done;    /* the server has carried out an earlier script of this attempt */
     bool served;       /* the store has answered a request before */
     bool mute;         /* the store has never sent a byte */
@@ -98,6 +99,7 @@ struct retry {
     /* For retry.c alone. */
     unsigned hops;          /* attempts since the last pause */
     unsigned lost, unacked; /* attempts without a reply; without enough replicas */
+    bool prolonged;         /* see retry_prolong() */
     bool overtime;          /* see retry_hear_out() */
     int64_t pause_ms;
     int64_t failed_ms; /* when an attempt first failed in a store that elects; 0: never */
@@ -114,6 +116,10 @@ void retry_leave_time(struct retry *retry, int64_t now_ms);
 /* Call it when an attempt is sent whose effect the caller must learn. If that is before the
  * deadline, the request gets at least `span_ms` more, unless it turns out not to have run. */
 void retry_hear_out(struct retry *retry, int64_t span_ms, int64_t now_ms);
+
+/* Lets the request go on until `until_ms`, if it would end sooner. Past its deadline it is not
+ * patient any more, so only `awaits_ms` keeps it waiting. */
+void retry_prolong(struct retry *retry, int64_t until_ms);
 
 /* Returns what follows the attempt. */
 enum retry_action retry_next(struct retry *retry, const struct attempt *attempt, int64_t now_ms);

@@ -153,7 +153,8 @@ void valkey_route_forked(struct valkey *v) {
 /* ---- slots ---- */
 
 static bool answers(const struct node *node) {
-    return node->wire && wire_is_open(node->wire) && node->on.answered && !valkey_is_stranger(node);
+    return node->wire && wire_is_open(node->wire) && node->on.answered &&
+           !valkey_is_wrong_server(node);
 }
 
 /* Returns the node that is known for the slot, or NULL. */
@@ -199,12 +200,31 @@ static struct node *guide(const struct route *route) {
     return best;
 }
 
+void valkey_route_note_debtor(struct valkey_lock *lock) {
+    const struct route *route = &valkey_of(lock)->route;
+    struct debtors *debtors = &lock->debtors;
+    uint8_t kept = 0;
+
+    if (!route->follows && !route->finder)
+        return; /* there is only one way */
+    for (unsigned i = 0; i < debtors->count; i++)
+        if (debtors->numbers[i] != lock->node->number)
+            debtors->numbers[kept++] = debtors->numbers[i];
+    if (kept == RETRY_HOPS) /* the oldest makes room */
+        memmove(debtors->numbers, debtors->numbers + 1, --kept * sizeof *debtors->numbers);
+    debtors->numbers[kept] = lock->node->number;
+    debtors->count = kept + 1;
+}
+
 struct node *valkey_route(struct valkey_lock *lock) {
     const struct route *route = &valkey_of(lock)->route;
     struct node *node = lock->ask.sent_on_to, *owner = owner_of(route, lock->slot);
 
     lock->ask.sent_on_to = NULL;
     lock->ask.guessed = false;
+    lock->ask.goes_back = !node && lock->request.kind == ASK_WITHDRAW && lock->debtors.count;
+    if (lock->ask.goes_back)
+        return route->all[lock->debtors.numbers[--lock->debtors.count] - 1];
     if (!route->follows)
         return lock->node;
     if (!node && owner && owner->vouched)
@@ -381,8 +401,8 @@ static void note_range(void *arg, const struct slot_range *range) {
     }
 }
 
-/* A node that the cluster no longer names is not asked again: its address may be a stranger's by
- * now. */
+/* A node that the cluster no longer names is not asked again: its address may be another server's
+ * by now. */
 static void part_from(struct node *node) {
     struct error why;
 
@@ -403,7 +423,7 @@ void valkey_route_hear_map(struct node *node, const redisReply *reply) {
         connect_log(node->store->connect, "< %zu ranges of slots", reply->elements);
     route->mapping = NULL;
     route->map_ms = route->mapped_ms + MAP_LATEST_MS;
-    if (valkey_is_stranger(node) ||
+    if (valkey_is_wrong_server(node) ||
         (reply->type == REDIS_REPLY_ERROR && server_error_passes(reply->str)))
         return;
     cluster_note_kin(&route->kin, reply);
@@ -442,18 +462,38 @@ static void ask_for_map(struct valkey *v, struct sleeper *sleeper) {
 
 /* ---- connecting ---- */
 
-void valkey_route_connect(struct node *node) {
+static bool is_awaited_by_others(const struct valkey_lock *lock) {
+    for (const struct valkey_lock *other = lock->node->locks; other; other = other->next)
+        if (other != lock && other->ask.state == QUEUED && other->request.kind != ASK_WITHDRAW)
+            return true;
+    return false;
+}
+
+/* The Sentinels name no primary while theirs is stalled, so a withdrawal goes back there without
+ * asking them. No other request may use such a connection: the server may have been deposed. */
+void valkey_route_connect(const struct valkey_lock *lock) {
+    struct node *node = lock->node;
     struct route *route = &node->store->route;
+    struct error why;
 
     if (!route->finder) {
         wire_connect(node->wire);
         return;
     }
     wire_drop_if_ended(node->wire);
-    if (!wire_number(node->wire)) {
-        route->finding = true;
-        sentinel_ask(route->finder);
+    if (route->unnamed && wire_number(node->wire) && lock->request.kind != ASK_WITHDRAW) {
+        error_set(&why, FAILED, EXIT_UNREACHABLE, "%s may no longer be the primary",
+                  node->address->shown);
+        valkey_leave(node, &why);
     }
+    if (wire_number(node->wire))
+        return;
+    route->unnamed = lock->ask.goes_back && !is_awaited_by_others(lock);
+    route->finding = !route->unnamed;
+    if (route->finding)
+        sentinel_ask(route->finder);
+    else
+        wire_connect(node->wire);
 }
 
 bool valkey_route_connects(const struct node *node) {

@@ -1,6 +1,7 @@
 /* sentinel.c - keeps the connections to the Sentinels, asks them, and explains what is missing. */
 #include "store/valkey/sentinel.h"
 
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,6 +23,9 @@ enum {
     POLL_MS = 250 /* between two questions during a failover, which may end without a message */
 };
 
+/* The serials of SENTINEL MASTERS and SENTINEL INFO-CACHE. Those of the questions follow. */
+enum { SERIAL_SERVICES, SERIAL_CACHE, SERIAL_FIRST };
+
 /* The connection to one Sentinel. */
 struct peer {
     struct wire *wire;
@@ -29,6 +33,7 @@ struct peer {
     unsigned serial;     /* of the latest question */
     unsigned unanswered; /* how many commands */
     int64_t due_ms;      /* when these are overdue; without any, when to connect or ask again */
+    bool refuses_cache;  /* it has refused SENTINEL INFO-CACHE on this connection */
     int64_t pause_ms;
     int64_t tries_ms; /* since when the addresses of its name are tried in turn */
     struct error why; /* SENTINEL_FAILED */
@@ -44,8 +49,8 @@ struct sentinel {
     bool changed;                 /* something has happened since the last choice */
     const struct peer *informant; /* who named the primary reported last, or NULL */
     struct sentinel_report told;  /* ... and what it said */
-    uint64_t history;             /* see sentinel_note_history(); 0: not known */
-    struct sentinel_report used;  /* `told` at that time */
+    char history[SENTINEL_RUN_BYTES]; /* see sentinel_note_used(); empty: not known */
+    struct sentinel_report used;      /* `told` at that time */
     struct sentinel_report reports[ADDRESS_HOSTS];
     unsigned count;
     struct peer peers[];
@@ -61,12 +66,12 @@ static int64_t patience_ms(const struct sentinel *finder, const struct peer *pee
     return most_ms / 3 > LEAST_TURN_MS ? most_ms / 3 : clock_earlier(most_ms, LEAST_TURN_MS);
 }
 
-static void send_command(struct sentinel *finder, struct peer *peer, unsigned count,
-                         const char **words) {
+static void send_command(struct sentinel *finder, struct peer *peer, unsigned serial,
+                         unsigned count, const char **words) {
     if (peer->unanswered++ == 0)
         peer->due_ms = clock_after(clock_now_ms(), patience_ms(finder, peer));
     connect_log(finder->connect, "> %s %s (to %s)", words[0], words[1], peer->name);
-    wire_send_words(peer->wire, (struct pending_reply){.serial = peer->serial}, count, words);
+    wire_send_words(peer->wire, (struct pending_reply){.serial = serial}, count, words);
 }
 
 /* A connection that is not open yet gets the question at WIRE_OPEN. */
@@ -74,7 +79,8 @@ static void ask_peer(struct sentinel *finder, struct peer *peer) {
     peer->serial++;
     wire_connect(peer->wire);
     if (wire_is_open(peer->wire))
-        send_command(finder, peer, 3, (const char *[]){"SENTINEL", "MASTER", finder->url->service});
+        send_command(finder, peer, peer->serial, 3,
+                     (const char *[]){"SENTINEL", "MASTER", finder->url->service});
     else
         peer->due_ms = CLOCK_NEVER; /* the wire has the deadline for connecting */
 }
@@ -82,8 +88,9 @@ static void ask_peer(struct sentinel *finder, struct peer *peer) {
 /* Subscribes first: a failover then shows in the answer, or is told after it. */
 static void opened(struct sentinel *finder, struct peer *peer) {
     peer->unanswered = 0;
+    peer->refuses_cache = false;
     wire_notice_silence(peer->wire);
-    send_command(finder, peer, 2, (const char *[]){"SUBSCRIBE", CHANNEL});
+    send_command(finder, peer, peer->serial, 2, (const char *[]){"SUBSCRIBE", CHANNEL});
     ask_peer(finder, peer);
 }
 
@@ -247,7 +254,26 @@ static bool read_report(const redisReply *reply, struct sentinel_report *out) {
     return true;
 }
 
-enum { SERIAL_SERVICES = 0 }; /* marks SENTINEL MASTERS; the serials of questions begin at 1 */
+/* The reply to SENTINEL INFO-CACHE is [SERVICE, [[AGE, INFO]...]]. The youngest INFO counts. The
+ * user need not have this permission: then new clients wait for the run id. */
+static void hear_cache(const struct sentinel *finder, struct peer *peer, const redisReply *reply) {
+    const redisReply *servers = reply->elements == 2 ? reply->element[1] : NULL;
+    long long youngest_ms = LLONG_MAX;
+
+    if (reply->type == REDIS_REPLY_ERROR) {
+        connect_log(finder->connect, "< %s refuses SENTINEL INFO-CACHE", peer->name);
+        peer->refuses_cache = true;
+    }
+    for (size_t i = 0; servers && i < servers->elements; i++) {
+        const redisReply *server = servers->element[i];
+
+        if (server->elements == 2 && server->element[1]->str &&
+            server->element[0]->integer < youngest_ms &&
+            identity_read_follower(server->element[1]->str, &peer->report->primary,
+                                   peer->report->followed))
+            youngest_ms = server->element[0]->integer;
+    }
+}
 
 static enum outcome hear_error(struct sentinel *finder, struct peer *peer, const char *command,
                                const char *error) {
@@ -264,20 +290,10 @@ static enum outcome hear_error(struct sentinel *finder, struct peer *peer, const
     return DONE;
 }
 
-/* Returns DONE if the connection is still of use; else peer->why has the reason. */
-static enum outcome hear_reply(struct sentinel *finder, struct peer *peer,
-                               const struct wire_event *event) {
+static enum outcome hear_report(struct sentinel *finder, struct peer *peer,
+                                const struct wire_event *event) {
     struct sentinel_report *report = peer->report;
 
-    peer->unanswered--;
-    if (check_greeting(finder, peer) != DONE)
-        return FAILED;
-    if (event->sent.serial == SERIAL_SERVICES)
-        return explain_service(finder, peer, event->reply);
-    if (event->reply->type == REDIS_REPLY_ERROR)
-        return hear_error(finder, peer, event->sent.command, event->reply->str);
-    if (strcmp(event->sent.command, "SUBSCRIBE") == 0)
-        return DONE;
     if (!read_report(event->reply, report))
         return error_set(&peer->why, FAILED, EXIT_PROTOCOL,
                          "the Sentinel %s names no valid address for the primary: check its "
@@ -288,14 +304,36 @@ static enum outcome hear_reply(struct sentinel *finder, struct peer *peer,
                 report->failing_over ? ", and is failing over" : "");
     if (event->sent.serial == peer->serial)
         report->state = SENTINEL_ANSWERED;
-    if (peer->unanswered)
-        peer->due_ms = clock_after(report->heard_ms, finder->connect->reply_timeout_ms);
-    else
-        peer->due_ms = finder->asking && report->failing_over
-                           ? report->heard_ms + clock_spread_ms(POLL_MS)
-                           : CLOCK_NEVER;
+    if (report->tells_run && !*report->run && !peer->refuses_cache)
+        send_command(finder, peer, SERIAL_CACHE, 3,
+                     (const char *[]){"SENTINEL", "INFO-CACHE", finder->url->service});
     peer->pause_ms = PAUSE_FIRST_MS;
     finder->changed = true;
+    return DONE;
+}
+
+/* Returns DONE if the connection is still of use; else peer->why has the reason. */
+static enum outcome hear_reply(struct sentinel *finder, struct peer *peer,
+                               const struct wire_event *event) {
+    peer->unanswered--;
+    if (check_greeting(finder, peer) != DONE)
+        return FAILED;
+    if (event->sent.serial == SERIAL_SERVICES)
+        return explain_service(finder, peer, event->reply);
+    if (event->sent.serial == SERIAL_CACHE)
+        hear_cache(finder, peer, event->reply);
+    else if (event->reply->type == REDIS_REPLY_ERROR)
+        return hear_error(finder, peer, event->sent.command, event->reply->str);
+    else if (strcmp(event->sent.command, "SUBSCRIBE") == 0)
+        return DONE;
+    else if (hear_report(finder, peer, event) != DONE)
+        return FAILED;
+    if (peer->unanswered)
+        peer->due_ms = clock_after(clock_now_ms(), finder->connect->reply_timeout_ms);
+    else
+        peer->due_ms = finder->asking && peer->report->failing_over
+                           ? clock_now_ms() + clock_spread_ms(POLL_MS)
+                           : CLOCK_NEVER;
     return DONE;
 }
 
@@ -454,37 +492,25 @@ bool sentinel_next(struct sentinel *finder, enum outcome *outcome, struct endpoi
     return true;
 }
 
-enum kinship sentinel_knows(const struct sentinel *finder, const char *run) {
-    enum kinship kinship = KIN_UNKNOWN;
-
-    for (unsigned i = 0; *run && i < finder->count; i++) {
-        const struct sentinel_report *report = &finder->reports[i];
-
-        if (!report->tells_run)
-            continue;
-        if (sentinel_same_primary(report, &finder->told) && strcmp(report->run, run) == 0)
-            return KIN_YES;
-        kinship = KIN_NO;
-    }
-    return kinship;
+struct service_facts sentinel_facts(const struct sentinel *finder) {
+    return (struct service_facts){.reports = finder->reports,
+                                  .count = finder->count,
+                                  .named = &finder->told,
+                                  .used_history = finder->history,
+                                  .same_address =
+                                      sentinel_same_primary(&finder->used, &finder->told)};
 }
 
-bool sentinel_may_be_heir(const struct sentinel *finder, uint64_t history, uint64_t former) {
-    for (unsigned i = 0; i < finder->count; i++)
-        if (*finder->reports[i].run && sentinel_same_primary(&finder->reports[i], &finder->told))
-            return false;
-    return finder->told.epoch && !finder->told.down && former &&
-           (!history || finder->history == former ||
-            (finder->history == history && sentinel_names_used(finder)));
-}
-
-bool sentinel_names_used(const struct sentinel *finder) {
-    return sentinel_same_primary(&finder->used, &finder->told);
-}
-
-void sentinel_note_history(struct sentinel *finder, uint64_t history) {
-    finder->history = history;
+void sentinel_note_used(struct sentinel *finder, const char history[SENTINEL_RUN_BYTES]) {
+    memcpy(finder->history, history, sizeof finder->history);
     finder->used = finder->told;
+}
+
+bool sentinel_is_busy(const struct sentinel *finder) {
+    for (unsigned i = 0; i < finder->count; i++)
+        if (finder->reports[i].state == SENTINEL_ASKED || finder->peers[i].unanswered)
+            return true;
+    return false;
 }
 
 int64_t sentinel_elects_ms(const struct sentinel *finder) {
@@ -557,7 +583,7 @@ struct sentinel *sentinel_new(const struct address *url, const struct connect_op
         address_write_endpoint(host, peer->name);
         address_of_server(url, host, TRUST_SERVER, &peer->address);
         peer->report = &finder->reports[i];
-        peer->serial = SERIAL_SERVICES + 1;
+        peer->serial = SERIAL_FIRST;
         peer->due_ms = CLOCK_NEVER;
         peer->pause_ms = PAUSE_FIRST_MS;
         peer->wire = wire_new(&peer->address, finder->connect);

@@ -5,7 +5,8 @@
  * to each Sentinel of the URL, subscribed to +switch-master, and replaces one that breaks. It asks
  * all of them at once and needs only a majority, so a dead or frozen one delays nothing.
  * sentinel_choice.h has the rules. A name with several addresses is one Sentinel: the first that
- * gives an answer.
+ * gives an answer. A Sentinel that names a primary without a run id is also asked for the INFO of
+ * the replicas, which may prove that primary's identity (identity_rule.h).
  *
  * Nothing here sleeps. The caller drives the finder as it drives a wire:
  *
@@ -23,10 +24,9 @@
 #include "base/outcome.h"
 #include "conf/address.h"
 #include "conf/connect.h"
-#include "store/valkey/cluster.h"
+#include "store/valkey/identity_rule.h"
 
 struct sentinel;
-struct sentinel_report;
 
 /* Makes a finder that is not connected. `url` and `connect`, which is the store's, must outlive
  * it. Returns NULL without memory. */
@@ -52,24 +52,18 @@ bool sentinel_next(struct sentinel *finder, enum outcome *outcome, struct endpoi
  * for less than this time. */
 enum { SENTINEL_STALE_MS = 12000 };
 
-/* Returns whether a Sentinel gives `run` as the run id of the primary that was reported last.
- * KIN_NO also if none has learnt an id yet. KIN_UNKNOWN if `run` is empty, or they tell no ids. */
-enum kinship sentinel_knows(const struct sentinel *finder, const char *run);
+/* Returns what identity_judge() needs to know about the primary that was reported last. It points
+ * into `finder`. */
+struct service_facts sentinel_facts(const struct sentinel *finder);
 
-/* After a failover the Sentinels give no run id at all, also for up to 10 s. Returns true if that
- * is so now, and the server is a replica that was promoted. `history` and `former` are the hashes
- * of its replication ids, 0 for none. Any service may have a promoted replica. So unless `history`
- * is 0, the server must also go on with what sentinel_note_history() was told. */
-bool sentinel_may_be_heir(const struct sentinel *finder, uint64_t history, uint64_t former);
+/* Notes that vlock uses the primary that was reported last, which has this replication id. */
+void sentinel_note_used(struct sentinel *finder, const char history[SENTINEL_RUN_BYTES]);
 
-/* Notes the hash of the replication id of the primary that vlock uses. */
-void sentinel_note_history(struct sentinel *finder, uint64_t history);
-
-/* Returns true if the primary that was reported last has the address of that one. */
-bool sentinel_names_used(const struct sentinel *finder);
-
-/* Asks the connected Sentinels again, for sentinel_knows(). */
+/* Asks the connected Sentinels again, for sentinel_facts(). */
 void sentinel_refresh(struct sentinel *finder);
+
+/* For doctor: returns true while a Sentinel owes an answer. */
+bool sentinel_is_busy(const struct sentinel *finder);
 
 /* Returns how long the Sentinels may take to replace a primary that has failed us; 0: none has
  * answered. If they reach it themselves, that is only the time for them to notice its failure. */
@@ -84,7 +78,7 @@ void sentinel_before_sleep(struct sentinel *finder, struct sleeper *sleeper);
 void sentinel_after_sleep(struct sentinel *finder, const struct sleeper *sleeper);
 
 /* After a fork: closes the connections without a word, and forgets an open question. The finder
- * rests until the next sentinel_ask(). */
+ * is idle until the next sentinel_ask(). */
 void sentinel_drop(struct sentinel *finder);
 
 /* Returns HOST:PORT of the Sentinel that named the primary reported last; "" before the first. */

@@ -31,13 +31,15 @@ enum { SENTINEL_RUN_BYTES = 41 };
 /* What one Sentinel says about the service. */
 struct sentinel_report {
     enum sentinel_state state;
-    int64_t heard_ms;  /* when it said the rest, perhaps to an earlier question; 0: never */
+    int64_t heard_ms;  /* when it said what follows, perhaps to an earlier question; 0: never */
     bool failing_over; /* it is replacing `primary`, or agrees that it must be replaced */
     bool down;         /* it marks `primary` as down */
     bool doubts;       /* it cannot reach `primary` just now, or is replacing it */
     struct endpoint primary;
     bool tells_run;               /* its answer has the field for `run` */
     char run[SENTINEL_RUN_BYTES]; /* the run id of `primary`; empty: it has not learnt one yet */
+    char followed[SENTINEL_RUN_BYTES]; /* while `run` is empty: the replication id of a replica
+                                          whose link to `primary` is up; empty: none is known */
     uint64_t epoch;
     int64_t down_after_ms; /* for how long a primary may be silent before it counts as down */
     unsigned replicas;     /* how many replicas it knows, also those that are down */

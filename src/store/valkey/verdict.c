@@ -12,8 +12,8 @@ enum { ELSEWHERE_MS = 3000 };
 /* ---- undoing ---- */
 
 /* Undoes what the server must not have done: it had refused the login, or HELLO said that it is a
- * replica (replica-read-only no), or it is a stranger. The acquire was answered, so no copy of it
- * is under way, and a release is enough. */
+ * replica (replica-read-only no), or it is a wrong server. The acquire was answered, so no copy of
+ * it is under way, and a release is enough. */
 static bool undo(struct valkey_lock *lock, enum verdict verdict, struct store_event *out) {
     if (lock->request.kind != ASK_ACQUIRE || (verdict != YES && !lock->request.waits))
         return valkey_undone(lock, true, out);
@@ -256,9 +256,9 @@ static bool hear_shards(struct valkey_lock *lock, const redisReply *reply,
     return valkey_attempt_over(lock, ATTEMPT_ANSWERED, out);
 }
 
-/* Returns true for a stranger's reply that is not worth reading. */
+/* Returns true for a wrong server's reply that is not worth reading. */
 static bool has_nothing_to_undo(const struct valkey_lock *lock, const redisReply *reply) {
-    return valkey_is_stranger(lock->node) && !valkey_identity_admits(lock) &&
+    return valkey_is_wrong_server(lock->node) && !valkey_identity_admits(lock) &&
            lock->ask.step != STEP_UNDO &&
            (lock->request.kind != ASK_ACQUIRE || reply->type == REDIS_REPLY_ERROR);
 }

@@ -157,7 +157,7 @@ void valkey_watch_listen(struct valkey_lock *lock) {
     valkey_wake_at(lock, CLOCK_NEVER);
     if (!hold->sure)
         return;
-    valkey_route_connect(lock->node); /* if it has ended, the next request needs a new one */
+    valkey_route_connect(lock); /* if it has ended, the next request needs a new one */
     if (!lock->listens_on || !wire_is_open(wire) || lock->listens_on != wire_number(wire)) {
         alarm_for(lock, "the connection has ended");
         return;

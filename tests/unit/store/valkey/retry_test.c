@@ -67,6 +67,7 @@ static struct attempt make_attempt(struct play *play) {
     play->split = play->split || end == ATTEMPT_SPLIT;
     return (struct attempt){.end = end,
                             .other_way = no_reply && below(2),
+                            .owed = !below(3),
                             .half_done = half_done,
                             .served = below(2),
                             .mute = !below(4),

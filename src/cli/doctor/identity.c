@@ -1,5 +1,5 @@
-/* strangers.c - checks that the server at an announced address is the one meant, by the rules of
- * the store (store/valkey/identity.h). doctor tries nothing on a stranger, and says nothing else of
+/* identity.c - checks that the server at an announced address is the one meant, by the rules of the
+ * store (store/valkey/identity.h). doctor tries nothing on a wrong server, and says nothing else of
  * it. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,7 +12,8 @@
 
 #define WRONG_LOCKS "another server at that address would grant locks that exclude nobody"
 
-static struct finding *note_stranger(struct doctor *d, enum exit_status status, const char *what) {
+static struct finding *note_wrong_server(struct doctor *d, enum exit_status status,
+                                         const char *what) {
     struct finding *f =
         doctor_note(d, "reach", RESULT_FAIL, "%s is %s", d->server->address.shown, what);
 
@@ -25,51 +26,50 @@ static struct finding *note_stranger(struct doctor *d, enum exit_status status, 
     return f;
 }
 
-/* Returns true if the server is a replica that was promoted, whose run id nobody gives yet. It has
- * a former replication id then, which is otherwise all zeros. */
-static bool may_be_heir(const struct doctor *d, const struct sentinel *finder) {
-    char former[64];
-
-    told_field(d, "master_replid2", former, sizeof former);
-    return sentinel_may_be_heir(finder, 0, former[strspn(former, "0")] != '\0');
+static void note_unchecked(struct doctor *d, const char *because, const char *detail,
+                           const char *remedy) {
+    doctor_advise(doctor_note(d, "sentinel", RESULT_SKIP,
+                              "vlock cannot check that this is the primary: %s%s", because, detail),
+                  WRONG_LOCKS, "%s", remedy);
 }
 
 bool doctor_is_primary_meant(struct doctor *d, const struct sentinel *finder) {
-    char run[64];
-    long long up_s;
-    enum kinship kinship;
+    const struct service_facts service = sentinel_facts(finder);
+    struct server_facts server;
     struct finding *f;
 
     told_read_info(d);
-    told_field(d, "run_id", run, sizeof run);
-    up_s = told_number(d, "uptime_in_seconds");
-    kinship = sentinel_knows(finder, run);
-    if (kinship == KIN_YES) {
+    server = identity_read_info(d->server->info);
+    switch (identity_judge(&server, &service)) {
+    case IDENTITY_RUN_ID:
         doctor_note(d, "sentinel", RESULT_OK, "the primary has the run id that the Sentinels give");
-    } else if (may_be_heir(d, finder)) {
+        return true;
+    case IDENTITY_FOLLOWED:
+    case IDENTITY_HEIR:
+        doctor_note(d, "sentinel", RESULT_OK, "the primary is the one that the replicas follow");
+        return true;
+    case IDENTITY_NO_INFO:
+        note_unchecked(d, "INFO ", d->server->info_refusal, "allow the user +info on every server");
+        return true;
+    case IDENTITY_NO_RUN_IDS:
+        note_unchecked(d, "the Sentinels give no run id", "",
+                       "make sure that the announced address leads to the primary");
+        return true;
+    case IDENTITY_PROMOTED:
         f = doctor_note(
             d, "sentinel", RESULT_SKIP,
             "vlock cannot check yet that this is the primary: a failover has just ended");
         doctor_advise(f, "the Sentinels learn the new run id within 10 s", "vlock doctor again");
         return true;
-    } else if (kinship == KIN_UNKNOWN && *run) {
-        f = doctor_note(
-            d, "sentinel", RESULT_SKIP,
-            "vlock cannot check that this is the primary: the Sentinels give no run id");
-        doctor_advise(f, WRONG_LOCKS, "make sure that the announced address leads to the primary");
-    } else if (kinship == KIN_UNKNOWN) {
-        f = doctor_note(d, "sentinel", RESULT_SKIP,
-                        "vlock cannot check that this is the primary: INFO %s",
-                        d->server->info_refusal);
-        doctor_advise(f, WRONG_LOCKS, "allow the user +info, and let INFO tell the run_id");
-    } else {
-        f = note_stranger(d, EXIT_UNREACHABLE,
-                          "not the server that the Sentinels monitor: they do not give its run id");
-        if (up_s >= 0 && up_s <= SENTINEL_STALE_MS / 1000)
-            f->reason = "it has just started: if it is the primary, the Sentinels know it within "
-                        "10 s, so run vlock doctor again first";
+    case IDENTITY_WRONG:
+        break;
     }
-    return kinship != KIN_NO;
+    f = note_wrong_server(d, EXIT_UNREACHABLE,
+                          "not the server that the Sentinels monitor: they do not give its run id");
+    if (server.up_s >= 0 && server.up_s <= SENTINEL_STALE_MS / 1000)
+        f->reason = "it has just started: if it is the primary, the Sentinels know it within "
+                    "10 s, so run vlock doctor again first";
+    return false;
 }
 
 struct probe {
@@ -120,7 +120,7 @@ bool doctor_is_node_meant(struct doctor *d, const struct endpoint *announced) {
     char *answer;
 
     if (talk_mode(talk) == MODE_STANDALONE || talk_mode(talk) == MODE_SENTINEL) {
-        note_stranger(d, EXIT_CONFIG, "a server that is in no cluster");
+        note_wrong_server(d, EXIT_CONFIG, "a server that is in no cluster");
         return false;
     }
     outcome = talk_ask(talk, words, d->deadline_ms, &answer, &why);
@@ -128,9 +128,9 @@ bool doctor_is_node_meant(struct doctor *d, const struct endpoint *announced) {
         return doctor_miss_server(d, "reach", &why);
     kinship = cluster_is_kin(&d->kin, talk_reply(talk));
     if (kinship == KIN_NO) {
-        note_stranger(d, EXIT_CONFIG, "not a node of this cluster");
+        note_wrong_server(d, EXIT_CONFIG, "not a node of this cluster");
     } else if (is_another_node(d, announced)) {
-        note_stranger(d, EXIT_UNREACHABLE, "another node than the one that is announced there");
+        note_wrong_server(d, EXIT_UNREACHABLE, "another node than the one that is announced there");
         kinship = KIN_NO;
     } else if (kinship == KIN_UNKNOWN) {
         doctor_advise(doctor_note(d, "cluster", RESULT_SKIP,
@@ -173,6 +173,6 @@ bool doctor_is_standby_meant(struct doctor *d, const struct standby *standby) {
         return false;
     if (talk_role(d->server->talk) != ROLE_PRIMARY && !is_another_replica(d, standby))
         return true;
-    note_stranger(d, EXIT_UNREACHABLE, "another server than the one that is announced there");
+    note_wrong_server(d, EXIT_UNREACHABLE, "another server than the one that is announced there");
     return false;
 }
