@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # vlock doctor finds today what would fail after a failover, or only for some locks.
+# shellcheck disable=SC2016 # eval expands the variables
 
 load ../lib/helpers
 load ../lib/doctor
@@ -23,6 +24,19 @@ at() { echo "127.0.0.1:$1"; }
     found replicas warn '+sentinel|replicas'
     examine
     fits '' 0
+    for port in $(rig sentinels); do rig on "$port" acl setuser default +@all '-sentinel|info-cache'; done
+    examine
+    fits '' 0
+    found sentinel ok 'ACL SETUSER default +sentinel|info-cache'
+    # The Sentinels promote a replica that they do not list.
+    rig on "$one" config set replica-announced no
+    for port in $(rig sentinels); do
+        rig on "$port" sentinel debug info-period 100
+        until_true 30 eval '! rig on "$port" sentinel replicas "$SERVICE" | grep -x "$one"'
+    done
+    examine --map-address "$(at "$one")=127.0.0.2"
+    is_about replicas warn "$one"
+    found replicas warn replica-announced
 }
 
 @test "sentinel: a replica that lacks the user or a permission is named, and advice is for every server" {

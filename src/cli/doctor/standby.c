@@ -14,7 +14,8 @@
 
 enum { STANDBY_MS = 4000 /* for each */ };
 
-void doctor_add_standby(struct doctor *d, const struct endpoint *announced, const char *id) {
+static void add_standby(struct doctor *d, const struct endpoint *announced, const char *id,
+                        bool hidden) {
     struct standby *more;
 
     for (const struct standby *s = d->standbys; s && s < d->standbys + d->standby_count; s++)
@@ -29,8 +30,12 @@ void doctor_add_standby(struct doctor *d, const struct endpoint *announced, cons
     }
     d->standbys = more;
     more += d->standby_count++;
-    more->announced = *announced;
+    *more = (struct standby){.announced = *announced, .hidden = hidden};
     snprintf(more->id, sizeof more->id, "%s", id);
+}
+
+void doctor_add_standby(struct doctor *d, const struct endpoint *announced, const char *id) {
+    add_standby(d, announced, id, false);
 }
 
 /* ---- the replicas behind Sentinels ---- */
@@ -54,28 +59,18 @@ static void add_of_sentinel(struct doctor *d, const redisReply *replica) {
         doctor_add_standby(d, &at, field_of(replica, "runid"));
 }
 
-/* Returns false if the Sentinel does not tell: vlock itself needs no permission for that. */
-static bool ask_sentinel(struct doctor *d) {
-    const char *const words[] = {"SENTINEL", "REPLICAS", d->url->service, NULL};
-    struct address address;
-    struct error why;
-    struct talk *talk;
-    char *answer = NULL;
-    bool told;
-
-    address_of_server(d->url, d->informant, TRUST_SERVER, &address);
-    talk = talk_new(&address, d->connect->sentinel, &d->ctx.loop);
-    told =
-        talk && talk_ask(talk, words, clock_after(clock_now_ms(), TRY_MS), &answer, &why) == DONE;
-    for (size_t i = 0; told && i < talk_reply(talk)->elements; i++)
-        add_of_sentinel(d, talk_reply(talk)->element[i]);
-    free(answer);
-    talk_free(talk);
-    return told;
+/* `list` is the reply to SENTINEL REPLICAS, or NULL. */
+static bool is_listed(const redisReply *list, const struct endpoint *at) {
+    for (size_t i = 0; list && i < list->elements; i++)
+        if (strcmp(field_of(list->element[i], "ip"), at->host) == 0 &&
+            strcmp(field_of(list->element[i], "port"), at->port) == 0)
+            return true;
+    return false;
 }
 
-/* The Sentinels have the addresses from the primary's INFO: "slave0:ip=HOST,port=PORT,...". */
-static void ask_primary(struct doctor *d) {
+/* Adds the replicas that `list` lacks. The Sentinels have the addresses from the primary's INFO:
+ * "slave0:ip=HOST,port=PORT,...". */
+static void ask_primary(struct doctor *d, const redisReply *list) {
     for (unsigned i = 0;; i++) {
         char name[24], line[2 * ENDPOINT_TEXT_BYTES];
         const char *host = line + strlen("ip="), *port;
@@ -88,9 +83,58 @@ static void ask_primary(struct doctor *d) {
         if (!port || !text_copy(at.host, sizeof at.host, host, (size_t)(port - host)))
             continue;
         port += strlen(",port=");
-        if (text_copy(at.port, sizeof at.port, port, strcspn(port, ",")))
-            doctor_add_standby(d, &at, "");
+        if (text_copy(at.port, sizeof at.port, port, strcspn(port, ",")) && !is_listed(list, &at))
+            add_standby(d, &at, "", true);
     }
+}
+
+static enum talk_leave ask_sentinel(const struct doctor *d, struct talk *talk, const char *word,
+                                    bool *told) {
+    const char *const words[] = {"SENTINEL", word, d->url->service, NULL};
+    struct error why;
+    char *answer = NULL;
+    enum outcome outcome =
+        talk ? talk_ask(talk, words, clock_after(clock_now_ms(), TRY_MS), &answer, &why) : FAILED;
+    enum talk_leave leave = talk_leave(outcome, answer);
+
+    free(answer);
+    *told = outcome == DONE;
+    return leave;
+}
+
+/* See identity_rule.h. Locks are as safe without the permission, so this is no warning. */
+static void check_info_cache(struct doctor *d, struct talk *talk) {
+    bool told;
+
+    if (ask_sentinel(d, talk, "INFO-CACHE", &told) == TALK_FORBIDDEN)
+        doctor_advise(doctor_note(d, "sentinel", RESULT_OK,
+                                  "after a failover, new clients may wait up to 10 s"),
+                      "with two replicas, one more permission cuts that to about a second",
+                      "ACL SETUSER %s +sentinel|info-cache", doctor_sentinel_user(d));
+}
+
+/* A Sentinel does not list a replica with 'replica-announced no', but counts and promotes it.
+ * Returns false if the Sentinel lists none: vlock itself needs no permission for that. */
+static bool find_behind_sentinels(struct doctor *d) {
+    const redisReply *list = NULL;
+    struct talk *talk = NULL;
+    struct address address;
+    bool told;
+
+    if (d->informant) {
+        address_of_server(d->url, d->informant, TRUST_SERVER, &address);
+        talk = talk_new(&address, d->connect->sentinel, &d->ctx.loop);
+    }
+    check_info_cache(d, talk);
+    ask_sentinel(d, talk, "REPLICAS", &told);
+    if (told)
+        list = talk_reply(talk);
+    for (size_t i = 0; list && i < list->elements; i++)
+        add_of_sentinel(d, list->element[i]);
+    if (!list || list->elements < d->home.replicas)
+        ask_primary(d, list);
+    talk_free(talk);
+    return told;
 }
 
 /* ---- one replica ---- */
@@ -123,22 +167,22 @@ static void try_standby(struct doctor *d, const struct standby *standby) {
 
         if (f->status == EXIT_REFUSED)
             doctor_advise(f, NULL, "make the user on every server: servers do not replicate users");
-    } else if (doctor_is_standby_meant(d, standby)) {
+    } else if (doctor_is_standby_meant(d, standby) &&
+               !(standby->hidden && told_number(d, "slave_priority") == 0)) {
         doctor_check_permissions(d);
     }
 }
 
-/* Makes warnings of the errors among the findings from `first` on, and drops what is well.
- * `unranked`: the replica may be one that is never promoted. */
-static void soften(struct doctor *d, unsigned first, bool unranked) {
+#define STOPS_HOLDERS "if a failover promotes this replica, holders are stopped"
+
+/* Makes warnings of the errors among the findings from `first` on, and drops what is well. */
+static void soften(struct doctor *d, unsigned first, const char *reason) {
     unsigned kept = first;
 
     for (struct finding *f = d->findings + first; f < d->findings + d->count; f++) {
         if (f->result == RESULT_FAIL) {
             f->result = RESULT_WARN;
-            f->reason = unranked ? "if a failover promotes this replica, holders are stopped (with "
-                                   "+sentinel|replicas, doctor leaves out those of priority 0)"
-                                 : "if a failover promotes this replica, holders are stopped";
+            f->reason = reason;
         }
         if (strcmp(f->check, "reach") == 0)
             f->check = CHECK;
@@ -151,17 +195,19 @@ static void soften(struct doctor *d, unsigned first, bool unranked) {
 void doctor_check_standbys(struct doctor *d) {
     static struct examined replica; /* large */
     bool missed = d->missed_server;
-    bool unranked = d->url->topology == ADDRESS_SENTINEL && !(d->informant && ask_sentinel(d));
+    bool listed = d->url->topology != ADDRESS_SENTINEL || find_behind_sentinels(d);
+    const char *if_hidden =
+        listed ? STOPS_HOLDERS " (replica-announced no does not prevent that; replica-priority 0 "
+                               "does)"
+               : STOPS_HOLDERS " (with +sentinel|replicas, doctor leaves out those of priority 0)";
 
-    if (unranked)
-        ask_primary(d);
     d->server = &replica;
     for (unsigned i = 0; i < d->standby_count && !d->interrupt.signo; i++) {
         unsigned first = d->count;
 
         d->deadline_ms = clock_after(clock_now_ms(), STANDBY_MS);
         try_standby(d, &d->standbys[i]);
-        soften(d, first, unranked);
+        soften(d, first, d->standbys[i].hidden ? if_hidden : STOPS_HOLDERS);
         doctor_leave(&replica);
     }
     d->server = &d->home;
