@@ -444,8 +444,11 @@ leaves_no_lock() {
     two_clusters
     knows_locks "$B"
     freeze "$SERVER_PID"
+    later waiter run -vv -w 3s --reply-timeout 500ms -t 1h -l 'a{06S}' -l "$K" -- true # the first is on A
+    waiter=$!
+    until_true 30 has said.waiter 'disconnect from'
     on "$A" cluster delslotsrange 1 16383
-    gives 69 -u "valkey+cluster://127.0.0.1:$B,127.0.0.1:$A" run -w 1s -t 1h "$K" -- true
+    ends 69 "$waiter"
     leaves_no_lock "$B"
 }
 
