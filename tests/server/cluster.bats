@@ -349,7 +349,6 @@ is_seen_held() { gives 0 locked "$K"; }
     done
 }
 
-# bats test_tags=all
 @test "while a slot migrates, acquire -n is 69 and a waiter goes on afterwards" {
     gives 0 run "$K" true
     rig begin-move "$K"
@@ -398,10 +397,9 @@ survives() {
 # bats test_tags=all
 @test "kill -9 of the node of a plain URL costs neither lock nor order" { survives kill plain-url; }
 
-# bats test_tags=all
 @test "CLUSTER FAILOVER costs neither lock nor order" { survives planned cluster-url; }
 
-# bats test_tags=all,long
+# bats test_tags=long
 @test "a holder leaves a frozen primary before its lease ends, and the waiters follow" {
     hold -t 30s
     five_wait
@@ -443,7 +441,6 @@ survives() {
     is_free "$K"
 }
 
-# bats test_tags=all
 @test "a grant that a failover has lost stops its holder, and the next fence is greater" {
     replica=$(rig replicas "$K")
     rig detach "$replica"

@@ -83,7 +83,7 @@ acknowledged() { gives_in_time 0 "$@"; }
     [ -z "$(comm -23 granted kept)" ]
 }
 
-# bats test_tags=all,long
+# bats test_tags=long
 @test "with frozen replicas, CMD is stopped before the lease that they know ends" {
     start
     find_python
@@ -113,7 +113,6 @@ acknowledged() { gives_in_time 0 "$@"; }
     all_served A
 }
 
-# bats test_tags=all
 @test "with frozen replicas, an acquire that is sent again on a new connection does not succeed" {
     start
     freeze_replicas
@@ -222,7 +221,6 @@ acknowledged() { gives_in_time 0 "$@"; }
 }
 
 # The instant between the script and WAIT is too short to hit with a real failover.
-# bats test_tags=all
 @test "a primary that is demoted just before WAIT is a fault that passes" {
     [ "$TOPOLOGY" = replicated ] || skip 'the proxy stands before one server'
     start

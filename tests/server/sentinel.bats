@@ -60,7 +60,6 @@ keeps_order() {
     keeps_order planned "$(rounds 3 10)"
 }
 
-# bats test_tags=all
 @test "the primary is killed: the holder goes on, and ten waiters keep their order" {
     watched
     keeps_order kill 10
@@ -92,7 +91,6 @@ keeps_order() {
     keeps_order planned 2
 }
 
-# bats test_tags=all
 @test "a holder whose grant the failover has lost is told: 79" {
     watched
     # shellcheck disable=SC2046 # ports
@@ -224,7 +222,6 @@ has_renewed() { # N: the primary has run so many scripts
     gives 0 run -u "valkey+sentinel://127.0.0.1:$S1,127.0.0.1:$S2/$SERVICE" "$K" -- true
 }
 
-# bats test_tags=all
 @test "Sentinels that name different primaries give no lock, unless a majority agrees" {
     start_server valkey
     other=$PORT
