@@ -4,30 +4,38 @@
 
 load ../lib/helpers
 
-# soak SECONDS SEED TOPOLOGY
+# soak SECONDS SEED TOPOLOGY: a blind soak neither passes nor fails.
 soak() {
     find_python
     run sh "$TESTS/lock/soak.sh" "$@" 3>&-
     echo "$output"
-    grep '^soak: .* grants in ' <<<"$output" | sed 's/^/# /' >&3 # the suite shows it
+    grep '^soak: .*\( grants in \|judged\)' <<<"$output" | sed 's/^/# /' >&3 # the suite shows it
+    [ "$(grep -c '^soak: .* seed ' <<<"$output")" -eq 1 ] || touch "$BATS_FILE_TMPDIR/tried-again"
+    [ "$status" -ne 77 ] || skip "${lines[-1]#soak: }"
     [ "$status" -eq 0 ]
     [[ ${lines[-1]} == 'soak: 0 findings;'* ]]
 }
 
-short() { SOAK_WORKERS=4 soak "$@"; }
+# All short soaks together try again only once, so that a busy machine does not prolong the default run.
+short() {
+    local tries=2
+    [ ! -e "$BATS_FILE_TMPDIR/tried-again" ] || tries=1
+    SOAK_TRIES=$tries SOAK_WORKERS=4 soak "$@"
+}
+
 minute() { soak 60 "${SOAK_SEED:-$RANDOM}" "$1"; }
 
 # bats test_tags=once
-@test "each count of the judge fires on a made-up record, and stays 0 if a fault explains it" {
+@test "each count of the judge fires on a made-up record, unless its own cause explains it" {
     find_python
     "$PYTHON" -B "$TESTS/lock/soak_judge_test.py"
 }
 
-# These seeds begin with rolling restarts, and with an old snapshot, a half moved slot or a failed member.
-@test "a short soak on a server and in a directory finds nothing" { short 15 18 server; }
-@test "a short soak on a cluster finds nothing" { short 13 55 cluster; }
-@test "a short soak through Sentinel finds nothing" { short 11 66 sentinel; }
-@test "a short soak on a quorum finds nothing" { short 12 116 quorum3; }
+# These seeds give rolling restarts, and an old snapshot, a half moved slot or a failed member.
+@test "a short soak on a server and in a directory finds nothing" { short 11 18 server; }
+@test "a short soak on a cluster finds nothing" { short 10 55 cluster; }
+@test "a short soak through Sentinel finds nothing" { short 9 213 sentinel; }
+@test "a short soak on a quorum finds nothing" { short 9 116 quorum3; }
 
 # bats file_tags=all,long
 

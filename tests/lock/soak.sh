@@ -2,18 +2,22 @@
 # soak.sh [SECONDS [SEED [TOPOLOGY]]]: for so long (default 300), crowds of clients use vlock in all its
 # ways, while vlocks are killed and servers fail. Each link has a distance of its own and jitter. Then a
 # judge reads the record of all calls: ../tools/soak_judge.py has its rules. The status is 1 if it finds
-# anything that no fault, stall or other client explains.
+# anything that no fault, stall or other client explains. Otherwise it is 0, or 77 if the soak was blind:
+# the machine has stalled so often that less than 90 % of the calls or of the time could be judged.
+# soak.sh --judge FILE: judges a record of SOAK_RECORD again.
 # TOPOLOGY is one of these:
 #   server            (default) One crowd has the local store. The other has a server that is frozen, cut
 #                     off and restarted, also from an old snapshot.
 #   cluster, sentinel Nodes are killed, frozen, restarted and replaced, and slots stay half moved. The
 #                     crowd "sure" has --min-replicas with all replicas, and "plain" has not.
-#   quorum, quorum3   Five or three members, of which a minority fails. They restart without a pause.
+#   quorum, quorum3   Five or three members, of which a minority fails. They restart without a pause,
+#                     and are replaced in turn, with `vlock repair`.
 # Variables:
 #   VLOCK_BIN      the vlock to test, default build/dev/vlock
 #   SOAK_OLDER     an older vlock, which every other client then uses. Only overlaps and fences decide.
 #   SOAK_WORKERS   the busy clients of each crowd, default 6
-#   SOAK_RECORD    a file for the whole record, in the order of time
+#   SOAK_RECORD    a file for the whole record: lines of JSON in the order of time
+#   SOAK_TRIES     how often a blind soak is tried, default 2
 # The same SEED asks for the same deeds; what comes of them depends on the machine.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
@@ -22,5 +26,14 @@ export VLOCK_BIN
 for name in $(env | sed -n 's/^\(VLOCK_[A-Z_]*\)=.*/\1/p'); do
     case $name in VLOCK_BIN | VLOCK_TEST_*) ;; *) unset "$name" ;; esac
 done
-exec "${PYTHON:-/usr/bin/python3}" -B "$here/../tools/soak.py" "${1:-300}" "${2:-$(date +%s)}" \
-    "${3:-server}"
+soak() { "${PYTHON:-/usr/bin/python3}" -B "$here/../tools/soak.py" "$@"; }
+if [ "${1:-}" = --judge ]; then
+    soak "$2"
+    exit
+fi
+for _ in $(seq "${SOAK_TRIES:-2}"); do
+    status=0
+    soak "${1:-300}" "${2:-$(date +%s)}" "${3:-server}" || status=$?
+    [ $status -eq 77 ] || break
+done
+exit "$status"

@@ -1,19 +1,23 @@
-"""The judge of the soak, on made-up records: each count fires, and each explanation silences it."""
+"""The judge of the soak, on made-up records: each count fires, and only its own explanations silence it."""
+import contextlib
+import io
 import math
 import os
 import sys
+import tempfile
 import unittest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "tools"))
-from soak_judge import RULES, verdicts  # noqa: E402
-from soak_record import (AMNESIA, ANY, DATA_LOSS, FAILOVER, HARMLESS, MOVING, NO_REPLICA, OUTAGE,  # noqa: E402
-                         Call, Fault, Record, Turn)
+from soak import BLIND, report  # noqa: E402
+from soak_judge import MAY_GO_BACK, MAY_REPEAT, RULES, verdict  # noqa: E402
+from soak_record import (AMNESIA, ANY, CUT, DATA_LOSS, FAILOVER, HARMLESS, MOVING, NO_REPLICA, OUTAGE,  # noqa: E402
+                         SILENCE, Call, Fault, Record, Turn, load, save)
 
 
 def held(start, end, fence, kind="run", name="a", **fields):
     """A turn that has got its lock at once, and has released it."""
-    return Turn(kind, (name,), **{"began": start - 0.1, "ended": end + 0.1, "granted": start, "held_until": end,
-                                  "fences": {name: fence}, "status": 0, "released": True, **fields})
+    return Turn(kind, **{"names": (name,), "began": start - 0.1, "ended": end + 0.1, "granted": start,
+                         "held_until": end, "fences": {name: fence}, "status": 0, "released": True, **fields})
 
 
 def lost(start, end, fence=1, **fields):
@@ -21,7 +25,7 @@ def lost(start, end, fence=1, **fields):
 
 
 def refused(began, ended, **fields):
-    return Turn("run", ("a",), began, ended, **{"status": 75, "outcome": "busy", **fields})
+    return Turn("run", **{"names": ("a",), "began": began, "ended": ended, "status": 75, "outcome": "busy", **fields})
 
 
 def call(verb, began, status=0, **fields):
@@ -32,14 +36,58 @@ def fault(effect, began, ended, **fields):
     return Fault("made up", effect, began, ended, **fields)
 
 
+def stalls(seconds, every):
+    return [(n * every, n * every + seconds) for n in range(int(30 / every))]
+
+
+def record_of(*entries, **facts):
+    """A pair of instants is a stall."""
+    def only(kind):
+        return [it for it in entries if isinstance(it, kind)]
+    return Record(turns=only(Turn), calls=only(Call), faults=only(Fault), stalls=only(tuple), trip=0.2, **facts)
+
+
+EFFECTS = OUTAGE, SILENCE, CUT, NO_REPLICA, MOVING, FAILOVER, DATA_LOSS, AMNESIA
+UNRELATED = {"nothing": [],
+             "faults of another lock": [fault(it, -9, 99, tags=("z",)) for it in EFFECTS],
+             "earlier and later faults": [fault(it, at, at + 9) for it in EFFECTS for at in (-10, 30)],
+             "earlier and later stalls": [(-10, -1), (30, 39)],
+             "short stalls all the time": stalls(0.01, 0.2)}
+
+
 class Judging(unittest.TestCase):
     def finds(self, title, *entries, **facts):
-        """The record has one finding, of this kind. With None it has none. A pair of instants is a stall."""
-        def only(kind):
-            return [it for it in entries if isinstance(it, kind)]
-        record = Record(turns=only(Turn), calls=only(Call), faults=only(Fault), stalls=only(tuple), trip=0.2, **facts)
-        counts = {it: len(findings) for it, (findings, _) in verdicts(record).items()}
-        self.assertEqual(counts, {it: int(it == title) for it in RULES})
+        """The record has one finding of this kind, also beside all that is unrelated. With None it has none."""
+        for beside, others in UNRELATED.items() if title else [("nothing", [])]:
+            counts = {it: len(found) for it, found in verdict(record_of(*entries, *others, **facts)).findings.items()}
+            self.assertEqual(counts, {it: int(it == title) for it in RULES}, f"beside {beside}")
+
+    def reports(self, status, ending, *entries):
+        with contextlib.redirect_stdout(io.StringIO()) as output:
+            self.assertEqual(report({"crowd": record_of(*entries)}), status)
+        self.assertIn(ending, output.getvalue().splitlines()[-1])
+        return output.getvalue()
+
+    def test_a_blind_soak_does_not_pass_and_a_finding_fails_it(self):
+        turns = [held(n + 0.2, n + 0.8, n + 1) for n in range(20)]
+        self.reports(0, "0 findings; judged 100 % of the calls and 100 % of the time", *turns, *stalls(0.01, 0.2))
+        self.reports(0, "0 findings; judged 95 % of the calls and 95 % of the time", *turns, (3.2, 3.7))
+        for many in stalls(0.25, 1), [(0, 5)]:
+            self.assertNotRegex(self.reports(BLIND, "soak: blind", *turns, *many), " 0 (findings|overlaps)")
+        self.reports(1, "1 findings; judged 0 %", *turns, held(0.3, 0.5, 1.5), (-1, 30))
+        self.reports(1, "1 findings", call("status", 1))  # nobody has got a lock
+
+    def test_a_call_that_a_stall_excuses_is_not_judged(self):
+        judged = verdict(record_of(lost(1, 19), (17, 19)))
+        self.assertEqual((judged.findings["false losses"], judged.calls), ([], 0))
+        self.assertEqual(verdict(record_of(lost(1, 19), (17, 19), fault(OUTAGE, 16, 19))).calls, 1)
+
+    def test_a_saved_record_is_the_same(self):
+        record = record_of(held(1.5, 2.5, 1, ttl=math.inf, began=1, ended=3), Call("status", "a", 1, holders=(1,)),
+                           fault(CUT, 1, 2, tags=("a",)), (1, 2), sure=True, still_held=["a"])
+        with tempfile.NamedTemporaryFile() as file:
+            save(file.name, {"crowd": record})
+            self.assertEqual(repr(load(file.name)), repr({"crowd": record}))
 
     def test_overlaps(self):
         both = held(1, 3, 1), held(2, 4, 2)
@@ -48,7 +96,10 @@ class Judging(unittest.TestCase):
         self.finds("overlaps", *both, fault(OUTAGE, 0, 9), (0, 9))
         self.finds("overlaps", *both, call("stop", 1.5, fence=1))
         self.finds("overlaps", *both, call("break", 1.5, 79, fence=7))
+        self.finds("overlaps", *both, call("break", 1.5, 79, fence=1))
+        self.finds("overlaps", *both, call("break", 2.5, fence=1))
         self.finds(None, *both, call("break", 1.5, fence=1))
+        self.finds("overlaps", held(1, 13, 1), held(12, 14, 2), fault(FAILOVER, 2, 5))  # it has renewed since
         self.finds(None, *both, fault(FAILOVER, 1, 2))
         self.finds("overlaps", *both, fault(FAILOVER, 1, 2), sure=True)
         self.finds("overlaps", *both, fault(FAILOVER, 1, 2, tags=("b",)))
@@ -57,7 +108,10 @@ class Judging(unittest.TestCase):
     def test_a_command_that_is_stopped_late(self):
         both = lost(1, 6), held(5.5, 7, 2), fault(OUTAGE, 1, 5)
         self.finds("overlaps", *both)
-        self.finds(None, *both, (4.5, 5.4))
+        self.finds(None, *both, (5.2, 5.9))
+        for too_little in [(4, 5.2)], [(5.3, 5.5)], stalls(0.2, 1), stalls(0.04, 0.2):
+            self.finds("overlaps", *both, *too_little)
+        self.finds("overlaps", lost(1, 4.5), held(4, 7, 2), fault(OUTAGE, 1, 5), (3, 5))  # its lease has not ended
 
     def test_limits_and_slots(self):
         two = held(1, 5, 1, limit=2, slot=1), held(2, 5, 2, limit=ANY)
@@ -84,11 +138,12 @@ class Judging(unittest.TestCase):
                     fault(FAILOVER, 7, 8), fault(OUTAGE, 6, 8), (6, 8)):
             self.finds(None, turn, why)
         for not_why in (call("break", 8, 79, fence=2), fault(OUTAGE, 7, 7.3), (7, 7.5), fault(HARMLESS, 0, 9),
-                        fault(MOVING, 2, 9), fault(NO_REPLICA, 2, 9), fault(OUTAGE, 6, 8, tags=("b",))):
+                        fault(MOVING, 2, 9), fault(NO_REPLICA, 2, 9), fault(CUT, 7, 7.001),
+                        fault(OUTAGE, 1, 4), fault(DATA_LOSS, 1, 4), (1, 3), call("break", 9.5, fence=1)):
             self.finds("false losses", turn, not_why)
         self.finds(None, turn, fault(NO_REPLICA, 6, 8), sure=True)
         self.finds("false losses", turn, fault(FAILOVER, 7, 8), sure=True)
-        self.finds(None, turn, *(fault(OUTAGE, at, at) for at in (6, 6.8, 7.6)))
+        self.finds(None, turn, *(fault(CUT, at, at) for at in (6, 6.8, 7.6)))
         self.finds("false losses", lost(1, 19, ttl=10), fault(OUTAGE, 12, 15))
 
     def test_losses_without_renewals_and_by_preemption(self):
@@ -113,7 +168,7 @@ class Judging(unittest.TestCase):
 
     def test_two_that_refuse_each_other(self):
         record = Record(turns=[refused(1, 2), refused(1, 2)])
-        self.assertEqual(len(verdicts(record)["false refusals"][0]), 2)
+        self.assertEqual(len(verdict(record).findings["false refusals"]), 2)
 
     def test_a_waiter_that_sleeps_or_gives_up_early(self):
         waiter = refused(1, 9, wait=8)
@@ -121,11 +176,14 @@ class Judging(unittest.TestCase):
         self.finds(None, waiter, held(0.5, 8.5, 1))
         self.finds(None, waiter, held(0.5, 2, 1), (2, 8))
         self.finds("false refusals", refused(1, 2, wait=8), held(0.5, 9, 1))
+        self.finds("false refusals", waiter, held(0.5, 2, 1, ttl=10), fault(CUT, 1.9, 2))
+        self.finds(None, waiter, held(0.5, 2, 1, ttl=10), fault(OUTAGE, 1.9, 2))
 
     def test_done_and_superseded(self):
         done = refused(3, 4, status=0, outcome="already-done")
-        self.finds(None, done, held(1, 2, 1))
-        self.finds("false refusals", done, held(1, 2, 1, status=3))
+        self.finds(None, done, held(1, 2, 1, options=("--once", "1h")))
+        self.finds("false refusals", done, held(1, 2, 1, status=3, options=("--once", "1h")))
+        self.finds("false refusals", done, held(1, 2, 1))
         superseded = refused(3, 4, wait=8, outcome="superseded")
         self.finds(None, superseded, held(5, 6, 1, began=3.5, options=("--latest",)))
         self.finds("false refusals", superseded, held(5, 6, 1, began=3.5))
@@ -146,10 +204,25 @@ class Judging(unittest.TestCase):
         both = held(1, 2, 1, **once), held(5, 6, 2, **once)
         self.finds("repeated jobs", *both)
         self.finds(None, held(1, 2, 1, status=3, **once), both[1])
-        self.finds(None, held(1, 2, 1, said="its success is not recorded", **once), both[1])
+        self.finds(None, held(1, 2, 1, said=f"vlock: a: {MAY_REPEAT}", **once), both[1])
+        self.finds("repeated jobs", held(1, 2, 1, said="vlock: a: the lock lapses in 3s", **once), both[1])
+        self.finds("repeated jobs", *both, fault(FAILOVER, 3, 4))  # the replicas had the success by then
         self.finds(None, *both, fault(FAILOVER, 1.5, 3))
         self.finds("repeated jobs", *both, fault(FAILOVER, 1.5, 3), sure=True)
         self.finds(None, *both, fault(AMNESIA, 3, 4))
+
+    def test_a_job_with_further_locks(self):
+        once = {"options": ("--once", "1h")}
+        success = held(1, 2, 1, names=("a", "disk"), fences={"a": 1, "disk": 1}, **once)
+        self.finds("repeated jobs", success, held(3, 4, 2, names=("a", "disk"), fences={"a": 2, "disk": 2}, **once))
+        self.finds(None, success, held(3, 4, 2, names=("b", "disk"), fences={"b": 2, "disk": 2}, **once))
+        self.finds(None, success, held(3, 4, 2, name="disk", **once))
+        done = {"status": 0, "outcome": "already-done", **once}
+        self.finds(None, success, refused(3, 4, names=("a", "disk"), **done))
+        self.finds("false refusals", success, refused(3, 4, names=("disk",), **done))
+        in_vain = refused(3, 5, names=("a", "disk"), wait=2, **once), held(2.5, 6, 2, name="disk")
+        self.finds(None, *in_vain)
+        self.finds("false refusals", success, *in_vain)
 
     def test_periods(self):
         def day(first, last=None):
@@ -160,6 +233,7 @@ class Judging(unittest.TestCase):
             self.finds("repeated jobs", success, again, call("forget", 0), call("forget", 7))
             self.finds(None, success, again, call("forget", 3))
             self.finds(None, success, again, call("forget", 0, 69), fault(OUTAGE, 0, 0.5))
+            self.finds("repeated jobs", success, again, call("forget", -0.9, 69), fault(OUTAGE, -0.9, -0.8))
             self.finds(None, success, again, fault(DATA_LOSS, 1, 3))
         self.finds(None, success, held(5, 6, 2, **day(8)))
         self.finds(None, success, held(5, 6, 2, **day(7, 8)))
@@ -183,13 +257,16 @@ class Judging(unittest.TestCase):
         self.finds("smaller serials", *both, fault(FAILOVER, 1, 3), sure=True)
         self.finds(None, *both, fault(FAILOVER, 1, 3))
         self.finds(None, *both, call("forget", 3))
+        self.finds(None, held(1, 2, 1, said=MAY_GO_BACK, **serial(9)), both[1])
         self.finds(None, both[0], held(5, 6, 2, **serial(9)), held(7, 8, 3))
         superseded = refused(4, 5, outcome="superseded", **serial(8))
         self.finds(None, both[0], superseded)
         self.finds("false refusals", both[0], call("forget", 3), superseded)
-        self.finds("false refusals", held(3, 6, 1, **serial(7)), superseded)
+        for not_greater in 7, 8:
+            self.finds("false refusals", held(3, 6, 1, **serial(not_greater)), superseded)
         stopped = lost(1, 4.5, **serial(9, "--preempt"))
         self.finds("false losses", stopped, refused(4, 5, outcome="superseded", **serial(8, "--preempt")))
+        self.finds("false losses", stopped, held(5, 6, 2, began=4, **serial(9, "--preempt")))
         self.finds(None, stopped, held(5, 6, 2, began=4, **serial(10, "--preempt")))
 
     def test_starts(self):
@@ -238,6 +315,20 @@ class Judging(unittest.TestCase):
         self.finds("failures", call("status", 1, 69), fault(HARMLESS, 0, 2))
         self.finds(None, call("status", 1, 69), fault(OUTAGE, 0, 2))
         self.finds(None, Call("status", "a", 1, 7, 69), (1, 6.5))
+        for effect in CUT, SILENCE, NO_REPLICA:
+            self.finds("failures", call("status", 1, 69), fault(effect, 0, 2))
+        waiter = refused(1, 9, status=69, wait=8)
+        for effect in OUTAGE, SILENCE, CUT:
+            self.finds("failures", waiter, fault(effect, 2, 6))
+            self.finds(None, waiter, fault(effect, 8.5, 8.501))
+        self.finds("failures", waiter, (1, 6))
+        self.finds(None, waiter, (4.5, 9))
+        unacknowledged = refused(1, 9, status=69, wait=8, said="only 1 of 2 replicas")
+        self.finds(None, unacknowledged, held(0.5, 8.5, 1), sure=True)
+        self.finds("failures", unacknowledged, held(0.5, 6, 1), sure=True)
+        self.finds("failures", waiter, held(0.5, 8.5, 1), sure=True)
+        self.finds(None, call("partial repair", 1, 69))
+        self.finds("failures", call("partial repair", 1))
         self.finds("failures", refused(1, 2, status=69, wait=8), fault(MOVING, 0, 9))
         self.finds(None, refused(1, 9, status=69, wait=8), fault(MOVING, 0, 9))
         self.finds("failures", call("release", 1, 76), fault(OUTAGE, 0, 2))

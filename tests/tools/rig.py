@@ -14,6 +14,7 @@ So a test may change the default user, and with --tls no port speaks plain text.
 """
 import argparse
 import binascii
+import contextlib
 import itertools
 import os
 import random
@@ -416,14 +417,26 @@ class Sentinel(Replicated):
             if node.runs():
                 node.ask("SENTINEL", "SET", SERVICE, "down-after-milliseconds", ms)
 
-    def replace(self, port):
+    def shut_down(self, port):
+        """Stops this primary, which first waits until its replicas have all its writes."""
+        node = self._node(port)
+        with contextlib.suppress(ConnectionError):
+            node.ask_all(("CONFIG", "SET", "shutdown-timeout", 600), ("SHUTDOWN",))
+        node.process.wait()
+        if self.network:
+            self.network.refuse(node.port)
+
+    def replace(self, port, ordered=False):
+        """ordered: by SENTINEL FAILOVER, even if the primary is down."""
         old = self._node(port)
+        ordered = ordered or old.runs()
 
         def is_replaced():
-            if old.runs() and all(view["port"] == str(old) and view["flags"] == "master" for view in self._views()):
+            if ordered and all(view["port"] == str(old) and "failover_in_progress" not in view["flags"] and
+                               (view["flags"] == "master" or not old.runs()) for view in self._views()):
                 next(node for node in self.watchers if node.runs()).ask("SENTINEL", "FAILOVER", SERVICE)
             return all(view["port"] != str(old) for view in self._views())
-        if not old.runs():
+        if not ordered:
             self.patience(HASTY_MS)
         until(is_replaced, f"the Sentinels replace {old}")
         self.patience(PATIENT_MS)

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""soak.py SECONDS SEED TOPOLOGY: see tests/lock/soak.sh. It sets the stage, ends the play, and reports."""
+"""soak.py SECONDS SEED TOPOLOGY, or soak.py RECORD: see tests/lock/soak.sh. It runs the soak, and reports."""
 import collections
 import contextlib
+import math
 import os
 import signal
 import sys
@@ -15,7 +16,7 @@ import rig
 import soak_faults
 import soak_judge
 from soak_crowd import FEATURES, LONG_TTL, Crowd
-from soak_record import Record, describe, merged, now
+from soak_record import Record, describe, load, merged, now, save
 
 # The file is written before each reply, which is enough for a process that is killed.
 DURABLE = ["appendonly yes", "appendfsync no"]
@@ -33,6 +34,7 @@ return found"""
 SHOWN = 5  # findings of each kind
 # All that is promised while an older program takes part.
 BESIDE_OLDER = ("overlaps", "fences out of order")
+BLIND = 77  # the exit status
 
 
 def make_crowds(kind, topology, faults, directory):
@@ -45,13 +47,13 @@ def make_crowds(kind, topology, faults, directory):
         if title != "local":
             options = ("-u", topology.url(), f"--prefix={title}:", *options)
             facts.update(trip=distance.LONGEST_TRIP, faults=faults.record)
-        return Crowd(title, Record(stalls=faults.stalls.spans, **facts), directory, {**os.environ, "SOAK_MARK": MARK},
-                     programs, options, features)
+        record = Record(mixed="older" in programs, stalls=faults.stalls.spans, **facts)
+        return Crowd(title, record, directory, {**os.environ, "SOAK_MARK": MARK}, programs, options, features)
     if kind == "server":
         os.mkdir(f"{directory}/locks", 0o700)
         return [crowd("server"), crowd("local", "-u", f"local:{directory}/locks", features=FEATURES - {"login"})]
     if kind.startswith("quorum"):
-        return [crowd("quorum", features={"once", "periods"}, trips=3)]
+        return [crowd("quorum", features={"once", "periods", "schedules", "repair"}, trips=3)]
     return [crowd("sure", f"--min-replicas={topology.replica_count}", sure=True, trips=3), crowd("plain")]
 
 
@@ -88,35 +90,37 @@ def note_leftovers(crowd, topology):
     remains(find, record.stalls)
 
 
-def report(crowd):
-    """Prints the findings and the counts, and returns the number of findings that count."""
-    record, total = crowd.record, 0
-    verdicts = soak_judge.verdicts(record)
-    for title, (findings, _) in verdicts.items():
-        total += len(findings) * (title in BESIDE_OLDER or "older" not in crowd.programs)
+def report_crowd(title, record):
+    """Prints the findings and the counts. Returns the number of findings that count, and the verdict."""
+    verdict, total = soak_judge.verdict(record), 0
+    for rule, findings in verdict.findings.items():
+        total += len(findings) * (rule in BESIDE_OLDER or not record.mixed)
         for entries in findings[:SHOWN]:
-            print(f"{crowd.title}: {title}:", *(it if isinstance(it, str) else describe(it) for it in entries),
-                  sep="\n    ")
+            print(f"{title}: {rule}:", *(it if isinstance(it, str) else describe(it) for it in entries), sep="\n    ")
     granted = collections.Counter(turn.kind for turn in record.turns if turn.granted is not None)
-    explained = (f"{title}: {listed(why)}" for title, (_, why) in verdicts.items() if why)
-    print(f"{crowd.title}: granted: {listed(granted)}; calls: {listed(call.verb for call in record.calls)}")
-    print(f"{crowd.title}: explained are", "; ".join(explained) or "none")
-    print(f"soak: {crowd.title}: {sum(granted.values())} grants in {len(record.turns)} tries;",
-          ", ".join(f"{len(findings)} {title}" for title, (findings, _) in verdicts.items()))
-    return total + (not granted)
+    print(f"{title}: granted: {listed(granted)}; calls: {listed(call.verb for call in record.calls)}")
+    explained = (f"{rule}: {listed(why)}" for rule, why in verdict.explained.items() if why)
+    print(f"{title}: explained are", "; ".join(explained) or "none")
+    counts = ", ".join(f"{len(it)} {rule}" for rule, it in verdict.findings.items() if it or not verdict.is_blind)
+    print(f"soak: {title}: {sum(granted.values())} grants in {len(record.turns)} tries; {counts or 'blind'}")
+    return total + (not granted and not verdict.is_blind), verdict
+
+
+def report(records):
+    """Returns the exit status. A finding fails the soak, however little was judged."""
+    totals, verdicts = zip(*(report_crowd(title, record) for title, record in records.items()))
+    print("faults:", listed(f"{it.what} ({it.effect})" for it in next(iter(records.values())).faults))
+    judged = f"judged {math.floor(100 * min(it.calls for it in verdicts))} % of the calls and " \
+             f"{math.floor(100 * min(it.time for it in verdicts))} % of the time"
+    if not any(totals) and any(it.is_blind for it in verdicts):
+        print(f"soak: blind: the machine stalled too often: {judged}, and needs {100 * soak_judge.LEAST_SHARE:.0f} %")
+        return BLIND
+    print(f"soak: {sum(totals)} findings; {judged}")
+    return int(any(totals))
 
 
 def listed(things):
     return ", ".join(f"{n} {what}" for what, n in sorted(collections.Counter(things).items()))
-
-
-def write_record(path, crowds, faults):
-    entries = [(it.began, f"fault {describe(it)}") for it in faults.record]
-    entries += [(a, f"stall {a:.2f} to {b:.2f}") for a, b in merged(faults.stalls.spans) if b > a + 0.05]
-    entries += [(it.began, f"{crowd.title} {describe(it)}") for crowd in crowds
-                for it in crowd.record.turns + crowd.record.calls]
-    with open(path, "w") as file:
-        file.writelines(line + "\n" for _, line in sorted(entries))
 
 
 def show_logs(topology):
@@ -130,7 +134,7 @@ def soak(seconds, seed, kind, directory, cleanup):
     topology = build(directory, network=distance.Network(seed), **options)
     cleanup.callback(topology.stop)
     faults = troubles(topology, seed)
-    crowds = make_crowds(kind, topology, faults, directory)
+    crowds = faults.crowds = make_crowds(kind, topology, faults, directory)
     for crowd in crowds:
         cleanup.callback(crowd.over.set)
         crowd.start(seed, int(os.environ.get("SOAK_WORKERS", "6")))
@@ -145,12 +149,7 @@ def soak(seconds, seed, kind, directory, cleanup):
         crowd.join()
     crowds[0].record.processes = list(remains(marked, faults.stalls.spans).values())
     Crowd.together(*(lambda crowd=crowd: note_leftovers(crowd, topology) for crowd in crowds))
-    if os.environ.get("SOAK_RECORD"):
-        write_record(os.environ["SOAK_RECORD"], crowds, faults)
-    findings = sum(map(report, crowds))
-    print(f"soak: {findings} findings; {listed(faults.happened)}; "
-          f"stalls of {sum(b - a for a, b in merged(faults.stalls.spans)):.0f} s in {now():.0f} s")
-    return findings
+    return {crowd.title: crowd.record for crowd in crowds}
 
 
 def kill_marked():
@@ -160,8 +159,10 @@ def kill_marked():
 
 
 def main():
+    if len(sys.argv) == 2:
+        sys.exit(report(load(sys.argv[1])))
     if len(sys.argv) != 4 or sys.argv[3] not in TOPOLOGIES:
-        sys.exit(f"usage: soak.sh [SECONDS [SEED [{'|'.join(TOPOLOGIES)}]]]")
+        sys.exit(f"usage: soak.sh [SECONDS [SEED [{'|'.join(TOPOLOGIES)}]]], or soak.sh --judge RECORD")
     seconds, seed, kind = float(sys.argv[1]), int(sys.argv[2]), sys.argv[3]
     crashes = []  # a worker that has crashed records nothing, which must not look like a clean soak
     threading.excepthook = lambda it: crashes.append(traceback.print_exception(it.exc_value))
@@ -170,8 +171,12 @@ def main():
     with contextlib.ExitStack() as cleanup:
         directory = cleanup.enter_context(tempfile.TemporaryDirectory(prefix="soak.", ignore_cleanup_errors=True))
         cleanup.callback(kill_marked)
-        findings = soak(seconds, seed, kind, directory, cleanup)
-    sys.exit(1 if findings or crashes else 0)
+        records = soak(seconds, seed, kind, directory, cleanup)
+    if os.environ.get("SOAK_RECORD"):
+        save(os.environ["SOAK_RECORD"], records)
+    status = report(records)
+    sys.exit(1 if crashes else status)
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -24,10 +24,14 @@ ENDLESS_CLAIM_MS = 30000      # see vlock-protocol(7)
 # What becomes of a run, and how often. The first ones are for section.sh, the others for disturb().
 DEEDS = {"plain": 30, "stray": 3, "deaf": 2, "daemon": 3, "front": 4, "guard": 4, "both": 1, "group": 1,
          "term": 3, "freeze": 2}
-FEATURES = {"shares", "stop", "latest", "once", "endless", "periods", "serial", "login", "stop a share"}
+FEATURES = {"shares", "stop", "latest", "once", "endless", "periods", "serial", "login", "stop a share", "schedules",
+            "equal serials", "repair"}
 # A program that refuses this value of --once lacks these features.
-CAME_WITH = {"1s": {"once"}, "day": {"periods", "serial", "login", "stop a share"}}
-HOUR, DAY = 3600, 86400
+CAME_WITH = {"1s": {"once"}, "day": {"periods", "serial", "login", "stop a share"},
+             "* * * * *": {"schedules", "equal serials"}}
+MINUTE, HOUR, DAY = 60, 3600, 86400
+PERIODS = {"* * * * *": MINUTE, "hour": HOUR, "day": DAY}
+EARLY = 1.9  # since vlock knows schedules, a run that starts so shortly before a period belongs to it
 
 
 class Child:
@@ -85,8 +89,8 @@ def zone(east):
 
 
 def period_at(wall, unit, east):
-    """Hours are compared by their beginnings, and days by their dates."""
-    return int(wall) - int(wall + east) % HOUR if unit == "hour" else int(wall + east) // DAY
+    """Days are compared by their dates, and other periods by their beginnings."""
+    return int(wall + east) // DAY if unit == "day" else int(wall) - int(wall + east) % PERIODS[unit]
 
 
 def disturb(pid, deed):
@@ -136,7 +140,7 @@ class Client:
             if line.startswith('{"version"'):
                 answer = json.loads(line)
             else:
-                entry.said += line
+                entry.said += line + "\n"
         entry.status = child.end()
         return answer
 
@@ -146,6 +150,18 @@ class Client:
         call.ended = now()
         self.record.calls.append(call)
         return call, answer
+
+    def repair(self, down):
+        """True if it has brought all members level, except so many that are down."""
+        for _ in range(3):
+            call, got = self.call("repair", "", "--json")
+            lacking = [it["lacking"] for it in got.get("members", [])]
+            level = lacking.count(0) == len(lacking) - down > 0
+            if down and (level or call.status == 0):
+                call.verb = "partial repair"
+            if level:
+                return True
+        return False
 
     def status(self, name):
         call, lock = self.call("status", name, "--json")
@@ -182,10 +198,10 @@ class Client:
             elif line is not None and line.startswith("{"):
                 turn.outcome, logged = json.loads(line)["outcome"], True
             elif line is not None and not line.startswith("sh: "):
-                turn.said += line
+                turn.said += line + "\n"
         turn.status, turn.ended = child.end(), now()
         turn.lost = turn.ended if turn.status == 79 else None
-        turn.released = logged and turn.granted is not None and turn.status in (0, 3) and not turn.said
+        turn.released = logged and turn.granted is not None and turn.status in (0, 3) and not turn.warned
         return turn
 
     @staticmethod
@@ -194,11 +210,11 @@ class Client:
             pass
         turn.started = now() if seen else math.inf
 
-    def run_in_zone(self, name, seconds, unit, east, **fields):
+    def run_in_zone(self, names, seconds, unit, east, **fields):
         """vlock reads its clock at some instant before the grant or the refusal."""
-        wall = time.time() - now()
-        turn = self.run([name], seconds, options=("--once", unit, "-E", "0"), env={"TZ": zone(east)}, **fields)
-        turn.period = (period_at(wall + turn.began - 0.05, unit, east),
+        wall, early = time.time() - now(), EARLY * ("schedules" in self.crowd.features[self.program])
+        turn = self.run(names, seconds, options=("--once", unit, "-E", "0"), env={"TZ": zone(east)}, **fields)
+        turn.period = (period_at(wall + turn.began + early - 0.05, unit, east),
                        period_at(wall + (turn.granted or turn.ended) + 0.05, unit, east))
 
     def goes_on(self, turn, seconds):
@@ -349,12 +365,32 @@ class Worker:
         name, unit = f"{TAGS[job % 3]}period{job}.", ("hour", "day")[job % 2]
         east = -(8 * job + self.rand.choice([2, 5, 8])) % DAY - self.rand.choice([0, 0, DAY])
         for _ in range(2):
-            self.client.run_in_zone(name, self.rand.uniform(0, 0.5), unit, east, fails=self.rand.random() < 0.2,
+            self.client.run_in_zone([name], self.rand.uniform(0, 0.5), unit, east, fails=self.rand.random() < 0.2,
                                     ttl=TTL, wait=self.rand.choice([0, 8]))
             if self.crowd.over.is_set():
                 return
             if self.rand.random() < 0.15:
                 self.client.call("forget", name, "--yes")
+
+    def do_old_job(self):
+        """Tries a job of do_once() again, after faults that may have made the store forget its success."""
+        job = int(self.rand.uniform(max(0, now() - 300), now()) / 3)
+        self.client.run([f"{TAGS[job % 3]}once{job}."], 0, ttl=TTL, wait=8, options=("--once", "1h", "-E", "0"))
+
+    def do_on_one_disk(self):
+        """Two jobs share a lock. Its own job must not count their successes. Their minute ends while they are tried."""
+        job = int(time.time() / 8) - self.rand.choice([0, 0, 0, 1])
+        disk, east = f"{TAGS[job % 3]}disk{job}.", -(8 * job + 6) % MINUTE
+        for names in self.rand.sample([[f"{{a}}full{job}.", disk], [f"{{c}}daily{job}.", disk], [disk]], 2):
+            self.client.run_in_zone(names, self.rand.uniform(0, 0.7), "* * * * *", east, ttl=TTL,
+                                    fails=self.rand.random() < 0.2, wait=self.rand.choice([2, 8, 8]))
+            if self.crowd.over.is_set():
+                return
+
+    def build_matrix(self):
+        """The jobs of one build have the same serial, so none of them supersedes or stops another."""
+        name, options = self.fresh_name(), ("--serial", "7", *self.rand.choice([(), ("--preempt",)]))
+        self.crowd.together(*3 * [lambda: self.client.run([name], 0.3, ttl=TTL, wait=8, serial=7, options=options)])
 
     def deploy(self):
         """The builds are numbered by the time. Some are slow, and some are tried again."""
@@ -467,7 +503,8 @@ SCENES = {Worker.contend: (10, None), Worker.share: (10, "shares"), Worker.take_
           Worker.queue_up: (1, "shares"), Worker.hold_endless: (3, "endless"), Worker.look: (3, None),
           Worker.break_one: (3, None), Worker.stop_one: (2, "stop"), Worker.do_each_period: (6, "periods"),
           Worker.deploy: (4, "serial"), Worker.come_late: (2, "login"), Worker.stop_a_slot: (1, "stop a share"),
-          Worker.stop_a_share: (2, "stop a share")}
+          Worker.stop_a_share: (2, "stop a share"), Worker.do_old_job: (4, "once"),
+          Worker.do_on_one_disk: (5, "schedules"), Worker.build_matrix: (1, "equal serials")}
 # These last long enough to meet a fault in their middle, and cost little. Each has workers of its own.
 LONG_SCENES = [{Worker.hold_long: (1, None)}, {Worker.share_long: (1, "shares")},
                {Worker.relay: (1, None), Worker.do_once_slowly: (1, "once")}]
@@ -484,10 +521,11 @@ class Crowd:
         os.mkdir(self.dir)
 
     def lacks(self, path):
-        def refuses(once):
-            return subprocess.run([path, *self.options, "run", "--once", once, "trial", "--", "true"], env=self.env,
-                                  stdin=subprocess.DEVNULL, capture_output=True).returncode == 64
-        return {it for once, features in CAME_WITH.items() if refuses(once) for it in features}
+        def refuses(*words):
+            return subprocess.run([path, *self.options, *words], env=self.env, stdin=subprocess.DEVNULL,
+                                  capture_output=True).returncode == 64
+        lacking = [it for once, it in CAME_WITH.items() if refuses("run", "--once", once, "trial", "--", "true")]
+        return set().union(*lacking, ["repair"] * refuses("help", "repair"))
 
     @staticmethod
     def together(*functions):

@@ -1,14 +1,15 @@
 """The faults of a soak, and the stalls that the machine adds. Each fault records what it does to clients."""
-import collections
 import contextlib
+import math
 import random
 import socket
 import threading
 import time
 
 import rig
-from soak_crowd import LONG_TTL, TAGS, TTL
-from soak_record import AMNESIA, DATA_LOSS, FAILOVER, HARMLESS, MOVING, NO_REPLICA, OUTAGE, Fault, now
+from soak_crowd import LONG_TTL, TAGS, TTL, Client
+from soak_record import (AMNESIA, CUT, DATA_LOSS, FAILOVER, HARMLESS, MOVING, NO_REPLICA, OUTAGE, SILENCE, Fault,
+                         merged, now)
 
 
 class Stalls:
@@ -51,7 +52,7 @@ class Faults:
 
     def __init__(self, topology, seed):
         self.it, self.seeds, self.rand = topology, random.Random(seed), None
-        self.record, self.happened, self.what = [], collections.Counter(), ""
+        self.record, self.what, self.crowds = [], "", []
         self.stalls = Stalls(topology.network.loop, topology.servers + topology.watchers)
 
     def go_on(self, until):
@@ -64,7 +65,6 @@ class Faults:
                 return
             self.what = fault.__name__.replace("_", " ")
             self.play(fault)
-            self.happened[self.what] += 1
 
     def play(self, fault):
         fault()
@@ -81,7 +81,7 @@ class Faults:
         time.sleep(self.rand.uniform(least, most))
 
     def freeze(self, node):
-        self.stalls.thawed[node] = float("inf")
+        self.stalls.thawed[node] = math.inf
         self.it.freeze(node)
 
     def heal(self):
@@ -93,7 +93,7 @@ class Faults:
         self.heal()
 
     def cuts(self):
-        with self.causing(OUTAGE):
+        with self.causing(CUT):
             self.it.cut()
 
 
@@ -105,7 +105,7 @@ class ServerFaults(Faults):
                 self.old_snapshots]
 
     def away(self, how, *seconds):
-        with self.causing(OUTAGE):
+        with self.causing(SILENCE if how == self.freeze else OUTAGE):
             how(self.it.servers[0])
             self.linger(*seconds)
             self.heal()
@@ -142,10 +142,14 @@ class FailoverFaults(Faults):
 
     def play(self, fault):
         """Records a failover that nobody has ordered, too."""
-        began, count, primaries = now(), len(self.record), set(self.it.primaries())
+        began, before, self.replaced = now(), {tag: self.it.primary(tag) for tag in TAGS}, None
         fault()
-        if set(self.it.primaries()) != primaries and all(it.effect != FAILOVER for it in self.record[count:]):
-            self.record += [Fault("a failover by itself", effect, began, now()) for effect in (FAILOVER, OUTAGE)]
+        gone = set(before.values()) - set(self.it.primaries()) - {self.replaced}
+        if tags := tuple(tag for tag in TAGS if before[tag] in gone):
+            self.note_failover("a failover by itself", began, tags)
+
+    def note_failover(self, what, began, tags=()):
+        self.record += [Fault(what, FAILOVER, began, now(), tags), Fault(what, OUTAGE, began, now())]
 
     def shard(self):
         """A key, and the tags that are on its primary."""
@@ -158,24 +162,26 @@ class FailoverFaults(Faults):
 
     def pauses(self):
         key, tags = self.shard()
-        with self.causing(OUTAGE, tags=tags):
+        with self.causing(SILENCE, tags=tags):
             self.freeze(self.it.primary(key))
             self.linger(0.8)
             self.heal()
 
     def hand_over(self, key, tags):
-        with self.causing(FAILOVER, NO_REPLICA, OUTAGE, tags=tags):
-            self.synced()
-            self.it.replace(self.it.primary(key))
+        """As docs/topologies.md advises, so no write may be lost."""
+        self.replaced = self.it.primary(key)
+        with self.causing(OUTAGE, tags=tags):
+            self.step_down(self.replaced)
             self.heal()
 
     def planned_failovers(self):
         self.hand_over(*self.shard())
 
     def lose(self, how, unsent=False):
-        key = self.rand.choice(TAGS)
-        primary = self.it.primary(key)
-        with self.causing(FAILOVER, NO_REPLICA):
+        key, tags = self.shard()
+        began, primary = now(), self.it.primary(key)
+        self.replaced = primary
+        with self.causing(FAILOVER, NO_REPLICA, tags=tags):
             self.synced()
             if unsent:
                 self.it.detach(*self.it.replicas(key))
@@ -183,6 +189,8 @@ class FailoverFaults(Faults):
             with self.causing(OUTAGE):
                 how(primary)
                 self.it.replace(primary)
+            if any(b - a > rig.HASTY_MS / 2000 for a, b in merged(self.stalls.spans) if b > began):
+                self.note_failover("a stall while the nodes were hasty", began)
             self.it.each("CONFIG", "SET", "masteruser", rig.LOGIN[0])
             self.linger(1)
             self.heal()
@@ -217,7 +225,20 @@ class FailoverFaults(Faults):
 
 class SentinelFaults(FailoverFaults):
     def all(self):
-        return [*super().all(), self.lost_sentinels, self.restarted_sentinels]
+        return [*super().all(), self.forced_failovers, self.lost_sentinels, self.restarted_sentinels]
+
+    def step_down(self, primary):
+        self.stalls.thawed[primary] = math.inf
+        self.it.shut_down(primary)
+        self.it.replace(primary, ordered=True)
+
+    def forced_failovers(self):
+        """The old primary goes on until its clients hear of the new one."""
+        self.replaced = self.it.primary()
+        with self.causing(FAILOVER, OUTAGE):
+            self.synced()
+            self.it.replace(self.replaced)
+            self.heal()
 
     def lost_sentinels(self):
         with self.causing(HARMLESS):
@@ -235,6 +256,13 @@ class SentinelFaults(FailoverFaults):
 class ClusterFaults(FailoverFaults):
     def all(self):
         return [*super().all(), self.migrations, self.half_moved_slots, self.half_moved_slots]
+
+    def step_down(self, primary):
+        """The primary holds writes back for a limited time. After that the rig makes the nodes hasty."""
+        began = now()
+        self.it.replace(primary)
+        if now() > began + 5:
+            self.note_failover("a planned failover that took too long", began)
 
     def migrate(self, seconds):
         """Each key is among those that move first by chance. The others follow after so many seconds."""
@@ -258,10 +286,11 @@ class ClusterFaults(FailoverFaults):
 class QuorumFaults(Faults):
     """Only a minority fails at a time, so no client may notice. The next fault may follow at once."""
     PAUSE = 1
+    replaced = 0  # members so far
 
     def all(self):
         return [self.rolling_restarts, self.rolling_restarts, self.failed_members, self.failed_members,
-                self.failed_members, self.cuts, self.members_without_data]
+                self.failed_members, self.cuts, self.replaced_members]
 
     def minority(self):
         return self.rand.sample(self.it.nodes(), len(self.it.nodes()) // 2)
@@ -280,14 +309,21 @@ class QuorumFaults(Faults):
             self.linger(1.5 * TTL)
             self.heal()
 
-    def members_without_data(self):
-        """They come back empty or with an old snapshot, and so must stay down for the longest TTL."""
-        with self.causing(AMNESIA):
-            nodes = self.minority()
+    def replaced_members(self):
+        """By the recipe of docs/topologies.md, and all in turn. They come back empty or with an old snapshot.
+        No result may be lost, unless a repair could not do its work."""
+        count, members = self.rand.randint(1, len(self.it.nodes()) // 2), self.it.nodes()
+        nodes = [members[(self.replaced + i) % len(members)] for i in range(count)]
+        began, client, self.replaced = now(), Client(self.crowds[0], "new"), self.replaced + count
+        with self.causing(HARMLESS):
             for node in nodes:
                 self.it.snapshot(node)
             self.linger(2)
             for node in nodes:
                 self.rand.choice([self.it.destroy, self.it.restore])(node)
             time.sleep(LONG_TTL + 1)
+            level = "repair" in self.crowds[0].features["new"] and client.repair(down=count)
             self.heal()
+            level = level and client.repair(down=0)
+        if not level:
+            self.record.append(Fault("no repair", AMNESIA, began, now()))

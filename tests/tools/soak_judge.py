@@ -1,16 +1,24 @@
 """The judge of a soak: which of the recorded events does no fault, stall or other client explain?
 
-It assumes no speed. Where a client needs time, only the time counts in which the store had no fault and
-nothing stood still. Each rule yields (entry, explanation). Without an explanation, the entry is a finding.
+Each rule yields (entries, explanation). Without an explanation, the entries are a finding. An explanation
+must have hit that lock or that client, at that time, and for long enough.
+
+The rules assume no speed. Where a client needs time, only "good time" counts, in which the store had no fault
+and the machine did not stall. So on a busy machine they find nothing, and verdict() says how much they saw.
 """
 import bisect
 import collections
+import dataclasses
 import functools
 import itertools
 import math
 import signal
 
-from soak_record import AMNESIA, DATA_LOSS, FAILOVER, FREEZE, KILL_AFTER, MOVING, NO_REPLICA, OUTAGE, merged
+from soak_record import (AMNESIA, CUT, DATA_LOSS, FAILOVER, FREEZE, KILL_AFTER, MOVING, NO_REPLICA, OUTAGE, SILENCE,
+                         merged)
+
+MOST_STALLED = 0.2  # a second, or a call with the second before its end, is not judged if stalls fill more of it
+LEAST_SHARE = 0.9   # a soak is blind if it has judged less of its calls, or of its time
 
 # From vlock-protocol(7), in seconds.
 CLAIM = 2          # MOST_CLAIM_MS: the time that a waiter has to confirm a hand-off
@@ -22,8 +30,11 @@ DETOUR_TRIPS = 3   # what a new connection may add to a request: Sentinels or re
 KILLS = {"front", "guard", "both", "group"}
 STATUSES = {"run": {0, 3, 75, 79}, "acquire": {0, 75, 79}, "keeper": {0, 75, 79}, "session": {0, 75, 79},
             "status": {0}, "owned": {0, 1}, "reacquire": {0, 79}, "release": {0, 79}, "break": {0, 79},
-            "stop": {0, 75, 79}, "list": {0}, "forget": {0}}
+            "stop": {0, 75, 79}, "list": {0}, "forget": {0}, "repair": {0}, "partial repair": {69}}
 RANKED = {"--latest", "--preempt", "--serial"}
+AWAY = {OUTAGE, SILENCE, CUT}
+MAY_REPEAT = "the next run with --once may run the command again"
+MAY_GO_BACK = "could not keep the serial"
 
 
 def slack(ttl):
@@ -35,7 +46,7 @@ class Judge:
     def __init__(self, record):
         self.record, self.stalls = record, merged(record.stalls)
         self.stall_ends = [ended for _, ended in self.stalls]
-        self.outages = {OUTAGE, NO_REPLICA} if record.sure else {OUTAGE}
+        self.outages = AWAY | {NO_REPLICA} if record.sure else AWAY
         self.losses = {DATA_LOSS} if record.sure else {DATA_LOSS, FAILOVER}
         self.turns, self.calls = collections.defaultdict(list), collections.defaultdict(list)
         for turn in record.turns:
@@ -51,9 +62,9 @@ class Judge:
         return sum(min(b, ended) - max(a, began) for a, b in itertools.takewhile(lambda it: it[0] < ended, later))
 
     def faults(self, effects, names, began, ended):
-        """The faults with one of these effects that hit one of these names in this span. None: any name."""
+        """The faults with one of these effects that hit one of these names in this span. A list has the name ""."""
         return [fault for fault in self.record.faults if fault.effect in effects and fault.began <= ended and
-                began <= fault.ended and (names is None or any(map(fault.hits, names)))]
+                began <= fault.ended and any(not name or fault.hits(name) for name in names)]
 
     def good_times(self, effects, names, began, ended):
         """For each stretch between such faults, the seconds in which nothing stood still."""
@@ -77,12 +88,17 @@ class Judge:
         starts = [began, *(a for a, _ in self.stalls if began < a < ended)]
         return any(allowed - self.stalled(a, min(a + allowed, ended)) < needed for a in starts)
 
+    def last_lease(self, turn):
+        """The holder's last lease was asked for no earlier than this. What ended before cannot have cost it."""
+        alive = turn.held_until or turn.began
+        return max(turn.began, alive - turn.ttl - self.stalled(turn.began, alive))
+
     def cannot_renew(self, turn):
         """True if some renewal of this turn may have had too little good time before its command must stop."""
         if turn.ttl == math.inf:
             return False
         room = turn.ttl * 2 / 3 - slack(turn.ttl) - (KILL_AFTER if turn.kind != "keeper" else 0)
-        due = turn.began + turn.ttl / 3
+        due = self.last_lease(turn) + turn.ttl / 3
         while due + room <= turn.lost + 0.1:
             direct, anew = self.request_time(False) + PAUSE, self.request_time(True)
             if self.faults({MOVING}, turn.names, due, due + room):
@@ -95,8 +111,10 @@ class Judge:
 
     # --- what others have done to a grant ---
 
-    def evicted(self, turn, verbs):
-        return any(call.verb in verbs and call.fence == fence
+    def evicted(self, turn, verbs, at=math.inf):
+        """By then. A call that exits with 79 has done nothing, unless its first copy has met an outage."""
+        return any(call.verb in verbs and call.fence == fence and call.began < at and
+                   (call.status != 79 or self.faults(AWAY | {FAILOVER}, [name], call.began, call.ended))
                    for name, fence in turn.fences.items() for call in self.calls[name])
 
     def others(self, turn, name):
@@ -104,15 +122,18 @@ class Judge:
 
     def may_overlap(self, turn, at):
         """Why another client may have got in beside this holder by then."""
-        if self.evicted(turn, {"break"}):
+        if self.evicted(turn, {"break"}, at):
             return "break"
-        if self.faults(self.losses, turn.names, turn.began, at):
+        if self.faults(self.losses, turn.names, min(self.last_lease(turn), at), at):
             return "lost data"
-        if self.evicted(turn, {"stop"}) and turn.deed not in KILLS and at < turn.began + 0.98 * turn.ttl:
-            return None  # its lease has not ended, so only the end of its command can give its place on
-        if not turn.released and self.too_slow(at - turn.ttl, at, 1, 1 - slack(turn.ttl)):
-            return "stall"
-        return None
+        return self.was_killed_late(turn, at) and "stall"
+
+    def was_killed_late(self, turn, at):
+        """True if the lease may have run out, and the machine has stalled for most of the time since KILL was due."""
+        if turn.released or turn.kind not in ("run", "session") or at < turn.began + 0.98 * turn.ttl:
+            return False
+        due, alive = at - slack(turn.ttl), max(at, turn.held_until or 0)
+        return self.stalled(due, alive) > (alive - due) / 2
 
     @functools.cache
     def may_last_until(self, turn, name):
@@ -121,7 +142,7 @@ class Judge:
         disturbed = self.faults(unsettled, [name], turn.began, turn.ended + REST)
         if turn.released and not self.faults({FAILOVER, DATA_LOSS}, [name], turn.began, turn.ended):
             return turn.ended
-        if turn.granted is not None or turn.deed in KILLS or turn.said or disturbed or not self.was_refused(turn):
+        if turn.granted is not None or turn.deed in KILLS or turn.warned or disturbed or not self.was_refused(turn):
             rest = turn.ttl + CLAIM
         elif turn.wait or len(turn.names) > 1:
             rest = REST
@@ -137,12 +158,18 @@ class Judge:
     # --- what the store must remember ---
 
     def may_forget(self, name, first, at):
-        """Why the store may no longer know of this run by then. A `forget` that met an outage may arrive late."""
-        if any(it.verb == "forget" and it.began < at and (
-                first.began < it.ended or it.status != 0 or self.faults({OUTAGE}, [name], it.began, it.ended))
+        """Why the store may no longer know of this run by then."""
+        if any(it.verb == "forget" and it.began < at and first.began < self.may_arrive_until(it)
                for it in self.calls[name]):
             return "forget"
-        return self.faults(self.losses | {AMNESIA}, [name], first.began, at) and "lost data"
+        return (self.faults(self.losses, [name], first.began, first.ended) or
+                self.faults({AMNESIA}, [name], first.began, at)) and "lost data"
+
+    def may_arrive_until(self, call):
+        """A copy of a request that has failed, or has met an outage, may arrive when the store is back."""
+        if call.status == 0 and not self.faults(AWAY, [call.name], call.began, call.ended):
+            return call.ended
+        return self.after_good_time(self.request_time(True), AWAY, call.name, call.ended)
 
     def must_forget(self, name, first, turn):
         """True if a `forget` has succeeded between these runs, and no old data can have come back."""
@@ -150,9 +177,14 @@ class Judge:
             any(it.verb == "forget" and it.status == 0 and first.ended < it.began and it.ended < turn.began
                 for it in self.calls[name])
 
+    @staticmethod
+    def is_job(turn, name, options):
+        """The options of a job apply to its first name, and not to the locks of -l."""
+        return turn.names[0] == name and options & set(turn.options)
+
     def in_order(self, name, options):
         """Each run with one of these options that was granted, and those that were granted before it."""
-        ran = sorted((it for it in self.turns[name] if options & set(it.options) and it.granted is not None),
+        ran = sorted((it for it in self.turns[name] if self.is_job(it, name, options) and it.granted is not None),
                      key=lambda it: it.fences[name])
         return ((turn, ran[:place]) for place, turn in enumerate(ran))
 
@@ -192,7 +224,7 @@ class Judge:
                 for it in self.others(holder, name)) or self.evicted(holder, {"break"}):
             return False
         return any(waiter.note in look.waiters and holder.fences[name] in look.holders and not self.faults(
-            {OUTAGE}, [name], waiter.began, self.after_good_time(self.record.trip, (), name, look.ended))
+            AWAY, [name], waiter.began, self.after_good_time(self.record.trip, (), name, look.ended))
             for look in self.calls[name])
 
     def witnessed(self, turn, name):
@@ -223,15 +255,15 @@ class Judge:
 
     def why_lost(self, turn):
         evictions = [call for name in turn.names for call in self.calls[name] if call.verb in ("break", "stop")]
-        if self.evicted(turn, {"break", "stop"}) or \
+        if self.evicted(turn, {"break", "stop"}, turn.lost) or \
                 not turn.fences and any(turn.began < it.ended and it.began < turn.lost for it in evictions):
             return "break or stop"
         if "--preempt" in turn.options and any(
                 "--preempt" in it.options and it.began < turn.lost and turn.began < it.ended and
-                ((it.serial or 0) >= (turn.serial or 0) or self.may_forget(turn.names[0], turn, turn.lost))
+                (turn.serial is None or it.serial > turn.serial or self.may_forget(turn.names[0], turn, turn.lost))
                 for it in self.others(turn, turn.names[0])):
             return "break or stop"
-        if self.faults(self.losses, turn.names, turn.began, turn.lost):
+        if self.faults(self.losses, turn.names, self.last_lease(turn), turn.lost):
             return "lost data"
         if turn.kind == "acquire" and turn.granted is not None:
             return turn.lost >= turn.lease_until and "lease over"
@@ -244,9 +276,13 @@ class Judge:
                 if not self.was_refused(turn) or name != turn.names[0]:
                     continue
                 earlier = [(it, each) for each in turn.names for it in self.others(turn, each) if it.began < turn.ended]
+                jobs = [it for it, each in earlier if each == name and self.is_job(it, name, {"--once"})]
                 if turn.outcome == "already-done":
                     yield [turn], any(it.granted is not None and it.status != 3 and it.period[1] >= turn.period[0] and
-                                      not self.must_forget(name, it, turn) for it, _ in earlier) and "done"
+                                      not self.must_forget(name, it, turn) for it in jobs) and "done"
+                elif len(turn.names) > 1 and (done := [it for it in jobs if it.ended < turn.began and self.holds_back(
+                        it, turn) and not self.may_repeat(name, it, turn.ended)]):
+                    yield [done[0], turn], None  # it has waited for its other locks in vain
                 elif turn.outcome == "superseded":
                     yield [turn], any(self.may_outrank(it, turn, name) for it, _ in reversed(earlier)) and "superseded"
                 else:
@@ -254,17 +290,19 @@ class Judge:
                     yield [turn], waited and self.was_in_use(turn, reversed(earlier)) and "in use"
 
     def may_outrank(self, other, turn, name):
-        if (other.serial or 0) != (turn.serial or 0):
-            return (other.serial or 0) > (turn.serial or 0) and not self.must_forget(name, other, turn)
+        if turn.serial is not None:
+            return (other.serial or 0) > turn.serial and not self.must_forget(name, other, turn)
         return RANKED & set(other.options) and self.may_last_until(other, name) >= turn.began
 
     def was_in_use(self, turn, others):
         """A waiter must also get a lock that has become free for good, long before the wait ends."""
-        rest = turn.ttl if self.faults({OUTAGE}, turn.names, turn.began, turn.ended) else CLAIM / 2
+        away = {it.effect for it in self.faults(AWAY, turn.names, turn.began, turn.ended)}
         for other, name in others:
+            # A waiter cannot know if a server that has restarted has lost the holder, and waits for its lease.
+            rest = max(turn.ttl, other.ttl) if OUTAGE in away else turn.ttl if away else CLAIM / 2
             until, deadline = self.may_last_until(other, name), turn.began + turn.wait
             if until >= turn.began and (until >= deadline or max(self.good_times(
-                    {OUTAGE, MOVING}, turn.names, until, deadline)) < rest + self.request_time(True)):
+                    AWAY | {MOVING}, turn.names, until, deadline)) < rest + self.request_time(True)):
                 return True
         return False
 
@@ -290,16 +328,24 @@ class Judge:
         """A run with --once after a success of the same or a later period. A DUR outlasts the use of its name."""
         for name in self.turns:
             for turn, earlier in self.in_order(name, {"--once"}):
-                yield from self.worst(turn, (
-                    (it, it.said and "warning" or self.may_forget(name, it, turn.granted)) for it in earlier
-                    if it.status == 0 and it.deed != "term" and it.period[0] >= turn.period[1]))
+                yield from self.worst(turn, ((it, self.may_repeat(name, it, turn.granted))
+                                             for it in earlier if self.holds_back(it, turn)))
+
+    @staticmethod
+    def holds_back(first, turn):
+        return first.granted is not None and first.status == 0 and first.deed != "term" and \
+            first.period[0] >= turn.period[1]
+
+    def may_repeat(self, name, success, at):
+        return MAY_REPEAT in success.said and "warning" or self.may_forget(name, success, at)
 
     def smaller_serials(self):
         """A run after a greater serial was granted."""
         for name in self.turns:
             for turn, earlier in self.in_order(name, {"--serial"}):
-                yield from self.worst(turn, ((it, self.may_forget(name, it, turn.granted))
-                                             for it in earlier if it.serial > turn.serial))
+                yield from self.worst(turn, (
+                    (it, MAY_GO_BACK in it.said and "warning" or self.may_forget(name, it, turn.granted))
+                    for it in earlier if it.serial > turn.serial))
 
     def older_runs(self):
         """A run with --latest and no serial after one that was started later."""
@@ -371,16 +417,39 @@ class Judge:
         for it in self.record.turns + self.record.calls:
             verb, deed = getattr(it, "verb", None) or it.kind, getattr(it, "deed", "")
             signals = {signal.SIGKILL} if deed in KILLS else {signal.SIGTERM} if deed == "term" else ()
+            if it.status in STATUSES[verb]:
+                continue
             if it.status == 69:
-                wait = getattr(it, "wait", 0)
-                slow = self.too_slow(it.began, it.ended, min(wait or REPLY, REPLY), self.request_time(True))
-                moving = {MOVING} if it.ended >= it.began + wait - REST else set()
-                away = self.faults({OUTAGE, NO_REPLICA} | moving, None, it.began, it.ended)
-                yield [it], away and "outage" or slow and "stall"
+                yield [it], self.why_unreachable(it)
             elif it.status == 78 and deed == "late":
                 yield [it], self.stalled(it.began, it.ended) > REPLY and "stall"  # its password came too late
-            elif it.status not in STATUSES[verb] and not any(it.status in (-n, 128 + n) for n in signals):
+            elif not any(it.status in (-n, 128 + n) for n in signals):
                 yield [it], None
+
+    def why_unreachable(self, it):
+        """An outage must have lasted until the client gave up, or until it was too late for a request.
+        A silent server or a stall must also have used up the client's time, and a cut is no reason before that."""
+        names, wait = getattr(it, "names", None) or [it.name], getattr(it, "wait", 0)
+        limit, needed = wait if 0 < wait < math.inf else REPLY, self.request_time(True)
+        timed_out, gave_up = it.ended >= it.began + limit - REST, min(it.ended, it.began + limit)
+        effects = self.outages if timed_out else self.outages - {SILENCE, CUT}
+        effects = effects | {MOVING} if timed_out or not wait else effects
+        if self.faults(effects, names, it.began, it.ended) and (
+                self.faults(effects, names, gave_up, it.ended) or
+                [*self.good_times(effects, names, it.began, gave_up)][-1] < needed):
+            return "outage"
+        if not timed_out:
+            return None
+        if self.record.sure and wait and "replica" in it.said and self.may_be_granted_at(it, gave_up):
+            return "a grant too late for the replicas"
+        return self.too_slow(max(it.began, gave_up - REPLY), it.ended, min(limit, REPLY), needed) and "stall"
+
+    def may_be_granted_at(self, turn, deadline):
+        """True if another client, or the turn's own earlier locks, may have delayed it until its last request."""
+        free = max([turn.began, *(self.may_last_until(it, name) for name in turn.names
+                                  for it in self.others(turn, name) if it.began < deadline)])
+        requests = 2 * len(turn.names) - 1  # a job takes its own lock twice
+        return free >= deadline or deadline - free - self.stalled(free, deadline) < requests * self.request_time(True)
 
 
 RULES = {"overlaps": Judge.overlaps, "fences out of order": Judge.fences, "false losses": Judge.losses_of_locks,
@@ -389,11 +458,36 @@ RULES = {"overlaps": Judge.overlaps, "fences out of order": Judge.fences, "false
          "passed writers": Judge.passings, "leftovers": Judge.leftovers, "failures": Judge.failures}
 
 
-def verdicts(record):
-    """For each rule: the findings, each a list of entries, and how often each explanation was needed."""
-    judge, result = Judge(record), {}
+@dataclasses.dataclass
+class Verdict:
+    findings: dict   # for each rule a list of findings, each of which is a list of entries
+    explained: dict  # for each rule, how often each explanation was needed
+    calls: float     # the share of the calls and turns that was judged
+    time: float      # and that of the seconds
+
+    @property
+    def is_blind(self):
+        return min(self.calls, self.time) < LEAST_SHARE
+
+
+def verdict(record):
+    """Applies each rule as if the machine had never stalled. What it then finds is a finding if the stalls
+    do not explain it either, and otherwise is not judged."""
+    strict, lenient = Judge(dataclasses.replace(record, stalls=[])), Judge(record)
+    findings, explained, excused = {}, {}, set()
     for title, rule in RULES.items():
-        cases = list(rule(judge))
-        result[title] = [entries for entries, why in cases if not why], \
-            collections.Counter(why for _, why in cases if why)
-    return result
+        cases = list(rule(strict))
+        doubts = [entries for entries, why in cases if not why]
+        findings[title] = [entries for entries, why in rule(lenient) if not why] if doubts else []
+        explained[title] = collections.Counter(why for _, why in cases if why) + \
+            collections.Counter(stall=len(doubts) - len(findings[title]))
+        excused |= {id(it) for case in doubts for it in case} - {id(it) for case in findings[title] for it in case}
+
+    def is_seen(began, ended):
+        began = min(began, ended - 1)
+        return lenient.stalled(began, ended) <= MOST_STALLED * (ended - began)
+    calls = record.turns + record.calls
+    seconds = range(int(min(it.began for it in calls)), math.ceil(max(it.ended for it in calls))) if calls else ()
+    return Verdict(findings, explained,
+                   sum(id(it) not in excused and is_seen(it.began, it.ended) for it in calls) / max(len(calls), 1),
+                   sum(is_seen(it, it + 1) for it in seconds) / max(len(seconds), 1))

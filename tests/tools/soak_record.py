@@ -5,7 +5,9 @@ So a slow machine makes a span longer than the truth, never shorter. Only the sp
 from within: the client has surely relied on its lock from `granted` to `held_until`.
 """
 import dataclasses
+import json
 import math
+import re
 import time
 
 START = time.monotonic()
@@ -14,13 +16,18 @@ FREEZE = 0.5      # for how long the deed "freeze" stops a vlock
 ANY = math.inf    # the limit of --shared
 
 # What a fault does to clients.
-OUTAGE = "outage"          # requests fail or wait, or connections break
-NO_REPLICA = "no replica"  # the same, but only with --min-replicas
+OUTAGE = "outage"          # requests fail or wait, and connections break
+SILENCE = "silence"        # requests wait
+CUT = "cut"                # connections break, but new ones work
+NO_REPLICA = "no replica"  # an outage, but only with --min-replicas
 MOVING = "moving"          # a slot migrates: holders go on, and nobody else gets in
 FAILOVER = "failover"      # the writes of this span may be lost, unless replicas have acknowledged them
 DATA_LOSS = "data loss"    # the writes of this span may be lost
 AMNESIA = "amnesia"        # results may be lost, but no grant whose lease still runs
 HARMLESS = "harmless"      # no client may notice
+
+# These messages report no trouble with the store.
+ROUTINE = re.compile("the command exited but left|superseded|was not run")
 
 
 def now():
@@ -82,17 +89,22 @@ class Turn:
     lease_until: float = None  # acquire: its lease lasts at least until then
     released: bool = False     # it was told that the lock is released, without a warning
 
+    @property
+    def warned(self):
+        return not all(map(ROUTINE.search, self.said.splitlines()))
+
 
 @dataclasses.dataclass
 class Record:
     """What one crowd has done, and what has happened to its store and to the machine."""
+    mixed: bool = False   # half of its clients are an older program
     sure: bool = False    # its clients have --min-replicas with all replicas
     trips: int = 1        # the round trips of a renewal that meets no fault
     trip: float = 0       # the longest time that the network adds to a round trip
     turns: list = dataclasses.field(default_factory=list)
     calls: list = dataclasses.field(default_factory=list)
     faults: list = dataclasses.field(default_factory=list)
-    stalls: list = dataclasses.field(default_factory=list)  # (began, ended): the soak or a server was late
+    stalls: list = dataclasses.field(default_factory=list)  # (began, ended): the soak or a server ran late
     still_held: list = dataclasses.field(default_factory=list)    # names, when all leases have ended
     endless_keys: list = dataclasses.field(default_factory=list)  # keys without expiry, at that time
     processes: list = dataclasses.field(default_factory=list)     # those that were left behind
@@ -109,9 +121,43 @@ def merged(spans):
     return result
 
 
+def given(entry):
+    """The fields that do not have their default."""
+    return {field.name: round(value, 6) if isinstance(value, float) else value for field in dataclasses.fields(entry)
+            if (value := getattr(entry, field.name)) not in (field.default, {}) or field.name == "status"}
+
+
 def describe(entry):
-    """One line for a fault, a call or a turn, without the fields that have their default."""
-    def shown(value):
-        return f"{value:.2f}" if isinstance(value, float) else repr(value)
-    return " ".join(f"{field.name}={shown(value)}" for field in dataclasses.fields(entry)
-                    if (value := getattr(entry, field.name)) not in (field.default, {}) or field.name == "status")
+    """One line for a fault, a call or a turn."""
+    return " ".join(f"{name}={value:.2f}" if isinstance(value, float) else f"{name}={value!r}"
+                    for name, value in given(entry).items())
+
+
+LISTS = {"fault": Fault, "call": Call, "turn": Turn}
+
+
+def save(path, records):
+    """Writes a line of JSON, [crowd, kind, fields], for each crowd and then for each event, in the order of time."""
+    lines = []
+    for title, record in records.items():
+        facts = given(dataclasses.replace(record, turns=[], calls=[], faults=[], stalls=[]))
+        lines.append((-1, [title, "record", facts]))
+        lines += [(span[0], [title, "stall", [round(it, 6) for it in span]]) for span in merged(record.stalls)]
+        lines += [(it.began, [title, kind, given(it)]) for kind in LISTS for it in getattr(record, kind + "s")]
+    with open(path, "w") as file:
+        file.writelines(json.dumps(line) + "\n" for _, line in sorted(lines, key=lambda it: it[0]))
+
+
+def load(path):
+    """The records that save() has written."""
+    records = {}
+    with open(path) as file:
+        for title, kind, fields in map(json.loads, file):
+            if kind == "record":
+                records[title] = Record(**fields)
+            elif kind == "stall":
+                records[title].stalls.append(tuple(fields))
+            else:
+                getattr(records[title], kind + "s").append(
+                    LISTS[kind](**{name: tuple(it) if isinstance(it, list) else it for name, it in fields.items()}))
+    return records
