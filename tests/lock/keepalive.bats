@@ -452,7 +452,7 @@ time.sleep(600)'
         kill -KILL $acquire 2>/dev/null || true
         status=0
         wait $acquire || status=$?
-        kill $other
+        kill -KILL $other # it may still be a shell, which would take SIGTERM for the end of the test
         wait $other || true
         until_true 30 not keepers_of $other
         # what was killed before there was a keeper has left a plain lock
