@@ -12,7 +12,7 @@
 # tests that follow. A test without a tag runs on release by default, and on both builds with --all.
 #   all    only with --all, or when its file is named
 #   asan   by default under the sanitizers as well, on the base store
-#   once   does not depend on the build, and runs on the last one only
+#   once   does not depend on the build, and runs on the first one only
 #   long   takes long, so its suite begins first
 #   same   the same on every store, so by default it runs on the base store only. With the tag `server`
 #          beside it, it runs on the further stores only, as it cannot happen on this machine's own
@@ -51,7 +51,7 @@ set(filters "!all,!once")
 if(build STREQUAL asan)
     string(APPEND filters ",asan")
 endif()
-if(build STREQUAL last)
+if(build STREQUAL first)
     string(APPEND all_filters " once")
     string(APPEND filters " !all,once")
 endif()

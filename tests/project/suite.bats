@@ -146,18 +146,18 @@ logged() { LC_ALL=C sort -u log | paste -sd, -; }
     also same.bats valkey
     runs
     [ "$status" -eq 0 ]
-    [ "$(logged)" = 'asan alone,asan both, by default,asan whatever build,full: no,release alone,'\
+    [ "$(logged)" = 'asan alone,asan both, by default,full: no,release alone,'\
 'release any,release both, by default,release plain,release plain@cluster,release plain@valkey,'\
-'release server@valkey' ]
+'release server@valkey,release whatever build' ]
     [ "$last" = '13 passed, 0 failed' ] # and two builds, and the unit test
     [ "$(grep -ci 'passed' <<<"$output")" = 1 ]
     runs --all
     [ "$status" -eq 0 ]
     [ "$(logged)" = 'asan all (only),asan alone,asan any,asan any@valkey,asan both, by default,'\
 'asan plain,asan plain@cluster,asan plain@other,asan plain@valkey,asan server,asan server@valkey,'\
-'asan whatever build,full: yes,linted,release all (only),release alone,release any,release any@valkey,'\
+'full: yes,linted,release all (only),release alone,release any,release any@valkey,'\
 'release both, by default,release plain,release plain@cluster,release plain@other,release plain@redis,'\
-'release plain@valkey,release server,release server@valkey' ]
+'release plain@valkey,release server,release server@valkey,release whatever build' ]
     [ "$last" = '32 passed, 0 failed' ] # and 3 builds, the unit test twice, the linters, the fuzzing, the README
     runs plain.bats tests/plain@redis.bats
     [ "$(logged)" = 'asan plain,full: yes,release plain,release plain@redis' ]
