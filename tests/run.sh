@@ -1,19 +1,18 @@
 #!/bin/sh
 # run.sh [--all | FILE...]: installs what building and testing need, builds, tests, and ends with a
 # line that counts.
-#   (nothing)  Every behaviour once, on the release build: all suites, those for several stores on
-#              this machine's own and on Valkey; and under the sanitizers (asan) all unit tests and
-#              what is tagged for that.
-#   --all      Everything: both builds, every store, all rounds, the long races, the model at full
-#              depth, long soaks, the linters (lint.sh), and the README and the packages in fresh
-#              minimal roots (roots.sh).
+#   (nothing)  The tests without the tag `all`, on the release build; and under the sanitizers (asan)
+#              all unit tests and what is tagged for that. docs/testing.md says what this leaves out.
+#   --all      Everything: both builds, every store, all rounds, every release, the long races,
+#              long soaks, the linters (lint.sh), and the README and the packages in fresh minimal
+#              roots (roots.sh).
 #   FILE...    Only these, as --all runs them: `run.bats`, `contract@valkey.bats` (a suite on one of
 #              its further stores) or `unit_base_text_test`, for example.
 # CMakeLists.txt beside this file says what runs where, and what the tags of the tests mean.
 #
 #   VLOCK_TEST_BUILDS  the presets to test, default "release asan"
 #   VLOCK_TEST_SERVER  "redis": Redis 7 in each place of Valkey
-#   VLOCK_TEST_JOBS    how many suites at a time, default five for each processor: most tests wait
+#   VLOCK_TEST_JOBS    how many suites at a time, default seven for each processor: most tests wait
 #   VLOCK_TEST_LIMIT   seconds for everything after the installation, default 4800, --all: 14400.
 #                      A bound against hanging, as are those of one.sh: what could not be run by
 #                      then is named, and has failed.
@@ -58,13 +57,20 @@ provide need gcc libc6-dev make cmake pkg-config libssl-dev zlib1g-dev libzstd-d
     bats clang bash busybox-static zsh fish mandoc jq openssl procps sqlite3 util-linux \
     python3 python3-crontab python3-pyte python3-redis python3-yaml python3-pytest python3-pytest-asyncio \
     redis-server redis-tools strace $(sh packaging/get-source.sh --packages) \
-    wish qemu-user nodejs ${full:+prometheus} \
+    wish qemu-user nodejs systemd iproute2 ${full:+prometheus} \
     $making \
     backport valkey-server valkey-tools
 sh packaging/get-source.sh
 sh packaging/get-old-redis.sh || say "going on without Redis 6.0"
 [ -z "$full" ] || sh packaging/get-newest-servers.sh || say "going on without the newest servers"
 [ -z "$full" ] || sh packaging/get-actionlint.sh || say "going on without actionlint"
+
+# The tests start jq thousands of times, and version 1.6 needs six times as long for that as later ones.
+if [ "$(jq --version)" = jq-1.6 ] && [ ! -x build/jq/bin/jq ] && command -v micromamba >/dev/null; then
+    say "to be installed into $PWD/build/jq, through micromamba's cache: jq"
+    micromamba create -q -y -p "$PWD/build/jq" --override-channels -c conda-forge jq || say "going on with jq 1.6"
+fi
+PATH=$PWD/build/jq/bin:$PATH
 
 passed=0 failed=0 skipped=0
 results=$PWD/build/tests
@@ -202,7 +208,7 @@ chosen=$(listed "$@")
 # In the background, so that a signal is acted on at once; which would have the tests ignore SIGINT
 # and SIGQUIT. Of what ctest prints, only the lines of one.sh are shown.
 env --default-signal TEST_MARK="$mark" VLOCK_TEST_TEMPORARY="$temporary" \
-    ctest --test-dir "$results" -V -j "${VLOCK_TEST_JOBS:-$((5 * $(nproc)))}" "$@" 2>&1 |
+    ctest --test-dir "$results" -V -j "${VLOCK_TEST_JOBS:-$((7 * $(nproc)))}" "$@" 2>&1 |
     tee "$results/ctest.log" | LC_ALL=C sed -Eun 's/^[0-9]+: (ok  |FAILED |    )/\1/p' &
 wait $! || :
 [ -z "$roots" ] || end_roots

@@ -18,7 +18,8 @@ token_of() { echo "vl1:$(printf %032d "$RANDOM"):1700000000000:4194301:$1:${2//:
 
 # fits STATUS ARG...: vlock on a terminal of $WIDTH or 80 columns writes no wider line.
 fits() {
-    observe env LC_ALL=C.UTF-8 NO_COLOR=1 TZ=IST-5:30 python3 "$TESTS/tools/screen.py" "${WIDTH:-80}" \
+    find_python
+    observe env LC_ALL=C.UTF-8 NO_COLOR=1 TZ=IST-5:30 "$PYTHON" "$TESTS/tools/screen.py" "${WIDTH:-80}" \
         "$VLOCK_BIN" "${@:2}"
     [[ $status == @($1) ]]
     [ "$(LC_ALL=C.UTF-8 wc -L <<<"$output")" -le "${WIDTH:-80}" ]

@@ -37,7 +37,7 @@ waiting() {
     if on_server; then
         reply_to zcard "$(beside "$1" queue)"
     else
-        "$VLOCK_BIN" status --json -- "$1" | jq .waiting
+        [[ $("$VLOCK_BIN" status --json -- "$1") =~ \"waiting\":([0-9]+) ]] && echo "${BASH_REMATCH[1]}"
     fi
 }
 
