@@ -125,7 +125,7 @@ void progress_away(void *arg, int64_t since_ms) {
 
     if (since_ms && !progress->away_ms && clock_now_ms() - since_ms >= SECOND_MS) {
         live_line_erase(&progress->live);
-        message_progress(progress->messages, "%s does not answer as it should: still waiting%s",
+        message_progress(progress->messages, "%s is not responding properly: still waiting%s",
                          progress->store, progress->queued ? ", our place is kept" : "");
         progress->away_ms = since_ms;
         progress->told = true;

@@ -156,7 +156,7 @@ const char *when_missing_zone(const struct when *when) {
 static enum outcome refuse_value(const char *text, struct error *why) {
     return error_set(why, FAILED, EXIT_USAGE,
                      "bad value '%s' in --once: use a schedule in quotes, as in '0 4 * * *', or "
-                     "hour, day, week, month, or a DUR above 0, as in 15m",
+                     "hour, day, week, month, or a DUR from 1ms to 30d, as in 15m",
                      text);
 }
 

@@ -204,7 +204,7 @@ hold() { take -t 1h --note why --keep-alive=$$ "$K"; }
     local waits=$!
     until_true 20 wait_for_it "$K" 1
     freeze "$SERVER_PID"
-    until_true 60 has err 'does not answer as it should: still waiting, our place is kept'
+    until_true 60 has err 'is not responding properly: still waiting, our place is kept'
     kill -CONT "$SERVER_PID"
     until_true 60 has err "answers again after"
     give_back
@@ -222,7 +222,7 @@ hold() { take -t 1h --note why --keep-alive=$$ "$K"; }
     local waits=$!
     until_true 20 wait_for_it "$K" 1
     stop_server
-    until_true 60 has err 'does not answer as it should: still waiting, our place is kept'
+    until_true 60 has err 'is not responding properly: still waiting, our place is kept'
     start_again --appendonly yes --appendfsync always
     until_true 60 has err 'answers again after'
     give_back

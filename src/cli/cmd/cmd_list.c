@@ -226,7 +226,9 @@ static void tell_members(struct finding *f) {
                             name);
         if (members->strangers >> i & 1)
             message_warning(&f->ctx.messages,
-                            "the member %s has a stranger's key: see vlock -u with that URL", name);
+                            "the member %s has the key of a foreign client: run vlock list -u with "
+                            "that member's URL",
+                            name);
     }
 }
 
@@ -339,10 +341,11 @@ static enum outcome read_late(struct finding *f, struct error *why) {
 
     f->late.is_asked = given[OPT_LATE] != NULL;
     if (f->late.is_asked && !duration_parse(given[OPT_LATE], &f->late.grace_ms))
-        return error_set(why, FAILED, EXIT_USAGE,
-                         "bad value '%s' in --late: use a DUR that the slowest job has to succeed "
-                         "in, as in 5h",
-                         given[OPT_LATE]);
+        return error_set(
+            why, FAILED, EXIT_USAGE, "bad value '%s' in --late: %s", given[OPT_LATE],
+            duration_advice(
+                given[OPT_LATE], true,
+                "use a DUR that is long enough for the slowest job to succeed, as in 5h"));
     if (f->late.is_asked && given[OPT_OPENMETRICS])
         return error_set(why, FAILED, EXIT_USAGE,
                          "--late does not work with --openmetrics: use --runs, and alert on "

@@ -163,10 +163,10 @@ static void put_members(const struct status *s) {
         else if (members->silent >> i & 1)
             sheet_put(&s->sheet, label(s, "member").text, "%s has not answered", name);
         else if (members->strangers >> i & 1)
-            sheet_put(
-                &s->sheet, label(s, "member").text,
-                "%s has a stranger's key, whose holder may be at work: see vlock -u with that URL",
-                name);
+            sheet_put(&s->sheet, label(s, "member").text,
+                      "%s has the key of a foreign client, which may still be running: run vlock "
+                      "status -u with that member's URL",
+                      name);
     }
 }
 

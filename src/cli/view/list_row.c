@@ -110,7 +110,7 @@ static void fill_lock(struct row *row, const struct answer *answer, const struct
     else if (answer->split)
         explain(row, "(split: no token has a majority)");
     else if (answer->members.strangers && !answer->ttl_ms)
-        explain(row, "(free, but a member has a stranger's key)");
+        explain(row, "(free, but a member has a foreign key)");
     else if (answer->ttl_ms && lock->string)
         explain(row, "(a string: perhaps no lock)");
 }

@@ -187,7 +187,7 @@ static bool take_lead(struct search *s, struct route *route) {
             continue;
         if (s->mapped) /* so the slot of one of them has moved, and its primary is left out */
             error_set(&s->survey->missing, FAILED, EXIT_UNREACHABLE,
-                      "slots of the cluster have moved meanwhile: retry");
+                      "slots of the cluster moved during the scan: retry");
         return false;
     }
     route->leads = true;

@@ -49,7 +49,7 @@ static enum outcome find_offset(struct hostclock *clock, const char *children, s
         return DONE; /* a kernel without time namespaces */
     if (reason != 0)
         return error_set(why, FAILED, EXIT_SYSTEM,
-                         "the kernel does not tell this time namespace's clock (%s): mount /proc",
+                         "cannot read the clock offset of this time namespace (%s): mount /proc",
                          strerror(reason));
     read_link("/proc/self/ns/time", ours);
     if (strcmp(ours, children) != 0)

@@ -319,7 +319,8 @@ enum local_reclaimed local_reclaim(struct local_store *store, bool expired) {
         return RECLAIM_BUSY;
     case FLOOR_UNRELIABLE:
         connect_log(store->connect,
-                    "'%s/" FLOOR_NAME "' is damaged, not ours to write, or not vlock's: files of "
+                    "'%s/" FLOOR_NAME
+                    "' is damaged, not writable, or not a file of vlock: files of "
                     "unused locks are not removed",
                     store->dir.path);
         return RECLAIM_REFUSED;

@@ -397,7 +397,7 @@ enum outcome record_here(struct record_place *out, struct error *why) {
     reason = read_line("/proc/sys/kernel/random/boot_id", here.boot, sizeof here.boot);
     if (reason != 0 || strlen(here.boot) != RECORD_BOOT_BYTES)
         return error_set(why, FAILED, EXIT_SYSTEM,
-                         "the kernel does not tell this boot from earlier ones (%s): mount /proc",
+                         "cannot read the kernel's boot id (%s): mount /proc",
                          reason ? strerror(reason) : "no boot id");
     *out = here;
     return DONE;
