@@ -15,7 +15,7 @@ const struct option_row option_rows[OPTIONS] = {
                       "do not wait: exit 75 if the lock is held"},
     [OPT_WAIT] = {'w', "wait", "DUR", "VLOCK_WAIT", NULL,
                   TAKE | FOR_WAIT | FOR_STOP | IN_CONFIG | LINE_ACQUIRE | LINE_WAIT,
-                  "wait at most DUR, connecting included (default: for ever); none undoes "
+                  "wait at most DUR, including the time to connect (default: forever); none undoes "
                   "VLOCK_WAIT"},
     [OPT_TTL] =
         {'t', "ttl", "TTL", "VLOCK_TTL", NULL,
@@ -24,22 +24,21 @@ const struct option_row option_rows[OPTIONS] = {
          "the lock's time to live: a DUR, or none (default 60s; reacquire: a DUR, by default the "
          "lock's own)"},
     [OPT_SHARED] = {'s', "shared", NULL, NULL, NULL, TAKE | LINE_ACQUIRE,
-                    "hold the lock together with any number of others that share it"},
+                    "take a shared (read) lock, which any number of clients can hold together"},
     [OPT_SLOTS] = {0, "slots", "N", NULL, NULL, TAKE | LINE_ACQUIRE,
-                   "hold the lock as one of at most N; VLOCK_SLOT is the slot's number, 1 to N"},
+                   "take one of N slots (a semaphore); VLOCK_SLOT is the slot number, 1 to N"},
     [OPT_LOCK] = {'l', "lock", "NAME", NULL, NULL, FOR_RUN,
-                  "take this lock, too: CMD runs under all of them (up to 32; write the --)"},
-    [OPT_LATEST] =
-        {0, "latest", NULL, NULL, NULL, TAKE,
-         "of the runs with this option that wait, only the newest stays; the others exit 75"},
+                  "also take this lock; repeat for up to 32 locks, and write -- before CMD"},
+    [OPT_LATEST] = {0, "latest", NULL, NULL, NULL, TAKE,
+                    "keep only the newest waiter that has this option; older ones exit 75"},
     [OPT_SERIAL] =
         {0, "serial", "N", NULL, NULL, TAKE,
-         "as --latest, by build number: exit 75 if a greater N waits or has had the lock"},
+         "like --latest, by build number: exit 75 if a higher N is waiting or has had the lock"},
     [OPT_PREEMPT] = {0, "preempt", NULL, NULL, NULL, FOR_RUN,
-                     "as --latest, and stop the holder's command if it has --preempt, too"},
+                     "like --latest, and also stop a running holder that has --preempt"},
     [OPT_ONCE] = {0, "once", "WHEN", NULL, "hour day week month", FOR_RUN,
-                  "one success for each tick of a schedule ('0 4 * * *'), each hour, day, week or "
-                  "month, or within a DUR: after it, exit 0 without running CMD"},
+                  "skip CMD and exit 0 if it has already succeeded in this period; WHEN is a cron "
+                  "schedule, hour, day, week, month or a DUR"},
     [OPT_TOKEN] = {0, "token", "T", "VLOCK_TOKEN", NULL, TAKE | OWN | LINE_ACQUIRE,
                    "the token that shows ownership; acquire, run: acquire the lock with this one. "
                    "ps shows it to every user: use VLOCK_TOKEN or --token-file"},
@@ -57,7 +56,7 @@ const struct option_row option_rows[OPTIONS] = {
     [OPT_CONFLICT] = {'E', "conflict-exit-code", "N", NULL, NULL, TAKE | FOR_WAIT,
                       "exit with N (0 to 255) instead of 75 if the lock is held"},
     [OPT_IF_HELD] = {0, "if-held", NULL, NULL, NULL, FOR_RELEASE,
-                     "exit 0 also if there is no token or the lock is gone"},
+                     "exit 0 even if there is no token or the lock is gone"},
     [OPT_REPLACE] = {0, "replace", NULL, NULL, NULL, FOR_EXTEND | LINE_EXTEND,
                      "set the time to live to DUR instead of adding DUR to it"},
     [OPT_RECOVER] = {0, "recover", NULL, NULL, NULL, FOR_REACQUIRE,
@@ -74,9 +73,10 @@ const struct option_row option_rows[OPTIONS] = {
     [OPT_LEAVE_CHILDREN] = {0, "leave-children", NULL, NULL, NULL, FOR_RUN,
                             "do not stop what CMD leaves running in the background"},
     [OPT_WAIT_CHILDREN] = {0, "wait-children", NULL, NULL, NULL, FOR_RUN,
-                           "hold the lock until all that CMD has started has ended by itself"},
-    [OPT_REENTER] = {0, "reenter", NULL, NULL, NULL, FOR_RUN,
-                     "if this shell, or a command around it, holds the lock, run CMD under it"},
+                           "hold the lock until all processes that CMD started have ended"},
+    [OPT_REENTER] =
+        {0, "reenter", NULL, NULL, NULL, FOR_RUN,
+         "reentrant: if this shell or an enclosing run holds the lock, run CMD under it"},
     [OPT_ON_LOST] = {0, "on-lost", "WHAT", NULL, "stop warn exec:", FOR_RUN,
                      "if the lock is lost: stop CMD (default), only warn, or stop CMD and run "
                      "another command (exec:COMMAND)"},
@@ -84,32 +84,34 @@ const struct option_row option_rows[OPTIONS] = {
                         "release everything when process PID ends; acquire: renew the lock in the "
                         "background until then"},
     [OPT_ALL] = {'a', "all", NULL, NULL, NULL, FOR_LIST,
-                 "also locks that are free and were held within the last month"},
+                 "also show free locks that were held in the last 36 days"},
     [OPT_RUNS] = {0, "runs", NULL, NULL, NULL, FOR_LIST,
                   "show each lock's last run, last success and skips; implies -a"},
-    [OPT_LATE] =
-        {0, "late", "DUR", NULL, NULL, FOR_LIST,
-         "only jobs whose success has been due for more than DUR; exit 1 if there are any"},
+    [OPT_LATE] = {0, "late", "DUR", NULL, NULL, FOR_LIST,
+                  "show only jobs that are more than DUR overdue; exit 1 if there are any"},
     [OPT_SORT] = {0, "sort", "KEY", NULL, "name held left waiting", FOR_LIST,
-                  "sort by name (default), by held or waiting, the longest first, or by left"},
+                  "sort by name (default), held (longest first), waiting (most first) or left "
+                  "(shortest lease first)"},
     [OPT_JSON] = {0, "json", NULL, NULL, NULL, FOR_STORES,
-                  "print JSON: the answer, and each message"},
-    [OPT_PLAIN_NAMES] = {0, "names", NULL, NULL, NULL, FOR_LIST, "print only names, one a line"},
+                  "print the answer and all messages as JSON"},
+    [OPT_PLAIN_NAMES] = {0, "names", NULL, NULL, NULL, FOR_LIST, "print only names, one per line"},
     [OPT_OPENMETRICS] = {0, "openmetrics", NULL, NULL, NULL, FOR_LIST,
-                         "print metrics, in the format OpenMetrics"},
+                         "print metrics in OpenMetrics format"},
     [OPT_FENCE] = {0, "fence", "N", NULL, NULL, END,
-                   "only if the holder's fence, as status shows it, is N"},
+                   "act only on the holder whose fence is N (see vlock status)"},
     [OPT_FOREIGN] = {0, "foreign", NULL, NULL, NULL, END | FOR_LIST,
                      "include locks of clients other than vlock; list: also strings that "
                      "may be locks"},
-    [OPT_YES] = {0, "yes", NULL, NULL, NULL, END | FOR_FORGET, "do not ask"},
+    [OPT_YES] = {0, "yes", NULL, NULL, NULL, END | FOR_FORGET, "do not ask for confirmation"},
     [OPT_AS] = {0, "as", "HANDLE", NULL, NULL, LINE_ACQUIRE, "what later requests call the lock"},
     [OPT_NO_RENEW] = {0, "no-renew", NULL, NULL, NULL, LINE_ACQUIRE,
                       "let the lock expire unless it is extended"},
     [OPT_GRACE] = {0, "grace", "DUR", NULL, NULL, FOR_SESSION,
-                   "say that a lock is lost DUR before its lease ends (default: a sixth of the "
+                   "if a lock cannot be renewed, report it as lost DUR before its lease ends "
+                   "(default: a sixth of the "
                    "TTL, at most 5s)"},
-    [OPT_PROGRESS] = {0, "progress", NULL, NULL, NULL, FOR_SESSION, "say how each wait goes on"},
+    [OPT_PROGRESS] = {0, "progress", NULL, NULL, NULL, FOR_SESSION,
+                      "report the progress of each wait"},
     [OPT_TOKENS] = {0, "tokens", NULL, NULL, NULL, FOR_SESSION,
                     "with --json: print the token of each lock that is acquired"},
     [OPT_URL] = {'u', "url", "URL", "VLOCK_URL", NULL, STORE,
@@ -121,7 +123,7 @@ const struct option_row option_rows[OPTIONS] = {
     [OPT_PASSWORD_FILE] = {0, "password-file", "F", "VLOCK_PASSWORD_FILE", NULL, STORE,
                            "a file whose first line is the password (or VLOCK_PASSWORD)"},
     [OPT_SENTINEL_USER] = {0, "sentinel-user", "USER", "VLOCK_SENTINEL_USER", NULL, STORE,
-                           "the user to log in as at the Sentinels"},
+                           "the user name for the Sentinels"},
     [OPT_SENTINEL_PASSWORD] = {0, "sentinel-password", "PASSWORD", "VLOCK_SENTINEL_PASSWORD", NULL,
                                OF_STORE | IN_CONFIG, ""},
     [OPT_SENTINEL_PASSWORD_FILE] = {0, "sentinel-password-file", "F",
@@ -157,7 +159,7 @@ const struct option_row option_rows[OPTIONS] = {
                  "stopped or lost, and for each run; - is stdout"},
     [OPT_QUIET] = {'q', "quiet", NULL, NULL, NULL, FOR_STORES, "print only errors and warnings"},
     [OPT_VERBOSE] = {'v', "verbose", NULL, NULL, NULL, FOR_STORES | FOR_VERSION,
-                     "say what happens; twice (-vv): what is sent and received, too"},
+                     "say what happens; -vv also shows what is sent and received"},
     [OPT_HELP] = {'h', "help", NULL, NULL, NULL, FOR_ALL, "print this help"},
     [OPT_VERSION] = {'V', "version", NULL, NULL, NULL, FOR_ALL, "print the version"},
 };
