@@ -244,10 +244,11 @@ static enum outcome advise(const struct acquisition *acq, const struct context *
 static void warn_of_strangers(const struct acquisition *acq, const struct context *ctx) {
     for (unsigned i = 0; acq->holder.members.strangers >> i; i++)
         if (acq->holder.members.strangers >> i & 1)
-            message_warning(&ctx->messages,
-                            "the member %s has a stranger's key, whose holder may be at work: "
-                            "give all clients the same list of members",
-                            ctx->address.members[i].shown);
+            message_warning(
+                &ctx->messages,
+                "the member %s has the key of a foreign client, which may still be running: "
+                "give all clients the same list of members",
+                ctx->address.members[i].shown);
 }
 
 /* Waits for acq->lock, and tells the user about the wait. */

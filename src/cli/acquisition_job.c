@@ -38,7 +38,7 @@ static enum outcome read_once(struct acquisition *acq, const struct context *ctx
     zone = when_missing_zone(&acq->when);
     if (zone)
         message_warning(&messages,
-                        "this machine does not know the zone '%s' of %s, so --once goes by UTC: "
+                        "this machine does not know the zone '%s' of %s, so --once uses UTC: "
                         "correct the name, or install tzdata",
                         zone, acq->when.zone_from);
     return DONE;
@@ -116,9 +116,9 @@ enum outcome acquisition_describe_declined(const struct acquisition *acq, struct
         snprintf(note, sizeof note, " (%s)", named.note);
     if (acquisition_is_outnumbered(acq))
         return error_set(why, HELD, EXIT_BUSY,
-                         "superseded by %s%s: its serial is %llu, and this one %llu: to go back, "
-                         "give a greater --serial, or leave it out; if the build counter has begun "
-                         "again, run 'vlock forget' for this lock",
+                         "superseded by %s%s: its serial is %llu, and this one %llu: to roll back, "
+                         "give a greater --serial, or leave it out; if the build counter was "
+                         "reset, run 'vlock forget' for this lock",
                          who, note, (unsigned long long)answer->serial,
                          (unsigned long long)acq->job.serial);
     return error_set(why, HELD, EXIT_BUSY,

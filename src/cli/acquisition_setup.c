@@ -87,8 +87,7 @@ static enum outcome check_store(const struct acquisition *acq, const struct stor
     } needs[] = {
         {acq->terms.limit > 1, STORE_CAN_GROUP, "has no shared locks and no slots"},
         {acq->terms.ttl_ms == TTL_NONE, STORE_CAN_ENDLESS, "has no locks without a TTL (-t none)"},
-        {acq->job.latest, STORE_CAN_STOP,
-         "stops and supersedes nobody, which --latest, --serial and --preempt need"},
+        {acq->job.latest, STORE_CAN_STOP, "does not support --latest, --serial and --preempt"},
     };
 
     for (size_t i = 0; i < sizeof needs / sizeof *needs; i++)

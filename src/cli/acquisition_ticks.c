@@ -45,12 +45,13 @@ static const char *advice_for_lost_tick(const struct when *when) {
     if (when->kind == WHEN_DURATION)
         return "give the five fields of the crontab line instead, as in --once '0 4 * * *'";
     if (when->kind == WHEN_WORD && cron_zone && *cron_zone)
-        return "a word goes by TZ, not by CRON_TZ: set TZ, too, or give the five fields of the "
+        return "hour, day, week and month follow TZ, not CRON_TZ: set TZ, too, or give the five "
+               "fields of the "
                "crontab line";
     if (when->kind == WHEN_WORD)
         return "if the scheduler has another zone, set TZ to that zone";
     if (cron_zone && *cron_zone)
-        return "check that the scheduler goes by CRON_TZ, which Debian's cron does not, and set "
+        return "check that the scheduler honours CRON_TZ, which Debian's cron does not, and set "
                "TZ, "
                "too; or begin the schedule with CRON_TZ= and the scheduler's zone";
     return "check that these are the fields of the crontab line; if the scheduler has another "
@@ -68,7 +69,7 @@ static void check_held_back(const struct acquisition *acq, const struct messages
     if (acq->job.period.ends_ms && ahead_ms > JOB_AHEAD_MS) {
         duration_span(span, ahead_ms);
         message_warning(messages,
-                        "not run: the last success lies %s ahead of this host's clock: set the "
+                        "not run: the last success is %s ahead of this host's clock: set the "
                         "clock of this host, or of the store",
                         span);
     } else if (ticks_clash(&acq->when, acq->job.when, &acq->past.success, true)) {

@@ -22,7 +22,7 @@ enum outcome context_explain_held(const struct context *ctx, int64_t wait_ms, co
         return error_set(why, HELD, EXIT_BUSY, "%s", holder);
     duration_format(span, wait_ms);
     if (wait_ms)
-        return error_set(why, HELD, EXIT_BUSY, "%s: still so after %s: wait longer with -w", holder,
+        return error_set(why, HELD, EXIT_BUSY, "%s: gave up after %s: wait longer with -w", holder,
                          span);
     if (ctx->options->value[OPT_NONBLOCK])
         return error_set(why, HELD, EXIT_BUSY, "%s: leave out -n to wait, or use -w DUR instead",

@@ -37,11 +37,13 @@ enum outcome pairs_check(const struct options *options, unsigned limit, struct e
     static const struct {
         enum option option;
         const char *reason;
-    } others[] = {{OPT_SHARED, "the first is for a lock with one holder: use one of them"},
-                  {OPT_SLOTS, "the first is for a lock with one holder: use one of them"},
-                  {OPT_LOCK, "the first is for one lock: take the others with a vlock run inside"},
-                  {OPT_REENTER,
-                   "the first is for a lock that this run acquires itself: use one of them"}};
+    } others[] = {
+        {OPT_SHARED, "the first option needs an exclusive lock: use one of them"},
+        {OPT_SLOTS, "the first option needs an exclusive lock: use one of them"},
+        {OPT_LOCK,
+         "the first option works with one lock only: take the others with a nested vlock run"},
+        {OPT_REENTER,
+         "the first option needs a lock that this run acquires itself: use one of them"}};
 
     for (size_t i = 0; i < sizeof jobs / sizeof *jobs; i++)
         for (size_t j = 0; j < sizeof others / sizeof *others; j++)
@@ -52,10 +54,11 @@ enum outcome pairs_check(const struct options *options, unsigned limit, struct e
     if (options->value[OPT_ONCE] && options->value[OPT_LOCK] &&
         check_job_locks(options, why) != DONE)
         return FAILED;
-    return options_exclude(options, OPT_ONCE, OPT_HOLD_FOR,
-                           "a kept lock would keep a failed job from being tried again: use one of "
-                           "them",
-                           why);
+    return options_exclude(
+        options, OPT_ONCE, OPT_HOLD_FOR,
+        "holding on to the lock would block the retry of a failed job: use one of "
+        "them",
+        why);
 }
 
 static const char *token_option(const struct options *options) {

@@ -200,13 +200,13 @@ static enum outcome read_tcp(const struct reading *r, struct span rest) {
     if (address_cut_query(r, &rest, &query) != DONE)
         return FAILED;
     if (r->out->topology == ADDRESS_ONE && has_further_url(rest))
-        return address_refuse(r, "put only blanks between the URLs of a quorum" ADDRESS_OR_CLUSTER);
+        return address_refuse(r, "put only spaces between the URLs of a quorum" ADDRESS_OR_CLUSTER);
     if (read_authority(r, span_from(rest, rest.at + 2), &place, &path) != DONE)
         return FAILED;
     tail = span_from(rest, place.at);
     if (span_find(tail, '@'))
         return address_refuse(
-            r, "an '@' behind the first '/': in a user or password '/' is written %2F");
+            r, "an '@' after the first '/': in a user or password '/' is written %2F");
     if (span_find(tail, '#'))
         return address_refuse(r, "'#' has no meaning here: remove it and what follows it");
     while (path.length > 0 && path.at[path.length - 1] == '/')

@@ -61,8 +61,9 @@ void address_name_own_form(const struct reading *r) {
         return;
     if (topology == ADDRESS_SENTINEL)
         snprintf(reason, sizeof reason,
-                 "for Sentinels, write valkey%s+sentinel://HOST:PORT,HOST:PORT/SERVICE[/DB]; a "
-                 "login in it is the primary's, and theirs goes into --sentinel-user and "
+                 "for Sentinels, write valkey%s+sentinel://HOST:PORT,HOST:PORT/SERVICE[/DB]; "
+                 "credentials in the URL are for the primary, and those for the Sentinels go into "
+                 "--sentinel-user and "
                  "--sentinel-password-file",
                  s);
     else

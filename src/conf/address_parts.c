@@ -125,7 +125,7 @@ static enum outcome read_host(const struct reading *r, struct span place, struct
     if (bracket && !end)
         return address_refuse(r, "the ']' after the IPv6 address is missing");
     if (!bracket && end != span_last(place, ':'))
-        return address_refuse(r, "more than one ':': an IPv6 address stands in brackets, as in "
+        return address_refuse(r, "more than one ':': put an IPv6 address in brackets, as in "
                                  "valkey://[::1]:6379, and '@' ends a password");
     if (!end)
         end = place.at + place.length;
@@ -170,7 +170,7 @@ static enum outcome refuse_several(const struct reading *r) {
     snprintf(
         reason, sizeof reason,
         "several servers: write valkey%s+cluster://HOST,HOST or "
-        "valkey%s+sentinel://HOST,HOST/SERVICE, or for a quorum whole URLs with blanks between "
+        "valkey%s+sentinel://HOST,HOST/SERVICE, or for a quorum whole URLs with spaces between "
         "them",
         s, s);
     return address_refuse(r, reason);
@@ -209,11 +209,11 @@ enum outcome address_read_service(const struct reading *r, struct span *path) {
     char *service = r->out->service;
 
     if (name.length == 0)
-        return address_refuse(r, "the name of the service is missing: write it behind the hosts, "
+        return address_refuse(r, "the name of the service is missing: write it after the hosts, "
                                  "as in valkey+sentinel://HOST,HOST/mymaster");
     if (!text_percent_decode(service, sizeof r->out->service, name.at, name.length) ||
         text_has_control(service) || strchr(service, ' '))
-        return address_refuse(r, "the name of the service is too long, or holds a blank, a control "
+        return address_refuse(r, "the name of the service is too long, or holds a space, a control "
                                  "character or a broken escape");
     *path = span_from(rest, name.at + name.length);
     return DONE;

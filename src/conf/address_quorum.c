@@ -26,7 +26,7 @@ static enum outcome read_member(const struct reading *r, struct span url, unsign
     snprintf(which, sizeof which, "URL %u", number);
     if (strchr(",;", url.at[url.length - 1]))
         return refuse(r, which,
-                      "ends with ',' or ';': put only blanks between the URLs" ADDRESS_OR_CLUSTER);
+                      "ends with ',' or ';': put only spaces between the URLs" ADDRESS_OR_CLUSTER);
     snprintf(source, sizeof source, "(number %u)%s%s", number, r->source ? " " : "",
              r->source ? r->source : "");
     if (address_read_one(&(struct reading){url, source, 0, out, r->why}) != DONE)
@@ -35,7 +35,7 @@ static enum outcome read_member(const struct reading *r, struct span url, unsign
         return refuse(r, which, "is local:, and each member must be a server: name one");
     if (out->topology != ADDRESS_ONE)
         return refuse(r, which,
-                      "is that of a cluster or of Sentinels: name servers that stand alone, or "
+                      "is that of a cluster or of Sentinels: name independent servers, or "
                       "write one URL with commas between its hosts");
     out->is_member = true;
     return DONE;

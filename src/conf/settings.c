@@ -211,8 +211,8 @@ static enum outcome check_map(const struct setting *setting, struct error *why) 
     snprintf(text, sizeof text, "%.*s", length, pair);
     shown.value = strpbrk(setting->value, "@?") ? "..." : stray ? setting->value : text;
     return bad(OPT_MAP_ADDRESS, &shown,
-               "write HOST or HOST:PORT on each side, without blanks, as in "
-               "10.0.0.5:6379=localhost:7001; an IPv6 address stands in brackets",
+               "write HOST or HOST:PORT on each side, without spaces, as in "
+               "10.0.0.5:6379=localhost:7001; put an IPv6 address in brackets",
                why);
 }
 
@@ -454,9 +454,10 @@ enum outcome settings_min_replicas(const struct options *options, const struct a
     if (address->kind == ADDRESS_QUORUM)
         return setting.level != LEVEL_OPTION
                    ? DONE
-                   : error_set(why, FAILED, EXIT_USAGE,
-                               "--min-replicas is not for a quorum, whose members stand alone: "
-                               "leave the option out");
+                   : error_set(
+                         why, FAILED, EXIT_USAGE,
+                         "--min-replicas is not for a quorum, whose members have no replicas: "
+                         "leave the option out");
     if (local && setting.level == LEVEL_OPTION)
         return error_set(
             why, FAILED, EXIT_USAGE,

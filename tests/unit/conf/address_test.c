@@ -263,7 +263,7 @@ static void test_query(void) {
     refused("rediss://h?ssl_ca_path=/d", "--cacert");
     refused("rediss://h?ssl_validate_ocsp=1", "unknown parameter 'ssl_validate_ocsp'");
     refused("redis://h?socket_timeout=0", "--reply-timeout");
-    refused("redis://h?port=1", "behind the host");
+    refused("redis://h?port=1", "after the host");
     refused("redis://h?db", "unknown parameter");
 }
 
@@ -403,8 +403,8 @@ static void test_quorum(void) {
     refused("redis://a redis://b redis+cluster://c", "URL 3 is that of a cluster");
     refused("redis+sentinel://a/s redis://b redis://c",
             "URL 1 is that of a cluster or of Sentinels");
-    refused("unix:///a, unix:///b, unix:///c", "put only blanks between the URLs");
-    refused("redis://:p@a,redis://:p@b;redis://c", "put only blanks between the URLs");
+    refused("unix:///a, unix:///b, unix:///c", "put only spaces between the URLs");
+    refused("redis://:p@a,redis://:p@b;redis://c", "put only spaces between the URLs");
     shown_as("redis://:p,redis:@a?client_name=x,redis://b", "valkey://a:6379");
     refused("redis://a redis://b:0 redis://c", "'redis://b:0' (number 2): the port");
     refused("redis://a b:6379 c:6379", "begin each URL of a quorum with its scheme");
