@@ -43,11 +43,18 @@ static bool negates(const char *longer, size_t longer_length, const char *word, 
     return false;
 }
 
+/* Returns true for a pair such as min-runtime and max-runtime. */
+static bool swaps_bound(const char *typed, const char *candidate) {
+    return (strncmp(typed, "min-", 4) == 0 && strncmp(candidate, "max-", 4) == 0) ||
+           (strncmp(typed, "max-", 4) == 0 && strncmp(candidate, "min-", 4) == 0);
+}
+
 void nearest_try(struct nearest *nearest, const char *candidate) {
     size_t length = strlen(candidate);
     unsigned found;
 
     if (nearest->length > MOST_BYTES || length > MOST_BYTES ||
+        swaps_bound(nearest->typed, candidate) ||
         negates(nearest->typed, nearest->length, candidate, length) ||
         negates(candidate, length, nearest->typed, nearest->length))
         return;

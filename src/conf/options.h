@@ -44,7 +44,8 @@ enum command_bit {
     LINE_ACQUIRE = OF_STORE << 2,  /* requests to `vlock session` */
     LINE_EXTEND = OF_STORE << 3,
     LINE_REACQUIRE = OF_STORE << 4,
-    LINE_WAIT = OF_STORE << 5
+    LINE_WAIT = OF_STORE << 5,
+    LINE_OTHER = OF_STORE << 6 /* the requests that take no option */
 };
 /* clang-format on */
 

@@ -23,16 +23,16 @@ static const struct request_row {
     const char *usage;
 } rows[] = {
     {"acquire", VERB_ACQUIRE, LINE_ACQUIRE, 1, "acquire [OPTION...] NAME"},
-    {"release", VERB_RELEASE, 0, 1, "release HANDLE"},
+    {"release", VERB_RELEASE, LINE_OTHER, 1, "release HANDLE"},
     {"extend", VERB_EXTEND, LINE_EXTEND, 2, "extend [--replace] HANDLE DUR"},
     {"reacquire", VERB_REACQUIRE, LINE_REACQUIRE, 1, "reacquire [-t TTL] HANDLE"},
-    {"owned", VERB_OWNED, 0, 1, "owned HANDLE"},
-    {"locked", VERB_LOCKED, 0, 1, "locked NAME"},
-    {"status", VERB_STATUS, 0, 1, "status NAME"},
+    {"owned", VERB_OWNED, LINE_OTHER, 1, "owned HANDLE"},
+    {"locked", VERB_LOCKED, LINE_OTHER, 1, "locked NAME"},
+    {"status", VERB_STATUS, LINE_OTHER, 1, "status NAME"},
     {"wait", VERB_WAIT, LINE_WAIT, 1, "wait [-w DUR] NAME"},
-    {"cancel", VERB_CANCEL, 0, 1, "cancel ID"},
-    {"ping", VERB_PING, 0, 0, "ping"},
-    {"quit", VERB_QUIT, 0, 0, "quit"},
+    {"cancel", VERB_CANCEL, LINE_OTHER, 1, "cancel ID"},
+    {"ping", VERB_PING, LINE_OTHER, 0, "ping"},
+    {"quit", VERB_QUIT, LINE_OTHER, 0, "quit"},
 };
 
 /* ---- lines ---- */
