@@ -4,7 +4,7 @@
 # also on: newest-valkey newest-redis dragonfly old-dragonfly serverless enterprise
 # also on: cluster cluster-plain cluster-braces cluster-tls sentinel sentinel-tls
 # also on: cluster-newest-valkey cluster-newest-redis sentinel-newest-valkey sentinel-newest-redis
-# also on: quorum
+# also on: quorum!
 
 load ../lib/helpers
 load ../lib/queues
@@ -42,15 +42,15 @@ fence_of_new_lock() {
     ttl_between "$K-short" 1 99500
 }
 
-@test "acquire without -t takes 60 s and says so on stderr" {
-    gives 0 acquire "$K"
+@test "acquire without -t takes 60 s and says so with -v" {
+    gives 0 acquire -v "$K"
     says 60s
     ttl_between "$K" 1000 60000
 }
 
 @test "VLOCK_TTL is the default TTL and needs no remark" {
-    VLOCK_TTL=10m gives 0 acquire "$K"
-    [ -z "$stderr" ]
+    VLOCK_TTL=10m gives 0 acquire -v "$K"
+    hides 'expires in'
     ttl_between "$K" 500000 600000
     VLOCK_TTL=10m gives 0 acquire -t 20m "$K-2"
     ttl_between "$K-2" 1100000 1200000
