@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <sched.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/text.h"
 
 enum { NO_CORE = 1 };
 
@@ -284,6 +286,29 @@ void child_signal(const struct child *child, int signo) {
 void child_signal_group(const struct child *child, int signo) {
     if (child->pid && !child->ended)
         kill(getpgid(child->pid) == child->pid ? -child->pid : child->pid, signo);
+}
+
+/* All processes of a unit inherit INVOCATION_ID. A user's manager also sets MANAGERPID. */
+static bool is_child_of_systemd(void) {
+    const char *of_user = getenv("MANAGERPID");
+    unsigned long long manager = 1;
+
+    if (!getenv("INVOCATION_ID") || (of_user && !text_number(of_user, INT_MAX, &manager)))
+        return false;
+    return getppid() == (pid_t)manager;
+}
+
+void child_die_for_systemd(int signo) {
+    struct sigaction normal = {.sa_handler = SIG_DFL};
+    sigset_t only;
+
+    if ((signo != SIGTERM && signo != SIGHUP && signo != SIGPIPE) || !is_child_of_systemd())
+        return;
+    sigemptyset(&only);
+    sigaddset(&only, signo);
+    sigaction(signo, &normal, NULL);
+    raise(signo);
+    sigprocmask(SIG_UNBLOCK, &only, NULL);
 }
 
 int child_end_signal(const struct child *child) {

@@ -86,6 +86,11 @@ void child_signal_group(const struct child *child, int signo);
 /* Returns the exit status that a shell would report: the command's own, or 128+N for signal N. */
 int child_exit_status(const struct child *child);
 
+/* If systemd has started this process and `signo` is TERM, HUP or PIPE, dies of that signal.
+ * systemd takes that for a clean end of a service, but the status 128+N for a failure. Every other
+ * parent gets the status, as from a shell. */
+void child_die_for_systemd(int signo);
+
 /* Returns the signal that ended the command, or 0. */
 int child_end_signal(const struct child *child);
 
