@@ -107,6 +107,7 @@ enum outcome run_options_read(struct run_options *out, const struct options *opt
     struct run_options read = {.max_runtime_ms = CLOCK_NEVER,
                                .once = options->value[OPT_ONCE] != NULL,
                                .leave_children = options->value[OPT_LEAVE_CHILDREN] != NULL,
+                               .wait_children = options->value[OPT_WAIT_CHILDREN] != NULL,
                                .reenter = options->value[OPT_REENTER] != NULL};
 
     if (settle_signal(&read.signo, options->value[OPT_SIGNAL], why) != DONE ||
@@ -115,6 +116,10 @@ enum outcome run_options_read(struct run_options *out, const struct options *opt
         settle_hold_for(&read.hold_for_ms, options, ttl_ms, why) != DONE ||
         options_exclude(options, OPT_LOCK, OPT_REENTER,
                         "a run has one token for all its locks: nest two runs", why) != DONE ||
+        options_exclude(options, OPT_WAIT_CHILDREN, OPT_LEAVE_CHILDREN,
+                        "the first keeps the lock for background processes, and the second "
+                        "releases it: use one of them",
+                        why) != DONE ||
         settle_on_lost(&read, options->value[OPT_ON_LOST], why) != DONE)
         return FAILED;
     *out = read;

@@ -24,6 +24,7 @@ struct run_options {
     int64_t hold_for_ms;    /* the lock stays held for this long after it was acquired; 0: not */
     bool once;              /* --once */
     bool leave_children;    /* what the command leaves behind is not stopped */
+    bool wait_children;     /* ... or it may end by itself, under the lock */
     bool reenter;           /* use the lock of a command around this one */
     enum on_lost on_lost;
     const char *hook; /* LOST_EXEC: the command for sh -c, never blank, a part of argv; else NULL */

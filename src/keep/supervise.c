@@ -16,8 +16,11 @@ enum {
     LEFT_AFTER_MS = 100, /* for processes that end together with the command, as in `> >(tee)` */
     ANSWERED_MS = 1000,  /* ... and this much longer for an answer of the store */
     ORPHANS_MS = 50,     /* between looks at processes whose end sends us no SIGCHLD */
-    KILL_FOR_MS = 100,   /* kill for this time at most, then look at the lease */
-    KILL_AGAIN_MS = 5    /* ... and wait this long for the store before going on */
+    AWAITED_MS = 250,    /* ... if they may run for hours, as each look goes through all of /proc */
+    NAMES_MS = 1000,     /* if the lease ends sooner, there is no time to list the processes */
+    NAMES_BYTES = 256,
+    KILL_FOR_MS = 100, /* kill for this time at most, then look at the lease */
+    KILL_AGAIN_MS = 5  /* ... and wait this long for the store before going on */
 };
 
 /* ---- functions of the lease, the stage and the time ---- */
@@ -27,7 +30,15 @@ int supervised_status(const struct supervised *s) {
         return EXIT_NOT_OWNED;
     if (s->timed_out)
         return EXIT_TIMED_OUT;
+    if (s->cut_by)
+        return EXIT_SIGNAL_BASE + s->cut_by;
     return s->child.ended ? child_exit_status(&s->child) : EXIT_SYSTEM;
+}
+
+int supervised_signal(const struct supervised *s) {
+    if (s->lease == LEASE_LOST || s->timed_out || !s->child.ended)
+        return 0;
+    return s->cut_by ? s->cut_by : child_end_signal(&s->child);
 }
 
 const char *supervised_outcome(const struct supervised *s) {
@@ -104,6 +115,24 @@ static int64_t supervised_give_up_at(const struct supervised *s) {
 
 /* ---- signals ---- */
 
+/* The command has just ended. Notes whether it was cut short, and whether to wait for the rest. */
+static void note_end(struct supervised *s) {
+    char names[NAMES_BYTES] = "";
+
+    s->cut_short = s->stage != STAGE_RUNNING || guard_was_asked_to_end(s->guard, s->options->once);
+    if (s->cut_short || !s->options->wait_children)
+        return;
+    /* A command that no signal has ended took SIGHUP or SIGQUIT for a request to reload. */
+    if (child_exit_status(&s->child) <= EXIT_SIGNAL_BASE)
+        guard_forget_reloads(s->guard);
+    s->cut_short = guard_was_asked_to_end(s->guard, true);
+    s->awaits = !s->cut_short;
+    if (s->awaits && s->messages->verbose)
+        tree_names(s->tree, names, sizeof names);
+    if (*names)
+        message_event(s->messages, "the command exited: waiting for %s", names);
+}
+
 /* Reaps all children that have ended, and shows the user's shell if the command was stopped.
  * Returns false if there is no child left. */
 static bool see_children(struct supervised *s) {
@@ -113,9 +142,8 @@ static bool see_children(struct supervised *s) {
     if (s->child.stopped != stopped)
         guard_show_stopped(s->guard, s->child.pid, s->child.stopped);
     if (s->child.ended && !ended)
-        s->cut_short =
-            s->stage != STAGE_RUNNING || guard_was_asked_to_end(s->guard, s->options->once);
-    if (s->child.ended) { /* FRONT must know the status if this process is killed */
+        note_end(s);
+    if (s->child.ended && !s->awaits) { /* FRONT must know the status if this process is killed */
         guard_told(s->guard)->outcome = supervised_outcome(s);
         guard_told(s->guard)->status = supervised_status(s);
         guard_told(s->guard)->known = true;
@@ -164,11 +192,11 @@ bool supervise_on_signal(void *arg, const struct signalfd_siginfo *info) {
     if (s->starting && !guard_from_front(s->guard, info))
         child_signal(&s->child, signo);
     guard_note(s->guard, info);
-    /* Ignore signals once the command has ended: they must not interrupt the release of the lock,
+    /* Ignore signals once the work has ended: they must not interrupt the release of the lock,
      * which takes limited time anyway. A service manager signals the command first and then us. */
     if (!s->child.ended)
         relay_signals(s);
-    return false;
+    return s->awaits;
 }
 
 /* ---- what FRONT does if this process is stopped or stuck ---- */
@@ -179,6 +207,13 @@ static void tell_due(const struct supervised *s) {
 
 /* ---- the tree ---- */
 
+/* Leaves STAGE_RUNNING, or goes on to a later stage. */
+static void enter(struct supervised *s, enum stage stage) {
+    s->stage = stage;
+    s->cut_short = s->cut_short || s->awaits;
+    s->awaits = false;
+}
+
 /* Kills the tree. If that takes long, returns, so that the lease can be renewed, and is called
  * again. */
 static void kill_tree(struct supervised *s) {
@@ -186,7 +221,7 @@ static void kill_tree(struct supervised *s) {
     int64_t due_ms = supervised_keeps(s) ? lease_stop_at(lease_of(s)) : CLOCK_NEVER;
     int64_t deadline_ms;
 
-    s->stage = STAGE_KILLING;
+    enter(s, STAGE_KILLING);
     if (first)
         s->give_up_at_ms = clock_after(clock_now_ms(), KILLED_WITHIN_MS);
     tell_due(s);
@@ -213,12 +248,43 @@ static void stop_tree(struct supervised *s, int64_t kill_at_ms) {
         s->kill_at_ms = clock_earlier(s->kill_at_ms, kill_at_ms);
         return;
     }
-    s->stage = STAGE_STOPPING;
+    enter(s, STAGE_STOPPING);
     s->kill_at_ms = s->options->signo == SIGKILL ? clock_now_ms() : kill_at_ms;
     if (clock_now_ms() >= s->kill_at_ms)
         return; /* kill_tree() comes at once */
+    s->asked_ms = clock_now_ms();
     /* A guard inside gets the signal from its own FRONT. */
     tree_ask_to_end(s->tree, s->options->signo, GUARD_NAME, s->kill_at_ms);
+}
+
+/* Kills what has not ended in the time that stop_tree() gave it, and warns of that. */
+static void kill_late(struct supervised *s) {
+    char names[NAMES_BYTES] = "the command", span[DURATION_TEXT_BYTES];
+    int64_t now_ms = clock_now_ms();
+    bool hurries = s->lease != LEASE_FREED && lease_of(s)->ends_ms - now_ms < NAMES_MS;
+
+    if (s->asked_ms && !hurries) {
+        if (s->lease == LEASE_LOST) /* FRONT expects SIGKILL now, and the names take a moment */
+            guard_due(s->guard, now_ms + NAMES_MS / 2);
+        tree_names(s->tree, names, sizeof names);
+    }
+    kill_tree(s);
+    if (!s->asked_ms || !*names)
+        return;
+    duration_span(span, now_ms - s->asked_ms);
+    message_warning(s->messages,
+                    "killed %s, still running %s after signal %d: if it needs more time, use a "
+                    "longer --kill-after",
+                    names, span, s->options->signo);
+}
+
+/* Kills the tree because FRONT was killed. No other process is left to tell of that. */
+static void kill_orphaned(struct supervised *s) {
+    bool cuts = anything_left(s); /* a command that has ended by now was not cut short */
+
+    kill_tree(s);
+    if (cuts)
+        message_warning(s->messages, "vlock was killed: lock-guard has killed the command");
 }
 
 static int64_t after_grace_ms(const struct supervised *s) {
@@ -227,15 +293,16 @@ static int64_t after_grace_ms(const struct supervised *s) {
 
 /* ---- the lease ---- */
 
-/* --on-lost=exec: starts the hook. It is no part of the command's tree, and vlock does not wait for
- * it. */
+/* --on-lost=exec: starts the hook. It is no part of the command's tree. FRONT waits for it in
+ * the end: see cleanup_await_hook(). */
 static void run_hook(struct supervised *s, const char *name, const struct error *lost) {
-    char pid[24], text[NAME_MAX_BYTES + sizeof ": " + sizeof lost->text];
+    char pid[24] = "", text[NAME_MAX_BYTES + sizeof ": " + sizeof lost->text];
     bool several = s->locks->count > 1; /* VLOCK_NAME may be another lock */
     pid_t hook = -1;
 
     tree_unmark(s->tree);
-    snprintf(pid, sizeof pid, "%ld", (long)s->child.pid);
+    if (!s->child.ended || !s->options->wait_children) /* or another process may have it by now */
+        snprintf(pid, sizeof pid, "%ld", (long)s->child.pid);
     snprintf(text, sizeof text, "%s%s%s", several ? name : "", several ? ": " : "", lost->text);
     if (setenv("VLOCK_LOST", text, 1) == 0 && setenv("VLOCK_PID", pid, 1) == 0)
         hook = child_start_beside(s->options->hook, s->found, &s->loop->mask_found);
@@ -279,11 +346,12 @@ static void say_renewed(const struct messages *messages, const struct lease *lea
         message_event(messages, "renewed, %s left", left);
 }
 
-/* Tells the user about the first of several renewals that fail in a row. */
+/* Tells of the first of several renewals that fail in a row. Nothing is lost yet, so that needs -v.
+ */
 static void note_late(struct supervised *s, const struct messages *messages,
                       const struct lock_event *event) {
     if (!s->late_lock) {
-        message_note(messages, "the lease could not be renewed yet: %s", event->by.why.text);
+        message_event(messages, "the lease could not be renewed yet: %s", event->by.why.text);
         s->late_lock = event->lock;
     }
     s->late = event->by.why;
@@ -351,10 +419,42 @@ static int64_t leave_at(const struct supervised *s) {
     return asks ? clock_after(s->leave_at_ms, ANSWERED_MS) : s->leave_at_ms;
 }
 
+/* --wait-children: ends the wait if nothing is left, or if vlock must end. A signal to the whole
+ * group may have ended the processes before FRONT has read it, and that is no success. */
+static void look_at_the_wait(struct supervised *s) {
+    bool left = anything_left(s);
+
+    s->orphaned = guard_is_orphan(s->guard);
+    s->cut_by = s->orphaned ? SIGKILL : guard_ending_signal(s->guard, !left);
+    s->cut_short = s->cut_by != 0;
+    s->awaits = left && !s->cut_short;
+}
+
+/* Names the processes that the command has left. One in our session is work that is cut short. A
+ * daemon, such as ssh-agent, would never end, so --wait-children is no advice for it. */
+static void say_left(const struct supervised *s) {
+    pid_t session = guard_session(s->guard);
+    char names[NAMES_BYTES];
+
+    tree_names_in(s->tree, session, names, sizeof names);
+    if (*names)
+        message_warning(s->messages, "the command exited but left %s running: stopping it %s",
+                        names,
+                        s->cut_short
+                            ? "(vlock got a signal)"
+                            : "(--wait-children waits for it, --leave-children lets it live)");
+    tree_names_outside(s->tree, session, GUARD_NAME, names, sizeof names);
+    if (!*names)
+        return;
+    /* With --once, nobody does again what these processes leave undone. */
+    (s->options->once || s->options->wait_children ? message_warning : message_note)(
+        s->messages,
+        "the command exited but left %s running: stopping it (--leave-children lets it live)",
+        names);
+}
+
 /* After the command has ended: stops the processes that it has left running. */
 static void look_after_the_end(struct supervised *s) {
-    char names[256];
-
     if (s->stage != STAGE_RUNNING || !anything_left(s))
         return;
     if (!s->leave_at_ms) {
@@ -364,13 +464,13 @@ static void look_after_the_end(struct supervised *s) {
     }
     if (clock_now_ms() < leave_at(s))
         return;
-    tree_names(s->tree, names, sizeof names);
-    /* With --once, nobody does again what these processes leave undone. */
-    (s->options->once ? message_warning : message_note)(
-        s->messages,
-        "the command exited but left %s running: stopping it (--leave-children lets it live)",
-        names);
+    say_left(s);
     stop_tree(s, after_grace_ms(s));
+}
+
+/* Returns true while the command runs, or the processes that --wait-children waits for. */
+static bool is_at_work(const struct supervised *s) {
+    return !s->child.ended || s->awaits;
 }
 
 /* Does what is due: by the time, a signal or an event of the lock. */
@@ -378,23 +478,30 @@ static void act(struct supervised *s) {
     char span[DURATION_TEXT_BYTES];
     struct error why;
 
+    if (s->awaits)
+        look_at_the_wait(s);
     if (s->orphaned && (s->stage == STAGE_RUNNING || s->stage == STAGE_STOPPING)) {
-        see_children(s); /* a command that has ended by now was not cut short */
-        kill_tree(s);
+        kill_orphaned(s);
         return;
     }
-    if (s->stage == STAGE_RUNNING && !s->child.ended && clock_now_ms() >= s->end_at_ms) {
+    if (s->stage == STAGE_RUNNING && is_at_work(s) && clock_now_ms() >= s->end_at_ms) {
         s->timed_out = true;
         stop_tree(s, after_grace_ms(s));
         duration_format(span, s->options->max_runtime_ms);
         error_set(&why, FAILED, EXIT_TIMED_OUT, "stopped after %s (--max-runtime)", span);
         message_error(s->messages, &why);
     }
-    if (s->child.ended)
+    if (!is_at_work(s))
         look_after_the_end(s);
-    if (s->stage == STAGE_KILLING ||
-        (s->stage == STAGE_STOPPING && clock_now_ms() >= s->kill_at_ms))
+    if (s->stage == STAGE_KILLING)
         kill_tree(s);
+    else if (s->stage == STAGE_STOPPING && clock_now_ms() >= s->kill_at_ms)
+        kill_late(s);
+}
+
+/* Returns true if the processes that the command leaves may live on without the lock. */
+static bool spares_the_rest(const struct supervised *s) {
+    return s->options->leave_children || (s->lease == LEASE_FREED && !s->options->wait_children);
 }
 
 static bool over(struct supervised *s) {
@@ -402,10 +509,9 @@ static bool over(struct supervised *s) {
         return true;
     if (s->stage == STAGE_KILLED) /* do not wait for a dead process that a debugger holds */
         return true;
-    if (!s->child.ended)
+    if (is_at_work(s))
         return false;
-    /* Nothing must be stopped before the lock is released. */
-    if (s->stage == STAGE_RUNNING && (s->options->leave_children || s->lease == LEASE_FREED))
+    if (s->stage == STAGE_RUNNING && spares_the_rest(s))
         return true;
     return !anything_left(s);
 }
@@ -415,6 +521,8 @@ static bool over(struct supervised *s) {
 static int64_t next_ms(const struct supervised *s) {
     switch (s->stage) {
     case STAGE_RUNNING:
+        if (s->awaits && tree_has_mark(s->tree))
+            return clock_earlier(s->end_at_ms, clock_now_ms() + AWAITED_MS);
         return s->leave_at_ms ? leave_at(s) : s->end_at_ms;
     case STAGE_STOPPING:
         return tree_has_mark(s->tree) ? clock_earlier(s->kill_at_ms, clock_now_ms() + ORPHANS_MS)

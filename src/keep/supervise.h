@@ -19,13 +19,16 @@
  * and never beyond a lease that cannot be renewed. If something is STUCK, the lock is not released:
  * it expires.
  *
+ * --wait-children: after the command has ended, the tree goes on RUNNING until it is gone. Until
+ * then the run has no result, and a signal that asks vlock to end stops the tree, too.
+ *
  * --on-lost=warn: if the lease is LOST, vlock only warns. The tree goes on RUNNING without a lease,
  * until one of the other reasons stops it. --on-lost=exec: vlock stops the tree, and starts a hook
  * once it has sent the first signal. The hook is a child of FRONT and not a part of the tree. In
  * all cases a lease that is LOST is never renewed again.
  *
  * If the lease is FREED, nothing is stopped for it. --max-runtime and the death of FRONT still stop
- * the tree, but processes that the command leaves running live on.
+ * the tree, but processes that the command leaves running live on, unless vlock waits for them.
  *
  * With several locks, the lease that ends first governs. The lease is LOST with any of them, and
  * FREED with all. The others are renewed until the tree is gone.
@@ -65,7 +68,8 @@ struct supervised {
     enum lease_state lease;
     /* the result */
     struct child child;
-    bool cut_short; /* before the command ended, vlock got SIGTERM or SIGINT, or began to stop it */
+    bool cut_short; /* before the work ended, vlock got SIGTERM or SIGINT, or began to stop it */
+    int cut_by;     /* the signal that has ended the wait of --wait-children, or 0 */
     bool timed_out; /* stopped by --max-runtime */
     bool orphaned;  /* FRONT was killed */
     enum stage stage;
@@ -75,6 +79,8 @@ struct supervised {
     int64_t end_at_ms;     /* --max-runtime */
     int64_t watch_from_ms; /* from then on, notice a lost lock at once: see lock_watch() */
     int64_t leave_at_ms;   /* what lives then was left behind by the command; 0: it still runs */
+    int64_t asked_ms;      /* when the tree got --signal; 0: it did not */
+    bool awaits;           /* --wait-children: the command has ended, and the rest may still run */
     bool starting;         /* GUARD reads the signals that it got in the command's group */
     const struct lock *late_lock; /* its last renewal has failed; or NULL */
     struct error late;            /* ... for this reason */
@@ -92,8 +98,11 @@ enum outcome supervise_start(struct supervised *s, char *const argv[], struct er
 void supervise(struct supervised *s);
 
 /* Returns the exit status of the run as far as it is known: 124 after --max-runtime, 79 if the lock
- * was lost, else the command's own. */
+ * was lost, 128+N if signal N has ended the wait of --wait-children, else the command's own. */
 int supervised_status(const struct supervised *s);
+
+/* Returns the signal for which that status stands, or 0. */
+int supervised_signal(const struct supervised *s);
 
 /* Returns how the command has ended, as the log names it: "done", "stopped" or "lost". */
 const char *supervised_outcome(const struct supervised *s);

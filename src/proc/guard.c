@@ -46,11 +46,29 @@ bool guard_asks_to_end(int signo) {
     return signo <= SIGTERM && PERHAPS_ENDING & 1 << signo && !is_ignored(signo);
 }
 
-bool guard_was_asked_to_end(const struct guard *guard, bool thorough) {
-    for (int signo = 1; thorough && signo <= SIGTERM; signo++)
+/* In this order: a signal is pending before FRONT notes it. */
+int guard_ending_signal(const struct guard *guard, bool pending) {
+    for (int signo = SIGTERM; pending && signo > 0; signo--)
         if (guard_asks_to_end(signo) && guard_waits_for(guard->front, (unsigned)signo))
-            return true;
-    return guard->shared->told.asked_to_end & (thorough ? PERHAPS_ENDING : ENDING);
+            return signo;
+    for (int signo = SIGTERM; signo > 0; signo--)
+        if (guard->shared->told.asked_to_end & 1 << signo)
+            return signo;
+    return 0;
+}
+
+bool guard_was_asked_to_end(const struct guard *guard, bool thorough) {
+    if (thorough)
+        return guard_ending_signal(guard, true) != 0;
+    return guard->shared->told.asked_to_end & ENDING;
+}
+
+void guard_forget_reloads(const struct guard *guard) {
+    guard->shared->told.asked_to_end &= ENDING;
+}
+
+pid_t guard_session(const struct guard *guard) {
+    return getsid(guard->front);
 }
 
 /* Has FRONT look into the shared memory, if FRONT lives. */

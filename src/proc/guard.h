@@ -97,6 +97,7 @@ struct guard_told {
     int killed_by;            /* the signal that killed GUARD, or 0 */
     bool overdue;             /* FRONT killed GUARD, as it had missed due_ms */
     _Atomic int asked_to_end; /* a bit for each signal of guard_asks_to_end() that FRONT has got */
+    bool impatient;           /* FRONT has got such a signal while there was a `beside` */
     /* GUARD again: */
     struct guard_grant grants[GUARD_GRANTS];
 };
@@ -159,6 +160,16 @@ bool guard_say(const void *guard, const char *bytes, size_t length, bool needed)
  * before FRONT has seen it. `thorough` finds that one, too, and reads /proc for it. It also
  * counts SIGHUP and SIGQUIT. */
 bool guard_was_asked_to_end(const struct guard *guard, bool thorough);
+
+/* Returns a signal of guard_asks_to_end() that vlock has got, or 0. With `pending`, also one that
+ * FRONT has not read yet. */
+int guard_ending_signal(const struct guard *guard, bool pending);
+
+/* Forgets the SIGHUP and SIGQUIT that vlock has got so far. */
+void guard_forget_reloads(const struct guard *guard);
+
+/* Returns the session of FRONT, in which the command has started. */
+pid_t guard_session(const struct guard *guard);
 
 /* Returns true if FRONT has been killed. Ask when GUARD_FRONT_GONE arrives. */
 bool guard_is_orphan(const struct guard *guard);

@@ -304,7 +304,29 @@ static unsigned add_names(struct tree *tree, char *out, size_t bytes, unsigned l
     return shown;
 }
 
-void tree_names(struct tree *tree, char *out, size_t bytes) {
+enum whom { ALL, IN_SESSION, OUTSIDE_SESSION };
+
+/* A process whose session cannot be told is not taken for a daemon. */
+static bool is_meant(struct tree *tree, struct tree_member *member, enum whom whom, pid_t session) {
+    struct tree_sight sight;
+    pid_t own;
+    bool meant;
+    int dir;
+
+    if (whom == ALL)
+        return true;
+    own = getsid(member->pid);
+    if (own < 0 || own == session)
+        return whom == IN_SESSION;
+    if (whom == IN_SESSION || !tree_walk_open(tree, member, &dir, &sight))
+        return false;
+    meant = !tree_walk_leaves(tree, dir, &sight);
+    if (dir >= 0)
+        close(dir);
+    return meant;
+}
+
+static void write_names(struct tree *tree, enum whom whom, pid_t session, char *out, size_t bytes) {
     unsigned shown, living = 0;
     size_t used = 0;
 
@@ -313,15 +335,36 @@ void tree_names(struct tree *tree, char *out, size_t bytes) {
     *out = '\0';
     begin_search(tree);
     gather_running(tree, CLOCK_NEVER);
-    for (unsigned i = 0; i < tree->count; i++)
-        living += is_living(&tree->members[i]);
+    for (unsigned i = 0; i < tree->count; i++) {
+        struct tree_member *member = &tree->members[i];
+
+        if (is_living(member) && is_meant(tree, member, whom, session))
+            living++;
+        else
+            member->state = TREE_APART;
+    }
     shown = add_names(tree, out, bytes, living, &used);
     if (shown && living > shown) {
         used = add_text(out, bytes, used, " and ");
         used = add_number(out, bytes, used, living - shown);
         add_text(out, bytes, used, " more");
     }
-    if (!shown && tree->unlisted)
+    if (!shown && tree->unlisted && whom != OUTSIDE_SESSION)
         add_text(out, bytes, used, "processes that cannot be listed");
     tree_list_clear(tree);
+}
+
+void tree_names(struct tree *tree, char *out, size_t bytes) {
+    write_names(tree, ALL, 0, out, bytes);
+}
+
+void tree_names_in(struct tree *tree, pid_t session, char *out, size_t bytes) {
+    write_names(tree, IN_SESSION, session, out, bytes);
+}
+
+void tree_names_outside(struct tree *tree, pid_t session, const char *name, char *out,
+                        size_t bytes) {
+    tree->but = name;
+    write_names(tree, OUTSIDE_SESSION, session, out, bytes);
+    tree->but = NULL;
 }

@@ -190,4 +190,12 @@ void tree_kill_but(struct tree *tree, const char *name, int64_t due_ms);
  * too long, and is empty if nothing lives. */
 void tree_names(struct tree *tree, char *out, size_t bytes);
 
+/* Does the same for the descendants in `session` alone. */
+void tree_names_in(struct tree *tree, pid_t session, char *out, size_t bytes);
+
+/* Does the same for the daemons: the descendants in other sessions, except those called `name` that
+ * run the same program as we do. */
+void tree_names_outside(struct tree *tree, pid_t session, const char *name, char *out,
+                        size_t bytes);
+
 #endif

@@ -129,9 +129,11 @@ grow_orphans() {
     # A guard that is late with SIGKILL is killed itself, perhaps before it has started the hook.
     grow_orphans --kill-after 5s --on-lost='exec:echo $$ >hook.pid; exec sleep 300'
     gives 0 break --yes "$K"
+    until_true 30 test -s hook.pid
+    until_true 30 not is_guarded "$FRONT"
+    kill "$FRONT" # it waits for the hook
     ends 79 "$FRONT"
     all_gone
-    until_true 30 test -s hook.pid
     not is_no_more "$(<hook.pid)"
 }
 
@@ -146,6 +148,15 @@ grow_orphans() {
         says "(pid $(<left.pid))"
         is_no_more "$(<left.pid)"
     done
+}
+
+# bats test_tags=same
+@test "without a subreaper: --wait-children sees an orphan end" {
+    need_filters
+    observe "${NO_SUBREAPER[@]}" "$VLOCK_BIN" run --wait-children -t 1h "$K" -- \
+        sh -c '(setsid sh -c "sleep 0.5; : >finished" >/dev/null &); exit 5'
+    [ "$status" -eq 5 ]
+    [ -e finished ]
 }
 
 # bats test_tags=same

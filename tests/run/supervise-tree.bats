@@ -29,7 +29,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
 @test "one line names what was left behind" {
     printf '#!/bin/sh\n: >there\nsleep 300\n' >stray
     chmod +x stray
-    for command in './stray &' 'setsid ./stray & ./stray &' '(setsid ./stray &) &'; do
+    for command in './stray &' './stray & ./stray &' '(setsid ./stray &) &'; do
         rm -f there
         # one of them has its name when CMD ends
         supervised "$VLOCK_BIN" run -t 10m "$K" -- \
@@ -42,6 +42,21 @@ setup_file() { start_store "$(store_of_this_file)"; }
         nothing_left
         is_free "$K"
     done
+}
+
+@test "work that is stopped or killed gets a warning, also with -q, and a daemon only a note" {
+    daemon='setsid sh -c ": >there; exec tail -f /dev/null" & until [ -e there ]; do sleep 0.01; done; rm there'
+    gives 0 run -q -n -E 0 "$K" -- sh -c "sleep 300 & echo \$!; $daemon"
+    says "(pid $output) running: stopping it (--wait-children"
+    hides tail
+    gives 0 run -q "$K" -- sh -c "$daemon"
+    [ -z "$stderr" ]
+    gives 0 run "$K" -- sh -c "$daemon"
+    says 'running: stopping it (--leave-children lets it live)'
+    hides --wait-children
+    gives 0 run -q -E 0 --kill-after 500ms "$K" -- sh -c "trap '' TERM; $daemon; echo \$!"
+    says killed "(pid $output)" 'a longer --kill-after'
+    hides --wait-children
 }
 
 @test "a CMD that leaves nothing behind hears nothing" {

@@ -48,6 +48,21 @@ teardown() {
     done
 }
 
+@test "with --wait-children, Ctrl-Z stops the job after the end of CMD, and Ctrl-C ends it" {
+    open_terminal
+    echo '{ while kill -0 $$; do sleep 0.02; done; : >ready; exec sleep 300; } 2>/dev/null &' >script
+    enter 'OPTIONS=--wait-children ./locked sh script'
+    until_true 10 test -e ready
+    press key Z
+    prompt_is 148
+    is_held "$K"
+    enter fg
+    until_true 10 state_is "$(<front)" S
+    press key C
+    prompt_is 130
+    is_free "$K"
+}
+
 @test "Ctrl-C is heard at every moment of vlock's start" {
     find_python
     observe "$PYTHON" "$TESTS/tools/interrupt.py" "$(rounds 25 100)" "$VLOCK_BIN" run "$K" -- sleep 10
