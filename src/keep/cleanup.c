@@ -1,8 +1,10 @@
-/* cleanup.c - kills the command and releases the lock after GUARD was killed. */
+/* cleanup.c - kills the command and releases the lock after GUARD was killed, and waits for the
+ * hook. */
 #include "keep/cleanup.h"
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/wait.h>
 
 #include "base/clock.h"
 #include "base/duration.h"
@@ -212,4 +214,35 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told 
     if (store_must_keep(cleanup->job))
         success_check(cleanup->messages, dead ? &set_job(cleanup->locks)->released
                                               : &(struct store_event){.outcome = FAILED});
+}
+
+/* A loop_on_signal. Sets *arg if the signal asks vlock to end. */
+static bool ends_wait(void *arg, const struct signalfd_siginfo *info) {
+    bool *impatient = arg;
+
+    *impatient = *impatient || guard_asks_to_end((int)info->ssi_signo);
+    return true;
+}
+
+void cleanup_await_hook(const struct guard_told *told, struct loop *loop,
+                        const struct messages *messages) {
+    enum { HOOK_MS = 10000 };
+    bool impatient = told->impatient;
+    int64_t deadline_ms;
+
+    if (!told->beside)
+        return;
+    deadline_ms = clock_now_ms() + HOOK_MS;
+    loop_take_signals(loop, ends_wait, &impatient, NULL);
+    while (!impatient && waitpid(told->beside, NULL, WNOHANG) == 0) {
+        if (clock_now_ms() >= deadline_ms) {
+            message_warning(messages,
+                            "the --on-lost command is still running after %ds: vlock ends without "
+                            "it",
+                            HOOK_MS / 1000);
+            break;
+        }
+        loop_sleep(loop, deadline_ms);
+    }
+    loop_take_signals(loop, NULL, NULL, NULL);
 }

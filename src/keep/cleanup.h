@@ -1,4 +1,5 @@
-/* cleanup.h - what FRONT does after GUARD (guard.h) was killed, and what it must know for that. */
+/* cleanup.h - what FRONT does after GUARD (guard.h) has ended or was killed, and what it must know
+ * for that. */
 #ifndef VLOCK_KEEP_CLEANUP_H
 #define VLOCK_KEEP_CLEANUP_H
 
@@ -32,6 +33,11 @@ void cleanup_tell(struct guard_told *told, const struct lock_set *locks);
 /* In FRONT: kills what is left of the command, and releases the locks, or leaves them for the rest
  * of --hold-for. Sets the result of cleanup->job. */
 void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told *told);
+
+/* In FRONT, once the locks are released: waits for the command of --on-lost=exec, if there is one,
+ * for at most 10 s or until a signal. A service manager kills all that outlives vlock. */
+void cleanup_await_hook(const struct guard_told *told, struct loop *loop,
+                        const struct messages *messages);
 
 /* Undoes the acquire with this `id`, which a process that is dead may have sent for `lock`. Returns
  * DONE, also if `id` is not whole: nothing was sent with it then. For a lock without expiry, tries

@@ -83,8 +83,10 @@ static bool reap(const struct front *front) {
 static void pass_on(const struct front *front, const struct signalfd_siginfo *info) {
     bool alone = info->ssi_signo == SIGHUP && getsid(0) == getpid();
 
-    if (guard_asks_to_end((int)info->ssi_signo))
+    if (guard_asks_to_end((int)info->ssi_signo)) {
         front->shared->told.asked_to_end |= 1 << info->ssi_signo;
+        front->shared->told.impatient = front->shared->told.beside != 0;
+    }
     guard_put_note(&front->shared->passed,
                    &(struct note){.signo = (int)info->ssi_signo,
                                   .sender = (pid_t)info->ssi_pid,

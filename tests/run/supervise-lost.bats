@@ -215,8 +215,7 @@ HOOK
         "$way"
         ends 79 "$FRONT"
         all_gone
-        until_true 30 nothing_left # the hook is not waited for
-        until_true 30 test -s why
+        nothing_left
         cat hooked why
         case $(<hooked) in
         "$K/$FRONT" | "$K/$(<family/root.pid)") ;;
@@ -237,8 +236,20 @@ HOOK
         ends 79 "$FRONT"
         all_gone
     done
-    # it is not waited for, nor stopped: it may have more to do than vlock
+    has err 'the --on-lost command is still running after 10s'
+    kill -0 "$(<hook.pid)"
+}
+
+@test "vlock waits for the hook once the lock is free, but not after a signal" {
+    supervised "$VLOCK_BIN" run -t 10m --on-lost='exec:echo $$ >hook.pid; exec sleep 300' "$K" -- \
+        sh -c ': >there; exec sleep 300'
+    until_true 30 test -e there
+    gives 0 stop --yes "$K"
     until_true 30 test -s hook.pid
+    until_true 30 is_free "$K"
+    kill "$FRONT"
+    ends 79 "$FRONT"
+    not has err 'still running after'
     kill -0 "$(<hook.pid)"
 }
 
