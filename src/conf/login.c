@@ -102,8 +102,19 @@ static void read_again(void *arg) {
     char head[HEAD_BYTES + 1];
     ssize_t length = file_read_small(file->path, head, sizeof head);
 
-    if (length > 0)
-        take_first_line(file, head, (size_t)length, file->path, NULL);
+    *file->fault.text = '\0';
+    if (length < 0)
+        error_set(&file->fault, FAILED, EXIT_CONFIG,
+                  "cannot read the password file '%s' again, so the old password was used: %s",
+                  file->path, strerror(errno));
+    else
+        take_first_line(file, head, (size_t)length, file->path, &file->fault);
+}
+
+const char *login_fault(const struct connect_options *connect) {
+    const struct password_file *file = connect->renew_login_arg;
+
+    return connect->renew_login == read_again && *file->fault.text ? file->fault.text : NULL;
 }
 
 static void end_file(struct password_file *file) {

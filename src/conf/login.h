@@ -10,8 +10,9 @@
 
 /* A password from a file. A timer may replace the file, so each connection reads it anew. */
 struct password_file {
-    char *password; /* with room for the longest one; NULL: no file was named */
-    char *path;     /* absolute; NULL: the file cannot be read again */
+    char *password;     /* with room for the longest one; NULL: no file was named */
+    char *path;         /* absolute; NULL: the file cannot be read again */
+    struct error fault; /* why the last attempt to read it again has failed; or empty */
 };
 
 struct login {
@@ -31,6 +32,10 @@ struct login {
 enum outcome login_find(struct login *login, const struct options *options,
                         const struct address *address, const struct url_scope *scope,
                         struct loop *loop, struct connect_options *connect, struct error *why);
+
+/* Returns why `connect` has an old password: its file could not be read again. NULL if it was read,
+ * or there is no file. Say this if a server refuses the login. */
+const char *login_fault(const struct connect_options *connect);
 
 /* Frees `login`, and overwrites the passwords. */
 void login_end(struct login *login);

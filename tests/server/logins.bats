@@ -160,6 +160,22 @@ guard_is_killed() {
     [ "$(refusals)" -eq 0 ]
 }
 
+@test "a refused login names the password file that could not be read again" {
+    for spoil in "rm token|token' again, so the old password was used: No such file" ": >token|token' is empty"; do
+        with_token
+        supervised "$VLOCK_BIN" run --connect-timeout 1s --reply-timeout 1s -t 10m "$K" -- \
+            sh -c ': >there; while [ -e there ]; do sleep 0.05; done'
+        until_true 30 test -e there
+        eval "${spoil%|*}"
+        expire
+        rm there
+        ends 0 "$FRONT"
+        has err "${spoil#*|}"
+        not has err 'check user and password'
+        cli del "$K"
+    done
+}
+
 @test "a keeper finds a password file again that was named by a descriptor" {
     with_token
     background sleep 300
