@@ -19,8 +19,8 @@ static enum outcome settle_signal(int *signo, const char *value, struct error *w
 
     if (value && !signame_parse(value, &read))
         return error_set(why, FAILED, EXIT_USAGE,
-                         "unknown signal '%s' in --signal: use a name or number, as in TERM, INT "
-                         "or 15",
+                         "unknown signal '%s' in --signal: use a name such as TERM or INT, or a "
+                         "number from 1 to 64",
                          value);
     /* CMD would hang, half done, until KILL. Nobody wants that. */
     if (read == SIGSTOP || read == SIGTSTP || read == SIGTTIN || read == SIGTTOU)

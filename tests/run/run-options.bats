@@ -20,7 +20,7 @@ refuses() {
 }
 
 @test "a signal that is none, or that would only freeze the command, is refused" {
-    local use='use a name or number, as in TERM, INT or 15'
+    local use='use a name such as TERM or INT, or a number from 1 to 64'
     for signal in '' 0 TREM -TERM 65 32 SIGRTMIN-1; do
         refuses "unknown signal '$signal' in --signal: $use" --signal "$signal"
     done

@@ -120,7 +120,8 @@ static void test_signals_refused(void) {
     for (size_t i = 0; i < sizeof none / sizeof *none; i++) {
         snprintf(line, sizeof line, "--signal=%s", none[i]);
         snprintf(sentence, sizeof sentence,
-                 "unknown signal '%s' in --signal: use a name or number, as in TERM, INT or 15",
+                 "unknown signal '%s' in --signal: use a name such as TERM or INT, or a number "
+                 "from 1 to 64",
                  none[i]);
         refused(line, 60000, sentence);
     }
