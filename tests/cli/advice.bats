@@ -304,6 +304,9 @@ PY
 --nonblock|--wait|run --nowait job -- true
 vlock help|--insecure|status --secure job
 --yes|NAME|break -f job
+--hold-for|--max-runtime|run --min-runtime 5m job -- true
+vlock help|--min-replicas|run --max-replicas 1 job -- true
+from 0 to|slowest|list --late 99999999999d
 vlock help extend|is the NAME|extend -Z job 5m
 is the NAME|--yes|extend -Z 5m
 is the NAME|--yes|status -Z -u local:
@@ -315,4 +318,11 @@ from 0 to 104249991d|use a number|run -w 999999999d job -- true
 from 1ms to|use a number|extend job 0.1ms
 use a number|whole|run -t 5x job -- true
 LINES
+}
+
+@test "a session does not advise options that only the commands take" {
+    for request in 'release -f a' 'status -j a' 'acquire -Z a'; do
+        gives 0 -u "local:$PWD/locks" session <<<"1 $request"
+        says 'see vlock-session(1)'
+    done
 }

@@ -35,7 +35,7 @@ CR=$'\r'
     says 'VLOCK_NAME ends with a carriage return'
     VLOCK_NAME=$K$CR VLOCK_TOKEN=T gives 78 release --if-held "$K"
     VLOCK_NAME="$K " VLOCK_TOKEN=T gives 66 release "$K"
-    says 'VLOCK_NAME ends with a blank: remove the blank'
+    says 'VLOCK_NAME ends with a space: remove the space'
     VLOCK_NAME="'$K'" VLOCK_TOKEN=T gives 1 owned "$K"
     says 'VLOCK_NAME is in quotes: remove the quotes'
     VLOCK_NAME=$K-other VLOCK_TOKEN=T gives 1 owned "$K"
@@ -62,13 +62,13 @@ hints() {
 
 @test "blanks and quotes around VLOCK_TOKEN: a hint where the token is not the holder's" {
     gives 0 acquire --token T-secret -t 1h "$K"
-    VLOCK_TOKEN='T-secret ' hints 'VLOCK_TOKEN ends with a blank: remove the blank'
-    VLOCK_TOKEN=' T-secret' hints 'VLOCK_TOKEN begins with a blank: remove the blank'
+    VLOCK_TOKEN='T-secret ' hints 'VLOCK_TOKEN ends with a space: remove the space'
+    VLOCK_TOKEN=' T-secret' hints 'VLOCK_TOKEN begins with a space: remove the space'
     VLOCK_TOKEN='"T-secret"' hints 'VLOCK_TOKEN is in quotes: remove the quotes'
     VLOCK_TOKEN="'T-secret'" hints 'VLOCK_TOKEN is in quotes: remove the quotes'
     VLOCK_TOKEN='T-secret"' hints 'VLOCK_TOKEN ends with a quote: remove the quote'
     gives 79 release --token ' T-secret' "$K"
-    says '--token begins with a blank'
+    says '--token begins with a space'
     gives 79 release --token other "$K"
     hides blank quote
     held_by "$K" T-secret
@@ -95,7 +95,7 @@ hints() {
     says "the token in 'bare' is in quotes: remove the quotes"
     printf 'T-secret \r\n' >bare
     gives 1 owned --token-file bare "$K"
-    says "the token in 'bare' ends with a blank"
+    says "the token in 'bare' ends with a space"
     printf '\xef\xbb\xbfT-secret\n' >bare
     gives 0 owned --token-file bare "$K"
     printf 'version=1\nname=%s\ntoken="T-secret"\nttl=1m\n' "$K" >keys

@@ -20,8 +20,8 @@ int main(void) {
     expect("\"t\"\r", "ends with a carriage return");
     expect("t\r\n", "ends with a newline");
     expect("\nt", "begins with a newline");
-    expect("t ", "ends with a blank");
-    expect(" t", "begins with a blank");
+    expect("t ", "ends with a space");
+    expect(" t", "begins with a space");
     expect("t\t", "ends with a tab");
     expect("\"t\"", "is in quotes: remove the quotes");
     expect("'t'", "is in quotes");
