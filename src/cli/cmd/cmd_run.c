@@ -398,8 +398,7 @@ static int finish(struct run *run, struct guard *guard) {
         tree_names(s->tree, names, sizeof names);
         message_warning(&run->ctx.messages, "these processes could not be stopped: %s", names);
     }
-    if (!s->timed_out && s->child.ended)
-        guard_told(guard)->signo = child_end_signal(&s->child);
+    guard_told(guard)->signo = supervised_signal(s);
     guard_told(guard)->outcome = supervised_outcome(s);
     guard_told(guard)->status = supervised_status(s);
     guard_told(guard)->over = s->stage != STAGE_STUCK;
@@ -489,9 +488,13 @@ static int clean_up(struct run *run, const struct guard_told *told) {
 /* In FRONT: ends vlock with the status of the run. */
 _Noreturn static void conclude(struct run *run, const struct guard_told *told) {
     int status = told->ended ? told->status : clean_up(run, told);
+    bool of_signal = (told->ended || told->over) && status == EXIT_SIGNAL_BASE + told->signo;
 
-    if ((told->ended || told->over) && told->signo == SIGINT)
+    cleanup_await_hook(told, &run->ctx.loop, &run->ctx.messages);
+    if (of_signal && told->signo == SIGINT)
         interrupt_die(status, run->ctx.found, &run->ctx.loop);
+    if (of_signal)
+        child_die_for_systemd(told->signo);
     /* The kernel closes and frees everything faster than we can. */
     _exit(status);
 }
