@@ -539,10 +539,10 @@ has_refused() { [[ $(rig on "$1" info errorstats) == *NOREPLICAS* ]]; }
     five --members 3
     gives 0 acquire -u "$(rig plain-url "${M[1]}")" -t 10m --token stranger "$K"
     gives 0 status "$K"
-    [[ $output == *": free"*"${M[1]} has a stranger's key"* ]]
+    [[ $output == *": free"*"${M[1]} has the key of a foreign client"* ]]
     gives 0 list
     [[ $output == *"$K"*stranger* ]]
-    says "${M[1]} has a stranger's key"
+    says "${M[1]} has the key of a foreign client"
     gives 0 run -n "$K" -- "$VLOCK_BIN" status --json "$K"
     json_has --arg url "$(rig plain-url "${M[1]}")" '.held and .strangers == [$url] and .answered == 3'
     has_value "${M[1]}" stranger
@@ -551,7 +551,7 @@ has_refused() { [[ $(rig on "$1" info errorstats) == *NOREPLICAS* ]]; }
     for _ in 1 2 3; do not is_warned_of "${M[1]}"; done
 }
 # is_warned_of PORT: a run warns only if that member is among the first to answer.
-is_warned_of() { "$VLOCK_BIN" run "$K" -- true 2>&1 | grep -q "$1 has a stranger's key, whose holder"; }
+is_warned_of() { "$VLOCK_BIN" run "$K" -- true 2>&1 | grep -q "$1 has the key of a foreign client, which"; }
 has_value() { [ "$(rig on "$1" get "$K")" = "$2" ]; }
 
 @test "a holder goes on if two members lose its lock, and is stopped if three do" {
