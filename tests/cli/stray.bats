@@ -70,7 +70,7 @@ hints() {
     gives 79 release --token ' T-secret' "$K"
     says '--token begins with a space'
     gives 79 release --token other "$K"
-    hides blank quote
+    hides space quote
     held_by "$K" T-secret
 }
 
