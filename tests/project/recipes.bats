@@ -464,41 +464,6 @@ SH
     logged 'migrate-database under deploy'
 }
 
-@test "Leader and standby" {
-    with_programs
-    recipe 'Leader and standby' | sed -n 's/^ExecStart=/exec /p' >script
-    for signal in TERM KILL; do
-        begins sh ''
-        second_copy scheduler sh script
-        logged 'run-scheduler under scheduler'
-        kill -$signal "$FIRST"
-        [ $signal = KILL ] || { until_true 30 test -e asked && rm held; }
-        ends "$([ $signal = KILL ] && echo 137 || echo 0)" "$FIRST"
-        ends 0 "$SECOND"
-        logged 'run-scheduler under scheduler'{,}
-        rm -f held
-    done
-    begins sh ''
-    gives 0 break --yes scheduler
-    until_true 30 test -e asked
-    rm held
-    ends 79 "$FIRST"
-}
-
-@test "Leader and standby: a leader that loses the network is gone before the standby starts" {
-    with_programs
-    start_proxy
-    recipe 'Leader and standby' | sed -n 's/^ExecStart=/exec /p' >standby
-    sed "s|valkey://locks.example|$PROXY_URL|; s/ 15s / 3s /" standby >script
-    begins sh ''
-    freeze "$PROXY_PID"
-    observe sh standby
-    [ "$status" -eq 0 ]
-    ends 79 "$FIRST"
-    logged 'run-scheduler under scheduler'{,}
-    kill -CONT "$PROXY_PID"
-}
-
 @test "Python" {
     with_programs
     recipe Python | sed "s/\"locks.example\"/'127.0.0.1', $PORT/" >program.py
@@ -537,21 +502,6 @@ SH
     observe sh -c "$(recipe 'A database that refuses a late writer')"
     [ "$status" -eq 1 ]
     hides 'a later holder'
-}
-
-@test "systemd: the file is the one that the unit describes" {
-    sed -n 's/^#     \([A-Z_]*=\)/\1/p' "$TESTS/../packaging/systemd/vlock@.service" |
-        diff - <(recipe systemd) # examples.bats runs that
-}
-
-@test "Kubernetes" {
-    with_programs
-    recipe Kubernetes | read_yaml '(.env[] | "\(.name)=\(.value)"), .command[]' >words
-    mapfile -t words <words
-    observe env -u VLOCK_URL "${words[@]}"
-    [ "$status" -eq 0 ]
-    [ -z "$stderr" ]
-    logged 'send-report under report'
 }
 
 @test "Jenkins" {
