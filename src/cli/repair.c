@@ -349,6 +349,7 @@ static void count_lock(const struct walk *w, const struct known_lock *lock) {
     const char *name = lock->key + strlen(repair->prefix);
 
     repair->copied += level->copied != 0;
+    repair->unreadable += level->unreadable != 0;
     if (level->is_foreign)
         add(&repair->foreign, name);
     for (unsigned i = 0; i < w->count; i++) {
@@ -398,6 +399,9 @@ void repair_name_uncovered(const struct repair *repair, char text[UNCOVERED_BYTE
     if (*repair->prefix)
         end += snprintf(end, UNCOVERED_BYTES / 2, "; %u lock%s without the prefix '%s'",
                         repair->outside, repair->outside == 1 ? "" : "s", repair->prefix);
+    if (repair->unreadable)
+        end += snprintf(end, 40, "; %u unreadable lock%s", repair->unreadable,
+                        repair->unreadable == 1 ? "" : "s");
     if (foreign)
         snprintf(end, (size_t)(text + UNCOVERED_BYTES - end),
                  "; the last grant of %u lock%s by vlock 0.2.0 or a client of one member (%s%s)",

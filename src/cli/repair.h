@@ -49,6 +49,7 @@ struct repair {
     /* the result */
     unsigned locks, copied;
     unsigned outside;     /* the most locks without the prefix that one member has */
+    unsigned unreadable;  /* on any member */
     struct tally foreign; /* their last grant is not the register's */
     struct repaired_member members[ADDRESS_MEMBERS];
 };

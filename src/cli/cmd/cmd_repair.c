@@ -44,7 +44,7 @@ static bool show_progress(void *arg, const struct repair *repair) {
         snprintf(text, sizeof text, "pass %u: %u of %u locks", repair->pass, repair->done,
                  repair->total);
     else
-        snprintf(text, sizeof text, "found %u locks", repair->locks);
+        snprintf(text, sizeof text, "found %u lock%s", repair->locks, plural(repair->locks));
     live_line_show(&r->line, &r->ctx.messages, text);
     return true;
 }
@@ -76,13 +76,17 @@ static enum outcome run(struct repairing *r, struct error *why) {
 
 static void put_text(FILE *to, const struct repair *repair) {
     const struct sheet sheet = sheet_for(to);
+    unsigned count = repair->address->member_count, whole = 0;
     char uncovered[UNCOVERED_BYTES];
 
     fprintf(to, "copied %u of %u lock%s\n", repair->copied, repair->locks, plural(repair->locks));
-    for (unsigned i = 0; i < repair->address->member_count; i++)
+    for (unsigned i = 0; i < count; i++)
         if (repair->members[i].copied)
             sheet_put(&sheet, "  ", "%u to %s", repair->members[i].copied,
                       repair->address->members[i].shown);
+    for (const struct repaired_member *m = repair->members; m < repair->members + count; m++)
+        whole += !*m->failure.text && !m->lacking && !m->unreadable.count;
+    fprintf(to, "%u of %u members %s every lock\n", whole, count, whole == 1 ? "has" : "have");
     repair_name_uncovered(repair, uncovered);
     sheet_put(&sheet, "not covered: ", "%s", uncovered);
 }
