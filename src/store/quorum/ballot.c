@@ -75,8 +75,8 @@ void ballot_prepare(struct ballot *b, enum condition condition, int64_t now_ms) 
     b->call.guesses = !b->clock_us;
     if (b->call.guesses)
         clock_us = (uint64_t)(b->occasion.wall_us + (now_ms - b->occasion.now_ms) * 1000);
-    if (b->call.urgent && !b->call.guesses) /* above the ballots that are on their way */
-        clock_us += 2000 * (uint64_t)b->trip_ms;
+    if (b->call.urgent && !b->call.guesses)
+        clock_us += 1000 * (uint64_t)timing_head_start_ms(b);
     b->call.version = (struct version){clock_us > b->highest_us ? clock_us : b->highest_us + 1,
                                        b->occasion.random % VERSION_CLIENTS, 0};
     if (!b->call.guesses)

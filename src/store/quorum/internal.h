@@ -178,6 +178,9 @@ bool timing_may_succeed(struct ballot *b, const struct view *view, int64_t now_m
 /* For a round that no majority has answered so far: waits, asks again, or ends the request. */
 void timing_lacks(struct ballot *b, const struct view *view, int64_t now_ms);
 
+/* Returns by how much the ballot of a renewal is to be ahead of the clocks. */
+int64_t timing_head_start_ms(const struct ballot *b);
+
 /* For a round that was refused: pauses before a new ballot, or ends the request. */
 void timing_try_again(struct ballot *b, const struct view *view, int64_t now_ms);
 

@@ -136,6 +136,12 @@ void timing_lacks(struct ballot *b, const struct view *view, int64_t now_ms) {
 
 /* ---- rivals ---- */
 
+/* Other ballots are on their way. And if the member with the greatest clock is far away, its
+ * neighbours read that clock later than we do. So the head start grows with each refusal. */
+int64_t timing_head_start_ms(const struct ballot *b) {
+    return 2 * clock_earlier(b->trip_ms << (b->tries < 10 ? b->tries : 10), PATIENCE_MS);
+}
+
 /* Returns true if the next holder is at work on a release or a break. Its write ends that. */
 static bool is_overtaken(const struct ballot *b, const struct view *view) {
     return (b->request.kind == ASK_RELEASE || b->request.kind == ASK_BREAK) && *b->target.id &&
