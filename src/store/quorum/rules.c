@@ -330,7 +330,8 @@ static enum plan decide_peek(struct ballot *b, const struct view *view, int64_t 
     const struct request *request = &b->request;
     unsigned with = request->token ? foreign_count(b, b->token) : 0;
     unsigned unheard = b->panel->count - view->heard;
-    bool is_foreign = view->alike >= b->panel->needed || !view->left_ms;
+    bool is_foreign = view->alike >= b->panel->needed || !view->left_ms ||
+                      (with && strcmp(view->holder->token, b->token) != 0);
 
     answer_whoever(b, view);
     answer_details(b, view);

@@ -75,6 +75,9 @@ bool timing_wants_more(const struct ballot *b, const struct view *view) {
         return true;
     if (acquires && request->job.once_ms && clocks_disagree(b))
         return true;
+    if (request->kind == ASK_PEEK && request->token && foreign_count(b, b->token) &&
+        view->alike < needed)
+        return true;
     if (view->left_ms)
         return foreign_loss(b, &b->newest.grant) || (!hurries && may_be_shorter(b, view));
     if (acquires && view->heard - view->blanks < needed)
