@@ -21,7 +21,7 @@ static const struct {
 } hints[] = {
     {"timeout", FOR_RUN,
      "to bound the wait: -w DUR; CMD: --max-runtime DUR; one connection: --connect-timeout DUR"},
-    {"timeout", WAITS, "to bound the wait: -w DUR"},
+    {"timeout", WAITS | FOR_STOP, "to bound the wait: -w DUR"},
     {"timeout", FOR_STORES, "to bound one connection: --connect-timeout DUR"},
     {"c", TAKES, "to run a shell command: vlock run NAME -- sh -c 'COMMAND'"},
     {"command", TAKES, "to run a shell command: vlock run NAME -- sh -c 'COMMAND'"},
@@ -71,6 +71,12 @@ static const struct {
     {"every", FOR_RUN, "for one success in each period: --once '0 4 * * *'"},
     {"daily", FOR_RUN, "use --once day"},
     {"force", FOR_NAMES, "to take a lock from its holder: vlock break --yes NAME"},
+    {"t", FOR_WAIT | FOR_STOP | LINE_WAIT, "to bound the wait: -w DUR"},
+    {"t", FOR_EXTEND | LINE_EXTEND, "write the DUR after the name of the lock"},
+    {"ttl", FOR_EXTEND | LINE_EXTEND, "write the DUR after the name of the lock"},
+    {"min-runtime", FOR_RUN, "to keep the lock for a minimum time: --hold-for DUR"},
+    {"held", FOR_LIST, "list shows held locks by default: leave it out"},
+    {"metrics", FOR_LIST, "use --openmetrics"},
     {"tls", FOR_STORES, "use -u valkeys://host"},
 };
 
@@ -133,6 +139,9 @@ static enum outcome hint_name(const struct options *options, const struct word *
     bool may_hold_password = strpbrk(options->unknown, "=:@");
     const char *typed = may_hold_password ? word->shown : options->unknown;
 
+    if (command > FOR_ALL) /* a request to a session, which has fewer options than the command */
+        return error_set(why, FAILED, EXIT_USAGE, "unknown option '%s': see vlock-session(1)",
+                         word->shown);
     if (!(command & FOR_NAMES) || options->operand_count > 0 ||
         options->later_operands > (command == FOR_EXTEND ? 1U : 0U))
         return error_set(why, FAILED, EXIT_USAGE, "unknown option '%s': see 'vlock help%s%s'",

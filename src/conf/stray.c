@@ -15,7 +15,7 @@ static const struct {
     {'\r', "ends with a carriage return: remove the carriage return",
      "begins with a carriage return: remove the carriage return"},
     {'\n', "ends with a newline: remove the newline", "begins with a newline: remove the newline"},
-    {' ', "ends with a blank: remove the blank", "begins with a blank: remove the blank"},
+    {' ', "ends with a space: remove the space", "begins with a space: remove the space"},
     {'\t', "ends with a tab: remove the tab", "begins with a tab: remove the tab"},
     {'"', "ends with a quote: remove the quote", "begins with a quote: remove the quote"},
     {'\'', "ends with a quote: remove the quote", "begins with a quote: remove the quote"},
