@@ -12,6 +12,8 @@ enum { TAKES = FOR_ACQUIRE | FOR_RUN, WAITS = TAKES | FOR_WAIT | LINE_ACQUIRE | 
 #define NO_PASSWORD \
     "never put a password on the command line: use --password-file or VLOCK_PASSWORD"
 
+#define SEE_FLOCK "see docs/flock.md (FILES in 'man vlock')"
+
 /* What other lock tools and timeout(1) call their options. A hint is only for the commands that
  * take what it advises. The first row that fits counts. */
 static const struct {
@@ -177,4 +179,47 @@ enum outcome hint_option(const struct options *options, unsigned command, struct
         return error_set(why, FAILED, EXIT_USAGE, "unknown option '%s': did you mean '--%s'?",
                          word.shown, near);
     return hint_name(options, &word, command, why);
+}
+
+static bool is_descriptor(const char *word) {
+    return word && *word && !word[strspn(word, "0123456789")];
+}
+
+/* A word with ':' or '@' may hold a password. */
+static bool is_lock_file(const char *word) {
+    return word && !strpbrk(word, ":@") && (strchr(word, '/') || strstr(word, ".lock"));
+}
+
+static bool is_option_of_flock(const struct word *word) {
+    static const char *const words[] = {"-x",      "-e",        "-o",       "-F",
+                                        "-c",      "--nb",      "--unlock", "--exclusive",
+                                        "--close", "--no-fork", "--timeout"};
+
+    for (size_t i = 0; i < sizeof words / sizeof *words; i++)
+        if (strcmp(words[i], word->shown) == 0)
+            return true;
+    return false;
+}
+
+void hint_flock(const struct options *options, struct error *why) {
+    /* In `flock -u 9`, vlock takes the 9 for a URL. */
+    const char *operand = options->command ? options->command : options->value[OPT_URL];
+    char before[sizeof why->text];
+    struct word word;
+
+    if (is_descriptor(operand)) {
+        error_set(why, FAILED, EXIT_USAGE,
+                  "vlock locks names, not descriptors: for 'flock %s', " SEE_FLOCK, operand);
+    } else if (is_lock_file(options->command)) {
+        error_set(why, FAILED, EXIT_USAGE,
+                  "unknown command '%s': vlock locks names, not files: use vlock run NAME -- CMD, "
+                  "and " SEE_FLOCK,
+                  options->command);
+    } else if (options->unknown) {
+        read_word(&word, options);
+        if (!is_option_of_flock(&word))
+            return;
+        memcpy(before, why->text, sizeof before);
+        error_set(why, FAILED, EXIT_USAGE, "%s; for the lines of flock, " SEE_FLOCK, before);
+    }
 }
