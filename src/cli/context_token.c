@@ -17,6 +17,13 @@ bool context_environment_is_of_another(const struct context *ctx) {
     return enclosing_is_of_another(ctx->name);
 }
 
+/* Returns the token file that the variables name for the lock of this command, or NULL. */
+static const char *file_of_variables(const struct context *ctx) {
+    static char room[TOKEN_MAX_BYTES + 1]; /* ctx->token_path may point here */
+
+    return enclosing_token_file(ctx->name, room);
+}
+
 /* Reads a token file from the descriptor that `path` stands for. */
 static enum outcome read_descriptor(struct context *ctx, int fd, const char *path,
                                     struct error *why) {
@@ -196,7 +203,8 @@ static enum outcome read_file_of_variable(struct context *ctx, const char *path,
 
 enum outcome context_token(struct context *ctx, struct error *why) {
     const char *token = ctx->options->value[OPT_TOKEN];
-    const char *path = settings_value(ctx->options, OPT_TOKEN_FILE);
+    const char *option = ctx->options->value[OPT_TOKEN_FILE];
+    const char *path = option ? option : file_of_variables(ctx);
     struct token_holder holder;
 
     if (token)
@@ -208,8 +216,7 @@ enum outcome context_token(struct context *ctx, struct error *why) {
     if (token_read(path, &holder))
         return error_set(why, FAILED, EXIT_USAGE,
                          "--token-file names a file, and this is a token: use VLOCK_TOKEN for it");
-    return ctx->options->value[OPT_TOKEN_FILE] ? read_token_file(ctx, path, why)
-                                               : read_file_of_variable(ctx, path, why);
+    return option ? read_token_file(ctx, path, why) : read_file_of_variable(ctx, path, why);
 }
 
 /* Returns true if `token` holds the lock, which the store has described as `seen`. That names only
@@ -252,7 +259,8 @@ void context_keep_file(struct context *ctx) {
 }
 
 void context_shell_for(const struct context *ctx, const char *name, struct enclosing_shell *shell) {
-    const char *token = getenv("VLOCK_TOKEN"), *path = getenv("VLOCK_TOKEN_FILE");
+    char room[TOKEN_MAX_BYTES + 1];
+    const char *token = getenv("VLOCK_TOKEN"), *path = enclosing_token_file(name, room);
 
     shell->can_reenter =
         strcmp(ctx->options->command, "run") == 0 && pairs_allow(ctx->options, OPT_REENTER);
@@ -272,7 +280,7 @@ void context_shell(struct context *ctx) {
  * for this NAME whose store or prefix a variable contradicts is refused: the step would run under
  * another lock than its job. An option, or VLOCK_TOKEN, says that another lock is meant. */
 static enum outcome read_shell_file(struct context *ctx, struct error *why) {
-    const char *path = getenv("VLOCK_TOKEN_FILE"), *const *given = ctx->options->value;
+    const char *path = file_of_variables(ctx), *const *given = ctx->options->value;
     enum outcome outcome;
     bool other_prefix, other_store;
 

@@ -102,6 +102,28 @@ uint64_t enclosing_fence(const char *name) {
                : 0;
 }
 
+static bool is_file_of_job(const char *path) {
+    const char *entry = getenv("VLOCK_JOB_LOCKS");
+    char entry_name[NAME_MAX_BYTES + 1], entry_path[TOKEN_MAX_BYTES + 1];
+    bool well_formed;
+
+    while (entry) {
+        entry = next_entry(entry, &well_formed, entry_name, entry_path);
+        if (well_formed && strcmp(entry_path, path) == 0)
+            return true;
+    }
+    return false;
+}
+
+const char *enclosing_token_file(const char *name, char room[TOKEN_MAX_BYTES + 1]) {
+    const char *path = getenv("VLOCK_TOKEN_FILE");
+    bool has_own_token =
+        path ? !is_file_of_job(path) : getenv("VLOCK_TOKEN") && !enclosing_is_of_another(name);
+
+    return !has_own_token && find_value("VLOCK_JOB_LOCKS", name, room, TOKEN_MAX_BYTES + 1) ? room
+                                                                                            : path;
+}
+
 const char *enclosing_reason(const char *name, const char *token,
                              const struct enclosing_shell *shell) {
     bool renamed;

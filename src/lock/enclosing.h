@@ -5,7 +5,8 @@
  * that is held with one of these tokens does not become free before this process ends, so waiting
  * for it would deadlock.
  *
- * VLOCK_FENCES has the same form, with the fences of one `run -l` in place of the tokens. */
+ * VLOCK_FENCES has the same form, with the fences of one `run -l` in place of the tokens. So has
+ * VLOCK_JOB_LOCKS, with the token files of all locks that the steps of a CI job have acquired. */
 #ifndef VLOCK_LOCK_ENCLOSING_H
 #define VLOCK_LOCK_ENCLOSING_H
 
@@ -26,6 +27,11 @@ bool enclosing_token(const char *name, char *out, size_t bytes);
 
 /* Returns the fence that VLOCK_FENCES has for the lock `name`; 0 if there is none. */
 uint64_t enclosing_fence(const char *name);
+
+/* Returns the token file that the variables name for the lock `name`, or NULL. That is
+ * VLOCK_TOKEN_FILE, unless VLOCK_JOB_LOCKS has the lock and the script has chosen no token of its
+ * own. A path from that list is written to `room`. */
+const char *enclosing_token_file(const char *name, char room[TOKEN_MAX_BYTES + 1]);
 
 /* Writes the NAME of the innermost lock. Returns false if there is none. */
 bool enclosing_innermost(char name[NAME_MAX_BYTES + 1]);
