@@ -18,6 +18,9 @@
 # `vlock owned "$VLOCK_NAME"`, or release it early with `vlock release`. Each vlock in a step needs
 # the password in VLOCK_PASSWORD. Under `slots` or `shared`, `vlock run --reenter` needs that option.
 #
+# For two locks, use two steps, in the same order in every workflow. The variables above then
+# describe the second lock. VLOCK_JOB_LOCKS lists both, so vlock 1.0.0 or later finds each by name.
+#
 # With `mode: acquire` the lock belongs to this attempt of the workflow run. It lasts until a step
 # has `mode: release`, or until `ttl` is over. `mode: check` gives it to the steps of a job in
 # between. Both modes fail if the run does not hold the lock. A later attempt may release the lock
@@ -54,11 +57,12 @@ inputs:
     description: >-
       Tells apart the parts of one run that each acquire this lock, such as two calls of a reusable
       workflow. The steps that acquire, check and release for one part have the same text here.
-      Parts that pass `fence` need a scope only to hold slots or shares at the same time.
   fence:
     description: >-
       With check and release, the output `fence` of the step that acquired the lock. The step then
-      accepts only that acquisition, and none if the output is empty.
+      accepts only that acquisition. Prefer `scope`: GitHub withholds an output that contains a
+      secret, and keeps only one leg's outputs of a matrix. The check then fails, and the release
+      frees the run's lock unless another part of the run is known to use it.
     default: any
   slots:
     description: How many may hold the lock at a time, each with a slot number of its own
@@ -71,7 +75,7 @@ inputs:
   serial:
     description: >-
       A build number, such as github.run_number. The step gives up if a greater one waits for the
-      lock, holds it, or has held it. This implies `latest`.
+      lock, holds it, or has held it. Steps with an equal number all get the lock in turn.
   optional:
     description: >-
       true lets the job go on without a lock that others have; see the output `acquired`. A store
@@ -95,6 +99,9 @@ inputs:
     description: The password of the store, from a secret
   cacert:
     description: The CA that signed the server's certificate, as a path or as the PEM text itself
+  matrix:
+    description: Do not set this. It tells the action which leg of a matrix the job is.
+    default: ${{ strategy.job-total != 1 && toJSON(matrix) || '' }}
 outputs:
   acquired:
     description: true if the step got the lock, or found that the run held it; else false

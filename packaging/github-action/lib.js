@@ -20,6 +20,11 @@ function caFile(tokenFile) {
     return `${tokenFile}.ca`;
 }
 
+// Returns 32 hexadecimal digits that stand for `values`.
+function digest(...values) {
+    return createHash("sha256").update(JSON.stringify(values)).digest("hex").slice(0, 32);
+}
+
 // Returns `text` without anything that the runner would obey. The runner takes `##[...]` for a
 // command wherever it stands in a line, and the note of a holder can be anybody's text.
 function harmless(text) {
@@ -122,5 +127,6 @@ function vlock(settings, args, started = () => {}) {
 }
 
 module.exports = {
-    annotate, caFile, environment, fail, mask, program, say, settingsFile, settingsOfStep, vlock,
+    annotate, caFile, digest, environment, fail, mask, program, say, settingsFile, settingsOfStep,
+    vlock,
 };

@@ -5,6 +5,11 @@ const { spawn, spawnSync } = require("node:child_process");
 const { randomUUID } = require("node:crypto");
 const { appendFileSync, readdirSync, readFileSync, rmSync, writeFileSync } = require("node:fs");
 const path = require("node:path");
+const { setTimeout: sleep } = require("node:timers/promises");
+const {
+    beginFirstJob, beginLaterJob, beginRelease, endFirstJob, flagsOf, legOf, removeFlags,
+    waitsForItself,
+} = require("./flags.js");
 const {
     annotate, caFile, environment, fail, mask, program, say, settingsFile, settingsOfStep, vlock,
 } = require("./lib.js");
@@ -13,7 +18,12 @@ const { leaveMark, releaseWith, survey, takeMark, tokenOfRun } = require("./run.
 const NO = 1, BUSY = 75, LOST = 79;
 const MODES = { hold: acquire, acquire, check, release };
 const TWIN = "another part of this run, such as a leg of a matrix, has the same lock and scope";
-const TELL_APART = "give each part its own 'scope', unless its later steps have 'fence'";
+const TELL_APART = "give each part its own 'scope'";
+const NO_FENCE = "remove the input 'fence', as docs/ci.md shows";
+const ITSELF = "another leg of this matrix holds the lock, and the job that releases it cannot " +
+               "start before this leg has ended: give each leg its own 'name', or let the matrix " +
+               "call a reusable workflow, as docs/ci.md shows";
+const WATCH_MS = 2000;
 
 // Returns an input, "" if it is not set.
 function input(name) {
@@ -132,11 +142,23 @@ function ask({ settings, name, tokenFile }, args, started) {
     return vlock(settings, [...args, `--token-file=${tokenFile}`, "--", name], started);
 }
 
-// Waits for the lock. Returns what vlock() does, and `cancelled`.
+// Ends the wait of `child` if it is in vain. Returns whether it did.
+async function watchLegs(lock, child) {
+    const waits = () => child.exitCode === null && child.signalCode === null;
+
+    while (waits()) {
+        await sleep(WATCH_MS, null, { ref: false });
+        if (waits() && await waitsForItself(lock))
+            return child.kill("SIGTERM");
+    }
+    return false;
+}
+
+// Waits for the lock. Returns what vlock() does, `cancelled` and `inVain`.
 async function waitFor(lock) {
     // With -E, vlock gives no advice for its command line.
     const args = ["acquire", `-E${BUSY}`, ...lock.options];
-    let cancelled = false;
+    let cancelled = false, inVain = false;
     // Not in VLOCK_TOKEN: vlock would not wait for another part of the run that has this token.
     const settings = { ...lock.settings, TOKEN_OF_RUN: lock.run?.token };
 
@@ -149,15 +171,19 @@ async function waitFor(lock) {
             });
         }
         guard(child);
+        if (lock.run && lock.leg)
+            watchLegs(lock, child).then((ended) => inVain = ended, (error) => say(error.message));
         save("GITHUB_STATE", { pid: child.pid });
     });
-    return { ...result, cancelled };
+    return { ...result, cancelled, inVain: inVain && result.status !== 0 };
 }
 
 // Gives the lock to the later steps. The token file tells them the store and the prefix.
 function handOver({ name, tokenFile, settings }, { fence, slot }) {
+    const entry = `${encodeURIComponent(name)}=${encodeURIComponent(tokenFile)}`;
+    const all = [process.env.VLOCK_JOB_LOCKS, entry].filter(Boolean).join(",");
     const variables = { VLOCK_NAME: name, VLOCK_TOKEN_FILE: tokenFile, VLOCK_FENCE: fence,
-                        VLOCK_SLOT: slot };
+                        VLOCK_SLOT: slot, VLOCK_JOB_LOCKS: all };
 
     for (const option of ["user", "cacert"].filter(input)) {
         const variable = `VLOCK_${option.toUpperCase()}`;
@@ -186,11 +212,13 @@ function hasTwin({ run }, { grants, queued }) {
 async function clearWay(lock) {
     const { name, settings, run } = lock, found = await survey(lock);
 
-    for (const { attempt, token } of found.grants.filter(({ id }) => id !== run.id)) {
+    for (const grant of found.grants.filter(({ id }) => id !== run.id)) {
+        const { attempt, token } = grant;
         const { status, error } = await releaseWith(settings, name, token);
 
         if (status !== 0 && status !== LOST)
             throw new Error(`${name}: the lock of attempt ${attempt} was not released: ${error}`);
+        await removeFlags(flagsOf(lock, grant));
         say(`${name}: released the lock of attempt ${attempt}`);
     }
     if (hasTwin(lock, found))
@@ -207,20 +235,33 @@ async function spareTwin(lock) {
     return `: ${TWIN}${marked ? "" : ", and this part may release it"}: ${TELL_APART}`;
 }
 
+// Tells the other jobs that this one works under a new grant. Returns whether that is still held.
+async function useGrant(lock, fence) {
+    const flags = flagsOf(lock, { url: lock.run.url, fence });
+
+    save("GITHUB_STATE", { flags: flags.id, leg: lock.leg, ttl: input("ttl") });
+    return await beginFirstJob(flags, input("ttl")) && (await ask(lock, ["owned"])).status !== NO;
+}
+
 async function acquire(lock) {
     const { name } = lock, begun = performance.now();
     const metTwin = lock.run && await clearWay(lock);
-    const { status, output, error, superseded, cancelled } = await waitFor(lock);
+    const { status, output, error, superseded, cancelled, inVain } = await waitFor(lock);
 
     save("GITHUB_OUTPUT", { waited: Math.floor((performance.now() - begun) / 1000) });
     if (cancelled && status === 0)
         await ask(lock, ["release", "--if-held"]);
     // After another failure, the holder with this token may be this step itself.
-    const gaveUp = cancelled || status === BUSY || (status !== 0 && metTwin);
+    const gaveUp = cancelled || inVain || status === BUSY || (status !== 0 && metTwin);
     const twin = lock.run && gaveUp ? await spareTwin(lock) : "";
 
     if (cancelled)
         return fail(`${name} was not acquired`, `the step was cancelled${twin}`);
+    if (inVain)
+        return without(lock, "would wait for its own run", ITSELF);
+    if (status === BUSY && error.includes("would deadlock"))
+        return without(lock, "is held by this job already", "an earlier step has acquired it",
+                       ": remove one of the steps");
     if (status === BUSY && superseded)
         return without(lock, "went to a newer job", error + twin);
     if (status === BUSY)
@@ -230,28 +271,42 @@ async function acquire(lock) {
     const [, fence] = /^fence=(\d+)$/m.exec(readFileSync(lock.tokenFile, "utf8"));
     const slot = input("slots") && JSON.parse(output).slot;
 
+    if (lock.run && !await useGrant(lock, fence))
+        return fail(`${name} was lost`, `a job of this run has released it: ${TELL_APART}`);
     handOver(lock, { fence, slot });
     if (lock.run)
         save("GITHUB_STATE", { stays: true });
     say(`${name}: acquired, fence ${fence}${slot && `, slot ${slot}`}`);
 }
 
-function notHeld(lock) {
-    const reason = lock.fence === "" ? "the input 'fence' is empty: this part did not acquire it" :
-        "the lock has expired, was broken or released, or was not acquired in this attempt";
+// `other`: the run holds the lock, but not with the input `fence`.
+function notHeld(lock, other) {
+    const title = "is not held by this run";
 
-    without(lock, "is not held by this run", reason,
-            ": re-run all jobs, and see that 'ttl' covers them");
+    if (lock.fence === "")
+        without(lock, title, "the input 'fence' is empty: this part did not acquire it, or " +
+                "GitHub has withheld the output because it contains a secret",
+                `: if it was acquired, ${NO_FENCE}`);
+    else if (other)
+        without(lock, title, "it is held with another fence: this part has lost it, or the fence " +
+                "is the output of a matrix, whose legs overwrite each other's outputs",
+                `: in a matrix, ${NO_FENCE}; otherwise re-run all jobs`);
+    else
+        without(lock, title, "the lock has expired, was broken or released, or was not acquired " +
+                "in this attempt", ": re-run all jobs, and see that 'ttl' covers them");
 }
 
-// Returns the grant of the run that the step means, if it finds one. With the input `fence` that is
-// only the grant with this fence. Throws if that input cannot be checked.
+// Returns the grant of the run that the step means as `grant`, and else any of them as `other`.
+// With the input `fence` the step means only the grant with this fence. Throws if that input cannot
+// be checked.
 async function findGrant(lock) {
     const { grants, error } = await survey(lock);
 
     if (error && lock.fence !== undefined)
         throw new Error(`${lock.name}: ${error}`);
-    return grants.find(({ fence }) => [undefined, String(fence)].includes(lock.fence));
+    const grant = grants.find(({ fence }) => [undefined, String(fence)].includes(lock.fence));
+
+    return { grant, other: grant ? undefined : grants[0] };
 }
 
 // Runs `command` with the token of a grant. Returns whether that token held the lock.
@@ -274,11 +329,16 @@ async function present(lock, { token, fence }, command, undone) {
 }
 
 async function check(lock) {
-    const found = await findGrant(lock);
+    const { grant: found, other } = await findGrant(lock);
     const grant = found?.id === lock.run.id ? found : undefined;
 
     save("GITHUB_STATE", { stays: true });
+    // A job that is given outputs follows the one that acquired, whose post step may have failed.
+    if (lock.fence === "" ? other : lock.fence && grant)
+        await endFirstJob(flagsOf(lock, grant ?? other));
     if (!grant && lock.fence !== undefined)
+        return notHeld(lock, other);
+    if (lock.fence && !await beginLaterJob(flagsOf(lock, grant), `${grant.ttl_ms}ms`))
         return notHeld(lock);
     if (!await present(lock, grant ?? lock.run, "owned", "checked"))
         return;
@@ -286,19 +346,35 @@ async function check(lock) {
     say(`${lock.name}: held by this run`);
 }
 
+// Returns whether the step may release `grant`, although the input `fence` does not name it. GitHub
+// withholds an output that contains a secret, and keeps only one leg's outputs of a matrix.
+async function hasLostFence(lock, grant) {
+    if (lock.fence !== "" && !lock.leg)
+        return false;
+    if (grant.id === lock.run.id && !await beginRelease(flagsOf(lock, grant)))
+        return false;
+    annotate("warning", `${lock.name} is released without its fence`,
+             "GitHub withholds an output that contains a secret, and keeps only one leg's " +
+             `outputs of a matrix: ${NO_FENCE}`);
+    return true;
+}
+
 async function release(lock) {
     const { name } = lock, folder = path.dirname(lock.tokenFile);
-    const grant = await findGrant(lock), exact = lock.fence !== undefined;
-    const marked = !(exact && grant) && await takeMark(lock);
+    const { grant: named, other } = await findGrant(lock), exact = lock.fence !== undefined;
+    const marked = !(exact && named) && await takeMark(lock);
+    const grant = other && !marked && await hasLostFence(lock, other) ? other : named;
 
     if (!grant && (exact || marked))
-        return notHeld(lock);
+        return notHeld(lock, other);
     if (marked)
         return annotate("warning", `${name} stays held`, `${TWIN}, and one of them gave up. If ` +
                         "no release follows, the lock stays until it expires, or until `vlock " +
                         `break\`: ${TELL_APART}`);
     if (!await present(lock, grant ?? lock.run, "release", "released"))
         return;
+    if (grant)
+        await removeFlags(flagsOf(lock, grant));
     // Earlier steps of this job may have token files. Their post steps would report a lost lock.
     for (const file of readdirSync(folder)) {
         if (file.startsWith(`vlock-${lock.run.id}-`) && !path.extname(file))
@@ -335,6 +411,12 @@ function readMode() {
     return mode;
 }
 
+// Returns "" unless the job is one of several legs of a matrix.
+function readLeg() {
+    return ["", "null", "{}"].includes(input("matrix")) ? "" :
+        legOf(process.env.GITHUB_JOB, input("matrix"));
+}
+
 function optionsOfAcquire() {
     return [
         ...["wait", "ttl", "note", "slots", "serial"].filter(input)
@@ -366,7 +448,7 @@ async function main() {
                   { mode: 0o600, flag: "wx" });
     await MODES[mode]({
         name, scope, fence, options, optional, run, owner, tokenFile, settings,
-        store: namedStore(settings),
+        store: namedStore(settings), leg: readLeg(),
     });
 }
 

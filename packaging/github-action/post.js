@@ -6,6 +6,7 @@
 const { existsSync, readFileSync, rmSync } = require("node:fs");
 const path = require("node:path");
 const { setTimeout: sleep } = require("node:timers/promises");
+const { endFirstJob } = require("./flags.js");
 const { caFile, fail, say, settingsFile, vlock } = require("./lib.js");
 
 const NO = 1, LOST = 79;
@@ -64,7 +65,7 @@ async function release(settings, name, tokenFile) {
         fail(`${name} was not released`, error || `vlock ended with ${status}`);
 }
 
-// Leaves the lock to the later jobs of the run.
+// Leaves the lock to the later jobs of the run. Returns whether it is still held.
 async function leave(settings, name, tokenFile) {
     const args = ["owned", `--token-file=${tokenFile}`, "--", name];
     const { status, error } = await vlock(settings, args);
@@ -76,6 +77,7 @@ async function leave(settings, name, tokenFile) {
         fail(`${name} was lost`, "the lock expired, or was broken or released, during this job");
     else
         fail(`${name} was not checked`, error || `vlock ended with ${status}`);
+    return status === 0;
 }
 
 async function finish(name, tokenFile) {
@@ -85,9 +87,13 @@ async function finish(name, tokenFile) {
     if (owner > 1 && !existsSync(`/proc/${owner}`))
         return fail(`${name} was lost`, `it was held for process ${owner}, which ended before ` +
                     "the job: with this runner, use `vlock run` in a step instead");
+    const { STATE_stays: stays, STATE_flags: id, STATE_leg: leg, STATE_ttl: ttl } = process.env;
     // There is no file if the step did not get the lock, or if a later step has released it.
-    if (existsSync(tokenFile))
-        await (process.env.STATE_stays ? leave : release)(settings, name, tokenFile);
+    const held = existsSync(tokenFile) &&
+        await (stays ? leave : release)(settings, name, tokenFile);
+
+    if (id)
+        await endFirstJob({ settings, id }, held ? leg : "", ttl);
 }
 
 async function main() {

@@ -9,8 +9,8 @@
 // a mark removes that mark in place of the lock. Only the last release then frees the lock.
 "use strict";
 
-const { createHash, randomUUID } = require("node:crypto");
-const { vlock } = require("./lib.js");
+const { randomUUID } = require("node:crypto");
+const { digest, vlock } = require("./lib.js");
 
 const NOTE_BYTES = 128;
 const USAGE = 64, UNREACHABLE = 69, LOST = 79;
@@ -21,16 +21,16 @@ function required(variable) {
     return process.env[variable];
 }
 
-// Returns { attempt, id, token }. The token has the form of src/lock/token.h, so that others see
-// the URL of the run beside the lock. Its process and its time mean nothing.
+// Returns { attempt, url, id, token }. The token has the form of src/lock/token.h, so that others
+// see the URL of the run beside the lock. Its process and its time mean nothing.
 function tokenOfRun(name, scope, attempt = required("GITHUB_RUN_ATTEMPT")) {
     const url = `${required("GITHUB_SERVER_URL")}/${required("GITHUB_REPOSITORY")}/actions/runs/` +
                 `${required("GITHUB_RUN_ID")}/attempts/${attempt}`;
-    const id = createHash("sha256").update(JSON.stringify([url, name, scope])).digest("hex")
-        .slice(0, 32);
+    const id = digest(url, name, scope);
     const note = url.replace(/\/\/[^/]*@/, "//").replace(/[^\w./:-]/g, "_").slice(0, NOTE_BYTES);
+    const token = `vl1:${id}:0:1:github-actions:${note.replaceAll(":", "%3A")}`;
 
-    return { attempt, id, token: `vl1:${id}:0:1:github-actions:${note.replaceAll(":", "%3A")}` };
+    return { attempt, url, id, token };
 }
 
 // Returns what vlock() does, and the lists `holders` and `waiters` of `vlock status`.
@@ -41,8 +41,9 @@ async function look(settings, name) {
     return { ...result, holders: holders ?? [], waiters: waiters ?? [] };
 }
 
-// Returns what the run has of the lock: { grants, queued, error }. A grant is a holder of `vlock
-// status` with the fields of tokenOfRun(), the latest attempt first. `queued`: this attempt waits.
+// Returns what the run has of the lock: { grants, queued, holders, error }. A grant is a holder of
+// `vlock status` with the fields of tokenOfRun(), the latest attempt first. `queued`: this attempt
+// waits. `holders` includes those of others.
 async function survey({ settings, name, scope, run }) {
     const { holders, waiters, error } = await look(settings, name);
     const has = ({ id }) => ({ token }) => token?.startsWith(`vl1:${id.slice(0, 8)}`);
@@ -53,7 +54,7 @@ async function survey({ settings, name, scope, run }) {
     const grants = attempts.flatMap((each) =>
         holders.filter(has(each)).map((holder) => ({ ...holder, ...each })));
 
-    return { grants, queued: waiters.some(has(run)), error };
+    return { grants, queued: waiters.some(has(run)), holders, error };
 }
 
 // Releases the lock `name` if `token` holds it, whatever tokens the job has in its variables.
@@ -95,4 +96,4 @@ async function takeMark({ settings, run }) {
     return false;
 }
 
-module.exports = { leaveMark, releaseWith, survey, takeMark, tokenOfRun };
+module.exports = { leaveMark, look, releaseWith, survey, takeMark, tokenOfRun };

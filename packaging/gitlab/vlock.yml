@@ -18,8 +18,8 @@
 # fence of its lock in VLOCK_FENCE.
 #
 # VLOCK_OPTIONS has further options of `vlock acquire`: `--slots 3`, which gives the script
-# VLOCK_SLOT, `--shared`, `--latest`, or `--serial $CI_PIPELINE_IID`, with which no older pipeline
-# gets the lock after a newer one. `vlock run --reenter` needs the first two as well.
+# VLOCK_SLOT, `--shared`, `--latest`, or `--serial $CI_PIPELINE_IID`, with which an older pipeline
+# does not get the lock after a newer one. `vlock run --reenter` needs the first two as well.
 #
 # A job that does not get the lock ends with 75. With VLOCK_OPTIONAL: "true" its script runs all the
 # same, and VLOCK_ACQUIRED tells it whether it has the lock: true or false.
@@ -100,7 +100,8 @@
 #
 # Each job computes the token from what names the pipeline, so no artifact holds it. The token is no
 # secret, and needs to be none: whoever may use the store may also break the lock. If several parts
-# of one pipeline acquire the same lock, give the jobs of each part a VLOCK_SCOPE of its own.
+# of one pipeline acquire the same lock, give the jobs of each part a VLOCK_SCOPE of its own, and
+# chain them with `needs`. Without `needs`, no release starts while another part still waits.
 .vlock-pipeline:
   before_script:
     - true "${VLOCK_NAME:?is not set}" "${VLOCK_URL:?is not set}" "${CI_PIPELINE_URL:?is not set}"
@@ -113,16 +114,16 @@
         *) vlock_values=${CI_NODE_INDEX-} ;;
       esac
       vlock_leg=${CI_NODE_INDEX:+.$CI_NODE_INDEX.$vlock_values}
-    # vlock_token LEG: with this form, others see the leg and the pipeline beside the lock.
+    # vlock_token TAG: with this form, others see the job's tag and the pipeline beside the lock.
     - |
       vlock_token() {
         export VLOCK_TOKEN="$(printf 'vl1:%s:0:1:gitlab-ci%s:%.128s' "${vlock_id:?}" "$1" \
           "$CI_PROJECT_PATH/-/pipelines/$CI_PIPELINE_ID")"
       }
       vlock_token ''
-    # vlock_find: if the pipeline holds the lock, sets vlock_holder, vlock_by to the leg that has
-    # acquired it, and vlock_own if that is ours. The token, the fence and the slot are then those
-    # of this lock, whichever GitLab has passed on to the job. Returns the status of vlock.
+    # vlock_find: if the pipeline holds the lock, sets vlock_holder, vlock_by to the tag of the job
+    # that has acquired it, and vlock_own if that is our leg. The token, the fence and the slot are
+    # then those of this lock, whichever GitLab has passed on to the job. Returns vlock's status.
     - |
       vlock_field() { printf %s "$vlock_holder" | sed -n "s/.*\"$1\":\"*\([0-9a-z.-]*\).*/\1/p"; }
       vlock_find() {
@@ -134,7 +135,8 @@
         [ -n "$vlock_holder" ] || return 0
         # With slots or shares, several legs may hold the lock.
         vlock_own=$(printf %s "$vlock_holder" |
-          grep -E "\"gitlab-ci\.(${CI_NODE_INDEX-}\.|[0-9]*\.$vlock_values\")") || vlock_own=''
+          grep -E "\"gitlab-ci-[0-9a-f]*\.(${CI_NODE_INDEX-}\.|[0-9]*\.$vlock_values\")") ||
+          vlock_own=''
         vlock_holder=$(printf '%s\n' "${vlock_own:-$vlock_holder}" | sed -n 1p)
         vlock_by=$(vlock_field host) && vlock_by=${vlock_by#gitlab-ci}
         vlock_token "$vlock_by"
@@ -153,7 +155,8 @@
       }
 
 # Later jobs get VLOCK_ACQUIRED, VLOCK_FENCE, and with slots VLOCK_SLOT. If the pipeline holds the
-# lock already, even an optional job fails with 75: its later jobs would pass their checks.
+# lock already, even an optional job fails with 75: its later jobs would pass their checks. The job
+# also gives up with 75 if it would wait for a release that cannot start before the job has ended.
 .vlock-acquire:
   extends: .vlock-pipeline
   script:
@@ -164,13 +167,71 @@
       if [ -n "$vlock_holder" ]; then
         echo "vlock: $VLOCK_NAME: this pipeline holds the lock already: if this job is a retry," \
           "run the job that releases the lock, and retry again. If it is another leg or part of" \
-          "the pipeline, give the jobs of each their own VLOCK_SCOPE" >&2
+          "the pipeline, give each its own VLOCK_NAME, or its own VLOCK_SCOPE and 'needs'" >&2
         exit 75
       fi
-    - vlock_token "$vlock_leg"
-    - >-
-      vlock_lock=$( vlock acquire ${VLOCK_OPTIONS-} --format dotenv --token-env VLOCK_TOKEN
-      -- "$VLOCK_NAME" ) || vlock_failed $? 75
+    # The peers of a leg are the legs of its job. Those of another job are the jobs of its stage.
+    # GitLab starts later jobs only when all peers have ended, unless they match vlock_chain.
+    - |
+      if [ -n "$vlock_leg" ]; then
+        vlock_peers=$(printf %s "$CI_JOB_NAME" | sed 's/: \[.*//; s| [0-9]*/[0-9]*$||; s/[^a-zA-Z0-9]/./g')
+        vlock_chain="job\"? *:.*($vlock_peers|[\$*])|$vlock_peers(: \[.*\]| [0-9]+/[0-9]+)"
+      else
+        vlock_peers="stage ${CI_JOB_STAGE-}" vlock_chain='needs"? *:'
+      fi
+      vlock_peers=-$(printf '%s\n' "$CI_PIPELINE_URL" "$vlock_peers" | sha256sum | cut -c -8)
+      vlock_token "$vlock_peers$vlock_leg"
+    # vlock_is_behind_peers: this job waits, and only its peers hold the lock.
+    - |
+      vlock_is_behind_peers() {
+        vlock_state=$( vlock status --json -- "$VLOCK_NAME" 2>/dev/null | tr '{' '\n' |
+          grep '"token":[^}]*"limit":') || return
+        vlock_holder=$(printf '%s\n' "$vlock_state" | grep '"slot":') || return
+        [ -z "$(printf '%s\n' "$vlock_holder" | grep -v "\"host\":\"gitlab-ci$vlock_peers")" ] &&
+          [ -n "$(printf '%s\n' "$vlock_state" | grep -v '"slot":' |
+            grep "\"gitlab-ci$vlock_peers$vlock_leg\".*\"vl1:$(printf %.8s "$vlock_id")")" ]
+      }
+    # vlock_may_be_chained: GitLab does not tell a job what other jobs need, so this searches the
+    # project's YAML files. It says yes if a part of the pipeline is elsewhere.
+    - |
+      vlock_may_be_chained() (
+        cd "$CI_PROJECT_DIR" && [ -f "${CI_CONFIG_PATH:-.gitlab-ci.yml}" ] || return 0
+        [ "${CI_PIPELINE_SOURCE-}" != parent_pipeline ] || return 0
+        vlock_chain="^[^#]*($vlock_chain|(project|remote|component)\"? *:|https?://.*\.ya?ml)"
+        [ -n "$(find . -name .github -prune -o \( -name '*.yml' -o -name '*.yaml' \) ! -type d \
+          -exec grep -hE "$vlock_chain" {} + | grep -v vlock_chain)" ]
+      )
+    # vlock_watch PID: ends that wait if it is in vain, and then exits with 75.
+    - |
+      vlock_watch() {
+        trap 'kill $! 2>/dev/null; exit 0' TERM
+        while sleep 2 & wait $!; ! vlock_is_behind_peers; do
+          kill -0 "$1" 2>/dev/null || exit 0
+        done
+        vlock_holder="vlock: $VLOCK_NAME: another job of this pipeline holds the lock"
+        if vlock_may_be_chained; then
+          echo "$vlock_holder: waiting, which is in vain if its release needs this job" >&2
+          exit 0
+        fi
+        trap '' TERM
+        echo "$vlock_holder, and its release cannot start before this job has ended: give each" \
+          "its own VLOCK_NAME, or its own VLOCK_SCOPE and 'needs', as docs/ci.md shows" >&2
+        kill "$1"
+        exit 75
+      }
+    - |
+      vlock_lock=$(
+        set +e
+        vlock acquire ${VLOCK_OPTIONS-} --format dotenv --token-env VLOCK_TOKEN -- "$VLOCK_NAME" &
+        vlock_waiter=$!
+        vlock_watch $vlock_waiter >/dev/null &
+        wait $vlock_waiter
+        vlock_status=$?
+        kill $! 2>/dev/null
+        wait $! 2>/dev/null
+        [ $? != 75 ] || [ $vlock_status = 0 ] || vlock_status=75
+        exit $vlock_status
+      ) || vlock_failed $? 75
     - >-
       printf '%s\n' "$vlock_lock" "VLOCK_ACQUIRED=$VLOCK_ACQUIRED" |
       grep -E '^VLOCK_(FENCE|SLOT|ACQUIRED)=' >vlock.env
@@ -196,8 +257,8 @@
   script:
     - vlock_find
     - |
-      if [ -n "$vlock_leg" ] && [ -n "$vlock_by" ] && [ -z "$vlock_own" ]; then
-        vlock_failed 79 79 "another leg has acquired the lock: give each leg its own VLOCK_SCOPE"
+      if [ -n "$vlock_leg" ] && [ "${vlock_by%.*}" != "$vlock_by" ] && [ -z "$vlock_own" ]; then
+        vlock_failed 79 79 "another leg has acquired the lock, so this leg leaves it alone"
       else
         vlock release -- "$VLOCK_NAME" || vlock_failed $? 79 \
           "this pipeline does not hold the lock: unless a job released it, raise VLOCK_TTL"

@@ -1,4 +1,4 @@
-# ci.bash - jobs of GitHub and GitLab, as their runners run them (tools/github.py, tools/gitlab.py).
+# ci.bash - the GitHub action, and single jobs of GitHub and GitLab (tools/github.py, tools/gitlab.py).
 # shellcheck shell=bash disable=SC2034,SC2154 # variables of the suites and of helpers.bash
 
 # make_action: the action as a release has it, in $ACTION, with its program in $PROGRAM.
@@ -69,3 +69,9 @@ bash_reads() {
 
 # no_token_left: nothing is left of a GitLab job.
 no_token_left() { [ -z "$(ls -A builds/project.tmp)" ]; }
+
+# in_workflow: makes a workflow of the steps on stdin.
+in_workflow() {
+    printf '%s\n' 'on: push' jobs: '  job:' '    runs-on: ubuntu-latest' '    steps:'
+    sed 's/^/      /'
+}

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
-# The lock in a CI job: packaging/github-action and packaging/gitlab, run as the runners run them
-# (tools/github.py, tools/gitlab.py), over TLS.
+# The lock of one CI job, over TLS: the steps of packaging/github-action and the scripts of packaging/gitlab,
+# started one by one (tools/github.py, tools/gitlab.py). So a test can cancel or kill a job, or put it into a
+# container, which the runners of runners.bats cannot do as the real ones do.
 
 load ../lib/helpers
 load ../lib/ci
@@ -333,12 +334,25 @@ with_password() {
     shows "$K: released"
 }
 
-@test "github: the recipe's step does what it says" {
-    recipe 'GitHub Actions' | sed "s|valkeys://locks.example|$STORE_URL|; s|: \\$.*|: sesame|" >step
-    mapfile -t inputs < <(read_yaml '.[0].with | to_entries[] | "\(.key)=\(.value)"' <step)
-    job '"$VLOCK_BIN" owned deploy' "${inputs[@]}"
+@test "github: with two steps, the commands of a job find each of its locks by name" {
+    export FIRST="$K,a=%b" VLOCK_WAIT=0
+    cat >steps <<'SH'
+set -ex
+INPUT_NAME=$K INPUT_PREFIX=other: GITHUB_ENV=second GITHUB_STATE=state node "$ACTION/main.js"
+eval "$(sed -n '/<</{s/<<.*/=/; N; s/\n\(.*\)/"\1"/; s/^/export /p}' second)"
+"$VLOCK_BIN" owned "$FIRST"
+"$VLOCK_BIN" owned "$K"
+"$VLOCK_BIN" run --reenter "$FIRST" -- "$VLOCK_BIN" owned "$FIRST"
+"$VLOCK_BIN" run --reenter "$K" -- "$VLOCK_BIN" owned "$K"
+"$VLOCK_BIN" run "$K-3" -- "$VLOCK_BIN" run --reenter "$FIRST" -- true
+"$VLOCK_BIN" run -w 1h "$FIRST" -- true 2>&1 | grep deadlock
+VLOCK_TOKEN_FILE=$PWD/own "$VLOCK_BIN" release --if-held "$FIRST"
+"$VLOCK_BIN" release "$FIRST"
+"$VLOCK_BIN" release --if-held "$FIRST"
+"$VLOCK_BIN" release "$K"
+SH
+    job 'sh steps' name="$FIRST"
     ends 0 "$JOB"
-    shows 'deploy: released'
 }
 
 # --- GitLab ----------------------------------------------------------------------------------
@@ -416,36 +430,4 @@ with_password() {
     logged "step deploy under $K" "step second under $K"
     bash_reads 0 after_script
     no_token_left
-}
-
-# recipe_job: makes the scripts of the recipe's job.
-recipe_job() {
-    recipe 'GitLab CI' >job.yml
-    [ "$(read_yaml '.include[0].local + .deploy.extends' <job.yml)" = vlock.yml.vlock ]
-    K=$(read_yaml .deploy.variables.VLOCK_NAME <job.yml)
-    gitlab "$(read_yaml '.deploy.script[]' <job.yml)"
-    witness bin/make
-}
-
-@test "gitlab: the recipe's job does what it says" {
-    recipe_job
-    bash_reads 0 script
-    bash_reads 0 after_script
-    touch fail-deploy
-    bash_reads 3 script
-    bash_reads 0 after_script
-    logged 'make deploy under deploy' 'make deploy under deploy'
-    is_free deploy
-    await_keepers
-    no_token_left
-}
-
-@test "gitlab: the recipe's job waits for the lock even with a before_script of its own" {
-    BEFORE_SCRIPT=true recipe_job
-    take deploy
-    second_copy deploy bash script
-    [ ! -e log ]
-    gives 0 release --token "$TOKEN" deploy
-    ends 0 "$SECOND"
-    logged 'make deploy under deploy'
 }

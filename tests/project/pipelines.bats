@@ -1,6 +1,8 @@
 #!/usr/bin/env bats
 # What the action and the GitLab jobs add to the plain lock of one job (integrations.bats): one lock
-# over several jobs, limits, the newest waiter, and the inputs for a login.
+# over several jobs, limits, the newest waiter, and the inputs for a login. The tests start each job
+# themselves, in orders that act and gitlab-ci-local (runners.bats) do not give: after a cancel, as a retry,
+# or beside another run.
 # bats file_tags=once
 
 load ../lib/helpers
@@ -163,16 +165,63 @@ apart() {
 }
 
 @test "github: with the input fence a step accepts only that acquisition" {
+    cli flushall
     passes true mode=acquire ttl=10m
     fence=$(found .outputs.fence)
-    job true name="$K" mode=release fence=
-    fails "$K is not held by this run" 'this part did not acquire it'
     for mode in check release; do
         job true name="$K" mode=$mode fence=$((fence - 1))
-        fails "$K is not held by this run"
+        fails "$K is not held by this run" 'another fence'
     done
+    passes true mode=check fence="$fence"
+    job true name="$K" mode=release fence=
+    fails "$K is not held by this run" 'this part did not acquire it'
     passes true mode=release fence="$fence"
     is_left_alone
+    has_no_flags
+}
+
+has_no_flags() { gives 0 list --names && [[ $output != *vlock-in-use-* && $output != *vlock-leg-* ]]; }
+
+@test "github: a release whose fence was withheld frees the lock, but not under a job that works" {
+    cli flushall
+    apart 1 job "$LASTS" name="$K" mode=acquire ttl=10m
+    first=$JOB
+    until_true 30 test -e 1/begun
+    job true name="$K" mode=release fence=
+    fails "$K is not held by this run"
+    touch 1/go
+    ends 0 "$first"
+    passes true mode=release fence=
+    shows 'is released without its fence'
+    passes 'rm temp/vlock-*' mode=acquire ttl=10m wait=0 # the post step can do nothing
+    job true name="$K" mode=check fence=
+    fails "$K is not held by this run" 'contains a secret'
+    passes true mode=release fence=
+    is_left_alone
+    has_no_flags
+}
+
+@test "github: a leg of a matrix waits while another leg runs, and fails when that has left it the lock" {
+    apart 1 job "$LASTS" name="$K" mode=acquire ttl=10m matrix=a
+    first=$JOB
+    until_true 30 test -e 1/begun
+    job true name="$K" mode=acquire ttl=10m matrix=b scope=b
+    until_true 30 has out 'waiting, 1st of 1'
+    touch 1/go
+    ends 0 "$first"
+    fails "$K would wait for its own run"
+    passes true mode=release
+    is_left_alone
+}
+
+# bats test_tags=all
+@test "github: a leg waits for the same leg of another call, and for a leg of another job" {
+    passes true mode=acquire ttl=10m matrix=a
+    for other in 'lock a' 'other b'; do
+        GITHUB_JOB=${other% *} job true name="$K" mode=acquire ttl=10m matrix="${other#* }" scope=b wait=5s
+        fails "$K is busy"
+    done
+    passes true mode=release
 }
 
 @test "github: a later attempt acquires or releases the lock that an earlier one has left" {
@@ -309,7 +358,9 @@ refuses() {
 }
 
 @test "github: with serial no older build gets the lock after a newer one, and a re-run goes on" {
-    passes true serial=41
+    job '"$VLOCK_BIN" break --yes "$K"; "$VLOCK_BIN" run --reenter "$K" -- true; echo $? >status' name="$K" serial=41
+    fails "$K was lost"
+    [ "$(<status)" = 79 ]
     job 'touch begun' name="$K" serial=40
     fails "$K went to a newer job" 40 41
     [ ! -e begun ]
@@ -320,52 +371,6 @@ refuses() {
     is_left_alone
 }
 
-# workflow_job JOB: begins that job of ./workflow. ./fence has the output of the job `lock`.
-workflow_job() {
-    local inputs
-    mapfile -t inputs < <(jq -r ".jobs.$1.steps[0].with | to_entries[] | \"\(.key)=\(.value)\"" ../workflow |
-        sed "s/\${{ needs.lock.outputs.fence }}/$(cat fence 2>/dev/null)/")
-    job "$(jq -r ".jobs.$1.steps[-1].run // true" ../workflow)" "${inputs[@]}"
-}
-
-# run_job RUN STATUS JOB
-run_job() {
-    GITHUB_RUN_ID=$1 apart "run$1" workflow_job "$3"
-    ends "$2" "$JOB"
-    [ "$3" != lock ] || jq -r .outputs.fence "run$1/job.json" >"run$1/fence"
-}
-
-# bats test_tags=all
-@test "github: two runs of the recipe's workflow deploy in turn, and a job that is re-run alone does not" {
-    recipe 'One lock over several GitHub jobs' | read_yaml . >workflow
-    [ "$(jq -c '.jobs | [.deploy.needs, .unlock.needs, .unlock.if]' workflow)" = '["lock",["lock","deploy"],"always()"]' ]
-    witness make
-    PATH=$PWD:$PATH
-    run_job 1 0 lock
-    GITHUB_RUN_ID=2 apart run2 workflow_job lock
-    second=$JOB
-    until_true 30 wait_for_it staging 1
-    touch fail-deploy
-    run_job 1 1 deploy
-    rm fail-deploy
-    wait_for_it staging 1
-    run_job 1 0 unlock
-    ends 0 "$second"
-    jq -r .outputs.fence run2/job.json >run2/fence
-    GITHUB_RUN_ATTEMPT=2 run_job 1 1 deploy
-    GITHUB_RUN_ATTEMPT=2 run_job 1 1 unlock
-    run_job 2 0 deploy
-    run_job 2 0 unlock
-    logged 'make deploy under staging'{,}
-    is_free staging
-}
-
-# in_workflow: makes a workflow of the steps on stdin.
-in_workflow() {
-    printf '%s\n' 'on: push' jobs: '  job:' '    runs-on: ubuntu-latest' '    steps:'
-    sed 's/^/      /'
-}
-
 @test "github: actionlint finds no fault in the action and the workflows, and does find a wrong input" {
     PATH=$TESTS/../build/actionlint/bin:$PATH
     command -v actionlint || skip 'there is no actionlint here (packaging/get-actionlint.sh)'
@@ -373,6 +378,7 @@ in_workflow() {
     cp -r "$TESTS/../packaging/github-action" action
     recipe 'GitHub Actions' | in_workflow >.github/workflows/step.yml
     recipe 'One lock over several GitHub jobs' >.github/workflows/jobs.yml
+    recipe 'A GitHub matrix' | awk '/^# .github/ { file = $2 } { print >file }'
     sed -n '1,/^# The lock/s/^#       //p' action/action.yml | in_workflow >.github/workflows/head.yml
     sed -i 's|OWNER/vlock/packaging/github-action@TAG|./action|' .github/workflows/*
     actionlint
@@ -472,13 +478,50 @@ pipeline_job() {
 # leg NUMBER VALUES STATUS JOB [VARIABLE=VALUE...]: a job of `parallel:matrix`, for the lock $K
 leg() { pipeline_job 1 "$3" "$4" VLOCK_NAME="$K" CI_NODE_INDEX="$1" "CI_JOB_NAME=$4: [$2]" "${@:5}"; }
 
-@test "gitlab: a leg of a matrix is told to use a scope, and does not free the lock of another" {
+@test "gitlab: a leg of a matrix is told what to do, and does not free the lock of another" {
     leg 1 a 0 lock
     leg 2 b 75 lock VLOCK_OPTIONAL=true
     says VLOCK_SCOPE
     leg 2 b 79 unlock
     says 'another leg has acquired the lock'
     leg 1 a 0 unlock
+    is_free "$K"
+}
+
+@test "gitlab: a leg that would wait for its own pipeline fails at once" {
+    leg 1 a 0 lock VLOCK_SCOPE=a
+    cat pipeline.yml - <<<'other: {needs: [lock]} # job: lock' >builds/project/.gitlab-ci.yml
+    leg 2 b 75 lock VLOCK_SCOPE=b
+    says 'its release cannot start before this job has ended'
+    leg 1 a 0 unlock VLOCK_SCOPE=a
+    is_free "$K"
+}
+
+# bats test_tags=all
+@test "gitlab: a job waits for another of its pipeline only if needs may let that one be released" {
+    leg 1 a 0 lock VLOCK_SCOPE=a
+    cp pipeline.yml builds/project/.gitlab-ci.yml
+    for chain in "$(recipe 'A GitLab matrix')" 'other: {needs: ["lock: [a]"]}' 'include: {project: shop/ci}'; do
+        echo "$chain" >builds/project/more.yml
+        pipeline_script 1 lock VLOCK_NAME="$K" CI_NODE_INDEX=2 'CI_JOB_NAME=lock: [b]' VLOCK_SCOPE=b
+        mv script waits
+        second_copy "$K" bash waits
+        until_true 30 has second.out "$K: another job of this pipeline holds the lock: waiting"
+        leg 1 a 0 unlock VLOCK_SCOPE=a
+        ends 0 "$SECOND"
+        leg 2 b 0 unlock VLOCK_SCOPE=b
+        leg 1 a 0 lock VLOCK_SCOPE=a
+    done
+    leg 1 a 0 unlock VLOCK_SCOPE=a
+    rm builds/project/more.yml
+    pipeline_job 1 0 lock VLOCK_NAME="$K" VLOCK_SCOPE=a
+    pipeline_script 1 lock VLOCK_NAME="$K" VLOCK_SCOPE=b
+    for shell in bash dash 'busybox sh'; do
+        observe sh -c "$shell" < <(sed '1s/set -o pipefail; //' script)
+        [ "$status" -eq 75 ]
+        says 'its release cannot start'
+    done
+    pipeline_job 1 0 unlock VLOCK_NAME="$K" VLOCK_SCOPE=a
     is_free "$K"
 }
 

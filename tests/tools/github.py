@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The runner of GitHub Actions, as far as an action can see it: a job of two steps.
+"""The runner of GitHub Actions, as far as an action can see it: a job of two steps. It reads no workflow.
 
     github.py ACTION COMMAND [INPUT=VALUE...]
 
@@ -32,7 +32,7 @@ COMMANDS = {"add-mask", "add-matcher", "add-path", "debug", "echo", "endgroup", 
             "warning"}
 FILES = {"GITHUB_ENV": "env", "GITHUB_OUTPUT": "outputs", "GITHUB_STATE": "state"}
 RUN = {"GITHUB_SERVER_URL": "https://github.example", "GITHUB_REPOSITORY": "shop/web",
-       "GITHUB_RUN_ID": "815", "GITHUB_RUN_ATTEMPT": "1"}  # unless these variables are set
+       "GITHUB_RUN_ID": "815", "GITHUB_RUN_ATTEMPT": "1", "GITHUB_JOB": "lock"}  # unless these variables are set
 
 
 class Cancelled(Exception):
@@ -83,8 +83,8 @@ class Job:
         self.found = {"env": {}, "outputs": {}, "state": {}, "obeyed": []}
         declared = self.manifest["inputs"]
         assert inputs.keys() <= declared.keys(), inputs
-        self.inputs = {f"INPUT_{name.upper()}": inputs.get(name, str(about.get("default", "")))
-                       for name, about in declared.items()}
+        defaults = {name: str(about.get("default", "")) for name, about in declared.items()} | {"matrix": ""}
+        self.inputs = {f"INPUT_{name.upper()}": value for name, value in (defaults | inputs).items()}
         os.makedirs("temp", exist_ok=True)
         self.env = RUN | os.environ | {"RUNNER_TEMP": os.path.abspath("temp"), "GITHUB_ACTIONS": "true",
                                        "RUNNER_TRACKING_ID": "github_1"}

@@ -1,0 +1,276 @@
+#!/usr/bin/env bats
+# The recipes of docs/ci.md under programs that run whole pipelines: act and gitlab-ci-local
+# (packaging/get-runners.sh). Both run in a network namespace of their own, because act asks the
+# internet for its newest version. So the store is a server on a unix socket.
+#
+# gitlab-ci-local starts jobs in waves: none begins while a job of the last wave runs, whatever `needs`
+# says. It also starts no `when: always` job after one that it has skipped. pipelines.bats has those cases.
+# bats file_tags=all,once,long
+
+load ../lib/helpers
+load ../lib/ci
+load ../lib/queues
+load ../lib/recipes
+
+setup_file() {
+    export BATS_NO_PARALLELIZE_WITHIN_FILE=1
+    start_store valkey-unix
+    make_action
+    mkdir -p "$BATS_FILE_TMPDIR/vlock/packaging"
+    cp -r "$ACTION" "$BATS_FILE_TMPDIR/vlock/packaging/github-action"
+}
+
+teardown() {
+    end_processes
+    await_keepers
+}
+
+# with PROGRAM...: a project for that runner in ./project. Its `make` is a witness.
+with() {
+    local program
+    mkdir -p bin project/.github/workflows
+    PATH=$PWD/bin:$TESTS/../build/runners/bin:$PATH
+    for program in git "$@"; do
+        command -v "$program" >/dev/null || skip "there is no $program here (packaging/get-runners.sh)"
+    done
+    OFFLINE=(unshare --net)
+    [ "$UID" -eq 0 ] || OFFLINE+=(--map-current-user)
+    "${OFFLINE[@]}" true 2>/dev/null || skip 'namespaces are not permitted here'
+    ln -s "$VLOCK_BIN" bin/vlock
+    witness bin/make
+    cp "$TESTS/../packaging/gitlab/vlock.yml" project
+    git init -q project
+    cli flushall >/dev/null # the recipes choose the names
+}
+
+commit() {
+    find project -name '*.yml' -exec sed -i "s|valkeys://locks.example|$STORE_URL|" {} +
+    git -C project add -A
+    git -C project -c user.name=test -c user.email=test@example.invalid commit -q --allow-empty -m test
+    : >log
+}
+
+# begin_act: begins the workflow, as $RUNNER. Its jobs run on this machine, and its log is in `out`.
+begin_act() {
+    commit
+    background "${OFFLINE[@]}" env -u VLOCK_URL DOCKER_HOST="unix://$PWD/none" ACT_DISABLE_VERSION_CHECK=1 \
+        act push -C project -W .github/workflows/push.yml -P ubuntu-latest=-self-hosted --no-cache-server \
+        --container-daemon-socket - --action-offline-mode --local-repository "OWNER/vlock@TAG=$BATS_FILE_TMPDIR/vlock" \
+        -s GITHUB_TOKEN=none -s LOCK_PASSWORD=sesame
+    RUNNER=$!
+}
+
+# begin_gitlab [JOB]: the same for a new pipeline, or for one job of the last one.
+begin_gitlab() {
+    commit
+    background "${OFFLINE[@]}" env -C project -u VLOCK_URL NO_COLOR=1 gitlab-ci-local --shell-isolation "$@"
+    RUNNER=$!
+}
+
+# finishes STATUS [TEXT...]: the runner ends with STATUS, has printed each TEXT, and has left no lock.
+finishes() {
+    ends "$1" "$RUNNER" || { cat out err; return 1; }
+    cat err >>out
+    shows "${@:2}"
+    gives 0 list --names
+    prints ''
+}
+
+# deployed LINE...: `make` has run once for each LINE, in any order. Different locks may overlap.
+deployed() { diff <(grep -vx overlap log | sort) <(printf '%s\n' "$@" | sort); }
+
+# --- GitHub ----------------------------------------------------------------------------------
+
+PUSH=project/.github/workflows/push.yml
+CALLED=project/.github/workflows/deploy.yml
+
+# with_matrix JOB...: gives those jobs of the workflow a matrix.
+with_matrix() {
+    local job
+    for job; do
+        sed -i "s/^  $job:\$/&\n    strategy: {fail-fast: false, matrix: {target: [staging, production]}}/" $PUSH
+    done
+}
+
+# with_fence: passes the fence on, as the manual of 0.3.0 advised.
+with_fence() {
+    sed -i 's/^  lock:$/&\n    outputs: {fence: "${{ steps.lock.outputs.fence }}"}/
+        s/^.*mode: acquire/        id: lock\n&/
+        s/mode: \(check\|release\)/&, fence: "${{ needs.lock.outputs.fence }}"/' $PUSH
+}
+
+@test "act: a job waits for the lock, alone and in a matrix, and releases it after a failure" {
+    with act
+    { recipe 'GitHub Actions' && echo '- run: vlock run --reenter deploy -- make deploy'; } | in_workflow >$PUSH
+    take -t 10m deploy
+    touch fail-deploy
+    begin_act
+    until_true 30 wait_for_it deploy 1
+    gives 0 release --token "$TOKEN" deploy
+    finishes 1 'deploy: released'
+    logged 'make deploy under deploy'
+    rm fail-deploy
+    with_matrix job
+    sed -i 's/^ *name: deploy/&\n          serial: ${{ github.run_number }}/' $PUSH
+    begin_act
+    finishes 0
+    logged 'make deploy under deploy'{,}
+    sed -i 's/\(name:\|--reenter\) deploy/&-${{ matrix.target }}/' $PUSH
+    begin_act
+    finishes 0
+    deployed 'make deploy under deploy-'{staging,production}
+}
+
+@test "act: a job holds two locks by two steps, and a third step for one of them fails at once" {
+    with act
+    {
+        for name in database deploy; do recipe 'GitHub Actions' | sed "s/name: deploy/name: $name/"; done
+        echo '- run: vlock owned database && vlock owned deploy'
+        echo '- run: vlock run --reenter database -- vlock run --reenter deploy -- make one'
+        echo '- run: vlock run --reenter deploy -- vlock run --reenter database -- make two'
+        recipe 'GitHub Actions' | sed 's/name: deploy/name: database/'
+    } | in_workflow >$PUSH
+    begin_act
+    finishes 1 'database is held by this job already' 'database: released' 'deploy: released'
+    logged 'make one under deploy' 'make two under database'
+}
+
+@test "act: several jobs hold one lock, also with the fence and a matrix, and release it after a failure" {
+    with act
+    recipe 'One lock over several GitHub jobs' >$PUSH
+    touch fail-deploy
+    begin_act
+    finishes 1 'staging: released'
+    mv fail-deploy hold-deploy
+    with_fence
+    with_matrix deploy
+    begin_act
+    until_true 30 test -e held
+    is_held staging
+    rm held
+    finishes 0
+    deployed 'make deploy under staging'{,}
+}
+
+@test "act: the environments of a matrix do not wait for each other, or take turns on one lock" {
+    with act
+    recipe 'A GitHub matrix' | awk '/^# .github/ { file = "project/" $2 } { print >file }'
+    take -t 10m production
+    begin_act
+    until_true 30 has out 'staging: released'
+    until_true 30 wait_for_it production 1
+    gives 0 release --token "$TOKEN" production
+    finishes 0
+    logged 'make deploy TARGET=staging under staging' 'make deploy TARGET=production under production'
+    sed -i 's/{name: /{name: all, scope: /' $CALLED
+    touch hold-deploy
+    begin_act
+    until_true 30 test -e held
+    until_true 30 has out 'waiting, 1st of 1'
+    rm held
+    finishes 0
+    not has log overlap
+    deployed 'make deploy TARGET='{staging,production}' under all'
+}
+
+@test "act: a matrix that would wait for itself fails at once, with or without a scope" {
+    with act
+    for scope in '' ', scope: "${{ matrix.target }}"'; do
+        recipe 'One lock over several GitHub jobs' | sed "s/name: staging/&$scope/" >$PUSH
+        with_matrix lock deploy unlock
+        begin_act
+        finishes 1 'would wait for its own run'
+        [ ! -s log ]
+    done
+}
+
+@test "act: a matrix whose legs pass on one fence is told so, and leaves no lock" {
+    with act
+    recipe 'One lock over several GitHub jobs' | sed 's/name: staging/name: "${{ matrix.target }}"/' >$PUSH
+    with_matrix lock deploy unlock
+    with_fence
+    begin_act
+    finishes 1 "overwrite each other's outputs" 'is released without its fence'
+}
+
+# --- GitLab ----------------------------------------------------------------------------------
+
+PIPELINE=project/.gitlab-ci.yml
+
+@test "gitlab-ci-local: a job waits for the lock, alone and in a matrix, and releases it after a failure" {
+    with gitlab-ci-local rsync
+    { recipe 'GitLab CI' && echo '  before_script: ["true"]'; } >$PIPELINE
+    take -t 10m deploy
+    touch fail-deploy
+    begin_gitlab
+    until_true 30 wait_for_it deploy 1
+    gives 0 release --token "$TOKEN" deploy
+    finishes 1 'the job did not hold the lock'
+    logged 'make deploy under deploy'
+    sed -i 's/\["true"\]/[!reference [.vlock, before_script]]/' $PIPELINE
+    begin_gitlab
+    finishes 1
+    not has out 'vlock: deploy: the job did not'
+    rm fail-deploy
+    { recipe 'GitLab CI' && echo '  parallel: {matrix: [{TARGET: [staging, production]}]}'; } |
+        sed 's/^    VLOCK_NAME.*/&\n    VLOCK_OPTIONS: --serial $CI_PIPELINE_IID/' >$PIPELINE
+    begin_gitlab
+    finishes 0
+    logged 'make deploy under deploy'{,}
+    sed -i 's/\(VLOCK_NAME:\|--reenter\) deploy/&-$TARGET/' $PIPELINE
+    begin_gitlab
+    finishes 0
+    deployed 'make deploy under deploy-'{staging,production}
+}
+
+@test "gitlab-ci-local: several jobs hold one lock, also with a matrix, and release it after a failure" {
+    with gitlab-ci-local rsync
+    recipe 'One lock over several GitLab jobs' >$PIPELINE
+    touch hold-deploy
+    begin_gitlab
+    until_true 30 test -e held
+    is_held staging
+    rm held
+    finishes 0
+    logged 'make deploy under staging'
+    touch fail-deploy
+    begin_gitlab
+    finishes 1 'PASS  unlock'
+    rm fail-deploy
+    sed -i 's/^deploy:/&\n  parallel: {matrix: [{TARGET: [a, b]}]}/' $PIPELINE
+    begin_gitlab
+    finishes 0
+    deployed 'make deploy under staging'{,}
+}
+
+@test "gitlab-ci-local: each environment of a matrix has its own lock, and releases it after a failure" {
+    with gitlab-ci-local rsync
+    recipe 'A GitLab matrix' >$PIPELINE
+    take -t 10m production
+    begin_gitlab
+    until_true 30 is_held staging
+    until_true 30 wait_for_it production 1
+    gives 0 release --token "$TOKEN" production
+    finishes 0
+    deployed 'make deploy TARGET=staging under staging' 'make deploy TARGET=production under production'
+    touch fail-deploy
+    begin_gitlab
+    finishes 1 'PASS  unlock: [staging]' 'PASS  unlock: [production]'
+}
+
+@test "gitlab-ci-local: a matrix that would wait for itself fails at once, also behind another holder" {
+    with gitlab-ci-local rsync
+    for variable in VLOCK_SCOPE TARGET; do
+        recipe 'One lock over several GitLab jobs' |
+            sed "s/^  stage: .*/&\n  parallel: {matrix: [{$variable: [a, b]}]}/" >$PIPELINE
+        take -t 10m staging
+        begin_gitlab
+        until_true 30 wait_for_it staging 2
+        gives 0 release --token "$TOKEN" staging
+        ends 1 "$RUNNER"
+        has err 'staging: another job of this pipeline holds the lock, and its release cannot start'
+        [ ! -s log ]
+        begin_gitlab unlock
+        finishes 1
+    done
+}
