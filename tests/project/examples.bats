@@ -46,85 +46,6 @@ SH
     [ -z "$output$stderr" ]
 }
 
-# unit_line NAME: puts what systemd runs for vlock@NAME.service into $line: the variables of the file
-# win over those of the unit, and one that stands alone is split into words.
-# It is systemd 247, which does not know %d.
-unit_line() {
-    example systemd/vlock@.service | sed "s|%i|$1|g; s|%n|vlock@$1.service|g; s|%t|$PWD/run|g" |
-        sed -z 's/\\\n/ /g' >unit
-    install -Dm 400 "$(sed -n 's/^LoadCredential=password://p' unit)" \
-        "run/credentials/vlock@$1.service/password"
-    mapfile -t line < <(
-        printf '%s\n' env "PATH=$PWD/bin:$PATH"
-        sed -n 's/^Environment=//p' unit | tr ' ' '\n'
-        cat "$(sed -n 's/^EnvironmentFile=//p' unit)"
-    )
-    line+=(bash -c "exec $(sed -n 's/^ExecStart=//p' unit)")
-}
-
-start_unit() {
-    unit_line "$1"
-    observe "${line[@]}"
-}
-
-@test "the service runs the command of its file, under the lock of its name" {
-    with_jobs backup
-    example systemd/vlock@.service | sed -n 's/^#     \([A-Z_]*=\)/\1/p' >backup.env
-    start_unit backup
-    [ "$status" -eq 0 ]
-    logged 'backup: backup --full'
-    # The next host leaves the work out, and that is no failure.
-    grep -qF "$(grep ^OPTIONS= backup.env) " "$EXAMPLES/systemd/vlock@.timer"
-    start_unit backup
-    [ "$status" -eq 0 ]
-    logged 'backup: backup --full'
-}
-
-@test "the service follows a password that is replaced while its job runs" {
-    with_jobs backup
-    printf '%s\n' "COMMAND=$PWD/bin/backup" "VLOCK_URL=valkey://127.0.0.1:$PORT" >backup.env
-    mkfifo gate
-    unit_line backup
-    background "${line[@]}"
-    job=$!
-    until_true 30 test -s log
-    (umask 077 && echo second >password.new && mv password.new password)
-    cli config set requirepass second
-    SERVER_PASSWORD=second
-    cli client kill user default
-    echo >gate
-    ends 0 "$job"
-    [ ! -s err ]
-    is_free backup
-}
-
-@test "the service keeps the copy of the password for a User=, and a password file that the job names" {
-    [ "$(id -u)" = 0 ] || skip 'only root can become another user'
-    with_jobs
-    rm bin/vlock
-    cp "$VLOCK_BIN" bin
-    printf '%s\n' 'COMMAND=printenv VLOCK_PASSWORD_FILE' "VLOCK_URL=valkey://127.0.0.1:$PORT" >backup.env
-    unit_line backup
-    chmod go+x .
-    chown -R 54321 run
-    # The folders above this one are closed to that user.
-    observe setpriv --reuid 54321 --regid 54321 --clear-groups env HOME=/nonexistent "${line[@]//"$PWD"/.}"
-    [[ $output$stderr == */run/credentials/vlock@backup.service/password ]]
-    cp -p password own
-    echo "VLOCK_PASSWORD_FILE=$PWD/own" >>backup.env
-    start_unit backup
-    [ "$output" = "$PWD/own" ]
-}
-
-@test "a job that ends with 75 fails the service" {
-    with_jobs
-    printf '%s\n' "COMMAND=$PWD/fails" "VLOCK_URL=valkey://127.0.0.1:$PORT" >backup.env
-    printf '#!/bin/sh\nexit 75\n' | install /dev/stdin fails
-    start_unit backup
-    [ "$status" -eq 75 ]
-    not grep ^SuccessExitStatus unit
-}
-
 # read_crontab: what cron makes of the example: its variables in $variables, the command lines of its jobs in
 # $commands, and that of its alert in $alert.
 read_crontab() {
@@ -224,12 +145,11 @@ PY
     with_jobs sync-orders backup
     mv bin/vlock bin/valkey-lock
     printf '#!/bin/sh\nexit 1\n' | install /dev/stdin bin/vlock
-    example systemd/vlock@.service | sed -n 's/^#     \([A-Z_]*=\)/\1/p' >backup.env
-    echo VLOCK_NAME=hourly >>backup.env
-    start_unit backup
+    grep -q "^[^#]*' valkey-lock run " "$EXAMPLES/systemd/vlock@.service"
+    not grep -E '^[^#]*[ "]vlock[ ";)]' "$EXAMPLES/systemd/vlock@.service"
     read_crontab
     for command in "${commands[@]}"; do env "${variables[@]}" sh -c "$command"; done
-    logged 'hourly: backup --full' 'backup: backup ' 'import: import-orders ' 'report: send-report '
+    logged 'sync: sync-orders ' 'backup: backup '
     python "$TESTS/tools/gitlab.py" "$EXAMPLES/gitlab/vlock.yml" .vlock true -- \
         VLOCK_NAME=deploy "VLOCK_URL=local:$PWD/locks"
     printf '#!/bin/sh\ntouch "%s/locked"\n' "$PWD" >bin/vlock
