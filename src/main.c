@@ -224,6 +224,12 @@ static int run_command(const struct command *command, struct options *options,
     return status;
 }
 
+static int refuse_line(const struct options *options, struct manner manner, struct error *why) {
+    if (!options->command || !command_find(options->command))
+        hint_flock(options, why);
+    return refuse(manner, why);
+}
+
 static int run(char **argv, const struct child_found *found) {
     struct manner manner = find_manner(argv); /* options_parse() reorders argv */
     const struct command *command;
@@ -238,12 +244,13 @@ static int run(char **argv, const struct child_found *found) {
             options_check(&options, command->name, command->bit, &why);
         if (options.unknown)
             hint_option(&options, command ? command->bit : 0, &why);
-        return refuse(manner, &why);
+        return refuse_line(&options, manner, &why);
     }
     if (options.value[OPT_VERSION])
         return cmd_version(&options, found);
     command = choose(&options, &why);
-    return command ? run_command(command, &options, found) : refuse(manner_of(&options), &why);
+    return command ? run_command(command, &options, found)
+                   : refuse_line(&options, manner_of(&options), &why);
 }
 
 int main(int argc, char **argv) {
