@@ -171,11 +171,11 @@ static void put_overview(FILE *to) {
           "           wait       until it is free     owned, locked   status 0 or 1\n"
           "Operate    stop       end a lock's holder  break    free a lock at once\n"
           "           doctor     is the store fit?    config     what is set, and where\n"
-          "           forget     a lock's past runs   repair     a quorum's members\n"
+          "           forget     a lock's past runs   repair   a quorum's members\n"
+          "           help, completion, version\n"
           "\n"
           "vlock run deploy -- make deploy            vlock help run        man vlock-run\n"
-          "vlock help exit | store | formats          vlock completion      vlock version\n"
-          "every option of a command: vlock help COMMAND, or vlock COMMAND --help; man vlock\n",
+          "vlock help exit | store | formats          vlock COMMAND --help  man vlock\n",
           to);
 }
 
