@@ -406,7 +406,7 @@ void holder_describe_loss(char *text, size_t size, const struct answer *answer, 
     }
     snprintf(text, size, "%s by %s%s",
              expired ? "the lease expired, and the lock was acquired" : "the lock was taken over",
-             write_holder(client, answer),
+             write_client(client, answer->holder, answer->fenced, 0),
              answer->vanished && !expired ? " after its key was evicted or deleted" SEE_EVICTION
                                           : "");
 }
