@@ -11,7 +11,8 @@
 --           run       the server's run in which a waiter last came; may be missing
 --           @TOKEN    'ID LIMIT FENCE SLOT STATE EXTENDS'. STATE is c for a claim, h for a share
 --                     that is held, r for one that has a result. The TOKEN of a share that is
---                     being stopped is the marker of that stop, and its EXTENDS is its holder's name
+--                     being stopped is the marker of that stop, and its EXTENDS is the name
+--                     of its holder
 -- A table that is not whole counts for nothing. The marker is then an unknown holder.
 --
 -- `lock.head` is nil unless the lock has a group with a whole table. It does not count the shares
