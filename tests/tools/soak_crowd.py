@@ -474,6 +474,16 @@ class Worker:
         self.take(self.fresh_name(), self.rand.uniform(4, 12), ttl=self.rand.choice([TTL, TTL, LONG_TTL]), limit=limit,
                   wait=8, calm=True)
 
+    def take_alone(self):
+        """Takes a lock of its own again and again, so nobody else can explain a refusal. Some grants are broken."""
+        name = self.fresh_name()
+        for _ in range(4):
+            if self.crowd.over.is_set():
+                return
+            breaks = self.rand.random() < 0.3
+            self.crowd.together(lambda: self.take(name, 1.5 if breaks else 0.7, calm=True, ttl=LONG_TTL, wait=0),
+                                lambda: breaks and (time.sleep(0.7) or self.evict("break", [name])))
+
     def share_long(self):
         self.hold_long(self.rand.choice([2, ANY]))
 
@@ -506,7 +516,7 @@ SCENES = {Worker.contend: (10, None), Worker.share: (10, "shares"), Worker.take_
           Worker.stop_a_share: (2, "stop a share"), Worker.do_old_job: (4, "once"),
           Worker.do_on_one_disk: (5, "schedules"), Worker.build_matrix: (1, "equal serials")}
 # These last long enough to meet a fault in their middle, and cost little. Each has workers of its own.
-LONG_SCENES = [{Worker.hold_long: (1, None)}, {Worker.share_long: (1, "shares")},
+LONG_SCENES = [{Worker.hold_long: (1, None)}, {Worker.share_long: (3, "shares"), Worker.take_alone: (1, None)},
                {Worker.relay: (1, None), Worker.do_once_slowly: (1, "once")}]
 
 

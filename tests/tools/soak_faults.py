@@ -320,7 +320,7 @@ class QuorumFaults(Faults):
                 self.it.snapshot(node)
             self.linger(2)
             for node in nodes:
-                self.rand.choice([self.it.destroy, self.it.restore])(node)
+                self.rand.choice([self.it.destroy, self.it.destroy, self.it.restore])(node)
             time.sleep(LONG_TTL + 1)
             level = "repair" in self.crowds[0].features["new"] and client.repair(down=count)
             self.heal()
