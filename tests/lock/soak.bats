@@ -11,6 +11,7 @@ soak() {
     echo "$output"
     grep '^soak: .*\( grants in \|judged\)' <<<"$output" | sed 's/^/# /' >&3 # the suite shows it
     [ "$(grep -c '^soak: .* seed ' <<<"$output")" -eq 1 ] || touch "$BATS_FILE_TMPDIR/tried-again"
+    [[ $output != *'left out, because'* ]]
     [ "$status" -ne 77 ] || skip "${lines[-1]#soak: }"
     [ "$status" -eq 0 ]
     [[ ${lines[-1]} == 'soak: 0 findings;'* ]]

@@ -28,7 +28,7 @@ FEATURES = {"shares", "stop", "latest", "once", "endless", "periods", "serial", 
             "equal serials", "repair"}
 # A program that refuses this value of --once lacks these features.
 CAME_WITH = {"1s": {"once"}, "day": {"periods", "serial", "login", "stop a share"},
-             "* * * * *": {"schedules", "equal serials"}}
+             "* * * * *": {"schedules", "equal serials", "repair"}}
 MINUTE, HOUR, DAY = 60, 3600, 86400
 PERIODS = {"* * * * *": MINUTE, "hour": HOUR, "day": DAY}
 EARLY = 1.9  # since vlock knows schedules, a run that starts so shortly before a period belongs to it
@@ -531,11 +531,12 @@ class Crowd:
         os.mkdir(self.dir)
 
     def lacks(self, path):
-        def refuses(*words):
-            return subprocess.run([path, *self.options, *words], env=self.env, stdin=subprocess.DEVNULL,
-                                  capture_output=True).returncode == 64
-        lacking = [it for once, it in CAME_WITH.items() if refuses("run", "--once", once, "trial", "--", "true")]
-        return set().union(*lacking, ["repair"] * refuses("help", "repair"))
+        def refuses(once):
+            return subprocess.run([path, *self.options, "run", "--once", once, "trial", "--", "true"], env=self.env,
+                                  stdin=subprocess.DEVNULL, capture_output=True).returncode == 64
+        if lacking := {it for once, features in CAME_WITH.items() if refuses(once) for it in features}:
+            print(f"{self.title}: left out, because {path} lacks them:", ", ".join(sorted(lacking)))
+        return lacking
 
     @staticmethod
     def together(*functions):
