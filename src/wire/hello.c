@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "conf/login.h"
 #include "wire/server_error.h"
 
 /* A user without a password counts as well: the server decides whether that is enough. */
@@ -116,11 +117,12 @@ static bool perhaps_a_password(const struct address *address,
 
 enum outcome hello_refused(const struct address *address, const struct connect_options *connect,
                            const char *command, const char *error, struct error *why) {
-    return server_error_set_advice(why, address->shown, command, error,
-                                   perhaps_a_password(address, connect)
-                                       ? "the URL has a user and no password: a password alone is "
-                                         "written redis://:PASSWORD@HOST"
-                                       : NULL);
+    const char *advice = server_error_fault(error) == FAULT_LOGIN ? login_fault(connect) : NULL;
+
+    if (perhaps_a_password(address, connect))
+        advice = "the URL has a user and no password: a password alone is written "
+                 "redis://:PASSWORD@HOST";
+    return server_error_set_advice(why, address->shown, command, error, advice);
 }
 
 bool hello_is_answer(const char *command, const redisReply *reply) {

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/text.h"
+#include "conf/login.h"
 #include "store/valkey/retry.h"
 #include "store/valkey/sentinel_choice.h"
 #include "wire/server_error.h"
@@ -154,6 +155,12 @@ static enum outcome explain_server(const struct sentinel *finder, struct peer *p
 
 /* The wire's own advice would name the options for the data password. */
 static enum outcome explain_login(const struct sentinel *finder, struct peer *peer) {
+    const char *fault = login_fault(finder->connect);
+
+    if (fault)
+        return error_because(&peer->why, CAUSE_LOGIN,
+                             error_set(&peer->why, FAILED, EXIT_REFUSED,
+                                       "the Sentinel %s refused the login: %s", peer->name, fault));
     error_set(&peer->why, FAILED, EXIT_REFUSED, "the Sentinel %s %s", peer->name,
               hello_logs_in(finder->connect)
                   ? "refused the login: check --sentinel-user and the password in "
