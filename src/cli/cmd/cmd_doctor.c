@@ -194,8 +194,11 @@ static void check_members(struct doctor *d) {
     }
     d->about = NULL;
     d->deadline_ms = clock_after(clock_now_ms(), MOST_MS);
-    if (doctor_check_quorum(d))
-        doctor_check_stale(d);
+    if (!doctor_check_quorum(d))
+        return;
+    doctor_check_stale(d);
+    d->deadline_ms = clock_after(clock_now_ms(), MOST_MS);
+    doctor_check_repair(d);
 }
 
 static void examine(struct doctor *d, struct options *options, struct config *config,
@@ -264,7 +267,7 @@ static const struct {
            {"persistence", AT_SERVERS},  {"replicas", AT_SERVERS},
            {"clients", AT_SERVERS},      {"idle", AT_SERVERS},
            {"clock", AT_SERVERS},        {"stale", AT_ANY},
-           {"formats", AT_ANY}};
+           {"formats", AT_ANY},          {"repair", AT_QUORUM}};
 
 enum { DUE = sizeof due / sizeof *due, MOST_CHECKS = 2 * DUE };
 
@@ -320,11 +323,11 @@ static int status_of(const struct doctor *d) {
     return count(d, RESULT_WARN) ? EXIT_NO : EXIT_DONE;
 }
 
-/* Without -v what is well is left out, except three things and what has a remedy. */
+/* Without -v what is well is left out, except four things and what has a remedy. */
 static bool is_shown(const struct doctor *d, const struct finding *f) {
     return f->result != RESULT_OK || *f->remedy || d->ctx.options->verbose ||
            strcmp(f->check, "server") == 0 || strcmp(f->check, "quorum") == 0 ||
-           strcmp(f->check, "round trip") == 0;
+           strcmp(f->check, "round trip") == 0 || strcmp(f->check, "repair") == 0;
 }
 
 static bool is_alike(const struct finding *a, const struct finding *b) {

@@ -211,6 +211,9 @@ void doctor_leave_member(struct doctor *d);
 /* Judges the quorum, after its members. Returns true if it can grant locks. */
 bool doctor_check_quorum(struct doctor *d);
 
+/* Counts the locks that each member lacks. */
+void doctor_check_repair(struct doctor *d);
+
 void doctor_check_server(struct doctor *d);
 void doctor_check_shard(struct doctor *d);    /* a part of that, in a cluster */
 void doctor_check_replicas(struct doctor *d); /* the next part */

@@ -1,8 +1,11 @@
-/* quorum.c - checks what the members of a quorum are together: enough, and each another server. */
+/* quorum.c - checks what the members of a quorum are together: enough, each another server, and
+ * none without a lock that the others have. */
 #include <stdio.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "cli/doctor/doctor.h"
+#include "cli/repair.h"
 
 enum outcome doctor_enter_member(struct doctor *d, unsigned index, struct error *why) {
     d->member = &d->members[index];
@@ -95,6 +98,75 @@ bool doctor_check_quorum(struct doctor *d) {
                       fit < needed    ? "no lock is granted or renewed"
                       : fit == needed ? "the loss of another one stops all locking"
                                       : NULL,
-                      "mend the others; keep one that has lost its data down for the longest TTL");
+                      "mend the others; keep one that has lost its data down for the longest TTL, "
+                      "and run vlock repair before and after it starts");
     return fit >= needed;
+}
+
+/* ---- the locks that members lack ---- */
+
+static bool has_time(void *arg, const struct repair *repair) {
+    (void)repair;
+    return clock_now_ms() < ((struct doctor *)arg)->deadline_ms;
+}
+
+/* Returns true unless the member has every lock. The check `formats` reports unreadable ones. */
+static bool say_lacking(struct doctor *d, const struct repair *repair, unsigned index,
+                        bool is_whole) {
+    const struct repaired_member *member = &repair->members[index];
+    const struct error *why = &member->failure;
+    char uncovered[UNCOVERED_BYTES];
+
+    repair_name_uncovered(repair, uncovered);
+    d->about = d->members[index].name;
+    if (member->lacking)
+        doctor_advise(doctor_note(d, "repair", RESULT_WARN,
+                                  "lacks %s%u of %u lock%s; not covered: %s",
+                                  is_whole ? "" : "at least ", member->lacking, repair->locks,
+                                  repair->locks == 1 ? "" : "s", uncovered),
+                      "their state may be lost if another member loses its data", "vlock repair");
+    else if (why->cause == CAUSE_ACL)
+        doctor_advise(doctor_note(d, "repair", RESULT_SKIP, "its locks may not be listed or read"),
+                      NULL,
+                      "allow the user +scan +dbsize, and set --prefix if its keys are limited");
+    else if (repair->left_out >> index & 1)
+        doctor_advise(doctor_note(d, "repair", RESULT_SKIP, "its locks were not compared%s%s",
+                                  *why->text ? ": " : "", why->text),
+                      NULL, "vlock repair, once the member works");
+    d->about = NULL;
+    return member->lacking || member->unreadable.count || repair->left_out >> index & 1;
+}
+
+void doctor_check_repair(struct doctor *d) {
+    static struct repair repair; /* large */
+    unsigned count = d->ctx.address.member_count, said = 0;
+    char uncovered[UNCOVERED_BYTES];
+    enum outcome outcome;
+    struct error why;
+
+    if (!doctor_has_time(d, "repair"))
+        return;
+    repair = (struct repair){.address = &d->ctx.address,
+                             .connect = &d->ctx.connect,
+                             .loop = &d->ctx.loop,
+                             .prefix = d->ctx.prefix,
+                             .progress = has_time,
+                             .arg = d};
+    for (unsigned i = 0; i < count; i++)
+        repair.left_out |= (unsigned)!d->members[i].answers << i;
+    outcome = repair_run(&repair, &why);
+    if (outcome == FAILED) {
+        doctor_fail(d, "repair", &why);
+        return;
+    }
+    for (unsigned i = 0; i < count; i++)
+        said += say_lacking(d, &repair, i, outcome == DONE);
+    repair_name_uncovered(&repair, uncovered);
+    if (outcome != DONE)
+        doctor_advise(doctor_note(d, "repair", RESULT_SKIP, "not all locks were compared in time"),
+                      NULL, "vlock repair compares them all");
+    else if (said < count)
+        doctor_note(d, "repair", RESULT_OK,
+                    "%u of %u members have every lock, of %u; not covered: %s", count - said, count,
+                    repair.locks, uncovered);
 }
