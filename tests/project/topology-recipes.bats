@@ -90,6 +90,32 @@ has_every_permission() {
     served_somehow H A
 }
 
+# The jobs have run while one member was away. The wait is left out, as no short lease is running.
+@test "Restart or replace a member" {
+    start_quorum --members 3
+    prepare
+    block 'A quorum' ini | sed -f <(sed 's|\(.*\) \(.*\)|s/\1/127.0.0.1:\2/|' hosts) >vlock.conf
+    rig each config rewrite
+    rig kill "$PORT"
+    gives 0 run --once month once -- true
+    gives 0 run --hold-for 1h kept -- true
+    rig revive "$PORT"
+    gives 0 list --runs --json
+    before=$(jq -c '[.locks[] | [.name, .held, .fence, .last_run]]' <<<"$output")
+    # shellcheck disable=SC2016 # of the shell inside
+    operator='sleep() { :; }; ssh() { if [ "$3" = stop ]; then rig kill "$port"; else rig revive "$port"; fi; }'
+    for node in 2 3 1; do
+        port=$(sed -n "s/^node$node.example //p" hosts) RIG_PORT=$RIG_PORT PATH=${VLOCK_BIN%/*}:$PATH \
+            observe bash -ec "$(declare -f rig); $operator; $(recipe 'Restart or replace a member')"
+        [ "$status" -eq 0 ]
+    done
+    gives 0 list --runs --json
+    [ "$(jq -c '[.locks[] | [.name, .held, .fence, .last_run]]' <<<"$output")" = "$before" ]
+    json_has '.locks | length == 2 and all(.last_run != null)'
+    gives 0 run --once month once -- false
+    gives 75 run -n kept -- true
+}
+
 @test "Move to another store" {
     start_quorum --members 3
     mkdir -m 700 old
