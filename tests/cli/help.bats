@@ -15,14 +15,19 @@ with_pipe() {
     observe bash -c 'exec 3<>pipe 4>pipe 3>&- && exec "$@" >&4 4>&-' - "$@"
 }
 
-@test "no line of any help is wider than 80 columns, or has a blank at its end" {
+@test "every help fits 60 columns in a pipe and on such a terminal, and no line ends with a space" {
     for subject in '' $(subjects); do
         # shellcheck disable=SC2086 # none for the overview
         gives 0 help $subject
         [ -z "$stderr" ]
         ((${#lines[@]} >= 3))
-        not grep -E '.{81}| $' <<<"$output"
+        not grep -E '.{61}| $' <<<"$output"
     done
+    narrow=$("$VLOCK_BIN" help run)
+    [ "$(python3 "$TESTS/tools/screen.py" 60 "$VLOCK_BIN" help run)" = "$narrow" ]
+    widest=$(python3 "$TESTS/tools/screen.py" 200 "$VLOCK_BIN" help run | wc -L)
+    ((widest > 70))
+    ((widest <= 80))
 }
 
 @test "the overview has every command, grouped, and where to go from there" {
@@ -44,7 +49,7 @@ with_pipe() {
 
 @test "help COMMAND has usage, example, and the command's own options, and points to the others" {
     for command in $(commands_on_locks); do
-        gives 0 help $command
+        gives 0 help "$command"
         [[ ${lines[0]} == "Usage: vlock $command [OPTION...]"* ]]
         grep -q '^Example: .*vlock' <<<"$output"
         grep -qx 'and the options of the store and TLS: vlock help store' <<<"$output"
@@ -98,11 +103,11 @@ with_pipe() {
 
 @test "help says that ps shows --token, and that none undoes VLOCK_WAIT" {
     for command in acquire run release extend; do
-        gives 0 help $command
-        grep -q 'ps shows it' <<<"$output"
+        gives 0 help "$command"
+        grep -q 'ps shows it' <<<"$(tr -s ' \n' ' ' <<<"$output")"
     done
     for command in acquire run wait; do
-        gives 0 help $command
+        gives 0 help "$command"
         grep -q 'none undoes' <<<"$(tr -s ' \n' ' ' <<<"$output")"
     done
 }

@@ -1,9 +1,12 @@
 /* cmd_help.c - vlock help, --help: prints help that is made from the tables that parse and dispatch
- * (option_rows.c, command.c), at most 80 columns wide. */
+ * (option_rows.c, command.c).
+ *
+ * Tables and examples have at most NARROW columns. Paragraphs follow a terminal up to WIDE. */
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/exits.h"
 #include "base/message.h"
@@ -11,12 +14,15 @@
 #include "base/output.h"
 #include "cli/command.h"
 #include "cli/print.h"
+#include "cli/view/terminal.h"
 
 enum {
-    COLUMNS = 80,
-    OPTION_COLUMN = 31,
+    NARROW = 60,
+    WIDE = 80,
+    NARROW_OPTION_COLUMN = 25,
+    WIDE_OPTION_COLUMN = 31,
     EXIT_COLUMN = 7,
-    OVERVIEW_LINES = 9, /* what `vlock` alone shows of the overview: up to the line of `help` */
+    OVERVIEW_LINES = 9, /* what `vlock` alone shows of the overview: up to the last command */
     PATIENCE_MS = 1000
 };
 
@@ -36,24 +42,26 @@ static const struct {
     unsigned commands;
     const char *help;
 } own_helps[] = {
-    {OPT_TTL, FOR_REACQUIRE, "the time to live to go back to: a DUR (default: the lock's own)"},
+    {OPT_TTL, FOR_REACQUIRE, "the time to live to restore, a DUR (default: the lock's own)"},
     {OPT_TTL, FOR_SESSION, "the time to live of its locks: a DUR, or none (default 60s)"},
     {OPT_TTL, FOR_ALL, "the lock's time to live: a DUR, or none (default 60s)"},
     {OPT_TOKEN, FOR_ACQUIRE | FOR_RUN,
-     "acquire the lock with this token, not a new one. ps shows it to every user: use --token-env"},
+     "use this token instead of a new one; ps shows it to every user, so prefer --token-env"},
     {OPT_TOKEN, FOR_ALL,
-     "the token that shows ownership. ps shows it to every user: use VLOCK_TOKEN or --token-file"},
+     "the token that proves ownership; ps shows it to every user, so prefer VLOCK_TOKEN or "
+     "--token-file"},
     {OPT_TOKEN_FILE, FOR_ACQUIRE, "write the token to this file, not to stdout"},
     {OPT_TOKEN_FILE, FOR_ALL, "the file that holds the token"},
     {OPT_KEEP_ALIVE, FOR_ACQUIRE,
      "renew the lock in the background, and release it when process PID ends"},
     {OPT_KEEP_ALIVE, FOR_SESSION, "release all locks when process PID ends"},
-    {OPT_FOREIGN, FOR_BREAK, "break the lock also if its holder is not vlock"},
-    {OPT_FOREIGN, FOR_STOP, "stop the holder also if it is not vlock"},
-    {OPT_WAIT, FOR_STOP, "wait at most DUR for the holder to end (default: for ever)"},
-    {OPT_NOTE, FOR_BREAK | FOR_STOP, "the reason, which status shows: up to 128 bytes"},
-    {OPT_NOTE, FOR_ALL, "what others see beside the holder, up to 128 bytes; '' for none"},
-    {OPT_FOREIGN, FOR_LIST, "also strings that match PATTERN: they may be locks of other clients"},
+    {OPT_FOREIGN, FOR_BREAK, "break the lock even if its holder is not vlock"},
+    {OPT_FOREIGN, FOR_STOP, "stop the holder even if it is not vlock"},
+    {OPT_WAIT, FOR_STOP, "wait at most DUR for the holder to end (default: forever)"},
+    {OPT_NOTE, FOR_BREAK | FOR_STOP, "the reason, which status shows (up to 128 bytes)"},
+    {OPT_NOTE, FOR_ALL, "a note that others see with the holder, up to 128 bytes; '' for none"},
+    {OPT_FOREIGN, FOR_LIST,
+     "also show string keys that match PATTERN, which may be locks of other clients"},
 };
 
 static const char *help_of(enum option option, unsigned command) {
@@ -63,13 +71,20 @@ static const char *help_of(enum option option, unsigned command) {
     return option_rows[option].help;
 }
 
+/* A pipe may lead to a pager on any terminal. */
+static size_t page_columns(void) {
+    unsigned columns = isatty(STDOUT_FILENO) ? terminal_columns(STDOUT_FILENO) : NARROW;
+
+    return columns < NARROW ? NARROW : columns > WIDE ? WIDE : columns;
+}
+
 /* Prints a paragraph from column `at` on. Its further lines are indented to `indent`. */
 static void put_wrapped(FILE *to, const char *text, size_t at, size_t indent) {
-    size_t column = at;
+    size_t column = at, columns = page_columns();
 
     while (*text) {
         size_t length = strcspn(text, " ");
-        if (column > indent && column + 1 + length > COLUMNS) {
+        if (column > indent && column + 1 + length > columns) {
             fprintf(to, "\n%*s", (int)indent, "");
             column = indent;
         } else if (column > at || column > indent) {
@@ -85,16 +100,17 @@ static void put_wrapped(FILE *to, const char *text, size_t at, size_t indent) {
 
 static void put_option(FILE *to, enum option option, unsigned command) {
     const struct option_row *row = &option_rows[option];
+    int column = page_columns() < WIDE ? NARROW_OPTION_COLUMN : WIDE_OPTION_COLUMN;
     char left[64];
 
     snprintf(left, sizeof left, "  %c%c%c --%s%s%s", row->letter ? '-' : ' ',
              row->letter ? row->letter : ' ', row->letter ? ',' : ' ', row->name,
              row->argument ? " " : "", row->argument ? row->argument : "");
-    if (strlen(left) < OPTION_COLUMN)
-        fprintf(to, "%-*s", OPTION_COLUMN, left);
+    if (strlen(left) + 2 <= (size_t)column)
+        fprintf(to, "%-*s", column, left);
     else
-        fprintf(to, "%s\n%*s", left, OPTION_COLUMN, "");
-    put_wrapped(to, help_of(option, command), OPTION_COLUMN, OPTION_COLUMN);
+        fprintf(to, "%s\n%*s", left, column, "");
+    put_wrapped(to, help_of(option, command), (size_t)column, (size_t)column);
 }
 
 /* Prints the options of `command`: with `of_store` those of the store and TLS alone, else all but
@@ -121,16 +137,17 @@ static const struct {
 
 /* Prints what run has beyond other commands, and marks the options that it has `shown`. */
 static void put_run(FILE *to, bool shown[OPTIONS]) {
-    fputs("\nI want ...\n"
-          "  to skip the job quietly if it is running already     -n -E 0\n"
-          "  one success for each tick of cron, on any host       --once '0 4 * * *'\n"
-          "  at most one start in DUR, even after a failure       -n --hold-for DUR\n"
-          "  only the newest to wait; the holder may finish       --latest\n"
-          "  the same, and never an older build after a newer     --serial N\n"
-          "  only the newest to run; the holder is stopped        --preempt\n"
-          "  a time limit for the command                         --max-runtime DUR\n"
-          "  a hung holder to end before the next one starts      vlock stop NAME\n"
-          "  the lock free at once, because its holder is dead    vlock break NAME\n",
+    fputs("\n"
+          "I want ...\n"
+          "  to skip quietly if it is running      -n -E 0\n"
+          "  one success per cron tick             --once '0 4 * * *'\n"
+          "  at most one start per DUR             -n --hold-for DUR\n"
+          "  to drop older runs that still wait    --latest\n"
+          "  no older build after a newer one      --serial N\n"
+          "  to stop an older run that has begun   --preempt\n"
+          "  a time limit for the command          --max-runtime DUR\n"
+          "  to end a holder that hangs            vlock stop NAME\n"
+          "  to free the lock of a dead holder     vlock break NAME\n",
           to);
     for (size_t i = 0; i < sizeof run_groups / sizeof *run_groups; i++) {
         fprintf(to, "\n%s:\n", run_groups[i].title);
@@ -162,20 +179,20 @@ static void put_command(FILE *to, const struct command *command) {
 }
 
 static void put_overview(FILE *to) {
-    fputs("vlock: locks for scripts, on Valkey, on Redis, or on this machine\n"
+    fputs("vlock: locks for scripts, on Valkey, Redis or this machine\n"
           "\n"
-          "Hold       run        run a command while holding a lock\n"
-          "           acquire    take a lock; release, extend, reacquire it with its token\n"
-          "           session    many locks through one pipe, for programs\n"
-          "Look       list       all locks            status   who holds a lock, who waits\n"
-          "           wait       until it is free     owned, locked   status 0 or 1\n"
-          "Operate    stop       end a lock's holder  break    free a lock at once\n"
-          "           doctor     is the store fit?    config     what is set, and where\n"
-          "           forget     a lock's past runs   repair   a quorum's members\n"
-          "           help, completion, version\n"
+          "Hold     run      run a command while holding a lock\n"
+          "         acquire  take a lock; release, extend, reacquire it\n"
+          "         session  many locks through one pipe, for programs\n"
+          "Look     list     all locks         status  who holds one\n"
+          "         wait     until it is free  owned, locked  exit 0/1\n"
+          "Operate  stop     end the holder    break   free it at once\n"
+          "         doctor   check the store   config  show settings\n"
+          "         forget   clear history     repair  resync a quorum\n"
           "\n"
-          "vlock run deploy -- make deploy            vlock help run        man vlock-run\n"
-          "vlock help exit | store | formats          vlock COMMAND --help  man vlock\n",
+          "vlock run deploy -- make deploy     man vlock\n"
+          "vlock help exit | store | formats   vlock help COMMAND\n"
+          "also: completion, version           vlock COMMAND --help\n",
           to);
 }
 
@@ -210,24 +227,31 @@ static void put_store(FILE *to) {
     char variables[1024] = "Variables for them:";
     size_t used = strlen(variables);
 
-    fputs("A store is where locks live. Its URL comes from -u, else from VLOCK_URL, else\n"
-          "from a configuration file; without any it is local:, and vlock says so.\n\n"
-          "  valkey://[USER[:PASSWORD]@]HOST[:PORT][/DB]\n"
-          "                             one server (redis:// is the same)\n"
-          "  valkeys://...              the same with TLS (rediss:// is the same)\n"
-          "  valkey+cluster://[USER[:PASSWORD]@]HOST[:PORT],HOST...\n"
-          "                             a cluster, by some of its nodes\n"
-          "  valkey+sentinel://[USER[:PASSWORD]@]HOST[:PORT],HOST.../SERVICE[/DB]\n"
-          "                             the primary that these Sentinels name\n"
-          "  valkeys+cluster://..., valkeys+sentinel://...\n"
-          "                             the same with TLS\n"
-          "  unix:///PATH[?db=N]        one server, over a socket of this machine\n"
-          "  'URL URL URL...'           a quorum of 3, 5 or 7 servers; or repeat -u\n"
-          "  local:                     this user on this machine\n"
-          "  local:/DIR                 the users of this machine who can write to DIR\n\n"
-          "A server's URL may have redis-py's parameters, as in ?db=2&socket_timeout=1.\n\n"
-          "Options of the store and TLS, for every command that works on a lock:\n",
+    put_wrapped(
+        to,
+        "The store is where locks live. Its URL comes from -u, VLOCK_URL or a configuration file, "
+        "in that order. Without any of them vlock uses local:, and says so.",
+        0, 0);
+    fputs("\n"
+          "  valkey://HOST[:PORT][/DB]\n"
+          "                         one server (redis:// is the same)\n"
+          "  valkey+cluster://HOST[:PORT],HOST...\n"
+          "                         a cluster, by some of its nodes\n"
+          "  valkey+sentinel://HOST[:PORT],HOST.../SERVICE[/DB]\n"
+          "                         the primary that Sentinels name\n"
+          "  unix:///PATH[?db=N]    one server, over a unix socket\n"
+          "  'URL URL URL...'       a quorum of 3, 5 or 7 servers\n"
+          "                         (or repeat -u)\n"
+          "  local:                 this user on this machine\n"
+          "  local:/DIR             all users who can write to DIR\n"
+          "\n",
           to);
+    put_wrapped(to,
+                "For TLS, write valkeys://, rediss://, valkeys+cluster:// or valkeys+sentinel:// "
+                "instead. Credentials go before the first HOST, as USER[:PASSWORD]@HOST. A "
+                "server's URL may have redis-py's parameters, as in ?db=2&socket_timeout=1.",
+                0, 0);
+    fputs("\nOptions of the store and TLS, for all commands on locks:\n", to);
     put_options(to, FOR_LOCKS, OF_STORE, (bool[OPTIONS]){false});
     for (int i = 0; i < OPTIONS; i++)
         if (option_rows[i].commands & OF_STORE && option_rows[i].variable)
@@ -238,21 +262,31 @@ static void put_store(FILE *to) {
 }
 
 static void put_formats(FILE *to) {
-    fputs("NAME  1 to 512 bytes without control characters; behind -- if it begins with -:\n"
-          "      vlock status -- -x; for run: VLOCK_NAME=-x vlock run -- CMD\n"
-          "DUR   a number with ms, s, m, h, d or w: 1.5s, 90 (seconds), 1h30m, 5min, 2days\n"
-          "TTL   a DUR, or none: a lock that never expires\n\n"
+    fputs("NAME  1 to 512 bytes, without control characters.\n"
+          "      If it begins with a dash:\n"
+          "        vlock status -- -x\n"
+          "        VLOCK_NAME=-x vlock run -- CMD\n"
+          "DUR   a number with ms, s, m, h, d or w:\n"
+          "      1.5s, 90 (seconds), 1h30m, 5min, 2days\n"
+          "TTL   a DUR, or none for a lock that never expires\n"
+          "\n"
           "What acquire prints on stdout:\n"
-          "                     the token, alone on a line\n"
-          "  --token-file F     nothing: the token is in F, with name, TTL, fence and store\n"
-          "  --format shell     export VLOCK_NAME=... VLOCK_TOKEN=... VLOCK_FENCE=...\n"
-          "                     VLOCK_TTL=..., to be read in two steps:\n"
-          "                     lock=$(vlock acquire --format shell x) && eval \"$lock\"\n"
-          "  --format json      one JSON object\n"
-          "  --format github    nothing: the variables are appended to $GITHUB_ENV\n"
-          "  --format dotenv    the variables as KEY=value lines\n"
-          "With --slots, VLOCK_SLOT is set, too, and --token-file prints the slot.\n"
-          "status --json prints one JSON object; man vlock-status has its fields.\n",
+          "  by default       the token, alone on a line\n"
+          "  --token-file F   nothing: F gets the token, with the name,\n"
+          "                   TTL, fence and store\n"
+          "  --format shell   export VLOCK_NAME=... VLOCK_TOKEN=...\n"
+          "                   VLOCK_FENCE=... VLOCK_TTL=...\n"
+          "  --format json    one JSON object\n"
+          "  --format github  nothing: the variables go to $GITHUB_ENV\n"
+          "  --format dotenv  the variables as KEY=value lines\n"
+          "\n"
+          "With --slots, VLOCK_SLOT is set too, and --token-file\n"
+          "prints the slot number.\n"
+          "\n"
+          "Read --format shell in two steps, to keep the exit status:\n"
+          "  lock=$(vlock acquire --format shell x) && eval \"$lock\"\n"
+          "\n"
+          "status --json prints one JSON object: see man vlock-status.\n",
           to);
 }
 
