@@ -57,13 +57,18 @@ provide need gcc libc6-dev make cmake pkg-config libssl-dev zlib1g-dev libzstd-d
     bats clang bash busybox-static zsh fish mandoc jq openssl procps sqlite3 util-linux \
     python3 python3-crontab python3-pyte python3-redis python3-yaml python3-pytest python3-pytest-asyncio \
     redis-server redis-tools strace $(sh packaging/get-source.sh --packages) \
+<<<<<<< Updated upstream
     wish qemu-user nodejs systemd iproute2 ${full:+prometheus} \
+=======
+    wish qemu-user nodejs ${full:+prometheus git rsync} \
+>>>>>>> Stashed changes
     $making \
     backport valkey-server valkey-tools
 sh packaging/get-source.sh
 sh packaging/get-old-redis.sh || say "going on without Redis 6.0"
 [ -z "$full" ] || sh packaging/get-newest-servers.sh || say "going on without the newest servers"
 [ -z "$full" ] || sh packaging/get-actionlint.sh || say "going on without actionlint"
+[ -z "$full" ] || sh packaging/get-runners.sh || say "going on without act and gitlab-ci-local"
 
 # The tests start jq thousands of times, and version 1.6 needs six times as long for that as later ones.
 if [ "$(jq --version)" = jq-1.6 ] && [ ! -x build/jq/bin/jq ] && command -v micromamba >/dev/null; then

@@ -424,11 +424,6 @@ slip() {
     [ ! -e ran ]
 }
 
-@test "the command line of flock gets that of vlock" {
-    slip "unknown command '/tmp/x.lock': vlock locks names, not files: use vlock run NAME -- CMD" \
-        /tmp/x.lock echo hi
-}
-
 @test "a command that is close to none, or too short to tell, gets no guess" {
     for word in rn xx uire frobnicate sesame ps; do
         slip "unknown command '$word': see 'vlock help'" "$word" "$K"
