@@ -1,21 +1,23 @@
 #!/bin/sh
 # get-newest-servers.sh [DIRECTORY]: installs conda-forge's newest Valkey and Redis into
 # DIRECTORY/valkey and DIRECTORY/redis (default: build/newest), for the tests that show that vlock
-# works with them. Remove the directory to get newer ones. Status 1 where they cannot be had:
-# without micromamba, or without a network.
+# works with them, and Redis 6.2 into DIRECTORY/redis-6.2. Remove the directory to get newer ones.
+# Status 1 where they cannot be had: without micromamba, or without a network.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 into=${1:-$here/../build/newest}
 
-for kind in valkey redis; do
-    server=$into/$kind/bin/$kind-server
+# Each is FOLDER:PACKAGE. Redis 6.2 is the oldest Sentinel that vlock supports, and Debian never had it.
+for one in valkey:valkey-server redis:redis-server redis-6.2:redis-server=6.2; do
+    folder=$into/${one%%:*} package=${one#*:}
+    server=$folder/bin/${package%=*}
     [ ! -x "$server" ] || continue
     have micromamba || die "there is no micromamba here to fetch the newest servers with"
-    say "to be installed into $into/$kind, through micromamba's cache: $kind-server"
-    if ! micromamba create -q -y -p "$into/$kind" --override-channels -c conda-forge "$kind-server" ||
+    say "to be installed into $folder, through micromamba's cache: $package"
+    if ! micromamba create -q -y -p "$folder" --override-channels -c conda-forge "$package" ||
         ! "$server" --version; then
-        rm -rf "${into:?}/$kind"
-        die "the newest $kind-server cannot be installed here"
+        rm -rf "${folder:?}"
+        die "$package cannot be installed here"
     fi
 done
