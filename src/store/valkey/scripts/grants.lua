@@ -37,6 +37,8 @@ local function grants_of(lock)
   end
 
   -- Records that the free lock goes to the caller itself. `is_endless`: it will lose its expiry.
+  -- The caller must have seen in this script that the lock's key does not exist. The DEL below is
+  -- only a test of the permission, and would end the grant of any holder.
   function grants.note_own(fence, is_endless)
     local stale = lock.claim or lock.handing or lock.pause
     lock.handing = nil

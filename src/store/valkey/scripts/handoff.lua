@@ -16,6 +16,9 @@ local function handoff_of(lock)
     if ... then put_back(...) end
   end
 
+  -- Overwrites the lock, and may delete it. The caller must have checked that the lock is free, or
+  -- that this request may end its grant, and that no share of a group is left.
+  --
   -- Hands the lock off to the first waiter, which leaves the queue in the same step: no other
   -- release finds it there. If its claim expires, the waiter may join again with its ticket.
   -- Returns false in a pause, if there is no waiter, if it is unknown, or if it cannot be told.
@@ -57,7 +60,8 @@ local function handoff_of(lock)
     return false
   end
 
-  -- Releases the lock. Returns true if another client has it now.
+  -- Releases the lock, whoever holds it: the caller must have checked as for to_first(). Returns
+  -- true if another client has the lock now.
   function handoff.let_go()
     if handoff.to_first() then return true end
     if queue.lost and queue.rest(LOST_MS) then queue.call_all() end
