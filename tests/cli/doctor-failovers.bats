@@ -7,6 +7,22 @@ load ../lib/doctor
 # connected PORT COUNT: that primary has so many replicas now.
 connected() { rig on "$1" info replication | grep -q "^connected_slaves:$2"; }
 
+@test "a server that is still loading is reported as that, and not as one without persistence" {
+    start_server valkey --appendonly yes --enable-debug-command yes
+    cli debug populate 50000
+    cli config set appendonly no
+    cli config set appendonly yes # writes the keys
+    until_true 30 eval 'cli info persistence | grep -c "^aof_rewrite_\(in_progress\|scheduled\):0" | grep -x 2'
+    stop_server
+    background "$SERVER_KIND-server" --port 0 --unixsocket "$SOCK" --dir "${SOCK%/*}" --appendonly yes \
+        --key-load-delay 2000 --loading-process-events-interval-bytes 1024
+    until_true 60 eval 'cli_raw get a | grep LOADING'
+    examine -u "unix://$SOCK"
+    fits server 69
+    found server fail 'still loading'
+    found persistence ok appendonly
+}
+
 @test "cluster: an open slot, a TTL that is too short, and a replica that is down" {
     fit cluster --shards 2
     K=$(rig name-on "$PORT" "$K")
