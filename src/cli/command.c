@@ -71,8 +71,9 @@ const struct command command_rows[] = {
      "terminal, one of them is required.",
      "vlock stop --yes --note 'it hangs' deploy", cmd_stop},
     {"forget", FOR_FORGET, "[OPTION...] NAME", 1, 1, "clear a lock's job history",
-     "Removes the last run, the count of skips, the last success and the serial, so a job with "
-     "--once can run again. Does not change holders, waiters or the fence. Asks you to confirm; "
+     "Removes the last run, the count of skips, the last success and the serial, so a job that is "
+     "done for this period can run again. Does not change holders, waiters or the fence. Asks you "
+     "to confirm; "
      "without a terminal, --yes is required.",
      "vlock forget --yes deploy", cmd_forget},
     {"doctor", FOR_DOCTOR, "[OPTION...]", 0, 0, "check whether the store is fit for locks",
