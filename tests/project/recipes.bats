@@ -612,7 +612,7 @@ SH
 
 @test "A user for vlock: the rule allows no command that vlock-protocol(7) does not name" {
     commands_in() { grep -o ' +[a-z|]*' | sort -u; }
-    sed -n '/^\.Sh PERMISSIONS/,/^\.Ed/p; /^\.It Li +s/p' "$TESTS/../man/vlock-protocol.7" | commands_in |
+    sed -n '/^\.Sh PERMISSIONS/,/^\.Ed/p; /^\.It Li +s/p; /^\.Li +hello/p' "$TESTS/../man/vlock-protocol.7" | commands_in |
         diff - <(recipe 'A user for vlock' | commands_in)
 }
 
