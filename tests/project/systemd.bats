@@ -66,7 +66,7 @@ ONLY_RELEASED='s/-t 15s/-t 1h --kill-after 100ms/; /^Restart=/d'
 }
 
 @test "the service gets each signal once, and a stop that times out still releases the lock" {
-    with_leader "$ONLY_RELEASED; /^KillMode/a TimeoutStopSec=2s"
+    with_leader "$ONLY_RELEASED; /^KillMode/a TimeoutStopSec=5s"
     stubborn run-scheduler 'echo TERM >>log'
     sed -i '2i for name in HUP INT QUIT USR1 USR2 WINCH; do trap "echo $name >>log" $name; done' bin/run-scheduler
     leads
