@@ -141,10 +141,6 @@ enum outcome command_unknown(const char *name, struct error *why) {
     if (text_is_url(name)) /* it may hold a password */
         return error_set(why, FAILED, EXIT_USAGE,
                          "a URL is not a command: use vlock -u URL COMMAND, see 'vlock help'");
-    if (*name == '/') /* as in flock FILE CMD */
-        return error_set(
-            why, FAILED, EXIT_USAGE,
-            "unknown command '%s': vlock locks names, not files: use vlock run NAME -- CMD", name);
     for (unsigned i = 0; i < command_count && !synonym(name); i++)
         nearest_try(&nearest, command_rows[i].name);
     if (nearest.best)
