@@ -136,8 +136,7 @@ static void test_signals_refused(void) {
 
 static void test_durations_refused(void) {
     static const char *const options[] = {"kill-after", "max-runtime", "hold-for"};
-    static const char *const bad[] = {"0",   "0ms", "-1",   "-1h5m", "",
-                                      "1e3", "5x",  "none", "-5x",   "0.0001"};
+    static const char *const bad[] = {"0", "0ms", "-1", "-1h5m", "", "1e3", "5x", "none", "-5x"};
     enum { LESS = 4 };
     char line[64], sentence[256];
 
@@ -149,6 +148,9 @@ static void test_durations_refused(void) {
                               : "use a number with ms, s, m, h or d, as in 1.5s or 1h30m");
             refused(line, 60000, sentence);
         }
+    refused("--kill-after=0.0001", 60000,
+            "bad DUR '0.0001' in --kill-after: it must be whole milliseconds, from 1ms to "
+            "104249991d");
 }
 
 static void test_twice(void) {
