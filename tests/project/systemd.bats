@@ -188,7 +188,7 @@ job() { printf '%s\n' VLOCK_URL=valkey://locks.example "${@:2}" >"$1.env"; }
     # vlock is only in the job's PATH.
     mv bin/vlock 'my app'
     job backup 'PATH=/run/test/my app' "$(grep -o "COMMAND='.*'" "$UNITS/vlock@.service" | sed 's|/opt|/run/test|')"
-    ! PATH=/usr/local/bin:/usr/sbin:/usr/bin command -v vlock || skip 'this machine has a vlock of its own'
+    ! PATH=/usr/local/bin:/usr/sbin:/usr/bin type -P vlock || skip 'this machine has a vlock of its own'
     ctl start vlock@backup
     logged '[/run/test/my app][--full][a\b]'
 }
