@@ -117,10 +117,16 @@ def after_a_promotion(topology):
 
 def promotions(cluster, sentinel):
     table("until a free lock is had, after kill -9", "median", "longest")
-    for topology, titles in [(cluster, ["cluster, from the promotion"]),
-                             (sentinel, ["Sentinel, from the promotion", "Sentinel, from the first announcement"])]:
+
+    def measure(topology, *titles):
         for title, times in zip(titles, zip(*(after_a_promotion(topology) for _ in range(ROUNDS)))):
             row(title, f"{statistics.median(times):.0f} ms", f"{max(times):.0f} ms")
+    measure(cluster, "cluster, from the promotion")
+    measure(sentinel, "Sentinel, from the promotion", "Sentinel, from the first announcement")
+    for node in sentinel.watchers:
+        node.ask("ACL", "SETUSER", "default", "-sentinel|info-cache")
+    measure(sentinel, "the same without INFO-CACHE, from the promotion",
+            "the same without INFO-CACHE, from the first announcement")
 
 
 def one_session(*arguments):
