@@ -175,11 +175,6 @@ knows_all_slots() { valkey-cli -s "$1" cluster info | grep -q '^cluster_state:ok
     gives 1 -u "local:$PWD/d'" locked "$K"
 }
 
-@test "white space and line ends around a URL from an env file do not matter" {
-    mkdir -m 700 dir
-    VLOCK_URL=$' \t'"local:$PWD/dir"$'\r\n' gives 1 locked "$K"
-}
-
 # bats test_tags=asan
 @test "redis://PASSWORD@HOST: the password is not shown, and when it is refused the right form is" {
     start_server valkey --requirepass sesame

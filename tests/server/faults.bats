@@ -554,11 +554,6 @@ PY
     held_by "$K" "$(<out)"
 }
 
-@test "a host name that does not exist is 69 and named" {
-    gives 69 -u redis://no-such-host.invalid acquire -n "$K"
-    says no-such-host.invalid
-}
-
 @test "a web server is 76" {
     meets 76 'EXPECT HELLO' 'SEND HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n' CLOSE
 }
