@@ -161,6 +161,8 @@ class Judging(unittest.TestCase):
         self.finds("false refusals", late, fault(NO_REPLICA, 0, 9), sure=True)
         self.finds(None, late, held(1, 4, 1))
         self.finds(None, late, held(1, 2, 1), fault(FAILOVER, 1.5, 2.5))
+        self.finds("false refusals", late, lost(1, 2), call("break", 1.9, fence=1))
+        self.finds(None, late, lost(1, 2), call("break", 1.9, fence=1), fault(FAILOVER, 1.5, 2.5))
         killed = held(1, 2, 1, deed="both", status=-9, released=False)
         self.finds(None, late, killed)
         self.finds("false refusals", refused(12, 12.1), killed)

@@ -140,8 +140,11 @@ class Judge:
         """Until when the store may have a grant, a place or a rest because of this turn."""
         unsettled = self.outages | {MOVING, FAILOVER, DATA_LOSS}
         disturbed = self.faults(unsettled, [name], turn.began, turn.ended + REST)
-        if turn.released and not self.faults({FAILOVER, DATA_LOSS}, [name], turn.began, turn.ended):
-            return turn.ended
+        breaks = [it.ended for it in self.calls[name]
+                  if it.verb == "break" and it.status == 0 and it.fence == turn.fences.get(name)]
+        over = max([turn.ended, *breaks])
+        if (turn.released or breaks) and not self.faults({FAILOVER, DATA_LOSS}, [name], turn.began, over):
+            return over
         if turn.granted is not None or turn.deed in KILLS or turn.warned or disturbed or not self.was_refused(turn):
             rest = turn.ttl + CLAIM
         elif turn.wait or len(turn.names) > 1:
