@@ -502,8 +502,8 @@ static enum outcome check_leases(struct acquisition *acq, struct context *ctx, s
 }
 
 /* Ends the acquiring with all locks, or with none. */
-static enum outcome settle(struct acquisition *acq, struct context *ctx, enum outcome outcome,
-                           struct error *why) {
+static enum outcome end_acquiring(struct acquisition *acq, struct context *ctx,
+                                  enum outcome outcome, struct error *why) {
     if (outcome == DONE)
         outcome = check_leases(acq, ctx, why);
     return outcome == DONE ? DONE : acquisition_release(acq, ctx, outcome, why);
@@ -525,7 +525,7 @@ enum outcome acquisition_acquire(struct acquisition *acq, struct context *ctx, s
     outcome = look_at_job(acq, ctx, why);
     if (outcome == DONE)
         outcome = (plain ? take_plain : take_all)(acq, ctx, why);
-    return settle(acq, ctx, outcome, why);
+    return end_acquiring(acq, ctx, outcome, why);
 }
 
 enum outcome acquisition_acquire_again(struct acquisition *acq, struct context *ctx,
@@ -534,11 +534,11 @@ enum outcome acquisition_acquire_again(struct acquisition *acq, struct context *
 
     if (acq->set.count > 1) {
         outcome = start_over(acq, ctx, why);
-        return settle(acq, ctx, outcome == DONE ? take_all(acq, ctx, why) : outcome, why);
+        return end_acquiring(acq, ctx, outcome == DONE ? take_all(acq, ctx, why) : outcome, why);
     }
     acq->set.members->state = MEMBER_FREE; /* another client may hold it, so FRONT must leave it */
     if (acq->told)
         cleanup_tell(acq->told, &acq->set);
     lock_acquire_again(acq->lock, acq->deadline_ms);
-    return settle(acq, ctx, wait_for_it(acq, ctx, why), why);
+    return end_acquiring(acq, ctx, wait_for_it(acq, ctx, why), why);
 }

@@ -85,7 +85,7 @@ static enum outcome describe_done(const struct acquisition *acq, struct error *w
     time_t at;
 
     if (!until_ms)
-        until_ms = clock_wall_ms() + acq->holder.rests_ms;
+        until_ms = clock_wall_ms() + acq->holder.once_left_ms;
     at = (time_t)(until_ms / 1000);
     if (localtime_r(&at, &local))
         strftime(until, sizeof until, "%Y-%m-%d %H:%M:%S %Z", &local);

@@ -72,7 +72,7 @@ enum outcome keeper_find(const char *value, pid_t *process, int *pidfd, struct e
     return hold_process(value, *process, pidfd, why);
 }
 
-enum outcome keeper_settle(struct keeper *keeper, struct error *why) {
+enum outcome keeper_prepare(struct keeper *keeper, struct error *why) {
     const char *value = keeper->options->value[OPT_KEEP_ALIVE];
     int ends[2];
     enum outcome outcome;

@@ -2,7 +2,7 @@
  * PID.
  *
  *   acquire                                     keeper
- *   keeper_settle()  opens a pidfd of PID: the
+ *   keeper_prepare() opens a pidfd of PID: the
  *                    number may belong to
  *                    another process later
  *   acquires the lock; gives up if PID ends
@@ -66,7 +66,7 @@ void keeper_init(struct keeper *keeper);
 
 /* Reads --keep-alive. From now on the end of PID stops what the loop waits for. Returns the errors
  * of keeper_find(). */
-enum outcome keeper_settle(struct keeper *keeper, struct error *why);
+enum outcome keeper_prepare(struct keeper *keeper, struct error *why);
 
 /* If `outcome` is STOPPED because PID has ended, returns FAILED/64 instead and says so in `why`. */
 enum outcome keeper_explain(const struct keeper *keeper, enum outcome outcome, struct error *why);

@@ -8,7 +8,7 @@
 
 enum {
     AGAIN_MS = 500, /* the least time for lock_acquire_again() */
-    REST_MS = 500,  /* a server lets a free lock rest for less, unless it has lost its data */
+    PAUSE_MS = 500, /* a server pauses a free lock for less, unless it has lost its data */
     /* A renewal waits for a reply for a third of the time that is left. So if a connection hangs,
      * there is time to try another one. */
     RENEWAL_TRIES = 3,
@@ -303,11 +303,11 @@ void lock_renew_by(struct lock *lock, int64_t at_ms) {
 
 /* ---- events ---- */
 
-/* Returns `stop_ms` of struct life_answer. When a stopped holder has gone, the lock may rest for a
+/* Returns `stop_ms` of struct life_answer. When a stopped holder has gone, the lock may pause for a
  * moment. After a lost reply that is all that the run sees of its stop. */
 static int64_t hand_off_ms(const struct lock *lock, const struct answer *held) {
     if (held->kept && lock->job && lock->job->preempts)
-        return clock_earlier(held->ttl_ms, REST_MS);
+        return clock_earlier(held->ttl_ms, PAUSE_MS);
     return held->preempted && held->ttl_ms != TTL_NONE ? held->ttl_ms : 0;
 }
 

@@ -8,7 +8,7 @@
 #include "store/store.h"
 
 /* What lies too far ahead was recorded while the store's own clock was wrong. It must not make the
- * job rest until that day. */
+ * job wait until that day. */
 static bool has_period(const struct success *success, int64_t now_ms) {
     return success->period_ms && success->period_ms - JOB_AHEAD_MS <= now_ms;
 }

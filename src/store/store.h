@@ -306,7 +306,7 @@ struct answer {
     unsigned share_limit;   /* the limit of `holder` itself; 0: free */
     unsigned slot;          /* of `holder`: as in struct holding */
     enum declined declined; /* HELD */
-    int64_t rests_ms;       /* DECLINED_DONE without a period: for how much longer */
+    int64_t once_left_ms;   /* DECLINED_DONE without a period: for how much longer */
     bool has_serial;        /* DECLINED_SUPERSEDED: by a run with this `serial` */
     uint64_t serial;
     bool stopping;  /* `holder` is the marker of a stop */

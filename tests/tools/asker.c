@@ -159,8 +159,8 @@ static void ask(struct client *client, struct loop *loop) {
            OUTCOMES[outcome], answer.holder, answer.fence, answer.ttl_ms, answer.holding,
            answer.limit, answer.share_limit, answer.slot, answer.kept, answer.declined,
            answer.stopping, answer.stopped);
-    printf(",\"preempted\":%d,\"since_ms\":%" PRId64 ",\"rests_ms\":%" PRId64, answer.preempted,
-           answer.since_ms, answer.rests_ms);
+    printf(",\"preempted\":%d,\"since_ms\":%" PRId64 ",\"once_left_ms\":%" PRId64, answer.preempted,
+           answer.since_ms, answer.once_left_ms);
     print_serial("serial", answer.has_serial, answer.serial);
     if (client->request.kind == ASK_PEEK)
         print_peek(&answer);

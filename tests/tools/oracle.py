@@ -326,7 +326,7 @@ class Episode:
             expect(f"the success that holds {client} back", answer["since_ms"], began_ms)
             self.history.facts.update(held_back_ms=Instant())
             if "begins_ms" not in client.options:
-                expect("the end of the rest, less rests_ms", began_ms + client.options["once_ms"] - answer["rests_ms"],
+                expect("its end, less once_left_ms", began_ms + client.options["once_ms"] - answer["once_left_ms"],
                        Instant())
             self.seen["already done"] += 1
         client.has_result = True  # a claim that is passed on leaves the history as it is

@@ -124,7 +124,7 @@ static enum outcome prepare(struct acquire *a, struct error *why) {
     a->keeper.connect = &a->ctx.connect;
     a->keeper.loop = &a->ctx.loop;
     a->keeper.title = &a->ctx.found->title;
-    if (keeper_settle(&a->keeper, why) != DONE)
+    if (keeper_prepare(&a->keeper, why) != DONE)
         return FAILED;
     a->acquisition.pid = held_for(a);
     a->acquisition.terms.alive = a->keeper.asked;

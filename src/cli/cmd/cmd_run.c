@@ -81,7 +81,7 @@ static void set_terms(struct run *run) {
 }
 
 /* Reads and checks all settings. */
-static enum outcome settle(struct run *run, struct error *why) {
+static enum outcome prepare(struct run *run, struct error *why) {
     struct context *ctx = &run->ctx;
     struct acquisition *acq = &run->acq;
 
@@ -513,7 +513,7 @@ int cmd_run(const struct options *options, const struct child_found *found) {
     run.acq.conflict = EXIT_BUSY;
     outcome = context_open(&run.ctx, options, found, true, &why);
     if (outcome == DONE)
-        outcome = settle(&run, &why);
+        outcome = prepare(&run, &why);
     if (outcome == DONE) {
         tree_init(&run.tree, run.proc);
         tree_adopt(&run.tree);

@@ -223,7 +223,7 @@ void local_job_answer(const struct local_step *step, enum outcome outcome, struc
     if (step->declined == DECLINED_DONE) {
         out->since_ms = step->success_ms;
         if (!job->period.ends_ms)
-            out->rests_ms = step->success_ms + job->once_ms - journal->history.held_back_ms;
+            out->once_left_ms = step->success_ms + job->once_ms - journal->history.held_back_ms;
     }
     if (step->declined == DECLINED_SUPERSEDED && !job->unranked) {
         memcpy(out->holder, journal->history.superseder, sizeof out->holder);

@@ -167,7 +167,7 @@ static bool is_declined(struct ballot *b, int64_t now_ms) {
     b->answer.declined = DECLINED_DONE;
     b->answer.since_ms = success.began_ms;
     if (!job->period.ends_ms)
-        b->answer.rests_ms = success.began_ms + job->once_ms - wall_ms(b, now_ms);
+        b->answer.once_left_ms = success.began_ms + job->once_ms - wall_ms(b, now_ms);
     return true;
 }
 

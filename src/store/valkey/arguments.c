@@ -53,7 +53,7 @@ static void put_waiter(const struct valkey_lock *lock, struct arguments *args) {
     put_word(args, ARG_WORDS, "handed", wait->granted);
     put_word(args, ARG_WORDS, valkey_wait_kind(lock), true);
     put(args, ARG_TICKET, wait->ticket);
-    put_number(args, ARG_REST,
+    put_number(args, ARG_PAUSE,
                (uint64_t)(wait->longest_ms == TTL_NONE ? RESTART_ENDLESS_MS : wait->longest_ms));
     if (wait->run_on != connection) /* it may lead to a server that was restarted */
         put(args, ARG_RUN, *wait->run ? wait->run : "?");

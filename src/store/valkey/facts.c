@@ -272,7 +272,7 @@ static bool read_fact(const struct request *request, const redisReply *name,
     if (valkey_is_text(name, "serial"))
         out->has_serial = read_serial(text, &out->serial);
     else if (valkey_is_text(name, "rests") && read_numbers(text, 1, &number))
-        out->rests_ms = number;
+        out->once_left_ms = number;
     else if (valkey_is_text(name, "told") && request->kind == ASK_CALL)
         text_copy(request->call.told, TOLD_BYTES, text, value->len);
     else if (valkey_is_text(name, "name"))

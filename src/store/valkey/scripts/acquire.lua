@@ -21,7 +21,7 @@
 -- ARG_ATTEMPT   how often this acquire was sent before without an answer
 -- Only a waiter has the other arguments:
 -- ARG_TICKET    that of an earlier answer, or empty
--- ARG_REST      ms to leave the lock alone if the server was restarted and has lost it, or 0
+-- ARG_PAUSE     ms to leave the lock alone if the server was restarted and has lost it, or 0
 -- ARG_RUN       the server's run as the caller knows it, '?' to be told, or empty
 -- ARG_HEARD     the last fence as the caller knows it (with 'fenced' that of the holder), or 0
 -- ARG_BELL      the bell of a waiter with 'bell', else '-'
@@ -61,7 +61,7 @@ if says('undo') then
   local undo = undo_of(lock, group)
   undo.mark()
   undo.back_out()
-  return (group and group.settle_and_answer or lock.answer)(WITHDRAWN)
+  return (group and group.update_and_answer or lock.answer)(WITHDRAWN)
 end
 if says('probe') then return {YES, '0', tonumber(ARGV[ARG_MS]), token, 0} end
 
@@ -74,11 +74,11 @@ local run = kind and ARGV[ARG_RUN] ~= '' and server_run() or ''
 local restarted = run ~= '' and ARGV[ARG_RUN] ~= '?' and run ~= ARGV[ARG_RUN]
 local latest -- that of latest.lua
 local has_grant = lock.ours and lock.grant == id
-local paused, handed -- the free lock rests; it has gone to an earlier waiter
+local paused, handed -- the free lock is paused; it has gone to an earlier waiter
 
 local function answer(...)
   if not group then return lock.answer(...) end
-  local reply = group.settle_and_answer(...)
+  local reply = group.update_and_answer(...)
   if lock.head and not lock.share then reply[AT_LEFT] = group.fits_after(limit) end
   return reply
 end
@@ -170,7 +170,7 @@ local function note_death()
 end
 
 local function wait_for_lost_queue()
-  if ticket ~= '' and not lock.held then losses_of(lock, says).rest_for_queue() end
+  if ticket ~= '' and not lock.held then losses_of(lock, says).pause_for_queue() end
 end
 
 -- A free lock goes to the first waiter, or to the caller if there is none.
@@ -184,7 +184,7 @@ local function grant_if_first()
   -- their connections are broken. They may be about to come back, too.
   if not paused and is_first and queue.dropped and ticket ~= '' and says('bell') and
     not says('here') then
-    paused = queue.rest(LOST_MS)
+    paused = queue.pause(LOST_MS)
   end
   if paused then return end
   queue.check_known(it)

@@ -6,7 +6,7 @@
 -- Terms: by=TOKEN  names who does it
 local lock = lock_of(read_record(open_keys()))
 local group = group_of and group_of(lock)
-local answer = group and group.settle_and_answer or lock.answer
+local answer = group and group.update_and_answer or lock.answer
 
 local fence, by = ARGV[ARG_FENCE], lock.terms.by
 local own_fence = lock.share and lock.share.fence or lock.last

@@ -4,7 +4,7 @@
 -- Adds ARG_MS to what is left, only once, however often the request arrives.
 local lock = lock_of(read_record(open_keys()))
 local group = group_of and group_of(lock)
-local answer = group and group.settle_and_answer or lock.answer
+local answer = group and group.update_and_answer or lock.answer
 
 if not lock.ours then return answer(NO) end
 local lease = group and group.lease() or plain_lease(lock)

@@ -8,4 +8,4 @@ local group = group_of and group_of(lock)
 if not lock.is_readable then call('HMGET', lock.keys.fences, 'fence') end -- the server says why
 -- A group is left to the twin, which can count its shares.
 if group or not lock.is_marked(GROUP) then history_of(lock).forget() end
-return (group and group.settle_and_answer or lock.answer)(YES)
+return (group and group.update_and_answer or lock.answer)(YES)

@@ -1,10 +1,10 @@
 -- Changes a group: see shares.lua. Only a twin that may write has this part. Such a twin calls
--- group_of(), which drops the shares that have lapsed, and ends with settle_and_answer(). The table
+-- group_of(), which drops the shares that have lapsed, and ends with update_and_answer(). The table
 -- is whole after each function, because an error may end the script between two of them.
 local function group_of(lock)
   local keys, shares, group = lock.keys, shares_of(lock), {}
   local ends, rows, head = shares.ends, shares.rows, lock.head
-  -- What settle() has to do: write the marker of a new group; take a fence that is no share's; tell
+  -- What update() has to do: write the marker of a new group; take a fence that is no share's; tell
   -- the first waiter; have all who track the lock look at it; hand off a lock that has expired.
   local is_new, has_granted, has_moved, must_touch, has_expired
   local has_turned -- a share has another state
@@ -135,7 +135,7 @@ local function group_of(lock)
   local BACK_MS = 2000
   function group.note_return(...) returns, misses = ... end
   local function lets_pass()
-    return not ((misses or returns and lock.queue.dropped) and lock.queue.rest(BACK_MS))
+    return not ((misses or returns and lock.queue.dropped) and lock.queue.pause(BACK_MS))
   end
 
   -- Notes the server's run for a caller that waits, if it has asked for the run or none is noted.
@@ -154,7 +154,7 @@ local function group_of(lock)
     -- The caller's figure is uncertain by the way of its request, and the clocks of two servers.
     if left < 0 or left + LOST_MS >= promised then return end
     if (head.lapse_cuts or 0) > cuts then
-      queue_of(lock).rest(promised)
+      queue_of(lock).pause(promised)
       return
     end
     for _ = 1, head.count do
@@ -172,7 +172,7 @@ local function group_of(lock)
       -- A waiter that has come in another run of the server is not dead just because it is not
       -- connected yet. So whoever drops it pauses the group, also a newcomer or a holder.
       if queue.dropped and head.run and not pause_left() and head.run ~= server_run() then
-        queue.rest(BACK_MS)
+        queue.pause(BACK_MS)
       end
       local grants = it and it.kind and fits(it.limit, it.token) and grants_of(lock)
       local fence = grants and grants.next_fence()
@@ -327,7 +327,7 @@ local function group_of(lock)
     end
   end
 
-  local function settle()
+  local function update()
     local it = group.let_in()
     if has_moved or has_turned then deaths_of(lock).note_group(find_open()) end
     if has_granted then -- so no version recovers a share
@@ -343,9 +343,9 @@ local function group_of(lock)
   end
 
   -- Lets in the waiters that fit now, brings the marker up to date, and answers as shares.lua does.
-  function group.settle_and_answer(...)
+  function group.update_and_answer(...)
     if head then
-      settle()
+      update()
     elseif has_expired then
       if not lock.held then handoff_of(lock).to_first() end
       lock.set_bit(BIT_WROTE)

@@ -64,7 +64,7 @@ local function handoff_of(lock)
   -- true if another client has the lock now.
   function handoff.let_go()
     if handoff.to_first() then return true end
-    if queue.lost and queue.rest(LOST_MS) then queue.call_all() end
+    if queue.lost and queue.pause(LOST_MS) then queue.call_all() end
     free(lock)
     return false
   end

@@ -36,25 +36,25 @@ local function losses_of(lock, says)
 
   -- The caller has come back to a server that was restarted, or to another one.
   --
-  -- If this server has lost the lock, the holder goes on under a lease that is still valid. So there
-  -- must be a pause, whoever has the lock here. A free lock was not lost if the server knows that it
-  -- was released: the last recorded grant is the holder's or a later one, and not open any more.
-  -- Then the pause lasts only until earlier waiters are connected again.
+  -- If this server has lost the lock, the holder goes on under a lease that is still valid. So
+  -- there must be a pause, whoever has the lock here. A free lock was not lost if the server knows
+  -- that it was released: the last recorded grant is the holder's or a later one, and not open any
+  -- more. Then the pause lasts only until earlier waiters are connected again.
   --
-  -- There is one pause for each run of the server (the field `boot`), for all waiters. But the first
-  -- to come back may know less of the lease than the next, and one that comes after the pause may
-  -- know of a later end.
+  -- There is one pause for each run of the server (the field `boot`), for all waiters. But the
+  -- first to come back may know less of the lease than the next, and one that comes after the pause
+  -- may know of a later end.
   function losses.after_restart(run, group, limit)
     local forgotten = has_forgotten()
     if lock.held and not forgotten then return restore_lease(group, limit) end
     local may_be_held = forgotten or lock.grant -- an open grant whose key is gone
-    local left = may_be_held and tonumber(ARGV[ARG_REST]) or LOST_MS
+    local left = may_be_held and tonumber(ARGV[ARG_PAUSE]) or LOST_MS
     local is_first_back = run ~= try('HGET', keys.fences, 'boot')
     local knows_the_holder = forgotten or lock.grant and known == heard
     if is_first_back or (queue.pause_left() and left > LOST_MS) then
-      queue.rest(left, 'boot', run) -- makes the pause, or lengthens it
+      queue.pause(left, 'boot', run) -- makes the pause, or lengthens it
     elseif knows_the_holder and promised > 0 then
-      queue.rest(promised) -- the lease outlasts the pause that another waiter has made
+      queue.pause(promised) -- the lease outlasts the pause that another waiter has made
     end
   end
 
@@ -72,10 +72,10 @@ local function losses_of(lock, says)
   -- The queue was lost (FLUSHALL, DEL), or its waiters were taken for dead, because their
   -- connections were broken when the lock became free. All of them come back, each after a random
   -- time. Nobody may acquire the lock before the earlier waiters are there again.
-  function losses.rest_for_queue()
+  function losses.pause_for_queue()
     if queue.pause_left() or try('ZRANK', keys.queue, id) ~= false then return end
     if not was_dropped() then return end
-    queue.rest(LOST_MS)
+    queue.pause(LOST_MS)
     queue.call_all()
   end
 

@@ -20,7 +20,7 @@ local function once_of(lock)
   date, begins = tonumber(date or ''), tonumber(begins or '')
 
   -- What lies too far ahead was recorded while the server's own clock was wrong. It must not make
-  -- the job rest until that day.
+  -- the job wait until that day.
   local function last_period(now_ms)
     local of, its_date, its_begins =
       string.match(try('HGET', keys.fences, 'period') or '', '^(%d+) (%-?%d+) (%-?%d+)$')

@@ -31,7 +31,7 @@ local KEY_LOCK, KEY_FENCES, KEY_MARK, KEY_QUEUE, KEY_WAITERS = 1, 2, 3, 4, 5
 -- connection has selected it. Terms may follow the last argument: see state.lua.
 local ARG_TOKEN, ARG_ID, ARG_MS, ARG_WORDS, ARG_DATABASE = 1, 2, 3, 4, 5
 -- Those of acquire.
-local ARG_ATTEMPT, ARG_TICKET, ARG_REST, ARG_RUN, ARG_HEARD = 6, 7, 8, 9, 10
+local ARG_ATTEMPT, ARG_TICKET, ARG_PAUSE, ARG_RUN, ARG_HEARD = 6, 7, 8, 9, 10
 local ARG_BELL, ARG_PROMISED, ARG_GRANTS, ARG_CUTS = 11, 12, 13, 14
 local ARG_LAST = 14
 -- Those of recover, break and stop; of prolong; of peek; of member; and of list.

@@ -39,14 +39,14 @@ local function queue_of(lock)
 
   -- No vlock gets the lock or a share for `left` ms, not by a hand-off either. A pause never ends
   -- an earlier one sooner. More fields of the hash may follow.
-  function queue.rest(left, ...)
+  function queue.pause(left, ...)
     lock.pause = digits(math.max(now() + left, tonumber(lock.pause) or 0))
     if not keys.write(try, 'HSET', 'pause', lock.pause, ...) then return false end
     keys.write(try, 'PEXPIRE', keys.kept)
     return true
   end
 
-  -- Returns for how many ms the lock still rests, or nil.
+  -- Returns for how many ms the pause still lasts, or nil.
   function queue.pause_left()
     local left = lock.pause and (tonumber(lock.pause) or 0) - now()
     return left and left > 0 and left or nil

@@ -22,7 +22,7 @@ end
 
 local lock, keys = lock_of(record), record.keys
 local group = group_of and group_of(lock)
-local answer = group and group.settle_and_answer or lock.answer
+local answer = group and group.update_and_answer or lock.answer
 
 if not lock.ours or (id ~= '' and lock.grant and lock.grant ~= id) then
   stops_of(lock, group).tell()
@@ -57,7 +57,7 @@ local UNBROKEN_MS, PAUSE_MS = 1000, 150
 local queue, handing = queue_of(lock), tonumber(lock.handing)
 lock.handing, lock.claim = handing, nil -- the holder has confirmed its own claim
 if handing and now() - handing > UNBROKEN_MS and not queue.pause_left() and queue.first() and
-  keys.write(try, 'HDEL', 'grant', 'handing') and queue.rest(PAUSE_MS) then
+  keys.write(try, 'HDEL', 'grant', 'handing') and queue.pause(PAUSE_MS) then
   lock.put(false)
   queue.ring_first(PAUSE_MS)
   queue.ring_near(PAUSE_MS)

@@ -25,7 +25,7 @@ end
 
 local lock, keys = lock_of(record), record.keys
 local group = group_of and group_of(lock)
-local answer = group and group.settle_and_answer or lock.answer
+local answer = group and group.update_and_answer or lock.answer
 
 if not lock.ours or (id ~= '' and lock.grant and lock.grant ~= id) then
   stops_of(lock, group).tell()

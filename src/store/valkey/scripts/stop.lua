@@ -5,7 +5,7 @@
 -- holder has stopped its work or its lease ends. A whole group is not stopped.
 local lock = lock_of(read_record(open_keys()))
 local group = group_of and group_of(lock)
-local answer = group and group.settle_and_answer or lock.answer
+local answer = group and group.update_and_answer or lock.answer
 local fence, stops = ARGV[ARG_FENCE], stops_of(lock, group)
 local marker = string.sub(token, 1, #STOP) == STOP and token or STOP .. redis.sha1hex(token)
 

@@ -6,7 +6,7 @@
 -- Terms: skip  count a skip
 local lock = lock_of(read_record(open_keys()))
 local group = group_of and group_of(lock)
-local answer = group and group.settle_and_answer or lock.answer
+local answer = group and group.update_and_answer or lock.answer
 
 local undo = undo_of(lock, group)
 undo.mark()
