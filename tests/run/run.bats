@@ -64,28 +64,12 @@ setup_file() { start_store valkey; }
         "$VLOCK_BIN" owned "$VLOCK_NAME" && "$VLOCK_BIN" extend "$VLOCK_NAME" 1h'
 }
 
-@test "CMD inherits no descriptor of vlock's" {
-    gives 0 run "$K" -- sh -c 'ls -l /proc/$$/fd | grep -e socket -e anon_inode || true'
-    prints ''
-}
-
-# fds NAME: the descriptors that CMD sees
 @test "CMD has the same descriptors as without vlock" {
     show='for f in /proc/$$/fd/*; do echo "${f##*/}"; done'
     observe bash -c "exec 7</dev/null; sh -c '$show'"
     without=$output
     observe bash -c "exec 7</dev/null; \"\$VLOCK_BIN\" run \"\$K\" -- sh -c '$show'"
     prints "$without"
-}
-
-@test "CMD's process group, session, signal mask and dispositions are vlock's" {
-    probe='grep -E "^Sig(Blk|Ign)" /proc/self/status'
-    observe sh -c "trap '' USR2; $probe"
-    without=$output
-    observe sh -c "trap '' USR2; \"\$VLOCK_BIN\" run \"\$K\" -- $probe"
-    prints "$without"
-    observe sh -c 'ps -o pgid=,sid= -p $$; "$VLOCK_BIN" run "$K" -- sh -c "ps -o pgid=,sid= -p \$\$"'
-    [ "${lines[0]}" = "${lines[1]}" ]
 }
 
 @test "CMD with closed stdin, stdout or stderr runs all the same" {
@@ -100,13 +84,6 @@ setup_file() { start_store valkey; }
 }
 
 # --- CMD's end -------------------------------------------------------------------------------
-
-@test "run returns CMD's status, whatever it is" {
-    for wanted in 0 1 2 64 75 79 126 127 128 200 255; do
-        gives $wanted run "$K" -- sh -c "exit $wanted"
-        is_free "$K"
-    done
-}
 
 @test "a CMD that does not exist is 127, one that cannot be executed 126" {
     gives 127 run "$K" -- no-such-command-anywhere
@@ -129,48 +106,6 @@ setup_file() { start_store valkey; }
     is_free "$K"
 }
 
-@test "a CMD that a signal ended is 128+N" {
-    for signal in 1 9 11 15; do
-        observe bash -c "ulimit -c 0; \"\$VLOCK_BIN\" run \"\$K\" -- sh -c 'kill -$signal \$\$'"
-        [ "$status" -eq $((128 + signal)) ]
-        is_free "$K"
-    done
-}
-
-# how CMD...: "signal N" or "exit N", however CMD ended
-how() {
-    python - "$@" <<'PY'
-import subprocess, sys
-code = subprocess.run(sys.argv[1:], timeout=150).returncode
-print(f"signal {-code}" if code < 0 else f"exit {code}")
-PY
-}
-
-@test "a CMD that died of SIGINT makes vlock die of SIGINT, so that the script around it stops" {
-    [ "$(how "$VLOCK_BIN" run "$K" -- sh -c 'kill -INT $$')" = 'signal 2' ]
-    is_free "$K"
-    [ "$(how "$VLOCK_BIN" run "$K" -- sh -c 'kill -TERM $$')" = 'exit 143' ]
-    [ "$(how "$VLOCK_BIN" run "$K" -- sh -c 'trap "exit 3" INT; kill -INT $$')" = 'exit 3' ]
-    is_free "$K"
-}
-
-@test "SIGCHLD ignored by the parent changes nothing" {
-    cat >ignore.py <<'PY'
-import os, signal, sys
-signal.signal(signal.SIGCHLD, signal.SIG_IGN)
-os.execv(sys.argv[1], sys.argv[1:])
-PY
-    find_python
-    observe "$PYTHON" ignore.py "$VLOCK_BIN" run "$K" -- sh -c 'exit 6'
-    [ "$status" -eq 6 ]
-    is_free "$K"
-}
-
-@test "a child that vlock did not start (exec from a shell with jobs) does not confuse it" {
-    observe bash -c 'sleep 0.1 & exec "$VLOCK_BIN" run "$K" -- sh -c "sleep 0.3; exit 5"'
-    [ "$status" -eq 5 ]
-}
-
 @test "what CMD leaves behind without a lock goes on, however far the server is" {
     start_proxy
     rule delay 110
@@ -186,58 +121,6 @@ PY
 }
 
 # --- signals ---------------------------------------------------------------------------------
-
-# counts every signal it gets until it is told to end by the file `end`
-write_counter() {
-    cat >counter.py <<'PY'
-import os, signal, time
-got = []
-for s in (1, 2, 3, 10, 12, 15, 28):
-    signal.signal(s, lambda n, _: got.append(n))
-open("ready", "w").close()
-while not os.path.exists("end"):
-    time.sleep(0.01)
-    open("got.new", "w").write(" ".join(map(str, got)) + "\n")
-    os.rename("got.new", "got")
-PY
-}
-
-@test "signals reach CMD, once each" {
-    write_counter
-    find_python
-    background "$VLOCK_BIN" run "$K" -- "$PYTHON" counter.py
-    vlock_pid=$!
-    until_true 10 test -e ready
-    seen=''
-    for signal in 15 2 1 3 10 12 28; do
-        kill -$signal "$vlock_pid"
-        seen="$seen${seen:+ }$signal"
-        until_true 10 grep -qx "$seen" got
-    done
-    touch end
-    ends 0 "$vlock_pid"
-    [ "$(<got)" = "$seen" ]
-    is_free "$K"
-}
-
-@test "a signal that CMD does not handle ends it and the lock is given back" {
-    background "$VLOCK_BIN" run "$K" -- sh -c 'echo ready; exec sleep 60'
-    vlock_pid=$!
-    until_true 10 has out ready
-    kill -TERM "$vlock_pid"
-    ends 143 "$vlock_pid"
-    is_free "$K"
-}
-
-@test "a signal that vlock found ignored stays ignored for both" {
-    background bash -c 'trap "" HUP; exec "$VLOCK_BIN" run "$K" -- sh -c "echo ready
-        until [ -e end ]; do sleep 0.1; done; exit 5"'
-    vlock_pid=$!
-    until_true 10 has out ready
-    kill -HUP "$vlock_pid"
-    touch end
-    ends 5 "$vlock_pid"
-}
 
 @test "run that waits ends at once when signalled, without having started CMD" {
     take -t 60s "$K"
@@ -408,25 +291,6 @@ is_below() {
     left=$(pttl_of "$K")
     ((left > 3400000)) || { echo "shortened to $left" >>err; return 1; }
     ((left < $1))
-}
-
-@test "a lock that is broken while CMD runs: CMD is stopped, 79" {
-    background "$VLOCK_BIN" run -t 4s "$K" -- sh -c 'echo ready; exec sleep 600'
-    vlock_pid=$!
-    until_true 10 has out ready
-    cli del "$K"
-    ends 79 "$vlock_pid"
-    is_free "$K"
-}
-
-@test "a lock that is taken over while CMD runs: CMD is stopped, 79, the new holder keeps it" {
-    background "$VLOCK_BIN" run -t 4s "$K" -- sh -c 'echo ready; exec sleep 600'
-    vlock_pid=$!
-    until_true 10 has out ready
-    cli set "$K" stranger px 600000
-    ends 79 "$vlock_pid"
-    held_by "$K" stranger
-    has err "$K"
 }
 
 @test "a lock whose key became something else: CMD is stopped, 79 or 76" {

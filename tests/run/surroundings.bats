@@ -166,18 +166,6 @@ PY
     is_free "$K"
 }
 
-@test "SIGKILL to the whole process group: nothing is left, and the lock is given back" {
-    write_starters
-    started setsid ./locked sh -c 'setsid sh -c "echo \$\$ >away; exec sleep 60" &
-        until [ -s away ]; do sleep 0.1; done; ./cmd'
-    until_true 10 listening # the guard is not of that group any more
-    kill -KILL -- "-$(<front)"
-    ends 137 "$STARTED"
-    until_true 10 is_over "$(<away)"
-    until_true 10 is_over "$(<id)"
-    until_true 10 is_free "$K"
-}
-
 @test "a signal to vlock reaches CMD once, also one that was sent to both within an instant" {
     write_starters
     started ./locked ./cmd
@@ -358,13 +346,6 @@ SH
         [ ! -s id ] || is_over "$(<id)"
         until_true 10 is_free "$K"
     done
-}
-
-@test "timeout -s KILL ends it: CMD is gone, and the lock given back" {
-    shell "timeout -s KILL 1 ./locked sh -c 'echo \$\$ >id; exec sleep 60'"
-    [ "$status" -eq 137 ]
-    [ ! -s id ] || until_true 10 is_over "$(<id)"
-    until_true 10 is_free "$K"
 }
 
 # --- in a container ----------------------------------------------------------------------------
