@@ -445,6 +445,24 @@ static void ticks(void) {
     }
 }
 
+/* The second client asks between the promise and the write of the first. */
+static void newcomer(void) {
+    s.ttl_ms = HOUR_MS;
+    s.hold_ms = 5000;
+    only_down(MEMBERS);
+    for (int64_t at_ms = 0; at_ms <= 50; at_ms += 50) {
+        struct client *c = start(job, at_ms);
+
+        c->skew_ms = 0;
+        for (unsigned i = 0; i < w.count; i++) {
+            c->distance_ms[i] = 50;
+            w.skew_ms[i] = 0;
+        }
+    }
+    finish();
+    expect(clients[0].of && clients[0].of->since_ms <= 200, "a newcomer disturbs an acquire");
+}
+
 /* Waits end at any instant, and connections fail for a while. */
 static void interruptions(void) {
     s.ttl_ms = HOUR_MS;
@@ -973,6 +991,7 @@ static const struct scene {
     {storms, 6, "in a storm, no two hold a lock, fences grow, and no break is undone"},
     {short_turns, 3, "a command that ends within its lease loses it only to a break"},
     {ticks, 2, "of clients that begin together, exactly one runs"},
+    {newcomer, 1, "a newcomer lets an acquire that has its promises finish"},
     {interruptions, 2, "a client that gives up leaves no grant behind"},
     {short_waits, 2, "an acquire that a majority has answered outlasts a short wait"},
     {refusals, 1, "a member that has answered with an error is asked again"},
