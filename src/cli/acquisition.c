@@ -398,24 +398,33 @@ static enum outcome confirm(struct acquisition *acq, struct context *ctx, struct
     return DONE;
 }
 
+/* Returns the deadline for the next lock. If the wait ended before the store's first answer, a
+ * healthy store would count as unreachable. So a later lock gets two round trips, and is only tried
+ * if next to no time is left. */
+static int64_t deadline_of_next(const struct acquisition *acq) {
+    enum { LEAST_WAIT_MS = 50 };
+    int64_t now_ms = clock_now_ms(), asked_ms = acq->holder.asked_ms;
+    int64_t trips_ms = asked_ms ? clock_earlier(2 * (acq->taken_ms - asked_ms), LIFE_FRESH_MS) : 0;
+
+    if (acq->began_ms && acq->deadline_ms < now_ms + LEAST_WAIT_MS)
+        return 0;
+    return acq->began_ms && acq->deadline_ms < now_ms + trips_ms ? now_ms + trips_ms
+                                                                 : acq->deadline_ms;
+}
+
 /* Acquires the locks one after the other. */
 static enum outcome take_in_order(struct acquisition *acq, struct context *ctx, struct error *why) {
-    enum { LEAST_WAIT_MS = 50 };
     int64_t began_ms = clock_now_ms();
     struct lock *lock;
 
     acq->lost = NULL;
     acq->waited = false;
     while ((lock = set_next_wanted(&acq->set)) != NULL) {
-        /* A later lock is only tried if the wait could end before the store's first answer. */
-        int64_t trip_ms = acq->holder.asked_ms ? acq->taken_ms - acq->holder.asked_ms : 0;
-        bool tries =
-            acq->began_ms && acq->deadline_ms < clock_now_ms() + LEAST_WAIT_MS + 2 * trip_ms;
         enum outcome outcome;
 
         turn_to(acq, ctx, lock);
         lock->patient = acq->began_ms != 0;
-        outcome = lock_acquire(lock, tries ? 0 : acq->deadline_ms, why);
+        outcome = lock_acquire(lock, deadline_of_next(acq), why);
         if (outcome == DONE)
             outcome = wait_for_it(acq, ctx, why);
         if (outcome != DONE)
