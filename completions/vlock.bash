@@ -36,7 +36,7 @@ _vlock() {
     last=$((${#words[@]} - 1))
     for ((i = 1; i < last && !from; i++)); do
         case ${words[i]} in
-        --wait|--ttl|--slots|--lock|--serial|--once|--token|--token-env|--token-file|--format|--note|--conflict-exit-code|--signal|--kill-after|--max-runtime|--hold-for|--on-lost|--keep-alive|--sort|--fence|--grace|--url|--prefix|--user|--password-file|--sentinel-user|--sentinel-password-file|--min-replicas|--map-address|--cacert|--cert|--key|--sni|--connect-timeout|--reply-timeout|--config|--profile|--check|--log) ((++i)) ;;
+        --wait|--ttl|--slots|--lock|--serial|--once|--token|--token-env|--token-file|--format|--note|--conflict-exit-code|--signal|--kill-after|--max-runtime|--hold-for|--on-lost|--keep-alive|--late|--sort|--fence|--grace|--url|--prefix|--user|--password-file|--sentinel-user|--sentinel-password-file|--min-replicas|--map-address|--cacert|--cert|--key|--sni|--connect-timeout|--reply-timeout|--config|--profile|--check|--log) ((++i)) ;;
         --) if [[ $command == run ]]; then from=$((i + 1)); else ended=1; fi ;;
         -*) [[ ${words[i]} =~ $letters ]] && ((++i)) ;;
         *)
@@ -82,6 +82,7 @@ _vlock() {
     --hold-for) return ;;
     --on-lost) mapfile -t COMPREPLY < <(compgen -W 'stop warn exec:' -- "$cur"); return ;;
     --keep-alive) return ;;
+    --late) return ;;
     --sort) mapfile -t COMPREPLY < <(compgen -W 'name held left waiting' -- "$cur"); return ;;
     --fence) return ;;
     --grace) return ;;
@@ -121,20 +122,21 @@ _vlock() {
     reacquire) word=' --ttl --token --token-file --recover --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     owned) word=' --token --token-file --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     locked) word=' --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
-    run) word=' --nonblock --wait --ttl --shared --slots --lock --latest --serial --preempt --once --token --token-env --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --leave-children --reenter --on-lost --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
+    run) word=' --nonblock --wait --ttl --shared --slots --lock --latest --serial --preempt --once --token --token-env --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --leave-children --wait-children --reenter --on-lost --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
     status) word=' --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
-    list) word=' --all --runs --sort --json --names --openmetrics --foreign --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
+    list) word=' --all --runs --late --sort --json --names --openmetrics --foreign --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     wait) word=' --nonblock --wait --conflict-exit-code --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     session) word=' --ttl --keep-alive --json --grace --progress --tokens --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
     break) word=' --note --json --fence --foreign --yes --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
     stop) word=' --wait --note --json --fence --foreign --yes --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
     forget) word=' --json --yes --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     doctor) word=' --ttl --kill-after --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
+    repair) word=' --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     config) word=' --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --check --quiet --verbose --help --version' ;;
-    help) word='acquire release extend reacquire owned locked run status list wait session break stop forget doctor config help completion version exit store formats --help --version' ;;
+    help) word='acquire release extend reacquire owned locked run status list wait session break stop forget doctor repair config help completion version exit store formats --help --version' ;;
     completion) word='bash zsh fish --help --version' ;;
     version) word=' --verbose --help --version' ;;
-    *) word='acquire release extend reacquire owned locked run status list wait session break stop forget doctor config help completion version --help --version' ;;
+    *) word='acquire release extend reacquire owned locked run status list wait session break stop forget doctor repair config help completion version --help --version' ;;
     esac
     mapfile -t COMPREPLY < <(compgen -W "$word" -- "$cur")
 }
