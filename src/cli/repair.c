@@ -34,8 +34,9 @@ struct look {
 struct source {
     struct walk *walk;
     struct store *store;
-    struct store_lock *lister; /* NULL: it lists no more */
+    struct store_lock *lister;
     struct listing listing;
+    uint64_t server; /* as the listing has told it before */
     unsigned outside;
 };
 
@@ -86,6 +87,8 @@ static void found(void *arg, const char *key) {
     uint64_t hash = text_hash(key, strlen(key));
     struct known_lock *lock;
 
+    if (w->repair->pass) /* it only asks for the server */
+        return;
     if (!text_begins(key, w->repair->prefix)) {
         source->outside++;
         return;
@@ -115,14 +118,12 @@ static void list_more(struct walk *w, unsigned member) {
 static void listed(struct walk *w, unsigned member, const struct store_event *event) {
     struct source *source = &w->sources[member];
 
-    if (event->outcome == DONE && source->listing.next) {
+    if (event->outcome == DONE && source->listing.next && !w->repair->pass) {
         list_more(w, member);
         return;
     }
     if (event->outcome != DONE)
         leave_out(w, member, &event->why);
-    store_lock_free(source->lister);
-    source->lister = NULL;
     w->open--;
 }
 
@@ -319,6 +320,34 @@ static bool begin_pass(struct walk *w) {
     return true;
 }
 
+/* A member may restart without its data after the last look at most of its locks. The first step
+ * of a listing tells that, and then all locks are looked at again, as after a write. */
+static enum outcome find_restarts(struct walk *w, struct error *why) {
+    enum outcome outcome;
+
+    for (unsigned i = 0; i < w->count; i++) {
+        if (!(members_up(w) >> i & 1))
+            continue;
+        w->sources[i].server = w->sources[i].listing.server;
+        w->sources[i].listing.next = 0;
+        w->sources[i].listing.most = 1;
+        w->open++;
+        list_more(w, i);
+    }
+    outcome = finish_pass(w, why);
+    for (unsigned i = 0; outcome == DONE && i < w->count; i++) {
+        struct error restarts;
+
+        if (!(members_up(w) >> i & 1) || w->sources[i].server == w->sources[i].listing.server)
+            continue;
+        w->wrote = true;
+        error_set(&restarts, FAILED, EXIT_UNREACHABLE, "it keeps restarting: see its log");
+        if (w->repair->pass >= MOST_PASSES)
+            leave_out(w, i, &restarts);
+    }
+    return outcome;
+}
+
 static enum outcome walk_all(struct walk *w, struct error *why) {
     enum outcome outcome;
 
@@ -331,8 +360,11 @@ static enum outcome walk_all(struct walk *w, struct error *why) {
     outcome = finish_pass(w, why);
     if (outcome == DONE)
         outcome = check_servers(w, why);
-    while (outcome == DONE && begin_pass(w))
+    while (outcome == DONE && begin_pass(w)) {
         outcome = finish_pass(w, why);
+        if (outcome == DONE && !w->wrote && !w->unsure)
+            outcome = find_restarts(w, why);
+    }
     return outcome;
 }
 

@@ -5,9 +5,9 @@
  *
  * store/quorum/copy.h decides about each lock, and says why that is safe. Here each member first
  * lists its locks. Then all locks are looked at, a few dozen at a time. A lock whose write may be
- * on its way gets a second look a moment later. After a pass that has written anything, all locks
- * are looked at again, because a member may have restarted without them. So the last pass writes
- * nothing, and the result is what the members themselves have told.
+ * on its way gets a second look a moment later. After a pass that has written anything, or in
+ * which a member has restarted, all locks are looked at again. So the last pass writes nothing, and
+ * the result is what the members themselves have told.
  *
  * A member that fails once is left out from then on. So a frozen one costs one timeout. */
 #ifndef VLOCK_CLI_REPAIR_H

@@ -139,6 +139,16 @@ missing() {
     done
 }
 
+# Stops a repair ($!) when the third member has answered about two locks, one of which it has just missed.
+stop_before_second_look() {
+    missing "${M[2]}" 0 run new -- true
+    background "$VLOCK_BIN" repair -vv --reply-timeout 1m --connect-timeout 1m
+    until [ -e err ] && (($(grep -c '< member:' err) >= 6)) || is_over $!; do sleep 0.01; done
+    freeze $! && (($(grep -c '> EVALSHA member new' err) <= 3)) && return
+    kill -KILL $!
+    return 1
+}
+
 # Stops a repair ($!) after its first copies to the third member, and before its last.
 stop_halfway() {
     local copied=0
@@ -161,6 +171,20 @@ stop_halfway() {
     kill -CONT "$repair"
     ends 0 "$repair"
     [ "$(rig on "${M[2]}" dbsize)" = 1000 ]
+}
+
+# The repair waits for a second look at the lock `new`, and a client writes that to the empty member.
+@test "a member that restarts empty after the last look at a lock is noticed" {
+    three
+    gives 0 run "$K" -- true
+    until_true 10 is_level "$K"
+    until_true 60 stop_before_second_look
+    repair=$!
+    rig restart "${M[2]}"
+    gives 0 run new -- true
+    kill -CONT "$repair"
+    ends 0 "$repair"
+    is_level "$K"
 }
 
 @test "a terminal shows the progress, and Ctrl-C says that the repair is not complete" {

@@ -167,6 +167,6 @@ void doctor_check_repair(struct doctor *d) {
                       NULL, "vlock repair compares them all");
     else if (said < count)
         doctor_note(d, "repair", RESULT_OK,
-                    "%u of %u members have every lock, of %u; not covered: %s", count - said, count,
-                    repair.locks, uncovered);
+                    "%u of %u members have every lock (%u compared); not covered: %s", count - said,
+                    count, repair.locks, uncovered);
 }
