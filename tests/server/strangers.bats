@@ -134,7 +134,6 @@ all_refused() {
     hangs_up 0
 }
 
-# bats test_tags=all
 @test "a grant waits for the map of a distant node, and does not count if that never comes" {
     two_clusters
     knows_locks "$OTHER"
