@@ -541,7 +541,7 @@ has_refused() { [[ $(rig on "$1" info errorstats) == *NOREPLICAS* ]]; }
     gives 0 status "$K"
     [[ $output == *": free"*"${M[1]} has the key of a foreign client"* ]]
     gives 0 list
-    [[ $output == *"$K"*stranger* ]]
+    [[ $output == *"$K"*foreign* ]]
     says "${M[1]} has the key of a foreign client"
     gives 0 run -n "$K" -- "$VLOCK_BIN" status --json "$K"
     json_has --arg url "$(rig plain-url "${M[1]}")" '.held and .strangers == [$url] and .answered == 3'
