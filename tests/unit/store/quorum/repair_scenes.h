@@ -11,12 +11,13 @@ static struct repairer {
     unsigned up, passes;
 } repairers[CLIENTS];
 
-static bool is_repaired; /* the last repair has left no member without the lock that it has asked */
+static bool only_counts; /* as doctor */
+static bool is_repaired; /* after the last repair, each member that answered has the lock */
 
 static void begin_look(struct repairer *r) {
     r->copy = (struct copy){.level = &r->level,
                             .count = w.count,
-                            .writes = ++r->passes < 5,
+                            .writes = ++r->passes < 5 && !only_counts,
                             .random = (uint64_t)below((int64_t)1 << 39)};
 }
 
@@ -38,6 +39,7 @@ static void go_on_repairing(struct client *c) {
         alarm_in(c, r->level.unsure ? COPY_UNDER_WAY_MS : 0);
     } else if (news == COPY_ENDED) {
         is_repaired = !(r->level.lacking & r->up);
+        expect(is_repaired || !only_counts, "a write that is on its way counts as missing");
         end_client(c);
     }
 }
@@ -105,6 +107,18 @@ static void repair_in_storms(void) {
     crowd(breaker, has_old ? 0 : below(5), 6 * s.ttl_ms);
     crowd(repairer, 24, 6 * s.ttl_ms);
     finish();
+}
+
+/* Every write reaches every member in the end. */
+static void count_beside_writes(void) {
+    s.ttl_ms = 3000;
+    s.hold_ms = chance(50) ? below(4 * w.reach_ms) : 4000;
+    only_down(MEMBERS);
+    only_counts = true;
+    start(job, 0);
+    crowd(repairer, 12, s.hold_ms + 8 * w.reach_ms);
+    finish();
+    only_counts = false;
 }
 
 /* The recipe of docs/topologies.md. The new member may restart once more during the repair. */

@@ -1018,6 +1018,7 @@ static const struct scene {
     {old_waiter, 1, "a foreign key draws a warning only if it stays"},
     {old_breaks, 1, "each version breaks the other's grants"},
     {repair_in_storms, 4, "repair changes no holder, in a storm and beside 0.2.0"},
+    {count_beside_writes, 1, "doctor counts no write that is on its way"},
     {replace_all, 1, "replacing all members by the recipe loses no success and no lease"},
     {missed_extend, 1, "repair gives a member the time of an extend that it has missed"},
     {late_copies, 1, "a late or repeated copy neither lengthens nor shortens a lease"},
