@@ -329,6 +329,16 @@ refused_loading() {
     says loading
 }
 
+@test "too many clients on a server with TLS is 69, and the message names maxclients" {
+    start_server valkey --tls
+    background "$SERVER_KIND-cli" -s "$SOCK" blpop nothing 0
+    until_true 30 eval 'cli info clients | grep ^blocked_clients:1'
+    cli config set maxclients 1
+    gives 69 --reply-timeout 2m -u "valkeys://localhost:$TLS_PORT" --cacert "$CERTS/ca.crt" acquire -n "$K"
+    says maxclients
+    stop_server
+}
+
 @test "too many clients is 69" {
     start_server valkey --maxclients 10
     find_python
