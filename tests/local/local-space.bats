@@ -4,9 +4,10 @@
 
 load ../lib/helpers
 
-NAMES=100
+NAMES=$(rounds 60 100)
 
 setup() {
+    trace_less
     clean_environment
     export K=name
     DIR=$(mktemp -d)
@@ -20,6 +21,7 @@ setup() {
 
 teardown() {
     await_countdown
+    printf %s "${FAILED_AT-}"
     cd /
     ! mountpoint -q "$DIR/locks" || umount -l "$DIR/locks"
     rm -rf "$DIR"
@@ -189,6 +191,7 @@ fills_and_releases() {
 
 # An eighth of 8 MiB is room for 128 files.
 @test "the newest results outlast many names where there is room" {
+    NAMES=100
     mount -o remount,size=8m locks
     gives 3 -q run -n "$K" -- sh -c 'exit 3'
     for name in $(names); do

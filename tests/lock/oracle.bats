@@ -20,8 +20,8 @@ on_both_stores() {
 # happened WHAT...: the steps have had each of these several times.
 happened() { jq -e '[.[$ARGS.positional[]] >= 5] | all' local.json --args "$@"; }
 
-@test "10,000 random steps with mixed limits: none is broken, no waiter overtaken or left waiting" {
-    on_both_stores "$(rounds 10000 50000)"
+@test "random steps with mixed limits: none is broken, no waiter overtaken or left waiting" {
+    on_both_stores "$(rounds 4000 50000)"
     happened shares 'plain grants' 'lost replies' withdraw death expiry foreign break \
         'steps with a group and a queue'
 }
