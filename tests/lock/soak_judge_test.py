@@ -100,6 +100,9 @@ class Judging(unittest.TestCase):
         self.finds("overlaps", *both, call("break", 2.5, fence=1))
         self.finds(None, *both, call("break", 1.5, fence=1))
         self.finds("overlaps", held(1, 13, 1), held(12, 14, 2), fault(FAILOVER, 2, 5))  # it has renewed since
+        waited = held(20, 22, 1, began=1, wait=60), held(21, 21.5, 2)
+        self.finds("overlaps", *waited, fault(FAILOVER, 18.2, 18.3))
+        self.finds(None, *waited, fault(FAILOVER, 18.2, 19.9))
         self.finds(None, *both, fault(FAILOVER, 1, 2))
         self.finds("overlaps", *both, fault(FAILOVER, 1, 2), sure=True)
         self.finds("overlaps", *both, fault(FAILOVER, 1, 2, tags=("b",)))
@@ -209,6 +212,7 @@ class Judging(unittest.TestCase):
         self.finds(None, held(1, 2, 1, said=f"vlock: a: {MAY_REPEAT}", **once), both[1])
         self.finds("repeated jobs", held(1, 2, 1, said="vlock: a: the lock lapses in 3s", **once), both[1])
         self.finds("repeated jobs", *both, fault(FAILOVER, 3, 4))  # the replicas had the success by then
+        self.finds("repeated jobs", held(1, 9, 1, **once), held(15, 16, 2, **once), fault(FAILOVER, 1, 8))
         self.finds(None, *both, fault(FAILOVER, 1.5, 3))
         self.finds("repeated jobs", *both, fault(FAILOVER, 1.5, 3), sure=True)
         self.finds(None, *both, fault(AMNESIA, 3, 4))
@@ -322,6 +326,7 @@ class Judging(unittest.TestCase):
         waiter = refused(1, 9, status=69, wait=8)
         for effect in OUTAGE, SILENCE, CUT:
             self.finds("failures", waiter, fault(effect, 2, 6))
+            self.finds("failures", refused(1, 2, status=69, wait=8), fault(effect, 0, 9))
             self.finds(None, waiter, fault(effect, 8.5, 8.501))
         self.finds("failures", waiter, (1, 6))
         self.finds(None, waiter, (4.5, 9))

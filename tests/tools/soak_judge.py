@@ -80,6 +80,13 @@ class Judge:
             ended += max(seconds - best, 0.01)
         return ended
 
+    def before_good_time(self, seconds, ended):
+        """The instant since which so many seconds without a stall have passed."""
+        began = ended - seconds
+        while (missing := seconds - (ended - began - self.stalled(began, ended))) > 0.001:
+            began -= max(missing, 0.01)
+        return began
+
     def request_time(self, detour):
         return (self.record.trips + detour * DETOUR_TRIPS) * self.record.trip + detour * PAUSE
 
@@ -91,7 +98,14 @@ class Judge:
     def last_lease(self, turn):
         """The holder's last lease was asked for no earlier than this. What ended before cannot have cost it."""
         alive = turn.held_until or turn.began
-        return max(turn.began, alive - turn.ttl - self.stalled(turn.began, alive))
+        return max(turn.began, self.before_good_time(min(turn.ttl, alive - turn.began), alive))
+
+    def may_be_lost(self, turn, at):
+        """True if the store may have lost the holder's last lease by then. The wait before the grant does not count."""
+        since = self.last_lease(turn)
+        if turn.granted is not None and len(turn.names) == 1:
+            since = max(since, self.before_good_time(self.request_time(True) + FREEZE, turn.granted))
+        return self.faults(self.losses, turn.names, min(since, at), at)
 
     def cannot_renew(self, turn):
         """True if some renewal of this turn may have had too little good time before its command must stop."""
@@ -124,7 +138,7 @@ class Judge:
         """Why another client may have got in beside this holder by then."""
         if self.evicted(turn, {"break"}, at):
             return "break"
-        if self.faults(self.losses, turn.names, min(self.last_lease(turn), at), at):
+        if self.may_be_lost(turn, at):
             return "lost data"
         return self.was_killed_late(turn, at) and "stall"
 
@@ -161,11 +175,14 @@ class Judge:
     # --- what the store must remember ---
 
     def may_forget(self, name, first, at):
-        """Why the store may no longer know of this run by then."""
+        """Why the store may no longer know of this run by then. A success is written with the release,
+        and a serial or a start with the grant."""
+        written = (first.held_until or first.began, first.ended) if "--once" in first.options else \
+            (first.began, first.granted or first.ended)
         if any(it.verb == "forget" and it.began < at and first.began < self.may_arrive_until(it)
                for it in self.calls[name]):
             return "forget"
-        return (self.faults(self.losses, [name], first.began, first.ended) or
+        return (self.faults(self.losses, [name], *written) or
                 self.faults({AMNESIA}, [name], first.began, at)) and "lost data"
 
     def may_arrive_until(self, call):
@@ -266,7 +283,7 @@ class Judge:
                 (turn.serial is None or it.serial > turn.serial or self.may_forget(turn.names[0], turn, turn.lost))
                 for it in self.others(turn, turn.names[0])):
             return "break or stop"
-        if self.faults(self.losses, turn.names, self.last_lease(turn), turn.lost):
+        if self.may_be_lost(turn, turn.lost):
             return "lost data"
         if turn.kind == "acquire" and turn.granted is not None:
             return turn.lost >= turn.lease_until and "lease over"
@@ -431,10 +448,13 @@ class Judge:
 
     def why_unreachable(self, it):
         """An outage must have lasted until the client gave up, or until it was too late for a request.
-        A silent server or a stall must also have used up the client's time, and a cut is no reason before that."""
+        A silent server or a stall must also have used up the client's time, and a cut is no reason before that.
+        Nothing is a reason to give up before -w has ended."""
         names, wait = getattr(it, "names", None) or [it.name], getattr(it, "wait", 0)
         limit, needed = wait if 0 < wait < math.inf else REPLY, self.request_time(True)
         timed_out, gave_up = it.ended >= it.began + limit - REST, min(it.ended, it.began + limit)
+        if 0 < wait < math.inf and not timed_out:
+            return None
         effects = self.outages if timed_out else self.outages - {SILENCE, CUT}
         effects = effects | {MOVING} if timed_out or not wait else effects
         if self.faults(effects, names, it.began, it.ended) and (
