@@ -59,6 +59,11 @@ struct repair {
  * FAILED/71. */
 enum outcome repair_run(struct repair *repair, struct error *why);
 
+/* Returns true if a majority was read. Otherwise a lock may exist that none of them has. */
+static inline bool repair_has_majority(const struct repair *repair) {
+    return (unsigned)__builtin_popcount(repair->left_out) <= repair->address->member_count / 2;
+}
+
 enum { UNCOVERED_BYTES = 2 * KEY_MAX_BYTES + 256 };
 
 /* Writes for people what the result says nothing about. */

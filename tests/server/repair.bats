@@ -87,6 +87,22 @@ missing() {
     missing "${M[1]}" 0 run --once month "$K" -- false
 }
 
+@test "a lease that one late member still has is not spread, and a minority proves nothing" {
+    three
+    take -t 1h "$K"
+    until_true 10 is_level "$K"
+    gives 0 extend --replace --token "$TOKEN" "$K" 2s
+    until_true 10 is_level "$K"
+    rig on "${M[1]}" pexpire "$K" 3600000 # as if it had got that request an hour late
+    until_true 30 gives 1 locked "$K"
+    missing "${M[2]}" 69 repair
+    says 'disagree'
+    gives 0 run -n "$K" -- true
+    rig kill "${M[@]:0:2}"
+    gives 69 repair
+    [[ $output == *'too few members'* ]]
+}
+
 @test "a grant that has expired is copied without its key" {
     three
     missing "${M[2]}" 0 acquire -t 10m "$K"

@@ -27,6 +27,8 @@ static const char *const obstacles[OBSTACLES] = {
                              "there: run vlock repair again when those have expired",
     [OBSTACLE_HALF_ENDED] = "vlock 0.2.0 has ended them on some members only: run vlock repair "
                             "again when all members are up, or when their leases have ended",
+    [OBSTACLE_DISPUTED] = "the members disagree on whether their leases have ended: run vlock "
+                          "repair again when vlock status shows them as free",
     [OBSTACLE_OLD_GRANT] = "vlock 0.2.0 holds them, and its grants are not copied: run vlock "
                            "repair again when they have been renewed or have ended"};
 
@@ -86,7 +88,10 @@ static void put_text(FILE *to, const struct repair *repair) {
                       repair->address->members[i].shown);
     for (const struct repaired_member *m = repair->members; m < repair->members + count; m++)
         whole += !*m->failure.text && !m->lacking && !m->unreadable.count;
-    fprintf(to, "%u of %u members %s every lock\n", whole, count, whole == 1 ? "has" : "have");
+    if (repair_has_majority(repair))
+        fprintf(to, "%u of %u members %s every lock\n", whole, count, whole == 1 ? "has" : "have");
+    else
+        fputs("too few members were read to tell which have every lock\n", to);
     repair_name_uncovered(repair, uncovered);
     sheet_put(&sheet, "not covered: ", "%s", uncovered);
 }

@@ -165,7 +165,7 @@ void doctor_check_repair(struct doctor *d) {
     if (outcome != DONE)
         doctor_advise(doctor_note(d, "repair", RESULT_SKIP, "not all locks were compared in time"),
                       NULL, "vlock repair compares them all");
-    else if (said < count)
+    else if (said < count && repair_has_majority(&repair))
         doctor_note(d, "repair", RESULT_OK,
                     "%u of %u members have every lock (%u compared); not covered: %s", count - said,
                     count, repair.locks, uncovered);

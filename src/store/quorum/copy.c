@@ -42,6 +42,10 @@ static bool misses_goal(const struct copy *c, const struct told *told) {
     return version_compare(&told->version, &c->level->goal) < 0;
 }
 
+static bool saw_end(const struct copy *c, const struct told *told) {
+    return view_lease_ms(told, &c->value.grant) == 0;
+}
+
 static bool refuses(const struct copy *c, const struct told *told) {
     return foreign_refuses(told, &c->value.grant);
 }
@@ -117,6 +121,11 @@ static void find_lease(struct copy *c, unsigned bound) {
         if (left_ms >= 0 && left_ms < c->lease_ms && is_overruled(c, bound, left_ms))
             c->lease_ms = left_ms;
     }
+}
+
+/* Returns true if a write could bring back a lease that has ended on a majority. */
+static bool is_disputed(const struct copy *c) {
+    return c->lease_ms && those(c, saw_end) && !is_majority(c, those(c, runs));
 }
 
 /* Returns true if the lease is at least that of a member with the newest version. */
@@ -283,6 +292,8 @@ static enum copy_news count_reads(struct copy *c, int64_t now_ms) {
     c->wanting = targets;
     if (loss && c->lease_ms && !is_majority(c, c->heard & ~those(c, runs)))
         return give_up(c, OBSTACLE_HALF_ENDED);
+    if (!loss && is_disputed(c))
+        return give_up(c, OBSTACLE_DISPUTED);
     if (loss || c->was_refused || targets & ~those(c, takes_copy) || !lease_is_writers(c))
         return prepare(c, now_ms);
     return ask(c, CALL_COPY, targets, now_ms);
@@ -300,7 +311,7 @@ static enum copy_news count_promises(struct copy *c, int64_t now_ms) {
     loss = find_loss(c);
     if (loss && is_majority(c, c->agreed & ~those(c, runs)))
         c->lease_ms = 0;
-    if ((loss && c->lease_ms) || !c->version.time_us)
+    if ((loss && c->lease_ms) || is_disputed(c) || !c->version.time_us)
         return try_again(c, now_ms);
     if (*c->value.grant.id && !c->lease_ms)
         value_free(&c->value, loss ? loss : LOSS_EXPIRED);

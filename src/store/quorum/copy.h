@@ -29,7 +29,8 @@
  *
  * An ended grant stays ended. A release or a break is a newer version, which no copy overwrites.
  * A member refuses a lease that may have run out when it arrives. A grant without time left is
- * copied without its key.
+ * copied without its key. If one member has seen the lease end, and only a minority has time left,
+ * that minority may have executed the request late. Then nothing is written.
  *
  * 0.3.0 has the same register and the same rules for versions. It also numbers the members, and
  * takes a promise of its ballot under another number for one server with two names. So a copy
@@ -62,6 +63,7 @@ enum obstacle {
     OBSTACLE_BUSY,        /* other clients have outbid every attempt */
     OBSTACLE_FOREIGN_KEY, /* the member has a key that the register has not written */
     OBSTACLE_HALF_ENDED,  /* 0.2.0 has ended the grant on some members only */
+    OBSTACLE_DISPUTED,    /* a member has seen the lease end, and only a minority has time left */
     OBSTACLE_OLD_GRANT,   /* 0.2.0 holds the lock, and the member has never seen that grant */
     OBSTACLES
 };

@@ -168,12 +168,13 @@ static void missed_extend(void) {
     unsigned other = (unsigned)below(2);
 
     only_down(MEMBERS);
-    expect(tell(ASK_ACQUIRE, "token0", 5000) == DONE, "a free lock cannot be had");
+    expect(tell(ASK_ACQUIRE, "token0", 600000) == DONE, "a free lock cannot be had");
     expect(tell(ASK_EXTEND, "token0", DAY_MS) == DONE, "an extend fails");
     for (unsigned i = 2; i < w.count; i += 2)
         w.members[i].ends_ms = w.members[i].until_ms -= DAY_MS;
     s.ttl_ms = 5000;
     replace_member(other);
+    w.now_ms += 600000;
     replace_member(!other);
     expect(!s.wins, "replacing a member loses an extend");
 }
