@@ -121,6 +121,10 @@ enum outcome acquisition_describe_declined(const struct acquisition *acq, struct
                          "reset, run 'vlock forget' for this lock",
                          who, note, (unsigned long long)answer->serial,
                          (unsigned long long)acq->job.serial);
+    if (answer->has_serial && acq->job.has_serial) /* a later waiter has the place by now */
+        return error_set(
+            why, HELD, EXIT_BUSY,
+            "superseded by a newer run, which has given up since: start this one again");
     return error_set(why, HELD, EXIT_BUSY,
                      "superseded by %s%s, which began later: only the newest run with --latest "
                      "stays",

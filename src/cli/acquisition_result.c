@@ -85,7 +85,7 @@ int acquisition_status(const struct acquisition *acq, const struct context *ctx,
         status != 0)
         message_note(&ctx->messages, "--preempt has no effect on the holder without a wait: %s",
                      ctx->options->value[OPT_NONBLOCK] ? "leave out -n" : "use -w DUR");
-    if (is_hushed && acquisition_is_outnumbered(acq))
+    if (is_hushed && declined == DECLINED_SUPERSEDED && acq->job.has_serial)
         message_warning(&ctx->messages, "%s", why->text);
     else if (is_hushed && outcome == HELD && !declined && acq->job.once_ms && acq->set.count > 1)
         message_warning(&ctx->messages, "%s was not run: %s", set_job(&acq->set)->lock.name,

@@ -110,6 +110,15 @@ setup_file() { start_store "$(store_of_this_file)"; }
     served_are a1 a2 a3 a4 plain c
 }
 
+@test "a run with a serial warns whoever has superseded it" {
+    enter holder "$K"
+    line_up build -q -E 0 --serial 6 "$K"
+    arrive later --latest "$K"
+    goes 0 build
+    has err.build superseded
+    leave holder later
+}
+
 @test "a step whose token has lost a lock with a serial does not run, whether that is free or busy" {
     take -t 1h --serial 5 "$K"
     VLOCK_TOKEN=$TOKEN gives 0 run --reenter "$K" true
@@ -119,5 +128,6 @@ setup_file() { start_store "$(store_of_this_file)"; }
     enter newer --serial 6 "$K"
     for how in --wait=1h -nE0; do VLOCK_TOKEN=$TOKEN gives 79 run --reenter $how "$K" true; done
     leave newer
+    VLOCK_TOKEN_FILE=never-written gives 79 run --reenter "$K" true
     gives 0 run --reenter "$K" true
 }

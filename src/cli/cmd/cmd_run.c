@@ -63,6 +63,13 @@ static void borrow(struct run *run) {
         text_copy(run->ctx.token, sizeof run->ctx.token, token, strlen(token));
 }
 
+/* A refused acquire leaves no token file, and a release removes it. */
+static bool is_token_file_gone(void) {
+    const char *path = getenv("VLOCK_TOKEN_FILE");
+
+    return path && access(path, F_OK) != 0;
+}
+
 /* Says on what terms a run holds its locks. With --hold-for a lock must last that long even if we
  * are killed, so that is its first time to live; renewals do not shorten it. */
 static void set_terms(struct run *run) {
@@ -77,7 +84,7 @@ static void set_terms(struct run *run) {
     /* With --reenter, the lock that is found busy may be the one to use. */
     job->skips = !run->options.reenter || (!*shell->token && !*shell->file_token);
     /* A lock of its own would let a step of an older build run after a newer build. */
-    job->unranked = !job->skips;
+    job->unranked = !job->skips || (run->options.reenter && is_token_file_gone());
 }
 
 /* Reads and checks all settings. */
@@ -165,7 +172,8 @@ static enum outcome take_own(struct run *run, struct guard *guard, bool again, s
     else if (outcome == HELD && run->acq.job.unranked && run->acq.holder.declined)
         outcome = error_set(why, LOST, EXIT_NOT_OWNED,
                             "the token of this shell does not hold the lock any more, and a build "
-                            "with a greater --serial may have had it: run the whole job again");
+                            "with a greater --serial may have had it: run the whole job again; if "
+                            "the token is for another lock, name that in VLOCK_NAME");
     else if (outcome == DONE && !again && *run->ctx.file.name)
         message_warning(
             &run->ctx.messages,
