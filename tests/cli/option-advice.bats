@@ -28,7 +28,7 @@ as_typed() {
         K=$K+
         gives 64 run $wrong "$K" -- true
         advice "$pattern"
-        gives 0 run $before$ADVICE "$K" -- true
+        eval "gives 0 run $before$ADVICE $K -- true" # the advice may have quotes
     done <<'TABLE'
 --timeout=5|the wait: ([^;]*)|
 -timeout=5|the wait: ([^;]*)|
@@ -42,7 +42,8 @@ as_typed() {
 -w=5|value as (.*) or|
 --once=5w|at most ([0-9a-z]*)|--once=
 --once=5w|, or (.*)|
---once=daily|as in (.*)|--once=
+--once=daily|as in ('[^']*')|--once=
+--once=daily|.*as in (.*)|--once=
 --wait=soon|as in ([^ ]*)|--wait=
 --signal=STOP|use ([A-Z]*)|--signal=
 --kill-after=1h|at most ([^,]*)|--kill-after=
@@ -60,7 +61,7 @@ TABLE
     for wrong in "acquire --once day $K" "run -c true $K" "run -l $K-a -l $K true" 'run -Z -- true' 'status -Z' \
         "/var/lock/$K true" "acquire --force $K"; do
         gives 64 $wrong
-        advice '.*[:e] ((VLOCK_NAME=[^ ]* )?vlock .*)$'
+        advice '.*[:e] ((VLOCK_NAME=[^ ]* )?vlock [^,]*)(, and see .*)?$'
         as_typed "${ADVICE/-l $K -l/-l other -l}"
     done
 }
@@ -76,7 +77,7 @@ TABLE
         done
     done
     gives 64 run --preempt -l "$K-b" "$K" -- true
-    says 'a vlock run inside'
+    says 'a nested vlock run'
     gives 0 run --preempt "$K" -- "$VLOCK_BIN" run "$K-b" -- true
 }
 
@@ -95,7 +96,7 @@ TABLE
 @test "help run has the groups of the manual, with their options in the same order" {
     gives 0 help run
     sed -nE '/^To acquire/,/^Other options/{s/^((To|For) .*):$/\1/p; s/^ {2,6}(-., )?(--[a-z-]+).*/\2/p}' <<<"$output" >shown
-    sed -nE '/^\.Sh OPTIONS/,/^\.Sh WAITING/{s/^\.Ss //p; s/^\.It.* Fl (-[a-z-]+).*/-\1/p}' "$TESTS/../man/vlock-run.1" |
+    sed -nE '/^\.Sh OPTIONS/,/^\.Sh SCHEDULED JOBS/{s/^\.Ss //p; s/^\.It.* Fl (-[a-z-]+).*/-\1/p}' "$TESTS/../man/vlock-run.1" |
         diff - shown
 }
 
