@@ -132,7 +132,8 @@ static const struct {
       OPT_LOCK, OPTIONS}},
     {"For jobs", {OPT_ONCE, OPT_HOLD_FOR, OPT_LATEST, OPT_SERIAL, OPT_PREEMPT, OPTIONS}},
     {"To supervise the command",
-     {OPT_MAX_RUNTIME, OPT_SIGNAL, OPT_KILL_AFTER, OPT_LEAVE_CHILDREN, OPT_ON_LOST, OPTIONS}},
+     {OPT_MAX_RUNTIME, OPT_SIGNAL, OPT_KILL_AFTER, OPT_WAIT_CHILDREN, OPT_LEAVE_CHILDREN,
+      OPT_ON_LOST, OPTIONS}},
 };
 
 /* Prints what run has beyond other commands, and marks the options that it has `shown`. */
