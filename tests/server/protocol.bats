@@ -80,7 +80,7 @@ fields() {
 @test "the fields of the fence hash and of a group's table are those of the page" {
     part 'The fence hash' Tickets | sed -n 's/^\.It Li \([a-z]*\).*/\1/p' | sort >page
     { fields "'HM?GET',\s+(?:lock\.)?keys\.fences|\.read\(" && echo died; } | sort -u | diff page -
-    fields "write\((?:call|try), 'H(?:SET|DEL)'|\.write\((?=')|grants\.note\(|\.rest\(" |
+    fields "write\((?:call|try), 'H(?:SET|DEL)'|\.write\((?=')|grants\.note\(|\.pause\(" |
         diff <(grep -vx adopted page) - # only 0.2.0 writes that
     part 'The table' Twins | sed -n 's/^\.It Li \([a-z]\+\)$/\1/p' | sort >page
     [ -s page ]
@@ -93,7 +93,7 @@ fields() {
     grep -o '(terms, "[a-z]*"' "$(root)/src/store/valkey/terms.c" | cut -d'"' -f2 | sort -u | diff terms -
     page | sed -n 's/^\.Ql \([a-z]*\)=.*/\1/p' | sort -u | diff terms -
     all_code | grep -o "tell\(_text\)\?('[a-z]*'" | cut -d"'" -f2 | sort -u >facts
-    grep -o '(name, "[a-z]*"' "$(root)/src/store/valkey/facts.c" | cut -d'"' -f2 | sort -u | diff facts -
+    grep -o '(\(name\|facts\), "[a-z]*"' "$(root)/src/store/valkey/facts.c" | cut -d'"' -f2 | sort -u | diff facts -
     page | sed -n 's/^\.\(It \)\?Li \([a-z]*\).*/\2/p' | sort -u | comm -23 facts - | not grep .
 }
 
