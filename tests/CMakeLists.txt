@@ -20,6 +20,7 @@
 add_subdirectory(unit)
 
 set(VLOCK_TEST_BUILDS "" CACHE STRING "The builds that are tested together, in order; empty: this one")
+option(VLOCK_SOAK_ALONE "Run the soaks last, and nothing beside them" OFF)
 get_filename_component(build "${CMAKE_BINARY_DIR}" NAME)
 string(REPLACE " " ";" builds "${VLOCK_TEST_BUILDS}")
 if(NOT build IN_LIST builds)
@@ -71,6 +72,9 @@ foreach(file IN LISTS suites)
         math(EXPR cost "${cost} + 100000")
     endif()
     job(${suite}.bats "${file}" ${cost} default base "${base_filters}" "${all_filters}")
+    if(suite STREQUAL soak AND VLOCK_SOAK_ALONE) # beside other suites it is blind
+        set_tests_properties("${build}/soak.bats" PROPERTIES RUN_SERIAL ON COST 0)
+    endif()
 
     file(STRINGS "${file}" line REGEX "^# also on:")
     string(REPLACE "# also on:" "" line "${line}")

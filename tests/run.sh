@@ -148,7 +148,7 @@ end_roots() {
 # RULE_MESSAGES: CMake would start a process for each line that says what is compiled.
 build() {
     cmake --preset "$1" -DVLOCK_TESTS=ON -DVLOCK_WERROR=ON -DCMAKE_RULE_MESSAGES=OFF \
-        -DVLOCK_TEST_BUILDS="$builds" || return
+        -DVLOCK_TEST_BUILDS="$builds" -DVLOCK_SOAK_ALONE="${full:-no}" || return
     # Debian 13 has no libhiredis.a, and so no such target (cmake/static.cmake).
     if cmake --build --preset "$1" --target help | grep -qw vlock-static; then
         cmake --build --preset "$1" --target vlock-static || return
