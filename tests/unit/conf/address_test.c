@@ -171,7 +171,7 @@ static void test_refused(void) {
     refused("redis://[::1%25]", "zone");
     refused("redis://h%41", "neither a name");
     refused("redis://h\xc3\xbc", "neither a name");
-    refused("redis://a b@h", "a blank");
+    refused("redis://a b@h", "a space");
     refused("redis://h\x01", "control character");
     refused("redis://h1,h2", "valkey+cluster://HOST,HOST");
     refused("unix://s", "absolute");
@@ -407,8 +407,9 @@ static void test_quorum(void) {
     refused("redis://:p@a,redis://:p@b;redis://c", "put only spaces between the URLs");
     shown_as("redis://:p,redis:@a?client_name=x,redis://b", "valkey://a:6379");
     refused("redis://a redis://b:0 redis://c", "'redis://b:0' (number 2): the port");
-    refused("redis://a b:6379 c:6379", "begin each URL of a quorum with its scheme");
-    refused("redis://:p@a redis://:p@b rdis://:p@c", "begin each URL of a quorum with its scheme");
+    refused("redis://a b:6379 c:6379", "for a quorum, begin each URL with its scheme");
+    refused("redis://:p@a redis://:p@b rdis://:p@c",
+            "for a quorum, begin each URL with its scheme");
     refused("redis://a redis://b redis://c # three", "followed by a comment");
 }
 

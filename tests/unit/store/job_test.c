@@ -51,8 +51,10 @@ static void check_ranks(void) {
           "only a later start outranks");
     check(rank_is_above(&early_7, &late_6, 30) && !rank_is_above(&late_6, &early_7, 30),
           "serials count for more than starts");
-    check(rank_is_above(&late_7, &early_7, 30) && rank_is_above(&late, &early_7, 30),
-          "with an equal serial, or without one, the start decides");
+    check(rank_is_above(&late, &early_7, 30), "without a serial, the start decides");
+    check(!rank_is_above(&late_7, &early_7, 30) && !rank_is_above(&early_7, &late_7, 30) &&
+              rank_is_equal(&early_7, &late_7) && !rank_is_equal(&early, &late),
+          "with an equal serial, neither outranks the other");
     check(!rank_is_above(&late, &early, 15), "a start that lies ahead outranks nothing");
 }
 
