@@ -60,17 +60,22 @@ ROW="$HOSTNAME +[0-9.ms]+ ago +[0-9.ms]+"
         .duration_ms >= 99)' "$RAN, stopped, exit 124 \(slow\)" "free +$ROW +stopped, exit 124 +- +0 +slow"
 }
 
-@test "a run that is killed with its vlock makes the last result stale, until the next one" {
+# kill_both: after a success, a run is killed. Fails if the process that died second had time to release.
+kill_both() {
     gives 0 run --note first "$K" -- true
+    rm -f served
     : >hold.killed
     serve_later killed -t 1h --token killed
     until_true 20 was_served killed
-    gives 0 status --json "$K"
-    jq -e '.held and .last_run.stale == false' <<<"$output"
     stop_them killed
-    kill -KILL "${SIGNALLED[1]}" "${SIGNALLED[0]}" # the guard first, which the other's end would wake
+    kill -KILL "${SIGNALLED[1]}" "${SIGNALLED[0]}" || : # the death of one wakes the other
     ends 137 "${WAITER[killed]}"
     rm hold.killed
+    "$VLOCK_BIN" status --json "$K" | jq -e '.last_run | .note == "first" and .stale == false'
+}
+
+@test "a run that is killed with its vlock makes the last result stale, until the next one" {
+    until_true 120 kill_both
     vlock extend --replace --token killed "$K" 1ms # instead of waiting for the lease
     until_true 30 is_free "$K"
     shown '.last_run | .stale and .note == "first"' '  no result     from a later holder: .*' \
