@@ -153,7 +153,7 @@ completes_names() {
     press 'key u'
     press 'type vlock re'
     press 'key i'
-    shows "set a lock's time to live back to the full"
+    shows "reset a lock's time to live to its full length"
     press 'key u'
     press 'type vlock --'
     press 'key i'

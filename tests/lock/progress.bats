@@ -209,7 +209,7 @@ hold() { take -t 1h --note why --keep-alive=$$ "$K"; }
     until_true 60 has err "answers again after"
     give_back
     ends 0 "$waits"
-    grep -q "$K: valkey://.*:$PORT does not answer" err || grep -q "$K: unix:.* does not answer" err
+    grep -q "$K: valkey://.*:$PORT is not responding" err || grep -q "$K: unix:.* is not responding" err
     has err 'taken after'
 }
 

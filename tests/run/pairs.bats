@@ -21,7 +21,7 @@ verdict() {
     [[ "$1 $2" != --@(reenter|slots=2|shared|lock=other)' '--@(once=day|latest|serial=1|preempt) ]] ||
         { echo refused && return; }
     case "$1 $2" in
-    '--nonblock --wait'* | '--slots=2 --shared' | '--token=mine --token-env'*) echo refused ;;
+    '--nonblock --wait='* | '--slots=2 --shared' | '--token=mine --token-env'*) echo refused ;;
     '--reenter --lock'* | '--reenter --hold-for'* | '--ttl=none --hold-for'*) echo refused ;;
     '--once=day --hold-for'* | '--leave-children --wait-children') echo refused ;;
     '--note=why --token'* | '--preempt --on-lost=warn') echo warns ;;
