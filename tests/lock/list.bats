@@ -37,6 +37,14 @@ lists() {
     lists 'a b' 'a{b}c' 'a}b' free "it's" "$long" '{x}' 'ümläut'
 }
 
+@test "a name that looks like one of vlock's own keys is listed" {
+    for name in "$K}:vlock" "{1}:vlock3:$K}"; do
+        gives 0 -q acquire "$name"
+        gives 0 list --names
+        grep -qxF "$name" <<<"$output"
+    done
+}
+
 @test "the table tells who holds a lock, for how long, and who waits" {
     gives 0 -q acquire -t none --note 'a note' "$K-1"
     background "$VLOCK_BIN" acquire "$K-1"

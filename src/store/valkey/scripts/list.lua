@@ -34,6 +34,12 @@ if cursor == '0' then
   end
 end
 local names = {}
+local function add(name)
+  if name and #name <= 1024 and string.sub(name, 1, #begins) == begins then
+    names[#names + 1] = name
+  end
+end
+
 local step
 if pattern then
   step = call('SCAN', cursor, 'MATCH', pattern, 'COUNT', count, 'TYPE', 'string')
@@ -45,11 +51,9 @@ else
   step = call('SCAN', cursor, 'MATCH', '*:vlock*:[fq]*e', 'COUNT', count)
   for _, key in ipairs(step[2]) do
     local of = string.match(key, '^(.*):fence$') or string.match(key, '^(.*):queue$') or ''
-    local name = string.match(of, '^{(.*)}:vlock$') or string.match(of, '^{%d+}:vlock3:(.*}.*)$') or
-      string.match(of, '^(.*):vlock2$')
-    if name and #name <= 1024 and string.sub(name, 1, #begins) == begins then
-      names[#names + 1] = name
-    end
+    add(string.match(of, '^{%d+}:vlock3:(.*}.*)$') or string.match(of, '^{(.*)}:vlock$'))
+    -- A key may have this form as well. Then one of the two names has no lock.
+    add(string.match(of, '^(.*):vlock2$'))
   end
 end
 return lock.answer(YES, step[1], names, try('DBSIZE') or 0, server, shard)
