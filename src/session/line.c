@@ -316,7 +316,7 @@ static void take_line(struct session *s, char *line, size_t length) {
         words[0] += strlen(TEXTFILE_MARK);
     if (!is_id(s, words[0]))
         error_set(&why, FAILED, EXIT_USAGE,
-                  "bad ID: use 1 to %d bytes without blanks, and no '!' in front%s", ID_MAX_BYTES,
+                  "bad ID: use 1 to %d bytes without spaces, and no '!' in front%s", ID_MAX_BYTES,
                   strchr(words[0], ' ') ? "; a line with a TAB is split only at TABs" : "");
     else if (count > MOST_WORDS)
         error_set(&why, FAILED, EXIT_USAGE, "a request has too many words");
