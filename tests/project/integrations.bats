@@ -109,16 +109,24 @@ step_waits() { wait_for_it "$K" 1 && grep -qs '^pid<<' temp/GITHUB_STATE_main; }
 
 @test "github: a lock that comes at the same time as the cancellation is released at once" {
     take -t 10m "$K"
+    own_action
+    # The acquire succeeds only after main.js has passed the cancellation on. If main.js saw the
+    # success first, it would rightly leave the release to post.js.
+    cat >"$PROGRAM" <<EOF
+#!/bin/sh
+[ "\$2" = acquire ] || exec "$VLOCK_BIN" "\$@"
+trap 'exit 0' TERM
+"$VLOCK_BIN" "\$@" && touch "$PWD/acquired" || exit
+while :; do sleep 0.1; done
+EOF
+    sum_up
     job true name="$K" ttl=10m
     until_true 30 step_waits
-    step=$(main_js)
-    waiter=$(pgrep -P "$step" -f acquire)
-    kill -STOP "$JOB" "$step" # no post.js
+    kill -STOP "$JOB" # no post.js
     gives 0 release --token "$TOKEN" "$K"
-    until_true 30 is_no_more "$waiter"
+    until_true 30 test -e acquired
     is_held "$K"
-    kill -INT "$step"
-    kill -CONT "$step"
+    kill -INT "$(main_js)"
     until_true 30 is_free "$K"
     kill -CONT "$JOB"
     ends 1 "$JOB"
