@@ -187,12 +187,16 @@ notes() {
 @test "a lock that is broken, deleted or taken over: the message says which" {
     gives 79 run "$K" -- sh -c '"$VLOCK_BIN" break -q --yes "$K"; sleep 60'
     says 'the lock was broken or deleted: stopping the command'
-    background "$VLOCK_BIN" run "$K" -- sleep 60
-    local holder=$!
-    until_true 20 is_held "$K"
+    background "$VLOCK_BIN" run "$K" -- sh -c 'touch begun; sleep 60'
+    local holder=$! guard
+    until_true 20 test -e begun
+    guard=$(pgrep -P "$holder" -x lock-guard)
     stand A
     touch hold.A
+    freeze "$guard" # or it may look before the waiter has the lock
     gives 0 break -q --yes "$K"
+    until_true 20 test -s served
+    kill -CONT "$guard"
     ends 79 "$holder"
     has err "the lock was taken over by $(uname -n) pid ${WAITER[A]} ($(id -un): sh): stopping the command"
     rm hold.A
