@@ -212,6 +212,13 @@ acknowledged() { gives_in_time 0 "$@"; }
 }
 
 # bats test_tags=all
+@test "asking the replicas does not shorten the record of a monthly job" {
+    start
+    acknowledged run --min-replicas 2 --once '0 0 1 * *' "$K" -- true
+    [ "$(valkey-cli -p "$PRIMARY" ttl "{$K}:vlock:fence")" -gt $((55 * 86400)) ]
+}
+
+# bats test_tags=all
 @test "a user without WAIT gets no lock, and is told what it lacks" {
     start
     rig each acl setuser default -wait

@@ -21,8 +21,6 @@
 
 enum { WAIT_MOST_MS = 1000 };
 
-#define KEPT_MS "3110400000" /* JOB_KEPT_MS */
-
 /* Returns true if the request gives or prolongs a lease, or records a success for --once. Losing
  * any other costs a TTL at most. */
 static bool needs_replicas(const struct request *request) {
@@ -36,18 +34,21 @@ static bool needs_replicas(const struct request *request) {
 static void send_barrier(struct valkey_lock *lock, bool anew) {
     struct node *node = lock->node;
     const struct connect_options *connect = node->store->connect;
+    const struct job *job = &lock->request.job;
     int64_t now_ms = clock_now_ms();
     int64_t wait_ms = clock_earlier(WAIT_MOST_MS, (valkey_late_at(lock, now_ms) - now_ms) / 2);
-    char replicas[TEXT_DECIMAL_BYTES], ms[TEXT_DECIMAL_BYTES];
+    char replicas[TEXT_DECIMAL_BYTES], ms[TEXT_DECIMAL_BYTES], kept[TEXT_DECIMAL_BYTES];
     struct keys keys;
     const char *asking[] = {"ASKING"}, *make[] = {"HSETNX", keys.fence, "grants", "0"};
-    const char *touch[] = {"PEXPIRE", keys.fence, KEPT_MS}, *wait[] = {"WAIT", replicas, ms};
+    const char *touch[] = {"PEXPIRE", keys.fence, kept}, *wait[] = {"WAIT", replicas, ms};
 
     if (wait_ms < 1) /* 0 would wait for ever */
         wait_ms = 1;
     valkey_name_keys(lock, &keys, NULL);
     text_decimal(replicas, connect->min_replicas);
     text_decimal(ms, (uint64_t)wait_ms);
+    /* The script has kept the hash past the time when the next success is due. */
+    text_decimal(kept, (uint64_t)(JOB_KEPT_MS + (job->scheduled ? job->once_ms : 0)));
     valkey_select(node, NULL, ASIDE_IGNORED);
     if (anew && valkey_in_database(node))
         valkey_send_aside(node, NULL, ASIDE_IGNORED, 4, make);
