@@ -13,10 +13,13 @@
 #include "conf/config.h"
 #include "conf/hints.h"
 #include "conf/options.h"
+#include "lock/token.h"
 #include "proc/kernel.h"
 
 /* Returns the operand as a message may show it: a URL may hold a password. */
 static const char *shown(const char *operand) {
+    if (text_begins(operand, TOKEN_FORM ":"))
+        return "TOKEN";
     return text_is_url(operand) ? "URL" : operand;
 }
 
@@ -42,6 +45,8 @@ static enum outcome too_few(const struct options *options, const struct command 
     if (command->bit == FOR_RUN && options->operand_count > 0)
         return error_set(why, FAILED, EXIT_USAGE, "no CMD after NAME '%s': usage: vlock run %s",
                          shown(options->operands[0]), command->usage);
+    if (strchr(name, '|'))
+        name = "shell";
     if (command->bit & FOR_NAMES && command->bit != FOR_RUN && options->operand_count == 0 &&
         getenv("VLOCK_NAME"))
         hint = " (only run takes it from VLOCK_NAME)";
@@ -79,15 +84,26 @@ static enum outcome check_member(const struct options *options, const char *word
     return DONE;
 }
 
+/* Returns advice for a DUR that was written as an operand, or NULL. */
+static const char *option_for_duration(const struct command *command) {
+    if (command->bit & (FOR_ACQUIRE | FOR_REACQUIRE))
+        return "for the time to live, use -t";
+    return command->bit & (FOR_WAIT | FOR_STOP) ? "to bound the wait, use -w" : NULL;
+}
+
 static enum outcome too_many(const struct options *options, const struct command *command,
                              struct error *why) {
     const char *first = shown(options->operands[command->most]);
     const char *name = command->bit & FOR_NAMES && command->most == 1 ? "NAME" : "operand";
+    const char *hint = option_for_duration(command);
     unsigned over = options->operand_count - command->most;
+    int64_t ms;
 
     if (check_units(options, why) != DONE ||
         check_member(options, options->operands[command->most], why) != DONE)
         return FAILED;
+    if (over == 1 && duration_parse(first, &ms) && hint)
+        return error_set(why, FAILED, EXIT_USAGE, "one %s too many: '%s': %s", name, first, hint);
     if (over == 1)
         return error_set(why, FAILED, EXIT_USAGE, "one %s too many: '%s': usage: vlock %s %s", name,
                          first, command->name, command->usage);
@@ -230,6 +246,15 @@ static int refuse_line(const struct options *options, struct manner manner, stru
     return refuse(manner, why);
 }
 
+/* Returns the command of a line that could not be parsed, or NULL. It may follow the mistake. */
+static const struct command *command_meant(const struct options *options) {
+    const struct command *command = options->command ? command_find(options->command) : NULL;
+
+    for (char **word = options->unread; !options->command && !command && *word; word++)
+        command = command_find(*word);
+    return command;
+}
+
 static int run(char **argv, const struct child_found *found) {
     struct manner manner = find_manner(argv); /* options_parse() reorders argv */
     const struct command *command;
@@ -239,8 +264,9 @@ static int run(char **argv, const struct child_found *found) {
     if (!*argv || !argv[1])
         return help_introduce();
     if (options_parse(argv + 1, &options, &why) != DONE) {
-        command = options.command ? command_find(options.command) : NULL;
-        if (options.lacks_value && command) /* a value would not help if it has no such option */
+        command = command_meant(&options);
+        if (options.is_malformed &&
+            command) /* the right form is no help if it has no such option */
             options_check(&options, command->name, command->bit, &why);
         if (options.unknown)
             hint_option(&options, command ? command->bit : 0, &why);

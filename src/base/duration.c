@@ -137,7 +137,8 @@ const char *duration_advice(const char *text, bool may_be_zero, const char *form
     int64_t ms;
 
     if (duration_parse(text + (*text == '-'), &ms))
-        return may_be_zero ? "it must not be negative" : "it must be more than 0";
+        return may_be_zero ? "it must not be negative: use 0 to 104249991d"
+                           : "it must be more than 0: use 1ms to 104249991d";
     /* With every number made 0, only a wrong form is left to refuse. */
     for (text += *text == '-'; *text && used + 1 < sizeof small; text++)
         if (!is_digit(*text) || !is_digit(text[1]))

@@ -5,9 +5,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/duration.h"
 #include "base/nearest.h"
 
 enum { TAKES = FOR_ACQUIRE | FOR_RUN, WAITS = TAKES | FOR_WAIT | LINE_ACQUIRE | LINE_WAIT };
+enum { MOST_LETTERS = 3 }; /* of short options in one word, as in -xnq */
 
 #define NO_PASSWORD \
     "never put a password on the command line: use --password-file or VLOCK_PASSWORD"
@@ -40,8 +42,9 @@ static const struct {
     {"block", WAITS, "vlock waits by default: leave it out"},
     {"j", FOR_STORES, "use --json"},
     {"y", FOR_BREAK | FOR_STOP | FOR_FORGET, "use --yes"},
-    {"f", FOR_BREAK | FOR_STOP | FOR_FORGET, "use --yes"},
-    {"unlock", FOR_ALL, "use vlock release"},
+    {"f", FOR_FORGET, "use --yes"},
+    {"f", FOR_BREAK | FOR_STOP, "for one grant only: --fence N; for whoever holds the lock: --yes"},
+    {"unlock", FOR_ALL & ~FOR_RELEASE, "use vlock release"},
     {"o", FOR_RUN, "CMD never inherits vlock's descriptors: leave it out"},
     {"close", FOR_RUN, "CMD never inherits vlock's descriptors: leave it out"},
     {"F", FOR_RUN, "CMD runs under vlock, which renews the lease: leave it out"},
@@ -70,7 +73,7 @@ static const struct {
     {"force", FOR_BREAK | FOR_STOP | FOR_FORGET, "use --yes"},
     {"n", FOR_STOP, "to return at once: -w 0"},
     {"nonblock", FOR_STOP, "to return at once: -w 0"},
-    {"preempt", FOR_ACQUIRE, "only a run can be stopped by the next: use --latest"},
+    {"preempt", FOR_ACQUIRE, "only vlock run has it; to drop older waiters, use --latest"},
     {"once", FOR_ACQUIRE, "only a run has a result: vlock run --once '0 4 * * *' NAME -- CMD"},
     {"every", FOR_RUN, "for one success in each period: --once '0 4 * * *'"},
     {"daily", FOR_RUN, "use --once day"},
@@ -90,15 +93,16 @@ struct word {
     char shown[64]; /* with its dashes: "--no-such", "-Z" */
 };
 
-/* Reads the unknown option without its value, which may hold a password. */
-static void read_word(struct word *word, const struct options *options) {
-    int dashes = options->unknown_letter || options->unknown[1] != '-' ? 1 : 2;
+/* Reads one letter of `typed` or, with 0, all of it without its value, which may hold a password.
+ */
+static void read_word(struct word *word, const char *typed, char letter) {
+    int dashes = letter || typed[1] != '-' ? 1 : 2;
 
-    if (options->unknown_letter) {
-        word->name = strchr(options->unknown + 1, options->unknown_letter);
+    if (letter) {
+        word->name = strchr(typed + 1, letter);
         word->length = 1;
     } else {
-        word->name = options->unknown + dashes;
+        word->name = typed + dashes;
         word->length = strcspn(word->name, "=:@");
     }
     snprintf(word->shown, sizeof word->shown, "%.*s%.*s", dashes, "--",
@@ -128,59 +132,50 @@ static enum outcome hint_after_name(const struct options *options, const struct 
                                     struct error *why) {
     enum option option = options->unknown_letter ? options_find_letter(options->unknown_letter)
                                                  : options_find(word->name, word->length);
-    const char *hint = option == OPTIONS ? hint_of(word->name, word->length, FOR_RUN) : NULL;
+    bool is_taken = option != OPTIONS && option_rows[option].commands & FOR_RUN;
+    const char *hint = hint_of(word->name, word->length, FOR_RUN);
 
     if (option == OPT_HELP)
-        hint = "for help on run: vlock help run";
-    if (!hint)
-        hint = "options come before NAME, the command after --";
-    return error_set(why, FAILED, EXIT_USAGE, "'%s' after NAME: %s", word->shown, hint);
-}
-
-/* For a word that may have been meant as the NAME. */
-static enum outcome hint_name(const struct options *options, const struct word *word,
-                              unsigned command, struct error *why) {
-    bool may_hold_password = strpbrk(options->unknown, "=:@");
-    const char *typed = may_hold_password ? word->shown : options->unknown;
-
-    if (command > FOR_ALL) /* a request to a session, which has fewer options than the command */
-        return error_set(why, FAILED, EXIT_USAGE, "unknown option '%s': see vlock-session(1)",
-                         word->shown);
-    if (!(command & FOR_NAMES) || options->operand_count > 0 ||
-        options->later_operands > (command == FOR_EXTEND ? 1U : 0U))
-        return error_set(why, FAILED, EXIT_USAGE, "unknown option '%s': see 'vlock help%s%s'",
-                         word->shown, command ? " " : "", command ? options->command : "");
-    if (command == FOR_RUN)
         return error_set(why, FAILED, EXIT_USAGE,
-                         "unknown option '%s': see 'vlock help run'; if it is the NAME: "
-                         "VLOCK_NAME=%s vlock run -- CMD",
-                         word->shown, typed);
-    return error_set(why, FAILED, EXIT_USAGE,
-                     "unknown option '%s': see 'vlock help %s'; if it is the NAME: vlock %s -- "
-                     "%s%s",
-                     word->shown, options->command, options->command, typed,
-                     command == FOR_EXTEND ? " DUR" : "");
+                         "'%s' after NAME: for help on run: vlock help run", word->shown);
+    if (is_taken)
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "'%s' after NAME: options come before NAME, the command after --",
+                         word->shown);
+    return error_set(
+        why, FAILED, EXIT_USAGE,
+        "'%s' after NAME: options come before NAME, and run does not have this one: %s",
+        word->shown, hint ? hint : "see 'vlock help run'");
 }
 
 enum outcome hint_option(const struct options *options, unsigned command, struct error *why) {
-    const char *hint, *near;
-    struct word word;
+    bool names_command = command && options->command;
+    const char *hint = NULL, *near;
+    struct word word, whole;
 
-    read_word(&word, options);
+    read_word(&word, options->unknown, options->unknown_letter);
+    read_word(&whole, options->unknown, 0);
     if (options->unknown_after_name)
         return hint_after_name(options, &word, why);
     if (command == FOR_EXTEND && options->operand_count == 1 && options->unknown_letter &&
         strchr(".0123456789", options->unknown_letter))
-        return error_set(why, FAILED, EXIT_USAGE, "bad DUR '%s': it must be more than 0",
-                         options->unknown);
-    hint = hint_of(word.name, word.length, command ? command : FOR_ALL);
+        return error_set(why, FAILED, EXIT_USAGE, "bad DUR '%s': %s", options->unknown,
+                         duration_advice(options->unknown, false, DURATION_FORM));
+    /* A letter inside a longer word was hardly meant as an option. */
+    if (word.name == whole.name || whole.length <= MOST_LETTERS)
+        hint = hint_of(word.name, word.length, command ? command : FOR_ALL);
     if (hint)
         return error_set(why, FAILED, EXIT_USAGE, "unknown option '%s': %s", word.shown, hint);
-    near = options->unknown_letter ? NULL : find_near(&word, command);
+    near =
+        options->unknown_letter && whole.length <= MOST_LETTERS ? NULL : find_near(&whole, command);
     if (near)
         return error_set(why, FAILED, EXIT_USAGE, "unknown option '%s': did you mean '--%s'?",
-                         word.shown, near);
-    return hint_name(options, &word, command, why);
+                         whole.shown, near);
+    if (command > FOR_ALL) /* a request to a session, which has fewer options than the command */
+        return error_set(why, FAILED, EXIT_USAGE, "unknown option '%s': see vlock-session(1)",
+                         word.shown);
+    return error_set(why, FAILED, EXIT_USAGE, "unknown option '%s': see 'vlock help%s%s'",
+                     word.shown, names_command ? " " : "", names_command ? options->command : "");
 }
 
 static bool is_descriptor(const char *word) {
@@ -218,7 +213,7 @@ void hint_flock(const struct options *options, struct error *why) {
                   "and " SEE_FLOCK,
                   options->command);
     } else if (options->unknown) {
-        read_word(&word, options);
+        read_word(&word, options->unknown, options->unknown_letter);
         if (!is_option_of_flock(&word))
             return;
         memcpy(before, why->text, sizeof before);

@@ -94,14 +94,19 @@ static enum outcome check_quotes(const char *value, char **at, struct error *why
                             value, value);
 }
 
+/* Lets options_check() see an option that was written wrongly. */
+static void given_badly(struct options *out, enum option option) {
+    out->is_malformed = true;
+    out->value[option] = "";
+}
+
 /* Stores the next word, **at, as the value of an option. */
 static enum outcome given_apart(struct options *out, enum option option, char ***at,
                                 struct error *why) {
     char shown[OPTION_SHOWN_BYTES];
 
     if (!**at) {
-        out->lacks_value = true;
-        out->value[option] = "";
+        given_badly(out, option);
         options_show(out, option, shown);
         return error_set(why, FAILED, EXIT_USAGE, "option '%s' needs a value: %s %s", shown, shown,
                          option_rows[option].argument);
@@ -131,16 +136,19 @@ static enum outcome parse_long(char ***at, struct options *out, struct error *wh
         return FAILED;
     if (option_rows[option].argument)
         return equals ? given(out, option, equals + 1, why) : given_apart(out, option, at, why);
-    if (equals)
-        return error_set(why, FAILED, EXIT_USAGE, "option '--%s' takes no value",
-                         option_rows[option].name);
-    return given(out, option, NULL, why);
+    if (!equals)
+        return given(out, option, NULL, why);
+    given_badly(out, option);
+    return error_set(why, FAILED, EXIT_USAGE, "option '--%s' takes no value",
+                     option_rows[option].name);
 }
 
 /* FAILED/64 for -w=5. The message does not repeat a URL, which may hold a password. */
-static enum outcome equals_after_letter(enum option option, const char *value, struct error *why) {
+static enum outcome equals_after_letter(struct options *out, enum option option, const char *value,
+                                        struct error *why) {
     char letter = option_rows[option].letter;
 
+    given_badly(out, option);
     if (option == OPT_URL)
         value = option_rows[option].argument;
     return error_set(why, FAILED, EXIT_USAGE,
@@ -157,6 +165,7 @@ static enum outcome check_dashes(struct options *out, const char *letters, struc
         return DONE;
     if (option == OPTIONS || options_is_password(option)) /* two dashes would not help */
         return unknown(out, letters - 1, 0, why);
+    given_badly(out, option);
     return error_set(why, FAILED, EXIT_USAGE, "'-%.*s': long options take two dashes: --%.*s",
                      (int)length, letters, (int)length, letters);
 }
@@ -176,7 +185,7 @@ static enum outcome parse_short(char ***at, struct options *out, struct error *w
         if (!option_rows[option].argument)
             outcome = given(out, option, NULL, why);
         else if (*letters == '=')
-            return equals_after_letter(option, letters + 1, why);
+            return equals_after_letter(out, option, letters + 1, why);
         else
             return *letters ? given(out, option, letters, why) : given_apart(out, option, at, why);
     }
@@ -213,23 +222,6 @@ static enum outcome end_locks(struct options *out, struct error *why) {
     return DONE;
 }
 
-/* Counts the operands among the words that were not parsed. Those of CMD are none. */
-static unsigned count_operands(char **at, bool runs) {
-    unsigned count = 0;
-
-    for (; *at && !(runs && strcmp(*at, "--") == 0); at++) {
-        const char *word = *at;
-        enum option option = word[0] != '-' || !word[1] ? OPTIONS
-                             : word[1] == '-'           ? options_find(word + 2, strlen(word + 2))
-                             : word[2]                  ? OPTIONS
-                                                        : options_find_letter(word[1]);
-
-        count += word[0] != '-';
-        at += option != OPTIONS && option_rows[option].argument && at[1];
-    }
-    return count;
-}
-
 enum outcome options_parse(char **argv, struct options *out, struct error *why) {
     char **at = argv, **operands = argv;
     enum outcome outcome = DONE;
@@ -259,8 +251,7 @@ enum outcome options_parse(char **argv, struct options *out, struct error *why) 
             outcome = (*at)[1] == '-' ? parse_long(&at, out, why) : parse_short(&at, out, why);
         }
     }
-    if (out->unknown && !out->unknown_after_name)
-        out->later_operands = count_operands(at, out->command && strcmp(out->command, "run") == 0);
+    out->unread = at;
     if (!out->run && at > operands + out->operand_count)
         operands[out->operand_count] = NULL;
     if (outcome == DONE && out->lock_count && out->command && strcmp(out->command, "run") == 0 &&
@@ -319,7 +310,7 @@ enum outcome options_limit(const struct options *options, unsigned *limit, struc
     unsigned long long number = 0;
 
     if (options_exclude(options, OPT_SHARED, OPT_SLOTS,
-                        "the first lets any number in, the second at most N: use one of them",
+                        "--shared lets any number in, --slots at most N: use one of them",
                         why) != DONE)
         return FAILED;
     if (slots && (!text_number(slots, SLOTS_MAX, &number) || number == 0))

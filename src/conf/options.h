@@ -156,8 +156,8 @@ struct options {
     const char *unknown;
     char unknown_letter;     /* the unknown letter in that word; 0: a long option */
     bool unknown_after_name; /* the word stands behind the NAME of `run` */
-    unsigned later_operands; /* how many words behind it look like operands */
-    bool lacks_value;        /* the last word is an option without its value, which is set to "" */
+    bool is_malformed;       /* a known option was written wrongly, and its value is set to "" */
+    char **unread;           /* after a failure: the words that were not parsed */
 };
 
 /* Parses the command line into *out; reorders `argv` in place. For `run`, options end at NAME: "--"

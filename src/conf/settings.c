@@ -141,6 +141,8 @@ static enum outcome read_duration(enum option option, const struct setting *sett
         *ms = read;
         return DONE;
     }
+    if (waits && *value == '-') /* as other tools write it */
+        return bad(option, setting, "use 0 to 104249991d, or none to wait without a limit", why);
     return bad(option, setting, duration_advice(value, waits, form), why);
 }
 

@@ -506,22 +506,26 @@ WORDS
 
 @test "a negative DUR is a bad DUR, not an option" {
     for duration in -5s -5 -0.5 -1h30m -.5; do
-        slip "bad DUR '$duration': it must be more than 0" extend --token T "$K" "$duration"
+        slip "bad DUR '$duration': it must be more than 0: use 1ms to 104249991d" \
+            extend --token T "$K" "$duration"
     done
-    slip "$K: bad TTL '-5s' in --ttl: it must be more than 0" acquire -t -5s "$K"
-    slip "$K: bad DUR '-5s' in --wait: it must not be negative" acquire -w -5s "$K"
+    slip "$K: bad TTL '-5s' in --ttl: it must be more than 0: use 1ms to 104249991d" \
+        acquire -t -5s "$K"
+    slip "$K: bad DUR '-5s' in --wait: use 0 to 104249991d, or none to wait without a limit" \
+        acquire -w -5s "$K"
 }
 
 @test "what looks like an option behind the NAME of run gets the advice for it" {
-    slip "'-c' after NAME: to run a shell command: vlock run NAME -- sh -c 'COMMAND'" \
+    local lacks='after NAME: options come before NAME, and run does not have this one'
+    slip "'-c' $lacks: to run a shell command: vlock run NAME -- sh -c 'COMMAND'" \
         run "$K" -c 'touch ran'
-    slip "'--timeout' after NAME: to bound the wait: -w DUR; CMD: --max-runtime DUR; one \
+    slip "'--timeout' $lacks: to bound the wait: -w DUR; CMD: --max-runtime DUR; one \
 connection: --connect-timeout DUR" run "$K" --timeout=5 touch ran
     slip "'--help' after NAME: for help on run: vlock help run" run "$K" --help
     slip "'-h' after NAME: for help on run: vlock help run" run "$K" -h
     slip "'-n' after NAME: options come before NAME, the command after --" run "$K" -n touch ran
-    slip "'--no-such' after NAME: options come before NAME, the command after --" \
-        run "$K" --no-such=1 touch ran
+    slip "'--no-such' $lacks: see 'vlock help run'" run "$K" --no-such=1 touch ran
+    slip "'--yes' $lacks: see 'vlock help run'" run "$K" --yes touch ran
     [ ! -e ran ]
 }
 
@@ -560,19 +564,30 @@ connection: --connect-timeout DUR" run "$K" --timeout=5 touch ran
     prints -x
 }
 
-@test "an unknown option that may be the NAME gets that advice" {
-    for command in $(commands_with_name | grep -vx 'run\|extend'); do
-        slip "unknown option '-Z': see 'vlock help $command'; if it is the NAME: vlock $command -- \
--Zebra" $command -Zebra
+@test "an unknown option is not offered as the NAME" {
+    for command in $(commands_with_name); do
+        slip "unknown option '-Z': see 'vlock help $command'" "$command" -Zebra
     done
-    slip "unknown option '-x': see 'vlock help status'; if it is the NAME: vlock status -- -x" \
-        status -x
-    slip "unknown option '-Z': see 'vlock help extend'; if it is the NAME: vlock extend -- -Z DUR" \
-        extend -Z 5s
-    slip "unknown option '-Z': see 'vlock help run'; if it is the NAME: VLOCK_NAME=-Z vlock run -- \
-CMD" run -Z -- touch ran
-    slip "unknown option '-Z': see 'vlock help status'" status "$K" -Z
+    slip "unknown option '--dry-run': see 'vlock help run'" run -l "$K" --dry-run -- touch ran
     [ ! -e ran ]
+}
+
+@test "advice names only what the command takes, also where the command follows the mistake" {
+    slip "unknown option '--force': use --yes" --force break "$K"
+    slip "unknown option '--force': to take a lock from its holder: vlock break --yes NAME" \
+        --force release "$K"
+    slip "'status' takes no option '--ttl'" status -ttl "$K"
+    slip "'status' takes no option '-w'" status -w=5 "$K"
+    slip "'status' takes no option '--nonblock'" status --nonblock=1 "$K"
+    slip "unknown option '-no-block': did you mean '--nonblock'?" run -no-block "$K" true
+    slip "one NAME too many: '5m': for the time to live, use -t" acquire "$K" 5m
+    slip "one NAME too many: '5': to bound the wait, use -w" wait "$K" 5
+}
+
+@test "a token in the place of an operand is not shown" {
+    take "$K"
+    gives 64 release "$K" "$TOKEN"
+    hides "${TOKEN:4:32}"
 }
 
 @test "wait takes -n as acquire and run do" {

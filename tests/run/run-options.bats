@@ -37,7 +37,7 @@ refuses() {
             refuses "bad DUR '$duration' in --$option: $use" --$option "$duration"
         done
         for duration in 0 0ms -1 -1h30m; do
-            refuses "bad DUR '$duration' in --$option: it must be more than 0" \
+            refuses "bad DUR '$duration' in --$option: it must be more than 0: use 1ms to 104249991d" \
                 --$option "$duration"
         done
     done

@@ -144,7 +144,7 @@ static void test_durations_refused(void) {
         for (size_t j = 0; j < sizeof bad / sizeof *bad; j++) {
             snprintf(line, sizeof line, "--%s=%s", options[i], bad[j]);
             snprintf(sentence, sizeof sentence, "bad DUR '%s' in --%s: %s", bad[j], options[i],
-                     j < LESS ? "it must be more than 0"
+                     j < LESS ? "it must be more than 0: use 1ms to 104249991d"
                               : "use a number with ms, s, m, h or d, as in 1.5s or 1h30m");
             refused(line, 60000, sentence);
         }
