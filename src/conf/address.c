@@ -84,6 +84,10 @@ static const char *blank_fault(const struct reading *r, const char *blank) {
                                 span_begins(rest, "//")))
             return "it is followed by a comment: remove what follows it";
     }
+    if (!memchr(r->url.at, ':', (size_t)(blank - r->url.at)) && *r->url.at != '/')
+        return "write valkey://HOST, and for a quorum one such URL for each server";
+    if (is_among_hosts(r, blank) && !blank[1 + strspn(blank + 1, "0123456789")])
+        return "it holds a space: write HOST:PORT";
     if (!is_among_hosts(r, blank))
         return strstr(blank, "://")
                    ? "it holds a space: write %20, or begin each URL of a quorum with its scheme"

@@ -153,7 +153,8 @@ static const char *convert(enum meaning meaning, char *value) {
     int64_t ms;
 
     if (meaning == SECONDS)
-        return duration_parse(value, &ms) && ms > 0 ? NULL : "write seconds, as in 0.5";
+        return duration_parse(value, &ms) && ms > 0 ? NULL
+                                                    : "write seconds, at least 0.001, as in 0.5";
     if (meaning == PATH) /* the URL is handed to processes in other directories */
         return *value == '/' && !text_has_control(value) ? NULL : "write an absolute path";
     if (strcasecmp(word, "none") == 0)

@@ -303,8 +303,9 @@ vlock help|--insecure|status --secure job
 vlock help|--min-replicas|run --max-replicas 1 job -- true
 from 0 to|slowest|list --late 99999999999d
 vlock help extend|is the NAME|extend -Z job 5m
-is the NAME|--yes|extend -Z 5m
-is the NAME|--yes|status -Z -u local:
+vlock help extend|is the NAME|extend -Z 5m
+valkey://HOST|%20|config -u 'a b c'
+HOST:PORT|quorum|config -u 'valkey://a 6379'
 takes no option|needs a value|list -l
 by commas|%20|config -u 'valkey+sentinel://a, b, c/locks'
 with its scheme|%20|config -u 'valkey://a b c'
