@@ -20,6 +20,7 @@ connected() { rig on "$1" info replication | grep -q "^connected_slaves:$2"; }
     examine -u "unix://$SOCK"
     fits server 69
     found server fail 'still loading'
+    not found server ok ''
     found persistence ok appendonly
 }
 

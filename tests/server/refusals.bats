@@ -336,6 +336,8 @@ refused_loading() {
     cli config set maxclients 1
     gives 69 --reply-timeout 2m -u "valkeys://localhost:$TLS_PORT" --cacert "$CERTS/ca.crt" acquire -n "$K"
     says maxclients
+    gives 69 --reply-timeout 2m -u "valkeys://localhost:$TLS_PORT" --cacert "$CERTS/ca.crt" doctor
+    [[ $output == *connected_clients* ]]
     stop_server
 }
 

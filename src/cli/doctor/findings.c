@@ -54,6 +54,9 @@ const char *doctor_remedy(const struct doctor *d, const char *check, const struc
     if (why->cause == CAUSE_REPLICA)
         return *d->server->name ? "vlock doctor again, once the failover is over"
                                 : "name the primary: -u URL";
+    if (why->status == EXIT_UNREACHABLE && strstr(why->text, "maxclients"))
+        return why->advice ? "set a higher maxclients in its configuration, or close idle clients"
+                           : "compare connected_clients with maxclients, and check the port";
     if (why->advice)
         return why->advice;
     if (why->cause == CAUSE_TOPOLOGY)

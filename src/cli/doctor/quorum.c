@@ -98,8 +98,8 @@ bool doctor_check_quorum(struct doctor *d) {
                       fit < needed    ? "no lock is granted or renewed"
                       : fit == needed ? "the loss of another one stops all locking"
                                       : NULL,
-                      "mend the others; keep one that has lost its data down for the longest TTL, "
-                      "and run vlock repair before and after it starts");
+                      "bring the failed members back. If one has lost its data, leave it stopped "
+                      "for the longest TTL, and run vlock repair before and after you start it");
     return fit >= needed;
 }
 

@@ -270,6 +270,7 @@ static void check_loading(struct doctor *d) {
 
     if (!told_is_loading(d))
         return;
+    doctor_retract(d, "server");
     f = doctor_note(d, "server", RESULT_FAIL, "the server is still loading its data");
     f->status = EXIT_UNREACHABLE;
     doctor_advise(f, "until it has finished, it grants and renews no lock",
