@@ -43,7 +43,7 @@ static const struct known_error {
      "the server cannot save to its disk: fix that first"},
     {"NOREPLICAS", FAULT_BUSY, EXIT_UNREACHABLE, CAUSE_FEW_REPLICAS,
      "too few replicas are connected to it: retry later"},
-    {"LOADING", FAULT_STARTING, EXIT_UNREACHABLE, CAUSE_AWAY, "it is loading its data: retry soon"},
+    {"LOADING", FAULT_STARTING, EXIT_UNREACHABLE, CAUSE_AWAY, "retry soon"},
     {"BUSY", FAULT_BUSY, EXIT_UNREACHABLE, CAUSE_AWAY,
      "another client's script is running there: retry soon"},
     {"MASTERDOWN", FAULT_STARTING, EXIT_UNREACHABLE, CAUSE_AWAY,

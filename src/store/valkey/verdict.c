@@ -224,7 +224,9 @@ static enum attempt_end fault_means(struct valkey_lock *lock, const char *name, 
 /* Returns what an error reply means. Logs it (-vv) without the token. */
 static enum attempt_end refused(struct valkey_lock *lock, char *error, struct store_event *out) {
     const struct request *request = &lock->request;
-    const char *name = request->kind == ASK_PEEK ? "status" : valkey_script_name(lock);
+    const char *name = request->kind == ASK_PEEK   ? "status"
+                       : request->kind == ASK_CALL ? "the request"
+                                                   : valkey_script_name(lock);
     const char *shown = lock->node->address->shown;
 
     if (request->token && !server_error_redirects(error))
