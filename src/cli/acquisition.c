@@ -27,6 +27,12 @@ static void turn_to(struct acquisition *acq, struct context *ctx, struct lock *l
     ctx->messages.name = lock->name;
 }
 
+#define NO_UPGRADE "this command or its shell has a share of that lock, which cannot be upgraded: "
+
+static bool wants_slot(const struct lock *lock) {
+    return lock->limit && lock->limit != LIMIT_NONE;
+}
+
 /* Writes the holder phrase into `why`, and the reason if waiting would never end. */
 static void describe_holder(struct acquisition *acq, const struct waiter *first,
                             struct error *why) {
@@ -34,14 +40,14 @@ static void describe_holder(struct acquisition *acq, const struct waiter *first,
     bool has_share =
         holder_is_group(&acq->holder) && strcmp(acq->holder.holder, acq->lock->token) == 0;
     char holder[HOLDER_BYTES];
+    bool wants_second = reason && wants_slot(acq->lock) && lock_is_covered(acq->lock, &acq->holder);
 
     if (reason && !lock_is_covered(acq->lock, &acq->holder))
-        reason = "this command or its shell has a share of that lock, which cannot be upgraded: "
-                 "take it with the smaller limit from the start";
-    else if (reason && acq->holder.slot && acq->lock->limit != LIMIT_NONE)
-        reason = "this command or its shell has a slot already, and waiting for another could "
-                 "deadlock (--reenter gives no second slot): to take one anyway, use -w, and unset "
-                 "VLOCK_HELD, VLOCK_TOKEN and VLOCK_TOKEN_FILE for this call";
+        reason = acq->lock->limit > 1 ? NO_UPGRADE "take the outer lock with the same --slots"
+                                      : NO_UPGRADE "take the outer lock without -s or --slots";
+    else if (wants_second && !acq->holder.slot)
+        reason = "this command or its shell holds the whole lock, and waiting for a slot would "
+                 "deadlock: take both with --slots 2 or more (--reenter gives no second slot)";
     acq->deadlock = reason != NULL;
     if (!reason && has_share)
         reason = "this token has a share already, and cannot have two";
@@ -51,7 +57,17 @@ static void describe_holder(struct acquisition *acq, const struct waiter *first,
     else
         holder_describe_refusal(holder, sizeof holder, &acq->holder, acq->lock->limit, first);
     acq->busy = true;
-    error_set(why, HELD, EXIT_BUSY, "%s%s%s", holder, reason ? ": " : "", reason ? reason : "");
+    if (wants_second && acq->holder.slot)
+        error_set(why, HELD, EXIT_BUSY,
+                  "this command or its shell has slot %u already, and --reenter gives no second "
+                  "slot: to take one, put 'env -u VLOCK_HELD -u VLOCK_TOKEN -u VLOCK_TOKEN_FILE' "
+                  "before this call%s",
+                  acq->holder.slot,
+                  acq->deadline_ms == CLOCK_NEVER
+                      ? ", and use -w, because two such jobs can deadlock"
+                      : "");
+    else
+        error_set(why, HELD, EXIT_BUSY, "%s%s%s", holder, reason ? ": " : "", reason ? reason : "");
 }
 
 enum outcome acquisition_refuse(struct acquisition *acq, const struct answer *held,
