@@ -117,7 +117,7 @@ enum outcome acquisition_describe_declined(const struct acquisition *acq, struct
     if (acquisition_is_outnumbered(acq))
         return error_set(why, HELD, EXIT_BUSY,
                          "superseded by %s%s: its serial is %llu, and this one %llu: to roll back, "
-                         "give a greater --serial, or leave it out; if the build counter was "
+                         "give a greater --serial; if the build counter was "
                          "reset, run 'vlock forget' for this lock",
                          who, note, (unsigned long long)answer->serial,
                          (unsigned long long)acq->job.serial);
