@@ -2,6 +2,7 @@
 #include "cli/pairs.h"
 
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -37,20 +38,21 @@ enum outcome pairs_check(const struct options *options, unsigned limit, struct e
     static const struct {
         enum option option;
         const char *reason;
-    } others[] = {
-        {OPT_SHARED, "the first option needs an exclusive lock: use one of them"},
-        {OPT_SLOTS, "the first option needs an exclusive lock: use one of them"},
-        {OPT_LOCK,
-         "the first option works with one lock only: take the others with a nested vlock run"},
-        {OPT_REENTER,
-         "the first option needs a lock that this run acquires itself: use one of them"}};
+    } others[] = {{OPT_SHARED, "needs an exclusive lock: use one of them"},
+                  {OPT_SLOTS, "needs an exclusive lock: use one of them"},
+                  {OPT_LOCK, "works with one lock only: take the others with a nested vlock run"},
+                  {OPT_REENTER, "needs a lock that this run acquires itself: use one of them"}};
 
     for (size_t i = 0; i < sizeof jobs / sizeof *jobs; i++)
-        for (size_t j = 0; j < sizeof others / sizeof *others; j++)
+        for (size_t j = 0; options->value[jobs[i]] && j < sizeof others / sizeof *others; j++) {
+            char reason[128];
+
+            snprintf(reason, sizeof reason, "--%s %s", option_rows[jobs[i]].name, others[j].reason);
             if ((others[j].option != OPT_SLOTS || limit > 1) &&
                 (others[j].option != OPT_LOCK || jobs[i] != OPT_ONCE) &&
-                options_exclude(options, jobs[i], others[j].option, others[j].reason, why) != DONE)
+                options_exclude(options, jobs[i], others[j].option, reason, why) != DONE)
                 return FAILED;
+        }
     if (options->value[OPT_ONCE] && options->value[OPT_LOCK] &&
         check_job_locks(options, why) != DONE)
         return FAILED;

@@ -115,10 +115,10 @@ enum outcome run_options_read(struct run_options *out, const struct options *opt
         settings_duration(options, OPT_MAX_RUNTIME, &read.max_runtime_ms, why) != DONE ||
         settle_hold_for(&read.hold_for_ms, options, ttl_ms, why) != DONE ||
         options_exclude(options, OPT_LOCK, OPT_REENTER,
-                        "a run has one token for all its locks: nest two runs", why) != DONE ||
+                        "--reenter takes one lock: nest one run for each", why) != DONE ||
         options_exclude(options, OPT_WAIT_CHILDREN, OPT_LEAVE_CHILDREN,
-                        "the first keeps the lock for background processes, and the second "
-                        "releases it: use one of them",
+                        "--wait-children keeps the lock for background processes, and "
+                        "--leave-children releases it: use one of them",
                         why) != DONE ||
         settle_on_lost(&read, options->value[OPT_ON_LOST], why) != DONE)
         return FAILED;

@@ -342,7 +342,7 @@ ended() { is_so "$K" ".last_run | .status == $1 and .outcome == \"$2\" and (.sta
             [ "$job $other" = '--once=1h -lother' ] || refused "${job%=*} and" run "$job" "$other" "$K" -- true
         done
     done
-    refused '--latest and --shared do not go together' acquire --latest --shared "$K"
+    refused '--latest and --shared do not go together: --latest needs' acquire --latest --shared "$K"
     refused '--once and --hold-for do not go together' run --once 1h --hold-for 1h "$K" true
     refused 'use at most 30d' run --once 31d "$K" true
     refused '--once' run --once 0 "$K" true
