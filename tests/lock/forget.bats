@@ -27,7 +27,7 @@ answered() {
 @test "after forget a run with --once runs again, and that of another lock does not" {
     for name in "$K" "$K-other"; do gives 0 run --once 1h --note first "$name" -- true; done
     gives 0 forget --yes "$K"
-    says 'forgotten: last run: ' 'exit 0 (first)' 'forgotten: last success: '
+    says 'forgotten: last run: ' 'exit 0 (first)' 'forgotten: last success: ' '--once: was done until'
     status_is '[.last_run, .last_success] == [null, null]'
     gives 0 run --once 1h "$K" -- echo ran
     prints ran

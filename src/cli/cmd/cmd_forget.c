@@ -1,6 +1,8 @@
 /* cmd_forget.c - vlock forget: an operator removes what a store knows of the runs under a lock. */
+#include <string.h>
 #include <unistd.h>
 
+#include "base/text.h"
 #include "cli/command.h"
 #include "cli/question.h"
 #include "lock/history.h"
@@ -19,7 +21,10 @@ static void warn_of(void *arg, const char *label, const char *text) {
 }
 
 static void note_gone(void *arg, const char *label, const char *text) {
-    message_note(arg, "forgotten: %s: %s", label, text);
+    bool is_state = text_begins(text, "is "); /* as in "is done until", which is over now */
+
+    message_note(arg, "forgotten: %s: %s%s", label, is_state ? "was " : "",
+                 text + (is_state ? strlen("is ") : 0));
 }
 
 static void tell(struct forgetting *f, history_line *line) {
