@@ -155,7 +155,9 @@ static void settle_end(struct run_end *end, const struct guard_told *told) {
 
 /* Says what became of GUARD and of the command. */
 static void say_killed(const struct cleanup *cleanup, const struct guard_told *told, bool dead) {
+    enum { SHORT_TTL_MS = 100 }; /* even an idle machine can miss such a deadline */
     const struct messages *messages = cleanup->messages;
+    int64_t ttl_ms = cleanup->locks->members->lock.ttl_ms;
     const char *left =
         dead ? "the whole command was stopped" : "part of the command could not be killed";
 
@@ -165,8 +167,8 @@ static void say_killed(const struct cleanup *cleanup, const struct guard_told *t
         message_warning(
             messages,
             "lock-guard missed its deadline and was killed (was it stopped, or the machine "
-            "busy?): %s",
-            left);
+            "busy?): %s%s",
+            left, ttl_ms != TTL_NONE && ttl_ms < SHORT_TTL_MS ? ": use a longer -t" : "");
     else
         message_warning(messages, "lock-guard was killed (signal %d): %s", told->killed_by, left);
 }
