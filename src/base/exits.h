@@ -22,16 +22,16 @@
     X(EXIT_CANNOT_WRITE, 73,                                                                      \
       "the token file, the answer, or the local store's directory "                               \
       "cannot be written")                                                                        \
-    X(EXIT_BUSY, 75, "busy: someone else holds the lock and the wait, if any, is over")           \
-    X(EXIT_PROTOCOL, 76,                                                                          \
-      "the server answered something that is no lock operation's answer, or a lock file is "      \
-      "damaged")                                                                                  \
+    X(EXIT_BUSY, 75,                                                                              \
+      "busy: someone else holds the lock and the wait, if any, is over; or the run was "          \
+      "superseded")                                                                               \
+    X(EXIT_PROTOCOL, 76, "the server's reply makes no sense, or a lock file is damaged")          \
     X(EXIT_REFUSED, 77,                                                                           \
       "refused: authentication, ACL, read-only replica, a server that "                           \
       "takes no writes, TLS verification, a directory or token file of another user")             \
     X(EXIT_CONFIG, 78,                                                                            \
       "configuration: empty or malformed URL or variable, bad configuration file; for list "      \
-      "--late: no job")                                                                           \
+      "--late: no job has a schedule")                                                            \
     X(EXIT_NOT_OWNED, 79,                                                                         \
       "not owned: the token no longer holds the lock; for run: the "                              \
       "lock was lost while the command ran")                                                      \

@@ -24,7 +24,8 @@ const struct command command_rows[] = {
      "Needs the token. The time to live comes from -t, the token file or VLOCK_TTL, in that order.",
      "vlock reacquire --token-file my.token deploy", cmd_reacquire},
     {"owned", FOR_OWNED, "[OPTION...] NAME", 1, 1,
-     "exit 0 if the lock is held with our token, else 1", "Without a token it exits 1.",
+     "exit 0 if the lock is held with our token, else 1",
+     "Without a token it exits 1, but a missing token file is status 66.",
      "vlock owned --token-file my.token deploy || exit", cmd_owned},
     {"locked", FOR_LOCKED, "[OPTION...] NAME", 1, 1, "exit 0 if anybody holds the lock, else 1", "",
      "vlock locked deploy && echo 'deploy is running'", cmd_locked},
@@ -65,10 +66,10 @@ const struct command command_rows[] = {
      "vlock break --yes deploy", cmd_break},
     {"stop", FOR_STOP, "[OPTION...] NAME", 1, 1, "stop a lock's holder, then pass the lock on",
      "Shows the holder and asks you to confirm. The holder loses the lock at once, but nobody else "
-     "gets it until a 'vlock run' has stopped its command, or the lease has ended. vlock waits for "
+     "gets it until the holder has ended its work, or the lease has ended. vlock waits for "
      "that. If -w runs out first, it exits 75, and the stop stays in effect. If the lock has "
      "several holders, choose one with --fence N. --yes and --fence N skip the question; without a "
-     "terminal, one of them is required.",
+     "terminal, one of them is required. A quorum does not support stop.",
      "vlock stop --yes --note 'it hangs' deploy", cmd_stop},
     {"forget", FOR_FORGET, "[OPTION...] NAME", 1, 1, "clear a lock's job history",
      "Removes the last run, the count of skips, the last success and the serial, so a job that is "

@@ -21,8 +21,8 @@ const struct option_row option_rows[OPTIONS] = {
         {'t', "ttl", "TTL", "VLOCK_TTL", NULL,
          TAKE | FOR_REACQUIRE | FOR_SESSION | FOR_DOCTOR | IN_CONFIG | LINE_ACQUIRE |
              LINE_REACQUIRE,
-         "the lock's time to live: a DUR, or none (default 60s; reacquire: a DUR, by default the "
-         "lock's own)"},
+         "the lock's time to live: a DUR, or none (default 60s; reacquire: a DUR, by default "
+         "from the token file)"},
     [OPT_SHARED] = {'s', "shared", NULL, NULL, NULL, TAKE | LINE_ACQUIRE,
                     "take a shared (read) lock, which any number of clients can hold together"},
     [OPT_SLOTS] = {0, "slots", "N", NULL, NULL, TAKE | LINE_ACQUIRE,
@@ -63,9 +63,10 @@ const struct option_row option_rows[OPTIONS] = {
                      "if the lock has expired and no vlock has held it since, acquire it again"},
     [OPT_SIGNAL] = {0, "signal", "SIG", NULL, "TERM INT HUP QUIT USR1 USR2 ALRM KILL", FOR_RUN,
                     "the signal that stops CMD (default TERM)"},
-    [OPT_KILL_AFTER] = {0, "kill-after", "DUR", NULL, NULL, FOR_RUN | FOR_DOCTOR | IN_CONFIG,
-                        "the time from that signal to KILL (default: a sixth of the TTL, at most "
-                        "5s)"},
+    [OPT_KILL_AFTER] =
+        {0, "kill-after", "DUR", NULL, NULL, FOR_RUN | FOR_DOCTOR | IN_CONFIG,
+         "the time from the stop signal to KILL (default: a sixth of the TTL, at most "
+         "5s)"},
     [OPT_MAX_RUNTIME] = {0, "max-runtime", "DUR", NULL, NULL, FOR_RUN,
                          "stop CMD after DUR, and exit 124"},
     [OPT_HOLD_FOR] = {0, "hold-for", "DUR", NULL, NULL, FOR_RUN,
@@ -78,8 +79,8 @@ const struct option_row option_rows[OPTIONS] = {
         {0, "reenter", NULL, NULL, NULL, FOR_RUN,
          "reentrant: if this shell or an enclosing run holds the lock, run CMD under it"},
     [OPT_ON_LOST] = {0, "on-lost", "WHAT", NULL, "stop warn exec:", FOR_RUN,
-                     "if the lock is lost: stop CMD (default), only warn, or stop CMD and run "
-                     "another command (exec:COMMAND)"},
+                     "if the lock is lost: stop (stop CMD, the default), warn (let it run), or "
+                     "exec:COMMAND (stop CMD and run COMMAND)"},
     [OPT_KEEP_ALIVE] = {0, "keep-alive", "PID", NULL, NULL, FOR_ACQUIRE | FOR_SESSION,
                         "release everything when process PID ends; acquire: renew the lock in the "
                         "background until then"},

@@ -42,9 +42,16 @@ static const struct {
     unsigned commands;
     const char *help;
 } own_helps[] = {
-    {OPT_TTL, FOR_REACQUIRE, "the time to live to restore, a DUR (default: the lock's own)"},
+    {OPT_TTL, FOR_REACQUIRE,
+     "the time to live to restore, a DUR (default: from the token file, else VLOCK_TTL, else 60s)"},
+    {OPT_TTL, FOR_DOCTOR, "the time to live that your jobs use (default 60s)"},
     {OPT_TTL, FOR_SESSION, "the time to live of its locks: a DUR, or none (default 60s)"},
     {OPT_TTL, FOR_ALL, "the lock's time to live: a DUR, or none (default 60s)"},
+    {OPT_KILL_AFTER, FOR_DOCTOR,
+     "the time from TERM to KILL that your jobs use (default: a sixth of the TTL, at most 5s)"},
+    {OPT_JSON, FOR_SESSION, "write each answer and event as JSON"},
+    {OPT_SLOTS, FOR_ACQUIRE,
+     "take one of N slots (a semaphore); --format and --token-file print the slot number"},
     {OPT_TOKEN, FOR_ACQUIRE | FOR_RUN,
      "use this token instead of a new one; ps shows it to every user, so prefer --token-env"},
     {OPT_TOKEN, FOR_ALL,
@@ -228,11 +235,11 @@ static void put_store(FILE *to) {
     char variables[1024] = "Variables for them:";
     size_t used = strlen(variables);
 
-    put_wrapped(
-        to,
-        "The store is where locks live. Its URL comes from -u, VLOCK_URL or a configuration file, "
-        "in that order. Without any of them vlock uses local:, and says so.",
-        0, 0);
+    put_wrapped(to,
+                "The store is where locks live. Its URL comes from -u, the profile of -P, "
+                "VLOCK_URL, a token file or a configuration file, "
+                "in that order. Without any of them vlock uses local:, and says so.",
+                0, 0);
     fputs("\n"
           "  valkey://HOST[:PORT][/DB]\n"
           "                         one server (redis:// is the same)\n"
@@ -278,7 +285,8 @@ static void put_formats(FILE *to) {
           "  --format shell   export VLOCK_NAME=... VLOCK_TOKEN=...\n"
           "                   VLOCK_FENCE=... VLOCK_TTL=...\n"
           "  --format json    one JSON object\n"
-          "  --format github  nothing: the variables go to $GITHUB_ENV\n"
+          "  --format github  only ::add-mask::TOKEN; the variables go\n"
+          "                   to $GITHUB_ENV\n"
           "  --format dotenv  the variables as KEY=value lines\n"
           "\n"
           "With --slots, VLOCK_SLOT is set too, and --token-file\n"
