@@ -277,8 +277,11 @@ static void describe_group(char *text, size_t size, const struct answer *answer)
 
     write_holder(client, answer);
     write_left(left, answer);
-    if (answer->holding == 1)
-        snprintf(text, size, "held by 1 that shares it: %s%s", client, left);
+    if (answer->holding == 1 && answer->slot)
+        snprintf(text, size, "held in slot %u of %u by %s%s", answer->slot, answer->share_limit,
+                 client, left);
+    else if (answer->holding == 1)
+        snprintf(text, size, "held shared by %s%s", client, left);
     else if (answer->holding >= answer->limit)
         snprintf(text, size, "all %u slots are taken, by %s and %u more%s", answer->limit, client,
                  answer->holding - 1, left);

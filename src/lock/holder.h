@@ -24,6 +24,8 @@ enum { HOLDER_WHO_BYTES = 320, HOLDER_WHEN_BYTES = 80, HOLDER_BYTES = 768 };
  *     held by HOST pid PID for SPAN (NOTE), LEFT left
  *     held by 'fc1e...' (no vlock token), never expires
  *     kept by HOST until 14:05:00 (NOTE)      after the command of run --hold-for
+ *     held shared by HOST pid PID for SPAN (NOTE), LEFT left
+ *     held in slot 1 of 3 by HOST pid PID for SPAN (NOTE), LEFT left
  *     all 3 slots are taken, by HOST pid PID for SPAN (NOTE) and 2 more, LEFT left
  *     held by 4 that share it: HOST pid PID for SPAN (NOTE) and 3 more, LEFT left
  *     held by HOST pid PID (NOTE) (being stopped), LEFT left

@@ -106,11 +106,14 @@ leave() { for note; do gives 0 release --token "${TOKENS[$note]}" "$K"; done; }
     leave a
     gives 0 locked "$K"
     gives 75 wait -n "$K"
-    says 'held by 1 that shares it' '(b)'
+    says 'held shared by' '(b)'
     not is_over $!
     leave b
     ends 0 $!
     gives 1 locked "$K"
+    take --slots 4 "$K"
+    gives 75 wait -n "$K"
+    says 'held in slot 1 of 4 by'
 }
 
 @test "a wait under one of several shares is 75 at once, also in a session" {
