@@ -367,11 +367,16 @@ void holder_describe_share(char *text, size_t size, const struct holding *share)
              (unsigned long long)share->fence);
 }
 
-void holder_describe_instead(char *text, size_t size, const struct answer *answer) {
-    if (answer->ttl_ms == 0 && !answer->no_lock && !answer->stopped)
-        snprintf(text, size, "it is free: if it expired, give vlock acquire a longer -t");
-    else
+void holder_describe_instead(char *text, size_t size, const struct answer *answer, bool on_server) {
+    if (answer->ttl_ms != 0 || answer->no_lock || answer->stopped)
         holder_describe(text, size, answer);
+    else if (answer->forgotten)
+        snprintf(text, size,
+                 "it is free, and the store has no record of it: check the name, the store and the "
+                 "prefix; if they are right, it was lost in a restart or evicted" SEE_EVICTION);
+    else
+        snprintf(text, size, "it is free: if it expired, give vlock acquire a longer -t%s",
+                 on_server ? "; otherwise it was released, broken or evicted" SEE_EVICTION : "");
 }
 
 /* For a lease that had time left, and that no other client has taken. */

@@ -45,8 +45,8 @@ void holder_describe_refusal(char *text, size_t size, const struct answer *answe
 void holder_describe_share(char *text, size_t size, const struct holding *share);
 
 /* Writes the holder phrase for a command whose token does not hold the lock. If the lock is free,
- * the text says that it may have expired. */
-void holder_describe_instead(char *text, size_t size, const struct answer *answer);
+ * the text names the usual causes, which `on_server` include eviction. */
+void holder_describe_instead(char *text, size_t size, const struct answer *answer, bool on_server);
 
 /* Describes how this process lost its lock, as in "the lock was taken over by web1 pid 7 (NOTE)".
  * `answer` is the answer that was LOST. `expired`: the lease had ended when the store was asked. */

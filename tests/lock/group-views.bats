@@ -166,6 +166,20 @@ SH
     leave a
 }
 
+@test "release, extend and reacquire name eviction if the key is gone, and a wrong name if all is" {
+    on_server || skip 'a directory evicts nothing'
+    take -t 1h "$K"
+    cli del "$K" >/dev/null
+    for command in "extend $K 1m" "reacquire $K" "release $K"; do
+        # shellcheck disable=SC2086
+        VLOCK_TOKEN=$TOKEN gives 79 $command
+        says 'if it expired' evicted maxmemory-policy
+        # shellcheck disable=SC2086
+        VLOCK_TOKEN=$TOKEN gives 79 --prefix other $command
+        says 'no record of it: check the name' evicted maxmemory-policy
+    done
+}
+
 @test "a run whose key has vanished names eviction, also if the lock was taken since" {
     [ "$(store_of_this_file)" = valkey ] || skip 'needs the socket of the one server'
     for share in '' -s; do

@@ -28,7 +28,7 @@ static enum outcome explain_endless(struct context *ctx, struct error *why) {
     char holder[HOLDER_BYTES];
 
     if (outcome == LOST) {
-        holder_describe(holder, sizeof holder, &answer);
+        holder_describe_instead(holder, sizeof holder, &answer, ctx->address.kind != ADDRESS_LOCAL);
         return error_set(why, LOST, EXIT_NOT_OWNED, "not owned, nothing reset: %s", holder);
     }
     if (outcome != DONE)
@@ -58,10 +58,13 @@ static enum outcome ask_to_reset(struct context *ctx, int64_t ttl_ms, struct err
     }
     if (outcome != LOST)
         return outcome;
-    if (ctx->options->value[OPT_RECOVER] && answer.ttl_ms == 0)
+    if (ctx->options->value[OPT_RECOVER] && answer.ttl_ms == 0 && !(recover && answer.forgotten))
         reason = recover ? ": it was released, or another vlock has held it since"
                          : ": a token without its fence cannot be recovered: use --token-file";
-    holder_describe(holder, sizeof holder, &answer);
+    if (*reason)
+        holder_describe(holder, sizeof holder, &answer);
+    else
+        holder_describe_instead(holder, sizeof holder, &answer, ctx->address.kind != ADDRESS_LOCAL);
     return error_set(why, LOST, EXIT_NOT_OWNED, "not owned, nothing reset: %s%s", holder, reason);
 }
 

@@ -47,7 +47,7 @@ static enum outcome release(struct context *ctx, bool if_held, struct error *why
         message_event(&ctx->messages, "released");
     if (outcome != LOST)
         return outcome;
-    holder_describe_instead(holder, sizeof holder, &answer);
+    holder_describe_instead(holder, sizeof holder, &answer, ctx->address.kind != ADDRESS_LOCAL);
     return error_set(why, LOST, EXIT_NOT_OWNED, "not owned%s: %s",
                      answer.stopped ? "" : ", nothing released", holder);
 }
