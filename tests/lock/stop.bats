@@ -59,7 +59,7 @@ successor() {
     ends 0 "$NEXT"
     ends 0 "$stopper"
     grep -E "stopped by $HOSTNAME.*\(it hangs\)" err.holder
-    has err "until $HOSTNAME pid $HOLDER has finished"
+    has err "until its holder ($HOSTNAME pid $HOLDER) has stopped"
     if on_server; then has err 'until the lease ends in'; else has err 'however long'; fi
     has err 'stopped after'
     jq -e '[.event, .status, .note] == ["stop", 0, "it hangs"]' log
@@ -99,7 +99,7 @@ successor() {
 @test "if -w ends first the status is 75, the marker stays, and break removes it" {
     take -t 1h "$K"
     gives 75 stop --yes -w 100ms "$K"
-    says 'not stopped yet' 'until the lease ends in'
+    says 'not stopped yet' 'held until the lease ends in' 'if that is a vlock run' "use 'vlock break'"
     gives 1 owned --token "$TOKEN" "$K"
     gives 75 stop -w 0 "$K" </dev/null # it only waits, so it need not ask
     status_is '.stopping and .ttl_ms > 1800000'

@@ -21,26 +21,30 @@ enum { LEAST_LOOK_MS = 50, MOST_LOOK_MS = 3000 };
 /* Writes whom the marker waits for, and how long it can last. */
 static void describe_marker(char text[HOLDER_BYTES], const struct eviction *e,
                             struct answer *marker) {
-    char span[DURATION_TEXT_BYTES], who[HOLDER_WHO_BYTES] = "the holder";
+    char span[DURATION_TEXT_BYTES], name[HOLDER_WHO_BYTES],
+        who[HOLDER_WHO_BYTES + 16] = "its holder";
 
+    holder_who(name, holder_process(&e->seen), e->seen.fenced);
     if (!store_is_marker(holder_process(&e->seen)))
-        holder_who(who, holder_process(&e->seen), e->seen.fenced);
+        snprintf(who, sizeof who, "its holder (%s)", name);
     holder_count_down(marker);
     duration_span(span, marker->ttl_ms);
     if (marker->ttl_ms == TTL_NONE)
         snprintf(text, HOLDER_BYTES,
-                 "the lock stays held until %s has finished, and never expires: if that holder is "
+                 "the lock stays held until %s releases it, and never expires: if that holder is "
                  "dead, use 'vlock break'",
                  who);
     else if (marker->lives)
         snprintf(text, HOLDER_BYTES,
-                 "the lock stays held until %s has finished, however long that takes: if that "
+                 "the lock stays held until %s has stopped, however long that takes: if that "
                  "holder is frozen, resume or kill it and its children",
                  who);
     else
-        snprintf(text, HOLDER_BYTES,
-                 "the lock stays held until %s has finished, or until the lease ends in %s", who,
-                 span);
+        snprintf(
+            text, HOLDER_BYTES,
+            "the lock stays held until the lease ends in %s, or until %s has stopped, if that is a "
+            "vlock run, session or keeper; if the holder is gone, use 'vlock break'",
+            span, who);
 }
 
 /* While a slot moves, the table of a group may be on another node. */
