@@ -61,7 +61,7 @@ void holder_left(char text[HOLDER_WHEN_BYTES], int64_t ttl_ms) {
 
 void holder_lasts(char text[HOLDER_WHEN_BYTES], int64_t ttl_ms, bool lives) {
     if (lives)
-        snprintf(text, HOLDER_WHEN_BYTES, "%sheld until that process ends",
+        snprintf(text, HOLDER_WHEN_BYTES, "%sheld until its vlock run, session or keeper ends",
                  ttl_ms == 1 ? "lease overdue (frozen?): " : "");
     else
         holder_left(text, ttl_ms);

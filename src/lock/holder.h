@@ -78,7 +78,8 @@ void holder_when(char text[HOLDER_WHEN_BYTES], int64_t wall_ms);
 /* Writes the time that is left of a lease: "42s left", or "never expires" for TTL_NONE. */
 void holder_left(char text[HOLDER_WHEN_BYTES], int64_t ttl_ms);
 
-/* The same, but with `lives` (struct answer) says that the lock lasts until the process ends. */
+/* The same, but with `lives` (struct answer) says that the lock lasts until the vlock process that
+ * keeps it ends. For a session or a keeper, that is not the process which the token names. */
 void holder_lasts(char text[HOLDER_WHEN_BYTES], int64_t ttl_ms, bool lives);
 
 /* Returns true if the lease has ended, and only the life of its process keeps the lock. */

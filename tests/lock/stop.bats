@@ -212,7 +212,9 @@ successor() {
             sed -n 's/^VLOCK_TOKEN=//p')" "$K" 50ms
         until_true 20 status_is '.overdue and .holders[0].overdue and .held and .ttl_ms == 1'
         gives 0 status "$K"
-        has_line '.*lease overdue \(frozen\?\): held until that process ends.*'
+        has_line '.*lease overdue \(frozen\?\): held until its vlock run, session or keeper ends.*'
+        read -ra search < <(sed -n 's/^  find it  *//p' <<<"$output")
+        "${search[@]}" | grep -E "^ *$guard +$HOLDER +T"
         gives 0 list "$K"
         has_line "$K +$HOSTNAME:$HOLDER .* overdue .*"
         gives 75 run -n "$K" -- true

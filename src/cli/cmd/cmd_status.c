@@ -56,6 +56,13 @@ static void put_process(const struct status *s, const char *lead, const char *wo
         sheet_put(&s->sheet, label(s, lead).text, "%s%s", word, who);
 }
 
+/* The token of a session or a keeper names the program that it works for. Ending that program frees
+ * nothing, and the kernel does not tell which process has the lock on the file. */
+static void put_search(const struct status *s) {
+    sheet_put(&s->sheet, label(s, "find it").text,
+              "ps -C vlock,lock-guard,lock-keeper -o pid,ppid,stat,args");
+}
+
 static void put_holder(const struct status *s) {
     const struct answer *answer = &s->answer;
     char who[HOLDER_WHO_BYTES], text[HOLDER_WHEN_BYTES];
@@ -72,6 +79,8 @@ static void put_holder(const struct status *s) {
         sheet_put(&s->sheet, label(s, "since").text, "%s", text);
     holder_lasts(text, answer->ttl_ms, answer->lives);
     sheet_put(&s->sheet, label(s, "ttl").text, "%s", text);
+    if (answer->lives)
+        put_search(s);
     if (answer->fenced)
         sheet_put(&s->sheet, label(s, "fence").text, "%llu", (unsigned long long)answer->fence);
     if (*holder.note)
@@ -106,6 +115,8 @@ static void put_shares(const struct status *s) {
     }
     if (answer->holding > count)
         sheet_put(&s->sheet, label(s, "").text, "and %u more", answer->holding - count);
+    if (answer->lives)
+        put_search(s);
 }
 
 static void put_waiters(const struct status *s) {

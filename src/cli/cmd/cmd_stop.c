@@ -35,10 +35,11 @@ static void describe_marker(char text[HOLDER_BYTES], const struct eviction *e,
                  "dead, use 'vlock break'",
                  who);
     else if (marker->lives)
-        snprintf(text, HOLDER_BYTES,
-                 "the lock stays held until %s has stopped, however long that takes: if that "
-                 "holder is frozen, resume or kill it and its children",
-                 who);
+        snprintf(
+            text, HOLDER_BYTES,
+            "the lock stays held until %s has stopped, however long that takes: if its "
+            "vlock run, session or keeper is frozen, resume or kill that process and its children",
+            who);
     else
         snprintf(
             text, HOLDER_BYTES,
