@@ -277,6 +277,9 @@ static void describe_group(char *text, size_t size, const struct answer *answer)
 
     write_holder(client, answer);
     write_left(left, answer);
+    if (answer->lives && answer->holding > 1) /* it need not be the holder that is named */
+        snprintf(left, sizeof left,
+                 "; a stopped or overdue holder is in the way: see 'vlock status'");
     if (answer->holding == 1 && answer->slot)
         snprintf(text, size, "held in slot %u of %u by %s%s", answer->slot, answer->share_limit,
                  client, left);

@@ -227,6 +227,29 @@ successor() {
     done
 }
 
+@test "with a frozen run in one slot, a time left is shown only to those for whom it is true" {
+    [ "$(store_of_this_file)" = local ] || skip 'on a server the share ends with the lease'
+    stubborn --slots 2 -t 2h
+    guard=$(pgrep -P "$HOLDER" lock-guard)
+    freeze "$HOLDER"
+    freeze "$guard"
+    gives 0 extend --replace --token "$(tr '\0' '\n' <"/proc/$(pgrep -P "$guard" -x sh)/environ" |
+        sed -n 's/^VLOCK_TOKEN=//p')" "$K" 50ms
+    take --slots 2 -t 1h "$K"
+    until_true 20 status_is '.holders[0].overdue and .ttl_ms > 1800000'
+    gives 0 list "$K"
+    has_line "$K +$HOSTNAME:$HOLDER \+1 .* overdue .*"
+    gives 75 run -n "$K" -- true
+    says 'overdue holder is in the way'
+    hides ' left'
+    gives 75 run -n --slots 2 "$K" -- true
+    says ' left'
+    hides overdue
+    : >end
+    kill -CONT "$guard" "$HOLDER"
+    ends 0 "$HOLDER"
+}
+
 @test "the only sharer needs no --fence, and if it is no run, its stop ends with its lease" {
     take -s -t 1h "$K"
     gives 0 extend --replace --token "$TOKEN" "$K" 1500ms

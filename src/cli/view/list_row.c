@@ -58,7 +58,7 @@ static void remark_on_stops(struct row *row, const struct answer *answer, unsign
 
 /* ---- the holder ---- */
 
-static void fill_holder(struct row *row, const struct answer *answer) {
+static void fill_holder(struct row *row, const struct answer *answer, bool has_stop) {
     struct token_holder holder = {.host = "-"};
     char who[TOKEN_HOST_BYTES + 40], numbers[40] = "";
     int64_t since_ms = holder_since_ms(answer);
@@ -90,7 +90,7 @@ static void fill_holder(struct row *row, const struct answer *answer) {
         write_cell(row, LEFT, "never");
         row->red = LEFT;
     } else if (answer->lives) { /* no time would be true */
-        write_cell(row, LEFT, holder_is_overdue(answer) ? "overdue" : "-");
+        write_cell(row, LEFT, holder_is_overdue(answer) || !has_stop ? "overdue" : "-");
         row->red = LEFT;
     }
 }
@@ -98,7 +98,7 @@ static void fill_holder(struct row *row, const struct answer *answer) {
 static void fill_lock(struct row *row, const struct answer *answer, const struct surveyed *lock) {
     snprintf(row->cell[WAITING], CELL_BYTES, "%u", answer->waiting);
     if (answer->ttl_ms) {
-        fill_holder(row, answer);
+        fill_holder(row, answer, answer->stopping || lock->stopping);
     } else {
         for (enum column i = HOLDER; i <= LEFT; i++)
             write_cell(row, i, "-");

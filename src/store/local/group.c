@@ -277,22 +277,43 @@ static bool lives_on(const struct local_step *step, const struct share *row) {
            lockfile_sees_life(step->file, row->fence);
 }
 
+/* As last_in_the_way(), but a share that lives on outlasts every lease that has an end. */
+static const struct share *truly_in_the_way(const struct local_step *step,
+                                            const struct share *const sorted[], unsigned limit) {
+    const struct share *order[SHARES_MOST];
+    unsigned count = step->group->count, front = 0, back = count;
+
+    for (unsigned i = 0; i < count; i++) {
+        if (sorted[i]->expires_ms && !lives_on(step, sorted[i]))
+            order[front++] = sorted[i];
+        else
+            order[--back] = sorted[i];
+    }
+    qsort(order + back, count - back, sizeof(const struct share *), by_end);
+    return last_in_the_way(order, count, limit);
+}
+
 void local_group_answer(const struct local_step *step, enum outcome outcome, struct answer *out) {
     const struct shares *group = step->group;
     const struct share *sorted[SHARES_MOST], *shown = step->share, *timed = step->share;
 
-    if (!shown) {
+    if (shown) {
+        out->lives = lives_on(step, shown);
+    } else {
+        unsigned limit = outcome == HELD ? step->request->limit : 1;
+
         for (unsigned i = 0; i < group->count; i++)
             sorted[i] = &group->rows[i];
         qsort(sorted, group->count, sizeof(const struct share *), by_end);
         shown = sorted[0];
-        timed = last_in_the_way(sorted, group->count, outcome == HELD ? step->request->limit : 1);
+        timed = truly_in_the_way(step, sorted, limit);
+        out->lives = lives_on(step, timed);
+        if (out->lives) /* no time is true, so ttl_ms tells of the leases alone */
+            timed = last_in_the_way(sorted, group->count, limit);
     }
     out->fence = shown->fence;
     out->since_ms = shown->since_ms;
     out->ttl_ms = local_ttl_of(step, timed->expires_ms);
-    /* It must be true of the holder that is shown, too. */
-    out->lives = lives_on(step, timed) && (timed == shown || timed->expires_ms <= step->host_ms);
     shares_read_name(step->file->fd, shown, out->whose);
     out->holding = group->count;
     out->limit = smallest_limit(group);
