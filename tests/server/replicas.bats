@@ -268,5 +268,6 @@ acknowledged() { gives_in_time 0 "$@"; }
     CLIENT+=".master_for('$SERVICE')"
     shares_with_redis_py
     rig failover kill
+    rig heal # On a busy machine a second failover may follow, which would lose redis-py's lock.
     shares_with_redis_py
 }
