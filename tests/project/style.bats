@@ -37,6 +37,7 @@ nothing() {
 # A module is a folder. The table of commands points to `help` and `completion`, which read it. It calls neither: main does.
 # Likewise the table in store.c points to each kind of store, which may use store.h.
 @test "calls between modules point one way" {
+    : "${VLOCK_BIN:=$PWD/build/dev/vlock}"
     cd "${VLOCK_BIN%/*}/CMakeFiles/vlock_core.dir/src"
     nm -A -g -P $(find . -name '*.o') | awk '
         { sub(/\/[^\/]*$/, "", $1) }
