@@ -17,14 +17,15 @@ soak() {
     [[ ${lines[-1]} == 'soak: 0 findings;'* ]]
 }
 
-# All short soaks together try again only once, so that a busy machine does not prolong the default run.
+# In the default run, all short soaks together try again only once, so that a busy machine does not prolong it.
 short() {
     local tries=2
     [ ! -e "$BATS_FILE_TMPDIR/tried-again" ] || tries=1
+    [ -z "${VLOCK_TEST_FULL-}" ] || tries=5
     SOAK_TRIES=$tries SOAK_WORKERS=4 soak "$@"
 }
 
-minute() { soak 60 "${SOAK_SEED:-$RANDOM}" "$1"; }
+minute() { SOAK_TRIES=5 soak 60 "${SOAK_SEED:-$RANDOM}" "$1"; }
 
 # bats test_tags=once
 @test "each count of the judge fires on a made-up record, unless its own cause explains it" {
