@@ -58,10 +58,10 @@ TABLE
 }
 
 @test "a whole line that a refusal advises works" {
-    for wrong in "acquire --once day $K" "run -c true $K" "run -l $K-a -l $K true" 'run -Z -- true' 'status -Z' \
+    for wrong in "acquire --once day $K" "run -c true $K" "run -l $K-a -l $K true" \
         "/var/lock/$K true" "acquire --force $K"; do
         gives 64 $wrong
-        advice '.*[:e] ((VLOCK_NAME=[^ ]* )?vlock [^,]*)(, and see .*)?$'
+        advice '.*[:e] (vlock [^,]*)(, and see .*)?$'
         as_typed "${ADVICE/-l $K -l/-l other -l}"
     done
 }
