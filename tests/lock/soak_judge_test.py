@@ -323,6 +323,10 @@ class Judging(unittest.TestCase):
         self.finds(None, Call("status", "a", 1, 7, 69), (1, 6.5))
         for effect in CUT, SILENCE, NO_REPLICA:
             self.finds("failures", call("status", 1, 69), fault(effect, 0, 2))
+        stop = Call("stop", "a", 1, 3.05, 69)
+        self.finds(None, stop, fault(SILENCE, 2, 4))
+        self.finds("failures", stop, fault(SILENCE, 0, 1.2))
+        self.finds("failures", Call("stop", "a", 1, 2, 69), fault(SILENCE, 0, 4))
         waiter = refused(1, 9, status=69, wait=8)
         for effect in OUTAGE, SILENCE, CUT:
             self.finds("failures", waiter, fault(effect, 2, 6))

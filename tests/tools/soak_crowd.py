@@ -13,7 +13,7 @@ import time
 import urllib.parse
 
 from rig import LOGIN
-from soak_record import ANY, FREEZE, KILL_AFTER, Call, Turn, now
+from soak_record import ANY, FREEZE, KILL_AFTER, STOP_WAIT, Call, Turn, now
 
 SECTION = os.path.join(os.path.dirname(os.path.abspath(__file__)), "section.sh")
 TAGS = ("{a}", "{b}", "{c}")  # each name begins with one; in a cluster they are on three shards
@@ -427,7 +427,7 @@ class Worker:
         def hold():
             client.run([name], 2, ttl=self.rand.choice([TTL, LONG_TTL]), wait=8, limit=2, deed="stubborn")
         self.crowd.together(hold, hold, lambda: time.sleep(0.5) or client.run([name], 0.2, ttl=TTL, wait=8, limit=2),
-                            lambda: time.sleep(0.6) or self.evict("stop", [name], "-w", "2s"))
+                            lambda: time.sleep(0.6) or self.evict("stop", [name], "-w", f"{STOP_WAIT}s"))
 
     def tick(self):
         """The same line of a crontab on some hosts, for a lock that is free."""
@@ -501,10 +501,10 @@ class Worker:
         self.evict("break", ["{a}plain", "{b}group"])
 
     def stop_one(self):
-        self.evict("stop", ["{a}plain", "{c}latest"], "-w", "2s")
+        self.evict("stop", ["{a}plain", "{c}latest"], "-w", f"{STOP_WAIT}s")
 
     def stop_a_share(self):
-        self.evict("stop", ["{b}group"], "-w", "2s")
+        self.evict("stop", ["{b}group"], "-w", f"{STOP_WAIT}s")
 
 
 # How often each scene is played, and the feature that it needs.

@@ -15,7 +15,7 @@ import math
 import signal
 
 from soak_record import (AMNESIA, CUT, DATA_LOSS, FAILOVER, FREEZE, KILL_AFTER, MOVING, NO_REPLICA, OUTAGE, SILENCE,
-                         merged)
+                         STOP_WAIT, merged)
 
 MOST_STALLED = 0.2  # a second, or a call with the second before its end, is not judged if stalls fill more of it
 LEAST_SHARE = 0.9   # a soak is blind if it has judged less of its calls, or of its time
@@ -449,10 +449,11 @@ class Judge:
     def why_unreachable(self, it):
         """An outage must have lasted until the client gave up, or until it was too late for a request.
         A silent server or a stall must also have used up the client's time, and a cut is no reason before that.
-        Nothing is a reason to give up before -w has ended."""
+        Nothing is a reason to give up before -w has ended, except for a stop, whose -w begins after its request."""
         names, wait = getattr(it, "names", None) or [it.name], getattr(it, "wait", 0)
         limit, needed = wait if 0 < wait < math.inf else REPLY, self.request_time(True)
-        timed_out, gave_up = it.ended >= it.began + limit - REST, min(it.ended, it.began + limit)
+        earliest = STOP_WAIT if getattr(it, "verb", None) == "stop" else limit
+        timed_out, gave_up = it.ended >= it.began + earliest - REST, min(it.ended, it.began + limit)
         if 0 < wait < math.inf and not timed_out:
             return None
         effects = self.outages if timed_out else self.outages - {SILENCE, CUT}
@@ -465,7 +466,7 @@ class Judge:
             return None
         if self.record.sure and wait and "replica" in it.said and self.may_be_granted_at(it, gave_up):
             return "a grant too late for the replicas"
-        return self.too_slow(max(it.began, gave_up - REPLY), it.ended, min(limit, REPLY), needed) and "stall"
+        return self.too_slow(max(it.began, gave_up - REPLY), it.ended, min(earliest, REPLY), needed) and "stall"
 
     def may_be_granted_at(self, turn, deadline):
         """True if another client, or the turn's own earlier locks, may have delayed it until its last request."""

@@ -12,6 +12,7 @@ import time
 
 START = time.monotonic()
 KILL_AFTER = 0.2  # the --kill-after of each run, and the --grace of each session
+STOP_WAIT = 2     # the -w of each stop
 FREEZE = 0.5      # for how long the deed "freeze" stops a vlock
 ANY = math.inf    # the limit of --shared
 
