@@ -8,6 +8,10 @@ load ../lib/helpers
 BATS_TEST_NAME_PREFIX="${VLOCK_TEST_STORE:-valkey}: "
 export BATS_TEST_NAME_PREFIX
 
+# The second test compiles and runs the simulation some fifty times.
+# shellcheck disable=SC2034 # bats reads it
+BATS_TEST_TIMEOUT=3600
+
 setup_file() { start_store "${VLOCK_TEST_STORE:-valkey}"; }
 
 @test "the model member tells what the real scripts tell" {
@@ -19,5 +23,6 @@ setup_file() { start_store "${VLOCK_TEST_STORE:-valkey}"; }
 
 # bats test_tags=all,once,same,long
 @test "the simulation fails without each rule" {
+    [ "${VLOCK_TEST_STORE:-valkey}" = valkey ] || skip 'the store has no part in it'
     python "$TESTS/tools/without_rules.py" "$PWD" 3>&-
 }
