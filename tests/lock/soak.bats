@@ -25,7 +25,8 @@ short() {
     SOAK_TRIES=$tries SOAK_WORKERS=4 soak "$@"
 }
 
-minute() { SOAK_TRIES=5 soak 60 "${SOAK_SEED:-$RANDOM}" "$1"; }
+# Under the sanitizers, six busy clients in each crowd would stall two processors by themselves.
+minute() { SOAK_TRIES=5 SOAK_WORKERS=$(rounds 3 6) soak 60 "${SOAK_SEED:-$RANDOM}" "$1"; }
 
 # bats test_tags=once
 @test "each count of the judge fires on a made-up record, unless its own cause explains it" {
