@@ -265,8 +265,8 @@ static int run(char **argv, const struct child_found *found) {
         return help_introduce();
     if (options_parse(argv + 1, &options, &why) != DONE) {
         command = command_meant(&options);
-        if (options.is_malformed &&
-            command) /* the right form is no help if it has no such option */
+        /* The right form is no help if the command has no such option. */
+        if (options.is_malformed && command)
             options_check(&options, command->name, command->bit, &why);
         if (options.unknown)
             hint_option(&options, command ? command->bit : 0, &why);
