@@ -115,6 +115,37 @@ stays_out() {
     leave W
 }
 
+# lost_its_grant: W has a grant that no replica acknowledges, and the server loses it. Nobody can hold
+# the lock then, so W is granted it again at once, and not after the hour of its own lease.
+lost_its_grant() {
+    until_true 30 has err.W '< WAIT: 0'
+    restart
+    until_true 30 is_held_or_rests
+    not rests
+    not was_served W
+    kill "${WAITER[W]}"
+    wait "${WAITER[W]}" || :
+}
+is_held_or_rests() { is_held "$K" || rests; }
+
+@test "a run with a serial makes no pause for its own grant, which the replicas lacked" {
+    own_server
+    serve_later W -qvv -t 1h -w 10m --min-replicas 1 --serial 7
+    lost_its_grant
+}
+
+@test "a waiter makes no pause for its own grant or share, nor for the holder that handed it off" {
+    local kind
+    own_server
+    for kind in '' --shared; do
+        K=$K$kind
+        hold H -t 1h
+        line_up W -qvv -t 1h --min-replicas 1 ${kind:+"$kind"} "$K"
+        gives 0 release --token H "$K"
+        lost_its_grant
+    done
+}
+
 # extended: the snapshot lacks an extend of the share B, of which the waiter W knows.
 extended() {
     own_server

@@ -659,8 +659,8 @@ void valkey_wait_bell(const struct valkey_lock *lock, char name[BELL_BYTES]);
 bool valkey_wait_granted(const struct valkey_lock *lock);
 
 /* Notes the answer to a request; for a waiter also its place in the queue. */
-void valkey_wait_answered(struct valkey_lock *lock, const struct answer *answer,
-                          const struct told *told);
+void valkey_wait_answered(struct valkey_lock *lock, enum verdict verdict,
+                          const struct answer *answer, const struct told *told);
 
 /* For a request that was refused. If the connection turns out to be in RESP2, notes that. Returns
  * true if our subscription is then the reason: the connection cannot be used any more. */

@@ -302,6 +302,6 @@ bool valkey_replied(struct valkey_lock *lock, redisReply *reply, struct store_ev
         return valkey_go_on(lock, lock->ask.step);
     /* A refused confirmation tells nothing about the lock: acquire.lua follows. */
     if (!(confirms(lock) && verdict == NO))
-        valkey_wait_answered(lock, &out->answer, &told);
+        valkey_wait_answered(lock, verdict, &out->answer, &told);
     return judge(lock, verdict, out);
 }
