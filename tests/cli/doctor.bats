@@ -173,8 +173,10 @@ uses_every_command() {
     echo '1 quit' >&"${SESSION[1]}"
     ends 0 "$session"
     gives 0 config
-    # A refused SUBSCRIBE does no harm: see PERMISSIONS in vlock-protocol(7).
-    cli acl log 200 | grep -A1 -x object | not grep -vx 'object\|subscribe\|--'
+    # A refused SUBSCRIBE does no harm: see PERMISSIONS in vlock-protocol(7). Nor does a refused
+    # PUBSUB on Redis 6, where a new waiter claims a bell until it hears that the server has none.
+    # Later servers log that command with its subcommand, so there it still fails the test.
+    cli acl log 200 | grep -A1 -x object | not grep -vx 'object\|subscribe\|pubsub\|--'
 }
 
 @test "acl: a user with just the rule that doctor advises can run every command of vlock" {
