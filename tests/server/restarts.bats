@@ -146,6 +146,21 @@ is_held_or_rests() { is_held "$K" || rests; }
     done
 }
 
+@test "a waiter whose lost share stood beside another makes a pause for that one" {
+    own_server
+    hold A -t 1h --slots 2
+    hold B -t 1h --slots 2
+    line_up W -qvv -t 1h --min-replicas 1 --slots 2 "$K"
+    gives 0 release --token B "$K"
+    until_true 30 has err.W '< WAIT: 0'
+    restart
+    until_true 30 is_held_or_rests
+    rests
+    gives 75 acquire -n "$K"
+    kill "${WAITER[W]}"
+    wait "${WAITER[W]}" || :
+}
+
 # extended: the snapshot lacks an extend of the share B, of which the waiter W knows.
 extended() {
     own_server
