@@ -134,29 +134,44 @@ is_held_or_rests() { is_held "$K" || rests; }
     lost_its_grant
 }
 
-@test "a waiter makes no pause for its own grant or share, nor for the holder that handed it off" {
-    local kind
+# handed_off OPTION...: W has been handed the lock or a share, and no replica acknowledges that.
+handed_off() {
     own_server
-    for kind in '' --shared; do
-        K=$K$kind
-        hold H -t 1h
-        line_up W -qvv -t 1h --min-replicas 1 ${kind:+"$kind"} "$K"
-        gives 0 release --token H "$K"
-        lost_its_grant
-    done
+    hold H -t 1h
+    line_up W -qvv --min-replicas 1 "$@" "$K"
+    gives 0 release --token H "$K"
+    until_true 30 has err.W '< WAIT: 0'
 }
 
-@test "a waiter whose lost share stood beside another makes a pause for that one" {
-    own_server
-    hold A -t 1h --slots 2
-    hold B -t 1h --slots 2
-    line_up W -qvv -t 1h --min-replicas 1 --slots 2 "$K"
-    gives 0 release --token B "$K"
-    until_true 30 has err.W '< WAIT: 0'
+@test "a waiter makes no pause for its own grant, nor for the holder that handed it off" {
+    handed_off -t 1h
+    lost_its_grant
+}
+
+@test "a waiter whose own share is lost makes a pause, as others may have joined it" {
+    handed_off -t 1h --slots 2
+    stop_them W
+    hold S -t 1h --slots 2
     restart
+    go_on W
     until_true 30 is_held_or_rests
     rests
     gives 75 acquire -n "$K"
+    kill "${WAITER[W]}"
+    wait "${WAITER[W]}" || :
+}
+
+@test "a waiter whose own grant has expired makes a pause, as another may have got the lock" {
+    local begun
+    handed_off -t 2s
+    stop_them W
+    until_true 30 is_free "$K"
+    hold X -t 2s
+    restart
+    begun=$(date +%s%3N)
+    go_on W
+    until_true 30 is_held "$K"
+    (($(cli hget "$(beside "$K" fence)" fence) / 1000 > begun + 1000))
     kill "${WAITER[W]}"
     wait "${WAITER[W]}" || :
 }

@@ -153,6 +153,7 @@ struct wait {
     int64_t known_ms;    /* when the lock was in this state: at the last answer or message */
     int64_t left_ms;     /* the time to live then */
     int64_t longest_ms;  /* the longest time to live that this holder had at any answer */
+    int64_t alone_ms;    /* when our own exclusive grant ends; 0: the last answer gave none */
     int64_t slow_ms;     /* ask again after this time, even without a message */
     int64_t pause_ms;    /* ... and after this time if no message can arrive */
     int64_t lazy_ms;     /* ask again at this instant, because of a message; 0: none */

@@ -17,6 +17,7 @@ enum { ELSEWHERE_MS = 3000 };
 static bool undo(struct valkey_lock *lock, enum verdict verdict, struct store_event *out) {
     if (lock->request.kind != ASK_ACQUIRE || (verdict != YES && !lock->request.waits))
         return valkey_undone(lock, true, out);
+    lock->wait.alone_ms = 0;
     lock->ask.undo = verdict == YES ? ASK_RELEASE : ASK_WITHDRAW;
     return valkey_go_on(lock, STEP_UNDO);
 }

@@ -180,21 +180,13 @@ static void know(struct wait *wait, const struct answer *answer, const struct to
     wait->left_ms = answer->ttl_ms;
 }
 
-/* The lock is the waiter's alone, so every earlier holder has gone. If the server loses this grant
- * before the replicas have it, there is no lease that a pause would have to outlast. */
-static void forget_holders(struct wait *wait) {
-    *wait->run = '\0';
-    wait->run_on = 0;
-    wait->fence = wait->grants = wait->holder = 0;
-    wait->left_ms = wait->longest_ms = 0;
-    wait->fenced = false;
-}
-
 void valkey_wait_answered(struct valkey_lock *lock, enum verdict verdict,
                           const struct answer *answer, const struct told *told) {
     struct valkey *v = valkey_of(lock);
     struct wait *wait = &lock->wait;
+    bool alone = lock->request.kind == ASK_ACQUIRE && verdict == YES && lock->request.limit <= 1;
 
+    wait->alone_ms = alone ? clock_after(answer->asked_ms, answer->ttl_ms) : 0;
     v->pushes = wire_pushes(lock->node->wire);
     if (!lock->request.waits || lock->ask.step == STEP_STAGE)
         return;
@@ -208,8 +200,6 @@ void valkey_wait_answered(struct valkey_lock *lock, enum verdict verdict,
         wait->run_on = lock->node->on.number;
     }
     know(wait, answer, told);
-    if (lock->request.kind == ASK_ACQUIRE && verdict == YES && answer->holding <= 1)
-        forget_holders(wait);
     wait->place = *lock->id ? answer->place : 0;
     if (!wait->rung) { /* a message may overtake the answer to an earlier request */
         wait->granted = false;
