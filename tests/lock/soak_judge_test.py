@@ -184,6 +184,13 @@ class Judging(unittest.TestCase):
         self.finds("false refusals", waiter, held(0.5, 2, 1, ttl=10), fault(CUT, 1.9, 2))
         self.finds(None, waiter, held(0.5, 2, 1, ttl=10), fault(OUTAGE, 1.9, 2))
 
+    def test_a_waiter_that_pauses_for_its_own_lost_grant(self):
+        failover = fault(FAILOVER, 0, 5), fault(OUTAGE, 2, 4)
+        self.finds(None, refused(1, 9, wait=8, ttl=6), *failover, sure=True)
+        self.finds("false refusals", refused(1, 9, wait=8, ttl=6), *failover)
+        self.finds("false refusals", refused(1, 9, wait=8, ttl=6), failover[1], sure=True)
+        self.finds("false refusals", refused(1, 9, wait=8, ttl=2), *failover, sure=True)
+
     def test_done_and_superseded(self):
         done = refused(3, 4, status=0, outcome="already-done")
         self.finds(None, done, held(1, 2, 1, options=("--once", "1h")))

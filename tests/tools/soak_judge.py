@@ -307,7 +307,8 @@ class Judge:
                     yield [turn], any(self.may_outrank(it, turn, name) for it, _ in reversed(earlier)) and "superseded"
                 else:
                     waited = turn.ended >= turn.began + turn.wait - REST
-                    yield [turn], waited and self.was_in_use(turn, reversed(earlier)) and "in use"
+                    yield [turn], waited and (self.was_in_use(turn, reversed(earlier)) and "in use" or
+                                              self.may_pause_for_itself(turn) and "paused")
 
     def may_outrank(self, other, turn, name):
         if turn.serial is not None:
@@ -325,6 +326,14 @@ class Judge:
                     AWAY | {MOVING}, turn.names, until, deadline)) < rest + self.request_time(True)):
                 return True
         return False
+
+    def may_pause_for_itself(self, turn):
+        """A failover may lose a grant that no replica has acknowledged. If that was a share, or its lease is over, the
+        waiter cannot know who else got in, and waits for one more lease."""
+        deadline = turn.began + turn.wait
+        return self.record.sure and self.faults({FAILOVER}, turn.names, turn.began, deadline) and any(
+            max(self.good_times(self.outages | {MOVING}, turn.names, max(it.began, turn.began), deadline)) <
+            turn.ttl + self.request_time(True) for it in self.faults({OUTAGE}, turn.names, turn.began, deadline))
 
     def revivals(self):
         """A grant that is seen, or relied on, after its release or break has exited with 0."""
