@@ -115,43 +115,18 @@ stays_out() {
     leave W
 }
 
-# lost_its_grant: W has a grant that no replica acknowledges, and the server loses it. Nobody can hold
-# the lock then, so W is granted it again at once, and not after the hour of its own lease.
-lost_its_grant() {
-    until_true 30 has err.W '< WAIT: 0'
-    restart
-    until_true 30 is_held_or_rests
-    not rests
-    not was_served W
-    kill "${WAITER[W]}"
-    wait "${WAITER[W]}" || :
-}
-is_held_or_rests() { is_held "$K" || rests; }
-
-@test "a run with a serial makes no pause for its own grant, which the replicas lacked" {
-    own_server
-    serve_later W -qvv -t 1h -w 10m --min-replicas 1 --serial 7
-    lost_its_grant
-}
-
-# handed_off OPTION...: W has been handed the lock or a share, and no replica acknowledges that.
+# handed_off OPTION...: W has been handed the lock or a share, which no replica has, and is stopped.
 handed_off() {
     own_server
-    hold H -t 1h
-    line_up W -qvv --min-replicas 1 "$@" "$K"
+    hold H -t 1m
+    line_up W -qvv -t 1h --min-replicas 1 "$@" "$K"
     gives 0 release --token H "$K"
     until_true 30 has err.W '< WAIT: 0'
-}
-
-@test "a waiter makes no pause for its own grant, nor for the holder that handed it off" {
-    handed_off -t 1h
-    lost_its_grant
-}
-
-@test "a waiter whose own share is lost makes a pause, as others may have joined it" {
-    handed_off -t 1h --slots 2
     stop_them W
-    hold S -t 1h --slots 2
+}
+
+is_held_or_rests() { is_held "$K" || rests; }
+pauses_after_a_restart() {
     restart
     go_on W
     until_true 30 is_held_or_rests
@@ -161,19 +136,17 @@ handed_off() {
     wait "${WAITER[W]}" || :
 }
 
-@test "a waiter whose own grant has expired makes a pause, as another may have got the lock" {
-    local begun
-    handed_off -t 2s
-    stop_them W
-    until_true 30 is_free "$K"
-    hold X -t 2s
+@test "a waiter makes a pause for its own lost grant, as another may have got the lock since" {
+    handed_off
     restart
-    begun=$(date +%s%3N)
-    go_on W
-    until_true 30 is_held "$K"
-    (($(cli hget "$(beside "$K" fence)" fence) / 1000 > begun + 1000))
-    kill "${WAITER[W]}"
-    wait "${WAITER[W]}" || :
+    hold X -t 1h
+    pauses_after_a_restart
+}
+
+@test "a waiter makes a pause for its own lost share, as others may have joined it" {
+    handed_off --slots 2
+    hold X -t 1h --slots 2
+    pauses_after_a_restart
 }
 
 # extended: the snapshot lacks an extend of the share B, of which the waiter W knows.

@@ -55,10 +55,8 @@ static void put_waiter(const struct valkey_lock *lock, struct arguments *args) {
     put(args, ARG_TICKET, wait->ticket);
     put_number(args, ARG_PAUSE,
                (uint64_t)(wait->longest_ms == TTL_NONE ? RESTART_ENDLESS_MS : wait->longest_ms));
-    /* A new connection may lead to a server that was restarted. But while our own grant lasts,
-     * nobody else holds the lock, so there is no lease that a pause would have to outlast. */
-    if (wait->run_on != connection)
-        put(args, ARG_RUN, *wait->run && clock_now_ms() >= wait->alone_ms ? wait->run : "?");
+    if (wait->run_on != connection) /* it may lead to a server that was restarted */
+        put(args, ARG_RUN, *wait->run ? wait->run : "?");
     put_number(args, ARG_HEARD, wait->fence);
     valkey_wait_bell(lock, args->text[ARG_BELL - 1]);
     put(args, ARG_BELL, args->text[ARG_BELL - 1]);

@@ -153,7 +153,6 @@ struct wait {
     int64_t known_ms;    /* when the lock was in this state: at the last answer or message */
     int64_t left_ms;     /* the time to live then */
     int64_t longest_ms;  /* the longest time to live that this holder had at any answer */
-    int64_t alone_ms;    /* when our own exclusive grant ends; 0: the last answer gave none */
     int64_t slow_ms;     /* ask again after this time, even without a message */
     int64_t pause_ms;    /* ... and after this time if no message can arrive */
     int64_t lazy_ms;     /* ask again at this instant, because of a message; 0: none */
@@ -660,8 +659,8 @@ void valkey_wait_bell(const struct valkey_lock *lock, char name[BELL_BYTES]);
 bool valkey_wait_granted(const struct valkey_lock *lock);
 
 /* Notes the answer to a request; for a waiter also its place in the queue. */
-void valkey_wait_answered(struct valkey_lock *lock, enum verdict verdict,
-                          const struct answer *answer, const struct told *told);
+void valkey_wait_answered(struct valkey_lock *lock, const struct answer *answer,
+                          const struct told *told);
 
 /* For a request that was refused. If the connection turns out to be in RESP2, notes that. Returns
  * true if our subscription is then the reason: the connection cannot be used any more. */

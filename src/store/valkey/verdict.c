@@ -17,7 +17,6 @@ enum { ELSEWHERE_MS = 3000 };
 static bool undo(struct valkey_lock *lock, enum verdict verdict, struct store_event *out) {
     if (lock->request.kind != ASK_ACQUIRE || (verdict != YES && !lock->request.waits))
         return valkey_undone(lock, true, out);
-    lock->wait.alone_ms = 0;
     lock->ask.undo = verdict == YES ? ASK_RELEASE : ASK_WITHDRAW;
     return valkey_go_on(lock, STEP_UNDO);
 }
@@ -303,6 +302,6 @@ bool valkey_replied(struct valkey_lock *lock, redisReply *reply, struct store_ev
         return valkey_go_on(lock, lock->ask.step);
     /* A refused confirmation tells nothing about the lock: acquire.lua follows. */
     if (!(confirms(lock) && verdict == NO))
-        valkey_wait_answered(lock, verdict, &out->answer, &told);
+        valkey_wait_answered(lock, &out->answer, &told);
     return judge(lock, verdict, out);
 }

@@ -180,13 +180,11 @@ static void know(struct wait *wait, const struct answer *answer, const struct to
     wait->left_ms = answer->ttl_ms;
 }
 
-void valkey_wait_answered(struct valkey_lock *lock, enum verdict verdict,
-                          const struct answer *answer, const struct told *told) {
+void valkey_wait_answered(struct valkey_lock *lock, const struct answer *answer,
+                          const struct told *told) {
     struct valkey *v = valkey_of(lock);
     struct wait *wait = &lock->wait;
-    bool alone = lock->request.kind == ASK_ACQUIRE && verdict == YES && lock->request.limit <= 1;
 
-    wait->alone_ms = alone ? clock_after(answer->asked_ms, answer->ttl_ms) : 0;
     v->pushes = wire_pushes(lock->node->wire);
     if (!lock->request.waits || lock->ask.step == STEP_STAGE)
         return;
