@@ -328,8 +328,8 @@ class Judge:
         return False
 
     def may_pause_for_itself(self, turn):
-        """A failover may lose a grant that no replica has acknowledged. If that was a share, or its lease is over, the
-        waiter cannot know who else got in, and waits for one more lease."""
+        """A failover may lose a grant that no replica has acknowledged. Its waiter cannot know who else got in, and
+        waits for one more lease."""
         deadline = turn.began + turn.wait
         return self.record.sure and self.faults({FAILOVER}, turn.names, turn.began, deadline) and any(
             max(self.good_times(self.outages | {MOVING}, turn.names, max(it.began, turn.began), deadline)) <
