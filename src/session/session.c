@@ -139,6 +139,15 @@ static void sleep_until_event(struct session *s) {
         s->input_is_empty = true;
 }
 
+/* A session reconnects by itself, so it may meet a server that it cannot identify at any time. */
+static void warn_unchecked(struct session *s) {
+    char *text = s->set->store->unchecked.text;
+
+    if (*text)
+        message_warning(s->set->messages, "%s", text);
+    *text = '\0';
+}
+
 /* What the store says comes before what the program asks: after a suspend, a lock is LOST before
  * anything else happens. */
 static void serve(struct session *s) {
@@ -150,6 +159,7 @@ static void serve(struct session *s) {
             if (event.news == LOCK_LOST) /* the program must not wait for the other events */
                 session_flush(s);
         }
+        warn_unchecked(s);
         session_watch_due(s);
         session_watch_outage(s);
         session_take_lines(s);

@@ -13,6 +13,12 @@ on() { valkey-cli -p "$@"; }
 # shows PORT TEXT WORD...: the reply to that command has the text.
 shows() { on "$1" "${@:3}" | grep -q -- "$2"; }
 
+# drops_session PORT: closes the session's connection, and waits for its next one.
+drops_session() {
+    on "$1" client kill id "$(on "$1" client list | sed -n 's/^id=\([0-9]*\) .* name=vlock.*/\1/p')"
+    until_true 30 shows "$1" name=vlock client list
+}
+
 # start_node [FIRST LAST]: a node of a cluster, on $PORT, with these slots.
 start_node() {
     start_server valkey --cluster-enabled yes --cluster-require-full-coverage no
@@ -256,6 +262,30 @@ all_refused() {
     says '+info'
     gives 0 run -n -E 0 "$K" -- true
     says '+info'
+}
+
+@test "a session warns once that the primary refuses INFO, also with -q and after a new connection" {
+    one_sentinel
+    session -q
+    asks 0 acquired acquire "$K"
+    [ ! -s err ]
+    on "$PRIMARY" acl setuser default -info
+    for number in 1 2; do
+        drops_session "$PRIMARY"
+        asks 0 acquired acquire "$K-$number"
+        [ "$(grep -c 'refuses INFO.*+info' err)" = 1 ]
+    done
+    hangs_up 0
+}
+
+@test "a session warns that a node refuses CLUSTER SLOTS, also if the lock is busy" {
+    two_clusters
+    gives 0 acquire -t 10m "$K"
+    on "$B" acl setuser default '-cluster|slots'
+    session -q
+    is_busy acquire -n "$K"
+    [ "$(grep -cF '+cluster|slots' err)" = 1 ]
+    hangs_up 0
 }
 
 # bats test_tags=all
