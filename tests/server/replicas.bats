@@ -185,17 +185,46 @@ acknowledged() { gives_in_time 0 "$@"; }
     await_keepers
 }
 
+# Only a renewal that the replicas have acknowledged counts, and five take longer than one lease.
 # bats test_tags=all,long
-@test "a session renews 10,000 locks in time" {
+@test "a session keeps its locks beyond their first lease" {
     start
     crowd -t 90s --min-replicas 2 --reply-timeout 5m # which bounds the releases at its end
-    for_each 10000 "a& acquire $K-&"
-    hears 10000 acquired
-    for _ in 1 2 3 4; do K=$K-10000 sees_renewal; done
+    for_each 50 "a& acquire $K-&"
+    hears 50 acquired
+    for _ in 1 2 3 4 5; do K=$K-50 sees_renewal; done
     not has heard lost
-    [ "$(held_count)" = 10000 ]
+    [ "$(held_count)" = 50 ]
     disperse
     [ "$(held_count)" = 0 ]
+}
+
+# leases_over PORT MS COUNT: so many locks of the session have more time left on that node.
+leases_over() {
+    local count='local n = 0
+        for _, key in ipairs(redis.call("keys", ARGV[1])) do
+            if redis.call("pttl", key) > tonumber(ARGV[2]) then n = n + 1 end
+        end
+        return n'
+    [ "$(rig on "$1" eval "$count" 0 "{$K}-*[0-9]" "$2")" = "$3" ]
+}
+
+# A new connection renews every lock at once, so no lease has to be short.
+# bats test_tags=all
+@test "a session renews 10,000 locks at once, and asks the replicas" {
+    start
+    crowd -t 2h --min-replicas 2 --reply-timeout 5m
+    for_each 10000 "a& acquire {$K}-&"
+    hears 10000 acquired
+    until_true 30 leases_over "$PRIMARY" 3600000 10000
+    seq 10000 | sed "s/.*/pexpire {$K}-& 3600000/" | valkey-cli -p "$PRIMARY" >/dev/null
+    before=$(calls_on "$PRIMARY" wait)
+    valkey-cli -p "$PRIMARY" client kill type normal
+    until_true 30 leases_over "$PRIMARY" 3600000 10000
+    until_true 30 has_waited $((before + 1))
+    not has heard lost
+    disperse
+    leases_over "$PRIMARY" 0 0
 }
 
 # bats test_tags=all
