@@ -12,10 +12,10 @@ load ../lib/terminal
 
 setup_file() { get_releases "$SHARING" "$LAST"; }
 
-# three: this test's quorum. M has the ports of its members, in vlock's order.
+# three [OPTION...]: this test's quorum. M has the ports of its members, in vlock's order.
 three() {
     export STORE=quorum
-    start_quorum --members 3
+    start_quorum --members 3 "$@"
     use_rig
     mapfile -t M < <(rig nodes)
 }
@@ -62,6 +62,23 @@ missing() {
     gives 64 repair -u "valkey://127.0.0.1:${M[0]}"
     gives 64 repair -u local:
     says 'is no quorum'
+}
+
+# bats test_tags=all
+@test "members are repaired over TLS, and not without their password or certificate" {
+    three --tls --password
+    [[ $VLOCK_URL == valkeys* ]]
+    missing "${M[2]}" 0 run --once month "$K" -- true
+    VLOCK_PASSWORD=wrong gives 77 repair
+    (
+        unset VLOCK_CACERT
+        gives 77 repair
+        says certificate
+    )
+    not is_level "$K"
+    gives 0 repair
+    [ "${lines[0]}" = 'copied 1 of 1 lock' ]
+    is_level "$K"
 }
 
 @test "with a member down the others are repaired, also past a promise, and the status is 69" {
