@@ -278,6 +278,18 @@ all_refused() {
     hangs_up 0
 }
 
+@test "a server without HELLO that wants a password is not said to refuse INFO" {
+    start_server valkey --rename-command HELLO ''
+    S=$(free_port)
+    start_watcher 127.0.0.1 "$S" "sentinel monitor locks 127.0.0.1 $PORT 1"
+    until_true 30 has_run_id "$S"
+    on "$PORT" config set requirepass secret
+    session -u "valkey+sentinel://127.0.0.1:$S/locks"
+    asks 77 refused acquire -n "$K"
+    has err password
+    not has err INFO
+}
+
 @test "a session warns that a node refuses CLUSTER SLOTS, also if the lock is busy" {
     two_clusters
     gives 0 acquire -t 10m "$K"

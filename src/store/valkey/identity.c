@@ -59,11 +59,14 @@ static void conclude(struct node *node, bool accepted) {
     }
 }
 
-/* The server has turned off the check that is meant to find it out, so the user must know. */
-static void warn_unchecked(struct node *node) {
+/* The server has turned off the check that is meant to find it out, so the user must know. One that
+ * wants a login refuses every command, which has a message of its own. */
+static void warn_unchecked(struct node *node, const redisReply *reply) {
     struct valkey *v = node->store;
+    bool wants_login = wire_refused(node->wire) || (reply->type == REDIS_REPLY_ERROR &&
+                                                    server_error_fault(reply->str) == FAULT_LOGIN);
 
-    if (v->warned || wire_refused(node->wire) || valkey_is_wrong_server(node))
+    if (v->warned || wants_login || valkey_is_wrong_server(node))
         return;
     v->warned = true;
     error_set(&v->store.unchecked, FAILED, EXIT_REFUSED,
@@ -88,7 +91,7 @@ static void hear_primary(struct node *node, const redisReply *info) {
     restarted = service.same_address && proof->server.up_s < RESTARTED_S;
     proof->likely = restarted || identity == IDENTITY_PROMOTED;
     if (identity == IDENTITY_NO_INFO)
-        warn_unchecked(node);
+        warn_unchecked(node, info);
     conclude(node, !identity_is_refused(identity));
 }
 
@@ -97,7 +100,7 @@ static void hear_node(struct node *node, const redisReply *slots) {
     enum kinship kinship = cluster_is_kin(kin, slots);
 
     if (kinship == KIN_UNKNOWN && kin->count && slots->type == REDIS_REPLY_ERROR)
-        warn_unchecked(node);
+        warn_unchecked(node, slots);
     conclude(node, kinship != KIN_NO);
 }
 
