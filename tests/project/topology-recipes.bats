@@ -144,6 +144,10 @@ has_every_permission() {
     is_renewed
     let_go
     all_served H A
+    for port in $(rig sentinels); do
+        rig on "$port" acl log >refusals
+        not has refusals vlock:guard
+    done
 }
 
 @test "Acknowledged replicas" {
