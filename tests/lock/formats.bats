@@ -6,7 +6,7 @@ load ../lib/helpers
 load ../lib/queues
 load ../lib/clock
 
-RELEASES=(0f8ef05 cc2dcee b8d934b b397bc6)
+RELEASES=(0f8ef05 cc2dcee b8d934b b397bc6 0d0e429)
 LONG=$(printf %0300d 0)
 AHEAD=8000000000000000 # a fence of the year 2223: as if the clock had been set back
 
@@ -382,7 +382,38 @@ history_goes_on() {
 }
 
 @test "the periods, serials and deaths of a release are shown as it has shown them, and still count" {
-    for kind in local server quorum; do back_then b397bc6/history $kind history_goes_on; done
+    for release in "${RELEASES[@]:3}"; do
+        for kind in local server quorum; do back_then "$release/history" $kind history_goes_on; done
+    done
+}
+
+plans_go_on() {
+    shown_as_then
+    shows nightly '.once == "0 4 * * *" and .due != null'
+    [ "$kind" = quorum ] || shows stopped '.stopping and .holder.process.host == "sample"'
+    [ "$kind" = quorum ] || shows share '.stopping and .holders[0].process.host == "sample"'
+    gives 1 list --late 0 --names
+    prints 'never}'
+    gives 0 run --once '0 4 * * *' nightly -- false
+    prints ''
+    gives 0 run --once '0 4 * * 1' 'never}' -- true
+    gives 0 list --late 0 --names
+    prints ''
+}
+
+@test "the schedules, due times and stopped holders of a release are shown as it has shown them, and still count" {
+    for release in "${RELEASES[@]:4}"; do
+        for kind in local server quorum; do back_then "$release/plans" $kind plans_go_on; done
+    done
+}
+
+@test "VLOCK_JOB_LOCKS, as the action of 1.0.0 sets it, leads to the token file of each lock" {
+    restore 0d0e429 server
+    export VLOCK_JOB_LOCKS='a%7Db=tokens%2Fbrace,held=tokens%2Fheld' VLOCK_NAME=held VLOCK_TOKEN_FILE=tokens/held
+    gives 0 release 'a}b'
+    gives 0 release held
+    gives 1 locked 'a}b'
+    gives 1 locked held
 }
 
 # quorum_goes_on SAMPLE

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
-# This vlock beside the last release, on each kind of store; with --all, also beside 0.2.0. Each test has two
-# rounds, and in the second the programs change parts. releases.bats has scripts and the earlier releases.
+# This vlock beside the last release, on each kind of store; with --all, also beside 0.2.0 and 0.3.0. Each test
+# has two rounds, and in the second the programs change parts. releases.bats has scripts and earlier releases.
 # also on: valkey quorum! cluster sentinel
 # bats file_tags=long
 
@@ -14,12 +14,12 @@ export BATS_TEST_NAME_PREFIX
 
 setup_file() { start_store "$(store_of_this_file)"; }
 
-# both_ways FUNCTION [last]: `one` and `other` are a release and this vlock, and then the reverse. With
-# `last`, the function needs what 0.2.0 cannot do.
+# both_ways FUNCTION [RELEASE...]: `one` and `other` are a release and this vlock, and then the reverse.
+# The RELEASEs cannot do what the function needs.
 both_ways() {
     local name=$K release
-    for release in "$LAST" ${VLOCK_TEST_FULL:+"$SHARING"}; do
-        [ "$release" = "$LAST" ] || [ "${2-}" != last ] || continue
+    for release in "$LAST" ${VLOCK_TEST_FULL:+"$PERIODS" "$SHARING"}; do
+        [[ " ${*:2} " != *" $release "* ]] || continue
         use_release "$release"
         ONE=$OLD OTHER=$VLOCK_BIN K=$name-$release in_new_folder "$1"
         ONE=$VLOCK_BIN OTHER=$OLD K="$name-$release}" in_new_folder "$1"
@@ -190,7 +190,23 @@ periods() {
 }
 
 @test "each goes by the other's success in a period, its serial and its forget" {
-    both_ways periods last
+    both_ways periods "$SHARING"
+}
+
+schedules() {
+    local east=$((12 - EPOCHSECONDS / 3600 % 24))
+    local -x TZ=ZZZ$((-east)) # far from the tick
+    one gives 3 run --once '0 4 * * *' "$K" -- sh -c 'exit 3'
+    other gives 1 list --late 1h --names
+    grep -qxF "$K" <<<"$output"
+    other gives 0 run --once '0 4 * * *' "$K" -- true
+    one gives 0 run --once '0 4 * * *' "$K" -- false
+    [ -z "$stderr" ]
+    one is_so "$K" '.once == "0 4 * * *" and (.due[:19] + "Z" | fromdate) > now'
+}
+
+@test "each goes by the other's schedule and due time" {
+    both_ways schedules "$SHARING" "$PERIODS"
 }
 
 # bats test_tags=all

@@ -85,7 +85,7 @@ vlock status --json stopped
 SCRIPT
 }
 
-last_script() {
+periods_script() {
     cat <<'SCRIPT'
 vlock run --once month --log - monthly -- true
 vlock run --serial 7 deploy -- sh -c 'env | grep ^VLOCK_ | sort'
@@ -97,10 +97,28 @@ vlock run --serial 6 deploy -- true
 SCRIPT
 }
 
+last_script() {
+    cat <<'SCRIPT'
+vlock run --once '0 4 * * *' --log - nightly -- sh -c 'exit 3'
+vlock list --late 0 --json
+vlock list --late 0 --names
+vlock list --late 0 --openmetrics | grep '^# TYPE'
+vlock run --once '0 4 * * *' --log - nightly -l other -- true
+vlock status --json nightly
+vlock run --wait-children "$K" -- sh -c 'sleep 0.01 & exit 3'
+vlock acquire --token-file f listed && VLOCK_JOB_LOCKS=listed=f vlock release listed
+vlock repair
+SCRIPT
+}
+
 script() {
     plain_script
-    [ "$release" = "$PLAIN" ] || later_script
-    [ "$release" != "$LAST" ] || last_script
+    [ "$release" != "$PLAIN" ] || return 0
+    later_script
+    [ "$release" != "$SHARING" ] || return 0
+    periods_script
+    [ "$release" != "$PERIODS" ] || return 0
+    last_script
 }
 
 same_answers() {
@@ -118,7 +136,7 @@ same_answers() {
 # bats file_tags=all,once,long
 
 @test "a script gets from this vlock all that an earlier release has answered" {
-    beside_each same_answers "$PLAIN" "$SHARING"
+    beside_each same_answers "$PLAIN" "$SHARING" "$PERIODS"
 }
 
 # --- plain locks ----------------------------------------------------------------------------
@@ -500,7 +518,7 @@ sharers_held_by_life() {
 served_among_sharers() {
     group_behind_release
     stand c -s
-    [[ $release == @("$SHARING"|"$LAST") ]] || old gives 79 release --token a "$K"
+    [[ $release == @("$SHARING"|"$PERIODS"|"$LAST") ]] || old gives 79 release --token a "$K"
     rm hold.a
     ends 0 "${WAITER[a]}"
     shows "$K" '.holding == 1 and .waiting == 2'

@@ -238,7 +238,7 @@ due() { "$VLOCK_BIN" status --json "$K" | jq -r .due; }
 }
 
 @test "a success of 0.3.0 has no WHEN, ends an earlier due, and warns only a schedule with other periods" {
-    use_release b397bc6
+    use_release "$PERIODS"
     TZ=$(zone_at 43200)
     export TZ
     shifted -86400 runs --once '0 0 * * *'

@@ -10,7 +10,7 @@ load ../lib/doctor
 load ../lib/releases
 load ../lib/terminal
 
-setup_file() { get_releases "$SHARING" "$LAST"; }
+setup_file() { get_releases "$SHARING" "$PERIODS"; }
 
 # three [OPTION...]: this test's quorum. M has the ports of its members, in vlock's order.
 three() {
@@ -153,7 +153,7 @@ missing() {
 }
 
 @test "a session of 0.3.0 that numbers the members in another order keeps its lock" {
-    use_release "$LAST"
+    use_release "$PERIODS"
     three
     mkfifo requests
     rig cut-off "${M[0]}"

@@ -13,6 +13,8 @@
 #   quorum/           the commands for each of three members, and the token files
 #   history/          of a release with `vlock forget`: periods, serials and deaths in a directory, on a
 #                     server and on three members, with what its `status` says of each
+#   plans/            of a release with `vlock repair`: the same for schedules, due times, and the names of
+#                     holders that are being stopped
 set -eu
 if [ $$ != 1 ]; then
     mkdir "$2"
@@ -137,6 +139,41 @@ store_history() {
     for name in daily failed died 'deploy}'; do ./vlock status --json "$name"; done >"$1.json"
 }
 
+# store_plans KIND
+store_plans() {
+    local name
+    ./vlock run --once '0 4 * * *' nightly -- true
+    ./vlock run --once '0 4 * * 1' 'never}' -- false || [ $? = 1 ]
+    if [ "$1" != quorum ]; then
+        ./vlock acquire -t 36500d --note 'a=b c' stopped >/dev/null
+        ./vlock stop --yes -w 0 stopped || [ $? = 75 ]
+        ./vlock acquire -t 36500d --slots 2 share >/dev/null
+        ./vlock stop --yes -w 0 share || [ $? = 75 ]
+    fi
+    for name in nightly 'never}' stopped share; do ./vlock status --json "$name"; done >"$1.json"
+}
+
+# on_each_store PART: calls store_PART for a directory, a server and three members, and keeps the folder PART.
+on_each_store() {
+    local n
+    mkdir "/tmp/$1"
+    cd "/tmp/$1"
+    ln -s ../vlock .
+    VLOCK_URL=local:/tmp/$1/local
+    "store_$1" local
+    tar -c --sparse --sort=name --numeric-owner -f local.tar -C local .
+    serve "/tmp/$1.sock"
+    VLOCK_URL=unix://$sock
+    "store_$1" server
+    dump >server
+    VLOCK_URL="unix:///tmp/${1}1 unix:///tmp/${1}2 unix:///tmp/${1}3"
+    for n in 1 2 3; do serve "/tmp/$1$n"; done
+    "store_$1" quorum
+    for n in 1 2 3; do sock=/tmp/$1$n dump >member$n; done
+    rm -r vlock local
+    cp -r "/tmp/$1" "$out/"
+}
+
 VLOCK_URL=local:/tmp/local
 store local
 rm local/.bell-*
@@ -172,19 +209,8 @@ cp -r /tmp/jobs /tmp/quorum "$out/"
 rm -r "$out/jobs/local"
 ../vlock help forget >/dev/null 2>&1 || exit 0
 
-mkdir /tmp/history
-cd /tmp/history
-ln -s ../vlock .
 export TZ=UTC
-VLOCK_URL=local:/tmp/history/local
-store_history local
-serve /tmp/history.sock
-VLOCK_URL=unix://$sock
-store_history server
-dump >server
-VLOCK_URL='unix:///tmp/history1 unix:///tmp/history2 unix:///tmp/history3'
-for n in 1 2 3; do serve /tmp/history$n; done
-store_history quorum
-for n in 1 2 3; do sock=/tmp/history$n dump >member$n; done
-rm vlock
-cp -r /tmp/history "$out/"
+on_each_store history
+../vlock help repair >/dev/null 2>&1 || exit 0
+
+on_each_store plans
