@@ -1,8 +1,9 @@
 #!/bin/sh
-# run.sh [--all | FILE...]: installs what building and testing need, builds, tests, and ends with a
-# line that counts.
-#   (nothing)  The tests without the tag `all`, on the release build; and under the sanitizers (asan)
-#              all unit tests and what is tagged for that. docs/testing.md says what this leaves out.
+# run.sh [--rest | --all | FILE...]: installs what building and testing need, builds, tests, and ends
+# with a line that counts.
+#   (nothing)  The quick run: the unit tests and the tests with the tag `quick`, on the release build.
+#   --rest     What CI runs after that: the other tests without the tag `all`, and under the sanitizers
+#              (asan) the unit tests and what is tagged for that. docs/testing.md compares the runs.
 #   --all      Everything: both builds, every store, all rounds, every release, the long races,
 #              long soaks, the linters (lint.sh), and the README and the packages in fresh minimal
 #              roots (roots.sh).
@@ -10,7 +11,7 @@
 #              its further stores) or `unit_base_text_test`, for example.
 # CMakeLists.txt beside this file says what runs where, and what the tags of the tests mean.
 #
-#   VLOCK_TEST_BUILDS  the presets to test, default "release asan"
+#   VLOCK_TEST_BUILDS  the presets to test, default "release asan"; for the quick run, "release"
 #   VLOCK_TEST_SERVER  "redis": Redis 7 in each place of Valkey
 #   VLOCK_TEST_JOBS    how many suites at a time, default seven for each processor: most tests wait
 #   VLOCK_TEST_LIMIT   seconds for everything after the installation, default 4800, --all: 14400.
@@ -24,14 +25,16 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib/processes.sh"
 cd "$here/.."
 
-full='' roots='' units=''
-[ $# -eq 0 ] || full=yes
-if [ "${1-}" = --all ]; then
-    shift
-    [ $# -gt 0 ] || roots=yes units=yes
-fi
-case ${1-} in -*) die "usage: run.sh [--all | FILE...]" ;; esac
-case $* in *unit_*) units=yes ;; esac
+run=all full=yes roots='' builds='release asan'
+case $* in
+    '') run=quick full='' builds=release ;;
+    --rest) run=rest full='' && shift ;;
+    --all) roots=yes && shift ;;
+    '--all '*) shift ;;
+esac
+case ${1-} in -*) die "usage: run.sh [--rest | --all | FILE...]" ;; esac
+builds=${VLOCK_TEST_BUILDS:-$builds}
+case $* in '' | *unit_*) units=yes ;; *) units='' ;; esac
 
 # For roots.sh and packages.bats.
 making=''
@@ -143,17 +146,16 @@ end_roots() {
     esac
 }
 
-# A warning is an error here, as it is not for users. The last build alone has the unit tests, unless
-# they are asked for, by --all or by name.
+# A warning is an error here, as it is not for users. The unit tests are built only if they are to run.
 # RULE_MESSAGES: CMake would start a process for each line that says what is compiled.
 build() {
     cmake --preset "$1" -DVLOCK_TESTS=ON -DVLOCK_WERROR=ON -DCMAKE_RULE_MESSAGES=OFF \
-        -DVLOCK_TEST_BUILDS="$builds" -DVLOCK_SOAK_ALONE="${full:-no}" || return
+        -DVLOCK_TEST_BUILDS="$builds" -DVLOCK_TEST_RUN=$run || return
     # Debian 13 has no libhiredis.a, and so no such target (cmake/static.cmake).
     if cmake --build --preset "$1" --target help | grep -qw vlock-static; then
         cmake --build --preset "$1" --target vlock-static || return
     fi
-    if [ -n "$units" ] || [ "$1" = "${builds##* }" ]; then
+    if [ -n "$units" ] && [ "$run:$1" != "rest:${builds%% *}" ]; then
         cmake --build --preset "$1"
     else
         cmake --build --preset "$1" --target vlock watcher many asker members
@@ -181,7 +183,6 @@ export VLOCK_TEST_DEADLINE=$(($(date +%s) + limit))
 # Not set to nothing: vlock refuses a VLOCK_ variable that is empty.
 unset VLOCK_TEST_FULL
 [ -z "$full" ] || export VLOCK_TEST_FULL=yes
-builds=${VLOCK_TEST_BUILDS:-release asan}
 [ -z "$roots" ] || step "the linters find nothing" sh "$here/lint.sh" || :
 [ -z "$roots" ] || begin_roots
 [ $# -gt 0 ] || [ -z "$full" ] || step "clang builds it without a warning" build_with_clang || :
@@ -202,7 +203,7 @@ for wish; do
     [ -n "$(listed -R "/$name\$")" ] || fail "there is no test $wish"
     names=$names${names:+|}$name
 done
-if [ -n "$full" ]; then set -- -R "/(${names:-.*})\$"; else set -- -L default; fi
+set -- -R "/(${names:-.*})\$"
 chosen=$(listed "$@")
 [ -n "$chosen" ] || [ $failed -gt 0 ] || fail 'CTest has no tests'
 

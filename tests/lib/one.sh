@@ -1,5 +1,5 @@
 #!/bin/sh
-# one.sh BUILD NAME FILE [STORE DEFAULT_FILTERS ALL_FILTERS]: what CTest runs (../CMakeLists.txt): a unit
+# one.sh BUILD NAME FILE [STORE FILTERS]: what CTest runs (../CMakeLists.txt): a unit
 # test, or those tests of a suite that the filters choose, on the build in the directory BUILD. The
 # output goes to BUILD/tests/results/NAME.tap, and "passed failed skipped" to NAME.count beside it.
 # A line and what failed go to stdout. Whatever the tests have started ends with them. A process that
@@ -11,7 +11,6 @@ set -u
 # CTest leaves its own files open.
 exec 3>&- 4>&- 5>&- 6>&- 7>&- 8>&- 9>&-
 build=${1##*/} name=$2 file=$3 store=${4-base} filters=${5-}
-[ -z "${VLOCK_TEST_FULL-}" ] || filters=${6-}
 mkdir -p "$1/tests/results"
 base=$1/tests/results/$name
 tap=$base.tap
@@ -69,7 +68,7 @@ tell_left() {
 
 set -- "$file"
 for filter in $filters; do set -- --filter-tags "$filter" "$@"; done
-[ -z "$filters" ] || set -- bats ${VLOCK_TEST_FULL:+-T} --tap "$@"
+[ -z "$filters" ] || set -- bats -T --tap "$@"
 status=0
 TEST_MARK=$mark timeout -k 10 $seconds "$@" >"$tap" 2>&1 </dev/null || status=$?
 [ $status -ne 0 ] || tell_left >>"$tap"

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # vlock forget: what a store knows of a lock's runs goes, and nothing else.
 # also on: valkey! quorum! cluster sentinel
+# bats file_tags=quick
 
 load ../lib/helpers
 

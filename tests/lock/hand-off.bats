@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # A hand-off that fails is no acquisition, and no holder that has died.
 # also on: valkey
+# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # acquire --keep-alive=PID: a keeper renews in the background, and gives the lock back when PID ends.
 # also on: valkey cluster sentinel
+# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

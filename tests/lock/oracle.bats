@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Random steps through store.h on the real stores, each compared with an oracle (tools/oracle.py).
 # A failure prints its requests. ORACLE_SEED chooses other steps.
+# bats file_tags=quick
 
 load ../lib/helpers
 

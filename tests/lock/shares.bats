@@ -2,6 +2,7 @@
 # --slots and --shared for run, acquire and the commands that take a token, on every store.
 # also on: valkey! cluster sentinel
 # shellcheck disable=SC2016,SC2030,SC2031 # for the shell inside; each test has its own variables
+# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

@@ -3,7 +3,7 @@
 # deadlock.
 # also on: valkey
 
-# bats file_tags=same
+# bats file_tags=same,quick
 
 load ../lib/helpers
 

@@ -10,17 +10,15 @@ soak() {
     run sh "$TESTS/lock/soak.sh" "$@" 3>&-
     echo "$output"
     grep '^soak: .*\( grants in \|judged\)' <<<"$output" | sed 's/^/# /' >&3 # the suite shows it
-    [ "$(grep -c '^soak: .* seed ' <<<"$output")" -eq 1 ] || touch "$BATS_FILE_TMPDIR/tried-again"
     [[ $output != *'left out, because'* ]]
     [ "$status" -ne 77 ] || skip "${lines[-1]#soak: }"
     [ "$status" -eq 0 ]
     [[ ${lines[-1]} == 'soak: 0 findings;'* ]]
 }
 
-# In the default run, all short soaks together try again only once, so that a busy machine does not prolong it.
+# Only a blind soak is tried again, never one with a finding.
 short() {
     local tries=2
-    [ ! -e "$BATS_FILE_TMPDIR/tried-again" ] || tries=1
     [ -z "${VLOCK_TEST_FULL-}" ] || tries=5
     SOAK_TRIES=$tries SOAK_WORKERS=4 soak "$@"
 }

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # vlock stop: the holder loses the lock, and the next one gets it only when the old command is gone.
 # also on: valkey! cluster sentinel
+# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

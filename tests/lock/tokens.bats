@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The token's way from acquire to release: the file, the formats, and what cannot be handed over.
+# bats file_tags=quick
 
 load ../lib/helpers
 

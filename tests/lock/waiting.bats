@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # Who waits is served in order, and gives its place up when it ends.
 # also on: valkey redis cluster sentinel
-# bats file_tags=long
+# bats file_tags=long,quick
 
 load ../lib/helpers
 load ../lib/queues

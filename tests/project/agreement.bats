@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # What is written twice says the same: help, manual, completions, exit statuses.
+# bats file_tags=quick
 
 load ../lib/helpers
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # What the README and docs/ point to is there: pages, headings, pictures, files and man pages.
-# bats file_tags=once
+# bats file_tags=once,quick
 
 load ../lib/helpers
 

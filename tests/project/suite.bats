@@ -125,7 +125,7 @@ also() { sed -i "1a # also on: $2" "repo/tests/project/$1"; }
 runs() {
     local settings=(LOG="$PWD/log" PATH="$PWD/bin:/usr/bin:/bin:/usr/sbin:/sbin")
     while [[ ${1-} == *=* ]]; do settings+=("$1") && shift; done
-    rm -f log log.units
+    rm -f log && : >log.units
     observe sh -c 'exec 3>&-; exec "$@"' sh env -i "${settings[@]}" sh repo/tests/run.sh "$@"
     last=${output##*$'\n'}
 }
@@ -133,24 +133,27 @@ runs() {
 # logged: what was run, sorted, each BUILD NAME on a line of its own
 logged() { LC_ALL=C sort -u log | paste -sd, -; }
 
-@test "by default every test is run once, with --all everything, with a name that file" {
+@test "the quick run and the rest run each test once, --all everything, and a name that file" {
     repository
     put plain.bats '' plain
     also plain.bats 'valkey redis cluster! other'
-    put tags.bats asan 'both, by default'
-    put tags.bats all 'all (only)'
+    put tags.bats asan,quick 'both, by default'
+    put tags.bats all,quick 'all (only)'
     put tags.bats long,asan alone
-    put tags.bats once 'whatever build'
-    put same.bats same any
-    put same.bats same,server server
+    put tags.bats once,quick,slow 'whatever build'
+    put same.bats same,quick any
+    put same.bats same,server,quick server
     also same.bats valkey
     runs
     [ "$status" -eq 0 ]
-    [ "$(logged)" = 'asan alone,asan both, by default,full: no,release alone,'\
-'release any,release both, by default,release plain,release plain@cluster,release plain@valkey,'\
-'release server@valkey,release whatever build' ]
-    [ "$last" = '13 passed, 0 failed' ] # and two builds, and the unit test
+    [ "$(logged)" = 'full: no,release any,release both, by default,release server@valkey' ]
+    [ "$last" = '5 passed, 0 failed' ] # and the build, and the unit test
     [ "$(grep -ci 'passed' <<<"$output")" = 1 ]
+    runs --rest
+    [ "$status" -eq 0 ]
+    [ "$(logged)" = 'asan alone,asan both, by default,full: no,release alone,'\
+'release plain,release plain@cluster,release plain@valkey,release whatever build' ]
+    [ "$last" = '10 passed, 0 failed' ] # and two builds, and the unit test
     runs --all
     [ "$status" -eq 0 ]
     [ "$(logged)" = 'asan all (only),asan alone,asan any,asan any@valkey,asan both, by default,'\
@@ -169,16 +172,26 @@ logged() { LC_ALL=C sort -u log | paste -sd, -; }
     says usage
 }
 
-@test "the unit tests are built and run on the last build, and on each if they are asked for" {
+@test "the quick run and the rest have the unit tests of one build each, and --all those of both" {
     repository
     put plain.bats '' plain
-    for case in :asan plain.bats:asan unit_x_test:release,asan --all:release,asan; do
+    for case in :release --rest:asan plain.bats: unit_x_test:release,asan --all:release,asan; do
         : >repo/cmake.log
         # shellcheck disable=SC2086 # one argument or none
         runs ${case%:*}
-        [ "$case" = plain.bats:asan ] || [ "$(sort -r log.units | cut -d' ' -f1 | paste -sd,)" = "${case#*:}" ]
+        [ "$(sort -r log.units | cut -d' ' -f1 | paste -sd,)" = "${case#*:}" ]
         [ "$(sed -n 's/^--build --preset \([a-z]*\)$/\1/p' repo/cmake.log | paste -sd,)" = "${case#*:}" ]
     done
+}
+
+@test "a soak runs alone, after all other suites" {
+    repository
+    put soak.bats long soak 'echo soak >>"$LOG"'
+    put first.bats '' first 'echo first >>"$LOG"'
+    runs VLOCK_TEST_BUILDS=release --rest
+    [ "$(paste -sd/ log)" = first/soak ]
+    ctest --test-dir repo/build/tests -R soak --show-only=json-v1 |
+        jq -e '.tests[0].properties | any(.name == "RUN_SERIAL" and .value)'
 }
 
 @test "the README in fresh roots is part of --all, and left out, with the reason, where it cannot be" {
@@ -198,10 +211,10 @@ logged() { LC_ALL=C sort -u log | paste -sd, -; }
 
 @test "a suite that takes long is begun first" {
     repository
-    put large.bats '' large
-    put large.bats '' 'large, too'
-    put slow.bats long slow
-    put brief.bats '' brief
+    put large.bats quick large
+    put large.bats quick 'large, too'
+    put slow.bats quick,long slow
+    put brief.bats quick brief
     runs VLOCK_TEST_BUILDS=release VLOCK_TEST_JOBS=1
     [ "$last" = '6 passed, 0 failed' ]
     [ "$(sed -n 's/^release //p' log | paste -sd/)" = 'slow/large/large, too/brief' ]
@@ -222,8 +235,8 @@ logged() { LC_ALL=C sort -u log | paste -sd, -; }
 
 @test "when the time for all is over, what was not run is named, and has failed" {
     repository
-    put first.bats long 'it hangs' 'sleep 600'
-    put second.bats '' 'not begun' true
+    put first.bats quick,long 'it hangs' 'sleep 600'
+    put second.bats quick 'not begun' true
     runs VLOCK_TEST_LIMIT=15 VLOCK_TEST_JOBS=1 VLOCK_TEST_BUILDS=release
     [ "$status" -eq 1 ]
     [[ $output == *'FAILED  release/first.bats: 0 ok, 1 not ok, '*'out of time'* ]]
@@ -233,7 +246,7 @@ logged() { LC_ALL=C sort -u log | paste -sd, -; }
 
 @test "a test that hangs fails, and what it has started ends with it" {
     repository
-    put file.bats '' 'it hangs' 'env -i setsid sleep 601 3>&- &
+    put file.bats quick 'it hangs' 'env -i setsid sleep 601 3>&- &
         echo $! >>"$LOG"; until false; do sleep 0.1; done'
     runs BATS_TEST_TIMEOUT=20 VLOCK_TEST_BUILDS=release
     [[ $output == *'not ok 1 it hangs'*'timeout after 20s'* ]]
@@ -243,9 +256,9 @@ logged() { LC_ALL=C sort -u log | paste -sd, -; }
 
 @test "what a test that fails has started ends before the next, also what is stopped" {
     repository
-    put file.bats '' 'it fails' '(setsid sh -c "echo \$\$ >\"$LOG\"; kill -STOP \$\$" 3>&- &)
+    put file.bats quick 'it fails' '(setsid sh -c "echo \$\$ >\"$LOG\"; kill -STOP \$\$" 3>&- &)
         until_true 10 test -s "$LOG"; until_true 10 state_is "$(<"$LOG")" T; false'
-    put file.bats '' 'next' 'until_true 5 is_no_more "$(<"$LOG")"'
+    put file.bats quick 'next' 'until_true 5 is_no_more "$(<"$LOG")"'
     runs VLOCK_TEST_BUILDS=release
     [[ $output == *'not ok 1 it fails'* ]]
     [ "$last" = '3 passed, 1 failed' ]
@@ -253,7 +266,7 @@ logged() { LC_ALL=C sort -u log | paste -sd, -; }
 
 @test "what a test leaves behind that has passed is a failure, is named, and ends" {
     repository
-    put file.bats '' 'leaves something' 'setsid sleep 603 3>&- &
+    put file.bats quick 'leaves something' 'setsid sleep 603 3>&- &
         echo $! >>"$LOG"; until_true 10 grep -q sleep /proc/$!/comm'
     runs VLOCK_TEST_GRACE=2 VLOCK_TEST_BUILDS=release
     [ "$last" = '3 passed, 1 failed' ]

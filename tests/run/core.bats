@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # What a process of vlock's holds in its memory (a password, a token) is in no core file; what vlock
 # executes may write one as ever.
+# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/trees

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # vlock run: the two processes, and what one of them keeps for the other.
+# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

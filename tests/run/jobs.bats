@@ -2,6 +2,7 @@
 # What a run records, and --once, --latest and --preempt, on every store.
 # also on: valkey! cluster sentinel
 # shellcheck disable=SC2016 # for the shell inside, and for jq
+# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

@@ -2,6 +2,7 @@
 # --once with a schedule or a period of the calendar, on every store. unit/lock/period_test.c has the awkward zones.
 # also on: valkey! cluster sentinel quorum!
 # shellcheck disable=SC2016 # for the shell inside
+# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues
@@ -237,6 +238,7 @@ due() { "$VLOCK_BIN" status --json "$K" | jq -r .due; }
     leave new
 }
 
+# bats test_tags=slow
 @test "a success of 0.3.0 has no WHEN, ends an earlier due, and warns only a schedule with other periods" {
     use_release "$PERIODS"
     TZ=$(zone_at 43200)

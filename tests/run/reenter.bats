@@ -3,6 +3,7 @@
 # in such a script.
 # also on: valkey cluster sentinel
 # shellcheck disable=SC2016,SC2030,SC2031 # of the shell inside; each test has its own variables
+# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/trees

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # vlock run: the command sees what it would see without vlock, and never runs without its lock.
+# bats file_tags=quick
 
 load ../lib/helpers
 

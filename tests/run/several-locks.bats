@@ -2,6 +2,7 @@
 # run -l: several locks at once, on every store.
 # also on: valkey! cluster sentinel
 # shellcheck disable=SC2016 # for the shell inside
+# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

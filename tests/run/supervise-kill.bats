@@ -2,6 +2,7 @@
 # vlock run, and SIGKILL: whichever of its processes is hit, at whatever instant, nothing of CMD is
 # left, and the lock is not left behind.
 # also on: valkey
+# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

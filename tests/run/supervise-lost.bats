@@ -2,6 +2,7 @@
 # vlock run, whose lock is lost while CMD runs: noticed at once, long before a renewal, and all of
 # CMD's family is stopped.
 # also on: valkey valkey-tls
+# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # vlock run: signals reach CMD, once each, and CMD finds everything as it would without vlock.
 # also on: valkey
-# bats file_tags=same
+# bats file_tags=same,quick
 
 load ../lib/helpers
 load ../lib/queues

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # vlock run: what CMD leaves behind is stopped before the lock is given back.
 # also on: valkey
-# bats file_tags=same
+# bats file_tags=same,quick
 
 load ../lib/helpers
 load ../lib/queues

@@ -3,6 +3,7 @@
 # What a lock means there: contract.bats.
 # also on: cluster-newest-valkey cluster-newest-redis
 # shellcheck disable=SC2016 # the commands of `run` expand their own variables
+# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # A lock of vlock and a redis-py Lock of the same name are one lock: the real redis-py, both ways.
+# bats file_tags=quick
 
 load ../lib/helpers
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The success of a run with --once is recorded in spite of an outage, or else the run warns.
+# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

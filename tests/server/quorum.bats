@@ -2,6 +2,7 @@
 # A quorum of five real servers: every command, and what holds while members fail. cli/members.bats has
 # its URLs, its logins and doctor.
 # shellcheck disable=SC2016,SC2030,SC2031 # CMD expands its own variables; each test has its own
+# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

@@ -2,6 +2,7 @@
 # --min-replicas: a lock counts only when so many replicas have it. Each primary here has two replicas.
 # also on: cluster sentinel cluster-newest-valkey sentinel-newest-redis
 # shellcheck disable=SC2016 # the commands of `run` expand their own variables
+# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

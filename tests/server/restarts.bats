@@ -2,6 +2,7 @@
 # Waiters that come back to a server which knows less than they do, and the order in a group while
 # they come back.
 # also on: redis
+# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

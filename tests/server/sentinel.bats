@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # valkey+sentinel://: one primary, two replicas and three Sentinels, through their failures.
+# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

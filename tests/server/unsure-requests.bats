@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Requests whose fate vlock cannot know: a copy that arrives late, an answer that is lost or slow, an
 # error of a proxy. faults.bats cuts the connection at every request of every command.
+# bats file_tags=quick
 
 load ../lib/helpers
 

@@ -2,6 +2,7 @@
 # vlock session: many locks through one pipe. tests/tools/session.py has what needs many locks,
 # session-faults.bats what goes wrong on the way.
 # also on: valkey valkey-tls old-redis sentinel
+# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/session
