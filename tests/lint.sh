@@ -1,6 +1,6 @@
 #!/bin/sh
 # lint.sh [LINTER...]: installs and runs the linters, or only these: clang-format, shellcheck, flake8,
-# luacheck, eslint, clang-tidy. The last one takes minutes. The files in lint.exempt are left out.
+# luacheck, eslint, actionlint, clang-tidy. The last one takes minutes. The files in lint.exempt are left out.
 # `lint.sh --packages` only prints what it would install, for provide().
 # shellcheck disable=SC2317 # the functions are called by name
 set -eu
@@ -41,6 +41,12 @@ lint_luacheck() {
 # A node that is not Debian's does not look where Debian's eslint has its modules.
 lint_eslint() { checked '*.js' | NODE_PATH=/usr/share/nodejs xargs eslint -f unix; }
 
+# Debian has no package of it.
+lint_actionlint() {
+    have actionlint || sh packaging/get-actionlint.sh || { say "left out actionlint" && return 0; }
+    PATH=$PATH:$PWD/build/actionlint/bin actionlint .github/workflows/*.yml
+}
+
 # It reads the compile commands and the generated headers of the build dev.
 lint_clang_tidy() {
     pinned clang-tidy-14 || return 0
@@ -59,7 +65,7 @@ if [ "${1-}" = --packages ]; then
     exit
 fi
 
-linters='clang-format shellcheck flake8 luacheck eslint clang-tidy'
+linters='clang-format shellcheck flake8 luacheck eslint actionlint clang-tidy'
 # shellcheck disable=SC2086 # words
 [ $# -gt 0 ] || set -- $linters
 for linter; do

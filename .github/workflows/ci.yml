@@ -1,0 +1,28 @@
+# The linters and the tests, for each push and pull request.
+name: CI
+
+on: [push, pull_request]
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  ci:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    container:
+      image: debian:12
+      # The tests need an init that reaps orphans, and namespaces and ptrace of their own.
+      options: --init --privileged
+    steps:
+      # Without git, the next step would fetch a tarball.
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the tests build the releases from the history
+          persist-credentials: false
+      - run: sh .ci/run
