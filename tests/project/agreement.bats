@@ -71,14 +71,11 @@ options_of() {
     [ "$(wc -l <"$BATS_TEST_TMPDIR/shown")" -le 300 ]
 }
 
-@test "every variable that an option has stands in the manual" {
-    strings -a "$VLOCK_BIN" | grep -x 'VLOCK_[A-Z_]*' |
-        sort -u >"$BATS_TEST_TMPDIR/variables"
-    [ "$(wc -l <"$BATS_TEST_TMPDIR/variables")" -ge 15 ]
-    for page in $(pages); do mandoc -T ascii "$page" | col -b; done >"$BATS_TEST_TMPDIR/shown"
-    while read -r variable; do
-        grep -q "$variable" "$BATS_TEST_TMPDIR/shown"
-    done <"$BATS_TEST_TMPDIR/variables"
+@test "vlock(1) lists every variable that vlock reads or sets, and no other" {
+    strings -a "$VLOCK_BIN" | grep -x 'VLOCK_[A-Z_]*[A-Z]' | sort -u >known
+    [ "$(wc -l <known)" -ge 15 ]
+    sed -n '/^\.Sh ENVIRONMENT/,/^\.Sh /p' "$(root)/man/vlock.1" | grep '^\.It Ev' | grep -o 'VLOCK_[A-Z_]*' |
+        sort | diff known -
 }
 
 @test "no page names a command, an option, a variable or a page of vlock that does not exist" {
