@@ -235,6 +235,20 @@ rule() {
     mv "$PROXY/rule.new" "$PROXY/rule"
 }
 
+# proxy_settles: waits until the proxy's clients have gone, and it has passed on all that they sent.
+# vlock ends without the answer to a withdrawal, so a slow proxy may not even have read that yet.
+proxy_settles() {
+    local link ended=0
+    exec {link}<>"/dev/tcp/127.0.0.1/$(<"$PROXY/control")"
+    read -rt 300 -u "$link" || ended=$?
+    exec {link}>&-
+    ((ended == 1)) || { echo 'the proxy still has a client' && return 1; }
+}
+
+# server_settles: the same for a server without a proxy. Only the connection that asks is left.
+server_settles() { until_true 10 has_one_client; }
+has_one_client() { [[ $(cli info clients) == *$'\nconnected_clients:1\r'* ]]; }
+
 # start_scripted STEP...: a scripted server (tools/scripted.py); exports SCRIPTED, SCRIPTED_PORT.
 start_scripted() {
     export SCRIPTED SCRIPTED_PORT

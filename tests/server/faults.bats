@@ -54,6 +54,7 @@ survives() {
             [ $scripts = cached ] || cli script flush >/dev/null
             rule none
             vlock "$@"
+            proxy_settles
             long=true
             watched || { long=false && break; }
         done
@@ -69,6 +70,7 @@ survives() {
                 [ $scripts = cached ] || cli script flush >/dev/null
                 rule "$fault"
                 vlock "$@"
+                proxy_settles
                 # (Of those that a long run sends, a shorter one has fewer.)
                 grep -q fired "$PROXY/log" || $long || { echo "$fault: never happened" && return 1; }
                 seen=$(scene)
@@ -162,11 +164,12 @@ nobody_waits() { [ "$(cli zcard "{$K}:vlock:queue")" = 0 ]; }
         for _ in 1 2 3 4 5; do
             rule "cut $n rst"
             vlock -q acquire -w 1500ms "$K"
+            proxy_settles
             [ "$status" -eq 69 ] || break # no answer in all that time: a slow machine
         done
         [ "$status" -eq 75 ]
         [ "$(value_of "$K")" = another-holders-token ]
-        until_true 10 nobody_waits # its withdrawal may come after its end
+        until_true 10 nobody_waits
         cli del "$K" >/dev/null
         gives 0 -q acquire -n -t 60s "$K"
     done
@@ -324,12 +327,14 @@ nobody_waits() { [ "$(cli zcard "{$K}:vlock:queue")" = 0 ]; }
 @test "a reply too many: no lock is believed that the server did not give, and none is left" {
     rule stray 2 ERR upstream timed out
     gives 76 -u "$PROXY_URL" acquire -n -t 1h "$K"
+    proxy_settles
     is_free "$K"
     cli set "$K-held" foreign
     { echo "0 acquire $K-first"; until_true 20 has out "0 acquired"; rule stray 1 ERR upstream timed out
       printf '%s\n' "1 acquire -n $K" "2 acquire -n $K-held"; } |
         "$VLOCK_BIN" -u "$PROXY_URL" session >out 2>err || :
     not grep '^2 0 ' out
+    proxy_settles
     is_free "$K"
 }
 
@@ -380,7 +385,8 @@ nobody_waits() { [ "$(cli zcard "{$K}:vlock:queue")" = 0 ]; }
             [ "$status" -eq 69 ]
         fi
         touch "$PROXY/go"
-        until_true 10 has "$PROXY/log" 'late request was executed'
+        proxy_settles
+        has "$PROXY/log" 'late request was executed'
         is_free "$K"
         gives 0 -q acquire -n -t 60s "$K"
     done
@@ -420,7 +426,7 @@ nobody_waits() { [ "$(cli zcard "{$K}:vlock:queue")" = 0 ]; }
                 [ $how = TERM ] || wanted=69
                 ends $wanted $pid
                 kill -CONT "$SERVER_PID"
-                cli ping
+                server_settles
                 echo "scripts $scripts, ttl $ttl, ended by $how"
                 is_free "$K"
                 gives 0 -u "unix://$SOCK" -q acquire -n -t 60s "$K"

@@ -144,10 +144,9 @@ PY
     freeze "$SERVER_PID"
     gives 69 -u "unix://$SOCK" --reply-timeout 500ms acquire -t 1h --shared "$K"
     kill -CONT "$SERVER_PID"
-    until_true 10 has_one_client
+    server_settles
     is_so "$K" '.holding == 1'
 }
-has_one_client() { [ "$(cli client list | wc -l)" = 1 ]; }
 
 @test "facts that no script can have told are 76" {
     local fact answer='*6\r\n:1\r\n$1\r\n1\r\n:1000\r\n$1\r\nt\r\n:8\r\n'

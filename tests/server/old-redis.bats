@@ -42,6 +42,7 @@ polls() { grep -q 'no channel to subscribe to' "$1"; }
     ends 143 "${WAITER[1]}"
     [ "$(waiting "$K")" = 0 ]
     gives_in_time 75 run -w 300ms "$K" -- true
+    server_settles
     [ "$(waiting "$K")" = 0 ]
 }
 

@@ -102,6 +102,7 @@ is_done() {
     cli flushall >/dev/null
     cli client kill type normal >/dev/null
     kill -KILL "$PROXY_PID"
+    until_true 30 is_over "$PROXY_PID" # it has the port until then
     proxy_again
     goes 0 B
     has err.B "$AGAIN"

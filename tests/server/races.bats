@@ -33,6 +33,7 @@ answers_or_leaves() {
     status=0
     until_true 30 is_over "$2" || kill -KILL "$2"
     wait "$2" || status=$?
+    server_settles
     case $status in
     0)
         held_by "$K" "$(<out)"
@@ -162,6 +163,7 @@ answers_or_leaves() {
         else
             case $status in 69 | 75) ;; *) return 1 ;; esac
         fi
+        proxy_settles
         # what it could not take back in time is a claim
         until_true 5 is_free "$K"
         wait_for_it "$K" 0
@@ -314,7 +316,7 @@ has_looked() { [ "$(grep -c '< acquire: verdict' "$1")" -ge 3 ]; }
         [ $((n % 3)) = 0 ] || { until_true 10 sits_waiting "$waiter" && kill -TERM "$waiter"; }
         until_true 30 is_over "$waiter"
         kill -CONT "$SERVER_PID"
-        cli ping
+        server_settles
         [ $((n % 2)) = 0 ] || cli del "$K"
         nothing_left
         gives 0 -q run -n "$K" -- true
@@ -346,6 +348,7 @@ foreign_holds() { cli set "$K" foreign px 600000 >/dev/null; }
     for _ in 1 2 3 4 5; do
         rule none
         vlock -q -u "$PROXY_URL" acquire -w 2s "$K"
+        proxy_settles
         [ "$status" -eq 69 ] || break # else it had no answer at all
     done
     [ "$status" -eq 75 ]
@@ -357,7 +360,8 @@ foreign_holds() { cli set "$K" foreign px 600000 >/dev/null; }
         ! has "$PROXY/log" fired || break # else it had no answer to its first question
     done
     touch "$PROXY/go"
-    until_true 10 has "$PROXY/log" 'late request was executed'
+    proxy_settles
+    has "$PROXY/log" 'late request was executed'
     [ "$(waiting "$K")" = 0 ]
     cli del "$K"
     gives 0 -q run -n "$K" -- true

@@ -64,7 +64,8 @@ asks() { send acquire "${@:1:4}" '' 0 '' 0 - 0 "${@:5}"; }
     has "$PROXY/log" fired
     is_so "$K" '.skips == 2'
     rule 'cut skip=1 rst'
-    gives 75 run -w 3s "$K" true
+    gives_in_time 75 run -w 1s "$K" true
+    proxy_settles
     has "$PROXY/log" fired
     is_so "$K" '.skips == 3'
     gives 0 release --token "$TOKEN" "$K"

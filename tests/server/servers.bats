@@ -402,7 +402,7 @@ is_probed() {
     holder=$!
     until_true 30 test -e there
     until_true 30 eval 'grep -q SSUBSCRIBE "$PROXY/log" || grep -q TRACKING "$PROXY/log"'
-    rule before 1 rst
+    rule before =HELLO rst
     cli client kill type normal >/dev/null
     cli client kill type pubsub >/dev/null
     until_true 30 eval '[ "$(grep -c HELLO "$PROXY/log")" -ge 2 ]'

@@ -21,7 +21,7 @@ proxied() {
 
 # late_copy_arrives: what the proxy held back is now executed.
 late_copy_arrives() {
-    has "$PROXY/log" fired
+    until_true 20 has "$PROXY/log" fired
     touch "$PROXY/go"
     until_true 20 has "$PROXY/log" 'late request was executed'
 }
@@ -45,6 +45,7 @@ hello='ON HELLO %7\r\n$6\r\nserver\r\n$6\r\nvalkey\r\n$7\r\nversion\r\n$5\r\n8.0
     [ "$(pttl_of "$K")" = -1 ]
     touch end
     ends 0 "$pid"
+    proxy_settles
     is_free "$K"
 }
 
@@ -60,6 +61,7 @@ hello='ON HELLO %7\r\n$6\r\nserver\r\n$6\r\nvalkey\r\n$7\r\nversion\r\n$5\r\n8.0
     ttl_between "$K" 3000001 3660000
     touch end
     ends 0 "$pid"
+    proxy_settles
     is_free "$K"
 }
 
@@ -91,6 +93,7 @@ hello='ON HELLO %7\r\n$6\r\nserver\r\n$6\r\nvalkey\r\n$7\r\nversion\r\n$5\r\n8.0
             held_by "$K" holder
             cli del "$K" >/dev/null
             late_copy_arrives
+            proxy_settles
             is_free "$K"
         done
     done
@@ -113,10 +116,10 @@ hello='ON HELLO %7\r\n$6\r\nserver\r\n$6\r\nvalkey\r\n$7\r\nversion\r\n$5\r\n8.0
 @test "an acquire that was stopped for longer than its lease hands nothing over" {
     proxied
     rule "hold $FIRST"
-    background "$VLOCK_BIN" -q acquire --reply-timeout 100s -t 5s "$K"
+    background "$VLOCK_BIN" -q acquire --reply-timeout 100s -t 2s "$K"
     pid=$!
-    until_true 10 is_held "$K"
-    kill -STOP "$pid"
+    until_true 10 has "$PROXY/log" fired
+    freeze "$pid"
     until_true 10 is_free "$K"
     touch "$PROXY/go"
     kill -CONT "$pid"
@@ -206,7 +209,7 @@ queued() { [ "$(cli zcard "{$K}:vlock:queue")" = "$1" ]; }
         sh -c ': >two; while [ ! -e go2 ]; do sleep 0.1; done'
     second=$!
     until_true 10 queued 1
-    rule cut 1 rst
+    rule cut =EVALSHA rst
     : >go
     ends 0 "$first"
     has "$PROXY/log" fired

@@ -124,5 +124,6 @@ stop_unanswered() {
     own_server
     take -t 10m "$K"
     gives_in_time 75 run -q -w 1.2 "$K" true
+    server_settles
     [ "$("$VLOCK_BIN" status --json "$K" | jq .skips)" = 1 ]
 }

@@ -36,8 +36,8 @@ unheard() {
         unheard run --token chosen -t none $options "$K" -- touch ran
         kill -KILL "$(child_of $! lock-guard)"
         ends 137 $!
-        is_free "$K"
-        is_free "a-$K"
+        until_true 10 is_free "$K"
+        until_true 10 is_free "a-$K"
         [ ! -e ran ]
     done
 }
@@ -49,12 +49,11 @@ unheard() {
     until_true 30 has "$PROXY/log" EVALSHA
     kill -KILL "$(child_of $! lock-guard)"
     ends 137 $!
-    before=$(scripts_run)
     : >"$PROXY/go"
-    until_true 30 eval "((\$(scripts_run) > $before))"
+    proxy_settles
+    has "$PROXY/log" 'late request was executed'
     is_free "$K"
 }
-scripts_run() { cli info commandstats | sed -n 's/^cmdstat_evalsha:calls=\([0-9]*\).*/\1/p'; }
 
 @test "the lock of another process with the same token stays" {
     take -t none --token chosen "$K"
@@ -62,6 +61,7 @@ scripts_run() { cli info commandstats | sed -n 's/^cmdstat_evalsha:calls=\([0-9]
     until_true 30 wait_for_it "$K" 1
     kill -KILL "$(child_of $! lock-guard)"
     ends 137 $!
+    server_settles
     held_by "$K" chosen
     wait_for_it "$K" 0
 }
@@ -74,7 +74,7 @@ scripts_run() { cli info commandstats | sed -n 's/^cmdstat_evalsha:calls=\([0-9]
         until_true 30 leads_session "$witness"
         kill -KILL -- -$!
         until_true 30 is_no_more "$witness"
-        is_free "$K"
+        until_true 10 is_free "$K"
         [ ! -s out ]
     done
 }
@@ -153,7 +153,8 @@ on_each_node_once() {
     start_proxy
     rule 'instead 3 NOPERM not today'
     gives 77 -u "$PROXY_URL" acquire -n -t none "$K"
-    until_true 20 is_free "$K"
+    proxy_settles
+    is_free "$K"
     rule 'instead 3 BUSY with a script'
     gives 0 -u "$PROXY_URL" acquire -n -t none "$K"
     [ "$(cli pttl "$K")" = -1 ]

@@ -24,9 +24,13 @@ requests from then on, counted from 1, over all connections, until it has fired 
     instead N TEXT      request N is not sent on, and answered with this error
 N may also be a word: it then means the first request that contains that word. =WORD
 means the first request of that command.
-When a rule has fired, `fired` is added to the log.
+When a rule has fired, `fired` is added to the log. It also fires if the client has not waited for the reply.
+
+DIR/control has a second port. A connection to it is closed when all clients that have connected before it
+have gone, and what they sent has been passed on.
 """
 import os
+import select
 import selectors
 import socket
 import struct
@@ -149,12 +153,19 @@ class Connection:
                     data = self.receive(key.fileobj)
                     if not data and key.data == self.from_client and self.held is not None:
                         return self.go_late()
+                    if not data and key.data == self.from_client and self.awaits_rule():
+                        self.drain()
                     if not data:
                         return self.end()
                     if not key.data(data):
                         return None
                 if self.held is not None and os.path.exists(self.proxy.folder + "/go"):
                     self.go_late()
+
+    def awaits_rule(self):
+        """True if the rule is meant for a request whose reply has not come."""
+        rule = self.proxy.rule
+        return rule and rule[0] != "delay" and any(rule[1:2] == [str(number)] for number, _ in self.pending)
 
     @staticmethod
     def receive(end):
@@ -196,7 +207,7 @@ class Connection:
                 return self.end(rule[2])
             if rule := self.proxy.fires(number, "instead"):
                 self.drain()
-                self.client.sendall(error(rule))
+                self.reply(error(rule))
                 continue
             rule = self.proxy.rule
             self.server.sendall(frame)
@@ -208,8 +219,8 @@ class Connection:
 
     def drain(self):
         """Passes on the replies to the requests that were sent."""
-        while self.pending and (data := self.server.recv(1 << 16)):
-            self.from_server(data)
+        while self.pending and (data := self.server.recv(1 << 16)) and self.from_server(data):
+            pass
 
     def answers(self, frame):
         """True if this is the reply to the oldest request; SUBSCRIBE is answered by a push."""
@@ -232,12 +243,12 @@ class Connection:
                     while not os.path.exists(self.proxy.folder + "/go"):
                         time.sleep(0.01)
                 if rule := self.proxy.fires(number, "stray"):
-                    self.client.sendall(error(rule))
+                    self.reply(error(rule))
                 if rule := self.proxy.fires(number, "cut", "all", "middle"):
                     if rule[0] == "all":
                         self.settle()
                     if rule[0] == "middle":
-                        self.client.sendall(frame[:int(rule[3])])
+                        self.reply(frame[:int(rule[3])])
                     return self.end(rule[2])
             self.reply(frame)
         return True
@@ -255,6 +266,12 @@ class Connection:
             self.down = self.down[end:]
 
 
+def close_after(threads, link):
+    for thread in threads:
+        thread.join()
+    link.close()
+
+
 def main():
     listen, upstream, folder = sys.argv[1:]
     if listen.startswith("unix:"):
@@ -265,15 +282,23 @@ def main():
         s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         s.bind((listen.rsplit(":", 1)[0], int(listen.rsplit(":", 1)[1])))
     s.listen(64)
-    proxy = Proxy(upstream, folder)
+    proxy, threads = Proxy(upstream, folder), []
+    control = socket.create_server(("127.0.0.1", 0))
+    with open(folder + "/control", "w") as f:
+        f.write(str(control.getsockname()[1]))
     with open(folder + "/port.new", "w") as f:
         f.write(str(s.getsockname()[1]) if not listen.startswith("unix:") else "unix")
     os.rename(folder + "/port.new", folder + "/port")
     while True:
+        threads = [thread for thread in threads if thread.is_alive()]
+        if s not in select.select([s, control], [], [])[0]:  # the clients come first
+            threading.Thread(target=close_after, args=(threads, control.accept()[0]), daemon=True).start()
+            continue
         client, _ = s.accept()
         if client.family != socket.AF_UNIX:
             client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        threading.Thread(target=proxy.serve, args=(client,), daemon=True).start()
+        threads.append(threading.Thread(target=proxy.serve, args=(client,), daemon=True))
+        threads[-1].start()
 
 
 main()
