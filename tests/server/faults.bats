@@ -349,17 +349,18 @@ nobody_waits() { [ "$(cli zcard "{$K}:vlock:queue")" = 0 ]; }
 
 @test "a renewal whose reply is lost is not noticed" {
     setup_proxied
-    for n in 1 2 3; do
+    for fault in 'cut =EVALSHA rst' 'cut =EVALSHA fin' 'middle =EVALSHA fin 2'; do
         rm -f end
         rule none
-        background "$VLOCK_BIN" run -t 9s "$K" -- \
+        background "$VLOCK_BIN" -vv run -t 10m "$K" -- \
             sh -c 'echo ready; until [ -e end ]; do sleep 0.1; done; exit 5'
         pid=$!
         until_true 10 has out ready
-        until_true 10 has "$PROXY/log" HGET # it watches the lock: what comes next is a renewal
-        rule "cut $n rst"
-        until_true 20 has "$PROXY/log" fired
-        grep '^[0-9]' "$PROXY/log" | head -n 1 | grep -q ' EVALSHA$'
+        until_true 10 has "$PROXY/log" HGET # it watches the lock: the next script is a renewal
+        rule "$fault"
+        cli pexpire "$K" 400000
+        until_true 20 has err '< renew: verdict 1'
+        has "$PROXY/log" fired
         : >end
         ends 5 "$pid"
         is_free "$K"
@@ -460,14 +461,17 @@ nobody_waits() { [ "$(cli zcard "{$K}:vlock:queue")" = 0 ]; }
     gives 0 release --token T "$K"
     cat "$PROXY/log"
     [ "$(grep '^[0-9]' "$PROXY/log" | cut -d' ' -f1,2 | sort -u | wc -l)" -eq 1 ]
-    for _ in {1..20}; do
-        rule none
-        gives 0 run "$K" -- true
-        watched || break
-    done
+    rule none
+    begun=${EPOCHREALTIME/./}
+    "$VLOCK_BIN" run "$K" -- true
+    took=$((${EPOCHREALTIME/./} - begun))
     cat "$PROXY/log"
     [ "$(grep '^[0-9]' "$PROXY/log" | cut -d' ' -f1 | sort -u | wc -l)" -eq 1 ]
-    [ "$(grep '^[0-9]' "$PROXY/log" | cut -d' ' -f1,2 | sort -u | wc -l)" -eq 2 ]
+    [ "$(grep -c ' EVAL' "$PROXY/log")" -eq 2 ]
+    # A lock that is held for 20 ms is watched, which takes a write of its own.
+    writes=2
+    ((took < 20000)) || ! watched || writes=3
+    [ "$(grep '^[0-9]' "$PROXY/log" | cut -d' ' -f1,2 | sort -u | wc -l)" -le $writes ]
 }
 
 @test "no round trip for AUTH and SELECT of its own" {
@@ -511,12 +515,14 @@ hello='ON HELLO %7\r\n$6\r\nserver\r\n$6\r\nvalkey\r\n$7\r\nversion\r\n$5\r\n8.0
 # The default is 5 s. A slow machine may need several tries to stay below it.
 ends_before_the_default() {
     local begun=$SECONDS
-    gives 69 "$@" && ((SECONDS - begun < 5))
+    vlock "$@"
+    ((status != 69 || SECONDS - begun < 5))
 }
 
 @test "a server that accepts and never answers is 69, bounded by --reply-timeout" {
     meets 69 NEVER
     until_true 10 ends_before_the_default --reply-timeout 100ms acquire -n "$K"
+    [ "$status" -eq 69 ]
 }
 
 @test "a server that does not accept is 69, bounded by --connect-timeout" {

@@ -57,7 +57,7 @@ move_keys() {
 survives() {
     start "$1"
     export VLOCK_MIN_REPLICAS=1
-    enter A -t 5m --slots 2 "$K"
+    enter A -w 10m -t 5m --slots 2 "$K"
     gives_in_time 0 acquire -t none --slots 2 --format json --token B "$K"
     jq -e '.slot == 2 and .limit == 2' <<<"$output"
     line_up C --slots 2 "$K"

@@ -112,8 +112,10 @@ ttl_to_notice() { case $STORE in old-* | serverless | enterprise) echo 9s ;; *) 
 
 @test "a sharer gives the marker its time back if another client shortens it" {
     enter A -t "$(ttl_to_notice)" --shared "$K"
-    cli pexpire "$K" 8000
-    until_true 20 ttl_between "$K" 8001 5400000
+    short=600000
+    [ "$(ttl_to_notice)" = 1h ] || short=8000
+    cli pexpire "$K" $short
+    until_true 20 ttl_between "$K" $((short + 1)) 5400000
     leave A
 }
 

@@ -22,7 +22,7 @@ endless() {
 @test "a stopped run frees its lock, although the fence hash was gone before the stop" {
     endless
     cli del "$(beside "$K" fence)" >/dev/null
-    run "$VLOCK_BIN" stop --yes -w 1ms "$K"
+    vlock stop --yes -w 0 "$K"
     [[ $status == @(0|75) ]]
     cli client kill type normal >/dev/null # a holder that cannot be told looks when it connects anew
     wait "$RUN" || [ $? = 79 ]

@@ -164,7 +164,7 @@ guard_is_killed() {
 @test "a refused login names the password file that could not be read again" {
     for spoil in "rm token|token' again, so the old password was used: No such file" ": >token|token' is empty"; do
         with_token
-        supervised "$VLOCK_BIN" run --connect-timeout 1s --reply-timeout 1s -t 10m "$K" -- \
+        supervised "$VLOCK_BIN" run -t 10m "$K" -- \
             sh -c ': >there; while [ -e there ]; do sleep 0.05; done'
         until_true 30 test -e there
         eval "${spoil%|*}"

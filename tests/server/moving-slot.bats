@@ -18,17 +18,22 @@ setup_file() {
 }
 
 # send PORT [asking] SCRIPT KEYS TOKEN ID MS WORDS [ARG...]: runs the script on $K with so many keys.
-# Prints the answer in one line, with blanks between its parts.
+# Prints the answer in one line, with blanks between its parts. `lasting` in place of `asking` gives the
+# lock ten minutes in the same transaction, because the claim of a hand-off has only two seconds.
 send() {
-    local port=$1 asking='' keys stem
-    [ "$2" != asking ] || { asking=ASKING && shift; }
+    local port=$1 before='' after='' first=1 keys stem
+    case $2 in
+    asking) before=ASKING first=2 && shift ;;
+    lasting) before=MULTI after="PEXPIRE $K 600000"$'\nEXEC' first=4 && shift ;;
+    esac
     stem=$(beside "$K" '')
     keys=("$K" "${stem}fence" "${stem}gone:$5" "${stem}queue" "${stem}waiters")
     {
-        [ -z "$asking" ] || echo ASKING
+        [ -z "$before" ] || echo "$before"
         jq -rn '$ARGS.positional | map(tojson) | join(" ")' --args -- \
             EVAL "$(joined "$2")" "$3" "${keys[@]:0:$3}" "${@:4:4}" '' "${@:8}"
-    } | "$SERVER-cli" -p "$port" | tail -n +$((${#asking} ? 2 : 1)) | paste -sd' '
+        [ -z "$after" ] || echo "$after"
+    } | "$SERVER-cli" -p "$port" | tail -n +$first | paste -sd' '
 }
 
 # answers PATTERN ARG...: the answer to `send ARG...` matches.
@@ -59,7 +64,7 @@ end_listener() {
     for K in "$K" "$K}b" "{}$K"; do
         hold_with_waiter
         answers '1 * A 2 1 * B 1' "$SOURCE" peek 5 '' '' 0 '' 9
-        answers '1 *' "$SOURCE" release 5 A a 0 ''
+        answers '1 *' "$SOURCE" lasting release 5 A a 0 ''
         until_true 30 has rung 'granted b'
         answers '1 * B 2' "$SOURCE" confirm 2 B b 600000 ''
         answers '1 * -2  0' "$SOURCE" break 5 B '' 0 ''

@@ -3,6 +3,7 @@
 
 load ../lib/helpers
 
+# For a status alone: with so little time, the message may be that the store has not answered.
 briefly() { gives "$1" "${@:2}" --reply-timeout 500ms --connect-timeout 500ms; }
 
 @test "list --late fails while a job's slot moves or its shard is down, and status does for a split share" {
@@ -24,7 +25,7 @@ briefly() { gives "$1" "${@:2}" --reply-timeout 500ms --connect-timeout 500ms; }
     gives 0 status --json "$K"
     jq -e '.partial and .holders[0].slot == 1' <<<"$output"
     rig move-key "$K"
-    briefly 69 status "$K"
+    gives 69 status "$K"
     says 'the cluster is moving the key'
     briefly 69 list --late 1h
     rig end-move "$K"

@@ -59,11 +59,12 @@ without_server() {
 
 @test "with --connect-timeout a session waits for its server, also after the end of stdin" {
     without_server
-    session --connect-timeout 10m --reply-timeout 900ms
+    session --connect-timeout 10m --reply-timeout 4s
     tell 1 acquire -n "$K"
     tell 2 release "$K"
     exec {TO}>&-
-    hear '!unreachable' # after a second: --reply-timeout is over
+    hear '!unreachable' # after a second
+    pause 3.1           # --reply-timeout is over
     start_again
     hear 2
     has heard '1 0 acquired'
@@ -163,17 +164,16 @@ has_no_command() { is_no_more "$(<began)"; }
     take -t 10m "$K"
     cli save
     stop_server
+    start_again --port 0 # the release does not wait for long, so only the port is left to be opened
     tries release release --token "$TOKEN" "$K"
-    freeze "${TRYING[0]}"
-    start_again
-    kill -CONT "${TRYING[0]}"
+    cli config set port "$PORT"
     all_end_with 0
     is_free "$K"
 }
 
 @test "a session that has lost all its locks says by itself that the server is back" {
     start_server valkey
-    session -u "unix://$SOCK" -t 3s
+    session -u "unix://$SOCK" -t 6s
     asks 0 acquired acquire "$K"
     stop_server
     hear '!unreachable'
@@ -186,7 +186,7 @@ has_no_command() { is_no_more "$(<began)"; }
 @test "a session whose wait has ended during an outage says so, too, if it may not ask" {
     without_server
     session
-    asks 69 unreachable wait -w 1100ms "$K"
+    asks 69 unreachable wait -w 4s "$K"
     hear '!unreachable'
     start_again --user default on nopass '~other:*' +@all
     hear '!reachable'

@@ -284,11 +284,11 @@ passes_on() {
     client three "$@"
     until_true 10 has three.out 'place 2'
     gives 0 release --token T "$K"
-    if held_by "$K" W; then
+    until_true 10 eval 'has one.out held || is_over "$PID_two"'
+    if ! has one.out held; then
         dropped=yes
         return
     fi
-    until_true 10 has one.out held
     held_by "$K" token-one
     handed_on_anew
     go one
@@ -671,7 +671,7 @@ acquires() {
 }
 
 @test "killed waiters do not keep a living one from a lock whose holder vanished" {
-    gives 0 -q acquire -t 3s "$K"
+    gives 0 -q acquire -t 10m "$K"
     mkfifo to
     background bash -c 'exec "$VLOCK_BIN" session <to'
     session=$!
@@ -680,5 +680,9 @@ acquires() {
     until_true 30 eval '[ "$(cli zcard "{$K}:vlock:queue")" = 40 ]'
     kill -KILL $session
     exec {to}>&-
-    gives 0 run -w 14s "$K" -- true # each dead waiter would cost it more than a second
+    until_true 30 eval '[ -z "$(cli pubsub shardchannels)" ]'
+    waiter living 2 "$K"
+    wait_for_it "$K" 1 # each dead waiter before it would cost it more than a second
+    cli pexpire "$K" 200
+    ends 0 $!
 }

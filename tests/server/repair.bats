@@ -108,9 +108,9 @@ missing() {
     three
     take -t 1h "$K"
     until_true 10 is_level "$K"
-    gives 0 extend --replace --token "$TOKEN" "$K" 2s
+    gives 0 extend --replace --token "$TOKEN" "$K" 5s
     until_true 10 is_level "$K"
-    rig on "${M[1]}" pexpire "$K" 3600000 # as if it had got that request an hour late
+    rig on "${M[1]}" set "$K" "$TOKEN" px 3600000 # as if it had got that request an hour late
     until_true 30 gives 1 locked "$K"
     missing "${M[2]}" 69 repair
     says 'disagree'

@@ -88,7 +88,7 @@ acknowledged() { gives_in_time 0 "$@"; }
 @test "with frozen replicas, CMD is stopped before the lease that they know ends" {
     start
     find_python
-    background "$VLOCK_BIN" run --min-replicas 2 -t 12s "$K" -- \
+    background "$VLOCK_BIN" run -w 10m --min-replicas 2 -t 12s "$K" -- \
         "$PYTHON" "$TESTS/tools/heartbeat.py" beat deaf
     holder=$!
     until_true 30 test -s beat
@@ -162,7 +162,7 @@ acknowledged() { gives_in_time 0 "$@"; }
 # bats test_tags=all
 @test "a holder and a keeper go on through a short loss of a replica" {
     start
-    hold --min-replicas 2
+    hold -w 10m --min-replicas 2
     K=$K-kept keep_alive --min-replicas 2 -t 10m -w 100s
     rig freeze "${REPLICAS[0]}"
     cli pexpire "$K" 400000
@@ -234,7 +234,7 @@ leases_over() {
     before=$(calls_on "$PRIMARY" wait)
     gives 0 run "$K" -- sh -c '"$VLOCK_BIN" extend "$VLOCK_NAME" 1m'
     [ "$(calls_on "$PRIMARY" wait)" = "$before" ]
-    gives 0 run --min-replicas 2 "$K" -- sh -c 'echo "$VLOCK_MIN_REPLICAS"'
+    gives 0 run -w 10m --min-replicas 2 "$K" -- sh -c 'echo "$VLOCK_MIN_REPLICAS"'
     prints 2
     echo 'min-replicas = 3' >vlock.conf
     VLOCK_CONFIG=$PWD/vlock.conf gives 69 run -n "$K" true

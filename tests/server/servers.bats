@@ -61,22 +61,37 @@ fail_over() {
 }
 
 connections() { wc -l <"$BETWEEN/log"; }
-renewed_at() { at "$1" info commandstats | grep -q '^cmdstat_pexpire:'; }
+
+# is_renewed_at PORT KEY: its holder, whose TTL is 10m, restores its lease there.
+is_renewed_at() {
+    [ "$(at "$1" pexpire "$2" 400000)" = 1 ]
+    until_true 30 has_whole_lease "$@"
+}
+has_whole_lease() { (($(at "$1" pttl "$2") > 400000)); }
+
+# holds [OPTION...]: a run, $run, holds $K and watches it. It ends with 5 when there is a file `end`.
+holds() {
+    background "$VLOCK_BIN" -vv "$@" run -t 10m "$K" -- sh -c 'until [ -e end ]; do sleep 0.1; done; exit 5'
+    run=$!
+    until_true 20 has err '> CLIENT CACHING'
+}
+
+# has_renewed: it has counted a renewal as a success. None is due yet, so the test has caused that one.
+has_renewed() { has err '< renew: verdict 1'; }
 
 @test "a primary that was demoted: who holds, waits and keeps goes on at the new one" {
     two_servers
     between lead
-    take -t 5s --keep-alive=$BASHPID "$K-kept"
-    background "$VLOCK_BIN" run -t 5s "$K" -- sh -c 'until [ -e end ]; do sleep 0.1; done; echo 1 >>order'
+    take -t 10m --keep-alive=$BASHPID "$K-kept"
+    background "$VLOCK_BIN" run -t 10m "$K" -- sh -c ': >began
+        until [ -e end ]; do sleep 0.1; done; echo 1 >>order'
     holder=$!
-    until_true 20 eval '[ -n "$(at "$OLD" get "$K")" ]'
+    until_true 20 test -e began
     setpriv --pdeathsig KILL "$VLOCK_BIN" run -w 10m "$K" -- sh -c 'echo 2 >>order' 2>waiter.err 3>&- &
     waiter=$!
     until_true 20 eval '[ "$(at "$OLD" zcard "$(beside "$K" queue)")" = 1 ]'
-    at "$NEW" config resetstat
     fail_over
-    until_true 30 renewed_at "$NEW"
-    sleep 6 # every lease of before is over
+    for key in "$K" "$K-kept"; do is_renewed_at "$NEW" "$key"; done
     [ "$(at "$NEW" get "$K-kept")" = "$TOKEN" ]
     not is_over "$holder"
     not is_over "$waiter"
@@ -263,11 +278,10 @@ is_probed() {
 }
 
 @test "a fence key of another type, or with no room for more, keeps no holder from going on" {
-    background "$VLOCK_BIN" run -t 9s "$K" -- sh -c 'until [ -e end ]; do sleep 0.1; done; exit 5'
-    run=$!
-    until_true 20 eval '! is_free "$K"'
+    holds
     cli set "$(beside "$K" fence)" foreign
-    sleep 9.5 # longer than the lease
+    is_renewed_at "$PORT" "$K"
+    until_true 20 has_renewed
     touch end
     ends 5 "$run"
     is_free "$K"
@@ -284,14 +298,11 @@ is_probed() {
     own_server
     cli acl setuser changing on '>old' allkeys allchannels allcommands
     printf old >password
-    background "$VLOCK_BIN" -u "redis://changing@127.0.0.1:$PORT" --password-file password \
-        run -t 9s "$K" -- sh -c 'until [ -e end ]; do sleep 0.1; done; exit 5'
-    run=$!
-    until_true 20 eval '! is_free "$K"'
+    holds -u "redis://changing@127.0.0.1:$PORT" --password-file password
     printf new >password
     cli acl setuser changing resetpass '>new'
     cli client kill user changing
-    sleep 9.5 # longer than the lease
+    until_true 20 has_renewed
     touch end
     ends 5 "$run"
 }
@@ -300,15 +311,12 @@ is_probed() {
     own_server
     cli acl setuser changing on '>old' allkeys allchannels allcommands
     printf old >password
-    background "$VLOCK_BIN" -vv -u "redis://changing@127.0.0.1:$PORT" --password-file password \
-        run -t 12s "$K" -- sh -c 'until [ -e end ]; do sleep 0.1; done; exit 5'
-    run=$!
-    until_true 20 eval '! is_free "$K"'
+    holds -u "redis://changing@127.0.0.1:$PORT" --password-file password
     cli acl setuser changing resetpass '>new'
     cli client kill user changing
     until_true 20 has err WRONGPASS
     printf new >password
-    sleep 12.5 # longer than the lease
+    until_true 20 has_renewed
     touch end
     ends 5 "$run"
 }
@@ -329,7 +337,7 @@ is_probed() {
 @test "-v says where it connected to, and that it had to again" {
     gives 1 -v locked "$K"
     says "vlock: $K: connected to valkey://127.0.0.1:$PORT in "
-    background "$VLOCK_BIN" -v run -t 3s "$K" -- sh -c 'until [ -e end ]; do sleep 0.05; done'
+    background "$VLOCK_BIN" -v run -t 10m "$K" -- sh -c 'until [ -e end ]; do sleep 0.05; done'
     until_true 20 is_held "$K"
     cli client kill type normal skipme yes
     until_true 20 has err "reconnected to valkey://127.0.0.1:$PORT in "
@@ -378,7 +386,7 @@ is_probed() {
     until_true 60 eval 'cli cluster info | grep -q "^cluster_state:ok" && cli cluster nodes | grep -q "^$other"'
     mkfifo gate
     # shellcheck disable=SC2016 # for that shell
-    background "$VLOCK_BIN" run -t 3s "$K" -- sh -c 'touch began; read -r _ <gate
+    background "$VLOCK_BIN" -vv run -t 10m "$K" -- sh -c 'touch began; read -r _ <gate
         "$VLOCK_BIN" extend "$VLOCK_NAME" 5s && "$VLOCK_BIN" reacquire "$VLOCK_NAME" && touch both
         read -r _ <gate'
     run=$!
@@ -387,7 +395,8 @@ is_probed() {
     until_true 60 eval 'cli cluster setslot "$slot" migrating "$other" | grep OK'
     gives 69 acquire -n "$K" # this one needs them all
     says TRYAGAIN 'the cluster is moving the key: retry soon'
-    sleep 7 # longer than the lease
+    is_renewed_at "$PORT" "$K"
+    until_true 20 has_renewed
     echo >gate
     until_true 20 test -e both
     cli cluster setslot "$slot" stable

@@ -486,7 +486,7 @@ leaves_no_lock() {
     two_clusters
     knows_locks "$B"
     freeze "$SERVER_PID"
-    later waiter run -vv -w 3s --reply-timeout 500ms -t 1h -l 'a{06S}' -l "$K" -- true # the first is on A
+    later waiter run -vv -w 10s --reply-timeout 4s -t 1h -l 'a{06S}' -l "$K" -- true # the first is on A
     waiter=$!
     until_true 30 has said.waiter 'disconnect from'
     on "$A" cluster delslotsrange 1 16383

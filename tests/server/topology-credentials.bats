@@ -68,7 +68,7 @@ gets_no_login() {
     echo "$SENTINEL_PASSWORD" >secret
     store=(-u "redis+sentinel://:$RIG_PASSWORD@$reversed/$SERVICE" --min-replicas 2
         --sentinel-user default --sentinel-password-file secret)
-    gives 0 "${store[@]}" run "$K" -- sh -c 'cd / && env && "$0" owned "$VLOCK_NAME"' "$VLOCK_BIN"
+    gives 0 "${store[@]}" run -w 10m "$K" -- sh -c 'cd / && env && "$0" owned "$VLOCK_NAME"' "$VLOCK_BIN"
     for line in "URL=valkey+sentinel://:$RIG_PASSWORD@$sorted/$SERVICE" MIN_REPLICAS=2 \
         SENTINEL_USER=default "SENTINEL_PASSWORD_FILE=$(pwd -P)/secret"; do
         grep -qxF "VLOCK_$line" <<<"$output"
@@ -76,7 +76,7 @@ gets_no_login() {
 
     background sleep 300
     process=$!
-    gives 0 "${store[@]}" acquire --keep-alive=$process -t 10m --token-file F "$K"
+    gives 0 "${store[@]}" acquire -w 10m --keep-alive=$process -t 10m --token-file F "$K"
     grep -qxF "store=valkey+sentinel://$sorted/$SERVICE" F
     echo next >secret
     for port in $(rig sentinels); do

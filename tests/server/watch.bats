@@ -130,7 +130,7 @@ loses_it_all() {
 
 @test "a lock without expiry is watched, too" {
     watcher none
-    cli pexpire "$K" 20000
+    cli pexpire "$K" 600000
     until_true 20 has seen ours
     until_true 20 eval '[ "$(pttl_of "$K")" = -1 ]'
     cli del "$K"
@@ -209,7 +209,7 @@ loses_it_all() {
 @test "connections that break again and again are not a loop of renewals" {
     watcher $HOUR
     begun=${EPOCHREALTIME/./}
-    for n in {1..200}; do cli client kill type normal skipme yes; done
+    cli -r 200 -i 0.005 client kill type normal skipme yes
     until_true 20 saw_at_least ours 1
     # The pauses double, up to 200 ms.
     (($(saw suspect) <= 10 + (${EPOCHREALTIME/./} - begun) / 150000))
