@@ -156,6 +156,16 @@ one_was_late() {
         END { exit !late }' served
 }
 
+# a_poller_was_late: since listen_in, a waiter that polls has not asked for a second. So it was taken for
+# dead, and may have lost its turn. The time is the server's, and the waiter is known by its request's id.
+a_poller_was_late() {
+    [ -e pushes ] && hear_all && awk '!/ lua\] / && /"[a-z,]*poll[a-z,]*"/ && match($0, /:gone:[0-9a-f]+/) {
+        id = substr($0, RSTART, RLENGTH)
+        if (id in seen && $1 - seen[id] >= 0.99) late = 1
+        seen[id] = $1
+    } END { exit !late }' pushes
+}
+
 # all_served LABEL...: these end with 0, served in this order, and nobody else was.
 all_served() {
     local label
@@ -163,7 +173,7 @@ all_served() {
         until_true 60 is_over "${WAITER[$label]}" || kill -KILL "${WAITER[$label]}"
         wait "${WAITER[$label]}" || { cat served "err.$label" && return 1; }
     done
-    order_is "$@" || { one_was_late && each_once "$@"; } || return
+    order_is "$@" || { { one_was_late || a_poller_was_late; } && each_once "$@"; } || return
     FREED_MS=0
 }
 
@@ -253,9 +263,13 @@ listen_in() {
     setpriv --pdeathsig KILL "$SERVER_KIND-cli" -s "$SOCK" monitor >pushes 2>&1 3>&- &
     until_true 10 has pushes OK
 }
+hear_all() {
+    local mark="that was all at $EPOCHREALTIME"
+    cli echo "$mark" >/dev/null
+    until_true 10 has pushes "$mark"
+}
 handed_on() {
-    cli echo 'that was all' >/dev/null
-    until_true 10 has pushes 'that was all'
+    hear_all
     grep -c '"granted [0-9a-f]\{32\}"$' pushes || true
 }
 

@@ -12,6 +12,7 @@ setup_file() {
 polls() { grep -q 'no channel to subscribe to' "$1"; }
 
 @test "waiters are served in order, each with a whole lease, and say with -v that they poll" {
+    listen_in
     take -t 10m "$K"
     for label in 1 2 3 4; do stand "$label" -qvv -t 5m; done
     : >hold.3
@@ -27,6 +28,7 @@ polls() { grep -q 'no channel to subscribe to' "$1"; }
 }
 
 @test "a waiter that was killed delays nobody for longer than it takes to poll" {
+    listen_in
     take -t 10m "$K"
     for label in 1 2 3; do stand "$label" -t 5m; done
     signal_both KILL 1

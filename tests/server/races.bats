@@ -379,10 +379,10 @@ foreign_holds() { cli set "$K" foreign px 600000 >/dev/null; }
         "$VLOCK_BIN" release --reply-timeout 60s --token "$TOKEN" "$K" 3>&- &
         releaser=$!
         sleep 5
+        FREED_MS=$((${EPOCHREALTIME/./} / 1000))
         kill -CONT "$SERVER_PID"
         wait "$releaser"
-        served_somehow 1 2 3 4 5
-        [ $patience = 4s ] || order_is 1 2 3 4 5
+        if [ $patience = 4s ]; then served_somehow 1 2 3 4 5; else all_served 1 2 3 4 5; fi
     done
 }
 
@@ -424,13 +424,12 @@ foreign_holds() { cli set "$K" foreign px 600000 >/dev/null; }
     [ "$(waiting "$plain")" = 3 ]
     [ "$(waiting "{$plain}")" = 3 ]
     gives 0 release --token T "{$plain}"
-    for label in 1 2 3; do ends 0 "${WAITER[braced-$label]}"; done
-    order_is braced-1 braced-2 braced-3
+    all_served braced-{1..3}
+    rm served
     [ "$(waiting "$plain")" = 3 ]
     held_by "$plain" T
     gives 0 release --token T "$plain"
-    for label in 1 2 3; do ends 0 "${WAITER[plain-$label]}"; done
-    [ "$(cut -d' ' -f1 served | xargs)" = 'braced-1 braced-2 braced-3 plain-1 plain-2 plain-3' ]
+    all_served plain-{1..3}
 }
 
 @test "one NAME in two databases is two locks, and each wakes its own" {
@@ -446,18 +445,19 @@ foreign_holds() { cli set "$K" foreign px 600000 >/dev/null; }
         in_db 2 stand "two-$label"
     done
     in_db 2 gives 0 release --token T "$K"
-    for label in 1 2 3; do ends 0 "${WAITER[two-$label]}"; done
-    order_is two-1 two-2 two-3
+    all_served two-{1..3}
+    rm served
     # and a foreign hand in one of them
     in_db 2 gives 0 acquire --token T -t 10m "$K"
     for label in 4 5; do in_db 2 stand "two-$label"; done
+    FREED_MS=$((${EPOCHREALTIME/./} / 1000))
     cli -n 1 del "$K" >/dev/null
-    for label in 1 2 3; do ends 0 "${WAITER[one-$label]}"; done
-    order_is two-1 two-2 two-3 one-1 one-2 one-3
+    all_served one-{1..3}
+    rm served
     [ "$(cli -n 2 get "$K")" = T ]
+    FREED_MS=$((${EPOCHREALTIME/./} / 1000))
     cli -n 2 del "$K" >/dev/null
-    for label in 4 5; do ends 0 "${WAITER[two-$label]}"; done
-    order_is two-1 two-2 two-3 one-1 one-2 one-3 two-4 two-5
+    all_served two-4 two-5
 }
 
 # --- servers and users that lack something ---------------------------------------------------
@@ -507,35 +507,28 @@ lacks() {
 @test "those who poll keep their places among those who do not" {
     own_server
     cli acl setuser weak on '>weak' '~*' resetchannels +@all >/dev/null
-    for n in 1 2 3; do # who asks too late is taken for dead, and comes back
-        rm -f served
-        take -t 10m "$K"
-        for label in 1 3 5 7; do
-            stand $label
-            stand $((label + 1)) -u "redis://weak:weak@127.0.0.1:$PORT"
-        done
-        gives 0 release --token "$TOKEN" "$K"
-        served_somehow {1..8}
-        order_is {1..8} && break
+    listen_in
+    take -t 10m "$K"
+    for label in 1 3 5 7; do
+        stand $label
+        stand $((label + 1)) -u "redis://weak:weak@127.0.0.1:$PORT"
     done
-    order_is {1..8}
+    gives 0 release --token "$TOKEN" "$K"
+    all_served {1..8}
 }
 
 @test "a server without RESP3 serves all, in order, by polling, and -v says so" {
     [ "$SERVER_KIND" = redis ] || start_server redis --rename-command HELLO ''
     [ "$SERVER_KIND" != redis ] || own_server --rename-command HELLO ''
     export VLOCK_URL=redis://127.0.0.1:$PORT
-    for n in 1 2 3; do # who asks too late is taken for dead, and comes back
-        rm -f served
-        take -t 10m "$K"
-        for label in 1 2 3 4 5; do stand $label -qvv; done
-        kill -KILL "${WAITER[2]}"
-        gives 0 release --token "$TOKEN" "$K"
-        served_somehow 1 3 4 5
-        until_true 10 nothing_left
-        order_is 1 3 4 5 && break
-    done
-    order_is 1 3 4 5
+    listen_in
+    take -t 10m "$K"
+    for label in 1 2 3 4 5; do stand $label -qvv; done
+    kill -KILL "${WAITER[2]}"
+    until_true 10 wait_for_it "$K" 4 # its guard withdraws
+    gives 0 release --token "$TOKEN" "$K"
+    all_served 1 3 4 5
+    until_true 10 nothing_left
     take -t 10m "$K"
     stand 6
     cli del "$K" # a foreign hand
