@@ -22,6 +22,17 @@ five() {
 is_on() { [ "$(rig having "$1" | xargs)" = "${*:2}" ]; }
 comes_to() { until_true 10 is_on "$@"; }
 
+# all_answer ARG...: as `gives 0`, for status and list. They do without a member that takes a second,
+# and say so: then they are asked again.
+all_answer() {
+    until_true 10 has_heard_all "$@"
+    [ "$status" -eq 0 ]
+}
+has_heard_all() {
+    vlock "$@"
+    [[ $output$stderr != *'has not answered'* && $output != *'"silent":["'* ]]
+}
+
 # put VALUE PORT...: another client's lock $K on these members.
 put() {
     local port
@@ -288,10 +299,10 @@ expires_after() { (($(rig on "$1" pexpiretime "$K") > $2)); }
     comes_to "$K" "${M[@]}"
     rig on "${M[0]}" hset "$fences" register '2 of a later version'
     gives 0 extend --token "$TOKEN" "$K" 1m
-    gives 0 status -v "$K"
+    all_answer status -v "$K"
     [[ $output == *": held"*"${M[0]} cannot read this lock"* ]]
     says "$fences"
-    vlock doctor --json
+    vlock doctor --json --connect-timeout 2m --reply-timeout 2m
     json_has --arg member "127.0.0.1:${M[0]}" --arg name "$K" \
         'any(.checks[]; .check == "formats" and .server == $member and (.finding | contains($name)))'
     [ "$(rig on "${M[0]}" hget "$fences" register)" = '2 of a later version' ]
@@ -539,12 +550,12 @@ has_refused() { [[ $(rig on "$1" info errorstats) == *NOREPLICAS* ]]; }
 @test "a holder leaves a stranger's key alone, and status and list tell of it" {
     five --members 3
     gives 0 acquire -u "$(rig plain-url "${M[1]}")" -t 10m --token stranger "$K"
-    gives 0 status "$K"
+    all_answer status "$K"
     [[ $output == *": free"*"${M[1]} has the key of a foreign client"* ]]
-    gives 0 list
+    all_answer list
     [[ $output == *"$K"*foreign* ]]
     says "${M[1]} has the key of a foreign client"
-    gives 0 run -n "$K" -- "$VLOCK_BIN" status --json "$K"
+    all_answer run -n "$K" -- "$VLOCK_BIN" status --json "$K"
     json_has --arg url "$(rig plain-url "${M[1]}")" '.held and .strangers == [$url] and .answered == 3'
     has_value "${M[1]}" stranger
     until_true 30 is_warned_of "${M[1]}"
@@ -609,7 +620,7 @@ has_value() { [ "$(rig on "$1" get "$K")" = "$2" ]; }
     put "vl1:$(printf %032d 2):1:1:b:" "${M[2]}" "${M[3]}"
     gives 75 acquire -n "$K"
     comes_to "$K" "${M[@]:0:4}"
-    gives 0 list
+    all_answer list
     [[ $output == *split* ]]
     serve_later A -t 10m
     for port in "${M[2]}" "${M[3]}"; do rig on "$port" del "$K"; done
