@@ -45,6 +45,7 @@ everybody_is_served() {
 outlasts_election() {
     use_rig
     old=$(rig primary "$K")
+    rig patience 600000 # no election before everybody has come
     rig "$1" "$old"
     everybody_comes
     gives 69 run -n "$K" true

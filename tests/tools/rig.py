@@ -104,7 +104,7 @@ class Node:
 
     def __init__(self, directory, port, program, *flags):
         self.port, self.id, self.process = port, os.urandom(20).hex(), None
-        self.dir = os.path.join(directory, str(port))
+        self.dir, self.killed = os.path.join(directory, str(port)), None
         self.command = ["setpriv", "--pdeathsig", "KILL", program, f"{self.dir}/conf", *flags]
         os.mkdir(self.dir)
 
@@ -291,6 +291,7 @@ class Replicated:
             if not node.is_dead():
                 node.process.kill()
                 node.process.wait()
+                node.killed = time.monotonic()
                 if self.network:
                     self.network.refuse(node.port)
 
@@ -435,9 +436,17 @@ class Sentinel(Replicated):
             if ordered and all(view["port"] == str(old) and "failover_in_progress" not in view["flags"] and
                                (view["flags"] == "master" or not old.runs()) for view in self._views()):
                 next(node for node in self.watchers if node.runs()).ask("SENTINEL", "FAILOVER", SERVICE)
-            return all(view["port"] != str(old) for view in self._views())
+            views = self._views()
+            for node, view in zip(filter(Node.runs, self.watchers), views):
+                if node in hasty and view["port"] != str(old):  # or it might give up on the new primary, too
+                    node.ask("SENTINEL", "SET", SERVICE, "down-after-milliseconds", PATIENT_MS)
+                    hasty.remove(node)
+            return all(view["port"] != str(old) for view in views)
+        hasty = set() if ordered else set(self.watchers)
         if not ordered:
-            self.patience(HASTY_MS)
+            # Sentinels promote no replica that had lost its primary for ten such times before they missed it.
+            dead_ms = (time.monotonic() - old.killed) * 1000 if old.is_dead() and old.killed else 0
+            self.patience(max(HASTY_MS, min(int(dead_ms / 2), PATIENT_MS)))
         until(is_replaced, f"the Sentinels replace {old}")
         self.patience(PATIENT_MS)
         return self.primary()
