@@ -42,7 +42,7 @@ start_server() {
             --unixsocket "$SOCK" --save '' --appendonly no --dir "$dir" --daemonize no \
             "${tls[@]}" "${@:$((${#tls[@]} ? 2 : 1))}" >"$dir/log" 2>&1 3>&- &
         SERVER_PID=$!
-        until_true 10 server_up_or_ended && cli_raw ping >/dev/null 2>&1 && return
+        until_true 10 server_up_or_ended && ! is_over "$SERVER_PID" && return
         kill -KILL "$SERVER_PID" 2>/dev/null || true
     done
     cat "$dir/log"
@@ -50,7 +50,7 @@ start_server() {
 }
 
 server_up_or_ended() {
-    ! kill -0 "$SERVER_PID" 2>/dev/null || cli_raw ping 2>&1 | grep -qE 'PONG|NOAUTH|LOADING'
+    is_over "$SERVER_PID" || [[ -S $SOCK && $(cli_raw ping 2>&1) == *@(PONG|NOAUTH|LOADING)* ]]
 }
 
 stop_server() {
@@ -220,7 +220,7 @@ start_proxy() {
     local listen=127.0.0.1:0
     [ "${1-}" != unix ] || listen=unix:$PROXY/sock
     find_python
-    setpriv --pdeathsig KILL "$PYTHON" "$TESTS/tools/proxy.py" "$listen" "127.0.0.1:$PORT" \
+    setpriv --pdeathsig KILL "$PYTHON" -S "$TESTS/tools/proxy.py" "$listen" "127.0.0.1:$PORT" \
         "$PROXY" 2>"$PROXY/err" 3>&- &
     PROXY_PID=$!
     until_true 10 test -e "$PROXY/port"
@@ -254,7 +254,7 @@ start_scripted() {
     export SCRIPTED SCRIPTED_PORT
     SCRIPTED=$(mktemp -d "$BATS_TEST_TMPDIR/scripted-XXXX")
     find_python
-    setpriv --pdeathsig KILL "$PYTHON" "$TESTS/tools/scripted.py" "$SCRIPTED" "$@" \
+    setpriv --pdeathsig KILL "$PYTHON" -S "$TESTS/tools/scripted.py" "$SCRIPTED" "$@" \
         2>"$SCRIPTED/err" 3>&- &
     until_true 10 test -e "$SCRIPTED/port"
     SCRIPTED_PORT=$(<"$SCRIPTED/port")

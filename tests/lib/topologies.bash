@@ -39,7 +39,7 @@ start_rig() {
         RIG_CACERT=$CERTS/ca.crt
     fi
     find_python
-    setpriv --pdeathsig KILL "$PYTHON" "$TESTS/tools/rig.py" "$RIG" \
+    setpriv --pdeathsig KILL "$PYTHON" -S "$TESTS/tools/rig.py" "$RIG" \
         --program "$folder$SERVER-server" "$@" >"$RIG/log" 2>&1 3>&- &
     RIG_PID=$!
     until_true 60 rig_up_or_ended

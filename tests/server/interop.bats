@@ -189,7 +189,7 @@ SH
     cat "$BATS_FILE_TMPDIR/prelude.py" - >increment.py <<'PY'
 import os
 for i in range(int(os.environ["TIMES"])):
-    with lock(timeout=600, sleep=0.001):
+    with lock(timeout=600, sleep=0.01):
         n = int(open("counter").read())
         open("counter", "w").write(f"{n + 1}\n")
 PY

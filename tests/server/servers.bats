@@ -37,7 +37,7 @@ linked() { at "$NEW" info replication | grep -q '^master_link_status:up'; }
 
 # two_servers: OLD and NEW, ports of a primary and its replica.
 two_servers() {
-    start_server "$SERVER_KIND"
+    start_server "$SERVER_KIND" --repl-diskless-sync-delay 0
     OLD=$PORT
     start_server "$SERVER_KIND" --replicaof 127.0.0.1 "$OLD" --repl-diskless-sync-delay 0
     NEW=$PORT

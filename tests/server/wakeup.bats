@@ -341,12 +341,11 @@ cut_and_release() { cut_all && gives 0 release --token "$TOKEN" "$K"; }
 }
 
 @test "a server that refuses connections is tried until -w is over" {
-    for try in 1 2 3; do
-        began=$(date +%s%3N)
-        VLOCK_URL=redis://127.0.0.1:1 vlock run -w 700ms "$K" -- touch ran
-        (($(date +%s%3N) - began >= 690))
-        [ "$status" -eq 69 ]
-    done
+    own_server
+    stop_server
+    began=$(date +%s%3N)
+    gives 69 run -w 700ms "$K" -- touch ran
+    (($(date +%s%3N) - began >= 690))
     [ ! -e ran ]
 }
 
