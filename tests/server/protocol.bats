@@ -243,10 +243,12 @@ answered_or_over() { has_answers "$1" "$2" || is_over "$3"; }
     done
     for _ in 1 2 3 4 5; do # B has two seconds to confirm, which may pass between two lines here
         cli flushall >/dev/null
+        begun=${EPOCHREALTIME/./}
         if python "$TESTS/tools/example.py" "$SOCK" "${hashes[@]}" <example; then
             held_by job token-B
             return
         fi
+        ((${EPOCHREALTIME/./} - begun >= 2000000))
     done
     return 1
 }

@@ -398,7 +398,13 @@ serves_without() {
     five
     take -t 10m "$K-held"
     rig kill "${M[0]}" "${M[2]}" "${M[4]}"
-    gives 69 run -n "$K" -- touch ran
+    # A running member that takes a second is said to be missing, too.
+    has_heard_both() {
+        vlock run -n "$K" -- touch ran
+        [[ $status != 69 || $stderr != *:@("${M[1]}"|"${M[3]}")* ]]
+    }
+    until_true 10 has_heard_both
+    [ "$status" -eq 69 ]
     says '2 of 5' '3 are needed' "${M[0]}" "${M[2]}" "${M[4]}"
     [ ! -e ran ]
     comes_to "$K"
