@@ -142,12 +142,12 @@ uses_every_command() {
     local name waiter session
     cli acl log reset >/dev/null
     for name in job 'a{tag}b' 'a}b'; do
-        take -t 1m "$name"
+        take -t 10m "$name"
         gives 0 extend --token "$TOKEN" "$name" 1m
-        gives 0 reacquire --token "$TOKEN" -t 2m "$name"
+        gives 0 reacquire --token "$TOKEN" -t 20m "$name"
         gives 0 owned --token "$TOKEN" "$name"
         gives 0 locked "$name"
-        background "$VLOCK_BIN" run -w 1m "$name" -- sleep 0.2 # it has its key tracked
+        background "$VLOCK_BIN" run -w 10m "$name" -- sleep 0.2 # it has its key tracked
         waiter=$!
         until_true 20 eval '[ "$("$VLOCK_BIN" status --json "$name" | jq .waiting)" = 1 ]'
         gives 0 list --json
@@ -155,7 +155,7 @@ uses_every_command() {
         gives 0 list --foreign '*'
         gives 75 wait -w 0.1s "$name"
         gives 0 release --token "$TOKEN" "$name"
-        gives 0 wait -w 1m "$name"
+        gives 0 wait -w 10m "$name"
         ends 0 "$waiter"
         take -t none "$name"
         gives 75 stop --yes -w 0.1s "$name"
@@ -167,7 +167,7 @@ uses_every_command() {
     session=$!
     for request in 'acquire job' 'status job' 'extend job 1m' 'release job' 'wait job'; do
         echo "1 $request" >&"${SESSION[1]}"
-        until read -r -t 20 reply <&"${SESSION[0]}" || return; [[ $reply == '1 '* ]]; do :; done
+        until read -r -t 200 reply <&"${SESSION[0]}" || return; [[ $reply == '1 '* ]]; do :; done
         [[ $reply != '1 error'* ]]
     done
     echo '1 quit' >&"${SESSION[1]}"

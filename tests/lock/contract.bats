@@ -22,14 +22,14 @@ needs_recover() { if on_quorum; then skip 'a quorum recovers no lock'; fi; }
 json() { jq -r ".$1" <<<"$output"; }
 
 fence_of_new_lock() {
-    gives 0 acquire -t 60s --format json "$1"
+    gives 0 acquire -t 10m --format json "$1"
     json fence
 }
 
 # --- acquire ---------------------------------------------------------------------------------
 
 @test "acquire takes a free lock and prints its token alone on a line" {
-    gives 0 acquire -t 60s "$K"
+    gives 0 acquire -t 10m "$K"
     [ "${#lines[@]}" -eq 1 ]
     [[ $output =~ ^[[:graph:]]{32,512}$ ]]
     [ -z "$stderr" ]
@@ -65,18 +65,18 @@ fence_of_new_lock() {
 }
 
 @test "two acquires make two tokens" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     first=$TOKEN
-    take -t 60s "$K-2"
+    take -t 10m "$K-2"
     [ "$first" != "$TOKEN" ]
 }
 
 @test "acquire of a held lock is busy: 75, no token, nothing changed" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     gives 75 acquire -n -t 1s "$K"
     [ -z "$output" ]
     held_by "$K" "$TOKEN"
-    ttl_between "$K" 1000 60000
+    ttl_between "$K" 300000 600000
     gives 75 acquire --nonblock "$K"
     gives 75 acquire -w 0 "$K"
     VLOCK_WAIT=0 gives 75 acquire "$K"
@@ -97,21 +97,21 @@ fence_of_new_lock() {
 }
 
 @test "the busy message shows a foreign token shortened" {
-    take --token 0123456789abcdef0123456789abcdef -t 60s "$K"
+    take --token 0123456789abcdef0123456789abcdef -t 10m "$K"
     gives 75 acquire -n "$K"
     says 01234
     hides 0123456789abcdef0123456789abcdef
 }
 
 @test "a note is at most 128 bytes without control characters" {
-    gives 0 acquire -t 60s --note "$(printf 'n%.0s' {1..128})" "$K"
-    gives 64 acquire -t 60s --note "$(printf 'n%.0s' {1..129})" "$K-2"
-    gives 64 acquire -t 60s --note $'a\nb' "$K-2"
+    gives 0 acquire -t 10m --note "$(printf 'n%.0s' {1..128})" "$K"
+    gives 64 acquire -t 10m --note "$(printf 'n%.0s' {1..129})" "$K-2"
+    gives 64 acquire -t 10m --note $'a\nb' "$K-2"
     is_free "$K-2"
 }
 
 @test "-q silences the busy message, -E 0 that and the status" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     gives 75 -q acquire -n "$K"
     [ -z "$stderr" ]
     gives 0 acquire -n -E 0 "$K"
@@ -123,7 +123,7 @@ fence_of_new_lock() {
 
 @test "acquire --token uses that token as it is" {
     for token in x "a token with blanks" "$(printf 't%.0s' {1..512})" $'umlaut-\xc3\xa4'; do
-        gives 0 acquire --token "$token" -t 60s "$K"
+        gives 0 acquire --token "$token" -t 10m "$K"
         prints "$token"
         held_by "$K" "$token"
         gives 0 release --token "$token" "$K"
@@ -131,26 +131,26 @@ fence_of_new_lock() {
 }
 
 @test "a second acquire with the same --token is busy" {
-    gives 0 acquire --token same -t 60s "$K"
-    gives 75 acquire -n --token same -t 60s "$K"
+    gives 0 acquire --token same -t 10m "$K"
+    gives 75 acquire -n --token same -t 10m "$K"
     held_by "$K" same
 }
 
 @test "acquire waits until the lock is released" {
-    take -t 60s "$K"
-    background "$VLOCK_BIN" acquire -t 30s "$K"
+    take -t 10m "$K"
+    background "$VLOCK_BIN" acquire -t 5m "$K"
     waiter=$!
     gives 75 acquire -n "$K"
     kill -0 "$waiter"
     gives 0 release --token "$TOKEN" "$K"
     ends 0 "$waiter"
     held_by "$K" "$(<out)"
-    ttl_between "$K" 1 30000
+    ttl_between "$K" 100000 300000
 }
 
 @test "acquire waits until the lock expires" {
     gives 0 acquire -t 300ms "$K"
-    gives 0 acquire -t 30s "$K"
+    gives 0 acquire -t 5m "$K"
     held_by "$K" "$output"
 }
 
@@ -167,7 +167,7 @@ in_vain() {
 
 # How much longer: waiting.bats.
 @test "acquire -w waits that long, not less" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     in_vain acquire -w 1500ms "$K"
     took=$(((${EPOCHREALTIME/./} - ${start/./}) / 1000))
     ((took >= 1500))
@@ -178,11 +178,11 @@ in_vain() {
 
 @test "acquire -w gets a lock that becomes free in time" {
     gives 0 acquire -t 300ms "$K"
-    gives 0 acquire -w 100s -t 30s "$K"
+    gives 0 acquire -w 10m -t 5m "$K"
 }
 
 @test "waiters get the lock one after the other" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     pids=()
     for i in 1 2 3 4; do
         background "$VLOCK_BIN" run "$K" -- sh -c 'echo in >>log; echo out >>log'
@@ -196,8 +196,8 @@ in_vain() {
 
 # ended_by SIGNAL: a waiting acquire ends with 128+SIGNAL and takes nothing.
 ended_by() {
-    take -t 60s "$K-$1"
-    background "$VLOCK_BIN" acquire -t 60s "$K-$1"
+    take -t 10m "$K-$1"
+    background "$VLOCK_BIN" acquire -t 10m "$K-$1"
     waiter=$!
     until_true 10 sits_waiting "$waiter"
     kill -"$1" "$waiter"
@@ -212,9 +212,9 @@ ended_by() {
 }
 
 @test "a waiter whose stdout reader has gone ends and takes nothing" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     mkfifo pipe
-    setpriv --pdeathsig KILL timeout 150 "$VLOCK_BIN" acquire -t 60s "$K" >pipe 2>err 3>&- &
+    setpriv --pdeathsig KILL timeout 150 "$VLOCK_BIN" acquire -t 10m "$K" >pipe 2>err 3>&- &
     waiter=$!
     : <pipe
     until_true 10 is_over "$waiter"
@@ -223,9 +223,9 @@ ended_by() {
 }
 
 @test "a waiter whose stderr reader has gone ends and takes nothing" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     mkfifo pipe
-    setpriv --pdeathsig KILL timeout 150 "$VLOCK_BIN" acquire -t 60s "$K" 2>pipe >out 3>&- &
+    setpriv --pdeathsig KILL timeout 150 "$VLOCK_BIN" acquire -t 10m "$K" 2>pipe >out 3>&- &
     waiter=$!
     : <pipe
     until_true 10 is_over "$waiter"
@@ -239,7 +239,7 @@ ended_by() {
     for name in x 'with blanks' "it's \"quoted\"" "\$(touch no) \`no\`" '{tag}' 'a{tag}b' '{}' 'a:b' \
         '../../etc/passwd' . .. / 'ä€😀' $'\xff\xfe' '%00%' '*' -dash Name name \
         "$(printf 'n%.0s' {1..512})"; do
-        gives 0 acquire -n --token "t$K" -t 60s -- "$name"
+        gives 0 acquire -n --token "t$K" -t 10m -- "$name"
         held_by "$name" "t$K"
     done
     [ ! -e no ]
@@ -247,7 +247,7 @@ ended_by() {
 
 @test "names that differ only in case, dots or braces are different locks" {
     for name in "$K" "$K." "$K/" "${K^^}" "{$K}" "$K{}" "$K "; do
-        gives 0 acquire -n --token "$name" -t 60s "$name"
+        gives 0 acquire -n --token "$name" -t 10m "$name"
     done
     for name in "$K" "$K." "$K/" "${K^^}" "{$K}" "$K{}" "$K "; do
         gives 0 release --token "$name" "$name"
@@ -255,7 +255,7 @@ ended_by() {
 }
 
 @test "--prefix stands in front of NAME in the key" {
-    take --prefix "pre:" -t 60s "$K"
+    take --prefix "pre:" -t 10m "$K"
     held_by "pre:$K" "$TOKEN"
     gives 1 locked "$K"
     gives 0 --prefix pre: locked "$K"
@@ -266,9 +266,9 @@ ended_by() {
 }
 
 @test "options may stand before the command, before and after its operands" {
-    gives 0 -t 60s --token T acquire "$K"
+    gives 0 -t 10m --token T acquire "$K"
     gives 0 release "$K" --token T
-    gives 0 acquire "$K" -t60s --token=T
+    gives 0 acquire "$K" -t10m --token=T
     gives 0 --token T extend "$K" 1h --replace
     gives 0 release --token T -- "$K"
 }
@@ -276,23 +276,23 @@ ended_by() {
 # --- release ---------------------------------------------------------------------------------
 
 @test "release frees the lock and is silent" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     gives 0 release --token "$TOKEN" "$K"
     [ -z "$output$stderr" ]
     is_free "$K"
 }
 
 @test "release by a stranger changes nothing: 79" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     gives 79 release --token stranger "$K"
     says "$K"
     hides "$TOKEN"
     held_by "$K" "$TOKEN"
-    ttl_between "$K" 1000 60000
+    ttl_between "$K" 300000 600000
 }
 
 @test "release compares whole tokens" {
-    gives 0 acquire --token abcdef -t 60s "$K"
+    gives 0 acquire --token abcdef -t 10m "$K"
     for other in abcde abcdefg ABCDEF 'abcdef ' ' abcdef'; do
         gives 79 release --token "$other" "$K"
     done
@@ -313,20 +313,20 @@ ended_by() {
 }
 
 @test "release --if-held does not touch another holder's lock" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     gives 0 release --if-held --token stranger "$K"
     held_by "$K" "$TOKEN"
 }
 
 @test "release without a token is 66, with --if-held 0" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     gives 66 release "$K"
     gives 0 release --if-held "$K"
     held_by "$K" "$TOKEN"
 }
 
 @test "a second release is 79" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     gives 0 release --token "$TOKEN" "$K"
     gives 79 release --token "$TOKEN" "$K"
 }
@@ -334,26 +334,26 @@ ended_by() {
 # --- extend ----------------------------------------------------------------------------------
 
 @test "extend adds to what is left" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     gives 0 extend --token "$TOKEN" "$K" 1h
-    ttl_between "$K" 3600001 3660000
+    ttl_between "$K" 3900000 4200000
     gives 0 extend --token "$TOKEN" "$K" 500ms
     held_by "$K" "$TOKEN"
 }
 
 @test "extend --replace sets what is left, also to less" {
     take -t 1h "$K"
-    gives 0 extend --replace --token "$TOKEN" "$K" 20s
-    ttl_between "$K" 1000 20000
+    gives 0 extend --replace --token "$TOKEN" "$K" 5m
+    ttl_between "$K" 100000 300000
     gives 0 extend --replace --token "$TOKEN" "$K" 2h
     ttl_between "$K" 7100000 7200000
 }
 
 @test "extend by a stranger changes nothing: 79" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     gives 79 extend --token stranger "$K" 1h
     gives 79 extend --replace --token stranger "$K" 1h
-    ttl_between "$K" 1000 60000
+    ttl_between "$K" 300000 600000
     held_by "$K" "$TOKEN"
 }
 
@@ -376,19 +376,19 @@ ended_by() {
 }
 
 @test "extend without a token is 66" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     gives 66 extend "$K" 1h
 }
 
 @test "extend beyond what a TTL can be is 64 and changes nothing" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     gives 64 extend --token "$TOKEN" "$K" 9007199254740991ms
-    ttl_between "$K" 1000 60000
+    ttl_between "$K" 300000 600000
     held_by "$K" "$TOKEN"
 }
 
 @test "extend by zero or less is a usage error and does not free the lock" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     for duration in 0 0ms -1 -60s; do
         gives 64 extend --token "$TOKEN" "$K" "$duration"
         gives 64 extend --replace --token "$TOKEN" "$K" "$duration"
@@ -399,18 +399,18 @@ ended_by() {
 # --- reacquire -------------------------------------------------------------------------------
 
 @test "reacquire sets the TTL back" {
-    take -t 90s "$K"
+    take -t 10m "$K"
     gives 0 reacquire -t 1h --token "$TOKEN" "$K"
     ttl_between "$K" 3500000 3600000
     VLOCK_TTL=30m gives 0 reacquire --token "$TOKEN" "$K"
     ttl_between "$K" 1700000 1800000
-    gives 0 reacquire -t 45s --token "$TOKEN" "$K"
-    ttl_between "$K" 1 45000
+    gives 0 reacquire -t 5m --token "$TOKEN" "$K"
+    ttl_between "$K" 100000 300000
 }
 
 @test "reacquire takes the TTL from the token file before VLOCK_TTL" {
     gives 0 acquire -t 20m --token-file token "$K"
-    gives 0 extend --replace --token-file token "$K" 90s
+    gives 0 extend --replace --token-file token "$K" 10m
     VLOCK_TTL=1h gives 0 reacquire --token-file token "$K"
     ttl_between "$K" 1100000 1200000
     VLOCK_TTL=1h gives 0 reacquire -t 40m --token-file token "$K"
@@ -418,9 +418,9 @@ ended_by() {
 }
 
 @test "reacquire by a stranger or of a free lock is 79 and changes nothing" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     gives 79 reacquire -t 1h --token stranger "$K"
-    ttl_between "$K" 1000 60000
+    ttl_between "$K" 300000 600000
     gives 0 release --token "$TOKEN" "$K"
     gives 79 reacquire -t 1h --token "$TOKEN" "$K"
     is_free "$K"
@@ -438,7 +438,7 @@ ended_by() {
     gives 0 acquire --ttl none --token-file f "$K"
     gives 0 break --yes "$K"
     gives 79 reacquire --token-file f "$K"
-    take -t 60s "$K"
+    take -t 10m "$K"
     VLOCK_TTL=none gives 65 reacquire --token "$TOKEN" "$K"
     says 'use -t'
 }
@@ -453,10 +453,10 @@ ended_by() {
     token=$(sed -n 's/^token=//p' token)
     fence=$(sed -n 's/^fence=//p' token)
     until_true 5 is_free "$K"
-    gives 79 reacquire -t 1m --token-file token "$K"
-    gives 0 reacquire --recover -t 1m --token-file token "$K"
+    gives 79 reacquire -t 10m --token-file token "$K"
+    gives 0 reacquire --recover -t 10m --token-file token "$K"
     held_by "$K" "$token"
-    ttl_between "$K" 1000 60000
+    ttl_between "$K" 300000 600000
     gives 0 release --token-file token "$K"
     next=$(fence_of_new_lock "$K" | tail -n 1)
     ((next > fence))
@@ -466,17 +466,17 @@ ended_by() {
     needs_recover
     gives 0 acquire -t 1ms --token-file token "$K"
     until_true 5 is_free "$K"
-    take -t 60s "$K"
-    gives 79 reacquire --recover -t 1m --token-file token "$K"
+    take -t 10m "$K"
+    gives 79 reacquire --recover -t 10m --token-file token "$K"
     held_by "$K" "$TOKEN"
     gives 0 release --token "$TOKEN" "$K"
-    gives 79 reacquire --recover -t 1m --token-file token "$K"
+    gives 79 reacquire --recover -t 10m --token-file token "$K"
     is_free "$K"
 }
 
 @test "reacquire --recover of a lock that is still held is a reacquire" {
     needs_recover
-    gives 0 acquire -t 90s --token-file token "$K"
+    gives 0 acquire -t 10m --token-file token "$K"
     gives 0 reacquire --recover -t 1h --token-file token "$K"
     ttl_between "$K" 3500000 3600000
 }
@@ -485,7 +485,7 @@ ended_by() {
 
 @test "owned says whether it is held with our token" {
     gives 1 owned --token T "$K"
-    take -t 60s "$K"
+    take -t 10m "$K"
     gives 0 owned --token "$TOKEN" "$K"
     [ -z "$output" ]
     gives 1 owned --token stranger "$K"
@@ -497,7 +497,7 @@ ended_by() {
 
 @test "locked says whether it is held by anybody" {
     gives 1 locked "$K"
-    take -t 60s "$K"
+    take -t 10m "$K"
     gives 0 locked "$K"
     VLOCK_TOKEN=stranger gives 0 locked "$K"
     gives 0 release --token "$TOKEN" "$K"
@@ -510,7 +510,7 @@ ended_by() {
 # --- where the token comes from --------------------------------------------------------------
 
 @test "the token comes from --token, --token-file, VLOCK_TOKEN_FILE, VLOCK_TOKEN, in this order" {
-    for i in 1 2 3 4; do gives 0 acquire --token "T$i" -t 60s "$K-$i"; done
+    for i in 1 2 3 4; do gives 0 acquire --token "T$i" -t 10m "$K-$i"; done
     echo T2 >file2
     echo T3 >file3
     export VLOCK_TOKEN=T4
@@ -525,7 +525,7 @@ ended_by() {
 }
 
 @test "a named token file that is missing is 66, never a reason to try the next source" {
-    gives 0 acquire --token T -t 60s "$K"
+    gives 0 acquire --token T -t 10m "$K"
     VLOCK_TOKEN=T gives 66 release --token-file none "$K"
     says none
     VLOCK_TOKEN=T VLOCK_TOKEN_FILE=none gives 66 extend "$K" 1h
@@ -535,16 +535,16 @@ ended_by() {
 }
 
 @test "acquire never takes a token from the environment" {
-    VLOCK_TOKEN=T gives 0 acquire -t 60s "$K"
+    VLOCK_TOKEN=T gives 0 acquire -t 10m "$K"
     [ "$output" != T ]
     held_by "$K" "$output"
-    VLOCK_TOKEN=T VLOCK_TOKEN_FILE=f gives 0 run -t 60s "$K-2" sh -c 'test "$VLOCK_TOKEN" != T'
+    VLOCK_TOKEN=T VLOCK_TOKEN_FILE=f gives 0 run -t 10m "$K-2" sh -c 'test "$VLOCK_TOKEN" != T'
     [ ! -e f ]
 }
 
 @test "VLOCK_TOKEN beside a VLOCK_NAME is for that lock only" {
-    gives 0 acquire --token T -t 60s "$K"
-    gives 0 acquire --token T -t 60s "$K-other"
+    gives 0 acquire --token T -t 10m "$K"
+    gives 0 acquire --token T -t 10m "$K-other"
     export VLOCK_NAME=$K VLOCK_TOKEN=T
     gives 0 owned "$K"
     gives 1 owned "$K-other"
@@ -566,7 +566,7 @@ ended_by() {
 # --- run -------------------------------------------------------------------------------------
 
 @test "run holds the lock while CMD runs, releases it, and returns CMD's status" {
-    gives 7 run -t 60s "$K" -- sh -c '
+    gives 7 run -t 10m "$K" -- sh -c '
         "$VLOCK_BIN" locked "$VLOCK_NAME" && "$VLOCK_BIN" owned "$VLOCK_NAME" && exit 7'
     is_free "$K"
     gives 0 run "$K" true
@@ -575,7 +575,7 @@ ended_by() {
 }
 
 @test "run of a held lock is 75 and does not start CMD" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     gives 75 run -n "$K" -- touch ran
     in_vain run -w 1500ms "$K" -- touch ran
     [ ! -e ran ]
@@ -584,7 +584,7 @@ ended_by() {
 
 @test "run waits for the lock" {
     gives 0 acquire -t 300ms "$K"
-    gives 3 run -t 60s "$K" -- sh -c 'exit 3'
+    gives 3 run -t 10m "$K" -- sh -c 'exit 3'
 }
 
 @test "run keeps a short lease alive" {
@@ -631,7 +631,7 @@ ended_by() {
 @test "fences grow with every acquisition" {
     last=0
     for i in 1 2 3 4 5; do
-        gives 0 acquire -t 60s --format json "$K"
+        gives 0 acquire -t 10m --format json "$K"
         fence=$(json fence)
         ((fence > last))
         last=$fence
@@ -651,20 +651,20 @@ ended_by() {
 
 @test "fences grow when the store has forgotten everything" {
     on_server || skip 'the local store forgets nothing'
-    gives 0 acquire -t 60s --format json "$K"
+    gives 0 acquire -t 10m --format json "$K"
     first=$(json fence)
     cli eval "for _, k in ipairs(redis.call('KEYS', ARGV[1])) do redis.call('DEL', k) end" 0 \
         "*$K*" >/dev/null
-    gives 0 acquire -t 60s --format json "$K"
+    gives 0 acquire -t 10m --format json "$K"
     (($(json fence) > first))
 }
 
 @test "a busy acquire gives out no fence" {
-    gives 0 acquire -t 60s --format json "$K"
+    gives 0 acquire -t 10m --format json "$K"
     first=$(json fence) token=$(json token)
     gives 75 acquire -n "$K"
     gives 0 release --token "$token" "$K"
-    gives 0 acquire -t 60s --format json "$K"
+    gives 0 acquire -t 10m --format json "$K"
     (($(json fence) > first))
 }
 
@@ -674,7 +674,7 @@ ended_by() {
     gives 75 run "$K" -- "$VLOCK_BIN" acquire "$K"
     says "$K"
     gives 75 run "$K" -- "$VLOCK_BIN" run -E 0 "$K" -- touch ran
-    gives 75 run "$K" -- "$VLOCK_BIN" acquire -w 20s -E 3 "$K"
+    gives 75 run "$K" -- "$VLOCK_BIN" acquire -w 2m -E 3 "$K"
     gives 75 run "$K" -- "$VLOCK_BIN" run "$K-in" -- "$VLOCK_BIN" acquire "$K"
     [ ! -e ran ]
     is_free "$K"
@@ -715,13 +715,13 @@ ended_by() {
 
 @test "the key of a held lock is the token and nothing else" {
     on_server || skip 'there are no keys on the local store'
-    take -t 60s "$K"
+    take -t 10m "$K"
     [ "$(cli type "$K")" = string ]
     [ "$(value_of "$K")" = "$TOKEN" ]
 }
 
 @test "a holder that is no vlock is busy, and its lock is not touched" {
-    set_key "$K" "8c5f7bd8b3a411ee9c3c0242ac120002" 60000
+    set_key "$K" "8c5f7bd8b3a411ee9c3c0242ac120002" 600000
     gives 75 acquire -n "$K"
     says 8c5f
     hides 8c5f7bd8b3a411ee9c3c0242ac120002

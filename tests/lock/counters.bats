@@ -42,7 +42,7 @@ many_at_once() {
 @test "8 processes increment a counter between acquire and release: none is lost" {
     times=$(turns 15 50)
     echo 0 >counter
-    many_at_once "$times" 't=$("$VLOCK_BIN" acquire -t 60s "$K") && read -r n <counter &&
+    many_at_once "$times" 't=$("$VLOCK_BIN" acquire -t 10m "$K") && read -r n <counter &&
         echo $((n + 1)) >counter && "$VLOCK_BIN" release --token "$t" "$K"'
     [ "$(<counter)" = $((8 * times)) ]
     is_free "$K"

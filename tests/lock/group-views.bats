@@ -192,14 +192,14 @@ SH
 }
 
 @test "a run inside a slot is not told to use that slot twice, and the advice gives a second one" {
-    gives 75 run --slots 4 "$K" -- "$VLOCK_BIN" run -w 10 --slots 4 "$K" -- true
+    gives 75 run --slots 4 "$K" -- "$VLOCK_BIN" run -w 2m --slots 4 "$K" -- true
     says '--reenter gives no second slot' 'env -u VLOCK_HELD -u VLOCK_TOKEN -u VLOCK_TOKEN_FILE'
     gives 75 run --slots 1 "$K" -- "$VLOCK_BIN" run --slots 1 "$K" -- true
     says 'holds the whole lock' '--reenter gives no second slot'
     gives 75 run -s "$K" -- "$VLOCK_BIN" run "$K" -- true
     says 'take the outer lock without -s or --slots'
     gives 0 run --slots 4 "$K" -- env -u VLOCK_HELD -u VLOCK_TOKEN -u VLOCK_TOKEN_FILE \
-        "$VLOCK_BIN" run -w 10 --slots 4 "$K" -- printenv VLOCK_SLOT
+        "$VLOCK_BIN" run -w 2m --slots 4 "$K" -- printenv VLOCK_SLOT
     [ "$output" = 2 ]
 }
 

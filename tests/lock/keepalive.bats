@@ -63,7 +63,7 @@ short_ttl() { if on_server; then TTL=6; else TTL=3; fi; }
 
 # somebody_waits: starts one that acquires $K in its turn. Its id is in $waiter.
 somebody_waits() {
-    background "$VLOCK_BIN" -q acquire -t 60s "$K"
+    background "$VLOCK_BIN" -q acquire -t 10m "$K"
     waiter=$!
     until_true 30 wait_for_it "$K" 1
 }
@@ -143,11 +143,11 @@ os.set_blocking(5, True)'
 }
 
 @test "a lock that was waited for is kept as well" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     given=$TOKEN
     short_ttl
     now
-    background sh -c '"$VLOCK_BIN" -q acquire --keep-alive=$$ -w 60s -t "$2" "$1" >token || exit
+    background sh -c '"$VLOCK_BIN" -q acquire --keep-alive=$$ -w 10m -t "$2" "$1" >token || exit
         until [ -e end ]; do sleep 0.1; done' script "$K" "${TTL}s"
     SCRIPT=$!
     until_true 30 wait_for_it "$K" 1
@@ -561,11 +561,11 @@ time.sleep(600)'
 @test "a server that comes back with its append-only file: nobody notices" {
     on_server || skip 'there is no server'
     own_server --appendonly yes --appendfsync always
-    script -t 60s --token-file F
+    script -t 10m --token-file F
     stop_server
     start_again --appendonly yes --appendfsync always
-    cli pexpire "$K" 20000 # so that what is renewed can be seen
-    until_true 60 ttl_between "$K" 40000 60000
+    cli pexpire "$K" 400000 # so that what is renewed can be seen
+    until_true 60 ttl_between "$K" 400001 600000
     gives 0 owned --token-file F "$K"
     touch end
     gone
@@ -578,9 +578,9 @@ time.sleep(600)'
     start_server "$SERVER" --tls
     export VLOCK_URL=valkeys://localhost:$TLS_PORT
     cp "$CERTS/ca.crt" .
-    script -t 60s --cacert ca.crt --token-file F
-    cli pexpire "$K" 20000 # so that what is renewed can be seen
-    until_true 30 ttl_between "$K" 40000 60000
+    script -t 10m --cacert ca.crt --token-file F
+    cli pexpire "$K" 400000 # so that what is renewed can be seen
+    until_true 30 ttl_between "$K" 400001 600000
     touch end
     gone
     is_free "$K"

@@ -176,7 +176,7 @@ notes() {
     touch end
     ends 0 $!
     has err 'released after'
-    gives 0 -v run --hold-for 2s "$K-held" -- true
+    gives 0 -v run --hold-for 1h "$K-held" -- true
     says 'the command exited after' 'the lock is kept (--hold-for)'
 }
 

@@ -87,7 +87,7 @@ forged() {
 }
 
 @test "status shows no more than the beginning of a token that was given with --token" {
-    gives 0 acquire -t 60s --token 0123456789abcdef0123456789abcdef "$K"
+    gives 0 acquire -t 10m --token 0123456789abcdef0123456789abcdef "$K"
     gives 0 status "$K"
     grep -qF "'01234567...' (a vlock with --token)" <<<"$output"
     hides 012345678
@@ -98,7 +98,7 @@ forged() {
 }
 
 @test "status of a lock that another client holds says so" {
-    set_key "$K" 8c5f7bd8b3a411ee9c3c0242ac120002 60000
+    set_key "$K" 8c5f7bd8b3a411ee9c3c0242ac120002 600000
     gives 0 status "$K"
     grep -qF "'8c5f7bd8...' (no vlock token)" <<<"$output"
     not grep -qE 'since|fence' <<<"$output"
@@ -354,7 +354,7 @@ sys.exit(9 if signal == -2 else 1)' "$K"
 @test "wait under the very lock is 75 at once" {
     gives 75 run "$K" -- "$VLOCK_BIN" wait "$K"
     says "$K" 'inside that lock, waiting would deadlock'
-    gives 75 run "$K" -- "$VLOCK_BIN" -q wait -w 20s "$K"
+    gives 75 run "$K" -- "$VLOCK_BIN" -q wait -w 2m "$K"
     says 'inside that lock, waiting would deadlock'
     gives 0 run "$K" -- "$VLOCK_BIN" wait "$K-other"
     VLOCK_HELD=nonsense gives 78 wait "$K"
@@ -487,7 +487,7 @@ sys.exit(9 if signal == -2 else 1)' "$K"
 }
 
 @test "a lock that vlock took with --token is not foreign" {
-    gives 0 acquire -t 60s --token mine "$K"
+    gives 0 acquire -t 10m --token mine "$K"
     gives 0 break --yes "$K"
     is_free "$K"
 }
@@ -532,7 +532,7 @@ sys.exit(9 if signal == -2 else 1)' "$K"
 }
 
 @test "a run whose lock is broken stops its command: 79" {
-    background "$VLOCK_BIN" run -t 3s "$K" -- sleep 600
+    background "$VLOCK_BIN" run -t 5m "$K" -- sleep 600
     until_true 10 is_held "$K"
     gives 0 break --yes "$K"
     ends 79 $!
@@ -540,7 +540,7 @@ sys.exit(9 if signal == -2 else 1)' "$K"
 }
 
 @test "break breaks the lock that this command runs under" {
-    gives 79 run -t 3s "$K" -- sh -c '"$VLOCK_BIN" break --yes "$VLOCK_NAME" &&
+    gives 79 run -t 5m "$K" -- sh -c '"$VLOCK_BIN" break --yes "$VLOCK_NAME" &&
         exec sleep 600'
     is_free "$K"
 }

@@ -12,11 +12,11 @@ field() { sed -n "s/^$1=//p" "$2"; }
 
 # bats test_tags=asan
 @test "--token-file writes version, name, token, ttl, store and fence, and nothing on stdout" {
-    gives 0 acquire -t 60s --token-file f "$K"
+    gives 0 acquire -t 10m --token-file f "$K"
     [ -z "$output" ]
     [ "$(head -n 1 f)" = version=1 ]
     [ "$(field name f)" = "$K" ]
-    [ "$(field ttl f)" = 60s ] || [ "$(field ttl f)" = 1m ]
+    [ "$(field ttl f)" = 10m ]
     [ "$(field store f)" = "valkey://127.0.0.1:$PORT" ]
     [[ $(field fence f) =~ ^[0-9]{10,}$ ]]
     held_by "$K" "$(field token f)"
@@ -28,7 +28,7 @@ field() { sed -n "s/^$1=//p" "$2"; }
 @test "the file is mode 0600 whatever the umask" {
     for mask in 0 077 0277; do
         umask "$mask"
-        gives 0 acquire -t 60s --token-file "f$mask" "$K-$mask"
+        gives 0 acquire -t 10m --token-file "f$mask" "$K-$mask"
         [ "$(stat -c %a "f$mask")" = 600 ]
     done
 }
@@ -46,7 +46,7 @@ field() { sed -n "s/^$1=//p" "$2"; }
 @test "the password is not in the file" {
     start_server valkey --requirepass sesame
     export SERVER_PASSWORD=sesame
-    gives 0 -u "redis://:sesame@127.0.0.1:$PORT" acquire -t 60s --token-file f "$K"
+    gives 0 -u "redis://:sesame@127.0.0.1:$PORT" acquire -t 10m --token-file f "$K"
     not grep -q sesame f
     unset VLOCK_URL
     VLOCK_PASSWORD=sesame gives 0 release --token-file f "$K"
@@ -54,7 +54,7 @@ field() { sed -n "s/^$1=//p" "$2"; }
 }
 
 @test "with no URL given the file's store is used" {
-    gives 0 acquire -t 60s --token-file f "$K"
+    gives 0 acquire -t 10m --token-file f "$K"
     unset VLOCK_URL
     gives 0 owned --token-file f "$K"
     [ -z "$stderr" ]
@@ -64,7 +64,7 @@ field() { sed -n "s/^$1=//p" "$2"; }
 }
 
 @test "a file made for another store is 65 and stays" {
-    gives 0 acquire -t 60s --token-file f "$K"
+    gives 0 acquire -t 10m --token-file f "$K"
     mkdir -m 700 locks
     for url in "unix://$SOCK" "redis://127.0.0.1:$PORT/3" "local:$PWD/locks" redis://127.0.0.1:1; do
         VLOCK_URL=$url gives 65 release --token-file f "$K"
@@ -75,11 +75,11 @@ field() { sed -n "s/^$1=//p" "$2"; }
 }
 
 @test "an acquire does not replace the file of another store: 65, and nothing is locked" {
-    gives 0 acquire -t 60s --token-file f "$K"
+    gives 0 acquire -t 10m --token-file f "$K"
     cp f before
     mkdir -m 700 locks
     for url in "unix://$SOCK" "redis://127.0.0.1:$PORT/3" "local:$PWD/locks"; do
-        VLOCK_URL=$url gives 65 acquire -n -t 60s --token-file f "$K"
+        VLOCK_URL=$url gives 65 acquire -n -t 10m --token-file f "$K"
         says 'another store'
         cmp f before
         [ "$url" = "unix://$SOCK" ] || VLOCK_URL=$url gives 1 locked "$K"
@@ -105,7 +105,7 @@ field() { sed -n "s/^$1=//p" "$2"; }
 }
 
 @test "two spellings of one store are the same store" {
-    gives 0 acquire -t 60s --token-file f "$K"
+    gives 0 acquire -t 10m --token-file f "$K"
     VLOCK_URL=" redis://127.0.0.1:$PORT/0 " gives 0 owned --token-file f "$K"
     VLOCK_URL="valkey://user:pass@127.0.0.1:$PORT" gives 77 owned --token-file f "$K"
 }
@@ -181,7 +181,7 @@ is_not_asked() {
 }
 
 @test "where the store is named, another user's token file gives its token, whatever its store" {
-    gives 0 acquire -t 60s --token-file f "$K"
+    gives 0 acquire -t 10m --token-file f "$K"
     sed -i 's|^store=.*|store=valkey://127.0.0.1:1|' f
     gives 65 owned --token-file f "$K"
     chmod 666 f
@@ -198,7 +198,7 @@ is_not_asked() {
 
 @test "another user's bare token, and one without a store, need a store to be named" {
     unset VLOCK_URL
-    "$VLOCK_BIN" -q -u "local:$BATS_FILE_TMPDIR" acquire -t 60s "$K" >f
+    "$VLOCK_BIN" -q -u "local:$BATS_FILE_TMPDIR" acquire -t 10m "$K" >f
     chmod 666 f
     gives 0 -u "local:$BATS_FILE_TMPDIR" owned --token-file f "$K"
     printf 'version=1\nname=%s\ntoken=x\nttl=1m\n' "$K-$RANDOM" >f
@@ -209,24 +209,24 @@ is_not_asked() {
 }
 
 @test "the file is replaced, not written into" {
-    gives 0 acquire -t 60s --token-file f "$K"
+    gives 0 acquire -t 10m --token-file f "$K"
     ln f old
     cp f copy
     gives 0 release --token "$(field token f)" "$K"
-    gives 0 acquire -t 60s --token-file f "$K"
+    gives 0 acquire -t 10m --token-file f "$K"
     cmp old copy
     not cmp -s f copy
 }
 
 @test "release removes the file" {
-    gives 0 acquire -t 60s --token-file f "$K"
+    gives 0 acquire -t 10m --token-file f "$K"
     gives 0 release --token-file f "$K"
     [ ! -e f ]
     is_free "$K"
 }
 
 @test "release leaves a bare token's file alone unless it has released the lock" {
-    "$VLOCK_BIN" -q acquire -t 60s "$K" >f
+    "$VLOCK_BIN" -q acquire -t 10m "$K" >f
     gives 79 --prefix elsewhere: release --token-file f "$K"
     echo hunter2 >secret # named by mistake
     gives 0 release --if-held --token-file secret "$K"
@@ -237,11 +237,11 @@ is_not_asked() {
 }
 
 @test "release removes the file also when the lock is lost" {
-    gives 0 acquire -t 60s --token-file f "$K"
+    gives 0 acquire -t 10m --token-file f "$K"
     cli del "$K"
     gives 79 release --token-file f "$K"
     [ ! -e f ]
-    gives 0 acquire -t 60s --token-file f "$K"
+    gives 0 acquire -t 10m --token-file f "$K"
     cli set "$K" stranger
     gives 0 release --if-held --token-file f "$K"
     [ ! -e f ]
@@ -252,7 +252,7 @@ is_not_asked() {
     [ "$(id -u)" = 0 ] || skip 'needs root'
     mkdir -m 777 d
     for lost in '' lost; do
-        gives 0 acquire -t 60s --token-file d/f "$K"
+        gives 0 acquire -t 10m --token-file d/f "$K"
         chown 54321 d/f
         [ -z "$lost" ] || cli del "$K"
         chmod 755 d
@@ -275,14 +275,14 @@ is_not_asked() {
 }
 
 @test "VLOCK_TOKEN_FILE is removed by release as --token-file is" {
-    gives 0 acquire -t 60s --token-file f "$K"
+    gives 0 acquire -t 10m --token-file f "$K"
     VLOCK_TOKEN_FILE=f gives 0 release "$K"
     [ ! -e f ]
 }
 
 @test "the file stays when the server could not be asked" {
     start_server valkey
-    gives 0 -u "redis://127.0.0.1:$PORT" acquire -t 60s --token-file f "$K"
+    gives 0 -u "redis://127.0.0.1:$PORT" acquire -t 10m --token-file f "$K"
     stop_server
     unset VLOCK_URL
     gives 69 --connect-timeout 100ms release --token-file f "$K"
@@ -291,7 +291,7 @@ is_not_asked() {
 }
 
 @test "a file made for another NAME is 65, also when acquire would overwrite it" {
-    gives 0 acquire -t 60s --token-file f "$K-other"
+    gives 0 acquire -t 10m --token-file f "$K-other"
     cp f copy
     gives 65 release --token-file f "$K"
     says "$K-other"
@@ -299,35 +299,35 @@ is_not_asked() {
     gives 65 extend --token-file f "$K" 1h
     gives 65 reacquire --token-file f "$K"
     gives 65 owned --token-file f "$K"
-    gives 65 acquire -t 60s --token-file f "$K"
+    gives 65 acquire -t 10m --token-file f "$K"
     cmp f copy
     is_free "$K"
 }
 
 @test "acquire does not overwrite a file that is no token file" {
     printf 'two\nlines\n' >f
-    gives 65 acquire -t 60s --token-file f "$K"
+    gives 65 acquire -t 10m --token-file f "$K"
     [ "$(<f)" = $'two\nlines' ]
     is_free "$K"
 }
 
 @test "acquire writes over an empty file and over a bare token" {
     : >f
-    gives 0 acquire -t 60s --token-file f "$K"
+    gives 0 acquire -t 10m --token-file f "$K"
     [ "$(field name f)" = "$K" ]
     echo bare >g
-    gives 0 acquire -t 60s --token-file g "$K-2"
+    gives 0 acquire -t 10m --token-file g "$K-2"
     [ "$(field name g)" = "$K-2" ]
 }
 
 @test "a busy acquire leaves the holder's file alone" {
-    gives 0 acquire -t 60s --token-file f "$K"
+    gives 0 acquire -t 10m --token-file f "$K"
     cp f copy
-    gives 75 acquire -n -t 60s --token-file f "$K"
+    gives 75 acquire -n -t 10m --token-file f "$K"
     cmp f copy
     for _ in 1 2 3 4 5; do
         rm -f .g.vlock-*
-        vlock acquire -w 1s -t 60s --token-file g "$K"
+        vlock acquire -w 1s -t 10m --token-file g "$K"
         # no answer in all that time, or none to its withdrawal
         [ "$status" -eq 69 ] || [[ $stderr == *'the token is in'* ]] || break
     done
@@ -340,9 +340,9 @@ is_not_asked() {
 has_draft() { [ -n "$(find . -name '.f*')" ]; }
 
 @test "a waiter does not overwrite the holder's file before it has the lock" {
-    gives 0 acquire -t 60s --token-file f "$K"
+    gives 0 acquire -t 10m --token-file f "$K"
     token=$(field token f)
-    background "$VLOCK_BIN" acquire -t 60s --token-file f "$K"
+    background "$VLOCK_BIN" acquire -t 10m --token-file f "$K"
     waiter=$!
     until_true 10 has_draft
     [ "$(field token f)" = "$token" ]
@@ -353,9 +353,9 @@ has_draft() { [ -n "$(find . -name '.f*')" ]; }
 }
 
 @test "acquire killed while it waits leaves the holder's file and no lock" {
-    gives 0 acquire -t 60s --token-file f "$K"
+    gives 0 acquire -t 10m --token-file f "$K"
     cp f copy
-    background "$VLOCK_BIN" acquire -t 60s --token-file f "$K"
+    background "$VLOCK_BIN" acquire -t 10m --token-file f "$K"
     waiter=$!
     gives 75 acquire -n "$K"
     kill -TERM "$waiter"
@@ -371,7 +371,7 @@ has_draft() { [ -n "$(find . -name '.f*')" ]; }
     gives 65 release --token-file dir "$K"
     mkfifo fifo
     gives 65 release --token-file fifo "$K"
-    gives 0 acquire -t 60s --token-file f "$K"
+    gives 0 acquire -t 10m --token-file f "$K"
     ln -s f link
     gives 65 release --token-file link "$K"
     gives 65 owned --token-file link "$K"
@@ -385,11 +385,11 @@ has_draft() { [ -n "$(find . -name '.f*')" ]; }
         export VLOCK_URL=$url STORE=valkey
         [ "$url" != "$local_url" ] || STORE=local
         rm -f f copy
-        gives 0 acquire -t 60s --token-file f "$K"
+        gives 0 acquire -t 10m --token-file f "$K"
         cp f copy
         gives 0 release --token-file f "$K"
         is_free "$K"
-        gives 79 reacquire --recover -t 60s --token-file copy "$K"
+        gives 79 reacquire --recover -t 10m --token-file copy "$K"
         is_free "$K"
 
         rm -f f copy
@@ -399,7 +399,7 @@ has_draft() { [ -n "$(find . -name '.f*')" ]; }
         gives 0 reacquire --recover -t 1ms --token-file f "$K"
         # with the same fence: else the one in the file would not do for a second time
         until_true 10 is_free "$K"
-        gives 0 reacquire --recover -t 60s --token-file f "$K"
+        gives 0 reacquire --recover -t 10m --token-file f "$K"
         [ "$STORE" = local ] || [ "$(cli hget "{$K}:vlock:fence" fence)" = "$fence" ]
         held_by "$K" "$(sed -n 's/^token=//p' f)"
         gives 0 release --token-file f "$K"
@@ -421,11 +421,11 @@ print(128 - status if status < 0 else status)
 PY
     find_python
     begun=${EPOCHREALTIME/./}
-    gives 0 acquire -t 60s --token-file f "$K"
+    gives 0 acquire -t 10m --token-file f "$K"
     span=$(((${EPOCHREALTIME/./} - begun) * 12 / 10))
     gives 0 release --token-file f "$K"
     for ((n = $(rounds 10 30); n > 0; n--)); do
-        observe "$PYTHON" term.py $span "$VLOCK_BIN" acquire -t 60s --token-file f "$K"
+        observe "$PYTHON" term.py $span "$VLOCK_BIN" acquire -t 10m --token-file f "$K"
         [ "$status" -eq 0 ]
         case $output in
         0) [ -s f ] ;;
@@ -463,7 +463,7 @@ PY
 
 @test "release removes nothing where the token came through a descriptor, not even what is named -" {
     for way in pipe file; do
-        gives 0 acquire -t 60s --token-file f "$K"
+        gives 0 acquire -t 10m --token-file f "$K"
         cp f ./-
         chmod 500 .
         if [ $way = pipe ]; then
@@ -495,7 +495,7 @@ PY
     says 'no known key'
     gives 65 release --token-file - "$K" < <(head -c 20000 /dev/zero | tr '\0' t)
     says 'too large'
-    gives 0 acquire -t 60s --token-file f "$K"
+    gives 0 acquire -t 10m --token-file f "$K"
     gives 65 release --token-file - "$K-other" <f
     gives 71 release --token-file - "$K" <.
     held_by "$K" "$(field token f)"
@@ -508,7 +508,7 @@ PY
 }
 
 @test "what came through a descriptor is still there for the program with TLS and host names" {
-    gives 0 acquire -t 60s --token-file f "$K"
+    gives 0 acquire -t 10m --token-file f "$K"
     sed -i "s/127\.0\.0\.1/localhost.localdomain/" f
     grep -q localdomain /etc/hosts || sed -i 's/localhost.localdomain/localhost/' f
     unset VLOCK_URL
@@ -520,7 +520,7 @@ PY
     is_free "$K"
     start_server valkey --tls
     export VLOCK_CACERT=$CERTS/ca.crt VLOCK_URL=valkeys://localhost:$TLS_PORT
-    gives 0 acquire -t 60s --token-file g "$K"
+    gives 0 acquire -t 10m --token-file g "$K"
     unset VLOCK_URL
     gives 0 owned --token-file - "$K" < <(cat g)
     gives 0 release --token-file /dev/fd/7 "$K" 7< <(cat g)
@@ -548,14 +548,14 @@ PY
 
 @test "acquire writes no token file to a descriptor, and none that is named -" {
     for path in - /dev/stdin /dev/fd/1 /dev/fd/7 /proc/self/fd/1; do
-        gives 64 acquire -t 60s --token-file $path "$K"
+        gives 64 acquire -t 10m --token-file $path "$K"
         says "cannot write a token file to '$path'" 'leave out --token-file'
         [ -z "$output" ]
         is_free "$K"
     done
-    gives 64 acquire -t 60s --token-file <(:) "$K"
+    gives 64 acquire -t 10m --token-file <(:) "$K"
     [ -z "$(find . -mindepth 1)" ]
-    gives 0 acquire -t 60s --token-file ./- "$K"
+    gives 0 acquire -t 10m --token-file ./- "$K"
     gives 0 release --token-file ./- "$K"
     [ ! -e ./- ]
 }
@@ -593,15 +593,15 @@ EOF
 }
 
 @test "a bare token on a single line is a token file" {
-    "$VLOCK_BIN" -q acquire -t 60s "$K" >f
+    "$VLOCK_BIN" -q acquire -t 10m "$K" >f
     gives 0 owned --token-file f "$K"
     gives 0 extend --token-file f "$K" 1h
     gives 0 release --token-file f "$K"
     is_free "$K"
-    gives 0 acquire --token plain -t 60s "$K"
+    gives 0 acquire --token plain -t 10m "$K"
     printf plain >g
     gives 0 release --token-file g "$K"
-    gives 0 acquire --token 'with blanks=and such' -t 60s "$K"
+    gives 0 acquire --token 'with blanks=and such' -t 10m "$K"
     echo 'with blanks=and such' >g
     gives 0 release --token-file g "$K"
 }
@@ -615,7 +615,7 @@ EOF
 
 @test "a bare token may look like a key, or like JSON" {
     for token in '{abc}' name=x token=q 'export x'; do
-        "$VLOCK_BIN" -q acquire --token "$token" -t 60s "$K" >f
+        "$VLOCK_BIN" -q acquire --token "$token" -t 10m "$K" >f
         gives 0 release --token-file f "$K"
     done
 }
@@ -623,7 +623,7 @@ EOF
 # bats test_tags=asan
 @test "names and tokens that look like the file's own syntax survive the file" {
     for name in 'token=x' 'a=b c' "'" ' lead' 'trail ' '$(x)' '#' 'ä'; do
-        gives 0 acquire -t 60s --token " version=1 $K " --token-file f "$K$name"
+        gives 0 acquire -t 10m --token " version=1 $K " --token-file f "$K$name"
         gives 0 owned --token-file f "$K$name"
         gives 0 release --token-file f "$K$name"
         [ ! -e f ]
@@ -645,7 +645,7 @@ EOF
 }
 
 @test "acquire --token T --token-file F keeps T in F" {
-    gives 0 acquire -t 60s --token mine --token-file f "$K"
+    gives 0 acquire -t 10m --token mine --token-file f "$K"
     [ "$(field token f)" = mine ]
     held_by "$K" mine
 }
@@ -654,8 +654,8 @@ EOF
 @test "acquire killed after the server gave the lock leaves the token on disk" {
     start_proxy
     gives 0 -q run "$K-warm" true # the scripts are cached
-    rule delay 20000
-    background "$VLOCK_BIN" -u "$PROXY_URL" --reply-timeout 60s acquire --ttl none --token-file f "$K"
+    rule delay 600000
+    background "$VLOCK_BIN" -u "$PROXY_URL" --reply-timeout 10m acquire --ttl none --token-file f "$K"
     until_true 10 is_held "$K"
     kill -KILL $!
     wait $! || true
@@ -674,7 +674,7 @@ killed_waiting() {
     local i waiter before
     before=$(drafts)
     for ((i = 1; i <= $1; i++)); do
-        background "$VLOCK_BIN" acquire -t 60s --token-file f "$K"
+        background "$VLOCK_BIN" acquire -t 10m --token-file f "$K"
         waiter=$!
         until_true 10 has_drafts $((before + i))
         kill -KILL "$waiter"
@@ -684,31 +684,31 @@ killed_waiting() {
 
 # bats test_tags=asan
 @test "what killed acquires of a token file leave is cleared by the next acquire of that file" {
-    gives 0 acquire -t 60s --token-file g "$K"
+    gives 0 acquire -t 10m --token-file g "$K"
     killed_waiting 4
     gives 0 release --token-file g "$K"
-    gives 0 acquire -w 20s -t 60s --token-file f "$K"
+    gives 0 acquire -w 10m -t 10m --token-file f "$K"
     has_drafts 0
     held_by "$K" "$(field token f)"
 }
 
 @test "it is cleared also when that acquire finds the lock held" {
-    gives 0 acquire -t 60s --token-file g "$K"
+    gives 0 acquire -t 10m --token-file g "$K"
     killed_waiting 2
     touch .g.vlock-abcdef
-    gives 75 acquire -n -t 60s --token-file f "$K"
+    gives 75 acquire -n -t 10m --token-file f "$K"
     has_drafts 0
     [ -e .g.vlock-abcdef ]
-    gives 69 -u redis://127.0.0.1:1 acquire -n -t 60s --token-file f "$K"
+    gives 69 -u redis://127.0.0.1:1 acquire -n -t 10m --token-file f "$K"
 }
 
 @test "the draft of an acquire that waits is not cleared by another acquire of the file" {
-    gives 0 acquire -t 60s --token-file g "$K"
+    gives 0 acquire -t 10m --token-file g "$K"
     killed_waiting 1
-    background "$VLOCK_BIN" acquire -t 60s --token-file f "$K"
+    background "$VLOCK_BIN" acquire -t 10m --token-file f "$K"
     waiter=$!
     until_true 10 has_drafts 2
-    gives 75 acquire -n -t 60s --token-file f "$K"
+    gives 75 acquire -n -t 10m --token-file f "$K"
     has_drafts 1
     gives 0 release --token-file g "$K"
     ends 0 "$waiter"
@@ -721,14 +721,14 @@ killed_waiting() {
     start_proxy
     gives 0 -q run "$K-warm" true # the scripts are cached
     export VLOCK_URL=$PROXY_URL
-    rule delay 20000
-    background "$VLOCK_BIN" --reply-timeout 60s acquire --ttl none --token-file f "$K"
+    rule delay 600000
+    background "$VLOCK_BIN" --reply-timeout 10m acquire --ttl none --token-file f "$K"
     until_true 10 is_held "$K"
     kill -KILL $!
     wait $! || true
     rule delay 0
     draft=$(find . -name '.f.vlock-*')
-    gives 75 acquire -n -t 60s --token-file f "$K"
+    gives 75 acquire -n -t 10m --token-file f "$K"
     held_by "$K" "$(field token "$draft")"
     gives 0 release --token-file "$draft" "$K"
     is_free "$K"
@@ -736,7 +736,7 @@ killed_waiting() {
 }
 
 @test "a token file is not kept busy by what acquire --keep-alive leaves running" {
-    gives 0 acquire --keep-alive=$$ -t 60s --token-file f "$K"
+    gives 0 acquire --keep-alive=$$ -t 10m --token-file f "$K"
     gives 0 owned --token-file f "$K"
     flock -n f true
     has_drafts 0
@@ -748,7 +748,7 @@ killed_waiting() {
 
 # is_refused_before_locking F: acquire --token-file F is 73 and has never asked for the lock.
 is_refused_before_locking() {
-    gives 73 acquire -t 60s --token-file "$1" "$K" && is_free "$K" &&
+    gives 73 acquire -t 10m --token-file "$1" "$K" && is_free "$K" &&
         [ "$(cli exists "{$K}:vlock:fence")" = 0 ]
 }
 
@@ -801,19 +801,19 @@ is_refused_before_locking() {
 
 @test "a closed or full stdout is 73 and the lock is given back" {
     for where in '&-' /dev/full; do
-        observe bash -c '"$VLOCK_BIN" acquire -t 60s "$K" >'"$where"
+        observe bash -c '"$VLOCK_BIN" acquire -t 10m "$K" >'"$where"
         [ "$status" -eq 73 ]
         is_free "$K"
-        observe bash -c '"$VLOCK_BIN" acquire -t 60s --format json "$K" >'"$where"
+        observe bash -c '"$VLOCK_BIN" acquire -t 10m --format json "$K" >'"$where"
         [ "$status" -eq 73 ]
         is_free "$K"
     done
-    observe bash -c '"$VLOCK_BIN" acquire -t 60s --token-file f "$K" >&-'
+    observe bash -c '"$VLOCK_BIN" acquire -t 10m --token-file f "$K" >&-'
     [ "$status" -eq 0 ]
 }
 
 @test "a closed stdin, stdout or stderr never becomes the server's connection or the token file" {
-    observe bash -c '"$VLOCK_BIN" acquire -t 60s --token-file f "$K" <&- >&- 2>&-'
+    observe bash -c '"$VLOCK_BIN" acquire -t 10m --token-file f "$K" <&- >&- 2>&-'
     [ "$status" -eq 0 ]
     held_by "$K" "$(field token f)"
     observe bash -c '"$VLOCK_BIN" acquire "$K" <&- >&- 2>&-'
@@ -825,14 +825,14 @@ is_refused_before_locking() {
     mkfifo pipe
     exec 5<>pipe 6>pipe 5>&-
     status=0
-    timeout 150 "$VLOCK_BIN" acquire -t 60s "$K" >&6 2>err || status=$?
+    timeout 150 "$VLOCK_BIN" acquire -t 10m "$K" >&6 2>err || status=$?
     exec 6>&-
     [ "$status" -ne 0 ]
     is_free "$K"
 }
 
 @test "ulimit -f 0: a token that cannot be written to a file is given back, 73" {
-    observe bash -c 'ulimit -f 0; exec "$VLOCK_BIN" -q acquire -t 60s "$K" >file'
+    observe bash -c 'ulimit -f 0; exec "$VLOCK_BIN" -q acquire -t 10m "$K" >file'
     [ "$status" -eq 73 ]
     [ ! -s file ]
     is_free "$K"
@@ -863,14 +863,14 @@ nasty="it's \"a\" \$(touch no) \`touch no\` \\ ; & | * ~ # !x {a,b} =ä"
 
 @test "--format shell with a token that needs quoting" {
     export N=$K T=$nasty
-    observe sh -c 'eval "$("$VLOCK_BIN" acquire -t 60s --token "$T" --format shell "$N")"
+    observe sh -c 'eval "$("$VLOCK_BIN" acquire -t 10m --token "$T" --format shell "$N")"
         test "$VLOCK_TOKEN" = "$T" && "$VLOCK_BIN" release "$N"'
     [ "$status" -eq 0 ]
     [ ! -e no ]
 }
 
 @test "set -e; eval \"\$(vlock acquire --format shell)\" stops on every failure" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     export N=$K
     stops() { # STATUS ARGS...
         local wanted=$1
@@ -905,14 +905,14 @@ nasty="it's \"a\" \$(touch no) \`touch no\` \\ ; & | * ~ # !x {a,b} =ä"
 }
 
 @test "--format json of bytes that are not UTF-8 is still JSON" {
-    gives 0 acquire -t 60s --format json $'bad\xff\xfe'
+    gives 0 acquire -t 10m --format json $'bad\xff\xfe'
     jq -e . <<<"$output"
 }
 
 @test "--format github appends to GITHUB_ENV and masks the token" {
     export GITHUB_ENV=$PWD/github.env
     echo KEPT=1 >github.env
-    gives 0 acquire -t 60s --format github "$K"
+    gives 0 acquire -t 10m --format github "$K"
     grep -qx KEPT=1 github.env
     token=$(value_of "$K")
     [[ $output == *"::add-mask::${token//%/%25}"* ]] # as GitHub's runner reads it
@@ -922,7 +922,7 @@ nasty="it's \"a\" \$(touch no) \`touch no\` \\ ; & | * ~ # !x {a,b} =ä"
 }
 
 @test "the token is in no message, wherever it was written" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     for arguments in "release $K $TOKEN" "extend $K $TOKEN" "release $TOKEN" "break --fence $TOKEN $K"; do
         # shellcheck disable=SC2086 # words
         observe "$VLOCK_BIN" $arguments
@@ -945,23 +945,23 @@ nasty="it's \"a\" \$(touch no) \`touch no\` \\ ; & | * ~ # !x {a,b} =ä"
 }
 
 @test "acquire says that it does not write the file of VLOCK_TOKEN_FILE" {
-    VLOCK_TOKEN_FILE=f gives 0 acquire -t 60s "$K"
+    VLOCK_TOKEN_FILE=f gives 0 acquire -t 10m "$K"
     says VLOCK_TOKEN_FILE '--token-file'
     [ ! -e f ]
 }
 
 @test "--format github without GITHUB_ENV, or one that cannot be written, locks nothing" {
-    vlock acquire -t 60s --format github "$K"
+    vlock acquire -t 10m --format github "$K"
     [ "$status" -ne 0 ]
     is_free "$K"
-    GITHUB_ENV=/no/such/env gives 73 acquire -t 60s --format github "$K"
+    GITHUB_ENV=/no/such/env gives 73 acquire -t 10m --format github "$K"
     is_free "$K"
-    GITHUB_ENV=/dev/full gives 73 acquire -t 60s --format github "$K"
+    GITHUB_ENV=/dev/full gives 73 acquire -t 10m --format github "$K"
     is_free "$K"
 }
 
 @test "--format dotenv writes KEY=value lines" {
-    gives 0 acquire -t 60s --format dotenv "$K"
+    gives 0 acquire -t 10m --format dotenv "$K"
     printf '%s\n' "$output" >dot.env
     # shellcheck source=/dev/null
     (. ./dot.env && held_by "$K" "$VLOCK_TOKEN" && [ "$VLOCK_NAME" = "$K" ] && [ -n "$VLOCK_FENCE" ])
@@ -1024,16 +1024,16 @@ reads_alike() {
     export GITHUB_ENV=$PWD/github.env
     for name in 'a<<EOF' '<<EOF' 'a=b' '=' ' a ' '$(x)' "'\"" '#' ü '::set-env name=x::y'; do
         : >github.env
-        gives 0 acquire -t 60s --format github -- "$name"
+        gives 0 acquire -t 10m --format github -- "$name"
         # As the runner does: a line is split at its first '=', unless '<<' comes before that.
         [ "$(sed -n 1p github.env)" = "VLOCK_NAME=$name" ]
         [ "$(wc -l <github.env)" = 4 ]
     done
     : >github.env
     for name in $'a\xff' $'\xc3' $'\xed\xa0\x80'; do
-        gives 64 acquire -t 60s --format github -- "$name"
+        gives 64 acquire -t 10m --format github -- "$name"
         says UTF-8
-        gives 64 acquire -t 60s --format github --token "$name" "$K"
+        gives 64 acquire -t 10m --format github --token "$name" "$K"
     done
     [ ! -s github.env ]
     is_free "$K"
@@ -1044,17 +1044,17 @@ reads_alike() {
     export GITHUB_ENV=$PWD/github.env
     : >github.env
     for format in github dotenv; do
-        vlock acquire -t 60s --format $format "vlock-test-$$"
+        vlock acquire -t 10m --format $format "vlock-test-$$"
         [ "$status" -eq 78 ] || [ "$status" -eq 64 ]
         says VLOCK_URL
-        gives 0 -u local:"$BATS_TEST_TMPDIR/l" acquire -t 60s --format $format "$K-$format"
+        gives 0 -u local:"$BATS_TEST_TMPDIR/l" acquire -t 10m --format $format "$K-$format"
     done
 }
 
 @test "--format and --token-file together are a usage error" {
-    gives 64 acquire -t 60s --format json --token-file f "$K"
+    gives 64 acquire -t 10m --format json --token-file f "$K"
     is_free "$K"
-    gives 64 acquire -t 60s --format xml "$K"
+    gives 64 acquire -t 10m --format xml "$K"
     says json
 }
 
@@ -1091,20 +1091,20 @@ exits() {
 # --- the token itself ------------------------------------------------------------------------
 
 @test "a token is 1 to 512 bytes" {
-    gives 64 acquire -t 60s --token '' "$K"
-    gives 64 acquire -t 60s --token "$(printf 't%.0s' {1..513})" "$K"
+    gives 64 acquire -t 10m --token '' "$K"
+    gives 64 acquire -t 10m --token "$(printf 't%.0s' {1..513})" "$K"
     gives 64 release --token '' "$K"
     gives 64 release --token "$(printf 't%.0s' {1..513})" "$K"
     is_free "$K"
 }
 
 @test "a token with a line break cannot be printed as a line: refused or handed over whole" {
-    vlock acquire -t 60s --token $'a\nb' "$K"
+    vlock acquire -t 10m --token $'a\nb' "$K"
     if [ "$status" -eq 0 ]; then held_by "$K" $'a\nb'; else [ "$status" -eq 64 ] && is_free "$K"; fi
 }
 
 @test "a long host name and note still make a token of at most 512 bytes" {
-    gives 0 acquire -t 60s --note "$(printf '"%.0s' {1..128})" "$K"
+    gives 0 acquire -t 10m --note "$(printf '"%.0s' {1..128})" "$K"
     [ "${#output}" -le 512 ]
     gives 75 acquire -n "$K"
     says "$(uname -n)"

@@ -55,7 +55,7 @@ give_back() { gives 0 release --token "$TOKEN" "$K"; }
     stand 1 -t 10m
     stand 2 -t 10m
     stand 3 -t 10m
-    stand 4 -t 5s
+    stand 4 -t 10m
     for n in 5 6 7 8; do stand "$n" -t 10m; done
     : >hold.1
     : >hold.4
@@ -78,11 +78,11 @@ give_back() { gives 0 release --token "$TOKEN" "$K"; }
     : >hold.2
     give_back
     until_true 10 was_served 1
-    gives 75 acquire -n -t 60s "$K"
+    gives 75 acquire -n -t 10m "$K"
     stand 3
     rm hold.1
     until_true 10 was_served 2
-    gives 75 acquire -n -t 60s "$K"
+    gives 75 acquire -n -t 10m "$K"
     rm hold.2
     all_served 1 2 3
 }
@@ -150,7 +150,7 @@ give_back() { gives 0 release --token "$TOKEN" "$K"; }
 
 @test "what was handed over has the TTL that its waiter asked for, short or long" {
     take -t 10m "$K"
-    for ttl in 1h 20500ms; do
+    for ttl in 1h 300500ms; do
         background "$VLOCK_BIN" acquire -t $ttl "$K"
         waiter=$!
         until_true 10 wait_for_it "$K" 1
@@ -159,7 +159,7 @@ give_back() { gives 0 release --token "$TOKEN" "$K"; }
         TOKEN=$(<out)
         case $ttl in
         1h) ttl_between "$K" 3500000 3600000 ;;
-        *) ttl_between "$K" 1 20500 ;;
+        *) ttl_between "$K" 100000 300500 ;;
         esac
     done
 }
@@ -203,9 +203,9 @@ give_back() { gives 0 release --token "$TOKEN" "$K"; }
     take -t 10m "$K"
     for fd in 1 2; do
         if [ $fd = 1 ]; then
-            setpriv --pdeathsig KILL "$VLOCK_BIN" acquire -t 60s "$K" >pipe 2>err 3>&- &
+            setpriv --pdeathsig KILL "$VLOCK_BIN" acquire -t 10m "$K" >pipe 2>err 3>&- &
         else
-            setpriv --pdeathsig KILL "$VLOCK_BIN" acquire -t 60s "$K" 2>pipe >out 3>&- &
+            setpriv --pdeathsig KILL "$VLOCK_BIN" acquire -t 10m "$K" 2>pipe >out 3>&- &
         fi
         waiter=$!
         exec 7<pipe
@@ -226,7 +226,7 @@ give_back() { gives 0 release --token "$TOKEN" "$K"; }
     killed 1
     until_true 10 wait_for_it "$K" 0 # its guard ends after it
     give_back
-    gives 0 acquire -n -t 60s --token last "$K"
+    gives 0 acquire -n -t 10m --token last "$K"
     gives 0 release --token last "$K"
     wait_for_it "$K" 0
 }
@@ -272,9 +272,9 @@ ours.close()
 print(waiter.wait(100))
 PY
     find_python
-    take -t 60s "$K"
+    take -t 10m "$K"
     for which in stdout stderr; do
-        observe "$PYTHON" gone.py $which "$VLOCK_BIN" acquire -t 60s "$K"
+        observe "$PYTHON" gone.py $which "$VLOCK_BIN" acquire -t 10m "$K"
         prints 141
         held_by "$K" "$TOKEN"
     done
@@ -310,8 +310,8 @@ PY
 }
 
 @test "a waiter shows no token with -v, neither its own nor another's" {
-    gives 0 acquire -t 60s --token the-holders-secret "$K"
-    background "$VLOCK_BIN" -vv acquire -t 60s --token the-waiters-secret "$K"
+    gives 0 acquire -t 10m --token the-holders-secret "$K"
+    background "$VLOCK_BIN" -vv acquire -t 10m --token the-waiters-secret "$K"
     waiter=$!
     until_true 10 wait_for_it "$K" 1
     gives 0 -vv release --token the-holders-secret "$K"
@@ -327,14 +327,15 @@ PY
 }
 
 @test "a wait that ends tells what is left of the lease then, not when it began" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     for command in acquire wait; do
+        left=$(ttl_left "$K")
         for _ in 1 2 3 4 5; do
             vlock --json "$command" -w 2s "$K"
             [ "$status" -eq 69 ] || break # no answer in all that time
         done
         [ "$status" -eq 75 ]
-        [ "$(tail -n 1 <<<"$stderr" | jq .ttl_ms)" -le 58100 ]
+        [ "$(tail -n 1 <<<"$stderr" | jq .ttl_ms)" -le $((left - 1900)) ]
     done
 }
 
