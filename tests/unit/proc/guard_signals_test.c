@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "check.h"
 #include "proc/guard_internal.h"
+#include "still_clock.h"
 
 enum { SENDER = 7001, OTHER = 7002 };
 
@@ -214,6 +215,7 @@ int main(void) {
     shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (shared == MAP_FAILED)
         return 1;
+    stop_the_clock(); /* GUARD forgets a signal after a second */
     command = start(false);
     ear = start(false);
     to_vlock_alone();

@@ -1,5 +1,6 @@
 /* group_kill_test.c - a process that changes a group, killed before, within and after each of its
  * writes: every other share stays as it was. */
+#include "still_clock.h"
 #include "store/local/group.h"
 
 #include "base/file.h"
@@ -141,6 +142,7 @@ int main(void) {
     } cases[] = {{"joins", joins, false}, {"renews", renews, true}, {"hands off", hands_off, true}};
 
     signal(SIGPIPE, SIG_IGN);
+    stop_the_clock(); /* no claim runs out by itself */
     local_make(directory);
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         test_kills(cases[i].what, cases[i].body, cases[i].actor_holds);

@@ -1,5 +1,6 @@
 /* handoff_kill_test.c - a process that joins the queue, leaves it, or hands the lock off,
  * killed between any two of its system calls: the others are served all the same, in order. */
+#include "still_clock.h"
 #include "store/local/handoff.h"
 
 enum { STOPS_MAX = 2000, UNTRACED = 9, OTHERS_MAX = 17, ACTOR = 90 };
@@ -151,6 +152,7 @@ int main(void) {
     const int64_t later = (int64_t)1 << 60;
 
     signal(SIGPIPE, SIG_IGN);
+    stop_the_clock(); /* no claim runs out by itself */
     local_make(directory);
     test_kills("killed while it joins the queue or leaves it, a process harms nobody",
                joins_and_leaves, 2, 0);

@@ -1,4 +1,5 @@
 /* handoff_test.c - first come, first served on this machine: which waiter is handed the lock. */
+#include "still_clock.h"
 #include "store/local/handoff.h"
 
 enum { CROWD = 20 };
@@ -278,6 +279,7 @@ static void test_told(void) {
 
 int main(void) {
     signal(SIGPIPE, SIG_IGN);
+    stop_the_clock(); /* no claim runs out by itself */
     local_make(directory);
     test_order();
     test_barging();

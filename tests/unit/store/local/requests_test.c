@@ -1,5 +1,6 @@
 /* requests_test.c - what the requests of store.h mean on this machine, beyond lock/contract.bats
  * and the oracle. */
+#include "still_clock.h"
 #include "store/local/local.h"
 
 #include <sys/prctl.h>
@@ -42,6 +43,7 @@ static void test_recover(struct local *local) {
 }
 
 static void test_prolong(struct local *local) {
+    stop_the_clock();
     local_ask(local, ASK_ACQUIRE, "p", "alice", ID_1, 60000);
     check(local_ask(local, ASK_EXTEND, "p", "alice", ID_2, 60000) == DONE &&
               local->answer.ttl_ms > 119000 && local->answer.ttl_ms <= 120000,
@@ -75,6 +77,7 @@ static void test_prolong(struct local *local) {
               strcmp(local->answer.holder, "alice") == 0,
           "a stranger prolongs nothing, and learns the holder");
     local_ask(local, ASK_RELEASE, "p", "alice", ID_1, 0);
+    start_the_clock();
 }
 
 static void test_told(struct local *local) {

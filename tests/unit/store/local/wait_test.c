@@ -1,4 +1,5 @@
 /* wait_test.c - a waiter on this machine sleeps, and is woken by all that matters. */
+#include "still_clock.h"
 #include "store/local/handoff.h"
 
 #include <sys/prctl.h>
@@ -26,9 +27,14 @@ static void release_soon(const void *key) {
         _exit(1);
 }
 
-/* Late enough for the others to sleep by then. */
-static void release_late(const void *key) {
-    usleep(1000000);
+/* It is written to when the others have looked at the lock. */
+static int looked[2];
+
+static void release_when_looked_at(const void *key) {
+    char byte;
+
+    if (read(looked[0], &byte, 1) != 1)
+        _exit(1);
     release_soon(key);
 }
 
@@ -63,19 +69,24 @@ static int64_t take_for(struct local *holder, const char *key, int64_t ttl_ms) {
 
 static void test_end_of_lease(void) {
     struct local holder, first, second, third;
-    int64_t end_ms = take_for(&holder, "end", 100);
+    int64_t end_ms;
     int asks;
 
+    stop_the_clock();
+    end_ms = take_for(&holder, "end", 100);
     stand(&first, directory, "end", 1);
+    start_the_clock();
     asks = wait_for(&first, "end", 1);
     check(asks > 0 && asks < 5 && clock_now_ms() >= end_ms,
           "when the lease is over the first takes the lock");
     local_close(&first);
     local_close(&holder);
-    end_ms = take_for(&holder, "end 2", 2000);
+    stop_the_clock();
+    end_ms = take_for(&holder, "end 2", 100);
     stand(&first, directory, "end 2", 1);
     stand(&second, directory, "end 2", 2);
     stand(&third, directory, "end 2", 3);
+    start_the_clock();
     check(wakes(&third, "end 2", 3) && ask_waiting(&third, "end 2", 3) == HELD &&
               clock_now_ms() >= end_ms && was_rung(&first) &&
               local_is_held(&third, "end 2", token_of(1)),
@@ -143,6 +154,8 @@ static int look_on(struct local *local, const char *key, bool told) {
            clock_now_ms() < until_ms) {
         if (told)
             wait_of(local, key)->known_ms = CLOCK_NEVER;
+        else if (write(looked[1], "", 1) != 1)
+            return 0;
         if (local_listen(local, key, &request, until_ms, &notified) != DONE)
             return 0;
         looks++;
@@ -172,7 +185,9 @@ static void test_looking_on(void) {
         local_ask(&watcher, ASK_PEEK, "look", NULL, 0, 0))
         exit(2);
     loop_sleep(&watcher.loop, clock_now_ms() + 60); /* its timer is there */
-    child = start(release_late, "look");
+    if (pipe2(looked, O_CLOEXEC) != 0)
+        exit(2);
+    child = start(release_when_looked_at, "look");
     fd = dup(0);
     close(fd);
     getrlimit(RLIMIT_NOFILE, &found);
