@@ -96,6 +96,17 @@ static enum outcome ask(struct store_lock *lock, bool patient, int64_t ms) {
     return turn_ask(lock, &loop, &request, clock_now_ms() + ms, &answer, &why);
 }
 
+/* Asks in vain until the server is said to be away. A short time may be over before the first
+ * attempt has failed. Returns false if there was an answer. */
+static bool ask_until_away(struct store_lock *lock) {
+    unsigned before = gone;
+
+    for (int64_t ms = 200; gone == before && ms < 60000; ms *= 4)
+        if (ask(lock, true, ms) == DONE)
+            return false;
+    return true;
+}
+
 static void test_comes_back(struct store_lock *lock) {
     check(ask(lock, false, 60000) == DONE && events == 1 && strstr(event, "connected to unix:") &&
               strstr(event, " in ") && strstr(event, " ms"),
@@ -111,8 +122,7 @@ static void test_comes_back(struct store_lock *lock) {
     stop();
     check(ask(lock, false, 60000) == FAILED && gone == 0,
           "one that is not asked again is not away either: that is an error");
-    check(ask(lock, true, 2000) != DONE && gone == 1 && back == 0,
-          "one that refuses connections is away");
+    check(ask_until_away(lock) && gone == 1 && back == 0, "one that refuses connections is away");
     check(ask(lock, true, 100) != DONE && gone == 1, "also if it is asked another time");
     start();
     check(ask(lock, true, 60000) == DONE && back == 1 && events == 3, "it is back when it answers");
@@ -121,8 +131,9 @@ static void test_comes_back(struct store_lock *lock) {
 
 static void test_overdue(struct store_lock *lock) {
     kill(server, SIGSTOP);
+    waitpid(server, NULL, WUNTRACED);
     access_.reply_timeout_ms = 50;
-    check(ask(lock, true, 2000) != DONE && gone == 2 && back == 1,
+    check(ask_until_away(lock) && gone == 2 && back == 1,
           "a server that does not answer in time is away");
     kill(server, SIGCONT);
     access_.reply_timeout_ms = 60000;

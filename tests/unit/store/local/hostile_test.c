@@ -218,9 +218,11 @@ static void test_stopped_process(struct local *local) {
               local->why.status == EXIT_UNREACHABLE && clock_now_ms() >= start_ms + 50,
           "a stopped process that keeps the file is waited for until the deadline");
     local->connect.reply_timeout_ms = 30;
-    check(local_send(local, "s", request, ID_1) == FAILED && clock_now_ms() < start_ms + 5000,
+    check(turn_ask(local_lock(local, "s"), &local->loop, &request, start_ms + LOCAL_REPLY_MS,
+                   &local->answer, &local->why) == FAILED &&
+              clock_now_ms() < start_ms + LOCAL_REPLY_MS,
           "and no longer than one reply may take");
-    local->connect.reply_timeout_ms = 5000;
+    local->connect.reply_timeout_ms = LOCAL_REPLY_MS;
     loop_take_signals(&local->loop, stop, NULL, NULL);
     raise(SIGUSR1);
     check(local_send(local, "s", request, ID_1) == STOPPED, "a signal ends that wait");

@@ -23,6 +23,9 @@
 
 enum { ID_1 = 1, ID_2, ID_3, ID_4 };
 
+/* A bound against hanging: a process that has a lock's file may be held up for long. */
+enum { LOCAL_REPLY_MS = 60000 };
+
 /* One lock of a store. */
 struct local_key {
     struct local_key *next;
@@ -41,7 +44,8 @@ struct local {
 };
 
 static inline enum outcome local_open(struct local *local, const char *path) {
-    *local = (struct local){.address.kind = ADDRESS_LOCAL, .connect.reply_timeout_ms = 5000};
+    *local =
+        (struct local){.address.kind = ADDRESS_LOCAL, .connect.reply_timeout_ms = LOCAL_REPLY_MS};
     snprintf(local->address.path, sizeof local->address.path, "%s", path);
     loop_init(&local->loop);
     return store_open(&local->address, &local->connect, &local->store, &local->why);

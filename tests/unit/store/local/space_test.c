@@ -72,7 +72,6 @@ static void go_through(int number) {
         tell("not opened", directory, &local);
         return;
     }
-    local.connect.reply_timeout_ms = 60000; /* a slow machine has all the time it needs */
     for (int i = 0; i < NAMES * USES / ACTORS; i++) {
         int name = i * ACTORS / USES + (int)(rand_r(&seed) % NEAR);
 
