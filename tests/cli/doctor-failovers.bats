@@ -44,7 +44,7 @@ connected() { rig on "$1" info replication | grep -q "^connected_slaves:$2"; }
     until_true 30 connected "$target" 0
     examine
     found replicas warn '0 of 1 replica is connected'
-    vlock doctor --json --min-replicas 1 --prefix "{$(rig name-on "$PORT" other)}"
+    examine_for replicas --min-replicas 1 --prefix "{$(rig name-on "$PORT" other)}"
     is_about replicas fail "$target"
     hides 'use --min-replicas 0' 'lower --min-replicas'
 }
@@ -83,7 +83,7 @@ connected() { rig on "$1" info replication | grep -q "^connected_slaves:$2"; }
     examine --min-replicas 1
     is_about replicas ok "$PORT"
     found replicas warn '--min-replicas 2, which counts all replicas'
-    vlock doctor --json --min-replicas 2
+    examine_for replicas --min-replicas 2
     found replicas fail 'give each shard 2 replicas'
     rig each acl setuser default '-cluster|nodes' '-config'
     examine --min-replicas 1

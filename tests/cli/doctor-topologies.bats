@@ -198,7 +198,7 @@ OF_A_SERVER=(server role acl eviction memory persistence replicas clients idle c
     examine --min-replicas 1
     fits replicas 1
     found replicas warn '--min-replicas 2, which counts all'
-    vlock doctor --json --min-replicas 3
+    examine_for replicas --min-replicas 3
     [ "$status" -eq 69 ]
     found replicas fail 'is 3, but 2 replicas are connected'
     not found lock ok

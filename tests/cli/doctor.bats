@@ -153,12 +153,12 @@ uses_every_command() {
         gives 0 list --json
         jq -e '.complete and .locks[0].waiting == 1' <<<"$output"
         gives 0 list --foreign '*'
-        gives 75 wait -w 0.1s "$name"
+        waits_out 75 wait "$name"
         gives 0 release --token "$TOKEN" "$name"
         gives 0 wait -w 10m "$name"
         ends 0 "$waiter"
         take -t none "$name"
-        gives 75 stop --yes -w 0.1s "$name"
+        waits_out 75 stop --yes "$name"
         gives 0 break --yes "$name"
         gives 0 forget --yes "$name"
         says forgotten
@@ -468,7 +468,7 @@ interrupt_trial() {
     serve
     start_proxy
     rule delay 120
-    VLOCK_URL=$PROXY_URL vlock doctor --json # some checks may have no time
+    VLOCK_URL=$PROXY_URL examine_for 'round trip' # some checks may have no time
     found 'round trip' warn 'use a longer -t'
 }
 

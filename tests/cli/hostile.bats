@@ -55,10 +55,11 @@ in_encodings() {
 
 # tells STATUS ARG...: vlock ARG... ends with STATUS; what it says goes to the file `said`.
 tells() {
-    local wanted=$1 got=0
+    local wanted=$1
     shift
-    timeout -k 5 300 "$VLOCK_BIN" "$@" >>said 2>&1 </dev/null || got=$?
-    [ "$got" -eq "$wanted" ] || { printf 'status %s, wanted %s: %q\n' "$got" "$wanted" "$*"; return 1; }
+    status=0
+    timeout -k 5 300 "$VLOCK_BIN" "$@" >>said 2>&1 </dev/null || status=$?
+    [ "$status" -eq "$wanted" ] || { printf 'status %s, wanted %s: %q\n' "$status" "$wanted" "$*"; return 1; }
 }
 
 # waits_in_vain NAME: after a wait, too. A busy machine may answer later than a short wait ends: then a
@@ -67,6 +68,7 @@ waits_in_vain() {
     local span
     for span in 50ms 1s 30s; do
         ! tells 75 acquire -w $span -t 9s -- "$1" || return 0
+        [ "$status" -eq 69 ] || break
     done
     return 1
 }

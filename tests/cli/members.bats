@@ -174,7 +174,7 @@ is_about() {
     fits persistence 1
     is_about persistence warn "${M[0]}" "${M[2]}"
     found persistence warn 'second holder'
-    vlock doctor -v
+    doctor -v
     sed -n 's/^\(ok\|warn\) *\(.\{11\}\).*/\2/p' <<<"$output" | uniq >order
     [[ $(head -1 order) == quorum* ]]
     [ -z "$(sort order | uniq -d)" ] # each check stands in one place

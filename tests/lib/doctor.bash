@@ -18,6 +18,15 @@ examine() {
     jq -e 'all(.checks[]; .result == "ok" or (.remedy | length > 0))' <<<"$output" >/dev/null
 }
 
+# examine_for CHECK [OPTION...]: as JSON, where the test wants something else to run out of time.
+# Again only while doctor says that it had no time for CHECK, or that it reached no server in time.
+examine_for() {
+    for _ in {1..40}; do
+        vlock doctor --json "${@:2}"
+        { found "$1" warn 'no time left' || found reach fail 'in time'; } >/dev/null || return 0
+    done
+}
+
 # found CHECK RESULT [TEXT]: the report has such a finding, which says TEXT in one of its texts.
 found() {
     jq -e --arg check "$1" --arg result "$2" --arg text "${3-}" '.checks[] |

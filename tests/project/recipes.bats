@@ -4,6 +4,7 @@
 # bats file_tags=once
 
 load ../lib/helpers
+load ../lib/doctor
 load ../lib/recipes
 
 setup_file() {
@@ -586,7 +587,7 @@ SH
     stop_server
     start_server valkey --include "$PWD/server.conf" --dir "$PWD"
     until_true 30 "$VLOCK_BIN" -u "unix://$SOCK" owned --token "$TOKEN" deploy
-    vlock -u "unix://$SOCK" doctor -v
+    doctor -u "unix://$SOCK" -v
     grep -q '^ok  *persistence' <<<"$output"
     grep -q '^ok  *eviction' <<<"$output"
     stop_server
@@ -605,7 +606,7 @@ SH
     export VLOCK_CONFIG=$PWD/vlock.conf
     gives 0 run deploy -- "$VLOCK_BIN" list
     grep -q '^deploy ' <<<"$output"
-    vlock doctor -v
+    doctor -v
     for check in acl push lock; do grep -q "^ok  *$check " <<<"$output"; done
     stop_server
 }
