@@ -31,6 +31,24 @@ successor() {
     until_true 20 waits_in_line "$K" 1
 }
 
+# stop_until_lapse OPTION...: acquires with the token file f, and stops that holder shortly before its
+# lease ends. If the lease had ended before stop got to it, all is done again with a longer one.
+stop_until_lapse() {
+    local ms begun
+    for ms in 1500 15000 150000; do
+        K=$K+
+        without f
+        gives 0 acquire "$@" -t 1h --token-file f "$K"
+        begun=${EPOCHREALTIME/./}
+        gives 0 extend --replace --token-file f "$K" ${ms}ms
+        vlock stop --yes "$K"
+        [[ $status == 79 || $stderr == *'nothing to stop'* ]] || break
+        ((${EPOCHREALTIME/./} - begun >= (ms - 2) * 1000))
+    done
+    [ "$status" -eq 0 ]
+    says 'may still be running'
+}
+
 @test "the successor starts when the stopped command has ended, not before" {
     stubborn -t 1h --kill-after 5m --note job
     successor
@@ -99,7 +117,7 @@ successor() {
 
 @test "if -w ends first the status is 75, the marker stays, and break removes it" {
     take -t 1h "$K"
-    gives 75 stop --yes -w 100ms "$K"
+    waits_out 75 stop --yes "$K"
     says 'not stopped yet' 'held until the lease ends in' 'if that is a vlock run' "use 'vlock break'"
     gives 1 owned --token "$TOKEN" "$K"
     gives 75 stop -w 0 "$K" </dev/null # it only waits, so it need not ask
@@ -109,13 +127,9 @@ successor() {
 }
 
 @test "with a holder that is no run, stop ends with the lease, which is not recovered" {
-    gives 0 acquire -t 1h --token-file f "$K"
-    gives 0 extend --replace --token-file f "$K" 1500ms
-    gives 0 stop --yes "$K"
-    [[ $stderr == *'may still be running'* || $stderr == *'nothing to stop'* ]]
+    stop_until_lapse
     is_free "$K"
-    # On a slow machine the lease may have ended before.
-    [[ $stderr == *'nothing to stop'* ]] || gives 79 reacquire --recover --token-file f "$K"
+    gives 79 reacquire --recover --token-file f "$K"
 }
 
 @test "the marker of a lock without expiry does not expire, and stop says so" {
@@ -252,10 +266,7 @@ successor() {
 }
 
 @test "the only sharer needs no --fence, and if it is no run, its stop ends with its lease" {
-    take -s -t 1h "$K"
-    gives 0 extend --replace --token "$TOKEN" "$K" 1500ms
-    gives 0 stop --yes "$K"
-    [[ $stderr == *'may still be running'* || $stderr == *'nothing to stop'* ]]
+    stop_until_lapse -s
     until_true 20 is_free "$K"
 }
 
@@ -272,9 +283,15 @@ successor() {
     guard=$(pgrep -P "$HOLDER" lock-guard)
     freeze "$HOLDER"
     freeze "$guard"
+    begun=${EPOCHREALTIME/./}
     gives 0 extend --replace --token "$(value_of "$K")" "$K" 3s
-    gives 0 stop -q --yes "$K"
-    if status_is .last_run.by; then # on a slow machine the lease may have ended before
+    vlock stop -q --yes "$K"
+    took=$((${EPOCHREALTIME/./} - begun))
+    if ! status_is .last_run.by; then # the lease had ended before stop got to it
+        ((took >= 2998000))
+        [[ $status == 0 || $status == 79 ]]
+    else
+        [ "$status" -eq 0 ]
         says 'may still be running' "$HOSTNAME pid $HOLDER"
         gives 0 status "$K"
         has_line "  taken from    $HOSTNAME pid $HOLDER .*"

@@ -25,6 +25,12 @@ killed() {
 
 give_back() { gives 0 release --token "$TOKEN" "$K"; }
 
+# lapses_in DUR: the lease of $TOKEN, which was long enough for all to queue, is cut to DUR.
+lapses_in() { gives 0 extend --replace --token "$TOKEN" "$K" "$1"; }
+
+# stand_or_over COUNT LABEL: so many wait, or LABEL has ended.
+stand_or_over() { wait_for_it "$K" "$1" || is_over "${WAITER[$2]}"; }
+
 # --- order -----------------------------------------------------------------------------------
 
 @test "many waiters are served in the order of their arrival" {
@@ -88,11 +94,11 @@ give_back() { gives 0 release --token "$TOKEN" "$K"; }
 }
 
 @test "a lock that nobody holds any more goes to who waits first, not to who asks first" {
-    lease_for 2
-    gives 0 -q acquire -t ${LEASE_MS}ms "$K"
+    take -t 10m "$K"
     stand 1
     stand 2
     stop_them 1 2
+    lapses_in 1ms
     until_true 10 is_free "$K"
     # shellcheck disable=SC2034 # for all_served
     FREED_MS=$(date +%s%3N)
@@ -165,19 +171,31 @@ give_back() { gives 0 release --token "$TOKEN" "$K"; }
 }
 
 @test "a holder that vanishes costs its waiters its TTL and no more, and they keep their order" {
-    lease_for 5
-    gives 0 -q acquire -t ${LEASE_MS}ms "$K" # and nobody has the token
+    take -t 10m "$K"
     for i in 1 2 3 4 5; do stand "$i" -t 10m; done
+    lapses_in 500ms # and nobody releases it
     all_served 1 2 3 4 5
 }
 
 # --- giving up -------------------------------------------------------------------------------
 
 @test "-w that runs out gives the place up, and its successor gets the lock" {
-    take -t 10m "$K"
-    stand 1 -w 20s
-    stand 2
-    ends 75 "${WAITER[1]}"
+    # Again and longer if the wait was over before both had queued, or before the store answered (69).
+    for wait in 2s 6s 20s 200s; do
+        K=$K+ queued=0 status=0
+        take -t 10m "$K"
+        serve_later 1 -w $wait
+        until_true 20 stand_or_over 1 1
+        serve_later 2
+        until_true 20 stand_or_over 2 1
+        is_over "${WAITER[1]}" || queued=1
+        until_true 30 is_over "${WAITER[1]}"
+        wait "${WAITER[1]}" || status=$?
+        [[ $status == 75 || $status == 69 ]]
+        ((!queued || status == 69)) || break
+        killed 2
+    done
+    ((queued && status == 75))
     until_true 10 wait_for_it "$K" 1
     give_back
     all_served 2
@@ -219,8 +237,13 @@ give_back() { gives 0 release --token "$TOKEN" "$K"; }
 }
 
 @test "an acquire that ended leaves no place behind, and a queue of nobody does not outlast it" {
-    take -t 10m "$K"
-    gives_in_time 75 acquire -w 1500ms -t 10m "$K"
+    for wait in 500ms 2s 5s 20s; do
+        K=$K+ # without an answer in time (69) it may have kept its place
+        take -t 10m "$K"
+        vlock acquire -w $wait -t 10m "$K"
+        [ "$status" -eq 69 ] || break
+    done
+    [ "$status" -eq 75 ]
     wait_for_it "$K" 0
     stand 1 -w 5m
     killed 1
