@@ -140,6 +140,7 @@ fence_of_new_lock() {
     take -t 10m "$K"
     background "$VLOCK_BIN" acquire -t 5m "$K"
     waiter=$!
+    until_true 10 sits_waiting "$waiter"
     gives 75 acquire -n "$K"
     kill -0 "$waiter"
     gives 0 release --token "$TOKEN" "$K"

@@ -15,6 +15,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
     local mute=redis://mute:pw@127.0.0.1:$PORT
     enter A -u "$mute" "$K"
     line_up B "$K"
+    until_true 10 all_listen "$K" 1
     stop_them B
     leave A
     is_so "$K" '.acquisitions == 1 and .last_run.stale == false'

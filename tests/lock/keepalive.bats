@@ -84,8 +84,8 @@ os.set_blocking(5, True)'
 
 @test "a lock is kept beyond its TTL, and released by its token: the keeper ends silently" {
     short_ttl
-    now
     script -t "${TTL}s" --token-file F # prints nothing
+    now
     until_true 30 older_than $((2 * TTL + 1))
     gives 0 owned --token-file F "$K"
     gives 75 acquire -n "$K"
@@ -123,7 +123,7 @@ os.set_blocking(5, True)'
     gives 0 acquire --keep-alive="$other" -t 10m "$K"
     find_keeper "$other"
     is_held "$K"
-    kill "$other"
+    kill -KILL "$other"
     wait "$other" || true
     until_true 30 is_free "$K"
     until_true 30 is_no_more "$KEEPER"
@@ -146,13 +146,14 @@ os.set_blocking(5, True)'
     take -t 10m "$K"
     given=$TOKEN
     short_ttl
-    now
     background sh -c '"$VLOCK_BIN" -q acquire --keep-alive=$$ -w 10m -t "$2" "$1" >token || exit
         until [ -e end ]; do sleep 0.1; done' script "$K" "${TTL}s"
     SCRIPT=$!
     until_true 30 wait_for_it "$K" 1
     gives 0 release --token "$given" "$K"
-    until_true 30 find_keeper "$SCRIPT"
+    until_true 30 test -s token
+    find_keeper "$SCRIPT"
+    now
     until_true 30 older_than $((2 * TTL + 1))
     gives 0 owned --token "$(<token)" "$K"
     touch end
@@ -184,9 +185,9 @@ two_are_left() { # who has ended may still have its name
 
 @test "extend and reacquire by the script: a renewal never shortens" {
     short_ttl
-    now
     script -t "${TTL}s" --token-file F
     gives 0 extend --token-file F "$K" 10m
+    now
     until_true 30 older_than $((2 * TTL - 1))
     ttl_between "$K" 500000 $((600000 + TTL * 1000))
     gives 0 extend --token-file F --replace "$K" 1h
@@ -276,7 +277,7 @@ time.sleep(600)'
     background "$VLOCK_BIN" acquire --keep-alive="$other" --token-file F "$K"
     waiter=$!
     until_true 30 wait_for_it "$K" 1
-    kill "$other"
+    kill -KILL "$other"
     wait "$other" || true
     ends 64 "$waiter"
     has err "process $other"
@@ -405,7 +406,7 @@ time.sleep(600)'
     acquire=$!
     until_true 30 is_held "$K"
     until_true 30 find_keeper $other
-    kill $other
+    kill -KILL $other
     wait $other || true
     until_true 30 is_free "$K"
     until_true 30 is_no_more "$KEEPER"
@@ -648,9 +649,11 @@ time.sleep(600)'
     freeze "$SERVER_PID"
     touch end
     ends 0 "$SCRIPT"
-    sleep 0.2 # a signal that comes earlier is the one that asks for the release
+    # The end has woken it. A signal that comes before it sleeps again asks for the release.
+    until_true 30 state_is "$KEEPER" S
     kill -TERM "$KEEPER"
     until_true 30 has_taken_term "$KEEPER"
+    until_true 30 state_is "$KEEPER" S
     not is_no_more "$KEEPER"
     kill -CONT "$SERVER_PID"
     until_true 30 is_no_more "$KEEPER"
@@ -664,7 +667,7 @@ time.sleep(600)'
     stop_server
     kill -TERM "$KEEPER"
     until_true 30 has_taken_term "$KEEPER" # else two of them would be one
-    sleep 0.2
+    until_true 30 state_is "$KEEPER" S
     not is_no_more "$KEEPER"
     kill -TERM "$KEEPER"
     until_true 30 is_no_more "$KEEPER"

@@ -59,7 +59,7 @@ lists() {
     [ "${#lines[@]}" -eq 3 ]
 }
 
-waits() { [ "$("$VLOCK_BIN" status --json -- "$1" | jq .waiting)" = "$2" ]; }
+waits() { [[ $("$VLOCK_BIN" status --json -- "$1") == *"\"waiting\":$2,"* ]]; }
 
 @test "--sort puts the longest first" {
     gives 0 -q acquire -t 9m "$K-1"

@@ -45,9 +45,9 @@ forged() {
 }
 
 @test "status shows holder, since, TTL left, fence and note, and never the token" {
+    day=$(date +%F)
     gives 0 acquire -t 1h --note 'https://ci.example/job/7 (deploy)' --format json "$K"
     TOKEN=$(json .token) fence=$(json .fence)
-    day=$(date +%F)
     gives 0 status "$K"
     for text in "$K: held" "holder   $(uname -n)"$'\n' 59m "$fence" \
         'https://ci.example/job/7 (deploy)' 'waiting  0'; do
@@ -365,7 +365,7 @@ sys.exit(9 if signal == -2 else 1)' "$K"
     take -t 10m "$K"
     background "$VLOCK_BIN" wait "$K"
     waiter=$!
-    until_true 10 still_waits "$waiter"
+    until_true 10 has err waiting: # the server has answered once
     cli client kill type normal >/dev/null
     gives 0 owned --token "$TOKEN" "$K"
     until_true 10 still_waits "$waiter"
@@ -380,9 +380,9 @@ sys.exit(9 if signal == -2 else 1)' "$K"
     take -t 10m "$K"
     background "$VLOCK_BIN" wait "$K"
     bare=$!
+    until_true 10 has err waiting: # the server has answered once
     background "$VLOCK_BIN" wait -w 5m "$K"
     bounded=$!
-    until_true 10 still_waits "$bare"
     until_true 10 still_waits "$bounded"
     stop_server
     setpriv --pdeathsig KILL "$SERVER_KIND-server" --port 0 --unixsocket "$SOCK" --save '' \
@@ -398,13 +398,20 @@ sys.exit(9 if signal == -2 else 1)' "$K"
 
 @test "a wait with -w for a server that has gone is 69 when it is over" {
     on_server || skip 'the local store does not go'
-    start_server "$SERVER"
-    export VLOCK_URL=unix://$SOCK
-    take -t 10m "$K"
-    background "$VLOCK_BIN" wait -w 15s "$K"
-    waiter=$!
-    until_true 10 still_waits "$waiter"
-    stop_server
+    # Within a second of the server's last answer a wait ends as busy. So if the server went as late
+    # as that, all is done again with a longer wait.
+    for seconds in 3 15 150; do
+        start_server "$SERVER"
+        export VLOCK_URL=unix://$SOCK
+        take -t 10m "$K"
+        begun=${EPOCHREALTIME/./}
+        background "$VLOCK_BIN" wait -w ${seconds}s "$K"
+        waiter=$!
+        until_true 10 eval 'still_waits $waiter || is_over $waiter'
+        stop_server
+        ((${EPOCHREALTIME/./} - begun > (seconds - 2) * 1000000)) || break
+        wait "$waiter" || :
+    done
     ends 69 "$waiter"
 }
 
@@ -532,8 +539,8 @@ sys.exit(9 if signal == -2 else 1)' "$K"
 }
 
 @test "a run whose lock is broken stops its command: 79" {
-    background "$VLOCK_BIN" run -t 5m "$K" -- sleep 600
-    until_true 10 is_held "$K"
+    background "$VLOCK_BIN" run -t 5m "$K" -- sh -c ': >begun; exec sleep 600'
+    until_true 10 test -e begun
     gives 0 break --yes "$K"
     ends 79 $!
     is_free "$K"

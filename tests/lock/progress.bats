@@ -88,7 +88,7 @@ hold() { take -t 1h --note why --keep-alive=$$ "$K"; }
         words=()
         [[ $command != run* ]] || words=(true)
         # shellcheck disable=SC2086 # words
-        gives 75 $command "$K" "${words[@]}"
+        gives_in_time 75 $command "$K" "${words[@]}"
         [[ $stderr == *"$K: waiting"*$'\n'*'left: gave up after 4.5s: wait longer with -w' ]]
     done
 }
@@ -238,10 +238,10 @@ hold() { take -t 1h --note why --keep-alive=$$ "$K"; }
     cli config resetstat >/dev/null
     local begun=$SECONDS
     sleep 25
+    until_true 10 eval '(($(questions) >= 1))'
     asked=$(questions) took=$((SECONDS - begun))
     echo "$asked questions in $took s"
     # one in 10 s at the most, and one more
-    [ "$asked" -ge 1 ]
     ((asked <= took / 10 + 2))
     give_back
     ends 0 "${WAITER[A]}"

@@ -162,7 +162,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
     owner=$!
     gives 0 acquire --slots 2 -t 1h --keep-alive $owner --format json "$K"
     jq -e '.slot == 2 and .limit == 2' <<<"$output"
-    kill $owner
+    kill -KILL $owner # SIGTERM can be lost while it is still a shell
     await_keepers
     is_so "$K" '.holding == 1'
     gives 0 release --token "$TOKEN" "$K"

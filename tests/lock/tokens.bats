@@ -339,6 +339,15 @@ is_not_asked() {
 
 has_draft() { [ -n "$(find . -name '.f*')" ]; }
 
+# release_late_draft SINCE: a signalled acquire waits 500 ms for the answer to its withdrawal. Without
+# one it keeps its draft of f, and names it. If it has, and that time has passed SINCE (in µs), the
+# draft is released as a user would do it.
+release_late_draft() {
+    [[ $stderr =~ "the token is in '"([^\']*) ]] || return 0
+    ((${EPOCHREALTIME/./} - $1 >= 500000))
+    gives 0 release --if-held --token-file "${BASH_REMATCH[1]}" "$K"
+}
+
 @test "a waiter does not overwrite the holder's file before it has the lock" {
     gives 0 acquire -t 10m --token-file f "$K"
     token=$(field token f)
@@ -357,10 +366,14 @@ has_draft() { [ -n "$(find . -name '.f*')" ]; }
     cp f copy
     background "$VLOCK_BIN" acquire -t 10m --token-file f "$K"
     waiter=$!
+    until_true 10 has_draft
     gives 75 acquire -n "$K"
+    signalled=${EPOCHREALTIME/./}
     kill -TERM "$waiter"
     ends 143 "$waiter"
     cmp f copy
+    stderr=$(<err)
+    release_late_draft "$signalled"
     [ -z "$(find . -name '.f*')" ]
 }
 
@@ -425,11 +438,12 @@ PY
     span=$(((${EPOCHREALTIME/./} - begun) * 12 / 10))
     gives 0 release --token-file f "$K"
     for ((n = $(rounds 10 30); n > 0; n--)); do
+        begun=${EPOCHREALTIME/./}
         observe "$PYTHON" term.py $span "$VLOCK_BIN" acquire -t 10m --token-file f "$K"
         [ "$status" -eq 0 ]
         case $output in
         0) [ -s f ] ;;
-        143) ;;
+        143) release_late_draft "$begun" ;;
         *) return 1 ;;
         esac
         [ -z "$(find . -maxdepth 1 -name '.f.vlock-*')" ]
@@ -933,13 +947,13 @@ nasty="it's \"a\" \$(touch no) \`touch no\` \\ ; & | * ~ # !x {a,b} =ä"
 
 @test "acquire whose lease ends before the token is in its file: 79, and no file" {
     : >f
-    flock f sh -c ': >ready; until [ -e end ]; do sleep 0.05; done' 3>&- &
-    until_true 20 test -e ready
-    background "$VLOCK_BIN" acquire -t 1s --token-file f "$K"
+    exec {file}<f
+    flock "$file"
+    background "$VLOCK_BIN" acquire -t 1s --connect-timeout 10m --token-file f "$K"
     acquire=$!
-    until_true 20 is_held "$K"
+    until_true 20 eval 'grep -qs "^fence=0*[1-9]" .f.vlock-*' # it has the lock, and wants the file
     until_true 20 is_free "$K"
-    : >end
+    flock -u "$file"
     ends 79 $acquire
     [ ! -e f ]
 }

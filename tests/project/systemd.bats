@@ -19,8 +19,8 @@ program() { printf '%s\n' '#!/bin/sh' "${@:2}" | install /dev/stdin "bin/$1"; }
 
 # A program that has a child which ignores SIGTERM. Both hold the file `alive`. $1 is its own trap.
 stubborn() {
-    program "$1" 'exec 9>alive; flock 9' '(trap "" TERM; exec sleep 300) &' "trap '$2' TERM" \
-        'sleep 0.1; : >runs' 'while :; do sleep 300 & wait $!; done'
+    program "$1" 'exec 9>alive; flock 9' "trap '$2' TERM" \
+        '(trap "" TERM; : >runs; exec sleep 300) &' 'while :; do sleep 300 & wait $!; done'
 }
 
 # --- leader and standby ----------------------------------------------------------------------
