@@ -20,6 +20,7 @@ sum_up() { (cd "${PROGRAM%/*}" && sha256sum "${PROGRAM##*/}" >SHA256SUMS); }
 job() {
     command -v node >/dev/null || skip 'there is no node here'
     find_python
+    unset NODE_EXTRA_CA_CERTS # node would read them at each start, which triples its cost
     rm -f job.json begun go
     background "$PYTHON" "$TESTS/tools/github.py" "$ACTION" "$@"
     JOB=$!
