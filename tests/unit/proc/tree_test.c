@@ -306,7 +306,7 @@ int main(void) {
     test_signal();
     test_own_children();
     test_left_out();
-    test_crowd(2000);
+    test_crowd((int)rounds(1100, 2000)); /* their pids fill more than one read of 4096 bytes */
     if (tree.how == TREE_BY_CHILDREN)
         test_scan();
     return check_done();

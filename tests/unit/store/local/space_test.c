@@ -1,4 +1,4 @@
-/* space_test.c - 5,000 names in a directory of 1 MiB: one after the other, and by 20
+/* space_test.c - up to 5,000 names in a directory of 1 MiB: one after the other, and by 20
  * processes of one user and of two at the same time. Nobody is refused, no two hold a lock at once,
  * and no fence falls. */
 #include "store/local/handoff.h"
@@ -24,6 +24,11 @@ struct world {
 
 static char directory[256];
 static struct world *world;
+
+/* How many names are used. The directory has room for the files of 256. */
+static int names(void) {
+    return (int)rounds(1500, NAMES);
+}
 
 static void tell(const char *what, const char *key, const struct local *local) {
     fprintf(stderr, "# %s: %s: %s\n", key, what, local->why.text);
@@ -72,10 +77,10 @@ static void go_through(int number) {
         tell("not opened", directory, &local);
         return;
     }
-    for (int i = 0; i < NAMES * USES / ACTORS; i++) {
+    for (int i = 0; i < names() * USES / ACTORS; i++) {
         int name = i * ACTORS / USES + (int)(rand_r(&seed) % NEAR);
 
-        use(&local, name % NAMES, number, i % 5 == 0);
+        use(&local, name % names(), number, i % 5 == 0);
     }
     local_close(&local);
 }
@@ -107,12 +112,12 @@ static void run_in_turn(void) {
 
     if (local_open(&local, directory) != DONE)
         exit(2);
-    for (int name = 0; name < NAMES; name++)
+    for (int name = 0; name < names(); name++)
         use(&local, name, 1, false);
-    for (int name = 0; name < NAMES; name += 100)
+    for (int name = 0; name < names(); name += 100)
         use(&local, name, 1, false);
     local_close(&local);
-    check(world->wrong == 0, "5,000 names, one after the other");
+    check(world->wrong == 0, "many names, one after the other");
 }
 
 static bool mount_small(const char *options) {
@@ -129,7 +134,7 @@ static void run_across(void) {
     if (local_open(&alice, directory) != DONE || seteuid(ALICE) != 0 ||
         local_open(&bob, directory) != DONE)
         exit(2);
-    for (int name = 0; name < NAMES; name++) {
+    for (int name = 0; name < names(); name++) {
         snprintf(key, sizeof key, "name %d", name);
         if (seteuid(0) != 0 || seteuid(ALICE) != 0 ||
             local_ask(&alice, ASK_ACQUIRE, key, token_of(1), 1, WAIT_TTL_MS) != DONE)
@@ -153,7 +158,7 @@ int main(void) {
     local_make(directory);
     if (unshare(CLONE_NEWNS) != 0 || mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
         !mount_small("size=1m,mode=700")) {
-        check_skip("5,000 names in 1 MiB", "nothing can be mounted here");
+        check_skip("many names in 1 MiB", "nothing can be mounted here");
         local_remove(directory);
         return check_done();
     }
@@ -161,7 +166,7 @@ int main(void) {
     if (world == MAP_FAILED)
         return 2;
     run_in_turn();
-    run_beside("5,000 names, by 20 processes", one);
+    run_beside("many names, by 20 processes", one);
     if (!mount_small("size=1m,mode=1777"))
         return 2;
     run_beside("the same in a shared directory, by two users", two);
