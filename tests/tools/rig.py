@@ -648,8 +648,11 @@ class Quorum(Replicated):
         return self.servers
 
     def cli(self, *words):
-        """Sends a command to every running member, and returns the reply that most of them give."""
+        """Sends a command to every running member, and returns the reply that most of them give. Of numbers,
+        such as the time left, it returns the median: a minority may not have had the last request yet."""
         replies = self.each(*words)
+        if all(isinstance(reply, int) for reply in replies):
+            return sorted(replies)[len(replies) // 2]
         return max(replies, key=replies.count)
 
     def having(self, key):
