@@ -10,7 +10,8 @@ hold() {
     was_served H || { cat err.H && return 1; }
 }
 holds_or_ended() { was_served H || is_over "${WAITER[H]}"; }
-let_go() { rm hold.H; }
+# shellcheck disable=SC2034 # for one_was_late
+let_go() { FREED_MS=$((${EPOCHREALTIME/./} / 1000)) && rm hold.H; }
 
 # is_renewed: the holder of $K, whose TTL is 10m, restores its lease at the present primary.
 is_renewed() {

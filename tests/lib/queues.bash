@@ -152,7 +152,8 @@ granted_ms() { awk -v label="$1" '$1 == label { printf "%.0f\n", $2 / 1000 }' se
 # one_was_late: between the start of one, or the release (FREED_MS), and the next grant was all of a claim
 # (2 s). So it was that of another, who was stopped, or too late to confirm it, and lost his turn.
 one_was_late() {
-    awk -v at="${FREED_MS-0}" 'at > 0 && $2 / 1000 - at >= 1900 { late = 1 } { at = $3 }
+    awk -v freed="${FREED_MS-0}" 'freed > at && freed <= $2 / 1000 { at = freed }
+        at > 0 && $2 / 1000 - at >= 1900 { late = 1 } { at = $3 }
         END { exit !late }' served
 }
 
