@@ -422,15 +422,18 @@ assert last < frozen + 12' "$frozen" "$(<beat)"
     done
 }
 
+# The guard renews a shortened lease at once, which would hide the fault. So CMD stops the guard first.
 @test "under run, extend --replace and reacquire do not shorten the lease" {
-    observe "$VLOCK_BIN" run -t 60s "$K" -- sh -c '
-        "$VLOCK_BIN" extend --replace "$VLOCK_NAME" 300ms || exit 40
+    gives 0 run -t 1h "$K" -- sh -c 'trap "kill -CONT $PPID" EXIT
+        kill -STOP $PPID
+        until grep -q "^State:.T" /proc/$PPID/status; do sleep 0.02; done
+        "$VLOCK_BIN" extend --replace "$VLOCK_NAME" 10m || exit 40
         "$1" -s "$2" pttl "$VLOCK_NAME"
-        "$VLOCK_BIN" reacquire -t 300ms "$VLOCK_NAME" || exit 41
+        "$VLOCK_BIN" reacquire -t 10m "$VLOCK_NAME" || exit 41
         "$1" -s "$2" pttl "$VLOCK_NAME"' sh "$SERVER_KIND-cli" "$SOCK"
-    [ "$status" -eq 0 ]
     [ "${#lines[@]}" -eq 2 ]
-    ((lines[0] > 1000 && lines[1] > 1000))
+    ((lines[0] > 600000))
+    ((lines[1] > 600000))
     is_free "$K"
 }
 
