@@ -273,22 +273,20 @@ SH
 
 # A lock file must not get the number of stderr, or a message would be written into the lock.
 @test "without /dev/null, closed descriptors harm no lock" {
-    [ "$(id -u)" = 0 ] || skip 'only root can make a root directory'
     ! on_server || skip 'there is no file here'
-    observe unshare -m sh -euc '
-        mkdir -p root/bin root/proc root/locks root/lib
-        mount --bind /proc root/proc
-        busybox=$(command -v busybox) || exit 77
-        cp "$busybox" root/bin/sh
-        cp "$VLOCK_BIN" root/bin/vlock
-        chroot root /bin/vlock --version || exit 77
-        chroot root /bin/sh -c "
-            vlock=\"/bin/vlock -u local:/locks\"
-            \$vlock -q acquire -t none x >/token
-            \$vlock release --token wrong x >&- 2>&-
-            \$vlock -q acquire -n x"'
-    [ "$status" -ne 77 ] || skip 'this vlock or busybox does not run in an empty root'
-    [ "$status" -eq 75 ]
+    local apart=(unshare --mount)
+    "${apart[@]}" true || apart+=(--map-root-user)
+    "${apart[@]}" mount -t tmpfs none /dev || skip 'nothing can be mounted here'
+    take -t none "$K"
+    # Which number the file would get depends on how many are free.
+    for closed in '2>&-' '>&- 2>&-' '<&- >&- 2>&-'; do
+        cp "${VLOCK_URL#local:}/$K" before
+        observe "${apart[@]}" sh -c 'mount -t tmpfs none /dev &&
+            exec "$VLOCK_BIN" -vv release --token wrong "$K" '"$closed"
+        [ "$status" -eq 79 ]
+        cmp before "${VLOCK_URL#local:}/$K"
+        held_by "$K" "$TOKEN"
+    done
 }
 
 @test "with few processes: CMD runs, or 71 with a reason and no lock left" {
