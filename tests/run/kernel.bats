@@ -197,7 +197,7 @@ grow_orphans() {
     observe "${NO_SUBREAPER[@]}" "$VLOCK_BIN" doctor
     [ "$status" -eq 1 ]
     [[ $output == *'warn  kernel '*'PR_SET_CHILD_SUBREAPER'* ]]
-    take "$K"
+    take -t 10m "$K"
     observe "${NO_SUBREAPER[@]}" "$VLOCK_BIN" run -n "$K" -- true
     [ "$status" -eq 75 ]
     hides "$WARNING"

@@ -138,7 +138,7 @@ due() { "$VLOCK_BIN" status --json "$K" | jq -r .due; }
 @test "a server keeps a job until 36 days after it is due, whatever else uses its lock" {
     on_server || skip "unit/store/local has that for a directory"
     runs --once "TZ=UTC 0 0 $(date -u -d '-5 days' +%-d | sed 's/^\(29\|3.\)$/28/') * *"
-    enter holder -t 1 "$K"
+    enter holder -t 10m "$K"
     gives 75 run -n "$K" true
     gives 0 run -n --once 1h "$K" true
     leave holder

@@ -74,7 +74,7 @@ use one of them" --hold-for 1s --reenter
 }
 
 @test "what is refused is refused although the lock is held, or the server out of reach" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     gives 64 run -n --signal TREM "$K" -- touch ran
     gives 64 run -n -E 0 --kill-after 1h "$K" -- touch ran
     gives 64 -u "unix://$PWD/nobody" run --on-lost=exec: "$K" -- touch ran

@@ -124,7 +124,7 @@ setup_file() { start_store valkey; }
 # --- signals ---------------------------------------------------------------------------------
 
 @test "run that waits ends at once when signalled, without having started CMD" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     for signal in TERM INT HUP; do
         background "$VLOCK_BIN" run "$K" -- touch ran
         vlock_pid=$!
@@ -137,7 +137,7 @@ setup_file() { start_store valkey; }
 }
 
 @test "run that waits ends when the reader of its stdout has gone" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     mkfifo pipe
     setpriv --pdeathsig KILL timeout 150 "$VLOCK_BIN" run "$K" -- touch ran >pipe 2>err 3>&- &
     vlock_pid=$!
@@ -232,7 +232,7 @@ assert last < frozen + 12' "$frozen" "$(<last)"
 @test "a server that comes back in time is not noticed" {
     start_server valkey
     export VLOCK_URL=redis://127.0.0.1:$PORT
-    background "$VLOCK_BIN" run -vv -t 24s --reply-timeout 2s "$K" -- \
+    background "$VLOCK_BIN" run -vv -w 10m -t 24s --reply-timeout 2s "$K" -- \
         sh -c 'echo ready; until [ -e end ]; do sleep 0.1; done; exit 5'
     vlock_pid=$!
     until_true 10 has out ready
@@ -295,10 +295,9 @@ is_below() {
 }
 
 @test "a lock whose key became something else: CMD is stopped, 79 or 76" {
-    background "$VLOCK_BIN" run -t 4s "$K" -- sh -c 'echo ready; exec sleep 600'
+    background "$VLOCK_BIN" run -t 10m "$K" -- sh -c 'echo ready; exec sleep 600'
     vlock_pid=$!
     until_true 10 has out ready
-    cli multi <<<'' >/dev/null
     printf 'multi\ndel %s\nlpush %s x\nexec\n' "$K" "$K" | cli >/dev/null
     ends 79 "$vlock_pid"
     [ "$(cli type "$K")" = list ]
@@ -313,7 +312,7 @@ is_below() {
 @test "CMD that ended while the server is gone is CMD's status, with a warning that names the TTL left" {
     start_server valkey
     export VLOCK_URL=redis://127.0.0.1:$PORT
-    gives 5 run -t 59s --connect-timeout 500ms "$K" -- sh -c 'kill -KILL "$1"; exit 5' sh "$SERVER_PID"
+    gives 5 run -w 10m -t 59s --connect-timeout 500ms "$K" -- sh -c 'kill -KILL "$1"; exit 5' sh "$SERVER_PID"
     says "$K"
     [[ $stderr =~ [1-5]?[0-9](\.[0-9]+)?s ]]
 }

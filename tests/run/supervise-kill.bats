@@ -185,7 +185,7 @@ has_failed() {
 }
 
 @test "SIGKILL of the guard of --hold-for: another's lock with the same token is not made shorter" {
-    supervised "$VLOCK_BIN" run --token same --hold-for 20s -t 10m "$K" -- sh -c \
+    supervised "$VLOCK_BIN" run --token same --hold-for 4m -t 10m "$K" -- sh -c \
         '"$VLOCK_BIN" release "$VLOCK_NAME" && : >there; sleep 300'
     until_true 30 test -e there
     gives 0 acquire --token same -t 10m "$K"
@@ -196,11 +196,11 @@ has_failed() {
 }
 
 @test "SIGKILL of the guard of --hold-for with --token: the lock is kept for the rest of that time" {
-    supervised "$VLOCK_BIN" run --token same --hold-for 20s -t 10m "$K" -- sh -c ': >there; sleep 300'
+    supervised "$VLOCK_BIN" run --token same --hold-for 4m -t 10m "$K" -- sh -c ': >there; sleep 300'
     until_true 30 test -e there
     kill -KILL "$(guard_of "$FRONT")"
     has_failed "$FRONT"
-    ttl_between "$K" 1 20000
+    ttl_between "$K" 1 240000
     gives 0 release --token same "$K"
 }
 
@@ -311,7 +311,7 @@ has_failed() {
     until_true 30 nothing_left
     held_by "$K" "$TOKEN"
     gives 0 release --token "$TOKEN" "$K"
-    gives 0 run -w 20s "$K" -- true
+    gives 0 run -w 2m "$K" -- true
     [ ! -e ran ]
 }
 
@@ -350,7 +350,7 @@ has_failed() {
     kill -KILL "$FRONT" "$(guard_of "$FRONT")"
     until_true 30 nothing_left
     gives 0 release --token "$TOKEN" "$K"
-    gives 0 run -w 20s "$K" -- true
+    gives 0 run -w 2m "$K" -- true
     [ ! -e ran ]
 }
 

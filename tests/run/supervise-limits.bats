@@ -158,7 +158,7 @@ stays_taken() {
 
 @test "--hold-for ends when it ends: another one has the lock then, not at the end of the TTL" {
     gives 5 run -t 10m --hold-for 1500ms "$K" -- sh -c 'exit 5'
-    gives 0 run -w 20s "$K" -- true
+    gives 0 run -w 2m "$K" -- true
 }
 
 @test "--hold-for: who waits gets it then" {

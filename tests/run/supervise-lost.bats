@@ -144,7 +144,7 @@ renewed() { (($(cli pttl "$K") > 500000)); }
 @test "a server that comes back with its append-only file: nobody notices" {
     on_server || skip 'there is no server'
     own_server --appendonly yes --appendfsync always
-    grow -t 20s -- session
+    grow -t 10m -- session
     stop_server
     start_again --appendonly yes --appendfsync always
     until_true 30 is_held "$K"
@@ -195,7 +195,7 @@ renewed() { (($(cli pttl "$K") > 500000)); }
 
 @test "--on-lost=warn leaves the lock of whoever took it over alone" {
     on_server || skip 'no foreign client on the local store'
-    grow -t 9s --on-lost=warn -- plain
+    grow -t 10m --on-lost=warn -- plain
     taken_over
     until_true 30 has err "vlock: $K: "
     touch family/end

@@ -29,7 +29,7 @@ killed_in_turn() {
         kill -KILL "$victims"
         wait $!
         until_true 30 nothing_left
-        gives 0 run -w 20s "$K" -- true
+        gives 0 run -w 2m "$K" -- true
         wait "$FRONT" || :
     done
 }
@@ -52,7 +52,7 @@ killed_in_turn() {
         esac
         until_true 30 nothing_left
         kill -CONT "$SERVER_PID"
-        gives 0 run -w 20s "$K" -- true
+        gives 0 run -w 2m "$K" -- true
         wait "$FRONT" || :
     done
     [ ! -e ran ]

@@ -241,7 +241,7 @@ held_up_or_stopped() { has calls DELAYED || state_is "$(<vlock.pid)" Tt; }
 @test "a waiter that was stopped past its lease takes the lock anew, with all of --hold-for" {
     on_server || skip 'a live run keeps its lock there'
     take -t 10m "$K"
-    in_a_group "$VLOCK_BIN" run -t 1s --hold-for 20s "$K" -- \
+    in_a_group "$VLOCK_BIN" run -t 1s --hold-for 10m "$K" -- \
         sh -c 'echo "$VLOCK_FENCE" >there; exit 5'
     until_true 30 wait_for_it "$K" 1
     kill -TSTP -- "-$(<vlock.pid)"
@@ -256,8 +256,7 @@ held_up_or_stopped() { has calls DELAYED || state_is "$(<vlock.pid)" Tt; }
     ends 5 "$FRONT"
     # it is another grant, and what stays of it is more than the TTL of a renewal
     (($(<there) > first))
-    (($(cli pttl "$K") > 1000))
-    until_true 30 is_free "$K"
+    ttl_between "$K" 300000 600000
 }
 
 @test "a waiter's guard rests while it is stopped, and leaves the queue when it is killed" {

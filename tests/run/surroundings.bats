@@ -93,7 +93,7 @@ pipe_status() { echo "${PIPESTATUS[@]}"; }
 @test "with --leave-children, what closed its output keeps no pipe open" {
     export -f pipe_status
     OPTIONS=--leave-children shell './locked sh -c "
-        (sleep 60 </dev/null >/dev/null 2>&1 & echo \$! >left); echo a; exit 5" | cat; pipe_status'
+        (sleep 600 </dev/null >/dev/null 2>&1 & echo \$! >left); echo a; exit 5" | cat; pipe_status'
     prints $'a\n5 0'
     kill -KILL "$(<left)"
     is_free "$K"
@@ -110,7 +110,7 @@ pipe_status() { echo "${PIPESTATUS[@]}"; }
 }
 
 @test "with stderr closed, what vlock has to say gets into no file of CMD's" {
-    shell './locked sh -c "sleep 60 >/dev/null 2>&1 & exec 2>file; exec sh -c \"exit 5\"" 2>&-'
+    shell './locked sh -c "sleep 600 >/dev/null 2>&1 & exec 2>file; exec sh -c \"exit 5\"" 2>&-'
     [ "$status" -eq 5 ]
     [ ! -s file ]
     is_free "$K"
@@ -339,7 +339,7 @@ SH
 
 @test "timeout ends it: CMD is gone, and the lock given back" {
     for foreground in '' --foreground; do
-        shell "timeout $foreground 1 ./locked sh -c 'echo \$\$ >id; exec sleep 60'"
+        shell "timeout $foreground 1 ./locked sh -c 'echo \$\$ >id; exec sleep 600'"
         [ "$status" -eq 124 ]
         [ ! -s id ] || is_over "$(<id)"
         until_true 10 is_free "$K"
@@ -425,7 +425,7 @@ first_of() { pgrep -P "$1"; }
 
 @test "as PID 1: a wait is ended by a signal from outside" {
     need_containers
-    take -t 60s "$K"
+    take -t 10m "$K"
     background "${container[@]}" "$VLOCK_BIN" run "$K" -- touch ran
     vlock_pid=$!
     until_true 10 wait_for_it "$K" 1
@@ -455,7 +455,7 @@ SH
 @test "as PID 1: what CMD leaves behind is stopped, and named" {
     need_containers
     observe "${container[@]}" "$VLOCK_BIN" run "$K" -- \
-        sh -c 'setsid sleep 61 >/dev/null 2>&1 &
+        sh -c 'setsid sleep 610 >/dev/null 2>&1 &
             until grep -qsx sleep /proc/$!/comm; do :; done; exit 5'
     [ "$status" -eq 5 ]
     says "$K" sleep

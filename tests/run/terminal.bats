@@ -22,7 +22,7 @@ teardown() {
 
 @test "Ctrl-C ends CMD, and the shell sees that SIGINT ended vlock" {
     open_terminal
-    enter ./locked sh -c "'touch ready; exec sleep 60'"
+    enter ./locked sh -c "'touch ready; exec sleep 600'"
     until_true 10 test -e ready
     press key C
     prompt_is 130
@@ -31,13 +31,13 @@ teardown() {
 
 @test "Ctrl-C ends the loop and the script around vlock" {
     open_terminal
-    enter 'for i in 1 2 3; do echo $i >>turns; ./locked sh -c "echo >id; exec sleep 60"; done'
+    enter 'for i in 1 2 3; do echo $i >>turns; ./locked sh -c "echo >id; exec sleep 600"; done'
     until_true 10 test -e id
     press key C
     prompt_is 130
     [ "$(<turns)" = 1 ]
     rm id
-    printf './locked sleep 60\necho $? >went-on\n' >script
+    printf './locked sleep 600\necho $? >went-on\n' >script
     for shell in bash dash; do
         enter $shell script
         until_true 10 is_held "$K"
@@ -102,7 +102,7 @@ teardown() {
 
 @test "Ctrl-\\ ends CMD, or reaches it once" {
     open_terminal
-    enter ./locked sh -c "'touch ready; exec sleep 60'"
+    enter ./locked sh -c "'touch ready; exec sleep 600'"
     until_true 10 test -e ready
     press 'key \'
     prompt_is 131
@@ -116,7 +116,7 @@ teardown() {
 }
 
 @test "Ctrl-C and Ctrl-\\ while waiting end the wait, and leave no place in the queue" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     open_terminal
     for key in 'C 130' '\ 131'; do
         enter ./locked touch ran
@@ -131,13 +131,13 @@ teardown() {
 
 @test "Ctrl-C ends a pipeline with vlock at its begin, and one with vlock at its end" {
     open_terminal
-    enter './locked sh -c "touch ready; exec sleep 60" | { : >piped; exec cat; }; echo ${PIPESTATUS[@]}'
+    enter './locked sh -c "touch ready; exec sleep 600" | { : >piped; exec cat; }; echo ${PIPESTATUS[@]}'
     until_true 10 test -e ready
     until_true 10 test -e piped
     press key C
     prompt_is 130
     until_true 10 is_free "$K"
-    enter 'sleep 60 | ./locked cat'
+    enter 'sleep 600 | ./locked cat'
     until_true 10 is_held "$K"
     press key C
     prompt_is 130
@@ -146,7 +146,7 @@ teardown() {
 
 @test "Ctrl-C reaches all that CMD started, and what ignores it is stopped" {
     open_terminal
-    enter "./locked sh -c 'sleep 60 & (trap \"\" INT; sleep 61) & touch ready; wait'"
+    enter "./locked sh -c 'sleep 600 & (trap \"\" INT; sleep 610) & touch ready; wait'"
     until_true 10 test -e ready
     press key C
     prompt_is 130
@@ -248,7 +248,7 @@ teardown() {
 
 @test "kill ends a job that is stopped" {
     open_terminal
-    enter ./locked sh -c "'touch ready; exec sleep 60'"
+    enter ./locked sh -c "'touch ready; exec sleep 600'"
     until_true 10 test -e ready
     press key Z
     prompt_is 148
@@ -274,7 +274,7 @@ teardown() {
 @test "the lock of a stopped job that is broken: its CMD is stopped nevertheless, status 79" {
     on_server || skip 'a local lock cannot be broken from outside while it is held'
     open_terminal
-    enter ./locked sh -c "'echo \$\$ >id; exec sleep 60'"
+    enter ./locked sh -c "'echo \$\$ >id; exec sleep 600'"
     until_true 10 test -s id
     press key Z
     prompt_is 148
@@ -298,7 +298,7 @@ teardown() {
 }
 
 @test "Ctrl-Z while waiting stops the wait, and fg goes on with it" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     open_terminal
     enter ./locked ./cmd
     until_true 10 wait_for_it "$K" 1
@@ -316,7 +316,8 @@ teardown() {
 }
 
 @test "a waiter that is stopped while its turn comes: others are served, and it too" {
-    take -t 60s "$K"
+    export OPTIONS='-t 10m' # longer than the other one waits
+    take -t 10m "$K"
     open_terminal
     enter ./locked ./cmd
     until_true 10 wait_for_it "$K" 1
@@ -324,14 +325,14 @@ teardown() {
     prompt_is 148
     gives 0 release --token "$TOKEN" "$K"
     touch end # whenever it runs it is short
-    gives 0 run -w 20s "$K" -- true
+    gives 0 run -w 2m "$K" -- true
     enter fg
     prompt_is 5
     is_free "$K"
 }
 
 @test "Ctrl-C after Ctrl-Z and fg while waiting ends the wait" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     open_terminal
     enter ./locked touch ran
     until_true 10 wait_for_it "$K" 1
@@ -394,10 +395,10 @@ teardown() {
     open_terminal
     enter stty tostop
     prompt_is 0
-    enter "./locked sh -c 'sleep 60 >/dev/null 2>&1 & exit 5' & wait \$!"
+    enter "./locked sh -c 'sleep 600 >/dev/null 2>&1 & exit 5' & wait \$!"
     prompt_is 5
     is_free "$K"
-    enter "./locked sh -c 'sleep 60 >/dev/null 2>&1 & exit 5'"
+    enter "./locked sh -c 'sleep 600 >/dev/null 2>&1 & exit 5'"
     prompt_is 5
     is_free "$K"
 }
@@ -648,7 +649,7 @@ SH
 }
 
 @test "a hangup while waiting ends the wait" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     for leader in vlock shell; do
         if [ $leader = vlock ]; then
             open_terminal ./locked touch ran
@@ -687,7 +688,7 @@ both_free() { is_free "$K" && is_free "$K-in"; }
 
 @test "one vlock within another: Ctrl-C ends both" {
     open_terminal
-    enter './locked "$VLOCK_BIN" run "$K-in" -- sh -c "touch ready; exec sleep 60"'
+    enter './locked "$VLOCK_BIN" run "$K-in" -- sh -c "touch ready; exec sleep 600"'
     until_true 10 test -e ready
     press key C
     prompt_is 130

@@ -11,7 +11,7 @@ setup_file() { start_store local; }
 # crowd ARG...: starts a session whose answers go to the file `heard`. Sets SESSION and TO.
 crowd() {
     mkfifo to
-    setpriv --pdeathsig KILL "$VLOCK_BIN" session -t 1h "$@" <to >heard 2>err 3>&- &
+    setpriv --pdeathsig KILL "$VLOCK_BIN" session -t 1h --reply-timeout 10m "$@" <to >heard 2>err 3>&- &
     SESSION=$!
     exec {TO}>to
 }

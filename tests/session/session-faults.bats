@@ -92,7 +92,7 @@ with_program() {
     until_true 20 has out '1 0 acquired'
     kill -KILL "$SESSION" "$PROGRAM" # in this order: it would release them, if it could
     gives 75 acquire -n "$K"
-    take -w 60s -t 60s "$K"
+    take -w 5m -t 10m "$K"
 }
 
 @test "a program that is stopped keeps its locks; if its session is stopped, too, they are lost" {
@@ -102,7 +102,7 @@ with_program() {
     freeze "$PROGRAM"
     gives 75 acquire -w 7s "$K" # more than two TTLs
     freeze "$SESSION"
-    take -w 60s -t 60s "$K"
+    take -w 5m -t 10m "$K"
     kill -CONT "$SESSION" "$PROGRAM"
     echo "2 owned $K" >&"$DO"
     until_true 20 has out '79 lost'
@@ -112,7 +112,7 @@ with_program() {
 }
 
 @test "a session that is stopped past its claim lets the next waiter pass, and has its turn later" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     session
     tell 1 acquire "$K"
     until_true 20 waits_in_line "$K" 1
@@ -183,7 +183,7 @@ with_program() {
 }
 
 @test "short waits that end leave the connection to the others" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     session
     asks 0 acquired acquire "$K-other"
     before=$(connections)
@@ -204,7 +204,7 @@ hears() {
 }
 
 @test "a server that stops answering: the program is told, and told again when it answers" {
-    session -t 60s --json
+    session -t 10m --json
     hears '.event == "ready"'
     tell 0 acquire "$K-other"
     hears '.id == "0" and .status == 0'
@@ -216,7 +216,7 @@ hears() {
     tell 2 release "$K"
     hears '.id == "2" and .status == 69 and .word == "unanswered" and .message'
     tell 3 locked "$K"
-    hears '.event == "unreachable" and .ttl_ms <= 60000'
+    hears '.event == "unreachable" and .ttl_ms <= 600000'
     hears '.id == "3" and .status == 69 and .word == "unreachable" and .message'
     kill -CONT "$SERVER_PID"
     # The release is carried out at last. The program may have gone on meanwhile, so it is told.

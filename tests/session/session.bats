@@ -91,11 +91,11 @@ on_short_lease() {
 }
 
 @test "a lock that another client holds is busy: at once, in time, or acquired when it is free" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     session
     asks 75 busy acquire -n "$K"
     [ "$handle" = "$K" ]
-    ((ttl > 1000 && ttl <= 60000 && fence > 0))
+    ((ttl > 1000 && ttl <= 600000 && fence > 0))
     is_busy acquire -w 300ms "$K"
     tell 1 acquire "$K"
     asks 75 busy acquire "$K" # this session waits for it already
@@ -114,7 +114,7 @@ on_short_lease() {
 }
 
 @test "wait tells when a lock is free, and does not take it" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     session
     is_busy wait -w 200ms "$K"
     tell 1 wait "$K"
@@ -127,7 +127,7 @@ on_short_lease() {
 }
 
 @test "cancel leaves no lock behind, whatever the request has come to" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     session
     tell 1 acquire "$K"
     until_true 20 waits_in_line "$K" 1
@@ -155,7 +155,7 @@ on_short_lease() {
 }
 
 @test "what stands behind an acquire that is cancelled has no lock" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     session
     tell 1 acquire "$K"
     until_true 20 waits_in_line "$K" 1
@@ -187,7 +187,7 @@ on_short_lease() {
 }
 
 @test "VLOCK_WAIT is how long an acquire waits that does not say it" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     export VLOCK_WAIT=300ms
     session
     is_busy acquire "$K"
@@ -235,7 +235,7 @@ made_shorter() {
 }
 
 @test "--progress tells the holder and the place of a request that waits" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     session --json --progress
     tell 1 acquire "$K"
     for _ in 1 2 3 4; do
@@ -291,7 +291,7 @@ renewed_or_not() {
 }
 
 @test "the end of stdin releases all that is held, and withdraws what waits" {
-    take -t 60s "$K-busy"
+    take -t 10m "$K-busy"
     session
     for n in 1 2 3; do asks 0 acquired acquire -t 10m "$K-$n"; done
     tell 1 acquire "$K-busy"
@@ -312,7 +312,7 @@ renewed_or_not() {
 @test "a wait without -w is answered, also when stdin has ended already" {
     run -0 "$VLOCK_BIN" session <<<"1 wait -n $K"
     [ "$output" = "1 0 free - - $K" ]
-    take -t 60s "$K"
+    take -t 10m "$K"
     run -0 "$VLOCK_BIN" session <<<"1 wait -n $K"
     [[ $output == "1 75 busy "* ]]
 }
@@ -325,7 +325,7 @@ renewed_or_not() {
 }
 
 @test "--log has each acquire, also one that was refused, with its wait" {
-    take -t 60s "$K"
+    take -t 10m "$K"
     session --log log
     is_busy acquire -w 2s "$K"
     asks 0 acquired acquire "$K-other"
@@ -357,7 +357,7 @@ renewed_or_not() {
 }
 
 @test "a signal ends nothing that is held; the session ends with the last release" {
-    take -t 60s "$K-busy"
+    take -t 10m "$K-busy"
     session
     asks 0 acquired acquire "$K"
     tell 1 acquire "$K-busy"
@@ -447,7 +447,7 @@ CASES
     printf '\n\r\n   \n8 ping\r\n' >&"$TO"
     hear 8
     [ "$word" = pong ]
-    take "$K"
+    take -t 10m "$K"
     printf 'a acquire %s\na ping\n' "$K" >&"$TO" # in use
     hear a
     [ "$status" -eq 64 ]
@@ -661,7 +661,7 @@ example() {
     # shellcheck disable=SC2016 # for that script
     printf '#!/bin/sh\n"$VLOCK_BIN" locked "host:$1" && echo "$1 $2" >>deployed\n' >deploy
     chmod +x deploy
-    take "host:web2"
+    take -t 10m "host:web2"
     example 1 deploy.sh
     run bash deploy.sh
     echo "$output"
