@@ -81,6 +81,10 @@ next_found_nothing() {
 guard_of() { pgrep -P "$1" -x lock-guard; }
 is_guarded() { guard_of "$1" >/dev/null; }
 
+# short_lease: sets LEASE, the seconds of a lease that is to be outlasted. On a server, the holder of
+# such a lease may be held up for four seconds. In a directory it keeps the lock while it lives.
+short_lease() { if on_server; then LEASE=9; else LEASE=1; fi; }
+
 # is_traced PID: strace has got hold of it
 is_traced() { ! grep -q '^TracerPid:.0$' "/proc/$1/status"; }
 

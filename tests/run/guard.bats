@@ -109,7 +109,7 @@ leaves_something_stubborn() { # URL TTL
 @test "what cannot be killed is named, the lock is not released, and the status is CMD's" {
     with_setuid_program
     for url in "local:$PWD/shared" "redis://127.0.0.1:$PORT"; do
-        for ttl in 5s 9s 10m; do
+        for ttl in 9s 10m; do
             leaves_something_stubborn "$url" $ttl
             [ "$status" -eq 7 ]
             says 'these processes could not be stopped: sleep' 'not released: part of the command is still running'

@@ -141,7 +141,7 @@ ended() { is_so "$K" ".last_run | .status == $1 and .outcome == \"$2\" and (.sta
     gives 0 run -q --once 1h "$K" -- "$VLOCK_BIN" release "$K"
     says 'no success is recorded'
     # Here a renewal tells vlock of the release before the command ends.
-    gives 0 run -q --once 1h -t 3s "$K" -- sh -c '"$0" release "$1" && sleep 1.2' "$VLOCK_BIN" "$K"
+    gives 0 run -q --once 1h -t 9s "$K" -- sh -c '"$0" release "$1" && sleep 3.2' "$VLOCK_BIN" "$K"
     says 'no success is recorded'
     gives 0 run -q "$K" -- "$VLOCK_BIN" release "$K"
     [ -z "$stderr" ]

@@ -93,8 +93,8 @@ step() {
 # bats test_tags=long
 @test "a step keeps the lock for longer than its TTL" {
     job -t 1h
-    step -v -t 6s
-    gives 0 extend --replace "$K" 6s
+    step -v -t 9s
+    gives 0 extend --replace "$K" 9s
     renewed_often() { [ "$(grep -c renewed err)" -ge 5 ]; }
     until_true 30 renewed_often
     gives 0 owned "$K"

@@ -263,14 +263,14 @@ gave_up_a_renewal() {
 }
 
 @test "CMD's own release ends the lease in order: CMD goes on, no 79" {
-    gives 5 run -t 6s "$K" -- sh -c '"$VLOCK_BIN" release "$VLOCK_NAME" || exit 40; sleep 3; exit 5'
+    gives 5 run -t 9s "$K" -- sh -c '"$VLOCK_BIN" release "$VLOCK_NAME" || exit 40; sleep 4; exit 5'
     is_free "$K"
 }
 
 @test "after CMD's own release another may take the lock, and keeps it" {
-    gives 5 run -t 6s "$K" -- sh -c '"$VLOCK_BIN" release "$VLOCK_NAME" || exit 40
+    gives 5 run -t 9s "$K" -- sh -c '"$VLOCK_BIN" release "$VLOCK_NAME" || exit 40
         "$VLOCK_BIN" -q acquire --token other -t 60s "$VLOCK_NAME-x" >/dev/null || exit 41
-        "$1" -s "$2" set "$VLOCK_NAME" stranger px 600000 >/dev/null; sleep 3; exit 5' \
+        "$1" -s "$2" set "$VLOCK_NAME" stranger px 600000 >/dev/null; sleep 4; exit 5' \
         sh "$SERVER_KIND-cli" "$SOCK"
     held_by "$K" stranger
 }
@@ -318,7 +318,7 @@ is_below() {
 }
 
 @test "SIGSTOP of both vlocks for longer than the lease: CMD does not go on afterwards" {
-    background "$VLOCK_BIN" run -t 4s "$K" -- sh -c 'echo ready; exec sleep 600'
+    background "$VLOCK_BIN" run -t 9s "$K" -- sh -c 'echo ready; exec sleep 600'
     vlock_pid=$!
     until_true 10 has out ready
     guard_pid=$(pgrep -P "$vlock_pid" lock-guard)

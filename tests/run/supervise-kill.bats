@@ -332,7 +332,7 @@ has_failed() {
         export ALIVE=alive.$delay
         rm -f there
         # no shorter: the guard must not have ended because its lease has
-        supervised "$VLOCK_BIN" run -t 6s "$K-$delay" -- sh -c ': >there; exec sleep 300'
+        supervised "$VLOCK_BIN" run -t 9s "$K-$delay" -- sh -c ': >there; exec sleep 300'
         if ((delay == 80)); then until_true 30 test -e there; fi
         until_true 30 is_guarded "$FRONT"
         pause_ms "$delay"

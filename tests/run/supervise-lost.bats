@@ -304,10 +304,6 @@ HOOK
 
 # --- told to stop itself ---------------------------------------------------------------------
 
-# Seconds of a lease that is to be outlasted. One on a server must not lapse because the machine is
-# slow for a moment.
-short_lease() { if on_server; then LEASE=9; else LEASE=1; fi; }
-
 # bats test_tags=long
 @test "vlock that was stopped (its front) goes on holding the lock, and nobody notices" {
     short_lease

@@ -360,14 +360,13 @@ has_ear() { EAR=$(pgrep -P "$FRONT" -x lock-ear); }
 }
 
 @test "SIGSTOP and SIGCONT of CMD itself are its own business" {
-    lease=1
-    ! on_server || lease=9 # else a machine that is slow for a moment lets it lapse
-    supervised "$VLOCK_BIN" run -t "${lease}s" "$K" -- \
+    short_lease
+    supervised "$VLOCK_BIN" run -t "${LEASE}s" "$K" -- \
         sh -c 'echo $$ >cmd.pid; until [ -e end ]; do sleep 0.1; done; exit 5'
     until_true 30 test -s cmd.pid
     kill -STOP "$(<cmd.pid)"
-    began=$SECONDS
-    until ((SECONDS - began > lease)); do is_held "$K" && sleep 0.1; done
+    pause "$LEASE.5"
+    is_held "$K"
     kill -0 "$FRONT"
     kill -CONT "$(<cmd.pid)"
     touch end

@@ -233,7 +233,8 @@ PY
         theirs=$(mktemp -d) && chown 65534 "$theirs"
         export VLOCK_URL=local:$theirs
     fi
-    supervised setpriv --reuid 65534 --clear-groups "$VLOCK_BIN" run -t 2s --kill-after 200ms \
+    short_lease
+    supervised setpriv --reuid 65534 --clear-groups "$VLOCK_BIN" run -t "${LEASE}s" --kill-after 200ms \
         "$K" -- sh -c './rooted --reuid 0 sleep 300 & echo $! >rooted.pid
             until [ "$(stat -c %u /proc/$!)" = 0 ]; do sleep 0.01; done; exit 5'
     until_true 30 test -s rooted.pid || { cat err && return 1; }

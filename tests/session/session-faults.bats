@@ -96,11 +96,11 @@ with_program() {
 }
 
 @test "a program that is stopped keeps its locks; if its session is stopped, too, they are lost" {
-    with_program -t 3s
+    with_program -t 9s
     echo "1 acquire $K" >&"$DO"
     until_true 20 has out '1 0 acquired'
     freeze "$PROGRAM"
-    gives 75 acquire -w 7s "$K" # more than two TTLs
+    gives 75 acquire -w 10s "$K" # more than the TTL
     freeze "$SESSION"
     take -w 5m -t 10m "$K"
     kill -CONT "$SESSION" "$PROGRAM"

@@ -18,21 +18,6 @@ setup_file() {
 # For a session that gets many requests at once.
 PATIENT=(-t 1h --connect-timeout 10m --reply-timeout 10m)
 
-# on_short_lease FUNCTION: a session that gets no processor for a second or two rightly loses such a
-# lease. So the function has several tries, each with a name and a folder of its own.
-on_short_lease() {
-    local try
-    for try in {1..8}; do
-        mkdir "$try"
-        (
-            cd "$try"
-            K=$K-$try "$1"
-        ) 3>&- &
-        ! wait $! || return 0
-    done
-    return 1
-}
-
 @test "a lock is acquired, held, extended, reset and released" {
     session
     asks 0 acquired acquire -t 50s "$K"
@@ -220,18 +205,15 @@ on_short_lease() {
     hangs_up 0
 }
 
-made_shorter() {
+# With the grace of the whole TTL, 5 s, a lease of 7 s would be lost before its renewal. A longer one would not.
+@test "a lease that is made shorter stays ours for most of that time" {
     session
     asks 0 acquired acquire -t 60s "$K"
-    asks 0 reset reacquire -t 3s "$K"
-    asks 0 extended extend --replace "$K" 4s
-    sleep 4
+    asks 0 reset reacquire -t 7s "$K"
+    asks 0 extended extend --replace "$K" 7s
+    pause 7
     asks 0 yes owned "$K" # it was renewed meanwhile
     hangs_up 0
-}
-
-@test "a lease that is made shorter stays ours for most of that time" {
-    on_short_lease made_shorter
 }
 
 @test "--progress tells the holder and the place of a request that waits" {
@@ -274,7 +256,7 @@ made_shorter() {
     hangs_up 0
 }
 
-renewed_or_not() {
+@test "a lease is renewed; with --no-renew it ends" {
     session
     asks 0 acquired acquire -t 9s "$K"
     asks 0 acquired acquire -t 500ms --no-renew "$K-short"
@@ -284,10 +266,6 @@ renewed_or_not() {
     sleep 10
     asks 0 yes owned "$K"
     hangs_up 0
-}
-
-@test "a lease is renewed; with --no-renew it ends" {
-    on_short_lease renewed_or_not
 }
 
 @test "the end of stdin releases all that is held, and withdraws what waits" {
@@ -616,7 +594,7 @@ except BlockingIOError: pass' >&"$TO"
     says 'waiting would deadlock'
 }
 
-stopped_beyond() {
+@test "a session that was stopped beyond its lease says lost before anything else" {
     session
     asks 0 acquired acquire -t 1s "$K"
     freeze "$SESSION"
@@ -630,10 +608,6 @@ stopped_beyond() {
         *) [[ $(head -n 1 heard) == "! 79 lost "* ]] ;;
     esac
     hangs_up "$([ "$(store_of_this_file)" = local ] && echo 0 || echo 79)"
-}
-
-@test "a session that was stopped beyond its lease says lost before anything else" {
-    on_short_lease stopped_beyond
 }
 
 # example N FILE: writes the Nth example of vlock-session(1) into FILE.

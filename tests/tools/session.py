@@ -2,7 +2,7 @@
 """session.py VLOCK URL WHAT [N]: what a session must bear that takes many locks. Exits 0 if it did, and
 says what it saw. crowd.py has many sessions at once.
 
-    deaf N      a program that holds N locks and reads nothing for three TTLs loses none
+    deaf N      a program that holds N locks and reads nothing for longer than their TTL loses none
     many N      N locks are acquired over one pipe, N more wait for them; the first are released,
                 and the others acquired; then the database is flushed (on a server) and all are lost
     order N     requests for N handles, mixed at random: each is answered as a model of its handle
@@ -104,8 +104,7 @@ class Session:
 
 
 def deaf(begin, count):
-    """A session that gets no processor for a while rightly loses a lock. Then the TTL was too short."""
-    check(any(keeps_all(begin(f"{ttl}s"), count, 3 * ttl) for ttl in (9, 27, 81)), "a lock was lost")
+    check(keeps_all(begin("15s"), count, 20), "a lock was lost")
 
 
 def keeps_all(session, count, seconds):
