@@ -81,6 +81,17 @@ next_found_nothing() {
 guard_of() { pgrep -P "$1" -x lock-guard; }
 is_guarded() { guard_of "$1" >/dev/null; }
 
+# freeze_guard: stops the guard of FRONT, whose id is then in GUARD. In a directory, a guard that is
+# stopped within its flock on the lock's file would keep everybody out, so it is stopped outside.
+freeze_guard() {
+    GUARD=$(guard_of "$FRONT")
+    until_true 30 freezes_outside_the_file
+}
+freezes_outside_the_file() {
+    freeze "$GUARD" || return 1
+    on_server || flock -n "${VLOCK_URL#local:}/$K" true || { kill -CONT "$GUARD" && return 1; }
+}
+
 # short_lease: sets LEASE, the seconds of a lease that is to be outlasted. On a server, the holder of
 # such a lease may be held up for four seconds. In a directory it keeps the lock while it lives.
 short_lease() { if on_server; then LEASE=9; else LEASE=1; fi; }

@@ -13,13 +13,12 @@ setup_file() { start_store local; }
 @test "a guard that is killed while it is stopped past its lease frees no lock before its tree is dead" {
     for _ in 1 2 3; do
         grow -t 1s -- "${ALL_KINDS[@]}"
-        guard=$(guard_of "$FRONT")
         until_true 30 shared_life "$FRONT"
-        kill -STOP "$guard"
+        freeze_guard
         until_true 30 lease_is_over "$K"
         next_in_line -t 10m
         is_held "$K"
-        kill -KILL "$guard"
+        kill -KILL "$GUARD"
         next_found_nothing
         has_failed
     done

@@ -321,11 +321,11 @@ HOOK
 
 @test "a guard that was stopped looks first on waking: a lock that was lost meanwhile stops CMD" {
     grow -t 10m --kill-after 200ms -- session deaf
-    kill -STOP "$(guard_of "$FRONT")"
+    freeze_guard
     broken
     take -t 10m "$K"
     lives root; lives deaf
-    kill -CONT "$(guard_of "$FRONT")"
+    kill -CONT "$GUARD"
     ends 79 "$FRONT"
     nothing_left
     held_by "$K" "$TOKEN"
@@ -335,7 +335,7 @@ HOOK
 @test "a guard that was stopped past the lease: vlock stops CMD without it, 79" {
     on_server || skip 'a lock of this machine that somebody holds does not end by time'
     grow -t 12s -- "${ALL_KINDS[@]}"
-    kill -STOP "$(guard_of "$FRONT")"
+    freeze_guard
     ends 79 "$FRONT"
     nothing_left
     has err 'lock-guard missed its deadline and was killed (was it stopped, or the machine busy?)'
@@ -390,11 +390,11 @@ PY
     on_server && skip 'a lock on a server ends by time'
     short_lease
     grow -t "${LEASE}s" -- session deaf
-    kill -STOP "$(guard_of "$FRONT")"
+    freeze_guard
     began=$SECONDS
     until ((SECONDS - began > LEASE)); do is_held "$K" && sleep 0.1; done
     gives 75 acquire -n "$K"
-    kill -CONT "$(guard_of "$FRONT")"
+    kill -CONT "$GUARD"
     touch family/end
     ends 5 "$FRONT"
     is_free "$K"
@@ -403,10 +403,10 @@ PY
 @test "a guard that was stopped past the lease, --on-lost=warn: CMD goes on" {
     on_server || skip 'a lock of this machine that somebody holds does not end by time'
     grow -t 3s --on-lost=warn -- session deaf
-    kill -STOP "$(guard_of "$FRONT")"
+    freeze_guard
     until_true 30 is_free "$K"
     lives root; lives session; lives deaf
-    kill -CONT "$(guard_of "$FRONT")"
+    kill -CONT "$GUARD"
     until_true 30 has err 'the command goes on without it'
     lives root
     touch family/end
