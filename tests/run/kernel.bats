@@ -100,7 +100,7 @@ grow_orphans() {
 
 # bats test_tags=same,asan
 @test "without a subreaper: run warns, and stops what the command leaves before it releases the lock" {
-    grow_orphans -q
+    grow_orphans -q --kill-after 6s # time for the polite one
     next_in_line
     touch family/end
     ends 5 "$FRONT"

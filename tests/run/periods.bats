@@ -229,8 +229,7 @@ due() { "$VLOCK_BIN" status --json "$K" | jq -r .due; }
 @test "in a directory whose clock was set back, the holder does not supersede a later run" {
     on_server && skip "it needs the store's clock"
     export VLOCK_URL=local:$PWD/locks
-    SHIFT=3 LD_PRELOAD=$BATS_FILE_TMPDIR/shift.so ASAN_OPTIONS=${ASAN_OPTIONS-}:verify_asan_link_order=0 \
-        enter old -t 1h --latest "$K"
+    shifted 3 enter old -t 1h --latest "$K"
     line_up new --latest "$K"
     until_true 20 is_after "$(variable old VLOCK_FENCE)"
     leave old

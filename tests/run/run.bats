@@ -340,8 +340,10 @@ is_below() {
     stop_server
     until_true 10 eval '[ "$(grep -c "connect to" err)" -ge 5 ]'
     kill -STOP "$vlock_pid" "$guard_pid"
-    sleep 13 # the lease is over
-    kill -CONT "$vlock_pid" "$guard_pid"
+    pause 13 # the lease is over
+    kill -CONT "$guard_pid" # first: vlock would kill a guard that is slow to wake
+    until_true 30 is_no_more "$guard_pid"
+    kill -CONT "$vlock_pid" || : # the guard may have woken it
     ends 79 "$vlock_pid"
     has err 'the lease could not be renewed: '
 }
@@ -449,13 +451,14 @@ assert last < frozen + 12' "$frozen" "$(<beat)"
 }
 
 @test "the lease of one is not renewed by another one with the same token" {
-    start_server valkey
-    export VLOCK_URL=redis://127.0.0.1:$PORT STORE=valkey
-    background "$VLOCK_BIN" run -t 3s --token T "$K" -- sleep 600
+    background "$VLOCK_BIN" run -t 1h --token T "$K" -- sh -c 'echo ready; exec sleep 600'
     first=$!
-    until_true 10 is_held "$K"
+    until_true 10 has out ready
+    guard_pid=$(pgrep -P "$first" lock-guard)
+    freeze "$guard_pid" # so it never sees the lock free
     gives 0 break --yes "$K"
-    gives 0 -q acquire -t 60s --token T "$K"
+    gives 0 -q acquire -t 10m --token T "$K"
+    kill -CONT "$guard_pid"
     ends 79 "$first"
     held_by "$K" T
 }

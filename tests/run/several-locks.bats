@@ -113,12 +113,14 @@ fence_of() { "$VLOCK_BIN" status --json "$1" | jq '.fence // .last_run.fence'; }
 
 @test "the loss of any lock stops the command, and the others are held until it is dead" {
     name_three
-    STUBBORN=1 ALONE=1 enter R -t 1h --kill-after 500ms --on-lost 'exec:echo "$VLOCK_LOST" >why' "${THREE[@]}"
+    STUBBORN=1 ALONE=1 enter R -t 1h --kill-after 10m --on-lost 'exec:echo "$VLOCK_LOST" >why' "${THREE[@]}"
     AT=$A ALONE=1 line_up next "$A"
     gives 0 break --yes "$C"
+    until_true 20 has why "$C: the lock was"
+    for name in "$A" "$B"; do held_by "$name" "$(variable R VLOCK_TOKEN)"; done
+    rm hold.R
     goes 79 R
     has err.R "vlock: $C: "
-    until_true 20 has why "$C: the lock was"
     gets_in next
     [ ! -e overlaps ]
     leave next

@@ -162,7 +162,7 @@ times_are() { [ "$(times "$1")" -eq "$2" ]; }
     K=$K.$$ # of this run alone
     lead ./cmd
     until_true 30 has_ear
-    [ "$(pgrep -f -- "run -t 10m $K")" = "$FRONT" ]
+    until_true 30 eval '[ "$(pgrep -f -- "run -t 10m $K")" = "$FRONT" ]'
     for helper in "$EAR" "$(guard_of "$FRONT")"; do
         tr '\0' ' ' <"/proc/$helper/cmdline" | not grep -e vlock -e "$K"
         not grep vlock "/proc/$helper/comm"

@@ -206,11 +206,12 @@ has_failed() {
 
 @test "SIGKILL of the guard, and then another has the lock with the same token: it stays his" {
     on_server || skip 'no lease ends by time here'
-    supervised "$VLOCK_BIN" run --token same -t 1s "$K" -- sh -c ': >there; sleep 300'
+    supervised "$VLOCK_BIN" run --token same -t 10m "$K" -- sh -c ': >there; sleep 300'
     until_true 30 test -e there
-    kill -STOP "$FRONT" "$(guard_of "$FRONT")" # as a machine that is suspended
-    gives 0 -q acquire -w 60s --token same -t 10m "$K"
-    kill -CONT "$FRONT"
+    freeze_guard
+    cli pexpire "$K" 1 # as if the machine had been suspended for the whole lease
+    gives 0 -q acquire -w 5m --token same -t 10m "$K"
+    kill -KILL "$GUARD"
     has_failed "$FRONT"
     held_by "$K" same
     gives 0 release --token same "$K"
@@ -374,8 +375,11 @@ has_failed() {
     find_python
     for signal in KILL TERM; do
         rm -rf family && mkdir family
-        supervised timeout -s "$signal" 1.5 "$VLOCK_BIN" run -t 10m --kill-after 300ms "$K" -- \
+        supervised timeout -s "$signal" 1h "$VLOCK_BIN" run -t 10m --kill-after 300ms "$K" -- \
             "$PYTHON" "$TESTS/tools/tree.py" family "${ALL_KINDS[@]}"
+        until_true 30 test -e family/ready
+        until_true 30 pgrep -P "$(pgrep -P "$FRONT")" -x lock-ear # so the guard has left the group
+        kill -ALRM "$FRONT" # tells timeout that its time is up
         has_failed "$FRONT"
         case $signal in KILL) [ "$status" -eq 137 ] ;; TERM) [ "$status" -eq 124 ] ;; esac
         until_true 30 nothing_left

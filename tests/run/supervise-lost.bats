@@ -212,7 +212,7 @@ echo "$VLOCK_LOST" >why
 HOOK
     chmod +x hook
     for way in $(ways); do
-        grow -t 10m --kill-after 2s --on-lost="exec:./hook" -- session deaf
+        grow -t 10m --kill-after 4m --on-lost="exec:./hook" -- session
         "$way"
         ends 79 "$FRONT"
         all_gone
@@ -232,7 +232,9 @@ HOOK
     printf '#!/bin/sh\necho $$ >hook.pid\nexec sleep 300\n' >hangs
     chmod +x fails hangs
     for hook in ./none ./fails ./hangs; do
-        grow -t 10m --kill-after 2s --on-lost="exec:$hook" -- session ignorer
+        # A guard that is late with SIGKILL is killed itself, perhaps before it has started the hook.
+        if [ $hook = ./hangs ]; then grace=5s; else grace=500ms; fi
+        grow -t 10m --kill-after $grace --on-lost="exec:$hook" -- session ignorer
         broken
         ends 79 "$FRONT"
         all_gone
@@ -366,23 +368,24 @@ has_no_child() { ! pgrep -P "$1" >/dev/null; }
     on_server || skip 'no lease ends by time here'
     cp "$(command -v touch)" slow-touch
     cat >lease.py <<'PY'
-import fcntl, os, signal, time
-signal.signal(signal.SIGIO, lambda *_: None)
+import fcntl, os, signal
+signal.signal(signal.SIGIO, lambda *_: open("held-up", "w"))
 fd = os.open("slow-touch", os.O_RDONLY)
 fcntl.fcntl(fd, fcntl.F_SETLEASE, fcntl.F_WRLCK)
 open("leased", "w")
-signal.pause()
-while not os.path.exists("end"):
-    time.sleep(.05)
+while True:
+    signal.pause()
 PY
     find_python
     background "$PYTHON" lease.py
+    lessee=$!
     until_true 30 test -e leased
     supervised "$VLOCK_BIN" run -t 2s "$K" -- ./slow-touch ran
-    until_true 30 is_held "$K"
-    gives 0 run -w 60s "$K" -- true
-    touch end
     ends 79 "$FRONT"
+    # On a slow machine the lease may have ended before the execve.
+    [ ! -e held-up ] || has err 'lock-guard missed its deadline and was killed'
+    nothing_left
+    kill "$lessee"
     [ ! -e ran ]
 }
 

@@ -331,8 +331,11 @@ PY
     supervised setsid "$VLOCK_BIN" run -t 10m "$K" -- "$PYTHON" counter.py
     until_true 30 test -e ready
     until_true 30 has_ear
-    kill -STOP "$EAR"
+    freeze "$EAR"
+    freeze_guard # until CMD has read the first: two that are pending together count as one
     kill -USR1 -- "-$FRONT"
+    until_true 30 got_sorted 10
+    kill -CONT "$GUARD"
     until_true 30 got_sorted '10 10' # twice rather than never
     sleep 1.2 # the other copies do not count any more
     kill -CONT "$EAR"

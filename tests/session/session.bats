@@ -158,11 +158,14 @@ PATIENT=(-t 1h --connect-timeout 10m --reply-timeout 10m)
 }
 
 @test "an acquire whose turn comes after its wait is over asks once" {
-    take -t 2s "$K"
+    take -t 10m "$K"
     session
     tell 1 acquire --no-renew "$K"
     tell 2 release "$K"
     tell 3 acquire -w 100ms "$K"
+    asks 0 pong ping # so the wait has begun
+    pause 0.2
+    gives 0 release --token "$TOKEN" "$K"
     hear 1
     [ "$status $word" = '0 acquired' ]
     hear 2
