@@ -53,7 +53,7 @@ rests() { gives 0 run -n "$@" "$K" echo ran && [ -z "$output$stderr" ]; }
 }
 
 @test "a job that ends in the next period does not take that period's success" {
-    TZ=$(zone_at 86398)
+    TZ=$(zone_at 86396) # a run in the last two seconds would belong to the next day
     export TZ
     enter late --once day --log log "$K"
     until_true 10 eval '(($(date +%-H) == 0))'
