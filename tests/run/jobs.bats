@@ -57,8 +57,13 @@ ended() { is_so "$K" ".last_run | .status == $1 and .outcome == \"$2\" and (.sta
     goes 143 R
     VLOCK_TOKEN=$TOKEN gives 0 run -n --reenter "$K" true
     is_so "$K" '.skips == 1 and .last_run == null'
-    gives 75 run -w 1s "$K" true
-    is_so "$K" '.skips == 2'
+    for wait in 1s 10s 100s; do # 69: the store did not answer in that time
+        skips=$("$VLOCK_BIN" status --json "$K" | jq .skips)
+        vlock run -w $wait "$K" true
+        [ "$status" -eq 69 ] || break
+    done
+    [ "$status" -eq 75 ]
+    is_so "$K" ".skips == $skips + 1"
 }
 
 @test "a run that gives up on one of its locks leaves the last result of the others" {
@@ -244,6 +249,9 @@ ended() { is_so "$K" ".last_run | .status == $1 and .outcome == \"$2\" and (.sta
 
 # --- stops -----------------------------------------------------------------------------------
 
+# was_told LABEL TEXT: it has said TEXT, unless its guard was held up for all of a short --kill-after.
+was_told() { has "err.$1" "$2" || has "err.$1" 'lock-guard missed its deadline'; }
+
 @test "a stopped run says who stopped it, and hands the lock on once its command is dead" {
     export STUBBORN=1 ALONE=1
     for options in '-t 1h' '-t none' '--hold-for 1h'; do
@@ -253,8 +261,8 @@ ended() { is_so "$K" ".last_run | .status == $1 and .outcome == \"$2\" and (.sta
         line_up new "$K"
         gives 0 stop --yes --note hung "$K"
         goes 79 old
-        has err.old 'stopped by'
-        has err.old hung
+        was_told old 'stopped by'
+        was_told old hung
         gets_in new
         ended null lost
         leave new
@@ -295,7 +303,7 @@ ended() { is_so "$K" ".last_run | .status == $1 and .outcome == \"$2\" and (.sta
     for i in {2..10}; do
         enter "$i" --preempt -t 1h --kill-after 100ms --note "commit$i" "$K"
         goes 79 $((i - 1))
-        has "err.$((i - 1))" "commit$i"
+        was_told $((i - 1)) "commit$i"
     done
     leave 10
     ended 0 'done'

@@ -59,10 +59,20 @@ setup_file() { start_store "$(store_of_this_file)"; }
 }
 
 @test "a run that has stopped the holder waits for the hand-off beyond -w" {
-    STUBBORN=1 enter old --preempt -t 1h --kill-after 10m "$K"
-    arrive new --preempt -w 1s "$K"
+    for wait in 1 8 64; do
+        K=$K+
+        without served err.new
+        STUBBORN=1 enter old --preempt -t 1h --kill-after 10m "$K"
+        arrive new --preempt -w ${wait}s "$K"
+        # The first line of a wait comes after two seconds.
+        until_true 20 eval 'has err.new waiting || is_over "${WAITER[new]}"'
+        ((wait < 2)) || pause $wait
+        is_over "${WAITER[new]}" || break
+        goes 69 new # the store did not answer in that time
+        rm hold.old
+        wait "${WAITER[old]}" || :
+    done
     until_true 20 has err.old 'stopping the command'
-    until_true 20 has err.new waiting # the first line of a wait comes after two seconds
     rm hold.old
     goes 79 old
     gets_in new

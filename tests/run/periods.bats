@@ -182,9 +182,15 @@ due() { "$VLOCK_BIN" status --json "$K" | jq -r .due; }
 
 @test "with -l a job waits for the other job, unless its period is done" {
     when="TZ=UTC $(daily_at -7200)"
-    for job in "$K-a" "$K-z"; do # before and behind the other lock
+    for place in a z; do # before and behind the other lock
+        job=$K-$place
         enter other "$K-disk"
-        gives 0 run -q -E 0 -w 0.2 --once "$when" -l "$K-disk" "$job" -- echo ran
+        for wait in 500ms 5s 50s; do # 69: the store did not answer in that time
+            job=$job+
+            vlock run -q -E 0 -w $wait --once "$when" -l "$K-disk" "$job" -- echo ran
+            [ "$status" -eq 69 ] || break
+        done
+        [ "$status" -eq 0 ]
         says "$job was not run"
         is_so "$job" '.last_run == null and .due != null and .stale != true'
         AT=$K-disk line_up job --once "$when" -l "$K-disk" "$job"
