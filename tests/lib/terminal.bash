@@ -125,6 +125,39 @@ got_in_the_end() {
     until_true 10 got_is "$1" || { echo "CMD got $(<got)" && return 1; }
 }
 
+# times_got NUMBER: how often CMD got this signal so far
+times_got() { grep -osw "$1" got | wc -l; }
+got_more() { (($(times_got "$1") > $2)); }
+
+# reaches NUMBER CMD...: CMD sends this signal, and it arrives.
+reaches() {
+    local before
+    before=$(times_got "$1")
+    "${@:2}"
+    until_true 10 got_more "$1" "$before"
+}
+
+# reaches_once NUMBER CMD...: CMD sends this signal, neither USR1 nor USR2, to the group of a vlock that is
+# listening. It arrives once. The guard waits 100 ms for the ear, so it may arrive twice if these two
+# have been kept from a processor for that long.
+reaches_once() {
+    local most=$(($(times_got "$1") + 1))
+    reaches "$@"
+    reaches 10 kill -USR1 "$(<front)" # behind all that may still be on its way
+    reaches 12 kill -USR2 "$(<front)"
+    (($(helpers_waited_ms) < 100)) || most=$((most + 1))
+    not got_more "$1" "$most" || { echo "CMD got $(<got)" && return 1; }
+}
+
+# helpers_waited_ms: how long the guard and the ear have waited for a processor, as the kernel counts
+helpers_waited_ms() {
+    local pid ns sum=0
+    for pid in $(pgrep -P "$(<front)"); do
+        ! read -r _ ns _ <"/proc/$pid/schedstat" || sum=$((sum + ns))
+    done
+    echo $((sum / 1000000))
+}
+
 # listening: a run that has lasted is watched for signals to its whole process group
 listening() { pgrep -g "$(<front)" lock-ear >ears; }
 

@@ -21,9 +21,7 @@ teardown() {
     end_processes
 }
 
-# times SIGNO: how often CMD got it so far
-times() { tr ' ' '\n' <got | grep -cx "$1"; }
-came() { [ "$(times "$1")" -ge 1 ]; }
+came() { got_more "$1" 0; }
 
 # lead [CMD...]: vlock run over ./cmd (terminal.bash), under CMD, as leader of a process group.
 lead() {
@@ -45,7 +43,7 @@ reached() {
     until_true 30 came "$1"
     touch end
     ends 5 "$FRONT"
-    [ "$(times "$1")" -le 2 ] || { echo "CMD got: $(<got)" && return 1; }
+    [ "$(times_got "$1")" -le 2 ] || { echo "CMD got: $(<got)" && return 1; }
     is_free "$K"
 }
 
@@ -143,20 +141,16 @@ all_of() {
 
 @test "two signals one after the other, to the group and to vlock alone, are two" {
     lead ./cmd
+    echo "$FRONT" >front
     until_true 30 has_ear
-    kill -USR1 -- "-$FRONT"
-    until_true 30 came 10
-    kill -USR2 "$FRONT" # behind it: once this has come, the first has come as often as it will
-    until_true 30 came 12
-    kill -USR1 "$FRONT"
-    until_true 30 times_are 10 2
+    reaches_once 1 kill -HUP -- "-$FRONT"
+    wanted=$(($(times_got 1) + 1))
+    reaches 1 kill -HUP "$FRONT"
+    reaches 12 kill -USR2 "$FRONT" # behind it: once this has come, the first has come as often as it will
     touch end
     ends 5 "$FRONT"
-    times_are 10 2
-    times_are 12 1
+    [ "$(times_got 1)" -eq "$wanted" ]
 }
-
-times_are() { [ "$(times "$1")" -eq "$2" ]; }
 
 @test "vlock's helpers do not answer to its name and arguments" {
     K=$K.$$ # of this run alone

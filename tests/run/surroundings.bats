@@ -152,15 +152,8 @@ PY
     write_starters
     started setsid ./locked ./cmd
     until_true 10 listening
-    seen=''
-    for signal in INT TERM HUP QUIT; do
-        kill -s $signal -- "-$(<front)"
-        seen="$seen${seen:+ }$(kill -l $signal)"
-        got_in_the_end "$seen"
-    done
-    once_only "$seen"
-    kill -TERM "$(<front)"
-    got_in_the_end "$seen 10 12 15"
+    for signo in 2 15 1 3; do reaches_once $signo kill -$signo -- "-$(<front)"; done
+    reaches 15 kill -TERM "$(<front)"
     touch end
     ends 5 "$STARTED"
     is_free "$K"

@@ -435,12 +435,9 @@ teardown() {
     until_true 10 test -e id
     prompt_is 0
     until_true 10 listening
-    enter 'kill -INT %1'
+    reaches_once 2 enter 'kill -INT %1'
     prompt_is 0
-    once_only 2
-    until_true 10 listening
-    kill -TERM -- "-$(<front)"
-    once_only '2 10 12 15'
+    reaches_once 15 kill -TERM -- "-$(<front)"
     enter 'wait %1'
     touch end
     prompt_is 5
