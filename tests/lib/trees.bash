@@ -96,6 +96,22 @@ freezes_outside_the_file() {
 # such a lease may be held up for four seconds. In a directory it keeps the lock while it lives.
 short_lease() { if on_server; then LEASE=9; else LEASE=1; fi; }
 
+# start_bystanders: one on each processor, whose ids are in BYSTANDERS. They note their longest pause.
+start_bystanders() {
+    local n
+    find_python
+    BYSTANDERS=()
+    for ((n = 0; n < $(nproc); n++)); do
+        setpriv --pdeathsig KILL "$PYTHON" "$TESTS/tools/heartbeat.py" "bystander.$n" on "$n" 3>&- &
+        BYSTANDERS+=($!)
+        echo $! >"bystander.$n.pid"
+    done
+    for ((n = 0; n < $(nproc); n++)); do until_true 30 test -s "bystander.$n"; done
+}
+
+# stood_still: a bystander has paused for 50 ms. Nobody can keep a shorter deadline on such a machine.
+stood_still() { awk '$2 >= 50 { found = 1 } END { exit !found }' bystander.*[0-9]; }
+
 # is_traced PID: strace has got hold of it
 is_traced() { ! grep -q '^TracerPid:.0$' "/proc/$1/status"; }
 

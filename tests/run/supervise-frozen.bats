@@ -31,18 +31,6 @@ freeze_and_tell() {
     mv ends.new ends
 }
 
-# One on each processor: what a machine does that stands still for a while shows nothing.
-start_bystanders() {
-    local n
-    BYSTANDERS=()
-    for ((n = 0; n < $(nproc); n++)); do
-        setpriv --pdeathsig KILL "$PYTHON" "$TESTS/tools/heartbeat.py" "bystander.$n" on "$n" 3>&- &
-        BYSTANDERS+=($!)
-        echo $! >"bystander.$n.pid"
-    done
-    for ((n = 0; n < $(nproc); n++)); do until_true 30 test -s "bystander.$n"; done
-}
-
 # in_time N: no heart of N commands has beaten after its key's end, unless the machine stood still for
 # 50 ms now and then: then nothing is shown, as several processes have to wake in turn to stop them, and
 # vlock leaves a twentieth of the lease for that.

@@ -131,20 +131,23 @@ has_failed() {
 @test "SIGKILL of vlock around one whose server is frozen: its lease bounds the time of the inner guard" {
     start_server valkey
     export INNER=valkey://127.0.0.1:$PORT
+    ! on_server || start_bystanders # only there a lease ends by time
     for ttl in 2s 2s 280ms 280ms; do
-        rm -f begun
+        K=$K+
+        rm -f begun witness
         # shellcheck disable=SC2016 # of the shell inside
         background "$VLOCK_BIN" run -t $ttl "$K" -- sh -c 'exec 9>witness; flock 9
-            exec "$VLOCK_BIN" -u "$INNER" run -t 9s "$K-inner" -- sh -c ": >begun; exec sleep 300"'
+            exec "$VLOCK_BIN" -u "$INNER" run -t 10m "$K-inner" -- sh -c ": >begun; exec sleep 300"'
         outer=$!
         # A busy machine may lose the short lease before.
         until_true 30 eval 'test -e begun || is_over "$outer"'
         freeze "$SERVER_PID"
-        kill -KILL "$outer"
-        gives 0 run -t 60s "$K" -- flock -n witness true
+        kill -KILL "$outer" || :
+        vlock run -t 10m "$K" -- flock -n -E 9 witness true
+        if [ "$status" -eq 9 ] && on_server; then stood_still; else [ "$status" -eq 0 ]; fi
         kill -CONT "$SERVER_PID"
         has_failed "$outer"
-        until_true 90 eval '[ "$("$VLOCK_BIN" -u "$INNER" status --json "$K-inner" | jq .held)" = false ]'
+        until_true 30 flock -n witness true
     done
 }
 
