@@ -35,10 +35,13 @@ for text in sys.argv[1:]:
     exec(text)
 open("id.new", "w").write(f"{os.getpid()}\n")
 os.rename("id.new", "id")
+written = None
 while not os.path.exists("end"):
-    time.sleep(0.01)
-    open("got.new", "w").write(" ".join(map(str, got)) + "\n")
-    os.rename("got.new", "got")
+    time.sleep(0.02)
+    if written != len(got):
+        written = len(got)
+        open("got.new", "w").write(" ".join(map(str, got)) + "\n")
+        os.rename("got.new", "got")
 sys.exit(5)
 PY
     chmod +x locked bare cmd

@@ -42,11 +42,8 @@ holds() {
     until_true 20 test -s ready
 }
 
-uptime_ms() { sed 's/ .*//; s/\.//; s/$/0/' /proc/uptime; }
-has_come() { (($(uptime_ms) >= $1)); }
-
 # outlasts_its_lease: so long that only the proof of life can have kept the lock
-outlasts_its_lease() { until_true 5 has_come $(($(uptime_ms) + 1200)); }
+outlasts_its_lease() { pause 1.2; }
 
 # keeps_it: nobody else can have the lock, and the holder ends well.
 keeps_it() {

@@ -175,7 +175,7 @@ setup_file() { start_store valkey; }
         ((left <= last)) || renewals=$((renewals + 1))
         ((left >= least)) || least=$left
         last=$left
-        sleep 0.05
+        pause 0.2
     done
     touch end
     ends 0 "$vlock_pid"
@@ -217,7 +217,7 @@ assert stopped < frozen + 18' "$frozen" "$(<stopped)"
     start_server valkey
     export VLOCK_URL=redis://127.0.0.1:$PORT
     background "$VLOCK_BIN" run -t 12s "$K" -- sh -c 'trap "" TERM; echo ready
-        while :; do cut -d" " -f1 /proc/uptime >last.new; mv last.new last; sleep 0.02; done'
+        while :; do read -r now _ </proc/uptime; echo "$now" >>beats; sleep 0.1; done'
     vlock_pid=$!
     until_true 10 has out ready
     until_true 20 eval '(($(pttl_of "$K") < 10000))' # since the last renewal it is two seconds
@@ -226,7 +226,7 @@ assert stopped < frozen + 18' "$frozen" "$(<stopped)"
     ends 79 "$vlock_pid"
     thaw
     python -c 'import sys; frozen, last = map(float, sys.argv[1:]); print(sys.argv[1:])
-assert last < frozen + 12' "$frozen" "$(<last)"
+assert last < frozen + 12' "$frozen" "$(tail -n 1 beats)"
 }
 
 @test "a server that comes back in time is not noticed" {
@@ -394,7 +394,7 @@ while True:
     with open("beat.new", "w") as f:
         f.write(f"{time.clock_gettime(time.CLOCK_BOOTTIME):.3f}\n")
     os.rename("beat.new", "beat")
-    time.sleep(0.01)
+    time.sleep(0.1)
 PY
     find_python
     background "$PYTHON" full.py "$VLOCK_BIN" run -t 12s "$K" -- "$PYTHON" beat.py

@@ -166,8 +166,7 @@ is_stopping() { grep -q 'stopping the command' "of.$1/err" || is_over "${GUARDS[
         until_true 30 test -e there
     done
     freeze "$SERVER_PID"
-    began=$SECONDS
-    until ((SECONDS - began > 7)); do sleep 0.1; done # renewals have been asked for meanwhile
+    pause 7.5 # renewals have been asked for meanwhile
     kill -CONT "$SERVER_PID"
     for n in 1 2 3; do until_true 30 renewed "$K-$n"; done
     touch end
@@ -179,7 +178,7 @@ is_stopping() { grep -q 'stopping the command' "of.$1/err" || is_over "${GUARDS[
 }
 
 # renewed KEY: its lease was renewed after all
-renewed() { (($(cli pttl "$1") > 14500)); }
+renewed() { (($(pttl_of "$1") > 14500)); }
 
 @test "a server frozen past the lease, and thawed: the next one has the lock, and CMD is gone" {
     start_server "$SERVER_KIND"

@@ -91,10 +91,9 @@ TELLS='for s in TERM INT HUP QUIT USR1 USR2; do trap "echo $s >got; exit 0" $s; 
 
 @test "--max-runtime begins with CMD, not with the wait" {
     take -t 10m "$K"
-    supervised "$VLOCK_BIN" run -t 10m --max-runtime 12s "$K" -- sh -c 'exit 5'
+    supervised "$VLOCK_BIN" run -t 10m --max-runtime 6s "$K" -- sh -c 'exit 5'
     until_true 30 wait_for_it "$K" 1
-    began=$SECONDS
-    until ((SECONDS - began > 12)); do sleep 0.1; done
+    pause 6.1
     gives 0 release --token "$TOKEN" "$K"
     ends 5 "$FRONT"
 }

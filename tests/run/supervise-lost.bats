@@ -311,8 +311,7 @@ HOOK
     short_lease
     grow -t "${LEASE}s" -- plain
     kill -STOP "$FRONT"
-    began=$SECONDS
-    until ((SECONDS - began > LEASE)); do is_held "$K" && sleep 0.1; done
+    pause "$LEASE.5"
     is_held "$K"
     lives root
     kill -CONT "$FRONT"
@@ -394,8 +393,7 @@ PY
     short_lease
     grow -t "${LEASE}s" -- session deaf
     freeze_guard
-    began=$SECONDS
-    until ((SECONDS - began > LEASE)); do is_held "$K" && sleep 0.1; done
+    pause "$LEASE.5"
     gives 75 acquire -n "$K"
     kill -CONT "$GUARD"
     touch family/end
@@ -437,8 +435,8 @@ PY
     kill -STOP "$guard"
     sleep 2
     kill -CONT "$guard"
-    began=$SECONDS
-    until ((SECONDS - began > 21)); do is_held "$K" && sleep 0.1; done
+    pause 19 # the first lease is over
+    is_held "$K"
     lives root
     touch family/end
     ends 5 "$FRONT"

@@ -22,10 +22,13 @@ got = []
 for number in (1, 2, 3, 10, 12, 15, 28):
     signal.signal(number, lambda number, _: got.append(number))
 open("ready", "w").close()
+written = None
 while not os.path.exists("end"):
-    time.sleep(0.005)
-    open("got.new", "w").write(" ".join(map(str, got)) + "\n")
-    os.rename("got.new", "got")
+    time.sleep(0.02)
+    if written != len(got):
+        written = len(got)
+        open("got.new", "w").write(" ".join(map(str, got)) + "\n")
+        os.rename("got.new", "got")
 os._exit(5)
 PY
     find_python

@@ -625,9 +625,10 @@ example() {
     run mandoc -T lint -W warning "$TESTS/../man/vlock-session.1"
     [ "$status" -eq 0 ]
     [ -z "$output" ]
+    mandoc -T ascii -O width=200 "$TESTS/../man/vlock-session.1" | col -b >page
     grep -hoE '"[a-z-]+"' "$TESTS"/../src/session/{acquire,lock,handle,query,cancel}.c |
         tr -d '"' | sort -u | while read -r word; do
-        mandoc -T ascii -O width=200 "$TESTS/../man/vlock-session.1" | col -b | grep -qw -e "$word"
+        grep -qw -e "$word" page
     done
 }
 

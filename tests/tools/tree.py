@@ -95,5 +95,5 @@ for name in kinds + ["nested"] * ("session" in kinds):
         time.sleep(0.005)
 write("ready", "")
 while not os.path.exists(f"{DIR}/end") and os.getpid() == root:
-    time.sleep(0.01)
+    time.sleep(0.03)
 os._exit(5)
