@@ -91,9 +91,9 @@ loses_it() {
     needs_another
     "${as_another[@]}" sleep 600 3>&- &
     kept=$!
-    "${as_another[@]}" "$VLOCK_BIN" -q acquire -t 500ms --keep-alive=$kept "$K" >token
+    "${as_another[@]}" "$VLOCK_BIN" -q acquire -t 5s --keep-alive=$kept "$K" >token # time for it to start
     chmod 1700 above/d
-    outlasts_its_lease
+    pause 5.2
     gives 75 run -n "$K" -- true
     kill $kept
     gives 0 run -w 30s "$K" -- true

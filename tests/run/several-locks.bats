@@ -225,7 +225,11 @@ fence_of() { "$VLOCK_BIN" status --json "$1" | jq '.fence // .last_run.fence'; }
 @test "a nested run that has waited in vain says how to take both locks" {
     name_three
     take -t 10m "$B"
-    gives 75 run "$A" -- "$VLOCK_BIN" run -w 2500ms "$B" true
+    for wait in 2500ms 25s; do # 69: the store did not answer in that time
+        vlock run "$A" -- "$VLOCK_BIN" run -w $wait "$B" true
+        [ "$status" -eq 69 ] || break
+    done
+    [ "$status" -eq 75 ]
     says "this command holds $A: to take both, use -l $A -l $B"
 }
 
