@@ -156,7 +156,7 @@ ended() { is_so "$K" ".last_run | .status == $1 and .outcome == \"$2\" and (.sta
     on_server || skip 'a directory is never away'
     start_server valkey
     export VLOCK_URL=unix://$SOCK
-    enter A -q --once 1h -w 10m --connect-timeout 1s "$K"
+    enter A -q --once 1h -w 10m --connect-timeout 1s -t 12s "$K" # it tries for as long as the lease lasts
     cli shutdown nosave
     leave A
     has err.A 'the next run with --once'
