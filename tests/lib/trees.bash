@@ -104,6 +104,7 @@ start_bystanders() {
     for ((n = 0; n < $(nproc); n++)); do
         setpriv --pdeathsig KILL "$PYTHON" "$TESTS/tools/heartbeat.py" "bystander.$n" on "$n" 3>&- &
         BYSTANDERS+=($!)
+        disown $! # the shell has nothing to say about its end
         echo $! >"bystander.$n.pid"
     done
     for ((n = 0; n < $(nproc); n++)); do until_true 30 test -s "bystander.$n"; done
