@@ -1,0 +1,265 @@
+#!/usr/bin/env bats
+# also on: valkey
+# One awkward text goes through every field that a user fills, and comes out in every format. A program
+# reads it back as it was, a shell runs nothing of it, and a terminal obeys nothing of it.
+# shellcheck disable=SC2016 # for jq, and for the shells under test
+
+load ../lib/helpers
+
+setup_file() { start_store "$(store_of_this_file)"; }
+
+# Quotes, a backslash and substitutions; then wide characters.
+export QUOTED='"\q'\'' $(>ran)`>ran`漢😀'
+# With a C1 control, an override of direction, and a command for a CI runner. A NAME may have these.
+export ODD=$'\xc2\x9b'$QUOTED$'\xe2\x80\xae##[x]'
+# With what only a path can have.
+export HOSTILE=$'\e[2J\n'$ODD
+
+# A token of vlock's form whose host and note are $WHO.
+export WHO=$'\e[2J\n\xc2\x9b"\\q漢'
+ENCODED=%1B%5B2J%0A%C2%9B%22%5Cq%E6%BC%A2
+FORGED=vl1:0123456789abcdef0123456789abcdef:1700000000000:7:$ENCODED:$ENCODED
+
+# is_json TEXT FILTER: TEXT is lines of printable ASCII, and FILTER is true of the array of its values.
+is_json() {
+    local LC_ALL=C
+    [[ $1 != *[^$'\n'\ -~]* && $1 != *'##['* ]] || { echo 'the JSON is not harmless'; return 1; }
+    jq -es "$2" <<<"$1"
+}
+
+# is_harmless [TEXT]: TEXT, or else the last output, shows the C1 control as text, and has nothing that
+# a terminal or a runner obeys.
+is_harmless() {
+    local LC_ALL=C text=${1-$output$stderr} bad
+    [[ $text == *'\xc2\x9b'* ]] || { echo 'the text is not shown'; return 1; }
+    for bad in $'\e' $'\xc2\x9b' $'\xe2\x80\xae' '##['; do
+        [[ $text != *"$bad"* ]] || { printf 'shown: %q\n' "$bad"; return 1; }
+    done
+}
+
+@test "JSON: the name, the prefix and the token of a lock" {
+    export VLOCK_PREFIX=$K$QUOTED
+    gives 0 acquire --json -t 1h --token "$ODD$ODD" "$ODD"
+    is_json "$output" '.[0] | .name == env.ODD and .token == env.ODD * 2'
+    gives 0 status --json "$ODD"
+    is_json "$output" '.[0] | .name == env.ODD and .key == env.VLOCK_PREFIX + env.ODD and
+        .holder.token == env.ODD[:7] + "..."'
+    gives 0 list --json
+    is_json "$output" '.[0] | .prefix == env.VLOCK_PREFIX and .locks[0].name == env.ODD'
+    gives 75 acquire --json -n "$ODD"
+    is_json "$stderr" '.[0] | .name == env.ODD and (.message | contains("\"\\q"))'
+}
+
+@test "JSON: the host and the note of a holder" {
+    take -t 1h --token "$FORGED" "$K"
+    gives 0 status --json "$K"
+    is_json "$output" '.[0].holder | .host == env.WHO and .note == env.WHO'
+    gives 75 run --json -n --log log "$K" -- true
+    is_json "$stderr$(<log)" 'map(.holder | .host, .note) == [range(4) | env.WHO]'
+}
+
+@test "JSON: the note, the command and the schedule of a run, in its result and in the log" {
+    export SCHEDULE=$'TZ="\\q 0\t4 * * *'
+    printf '#!/bin/sh\n' >"$HOSTILE"
+    chmod +x "$HOSTILE"
+    gives 0 run --log log --note "$ODD" --once "$SCHEDULE" "$K$ODD" -- "./$HOSTILE"
+    is_json "$(<log)" '.[0] | .name == env.K + env.ODD and .key == .name and .note == env.ODD and
+        .command == env.HOSTILE'
+    gives 0 status --json "$K$ODD"
+    is_json "$output" '.[0] | .last_run.note == env.ODD and .once == env.SCHEDULE'
+    gives 0 run --log log "$K" -- "./$HOSTILE"
+    is_json "$(<log)" '.[-1].note | endswith(": ?[2J?" + env.ODD)'
+}
+
+@test "JSON: the ID, the handle, the name, the token and the message of a session" {
+    export ID=${ODD// /}
+    printf '%s\n' "$ID"$'\tacquire\t--as\t'"$ODD"$'\t--token\t'"$ODD"$'\t'"$K$ODD" \
+        $'bad\tacquire\t-t\t'"$ODD"$'\tx' >requests
+    gives 0 session --json --tokens <requests
+    is_json "$output" '(.[] | select(.id == env.ID) |
+            .handle == env.ODD and .token == env.ODD and .name == env.K + env.ODD) and
+        (.[] | select(.id == "bad") | .message | contains(env.QUOTED))'
+}
+
+@test "JSON: the values and paths of config and doctor" {
+    printf 'note = %s\n' "$QUOTED" >"$HOSTILE"
+    export FILE=$PWD/$HOSTILE
+    gives 0 --config "$FILE" config --json
+    is_json "$output" '.[0] | .files[-1] == env.FILE and
+        .settings.note.value == env.QUOTED and .settings.note.from == env.FILE + ":1"'
+    vlock --config "$FILE" doctor --json
+    is_json "$output" '.[0].checks[] | select(.check == "config") | .finding | contains(env.QUOTED)'
+}
+
+@test "the path in a store's URL is percent-encoded wherever the URL is shown" {
+    export VLOCK_URL=local:$PWD/${QUOTED// /}
+    gives 0 acquire --json --log log "$K"
+    is_json "$output$(<log)" 'map(.store | test("^local:/.*/%22%5Cq[%\\w]*$")) == [true, true]'
+}
+
+@test "metrics and --names escape a name, or leave it out and say so" {
+    export VLOCK_PREFIX=$K/
+    take -t 1h "$QUOTED"
+    take -t 1h "$ODD"
+    take -t 1h $'\xff'
+    vlock list --openmetrics
+    [ "$(grep -a '^vlock_held{' <<<"$output")" = 'vlock_held{name="\"\\q'\'' $(>ran)`>ran`漢😀"} 1' ]
+    [[ $output == *$'\nvlock_list_incomplete 1\n'* ]]
+    vlock list --names
+    prints "$QUOTED"$'\n\xff'
+}
+
+@test "a shell gets the name and the token as they are, and runs nothing of them" {
+    gives 0 acquire --format shell --token "$ODD" "$K$ODD"
+    [ "$(sh -c "$output"'; printf %s "$VLOCK_NAME|$VLOCK_TOKEN"')" = "$K$ODD|$ODD" ]
+    [ ! -e ran ]
+    # The token that vlock makes needs no quotes, whatever the note.
+    take --note "$ODD" "$K"
+    [[ $TOKEN =~ ^[[:alnum:]:%._-]+$ ]]
+    gives 0 run --token "a,b=$ODD" "$K,c=$ODD" -- "$VLOCK_BIN" run -n "$K-inner" -- \
+        "$VLOCK_BIN" run -n --reenter "$K,c=$ODD" -- true
+    gives 0 acquire --token-file f --token "$ODD" "$K-file$ODD"
+    gives 0 release --token-file f "$K-file$ODD"
+}
+
+@test "dotenv and github refuse what their readers would change, and github masks the token" {
+    export GITHUB_ENV=$PWD/env
+    printf HALF=line >"$GITHUB_ENV"
+    gives 64 acquire --format dotenv "$QUOTED"
+    gives 64 acquire --format dotenv --token "$QUOTED" "$K"
+    gives 64 acquire --format dotenv --prefix "$QUOTED" "$K"
+    gives 64 acquire --format github $'\xff'
+    gives 0 acquire --format github --token 'a%0Ab' "$K$ODD"
+    prints $'\n::add-mask::a%250Ab'
+    has env $'HALF=line\n'"VLOCK_NAME=$K$ODD"$'\nVLOCK_TOKEN=a%0Ab\n'
+}
+
+@test "bash completes a name as one word, and runs nothing of it" {
+    take -t 1h "$K$QUOTED"
+    mkdir bin
+    ln -s "$VLOCK_BIN" bin/vlock
+    # The completion gives up after a second, which a slow machine needs.
+    printf '#!/bin/sh\nshift\nexec "$@"\n' >bin/timeout
+    chmod +x bin/timeout
+    gives 0 completion bash
+    observe env PATH="$PWD/bin:$PATH" bash -c "$output"'
+        COMP_WORDS=(vlock status "$K") COMP_CWORD=2
+        _vlock
+        eval "printf \"<%s>\" ${COMPREPLY[*]}"'
+    prints "<$K$QUOTED>"
+    [ ! -e ran ]
+}
+
+@test "a control character is refused where a text becomes a line of some output" {
+    gives 64 acquire $'a\nb'
+    gives 64 acquire --prefix $'a\nb' "$K"
+    gives 64 acquire --note $'a\nb' "$K"
+    gives 64 acquire --token $'a\nb' "$K"
+    gives 0 session <<<$'a\eb locked x'
+    hides $'\e'
+    printf 'cacert = a\eb\n' >conf
+    gives 78 --config conf config
+    printf 'version=1\nname=%s\ntoken=a\eb\nttl=60s\n' "$K" >f
+    gives 65 release --token-file f "$K"
+}
+
+@test "terminal: the name, the host and the note of a holder, and of the last run" {
+    export VLOCK_PREFIX=$K/
+    gives 0 -vv run --token "$FORGED" "$ODD" -- true
+    is_harmless
+    gives 0 list --runs
+    is_harmless
+    take -t 1h --token "$FORGED" "$ODD"
+    gives 0 status "$ODD"
+    is_harmless
+    gives 0 list
+    is_harmless
+    gives 75 acquire -n "$ODD"
+    is_harmless
+    gives 0 break --yes "$ODD"
+    is_harmless
+    LC_ALL=C gives 0 status "$ODD"
+    is_harmless
+    hides 漢
+    gives 0 status '::error::x'
+    [[ $output == '\x3a:error::x'* ]]
+}
+
+@test "terminal: the host of a holder that has died" {
+    take -t 1h --token "$FORGED" "$K"
+    gives 0 extend --replace --token "$FORGED" "$K" 1ms
+    until_true 10 is_free "$K"
+    gives 0 list --runs "$K"
+    is_harmless
+}
+
+@test "terminal: values and paths" {
+    printf 'note = %s\n' "$ODD" >"$HOSTILE"
+    gives 0 --config "$HOSTILE" --prefix "$ODD" config
+    is_harmless
+    vlock --config "$HOSTILE" doctor -v
+    is_harmless
+    gives 127 run "$K" -- "$HOSTILE"
+    is_harmless
+    gives 66 release --token-file "x$HOSTILE" "$K"
+    is_harmless
+}
+
+@test "terminal: the log of a keeper" {
+    gives 0 acquire --keep-alive=$$ -t 1h --token-file f "$K$ODD"
+    gives 0 break --yes "$K$ODD"
+    until_true 30 test -s f.log
+    await_keepers
+    is_harmless "$(<f.log)"
+}
+
+@test "a server's error text is harmless on a terminal and whole in JSON" {
+    local members
+    start_scripted 'ON HELLO %1\r\n$4\r\nrole\r\n$6\r\nmaster\r\n' \
+        'ON * -ERR "\\q \x1b[2J\xc2\x9b\xe2\x80\xae##[x]\r\n' SERVE
+    export VLOCK_URL=valkey://127.0.0.1:$SCRIPTED_PORT
+    gives 76 -vv locked "$K"
+    is_harmless
+    gives 76 -vv --json locked "$K"
+    is_json "$stderr" '.[-1].message | contains("\"\\q \\x1b")'
+    vlock doctor --json
+    is_json "$output" '[.. | strings] | any(contains("\"\\q"))'
+    members="$VLOCK_URL unix://$PWD/none-1 unix://$PWD/none-2"
+    vlock -u "$members" repair --json
+    is_json "$output" 'any(.[0].members[]; .error | contains("\"\\q"))'
+}
+
+@test "JSON: the primary that a replica names, in doctor's advice" {
+    local info=$'role:slave\r\nmaster_host:"\\q\r\nmaster_port:1\r\n'
+    start_scripted 'ON HELLO %1\r\n$4\r\nrole\r\n$7\r\nreplica\r\n' 'ON PING +PONG\r\n' \
+        "ON INFO \$${#info}\r\n${info/\\/\\\\}\r\n" 'ON * -READONLY no\r\n' SERVE
+    vlock -u "valkey://127.0.0.1:$SCRIPTED_PORT" doctor --json
+    is_json "$output" '.[0].checks | any(.remedy // "" | contains("\"\\q"))'
+}
+
+@test "terminal: the name of a process that a command has left behind" {
+    ln -s "$(command -v sleep)" $'\e\xc2\x9b'
+    gives 0 run "$K" -- sh -c '"$0" 600 >&- 2>&- &
+        while [ "$(cat /proc/$!/comm)" = sh ]; do :; done' $'./\e\xc2\x9b'
+    is_harmless
+}
+
+@test "the advice to use a shell repeats no command with a quote" {
+    gives 127 run "$K" -- 'no such'
+    says "-c 'no such'"
+    gives 127 run "$K" -- "no 'such"
+    hides "-c 'no "
+}
+
+@test "doctor puts no awkward name or prefix into a command that it advises" {
+    start_server valkey
+    export VLOCK_URL=valkey://127.0.0.1:$PORT
+    take -t none '$(x)'
+    cli hset '{$(x)}:vlock:fence' fence 1700000000000000
+    vlock doctor --json
+    is_json "$output" '.[0].checks[] | select(.check == "stale") | .remedy | contains("break NAME")'
+    cli acl setuser narrow on nopass +@all '&*' '~other'
+    vlock doctor --json --user narrow --prefix '$(x)'
+    is_json "$output" '.[0].checks | any(.check == "acl" and .result == "fail") and
+        all(.remedy // "" | contains("$(") | not)'
+}
