@@ -241,7 +241,7 @@ without() {
 # `out` and `err` in the test's directory unless it is redirected.
 background() {
     without out err
-    setpriv --pdeathsig KILL env --default-signal=INT,QUIT,PIPE "$@" >out 2>err 3>&- &
+    setpriv --pdeathsig KILL env --default-signal=HUP,INT,QUIT,PIPE "$@" >out 2>err 3>&- &
 }
 
 # sits_waiting PID: this vlock has its signals in hand (SIGTERM is blocked, for a signalfd) and

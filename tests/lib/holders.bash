@@ -16,7 +16,7 @@ arrive() {
     declare -gA WAITER
     : >"hold.$label"
     # shellcheck disable=SC2016 # of the shell inside
-    setpriv --pdeathsig KILL env --default-signal=INT,QUIT,PIPE "${PROGRAM-$VLOCK_BIN}" run "$@" -- sh -c '
+    setpriv --pdeathsig KILL env --default-signal=HUP,INT,QUIT,PIPE "${PROGRAM-$VLOCK_BIN}" run "$@" -- sh -c '
         [ -z "$2" ] || trap "" TERM
         [ -z "$3" ] || { exec 9>>alone; flock -n 9 || echo "$1" >>overlaps; }
         env >"env.$1"

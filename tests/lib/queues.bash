@@ -63,7 +63,7 @@ serve_later() {
     shift
     declare -gA WAITER
     without "out.$label" "err.$label"
-    setpriv --pdeathsig KILL env --default-signal=INT,QUIT,PIPE "$VLOCK_BIN" run "$@" "$K" -- \
+    setpriv --pdeathsig KILL env --default-signal=HUP,INT,QUIT,PIPE "$VLOCK_BIN" run "$@" "$K" -- \
         sh -c 'echo "$1 $VLOCK_FENCE $(date +%s%3N)" >>served
             while [ -e "hold.$1" ]; do sleep 0.1; done' turn "$label" \
         >"out.$label" 2>"err.$label" 3>&- &

@@ -12,7 +12,7 @@ ALL_KINDS=(plain group session daemon ignorer deaf stopped cleared polite)
 # keeps the kernel lock on the file `alive` (or $ALIVE) taken. Its id is in FRONT.
 supervised() {
     without out err
-    setpriv --pdeathsig KILL env --default-signal=INT,QUIT,PIPE flock -F "${ALIVE:-alive}" "$@" \
+    setpriv --pdeathsig KILL env --default-signal=HUP,INT,QUIT,PIPE flock -F "${ALIVE:-alive}" "$@" \
         >out 2>err 3>&- &
     export FRONT=$!
     # Until it is no bash any more: what hits that one is told by the test runner, in its own way.

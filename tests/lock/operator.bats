@@ -557,7 +557,7 @@ sys.exit(9 if signal == -2 else 1)' "$K"
 ask() {
     rm -f keys screen # not the last one's question
     mkfifo keys
-    setpriv --pdeathsig KILL env --default-signal=INT,QUIT,PIPE SHELL=/bin/sh \
+    setpriv --pdeathsig KILL env --default-signal=HUP,INT,QUIT,PIPE SHELL=/bin/sh \
         script -qefc "exec '$VLOCK_BIN' $*" /dev/null <keys >screen 2>&1 3>&- &
     TERMINAL=$!
     exec 7>keys
