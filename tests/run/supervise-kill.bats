@@ -223,11 +223,13 @@ has_failed() {
 @test "SIGKILL of the guard while the server is away: a lock that never expires is free in the end" {
     on_server || skip 'it cannot be away here'
     own_server
-    supervised "$VLOCK_BIN" run -t none "$K" -- sh -c ': >there; sleep 300'
-    until_true 30 test -e there
+    export VLOCK_URL=unix://$SOCK
+    supervised "$VLOCK_BIN" run -t none --connect-timeout 5m "$K" -- sh -c 'echo $$ >there; exec sleep 300'
+    until_true 30 test -s there
     mv "$SOCK" "$SOCK.away"
     kill -KILL "$(guard_of "$FRONT")"
-    until_true 30 nothing_left
+    until_true 30 is_no_more "$(<there)"
+    is_held "$K"
     mv "$SOCK.away" "$SOCK"
     has_failed "$FRONT"
     is_free "$K"
