@@ -16,7 +16,7 @@ write_starters() {
     cat >locked <<'SH'
 #!/bin/sh
 echo $$ >front.new && mv front.new front
-exec "$VLOCK_BIN" run $OPTIONS "$K" -- "$@"
+exec "$VLOCK_BIN" run -t 10m $OPTIONS "$K" -- "$@"
 SH
     cat >bare <<'SH'
 #!/bin/sh
