@@ -2,9 +2,8 @@
  *
  * src/conf holds what the user asked for: the options and the URL of the store.
  *
- * The parser, `vlock help` and the shell completions use the table. To add an option, add a value
- * to enum option, a row in option_rows.c, and a paragraph in the manual:
- * tests/project/agreement.bats compares them. */
+ * The parser, `vlock help` and the shell completions use the table. CONTRIBUTING.md has the steps
+ * to add an option. */
 #ifndef VLOCK_CONF_OPTIONS_H
 #define VLOCK_CONF_OPTIONS_H
 

@@ -59,6 +59,13 @@ options_of() {
     uniq -d "$BATS_TEST_TMPDIR/manual" | diff - <(printf '%s\n' --json --keep-alive)
 }
 
+@test "help run has its options in the groups and the order of vlock-run(1)" {
+    "$VLOCK_BIN" help run | sed -nE '/^Other options:/q; s/^([A-Z].*):$/\1/p; s/^  (-., |    )(--[a-z-]+).*/\2/p' >help
+    sed -nE '/^\.Sh OPTIONS/,/^\.Sh /{s/^\.Ss //p; s/^\.It .*Fl (-[a-z-]+).*/-\1/p}' "$(root)/man/vlock-run.1" >manual
+    grep -qx -- --once manual
+    diff help manual
+}
+
 @test "every command has a page of its own, or a link to the page that describes it" {
     cmake --install "$(dirname "$VLOCK_BIN")" --prefix "$BATS_TEST_TMPDIR/installed" >/dev/null
     cd "$BATS_TEST_TMPDIR/installed/share/man"
