@@ -1,0 +1,177 @@
+#!/usr/bin/env bats
+# Leases run on while a machine is suspended, and a grant that has expired meanwhile is given to nobody.
+# A preloaded library moves vlock's boot clock forward and leaves its monotonic clock alone, as a
+# suspend does. So hours pass at once, and no test needs privileges for that.
+
+load ../lib/helpers
+load ../lib/queues
+load ../lib/session
+
+setup_file() {
+    start_store valkey
+    "$VLOCK_BIN" -u "$STORE_URL" run warm true # with the scripts loaded, the first reply is the grant
+    gcc -shared -fPIC -o "$BATS_FILE_TMPDIR/suspend.so" -xc - -ldl <<'C'
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <sys/timerfd.h>
+#include <time.h>
+#define REAL(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
+static int timer_clock;
+static time_t slept(int clock) {
+    struct stat file;
+    return clock == CLOCK_BOOTTIME && stat(getenv("SLEPT"), &file) == 0 ? file.st_size * 60 : 0;
+}
+int clock_gettime(clockid_t clock, struct timespec *now) {
+    int result = REAL(clock_gettime)(clock, now);
+    now->tv_sec += slept(clock);
+    return result;
+}
+int timerfd_create(int clock, int flags) { return REAL(timerfd_create)(timer_clock = clock, flags); }
+int timerfd_settime(int fd, int flags, const struct itimerspec *to, struct itimerspec *old) {
+    struct itimerspec at = *to;
+    if (flags & TFD_TIMER_ABSTIME)
+        at.it_value.tv_sec -= slept(timer_clock);
+    if (at.it_value.tv_sec < 0)
+        at.it_value = (struct timespec){.tv_nsec = 1};
+    return REAL(timerfd_settime)(fd, flags, &at, old);
+}
+C
+}
+
+# on_laptop CMD...: what CMD starts runs on the machine that is suspended.
+on_laptop() {
+    SLEPT=$PWD/slept LD_PRELOAD=$BATS_FILE_TMPDIR/suspend.so \
+        ASAN_OPTIONS=${ASAN_OPTIONS-}:verify_asan_link_order=0 "$@"
+}
+
+# suspend_for MINUTES: the file has a byte for each. Unlike the kernel, this wakes no timer that is set.
+suspend_for() { printf "%$1s" '' >>slept; }
+
+# holding_back START ARG...: starts a vlock whose first request the server carries out. The reply stays
+# in a proxy.
+holding_back() {
+    start_proxy
+    rule 'hold =EVALSHA'
+    VLOCK_URL=$PROXY_URL on_laptop "$@"
+}
+
+# The lease ends during a suspend, and another client gets the lock. Only then does the grant arrive.
+grant_arrives_late() {
+    until_true 30 has "$PROXY/log" fired
+    until_true 30 has_granted
+    suspend_for 120
+    cli del "$K"
+    take -t 1h "$K"
+    : >"$PROXY/go"
+}
+has_granted() { [ "$(reply_to hexists "$(beside "$K" fence)" grant)" = 1 ]; }
+
+@test "a session says that a lock is lost if its lease has ended during a suspend" {
+    on_laptop session
+    asks 0 acquired acquire --no-renew -t 1h "$K"
+    suspend_for 61
+    asks 79 lost extend "$K" 1h
+    hangs_up 0
+}
+
+@test "a lease in a directory ends during a suspend, unless its run lives" {
+    export VLOCK_URL=local:$PWD/locks
+    mkdir -m 0700 locks
+    on_laptop take -t 1h "$K"
+    on_laptop background "$VLOCK_BIN" run -t 1h "$K-run" -- sh -c ': >began; exec sleep 600'
+    run=$!
+    until_true 30 test -e began
+    suspend_for 61
+    on_laptop gives 1 locked "$K"
+    on_laptop gives 75 acquire -n "$K-run"
+    kill "$run"
+    ends 143 "$run"
+}
+
+@test "a timer that is set after a suspend rings on time" {
+    export VLOCK_URL=local:$PWD/locks
+    mkdir -m 0700 locks
+    suspend_for 6000
+    on_laptop background "$VLOCK_BIN" run --max-runtime 100ms "$K" -- sleep 600
+    ends 124 $!
+}
+
+@test "leases and timers go by one clock in a time namespace whose monotonic clock differs" {
+    apart=(unshare --user --map-root-user --time --fork --monotonic 100000)
+    "${apart[@]}" true || skip 'no time namespaces here'
+    mkdir -m 0700 locks
+    observe "${apart[@]}" "$VLOCK_BIN" -u "local:$PWD/locks" acquire -t 1h "$K"
+    [ "$status" -eq 0 ]
+}
+
+@test "after a suspend, a command is killed even if its guard does not wake" {
+    on_laptop background "$VLOCK_BIN" run -vv -t 1h "$K" -- sleep 600
+    run=$!
+    until_true 30 has err 'CLIENT CACHING' # nothing more is due before the first renewal
+    freeze "$(pgrep -P "$run" -x lock-guard)"
+    until_true 30 state_is "$run" S
+    suspend_for 61
+    ends 79 "$run"
+}
+
+@test "a session asks again if a grant arrives after its lease" {
+    holding_back session --reply-timeout 10h
+    tell 1 acquire -t 1h "$K"
+    grant_arrives_late
+    until_true 30 waits_or_answers
+    not read -rt 0 -u "$FROM"
+    gives 0 release --token "$TOKEN" "$K"
+    hear 1
+    [ "$status $word" = '0 acquired' ]
+    [ "$fence" = "$(cli hget "$(beside "$K" fence)" fence)" ]
+    hangs_up 0
+}
+waits_or_answers() { wait_for_it "$K" 1 || read -rt 0 -u "$FROM"; }
+
+@test "acquire prints no token if the grant arrives after its lease" {
+    holding_back background "$VLOCK_BIN" acquire --reply-timeout 10h -t 1h "$K"
+    acquire=$!
+    grant_arrives_late
+    ends 79 "$acquire"
+    [ ! -s out ]
+    held_by "$K" "$TOKEN"
+}
+
+@test "a keeper gets no lease that has expired, not even one of less than a second" {
+    holding_back background "$VLOCK_BIN" acquire --reply-timeout 10h -t 900ms --keep-alive=$$ "$K"
+    acquire=$!
+    grant_arrives_late
+    ends 79 "$acquire"
+    has_no_keeper
+    held_by "$K" "$TOKEN"
+}
+
+@test "run starts no command if the grant arrives after its lease, however short that is" {
+    for ttl in 1h 900ms; do
+        K=$K-$ttl
+        holding_back background "$VLOCK_BIN" run --reply-timeout 10h -t $ttl "$K" -- touch ran
+        run=$!
+        grant_arrives_late
+        ends 79 "$run"
+        has err 'the lease expired before the command'
+        [ ! -e ran ]
+        held_by "$K" "$TOKEN"
+    done
+}
+
+@test "a session counts on a shorter lease as soon as it has asked for one" {
+    start_proxy
+    VLOCK_URL=$PROXY_URL on_laptop session --reply-timeout 10h
+    asks 0 acquired acquire --no-renew -t 1h "$K"
+    rule 'hold =EVALSHA'
+    tell 1 extend --replace "$K" 10m
+    until_true 30 has "$PROXY/log" fired
+    suspend_for 11
+    tell 2 ping
+    hear '!lost'
+    : >"$PROXY/go"
+    asks 79 lost release "$K"
+    hangs_up 0
+}
