@@ -2,7 +2,6 @@
 # The local store: a holder that lives keeps its lock when the lock's file cannot be reached by name
 # for a while, and knows at once that the lock is lost when the name leads elsewhere. A lease is
 # judged by one clock in all time namespaces.
-# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/session

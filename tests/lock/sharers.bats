@@ -2,7 +2,6 @@
 # A crowd with all kinds of limit on one lock, and a witness that counts who is inside
 # (tools/sharers.py). releases.bats and last-release.bats have it beside the releases.
 # also on: valkey redis cluster sentinel
-# bats file_tags=quick
 
 load ../lib/helpers
 

@@ -2,6 +2,7 @@
 # Leases run on while a machine is suspended, and a grant that has expired meanwhile is given to nobody.
 # A preloaded library moves vlock's boot clock forward and leaves its monotonic clock alone, as a
 # suspend does. So hours pass at once, and no test needs privileges for that.
+# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # The examples of the manual under what happens to a copy of them: other settings, names from data, a
 # signal, a lost lock, a store that refuses. agreement.bats and session.bats run them undisturbed.
-# bats file_tags=once,quick
+# bats file_tags=once
 
 load ../lib/helpers
 load ../lib/recipes

@@ -74,7 +74,6 @@ fence_of() { "$VLOCK_BIN" status --json "$1" | jq '.fence // .last_run.fence'; }
 }
 
 # With a deadline for each lock, the wait would last 37 s or more.
-# bats test_tags=all
 @test "-w is one deadline for all locks" {
     [ "$STORE" = local ] || skip 'the store has no part in it'
     name_three

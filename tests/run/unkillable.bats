@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # After the death of its guard, vlock releases a lock only if nothing of the command is left.
+# bats file_tags=quick
 
 load ../lib/helpers
 

@@ -2,6 +2,7 @@
 # What the simulation of a quorum (unit/store/quorum) rests on: its members are like the real ones, and it
 # notices a rule that is missing.
 # also on: redis old-redis newest-valkey newest-redis
+# bats file_tags=quick
 
 load ../lib/helpers
 

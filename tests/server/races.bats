@@ -214,6 +214,7 @@ answers_or_leaves() {
     done
 }
 
+# bats test_tags=quick
 @test "the lock is taken from a waiter between its grant and its confirmation: it starts nothing" {
     for n in 1 2 3; do
         rm -f served

@@ -127,7 +127,6 @@ acknowledged() { gives_in_time 0 "$@"; }
     is_free "$K"
 }
 
-# bats test_tags=all
 @test "with a frozen replica, whatever lengthens a lease is 69, and the other commands work" {
     start
     gives 0 acquire -t 10m --token-file token "$K"
@@ -177,7 +176,6 @@ acknowledged() { gives_in_time 0 "$@"; }
     is_free "$K-kept"
 }
 
-# bats test_tags=all
 @test "a keeper asks the replicas at each renewal" {
     start
     keep_alive --min-replicas 2 -t 9s -w 100s

@@ -157,6 +157,7 @@ has_renewed() { has err '< renew: verdict 1'; }
     [ "$(at "$OLD" get "$K")" = "$TOKEN" ]
 }
 
+# bats test_tags=quick
 @test "a replica that may be written to is refused, too, and nothing is left there" {
     two_servers
     at "$NEW" config set replica-read-only no

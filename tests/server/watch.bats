@@ -67,6 +67,7 @@ loses_it_all() {
     loses eval '"$VLOCK_BIN" break --yes --foreign "$K" 2>/dev/null'
 }
 
+# bats test_tags=quick
 @test "whatever takes a lock away is heard at once" {
     GATE=()
     loses_it_all
@@ -77,6 +78,7 @@ loses_it_all() {
     loses_it_all
 }
 
+# bats test_tags=quick
 @test "a lock that went to another acquire with the same token is lost" {
     passes_to_another() {
         cli del "$K"

@@ -344,6 +344,7 @@ on_slow_disk() {
     [ "$(grep -c ' 0 acquired ' out)" = 4 ]
 }
 
+# bats test_tags=quick
 @test "a lease that ends while its token file is written is not acquired" {
     strace -o /dev/null true || skip 'nothing can be traced here'
     on_slow_disk 2100000:when=2 <<<"1 acquire -t 2s --token-file f $K" >out
