@@ -107,6 +107,7 @@ static bool find_first(const struct acquisition *acq, struct context *ctx, struc
     struct answer answer;
 
     return acq->set.count == 1 && holder_has_room(&acq->holder, acq->lock->limit) &&
+           !acq->holder.grace.left_ms &&
            turn_ask(acq->lock->at, &ctx->loop, &request, by_ms, &answer, NULL) == DONE &&
            answer.waiting > 0;
 }
@@ -249,6 +250,9 @@ static enum outcome advise(const struct acquisition *acq, const struct context *
 
     if (acq->deadlock || acq->open || acq->holder.declined) /* `why` has the advice already */
         return HELD;
+    if (holder_is_blocked(&acq->holder, acq->lock->limit))
+        return error_set(why, HELD, EXIT_BUSY, "%s: if that holder has ended, see 'vlock break'",
+                         before.text);
     context_explain_held(ctx, acq->wait_ms, before.text, why);
     before = *why;
     if (acq->wait_ms && advise_nested(acq, ctx, advice))

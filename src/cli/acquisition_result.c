@@ -6,6 +6,7 @@
 #include "keep/event_log.h"
 #include "keep/turn.h"
 #include "lock/history.h"
+#include "lock/holder.h"
 
 static int status_of(const struct acquisition *acq, const struct context *ctx, enum outcome outcome,
                      const struct error *why) {
@@ -90,6 +91,8 @@ int acquisition_status(const struct acquisition *acq, const struct context *ctx,
     else if (is_hushed && outcome == HELD && !declined && acq->job.once_ms && acq->set.count > 1)
         message_warning(&ctx->messages, "%s was not run: %s", set_job(&acq->set)->lock.name,
                         why->text);
+    else if (is_hushed && !declined && holder_is_blocked(holder, acq->lock->limit))
+        message_warning(&ctx->messages, "%s", why->text);
     else if (declined == DECLINED_DONE || (declined && is_hushed))
         message_event(&ctx->messages, "%s", why->text);
     else if (declined)

@@ -38,6 +38,7 @@ enum outcome eviction_open(struct eviction *e, const struct options *options,
 /* ---- the holder ---- */
 
 static void show(struct eviction *e) {
+    char grace[HOLDER_WHO_BYTES];
     size_t length;
 
     holder_describe(e->shown, HOLDER_BYTES, &e->seen);
@@ -45,6 +46,15 @@ static void show(struct eviction *e) {
     if (e->seen.ttl_ms && e->seen.fenced && !holder_is_group(&e->seen))
         snprintf(e->shown + length, sizeof e->shown - length, ", fence %llu",
                  (unsigned long long)e->seen.fence);
+    length = strlen(e->shown);
+    if (e->seen.ttl_ms && e->seen.grace.left_ms)
+        snprintf(e->shown + length, sizeof e->shown - length, ", and blocked by %s",
+                 holder_grace(grace, &e->seen, false));
+}
+
+/* Returns true if the command is to end a grace period. --fence names one holder, and no more. */
+static bool ends_grace(const struct eviction *e) {
+    return e->kind == ASK_BREAK && !e->fence && e->seen.grace.left_ms;
 }
 
 /* e->seen is a group: replaces it by the share that is meant. */
@@ -87,7 +97,8 @@ static enum outcome ask_holder(struct eviction *e, struct error *why) {
     outcome = context_ask(&e->ctx, &request, &e->seen, why);
     if (outcome == DONE)
         show(e);
-    if (outcome == DONE && holder_is_group(&e->seen))
+    e->spares = outcome == DONE && ends_grace(e) && (!e->seen.ttl_ms || e->seen.holding > 1);
+    if (outcome == DONE && holder_is_group(&e->seen) && !e->spares)
         outcome = choose_share(e, request.holders, why);
     free(request.holders);
     return outcome;
@@ -96,10 +107,12 @@ static enum outcome ask_holder(struct eviction *e, struct error *why) {
 enum outcome eviction_choose(struct eviction *e, struct error *why) {
     enum outcome outcome = ask_holder(e, why);
 
-    if (outcome != DONE)
+    if (outcome != DONE || e->spares)
         return outcome;
     if (e->seen.ttl_ms == 0) {
-        message_note(&e->ctx.messages, "%s: there is nothing to %s", e->shown, e->verb);
+        message_note(&e->ctx.messages, "%s: there is nothing to %s%s", e->shown, e->verb,
+                     e->seen.grace.left_ms ? "; 'vlock break' without --fence ends the grace period"
+                                           : "");
         return DONE;
     }
     if (holder_is_foreign(&e->seen) && !e->ctx.options->value[OPT_FOREIGN])
@@ -116,17 +129,27 @@ enum outcome eviction_choose(struct eviction *e, struct error *why) {
 
 /* ---- the question ---- */
 
+#define GRACE_ENDS "the grace period ends, although the earlier holder may still be running"
+
+static const char *risk_of(const struct eviction *e) {
+    if (e->spares)
+        return e->seen.ttl_ms ? GRACE_ENDS "; the holders that are shown go on" : GRACE_ENDS;
+    return ends_grace(e) ? "the holder that is shown loses it, and " GRACE_ENDS : e->risk;
+}
+
 enum outcome eviction_confirm(struct eviction *e, struct error *why) {
+    const char *risk = risk_of(e);
+    bool has_fence = e->seen.fenced && !ends_grace(e);
     char question[32], otherwise[48];
 
     if (e->fence || e->ctx.options->value[OPT_YES])
         return DONE;
     if (!question_is_possible(&e->ctx))
         return error_set(why, FAILED, EXIT_USAGE, "%s: there is no terminal to ask on: use %s (%s)",
-                         e->shown, e->seen.fenced ? "--yes, or --fence with that number" : "--yes",
-                         e->risk);
+                         e->shown, has_fence ? "--yes, or --fence with that number" : "--yes",
+                         risk);
     message_warning(&e->ctx.messages, "%s", e->shown);
-    message_warning(&e->ctx.messages, "if you %s the lock, %s", e->verb, e->risk);
+    message_warning(&e->ctx.messages, "if you %s the lock, %s", e->verb, risk);
     snprintf(question, sizeof question, "%s it?", e->verb);
     snprintf(otherwise, sizeof otherwise, "the lock was not %s", e->done);
     return question_ask(&e->ctx, &e->interrupt, question, otherwise, why);
@@ -140,7 +163,7 @@ static void log_end(const struct eviction *e, int status) {
                               .status = status,
                               .wait_ms = -1,
                               .hold_ms = -1,
-                              .fence = holder_fence(&e->seen)};
+                              .fence = e->spares ? 0 : holder_fence(&e->seen)};
 
     context_log(&e->ctx, &entry);
 }
@@ -148,14 +171,21 @@ static void log_end(const struct eviction *e, int status) {
 enum outcome eviction_send(struct eviction *e, struct answer *now, struct error *why) {
     struct request request = {.kind = e->kind,
                               .by = e->by,
-                              .token = e->seen.holder,
-                              .fence = holder_fence(&e->seen)};
+                              .token = e->spares ? NULL : e->seen.holder,
+                              .fence = holder_fence(&e->seen),
+                              .grace_ends_ms = ends_grace(e) ? e->seen.grace.ends_ms : 0};
     enum outcome outcome = context_ask(&e->ctx, &request, now, why);
     char holder[HOLDER_BYTES];
 
+    if (e->spares && outcome == DONE && now->grace.left_ms) /* the request was sent twice */
+        outcome = LOST;
     log_end(e, outcome == DONE ? EXIT_DONE : outcome == LOST ? EXIT_NOT_OWNED : (int)why->status);
     if (outcome != LOST)
         return outcome;
+    if (e->spares)
+        return error_set(why, LOST, EXIT_NOT_OWNED,
+                         "a waiter has come back and lengthened the grace period: the lock was not "
+                         "broken: run 'vlock break' again");
     if (now->ttl_ms && now->fenced == e->seen.fenced && now->fence == e->seen.fence &&
         strcmp(now->holder, e->seen.holder) == 0)
         return error_set(why, LOST, EXIT_NOT_OWNED,

@@ -8,7 +8,7 @@
  *
  * Only the holder that was shown loses the lock: the store compares the holder's token, and its
  * fence if it has one, in the same step. A client that has acquired the lock in between keeps it
- * (79). */
+ * (79). In the same way, `break` ends only the grace period that was shown. */
 #ifndef VLOCK_CLI_EVICTION_H
 #define VLOCK_CLI_EVICTION_H
 
@@ -27,19 +27,19 @@ struct eviction {
 
     struct context ctx;
     struct interrupt interrupt;
-    uint64_t fence;                /* --fence; 0: not given */
-    char by[TOKEN_MAX_BYTES + 1];  /* names this process, with the note */
-    bool has_note;                 /* the user has chosen that note */
-    struct answer seen;            /* the holder that was chosen; ttl_ms 0: the lock is free */
-    char shown[HOLDER_BYTES + 40]; /* the same in words */
+    uint64_t fence;                 /* --fence; 0: not given */
+    char by[TOKEN_MAX_BYTES + 1];   /* names this process, with the note */
+    bool has_note;                  /* the user has chosen that note */
+    struct answer seen;             /* the holder that was chosen; ttl_ms 0: the lock is free */
+    char shown[HOLDER_BYTES + 128]; /* the same in words */
+    bool spares; /* `break` ends only a grace period: the lock is free, or has several holders */
 };
 
 enum outcome eviction_open(struct eviction *e, const struct options *options,
                            const struct child_found *found, struct error *why);
 
-/* DONE also if the lock is free, which it tells the user. FAILED/64: the holder needs --foreign,
- * or several hold the lock and --fence is missing. LOST/79: no holder
- * has that fence. */
+/* DONE also if there is nothing to do, which it tells the user. FAILED/64: the holder needs
+ * --foreign, or several hold the lock and --fence is missing. LOST/79: no holder has that fence. */
 enum outcome eviction_choose(struct eviction *e, struct error *why);
 
 /* HELD/75: the user has not said yes. FAILED/64: there is no terminal to ask on. STOPPED. */

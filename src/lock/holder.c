@@ -125,12 +125,18 @@ void holder_who(char text[HOLDER_WHO_BYTES], const char *token, bool fenced) {
         snprintf(text, HOLDER_WHO_BYTES, "%s", holder.host);
 }
 
+static void count_down(int64_t *left_ms, int64_t past_ms) {
+    if (*left_ms > 0 && *left_ms != TTL_NONE)
+        *left_ms = *left_ms > past_ms ? *left_ms - past_ms : 1;
+}
+
 void holder_count_down(struct answer *answer) {
     int64_t now_ms = clock_now_ms(), past_ms = now_ms - answer->asked_ms;
 
-    if (answer->ttl_ms <= 0 || answer->ttl_ms == TTL_NONE || !answer->asked_ms)
+    if (!answer->asked_ms)
         return;
-    answer->ttl_ms = answer->ttl_ms > past_ms ? answer->ttl_ms - past_ms : 1;
+    count_down(&answer->ttl_ms, past_ms);
+    count_down(&answer->grace.left_ms, past_ms);
     answer->asked_ms = now_ms;
 }
 
@@ -231,6 +237,15 @@ bool holder_kept(char text[HOLDER_WHO_BYTES], const struct answer *answer, bool 
     return true;
 }
 
+const char *holder_grace(char text[HOLDER_WHO_BYTES], const struct answer *answer, bool zone) {
+    char until[UNTIL_BYTES], left[HOLDER_WHEN_BYTES];
+
+    write_until(until, answer->grace.left_ms, zone);
+    holder_left(left, answer->grace.left_ms);
+    snprintf(text, HOLDER_WHO_BYTES, "a grace period%s, %s", until, left);
+    return text;
+}
+
 /* Writes "HOST pid PID for SPAN (NOTE)", without the span if `since_ms` is 0. Returns `text`. */
 static const char *write_client(char text[CLIENT_BYTES], const char *token, bool fenced,
                                 int64_t since_ms) {
@@ -316,6 +331,11 @@ void holder_describe(char *text, size_t size, const struct answer *answer) {
                  *answer->holder ? answer->holder : "value of another type");
         return;
     }
+    if (answer->grace.left_ms && (answer->ttl_ms == 0 || answer->kept)) {
+        snprintf(text, size, "free, but blocked by %s: " HOLDER_WHY_GRACE,
+                 holder_grace(client, answer, false));
+        return;
+    }
     if (answer->ttl_ms == 0) {
         snprintf(text, size, "it is free");
         return;
@@ -340,6 +360,10 @@ bool holder_has_room(const struct answer *answer, unsigned limit) {
            answer->holding < limit;
 }
 
+bool holder_is_blocked(const struct answer *answer, unsigned limit) {
+    return answer->grace.left_ms && (answer->kept || holder_has_room(answer, limit));
+}
+
 void holder_describe_refusal(char *text, size_t size, const struct answer *answer, unsigned limit,
                              const struct waiter *first) {
     char client[CLIENT_BYTES];
@@ -351,7 +375,11 @@ void holder_describe_refusal(char *text, size_t size, const struct answer *answe
         snprintf(text + length, size - length, "; split: no majority of the servers says so");
     if (!holder_has_room(answer, limit))
         return;
-    if (!first)
+    if (answer->grace.left_ms)
+        snprintf(text + length, size - length,
+                 "; further holders are blocked by %s: " HOLDER_WHY_GRACE,
+                 holder_grace(client, answer, false));
+    else if (!first)
         snprintf(text + length, size - length, "; an earlier waiter goes first");
     else
         snprintf(text + length, size - length, "; an earlier waiter %s: %s",

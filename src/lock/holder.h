@@ -16,7 +16,8 @@
 #include "lock/token.h"
 #include "store/store.h"
 
-#define HOLDER_UNNAMED "a vlock with --token"
+#define HOLDER_UNNAMED   "a vlock with --token"
+#define HOLDER_WHY_GRACE "the server may have lost a holder that is still running"
 
 enum { HOLDER_WHO_BYTES = 320, HOLDER_WHEN_BYTES = 80, HOLDER_BYTES = 768 };
 
@@ -33,11 +34,17 @@ enum { HOLDER_WHO_BYTES = 320, HOLDER_WHEN_BYTES = 80, HOLDER_BYTES = 768 };
 void holder_describe(char *text, size_t size, const struct answer *answer);
 
 /* Returns true if `answer` has refused a client with this `limit` although the group has room for
- * it. So an earlier waiter keeps it out. */
+ * it. So an earlier waiter or a grace period keeps it out. */
 bool holder_has_room(const struct answer *answer, unsigned limit);
 
+/* Returns true if a grace period, and no holder, has kept a client with this `limit` out. */
+bool holder_is_blocked(const struct answer *answer, unsigned limit);
+
+/* Writes "a grace period until 14:05:00, 3m12s left", and returns `text`. */
+const char *holder_grace(char text[HOLDER_WHO_BYTES], const struct answer *answer, bool zone);
+
 /* Writes the holder phrase for a client with this `limit` that was refused. If holder_has_room(),
- * adds that an earlier waiter goes first. `first` is the first waiter; NULL: it is not known. */
+ * adds what keeps it out. `first` is the first waiter; NULL: it is not known. */
 void holder_describe_refusal(char *text, size_t size, const struct answer *answer, unsigned limit,
                              const struct waiter *first);
 
@@ -89,7 +96,7 @@ bool holder_is_overdue(const struct answer *answer);
 const char *holder_process(const struct answer *answer);
 
 /* Brings an answer that was given earlier up to date: subtracts the time since then from what was
- * left of the lease. */
+ * left of the lease and of the grace period. */
 void holder_count_down(struct answer *answer);
 
 /* Returns a small copy of `answer`, which the caller frees; NULL without memory. */

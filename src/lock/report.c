@@ -36,7 +36,8 @@ unsigned report_stopping(const struct answer *answer, const struct holding *hold
 
 bool report_is_unseen(const struct answer *answer, const struct history *history) {
     return !answer->ttl_ms && !answer->fence && !answer->grants && !answer->waiting &&
-           !answer->partial && !answer->members.strangers && history_is_empty(history);
+           !answer->partial && !answer->members.strangers && !answer->grace.left_ms &&
+           history_is_empty(history);
 }
 
 struct request report_peek(struct details *details) {
@@ -165,15 +166,24 @@ static void put_holding(FILE *to, const struct answer *answer) {
     put_number(to, "holding", true, answer->holding);
 }
 
+static void put_grace(FILE *to, const struct grace *grace) {
+    put_number(to, "grace_ms", grace->left_ms != 0, (uint64_t)grace->left_ms);
+    put_instant(to, "grace_until", grace->ends_ms);
+}
+
 void report_held(char members[REPORT_HELD_BYTES], const struct answer *answer) {
     FILE *to = fmemopen(members, REPORT_HELD_BYTES, "w");
 
     if (!to)
         return;
-    fputs(",\"holder\":", to);
-    report_holder(to, answer);
-    put_lease(to, answer);
-    put_holding(to, answer);
+    if (*answer->holder) {
+        fputs(",\"holder\":", to);
+        report_holder(to, answer);
+        put_lease(to, answer);
+        put_holding(to, answer);
+    }
+    if (answer->grace.left_ms)
+        put_grace(to, &answer->grace);
     if (ferror(to) | fclose(to)) /* half an object is none */
         *members = '\0';
 }
@@ -335,5 +345,6 @@ void report_lock(FILE *to, const struct report *report) {
     report_members(to, report->store, &answer->members);
     fputs(answer->partial ? ",\"partial\":true" : "", to);
     put_history(to, answer, answer->partial && !answer->fence ? NULL : report->history);
+    put_grace(to, &answer->grace);
     putc('}', to);
 }

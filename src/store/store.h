@@ -131,6 +131,13 @@ struct holding {
 
 enum { TOLD_BYTES = 4096 }; /* see `call` of struct request */
 
+/* A time in which a server grants the lock to no vlock, because it may have lost the grant of a
+ * holder that still runs. Holders that the server knows go on. */
+struct grace {
+    int64_t left_ms; /* 0: there is none */
+    int64_t ends_ms; /* by the server's wall clock */
+};
+
 /* The last result that was recorded for a lock. Times are those of the store's wall clock. */
 struct run_result {
     int status; /* -1: none */
@@ -237,6 +244,8 @@ struct request {
     const char *by; /* ASK_BREAK, ASK_STOP: a token that names who does it, or NULL. With it, a
                        vlock's grant gets the result "lost", without a status. An ASK_ACQUIRE that
                        `preempts` is named by its own token */
+    int64_t grace_ends_ms; /* ASK_BREAK: if not 0, also end the grace period, unless it ends later
+                              than this. Without `token`, end nothing else: LOST if it goes on */
     struct job job;
 };
 
@@ -319,6 +328,7 @@ struct answer {
     bool partial;  /* PEEK: the lock's slot is moving. Who holds the lock, and for how long, is
                       true. Whatever else is absent or 0 may be on another node */
     bool split;    /* PEEK, HELD of a quorum: strangers leave no majority; `holder` has the most */
+    struct grace grace;     /* PEEK, HELD, BREAK */
     struct members members; /* PEEK, LIST. ACQUIRE, if DONE: only `strangers` */
     uint64_t server;        /* with `identifies`: tells this server from others; 0: not known */
     char holder[TOKEN_MAX_BYTES + 1]; /* the holder's token, cut if it is longer; empty: free */

@@ -81,7 +81,7 @@ fields() {
 @test "the fields of the fence hash and of a group's table are those of the page" {
     part 'The fence hash' Tickets | sed -n 's/^\.It Li \([a-z]*\).*/\1/p' | sort >page
     { fields "'HM?GET',\s+(?:lock\.)?keys\.fences|\.read\(" && echo died; } | sort -u | diff page -
-    fields "write\((?:call|try), 'H(?:SET|DEL)'|\.write\((?=')|grants\.note\(|\.pause\(" |
+    fields "write\((?:call|try), 'H(?:SET|DEL)'|\.write\((?=')|grants\.note\(|\bpause\(" |
         diff <(grep -vx adopted page) - # only 0.2.0 writes that
     part 'The table' Twins | sed -n 's/^\.It Li \([a-z]\+\)$/\1/p' | sort >page
     [ -s page ]

@@ -133,6 +133,7 @@ pauses_after_a_restart() {
     until_true 30 is_held_or_rests
     rests
     gives 75 acquire -n "$K"
+    is_so "$K" '.grace_ms > 3000000'
     kill "${WAITER[W]}"
     wait "${WAITER[W]}" || :
 }

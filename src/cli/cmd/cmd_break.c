@@ -1,19 +1,34 @@
-/* cmd_break.c - vlock break: an operator frees a lock, or ends one share of it, at once. */
+/* cmd_break.c - vlock break: an operator frees a lock, or ends one share of it or its grace
+ * period, at once. */
 #include "cli/command.h"
 #include "cli/eviction.h"
 #include "cli/question.h"
+
+static void tell(const struct eviction *e, const struct answer *now) {
+    const struct messages *messages = &e->ctx.messages;
+    char grace[HOLDER_WHO_BYTES];
+
+    if (!e->spares)
+        message_note(messages, "broken: it was %s", e->shown);
+    if (now->grace.left_ms)
+        message_note(messages, "still blocked by %s: 'vlock break' without --fence ends that",
+                     holder_grace(grace, now, false));
+    else if (e->seen.grace.left_ms)
+        message_note(messages,
+                     "the grace period has ended: the earlier holder may still be running");
+}
 
 static enum outcome break_lock(struct eviction *e, struct error *why) {
     enum outcome outcome = eviction_choose(e, why);
     struct answer now;
 
-    if (outcome != DONE || e->seen.ttl_ms == 0)
+    if (outcome != DONE || (e->seen.ttl_ms == 0 && !e->spares))
         return outcome;
     outcome = eviction_confirm(e, why);
     if (outcome == DONE)
         outcome = eviction_send(e, &now, why);
     if (outcome == DONE)
-        message_note(&e->ctx.messages, "broken: it was %s", e->shown);
+        tell(e, &now);
     return outcome;
 }
 

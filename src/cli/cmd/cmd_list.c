@@ -126,7 +126,8 @@ static bool is_wanted(const struct finding *f, const struct answer *answer) {
     if (answer->partial && !f->ctx.options->value[OPT_PLAIN_NAMES])
         return true;
     return answer->ttl_ms || answer->waiting || answer->members.strangers ||
-           f->ctx.options->value[OPT_ALL] || f->ctx.options->value[OPT_RUNS];
+           answer->grace.left_ms || f->ctx.options->value[OPT_ALL] ||
+           f->ctx.options->value[OPT_RUNS];
 }
 
 /* Returns true if the lock is a job that is late. Counts the jobs that could be. */

@@ -155,6 +155,13 @@ static void put_free(const struct status *s) {
             *s->ctx.prefix ? " ('" : " (none)", s->ctx.prefix, *s->ctx.prefix ? "')" : "");
 }
 
+static void put_grace(const struct status *s) {
+    char text[HOLDER_WHO_BYTES];
+
+    sheet_put(&s->sheet, label(s, "blocked").text, "by %s: " HOLDER_WHY_GRACE ": see 'vlock break'",
+              holder_grace(text, &s->answer, s->zone));
+}
+
 static void put_past(void *sheet, const char *word, const char *text) {
     struct label label;
 
@@ -188,6 +195,8 @@ static void put_text(struct status *s, FILE *to) {
     sheet_put(&s->sheet, "", "%s: %s", s->ctx.name, held ? "held" : "free");
     s->sheet = sheet_for(to);
     s->zone = s->sheet.columns != 0;
+    if (s->answer.grace.left_ms)
+        put_grace(s);
     if (holder_is_group(&s->answer))
         put_shares(s);
     else if (held)

@@ -90,6 +90,7 @@ enum metric {
     DUE_SECONDS,
     SUPERSEDED_SECONDS,
     SERIAL,
+    GRACE_SECONDS,
     PARTIAL,
     METRICS
 };
@@ -119,6 +120,7 @@ static const struct {
     {"vlock_last_superseded_timestamp_seconds", "", "gauge", "seconds",
      "When a run was last superseded."},
     {"vlock_serial", "", "gauge", NULL, "The greatest serial that was granted."},
+    {"vlock_grace_seconds", "", "gauge", "seconds", "What is left of a grace period."},
     {"vlock_partial", "", "gauge", NULL, "1 if other metrics of the lock could not be read."},
 };
 
@@ -174,6 +176,8 @@ static struct sample sample_of(enum metric metric, const struct answer *a, const
         return seconds(h->superseded_ms != 0, h->superseded_ms);
     case SERIAL:
         return (struct sample){h->has_serial, (double)h->serial};
+    case GRACE_SECONDS:
+        return seconds(a->grace.left_ms != 0, a->grace.left_ms);
     case PARTIAL:
         return (struct sample){a->partial, 1};
     case METRICS:

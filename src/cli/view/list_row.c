@@ -56,6 +56,15 @@ static void remark_on_stops(struct row *row, const struct answer *answer, unsign
                  kept ? " " : "", stopping, answer->holding);
 }
 
+static void remark_on_grace(struct row *row, const struct answer *answer) {
+    size_t kept = strlen(row->remark);
+    char text[HOLDER_WHO_BYTES];
+
+    if (answer->grace.left_ms)
+        snprintf(row->remark + kept, sizeof row->remark - kept, "%s(blocked by %s)",
+                 kept ? " " : "", holder_grace(text, answer, false));
+}
+
 /* ---- the holder ---- */
 
 static void fill_holder(struct row *row, const struct answer *answer, bool has_stop) {
@@ -102,7 +111,8 @@ static void fill_lock(struct row *row, const struct answer *answer, const struct
     } else {
         for (enum column i = HOLDER; i <= LEFT; i++)
             write_cell(row, i, "-");
-        explain(row, answer->waiting ? "(free: being handed over)" : "(free)");
+        explain(row,
+                answer->waiting && !answer->grace.left_ms ? "(free: being handed over)" : "(free)");
     }
     remark_on_stops(row, answer, lock->stopping);
     if (answer->partial)
@@ -225,4 +235,5 @@ void row_fill(struct row *row, const struct list *list, const struct surveyed *l
         fill_runs(row, &answer, lock);
     else
         fill_lock(row, &answer, lock);
+    remark_on_grace(row, &answer);
 }

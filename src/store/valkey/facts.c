@@ -252,6 +252,17 @@ static void read_whose(const struct request *request, const char *text, struct a
         stpcpy(request->holders[0].whose, out->whose);
 }
 
+/* Reads 'LEFT END'. */
+static bool read_grace(const char *text, struct grace *grace) {
+    enum { LEFT, END, NUMBERS };
+    long long number[NUMBERS];
+
+    if (!read_numbers(text, NUMBERS, number) || number[LEFT] < 1 || number[END] < 1)
+        return false;
+    *grace = (struct grace){.left_ms = valkey_ttl_of(number[LEFT]), .ends_ms = number[END]};
+    return true;
+}
+
 static bool read_fact(const struct request *request, const redisReply *name,
                       const redisReply *value, struct answer *out, struct told *told) {
     const char *text = text_of(value);
@@ -267,6 +278,8 @@ static bool read_fact(const struct request *request, const redisReply *name,
         return true;
     if (valkey_is_text(name, "limits"))
         return read_limits(request, text);
+    if (valkey_is_text(name, "grace"))
+        return read_grace(text, &out->grace);
     if (request->history)
         read_of_history(name, text, request->history);
     if (valkey_is_text(name, "serial"))

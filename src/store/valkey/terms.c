@@ -92,6 +92,9 @@ void valkey_write_terms(const struct request *request, struct terms *terms) {
         add_result(terms, &request->job);
     if ((kind == ASK_BREAK || kind == ASK_STOP) && request->by)
         add(terms, "by", "", request->by);
+    if (request->grace_ends_ms)
+        add_number(terms, "grace", (uint64_t)request->grace_ends_ms);
+    add_if(terms, "spares", request->grace_ends_ms && !request->token);
     if (kind == ASK_PEEK && request->holders)
         add_number(terms, "holders", request->holders_room);
 }

@@ -1,5 +1,5 @@
 -- #!lua
--- keys 5, with state lease names grants deaths once result skips stops free waiters queue handoff undo latest losses plain
+-- keys 5, with state lease names grants deaths once result skips stops free waiters queue handoff undo latest losses grace plain
 -- twin with shares group
 -- Acquires the lock if it is free and no other waiter came earlier.
 --
@@ -213,6 +213,7 @@ end
 local function busy(place, waiting)
   if kind and tonumber(ARGV[ARG_GRANTS] or '') then lock.tell('grants', lock.grants or '0') end
   if lock.is_marked(STOP) then deaths_of(lock).tell_stopped() end
+  if lock.pause then grace_of(lock).tell() end
   local reply = answer(NO, ticket, place, run, waiting)
   if paused then reply[AT_LEFT] = queue_of(lock).pause_left() or 1 end
   if reply[AT_LEFT] == -2 or paused then reply[AT_BITS] = reply[AT_BITS] + BIT_RESERVED end

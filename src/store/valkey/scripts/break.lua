@@ -1,12 +1,24 @@
 -- #!lua flags=allow-oom
--- keys 5, with state names grants deaths once result free waiters queue handoff plain
+-- keys 5, with state names grants deaths once result free waiters queue handoff grace plain
 -- twin with shares group
 -- Releases the lock for an operator that does not hold it, but only if the lock still holds the
 -- token that the operator was shown and, unless ARG_FENCE is empty, is still under that fence.
--- Terms: by=TOKEN  names who does it
+-- Terms: by=TOKEN   names who does it
+--        grace=END  also end the grace period, unless it lasts longer than until END
+--        spares     end nothing but that
 local lock = lock_of(read_record(open_keys()))
 local group = group_of and group_of(lock)
-local answer = group and group.update_and_answer or lock.answer
+local grace = grace_of(lock)
+local function answer(verdict)
+  grace.tell()
+  return (group and group.update_and_answer or lock.answer)(verdict)
+end
+
+if lock.terms.spares then
+  if lock.is_marked(GROUP) and not group then return answer(NO) end -- the twin lets sharers in
+  if grace.stop(lock.terms.grace) and not lock.held then handoff_of(lock).let_go() end
+  return answer(grace.left() and NO or YES)
+end
 
 local fence, by = ARGV[ARG_FENCE], lock.terms.by
 local own_fence = lock.share and lock.share.fence or lock.last
@@ -15,5 +27,6 @@ if fence ~= '' and fence ~= own_fence then return answer(NO) end
 if by and string.sub(token, 1, #STOP) ~= STOP then
   results_of(lock, group).note('- lost', token, by)
 end
+if lock.terms.grace then grace.stop(lock.terms.grace) end
 if not (group and group.leave(true)) then handoff_of(lock).let_go() end
 return answer(YES)

@@ -43,7 +43,7 @@ local function grants_of(lock)
     local stale = lock.claim or lock.handing or lock.pause
     lock.handing = nil
     grants.note(fence, id, token)
-    if stale then keys.write(try, 'HDEL', 'claim', 'handing', 'pause') end
+    if stale then keys.write(try, 'HDEL', 'claim', 'handing', 'pause', 'grace') end
     -- Checks, while nothing depends on it, that the user may run the commands that the lock will
     -- need later. This comes after the first write that takes memory: once a script has written
     -- anything, the server no longer refuses it for lack of memory.

@@ -132,7 +132,6 @@ local function group_of(lock)
   -- Waiters that connect anew come back in any order, and look dead until then. If the caller is
   -- one of them (`returns`) and others were dropped, or if its own place is gone (`misses`), an
   -- earlier waiter may be about to come back. The group then lets nobody in for BACK_MS.
-  local BACK_MS = 2000
   function group.note_return(...) returns, misses = ... end
   local function lets_pass()
     return not ((misses or returns and lock.queue.dropped) and lock.queue.pause(BACK_MS))
@@ -154,7 +153,7 @@ local function group_of(lock)
     -- The caller's figure is uncertain by the way of its request, and the clocks of two servers.
     if left < 0 or left + LOST_MS >= promised then return end
     if (head.lapse_cuts or 0) > cuts then
-      queue_of(lock).pause(promised)
+      queue_of(lock).grace(promised)
       return
     end
     for _ = 1, head.count do

@@ -52,9 +52,10 @@ local function losses_of(lock, says)
     local is_first_back = run ~= try('HGET', keys.fences, 'boot')
     local knows_the_holder = forgotten or lock.grant and known == heard
     if is_first_back or (queue.pause_left() and left > LOST_MS) then
-      queue.pause(left, 'boot', run) -- makes the pause, or lengthens it
+      local pause = may_be_held and queue.grace or queue.pause
+      pause(left, 'boot', run) -- makes the pause, or lengthens it
     elseif knows_the_holder and promised > 0 then
-      queue.pause(promised) -- the lease outlasts the pause that another waiter has made
+      queue.grace(promised) -- the lease outlasts the pause that another waiter has made
     end
   end
 

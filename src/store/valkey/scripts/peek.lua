@@ -1,5 +1,5 @@
 -- no #!lua
--- keys 2, with state names grants deaths once history waiters plain
+-- keys 2, with state names grants deaths once history waiters grace plain
 -- twin with shares
 -- Answers which token holds the lock, and for how long; with a token, whether it is the holder's.
 -- ARG_ROOM is how many waiters to list, or absent. If it is there, the answer has three more parts:
@@ -17,6 +17,7 @@ local verdict, room = (token == '' or lock.ours) and YES or NO, tonumber(ARGV[AR
 
 if lock.terms.history then history_of(lock).tell() end
 if lock.is_marked(STOP) then deaths_of(lock).tell_stopped() end
+if lock.pause then grace_of(lock).tell() end
 if lock.terms.holders and lock.head then shares.tell_holders(tonumber(lock.terms.holders)) end
 if not room then return answer(verdict) end
 

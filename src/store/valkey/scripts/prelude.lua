@@ -62,6 +62,7 @@ local MOST_CLAIM_MS, LEAST_CLAIM_MS = 2000, 100 -- of a lock that was handed off
 local POLLED_MS, LOOKED_MS, QUEUE_MS = 1000, 90000, 90000 -- see waiters.lua
 -- The pause after the queue was lost: longer than COME_MS in store/valkey/bell.c.
 local LOST_MS = 300
+local BACK_MS = 2000 -- the pause of a group whose waiters may be about to come back
 
 local GROUP, STOP = 'vlock:shared:', 'vlock:stopping:' -- how markers begin
 local GONE = '9007199254740991' -- the mark of a withdrawal: more than any attempt

@@ -37,14 +37,21 @@ local function queue_of(lock)
     try('SPUBLISH', 'vlock:come:' .. keys.database, 'come ' .. keys.lock)
   end
 
+  local function end_of_pause(left)
+    return digits(math.max(now() + left, tonumber(lock.pause) or 0))
+  end
+
   -- No vlock gets the lock or a share for `left` ms, not by a hand-off either. A pause never ends
   -- an earlier one sooner. More fields of the hash may follow.
   function queue.pause(left, ...)
-    lock.pause = digits(math.max(now() + left, tonumber(lock.pause) or 0))
+    lock.pause = end_of_pause(left)
     if not keys.write(try, 'HSET', 'pause', lock.pause, ...) then return false end
     keys.write(try, 'PEXPIRE', keys.kept)
     return true
   end
+
+  -- The same for the sake of a holder that the server may have lost: see grace.lua.
+  function queue.grace(left, ...) return queue.pause(left, 'grace', end_of_pause(left), ...) end
 
   -- Returns for how many ms the pause still lasts, or nil.
   function queue.pause_left()

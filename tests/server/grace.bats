@@ -1,0 +1,231 @@
+#!/usr/bin/env bats
+# The grace period after a server has lost a lock: it is shown, a run that it keeps out says so, and
+# `break` ends it. restarts.bats has when it begins.
+# also on: redis
+# bats file_tags=quick
+
+load ../lib/helpers
+load ../lib/queues
+load ../lib/holders
+
+setup_file() { start_store "$(server_of_this_file)"; }
+
+in_grace() { shows "$K" '.grace_ms > 3000000'; }
+field() { cli hget "$(beside "$K" fence)" "$1"; }
+server_ms() { cli time | xargs printf '%d %d' | awk '{ printf "%.0f\n", $1 * 1000 + $2 / 1000 }'; }
+
+# lose_lock [OPTION...]: a restart loses a lock of an hour, for which W waits with these options.
+lose_lock() {
+    own_server
+    take -t 1h "$K"
+    line_up W "$@" "$K"
+    stop_server
+    start_again
+    until_true 30 in_grace
+}
+
+end_waiter() {
+    kill "${WAITER[W]}"
+    ends 143 "${WAITER[W]}"
+}
+
+# pause_for MS: a pause as 1.0.0 makes it, whatever its reason.
+pause_for() {
+    cli hset "$(beside "$K" fence)" pause $(($(server_ms) + $1))
+    cli pexpire "$(beside "$K" fence)" 86400000
+}
+
+# stays_quiet ARG...: the run is skipped without a word.
+stays_quiet() {
+    gives 0 run -q -n -E 0 "$@" "$K" -- echo ran
+    [ -z "$output$stderr" ]
+}
+
+# warns ARG...: the run is skipped, and says why in one line.
+warns() {
+    gives 0 run -q -n -E 0 "$@" "$K" -- echo ran
+    prints ''
+    says 'blocked by a grace period until ' 'may have lost a holder that is still running' "'vlock break'"
+    [[ $stderr != *$'\n'* ]]
+}
+
+@test "status and list show a grace period and its end, and the lock still counts as free" {
+    lose_lock
+    end_waiter
+    gives 0 status "$K"
+    [ "${lines[0]}" = "$K: free" ]
+    [[ ${lines[1]} == '  blocked '*' by a grace period until '*' left: '*"'vlock break'" ]]
+    hides 'never seen'
+    is_so "$K" "(.held | not) and .holder == null and .grace_ms <= 3600000 and
+        (.grace_until[:19] + \"Z\" | fromdate) == $(($(field pause) / 1000))"
+    for option in --all --runs --sort=name; do
+        gives 0 list $option
+        [[ ${lines[1]} == "$K "*'(blocked by a grace period until '* ]]
+    done
+    gives 0 list --json
+    jq -e '.locks[0].grace_ms > 3000000' <<<"$output"
+    gives 0 list --openmetrics
+    grep -q "^vlock_grace_seconds{name=\"$K\"} 3[0-9][0-9][0-9]" <<<"$output"
+    gives 1 locked "$K"
+    gives 0 wait -n "$K"
+    is_so "$K-other" '.grace_ms == null and .grace_until == null'
+}
+
+@test "a run or an acquire that a grace period keeps out warns, whatever silences it otherwise" {
+    lose_lock
+    end_waiter
+    warns
+    warns --slots 2
+    warns --once day
+    warns -l "$K-other"
+    waits_out 75 acquire -q "$K"
+    says 'grace period'
+    gives 75 --json acquire -n "$K"
+    jq -e '.error == "busy" and .grace_ms > 3000000 and .grace_until and (has("holder") | not)' <<<"$stderr"
+    gives 0 session <<<"1 acquire -n $K"
+    [[ $output == '1 75 busy '* ]]
+    says 'grace period'
+}
+
+@test "a waiter that gives up in the grace period for its own lost grant warns" {
+    own_server
+    take -t 10m "$K"
+    line_up W -qvv -E 0 -w 15s -t 1h --min-replicas 1 "$K"
+    gives 0 release --token "$TOKEN" "$K"
+    until_true 30 has err.W '< WAIT: 0'
+    stop_them W
+    stop_server
+    start_again
+    go_on W
+    until_true 30 is_over "${WAITER[W]}"
+    in_grace || skip 'its wait was over before the server was back'
+    goes 0 W
+    has err.W "vlock: $K: free, but blocked by a grace period"
+}
+
+@test "a grace period is told until its last moment" {
+    lose_lock
+    end_waiter
+    [ "$(field grace)" = "$(field pause)" ]
+    shorten() { # to less than the longest of the other pauses
+        cli eval "local t = redis.call('TIME') local ends = string.format('%.0f', t[1] * 1000 + 1900)
+            redis.call('HSET', KEYS[1], 'pause', ends, 'grace', ends)" 1 "$(beside "$K" fence)"
+    }
+    told_or_over() {
+        shorten
+        gives 0 run -q -n -E 0 "$K" -- echo ran
+        [ "$output" != ran ] # else the period was over before the run asked
+    }
+    until_true 30 told_or_over
+    says 'grace period'
+}
+
+@test "break ends a grace period, hands the lock to the first waiter, and keeps the server's run" {
+    lose_lock
+    line_up second "$K"
+    boot=$(field boot)
+    gives 64 break "$K" </dev/null
+    says 'grace period' 'the earlier holder may still be running' --yes
+    in_grace
+    stop_them W second
+    gives 0 break --yes "$K"
+    says 'the grace period has ended: the earlier holder may still be running'
+    is_so "$K" '.grace_ms == null and .acquisitions == 1 and .waiting == 1'
+    is_so "$K" ".waiters[0].pid == ${WAITER[second]}"
+    [ -n "$boot" ]
+    [ "$(field boot)" = "$boot" ]
+    go_on W second
+    rm hold.W hold.second
+    served_somehow W second
+    gives 0 run -n "$K" -- true
+}
+
+@test "stop, forget, release and break --fence leave a grace period" {
+    lose_lock
+    end_waiter
+    gives 0 stop --yes "$K"
+    says 'nothing to stop' "'vlock break'"
+    gives 0 forget --yes "$K"
+    gives 79 release --token "$TOKEN" "$K"
+    gives 0 break --fence 1 "$K"
+    says 'without --fence'
+    in_grace
+}
+
+@test "a waiter that reconnects after the break begins the grace period again" {
+    own_server
+    take -t 1h "$K"
+    line_up W "$K"
+    line_up late "$K"
+    stop_them late
+    stop_server
+    start_again
+    until_true 30 in_grace
+    end_waiter
+    gives 0 break --yes "$K"
+    go_on late
+    until_true 30 in_grace
+    gives 0 break --yes "$K"
+    gets_in late
+    leave late
+}
+
+@test "a pool that has holders shows its grace period, and break lets the waiters in" {
+    enter A --slots 4 "$K"
+    enter B --slots 4 "$K"
+    pause_for 3600000
+    gives 0 status "$K"
+    [ "${lines[0]}" = "$K: held" ]
+    [[ ${lines[1]} == '  blocked '* ]]
+    gives 0 list "$K"
+    [[ $output == *'(blocked by a grace period'* ]]
+    warns --slots 4
+    stays_quiet --slots 2 # it would not fit anyway
+    stays_quiet
+    line_up C --slots 4 "$K"
+    line_up D --slots 4 "$K"
+    gives 0 break --yes "$K"
+    is_so "$K" '.grace_ms == null and .holding + .waiting >= 2'
+    gets_in C
+    gets_in D
+    leave A B C D
+}
+
+@test "break takes the lock from its only holder and ends the grace period; with --fence that goes on" {
+    take -t 1h "$K"
+    pause_for 3600000
+    stays_quiet
+    gives 0 break --fence "$(field fence)" "$K"
+    says 'broken: ' 'still blocked by a grace period'
+    warns
+    cli set "$K" "$TOKEN" px 600000
+    gives 0 break --yes "$K"
+    says 'broken: ' 'the grace period has ended'
+    gives 0 run -n "$K" -- true
+}
+
+@test "break does not end a grace period that has grown since it was shown" {
+    pause_for 3600000
+    mkfifo keys
+    background env SHELL=/bin/sh sh -c 'exec script -qefc "exec \"$VLOCK_BIN\" break $K" /dev/null <keys'
+    exec {keys}>keys
+    until_true 10 has out 'y/N'
+    [[ $(tr -s '\r\n ' ' ' <out) == *'the earlier holder may still be running'*'y/N'* ]]
+    pause_for 7200000
+    echo y >&"$keys"
+    ends 79 $!
+    exec {keys}>&-
+    in_grace
+}
+
+@test "the short pauses for foreign clients and for returning waiters are no grace period" {
+    quiet_or_over() {
+        pause_for "$1"
+        is_so "$K" '.grace_ms == null' || exit
+        gives 0 run -q -n -E 0 "$K" -- echo ran || exit
+        [ -z "$stderr" ] || exit
+        [ "$output" != ran ] # else the pause was over before the run asked
+    }
+    until_true 30 quiet_or_over 150
+    until_true 30 quiet_or_over 2000
+}
