@@ -9,7 +9,7 @@ import unittest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "tools"))
 from soak import BLIND, report  # noqa: E402
-from soak_judge import MAY_GO_BACK, MAY_REPEAT, RULES, verdict  # noqa: E402
+from soak_judge import IN_GRACE, MAY_GO_BACK, MAY_REPEAT, RULES, verdict  # noqa: E402
 from soak_record import (AMNESIA, ANY, CUT, DATA_LOSS, FAILOVER, HARMLESS, MOVING, NO_REPLICA, OUTAGE,  # noqa: E402
                          SILENCE, Call, Fault, Record, Turn, load, save)
 
@@ -182,14 +182,16 @@ class Judging(unittest.TestCase):
         self.finds(None, waiter, held(0.5, 2, 1), (2, 8))
         self.finds("false refusals", refused(1, 2, wait=8), held(0.5, 9, 1))
         self.finds("false refusals", waiter, held(0.5, 2, 1, ttl=10), fault(CUT, 1.9, 2))
-        self.finds(None, waiter, held(0.5, 2, 1, ttl=10), fault(OUTAGE, 1.9, 2))
+        self.finds("false refusals", waiter, held(0.5, 2, 1, ttl=10), fault(OUTAGE, 1.9, 2))
+        self.finds(None, refused(1, 9, wait=8, said=IN_GRACE), held(0.5, 2, 1, ttl=10), fault(OUTAGE, 1.9, 2))
 
     def test_a_waiter_that_pauses_for_its_own_lost_grant(self):
         failover = fault(FAILOVER, 0, 5), fault(OUTAGE, 2, 4)
-        self.finds(None, refused(1, 9, wait=8, ttl=6), *failover, sure=True)
-        self.finds("false refusals", refused(1, 9, wait=8, ttl=6), *failover)
-        self.finds("false refusals", refused(1, 9, wait=8, ttl=6), failover[1], sure=True)
-        self.finds("false refusals", refused(1, 9, wait=8, ttl=2), *failover, sure=True)
+        self.finds(None, refused(1, 9, wait=8, ttl=6, said=IN_GRACE), *failover, sure=True)
+        self.finds("false refusals", refused(1, 9, wait=8, ttl=6, said=IN_GRACE), *failover)
+        self.finds("false refusals", refused(1, 9, wait=8, ttl=6, said=IN_GRACE), failover[1], sure=True)
+        self.finds("false refusals", refused(1, 9, wait=8, ttl=2, said=IN_GRACE), *failover, sure=True)
+        self.finds("false refusals", refused(1, 9, wait=8, ttl=6), *failover, sure=True)
 
     def test_done_and_superseded(self):
         done = refused(3, 4, status=0, outcome="already-done")

@@ -35,6 +35,7 @@ RANKED = {"--latest", "--preempt", "--serial"}
 AWAY = {OUTAGE, SILENCE, CUT}
 MAY_REPEAT = "the next run with --once may run the command again"
 MAY_GO_BACK = "could not keep the serial"
+IN_GRACE = "blocked by a grace period"
 
 
 def slack(ttl):
@@ -308,7 +309,7 @@ class Judge:
                 else:
                     waited = turn.ended >= turn.began + turn.wait - REST
                     yield [turn], waited and (self.was_in_use(turn, reversed(earlier)) and "in use" or
-                                              self.may_pause_for_itself(turn) and "paused")
+                                              IN_GRACE in turn.said and self.may_pause_for_itself(turn) and "paused")
 
     def may_outrank(self, other, turn, name):
         if turn.serial is not None:
@@ -320,7 +321,8 @@ class Judge:
         away = {it.effect for it in self.faults(AWAY, turn.names, turn.began, turn.ended)}
         for other, name in others:
             # A waiter cannot know if a server that has restarted has lost the holder, and waits for its lease.
-            rest = max(turn.ttl, other.ttl) if OUTAGE in away else turn.ttl if away else CLAIM / 2
+            in_grace = OUTAGE in away and IN_GRACE in turn.said
+            rest = max(turn.ttl, other.ttl) if in_grace else turn.ttl if away else CLAIM / 2
             until, deadline = self.may_last_until(other, name), turn.began + turn.wait
             if until >= turn.began and (until >= deadline or max(self.good_times(
                     AWAY | {MOVING}, turn.names, until, deadline)) < rest + self.request_time(True)):
