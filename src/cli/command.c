@@ -21,7 +21,8 @@ const struct command command_rows[] = {
      "vlock extend --token-file my.token deploy 5m", cmd_extend},
     {"reacquire", FOR_REACQUIRE, "[OPTION...] NAME", 1, 1,
      "reset a lock's time to live to its full length",
-     "Needs the token. The time to live comes from -t, the token file or VLOCK_TTL, in that order.",
+     "Needs the token. The time to live comes from -t, the token file or VLOCK_TTL, in that order. "
+     "Without any of them, the default is used only if it does not shorten the lease.",
      "vlock reacquire --token-file my.token deploy", cmd_reacquire},
     {"owned", FOR_OWNED, "[OPTION...] NAME", 1, 1,
      "exit 0 if the lock is held with our token, else 1",

@@ -1,20 +1,28 @@
 /* cmd_reacquire.c - vlock reacquire: sets a lease back to its full time to live. */
+#include "base/duration.h"
 #include "cli/command.h"
 #include "cli/context.h"
 #include "conf/settings.h"
 #include "lock/enclosing.h"
 #include "lock/holder.h"
 
-/* Sets *ttl_ms to -t, else to the TTL in the token file, else to VLOCK_TTL, else to the default. */
-static enum outcome full_ttl(const struct context *ctx, int64_t *ttl_ms, struct error *why) {
-    bool given;
+struct full_ttl {
+    int64_t ms;
+    bool is_default; /* it may be less than the TTL of the acquire, which no store knows */
+};
 
-    if (settings_ttl(ctx->options, context_environment_is_of_another(ctx), ttl_ms, &given, why) !=
-        DONE)
+/* Finds -t, else the TTL in the token file, else VLOCK_TTL, else the default. */
+static enum outcome find_ttl(const struct context *ctx, struct full_ttl *ttl, struct error *why) {
+    enum setting_level level = settings_find(ctx->options, OPT_TTL).level;
+    bool of_another = context_environment_is_of_another(ctx);
+
+    if (settings_ttl(ctx->options, of_another, &ttl->ms, &(bool){false}, why) != DONE)
         return FAILED;
+    ttl->is_default = !ctx->options->value[OPT_TTL] && !ctx->file.ttl_ms &&
+                      (level != LEVEL_ENVIRONMENT || of_another);
     if (!ctx->options->value[OPT_TTL] && ctx->file.ttl_ms)
-        *ttl_ms = ctx->file.ttl_ms;
-    return *ttl_ms == TTL_NONE && ctx->options->value[OPT_TTL]
+        ttl->ms = ctx->file.ttl_ms;
+    return ttl->ms == TTL_NONE && ctx->options->value[OPT_TTL]
                ? error_set(why, FAILED, EXIT_USAGE, STORE_RESET_TO_NONE)
                : DONE;
 }
@@ -38,24 +46,38 @@ static enum outcome explain_endless(struct context *ctx, struct error *why) {
                : error_set(why, FAILED, EXIT_DATA, "the TTL to go back to is none: use -t");
 }
 
-static enum outcome ask_to_reset(struct context *ctx, int64_t ttl_ms, struct error *why) {
+static void warn_of_no_effect(const struct context *ctx, int64_t left_ms, int64_t ttl_ms) {
+    char left[DURATION_TEXT_BYTES], ttl[DURATION_TEXT_BYTES];
+
+    duration_span(left, left_ms);
+    duration_format(ttl, ttl_ms);
+    message_warning(&ctx->messages,
+                    "nothing added: the lease has %s left, which is more than the default TTL of "
+                    "%s: give the lock's TTL with -t, or use --token-file",
+                    left, ttl);
+}
+
+static enum outcome ask_to_reset(struct context *ctx, struct full_ttl ttl, struct error *why) {
     bool recover = ctx->options->value[OPT_RECOVER] != NULL && ctx->fence != 0;
     /* Inside `vlock run` the lease must not get shorter: run trusts what the store told it. */
     bool inside = enclosing_has(ctx->name, ctx->token);
+    bool renews = inside || ttl.is_default;
     enum request_kind kind = recover ? ASK_RECOVER : ASK_RESET;
-    struct request request = {.kind = inside ? ASK_RENEW : kind,
+    struct request request = {.kind = renews ? ASK_RENEW : kind,
                               .token = ctx->token,
-                              .ttl_ms = ttl_ms,
+                              .ttl_ms = ttl.ms,
                               .fence = ctx->fence};
     struct answer answer;
     enum outcome outcome = context_ask(ctx, &request, &answer, why);
     const char *reason = "";
     char holder[HOLDER_BYTES];
 
-    if (outcome == LOST && inside && recover && answer.ttl_ms == 0) {
+    if (outcome == LOST && renews && recover && answer.ttl_ms == 0) {
         request.kind = ASK_RECOVER;
         outcome = context_ask(ctx, &request, &answer, why);
     }
+    if (outcome == DONE && !inside && answer.ttl_ms > ttl.ms && ttl.is_default)
+        warn_of_no_effect(ctx, answer.ttl_ms, ttl.ms);
     if (outcome != LOST)
         return outcome;
     if (ctx->options->value[OPT_RECOVER] && answer.ttl_ms == 0 && !(recover && answer.forgotten))
@@ -70,11 +92,11 @@ static enum outcome ask_to_reset(struct context *ctx, int64_t ttl_ms, struct err
 
 static enum outcome reacquire(struct context *ctx, struct error *why) {
     enum outcome outcome = context_token(ctx, why);
-    int64_t ttl_ms;
+    struct full_ttl ttl;
 
     if (outcome != DONE)
         return outcome;
-    if (full_ttl(ctx, &ttl_ms, why) != DONE)
+    if (find_ttl(ctx, &ttl, why) != DONE)
         return FAILED;
     context_keep_file(ctx);
     if (context_store(ctx, why) != DONE)
@@ -83,7 +105,7 @@ static enum outcome reacquire(struct context *ctx, struct error *why) {
         return error_set(why, FAILED, EXIT_USAGE,
                          "a quorum cannot tell whether another client has held the lock since: "
                          "leave out --recover");
-    return ttl_ms == TTL_NONE ? explain_endless(ctx, why) : ask_to_reset(ctx, ttl_ms, why);
+    return ttl.ms == TTL_NONE ? explain_endless(ctx, why) : ask_to_reset(ctx, ttl, why);
 }
 
 int cmd_reacquire(const struct options *options, const struct child_found *found) {
