@@ -61,14 +61,16 @@ const struct command command_rows[] = {
      "echo '1 acquire deploy' | vlock session", cmd_session},
     {"break", FOR_BREAK, "[OPTION...] NAME", 1, 1, "take a lock from its holder",
      "Shows the holder and asks you to confirm, then hands the lock to the first waiter. The old "
-     "command may still run when the next one starts: 'vlock stop' avoids that. If the lock has "
+     "command may still run when the next one starts: 'vlock stop' avoids that. Without --fence, "
+     "it also ends a grace period. If the lock has "
      "several holders, choose one with --fence N. --yes and --fence N skip the question; without a "
      "terminal, one of them is required.",
      "vlock break --yes deploy", cmd_break},
     {"stop", FOR_STOP, "[OPTION...] NAME", 1, 1, "stop a lock's holder, then pass the lock on",
      "Shows the holder and asks you to confirm. The holder loses the lock at once, but nobody else "
      "gets it until the holder has ended its work, or the lease has ended. vlock waits for "
-     "that. If -w runs out first, it exits 75, and the stop stays in effect. If the lock has "
+     "that. Only the command of a 'vlock run' is ended: a script that used acquire goes on. If -w "
+     "runs out first, it exits 75, and the stop stays in effect. If the lock has "
      "several holders, choose one with --fence N. --yes and --fence N skip the question; without a "
      "terminal, one of them is required. A quorum does not support stop.",
      "vlock stop --yes --note 'it hangs' deploy", cmd_stop},

@@ -115,6 +115,12 @@ enum outcome eviction_choose(struct eviction *e, struct error *why) {
                                            : "");
         return DONE;
     }
+    /* Its client cannot release the marker of a stop, which would then stay for ever. */
+    if (e->kind == ASK_STOP && holder_is_foreign(&e->seen) && e->seen.ttl_ms == TTL_NONE)
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "%s: nothing would ever end a stop of this holder: end its program, and "
+                         "then use 'vlock break --foreign'",
+                         e->shown);
     if (holder_is_foreign(&e->seen) && !e->ctx.options->value[OPT_FOREIGN])
         return error_set(why, FAILED, EXIT_USAGE, "%s: %s: to %s its lock, use --foreign", e->shown,
                          store_is_marker(e->seen.holder) ? "the holders are not known"

@@ -23,7 +23,7 @@ struct eviction {
     enum request_kind kind; /* ASK_BREAK or ASK_STOP */
     const char *verb;       /* "break" */
     const char *done;       /* "broken" */
-    const char *risk;       /* what may happen then, for the question */
+    const char *risk;       /* what may happen then, by eviction_confirm() */
 
     struct context ctx;
     struct interrupt interrupt;

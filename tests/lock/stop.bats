@@ -309,6 +309,35 @@ stop_until_lapse() {
     [ "$(value_of "$K")" = "vlock:stopping:$(printf theirs | sha1sum | cut -d' ' -f1)" ]
 }
 
+@test "a foreign lock without expiry is not stopped, but one of vlock with --token is" {
+    set_key "$K" theirs
+    for option in --yes --foreign; do
+        gives 64 stop --yes "$option" "$K"
+        says "'vlock break --foreign'"
+    done
+    held_by "$K" theirs
+    gives 0 break --yes --foreign "$K"
+    gives 0 acquire -t none --token mine "$K"
+    gives 75 stop --yes -w 0 "$K"
+    gives 79 release --token mine "$K"
+    is_free "$K"
+}
+
+@test "stop says that a script goes on, and the next holder starts beside it when the lease ends" {
+    background sleep 600
+    script=$!
+    gives 0 acquire -t 10m --keep-alive=$script --token-file token "$K"
+    gives 64 stop "$K" </dev/null
+    says "the command of a 'vlock run' is ended" "a script that used 'vlock acquire' goes on" \
+        'the next holder starts beside it when the lease ends'
+    gives 0 release --token-file token "$K"
+    gives 0 acquire -t 9s --keep-alive=$script --token-file token "$K"
+    gives 0 stop --yes "$K"
+    says 'the command may still be running'
+    gives 0 run -w 5m "$K" -- kill $script
+    await_keepers
+}
+
 @test "a session hears of a stop, and its release removes the marker" {
     session -t 1h
     asks 0 acquired acquire "$K"

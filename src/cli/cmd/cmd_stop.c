@@ -1,5 +1,5 @@
 /* cmd_stop.c - vlock stop: an operator takes a lock from its holder, and no other client gets it
- * before the holder's command has ended.
+ * before the holder has given it up, or its lease has ended.
  *
  * The store puts a marker in place of the token (store.h). The holder does the rest, or else the
  * end of its lease. So this process only watches, and the stop goes on if it ends early. */
@@ -35,11 +35,11 @@ static void describe_marker(char text[HOLDER_BYTES], const struct eviction *e,
                  "dead, use 'vlock break'",
                  who);
     else if (marker->lives)
-        snprintf(
-            text, HOLDER_BYTES,
-            "the lock stays held until %s has stopped, however long that takes: if its "
-            "vlock run, session or keeper is frozen, resume or kill that process and its children",
-            who);
+        snprintf(text, HOLDER_BYTES,
+                 "the lock stays held until %s has stopped, however long that takes; if that is a "
+                 "script with --keep-alive, at most until the lease ends in %s; if its vlock run, "
+                 "session or keeper is frozen, resume or kill that process and its children",
+                 who, span);
     else
         snprintf(
             text, HOLDER_BYTES,
@@ -122,6 +122,19 @@ static enum outcome watch_stop(struct eviction *e, struct answer *marker, int64_
     return outcome;
 }
 
+#define RUN_ENDS "the command of a 'vlock run' is ended in the middle of its work"
+
+/* No store knows whether a vlock that holds a lock is a run. */
+static const char *risk_of_stop(const struct answer *holder) {
+    if (holder_is_foreign(holder))
+        return "its program goes on, and the next holder starts beside it when the lease ends";
+    if (holder->ttl_ms == TTL_NONE)
+        return RUN_ENDS "; a script that used 'vlock acquire' goes on, and the next holder starts "
+                        "when it has released the lock";
+    return RUN_ENDS "; a script that used 'vlock acquire' goes on, and the next holder starts "
+                    "beside it when the lease ends";
+}
+
 static enum outcome stop_holder(struct eviction *e, struct error *why) {
     struct answer marker;
     enum outcome outcome;
@@ -138,6 +151,7 @@ static enum outcome stop_holder(struct eviction *e, struct error *why) {
         return outcome;
     if (e->seen.stopping) /* there is nothing left to confirm or to change */
         return watch_stop(e, &e->seen, wait_ms, why);
+    e->risk = risk_of_stop(&e->seen);
     outcome = eviction_confirm(e, why);
     if (outcome == DONE)
         outcome = eviction_send(e, &marker, why);
@@ -152,10 +166,7 @@ static enum outcome stop_holder(struct eviction *e, struct error *why) {
 }
 
 int cmd_stop(const struct options *options, const struct child_found *found) {
-    struct eviction e = {.kind = ASK_STOP,
-                         .verb = "stop",
-                         .done = "stopped",
-                         .risk = "the holder's command is ended in the middle of its work"};
+    struct eviction e = {.kind = ASK_STOP, .verb = "stop", .done = "stopped"};
     struct error why = {0};
     enum outcome outcome = eviction_open(&e, options, found, &why);
 
