@@ -15,20 +15,19 @@
 #include "lock/token.h"
 
 /* Chooses the note: --note, VLOCK_NOTE, or one that vlock makes up. --hold-for adds its mark. */
-static enum outcome choose_note(const struct acquisition *acq, const struct context *ctx,
-                                char note[NOTE_MAX_BYTES + 1], struct error *why) {
-    const char *hold_for = ctx->options->value[OPT_HOLD_FOR], *chosen;
+static const char *choose_note(const struct acquisition *acq, const struct context *ctx,
+                               char note[NOTE_MAX_BYTES + 1]) {
+    const char *hold_for = ctx->options->value[OPT_HOLD_FOR];
+    const char *chosen = settings_value(ctx->options, OPT_NOTE);
     int64_t hold_for_ms;
 
-    if (settings_note(ctx->options, &chosen, why) != DONE)
-        return FAILED;
     if (chosen)
-        text_copy(note, NOTE_MAX_BYTES + 1, chosen, strlen(chosen));
+        note_fit(note, chosen);
     else
         note_make(note, acq->program, acq->pid);
     if (hold_for && duration_parse(hold_for, &hold_for_ms))
         note_add_hold_for(note, hold_for_ms);
-    return DONE;
+    return note;
 }
 
 static enum outcome choose_token(const struct acquisition *acq, struct context *ctx,
@@ -37,9 +36,7 @@ static enum outcome choose_token(const struct acquisition *acq, struct context *
     char note[NOTE_MAX_BYTES + 1];
 
     if (!token)
-        return choose_note(acq, ctx, note, why) == DONE
-                   ? token_make(ctx->token, acq->pid, note, why)
-                   : FAILED;
+        return token_make(ctx->token, acq->pid, choose_note(acq, ctx, note), why);
     if (token_check(token, why) != DONE)
         return FAILED;
     text_copy(ctx->token, sizeof ctx->token, token, strlen(token));

@@ -12,7 +12,8 @@
 #include "lock/report.h"
 
 static enum outcome read_options(struct eviction *e, struct error *why) {
-    const char *text = e->ctx.options->value[OPT_FENCE], *note;
+    const char *text = e->ctx.options->value[OPT_FENCE];
+    const char *note = settings_value(e->ctx.options, OPT_NOTE);
     unsigned long long fence = 0;
     char made[NOTE_MAX_BYTES + 1];
 
@@ -20,12 +21,10 @@ static enum outcome read_options(struct eviction *e, struct error *why) {
         return error_set(why, FAILED, EXIT_USAGE,
                          "bad fence '%s': use the number that 'vlock status' shows", text);
     e->fence = fence;
-    if (settings_note(e->ctx.options, &note, why) != DONE)
-        return FAILED;
     e->has_note = note != NULL;
     if (!note)
         note_make(made, e->verb, getpid());
-    return token_make(e->by, getpid(), note ? note : made, why);
+    return token_make(e->by, getpid(), note ? note_fit(made, note) : made, why);
 }
 
 enum outcome eviction_open(struct eviction *e, const struct options *options,

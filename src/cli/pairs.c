@@ -70,9 +70,11 @@ static const char *token_option(const struct options *options) {
 /* Returns true if --note asks for a note that `token` does not have. */
 static bool lacks_note(const struct options *options, const char *token) {
     const char *note = options->value[OPT_NOTE];
+    char fitted[NOTE_MAX_BYTES + 1];
     struct token_holder holder = {.pid = 0};
 
-    return note && *note && !(token_read(token, &holder) && strcmp(holder.note, note) == 0);
+    return note && *note &&
+           !(token_read(token, &holder) && strcmp(holder.note, note_fit(fitted, note)) == 0);
 }
 
 void pairs_warn(const struct context *ctx, unsigned limit) {

@@ -187,7 +187,7 @@ static enum outcome check_value(struct reading *r, enum option option, const cha
         return refuse(r, "the quotes would be part of the value of '%s': remove them", key);
     if (text_has_control(value) && (strstr(value, "\t#") || strstr(value, "\t;")))
         return refuse(r, "the value of '%s' " STRAY_COMMENT, key);
-    if (text_has_control(value))
+    if (text_has_control(value) && option != OPT_NOTE)
         return refuse(r, "the value of '%s' has control characters: remove them", key);
     if (settings_check(option, &setting, &why) != DONE)
         return refuse(r, "%s", why.text);

@@ -168,17 +168,6 @@ static enum outcome check_url(const struct setting *setting, struct error *why) 
     return outcome;
 }
 
-static enum outcome check_note(const struct setting *setting, struct error *why) {
-    char source[SETTING_SOURCE_BYTES];
-
-    if (strlen(setting->value) <= NOTE_MAX_BYTES && !text_has_control(setting->value))
-        return DONE;
-    settings_source(OPT_NOTE, setting, source);
-    return error_set(why, FAILED, settings_status(setting),
-                     "bad note in %s: use %d bytes at most, without control characters", source,
-                     NOTE_MAX_BYTES);
-}
-
 static enum outcome check_password(enum option option, const struct setting *setting,
                                    struct error *why) {
     char source[SETTING_SOURCE_BYTES];
@@ -242,7 +231,7 @@ enum outcome settings_check(enum option option, const struct setting *setting, s
         return check_map(setting, why);
     if (names_somebody(option) && !*value)
         return bad(option, setting, "it is empty: give it a value or leave the option out", why);
-    return option == OPT_NOTE ? check_note(setting, why) : DONE;
+    return DONE;
 }
 
 /* ---- values that are good, but not what was meant ---- */
@@ -485,13 +474,6 @@ enum outcome settings_wait(const struct options *options, int64_t *wait_ms, stru
         return error_set(why, FAILED, EXIT_USAGE, "-n and -w together: use one of them");
     *wait_ms = options->value[OPT_NONBLOCK] ? 0 : CLOCK_NEVER;
     return *wait_ms ? settings_duration(options, OPT_WAIT, wait_ms, why) : DONE;
-}
-
-enum outcome settings_note(const struct options *options, const char **note, struct error *why) {
-    struct setting setting = settings_find(options, OPT_NOTE);
-
-    *note = setting.value;
-    return *note ? check_note(&setting, why) : DONE;
 }
 
 enum outcome settings_conflict(const struct options *options, int *status, struct error *why) {

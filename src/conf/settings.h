@@ -132,9 +132,6 @@ enum outcome settings_ttl(const struct options *options, bool of_another, int64_
 /* -n and -w: 0: do not wait; CLOCK_NEVER: wait without end, which "none" says too. */
 enum outcome settings_wait(const struct options *options, int64_t *wait_ms, struct error *why);
 
-/* The note: at most NOTE_MAX_BYTES bytes, no control characters; NULL if none is set. */
-enum outcome settings_note(const struct options *options, const char **note, struct error *why);
-
 /* -E: the exit status if another holds the lock, 0 to 255; default EXIT_BUSY. */
 enum outcome settings_conflict(const struct options *options, int *status, struct error *why);
 

@@ -12,8 +12,8 @@
 
 #define HOLD_FOR "--hold-for "
 
-/* Copies as much of `text` as fits into `size` bytes, in whole characters. Replaces control
- * characters. */
+/* Writes as much of `text` as fits into `size` bytes, in whole characters, with a space for each
+ * control character. `text` may be `note` itself. */
 static void fit(char *note, size_t size, const char *text) {
     size_t used = 0;
 
@@ -26,10 +26,15 @@ static void fit(char *note, size_t size, const char *text) {
         for (size_t i = 0; i < length; i++)
             note[used + i] = text[used + i];
         if ((unsigned char)note[used] < ' ' || note[used] == 0x7f)
-            note[used] = '?';
+            note[used] = ' ';
         used += length;
     }
     note[used] = '\0';
+}
+
+const char *note_fit(char note[NOTE_MAX_BYTES + 1], const char *text) {
+    fit(note, NOTE_MAX_BYTES + 1, text);
+    return note;
 }
 
 /* A URL that contains a login must not be shown to others. Check the parts of a URL before

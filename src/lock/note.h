@@ -16,9 +16,12 @@
     "--note has no effect with %s, because a note is a part of the token that vlock makes: leave " \
     "out one of them"
 
+/* Makes a note of any text, so that no note stops a job: cuts it at the end of a character, and
+ * turns each control character into a space. Returns `note`. */
+const char *note_fit(char note[NOTE_MAX_BYTES + 1], const char *text);
+
 /* Makes a note up. `program` is the first word of the command, of which the part after the last '/'
- * is used; if it is NULL, the name of the process `pid` is used. A note that is too long for a
- * token is cut at the end of a character. */
+ * is used; if it is NULL, the name of the process `pid` is used. */
 void note_make(char note[NOTE_MAX_BYTES + 1], const char *program, long pid);
 
 /* Adds "--hold-for DUR" to the note. If there is no room, this replaces the note's end. */

@@ -59,13 +59,14 @@ static enum outcome make_grant(struct session *s, struct handle *h, struct task 
                                struct error *why) {
     const char *file = task->file ? task->file : "";
     size_t key = strlen(s->set->prefix) + strlen(task->name) + 1;
-    char token[TOKEN_MAX_BYTES + 1], *at;
+    char token[TOKEN_MAX_BYTES + 1], note[NOTE_MAX_BYTES + 1], *at;
     enum outcome outcome = DONE;
 
     if (task->token)
         text_copy(token, sizeof token, task->token, strlen(task->token));
     else
-        outcome = token_make(token, s->set->pid, task->note ? task->note : s->note, why);
+        outcome =
+            token_make(token, s->set->pid, task->note ? note_fit(note, task->note) : s->note, why);
     if (task->token && task->note && *task->note)
         message_warning(s->set->messages, "%s: " NOTE_NEEDS_TOKEN, task->name, "--token");
     if (outcome == DONE)

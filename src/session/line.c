@@ -202,7 +202,8 @@ static struct task *make_task(const struct session *s, const char *id,
                               struct error *why) {
     const char *first = options->operand_count ? options->operands[0] : "";
     const char *as = options->value[OPT_AS] ? options->value[OPT_AS] : first;
-    const char *note = NULL, *token = options->value[OPT_TOKEN];
+    const char *note = row->verb == VERB_ACQUIRE ? settings_value(options, OPT_NOTE) : NULL;
+    const char *token = options->value[OPT_TOKEN];
     const char *file = options->value[OPT_TOKEN_FILE];
     struct task read = {.verb = row->verb,
                         .replace = options->value[OPT_REPLACE] != NULL,
@@ -216,7 +217,6 @@ static struct task *make_task(const struct session *s, const char *id,
     }
     if ((row->operands && row->verb != VERB_CANCEL &&
          check_texts(s, row->verb, options, why) != DONE) ||
-        (row->verb == VERB_ACQUIRE && settings_note(options, &note, why) != DONE) ||
         read_times(s, row, options, &read, why) != DONE ||
         (row->verb == VERB_ACQUIRE && read_terms(s, options, &read, why) != DONE))
         return NULL;

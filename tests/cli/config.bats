@@ -157,7 +157,7 @@ pairs() {
     refuses ':1: unknown key: see vlock.conf(5)' 'password U0VDUkVU='
     hides U0VD
     refuses ":1: the quotes would be part of the value of 'note'" 'note = "x y"'
-    refuses ":1: the value of 'note' has control characters" $'note = x\ty'
+    refuses ":1: the value of 'log' has control characters" $'log = x\ty'
     for section in '[profiles x]' '[x]' '[profile ]' '[profile a b]' '[profile x] ttl = 3' '[profile x' \
         "[profile $(printf '%065d' 0)]"; do
         refuses ':2: bad section' '' "$section"

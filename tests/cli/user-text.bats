@@ -154,7 +154,6 @@ is_harmless() {
 @test "a control character is refused where a text becomes a line of some output" {
     gives 64 acquire $'a\nb'
     gives 64 acquire --prefix $'a\nb' "$K"
-    gives 64 acquire --note $'a\nb' "$K"
     gives 64 acquire --token $'a\nb' "$K"
     gives 0 session <<<$'a\eb locked x'
     hides $'\e'

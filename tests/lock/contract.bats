@@ -103,11 +103,15 @@ fence_of_new_lock() {
     hides 0123456789abcdef0123456789abcdef
 }
 
-@test "a note is at most 128 bytes without control characters" {
-    gives 0 acquire -t 10m --note "$(printf 'n%.0s' {1..128})" "$K"
-    gives 64 acquire -t 10m --note "$(printf 'n%.0s' {1..129})" "$K-2"
-    gives 64 acquire -t 10m --note $'a\nb' "$K-2"
-    is_free "$K-2"
+@test "a note is cut to 128 bytes at the end of a character, and its control characters become spaces" {
+    has_note() { # GIVEN SHOWN
+        gives 0 run --note "$1" "$K" -- "$VLOCK_BIN" status --json "$K"
+        [ -z "$stderr" ]
+        jq -e --arg note "$2" '.holder.note == $note' <<<"$output"
+    }
+    has_note "$(printf 'n%.0s' {1..5000})" "$(printf 'n%.0s' {1..128})"
+    has_note "$(printf '修%.0s' {1..44})" "$(printf '修%.0s' {1..42})"
+    has_note $'a\nb\tc\e\x7fd\r\n' 'a b c  d  '
 }
 
 @test "-q silences the busy message, -E 0 that and the status" {

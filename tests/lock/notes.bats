@@ -110,13 +110,24 @@ notes() {
     not grep note <<<"$output"
     gives 0 run --note yours "$K" -- "$VLOCK_BIN" status "$K"
     grep -q 'note     yours' <<<"$output"
-    VLOCK_NOTE=$(printf %0129d 0) gives 78 run "$K" -- true
-    says 'bad note in VLOCK_NOTE'
     VLOCK_NOTE= gives 78 run "$K" -- true
-    gives 64 run --note "$(printf %0129d 0)" "$K" -- true
-    says 'bad note in --note'
-    gives 64 acquire --note $'a\tb' "$K"
     is_free "$K"
+}
+
+@test "no note stops a command, wherever it comes from" {
+    long=$(printf %0200d 0)
+    notes "${long:0:128}" "VLOCK_NOTE=$long"
+    notes 'Fix it  ' $'VLOCK_NOTE=Fix it\r\n'
+    printf 'note = a\tb%s\n' "$long" | install -m 600 /dev/stdin conf
+    notes "a b${long:0:125}" "VLOCK_CONFIG=$PWD/conf"
+    gives 0 session --json <<<"1 acquire --note $long $K"$'\n'"2 status $K"
+    has <(echo "$output") "\"note\":\"${long:0:128}\""
+    gives 0 run --hold-for 1h --note "$long" "$K" -- true
+    gives 0 break --yes --note $'a\nb'"$long" "$K"
+    take "$K"
+    gives 0 break --yes --note $'a\nb'"$long" "$K"
+    gives 0 status --json "$K"
+    jq -e --arg note "a b${long:0:125}" '.last_run.note == $note' <<<"$output"
 }
 
 @test "what is left of --hold-for is kept, and says until when" {

@@ -157,7 +157,6 @@ stop_until_lapse() {
     gives 79 stop --fence 5 "$K"
     says 'not stopped'
     gives 64 stop --yes -w soon "$K"
-    gives 64 stop --yes --note $'a\nb' "$K"
     held_by "$K" "$TOKEN"
     gives 75 stop -w 0 --fence "$("$VLOCK_BIN" status --json "$K" | jq .fence)" "$K"
     status_is .stopping

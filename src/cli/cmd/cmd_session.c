@@ -25,7 +25,6 @@ static enum outcome read_settings(struct session_settings *out, struct context *
     const struct options *options = ctx->options;
     const char *alive = options->value[OPT_KEEP_ALIVE];
     pid_t process = getppid();
-    const char *note;
     int64_t wait_ms;
     int pidfd = -1;
 
@@ -37,8 +36,7 @@ static enum outcome read_settings(struct session_settings *out, struct context *
         settings_duration(options, OPT_GRACE, &out->grace_ms, why) != DONE)
         return FAILED;
     /* Each request reads these. A bad one is better told now. */
-    if (settings_wait(options, &wait_ms, why) != DONE ||
-        settings_note(options, &note, why) != DONE || enclosing_check(why) != DONE)
+    if (settings_wait(options, &wait_ms, why) != DONE || enclosing_check(why) != DONE)
         return FAILED;
     if (alive && keeper_find(alive, &process, &pidfd, why) != DONE)
         return FAILED;
