@@ -112,9 +112,10 @@ static enum outcome explain_not_taken(const char *path, enum tokenfile_take take
             return error_set(why, FAILED, EXIT_NO_TOKEN, "there is no token file '%s': its name %s",
                              path, stray_bytes(path));
         return error_set(why, FAILED, EXIT_NO_TOKEN,
-                         "there is no token file '%s': the lock was released already, or never "
-                         "acquired",
-                         path);
+                         "there is no token file '%s'%s: check the path, and see with 'vlock "
+                         "status' whether the "
+                         "lock is held (a release removes the file)",
+                         path, *path == '/' ? "" : " in the working directory");
     case TAKE_ODD:
         return error_set(why, FAILED, EXIT_DATA,
                          "the token file '%s' is a symbolic link, or not a regular file: name the "
@@ -128,7 +129,10 @@ static enum outcome explain_not_taken(const char *path, enum tokenfile_take take
     case TAKE_REFUSED:
         break;
     }
-    return error_set(why, FAILED, EXIT_SYSTEM,
+    if (errno != EACCES && errno != EPERM)
+        return error_set(why, FAILED, EXIT_SYSTEM, "cannot open the token file '%s': %s", path,
+                         strerror(errno));
+    return error_set(why, FAILED, EXIT_REFUSED,
                      "cannot open the token file '%s' (%s): only the user who acquired it can read "
                      "it",
                      path, strerror(errno));
@@ -191,7 +195,7 @@ bool tokenfile_peek(const char *path, const char *but, const char *name,
         return false;
     found = !(but && file_is_at(AT_FDCWD, but, fd)) &&
             tokenfile_load(fd, &content, &fault) == LOAD_GOOD &&
-            (content.bare || strcmp(content.name, name) == 0);
+            (content.bare || !name || strcmp(content.name, name) == 0);
     if (found)
         memcpy(token, content.token, sizeof content.token);
     close(fd);
