@@ -107,7 +107,8 @@ waits() { [[ $("$VLOCK_BIN" status --json -- "$1") == *"\"waiting\":$2,"* ]]; }
     shows nnn...
     # shellcheck disable=SC2016 # of the shell inside
     enter '"$VLOCK_BIN" list "$K-none"'
-    shows 'no lock that matches is held on'
+    shows 'that matches is held on'
+    ! on_server || shows 'no lock of vlock that matches' 'finds those of other clients'
     close_terminal
     [ "$(grep -a nnn "$TTY/screen" | tr -d '\r' | LC_ALL=C.UTF-8 wc -L)" -le 70 ]
 }

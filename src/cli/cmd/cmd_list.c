@@ -181,6 +181,16 @@ static enum outcome refuse_no_jobs(const struct finding *f, struct error *why) {
         *prefix ? "')" : "");
 }
 
+/* On a server, only --foreign finds the lock of another client. */
+static void tell_none(const struct finding *f, bool runs) {
+    bool has_seen_all = f->ctx.address.kind == ADDRESS_LOCAL || f->survey.strings;
+
+    message_note(&f->ctx.messages, "no lock%s%s is %s on %s%s", has_seen_all ? "" : " of vlock",
+                 f->ctx.options->operand_count ? " that matches" : "", runs ? "known" : "held",
+                 f->ctx.address.shown,
+                 has_seen_all || runs ? "" : ": --foreign PATTERN finds those of other clients");
+}
+
 static enum outcome print(struct finding *f, enum outcome found, const struct child_found *process,
                           struct error *why) {
     const struct options *options = f->ctx.options;
@@ -206,9 +216,7 @@ static enum outcome print(struct finding *f, enum outcome found, const struct ch
     else if (f->survey.count)
         list_table(print.to, &list);
     else if (list.complete && !list.late && isatty(STDERR_FILENO))
-        message_note(&f->ctx.messages, "no lock%s is %s on %s",
-                     options->operand_count ? " that matches" : "", list.runs ? "known" : "held",
-                     f->ctx.address.shown);
+        tell_none(f, list.runs);
     return print_end(&print, process, why);
 }
 
