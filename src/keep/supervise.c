@@ -266,7 +266,7 @@ static void kill_late(struct supervised *s) {
     if (s->asked_ms && !hurries) {
         if (s->lease == LEASE_LOST) /* FRONT expects SIGKILL now, and the names take a moment */
             guard_due(s->guard, now_ms + NAMES_MS / 2);
-        tree_names(s->tree, names, sizeof names);
+        tree_names_killable(s->tree, names, sizeof names);
     }
     kill_tree(s);
     if (!s->asked_ms || !*names)
@@ -284,7 +284,8 @@ static void kill_orphaned(struct supervised *s) {
 
     kill_tree(s);
     if (cuts)
-        message_warning(s->messages, "vlock was killed: lock-guard has killed the command");
+        message_warning(s->messages, "vlock was killed: lock-guard %s the command",
+                        s->stage == STAGE_KILLED ? "has killed" : "has tried to kill");
 }
 
 static int64_t after_grace_ms(const struct supervised *s) {

@@ -234,6 +234,10 @@ static int64_t halfway_to(int64_t due_ms) {
     return now_ms + clock_earlier((due_ms - now_ms) / 2, OTHERS_MS);
 }
 
+static bool is_unkillable(const struct tree_member *member) {
+    return kill(member->pid, 0) < 0 && errno == EPERM;
+}
+
 /* Returns true if a descendant lives that we may not signal. */
 static bool has_unkillable(struct tree *tree) {
     bool found = false;
@@ -241,7 +245,7 @@ static bool has_unkillable(struct tree *tree) {
     begin_search(tree);
     tree_walk(tree, 0);
     for (unsigned i = 0; i < tree->count && !found; i++)
-        found = is_living(&tree->members[i]) && kill(tree->members[i].pid, 0) < 0 && errno == EPERM;
+        found = is_living(&tree->members[i]) && is_unkillable(&tree->members[i]);
     tree_list_clear(tree);
     return found;
 }
@@ -304,7 +308,7 @@ static unsigned add_names(struct tree *tree, char *out, size_t bytes, unsigned l
     return shown;
 }
 
-enum whom { ALL, IN_SESSION, OUTSIDE_SESSION };
+enum whom { ALL, KILLABLE, IN_SESSION, OUTSIDE_SESSION };
 
 /* A process whose session cannot be told is not taken for a daemon. */
 static bool is_meant(struct tree *tree, struct tree_member *member, enum whom whom, pid_t session) {
@@ -313,8 +317,8 @@ static bool is_meant(struct tree *tree, struct tree_member *member, enum whom wh
     bool meant;
     int dir;
 
-    if (whom == ALL)
-        return true;
+    if (whom == ALL || whom == KILLABLE)
+        return whom == ALL || !is_unkillable(member);
     own = getsid(member->pid);
     if (own < 0 || own == session)
         return whom == IN_SESSION;
@@ -356,6 +360,10 @@ static void write_names(struct tree *tree, enum whom whom, pid_t session, char *
 
 void tree_names(struct tree *tree, char *out, size_t bytes) {
     write_names(tree, ALL, 0, out, bytes);
+}
+
+void tree_names_killable(struct tree *tree, char *out, size_t bytes) {
+    write_names(tree, KILLABLE, 0, out, bytes);
 }
 
 void tree_names_in(struct tree *tree, pid_t session, char *out, size_t bytes) {

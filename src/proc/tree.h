@@ -190,6 +190,9 @@ void tree_kill_but(struct tree *tree, const char *name, int64_t due_ms);
  * too long, and is empty if nothing lives. */
 void tree_names(struct tree *tree, char *out, size_t bytes);
 
+/* Does the same for the descendants that we may signal. */
+void tree_names_killable(struct tree *tree, char *out, size_t bytes);
+
 /* Does the same for the descendants in `session` alone. */
 void tree_names_in(struct tree *tree, pid_t session, char *out, size_t bytes);
 
