@@ -114,9 +114,9 @@ enum outcome tokenfile_read(int fd, const char *path, const char *text, ssize_t 
                             struct tokenfile *out, struct error *why);
 
 /* Copies the token of the file at `path` to `token`, if the file can be read at once, is for the
- * lock `name` or a bare token, and is not the same file as `but` (which may be NULL). Never waits,
- * and takes no flock: token files are only ever replaced as a whole. Returns false, with `token`
- * unchanged, if there is no such token. */
+ * lock `name` (NULL: any) or a bare token, and is not the same file as `but` (which may be NULL).
+ * Never waits, and takes no flock: token files are only ever replaced as a whole. Returns false,
+ * with `token` unchanged, if there is no such token. */
 bool tokenfile_peek(const char *path, const char *but, const char *name,
                     char token[TOKEN_MAX_BYTES + 1]);
 

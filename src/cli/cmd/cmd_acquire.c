@@ -178,6 +178,16 @@ static void log_end(const struct acquire *a, enum outcome outcome, int status) {
     event_log_write(&log, &entry);
 }
 
+/* Returns true if a later command would look for the token in VLOCK_TOKEN_FILE, and not find it. If
+ * that file is for another lock, the command takes VLOCK_TOKEN instead. */
+static bool file_hides_token(const struct context *ctx) {
+    const char *path = getenv("VLOCK_TOKEN_FILE");
+    char token[TOKEN_MAX_BYTES + 1];
+
+    return path && (tokenfile_peek(path, NULL, ctx->name, token) ||
+                    !tokenfile_peek(path, NULL, NULL, token));
+}
+
 int cmd_acquire(const struct options *options, const struct child_found *found) {
     const char *format = options->value[OPT_FORMAT];
     struct acquire a = {.acquisition.conflict = EXIT_BUSY};
@@ -201,7 +211,7 @@ int cmd_acquire(const struct options *options, const struct child_found *found) 
         message_note(&a.ctx.messages,
                      "this token releases the lock: use --token-file F to keep it");
     if (outcome == DONE && !format && !a.ctx.options->value[OPT_TOKEN_FILE] &&
-        getenv("VLOCK_TOKEN_FILE"))
+        file_hides_token(&a.ctx))
         message_note(&a.ctx.messages, "the token is not in the file that VLOCK_TOKEN_FILE names: "
                                       "only --token-file F writes one");
     if (outcome != DONE && format && strncmp(format, "shell", strlen("shell")) == 0)
