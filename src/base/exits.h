@@ -23,8 +23,8 @@
       "the token file, the answer, or the local store's directory "                               \
       "cannot be written")                                                                        \
     X(EXIT_BUSY, 75,                                                                              \
-      "busy: someone else holds the lock and the wait, if any, is over; or the run was "          \
-      "superseded")                                                                               \
+      "busy: someone else holds the lock, or a grace period blocks it, and the wait is over; "    \
+      "the run was superseded; the answer to a question was no")                                  \
     X(EXIT_PROTOCOL, 76, "the server's reply makes no sense, or a lock file is damaged")          \
     X(EXIT_REFUSED, 77,                                                                           \
       "refused: authentication, ACL, read-only replica, a server that "                           \
@@ -33,8 +33,8 @@
       "configuration: empty or malformed URL or variable, bad configuration file; for list "      \
       "--late: no job has a schedule")                                                            \
     X(EXIT_NOT_OWNED, 79,                                                                         \
-      "not owned: the token no longer holds the lock; for run: the "                              \
-      "lock was lost while the command ran")                                                      \
+      "not owned: the token no longer holds the lock; for run: the lock was lost while the "      \
+      "command ran; for break and stop: the holder has changed")                                  \
     X(EXIT_TIMED_OUT, 124, "run: stopped by --max-runtime")                                       \
     X(EXIT_CANNOT_EXECUTE, 126, "run: the command cannot be executed")                            \
     X(EXIT_NOT_FOUND, 127, "run: the command was not found")
