@@ -76,6 +76,14 @@ if [ "$(jq --version)" = jq-1.6 ] && [ ! -x build/jq/bin/jq ] && command -v micr
 fi
 PATH=$PWD/build/jq/bin:$PATH
 
+# The tests must neither use the machine's own store nor depend on its settings.
+apart() { exec "$@"; }
+if [ -e /etc/vlock/vlock.conf ]; then
+    unshare -m true 2>/dev/null ||
+        die "the tests would read /etc/vlock/vlock.conf: run them as root, which hides it from them, or move it away"
+    apart() { exec unshare -m sh -c 'mount -t tmpfs -o mode=755 none /etc/vlock && exec "$@"' sh "$@"; }
+fi
+
 passed=0 failed=0 skipped=0
 results=$PWD/build/tests
 rm -rf "$results" build/*/tests/results
@@ -209,7 +217,7 @@ chosen=$(listed "$@")
 
 # In the background, so that a signal is acted on at once; which would have the tests ignore SIGINT
 # and SIGQUIT. Of what ctest prints, only the lines of one.sh are shown.
-env --default-signal TEST_MARK="$mark" VLOCK_TEST_TEMPORARY="$temporary" \
+apart env --default-signal TEST_MARK="$mark" VLOCK_TEST_TEMPORARY="$temporary" \
     ctest --test-dir "$results" -V -j "${VLOCK_TEST_JOBS:-$((7 * $(nproc)))}" "$@" 2>&1 |
     tee "$results/ctest.log" | LC_ALL=C sed -Eun 's/^[0-9]+: (ok  |FAILED |    )/\1/p' &
 wait $! || :

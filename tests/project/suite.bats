@@ -209,6 +209,19 @@ logged() { LC_ALL=C sort -u log | paste -sd, -; }
     [ "$status" -eq 0 ]
 }
 
+@test "the tests do not see the machine's vlock.conf" {
+    unshare -m true || skip 'only root can make that file for one test'
+    repository
+    put plain.bats quick 'it is hidden' '[ ! -e /etc/vlock/vlock.conf ]'
+    mkdir -p etc/vlock
+    echo 'url = local:' >etc/vlock/vlock.conf
+    observe unshare -m sh -ec 'mount -t overlay -o lowerdir=etc:/etc none /etc || exit 77
+        [ -e /etc/vlock/vlock.conf ]
+        exec env -i PATH="$PWD/bin:/usr/bin:/bin" LOG="$PWD/log" sh repo/tests/run.sh 3>&-'
+    [ "$status" -ne 77 ] || skip 'there is no overlay file system here'
+    [ "${lines[-1]}" = '3 passed, 0 failed' ]
+}
+
 @test "a suite that takes long is begun first" {
     repository
     put large.bats quick large
