@@ -74,7 +74,7 @@ with_pipe() {
         local example
         example=$("$VLOCK_BIN" help "$1" | sed -n 's/^Example: //p')
         [ -n "$example" ]
-        observe bash -c "$example"
+        observe bash -c "${example//'/tmp/job.$$ job'/'token deploy'}" # all in one shell
         [ "$status" -eq 0 ]
     }
     runs acquire

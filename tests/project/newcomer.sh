@@ -23,6 +23,8 @@ printf 'deploy:\n\t@echo deployed under $$VLOCK_NAME\n' >Makefile
 used=$(cd "$source" && commands 'Use it')
 follow "$used" | tee log
 [ "$(grep -c 'deployed under deploy' log)" -eq 3 ]
+sudo vlock config | grep -F valkey://locks.example
+sudo rm /etc/vlock/vlock.conf
 vlock help >/dev/null
 [ -e /usr/local/share/man/man1/vlock.1 ]
 

@@ -111,7 +111,7 @@ try() {
     status=0
     unshare --mount --pid --fork --kill-child sh "$work/enter.sh" "$root" "$user" "$@" \
         >"$work/$release-$user.log" 2>&1 </dev/null || status=$?
-    calls=$(grep 'COMMAND=' "$root/var/log/sudo.log" 2>/dev/null | grep -vc 'cmake --install') || :
+    calls=$(grep 'COMMAND=' "$root/var/log/sudo.log" 2>/dev/null | grep -vc 'cmake --install\|/etc/vlock\|vlock config') || :
     rm -rf --one-file-system "$root"
     if [ "$status" -ne 0 ]; then
         say "FAILED  $release, $user: $* (status $status)"
