@@ -9,7 +9,7 @@ local function grants_of(lock)
     local last = lock.last
     if not lock.is_readable or (last and not string.find(last, '^%d+$')) then return nil end
     local _, now_us = now()
-    local fence = last and last + 1 or 1
+    local fence = last and last + 1.0 or 1 -- in Lua 5.4 an integer could wrap around
     if fence < now_us then fence = now_us end
     return fence < 2 ^ 53 and fence or nil
   end

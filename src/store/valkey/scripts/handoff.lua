@@ -6,7 +6,7 @@ local function handoff_of(lock)
   -- shorter than the last: if a host loses its power, its waiters must not cost one whole claim
   -- each.
   function handoff.claim_ms(it)
-    local left = math.min(it.ms, MOST_CLAIM_MS) / 2 ^ (tonumber(lock.claim) or 0)
+    local left = math.min(tonumber(it.ms), MOST_CLAIM_MS) / 2 ^ (tonumber(lock.claim) or 0)
     return math.max(LEAST_CLAIM_MS, math.floor(left))
   end
 

@@ -19,6 +19,10 @@
 --
 -- Harmless writes come first and the lock itself last. If an ACL forbids a command in the middle of
 -- a script, the lock then stays as it was. A command that may be missing is run with try().
+--
+-- The scripts run in Lua 5.1, and on Dragonfly in 5.4. There math.min() and math.max() take no text
+-- for a number, and `/`, `^` and a fraction give a float. That must pass through math.floor() or
+-- digits() before it is returned or joined to a text.
 
 -- The keys: the lock; its fence hash (state.lua); the mark of an acquire that was withdrawn or sent
 -- again; the queue and its waiters (waiters.lua).
