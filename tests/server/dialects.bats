@@ -4,6 +4,7 @@
 
 load ../lib/helpers
 load ../lib/queues
+load ../lib/holders
 load ../lib/session
 
 setup_file() { start_store valkey; }
@@ -88,6 +89,65 @@ every_command() {
     cli rpush "$K" x
     gives 76 acquire -t 1m "$K"
     says "the key '$K' holds a list, not a lock"
+}
+
+# evaluates SCRIPT [OPTION...]: runs it on $K through the dialect.
+evaluates() { observe "$SERVER_KIND-cli" --no-raw -p "${DIALECT_URL##*:}" "${@:2}" eval "$1" 1 "$K"; }
+
+@test "the imitation of Dragonfly answers from Lua 5.4, and fails for good once that differs from 5.1" {
+    speaks dragonfly
+    evaluates 'return 4 / 2' -3
+    prints '(double) 2'
+    evaluates 'return 4 / 2'
+    prints '"2"'
+    evaluates "redis.call('SET', KEYS[1], 4 / 2) return redis.call('INCR', KEYS[1])" -3
+    prints '(integer) 3'
+    evaluates "redis.call('SET', KEYS[1], 'x' .. 4 / 2)"
+    [[ $output == *"it runs SET $K x2.0 instead of SET $K x2" ]]
+    speaks old-dragonfly
+    for script in "return math.min('1', 2)" 'return 1'; do
+        evaluates "$script"
+        [[ $output == *'attempt to compare'* ]]
+    done
+}
+
+@test "in Dragonfly's Lua a lock is handed off, shared, stopped, and run once" {
+    speaks dragonfly
+    enter A "$K"
+    line_up B --slots 2 "$K"
+    line_up C --shared "$K"
+    leave A
+    gets_in B
+    gets_in C
+    gives 75 acquire -n --slots 2 "$K"
+    is_so "$K" '.holding == 2'
+    leave B C
+    enter D "$K"
+    gives 0 stop --yes "$K"
+    goes 79 D
+    for _ in 1 2; do gives 0 run --once 1h "$K" -- sh -c 'echo ran >>runs'; done
+    [ "$(<runs)" = ran ]
+    not has "$DIALECT/err" differs
+}
+
+@test "on Dragonfly the waiters are served after a restart that has lost their queue" {
+    own_server
+    speaks dragonfly
+    take -t 10m "$K"
+    stand A -w 10m
+    stand B -w 10m --shared
+    stop_server
+    start_again
+    served_somehow A B
+    not has "$DIALECT/err" differs
+}
+
+@test "in Dragonfly's Lua the greatest integer as a fence does not wrap around" {
+    speaks dragonfly
+    cli hset "$(beside "$K" fence)" fence 9223372036854775807
+    gives 76 acquire -t 1m "$K"
+    says 'cannot grow'
+    not has "$DIALECT/err" differs
 }
 
 # --- hosted services -------------------------------------------------------------------------

@@ -3,11 +3,14 @@
 be installed here. See DIALECTS. Listens on a free port of the loopback, which it writes to DIR/port.
 DIR/log has the first word of each command, and `connection` for each connection.
 
-Only commands are changed. One that is refused becomes one that the server refuses, so replies and
-pushes keep their order. Each script gets another table `redis`, which refuses what no script may run."""
+A command that is refused becomes one that the server refuses, so replies and pushes keep their order.
+Each script gets another table `redis`, which refuses what no script may run. Dragonfly has Lua 5.4:
+there each script runs a second time, in replay.lua, which gives the answer."""
+import contextlib
 import hashlib
 import os
 import socket
+import subprocess
 import sys
 import threading
 
@@ -50,16 +53,34 @@ local function try(command, ...)
   local reply = real.pcall(command, ...)
   if type(reply) == 'table' and reply.err then return {err = (dragonfly and '-' or '') .. reply.err} end
   if no_run_id and name == 'INFO' then return (string.gsub(reply, 'run_id:%x+', '')) end
+  if dragonfly and name == 'TIME' then return {tonumber(reply[1]), reply[2] - reply[2] % 1000} end
   if dragonfly and (name == 'ZRANGE' and select(4, ...) or name == 'ZPOPMIN') then
     for at = 2, #reply, 2 do reply[at] = tonumber(reply[at]) end
   end
   return reply
 end
-local redis = {pcall = try, sha1hex = real.sha1hex, error_reply = real.error_reply,
+local calls = {}
+local function literal(value)
+  if type(value) == 'string' then return string.format('%q', value) end
+  if type(value) == 'number' then return string.format(value % 1 == 0 and '%.0f' or '%.17g', value) end
+  if type(value) ~= 'table' then return tostring(value) end
+  local fields = {}
+  for key, one in pairs(value) do fields[#fields + 1] = '[' .. literal(key) .. ']=' .. literal(one) end
+  return '{' .. table.concat(fields, ',') .. '}'
+end
+local function try_and_note(...)
+  local words, reply = {...}, try(...)
+  for at = 1, select('#', ...) do
+    words[at] = type(words[at]) == 'number' and string.format('%.17g', words[at]) or tostring(words[at])
+  end
+  calls[#calls + 1] = {table.concat(words, ' '), reply}
+  return reply
+end
+local redis = {pcall = dragonfly and try_and_note or try, sha1hex = real.sha1hex, error_reply = real.error_reply,
                REDIS_VERSION_NUM = not dragonfly and real.REDIS_VERSION_NUM or nil}
 function redis.call(...)
-  local reply = try(...)
-  if type(reply) == 'table' and reply.err then error(dragonfly and reply.err or reply, 0) end
+  local reply = redis.pcall(...)
+  if type(reply) == 'table' and reply.err then error(reply, 0) end
   return reply
 end
 local function script()
@@ -67,13 +88,14 @@ local function script()
 AFTER = """
 end
 if not dragonfly then return script() end
-local fine, reply = pcall(script)
-if fine then return reply end
-return {err = 'ERR Error running script (call to ' .. string.rep('0', 40) .. '): @user_script:2: ' .. reply}
+local fine = pcall(script)
+return {'to be replayed', sha, literal({keys = KEYS, arguments = ARGV, calls = calls, fine = fine}), false}
 """
 
 DIR, DIALECT, PORT = sys.argv[1], DIALECTS[sys.argv[2]], int(sys.argv[3])
 HASHES = {}  # of a client's script: that of the script that the server got instead
+TEXTS = {}  # of a client's script, by its hash
+LUA_IS_BUSY = threading.Lock()
 
 
 def refusal(text):
@@ -84,9 +106,11 @@ def wrapped(text):
     first, rest = text.split(b"\n", 1) if text.startswith(b"#!") else (b"", text)
     refused = ", ".join(f"[{name!r}] = {error!r}" for name, error in DIALECT.get("in_scripts", {}).items())
     traits = ", ".join(str(DIALECT.get(name, False)).lower() for name in ("dragonfly", "no_run_id"))
-    whole = first + f"\nlocal refused, dragonfly, no_run_id = {{{refused}}}, {traits}{BEFORE}".encode()
+    sha = hashlib.sha1(text).hexdigest()
+    whole = first + f"\nlocal sha, refused, dragonfly, no_run_id = '{sha}', {{{refused}}}, {traits}{BEFORE}".encode()
     whole += rest + AFTER.encode()
-    HASHES[hashlib.sha1(text).hexdigest().encode()] = hashlib.sha1(whole).hexdigest().encode()
+    TEXTS[sha.encode()] = text
+    HASHES[sha.encode()] = hashlib.sha1(whole).hexdigest().encode()
     return whole
 
 
@@ -103,20 +127,37 @@ def translated(words, database):
     return words
 
 
-def pass_replies(server, client):
-    try:
-        while data := server.recv(65536):
-            client.sendall(data)
+def replayed(lua, reply):
+    """Returns the bytes of a reply. In place of the notes of a script, that is the answer of replay.lua."""
+    if reply.kind != b"*" or not reply.value or reply.value[0] != b"to be replayed":
+        return reply.raw
+    _, sha, notes, _ = reply.value
+    texts = [TEXTS[sha], sha, b"_\r\n" if reply.raw.endswith(b"_\r\n") else b"$-1\r\n", notes]
+    with LUA_IS_BUSY:
+        while True:
+            lua.stdin.write(b"".join(b"%d\n%s" % (len(text), text) for text in texts))
+            lua.stdin.flush()
+            kind, text = resp.read(lua.stdout).value
+            if kind == b"reply":
+                return text
+            texts = [hashlib.sha1(text).hexdigest().encode()]
+
+
+def pass_replies(server, client, lua):
+    """Goes on after the client has gone, so that its last scripts are replayed, too."""
+    with server.makefile("rb") as stream, contextlib.suppress(EOFError, OSError):
+        while data := replayed(lua, resp.read(stream)) if lua else stream.read1():
+            with contextlib.suppress(OSError):
+                client.sendall(data)
+    with contextlib.suppress(OSError):
         client.shutdown(socket.SHUT_RDWR)
-    except OSError:
-        pass
 
 
-def serve(client, log):
+def serve(client, log, lua):
     with client, socket.create_connection(("127.0.0.1", PORT)) as server, client.makefile("rb") as stream:
         for link in client, server:
             link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        replies = threading.Thread(target=pass_replies, args=(server, client), daemon=True)
+        replies = threading.Thread(target=pass_replies, args=(server, client, lua), daemon=True)
         replies.start()
         database = b"0"
         try:
@@ -136,6 +177,10 @@ def serve(client, log):
 
 
 def main():
+    lua = None
+    if DIALECT.get("dragonfly"):  # it ends with its input
+        lua = subprocess.Popen(["lua5.4", os.path.join(os.path.dirname(__file__), "replay.lua")],
+                               stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     listener = socket.create_server(("127.0.0.1", 0), backlog=128)
     port = os.path.join(DIR, "port")
     with open(port + ".new", "w", encoding="ascii") as file:
@@ -145,7 +190,7 @@ def main():
         while True:
             client, _ = listener.accept()
             log.write(b"connection\n")
-            threading.Thread(target=serve, args=(client, log), daemon=True).start()
+            threading.Thread(target=serve, args=(client, log, lua), daemon=True).start()
 
 
 main()
