@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # What operators and programs see of a lock that several hold: status, list, break, wait, the messages,
 # the formats of acquire, and the session.
-# also on: valkey! cluster sentinel
+# also on: valkey! cluster sentinel dragonfly
 
 load ../lib/helpers
 load ../lib/queues

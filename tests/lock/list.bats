@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # vlock list: on this machine, and on a server. completion.bats has the names that shells complete.
-# also on: valkey sentinel
+# also on: valkey sentinel dragonfly
 
 load ../lib/helpers
 load ../lib/terminal

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # --slots and --shared for run, acquire and the commands that take a token, on every store.
-# also on: valkey! cluster sentinel
+# also on: valkey! cluster sentinel dragonfly
 # shellcheck disable=SC2016,SC2030,SC2031 # for the shell inside; each test has its own variables
 # bats file_tags=quick
 

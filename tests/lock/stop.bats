@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # vlock stop: the holder loses the lock, and the next one gets it only when the old command is gone.
-# also on: valkey! cluster sentinel
+# also on: valkey! cluster sentinel dragonfly
 # bats file_tags=quick
 
 load ../lib/helpers

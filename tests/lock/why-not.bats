@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Why a job did not run, as status, JSON and the metrics tell it.
-# also on: valkey! quorum! cluster sentinel
+# also on: valkey! quorum! cluster sentinel dragonfly
 
 load ../lib/helpers
 load ../lib/queues

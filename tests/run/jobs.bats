@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # What a run records, and --once, --latest and --preempt, on every store.
-# also on: valkey! cluster sentinel
+# also on: valkey! cluster sentinel dragonfly
 # shellcheck disable=SC2016 # for the shell inside, and for jq
 # bats file_tags=quick
 

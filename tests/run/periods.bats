@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # --once with a schedule or a period of the calendar, on every store. unit/lock/period_test.c has the awkward zones.
-# also on: valkey! cluster sentinel quorum!
+# also on: valkey! cluster sentinel quorum! dragonfly
 # shellcheck disable=SC2016 # for the shell inside
 # bats file_tags=quick
 

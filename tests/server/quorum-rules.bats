@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # What the simulation of a quorum (unit/store/quorum) rests on: its members are like the real ones, and it
 # notices a rule that is missing.
-# also on: redis old-redis newest-valkey newest-redis
+# also on: redis old-redis newest-valkey newest-redis dragonfly
 # bats file_tags=quick
 
 load ../lib/helpers
