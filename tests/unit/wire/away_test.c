@@ -56,9 +56,12 @@ static void answer(int fd) {
 
     while ((got = read(fd, bytes, sizeof bytes - 1)) > 0) {
         bytes[got] = '\0';
-        for (size_t i = 0; i < 3; i++)
-            if (strstr(bytes, replies[i][0]) && write(fd, replies[i][1], strlen(replies[i][1])) < 0)
-                return;
+        /* A server that was stopped finds several requests in one read. */
+        for (const char *at = bytes; *at; at++)
+            for (size_t i = 0; i < 3; i++)
+                if (strncmp(at, replies[i][0], strlen(replies[i][0])) == 0 &&
+                    write(fd, replies[i][1], strlen(replies[i][1])) < 0)
+                    return;
     }
 }
 
