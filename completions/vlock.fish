@@ -8,12 +8,12 @@ function __vlock_where
     set -l i 2
     while test $i -le (count $words)
         switch $words[$i]
-            case --wait --ttl --slots --lock --serial --once --token --token-env --token-file --format --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --on-lost --keep-alive --late --sort --fence --grace --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --connect-timeout --reply-timeout --config --profile --check --log
+            case --wait --ttl --slots --lock --command --serial --once --token --token-env --token-file --format --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --on-lost --keep-alive --late --sort --fence --grace --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --connect-timeout --reply-timeout --config --profile --check --log
                 set i (math $i + 1)
             case --
                 test "$command" = run; and set command run:
             case '-*'
-                string match -qr '^-[nsaqvhV]*([wtlEuP])$' -- $words[$i]; and set i (math $i + 1)
+                string match -qr '^-[nsaqvhV]*([wtlcEuP])$' -- $words[$i]; and set i (math $i + 1)
             case '*'
                 if test "$command" = run
                     set command run:
@@ -98,6 +98,7 @@ complete -c vlock -n '__vlock_is acquire reacquire run session doctor' -s t -l t
 complete -c vlock -n '__vlock_is acquire run' -s s -l shared -d 'take a shared (read) lock, which any number of clients can hold together'
 complete -c vlock -n '__vlock_is acquire run' -l slots -x -d 'take one of N slots (a semaphore); VLOCK_SLOT is the slot number, 1 to N'
 complete -c vlock -n '__vlock_is run' -s l -l lock -x -a '(__vlock_names)' -d 'also take this lock; repeat for up to 32 locks, and write -- before CMD'
+complete -c vlock -n '__vlock_is run' -s c -l command -x -d 'instead of CMD, give TEXT to $SHELL -c (default /bin/sh); may follow NAME'
 complete -c vlock -n '__vlock_is acquire run' -l latest -d 'keep only the newest waiter that has this option; older ones exit 75'
 complete -c vlock -n '__vlock_is acquire run' -l serial -x -d 'like --latest, by build number: exit 75 if a higher N is waiting or has had the lock'
 complete -c vlock -n '__vlock_is run' -l preempt -d 'like --latest, and also stop a running holder that has --preempt'

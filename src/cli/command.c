@@ -33,7 +33,7 @@ const struct command command_rows[] = {
     {"run", FOR_RUN, "[OPTION...] [NAME] [--] CMD [ARG...]", 0, 1,
      "run a command while holding a lock",
      "Options come before NAME. To take the name from VLOCK_NAME, leave out NAME and write -- "
-     "before CMD. "
+     "before CMD. For a line with >, |, && or cd, write -c 'TEXT' instead of CMD. "
      "vlock renews the lease until CMD ends, then stops what CMD left in the background, releases "
      "the lock, and returns CMD's own status. If the lock cannot be renewed, vlock stops CMD and "
      "all that it started before the lease ends. If the lock is taken away, it stops them at once. "

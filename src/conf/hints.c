@@ -27,8 +27,8 @@ static const struct {
      "to bound the wait: -w DUR; CMD: --max-runtime DUR; one connection: --connect-timeout DUR"},
     {"timeout", WAITS | FOR_STOP, "to bound the wait: -w DUR"},
     {"timeout", FOR_STORES, "to bound one connection: --connect-timeout DUR"},
-    {"c", TAKES, "to run a shell command: vlock run NAME -- sh -c 'COMMAND'"},
-    {"command", TAKES, "to run a shell command: vlock run NAME -- sh -c 'COMMAND'"},
+    {"c", FOR_ACQUIRE, "to run a shell command: vlock run NAME -c 'COMMAND'"},
+    {"command", FOR_ACQUIRE, "to run a shell command: vlock run NAME -c 'COMMAND'"},
     {"x", TAKES, "a lock is exclusive by default: leave it out"},
     {"exclusive", TAKES, "a lock is exclusive by default: leave it out"},
     {"e", TAKES, "a lock is exclusive by default: leave it out"},
@@ -212,8 +212,8 @@ void hint_flock(const struct options *options, struct error *why) {
                   "unknown command '%s': vlock locks names, not files: use vlock run NAME -- CMD, "
                   "and " SEE_FLOCK,
                   options->command);
-    } else if (options->unknown) {
-        read_word(&word, options->unknown, options->unknown_letter);
+    } else if (options->unknown || options->value[OPT_COMMAND]) {
+        read_word(&word, options->unknown ? options->unknown : "-c", options->unknown_letter);
         if (!is_option_of_flock(&word))
             return;
         memcpy(before, why->text, sizeof before);

@@ -29,6 +29,8 @@ const struct option_row option_rows[OPTIONS] = {
                    "take one of N slots (a semaphore); VLOCK_SLOT is the slot number, 1 to N"},
     [OPT_LOCK] = {'l', "lock", "NAME", NULL, NULL, FOR_RUN,
                   "also take this lock; repeat for up to 32 locks, and write -- before CMD"},
+    [OPT_COMMAND] = {'c', "command", "TEXT", NULL, NULL, FOR_RUN,
+                     "instead of CMD, give TEXT to $SHELL -c (default /bin/sh); may follow NAME"},
     [OPT_LATEST] = {0, "latest", NULL, NULL, NULL, TAKE,
                     "keep only the newest waiter that has this option; older ones exit 75"},
     [OPT_SERIAL] =

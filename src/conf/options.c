@@ -11,6 +11,7 @@
 #include "base/limits.h"
 #include "base/text.h"
 #include "conf/hints.h"
+#include "proc/child.h"
 
 void options_show(const struct options *options, enum option option,
                   char shown[OPTION_SHOWN_BYTES]) {
@@ -44,6 +45,20 @@ static enum outcome add_word(struct options *out, enum option option, const char
     return DONE;
 }
 
+/* Unlike other options, a second -c does not replace the first: that would drop a command. */
+static enum outcome add_text(struct options *out, char *text, struct error *why) {
+    static char standard[] = "/bin/sh", option[] = "-c";
+    char *shell = getenv("SHELL");
+
+    if (*out->shell)
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "-c is given twice: join the commands, as in -c 'first && second'");
+    out->shell[0] = shell && *shell ? shell : standard;
+    out->shell[1] = option;
+    out->shell[2] = text;
+    return DONE;
+}
+
 /* Stores the value of an option; NULL: it takes none. If an option is given twice, the last value
  * counts, as in timeout(1). -u, -l and --map-address add up. */
 static enum outcome given(struct options *out, enum option option, char *value, struct error *why) {
@@ -52,6 +67,8 @@ static enum outcome given(struct options *out, enum option option, char *value, 
     if (option == OPT_VERBOSE)
         out->verbose++;
     out->value[option] = value ? value : "";
+    if (option == OPT_COMMAND)
+        return add_text(out, value, why);
     return option == OPT_LOCK ? add_lock(out, value, why) : DONE;
 }
 
@@ -74,17 +91,26 @@ static bool may_be_field(const char *word) {
     return *word && *word != '-';
 }
 
+static bool is_text_option(const char *word) {
+    return text_begins(word, "-c") || text_begins(word, "--command=") ||
+           (word && strcmp(word, "--command") == 0);
+}
+
 /* FAILED/64 for `--once 30 4 * * * NAME -- CMD`, which would be a DUR of 30 s for the lock `4`.
  * `at` has the words behind the value. */
 static enum outcome check_quotes(const char *value, char **at, struct error *why) {
     enum { MORE_FIELDS = 4 };
+    char **fields = at;
+    struct error cannot;
 
     if (!*value || value[strspn(value, "0123456789")])
         return DONE;
     for (int i = 0; i < MORE_FIELDS; i++, at++)
         if (!*at || !may_be_field(*at))
             return DONE;
-    while (*at && strcmp(*at, "--") != 0)
+    /* A -c may also be an option of CMD, but not if there is no such program. */
+    while (*at && strcmp(*at, "--") != 0 &&
+           !(is_text_option(*at) && child_foresee(fields[1], &cannot) != DONE))
         at++;
     return !*at ? DONE
                 : error_set(why, FAILED, EXIT_USAGE,
@@ -143,13 +169,13 @@ static enum outcome parse_long(char ***at, struct options *out, struct error *wh
                      option_rows[option].name);
 }
 
-/* FAILED/64 for -w=5. The message does not repeat a URL, which may hold a password. */
+/* FAILED/64 for -w=5. The message does not repeat a value that may hold a password. */
 static enum outcome equals_after_letter(struct options *out, enum option option, const char *value,
                                         struct error *why) {
     char letter = option_rows[option].letter;
 
     given_badly(out, option);
-    if (option == OPT_URL)
+    if (option == OPT_URL || option == OPT_COMMAND)
         value = option_rows[option].argument;
     return error_set(why, FAILED, EXIT_USAGE,
                      "'-%c=%s': short options take their value as -%c %s or -%c%s", letter, value,
@@ -192,7 +218,7 @@ static enum outcome parse_short(char ***at, struct options *out, struct error *w
     return outcome;
 }
 
-/* Parses what follows the NAME of `run`: "--" or the command itself. */
+/* Parses what follows the NAME of `run` and its -c: "--" or the command itself. */
 static enum outcome parse_run(char **at, struct options *out, struct error *why) {
     if (*at && strcmp(*at, "--") == 0) {
         at++;
@@ -201,10 +227,23 @@ static enum outcome parse_run(char **at, struct options *out, struct error *why)
         return unknown(out, *at, (*at)[1] == '-' ? '\0' : (*at)[1], why);
     } else if (*at && text_is_url(*at) && text_is_url(out->operands[0])) {
         return error_set(why, FAILED, EXIT_USAGE, OPTIONS_SEVERAL_URLS);
-    } else if (out->lock_count) {
+    } else if (out->lock_count && !*out->shell) {
         return DONE; /* the command's name would count as a lock: see end_locks() */
     }
     out->run = at;
+    return DONE;
+}
+
+/* For `run -c`: makes the shell the command. The messages repeat no word, which may be secret. */
+static enum outcome end_text(struct options *out, struct error *why) {
+    if (out->run && *out->run)
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "there is a command besides the TEXT of -c: put all of it into one pair "
+                         "of quotes, as in vlock run NAME -c 'first && second'");
+    if (!out->shell[2][strspn(out->shell[2], " \t\n")])
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "the TEXT of -c is empty: write a command, or check its variable");
+    out->run = out->shell;
     return DONE;
 }
 
@@ -230,7 +269,7 @@ enum outcome options_parse(char **argv, struct options *out, struct error *why) 
     *out = (struct options){.operands = argv};
     while (*at && outcome == DONE) {
         bool runs = out->command && strcmp(out->command, "run") == 0;
-        if (runs && out->operand_count == 1) {
+        if (runs && out->operand_count == 1 && (ended || !is_text_option(*at))) {
             outcome = parse_run(at, out, why);
             break;
         }
@@ -254,10 +293,12 @@ enum outcome options_parse(char **argv, struct options *out, struct error *why) 
     out->unread = at;
     if (!out->run && at > operands + out->operand_count)
         operands[out->operand_count] = NULL;
-    if (outcome == DONE && out->lock_count && out->command && strcmp(out->command, "run") == 0 &&
-        !out->value[OPT_HELP])
-        return end_locks(out, why);
-    return outcome;
+    if (outcome != DONE || !out->command || strcmp(out->command, "run") != 0 ||
+        out->value[OPT_HELP])
+        return outcome;
+    if (*out->shell && end_text(out, why) != DONE)
+        return FAILED;
+    return out->lock_count ? end_locks(out, why) : DONE;
 }
 
 enum outcome options_check(const struct options *options, const char *name, unsigned command,

@@ -55,6 +55,7 @@ enum option {
     OPT_SHARED,
     OPT_SLOTS,
     OPT_LOCK,
+    OPT_COMMAND,
     OPT_LATEST,
     OPT_SERIAL,
     OPT_PREEMPT,
@@ -146,7 +147,8 @@ struct options {
     const char *command;         /* the first operand, or NULL */
     char **operands;             /* the operands behind it, in order, then NULL */
     unsigned operand_count;
-    char **run; /* for `run`: the command and its arguments, then NULL; otherwise NULL */
+    char **run;     /* for `run`: the command and its arguments, then NULL; otherwise NULL */
+    char *shell[4]; /* with -c, `run` points here: the shell, "-c" and TEXT */
     char *locks[RUN_LOCKS_MAX]; /* with -l: all NAMEs of `run`, in the order as typed */
     unsigned lock_count;
     bool lock_is_operand; /* the last of them has no -l */
@@ -159,8 +161,8 @@ struct options {
     char **unread;           /* after a failure: the words that were not parsed */
 };
 
-/* Parses the command line into *out; reorders `argv` in place. For `run`, options end at NAME: "--"
- * or the command follows. FAILED/64 if a word is not understood. If an option is unknown,
+/* Parses the command line into *out; reorders `argv` in place. For `run`, options end at NAME:
+ * "--", -c or the command follows. FAILED/64 if a word is not understood. If an option is unknown,
  * out->unknown is set, and hint_option() has a better message. */
 enum outcome options_parse(char **argv, struct options *out, struct error *why);
 

@@ -14,6 +14,7 @@
 
 #include "base/clock.h"
 #include "base/duration.h"
+#include "base/shelltext.h"
 #include "base/text.h"
 #include "cli/acquisition.h"
 #include "cli/command.h"
@@ -50,6 +51,7 @@ struct run {
     int64_t hold_until; /* --hold-for: CLOCK_BOOTTIME ms, 0: not */
     struct token_holder holder; /* for the log; pid 0: not read */
     struct supervised supervised;
+    char program[SHELL_NAME_BYTES]; /* the first program of -c TEXT */
 };
 
 /* ---- acquiring ---- */
@@ -91,9 +93,10 @@ static void set_terms(struct run *run) {
 static enum outcome prepare(struct run *run, struct error *why) {
     struct context *ctx = &run->ctx;
     struct acquisition *acq = &run->acq;
+    const char *text = ctx->options->value[OPT_COMMAND];
 
     acq->pid = (long)getpid();
-    acq->program = ctx->options->run[0];
+    acq->program = text && shell_program(text, run->program) ? run->program : ctx->options->run[0];
     if (acquisition_prepare(acq, ctx, why) != DONE ||
         run_options_read(&run->options, ctx->options, acq->terms.ttl_ms, why) != DONE)
         return FAILED;
@@ -205,6 +208,17 @@ static enum outcome look_at_file(struct context *ctx, struct error *why) {
                      "file, or name the store and the prefix");
 }
 
+/* The user of -c has not typed the program that cannot start, so this says where it is from. */
+static void blame_shell(const struct run *run, struct error *why) {
+    const struct options *options = run->ctx.options;
+
+    if (options->value[OPT_COMMAND] &&
+        (why->status == EXIT_NOT_FOUND || why->status == EXIT_CANNOT_EXECUTE))
+        error_set(why, FAILED, why->status,
+                  "cannot run '%s', the shell for -c: set SHELL to the path of a shell",
+                  options->run[0]);
+}
+
 /* A run whose command cannot start must not stop a holder, supersede another run or raise the
  * serial. So it only tries the lock, as a plain run. If the lock is free, it records its failure.
  */
@@ -213,7 +227,7 @@ static enum outcome take_latest(struct run *run, struct guard *guard, struct err
     enum outcome outcome;
     struct error cannot;
 
-    if (child_foresee(acq->program, &cannot) == DONE)
+    if (child_foresee(run->ctx.options->run[0], &cannot) == DONE)
         return take_own(run, guard, false, why);
     acq->wait_ms = 0;
     acq->job.skips = acq->job.latest = acq->job.preempts = acq->job.has_serial = false;
@@ -222,6 +236,7 @@ static enum outcome take_latest(struct run *run, struct guard *guard, struct err
         return outcome;
     acq->busy = false;
     *why = cannot;
+    blame_shell(run, why);
     return acquisition_release(acq, &run->ctx, FAILED, why);
 }
 
@@ -273,8 +288,10 @@ static enum outcome start_now(struct run *run, struct error *why) {
         loop_take_signals(&run->ctx.loop, supervise_on_signal, s, why) != DONE)
         return FAILED;
     outcome = supervise_start(s, ctx->options->run, why);
-    if (outcome != DONE)
+    if (outcome != DONE) {
+        blame_shell(run, why);
         return outcome;
+    }
     run->ctx.messages.carry = guard_say; /* from here on a lease depends on us */
     run->ctx.messages.by = s->guard;
     return DONE;
@@ -426,7 +443,7 @@ static void prepare_log(struct run *run) {
 /* Writes a line for each lock. `outcome` is how the run went, apart from its status, which is the
  * command's own. */
 static void log_end(const struct run *run, const char *outcome, int status) {
-    const char *command = run->ctx.options->run[0], *slash = strrchr(command, '/');
+    const char *command = run->acq.program, *slash = strrchr(command, '/');
     const struct event_log log = context_events(&run->ctx, &run->ctx.messages);
 
     for (unsigned i = 0; log.path && i < run->acq.set.count; i++) {

@@ -1,0 +1,175 @@
+/* shelltext.c - splits a command line into words and operators, and finds its first program. */
+#include "base/shelltext.h"
+
+#include <stddef.h>
+#include <string.h>
+
+#include "base/text.h"
+
+#define DIGITS     "0123456789"
+#define SEPARATORS ";&|()\n"
+
+enum { NESTING_MAX = 32 };
+
+/* Returns the byte that closes the quote or the substitution at `at`; 0 if none begins there.
+ * `inside` closes what surrounds it. */
+static char closer_of(const char *at, char inside) {
+    if (inside == '\'' || inside == '`')
+        return '\0';
+    if (*at == '$' && (at[1] == '(' || at[1] == '{'))
+        return at[1] == '(' ? ')' : '}';
+    if (*at == '`' || (inside != '"' && (*at == '"' || *at == '\'')))
+        return *at;
+    return *at == '(' && inside == ')' ? ')' : '\0';
+}
+
+/* The state of reading one word. */
+struct word {
+    char closers[NESTING_MAX + 1]; /* [0] is 0, for the word itself */
+    unsigned depth;
+    unsigned substitutions; /* how many of the closers are not quotes */
+    size_t length;          /* of the name; SHELL_NAME_BYTES: it is not known */
+};
+
+static bool is_quote(char closer) {
+    return closer == '"' || closer == '\'';
+}
+
+static void add_byte(struct word *word, char *name, char byte) {
+    if (word->substitutions)
+        return;
+    if (byte == '/')
+        word->length = 0;
+    else if (word->length < SHELL_NAME_BYTES)
+        name[word->length++] = byte;
+}
+
+/* Returns true for $'...\'...', which bash and dash end at different places. */
+static bool is_disputed(const char *at) {
+    const char *end = text_begins(at, "$'") ? strchr(at + 2, '\'') : NULL;
+
+    return end && end[-1] == '\\';
+}
+
+/* Returns the end of the word at `at`, or NULL if that is unclear. */
+static const char *read_word(const char *at, char name[SHELL_NAME_BYTES]) {
+    struct word word = {.depth = 0};
+
+    for (; *at && (word.depth || !strchr(" \t<>" SEPARATORS, *at)); at++) {
+        char inside = word.closers[word.depth], closer = closer_of(at, inside);
+
+        if (!is_quote(inside) && is_disputed(at))
+            return NULL;
+        if (inside != '\'' && (*at == '$' || *at == '`'))
+            word.length = SHELL_NAME_BYTES;
+        if (*at == inside) {
+            word.substitutions -= !is_quote(word.closers[word.depth--]);
+        } else if (closer) {
+            if (word.depth == NESTING_MAX)
+                return NULL;
+            word.closers[++word.depth] = closer;
+            word.substitutions += !is_quote(closer);
+            at += *at == '$';
+        } else if (*at != '\\' || inside == '\'' || !at[1]) {
+            add_byte(&word, name, *at);
+        } else if (*++at != '\n') {
+            add_byte(&word, name, *at);
+        }
+    }
+    name[word.length < SHELL_NAME_BYTES ? word.length : 0] = '\0';
+    return word.depth ? NULL : at;
+}
+
+static const char *skip_blanks(const char *at) {
+    while (*at == ' ' || *at == '\t' || text_begins(at, "\\\n"))
+        at += *at == '\\' ? 2 : 1;
+    return at;
+}
+
+bool shell_next(const char **at, struct shell_token *token) {
+    const char *from = skip_blanks(*at), *end;
+    const char *arrow = from + (*from == '&' ? 1 : strspn(from, DIGITS));
+
+    token->at = from;
+    *token->name = '\0';
+    if (!*from || *from == '#') {
+        token->kind = *from ? SHELL_COMMENT : SHELL_END;
+        end = from + strcspn(from, "\n");
+    } else if (*arrow == '<' || *arrow == '>') {
+        token->kind = SHELL_REDIRECTION;
+        arrow += strspn(arrow, "<>");
+        end = skip_blanks(arrow + (*arrow == '&' || *arrow == '|'));
+        end = *end == '#' ? end : read_word(end, token->name);
+    } else if (strchr(SEPARATORS, *from)) {
+        token->kind = SHELL_SEPARATOR;
+        end = from + 1;
+    } else {
+        token->kind = SHELL_WORD;
+        end = read_word(from, token->name);
+    }
+    if (end)
+        *at = end;
+    else
+        token->kind = SHELL_UNCLEAR;
+    return end && *from;
+}
+
+/* `list` has a blank before and behind each word. A word with a path or with quotes is no word of
+ * the shell's own. */
+static bool is_among(const struct shell_token *word, const char *list) {
+    size_t length = strlen(word->name);
+
+    if (!length || !text_begins(word->at, word->name) || word->at[length] == '/')
+        return false;
+    for (const char *at = list; (at = strstr(at + 1, word->name)) != NULL;)
+        if (at[-1] == ' ' && at[length] == ' ')
+            return true;
+    return false;
+}
+
+static bool is_assignment(const char *at) {
+    size_t length = strspn(at, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_" DIGITS);
+
+    return length && (at[length] == '=' || text_begins(at + length, "+="));
+}
+
+/* Returns true if what follows may look like a command without being one: the lines of a here
+ * document, the elements of an array, or arithmetic. */
+static bool hides_commands(const char *text, const struct shell_token *token) {
+    if (token->kind == SHELL_REDIRECTION)
+        return text_begins(token->at + strspn(token->at, DIGITS), "<<");
+    return *token->at == '(' && token->at > text && strchr("=(", token->at[-1]);
+}
+
+bool shell_program(const char *text, char name[SHELL_NAME_BYTES]) {
+    static const char before_command[] =
+        " ! { } do done elif else exec fi if then time until while ";
+    static const char preparing[] = " . : [ [[ alias cd command declare eval export for local "
+                                    "pushd read readonly set shopt source test trap ulimit umask "
+                                    "unset ";
+    enum { AT_COMMAND, IN_ARGUMENTS, IN_BRACKETS } place = AT_COMMAND;
+    struct shell_token token;
+
+    *name = '\0';
+    for (const char *at = text; shell_next(&at, &token) && !hides_commands(text, &token);) {
+        if (place == IN_BRACKETS) {
+            place = text_begins(token.at, "]]") ? IN_ARGUMENTS : IN_BRACKETS;
+        } else if (token.kind == SHELL_SEPARATOR) {
+            place = AT_COMMAND;
+        } else if (token.kind != SHELL_WORD || place == IN_ARGUMENTS || is_assignment(token.at) ||
+                   is_among(&token, before_command)) {
+            continue;
+        } else if (is_among(&token, preparing)) {
+            place = strcmp(token.name, "[[") == 0 ? IN_BRACKETS : IN_ARGUMENTS;
+            if (!*name)
+                text_copy(name, SHELL_NAME_BYTES, token.name, strlen(token.name));
+        } else {
+            bool known = *token.name != '-' && !strpbrk(token.name, "={") &&
+                         !is_among(&token, " case function select ");
+
+            text_copy(name, SHELL_NAME_BYTES, token.name, known ? strlen(token.name) : 0);
+            break;
+        }
+    }
+    return *name;
+}
