@@ -116,6 +116,7 @@ _vlock() {
         done < <(_vlock_names "${cur//\\/}" "${words[@]:1:last-1}")
         ((${#COMPREPLY[@]} == 0)) || return
     fi
+    [[ $command == crontab && $cur != -* ]] && { compopt -o default 2>/dev/null; return; }
     case $command in
     acquire) word=' --nonblock --wait --ttl --shared --slots --latest --serial --token --token-env --token-file --format --note --conflict-exit-code --keep-alive --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
     release) word=' --token --token-file --if-held --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
@@ -134,10 +135,11 @@ _vlock() {
     doctor) word=' --ttl --kill-after --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     repair) word=' --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     config) word=' --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --check --quiet --verbose --help --version' ;;
-    help) word='acquire release extend reacquire owned locked run status list wait session break stop forget doctor repair config help completion version exit store formats --help --version' ;;
+    crontab) word=' --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --system --quiet --verbose --help --version' ;;
+    help) word='acquire release extend reacquire owned locked run status list wait session break stop forget doctor repair config crontab help completion version exit store formats --help --version' ;;
     completion) word='bash zsh fish --help --version' ;;
     version) word=' --verbose --help --version' ;;
-    *) word='acquire release extend reacquire owned locked run status list wait session break stop forget doctor repair config help completion version --help --version' ;;
+    *) word='acquire release extend reacquire owned locked run status list wait session break stop forget doctor repair config crontab help completion version --help --version' ;;
     esac
     mapfile -t COMPREPLY < <(compgen -W "$word" -- "$cur")
 }

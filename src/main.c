@@ -221,7 +221,8 @@ static void tell_reading(const struct options *options, const struct config *con
             message_event(&messages, "read %s", config->files[i]);
 }
 
-/* config and doctor read the files themselves, because they may be about one that has a fault. */
+/* config and doctor read the files themselves, because they may be about one that has a fault.
+ * crontab reads them as a job of cron would. */
 static int run_command(const struct command *command, struct options *options,
                        const struct child_found *found) {
     enum kernel_need need = command->bit == FOR_RUN ? KERNEL_FOR_RUN : KERNEL_FOR_LOCKS;

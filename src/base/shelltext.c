@@ -1,4 +1,4 @@
-/* shelltext.c - splits a command line into words and operators, and finds its first program. */
+/* shelltext.c - splits a command line into words and operators, finds its programs, and quotes. */
 #include "base/shelltext.h"
 
 #include <stddef.h>
@@ -141,7 +141,18 @@ static bool hides_commands(const char *text, const struct shell_token *token) {
     return *token->at == '(' && token->at > text && strchr("=(", token->at[-1]);
 }
 
-bool shell_program(const char *text, char name[SHELL_NAME_BYTES]) {
+/* Returns the end of the command in which `at` stands, or that of the text if it is unclear. */
+static const char *skip_command(const char *at) {
+    struct shell_token token;
+
+    while (shell_next(&at, &token))
+        if (token.kind == SHELL_SEPARATOR)
+            return at;
+    return at + strlen(at);
+}
+
+bool shell_next_program(const char **at, char name[SHELL_NAME_BYTES]) {
+    const char *text = *at;
     static const char before_command[] =
         " ! { } do done elif else exec fi if then time until while ";
     static const char preparing[] = " . : [ [[ alias cd command declare eval export for local "
@@ -151,7 +162,7 @@ bool shell_program(const char *text, char name[SHELL_NAME_BYTES]) {
     struct shell_token token;
 
     *name = '\0';
-    for (const char *at = text; shell_next(&at, &token) && !hides_commands(text, &token);) {
+    while (shell_next(at, &token) && !hides_commands(text, &token)) {
         if (place == IN_BRACKETS) {
             place = text_begins(token.at, "]]") ? IN_ARGUMENTS : IN_BRACKETS;
         } else if (token.kind == SHELL_SEPARATOR) {
@@ -171,5 +182,27 @@ bool shell_program(const char *text, char name[SHELL_NAME_BYTES]) {
             break;
         }
     }
+    *at = skip_command(*at);
     return *name;
+}
+
+bool shell_program(const char *text, char name[SHELL_NAME_BYTES]) {
+    return shell_next_program(&text, name);
+}
+
+void shell_put_quoted(FILE *to, const char *text) {
+    putc('\'', to);
+    for (; *text; text++)
+        if (*text == '\'')
+            fputs("'\\''", to);
+        else
+            putc(*text, to);
+    putc('\'', to);
+}
+
+void shell_put_word(FILE *to, const char *text) {
+    if (*text && text_is_plain(text, "+,-./:@_"))
+        fputs(text, to);
+    else
+        shell_put_quoted(to, text);
 }

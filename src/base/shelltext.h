@@ -6,6 +6,7 @@
 #define VLOCK_BASE_SHELLTEXT_H
 
 #include <stdbool.h>
+#include <stdio.h>
 
 enum { SHELL_NAME_BYTES = 256 }; /* the name of a file, and a NUL */
 
@@ -33,5 +34,15 @@ bool shell_next(const char **at, struct shell_token *token);
  * If there are only commands such as cd and test, it is the first of them. Returns false, with
  * `name` empty, if it cannot tell. */
 bool shell_program(const char *text, char name[SHELL_NAME_BYTES]);
+
+/* Does the same for the commands from *at on, and moves *at behind the command of that program. So
+ * a loop gets each program once, until **at is NUL. */
+bool shell_next_program(const char **at, char name[SHELL_NAME_BYTES]);
+
+/* Writes `text` as one word: as it is if a shell reads that the same, else in single quotes. */
+void shell_put_word(FILE *to, const char *text);
+
+/* Writes `text` in single quotes. */
+void shell_put_quoted(FILE *to, const char *text);
 
 #endif

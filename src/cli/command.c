@@ -95,6 +95,13 @@ const struct command command_rows[] = {
      "They come from the command line, from variables, and from configuration files: see "
      "vlock.conf(5). Passwords are not shown.",
      "vlock config", cmd_config},
+    {"crontab", FOR_CRONTAB, "[OPTION...] [FILE]", 0, 1,
+     "convert a crontab, so that each job runs on one host",
+     "Reads FILE or stdin, and prints it with each job under vlock. Installs nothing, and contacts "
+     "no store. Name the store with -u or in a vlock.conf, because not every cron passes variables "
+     "on. A job after the comment '# vlock: each host' stays as it is. So does a job that cannot "
+     "be converted safely: vlock reports it, and exits 65.",
+     "crontab -l | vlock crontab -u valkey://db >new", cmd_crontab},
     {"help", FOR_HELP, "[OPTION...] [COMMAND]", 0, 1, "explain vlock or one of its commands",
      "Other subjects: exit (the exit statuses), store (URLs, options of the store and TLS), "
      "formats (NAME, DUR, what acquire prints).",
@@ -131,6 +138,7 @@ static const char *synonym(const char *word) {
         {"locks", "list"},     {"force-unlock", "break"}, {"steal", "break"},
         {"held", "locked"},    {"kill", "stop"},          {"renew", "extend"},
         {"refresh", "extend"}, {"cancel", "stop"},        {"clear", "forget"},
+        {"cron", "crontab"},
     };
 
     for (size_t i = 0; i < sizeof synonyms / sizeof *synonyms; i++)

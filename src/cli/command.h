@@ -56,6 +56,7 @@ int cmd_break(const struct options *options, const struct child_found *found);
 int cmd_stop(const struct options *options, const struct child_found *found);
 int cmd_forget(const struct options *options, const struct child_found *found);
 int cmd_repair(const struct options *options, const struct child_found *found);
+int cmd_crontab(const struct options *options, const struct child_found *found);
 int cmd_help(const struct options *options, const struct child_found *found);
 int cmd_completion(const struct options *options, const struct child_found *found);
 int cmd_version(const struct options *options, const struct child_found *found);

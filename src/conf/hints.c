@@ -14,6 +14,8 @@ enum { MOST_LETTERS = 3 }; /* of short options in one word, as in -xnq */
 #define NO_PASSWORD \
     "never put a password on the command line: use --password-file or VLOCK_PASSWORD"
 
+#define CRONTAB_IS_FILTER "it only converts text: crontab -l | vlock crontab >new"
+
 #define SEE_FLOCK "see docs/flock.md (FILES in 'man vlock')"
 
 /* What other lock tools and timeout(1) call their options. A hint is only for the commands that
@@ -40,7 +42,7 @@ static const struct {
     {"no-wait", WAITS, "use -n or --nonblock"},
     {"nowait", WAITS, "use -n or --nonblock"},
     {"block", WAITS, "vlock waits by default: leave it out"},
-    {"j", FOR_STORES, "use --json"},
+    {"j", FOR_STORES & ~FOR_CRONTAB, "use --json"},
     {"y", FOR_BREAK | FOR_STOP | FOR_FORGET, "use --yes"},
     {"f", FOR_FORGET, "use --yes"},
     {"f", FOR_BREAK | FOR_STOP, "for one grant only: --fence N; for whoever holds the lock: --yes"},
@@ -82,6 +84,8 @@ static const struct {
     {"t", FOR_EXTEND | LINE_EXTEND, "write the DUR after the name of the lock"},
     {"ttl", FOR_EXTEND | LINE_EXTEND, "write the DUR after the name of the lock"},
     {"min-runtime", FOR_RUN, "to keep the lock for a minimum time: --hold-for DUR"},
+    {"l", FOR_CRONTAB, CRONTAB_IS_FILTER},
+    {"e", FOR_CRONTAB, CRONTAB_IS_FILTER},
     {"held", FOR_LIST, "list shows held locks by default: leave it out"},
     {"metrics", FOR_LIST, "use --openmetrics"},
     {"tls", FOR_STORES, "use -u valkeys://host"},

@@ -95,7 +95,7 @@ const struct option_row option_rows[OPTIONS] = {
     [OPT_SORT] = {0, "sort", "KEY", NULL, "name held left waiting", FOR_LIST,
                   "sort by name (default), held (longest first), waiting (most first) or left "
                   "(shortest lease first)"},
-    [OPT_JSON] = {0, "json", NULL, NULL, NULL, FOR_STORES,
+    [OPT_JSON] = {0, "json", NULL, NULL, NULL, FOR_STORES & ~FOR_CRONTAB,
                   "print the answer and all messages as JSON"},
     [OPT_PLAIN_NAMES] = {0, "names", NULL, NULL, NULL, FOR_LIST, "print only names, one per line"},
     [OPT_OPENMETRICS] = {0, "openmetrics", NULL, NULL, NULL, FOR_LIST,
@@ -156,6 +156,8 @@ const struct option_row option_rows[OPTIONS] = {
                      "use the section [profile NAME] of the configuration files"},
     [OPT_CHECK] = {0, "check", "FILE", NULL, NULL, FOR_CONFIG,
                    "only check this configuration file"},
+    [OPT_SYSTEM] = {0, "system", NULL, NULL, NULL, FOR_CRONTAB,
+                    "each job has a user after its schedule, as in /etc/cron.d"},
     [OPT_LOG] = {0, "log", "F", "VLOCK_LOG", NULL,
                  TAKE | FOR_RELEASE | END | FOR_SESSION | IN_CONFIG,
                  "append a line of JSON to F for each lock that is acquired, released, broken, "

@@ -18,7 +18,7 @@
     X(ACQUIRE) X(RELEASE) X(EXTEND) X(REACQUIRE) X(OWNED) X(LOCKED) X(RUN) X(STATUS) X(WAIT) \
     X(BREAK) X(STOP) X(FORGET) \
     /* work on many locks: */ X(SESSION) X(LIST) X(REPAIR) \
-    /* only find the store: */ X(CONFIG) X(DOCTOR) \
+    /* only find the store: */ X(CONFIG) X(DOCTOR) X(CRONTAB) \
     /* the others: */ X(HELP) X(COMPLETION) X(VERSION)
 
 enum command_number {
@@ -113,6 +113,7 @@ enum option {
     OPT_CONFIG,
     OPT_PROFILE,
     OPT_CHECK,
+    OPT_SYSTEM,
     OPT_LOG,
     OPT_QUIET,
     OPT_VERBOSE,

@@ -200,7 +200,7 @@ static void put_overview(FILE *to) {
           "\n"
           "vlock run deploy -- make deploy     man vlock\n"
           "vlock help exit | store | formats   vlock help COMMAND\n"
-          "also: completion, version           vlock COMMAND --help\n",
+          "also: crontab, completion, version  vlock COMMAND --help\n",
           to);
 }
 

@@ -114,7 +114,10 @@ void completion_put_bash(FILE *to) {
     bash_command(to);
     bash_values(to);
     bash_names(to);
-    fputs("    case $command in\n", to);
+    fputs("    [[ $command == crontab && $cur != -* ]] && { compopt -o default 2>/dev/null; "
+          "return; }\n"
+          "    case $command in\n",
+          to);
     for (unsigned i = 0; i < command_count; i++) {
         fprintf(to, "    %s) word='", command_rows[i].name);
         if (command_rows[i].bit == FOR_COMPLETION)

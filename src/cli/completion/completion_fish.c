@@ -143,6 +143,7 @@ void completion_put_fish(FILE *to) {
     for (int i = 0; i < OPTIONS; i++)
         fish_option(to, &option_rows[i]);
     fputs("complete -c " VLOCK_PROGRAM " -n '__vlock_is completion' -a 'bash zsh fish'\n"
+          "complete -c " VLOCK_PROGRAM " -n '__vlock_is crontab' -F\n"
           "complete -c " VLOCK_PROGRAM " -n '__vlock_is help' -a '",
           to);
     completion_put_commands(to, " ");

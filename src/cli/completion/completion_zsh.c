@@ -121,6 +121,7 @@ void completion_put_zsh(FILE *to) {
     completion_put_topics(to);
     fputs("}' ;;\n"
           "    completion) _arguments -s $specs '1:shell:(bash zsh fish)' ;;\n"
+          "    crontab) _arguments -s -S $specs '1:FILE:_files' ;;\n"
           "    extend) _arguments -s -S $specs '1:NAME:_vlock_name' '2:DUR:_guard \"^-*\" "
           "DUR' ;;\n"
           "    *) _arguments -s -S $specs '1:NAME:_vlock_name' ;;\n"

@@ -1,0 +1,45 @@
+/* job.h - one job of a crontab: its parts, and whether it does the same under `vlock run -c`.
+ *
+ * A converted line must work under every cron, and they read a command differently:
+ *
+ *   - Debian's cron and cronie end it at a % that has no backslash, and drop the backslash of \%.
+ *     Debian's also makes \ of \\. Quotes mean nothing to them.
+ *   - BusyBox's cron ends it at the first #, wherever that stands, and joins a line that ends with
+ *     a backslash to the next.
+ *
+ * Single quotes around the command change none of these readings, unless a cron would cut off the
+ * closing quote. Such a line is refused. */
+#ifndef VLOCK_CLI_CRONTAB_JOB_H
+#define VLOCK_CLI_CRONTAB_JOB_H
+
+#include <stdbool.h>
+
+#include "base/outcome.h"
+#include "lock/schedule.h"
+
+enum { CRONTAB_LINE_MAX = 998 }; /* bytes; Debian's cron takes no longer command */
+
+#define CRONTAB_BLANKS     " \t"
+#define CRONTAB_USE_SCRIPT "move the command into a script"
+
+struct crontab_job {
+    char when[CRONTAB_LINE_MAX + 1];    /* with one space between its fields */
+    char user[CRONTAB_LINE_MAX + 1];    /* empty in a user's crontab */
+    char command[CRONTAB_LINE_MAX + 1]; /* without the comment, and without blanks around it */
+    const char *comment;                /* in the line, from its '#' on; or NULL */
+    struct schedule schedule;
+};
+
+/* Returns the program for whose sake the job of `line` stays as it is: "vlock", "run-parts" or
+ * "anacron". NULL if it calls none of them. `own` is a further name of vlock. */
+const char *crontab_job_calls(const char *line, bool system, const char *own);
+
+/* Reads the job of `line`, which begins with no blank. With `system`, a user follows the schedule.
+ * FAILED/65 if the job cannot be converted safely. The message shows nothing of the command. */
+enum outcome crontab_job_read(const char *line, bool system, struct crontab_job *job,
+                              struct error *why);
+
+/* Always FAILED/65: the line is too long, or would be. */
+enum outcome crontab_job_too_long(struct error *why);
+
+#endif

@@ -1,0 +1,204 @@
+/* setup.c - reads the settings as a job of cron will, and makes the options for its line. */
+#include "cli/crontab/setup.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/auxv.h>
+#include <unistd.h>
+
+#include "base/file.h"
+#include "base/shelltext.h"
+#include "base/text.h"
+#include "conf/config.h"
+#include "conf/settings.h"
+
+/* The caller's options and variables, as far as a job gets them. */
+struct view {
+    struct options options;
+    struct config config;
+    const char *dropped[OPTIONS]; /* the values of the variables that it does not get */
+    char own_file[PATH_MAX];      /* the user's file below XDG_CONFIG_HOME */
+};
+
+static bool is_of_store(enum option option) {
+    return option_rows[option].commands & OF_STORE;
+}
+
+/* Crons cut a line at % and #, and Debian's drops backslashes. */
+static bool fits_crontab(const char *word) {
+    return !strpbrk(word, "%#\\") && !text_has_control(word);
+}
+
+/* Returns true for a path that means something else in each process. */
+static bool is_of_process(const char *path) {
+    return text_begins(path, "/dev/fd/") || text_begins(path, "/dev/std") ||
+           text_begins(path, "/proc/");
+}
+
+/* Keeps the path by which vlock was called: a link there stays when an upgrade moves its target. */
+static enum outcome find_vlock(struct crontab_setup *setup, struct error *why) {
+    /* NOLINTNEXTLINE(performance-no-int-to-ptr): the kernel passes the address as a number */
+    const char *called = (const char *)getauxval(AT_EXECFN);
+    bool lasts = called && *called == '/' && !strstr(called, "./") && !is_of_process(called);
+
+    setup->vlock = lasts ? strdup(called) : realpath(called ? called : "/proc/self/exe", NULL);
+    if (!setup->vlock)
+        return error_set(why, FAILED, EXIT_SYSTEM,
+                         "cannot find vlock's own path: %s: call it by its absolute path",
+                         strerror(errno));
+    if (!fits_crontab(setup->vlock))
+        return error_set(why, FAILED, EXIT_CONFIG,
+                         "vlock's path '%s' has a %%, a #, a backslash or a control character, "
+                         "which crons misread: install it elsewhere",
+                         setup->vlock);
+    return DONE;
+}
+
+/* Makes options of the variables that choose a file or a profile, and removes all others. */
+static void drop_variables(struct view *view) {
+    const char *base = secure_getenv("XDG_CONFIG_HOME"), *home = getenv("HOME");
+    const char **value = view->options.value;
+
+    value[OPT_CONFIG] = settings_value(&view->options, OPT_CONFIG);
+    value[OPT_PROFILE] = settings_value(&view->options, OPT_PROFILE);
+    if (base && *base == '/' && !value[OPT_CONFIG] && !value[OPT_URL] &&
+        !(home && text_begins(base, home) && strcmp(base + strlen(home), "/.config") == 0)) {
+        snprintf(view->own_file, sizeof view->own_file, "%s/vlock/vlock.conf", base);
+        value[OPT_CONFIG] = access(view->own_file, F_OK) == 0 ? view->own_file : NULL;
+    }
+    unsetenv("XDG_CONFIG_HOME");
+    for (enum option option = 0; option < OPTIONS; option++)
+        if (option_rows[option].variable) {
+            view->dropped[option] = getenv(option_rows[option].variable);
+            unsetenv(option_rows[option].variable);
+        }
+}
+
+static void warn_of_dropped(const struct view *view, const struct messages *messages) {
+    for (enum option option = 0; option < OPTIONS; option++) {
+        const char *dropped = view->dropped[option], *kept = settings_value(&view->options, option);
+
+        if (is_of_store(option) && dropped && !view->options.value[option] &&
+            !(kept && strcmp(kept, dropped) == 0))
+            message_warning(messages,
+                            "%s is set here, but not for the jobs: if they need it, use --%s%s or "
+                            "a vlock.conf",
+                            option_rows[option].variable, option_rows[option].name,
+                            options_is_password(option) ? "-file" : "");
+    }
+}
+
+/* In redis://SECRET@host the "user" is a password, unless there is another. */
+static bool shows_password(const struct view *view, const struct address *address) {
+    struct url_scope scope = settings_scope(&view->options, LEVEL_OPTION, address);
+    bool user_alone = address->user_alone;
+
+    for (unsigned i = 0; i < address->member_count; i++)
+        user_alone = user_alone || address->members[i].user_alone;
+    return address_has_password(address) ||
+           (user_alone && !settings_find_in(&view->options, OPT_PASSWORD, &scope).value &&
+            !settings_find_in(&view->options, OPT_PASSWORD_FILE, &scope).value);
+}
+
+static enum outcome find_store(struct crontab_setup *setup, const struct view *view,
+                               struct error *why) {
+    struct setting url = settings_find(&view->options, OPT_URL);
+    unsigned own = view->options.value[OPT_CONFIG] == view->own_file ? CONFIG_OPTION : CONFIG_USER;
+    struct address address;
+    enum outcome outcome;
+
+    if (!url.value)
+        return error_set(why, FAILED, EXIT_CONFIG,
+                         "the jobs would find no store, so each host would run them: add -u URL, "
+                         "or write 'url = URL' into " CONFIG_OF_SYSTEM " on each host; VLOCK_URL "
+                         "is not enough, because BusyBox's cron does not pass it on");
+    if (settings_check(OPT_URL, &url, why) != DONE ||
+        address_parse(url.value, &address, why) != DONE)
+        return FAILED;
+    outcome = settings_min_replicas(&view->options, &address, &(unsigned){0}, why);
+    if (!url.file && shows_password(view, &address))
+        outcome = error_set(why, FAILED, EXIT_CONFIG,
+                            "the URL of -u has a password, or a user that may be one, and cron "
+                            "logs and mails each line: use --user and --password-file, or a "
+                            "vlock.conf");
+    text_copy(setup->shown, sizeof setup->shown, address.shown, strlen(address.shown));
+    setup->is_local = address.kind == ADDRESS_LOCAL;
+    address_wipe(&address);
+    if (url.file && url.file == view->config.files[own]) {
+        user_name(setup->owner, sizeof setup->owner);
+        setup->terms.owner = setup->owner;
+        setup->terms.home = getenv("HOME");
+    }
+    return outcome;
+}
+
+/* The message does not repeat the value: a mistyped URL may hold a password. */
+static enum outcome put_option(FILE *to, enum option option, const char *value, struct error *why) {
+    const struct option_row *row = &option_rows[option];
+    struct setting setting = {.value = value, .level = LEVEL_OPTION};
+    char source[SETTING_SOURCE_BYTES], *path = NULL;
+    enum outcome outcome = DONE;
+
+    settings_source(option, &setting, source);
+    fprintf(to, " %s", source);
+    if (!row->argument)
+        return DONE;
+    if (settings_check(option, &setting, why) != DONE)
+        return FAILED;
+    if (options_takes_path(row))
+        value = path = file_absolute(value, "");
+    if (!value || (path && is_of_process(path))) {
+        outcome = error_set(why, FAILED, EXIT_CONFIG,
+                            "the jobs would not find the file of %s: name a regular file by its "
+                            "absolute path",
+                            source);
+    } else if (!fits_crontab(value)) {
+        outcome = error_set(why, FAILED, EXIT_CONFIG,
+                            "the value of %s has a %%, a #, a backslash or a control character, "
+                            "which crons misread: write it into " CONFIG_OF_SYSTEM " instead",
+                            source);
+    } else {
+        putc(' ', to);
+        shell_put_word(to, value);
+    }
+    free(path);
+    return outcome;
+}
+
+static enum outcome make_options(struct crontab_setup *setup, const struct options *options,
+                                 struct error *why) {
+    enum outcome outcome = DONE;
+    size_t length;
+    FILE *to = open_memstream(&setup->store, &length);
+
+    for (enum option option = 0; to && option < OPTIONS && outcome == DONE; option++)
+        if (is_of_store(option) && options->value[option])
+            outcome = put_option(to, option, options->value[option], why);
+    if (!to || fclose(to) != 0)
+        return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+    return outcome;
+}
+
+enum outcome crontab_setup_find(struct crontab_setup *setup, const struct options *given,
+                                const struct messages *messages, struct error *why) {
+    struct view view = {.options = *given};
+    bool done;
+
+    drop_variables(&view);
+    done = config_load(&view.config, &view.options, why) == DONE &&
+           find_store(setup, &view, why) == DONE &&
+           make_options(setup, &view.options, why) == DONE && find_vlock(setup, why) == DONE;
+    if (done)
+        warn_of_dropped(&view, messages);
+    config_free(&view.config);
+    setup->terms.vlock = setup->vlock;
+    setup->terms.store = setup->store;
+    return done ? DONE : FAILED;
+}
+
+void crontab_setup_end(struct crontab_setup *setup) {
+    free(setup->vlock);
+    free(setup->store);
+}

@@ -1,0 +1,164 @@
+#!/usr/bin/env bats
+# vlock crontab: its input, its store, and what it says. unit/cli/crontab_test.c has each kind of line, and
+# project/cron.bats real crons.
+# shellcheck disable=SC2016 # for the shell of a job
+
+load ../lib/helpers
+
+# as_cron LINE [USER]: runs a line with the schedule @daily, with as little as cron gives it.
+as_cron() { observe env -iC / HOME="$HOME" LOGNAME="${2:-ann}" PATH=/usr/bin:/bin sh -c "${1#@daily }"; }
+
+# write_config FILE: a configuration that names the store ./locks
+write_config() { install -Dm 600 /dev/stdin "$1" <<<"url = local:$PWD/locks"; }
+
+# finds_store: the line that was printed runs in silence, under a lock in ./locks.
+finds_store() {
+    as_cron "$output" "user$((++USERS))"
+    [ "$status$stderr" = 0 ]
+    gives 0 -u "local:$PWD/locks" --prefix '' list -a --names "*-user$USERS"
+    [ -n "$output" ]
+}
+
+@test "a converted line does its work once for each user, and a skipped one touches nothing" {
+    gives 0 crontab -u "local:$PWD/locks" <<<'@daily cd && echo dump >file && echo "$LOGNAME" >>log'
+    line=$output
+    for user in ann ann bob ann; do
+        as_cron "$line" $user
+        [ "$status$output$stderr" = 0 ]
+    done
+    [ "$(cat file log)" = $'dump\nann\nbob' ]
+}
+
+@test "random command lines give sh the same arguments before and after" {
+    python3 "$TESTS/tools/cronlines.py" "$VLOCK_BIN" "local:$PWD/locks" "${CRONTAB_SEED:-1}" "$(rounds 80 1000)"
+}
+
+@test "stderr lists the jobs and what changes for them, without their arguments; -q leaves that out" {
+    printf '%s\n' '@daily backup --key secret' '# vlock: each host' '@daily logrotate' >tab
+    gives 0 crontab -u "unix://$PWD/none" tab
+    says 'one host only' 'line 1: backup-' 'line 3: each host' 'is skipped' 'repeats' 'without the store'
+    [[ $stderr != *secret* ]]
+    echo "$output" >new
+    gives 0 crontab -q -u "unix://$PWD/none" - <new
+    prints "$(<new)"
+    [ -z "$stderr" ]
+    gives 0 crontab -u local: </dev/null
+    prints ''
+    says 'no job'
+    gives 0 crontab -u local: tab
+    says 'other hosts do not see'
+}
+
+@test "a line that is not safe is copied and reported, also with -q, and the others are converted: 65" {
+    printf '%s\n' '@daily date +%F' '@daily job' '@daily -n job' >tab
+    gives 65 crontab -q -u local: tab
+    [ "${lines[0]}${lines[2]}" = '@daily date +%F@daily -n job' ]
+    [[ ${lines[1]} == *" -c 'job'" ]]
+    says 'tab: line 1 is not converted, so each host still runs it: it has a %' 'tab: line 3 '
+}
+
+@test "a carriage return, a byte order mark, UTF-16 and too much text are 65, and nothing is printed" {
+    refuses() {
+        gives 65 crontab -u local: "$1"
+        prints ''
+        says "$2"
+    }
+    refuses <(printf '@daily a\n@daily b\r\n') 'line 2 has a carriage return'
+    refuses <(printf '\xef\xbb\xbf# a\n') 'byte order mark'
+    refuses <(printf '\xff\xfe#\0') 'byte order mark'
+    refuses <(printf '#\0\n\0') NUL
+    refuses /dev/zero '1048576 bytes'
+    refuses <(seq 10001) '10000 lines'
+}
+
+@test "input that cannot be read is 66, and a mistaken command line 64" {
+    gives 66 crontab -u local: missing
+    says 'missing: cannot read'
+    gives 66 crontab -u local: .
+    observe sh -c '"$VLOCK_BIN" crontab -u local: <&-'
+    [ "$status" -eq 66 ]
+    gives 64 crontab -l
+    says 'crontab -l | vlock crontab'
+    gives 64 crontab valkey://ann:secret@locks.example
+    hides secret
+    gives 64 crontab -u local: --reply-timeout soon </dev/null
+}
+
+@test "a store that only a variable names is 78, and nothing is printed" {
+    VLOCK_URL=local: gives 78 crontab <<<$'VLOCK_URL=local:\n@daily job'
+    prints ''
+    says '-u URL' vlock.conf BusyBox
+}
+
+@test "the jobs find the store of a configuration file, however that was chosen" {
+    write_config other/vlock/vlock.conf
+    gives 0 crontab --config other/vlock/vlock.conf <<<'@daily true'
+    finds_store
+    VLOCK_CONFIG=other/vlock/vlock.conf gives 0 crontab <<<'@daily true'
+    finds_store
+    XDG_CONFIG_HOME=$PWD/other gives 0 crontab <<<'@daily true'
+    finds_store
+    write_config .config/vlock/vlock.conf
+    VLOCK_URL=valkey://ann:secret@locks.example gives 0 crontab -q <<<'@daily true'
+    says 'VLOCK_URL is set here, but not for the jobs'
+    hides secret --config
+    finds_store
+    sed -i '1i [profile jobs]' .config/vlock/vlock.conf
+    VLOCK_PROFILE='jobs' gives 0 crontab <<<'@daily true'
+    finds_store
+    gives 78 crontab -P jobs --system <<<'@daily somebody true'
+    prints ''
+    says 'another user'
+}
+
+@test "the options of the store are copied, quoted, and with absolute paths" {
+    gives 0 crontab -u "local:$PWD/locks" --prefix "it's \$a:" <<<'@daily echo "$VLOCK_PREFIX"'
+    as_cron "$output"
+    prints "it's \$a:"
+    gives 0 crontab -u valkey://a -u valkey://b -u valkey://c --password-file pw --insecure <<<'@daily job'
+    [[ $output == *" -u 'valkey://a valkey://b valkey://c' --password-file $PWD/pw --insecure --once "* ]]
+}
+
+@test "a password, a % or a # in the options is 78, and is not shown" {
+    for url in valkey://:secret@a 'valkey://a?password=secret' valkey://secret@a \
+        'valkey://a valkey://b:secret@b valkey://c' 'local:/a%20' 'local:/a#'; do
+        gives 78 crontab -u "$url" <<<'@daily job'
+        prints ''
+        hides secret
+    done
+    gives 78 crontab -u local: --prefix 'a#' <<<'@daily job'
+    gives 78 crontab -u valkey://a --password-file <(echo secret) <<<'@daily job'
+    gives 0 crontab -u valkey://ann@a --password-file pw <<<'@daily job'
+    install -m 600 /dev/stdin conf <<<'url = valkey://ann:secret@a'
+    gives 0 crontab --config conf <<<'@daily job'
+    hides secret
+}
+
+@test "a line calls vlock by the absolute path under which it was found" {
+    mkdir 'my bin'
+    ln -s "$VLOCK_BIN" 'my bin/lock'
+    PATH="$PWD/my bin:$PATH" observe lock crontab -u "local:$PWD/locks" <<<'@daily true'
+    [[ $output == "@daily '$PWD/my bin/lock' run "* ]]
+    finds_store
+    observe 'my bin/lock' crontab -u local: <<<'@daily true'
+    [[ $output == "@daily $(realpath "$VLOCK_BIN") run "* ]]
+    ln -s "$VLOCK_BIN" '100%'
+    observe "$PWD/100%" crontab -u local: <<<'@daily true'
+    [ "$status" -eq 78 ]
+}
+
+@test "--system, /etc/crontab and a file of /etc/cron.d have a user after the schedule" {
+    mkdir -p etc/cron.d
+    echo '@daily root job' | tee tab etc/crontab >etc/cron.d/job
+    gives 65 crontab -u local: tab
+    says --system
+    gives 0 crontab -u local: --system tab
+    [[ $output == '@daily root '*" -c 'job'" ]]
+    hides LOGNAME
+    line=$output
+    gives 0 crontab -u local: etc/crontab
+    prints "$line"
+    cd etc/cron.d
+    gives 0 crontab -u local: job
+    prints "$line"
+}

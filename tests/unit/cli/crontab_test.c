@@ -1,0 +1,168 @@
+/* crontab_test.c - what the conversion makes of each kind of line. */
+#include "cli/crontab/convert.h"
+
+#include <string.h>
+
+#include "check.h"
+#include "cli/crontab/job.h"
+
+#define RUN   "/bin/vlock run -n -E 0 --leave-children --on-lost warn"
+#define DAILY "@daily " RUN " --once '@daily' "
+
+static struct crontab_terms terms = {.vlock = "/bin/vlock", .store = ""};
+static struct crontab_report *reports;
+static struct error why;
+static char *result;
+
+static bool convert(const char *text) {
+    enum outcome outcome;
+    size_t length;
+    FILE *to;
+
+    free(result);
+    free(reports);
+    to = open_memstream(&result, &length);
+    outcome = crontab_convert(text, strlen(text), &terms, to, &reports, &why);
+    fclose(to);
+    return outcome == DONE;
+}
+
+static bool is_copied(const char *text) {
+    return convert(text) && strncmp(result, text, strlen(text)) == 0 &&
+           strcmp(result + strlen(text), "\n") == 0;
+}
+
+/* Returns how much of `text` fits into a line of the output. */
+static int shown(const char *text) {
+    size_t length = strcspn(text, "#\n");
+
+    return length < 60 ? (int)length : 60;
+}
+
+static void expect(const char *text, const char *wanted) {
+    if (!check(convert(text) && strcmp(result, wanted) == 0, "converts %.*s", shown(text), text))
+        printf("# %s", result);
+    check(convert(wanted) && strcmp(result, wanted) == 0, "and a second time changes nothing");
+}
+
+static void expect_fate(const char *text, enum crontab_fate fate, const char *words) {
+    check((fate == CRONTAB_CONVERTED ? convert(text) : is_copied(text)) && reports->line &&
+              reports->fate == fate && strstr(reports->text, words) &&
+              !strstr(reports->text, "secret"),
+          "%.*s: %s", shown(text), text, words);
+}
+
+/* The hashes must never change: hosts with different releases would both run the job. */
+static void test_lines(void) {
+    expect("0 4 * * * cd /app && pg_dump shop > /backup/shop.sql",
+           "0 4 * * * " RUN " --once '0 4 * * *' pg_dump-a4101e-\"$LOGNAME\" -c "
+           "'cd /app && pg_dump shop > /backup/shop.sql'\n");
+    expect("@daily job", DAILY "job-212397-\"$LOGNAME\" -c 'job'\n");
+    expect(" \t@daily\t\tjob \t# it's a # b\n",
+           DAILY "job-212397-\"$LOGNAME\" -c 'job' # it's a # b\n");
+    expect("@daily job\n@daily job # again\n",
+           DAILY "job-212397-\"$LOGNAME\" -c 'job'\n" DAILY
+                 "job-212397-2-\"$LOGNAME\" -c 'job' # again\n");
+    expect("@daily job\n" DAILY "job-212397-2-\"$LOGNAME\" -c 'edited'\n", DAILY
+           "job-212397-3-\"$LOGNAME\" -c 'job'\n" DAILY "job-212397-2-\"$LOGNAME\" -c 'edited'\n");
+    expect("@daily $JOB 'a\tb' \\%;#",
+           DAILY "job-467453-\"$LOGNAME\" -c '$JOB '\\''a\tb'\\'' \\%;' #\n");
+    terms.system = true;
+    expect("@daily\twww-data\tjob",
+           "@daily www-data " RUN " --once '@daily' job-09d7e5 -c 'job'\n");
+    expect_fate("@daily /bin/job secret", CRONTAB_REFUSED, "no user");
+    expect_fate("@daily root", CRONTAB_REFUSED, "no command");
+    expect_fate("@daily root run-parts /a", CRONTAB_LEFT, "run-parts");
+    terms.system = false;
+}
+
+static void test_left(void) {
+    static const char *const rows[][2] = {
+        {"@reboot job", "@reboot"},
+        {"# vlock: each host\n@daily job %", "comment"},
+        {"#VLOCK:  Each host, for its disk\n\n# why\nA=1\n@daily job", "comment"},
+        {"@daily job # vlock: each host", "comment"},
+        {"@daily vlock list --late 5h", "vlock"},
+        {"@daily cd a && { A=1 /opt/valkey-lock list; }", "vlock"},
+        {"@daily nice -n 5 /usr/bin/vlock list", "vlock"},
+        {"@daily sh -c 'vlock run a -- b'", "vlock"},
+        {"@daily monitor /opt/vlock -u local: run a b", "vlock"},
+        {"@daily test -x /usr/sbin/anacron || { cd / && run-parts /etc/cron.daily; }", "run-parts"},
+        {"@daily if true; then /usr/sbin/invoke-rc.d anacron start; fi", "anacron"},
+        {"@daily $FIRST; /usr/sbin/anacron -s", "anacron"}};
+    static const char *const others[] = {
+        "@daily grep vlock log >/var/log/vlock",  "@daily nice tar cf a /etc/vlock",
+        "@daily vlock-report anacron run-parts",  "@daily job # not vlock run",
+        "@daily echo 'a; run-parts b'",           "@daily rootkit-check",
+        "# TZ=UTC\nMY_TZ=UTC\n@daily TZ=UTC job", "SHELL=/bin/csh\nSHELL=/bin/bash\n@daily job"};
+
+    check(is_copied(" # a\t\n\n\t\nA = 'b # %' \n\"B C\"=1\nMAILTO=") && !reports->line,
+          "comments, empty lines and variables are copied");
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
+        expect_fate(rows[i][0], CRONTAB_LEFT, rows[i][1]);
+    for (size_t i = 0; i < sizeof others / sizeof *others; i++)
+        expect_fate(others[i], CRONTAB_CONVERTED, "-");
+    check(convert("# vlock: each host\n@daily a\n@daily b") && reports[1].line == 3 &&
+              reports[1].fate == CRONTAB_CONVERTED,
+          "the comment is for one job");
+    expect_fate("0 4 */2 * 1 job", CRONTAB_CONVERTED, "both day fields");
+}
+
+static void test_refused(void) {
+    static const char *const rows[][2] = {{"61 * * * * job", "minute"},
+                                          {"0 0 30 2 * job", "never"},
+                                          {"@often job", "@often"},
+                                          {"* * * * A=secret job", "schedule"},
+                                          {"job secret", "schedule"},
+                                          {"0\u00a04 * * * job a", "no-break space"},
+                                          {"0 0 4 * * * job", "sixth"},
+                                          {"TZ=UTC\n@daily job", "line 1 sets a time zone"},
+                                          {"\n 'CRON_TZ' = UTC\n@daily job", "line 2 sets"},
+                                          {"SHELL=\"/usr/bin/fish\"\n@daily job", "SHELL"},
+                                          {"@daily date +%F", "%"},
+                                          {"@daily date \\\\%F", "%"},
+                                          {"@daily job # 5%", "%"},
+                                          {"@daily job a#secret", "#"},
+                                          {"@daily job 'a #secret'", "#"},
+                                          {"@daily job $(a #secret)", "#"},
+                                          {"@daily job \\ #secret", "#"},
+                                          {"@daily job \\\\ #secret", "#"},
+                                          {"@daily # job", "no command"},
+                                          {"@daily -n job", "'-'"},
+                                          {"@daily job \\", "backslash"},
+                                          {"@daily job \\ ", "backslash"},
+                                          {"@daily www-data job", "--system"}};
+    char text[2 * CRONTAB_LINE_MAX] = "@daily job a";
+    size_t fitting;
+
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
+        expect_fate(rows[i][0], CRONTAB_REFUSED, rows[i][1]);
+    convert(text);
+    fitting = strlen(text) + CRONTAB_LINE_MAX + 1 - strlen(result);
+    memset(text + strlen(text), 'a', fitting - strlen(text));
+    check(convert(text) && strlen(result) == CRONTAB_LINE_MAX + 1, "a result may have 998 bytes");
+    text[fitting] = 'a';
+    expect_fate(text, CRONTAB_REFUSED, "998");
+    memset(text + fitting, 'a', sizeof text - fitting - 1);
+    expect_fate(text, CRONTAB_REFUSED, "998");
+}
+
+static void test_own_store(void) {
+    terms.owner = "ann";
+    terms.home = "/home/ann";
+    check(convert("HOME=/home/ann\n@daily job"), "the user's store is found in the same HOME");
+    check(!convert("HOME=/\n@daily job") && why.status == EXIT_CONFIG, "and not in another");
+    terms.system = true;
+    check(convert("@daily ann job"), "it is found by the same user");
+    check(!convert("@daily bob job") && why.status == EXIT_CONFIG, "and not by another");
+}
+
+int main(void) {
+    test_lines();
+    test_left();
+    test_refused();
+    test_own_store();
+    free(result);
+    free(reports);
+    return check_done();
+}
