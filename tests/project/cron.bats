@@ -1,0 +1,131 @@
+#!/usr/bin/env bats
+# vlock crontab under Debian's cron and BusyBox's: three hosts with the converted crontab do what one host does
+# with the original. A host is a cron in namespaces of its own, which sees no crontab or mailer of this machine.
+# bats file_tags=all,once,long
+
+load ../lib/helpers
+
+CRONS='debian busybox'
+
+# write_jobs WHEN: ./jobs is a user's crontab, ./few that of a second user, and ./system a file for /etc/cron.d.
+write_jobs() {
+    sed "s/^@/$1/" >./jobs <<'TAB'
+MAILTO=ann
+GREETING=hello
+@ cd app && echo dump >dump && pwd >>directory
+@ echo one two | tr a-z A-Z >>pipe; echo "it's" 'a  "b"' c\\d \$e >>quotes
+@ echo 100\% "$(date -ud @0 +\%Y)" >>percent   # it's a comment
+@ A='1 2' printenv A >>variable; echo "$0 $SHELL $LOGNAME $GREETING $PATH [$(cat)]" >>variable
+@ echo to stdout; echo to stderr >&2
+@ (sleep 2; echo late >>background) &
+@ echo twice >>repeated
+@ echo twice >>repeated
+@ echo "$LOGNAME" >>users
+SHELL=/bin/bash
+MAILTO=bob
+@ [[ $BASH_VERSION ]] && echo {a,b} &>>bash; echo from bash
+# vlock: each host
+@ echo tick >>/run/ticks
+TAB
+    grep '>>users' ./jobs >few
+    sed "s/^@/$1/" >system <<'TAB'
+MAILTO=carl
+@	root	cd app && id -un >>../system
+@	worker	cd app && id -un | tee -a ../system
+TAB
+}
+
+# write_host: ./host CRON HOME [VLOCK] is a host. With VLOCK it converts its crontabs first.
+write_host() {
+    install -D /dev/stdin sbin/sendmail <<'SH'
+#!/bin/sh
+echo "$(sed -n '1,/^$/{/^To:/p;d}; p' | tr '\n' '|')" >>/run/home/mail
+SH
+    cp /usr/sbin/cron sbin
+    printf '%s:x:%s::/run/home:/bin/sh\n' root 0:0 worker 4242:4242 >passwd
+    printf '%s required pam_permit.so\n' auth account session >pam
+    cat >host <<'SH'
+cron=$1 home=$2 vlock=${3-}
+mount -t tmpfs -o mode=755 tmpfs /run
+mkdir /run/home /run/store
+mount --bind "$home" /run/home
+mount --bind "${SOCK%/*}" /run/store
+[ -z "$vlock" ] || cp "$vlock" /run/vlock
+for folder in /var/spool/cron /etc/cron.d /etc/vlock; do
+    [ ! -d $folder ] || mount -t tmpfs -o mode=755 tmpfs $folder
+done
+for file in /etc/crontab /dev/log; do
+    [ ! -e $file ] || mount --bind /dev/null $file
+done
+mount --bind passwd /etc/passwd
+mount --bind pam /etc/pam.d/cron
+mount --bind sbin /usr/sbin
+convert() { if [ -n "$vlock" ]; then /run/vlock crontab -u unix:///run/store/sock "$@"; else cat; fi; }
+tabs=/var/spool/cron/crontabs
+mkdir $tabs
+convert <jobs >$tabs/root
+convert <few >$tabs/worker
+convert --system <system >/etc/cron.d/jobs
+chmod 600 $tabs/*
+if [ "$cron" = debian ]; then
+    chown 4242 $tabs/worker
+    set -- cron -f -L 0
+else
+    set -- busybox crond -f -L /dev/null -c $tabs
+fi
+env -i PATH=/usr/sbin:/usr/bin:/bin "$@" &
+until [ -s /run/crond.pid ] || pgrep -x busybox >/dev/null; do sleep 0.1; done
+echo ready
+until [ "$(cat /run/ticks 2>/dev/null | wc -l)" = 2 ]; do sleep 1; done
+# BusyBox's cron sends the mail when it next looks at its jobs. Then only this shell, cron and ps are left.
+until ps -e --no-headers >/run/left && [ "$(wc -l </run/left)" = 3 ] && [ "$(ls /var/spool/cron)" = crontabs ]; do
+    sleep 1
+done
+SH
+}
+
+# start_host CRON WORLD [VLOCK]: the hosts of a world share their files and their mail.
+start_host() {
+    local home=$1-$2
+    install -dm 777 "$home" "$home/app"
+    for file in users system mail; do [ -e "$home/$file" ] || install -m 666 /dev/null "$home/$file"; done
+    setpriv --pdeathsig KILL unshare --mount --net --pid --fork --mount-proc --kill-child \
+        sh -e host "$1" "$home" "${@:3}" >"said${#HOSTS[@]}" 2>&1 </dev/null 3>&- &
+    HOSTS+=($!)
+}
+
+# effects FOLDER: each line of each file
+effects() { (cd "$1" && grep -r '' . | sort); }
+
+@test "three hosts leave the files and send the mail that one did, and run each job once for each tick" {
+    [ -x /usr/sbin/cron ] || skip "there is no Debian's cron here"
+    busybox --list | grep -qx crond || skip 'there is no BusyBox with crond here'
+    [ "$(id -u)" = 0 ] || skip 'a cron needs root'
+    unshare --mount --net --pid --fork --mount-proc true || skip 'no namespaces can be made here'
+    first=$(((EPOCHSECONDS + 20) / 60 * 60 + 60)) HOSTS=()
+    write_jobs "$(env -u TZ date -d @$first +%-M),$(env -u TZ date -d @$((first + 60)) +%-M) * * * *"
+    write_host
+    for cron in $CRONS; do
+        start_server valkey --unixsocketperm 777
+        chmod 755 "${SOCK%/*}"
+        start_host "$cron" before
+        for _ in 1 2 3; do start_host "$cron" after "$VLOCK_BIN"; done
+    done
+    for i in "${!HOSTS[@]}"; do until_true 3 has "said$i" ready || { cat "said$i" && false; }; done
+    ((EPOCHSECONDS < first - 1)) || skip 'the machine is too slow to start the crons before their first tick'
+    for host in "${HOSTS[@]}"; do
+        until_true 60 is_over "$host"
+        wait "$host"
+    done
+    for cron in $CRONS; do
+        effects "$cron-before" | tee before
+        effects "$cron-after" | diff before -
+        for line in app/directory:/run/home/app 'pipe:ONE TWO' 'percent:100% 1970' 'variable:1 2' background:late \
+            users:root users:worker 'bash:a b' 'mail:To: ann|to stdout|to stderr|' 'mail:To: bob|from bash|'; do
+            [ "$(grep -cxF "./$line" before)" = 2 ]
+        done
+        [ "$(grep -c repeated:twice before)" = 4 ]
+        has "$cron-after/app/dump" dump
+    done
+    [ "$(sort debian-after/system | xargs)" = 'root root worker worker' ]
+}
