@@ -142,6 +142,9 @@ static enum outcome check_operands(const struct options *options, const struct c
 
     if (outcome != DONE)
         return outcome;
+    if (options->value[OPT_COMMAND] && !options->operand_count && !getenv("VLOCK_NAME"))
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "no NAME: write vlock run NAME -c 'TEXT', or set VLOCK_NAME");
     if (options->operand_count < command->least || idle)
         return too_few(options, command, why);
     return options->operand_count > command->most ? too_many(options, command, why) : DONE;

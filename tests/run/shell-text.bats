@@ -76,7 +76,7 @@ setup_file() { export STORE_URL=local:$BATS_FILE_TMPDIR/locks; }
     gives 64 run "$K" -c
     says 'needs a value'
     gives 64 run -c 'touch ran'
-    says NAME
+    says 'no NAME: write vlock run NAME -c'
     gives 64 run "$K" -c 'touch ran' -n
     says 'before NAME'
     gives 64 run "$K" -c='touch secret'
