@@ -35,6 +35,11 @@ static enum outcome read_once(struct acquisition *acq, const struct context *ctx
     job->period = ticks_period(&acq->when, ctx->found->began_wall_ms);
     job->once_ms = acq->when.duration_ms + job->period.ends_ms - job->period.begins_ms;
     job->scheduled = acq->when.kind == WHEN_SCHEDULE;
+    if (job->once_ms >= JOB_LONGEST_MS)
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "the schedule '%s' of --once never ticks, because summer time skips its "
+                         "hour: correct its hour field",
+                         job->when);
     zone = when_missing_zone(&acq->when);
     if (zone)
         message_warning(&messages,

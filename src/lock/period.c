@@ -218,7 +218,7 @@ enum outcome when_parse(const char *text, struct when *out, struct error *why) {
         if (when.duration_ms > longest_ms)
             return error_set(why, FAILED, EXIT_USAGE,
                              "--once %s is longer than a store remembers a success: use at most "
-                             "30d, or --once month",
+                             "30d, or a schedule, as in '0 4 1 */3 *'",
                              text);
     } else {
         when.kind = WHEN_SCHEDULE;

@@ -33,8 +33,8 @@ struct when {
 enum outcome when_parse(const char *text, struct when *out, struct error *why);
 
 /* Returns the period in which the instant `wall_ms` lies; none for a DUR. It reads no clock, and
- * leaves the environment as it was. A schedule's period has `is_hour`. It can be two months long,
- * if summer time skips the only ticks of a month. */
+ * leaves the environment as it was. A schedule's period has `is_hour`. It is at least
+ * JOB_LONGEST_MS long if summer time skips every tick. */
 struct period when_period_at(const struct when *when, int64_t wall_ms);
 
 /* Returns the DUR, the length of the word's period at `wall_ms`, or the shortest time between two

@@ -8,6 +8,8 @@
 #include <limits.h>
 #include <time.h>
 
+#include "store/job.h"
+
 enum {
     MINUTE_S = 60,
     HOUR_S = 60 * MINUTE_S,
@@ -55,27 +57,24 @@ static int first_bit(uint64_t bits, int from) {
     return bits >> from ? from + __builtin_ctzll(bits >> from) : -1;
 }
 
-struct day_gaps schedule_day_gaps(const struct schedule *schedule) {
+int schedule_least_days(const struct schedule *schedule) {
     struct month month = {.year = 2001, .number = 1, .weekday = 1};
-    struct day_gaps gaps = {.least = INT_MAX};
-    int begins = 0, last = -1;
+    int begins = 0, last = -1, least = INT_MAX;
 
     /* The second cycle is there for a schedule that ticks only once in each. */
     for (int i = 0; i < 2 * CYCLE_YEARS * 12; i++, month = month_after(month)) {
         for (uint64_t days = days_with_ticks(schedule, month); days; days &= days - 1) {
             int day = begins + first_bit(days, 0);
 
-            if (last >= 0 && day - last < gaps.least)
-                gaps.least = day - last;
-            if (last >= 0 && day - last > gaps.most)
-                gaps.most = day - last;
-            if (i >= CYCLE_YEARS * 12)
-                return gaps;
+            if (last >= 0 && day - last < least)
+                least = day - last;
+            if (least == 1 || i >= CYCLE_YEARS * 12)
+                return least;
             last = day;
         }
         begins += days_in(month);
     }
-    return (struct day_gaps){.least = 0};
+    return 0;
 }
 
 /* Returns the first minute of a day that matches, from the minute `from` on; -1 if none does. */
@@ -95,7 +94,7 @@ int64_t schedule_interval_s(const struct schedule *schedule) {
     for (int next; (next = first_minute(schedule, last + 1)) >= 0; last = next)
         if (next - last < least)
             least = next - last;
-    overnight = schedule_day_gaps(schedule).least * DAY_MINUTES + first - last;
+    overnight = schedule_least_days(schedule) * DAY_MINUTES + first - last;
     return (int64_t)(overnight < least ? overnight : least) * MINUTE_S;
 }
 
@@ -167,9 +166,11 @@ static int64_t first_pending(const struct schedule *schedule, int64_t at_s, int6
     return reached_s > local_s ? reached_s : local_s; /* what it repeats has had its tick */
 }
 
-/* Returns the first tick from `from_s` on. */
+/* Returns the first tick from `from_s` on. Gives up after JOB_LONGEST_MS, and returns that time. */
 static int64_t first_tick(const struct schedule *schedule, int64_t from_s) {
-    for (;;) {
+    const int64_t last_s = from_s + JOB_LONGEST_MS / 1000;
+
+    while (from_s < last_s) {
         int64_t offset_s = offset_at(from_s);
         int64_t pending_s = first_pending(schedule, from_s, from_s + offset_s);
         int64_t tick_s = first_match(schedule, pending_s) - offset_s;
@@ -178,6 +179,7 @@ static int64_t first_tick(const struct schedule *schedule, int64_t from_s) {
             return from_s;
         from_s = change_until(from_s, tick_s < from_s + STEADY_S ? tick_s : from_s + STEADY_S);
     }
+    return last_s;
 }
 
 int64_t schedule_next_tick(const struct schedule *schedule, int64_t at_s) {

@@ -13,10 +13,6 @@
 
 #include "base/outcome.h"
 
-/* The dates of two successive ticks are at most so far apart: five weeks, as "the first Sunday of
- * each month" needs. */
-enum { SCHEDULE_MOST_DAYS = 35 };
-
 enum schedule_field { FIELD_MINUTE, FIELD_HOUR, FIELD_DAY, FIELD_MONTH, FIELD_WEEKDAY, FIELDS };
 
 struct schedule {
@@ -28,8 +24,8 @@ struct schedule {
 /* ---- the text (schedule_text.c) ---- */
 
 /* Parses five fields or a name such as @daily, with spaces or tabs around them. `text` is shorter
- * than JOB_WHEN_BYTES. Returns FAILED/64 for a bad text, and for a schedule that never ticks or
- * leaves more than SCHEDULE_MOST_DAYS between two ticks. */
+ * than JOB_WHEN_BYTES. Returns FAILED/64 for a bad text, and for a schedule that matches no
+ * date. */
 enum outcome schedule_parse(const char *text, struct schedule *out, struct error *why);
 
 /* Returns true if `word` would do as one of the five fields. */
@@ -37,18 +33,15 @@ bool schedule_is_field(const char *word);
 
 /* ---- the ticks (schedule.c) ---- */
 
-/* By how many days the dates of two successive ticks differ, if they differ. */
-struct day_gaps {
-    int least, most; /* both 0: there is no tick on any day */
-};
-
-struct day_gaps schedule_day_gaps(const struct schedule *schedule);
+/* Returns the least number of days between two dates with ticks; 0 if no date has one. */
+int schedule_least_days(const struct schedule *schedule);
 
 /* Returns the shortest time between two ticks, apart from changes of summer time. */
 int64_t schedule_interval_s(const struct schedule *schedule);
 
 /* Return the first tick after `at_s`, and the last one that is not after it. Times are seconds
- * since 1970. The zone is the one that tzset(3) has last read. */
+ * since 1970. The zone is the one that tzset(3) has last read. If summer time skips every tick, the
+ * two are at least JOB_LONGEST_MS apart. */
 int64_t schedule_next_tick(const struct schedule *schedule, int64_t at_s);
 int64_t schedule_last_tick(const struct schedule *schedule, int64_t at_s);
 

@@ -126,8 +126,7 @@ static enum outcome refuse_field(enum schedule_field index, const char *word, en
     char advice[200];
 
     if ((index == FIELD_DAY || index == FIELD_WEEKDAY) && has_extension(word))
-        snprintf(advice, sizeof advice, "crontab(5) has no L, W or #: use %s, or --once month",
-                 field->values);
+        snprintf(advice, sizeof advice, "crontab(5) has no L, W or #: use %s", field->values);
     else if (fault == FAULT_BACKWARDS)
         snprintf(advice, sizeof advice, "the range runs backwards: %s",
                  index == FIELD_WEEKDAY ? "end it with 7 for Sunday, or write two, as in 5-7,1-2"
@@ -174,25 +173,6 @@ static void split(struct words *words, const char *text) {
             words->word[words->count] = word;
 }
 
-static enum outcome check_gaps(const struct schedule *schedule, const char *text,
-                               struct error *why) {
-    bool has_all_months = schedule->values[FIELD_MONTH] == 0x1ffe;
-    int days = schedule_day_gaps(schedule).most;
-
-    if (!days)
-        return error_set(why, FAILED, EXIT_USAGE,
-                         "the schedule '%s' of --once never ticks: correct its day of month field, "
-                         "or its month field",
-                         text);
-    if (days > SCHEDULE_MOST_DAYS)
-        return error_set(
-            why, FAILED, EXIT_USAGE,
-            "the schedule '%s' of --once has ticks that are %d days apart, and the limit is %d: "
-            "widen its %s field, or use --once month",
-            text, days, SCHEDULE_MOST_DAYS, fields[has_all_months ? FIELD_DAY : FIELD_MONTH].title);
-    return DONE;
-}
-
 static enum outcome refuse_count(const struct words *words, const char *text, struct error *why) {
     static const char five[] =
         "give the five of a crontab (minute, hour, day of month, month, day of week) in quotes, as "
@@ -219,7 +199,7 @@ enum outcome schedule_parse(const char *text, struct schedule *out, struct error
         if (!meant)
             return error_set(why, FAILED, EXIT_USAGE,
                              "bad schedule '%s' in --once: use @hourly, @daily, @weekly, @monthly, "
-                             "or five fields in quotes, as in '0 4 * * *'",
+                             "@yearly, or five fields in quotes, as in '0 4 * * *'",
                              text);
         split(&words, meant);
     }
@@ -234,8 +214,11 @@ enum outcome schedule_parse(const char *text, struct schedule *out, struct error
     *days = (*days | *days >> 7) & 0x7f; /* 7 is Sunday, too */
     schedule.needs_both_days = is_star(words.word[FIELD_DAY]) || is_star(words.word[FIELD_WEEKDAY]);
     schedule.follows_clock = is_star(words.word[FIELD_MINUTE]) || is_star(words.word[FIELD_HOUR]);
-    if (check_gaps(&schedule, text, why) != DONE)
-        return FAILED;
+    if (!schedule_least_days(&schedule))
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "the schedule '%s' of --once never ticks: correct its day of month field, "
+                         "or its month field",
+                         text);
     *out = schedule;
     return DONE;
 }

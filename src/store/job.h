@@ -11,6 +11,10 @@
  * after a success was due. */
 #define JOB_KEPT_MS ((int64_t)36 * 24 * 3600 * 1000)
 
+/* Every period is shorter. The longest is the 40 years around 2100 from one Sunday, 29 February, to
+ * the next. */
+#define JOB_LONGEST_MS ((int64_t)41 * 365 * 24 * 3600 * 1000)
+
 /* A period that begins further ahead of the store's clock comes from a wrong clock. */
 #define JOB_AHEAD_MS ((int64_t)2 * 24 * 3600 * 1000)
 

@@ -285,7 +285,7 @@ void value_expect(struct value *value, const struct job *job, int64_t now_ms) {
 int64_t value_due_in_ms(const struct value *value, int64_t now_ms) {
     int64_t left_ms = (int64_t)value_number(value, "due") - now_ms;
 
-    return left_ms <= 0 ? 0 : left_ms < 3 * JOB_KEPT_MS ? left_ms : 3 * JOB_KEPT_MS;
+    return left_ms <= 0 ? 0 : left_ms < JOB_LONGEST_MS ? left_ms : JOB_LONGEST_MS;
 }
 
 void value_tell_past(const struct value *value, const struct job *job, int64_t turned_away_ms,

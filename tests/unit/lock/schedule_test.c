@@ -47,6 +47,12 @@ static void test_periods(void) {
         {"0 0 13 * fri", "2027-01-08 00:00", "2027-01-13 00:00"},
         {"0 0 1-7 * */7", "2027-01-03 00:00", "2027-02-07 00:00"},
         {"0 0 1 * *", "2100-02-01 00:00", "2100-03-01 00:00"},
+        {"0 4 30 * *", "2027-01-30 04:00", "2027-03-30 04:00"},
+        {"0 4 1 */3 *", "2027-10-01 04:00", "2028-01-01 04:00"},
+        {"0 4 * 6-8 *", "2027-08-31 04:00", "2028-06-01 04:00"},
+        {"@yearly", "2028-01-01 00:00", "2029-01-01 00:00"},
+        {"0 4 29 2 */7", "2088-02-29 04:00", "2128-02-29 04:00"},
+        {"TZ=" BERLIN " * 2 28 3 *", "2026-03-28 01:59", "2028-03-28 00:00"},
         {"0 4 * * *", "1969-12-31 04:00", "1970-01-01 04:00"},
         {"TZ=" BERLIN " 30 2 * * *", "2027-03-28 01:00", "2027-03-29 00:30"},
         {"TZ=" BERLIN " 30 2 * * *", "2027-10-31 00:30", "2027-11-01 01:30"},
@@ -54,6 +60,7 @@ static void test_periods(void) {
         {"TZ=" BERLIN " @hourly", "2027-10-31 00:00", "2027-10-31 01:00"},
         {"TZ=" BERLIN " */30 2 28 * *", "2027-02-28 01:30", "2027-04-28 00:00"},
     };
+    struct period never;
 
     setenv("TZ", "UTC0", 1);
     for (size_t i = 0; i < sizeof all / sizeof *all; i++) {
@@ -62,6 +69,8 @@ static void test_periods(void) {
         check(it.begins_ms == utc(all[i].begins) && it.ends_ms == utc(all[i].ends) && it.is_hour,
               "'%s' has a period from %s to %s UTC", all[i].text, all[i].begins, all[i].ends);
     }
+    never = period_of("TZ=" BERLIN " * 2 25-31 3 */7", utc("2027-01-05 12:00"));
+    check(never.ends_ms - never.begins_ms >= JOB_LONGEST_MS, "summer time may skip every tick");
 }
 
 static void test_refusals(void) {
@@ -86,11 +95,6 @@ static void test_refusals(void) {
         {"0 4 * * WED,8", "use 0 to 7"},
         {"0 4 * sun *", "bad month field 'sun'"},
         {"0 4 30 2 *", "never ticks"},
-        {"0 4 30 * *", "60 days apart"},
-        {"0 4 29 * *", "widen its day of month field"},
-        {"0 4 * 1-10 *", "widen its month field"},
-        {"0 4 29 2 */7", "10227 days apart"},
-        {"@yearly", "366 days apart"},
         {"@reboot", "bad schedule '@reboot'"},
         {"@daily 4", "bad schedule"},
         {"CRON_TZ= 0 4 * * *", "a zone and a schedule"},
@@ -140,7 +144,8 @@ static void test_intervals(void) {
     } all[] = {{"*/25 * * * *", 10 * MINUTE_MS}, {"0 1,12,23 * * *", 2 * HOUR_MS},
                {"0 1,23 * * mon", 22 * HOUR_MS}, {"0 4 * * mon,thu", 3 * DAY_MS},
                {"@monthly", 28 * DAY_MS},        {"0 0 1 * mon", DAY_MS},
-               {"month", 31 * DAY_MS},           {"90m", 90 * MINUTE_MS}};
+               {"month", 31 * DAY_MS},           {"90m", 90 * MINUTE_MS},
+               {"@yearly", 365 * DAY_MS},        {"0 4 29 2 */7", 10227 * DAY_MS}};
     struct when when;
 
     for (size_t i = 0; i < sizeof all / sizeof *all; i++)
@@ -222,20 +227,15 @@ static bool has_minute(const struct line *line, int64_t local_minute) {
            has_day(line, gmtime_r(&at, &time));
 }
 
-/* Returns true if the line has a day in every 35, from 2024 to 2052. */
-static bool is_frequent(const struct line *line) {
-    static struct tm days[29 * 366];
+/* Returns true if the line has a day from 2024 to 2052. */
+static bool has_any_day(const struct line *line) {
     const time_t first = (time_t)(utc("2024-01-01 00:00") / 1000);
-    int without = 0;
+    struct tm day;
 
-    for (size_t i = 0; i < sizeof days / sizeof *days && without < 35; i++) {
-        time_t at = first + 86400 * (time_t)i;
-
-        if (!days[i].tm_mday)
-            gmtime_r(&at, &days[i]);
-        without = has_day(line, &days[i]) ? 0 : without + 1;
-    }
-    return without < 35;
+    for (time_t at = first; at < first + (time_t)86400 * 29 * 366; at += 86400)
+        if (has_day(line, gmtime_r(&at, &day)))
+            return true;
+    return false;
 }
 
 /* Cron wakes up, and its clock shows the minute `shown`. *served is the last minute whose fixed
@@ -304,7 +304,7 @@ static void test_like_cron(const char *zone, const char *change, struct fuzz *fu
         struct when when;
         bool taken = when_parse(line.text, &when, NULL) == DONE;
 
-        if (taken != is_frequent(&line)) {
+        if (taken != has_any_day(&line)) {
             printf("# '%s' is %s\n", line.text, taken ? "taken" : "refused");
             more = -1;
         } else if (taken) {
@@ -315,7 +315,7 @@ static void test_like_cron(const char *zone, const char *change, struct fuzz *fu
     }
     check(
         more >= 0 && periods && shown[WALK_MINUTES / 2] != shown[WALK_MINUTES / 2 - 1] + 1,
-        "%ld periods are those of cron around the jump of %s in %s; %u rare schedules are refused",
+        "%ld periods are those of cron around the jump of %s in %s; %u without a tick are refused",
         periods, change, zone, refused);
 }
 

@@ -1,0 +1,73 @@
+#!/usr/bin/env bats
+# A job whose schedule is rare or changes, that is paused or run by hand, and what the alert says of it.
+# also on: valkey cluster sentinel quorum!
+# shellcheck disable=SC2016 # for jq, and the shell inside
+
+load ../lib/helpers
+load ../lib/queues
+load ../lib/holders
+load ../lib/clock
+
+BATS_TEST_NAME_PREFIX="$(store_of_this_file): "
+export BATS_TEST_NAME_PREFIX TZ=UTC
+
+setup_file() { start_store "$(store_of_this_file)"; }
+
+DAY_MS=86400000
+
+# fields FORMAT SECONDS: a schedule with a tick so far from now, as date(1) writes its fields.
+fields() { date -d "@$((EPOCHSECONDS + $2))" "+$1"; }
+daily() { fields '%-M %-H * * *' "$1"; }
+# yearly: its last tick was 10 to 40 days ago.
+yearly() { fields '0 0 1 %-m *' $((-10 * 86400)); }
+
+# due_ms: when the next success of $K is due.
+due_ms() { "$VLOCK_BIN" status --json "$K" | jq '.due | sub("\\.000"; "") | fromdate * 1000'; }
+
+# is_kept_past_due: the server, or most members, keep the record of $K for 36 days after that.
+is_kept_past_due() {
+    local ends
+    if on_quorum; then
+        ends=$(rig each pexpiretime "$(beside "$K" fence)" | grep -oE '[0-9]{13}' | sort -n | tail -n 3 | head -n 1)
+    else
+        ends=$(cli pexpiretime "$(beside "$K" fence)")
+    fi
+    ((ends - $(due_ms) > 36 * DAY_MS - 3600000))
+    ((ends - $(due_ms) < 37 * DAY_MS))
+}
+
+@test "a yearly job has one success, which is kept until 36 days after the next is due" {
+    when=$(yearly)
+    gives 0 run --once "$when" "$K" -- echo ran
+    prints ran
+    [ -z "$stderr" ]
+    (($(due_ms) > EPOCHSECONDS * 1000 + 320 * DAY_MS))
+    if on_server; then
+        is_kept_past_due
+        take -t 1m "$K"
+        gives 75 run -n "$K" -- true
+        gives 0 extend --token "$TOKEN" "$K" 1m
+        gives 0 release --token "$TOKEN" "$K"
+        gives 3 run "$K" -- sh -c 'exit 3'
+        is_kept_past_due
+    fi
+    shifted $((300 * 86400)) gives 0 run --once "$when" "$K" -- echo ran
+    prints ''
+    shifted $((300 * 86400)) gives 0 list --late 0 "$K"
+    shifted $((370 * 86400)) gives 1 list --late 0 "$K"
+}
+
+# bats test_tags=same,server
+@test "a server that lets no script ask for the time keeps a yearly job, too" {
+    [ "$STORE" = valkey ] || skip 'one server shows it'
+    cli acl setuser timeless on nopass '~*' '&*' +@all -time
+    gives 0 --user timeless run --once "$(yearly)" "$K" -- true
+    gives 0 --user timeless run -t none "$K" -- true
+    [ -z "$stderr" ]
+    is_kept_past_due
+}
+
+# bats test_tags=same
+@test "a schedule whose only hour is skipped by summer time is refused" {
+    refused 'never ticks' run --once 'TZ=CET-1CEST,M3.5.0,M10.5.0/3 * 2 25-31 3 */7' "$K" -- true
+}
