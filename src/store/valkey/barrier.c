@@ -2,13 +2,13 @@
  *
  * A barrier is two commands:
  *
- *     PEXPIRE {NAME}:vlock:fence KEPT       for one of the locks; it must answer 1
+ *     EVAL TOUCH 1 {NAME}:vlock:fence KEPT      for one of the locks; it must answer 1
  *     WAIT N MS
  *
  * WAIT asks about the last write of its own connection, and a script may have written nothing: an
- * acquire that is sent again, or one that another client has handed the lock to. PEXPIRE is a write
+ * acquire that is sent again, or one that another client has handed the lock to. TOUCH is a write
  * behind all that. Replies come in order, so every YES that arrives before the reply to WAIT is
- * that of a script which ran before the PEXPIRE. So one barrier at a time serves a connection, and
+ * that of a script which ran before TOUCH. So one barrier at a time serves a connection, and
  * covers all answers that are held back when it ends.
  *
  * WAIT holds up all commands behind it. So it is short, and does not count as silence. */
@@ -21,6 +21,12 @@
 
 enum { WAIT_MOST_MS = 1000 };
 
+/* TOUCH is a PEXPIRE that never shortens: the hash may be that of a job whose next success is due
+ * in a year. With the option GT it would then write nothing. */
+static const char touch_script[] =
+    "local ms = math.max(tonumber(ARGV[1]), tonumber(redis.pcall('PTTL', KEYS[1])) or 0) "
+    "return redis.pcall('PEXPIRE', KEYS[1], string.format('%.0f', ms))";
+
 /* Returns true if the request gives or prolongs a lease, or records a success for --once. Losing
  * any other costs a TTL at most. */
 static bool needs_replicas(const struct request *request) {
@@ -30,31 +36,30 @@ static bool needs_replicas(const struct request *request) {
            kind == ASK_RECOVER || store_must_keep(&request->job);
 }
 
-/* Sends a barrier. `anew`: the hash was deleted, and PEXPIRE needs one. */
+/* Sends a barrier. `anew`: the hash was deleted, and TOUCH needs one. */
 static void send_barrier(struct valkey_lock *lock, bool anew) {
     struct node *node = lock->node;
     const struct connect_options *connect = node->store->connect;
-    const struct job *job = &lock->request.job;
     int64_t now_ms = clock_now_ms();
     int64_t wait_ms = clock_earlier(WAIT_MOST_MS, (valkey_late_at(lock, now_ms) - now_ms) / 2);
     char replicas[TEXT_DECIMAL_BYTES], ms[TEXT_DECIMAL_BYTES], kept[TEXT_DECIMAL_BYTES];
     struct keys keys;
     const char *asking[] = {"ASKING"}, *make[] = {"HSETNX", keys.fence, "grants", "0"};
-    const char *touch[] = {"PEXPIRE", keys.fence, kept}, *wait[] = {"WAIT", replicas, ms};
+    const char *touch[] = {"EVAL", touch_script, "1", keys.fence, kept};
+    const char *wait[] = {"WAIT", replicas, ms};
 
     if (wait_ms < 1) /* 0 would wait for ever */
         wait_ms = 1;
     valkey_name_keys(lock, &keys, NULL);
     text_decimal(replicas, connect->min_replicas);
     text_decimal(ms, (uint64_t)wait_ms);
-    /* The script has kept the hash past the time when the next success is due. */
-    text_decimal(kept, (uint64_t)(JOB_KEPT_MS + (job->scheduled ? job->once_ms : 0)));
+    text_decimal(kept, (uint64_t)JOB_KEPT_MS);
     valkey_select(node, NULL, ASIDE_IGNORED);
     if (anew && valkey_in_database(node))
         valkey_send_aside(node, NULL, ASIDE_IGNORED, 4, make);
     if (lock->ask.retry.asking)
         valkey_send_aside(node, NULL, ASIDE_IGNORED, 1, asking);
-    valkey_send_aside(node, NULL, ASIDE_BARRIER, 3, touch);
+    valkey_send_aside(node, NULL, ASIDE_BARRIER, 5, touch);
     valkey_send_aside(node, NULL, ASIDE_BARRIER, 3, wait);
     connect_log(connect, "> PEXPIRE %s, WAIT %s %s", keys.fence, replicas, ms);
     node->on.barrier = (struct barrier){.until_ms = now_ms + wait_ms, .anew = anew};
