@@ -51,6 +51,11 @@ bool history_is_empty(const struct history *history) {
            !history->skips && !history->superseded_ms && !history->has_serial;
 }
 
+int64_t history_until_ms(const struct history *history) {
+    return history->due_ms ? clock_earlier(history->once_until_ms, history->due_ms)
+                           : history->once_until_ms;
+}
+
 /* ---- in words ---- */
 
 struct teller {
@@ -126,15 +131,15 @@ static void tell_skips(const struct teller *t, const struct history *history) {
 }
 
 static void tell_once(const struct teller *t, const struct history *history) {
-    int64_t left_ms = history->once_until_ms - clock_wall_ms();
+    int64_t until_ms = history_until_ms(history), left_ms = until_ms - clock_wall_ms();
     char when[HOLDER_WHEN_BYTES], span[DURATION_TEXT_BYTES];
 
     holder_past(when, history->held_back_ms, t->zone);
     if (history->held_back_ms)
         say(t, "held back", "by --once, last %s", when);
-    if (!history->once_until_ms)
+    if (!until_ms)
         return;
-    holder_date(when, history->once_until_ms, t->zone);
+    holder_date(when, until_ms, t->zone);
     duration_span(span, left_ms > 0 ? left_ms : -left_ms);
     if (left_ms > 0)
         say(t, "--once", "is done until %s (in %s)", when, span);

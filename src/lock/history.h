@@ -23,6 +23,10 @@ void history_end(char text[HISTORY_END_BYTES], const struct run_result *run);
 /* Returns true if the store knows nothing of any run. */
 bool history_is_empty(const struct history *history);
 
+/* Returns until when --once skips the runs of the job; 0: not known. That is earlier than the last
+ * success says if the job has ticked more often since. */
+int64_t history_until_ms(const struct history *history);
+
 /* Calls `line` for each fact, with a label of at most HISTORY_LABEL_COLUMNS:
  *     last run      web2, 2026-03-04 02:00:01 (6h ago), took 41s, exit 3 (root: backup)
  *     skipped       12 times, last 2026-03-04 02:00:01

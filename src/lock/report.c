@@ -262,7 +262,7 @@ static void put_history(FILE *to, const struct answer *answer, const struct hist
     put_instant(to, "last_skip", history->skip_ms);
     put_name(to, "skipped_behind", *history->behind != '\0', history->behind);
     put_instant(to, "last_held_back", history->held_back_ms);
-    put_instant(to, "once_until", history->once_until_ms);
+    put_instant(to, "once_until", history_until_ms(history));
     fputs(",\"once\":", to);
     json_string(to, *history->once ? history->once : NULL);
     put_instant(to, "due", history->due_ms);

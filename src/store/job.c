@@ -46,8 +46,8 @@ void success_add(struct success *success, const struct job *job, int64_t began_m
 bool success_expect(struct success *success, const struct job *job, int64_t now_ms) {
     int64_t begins_ms = job->period.begins_ms;
 
-    if (!job->once_ms || !job->scheduled || success->due_ms || begins_ms <= 0 ||
-        begins_ms - JOB_AHEAD_MS > now_ms)
+    if (!job->once_ms || !job->scheduled || begins_ms <= 0 || begins_ms - JOB_AHEAD_MS > now_ms ||
+        (success->due_ms && success->due_ms <= begins_ms))
         return false;
     success->due_ms = begins_ms;
     return true;

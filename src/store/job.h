@@ -107,9 +107,9 @@ bool success_holds_back(const struct success *success, const struct job *job, in
  * due at the next tick. */
 void success_add(struct success *success, const struct job *job, int64_t began_ms);
 
-/* Call it when a job is granted at `now_ms`. If it has a schedule and no success is due yet, one is
- * due from the beginning of its period, so that a job that never succeeds is late, too. Returns
- * true if that has changed *success. */
+/* Call it when a job is granted at `now_ms`. If it has a schedule, a success is due from the
+ * beginning of its period at the latest. So a job is late if it never succeeds, or no longer does
+ * since it ticks more often. Returns true if that has changed *success. */
 bool success_expect(struct success *success, const struct job *job, int64_t now_ms);
 
 /* Fills in job->past, if there is one, at `now_ms` (the store's clock). */

@@ -81,3 +81,32 @@ is_kept_past_due() {
     gives 0 run --min-replicas 1 -w 100s "$K" -- true
     is_kept_past_due
 }
+
+@test "a job that now ticks more often and fails is late, from its first failed tick on" {
+    first=$(daily -7200)
+    gives 0 run --once "$(yearly)" "$K" -- true
+    gives 3 run --once "$first" "$K" -- sh -c 'exit 3'
+    gives 1 list --late 1h "$K"
+    due=$(due_ms)
+    is_so "$K" '.once_until == .due'
+    gives 0 status "$K"
+    [[ $output == *'is due since'* ]]
+    gives 0 list --runs --openmetrics "$K"
+    grep -x "vlock_once_until_timestamp_seconds.* $((due / 1000))" <<<"$output"
+    gives 3 run --once "$(daily -600)" "$K" -- sh -c 'exit 3'
+    [ "$(due_ms)" = "$due" ]
+    gives 0 run --once "$first" "$K" -- true
+    gives 0 list --late 0 "$K"
+}
+
+@test "a job that now ticks less often is told to run forget, which ends the false alert" {
+    when=$(yearly)
+    gives 0 run --once "$(daily -7200)" "$K" -- true
+    gives 0 run -q --once "$when" "$K" -- true
+    says 'less often' "'vlock forget'"
+    shifted 86400 gives 1 list --late 1h "$K"
+    gives 0 forget --yes "$K"
+    gives 0 run --once "$when" "$K" -- true
+    [ -z "$stderr" ]
+    shifted 86400 gives 0 list --late 1h "$K"
+}

@@ -351,8 +351,8 @@ class Episode:
                 self.give_fence(client, answer["fence"])
             if "latest" in client.options:
                 self.history.grant(client)
-            if client.options.get("scheduled") and not self.history.due_ms:
-                self.history.due_ms = client.options["begins_ms"]
+            if client.options.get("scheduled"):
+                self.history.due_ms = min(self.history.due_ms or 2**53, client.options["begins_ms"])
         elif declined:
             self.decline(client, answer, above)
         elif client not in self.rule.queue:

@@ -169,7 +169,7 @@ static struct sample sample_of(enum metric metric, const struct answer *a, const
     case DIED:
         return (struct sample){has_history, h->died};
     case ONCE_SECONDS:
-        return seconds(h->once_until_ms != 0, h->once_until_ms);
+        return seconds(h->once_until_ms != 0, history_until_ms(h));
     case DUE_SECONDS:
         return seconds(h->due_ms != 0, h->due_ms);
     case SUPERSEDED_SECONDS:

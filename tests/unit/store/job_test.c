@@ -42,6 +42,21 @@ static void check_periods(void) {
     check(success.date == TODAY, "and the next success replaces its period");
 }
 
+static void check_due(void) {
+    struct job monthly = daily(TODAY, 0), second = daily(TODAY + 1, 0), third = daily(TODAY + 2, 0);
+    struct success success = {0};
+
+    monthly.period.ends_ms = at(TODAY + 30, 0);
+    monthly.scheduled = true;
+    success_add(&success, &monthly, at(TODAY, 0));
+    check(!success_expect(&success, &second, at(TODAY + 1, 0)), "only a schedule says what is due");
+    second.scheduled = third.scheduled = true;
+    check(success_expect(&success, &second, at(TODAY + 1, 0)) && success.due_ms == at(TODAY + 1, 0),
+          "a job that ticks more often is due sooner");
+    check(!success_expect(&success, &third, at(TODAY + 2, 0)) && success.due_ms == at(TODAY + 1, 0),
+          "a further attempt does not put that off");
+}
+
 static void check_ranks(void) {
     const struct rank early = {10, false, 0}, late = {20, false, 0};
     const struct rank early_7 = {10, true, 7}, late_6 = {20, true, 6}, late_7 = {20, true, 7};
@@ -60,6 +75,7 @@ static void check_ranks(void) {
 
 int main(void) {
     check_periods();
+    check_due();
     check_ranks();
     return check_done();
 }

@@ -60,12 +60,12 @@ local function once_of(lock)
     if due and last then lock.tell('when', texts_of(keys).read('when')) end
   end
 
-  -- The caller has the lock. A job that never succeeds must be late, too.
+  -- The caller has the lock. A success is due from the beginning of its period at the latest.
   function once.expect()
     local last = terms.scheduled and try('HGET', keys.fences, 'once')
     if not terms.scheduled or begins <= 0 or begins - AHEAD_MS > now() then return end
     local due, from = plan_of(last)
-    if due and due ~= '0' then return end
+    if due and due ~= '0' and tonumber(due) <= begins then return end
     if not due then texts_of(keys).erase('when') end
     keys.write(try, 'HSET', 'plan', table.concat({last or 0, digits(begins), from or 0}, ' '))
   end
