@@ -56,6 +56,11 @@ int64_t history_until_ms(const struct history *history) {
                            : history->once_until_ms;
 }
 
+bool history_has_uncounted(const struct history *history) {
+    return history->due_ms && history->success_ms >= history->due_ms &&
+           history->success_ms > history->once_ms;
+}
+
 /* ---- in words ---- */
 
 struct teller {
@@ -161,6 +166,8 @@ static void tell_schedule(const struct teller *t, const struct history *history)
     if (history->due_ms)
         say(t, "due", "%s (%s%s%s)", when, left_ms > 0 ? "in " : "", span,
             left_ms > 0 ? "" : " ago");
+    if (history_has_uncounted(history))
+        say(t, "not counted", "the last success, because that run had no --once");
 }
 
 static void tell_superseded(const struct teller *t, const struct history *history) {

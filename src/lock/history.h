@@ -27,6 +27,10 @@ bool history_is_empty(const struct history *history);
  * success says if the job has ticked more often since. */
 int64_t history_until_ms(const struct history *history);
 
+/* Returns true if a run without --once has succeeded since the job is due. That may be other work
+ * under the same lock, so the job is still due. */
+bool history_has_uncounted(const struct history *history);
+
 /* Calls `line` for each fact, with a label of at most HISTORY_LABEL_COLUMNS:
  *     last run      web2, 2026-03-04 02:00:01 (6h ago), took 41s, exit 3 (root: backup)
  *     skipped       12 times, last 2026-03-04 02:00:01

@@ -77,6 +77,7 @@ bool rank_is_above(const struct rank *a, const struct rank *b, int64_t now_us) {
 }
 
 void history_take_plan(struct history *history, const struct success *success) {
+    history->once_ms = success->began_ms;
     history->due_ms = success->due_ms;
     memcpy(history->once, success->when, sizeof history->once);
 }

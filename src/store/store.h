@@ -157,6 +157,7 @@ struct history {
     uint64_t skips;
     char behind[TOKEN_MAX_BYTES + 1];     /* the name of a holder at the last skip, or empty */
     int64_t once_until_ms;                /* `until_ms` of struct success */
+    int64_t once_ms;                      /* its `began_ms`, if there is a `due_ms` */
     int64_t due_ms;                       /* when the next success is due; 0: no schedule says */
     char once[JOB_WHEN_BYTES];            /* the WHEN of the last success, as typed; or empty */
     int64_t held_back_ms;                 /* when a run was last DECLINED_DONE; 0: never */
@@ -171,7 +172,7 @@ struct history {
     char dead[TOKEN_MAX_BYTES + 1]; /* its holder's name, or empty */
 };
 
-/* Sets `due_ms` and `once`. */
+/* Sets `once_ms`, `due_ms` and `once`. */
 void history_take_plan(struct history *history, const struct success *success);
 
 /* One step of a search for all locks of a store. The store names a lock if a vlock has had it

@@ -110,3 +110,23 @@ is_kept_past_due() {
     [ -z "$stderr" ]
     shifted 86400 gives 0 list --late 1h "$K"
 }
+
+@test "a success without --once leaves a job late, and the row says so" {
+    when=$(daily -7200)
+    gives 3 run --once "$when" "$K" -- sh -c 'exit 3'
+    gives 1 list --late 1h "$K"
+    hides 'not count'
+    gives 0 run "$K" -- true
+    gives 1 list --late 1h "$K"
+    [[ ${lines[1]} == *' exit 0 '*' (a run without --once does not count)' ]]
+    gives 0 status "$K"
+    grep '^  not counted ' <<<"$output"
+    gives 0 run --once "$when" "$K" -- true
+    gives 0 list --late 1h "$K"
+}
+
+@test "a run that is granted after its period has ended is not taken for one without --once" {
+    shifted -86400 gives 0 run --once "$(daily -7200)" "$K" -- true
+    gives 1 list --late 1h "$K"
+    hides 'not count'
+}

@@ -47,13 +47,21 @@ static void mark_unread(struct row *row, enum column first, enum column last) {
     explain(row, "(its slot is moving)");
 }
 
-static void remark_on_stops(struct row *row, const struct answer *answer, unsigned stopping) {
-    /* "(being stopped)" would speak of the whole group. */
-    size_t kept = answer->stopping ? 0 : strlen(row->remark);
+static void add_remark(struct row *row, const char *remark) {
+    size_t kept = strlen(row->remark);
 
-    if (stopping && answer->holding > 1)
-        snprintf(row->remark + kept, sizeof row->remark - kept, "%s(%u of %u being stopped)",
-                 kept ? " " : "", stopping, answer->holding);
+    snprintf(row->remark + kept, sizeof row->remark - kept, "%s%s", kept ? " " : "", remark);
+}
+
+static void remark_on_stops(struct row *row, const struct answer *answer, unsigned stopping) {
+    char text[64];
+
+    if (!stopping || answer->holding <= 1)
+        return;
+    if (answer->stopping) /* "(being stopped)" would speak of the whole group */
+        *row->remark = '\0';
+    snprintf(text, sizeof text, "(%u of %u being stopped)", stopping, answer->holding);
+    add_remark(row, text);
 }
 
 static void remark_on_grace(struct row *row, const struct answer *answer) {
@@ -204,7 +212,8 @@ static void fill_holders_host(struct row *row, const struct answer *answer,
         remark_on_host(row, history->died ? "died" : "last run", last);
 }
 
-static void fill_runs(struct row *row, const struct answer *answer, const struct surveyed *lock) {
+static void fill_runs(struct row *row, const struct answer *answer, const struct surveyed *lock,
+                      bool late) {
     bool stopping = lock->stopping && lock->stopping >= answer->holding;
     struct history history;
 
@@ -218,6 +227,8 @@ static void fill_runs(struct row *row, const struct answer *answer, const struct
         !(answer->stopping && history.has_run && history.last.fence == answer->fence))
         fill_holders_host(row, answer, &history);
     remark_on_stops(row, answer, lock->stopping);
+    if (late && history_has_uncounted(&history))
+        add_remark(row, "(a run without --once does not count)");
     if (answer->partial && !answer->fence)
         mark_unread(row, HOST, SKIPS);
 }
@@ -232,7 +243,7 @@ void row_fill(struct row *row, const struct list *list, const struct surveyed *l
     row->red = COLUMNS;
     write_cell(row, NAME, lock->key + strlen(list->survey->prefix));
     if (list->runs)
-        fill_runs(row, &answer, lock);
+        fill_runs(row, &answer, lock, list->late);
     else
         fill_lock(row, &answer, lock);
     remark_on_grace(row, &answer);
