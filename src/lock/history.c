@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/duration.h"
 #include "lock/holder.h"
+#include "lock/note.h"
 #include "lock/token.h"
 
 static const struct shape shape = {
@@ -61,6 +62,23 @@ bool history_has_uncounted(const struct history *history) {
            history->success_ms > history->once_ms;
 }
 
+/* No store knows whether a holder was a run. But the runs of a job have one note, and a job with a
+ * schedule is due from when such a run has the lock. */
+bool history_has_expired_pause(const struct history *history) {
+    struct token_holder dead = {.pid = 0}, last = {.pid = 0};
+    bool has_own_note;
+
+    if (!history->died ||
+        (token_read(history->dead, &dead) && token_read(history->last.who, &last) &&
+         strcmp(dead.note, last.note) == 0))
+        return false;
+    has_own_note = *dead.note && !note_seems_made_up(dead.note);
+    if (history->due_ms)
+        return has_own_note || history->died_since_ms < history->due_ms;
+    return has_own_note && note_seems_made_up(last.note) &&
+           strcmp(history->behind, history->dead) == 0;
+}
+
 /* ---- in words ---- */
 
 struct teller {
@@ -103,13 +121,15 @@ static void tell_silence(const struct teller *t, const struct history *history, 
     /* Scripts may look for the words of 0.2.0. So in a pipe they stay beside a result or a death.
      */
     bool as_released = !t->zone && (history->has_run || history->died);
+    bool is_pause = history_has_expired_pause(history);
 
     if (history->stale)
         say(t, "no result", "from %s holder: it %s",
             held               ? "a former"
             : history->has_run ? "a later"
                                : "the last",
-            as_released     ? "has died, or was no 'vlock run'"
+            is_pause        ? "has let its lease expire"
+            : as_released   ? "has died, or was no 'vlock run'"
             : history->died ? "has died"
                             : "was no 'vlock run', or its command released the lock");
     if (history->stale && as_released && !history->died)
@@ -118,10 +138,8 @@ static void tell_silence(const struct teller *t, const struct history *history, 
         return;
     holder_name(who, sizeof who, history->dead);
     holder_past(when, history->died_since_ms, t->zone);
-    if (history->died_since_ms)
-        say(t, "died", "%s, the holder since %s", who, when);
-    else
-        say(t, "died", "%s", who);
+    say(t, is_pause ? "expired" : "died", "%s%s%s", who,
+        history->died_since_ms ? ", the holder since " : "", history->died_since_ms ? when : "");
 }
 
 static void tell_skips(const struct teller *t, const struct history *history) {

@@ -31,6 +31,10 @@ int64_t history_until_ms(const struct history *history);
  * under the same lock, so the job is still due. */
 bool history_has_uncounted(const struct history *history);
 
+/* Returns true if the holder whose lease has ended (`died`) seems to have paused a job, rather than
+ * to be a run of it. It need not have died. */
+bool history_has_expired_pause(const struct history *history);
+
 /* Calls `line` for each fact, with a label of at most HISTORY_LABEL_COLUMNS:
  *     last run      web2, 2026-03-04 02:00:01 (6h ago), took 41s, exit 3 (root: backup)
  *     skipped       12 times, last 2026-03-04 02:00:01

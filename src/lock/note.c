@@ -91,6 +91,12 @@ void note_make(char note[NOTE_MAX_BYTES + 1], const char *program, long pid) {
     fit(note, NOTE_MAX_BYTES + 1, text);
 }
 
+bool note_seems_made_up(const char *note) {
+    const char *end = note + strcspn(note, ": ");
+
+    return text_begins(end, "://") || (text_begins(end, ": ") && !strchr(end + 2, ' '));
+}
+
 void note_add_hold_for(char note[NOTE_MAX_BYTES + 1], int64_t hold_for_ms) {
     char mark[DURATION_TEXT_BYTES + 16], span[DURATION_TEXT_BYTES];
     size_t length;

@@ -24,6 +24,9 @@ const char *note_fit(char note[NOTE_MAX_BYTES + 1], const char *text);
  * is used; if it is NULL, the name of the process `pid` is used. */
 void note_make(char note[NOTE_MAX_BYTES + 1], const char *program, long pid);
 
+/* Returns true if the note has a form that note_make() gives. */
+bool note_seems_made_up(const char *note);
+
 /* Adds "--hold-for DUR" to the note. If there is no room, this replaces the note's end. */
 void note_add_hold_for(char note[NOTE_MAX_BYTES + 1], int64_t hold_for_ms);
 

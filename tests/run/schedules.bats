@@ -130,3 +130,52 @@ is_kept_past_due() {
     gives 1 list --late 1h "$K"
     hides 'not count'
 }
+
+# expires ARG...: an acquire with these options takes $K and keeps a run out, and its lease ends.
+expires() {
+    take -t 10m "$@" "$K"
+    gives 75 run -n "$K" -- true
+    gives 0 extend --replace --token "$TOKEN" "$K" 50ms
+    until_true 30 shows "$K" .died
+}
+
+@test "a pause that has expired is not called a death, whether the job was on time or not" {
+    for job in true false; do
+        K=$K+
+        vlock run --once "$(daily -7200)" "$K" -- $job
+        expires --note 'disk swap'
+        shifted 86400 gives 1 list --late 1h "$K"
+        hides died
+        [[ ${lines[1]} == *"(a lease expired on $HOSTNAME: disk swap)" ]]
+        gives 0 status "$K"
+        hides died
+        grep '^  expired .*(disk swap)' <<<"$output"
+    done
+    K=$K+
+    gives 0 run --once "$(daily -7200)" "$K" -- true
+    expires
+    gives 0 status "$K"
+    hides died
+    K=$K+
+    gives 0 run "$K" -- true # it has no schedule
+    expires --note 'disk swap'
+    gives 0 status "$K"
+    hides died
+}
+
+@test "the death of a job is still called one" {
+    gives 0 run --once "$(daily -7200)" --note nightly "$K" -- true
+    expires --note nightly
+    gives 0 status "$K"
+    grep '^  died ' <<<"$output"
+    K=$K+
+    gives 0 run --note 'deploy 1' "$K" -- true
+    expires --note 'deploy 2'
+    gives 0 status "$K"
+    grep '^  died ' <<<"$output"
+    K=$K+
+    gives 1 run --once "$(daily -7200)" --note https://ci.example/1 "$K" -- false
+    expires --note https://ci.example/2
+    gives 1 list --late 1h "$K"
+    [[ ${lines[1]} == *"(died on $HOSTNAME)" ]]
+}

@@ -144,13 +144,21 @@ static void write_process(struct row *row, const char *name) {
     write_cell(row, NOTE, holder.note);
 }
 
-static void remark_on_host(struct row *row, const char *what, const char *name) {
+static void remark_on_host(struct row *row, const char *what, const char *name, bool with_note) {
     struct token_holder holder = {.host = "an unknown host"};
-    char text[TOKEN_HOST_BYTES + 40];
+    char text[TOKEN_HOST_BYTES + NOTE_MAX_BYTES + 40];
 
     token_read(name, &holder);
-    snprintf(text, sizeof text, "(%s on %s)", what, holder.host);
+    with_note = with_note && *holder.note;
+    snprintf(text, sizeof text, "(%s on %s%s%s)", what, holder.host, with_note ? ": " : "",
+             with_note ? holder.note : "");
     text_printable(row->remark, sizeof row->remark, text);
+}
+
+static void remark_on_death(struct row *row, const struct history *history) {
+    bool is_pause = history_has_expired_pause(history);
+
+    remark_on_host(row, is_pause ? "a lease expired" : "died", history->dead, is_pause);
 }
 
 static void write_result(struct row *row, const struct history *history) {
@@ -189,13 +197,13 @@ static void fill_run(struct row *row, const struct history *history) {
 
 static void fill_death(struct row *row, const struct history *history) {
     if (row->form == ROW_PLAIN) {
-        remark_on_host(row, "died", history->dead);
+        remark_on_death(row, history);
         return;
     }
     write_process(row, history->dead);
     write_age(row, STARTED, history->died_since_ms);
     write_cell(row, TOOK, "-");
-    write_cell(row, RESULT, "died");
+    write_cell(row, RESULT, history_has_expired_pause(history) ? "expired" : "died");
     *row->remark = '\0';
     row->red = RESULT;
 }
@@ -208,8 +216,12 @@ static void fill_holders_host(struct row *row, const struct answer *answer,
 
     token_read(holder_process(answer), &holder);
     write_process(row, holder_process(answer));
-    if (row->red == RESULT && token_read(last, &former) && strcmp(former.host, holder.host) != 0)
-        remark_on_host(row, history->died ? "died" : "last run", last);
+    if (row->red != RESULT || !token_read(last, &former) || strcmp(former.host, holder.host) == 0)
+        return;
+    if (history->died)
+        remark_on_death(row, history);
+    else
+        remark_on_host(row, "last run", last, false);
 }
 
 static void fill_runs(struct row *row, const struct answer *answer, const struct surveyed *lock,
