@@ -301,6 +301,7 @@ static enum outcome wait_for_it(struct acquisition *acq, struct context *ctx, st
     if (outcome != DONE)
         return outcome;
     text_copy(acq->holder.holder, sizeof acq->holder.holder, lock->token, strlen(lock->token));
+    acquisition_note_delay(acq);
     warn_of_strangers(acq, ctx);
     if (acq->holder.unrecorded && acq->job.has_serial)
         message_warning(&ctx->messages,

@@ -39,6 +39,7 @@ struct acquisition {
     struct progress progress;
     int64_t began_ms, taken_ms; /* when the wait began and ended (CLOCK_BOOTTIME); 0: there was
                                    none */
+    int64_t job_taken_ms;       /* when the lock of --once was last acquired */
     unsigned place;             /* the place in the queue that it began with; 0: none */
     int64_t deadline_ms; /* when the wait must end (CLOCK_BOOTTIME); 0: do not wait; CLOCK_NEVER */
     int64_t wait_ms;     /* -w; 0: do not wait; CLOCK_NEVER: no limit */
@@ -65,6 +66,9 @@ enum outcome acquisition_read_job(struct acquisition *acq, const struct context 
 /* Returns the messages for what concerns --once: with -l they name the operand, which is the job.
  */
 struct messages acquisition_job_messages(const struct context *ctx);
+
+/* Call it when acq->lock was acquired: notes how long the job has waited for its other locks. */
+void acquisition_note_delay(struct acquisition *acq);
 
 /* Sleeps if the run has started just before its period. Returns DONE or STOPPED. */
 enum outcome acquisition_await_period(const struct acquisition *acq, struct context *ctx,

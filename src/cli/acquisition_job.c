@@ -83,6 +83,14 @@ enum outcome acquisition_await_period(const struct acquisition *acq, struct cont
 
 /* ---- what the store has answered ---- */
 
+void acquisition_note_delay(struct acquisition *acq) {
+    if (!acq->lock->beside_job)
+        acq->job_taken_ms = acq->taken_ms;
+    acq->job.delay_ms = acq->job_taken_ms ? acq->taken_ms - acq->job_taken_ms : 0;
+    if (acq->told)
+        acq->told->delay_ms = acq->job.delay_ms;
+}
+
 static enum outcome describe_done(const struct acquisition *acq, struct error *why) {
     int64_t until_ms = acq->job.period.ends_ms;
     char when[HOLDER_WHEN_BYTES], until[HOLDER_WHEN_BYTES] = "";

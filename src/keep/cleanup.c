@@ -192,6 +192,7 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told 
     bool dead = told->over;
 
     settle_end(&cleanup->job->result, told);
+    cleanup->job->delay_ms = told->delay_ms;
     if (told->beside)
         tree_spare(cleanup->tree, told->beside);
     if (!told->over) {

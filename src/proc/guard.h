@@ -89,6 +89,7 @@ struct guard_told {
     _Atomic bool running;        /* the command may run from here on: guard_begin() */
     _Atomic int64_t hold_until;  /* release nothing before this (CLOCK_BOOTTIME ms); 0: at once */
     _Atomic bool wrong_clock;    /* a success must not count for --once */
+    _Atomic int64_t delay_ms;    /* that of struct job */
     _Atomic pid_t beside;        /* a child of FRONT outside the command's tree, or 0 */
     _Atomic pid_t terminal_of;   /* the process group that had the terminal when the command stopped
                                     itself, or 0 */

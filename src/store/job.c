@@ -13,6 +13,10 @@ static bool has_period(const struct success *success, int64_t now_ms) {
     return success->period_ms && success->period_ms - JOB_AHEAD_MS <= now_ms;
 }
 
+int64_t job_began_ms(const struct job *job, int64_t granted_ms, int64_t now_ms) {
+    return clock_earlier(granted_ms + (job->once_ms ? job->delay_ms : 0), now_ms);
+}
+
 bool success_holds_back(const struct success *success, const struct job *job, int64_t now_ms) {
     const struct period *period = &job->period;
     int64_t age_ms = now_ms - success->began_ms;

@@ -80,7 +80,9 @@ struct job {
     int64_t once_ms;      /* not 0: see success_holds_back(). With a period: its length */
     struct period period; /* only with `once_ms` */
     const char *when;     /* only with `once_ms`: as typed, shorter than JOB_WHEN_BYTES; or NULL */
-    bool scheduled;       /* the period is a schedule's: see success_add() and success_expect() */
+    int64_t delay_ms; /* only with `once_ms`: the run has waited so long for its other locks since
+                         this grant. Its success begins after that */
+    bool scheduled;   /* the period is a schedule's: see success_add() and success_expect() */
     bool latest;   /* ASK_ACQUIRE: decline if a run with `latest` outranks this one, and waits, has
                       a claim, or was the last to be granted; or if a greater serial was granted.
                       Otherwise, with `waits`, supersede the waiters that have `latest`, except
@@ -99,11 +101,14 @@ static inline bool store_must_keep(const struct job *job) {
     return job->once_ms && job->result.ending == RUN_SUCCEEDED;
 }
 
+/* Returns when a success began whose run was granted at `granted_ms`, and has ended at `now_ms`. */
+int64_t job_began_ms(const struct job *job, int64_t granted_ms, int64_t now_ms);
+
 /* Returns true if the job is not to run at `now_ms` (the store's clock): a success began less than
  * `once_ms` ago; or, with a period, there was one in the same or a later period. */
 bool success_holds_back(const struct success *success, const struct job *job, int64_t now_ms);
 
-/* Adds the success of a job that was granted at `began_ms`. With a schedule, the next success is
+/* Adds the success of a job that began at `began_ms`. With a schedule, the next success is
  * due at the next tick. */
 void success_add(struct success *success, const struct job *job, int64_t began_ms);
 

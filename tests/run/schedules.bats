@@ -179,3 +179,26 @@ expires() {
     gives 1 list --late 1h "$K"
     [[ ${lines[1]} == *"(died on $HOSTNAME)" ]]
 }
+
+is_past() { ((${EPOCHREALTIME/./} / 1000 > $1)); }
+
+@test "with -l, a DUR counts from the start of the command, also if the guard is killed after it" {
+    for end in : 'trap "" TERM; { until grep -qs "left .* running" err.job; do sleep 0.05; done; kill -KILL $PPID; } &'; do
+        K=$K+
+        enter other "$K-disk"
+        setpriv --pdeathsig KILL "$VLOCK_BIN" run --once 1h --kill-after 4m -t 1h -l "$K-disk" "$K" -- \
+            sh -c "$end" 2>err.job 3>&- &
+        job=$!
+        until_true 30 wait_for_it "$K-disk" 1
+        waits_ms=$((${EPOCHREALTIME/./} / 1000))
+        until_true 30 is_past $((waits_ms + 500))
+        leave other
+        ends 0 $job
+        gives 0 status --json "$K"
+        until_ms=$(date -d "$(jq -r .once_until <<<"$output")" +%s%3N)
+        granted_ms=$(date -d "$(jq -r .last_run.started <<<"$output")" +%s%3N)
+        ((until_ms - 3600000 >= granted_ms + 499))
+        is_past $((until_ms - 3600000 - 1))
+        rm served
+    done
+}

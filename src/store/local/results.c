@@ -87,6 +87,7 @@ static bool keep_success(const struct local_step *step, int64_t began_ms) {
 void local_result_own(struct local_step *step) {
     const struct run_end *end = &step->request->job.result;
     struct history *history = &step->record.journal.history;
+    int64_t began_ms;
 
     if (step->request->kind == ASK_RELEASE && history->died)
         journal_forget_death(local_journal(step));
@@ -99,11 +100,13 @@ void local_result_own(struct local_step *step) {
     report(step, end->outcome, end->status, NULL);
     if (end->ending != RUN_SUCCEEDED)
         return;
+    began_ms = job_began_ms(&step->request->job, history->last.started_ms,
+                            history->last.started_ms + history->last.duration_ms);
     /* A success that lies ahead was noted by a clock that was wrong. */
-    if (history->success_ms < history->last.started_ms || history->success_ms > clock_wall_ms())
-        history->success_ms = history->last.started_ms;
+    if (history->success_ms < began_ms || history->success_ms > clock_wall_ms())
+        history->success_ms = began_ms;
     if (step->request->job.once_ms)
-        step->unrecorded = !keep_success(step, history->last.started_ms);
+        step->unrecorded = !keep_success(step, began_ms);
 }
 
 void local_result_lost(struct local_step *step, const char *by) {

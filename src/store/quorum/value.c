@@ -311,7 +311,7 @@ static void add_success(struct value *value, const struct job *job, int64_t sinc
 
 bool value_record(struct value *value, const struct job *job, const char *by, int64_t now_ms) {
     const struct run_end *end = &job->result;
-    uint64_t since_ms = (uint64_t)not_after(value_began_ms(value), now_ms);
+    uint64_t since_ms = (uint64_t)job_began_ms(job, value_began_ms(value), now_ms);
     char text[WORD_BYTES];
     struct value next;
 

@@ -57,6 +57,8 @@ static void add_result(struct terms *terms, const struct job *job) {
         stpcpy(status + text_decimal(status, (uint64_t)result->status), " ");
     add(terms, "result", status, result->outcome);
     add_if(terms, "success", result->ending == RUN_SUCCEEDED);
+    if (store_must_keep(job) && job->delay_ms)
+        add_number(terms, "delay", (uint64_t)job->delay_ms);
     add_if(terms, "unused", result->ending == RUN_NOT_BEGUN);
     add_once(terms, job);
 }

@@ -25,7 +25,8 @@ local function results_of(lock, group)
     end
     local now_ms = now()
     local fence, open = share and share.fence or lock.last, share and group.finish() or 0
-    local began = digits(math.min(math.floor((tonumber(fence) or 0) / 1000), now_ms))
+    local granted = math.floor((tonumber(fence) or 0) / 1000)
+    local began = digits(math.min(granted + (tonumber(terms.delay or '') or 0), now_ms))
     local text = table.concat({fence or 0, digits(now_ms), ending, name_of(of), name_of(by)}, ' ')
     local settled = digits((tonumber(grants) or 0) - open)
     local more = is_success and {success_fields(began)} or {}
@@ -42,6 +43,7 @@ local function results_of(lock, group)
   -- Records the result that the holder has sent.
   -- Terms: result='STATUS OUTCOME'
   --        success  the run has succeeded; and see once.lua
+  --        delay=MS the success began so long after the grant
   --        unused   the run has found another of its locks busy. It has not begun, so the last
   --                 result stays.
   function results.note_own()
