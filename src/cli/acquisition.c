@@ -480,7 +480,8 @@ static enum outcome start_over(struct acquisition *acq, struct context *ctx, str
 }
 
 /* A run whose period is done must not wait for its other locks. But to hold the job's lock during
- * that wait would break the order of the keys. So it takes that lock first, and gives it back. */
+ * that wait would break the order of the keys. So it takes that lock first, and gives it back.
+ * Hosts do not queue up for that, or the one that has got the other locks would wait behind all. */
 static enum outcome look_at_job(struct acquisition *acq, struct context *ctx, struct error *why) {
     struct lock *lock = &set_job(&acq->set)->lock;
     enum outcome outcome;
@@ -488,11 +489,13 @@ static enum outcome look_at_job(struct acquisition *acq, struct context *ctx, st
     if (!acq->job.once_ms || lock == set_next_wanted(&acq->set))
         return DONE;
     turn_to(acq, ctx, lock);
+    lock->looks = acq->deadline_ms != 0;
     outcome = lock_acquire(lock, acq->deadline_ms, why);
     if (outcome == DONE)
         outcome = wait_for_it(acq, ctx, why);
+    lock->looks = false;
     if (outcome != DONE)
-        return outcome;
+        return outcome == HELD && lock->gave_way && !acq->deadlock ? DONE : outcome;
     history_run_end(&acq->job.result, "busy", -1);
     outcome = start_over(acq, ctx, why);
     acq->job.result = (struct run_end){.outcome = NULL};

@@ -311,6 +311,18 @@ static int64_t hand_off_ms(const struct lock *lock, const struct answer *held) {
     return held->preempted && held->ttl_ms != TTL_NONE ? held->ttl_ms : 0;
 }
 
+/* Returns true if the holder has our note, and got the lock a moment ago. It is about to give the
+ * lock back, or has the other locks already. A pause, or a run by hand, may last for hours. */
+static bool is_fellow_look(const struct lock *lock, const struct answer *held) {
+    enum { LOOK_MS = 2000 };
+    const struct job *job = lock->job;
+    struct token_holder own, other;
+
+    return token_read(lock->token, &own) && token_read(held->holder, &other) &&
+           strcmp(own.note, other.note) == 0 && job->past->began_ms &&
+           job->past->began_ms + (held->asked_ms - job->began_ms) - held->since_ms < LOOK_MS;
+}
+
 static struct life_answer answer_for_life(const struct lock *lock,
                                           const struct store_event *event) {
     const struct answer *answer = &event->answer;
@@ -324,7 +336,8 @@ static struct life_answer answer_for_life(const struct lock *lock,
     out.unacked = event->outcome == UNSURE && event->why.cause == CAUSE_FEW_REPLICAS;
     out.declined = event->outcome == FAILED && !lock->was_held && !lock->patient;
     if (event->outcome == HELD) {
-        bool shuns = lock->is_enclosed && !lock->life.joins && answer->limit > 1;
+        bool shuns =
+            lock->gave_way || (lock->is_enclosed && !lock->life.joins && answer->limit > 1);
 
         out.deadlock = shuns || enclosing_reason(lock->name, answer->holder, lock->shell);
         out.declined = answer->declined != DECLINED_NOT;
@@ -401,6 +414,8 @@ static bool hear_store_event(struct lock *lock, struct lock_event *out) {
     if (by->news == STORE_ANSWERED) {
         if (lock->adopted)
             hear_of_adopted(lock, by);
+        lock->gave_way = lock->looks && by->outcome == HELD && !lock->life.joins &&
+                         !by->answer.declined && is_fellow_look(lock, &by->answer);
         answer = answer_for_life(lock, by);
         if (by->outcome == DONE && (before == LIFE_ASKING || before == LIFE_CLAIMED))
             lock_take_grant(lock, &by->answer);

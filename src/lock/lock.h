@@ -55,6 +55,8 @@ struct lock {
     bool patient;     /* the store has answered before */
     bool is_enclosed; /* a token around us may hold the lock: give up at once if the first answer
                          shows a group */
+    bool looks; /* a run with --once and -l only wants to know whether its job is done: give up at
+                   once, and set `gave_way`, if another run of the job has just taken the lock */
     char *id_copy; /* gets the id of each acquire before that is sent, for a process that outlives
                       this one; or NULL */
     /* set by lock.c */
@@ -62,6 +64,7 @@ struct lock {
     bool endless;      /* ... and it has no expiry, so it is looked at instead of renewed */
     int64_t leaves_ms; /* lock_leave(): the time to live to leave; else 0 */
     bool was_held;     /* the last acquire was answered HELD */
+    bool gave_way;     /* see `looks` */
     bool changes;      /* the request of lock_change() is under way */
     struct life life;
     char id[REQUEST_ID_BYTES + 1]; /* of the last acquire */

@@ -202,3 +202,28 @@ is_past() { ((${EPOCHREALTIME/./} / 1000 > $1)); }
         rm served
     done
 }
+
+@test "with -l, a run does not queue up behind another host's look at the job, but behind a pause" {
+    when=$(daily -7200)
+    enter other "$K-disk"
+    # A slow machine may make the look too old to be one. The run then waits for the job's lock.
+    for try in 1 2 3 4 5; do
+        job=$K-job$try began=$SECONDS
+        take -t 10m --note job "$job"
+        arrive host --note job --once "$when" -l "$K-disk" "$job"
+        until_true 30 eval 'wait_for_it "$K-disk" 1 || wait_for_it "$job" 1'
+        wait_for_it "$job" 1 || break
+        ((SECONDS - began >= 2))
+        kill "${WAITER[host]}"
+        goes 143 host
+    done
+    is_so "$job" '.waiting == 0 and .last_skip == null'
+    gives 0 release --token "$TOKEN" "$job"
+    leave other host
+    served_are other host
+    take -t 10m --note pause "$K-paused"
+    AT=$K-paused line_up late --note job --once "$when" -l "$K-disk" "$K-paused"
+    is_free "$K-disk"
+    gives 0 release --token "$TOKEN" "$K-paused"
+    leave late
+}
