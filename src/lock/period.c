@@ -181,12 +181,16 @@ static enum outcome parse_schedule(const char *text, struct when *when, struct e
         at = zone + strcspn(zone, SPACES);
         text_copy(when->zone, sizeof when->zone, zone, (size_t)(at - zone));
         at += strspn(at, SPACES);
+        if (schedule_refuse_timer(at, why) != DONE)
+            return FAILED;
         if (!*when->zone || !looks_like_schedule(at))
             return error_set(why, FAILED, EXIT_USAGE,
                              "bad value '%s' in --once: write a zone and a schedule in one pair of "
                              "quotes, as in 'CRON_TZ=Europe/Berlin 0 4 * * *'",
                              text);
         when->zone_from = "--once";
+    } else if (schedule_refuse_timer(at, why) != DONE) {
+        return FAILED;
     } else if (!looks_like_schedule(at)) {
         return refuse_value(text, why);
     } else if (variable && *variable) {

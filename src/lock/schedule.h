@@ -28,6 +28,10 @@ struct schedule {
  * date. */
 enum outcome schedule_parse(const char *text, struct schedule *out, struct error *why);
 
+/* Returns FAILED/64 if `text` is written as for OnCalendar= in a timer of systemd; else DONE. No
+ * schedule is. */
+enum outcome schedule_refuse_timer(const char *text, struct error *why);
+
 /* Returns true if `word` would do as one of the five fields. */
 bool schedule_is_field(const char *word);
 

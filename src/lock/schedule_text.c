@@ -4,10 +4,12 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/text.h"
 #include "lock/schedule.h"
 #include "store/job.h"
 
-#define SPACES " \t"
+#define SPACES    " \t"
+#define TIMER_KEY "OnCalendar="
 
 static const char *const months[] = {"january",  "february", "march",  "april",     "may",
                                      "june",     "july",     "august", "september", "october",
@@ -158,8 +160,8 @@ static const char *fields_of_name(const char *name) {
 
 struct words {
     char text[JOB_WHEN_BYTES];
-    const char *word[FIELDS + 1]; /* the first ones */
-    int count;                    /* of all */
+    const char *word[FIELDS]; /* the first ones */
+    int count;                /* of all */
 };
 
 static void split(struct words *words, const char *text) {
@@ -169,7 +171,7 @@ static void split(struct words *words, const char *text) {
     words->count = 0;
     for (char *word = strtok_r(words->text, SPACES, &rest); word;
          word = strtok_r(NULL, SPACES, &rest), words->count++)
-        if (words->count <= FIELDS)
+        if (words->count < FIELDS)
             words->word[words->count] = word;
 }
 
@@ -180,11 +182,50 @@ static enum outcome refuse_count(const struct words *words, const char *text, st
 
     if (words->count > FIELDS)
         return error_set(why, FAILED, EXIT_USAGE,
-                         "the schedule '%s' of --once has a sixth field, '%s', but no field is for "
-                         "seconds or years: %s",
-                         text, words->word[FIELDS], five);
+                         "the schedule '%s' of --once has %d fields, of which the first may be the "
+                         "seconds, and the last the year: %s",
+                         text, words->count, five);
     return error_set(why, FAILED, EXIT_USAGE, "the schedule '%s' of --once has no %s field: %s",
                      text, fields[words->count].title, five);
+}
+
+/* Returns true if `word` is a time, a date or a day of the week as in systemd.time(7). */
+static bool is_of_timer(const char *word, bool is_only) {
+    const char *dash = strchr(word, '-');
+    uint64_t days = 0;
+
+    if (isalpha((unsigned char)*word))
+        return strstr(word, "..") ||
+               (is_only && parse_field(&fields[FIELD_WEEKDAY], word, &days) == FAULT_NONE);
+    return !word[strspn(word, "0123456789*,./:~-")] &&
+           (strpbrk(word, ":~") || strstr(word, "*-") || strstr(word, "-*") ||
+            (dash && !strchr(word, ',') && strchr(dash + 1, '-')));
+}
+
+enum outcome schedule_refuse_timer(const char *text, struct error *why) {
+    static const char *const all[][2] = {
+        {"minutely", "* * * * *"},       {"hourly", "@hourly"},   {"daily", "@daily"},
+        {"weekly", "0 0 * * mon"},       {"monthly", "@monthly"}, {"quarterly", "0 0 1 */3 *"},
+        {"semiannually", "0 0 1 */6 *"}, {"yearly", "@yearly"},   {"annually", "@yearly"}};
+    const char *value = text + (text_begins(text, TIMER_KEY) ? strlen(TIMER_KEY) : 0);
+    char advice[80] = "'30 2 1 * *' for *-*-01 02:30";
+    bool is_one = value != text;
+    struct words words;
+
+    split(&words, value);
+    for (int i = 0; i < words.count && words.count < FIELDS; i++)
+        is_one = is_one || is_of_timer(words.word[i], words.count == 1);
+    for (size_t i = 0; i < sizeof all / sizeof *all && words.count; i++)
+        if (strcmp(words.word[0], all[i][0]) == 0) {
+            snprintf(advice, sizeof advice, "'%s' for %s", all[i][1], all[i][0]);
+            is_one = true;
+        }
+    if (!is_one)
+        return DONE;
+    return error_set(why, FAILED, EXIT_USAGE,
+                     "'%s' in --once looks like a value of systemd's " TIMER_KEY
+                     ": write the same times as in a crontab, as in %s",
+                     text, advice);
 }
 
 enum outcome schedule_parse(const char *text, struct schedule *out, struct error *why) {
