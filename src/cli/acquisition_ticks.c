@@ -79,8 +79,12 @@ static void check_held_back(const struct acquisition *acq, const struct messages
         duration_span(span, idle_ms);
         message_warning(messages,
                         "not run: it came too early for --once '%s', although it is the first try "
-                        "in %s: %s",
-                        acq->job.when, span, advice_for_lost_tick(&acq->when));
+                        "in %s: %s%s",
+                        acq->job.when, span, advice_for_lost_tick(&acq->when),
+                        acq->when.kind == WHEN_DURATION
+                            ? ""
+                            : "; nothing is wrong if a timer with Persistent=true or "
+                              "RandomizedDelaySec= has started this run late");
     }
 }
 

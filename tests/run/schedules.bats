@@ -227,3 +227,13 @@ is_past() { ((${EPOCHREALTIME/./} / 1000 > $1)); }
     gives 0 release --token "$TOKEN" "$K-paused"
     leave late
 }
+
+# bats test_tags=same
+@test "a run that is skipped shortly before the next tick is told that a timer may have caught up" {
+    on_server && skip "it needs the store's clock"
+    when=$(daily -600)
+    gives 0 run --once "$when" "$K" -- true
+    shifted 81000 gives 0 run -q --once "$when" "$K" -- echo ran
+    prints ''
+    says 'too early' CRON_TZ= Persistent=true
+}
