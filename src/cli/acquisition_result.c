@@ -1,7 +1,11 @@
 /* acquisition_result.c - ends an acquisition: its release, status, message and line of the log. */
 #include "cli/acquisition.h"
 
+#include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "keep/event_log.h"
 #include "keep/turn.h"
@@ -74,6 +78,31 @@ static void say_superseded(const struct acquisition *acq, const struct context *
     message_error_with(&ctx->messages, why, status, members);
 }
 
+/* Returns true if standard output looks as `>FILE` leaves it. Debian's cron gives each job an empty
+ * file without a name, and a file that is standard error, too, is a log. */
+static bool is_output_emptied(void) {
+    struct stat output, errors;
+
+    if (fstat(STDOUT_FILENO, &output) != 0 || !S_ISREG(output.st_mode) || output.st_size ||
+        !output.st_nlink || fcntl(STDOUT_FILENO, F_GETFL) & O_APPEND)
+        return false;
+    return fstat(STDERR_FILENO, &errors) != 0 || errors.st_dev != output.st_dev ||
+           errors.st_ino != output.st_ino;
+}
+
+/* The shell opens the file before vlock starts, so a skipped run destroys the output of the one
+ * that has done the job. */
+static void warn_of_emptied(const struct context *ctx) {
+    struct messages messages = acquisition_job_messages(ctx);
+    char path[PATH_MAX] = "";
+    bool is_known = readlink("/proc/self/fd/1", path, sizeof path - 1) > 0;
+
+    message_warning(&messages,
+                    "not run, but a '>' may have emptied %s: put the command with its redirection "
+                    "into -c '...', or append with >>",
+                    is_known ? path : "the file that is standard output");
+}
+
 int acquisition_status(const struct acquisition *acq, const struct context *ctx,
                        enum outcome outcome, const struct error *why) {
     enum declined declined = outcome == HELD ? acq->holder.declined : DECLINED_NOT;
@@ -81,6 +110,8 @@ int acquisition_status(const struct acquisition *acq, const struct context *ctx,
     int status = status_of(acq, ctx, outcome, why);
     bool is_hushed = outcome == HELD && (ctx->messages.quiet || status == 0);
 
+    if (outcome == HELD && ctx->options->value[OPT_ONCE] && is_output_emptied())
+        warn_of_emptied(ctx);
     /* -n keeps it from joining the queue, and only a waiter stops a holder. */
     if (outcome == HELD && !declined && !acq->deadlock && acq->job.preempts && !acq->wait_ms &&
         status != 0)
