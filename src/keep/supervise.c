@@ -17,7 +17,9 @@ enum {
     ANSWERED_MS = 1000,  /* ... and this much longer for an answer of the store */
     ORPHANS_MS = 50,     /* between looks at processes whose end sends us no SIGCHLD */
     AWAITED_MS = 250,    /* ... if they may run for hours, as each look goes through all of /proc */
-    NAMES_MS = 1000,     /* if the lease ends sooner, there is no time to list the processes */
+    DAEMONS_MS = 60000,  /* --wait-children warns if only daemons have been left for so long, */
+    DAEMONS_LOOK_MS = 2000, /* ... and looks for that so often */
+    NAMES_MS = 1000,        /* if the lease ends sooner, there is no time to list the processes */
     NAMES_BYTES = 256,
     KILL_FOR_MS = 100, /* kill for this time at most, then look at the lease */
     KILL_AGAIN_MS = 5  /* ... and wait this long for the store before going on */
@@ -420,6 +422,30 @@ static int64_t leave_at(const struct supervised *s) {
     return asks ? clock_after(s->leave_at_ms, ANSWERED_MS) : s->leave_at_ms;
 }
 
+/* --wait-children: a daemon, such as gpg-agent, keeps the lock for ever, and with -n every later
+ * run is skipped. No signal tells us when the last other process ends. */
+static void look_for_daemons(struct supervised *s) {
+    pid_t session = guard_session(s->guard);
+    int64_t now_ms = clock_now_ms();
+    char names[NAMES_BYTES];
+
+    s->look_at_ms = now_ms + DAEMONS_LOOK_MS;
+    tree_names_in(s->tree, session, names, sizeof names);
+    if (*names || !s->daemons_ms)
+        s->daemons_ms = *names ? 0 : now_ms;
+    if (!s->daemons_ms || now_ms - s->daemons_ms < DAEMONS_MS)
+        return;
+    tree_names_outside(s->tree, session, GUARD_NAME, names, sizeof names);
+    if (!*names)
+        return;
+    s->look_at_ms = CLOCK_NEVER;
+    message_warning(
+        s->messages,
+        "for a minute --wait-children has waited only for %s, which may be a daemon that never "
+        "ends: kill it to let this run finish, and start it before vlock next time",
+        names);
+}
+
 /* --wait-children: ends the wait if nothing is left, or if vlock must end. A signal to the whole
  * group may have ended the processes before FRONT has read it, and that is no success. */
 static void look_at_the_wait(struct supervised *s) {
@@ -429,6 +455,8 @@ static void look_at_the_wait(struct supervised *s) {
     s->cut_by = s->orphaned ? SIGKILL : guard_ending_signal(s->guard, !left);
     s->cut_short = s->cut_by != 0;
     s->awaits = left && !s->cut_short;
+    if (s->awaits && clock_now_ms() >= s->look_at_ms)
+        look_for_daemons(s);
 }
 
 /* Names the processes that the command has left. One in our session is work that is cut short. A
@@ -522,8 +550,9 @@ static bool over(struct supervised *s) {
 static int64_t next_ms(const struct supervised *s) {
     switch (s->stage) {
     case STAGE_RUNNING:
-        if (s->awaits && tree_has_mark(s->tree))
-            return clock_earlier(s->end_at_ms, clock_now_ms() + AWAITED_MS);
+        if (s->awaits)
+            return clock_earlier(s->end_at_ms, tree_has_mark(s->tree) ? clock_now_ms() + AWAITED_MS
+                                                                      : s->look_at_ms);
         return s->leave_at_ms ? leave_at(s) : s->end_at_ms;
     case STAGE_STOPPING:
         return tree_has_mark(s->tree) ? clock_earlier(s->kill_at_ms, clock_now_ms() + ORPHANS_MS)

@@ -80,6 +80,8 @@ struct supervised {
     int64_t watch_from_ms; /* from then on, notice a lost lock at once: see lock_watch() */
     int64_t leave_at_ms;   /* what lives then was left behind by the command; 0: it still runs */
     int64_t asked_ms;      /* when the tree got --signal; 0: it did not */
+    int64_t look_at_ms;    /* --wait-children: when to look whether only daemons are left */
+    int64_t daemons_ms;    /* ... since when that is so; 0: it is not */
     bool awaits;           /* --wait-children: the command has ended, and the rest may still run */
     bool starting;         /* GUARD reads the signals that it got in the command's group */
     const struct lock *late_lock; /* its last renewal has failed; or NULL */
