@@ -1,0 +1,235 @@
+#!/usr/bin/env bats
+# "The life of a job" in docs/cron.md, under the installed cron(8) and with the alert.
+#
+# That cron has mounts, processes and a network of its own, so it sees no crontab of the machine. In there the
+# test's directory is /run/test, sendmail writes to ./mail, and the test sets the clock.
+# bats file_tags=all,once,long
+# shellcheck disable=SC2016 # for the shells inside
+
+load ../lib/helpers
+load ../lib/recipes
+
+CRON=/usr/sbin/cron
+NAMESPACES=(--mount --net --pid)
+
+# The wall clock is ahead by the seconds in ./ahead. cron sleeps only for a moment, and notes the minute whose jobs
+# it has started.
+make_clock() {
+    gcc -shared -fPIC -o clock.so -xc - <<'C'
+#define _GNU_SOURCE
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <sys/time.h>
+#include <time.h>
+#include <unistd.h>
+static time_t last;
+int clock_gettime(clockid_t id, struct timespec *now) {
+    int result = (int)syscall(SYS_clock_gettime, id, now), file;
+    char text[32] = "";
+    if (id == CLOCK_REALTIME && (file = open("/run/test/ahead", O_RDONLY | O_CLOEXEC)) >= 0) {
+        if (read(file, text, sizeof text - 1) > 0)
+            now->tv_sec += atoll(text);
+        close(file);
+    }
+    return result;
+}
+int gettimeofday(struct timeval *now, void *zone) {
+    struct timespec exact;
+    clock_gettime(CLOCK_REALTIME, &exact);
+    *now = (struct timeval){exact.tv_sec, exact.tv_nsec / 1000};
+    return 0;
+}
+time_t time(time_t *out) {
+    struct timespec exact;
+    clock_gettime(CLOCK_REALTIME, &exact);
+    return out ? (*out = exact.tv_sec) : (last = exact.tv_sec);
+}
+unsigned sleep(unsigned seconds) {
+    static time_t before;
+    int file;
+    if (strcmp(program_invocation_short_name, "cron") != 0)
+        return (unsigned)nanosleep(&(struct timespec){seconds, 0}, NULL);
+    /* cron has looked at the clock between two sleeps of the same minute. */
+    if (before / 60 == last / 60 && (file = open("/run/test/served", O_WRONLY | O_CREAT, 0644)) >= 0) {
+        dprintf(file, "%lld\n", (long long)last / 60);
+        close(file);
+    }
+    before = last;
+    usleep(20000);
+    return 0;
+}
+C
+}
+
+start_cron() {
+    [ -x $CRON ] || skip 'there is no cron here'
+    unshare "${NAMESPACES[@]}" --fork --mount-proc true 2>/dev/null || skip 'this user cannot make namespaces'
+    make_clock
+    mkdir bin
+    cp "$VLOCK_BIN" bin/vlock
+    printf '#!/bin/sh\ncat >>/run/test/mail\n' | install /dev/stdin sendmail
+    printf '#!/bin/sh\ndate "+%%a %%R $VLOCK_NAME" >>/run/test/log\n[ ! -e /run/test/broken ]\n' | install /dev/stdin bin/backup
+    cat >boot <<'SH'
+mount -t tmpfs tmpfs /run
+mkdir /run/test /run/layers
+mount --bind . /run/test
+cd /run/test
+for folder in etc usr/sbin; do
+    mkdir -p "/run/layers/$folder/upper" "/run/layers/$folder/work"
+    mount -t overlay -o "lowerdir=/$folder,upperdir=/run/layers/$folder/upper,workdir=/run/layers/$folder/work" \
+        overlay "/$folder"
+done
+mount --bind bin /usr/local/bin
+mount -t tmpfs tmpfs /var/spool/cron
+mount -t tmpfs tmpfs /var/tmp
+mkdir -m 1730 /var/spool/cron/crontabs
+rm -rf /etc/crontab /etc/cron.d /etc/cron.allow /etc/cron.deny /etc/vlock /etc/localtime /etc/timezone /usr/sbin/sendmail
+mkdir /etc/cron.d /etc/vlock
+cp sendmail /usr/sbin/sendmail
+printf '%s required pam_permit.so\n' auth account session >/etc/pam.d/cron
+echo 'url = unix:///run/test/sock' >/etc/vlock/vlock.conf
+echo /run/test/clock.so >/etc/ld.so.preload
+: >booted
+"$1" --port 0 --unixsocket /run/test/sock --save '' >server.log &
+exec env -i "$2" -f
+SH
+    set_clock "$1"
+    setpriv --pdeathsig KILL unshare "${NAMESPACES[@]}" --fork --mount-proc --kill-child \
+        sh -e boot "$(realpath -s "$(command -v "${VLOCK_TEST_SERVER:-valkey}-server")")" $CRON >boot.log 2>&1 3>&- &
+    HOST=$!
+    until_true 30 eval "[ -e booted ] || is_over $HOST"
+    [ -e booted ] || skip "cron cannot have a place of its own here: $(tail -1 boot.log)"
+    INIT=$(pgrep -P $HOST)
+    until_true 30 test -S sock
+    at "$1"
+}
+
+teardown() {
+    [ -z "${INIT-}" ] || { kill -KILL "$INIT" && wait "$HOST"; } || :
+    end_processes
+}
+
+# set_clock 'DAY TIME': a day of a month that begins on a Monday.
+set_clock() {
+    NOW=$(date -ud "2030-04-$1:01" +%s)
+    echo $((NOW - EPOCHSECONDS)) >ahead.new
+    mv ahead.new ahead
+}
+
+has_served() { [ -s served ] && (($(<served) >= NOW / 60)); }
+has_no_job() { ! pgrep -P "$INIT" -ix cron >/dev/null; }
+
+# at 'DAY TIME'...: sets the clock to each, and waits until cron's jobs of that minute have ended. ./log and ./mail
+# have what happened meanwhile.
+at() {
+    local time
+    : >log
+    : >mail
+    for time; do
+        set_clock "$time"
+        until_true 30 has_served
+        until_true 30 has_no_job
+    done
+    cat log mail
+}
+
+# ran LINE...: these were the runs, and nothing was mailed.
+ran() {
+    [ "$(<log)" = "$(printf '%s\n' "$@")" ]
+    [ ! -s mail ]
+}
+
+# typed CODE: an operator's shell runs it without a failure.
+typed() {
+    observe nsenter -t "$INIT" "${NAMESPACES[@]}" \
+        env -i HOME=/run/test PATH=/usr/local/bin:/usr/bin:/bin sh -ec "cd; $1"
+    [ "$status" -eq 0 ]
+}
+
+# installs SCRIPT: the crontab has the alert, and the nightly job as this script of sed changes it. cron notices a
+# change by the second of its time.
+installs() {
+    { recipe 'A nightly job with three tries' | sed "$1" && recipe 'One alert for all jobs, by mail'; } >table
+    typed 'crontab table; touch /var/spool/cron/crontabs /var/spool/cron/crontabs/root -d @'"$NOW"
+}
+
+@test "a job is installed, changed, run by hand, paused, renamed and retired, and the alert is always right" {
+    start_cron '01 04:10'
+    typed "vlock run --once @yearly another -- true" # or the alert would say that it has no job
+
+    echo '# a line with extra tries runs at its first try, unless its period has a success'
+    installs ''
+    at '01 04:20'
+    ran 'Mon 04:20 backup'
+    typed "$(recipe 'Retire a job')"
+    typed "$(recipe 'Install a job')"
+    [ -z "$stderr" ]
+    at '01 04:40' '01 12:00' '02 04:00' '02 04:20' '02 12:00'
+    ran 'Tue 04:00 backup'
+
+    echo '# less often'
+    installs 's/4 \* \* \*/4 * * sun/g'
+    at '03 04:00' '03 12:00'
+    has mail backup
+    typed "$(recipe 'Change its schedule')"
+    at '03 18:00' '06 12:00' '07 04:00' '07 04:20' '07 12:00'
+    ran 'Sun 04:00 backup'
+
+    echo '# more often, and it fails'
+    installs ''
+    touch broken
+    at '08 04:00' '08 04:20' '08 04:40'
+    has mail 'other periods'
+    at '08 12:00'
+    grep '^backup .* exit 1 ' mail
+
+    echo '# by hand'
+    rm broken
+    typed "$(recipe 'Run a job by hand' | sed "s/--once '.*'//")"
+    at '08 18:00'
+    grep '^backup .* exit 0 .* does not count' mail
+    typed "$(recipe 'Run a job by hand')"
+    has log 'Mon 18:00 backup'
+    at '09 00:00'
+    ran
+
+    echo '# a pause that is forgotten'
+    typed "$(recipe 'Pause a job' | sed 1q)"
+    at '09 04:00' '09 04:20' '09 04:40'
+    ran
+    at '09 12:00'
+    grep '^backup .*expired.*disk swap' mail
+    not has mail died
+    typed "$(recipe 'Run a job by hand')"
+
+    echo '# a pause that is resumed, with its token or by another user'
+    for day in 10 11; do
+        at "$day 00:00"
+        typed "$(recipe 'Pause a job' | sed 1q)"
+        [ -z "$stderr" ]
+        at "$day 04:00"
+        ran
+        if ((day == 10)); then typed "$(recipe 'Pause a job' | sed 1d)"; else typed 'vlock break --yes backup'; fi
+        at "$day 04:20" "$day 12:00"
+        ran "$(date -d "2030-04-$day" +%a) 04:20 backup"
+    done
+
+    echo '# renamed'
+    at '12 04:00'
+    installs 's/ backup -- / shop-backup -- /'
+    typed "$(recipe 'Rename a job')"
+    at '12 04:20' '12 12:00' '13 04:00' '13 12:00'
+    ran 'Sat 04:00 shop-backup'
+
+    echo '# retired'
+    installs /backup/d
+    at '14 04:00' '14 12:00'
+    has mail shop-backup
+    typed "$(recipe 'Retire a job' | sed 's/backup/shop-&/')"
+    at '14 18:00' '15 04:00' '15 12:00'
+    ran
+}
