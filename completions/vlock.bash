@@ -36,7 +36,7 @@ _vlock() {
     last=$((${#words[@]} - 1))
     for ((i = 1; i < last && !from; i++)); do
         case ${words[i]} in
-        --wait|--ttl|--slots|--lock|--command|--serial|--once|--token|--token-env|--token-file|--format|--note|--conflict-exit-code|--signal|--kill-after|--max-runtime|--hold-for|--on-lost|--keep-alive|--late|--sort|--fence|--grace|--url|--prefix|--user|--password-file|--sentinel-user|--sentinel-password-file|--min-replicas|--map-address|--cacert|--cert|--key|--sni|--connect-timeout|--reply-timeout|--config|--profile|--check|--log) ((++i)) ;;
+        --wait|--ttl|--slots|--take|--lock|--command|--serial|--once|--token|--token-env|--token-file|--format|--note|--conflict-exit-code|--signal|--kill-after|--max-runtime|--hold-for|--on-lost|--keep-alive|--late|--sort|--fence|--grace|--url|--prefix|--user|--password-file|--sentinel-user|--sentinel-password-file|--min-replicas|--map-address|--cacert|--cert|--key|--sni|--connect-timeout|--reply-timeout|--config|--profile|--check|--log) ((++i)) ;;
         --) if [[ $command == run ]]; then from=$((i + 1)); else ended=1; fi ;;
         -*) [[ ${words[i]} =~ $letters ]] && ((++i)) ;;
         *)
@@ -68,6 +68,7 @@ _vlock() {
     -w|--wait) return ;;
     -t|--ttl) return ;;
     --slots) return ;;
+    --take) return ;;
     -c|--command) return ;;
     --serial) return ;;
     --once) mapfile -t COMPREPLY < <(compgen -W 'hour day week month' -- "$cur"); return ;;
@@ -124,7 +125,7 @@ _vlock() {
     reacquire) word=' --ttl --token --token-file --recover --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     owned) word=' --token --token-file --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     locked) word=' --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
-    run) word=' --nonblock --wait --ttl --shared --slots --lock --command --latest --serial --preempt --once --token --token-env --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --leave-children --wait-children --reenter --on-lost --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
+    run) word=' --nonblock --wait --ttl --shared --slots --take --lock --command --latest --serial --preempt --once --token --token-env --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --leave-children --wait-children --reenter --on-lost --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
     status) word=' --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     list) word=' --all --runs --late --sort --json --names --openmetrics --foreign --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     wait) word=' --nonblock --wait --conflict-exit-code --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;

@@ -8,7 +8,7 @@ function __vlock_where
     set -l i 2
     while test $i -le (count $words)
         switch $words[$i]
-            case --wait --ttl --slots --lock --command --serial --once --token --token-env --token-file --format --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --on-lost --keep-alive --late --sort --fence --grace --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --connect-timeout --reply-timeout --config --profile --check --log
+            case --wait --ttl --slots --take --lock --command --serial --once --token --token-env --token-file --format --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --on-lost --keep-alive --late --sort --fence --grace --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --connect-timeout --reply-timeout --config --profile --check --log
                 set i (math $i + 1)
             case --
                 test "$command" = run; and set command run:
@@ -98,6 +98,7 @@ complete -c vlock -n '__vlock_is acquire run wait stop' -s w -l wait -x -d 'wait
 complete -c vlock -n '__vlock_is acquire reacquire run session doctor' -s t -l ttl -x -d 'the lock\'s time to live: a DUR, or none (default 60s; reacquire: a DUR, by default from the token file)'
 complete -c vlock -n '__vlock_is acquire run' -s s -l shared -d 'take a shared (read) lock, which any number of clients can hold together'
 complete -c vlock -n '__vlock_is acquire run' -l slots -x -d 'take one of N slots (a semaphore); VLOCK_SLOT is the slot number, 1 to N'
+complete -c vlock -n '__vlock_is run' -l take -x -d 'with --slots: take K slots, all or none; VLOCK_SLOT lists them, as in 1,3'
 complete -c vlock -n '__vlock_is run' -s l -l lock -x -a '(__vlock_names)' -d 'also take this lock; repeat for up to 32 locks, and write -- before CMD'
 complete -c vlock -n '__vlock_is run' -s c -l command -x -d 'instead of CMD, give TEXT to $SHELL -c (default /bin/sh); may follow NAME'
 complete -c vlock -n '__vlock_is acquire run' -l latest -d 'keep only the newest waiter that has this option; older ones exit 75'

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/duration.h"
 #include "base/text.h"
+#include "cli/acquisition_internal.h"
 #include "cli/pairs.h"
 #include "keep/cleanup.h"
 #include "keep/turn.h"
@@ -60,7 +61,8 @@ static void describe_holder(struct acquisition *acq, const struct waiter *first,
     if (wants_second && acq->holder.slot)
         error_set(why, HELD, EXIT_BUSY,
                   "this command or its shell has slot %u already, and --reenter gives no second "
-                  "slot: to take one, put 'env -u VLOCK_HELD -u VLOCK_TOKEN -u VLOCK_TOKEN_FILE' "
+                  "slot: give the outer run --take 2; or, to take one here, put 'env -u VLOCK_HELD "
+                  "-u VLOCK_TOKEN -u VLOCK_TOKEN_FILE' "
                   "before this call%s",
                   acq->holder.slot,
                   acq->deadline_ms == CLOCK_NEVER
@@ -112,9 +114,8 @@ static bool find_first(const struct acquisition *acq, struct context *ctx, struc
            answer.waiting > 0;
 }
 
-/* Ends a wait that has not led to the lock. */
-static enum outcome conclude(struct acquisition *acq, struct context *ctx, enum outcome outcome,
-                             struct error *why) {
+enum outcome acquisition_conclude(struct acquisition *acq, struct context *ctx,
+                                  enum outcome outcome, struct error *why) {
     const struct lock *lock = acq->lock;
     bool late = outcome == UNSURE && lock_was_busy(lock);
     struct waiter first;
@@ -150,23 +151,24 @@ static bool advise_nested(const struct acquisition *acq, const struct context *c
     return true;
 }
 
-/* Notes and shows the present holder. */
-static void note_holder(struct acquisition *acq, const struct context *ctx,
-                        const struct answer *answer) {
+int64_t acquisition_note_holder(struct acquisition *acq, const struct context *ctx,
+                                const struct answer *answer) {
     struct progress *progress = &acq->progress;
     char advice[NESTED_BYTES];
     bool told = progress->told;
+    int64_t look_ms;
 
     acq->holder = *answer;
     acq->waited = true;
     if (!acq->place && answer->place >= 0)
         acq->place = (unsigned)answer->place + 1;
     set_watch(&acq->set);
-    lock_look_at(acq->lock, progress_held(progress, answer));
+    look_ms = progress_held(progress, answer);
     if (!told && progress->told && advise_nested(acq, ctx, advice)) {
         live_line_erase(&progress->live);
         message_progress(progress->messages, "%s", advice);
     }
+    return look_ms;
 }
 
 /* Passes the event to the set, and tells FRONT what we have. */
@@ -178,9 +180,8 @@ static void hear(struct acquisition *acq, const struct lock_event *event) {
         cleanup_tell(acq->told, &acq->set);
 }
 
-/* A lock is lost before we have all of them. */
-static enum outcome note_loss(struct acquisition *acq, const struct lock_event *event,
-                              struct error *why) {
+enum outcome acquisition_note_loss(struct acquisition *acq, const struct lock_event *event,
+                                   struct error *why) {
     char holder[HOLDER_BYTES] = "the lease was not renewed in time";
 
     if (event->by.news == STORE_ANSWERED && event->by.outcome == LOST)
@@ -189,9 +190,9 @@ static enum outcome note_loss(struct acquisition *acq, const struct lock_event *
     return error_set(why, LOST, EXIT_NOT_OWNED, "lost before the command could start: %s", holder);
 }
 
-/* turn_next(), which tells the user meanwhile why the store does not answer. A missing replica soon
- * ends a wait that has no end of its own, with the same words. */
-static enum wake next_event(struct acquisition *acq, struct context *ctx, struct lock_event *out) {
+/* A missing replica soon ends a wait that has no end of its own, with the same words. */
+enum wake acquisition_next_event(struct acquisition *acq, struct context *ctx,
+                                 struct lock_event *out) {
     const struct error *last = &ctx->store->last_error;
     enum wake wake;
 
@@ -201,6 +202,8 @@ static enum wake next_event(struct acquisition *acq, struct context *ctx, struct
 
         wake = turn_next(ctx->store, &ctx->loop, until_ms, out);
     } while (wake == WAKE_DEADLINE);
+    if (wake == WAKE_READY)
+        hear(acq, out);
     return wake;
 }
 
@@ -212,15 +215,13 @@ static enum outcome wait_until_decided(struct acquisition *acq, struct context *
     struct lock_event event;
 
     while (lock->life.state != LIFE_WITHDRAWN) {
-        bool stops = next_event(acq, ctx, &event) == WAKE_STOP;
+        bool stops = acquisition_next_event(acq, ctx, &event) == WAKE_STOP;
         bool is_own = !stops && event.lock == lock;
 
-        if (!stops)
-            hear(acq, &event);
         if ((stops || event.news == LOCK_LOST) &&
             (lock->life.state != LIFE_WITHDRAWING || lock->life.anew)) {
-            outcome =
-                stops ? error_set(why, STOPPED, EXIT_BUSY, "stopped") : note_loss(acq, &event, why);
+            outcome = stops ? error_set(why, STOPPED, EXIT_BUSY, "stopped")
+                            : acquisition_note_loss(acq, &event, why);
             loop_watch_outputs(&ctx->loop, false); /* a lost reader must not stop the withdrawal */
             lock_cancel(lock);
         }
@@ -229,7 +230,7 @@ static enum outcome wait_until_decided(struct acquisition *acq, struct context *
             return DONE;
         }
         if (is_own && event.news == LOCK_WAITS)
-            note_holder(acq, ctx, &event.by.answer);
+            lock_look_at(lock, acquisition_note_holder(acq, ctx, &event.by.answer));
         if (is_own && event.news == LOCK_GIVES_UP) {
             outcome = event.by.outcome;
             if (outcome == HELD && event.by.news == STORE_ANSWERED)
@@ -239,7 +240,7 @@ static enum outcome wait_until_decided(struct acquisition *acq, struct context *
             loop_watch_outputs(&ctx->loop, false);
         }
     }
-    return conclude(acq, ctx, outcome, why);
+    return acquisition_conclude(acq, ctx, outcome, why);
 }
 
 /* Adds to `why` what the user can do about a lock that is held. */
@@ -271,10 +272,10 @@ static void warn_of_strangers(const struct acquisition *acq, const struct contex
                 ctx->address.members[i].shown);
 }
 
-/* Waits for acq->lock, and tells the user about the wait. */
+/* Waits for acq->lock, or for all slots of a pool, and tells the user about the wait. */
 static enum outcome wait_for_it(struct acquisition *acq, struct context *ctx, struct error *why) {
     struct progress *progress = &acq->progress;
-    const struct lock *lock = acq->lock;
+    const struct lock *lock;
     int64_t began_ms = clock_now_ms();
     char span[DURATION_TEXT_BYTES];
     enum outcome outcome;
@@ -286,7 +287,7 @@ static enum outcome wait_for_it(struct acquisition *acq, struct context *ctx, st
     ctx->connect.away = progress_away;
     ctx->connect.away_arg = progress;
     loop_watch_outputs(&ctx->loop, true);
-    outcome = wait_until_decided(acq, ctx, why);
+    outcome = (acq->set.is_pool ? acquisition_take_slots : wait_until_decided)(acq, ctx, why);
     loop_watch_outputs(&ctx->loop, false);
     ctx->connect.away = NULL;
     progress_end(progress, outcome == DONE ? "taken" : NULL);
@@ -300,6 +301,7 @@ static enum outcome wait_for_it(struct acquisition *acq, struct context *ctx, st
         return advise(acq, ctx, why);
     if (outcome != DONE)
         return outcome;
+    lock = acq->lock;
     text_copy(acq->holder.holder, sizeof acq->holder.holder, lock->token, strlen(lock->token));
     acquisition_note_delay(acq);
     warn_of_strangers(acq, ctx);
@@ -394,8 +396,7 @@ static enum outcome take_plain(struct acquisition *acq, struct context *ctx, str
     return outcome == DONE ? wait_for_it(acq, ctx, why) : outcome;
 }
 
-/* After a wait: renews the locks, as the news of a loss may still be on its way. */
-static enum outcome confirm(struct acquisition *acq, struct context *ctx, struct error *why) {
+enum outcome acquisition_confirm(struct acquisition *acq, struct context *ctx, struct error *why) {
     int64_t since_ms = clock_now_ms();
     uint64_t open = ((uint64_t)1 << acq->set.count) - 1;
     struct lock_event event;
@@ -410,7 +411,7 @@ static enum outcome confirm(struct acquisition *acq, struct context *ctx, struct
             return error_set(why, STOPPED, EXIT_BUSY, "stopped");
         hear(acq, &event);
         if (event.news == LOCK_LOST)
-            return note_loss(acq, &event, why);
+            return acquisition_note_loss(acq, &event, why);
         if (event.news == LOCK_RENEWED && event.by.answer.asked_ms < since_ms)
             lock_renew_by(event.lock, 0);
         else /* if the renewal has failed, the lease still counts */
@@ -451,8 +452,9 @@ static enum outcome take_in_order(struct acquisition *acq, struct context *ctx, 
         if (outcome != DONE)
             return outcome;
     }
-    return acq->waited || clock_now_ms() - began_ms >= LOCK_WATCH_AFTER_MS ? confirm(acq, ctx, why)
-                                                                           : DONE;
+    return acq->waited || clock_now_ms() - began_ms >= LOCK_WATCH_AFTER_MS
+               ? acquisition_confirm(acq, ctx, why)
+               : DONE;
 }
 
 /* Releases all locks to begin again. Returns DONE unless a lock may stay in our own way for ever,
@@ -479,6 +481,16 @@ static enum outcome start_over(struct acquisition *acq, struct context *ctx, str
     return acq->interrupt.signo ? error_set(why, STOPPED, EXIT_BUSY, "stopped") : outcome;
 }
 
+enum outcome acquisition_give_back(struct acquisition *acq, struct context *ctx,
+                                   struct error *why) {
+    enum outcome outcome;
+
+    history_run_end(&acq->job.result, "busy", -1);
+    outcome = start_over(acq, ctx, why);
+    acq->job.result = (struct run_end){.outcome = NULL};
+    return outcome;
+}
+
 /* A run whose period is done must not wait for its other locks. But to hold the job's lock during
  * that wait would break the order of the keys. So it takes that lock first, and gives it back.
  * Hosts do not queue up for that, or the one that has got the other locks would wait behind all. */
@@ -496,15 +508,14 @@ static enum outcome look_at_job(struct acquisition *acq, struct context *ctx, st
     lock->looks = false;
     if (outcome != DONE)
         return outcome == HELD && lock->gave_way && !acq->deadlock ? DONE : outcome;
-    history_run_end(&acq->job.result, "busy", -1);
-    outcome = start_over(acq, ctx, why);
-    acq->job.result = (struct run_end){.outcome = NULL};
-    return outcome;
+    return acquisition_give_back(acq, ctx, why);
 }
 
 /* Acquires all locks. If one is lost meanwhile, but not stopped, begins again while the wait
  * lasts. */
 static enum outcome take_all(struct acquisition *acq, struct context *ctx, struct error *why) {
+    if (acq->set.is_pool)
+        return wait_for_it(acq, ctx, why);
     for (;;) {
         enum outcome outcome = take_in_order(acq, ctx, why);
 
@@ -530,7 +541,7 @@ static enum outcome check_leases(struct acquisition *acq, struct context *ctx, s
         return error_set(
             why, LOST, EXIT_NOT_OWNED,
             "the lease expired before the command or the caller had it: use a longer -t");
-    turn_to(acq, ctx, &acq->set.members->lock);
+    turn_to(acq, ctx, &set_lead(&acq->set)->lock);
     return DONE;
 }
 
@@ -549,7 +560,7 @@ enum outcome acquisition_acquire(struct acquisition *acq, struct context *ctx, s
     acq->deadline_ms = acq->wait_ms ? clock_after(clock_now_ms(), acq->wait_ms) : 0;
     if (loop_sleep(&ctx->loop, 0) == WAKE_STOP) /* a signal came before the first request */
         return error_set(why, STOPPED, EXIT_BUSY, "stopped");
-    for (unsigned i = 0; i < acq->set.count && outcome == DONE && !plain; i++) {
+    for (unsigned i = 0; i < set_names(&acq->set) && outcome == DONE && !plain; i++) {
         turn_to(acq, ctx, &acq->set.members[i].lock);
         outcome = ask_around(acq, ctx, why);
     }
@@ -566,7 +577,7 @@ enum outcome acquisition_acquire_again(struct acquisition *acq, struct context *
     enum outcome outcome;
 
     if (acq->set.count > 1) {
-        outcome = start_over(acq, ctx, why);
+        outcome = (acq->set.is_pool ? acquisition_give_back : start_over)(acq, ctx, why);
         return end_acquiring(acq, ctx, outcome == DONE ? take_all(acq, ctx, why) : outcome, why);
     }
     acq->set.members->state = MEMBER_FREE; /* another client may hold it, so FRONT must leave it */

@@ -31,9 +31,10 @@ struct acquisition {
     struct job job;
     struct when when; /* of --once */
     struct past past; /* what the store has told of earlier runs */
+    unsigned take;    /* --take: how many slots; at least 1 */
     struct lock_set set;
     struct further_lock *further;
-    struct lock *lock; /* the lock that is waited for, or has failed; after DONE the first NAME */
+    struct lock *lock; /* the lock that is waited for, or has failed; after DONE set_lead() */
     struct lock *lost; /* the lock that was lost during the wait for another; or NULL */
     struct interrupt interrupt;
     struct progress progress;

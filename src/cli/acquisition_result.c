@@ -35,7 +35,9 @@ enum outcome acquisition_release(struct acquisition *acq, struct context *ctx, e
     if (!set_has(set, MEMBER_HELD) && !set_has(set, MEMBER_STOPPED) &&
         !set_has(set, MEMBER_RELEASING))
         return outcome;
-    if (acq->program) {
+    if (set->is_pool && set_next_wanted(set)) {
+        history_run_end(&acq->job.result, "busy", -1); /* the last result stays */
+    } else if (acq->program) {
         int status = status_of(acq, ctx, outcome, why);
 
         history_run_end(&acq->job.result, log_outcome(outcome, status), status);
@@ -52,7 +54,10 @@ enum outcome acquisition_release(struct acquisition *acq, struct context *ctx, e
             continue;
         acq->kept = true;
         error_set(why, outcome, before.status, "%s; and %s could not be released: %s", before.text,
-                  set->count > 1 ? member->lock.name : "the lock", other.text);
+                  set->is_pool     ? "a slot"
+                  : set->count > 1 ? member->lock.name
+                                   : "the lock",
+                  other.text);
     }
     return outcome;
 }
@@ -62,7 +67,7 @@ void acquisition_log(const struct acquisition *acq, const struct lock *lock,
     log_entry_of_lock(entry, lock);
     entry->wait_ms = acq->began_ms ? acq->taken_ms - acq->began_ms : -1;
     entry->place = acq->place;
-    entry->held_by = acq->busy && lock == acq->lock ? &acq->holder : NULL;
+    entry->held_by = acq->busy && (lock == acq->lock || acq->set.is_pool) ? &acq->holder : NULL;
     entry->serial = acq->job.has_serial ? &acq->job.serial : NULL;
     entry->greater_serial = acquisition_is_outnumbered(acq) ? &acq->holder.serial : NULL;
 }

@@ -64,6 +64,7 @@ enum outcome acquisition_prepare(struct acquisition *acq, struct context *ctx, s
         settings_wait(options, &acq->wait_ms, why) != DONE ||
         settings_conflict(options, &acq->conflict, why) != DONE ||
         options_limit(options, &acq->terms.limit, why) != DONE ||
+        pairs_read_take(options, acq->terms.limit, &acq->take, why) != DONE ||
         pairs_check(options, acq->terms.limit, why) != DONE || check_names(options, why) != DONE ||
         acquisition_read_job(acq, ctx, why) != DONE)
         return FAILED;
@@ -95,16 +96,17 @@ static enum outcome check_store(const struct acquisition *acq, const struct stor
     return DONE;
 }
 
-/* What a lock of -l needs beyond the first, which has all that in the context. */
+/* What a lock of -l or a slot of --take needs beyond the first, which has all that in the context.
+ */
 struct further_lock {
-    char key[KEY_MAX_BYTES + 1];
+    char key[KEY_MAX_BYTES + 1], token[TOKEN_MAX_BYTES + 1];
     struct enclosing_shell shell;
 };
 
 static enum outcome bind_further(struct acquisition *acq, const struct context *ctx, unsigned i,
                                  struct error *why) {
     struct further_lock *further = &acq->further[i - 1];
-    const char *name = ctx->options->locks[i];
+    const char *name = acq->set.is_pool ? ctx->name : ctx->options->locks[i];
     struct lock_terms terms = acq->terms;
     struct store_lock *at;
 
@@ -117,12 +119,13 @@ static enum outcome bind_further(struct acquisition *acq, const struct context *
     context_shell_for(ctx, name, &further->shell);
     terms.shell = &further->shell;
     terms.beside_job = acq->job.once_ms && i + 1 < ctx->options->lock_count;
-    lock_init(&acq->set.members[i].lock, at, name, ctx->token, &terms);
-    return DONE;
+    lock_init(&acq->set.members[i].lock, at, name, acq->set.is_pool ? further->token : ctx->token,
+              &terms);
+    return acq->set.is_pool ? token_vary(further->token, ctx->token, why) : DONE;
 }
 
 enum outcome acquisition_bind(struct acquisition *acq, struct context *ctx, struct error *why) {
-    unsigned count = ctx->options->lock_count ? ctx->options->lock_count : 1;
+    unsigned count = ctx->options->lock_count ? ctx->options->lock_count : acq->take;
 
     if (check_store(acq, ctx->store, why) != DONE)
         return FAILED;
@@ -131,6 +134,7 @@ enum outcome acquisition_bind(struct acquisition *acq, struct context *ctx, stru
     if (!acq->set.members || (count > 1 && !acq->further))
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
     acq->lock = &acq->set.members->lock;
+    acq->set.is_pool = acq->terms.joins = acq->take > 1;
     acq->terms.beside_job = acq->job.once_ms && count > 1;
     lock_init(acq->lock, ctx->at, ctx->name, ctx->token, &acq->terms);
     for (acq->set.count = 1; acq->set.count < count; acq->set.count++)

@@ -8,6 +8,7 @@
 
 #include "base/duration.h"
 #include "base/signame.h"
+#include "base/text.h"
 #include "lock/note.h"
 #include "lock/token.h"
 
@@ -17,6 +18,8 @@ bool pairs_allow(const struct options *options, enum option advised) {
     for (size_t i = 0; i < sizeof jobs / sizeof *jobs; i++)
         if (options->value[jobs[i]])
             return false;
+    if (options->value[OPT_TAKE] && strcmp(options->value[OPT_TAKE], "1") != 0)
+        return false;
     return advised == OPT_LOCK ? !options->value[OPT_REENTER]
                                : !options->value[OPT_LOCK] && !options->value[OPT_HOLD_FOR];
 }
@@ -61,6 +64,36 @@ enum outcome pairs_check(const struct options *options, unsigned limit, struct e
         "holding on to the lock would block the retry of a failed job: use one of "
         "them",
         why);
+}
+
+enum outcome pairs_read_take(const struct options *options, unsigned limit, unsigned *take,
+                             struct error *why) {
+    static const struct {
+        enum option option;
+        const char *reason;
+    } others[] = {
+        {OPT_LOCK,
+         "--take above 1 works with one lock only: take the others with a nested vlock run"},
+        {OPT_REENTER,
+         "--take above 1 acquires slots of its own: give --take to the outer run only"},
+        {OPT_TOKEN_ENV, "each slot of --take needs a token of its own: use one of them"},
+        {OPT_TOKEN, "each slot of --take needs a token of its own: use one of them"}};
+    const char *text = options->value[OPT_TAKE];
+    unsigned most = limit < RUN_LOCKS_MAX ? limit : RUN_LOCKS_MAX;
+    unsigned long long number = 1;
+
+    if (text && !options->value[OPT_SLOTS])
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "--take needs the size of the pool: add --slots N");
+    if (text && (!text_number(text, most, &number) || number == 0))
+        return error_set(why, FAILED, EXIT_USAGE, "bad --take '%s': use a number from 1 to %u, %s",
+                         text, most,
+                         most < limit ? "the most for one run" : "the number of --slots");
+    for (size_t i = 0; number > 1 && i < sizeof others / sizeof *others; i++)
+        if (options_exclude(options, OPT_TAKE, others[i].option, others[i].reason, why) != DONE)
+            return FAILED;
+    *take = (unsigned)number;
+    return DONE;
 }
 
 static const char *token_option(const struct options *options) {

@@ -15,6 +15,11 @@
  * of options_limit(). */
 enum outcome pairs_check(const struct options *options, unsigned limit, struct error *why);
 
+/* Reads --take; sets *take to 1 without it. FAILED/64 for a bad K, and for an option that does not
+ * go with several slots. */
+enum outcome pairs_read_take(const struct options *options, unsigned limit, unsigned *take,
+                             struct error *why);
+
 /* Returns true if `run` would accept `advised`, OPT_REENTER or OPT_LOCK, beside these options. A
  * message must not advise it otherwise. */
 bool pairs_allow(const struct options *options, enum option advised);

@@ -27,6 +27,8 @@ const struct option_row option_rows[OPTIONS] = {
                     "take a shared (read) lock, which any number of clients can hold together"},
     [OPT_SLOTS] = {0, "slots", "N", NULL, NULL, TAKE | LINE_ACQUIRE,
                    "take one of N slots (a semaphore); VLOCK_SLOT is the slot number, 1 to N"},
+    [OPT_TAKE] = {0, "take", "K", NULL, NULL, FOR_RUN,
+                  "with --slots: take K slots, all or none; VLOCK_SLOT lists them, as in 1,3"},
     [OPT_LOCK] = {'l', "lock", "NAME", NULL, NULL, FOR_RUN,
                   "also take this lock; repeat for up to 32 locks, and write -- before CMD"},
     [OPT_COMMAND] = {'c', "command", "TEXT", NULL, NULL, FOR_RUN,

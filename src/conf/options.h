@@ -54,6 +54,7 @@ enum option {
     OPT_TTL,
     OPT_SHARED,
     OPT_SLOTS,
+    OPT_TAKE,
     OPT_LOCK,
     OPT_COMMAND,
     OPT_LATEST,
@@ -134,7 +135,7 @@ struct option_row {
 
 extern const struct option_row option_rows[OPTIONS];
 
-enum { RUN_LOCKS_MAX = 32 }; /* how many locks one run takes at most */
+enum { RUN_LOCKS_MAX = 32 }; /* how many locks, or slots, one run takes at most */
 
 /* The parsed command line: all strings are those of argv. */
 struct options {

@@ -151,15 +151,42 @@ static bool set_number(const char *variable, uint64_t value) {
     return set(variable, number);
 }
 
+/* A step that reenters a run of --take has only one of its shares, but all of its slots. */
+static bool set_slot(const struct lock_set *locks, bool borrowed) {
+    const struct lock *lock = &locks->members->lock;
+    char text[SET_SLOTS_BYTES];
+
+    if (borrowed && enclosing_slots(lock->name, lock->slot, text, sizeof text))
+        return set("VLOCK_SLOT", text);
+    return !set_slots(locks, text) || set("VLOCK_SLOT", text);
+}
+
+/* The last entry of VLOCK_HELD is the one that a step reenters. */
+static enum outcome grant_pool(const struct lock_set *locks, struct error *why) {
+    const struct lock *lead = &set_lead(locks)->lock;
+    char slots[SET_SLOTS_BYTES];
+
+    for (unsigned i = 0; i < locks->count; i++)
+        if (&locks->members[i].lock != lead &&
+            enclosing_add(lead->name, locks->members[i].lock.token, why) != DONE)
+            return FAILED;
+    if (!set("VLOCK_TOKEN", lead->token))
+        return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+    return enclosing_add(lead->name, lead->token, why) == DONE
+               ? enclosing_add_slots(lead->name, set_slots(locks, slots), why)
+               : FAILED;
+}
+
 enum outcome command_env_grant(const struct lock_set *locks, bool listed, bool borrowed,
                                struct error *why) {
-    const struct lock *first = &locks->members->lock;
+    const struct lock *first = &set_lead(locks)->lock;
 
-    if (!set_number("VLOCK_FENCE", first->fence) ||
-        (first->slot && !set_number("VLOCK_SLOT", first->slot)) ||
+    if (!set_number("VLOCK_FENCE", first->fence) || !set_slot(locks, borrowed) ||
         (listed && unsetenv("VLOCK_FENCES") != 0) ||
         (listed && first->slot && unsetenv("VLOCK_SLOTS") != 0))
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+    if (locks->is_pool)
+        return grant_pool(locks, why);
     for (unsigned i = 0; i < locks->count && !borrowed; i++) {
         const struct lock *lock = &locks->members[i].lock;
 

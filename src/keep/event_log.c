@@ -237,6 +237,7 @@ static void write_entry(const struct event_log *log, const struct log_entry *ent
         number_member("serial", entry->serial ? (int64_t)*entry->serial : -1, -1),
         number_member("greater_serial",
                       entry->greater_serial ? (int64_t)*entry->greater_serial : -1, -1),
+        text_member("slots", entry->slots),
         {.name = NULL},
     };
 

@@ -47,6 +47,7 @@ struct log_entry {
     const struct life *life; /* the renewals of the lease */
     uint64_t fence;
     unsigned limit, slot; /* LIMIT_NONE is null, too */
+    const char *slots;    /* all those of --take, as in "1,3" */
     const char *command;  /* the program that ran, without its arguments */
 
     const uint64_t *serial, *greater_serial; /* that of --serial; the one that has superseded it */

@@ -300,7 +300,7 @@ static int64_t after_grace_ms(const struct supervised *s) {
  * the end: see cleanup_await_hook(). */
 static void run_hook(struct supervised *s, const char *name, const struct error *lost) {
     char pid[24] = "", text[NAME_MAX_BYTES + sizeof ": " + sizeof lost->text];
-    bool several = s->locks->count > 1; /* VLOCK_NAME may be another lock */
+    bool several = set_names(s->locks) > 1; /* VLOCK_NAME may be another lock */
     pid_t hook = -1;
 
     tree_unmark(s->tree);

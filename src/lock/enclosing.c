@@ -102,6 +102,16 @@ uint64_t enclosing_fence(const char *name) {
                : 0;
 }
 
+bool enclosing_slots(const char *name, unsigned slot, char *out, size_t bytes) {
+    char all[TOKEN_MAX_BYTES + 3] = ",", own[16];
+
+    if (!find_value("VLOCK_SLOTS", name, all + 1, TOKEN_MAX_BYTES + 1))
+        return false;
+    snprintf(own, sizeof own, ",%u,", slot);
+    memcpy(all + strlen(all), ",", sizeof ",");
+    return strstr(all, own) && text_copy(out, bytes, all + 1, strlen(all) - 2);
+}
+
 static bool is_file_of_job(const char *path) {
     const char *entry = getenv("VLOCK_JOB_LOCKS");
     char entry_name[NAME_MAX_BYTES + 1], entry_path[TOKEN_MAX_BYTES + 1];
@@ -179,6 +189,10 @@ static enum outcome add_entry(const char *variable, const char *name, const char
 
 enum outcome enclosing_add(const char *name, const char *token, struct error *why) {
     return add_entry("VLOCK_HELD", name, token, why);
+}
+
+enum outcome enclosing_add_slots(const char *name, const char *slots, struct error *why) {
+    return add_entry("VLOCK_SLOTS", name, slots, why);
 }
 
 enum outcome enclosing_add_number(const char *variable, const char *name, uint64_t number,

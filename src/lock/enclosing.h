@@ -28,6 +28,10 @@ bool enclosing_token(const char *name, char *out, size_t bytes);
 /* Returns the fence that VLOCK_FENCES has for the lock `name`; 0 if there is none. */
 uint64_t enclosing_fence(const char *name);
 
+/* Copies the slots that VLOCK_SLOTS has for the lock `name`, as in "1,3", if `slot` is among them.
+ * Otherwise returns false. */
+bool enclosing_slots(const char *name, unsigned slot, char *out, size_t bytes);
+
 /* Returns the token file that the variables name for the lock `name`, or NULL. That is
  * VLOCK_TOKEN_FILE, unless VLOCK_JOB_LOCKS has the lock and the script has chosen no token of its
  * own. A path from that list is written to `room`. */
@@ -63,6 +67,7 @@ enum outcome enclosing_check(struct error *why);
 /* Add the lock to VLOCK_HELD, or to a `variable` such as VLOCK_FENCES, in this process. Return
  * FAILED/71 if there is no memory. */
 enum outcome enclosing_add(const char *name, const char *token, struct error *why);
+enum outcome enclosing_add_slots(const char *name, const char *slots, struct error *why);
 enum outcome enclosing_add_number(const char *variable, const char *name, uint64_t number,
                                   struct error *why);
 

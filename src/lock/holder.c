@@ -361,7 +361,8 @@ bool holder_has_room(const struct answer *answer, unsigned limit) {
 }
 
 bool holder_is_blocked(const struct answer *answer, unsigned limit) {
-    return answer->grace.left_ms && (answer->kept || holder_has_room(answer, limit));
+    return answer->grace.left_ms &&
+           (answer->kept || answer->ttl_ms == 0 || holder_has_room(answer, limit));
 }
 
 void holder_describe_refusal(char *text, size_t size, const struct answer *answer, unsigned limit,

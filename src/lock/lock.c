@@ -25,6 +25,7 @@ void lock_init(struct lock *lock, struct store_lock *at, const char *name, const
                           .shell = terms->shell,
                           .job = terms->job,
                           .beside_job = terms->beside_job,
+                          .joins = terms->joins,
                           .limit = terms->limit,
                           .insists = terms->insists,
                           .alive = terms->alive,
@@ -210,7 +211,8 @@ enum outcome lock_acquire(struct lock *lock, int64_t deadline_ms, struct error *
     lock->life.look_ms = CLOCK_NEVER;
     /* Even if it finds the lock free, the newest must supersede a waiter that has missed its turn.
      * But it must not stop the command around it. */
-    lock->life.joins = lock->job && lock->job->latest && deadline_ms != 0 && !lock->is_enclosed;
+    lock->life.joins =
+        (lock->joins || (lock->job && lock->job->latest)) && deadline_ms != 0 && !lock->is_enclosed;
     lock->was_held = false;
     tell_life(lock, LIFE_WANTED, NULL);
     return DONE;

@@ -36,6 +36,7 @@ struct lock_terms {
     const struct enclosing_shell *shell; /* the tokens of the shell around us, or NULL */
     const struct job *job;               /* or NULL */
     bool beside_job; /* --once is for another lock of the run: this one only gets the result */
+    bool joins;      /* a wait joins the queue with its first request, not only with the second */
     bool stops_command, expires; /* see struct life */
     bool insists; /* if the store cannot be reached, try to release until the deadline */
     bool alive;   /* hold the lock for as long as this process lives: see struct request */
@@ -50,7 +51,7 @@ struct lock {
     const struct enclosing_shell *shell;
     const struct job *job;
     unsigned limit;
-    bool beside_job, insists, alive;
+    bool beside_job, joins, insists, alive;
     /* the caller may set these before lock_acquire() */
     bool patient;     /* the store has answered before */
     bool is_enclosed; /* a token around us may hold the lock: give up at once if the first answer

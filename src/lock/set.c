@@ -1,6 +1,7 @@
 /* set.c - keeps track of which locks of a set are ours. */
 #include "lock/set.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -16,6 +17,32 @@ struct lock *set_next_wanted(const struct lock_set *set) {
             next = &member->lock;
     }
     return next;
+}
+
+struct set_member *set_lead(const struct lock_set *set) {
+    struct set_member *lead = set->members;
+
+    for (unsigned i = 1; set->is_pool && i < set->count; i++)
+        if (set->members[i].lock.fence > lead->lock.fence)
+            lead = &set->members[i];
+    return lead;
+}
+
+const char *set_slots(const struct lock_set *set, char text[SET_SLOTS_BYTES]) {
+    unsigned count = set->is_pool ? set->count : 1, last = 0;
+    int used = 0;
+
+    for (;;) {
+        unsigned next = 0;
+
+        for (unsigned i = 0; i < count; i++)
+            if (set->members[i].lock.slot > last && (!next || set->members[i].lock.slot < next))
+                next = set->members[i].lock.slot;
+        if (!next)
+            return last ? text : NULL;
+        used += snprintf(text + used, SET_SLOTS_BYTES - (size_t)used, last ? ",%u" : "%u", next);
+        last = next;
+    }
 }
 
 struct set_member *set_job(const struct lock_set *set) {
@@ -105,13 +132,19 @@ void set_renew_now(struct lock_set *set) {
             lock_renew_by(&set->members[i].lock, 0);
 }
 
-void set_release(struct lock_set *set, int64_t leave_ms, int64_t deadline_ms) {
-    for (unsigned i = 0; i < set->count; i++) {
-        struct set_member *member = &set->members[i];
+static void release_member(struct set_member *member, int64_t leave_ms, int64_t deadline_ms) {
+    if (member->state == MEMBER_FREE)
+        return;
+    lock_leave(&member->lock, member->state == MEMBER_STOPPED ? 0 : leave_ms, deadline_ms);
+    member->state = MEMBER_RELEASING;
+}
 
-        if (member->state == MEMBER_FREE)
-            continue;
-        lock_leave(&member->lock, member->state == MEMBER_STOPPED ? 0 : leave_ms, deadline_ms);
-        member->state = MEMBER_RELEASING;
-    }
+/* Each slot of a pool records the run's result, and the store keeps the last one. */
+void set_release(struct lock_set *set, int64_t leave_ms, int64_t deadline_ms) {
+    struct set_member *last = set->is_pool ? set_lead(set) : &set->members[set->count - 1];
+
+    for (unsigned i = 0; i < set->count; i++)
+        if (&set->members[i] != last)
+            release_member(&set->members[i], leave_ms, deadline_ms);
+    release_member(last, leave_ms, deadline_ms);
 }

@@ -2,7 +2,10 @@
  * token, and each has its own lease.
  *
  * They are acquired one after the other, in the order of their keys, so two sets cannot wait for
- * each other. Nothing here sleeps. The owner passes every event of lock_next() to set_hear():
+ * each other. With `run --take`, the set is a pool instead: its members are slots of one lock, each
+ * with a token of its own (cli/acquisition_slots.c).
+ *
+ * Nothing here sleeps. The owner passes every event of lock_next() to set_hear():
  *
  *     FREE --acquired--> HELD --the store says: not ours--> FREE
  *                          |  --the store says: stopped---> STOPPED
@@ -34,7 +37,22 @@ struct set_member {
 struct lock_set {
     struct set_member *members; /* in the order in which the user has named them */
     unsigned count;             /* at least 1 */
+    bool is_pool;
 };
+
+/* Returns how many different locks the set has. */
+static inline unsigned set_names(const struct lock_set *set) {
+    return set->is_pool ? 1 : set->count;
+}
+
+/* Returns the member that stands for the run: the first, or in a pool the one with the greatest
+ * fence. */
+struct set_member *set_lead(const struct lock_set *set);
+
+/* Writes the slots of a pool in rising order, as in "1,3"; of another set, that of the first lock.
+ * Returns `text`, or NULL if there is no slot. */
+enum { SET_SLOTS_BYTES = 256 };
+const char *set_slots(const struct lock_set *set, char text[SET_SLOTS_BYTES]);
 
 /* Returns the lock that must be acquired next; NULL if all are HELD. */
 struct lock *set_next_wanted(const struct lock_set *set);

@@ -125,6 +125,16 @@ enum outcome token_make(char token[TOKEN_MAX_BYTES + 1], long pid, const char *n
     return DONE;
 }
 
+enum outcome token_vary(char token[TOKEN_MAX_BYTES + 1], const char *like, struct error *why) {
+    char digits[RANDOM_DIGITS + 1];
+
+    if (random_digits(digits, why) != DONE)
+        return FAILED;
+    text_copy(token, TOKEN_MAX_BYTES + 1, like, strlen(like));
+    memcpy(token + strlen(VERSION), digits, RANDOM_DIGITS);
+    return DONE;
+}
+
 enum outcome token_make_id(char id[REQUEST_ID_BYTES + 1], struct error *why) {
     _Static_assert(REQUEST_ID_BYTES == (int)RANDOM_DIGITS, "an id is as random as a token");
     char made[RANDOM_DIGITS + 1];

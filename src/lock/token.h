@@ -37,6 +37,10 @@ struct token_holder {
 enum outcome token_make(char token[TOKEN_MAX_BYTES + 1], long pid, const char *note,
                         struct error *why);
 
+/* Makes a token that differs from `like`, one of token_make(), only in its random part. Returns
+ * FAILED/71 if the kernel gives no random bits. */
+enum outcome token_vary(char token[TOKEN_MAX_BYTES + 1], const char *like, struct error *why);
+
 /* Checks a token that a user has chosen. Returns FAILED/64. */
 enum outcome token_check(const char *token, struct error *why);
 

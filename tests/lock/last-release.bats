@@ -135,6 +135,19 @@ shares() {
     both_ways shares
 }
 
+@test "the last release counts each slot of --take" {
+    not_on_quorum shares
+    use_release "$LAST"
+    enter L --slots 4 --take 3 "$K"
+    old enter A --slots 4 "$K"
+    old gives 75 run -n --slots 4 "$K" -- true
+    old is_so "$K" '.holding == 4'
+    old line_up B --slots 4 "$K"
+    old gives 0 stop --fence "$(variable L VLOCK_FENCE)" "$K"
+    goes 79 L
+    leave A B
+}
+
 stops() {
     STUBBORN=1 ALONE=1 one enter A -t 1h --kill-after 200ms "$K"
     ALONE=1 other line_up B --preempt -t 1h --kill-after 200ms "$K"

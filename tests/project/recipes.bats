@@ -329,6 +329,28 @@ has_waiters() { [ "$("$VLOCK_BIN" status --json -- "$2" | jq .waiting)" = "$1" ]
 # line TITLE N: makes ./lineN of that line of a recipe.
 line() { recipe "$1" | sed -n "$2s/^/exec /p" >"line$2"; }
 
+@test "Several devices for one job" {
+    with_programs
+    install /dev/stdin bin/train <<'SH'
+#!/bin/sh
+echo "$*" >>log
+until [ -e end ]; do sleep 0.05; done
+SH
+    recipe 'Several devices for one job' >script
+    jobs=()
+    for lines in 1 2; do
+        background sh script
+        jobs+=($!)
+        until_true 30 has_lines $lines log
+    done
+    background sh script
+    jobs+=($!)
+    until_true 30 has_waiters 2 gpu
+    logged '--devices 1,2' '--devices 3,4'
+    touch end
+    for job in "${jobs[@]}"; do ends 0 "$job"; done
+}
+
 @test "A pool of devices" {
     with_programs
     install /dev/stdin bin/train-model <<'SH'

@@ -132,11 +132,11 @@ static void put_options(FILE *to, unsigned command, unsigned of_store, const boo
 /* The options of run, in the groups and the order of vlock-run(1). Each list ends with OPTIONS. */
 static const struct {
     const char *title;
-    enum option options[12];
+    enum option options[16];
 } run_groups[] = {
     {"To acquire the lock",
      {OPT_COMMAND, OPT_NONBLOCK, OPT_WAIT, OPT_TTL, OPT_CONFLICT, OPT_NOTE, OPT_REENTER, OPT_SLOTS,
-      OPT_SHARED, OPT_LOCK, OPTIONS}},
+      OPT_TAKE, OPT_SHARED, OPT_LOCK, OPTIONS}},
     {"For jobs", {OPT_ONCE, OPT_HOLD_FOR, OPT_LATEST, OPT_SERIAL, OPT_PREEMPT, OPTIONS}},
     {"To supervise the command",
      {OPT_MAX_RUNTIME, OPT_SIGNAL, OPT_KILL_AFTER, OPT_WAIT_CHILDREN, OPT_LEAVE_CHILDREN,

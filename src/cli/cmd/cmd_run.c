@@ -370,7 +370,7 @@ static void say_released(struct run *run, const struct set_member *member) {
         snprintf(text, sizeof text, "the command exited, but the lock could not be released: %s",
                  why.text);
         cleanup_say_kept(&messages, lock, text);
-    } else if (!lock->adopted) {
+    } else if (!lock->adopted && (!run->acq.set.is_pool || lock == run->acq.lock)) {
         duration_span(text, clock_now_ms() - run->acq.taken_ms);
         message_event(&messages,
                       run->hold_until ? "the command exited after %s: the lock is kept (--hold-for)"
@@ -379,6 +379,14 @@ static void say_released(struct run *run, const struct set_member *member) {
     }
     if (store_must_keep(&run->acq.job) && !lock->beside_job)
         success_check(&messages, &member->released);
+}
+
+/* After the loss of a slot, the others are of no use. A stop or a break of that slot has recorded
+ * the run's result already, with who did it. */
+static void end_pool(struct run *run) {
+    run->hold_until = 0;
+    if (set_has(&run->acq.set, MEMBER_STOPPED) || set_has(&run->acq.set, MEMBER_FREE))
+        history_run_end(&run->acq.job.result, "busy", -1);
 }
 
 /* Returns the exit status. After a loss, only a lock that stays for ever is worth another line. */
@@ -402,6 +410,8 @@ static int release(struct run *run, struct guard *guard) {
             success_check(&run->ctx.messages, &(struct store_event){.outcome = FAILED});
         return supervised_status(s);
     }
+    if (lost && set->is_pool)
+        end_pool(run);
     /* Also after a loss: if a lock is still ours, the next client need not wait. */
     let_go(run, guard);
     for (unsigned i = 0; i < set->count; i++) {
@@ -445,16 +455,19 @@ static void prepare_log(struct run *run) {
 static void log_end(const struct run *run, const char *outcome, int status) {
     const char *command = run->acq.program, *slash = strrchr(command, '/');
     const struct event_log log = context_events(&run->ctx, &run->ctx.messages);
+    const struct lock_set *set = &run->acq.set;
+    char slots[SET_SLOTS_BYTES];
 
-    for (unsigned i = 0; log.path && i < run->acq.set.count; i++) {
+    for (unsigned i = 0; log.path && i < set_names(set); i++) {
         struct log_entry entry = {.event = "run",
                                   .status = status,
                                   .outcome = outcome,
                                   .hold_ms = -1,
+                                  .slots = set->is_pool ? set_slots(set, slots) : NULL,
                                   .command = slash ? slash + 1 : command,
                                   .holder = run->holder.pid ? &run->holder : NULL};
 
-        acquisition_log(&run->acq, &run->acq.set.members[i].lock, &entry);
+        acquisition_log(&run->acq, &(i ? &set->members[i] : set_lead(set))->lock, &entry);
         if (entry.fence && !run->borrowed) /* FRONT only knows the fence */
             entry.hold_ms =
                 run->acq.taken_ms ? clock_now_ms() - run->acq.taken_ms : log_held_ms(entry.fence);

@@ -1,0 +1,36 @@
+/* acquisition_internal.h - the steps of a wait that acquisition.c shares with acquisition_slots.c.
+ */
+#ifndef VLOCK_CLI_ACQUISITION_INTERNAL_H
+#define VLOCK_CLI_ACQUISITION_INTERNAL_H
+
+#include "cli/acquisition.h"
+
+/* Waits for the next event of a lock, and passes it to the set. Tells the user meanwhile why the
+ * store does not answer. Returns WAKE_READY or WAKE_STOP. */
+enum wake acquisition_next_event(struct acquisition *acq, struct context *ctx,
+                                 struct lock_event *out);
+
+/* Notes and shows the present holder. Returns when to ask about it again. */
+int64_t acquisition_note_holder(struct acquisition *acq, const struct context *ctx,
+                                const struct answer *answer);
+
+/* Returns LOST/79: a lock is lost before we have all of them. */
+enum outcome acquisition_note_loss(struct acquisition *acq, const struct lock_event *event,
+                                   struct error *why);
+
+/* Ends a wait that has not led to acq->lock, and completes `why`. */
+enum outcome acquisition_conclude(struct acquisition *acq, struct context *ctx,
+                                  enum outcome outcome, struct error *why);
+
+/* After a wait: renews all locks but acq->lock, as the news of a loss may still be on its way. */
+enum outcome acquisition_confirm(struct acquisition *acq, struct context *ctx, struct error *why);
+
+/* Releases all locks to begin again. No command has run, so the last result stays. Returns DONE
+ * unless a lock may stay in our own way for ever, one was stopped, or a signal has come. */
+enum outcome acquisition_give_back(struct acquisition *acq, struct context *ctx, struct error *why);
+
+/* Acquires the slots of --take. Ends with all of them (DONE), or with none. */
+enum outcome acquisition_take_slots(struct acquisition *acq, struct context *ctx,
+                                    struct error *why);
+
+#endif

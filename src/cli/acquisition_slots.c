@@ -1,0 +1,246 @@
+/* acquisition_slots.c - acquires the K slots of `run --take K`.
+ *
+ * To a store these are K clients, each with a token and a share. The run sends all K requests at
+ * once, so they usually stand together in the queue, and nobody passes them. It keeps the slots
+ * that it gets while it waits for the others. That could deadlock only if another client stood
+ * before one of its remaining requests. So then it gives everything back, and begins again after a
+ * random pause.
+ *
+ * A run that does not wait looks first, because a slot that it took in vain could turn another run
+ * away. If it still gets only some, another run has asked at the same time. Each of them gives its
+ * slots back and then looks again, so the last one to do that finds the room. */
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "cli/acquisition_internal.h"
+#include "keep/turn.h"
+#include "lock/holder.h"
+
+enum {
+    LEAST_WAIT_MS = 50, /* with less left of -w, the run only tries */
+    SETTLE_MS = 20,     /* after a grant, more may follow at once */
+    LOOK_MS = 1000,     /* a waiter that reconnects takes its old place, and nobody tells us */
+    FIRST_PAUSE_MS = 8,
+    MOST_DOUBLINGS = 5,
+    MOST_TRIES = 20 /* of a run that does not wait */
+};
+
+/* One attempt to get all slots. */
+struct round {
+    enum outcome outcome; /* PENDING, or why it has ended */
+    bool waits;
+    bool is_crossed;    /* another client stands before one of our requests */
+    unsigned held;      /* how many slots we have got */
+    int64_t granted_ms; /* when we heard of the last one */
+    int64_t trip_ms;    /* how long the store has taken to answer */
+};
+
+static bool is_under_way(const struct lock_set *set) {
+    for (unsigned i = 0; i < set->count; i++)
+        if (lock_is_wanted(&set->members[i].lock) ||
+            set->members[i].lock.life.state == LIFE_WITHDRAWING)
+            return true;
+    return false;
+}
+
+/* Withdraws the remaining requests. If the run is to ask again, it must know that they are gone. */
+static void end_round(struct acquisition *acq, struct context *ctx, struct round *round,
+                      enum outcome outcome) {
+    round->outcome = outcome;
+    if (outcome == STOPPED) /* a lost reader must not stop the withdrawals */
+        loop_watch_outputs(&ctx->loop, false);
+    for (unsigned i = 0; i < acq->set.count && (round->waits || outcome != HELD); i++) {
+        struct lock *lock = &acq->set.members[i].lock;
+
+        if (round->is_crossed || acq->lost)
+            lock->life.withdraw_ms = connect_deadline_ms(&ctx->connect) - clock_now_ms();
+        if (lock_is_wanted(lock))
+            lock_cancel(lock);
+    }
+}
+
+static void hear_grant(struct acquisition *acq, struct round *round,
+                       const struct lock_event *event) {
+    round->held++;
+    round->granted_ms = clock_now_ms();
+    acq->lock = event->lock;
+    acq->holder = event->by.answer;
+    for (unsigned i = 0; i < acq->set.count; i++)
+        lock_look_at(&acq->set.members[i].lock, round->granted_ms + SETTLE_MS);
+}
+
+/* Our remaining requests must have the first places. Only a request that was sent after our last
+ * grant was heard can be compared with their number. */
+static void hear_place(struct acquisition *acq, struct context *ctx, struct round *round,
+                       const struct lock_event *event) {
+    const struct answer *answer = &event->by.answer;
+    int64_t look_ms = acquisition_note_holder(acq, ctx, answer);
+    bool is_fresh = answer->asked_ms > round->granted_ms;
+
+    round->is_crossed =
+        round->held && is_fresh &&
+        (answer->place < 0 || (unsigned)answer->place >= acq->set.count - round->held);
+    if (round->held)
+        look_ms = clock_earlier(look_ms, clock_now_ms() + (is_fresh ? LOOK_MS : SETTLE_MS));
+    if (round->is_crossed)
+        end_round(acq, ctx, round, HELD);
+    else
+        lock_look_at(event->lock, look_ms);
+}
+
+static void hear(struct acquisition *acq, struct context *ctx, struct round *round,
+                 const struct lock_event *event, struct error *why) {
+    const struct store_event *by = &event->by;
+
+    if (!round->trip_ms && by->news == STORE_ANSWERED && by->outcome == DONE)
+        round->trip_ms = clock_now_ms() - by->answer.asked_ms;
+    if (event->news == LOCK_ACQUIRED && round->outcome != PENDING)
+        round->held++;
+    if (round->outcome != PENDING)
+        return;
+    if (event->news == LOCK_ACQUIRED)
+        hear_grant(acq, round, event);
+    if (event->news == LOCK_WAITS)
+        hear_place(acq, ctx, round, event);
+    if (event->news == LOCK_LOST)
+        end_round(acq, ctx, round, acquisition_note_loss(acq, event, why));
+    if (event->news != LOCK_GIVES_UP)
+        return;
+    acq->lock = event->lock;
+    if (by->outcome != HELD)
+        *why = by->why;
+    else if (by->news == STORE_ANSWERED)
+        acq->holder = by->answer;
+    end_round(acq, ctx, round, by->outcome);
+}
+
+/* Sends all requests, and waits until each has been granted or has ended. */
+static void play_round(struct acquisition *acq, struct context *ctx, struct round *round,
+                       bool is_first, struct error *why) {
+    struct lock_event event;
+
+    acq->lost = NULL;
+    for (unsigned i = 0; i < acq->set.count && round->outcome == PENDING; i++) {
+        struct lock *lock = &acq->set.members[i].lock;
+
+        lock->patient = !is_first;
+        lock->life.withdraw_ms = 0;
+        if (lock_acquire(lock, round->waits ? acq->deadline_ms : 0, why) != DONE)
+            end_round(acq, ctx, round, FAILED);
+    }
+    while (is_under_way(&acq->set))
+        if (acquisition_next_event(acq, ctx, &event) == WAKE_READY)
+            hear(acq, ctx, round, &event, why);
+        else
+            end_round(acq, ctx, round, error_set(why, STOPPED, EXIT_BUSY, "stopped"));
+    if (round->outcome == PENDING)
+        round->outcome = acq->waited ? acquisition_confirm(acq, ctx, why) : DONE;
+}
+
+/* Asks for the state of the pool, of which we hold nothing. DONE: it is in acq->holder. */
+static enum outcome look(struct acquisition *acq, struct context *ctx, struct error *why) {
+    struct waiter first;
+    const struct request request = {.kind = ASK_PEEK, .waiters = &first, .room = 1};
+    enum outcome outcome = context_ask(ctx, &request, &acq->holder, why);
+
+    return outcome == UNSURE ? FAILED : outcome;
+}
+
+static bool has_room(const struct acquisition *acq) {
+    const struct answer *pool = &acq->holder;
+    unsigned limit =
+        pool->ttl_ms && pool->limit < acq->terms.limit ? pool->limit : acq->terms.limit;
+
+    return !pool->waiting && !pool->grace.left_ms && pool->holding + acq->set.count <= limit;
+}
+
+/* Returns HELD. Counts the run's one skip, and says what keeps it out. */
+static enum outcome give_up(struct acquisition *acq, struct context *ctx, struct error *why) {
+    char id[REQUEST_ID_BYTES + 1], holder[HOLDER_BYTES];
+    const struct request skip = {.kind = ASK_WITHDRAW,
+                                 .token = ctx->token,
+                                 .id = id,
+                                 .limit = acq->terms.limit,
+                                 .job.skips = true};
+    struct answer answer;
+
+    if (token_make_id(id, NULL) == DONE)
+        context_ask(ctx, &skip, &answer, NULL);
+    acq->busy = true;
+    if (holder_is_blocked(&acq->holder, acq->terms.limit))
+        holder_describe_refusal(holder, sizeof holder, &acq->holder, acq->terms.limit, NULL);
+    else
+        holder_describe(holder, sizeof holder, &acq->holder);
+    return error_set(why, HELD, EXIT_BUSY, "cannot get %u slots: %s%s", acq->set.count, holder,
+                     acq->holder.waiting ? "; an earlier waiter goes first" : "");
+}
+
+/* Ends the acquiring without any slot. */
+static enum outcome end_without(struct acquisition *acq, struct context *ctx, enum outcome outcome,
+                                struct error *why) {
+    for (unsigned i = 0; i < acq->set.count; i++)
+        if (lock_may_stay(&acq->set.members[i].lock))
+            acq->lock = &acq->set.members[i].lock;
+    outcome = acquisition_release(acq, ctx, acquisition_conclude(acq, ctx, outcome, why), why);
+    for (unsigned i = 0; i < acq->set.count; i++)
+        acq->set.members[i].lock.fence = acq->set.members[i].lock.slot = 0;
+    if (outcome != HELD || acq->deadlock || acq->open || acq->kept)
+        return outcome;
+    look(acq, ctx, NULL); /* the last answer has counted our own slots */
+    return give_up(acq, ctx, why);
+}
+
+static bool is_worth_another(const struct acquisition *acq, const struct round *round,
+                             unsigned tries) {
+    for (unsigned i = 0; i < acq->set.count; i++)
+        if (lock_may_stay(&acq->set.members[i].lock))
+            return false;
+    if (acq->lost) /* a very short lease would be lost again and again */
+        return round->outcome == LOST && round->waits && !acq->stopped &&
+               acq->terms.ttl_ms >= LOCK_LEAST_CHECKED_MS;
+    return round->outcome == HELD &&
+           (round->is_crossed || (!round->waits && round->held && tries < MOST_TRIES));
+}
+
+static enum outcome pause_at_random(struct context *ctx, const struct round *round, unsigned tries,
+                                    int64_t deadline_ms, struct error *why) {
+    int64_t most_ms = (FIRST_PAUSE_MS + round->trip_ms)
+                      << (tries < MOST_DOUBLINGS ? tries : MOST_DOUBLINGS);
+    int64_t until_ms = clock_now_ms() + 2 * clock_spread_ms(most_ms) - most_ms;
+    struct lock_event event;
+    enum wake wake;
+
+    do
+        wake = turn_next(ctx->store, &ctx->loop,
+                         round->waits ? clock_earlier(until_ms, deadline_ms) : until_ms, &event);
+    while (wake == WAKE_READY);
+    return wake == WAKE_STOP ? error_set(why, STOPPED, EXIT_BUSY, "stopped") : DONE;
+}
+
+enum outcome acquisition_take_slots(struct acquisition *acq, struct context *ctx,
+                                    struct error *why) {
+    acq->job.skips = false; /* see give_up() */
+    for (unsigned tries = 1;; tries++) {
+        struct round round = {.outcome = PENDING,
+                              .waits = acq->deadline_ms > clock_now_ms() + LEAST_WAIT_MS};
+        enum outcome outcome = round.waits ? DONE : look(acq, ctx, why);
+
+        if (outcome != DONE)
+            return outcome;
+        if (!round.waits && !has_room(acq))
+            return give_up(acq, ctx, why);
+        play_round(acq, ctx, &round, tries == 1, why);
+        if (round.outcome == DONE)
+            return DONE;
+        if (!is_worth_another(acq, &round, tries))
+            return end_without(acq, ctx, round.outcome, why);
+        message_event(&ctx->messages, "%s: giving %u of %u slots back to begin again",
+                      acq->lost ? why->text : "another client has come between", round.held,
+                      acq->set.count);
+        outcome = acquisition_give_back(acq, ctx, why);
+        if (outcome == DONE)
+            outcome = pause_at_random(ctx, &round, tries, acq->deadline_ms, why);
+        if (outcome != DONE)
+            return end_without(acq, ctx, outcome, why);
+    }
+}

@@ -1,0 +1,233 @@
+#!/usr/bin/env bats
+# One run with several slots (--take): all or none, no deadlock, no starvation, and one result. The crowd of
+# lock/sharers.bats has such runs with kills.
+# also on: valkey cluster sentinel dragonfly old-redis
+# bats file_tags=quick
+
+load ../lib/helpers
+load ../lib/queues
+load ../lib/holders
+
+BATS_TEST_NAME_PREFIX="$(store_of_this_file): "
+export BATS_TEST_NAME_PREFIX
+
+setup_file() { start_store "$(store_of_this_file)"; }
+
+# small LABEL, large LABEL K [OPTION...]: a run with one, or K, of four slots is inside.
+small() { enter "$1" -t 10m --slots 4 "$K"; }
+large() { enter "$1" -t 10m --slots 4 --take "${@:2}" "$K"; }
+
+# stands HOLDING WAITING: the lock has so many holders and waiters.
+stands() { until_true 30 shows "$K" ".holding == $1 and .waiting == $2" || is_so "$K" false; }
+
+# half_way [OPTION...]: after a success, A and B hold a slot each, and L has two of the three that it wants.
+half_way() {
+    gives 0 run --note before "$K" -- true
+    small A
+    small B
+    arrive L -t 10m --slots 4 --take 3 "$@" "$K"
+    stands 4 1
+}
+
+left_nothing() {
+    stands 2 0
+    not was_served L
+    is_so "$K" "[.holders[].pid] == [${WAITER[A]}, ${WAITER[B]}]"
+}
+
+@test "the command has K slots, in rising order, and the fence and token of the newest" {
+    small A
+    small B
+    small C
+    leave B
+    large L 2 --log log
+    [ "$(variable L VLOCK_SLOT)" = 2,4 ]
+    is_so "$K" "[.holders[] | select(.pid == ${WAITER[L]} and .host)] |
+        (map(.slot) | sort) == [2, 4] and (map(.fence) | max) == $(variable L VLOCK_FENCE)"
+    gives 0 run -q -n -E 0 --slots 4 "$K" -- echo ran
+    prints ''
+    VLOCK_TOKEN=$(variable L VLOCK_TOKEN) gives 0 extend "$K" 1h
+    is_so "$K" "[.holders[] | select(.ttl_ms > 3600000).fence] == [$(variable L VLOCK_FENCE)]"
+    echo 3 >exit.L
+    rm hold.L
+    goes 3 L
+    [ ! -s err.L ]
+    is_so "$K" ".holding == 2 and (.last_run | .status == 3 and .fence == $(variable L VLOCK_FENCE) and (.stale | not))"
+    jq -se "length == 1 and (.[0] | .slots == \"2,4\" and .status == 3 and .fence == $(variable L VLOCK_FENCE))" log
+    leave A C
+}
+
+@test "--take 1 is a plain --slots, and a step that reenters keeps all slots" {
+    gives 0 run --slots 4 --take 1 --token mine "$K" -- sh -c 'echo "$VLOCK_SLOT $VLOCK_TOKEN ${VLOCK_SLOTS-}"'
+    prints '1 mine '
+    step=("$VLOCK_BIN" run --reenter --slots 4 "$K" -- printenv VLOCK_SLOT)
+    gives 0 run --slots 4 --take 3 "$K" -- "${step[@]}"
+    prints 1,2,3
+    gives 0 run --slots 4 --take 3 "$K" -- "$VLOCK_BIN" run --slots 2 "$K-other" -- "${step[@]}"
+    prints 1,2,3
+    gives 0 run --slots 40 --take 32 "$K" -- printenv VLOCK_SLOT
+    prints "$(seq -s, 32)"
+    is_free "$K"
+}
+
+@test "a stream of small runs does not pass a large one" {
+    half_way
+    line_up C -t 10m --slots 4 "$K"
+    gives 75 run -n --slots 4 "$K" -- true
+    leave A
+    gets_in L
+    [ "$(variable L VLOCK_SLOT)" = 1,3,4 ]
+    not was_served C
+    leave L B
+    gets_in C
+    leave C
+}
+
+@test "a run gives its slots back if another client stands before one of its requests" {
+    on_server || skip 'only the queue of a server can be put into another order by hand'
+    half_way
+    line_up X -t 10m "$K"
+    queue=$(beside "$K" queue)
+    cli zadd "$queue" 1 "$(cli zrange "$queue" -1 -1)"
+    stands 2 4
+    leave A B
+    gets_in X
+    not was_served L
+    leave X
+    gets_in L
+    leave L
+    is_so "$K" '.skips == 0 and (.last_run.stale | not)'
+}
+
+@test "runs of all sizes that start together all get their turn" {
+    for round in $(seq "$(rounds 3 30)"); do
+        runs=()
+        for options in '--slots 4 --take 3' '--slots 4 --take 2' '--slots 4 --take 4' '--slots 3 --take 2' \
+            '--slots 4 --take 3' '--slots 2' ''; do
+            # shellcheck disable=SC2086 # words
+            "$VLOCK_BIN" run -q -t 10m $options "$K" -- sleep 0.01 2>>"err.$round" 3>&- &
+            runs+=($!)
+        done
+        for run in "${runs[@]}"; do ends 0 "$run"; done
+    done
+    is_so "$K" '(.held | not) and .waiting == 0 and .skips == 0 and (.last_run.stale | not)'
+}
+
+# together SIZE...: runs with -n start at once. Sets $inside to how many got in, when all others have ended.
+together() {
+    local size label labels=()
+    rm -f served
+    for size; do
+        labels+=("n${#labels[@]}")
+        arrive "${labels[-1]}" -n -E 0 -t 10m --slots 4 --take "$size" "$K"
+    done
+    is_decided() { was_served "$1" || is_over "${WAITER[$1]}"; }
+    for label in "${labels[@]}"; do until_true 30 is_decided "$label"; done
+    inside=$(cat served 2>/dev/null | wc -l)
+    leave "${labels[@]}"
+}
+
+@test "runs with -n that start together all run if all fit, and one runs if one fits" {
+    for _ in $(seq "$(rounds 3 40)"); do
+        together 2 2
+        [ "$inside" -eq 2 ]
+        together 3 3 3 3
+        [ "$inside" -eq 1 ]
+    done
+    large L 3
+    for _ in $(seq "$(rounds 2 40)"); do
+        together 2 2 1 2
+        [ "$inside" -eq 1 ]
+    done
+    leave L
+}
+
+@test "after -n or the end of -w the run holds nothing: one skip, and the last result stays" {
+    gives 0 run --note before "$K" -- true
+    small A
+    small B
+    gives 75 run -n --log log --slots 4 --take 3 "$K" -- true
+    says 'cannot get 3 slots: held by 2 that share it'
+    is_so "$K" '.skips == 1'
+    waits_out 75 run --log log --slots 4 --take 3 "$K" -- true
+    gives 75 run -w 1500ms --log log --slots 4 --take 3 "$K" -- true
+    says 'cannot get 3 slots: held by 2 that share it' 'gave up after'
+    left_nothing
+    is_so "$K" '.skips == 3 and (.last_run | .note == "before" and (.stale | not))'
+    jq -se 'map(select(.status == 75)) | length == 3 and all(.outcome == "busy" and .fence == null and .slots == null)' log
+    leave A B
+}
+
+@test "after a signal or kill -9 in the wait, the run holds nothing" {
+    half_way
+    kill -TERM "${WAITER[L]}"
+    goes 143 L
+    left_nothing
+    is_so "$K" '.last_run | .note == "before" and (.stale | not)'
+    for victim in front guard; do
+        arrive L -t 10m --slots 4 --take 3 "$K"
+        stands 4 1
+        kill -KILL "$([ $victim = front ] && echo "${WAITER[L]}" || guard_of_run L)"
+        goes 137 L
+        left_nothing
+    done
+    leave A B
+}
+
+@test "after kill -9 of either process, the command is stopped and all slots are free" {
+    for victim in front guard; do
+        rm -f served
+        large L 3
+        kill -KILL "$([ $victim = front ] && echo "${WAITER[L]}" || guard_of_run L)"
+        goes 137 L
+        stands 0 0
+    done
+}
+
+@test "a stop or a break of one slot stops the command, releases all, and is the run's result" {
+    for verb in stop break; do
+        rm -f served
+        large L 3 --hold-for 1h
+        gives 0 status --json "$K"
+        gives 0 $verb --note "by $verb" --fence "$(jq '.holders[0].fence' <<<"$output")" "$K"
+        goes 79 L
+        is_so "$K" "(.held | not) and (.died | not) and (.last_run | .note == \"by $verb\" and (.stale | not))"
+    done
+}
+
+@test "a slot that is broken during the wait is taken again, and one that is stopped ends the run" {
+    half_way
+    fence_of_last() { "$VLOCK_BIN" status --json "$K" | jq '.holders | map(.fence) | max'; }
+    broken=$(fence_of_last)
+    gives 0 break --fence "$broken" "$K"
+    until_true 30 shows "$K" ".holding == 4 and .waiting == 1 and all(.holders[2:][]; .fence > $broken)"
+    gives 0 stop --fence "$(fence_of_last)" "$K"
+    goes 79 L
+    left_nothing
+    leave A B
+}
+
+@test "--hold-for keeps all slots, and -t none leaves none behind" {
+    gives 0 run --slots 4 --take 2 -t none "$K" -- true
+    is_free "$K"
+    gives 0 run --slots 4 --take 2 --hold-for 1h "$K" -- true
+    is_so "$K" '.holding == 2 and all(.holders[]; .ttl_ms > 3000000) and (.last_run.stale | not)'
+}
+
+# bats test_tags=same
+@test "--take is refused where it cannot work, and a nested --slots is told of it" {
+    refused 'add --slots N' run --take 1 "$K" -- true
+    refused 'add --slots N' run --shared --take 2 "$K" -- true
+    refused 'from 1 to 4' run --slots 4 --take 5 "$K" -- true
+    refused 'from 1 to 32' run --slots 40 --take 33 "$K" -- true
+    for bad in 0 -1 two; do refused "bad --take '$bad'" run --slots 4 --take $bad "$K" -- true; done
+    for other in --reenter --token=mine --token-env=HOME -lother; do
+        refused '--take' run --slots 4 --take 2 "$other" "$K" -- true
+        says "${other:0:2}"
+    done
+    refused '--take' acquire --slots 4 --take 2 "$K"
+    gives 75 run --slots 4 "$K" -- "$VLOCK_BIN" run --slots 4 "$K" -- true
+    says '--take 2'
+    gives 75 run --slots 4 "$K" -- "$VLOCK_BIN" run --slots 4 --take 2 "$K" -- true
+    says 'has slot 1 already'
+}
