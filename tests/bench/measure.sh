@@ -152,6 +152,12 @@ for program in "$vlock" "$static"; do
         -- "$name, TCP by name" "$program" -u "valkey://localhost:$valkey" run lock "$job" \
         -- "$name, TLS" "$program" -u "$tls" --cacert "$work/cert" run lock "$job"
 done
+for store in "local:$work/locks" "$tcp"; do
+    [ "$store" = "$tcp" ] && name=TCP || name=local
+    for take in 1 2 8; do
+        set -- "$@" -- "vlock, $name, $take of 8 slots" "$vlock" -u "$store" run --slots 8 --take $take pool "$job"
+    done
+done
 if find_redis_py; then
     set -- "$@" -- "redis-py's Lock" "$python" "$work/lock.py" "$valkey" "$job"
     versions="$versions, redis-py $("$python" -c 'import redis; print(redis.__version__)')"

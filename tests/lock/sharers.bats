@@ -7,7 +7,7 @@ load ../lib/helpers
 
 setup_file() { start_store "$(store_of_this_file)"; }
 
-@test "no limit is passed in a crowd of sharers, plain runs and redis-py, with kills, stops and cuts" {
+@test "no limit is passed in a crowd of sharers of all sizes, plain runs and redis-py, with kills, stops and cuts" {
     local server=()
     ! on_server || server=(--port "$(if on_rig; then rig primary "$K"; else echo "$PORT"; fi)")
     python "$TESTS/tools/sharers.py" "$VLOCK_BIN" "$STORE_URL" "$K" "$(rounds 3 30)" "${server[@]}" 3>&-

@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
 """sharers.py VLOCK URL NAME SECONDS [--port PORT] [--old VLOCK] [--peer VLOCK]: a crowd of runs with all kinds of
-limit wants one lock, for SECONDS and until enough was seen to judge by. Runs are killed at any moment,
-superseded and stopped.
+limit and size wants one lock, for SECONDS and until enough was seen to judge by. Runs are killed at any
+moment, superseded and stopped.
 
 PORT is that of the server that has the lock. With it, redis-py's Lock takes part, and in the second half the
 connections of vlock are cut. With --old, plain runs of that release take part. With --peer, that release makes
 half of all runs and stops. Exits 0 if
 
-  - never more were inside than the smallest of their limits, and they had different fences and slots;
+  - never more shares were in use than the smallest of their limits, and they had different fences and slots;
   - every run that was left alone has ended as it should, and the lock is free in the end;
   - the waiters of the first half got the lock in the order in which `status` has shown them.
 """
@@ -26,9 +26,10 @@ import time
 
 WORKERS, TTL, LONG, REST = 8, 6, 300, 0.02
 # It says who it is, and stays inside until its input ends or it gets SIGKILL.
-CMD = ["sh", "-c", 'trap "" TERM; echo $$ "$VLOCK_FENCE" "${VLOCK_SLOT:-0}" && exec cat']
+CMD = ["sh", "-c", 'trap "" TERM; echo $$ "$VLOCK_FENCE" "$VLOCK_SLOT" && exec cat']
 STATUSES = {"latest": (0, 75), "preempt": (0, 75, 79)}
-Inside = collections.namedtuple("Inside", "kind limit pid fence slot")
+Inside = collections.namedtuple("Inside", "kind limit pid fence slots")
+TAKES = {"2 of 4 slots": (4, 2), "3 of 4 slots": (4, 3), "3 of 3 slots": (3, 3)}
 
 
 def lives(pid):
@@ -60,12 +61,15 @@ class Witness:
     def enter(self, one):
         with self.mutex:
             self.inside = [other for other in self.inside + [one] if lives(other.pid)]
-            slots = [other.slot for other in self.inside if other.slot]
-            if any(len(self.inside) > other.limit for other in self.inside):
+            slots = [slot for other in self.inside for slot in other.slots]
+            shares = sum(max(1, len(other.slots)) for other in self.inside)
+            if any(shares > other.limit for other in self.inside):
                 self.troubles.append(f"a limit is passed: {self.inside}")
             if len(set(slots)) < len(slots) or len({other.fence for other in self.inside}) < len(self.inside):
                 self.troubles.append(f"two have one slot or fence: {self.inside}")
-            if not (1 <= one.slot <= one.limit if "slots" in one.kind else one.slot == 0):
+            size = TAKES[one.kind][1] if one.kind in TAKES else "slots" in one.kind
+            if len(one.slots) != size or one.slots != sorted(one.slots) or not all(
+                    1 <= slot <= one.limit for slot in one.slots):
                 self.troubles.append(f"a wrong slot: {one}")
             self.seen[one.kind] += 1
             self.seen["together"] += len(self.inside) > 1
@@ -84,7 +88,8 @@ class Crowd:
         self.options, self.witness, self.is_over, self.is_calm = options, Witness(), False, True
         self.kinds = {"plain": (1, []), "several": (1, ["-l", options.name + "-too"]), "shared": (math.inf, ["-s"]),
                       "latest": (1, ["--latest"]), "preempt": (1, ["--preempt"]),
-                      **{f"{n} slots": (n, ["--slots", str(n)]) for n in (2, 3, 4)}}
+                      **{f"{n} slots": (n, ["--slots", str(n)]) for n in (2, 3, 4)},
+                      **{kind: (n, ["--slots", str(n), "--take", str(k)]) for kind, (n, k) in TAKES.items()}}
         self.choices = list(self.kinds) + ["shared", "shared", "3 slots", "3 slots"]
         if options.old:
             self.kinds["old"] = (1, [])
@@ -105,6 +110,8 @@ class Crowd:
 
     def start(self, kind, note):
         vlock = self.vlock
+        if kind in TAKES:
+            vlock[0] = self.options.vlock
         if kind == "old":  # It knows one server only.
             vlock = [self.options.old, "-q", "-u",
                      f"redis://127.0.0.1:{self.options.port}" if self.server else self.options.url]
@@ -127,17 +134,18 @@ class Crowd:
             self.witness.count("stops")
 
     def run(self, kind, note, deed):
-        if deed == "stop" and (self.kinds[kind][0] > 1 or kind == "old" and not self.is_long):
+        if deed == "stop" and (self.kinds[kind][0] > 1 and kind not in TAKES or kind == "old" and not self.is_long):
             deed = None
         run = self.start(kind, note)
         if deed not in (None, "stop") and random.random() < 0.5:  # at any moment, as a rule while it waits
             time.sleep(random.uniform(0, 0.05))
             self.disturb(run, deed)
-        words = run.stdout.readline().split()
+        words = run.stdout.readline().replace(",", " ").split()
         entered = time.monotonic()
         if words:
-            self.witness.enter(Inside(kind, self.kinds[kind][0], *map(int, words)))
-            if self.is_calm:
+            self.witness.enter(Inside(kind, self.kinds[kind][0], int(words[0]), int(words[1]),
+                                      [int(slot) for slot in words[2:]]))
+            if self.is_calm and kind not in TAKES:  # those may give their place up
                 self.fences[note] = int(words[1])
             time.sleep(random.choice([0, 0.01, 0.03, 0.08]))
             if deed == "stop":
@@ -159,7 +167,7 @@ class Crowd:
             time.sleep(random.uniform(0, self.rest))
 
     def work_foreign(self, _):
-        lock, one = self.server.lock(self.options.name, timeout=LONG, sleep=0.01), Inside("foreign", 1, "self", 0, 0)
+        lock, one = self.server.lock(self.options.name, timeout=LONG, sleep=0.01), Inside("foreign", 1, "self", 0, [])
         while not self.is_over:
             if lock.acquire(blocking_timeout=0.2):
                 self.witness.enter(one)
