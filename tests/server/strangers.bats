@@ -439,6 +439,7 @@ is_queued() { shows "$1" "^$2\$" zcard "{$K}:vlock:queue"; }
     until_true 30 shows "$S" '^100$' sentinel replicas locks
     session --sentinel-user released
     asks 0 acquired acquire -t 10m "$K"
+    for port in "$heir" "$follower"; do until_true 30 shows "$port" 1 exists "$K"; done
     learns_after 3600000
     until_true 30 shows "$S" OK sentinel failover locks
     until_true 60 eval '! has_run_id "$S"'
