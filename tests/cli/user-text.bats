@@ -69,7 +69,7 @@ is_harmless() {
     gives 0 status --json "$K$ODD"
     is_json "$output" '.[0] | .last_run.note == env.ODD and .once == env.SCHEDULE'
     gives 0 run --log log "$K" -- "./$HOSTILE"
-    is_json "$(<log)" '.[-1].note | endswith(": ?[2J?" + env.ODD)'
+    is_json "$(<log)" '.[-1].note | endswith(":  [2J " + env.ODD)'
 }
 
 @test "JSON: the ID, the handle, the name, the token and the message of a session" {

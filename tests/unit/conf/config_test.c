@@ -19,7 +19,8 @@ static void look_at(const struct config_entry *entry) {
         return;
     if (!(option_rows[entry->option].commands & IN_CONFIG))
         wrong = "a key that is none";
-    if (text_has_control(entry->value) || (!*entry->value && entry->option != OPT_PREFIX))
+    if ((text_has_control(entry->value) && entry->option != OPT_NOTE) ||
+        (!*entry->value && entry->option != OPT_PREFIX))
         wrong = "a value that is none";
     if (settings_check(entry->option, &setting, NULL) != DONE)
         wrong = "a value that is bad";

@@ -121,7 +121,7 @@ static int as_nobody(struct play *play) {
         return 9;
     if (!prepare_fails(play, "f", EXIT_CANNOT_WRITE))
         return 1;
-    if (!open_fails(play, "secret", EXIT_SYSTEM))
+    if (!open_fails(play, "secret", EXIT_REFUSED))
         return 2;
     if (!prepare_fails(play, "sticky/theirs", EXIT_CANNOT_WRITE))
         return 3;
