@@ -101,7 +101,7 @@ const struct command command_rows[] = {
      "no store. Name the store with -u or in a vlock.conf, because not every cron passes variables "
      "on. A job after the comment '# vlock: each host' stays as it is. So does a job that cannot "
      "be converted safely: vlock reports it, and exits 65.",
-     "crontab -l | vlock crontab -u valkey://db >new", cmd_crontab},
+     "vlock crontab -u valkey://locks.example old >new", cmd_crontab},
     {"help", FOR_HELP, "[OPTION...] [COMMAND]", 0, 1, "explain vlock or one of its commands",
      "Other subjects: exit (the exit statuses), store (URLs, options of the store and TLS), "
      "formats (NAME, DUR, what acquire prints).",

@@ -86,6 +86,9 @@ with_pipe() {
     gives 1 locked deploy
     runs stop
     runs forget
+    echo '@daily backup' >old
+    runs crontab
+    has new "-c 'backup'"
     runs help
     runs completion
 }

@@ -197,12 +197,10 @@ setup_file() { start_store local; }
 @test "options that other tools spell differently get a hint" {
     gives 64 acquire --timeout 5 "$K"
     says -w
-    gives 64 run -c 'true' "$K"
-    says 'sh -c'
+    gives 64 acquire -c 'true' "$K"
+    says 'vlock run NAME -c'
     gives 64 run -x "$K" true
     says exclusive
-    gives 64 run "$K" -c true
-    says 'sh -c'
     gives 64 run "$K" -n true
     says 'before NAME'
     gives 64 run "$K" --timeout 5 true

@@ -58,7 +58,7 @@ TABLE
 }
 
 @test "a whole line that a refusal advises works" {
-    for wrong in "acquire --once day $K" "run -c true $K" "run -l $K-a -l $K true" \
+    for wrong in "acquire --once day $K" "acquire -c true $K" "run -l $K-a -l $K true" \
         "/var/lock/$K true" "acquire --force $K"; do
         gives 64 $wrong
         advice '.*[:e] (vlock [^,]*)(, and see .*)?$'
