@@ -46,10 +46,11 @@ SH
     [ -z "$output$stderr" ]
 }
 
-# read_crontab: what cron makes of the example: its variables in $variables, the command lines of its jobs in
-# $commands, and that of its alert in $alert.
+# read_crontab: what cron makes of the example: its variables in $variables, the command lines of its simple jobs in
+# $commands, that of its dump in $dump, and that of its alert in $alert. The store is named as its comment says.
 read_crontab() {
-    example cron/vlock >./crontab
+    example cron/vlock | sed "s|/backup|$PWD|" >./crontab
+    sed -n 's/^#     //p' ./crontab | install -Dm 600 /dev/stdin .config/vlock/vlock.conf
     python - crontab >words <<'PY'
 import pwd, sys, crontab
 table = crontab.CronTab(tabfile=sys.argv[1], user=False)
@@ -60,9 +61,9 @@ PY
     mapfile -t variables < <(sed '/^$/,$d' words)
     variables+=("PATH=$PWD/bin:$PATH")
     mapfile -t commands < <(sed '1,/^$/d' words)
-    [ "${#commands[@]}" -eq 3 ]
-    alert=${commands[2]}
-    unset 'commands[2]'
+    [ "${#commands[@]}" -eq 4 ]
+    dump=${commands[2]} alert=${commands[3]}
+    unset 'commands[2]' 'commands[3]'
 }
 
 @test "a cron job that runs already is left out, and nothing is said that cron would mail" {
@@ -86,13 +87,13 @@ PY
 }
 
 @test "of many hosts with the cron job for them one does the work" {
-    with_jobs sync-orders backup
+    with_jobs sync-orders backup pg_dump
     read_crontab
-    for command in "${commands[@]}" "${commands[@]}"; do
+    for command in "${commands[@]}" "$dump" "${commands[@]}" "$dump"; do
         observe env "${variables[@]}" sh -c "$command"
         [ "$status" -eq 0 ]
     done
-    logged 'sync: sync-orders ' 'backup: backup '
+    logged 'sync: sync-orders ' 'backup: backup ' 'dump: pg_dump shop'
     observe env "${variables[@]}" sh -c "$alert"
     [ "$status" -eq 0 ]
     [ -z "$output$stderr" ]

@@ -123,12 +123,40 @@ is_silent() {
     done
 }
 
+@test "Move a crontab" {
+    with_programs
+    at_half_past_noon
+    printf '#!/bin/sh\necho "0 4 * * * backup && make >report"\n' | install /dev/stdin bin/crontab
+    install -Dm 600 /dev/stdin .config/vlock/vlock.conf <<<"url = $VLOCK_URL"
+    observe sh -c "$(recipe 'Move a crontab')"
+    [ "$status" -eq 0 ]
+    for _ in 1 2; do LOGNAME=ann is_silent "$(cut -d' ' -f6- new)"; done
+    [ "$(cut -d' ' -f1,2 log | xargs)" = 'backup under make under' ]
+}
+
+@test "More than one simple command" {
+    with_programs
+    at_half_past_noon
+    printf '#!/bin/sh\necho "$1 under $VLOCK_NAME"\n' | install /dev/stdin bin/pg_dump
+    line=$(tick 'More than one simple command' | sed "s|/backup|$PWD/locks|")
+    is_silent "$line"
+    is_silent "$line"
+    [ "$(<locks/shop.sql)" = 'shop under dump' ]
+    is_silent "$(sed "s/ dump -c / dump-old -- sh -c /" <<<"$line")"
+    [ "$(<locks/shop.sql)" = 'shop under dump-old' ]
+}
+
+# job-life.bats has all steps of a job's life, under a real cron.
 @test "Pause a job" {
     with_programs
-    is_silent "$(recipe 'Pause a job' | sed 1q)"
+    recipe 'Pause a job' | sed "s|/etc/vlock|$PWD|; s|/var/tmp|$PWD|" >steps
+    observe sh -c "$(sed 1q steps)"
+    [ "$status" -eq 78 ]
+    install -m 600 /dev/stdin vlock.conf <<<"url = $VLOCK_URL"
+    is_silent "$(sed 1q steps)"
     is_silent "$(tick 'A nightly job with three tries')"
     [ ! -e log ]
-    is_silent "$(recipe 'Pause a job' | sed 1d)"
+    is_silent "$(sed 1d steps)"
     is_silent "$(tick 'A nightly job with three tries')"
     logged 'backup under backup'
 }
