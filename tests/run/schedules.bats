@@ -72,16 +72,6 @@ is_kept_past_due() {
     refused 'never ticks' run --once 'TZ=CET-1CEST,M3.5.0,M10.5.0/3 * 2 25-31 3 */7' "$K" -- true
 }
 
-# bats test_tags=same,server
-@test "asking the replicas does not shorten the record of a yearly job" {
-    [ "$STORE" = sentinel ] || skip 'it has replicas'
-    when=$(yearly)
-    gives 0 run --min-replicas 1 -w 100s --once "$when" "$K" -- true
-    is_kept_past_due
-    gives 0 run --min-replicas 1 -w 100s "$K" -- true
-    is_kept_past_due
-}
-
 @test "a job that now ticks more often and fails is late, from its first failed tick on" {
     first=$(daily -7200)
     gives 0 run --once "$(yearly)" "$K" -- true
