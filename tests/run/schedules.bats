@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A job whose schedule is rare or changes, that is paused or run by hand, and what the alert says of it.
-# also on: valkey cluster sentinel quorum!
+# also on: valkey cluster sentinel quorum! dragonfly
 # shellcheck disable=SC2016 # for jq, and the shell inside
 
 load ../lib/helpers
