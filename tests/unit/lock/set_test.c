@@ -14,7 +14,7 @@ int main(void) {
 
     for (unsigned n = 0; n < sizeof orders / sizeof *orders; n++) {
         struct set_member members[LOCKS] = {0}, *of[LOCKS];
-        const struct lock_set set = {members, LOCKS};
+        const struct lock_set set = {.members = members, .count = LOCKS};
 
         for (unsigned i = 0; i < LOCKS; i++) {
             of[i] = &members[orders[n][i]];
