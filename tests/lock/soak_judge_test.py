@@ -117,10 +117,13 @@ class Judging(unittest.TestCase):
         self.finds("overlaps", lost(1, 4.5), held(4, 7, 2), fault(OUTAGE, 1, 5), (3, 5))  # its lease has not ended
 
     def test_limits_and_slots(self):
-        two = held(1, 5, 1, limit=2, slot=1), held(2, 5, 2, limit=ANY)
+        two = held(1, 5, 1, limit=2, slots=(1,)), held(2, 5, 2, limit=ANY)
         self.finds(None, *two)
         self.finds("overlaps", *two, held(3, 4, 3, limit=ANY))
-        self.finds("overlaps", two[0], held(2, 4, 2, limit=3, slot=1))
+        self.finds("overlaps", two[0], held(2, 4, 2, limit=3, slots=(1,)))
+        self.finds(None, held(1, 5, 1, limit=4, slots=(1, 3)), held(2, 4, 2, limit=4, slots=(2, 4)))
+        self.finds("overlaps", held(1, 5, 1, limit=4, slots=(1, 3)), held(2, 4, 2, limit=4, slots=(2, 3)))
+        self.finds("overlaps", held(1, 5, 1, limit=4, slots=(1, 2, 3)), held(2, 4, 2, limit=3, slots=(4,)))
 
     def test_a_waiter_that_forgets_the_holder(self):
         both = held(1, 8, 1, ttl=10), held(6, 7, 2, began=2, note="w", wait=8), fault(DATA_LOSS, 0, 5)
@@ -296,14 +299,14 @@ class Judging(unittest.TestCase):
             self.finds(None, newer, older(1.1), why)
 
     def test_a_stopped_share(self):
-        stopped, stop = lost(1, 3, limit=2, slot=1), call("stop", 2, fence=1)
-        self.finds(None, stopped, stop, held(3.2, 4, 2, limit=2, slot=1))
-        for heir in held(2.5, 4, 2, limit=2, slot=1), held(3.05, 4, 2, limit=2, slot=1, crowded=("a",)):
+        stopped, stop = lost(1, 3, limit=2, slots=(1,)), call("stop", 2, fence=1)
+        self.finds(None, stopped, stop, held(3.2, 4, 2, limit=2, slots=(1,)))
+        for heir in held(2.5, 4, 2, limit=2, slots=(1,)), held(3.05, 4, 2, limit=2, slots=(1,), crowded=("a",)):
             self.finds("overlaps", stopped, stop, heir)
             self.finds("overlaps", stopped, stop, heir, (0, 9))
             self.finds(None, stopped, stop, heir, fault(DATA_LOSS, 1, 2))
-        self.finds(None, lost(1, 6, limit=2, slot=1), stop, held(5.5, 7, 2, limit=2, slot=1), (4, 6))
-        self.finds("false losses", stopped, stop, lost(1, 3, 2, limit=2, slot=2))
+        self.finds(None, lost(1, 6, limit=2, slots=(1,)), stop, held(5.5, 7, 2, limit=2, slots=(1,)), (4, 6))
+        self.finds("false losses", stopped, stop, lost(1, 3, 2, limit=2, slots=(2,)))
 
     def test_passings(self):
         writer, look = held(6, 7, 3, began=1, wait=8, note="w"), call("status", 2, waiters=("w",))

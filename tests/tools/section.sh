@@ -2,7 +2,7 @@
 # section.sh DIR DEED MODE NAME...: what vlock guards in the soak. It says "in", answers each line of
 # its input with "here", and exits with N at the line "exit N".
 # Whoever is in here holds a kernel lock for each NAME in the MODE of flock(1), and so does everything
-# that it starts. A slot has one more. It says "crowded NAME" if such a lock is taken.
+# that it starts. Each of up to three slots has one more. It says "crowded NAME" if such a lock is taken.
 dir=$1 deed=$2 mode=$3
 shift 3
 exec 8>>"$dir/$1"
@@ -11,10 +11,12 @@ if [ $# -gt 1 ]; then
     exec 9>>"$dir/$2"
     flock -n "$mode" 9 || echo "crowded $2"
 fi
-if [ "${VLOCK_SLOT:-0}" != 0 ]; then
-    exec 7>>"$dir/$1 slot $VLOCK_SLOT"
-    flock -n -x 7 || echo "crowded $1"
-fi
+fd=7 slots=${VLOCK_SLOT:+$VLOCK_SLOT,}
+while [ -n "$slots" ]; do
+    eval "exec $fd>>\"\$dir/\$1 slot ${slots%%,*}\""
+    flock -n -x $fd || echo "crowded $1"
+    fd=$((fd - 1)) slots=${slots#*,}
+done
 case $deed in
 stubborn) trap '' TERM ;;
 stray) setsid sleep 600 & ;;

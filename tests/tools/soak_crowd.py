@@ -25,10 +25,11 @@ ENDLESS_CLAIM_MS = 30000      # see vlock-protocol(7)
 DEEDS = {"plain": 30, "stray": 3, "deaf": 2, "daemon": 3, "front": 4, "guard": 4, "both": 1, "group": 1,
          "term": 3, "freeze": 2}
 FEATURES = {"shares", "stop", "latest", "once", "endless", "periods", "serial", "login", "stop a share", "schedules",
-            "equal serials", "repair"}
-# A program that refuses this value of --once lacks these features.
-CAME_WITH = {"1s": {"once"}, "day": {"periods", "serial", "login", "stop a share"},
-             "* * * * *": {"schedules", "equal serials", "repair"}}
+            "equal serials", "repair", "take"}
+# A program that refuses these options lacks these features.
+CAME_WITH = {("--once", "1s"): {"once"}, ("--once", "day"): {"periods", "serial", "login", "stop a share"},
+             ("--once", "* * * * *"): {"schedules", "equal serials", "repair"},
+             ("--slots", "1", "--take", "1"): {"take"}}
 MINUTE, HOUR, DAY = 60, 3600, 86400
 PERIODS = {"* * * * *": MINUTE, "hour": HOUR, "day": DAY}
 EARLY = 1.9  # since vlock knows schedules, a run that starts so shortly before a period belongs to it
@@ -107,6 +108,10 @@ def disturb(pid, deed):
             os.kill(pid, signal.SIGSTOP)
             time.sleep(FREEZE)
             os.kill(pid, signal.SIGCONT)
+
+
+def slots_of(answer):
+    return (answer["slot"],) if answer.get("slot") else ()
 
 
 def beat(seconds):
@@ -221,8 +226,8 @@ class Client:
         return now() < turn.granted + seconds and not self.crowd.over.is_set()
 
     @staticmethod
-    def enter(turn, slot, fences):
-        turn.granted, turn.slot = now(), int(slot)
+    def enter(turn, slots, fences):
+        turn.granted, turn.slots = now(), tuple(filter(None, map(int, slots.split(","))))
         turn.fences = {urllib.parse.unquote(name): int(fence)
                        for name, fence in (it.split("=") for it in fences.split(","))}
 
@@ -233,7 +238,7 @@ class Client:
         got = self.command(turn, ["acquire", "--format", "json", *terms(turn), *turn.options,
                                   *([f"--keep-alive={script.process.pid}"] if keeper else []), name])
         if turn.status == 0:
-            turn.granted, turn.fences, turn.slot = now(), {name: got["fence"]}, got["slot"] or 0
+            turn.granted, turn.fences, turn.slots = now(), {name: got["fence"]}, slots_of(got)
             turn.lease_until = turn.began + 0.98 * turn.ttl
             self.hold(turn, seconds, fence=got["fence"], env={"VLOCK_TOKEN": got["token"]})
         turn.outcome, turn.ended = "busy" if turn.status == 75 else "", now()
@@ -276,7 +281,7 @@ class Client:
         got = self.ask(turn, "acquire", "--as", turn.note, *terms(turn), name)
         turn.status, turn.outcome = got["status"], got.get("word", "")
         if turn.status == 0:
-            turn.granted, turn.fences, turn.slot = now(), {name: got["fence"]}, got.get("slot") or 0
+            turn.granted, turn.fences, turn.slots = now(), {name: got["fence"]}, slots_of(got)
             while turn.lost is None and (turn.held_until is None or self.goes_on(turn, seconds)):
                 time.sleep(beat(seconds))
                 asked = now()
@@ -348,6 +353,12 @@ class Worker:
     def take_two(self):
         self.client.run(self.rand.sample(["{a}plain", "{b}group", "{c}latest"], 2), self.seconds(), ttl=TTL,
                         wait=self.rand.choice([0, 8]), **self.deed())
+
+    def take_slots(self):
+        """Jobs of several sizes share a pool. If they deadlock, one that waits without end hangs."""
+        limit, size = self.rand.choice([(4, 1), (4, 2), (4, 2), (4, 3), (3, 2), (1, 1)])
+        self.client.run(["{c}pool"], self.seconds(), ttl=TTL, wait=self.rand.choice([0, 8, math.inf]), limit=limit,
+                        options=("--take", str(size)) if size > 1 else (), **self.deed())
 
     def be_latest(self):
         self.client.run(["{c}latest"], self.rand.uniform(0, 1.5), ttl=TTL, wait=8,
@@ -509,6 +520,7 @@ class Worker:
 
 # How often each scene is played, and the feature that it needs.
 SCENES = {Worker.contend: (10, None), Worker.share: (10, "shares"), Worker.take_two: (2, None),
+          Worker.take_slots: (8, "take"),
           Worker.be_latest: (4, "latest"), Worker.do_once: (8, "once"), Worker.tick: (4, None),
           Worker.queue_up: (1, "shares"), Worker.hold_endless: (3, "endless"), Worker.look: (3, None),
           Worker.break_one: (3, None), Worker.stop_one: (2, "stop"), Worker.do_each_period: (6, "periods"),
@@ -531,10 +543,10 @@ class Crowd:
         os.mkdir(self.dir)
 
     def lacks(self, path):
-        def refuses(once):
-            return subprocess.run([path, *self.options, "run", "--once", once, "trial", "--", "true"], env=self.env,
+        def refuses(options):
+            return subprocess.run([path, *self.options, "run", *options, "trial", "--", "true"], env=self.env,
                                   stdin=subprocess.DEVNULL, capture_output=True).returncode == 64
-        if lacking := {it for once, features in CAME_WITH.items() if refuses(once) for it in features}:
+        if lacking := {it for options, features in CAME_WITH.items() if refuses(options) for it in features}:
             print(f"{self.title}: left out, because {path} lacks them:", ", ".join(sorted(lacking)))
         return lacking
 
@@ -563,7 +575,7 @@ class Crowd:
         client, endless = Client(self, "new"), {it.names[0] for it in self.record.turns if it.ttl == math.inf}
         names = [it["name"] for it in client.call("list", "", "--json")[1].get("locks", [])
                  if it["held"] and not (it["name"] in endless and 0 < (it["ttl_ms"] or 0) <= ENDLESS_CLAIM_MS)]
-        for name in {"{a}plain", "{b}group", "{c}latest", "{b}serial"} - set(names):
+        for name in {"{a}plain", "{b}group", "{c}latest", "{b}serial", "{c}pool"} - set(names):
             client.run([name], 0, ttl=TTL)
             names += [name] * (self.record.turns[-1].granted is None)
         return names

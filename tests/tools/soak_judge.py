@@ -104,7 +104,7 @@ class Judge:
     def may_be_lost(self, turn, at):
         """True if the store may have lost the holder's last lease by then. The wait before the grant does not count."""
         since = self.last_lease(turn)
-        if turn.granted is not None and len(turn.names) == 1:
+        if turn.granted is not None and not turn.has_parts:
             since = max(since, self.before_good_time(self.request_time(True) + FREEZE, turn.granted))
         return self.faults(self.losses, turn.names, min(since, at), at)
 
@@ -162,7 +162,7 @@ class Judge:
             return over
         if turn.granted is not None or turn.deed in KILLS or turn.warned or disturbed or not self.was_refused(turn):
             rest = turn.ttl + CLAIM
-        elif turn.wait or len(turn.names) > 1:
+        elif turn.wait or turn.has_parts:
             rest = REST
         else:
             return -math.inf
@@ -234,8 +234,8 @@ class Judge:
 
     @staticmethod
     def is_crowded(holders):
-        slots = [it.slot for it in holders if it.slot]
-        return any(len(holders) > it.limit for it in holders) or len(set(slots)) < len(slots)
+        slots, shares = [slot for it in holders for slot in it.slots], sum(max(1, len(it.slots)) for it in holders)
+        return any(shares > it.limit for it in holders) or len(set(slots)) < len(slots)
 
     def knew_of(self, waiter, holder, name):
         """True if the store has told the waiter of a lease that still runs, and nobody else came between.

@@ -82,13 +82,18 @@ class Turn:
     outcome: str = ""     # the word of --log
     said: str = ""
     fences: dict = dataclasses.field(default_factory=dict)
-    slot: int = 0
+    slots: tuple = ()
     granted: float = None
     held_until: float = None
     crowded: tuple = ()   # the names whose kernel lock its command has found taken
     lost: float = None    # when it was told that it has lost the lock
     lease_until: float = None  # acquire: its lease lasts at least until then
     released: bool = False     # it was told that the lock is released, without a warning
+
+    @property
+    def has_parts(self):
+        """It may hold a lock or a slot while it asks for another."""
+        return len(self.names) > 1 or "--take" in self.options
 
     @property
     def warned(self):
