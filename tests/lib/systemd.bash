@@ -2,7 +2,8 @@
 #
 # The manager has a control group, mounts, processes and a network of its own. It reads only the units
 # in ./units, so no unit of the machine takes part. In there the test's directory is /run/test, ./bin is
-# /usr/local/sbin, and locks.example is a server that the test reaches through $VLOCK_URL.
+# /usr/local/sbin, and locks.example is a server that the test reaches through $VLOCK_URL. ./vlock.conf names it
+# to the units, in place of the machine's file.
 # shellcheck shell=bash
 
 SYSTEMD=/lib/systemd/systemd
@@ -24,7 +25,8 @@ start_systemd() {
     echo '127.0.0.1 localhost locks.example' >hosts
     for target in default basic shutdown network network-online; do echo '[Unit]' >units/$target.target; done
     printf '%s\n' '[Service]' WorkingDirectory=/run/test StandardOutput=append:/run/test/journal \
-        >units/service.d/test.conf
+        Environment=VLOCK_CONFIG=/run/test/vlock.conf >units/service.d/test.conf
+    echo 'url = valkey://locks.example' | install -m 644 /dev/stdin vlock.conf
     cat >boot <<'SH'
 mount -t tmpfs tmpfs /run
 mount --make-shared /run # credentials are mounted below it, from another namespace

@@ -142,7 +142,7 @@ with_units() {
 }
 
 # job NAME LINE...: writes the file of a job.
-job() { printf '%s\n' VLOCK_URL=valkey://locks.example "${@:2}" >"$1.env"; }
+job() { printf '%s\n' "${@:2}" >"$1.env"; }
 
 @test "the timer runs the job of the recipe, and a second start in that period is no failure" {
     with_units
