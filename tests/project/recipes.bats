@@ -142,7 +142,7 @@ is_silent() {
     is_silent "$line"
     is_silent "$line"
     [ "$(<locks/shop.sql)" = 'shop under dump' ]
-    is_silent "$(sed "s/ dump -c / dump-old -- sh -c /" <<<"$line")"
+    is_silent "${line/ dump -c / dump-old -- sh -c }"
     [ "$(<locks/shop.sql)" = 'shop under dump-old' ]
 }
 
