@@ -60,7 +60,7 @@ provide need gcc libc6-dev make cmake pkg-config libssl-dev zlib1g-dev libzstd-d
     bats clang bash busybox-static lua5.4 zsh fish mandoc jq openssl procps sqlite3 util-linux \
     python3 python3-crontab python3-pyte python3-redis python3-yaml python3-pytest python3-pytest-asyncio \
     redis-server redis-tools strace $(sh packaging/get-source.sh --packages) \
-    wish qemu-user nodejs systemd iproute2 ${full:+prometheus git rsync} \
+    wish qemu-user nodejs systemd iproute2 ${full:+cron prometheus git rsync} \
     $making \
     backport valkey-server valkey-tools
 sh packaging/get-source.sh
