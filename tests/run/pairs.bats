@@ -9,7 +9,7 @@ load ../lib/session
 
 setup_file() { start_store local; }
 
-# Each option, with each value that makes a difference.
+# Each option, with each value that makes a difference. --command only stands for CMD.
 OPTIONS=(--nonblock --wait=1m --ttl=1h --ttl=none --conflict-exit-code=9 --note=why --reenter --slots=2
     --shared --lock=other --once=day --latest --serial=1 --preempt --signal=INT --signal=KILL
     --kill-after=1s --max-runtime=1h --hold-for=1ms --leave-children --wait-children --on-lost=warn --on-lost=exec:true
@@ -33,7 +33,7 @@ verdict() {
     gives 0 help run
     # shellcheck disable=SC2013 # words
     for option in $(grep -oE '^ +(-., )?--[a-z-]+' <<<"$output" | grep -o -- '--.*'); do
-        [[ " ${OPTIONS[*]} --verbose " == *" $option"[\ =]* ]] || { echo "no verdict on $option" && false; }
+        [[ " ${OPTIONS[*]} --verbose --command " == *" $option"[\ =]* ]] || { echo "no verdict on $option" && false; }
     done
 }
 
