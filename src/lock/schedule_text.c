@@ -217,7 +217,7 @@ enum outcome schedule_refuse_timer(const char *text, struct error *why) {
         is_one = is_one || is_of_timer(words.word[i], words.count == 1);
     for (size_t i = 0; i < sizeof all / sizeof *all && words.count; i++)
         if (strcmp(words.word[0], all[i][0]) == 0) {
-            snprintf(advice, sizeof advice, "'%s' for %s", all[i][1], all[i][0]);
+            snprintf(advice, sizeof advice, "'%s'", all[i][1]);
             is_one = true;
         }
     if (!is_one)

@@ -227,7 +227,7 @@ due() { "$VLOCK_BIN" status --json "$K" | jq -r .due; }
         TZDIR=$PWD TZ=$zone gives 0 run -q --once day "$K-zone" true
         [ -z "$stderr" ]
     done
-    refused "'@daily' for daily" run --once daily "$K" true
+    refused "as in '@daily'" run --once daily "$K" true
     for word in nightly Day '' 0; do refused 'or hour, day, week, month' run --once "$word" "$K" true; done
     refused "'$K' was taken as the WHEN of --once" run --once "$K" -- true
 }

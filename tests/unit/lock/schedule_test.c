@@ -94,7 +94,7 @@ static void test_refusals(void) {
         {"Mon..Fri", "OnCalendar="},
         {"Sat,Sun", "OnCalendar="},
         {"weekly", "OnCalendar=: write the same times as in a crontab, as in '0 0 * * mon'"},
-        {"OnCalendar=quarterly", "'0 0 1 */3 *' for quarterly"},
+        {"OnCalendar=quarterly", "as in '0 0 1 */3 *'"},
         {"60 4 * * *", "bad minute field '60'"},
         {"4294967296 4 * * *", "bad minute field"},
         {"0, 4 * * *", "bad minute field '0,'"},
