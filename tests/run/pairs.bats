@@ -13,7 +13,7 @@ setup_file() { start_store local; }
 OPTIONS=(--nonblock --wait=1m --ttl=1h --ttl=none --conflict-exit-code=9 --note=why --reenter --slots=2
     --shared --lock=other --once=day --latest --serial=1 --preempt --signal=INT --signal=KILL
     --kill-after=1s --max-runtime=1h --hold-for=1ms --leave-children --wait-children --on-lost=warn --on-lost=exec:true
-    --token=mine --token-env=SECRET --log=log --json --quiet)
+    --token=mine --token-env=SECRET --log=log --json --quiet --take=2)
 
 # The verdict on the pairs that are not just fine, on a lock that is free.
 verdict() {
@@ -21,6 +21,8 @@ verdict() {
     [[ "$1 $2" != --@(reenter|slots=2|shared|lock=other)' '--@(once=day|latest|serial=1|preempt) ]] ||
         { echo refused && return; }
     case "$1 $2" in
+    '--slots=2 --take=2') echo fine ;;
+    *' --take=2') echo refused ;;
     '--nonblock --wait='* | '--slots=2 --shared' | '--token=mine --token-env'*) echo refused ;;
     '--reenter --lock'* | '--reenter --hold-for'* | '--ttl=none --hold-for'*) echo refused ;;
     '--once=day --hold-for'* | '--leave-children --wait-children') echo refused ;;
@@ -50,6 +52,20 @@ verdict() {
             verdict "$one" "$other" >wanted
             has wanted "$seen" || { echo "$one $other: $seen" && cat err && false; }
         done
+    done
+}
+
+@test "each option does beside --take what it does beside --slots, or is refused" {
+    export SECRET=mine
+    for option in "${OPTIONS[@]}"; do
+        [[ $option != --@(slots|take)=* ]] || continue
+        for take in 1 2; do
+            status=0
+            "$VLOCK_BIN" run --prefix "$option.$take:" --slots=2 --take=$take "$option" "$K" -- echo ran >out 2>err ||
+                status=$?
+            echo "$status $(cat out) $(wc -l <err)" >seen.$take
+        done
+        if [[ $option == --@(lock=*|reenter|token*) ]]; then has seen.2 '64  '; else diff seen.1 seen.2; fi
     done
 }
 
