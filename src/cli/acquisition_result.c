@@ -108,6 +108,12 @@ static void warn_of_emptied(const struct context *ctx) {
                     is_known ? path : "the file that is standard output");
 }
 
+/* In a grace period a release wakes nobody, so the holder that a waiter last saw may have left. */
+static bool has_met_grace(const struct acquisition *acq) {
+    return acq->wait_ms ? acq->holder.grace.left_ms != 0
+                        : holder_is_blocked(&acq->holder, acq->lock->limit);
+}
+
 int acquisition_status(const struct acquisition *acq, const struct context *ctx,
                        enum outcome outcome, const struct error *why) {
     enum declined declined = outcome == HELD ? acq->holder.declined : DECLINED_NOT;
@@ -127,7 +133,7 @@ int acquisition_status(const struct acquisition *acq, const struct context *ctx,
     else if (is_hushed && outcome == HELD && !declined && acq->job.once_ms && acq->set.count > 1)
         message_warning(&ctx->messages, "%s was not run: %s", set_job(&acq->set)->lock.name,
                         why->text);
-    else if (is_hushed && !declined && holder_is_blocked(holder, acq->lock->limit))
+    else if (is_hushed && !declined && has_met_grace(acq))
         message_warning(&ctx->messages, "%s", why->text);
     else if (declined == DECLINED_DONE || (declined && is_hushed))
         message_event(&ctx->messages, "%s", why->text);

@@ -167,7 +167,7 @@ static enum outcome give_up(struct acquisition *acq, struct context *ctx, struct
     if (token_make_id(id, NULL) == DONE)
         context_ask(ctx, &skip, &answer, NULL);
     acq->busy = true;
-    if (holder_is_blocked(&acq->holder, acq->terms.limit))
+    if (acq->holder.grace.left_ms)
         holder_describe_refusal(holder, sizeof holder, &acq->holder, acq->terms.limit, NULL);
     else
         holder_describe(holder, sizeof holder, &acq->holder);

@@ -374,13 +374,13 @@ void holder_describe_refusal(char *text, size_t size, const struct answer *answe
     length = strlen(text);
     if (answer->split)
         snprintf(text + length, size - length, "; split: no majority of the servers says so");
-    if (!holder_has_room(answer, limit))
-        return;
-    if (answer->grace.left_ms)
+    if (answer->grace.left_ms && answer->ttl_ms && !answer->kept)
         snprintf(text + length, size - length,
                  "; further holders are blocked by %s: " HOLDER_WHY_GRACE,
                  holder_grace(client, answer, false));
-    else if (!first)
+    if (answer->grace.left_ms || !holder_has_room(answer, limit))
+        return;
+    if (!first)
         snprintf(text + length, size - length, "; an earlier waiter goes first");
     else
         snprintf(text + length, size - length, "; an earlier waiter %s: %s",

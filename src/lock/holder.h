@@ -43,8 +43,8 @@ bool holder_is_blocked(const struct answer *answer, unsigned limit);
 /* Writes "a grace period until 14:05:00, 3m12s left", and returns `text`. */
 const char *holder_grace(char text[HOLDER_WHO_BYTES], const struct answer *answer, bool zone);
 
-/* Writes the holder phrase for a client with this `limit` that was refused. If holder_has_room(),
- * adds what keeps it out. `first` is the first waiter; NULL: it is not known. */
+/* Writes the holder phrase for a client with this `limit` that was refused. Adds a grace period,
+ * or if holder_has_room(), the earlier waiter. `first` is the first waiter; NULL: it is not known. */
 void holder_describe_refusal(char *text, size_t size, const struct answer *answer, unsigned limit,
                              const struct waiter *first);
 

@@ -195,6 +195,8 @@ warns() {
     take -t 1h "$K"
     pause_for 3600000
     stays_quiet
+    waits_out 75 acquire -q "$K" # the holder may have left unseen
+    says 'held by ' 'blocked by a grace period'
     gives 0 break --fence "$(field fence)" "$K"
     says 'broken: ' 'still blocked by a grace period'
     warns
