@@ -184,7 +184,8 @@ warns() {
     stays_quiet
     line_up C --slots 4 "$K"
     line_up D --slots 4 "$K"
-    gives 0 break --yes "$K"
+    gives 0 break -q --yes "$K"
+    says 'the earlier holder may still be running'
     is_so "$K" '.grace_ms == null and .holding + .waiting >= 2'
     gets_in C
     gets_in D

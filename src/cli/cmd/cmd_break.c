@@ -14,8 +14,8 @@ static void tell(const struct eviction *e, const struct answer *now) {
         message_note(messages, "still blocked by %s: 'vlock break' without --fence ends that",
                      holder_grace(grace, now, false));
     else if (e->seen.grace.left_ms)
-        message_note(messages,
-                     "the grace period has ended: the earlier holder may still be running");
+        message_warning(messages,
+                        "the grace period has ended: the earlier holder may still be running");
 }
 
 static enum outcome break_lock(struct eviction *e, struct error *why) {
