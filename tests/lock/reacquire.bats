@@ -25,6 +25,7 @@ keeps_the_hour() {
     install -m 600 /dev/stdin conf <<<'ttl = 10m'
     keeps_the_hour --config conf --token "$TOKEN"
     VLOCK_NAME=another VLOCK_TOKEN=its VLOCK_TTL=10m keeps_the_hour --token "$TOKEN"
+    VLOCK_NAME=$K VLOCK_TOKEN=earlier VLOCK_FENCE=1 VLOCK_TTL=10m keeps_the_hour --token "$TOKEN"
     on_quorum || keeps_the_hour --recover --token "$TOKEN"
 }
 

@@ -1,4 +1,7 @@
 /* cmd_reacquire.c - vlock reacquire: sets a lease back to its full time to live. */
+#include <stdlib.h>
+#include <string.h>
+
 #include "base/duration.h"
 #include "cli/command.h"
 #include "cli/context.h"
@@ -11,6 +14,13 @@ struct full_ttl {
     bool is_default; /* it may be less than the TTL of the acquire, which no store knows */
 };
 
+/* Returns true if vlock has set the variables for an earlier grant, or for this name elsewhere. */
+static bool is_of_another_grant(const struct context *ctx) {
+    const char *token = getenv("VLOCK_TOKEN");
+
+    return token && getenv("VLOCK_FENCE") && strcmp(token, ctx->token) != 0;
+}
+
 /* Finds -t, else the TTL in the token file, else VLOCK_TTL, else the default. */
 static enum outcome find_ttl(const struct context *ctx, struct full_ttl *ttl, struct error *why) {
     enum setting_level level = settings_find(ctx->options, OPT_TTL).level;
@@ -19,7 +29,7 @@ static enum outcome find_ttl(const struct context *ctx, struct full_ttl *ttl, st
     if (settings_ttl(ctx->options, of_another, &ttl->ms, &(bool){false}, why) != DONE)
         return FAILED;
     ttl->is_default = !ctx->options->value[OPT_TTL] && !ctx->file.ttl_ms &&
-                      (level != LEVEL_ENVIRONMENT || of_another);
+                      (level != LEVEL_ENVIRONMENT || of_another || is_of_another_grant(ctx));
     if (!ctx->options->value[OPT_TTL] && ctx->file.ttl_ms)
         ttl->ms = ctx->file.ttl_ms;
     return ttl->ms == TTL_NONE && ctx->options->value[OPT_TTL]
