@@ -79,7 +79,7 @@ let_go() {
         agree
         has found 'a writer gets 75'
         [ ! -s vlock/errors ]
-        until_true 30 is_unlocked
+        is_unlocked
         STATUS=0
         hold
         if [[ $theirs == *' -'[nw]' '* ]]; then
