@@ -359,9 +359,9 @@ line() { recipe "$1" | sed -n "$2s/^/exec /p" >"line$2"; }
 
 @test "Several devices for one job" {
     with_programs
-    install /dev/stdin bin/train <<'SH'
+    install /dev/stdin bin/train-model <<'SH'
 #!/bin/sh
-echo "$*" >>log
+echo "$CUDA_VISIBLE_DEVICES" >>log
 until [ -e end ]; do sleep 0.05; done
 SH
     recipe 'Several devices for one job' >script
@@ -374,7 +374,7 @@ SH
     background sh script
     jobs+=($!)
     until_true 30 has_waiters 2 gpu
-    logged '--devices 1,2' '--devices 3,4'
+    logged 0,1 2,3
     touch end
     for job in "${jobs[@]}"; do ends 0 "$job"; done
 }
