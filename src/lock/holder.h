@@ -44,7 +44,7 @@ bool holder_is_blocked(const struct answer *answer, unsigned limit);
 const char *holder_grace(char text[HOLDER_WHO_BYTES], const struct answer *answer, bool zone);
 
 /* Writes the holder phrase for a client with this `limit` that was refused. Adds a grace period,
- * or if holder_has_room(), the earlier waiter. `first` is the first waiter; NULL: it is not known. */
+ * or if holder_has_room(), the earlier waiter. That is `first`; NULL: it is not known. */
 void holder_describe_refusal(char *text, size_t size, const struct answer *answer, unsigned limit,
                              const struct waiter *first);
 

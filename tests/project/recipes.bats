@@ -343,6 +343,19 @@ begins() {
     await_keepers
 }
 
+@test "A step under sudo" {
+    with_programs
+    # shellcheck disable=SC2016 # like sudo, it drops the variables; VLOCK_URL stands for the machine's vlock.conf
+    install /dev/stdin bin/sudo <<<'#!/bin/sh
+unset VLOCK_TOKEN_FILE VLOCK_TOKEN VLOCK_HELD; exec "$@"'
+    recipe 'A lock for a part of a script' | sed '$d' >script
+    recipe 'A step under sudo' >>script
+    runs 'sh script'
+    logged 'make build' 'make deploy under deploy'
+    gives 1 locked deploy
+    await_keepers
+}
+
 @test "A lock inside the same lock" {
     with_programs
     observe sh -c "$(recipe 'A lock inside the same lock')"
