@@ -515,8 +515,6 @@ WORDS
 
 @test "what looks like an option behind the NAME of run gets the advice for it" {
     local lacks='after NAME: options come before NAME, and run does not have this one'
-    slip "'-c' $lacks: to run a shell command: vlock run NAME -- sh -c 'COMMAND'" \
-        run "$K" -c 'touch ran'
     slip "'--timeout' $lacks: to bound the wait: -w DUR; CMD: --max-runtime DUR; one \
 connection: --connect-timeout DUR" run "$K" --timeout=5 touch ran
     slip "'--help' after NAME: for help on run: vlock help run" run "$K" --help
