@@ -134,7 +134,7 @@ static void play_round(struct acquisition *acq, struct context *ctx, struct roun
         else
             end_round(acq, ctx, round, error_set(why, STOPPED, EXIT_BUSY, "stopped"));
     if (round->outcome == PENDING)
-        round->outcome = acq->waited ? acquisition_confirm(acq, ctx, why) : DONE;
+        round->outcome = acquisition_confirm(acq, ctx, why); /* a lost slot may be granted again */
 }
 
 /* Asks for the state of the pool, of which we hold nothing. DONE: it is in acq->holder. */

@@ -207,6 +207,24 @@ together() {
     leave A B
 }
 
+# bats test_tags=same
+@test "the command does not start if a slot was lost between two grants" {
+    start_server "$(server_of_this_file)"
+    start_proxy
+    export VLOCK_URL=$PROXY_URL
+    gives 0 run --slots 4 --take 2 "$K" -- true # the server learns the scripts
+    rule
+    gives 0 run --slots 4 --take 2 "$K" -- true
+    rule late "$(grep -n EVALSHA "$PROXY/log" | sed -n '2s/:.*//p')"
+    background "$VLOCK_BIN" --reply-timeout 10m run -t 10m --slots 4 --take 2 "$K" -- printenv VLOCK_SLOT
+    until_true 30 has "$PROXY/log" fired
+    stands 1 0
+    gives 0 break --yes "$K"
+    cli client kill type normal # the second request is sent again, and gets the first slot
+    ends 0 $!
+    [ "$(<out)" = 1,2 ]
+}
+
 @test "--hold-for keeps all slots, and -t none leaves none behind" {
     gives 0 run --slots 4 --take 2 -t none "$K" -- true
     is_free "$K"
