@@ -43,7 +43,7 @@ static bool is_under_way(const struct lock_set *set) {
     return false;
 }
 
-/* Withdraws the remaining requests. If the run is to ask again, it must know that they are gone. */
+/* Withdraws the remaining requests. */
 static void end_round(struct acquisition *acq, struct context *ctx, struct round *round,
                       enum outcome outcome) {
     round->outcome = outcome;
@@ -52,8 +52,8 @@ static void end_round(struct acquisition *acq, struct context *ctx, struct round
     for (unsigned i = 0; i < acq->set.count && (round->waits || outcome != HELD); i++) {
         struct lock *lock = &acq->set.members[i].lock;
 
-        if (round->is_crossed || acq->lost)
-            lock->life.withdraw_ms = connect_deadline_ms(&ctx->connect) - clock_now_ms();
+        if (outcome == STOPPED)
+            lock->life.withdraw_ms = 0;
         if (lock_is_wanted(lock))
             lock_cancel(lock);
     }
@@ -124,7 +124,8 @@ static void play_round(struct acquisition *acq, struct context *ctx, struct roun
         struct lock *lock = &acq->set.members[i].lock;
 
         lock->patient = !is_first;
-        lock->life.withdraw_ms = 0;
+        /* To ask again, or to count its skip, the run must know that its requests are gone. */
+        lock->life.withdraw_ms = connect_deadline_ms(&ctx->connect) - clock_now_ms();
         if (lock_acquire(lock, round->waits ? acq->deadline_ms : 0, why) != DONE)
             end_round(acq, ctx, round, FAILED);
     }

@@ -158,6 +158,19 @@ together() {
     leave A B
 }
 
+# bats test_tags=same
+@test "the end of -w is one skip also on a distant server" {
+    start_server "$(server_of_this_file)"
+    export VLOCK_URL=valkey://127.0.0.1:$PORT
+    small A
+    start_proxy
+    rule delay 60
+    waits_out 75 -u "$PROXY_URL" run --slots 4 --take 4 "$K" -- true
+    says 'cannot get 4 slots'
+    is_so "$K" '.holding == 1 and .waiting == 0 and .skips == 1'
+    leave A
+}
+
 @test "after a signal or kill -9 in the wait, the run holds nothing" {
     half_way
     kill -TERM "${WAITER[L]}"
