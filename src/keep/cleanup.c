@@ -190,8 +190,12 @@ static void say_left(const struct cleanup *cleanup, const struct guard_told *tol
 
 void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told *told) {
     bool dead = told->over;
+    struct run_end end;
 
     settle_end(&cleanup->job->result, told);
+    end = cleanup->job->result;
+    if (cleanup->locks->is_pool && !told->running && !told->over)
+        history_run_end(&cleanup->job->result, "busy", -1); /* the store keeps its last result */
     cleanup->job->delay_ms = told->delay_ms;
     if (told->beside)
         tree_spare(cleanup->tree, told->beside);
@@ -204,6 +208,7 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told 
         cleanup->locks->members[i].lock.fence = told->grants[i].fence;
     if (dead && !cleanup->borrowed)
         release(cleanup, told);
+    cleanup->job->result = end;
     /* Only now: stderr may be a pipe that nobody reads. */
     say_killed(cleanup, told, dead);
     for (unsigned i = 0; i < cleanup->locks->count; i++) {

@@ -183,6 +183,7 @@ together() {
         kill -KILL "$([ $victim = front ] && echo "${WAITER[L]}" || guard_of_run L)"
         goes 137 L
         left_nothing
+        is_so "$K" '.last_run | .note == "before" and (.stale | not)'
     done
     leave A B
 }
