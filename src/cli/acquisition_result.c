@@ -58,6 +58,8 @@ enum outcome acquisition_release(struct acquisition *acq, struct context *ctx, e
                   : set->count > 1 ? member->lock.name
                                    : "the lock",
                   other.text);
+        if (set->is_pool)
+            break;
     }
     return outcome;
 }

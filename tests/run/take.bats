@@ -165,7 +165,7 @@ together() {
     small A
     start_proxy
     rule delay 60
-    waits_out 75 -u "$PROXY_URL" run --slots 4 --take 4 "$K" -- true
+    gives 75 -u "$PROXY_URL" run -w 1500ms --slots 4 --take 4 "$K" -- true
     says 'cannot get 4 slots'
     is_so "$K" '.holding == 1 and .waiting == 0 and .skips == 1'
     leave A
@@ -237,6 +237,17 @@ together() {
     cli client kill type normal # the second request is sent again, and gets the first slot
     ends 0 $!
     [ "$(<out)" = 1,2 ]
+}
+
+# bats test_tags=same
+@test "a release that fails is told once, not for each slot" {
+    start_server "$(server_of_this_file)"
+    export VLOCK_URL=valkey://127.0.0.1:$PORT
+    large L 3 --connect-timeout 500ms
+    stop_server
+    rm hold.L
+    goes 0 L
+    [ "$(grep -c 'could not be released' err.L)" -eq 1 ]
 }
 
 @test "--hold-for keeps all slots, and -t none leaves none behind" {

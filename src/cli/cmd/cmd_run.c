@@ -417,6 +417,10 @@ static int release(struct run *run, struct guard *guard) {
     for (unsigned i = 0; i < set->count; i++) {
         const struct set_member *member = &set->members[i];
 
+        if (set->is_pool && i && member->released.outcome != DONE &&
+            member->released.outcome != LOST &&
+            member->released.outcome == member[-1].released.outcome)
+            continue; /* the slot before it has said the same */
         if (member->lock.life.state == LIFE_RELEASED &&
             (!lost || (lock_may_stay(&member->lock) && member->lock.ttl_ms == TTL_NONE)))
             say_released(run, member);
