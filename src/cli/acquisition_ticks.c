@@ -35,9 +35,10 @@ static void warn_of_clash(const struct acquisition *acq, const struct messages *
         "%s--once '%s' has other periods than the last success, which had %s%s%s: if these are two "
         "jobs, give each its own NAME, and add -l LOCK to keep them apart; if hosts are in two "
         "zones, begin the schedule with CRON_TZ=ZONE; if the job now ticks less often or later, "
-        "run 'vlock forget' for it, or list --late goes by the old schedule",
+        "run 'vlock forget NAME' and then \"vlock run --once '%s' NAME -- true\", so that list "
+        "--late follows; a faster schedule needs no such step",
         held_back ? "not run: " : "", acq->job.when, *last ? "--once '" : "",
-        *last ? last : "--once hour, day, week or month", *last ? "'" : "");
+        *last ? last : "--once hour, day, week or month", *last ? "'" : "", acq->job.when);
 }
 
 static const char *advice_for_lost_tick(const struct when *when) {

@@ -93,7 +93,7 @@ is_kept_past_due() {
     when=$(yearly)
     gives 0 run --once "$(daily -7200)" "$K" -- true
     gives 0 run -q --once "$when" "$K" -- true
-    says 'less often' "'vlock forget'"
+    says 'less often' "'vlock forget NAME'" "vlock run --once '$when' NAME -- true"
     shifted 86400 gives 1 list --late 1h "$K"
     gives 0 forget --yes "$K"
     gives 0 run --once "$when" "$K" -- true
