@@ -70,7 +70,7 @@ bool history_has_expired_pause(const struct history *history) {
 
     if (!history->died ||
         (token_read(history->dead, &dead) && token_read(history->last.who, &last) &&
-         strcmp(dead.note, last.note) == 0))
+         strcmp(dead.note, last.note) == 0 && !*history->last.by)) /* a pause may be broken */
         return false;
     has_own_note = *dead.note && !note_seems_made_up(dead.note);
     if (history->due_ms)

@@ -146,6 +146,11 @@ expires() {
     expires
     gives 0 status "$K"
     hides died
+    take --note 'disk swap' "$K"
+    gives 0 break --yes "$K"
+    expires --note 'disk swap'
+    gives 0 status "$K"
+    hides died
     K=$K+
     gives 0 run "$K" -- true # it has no schedule
     expires --note 'disk swap'
