@@ -100,8 +100,9 @@ static bool read_variable(const char *line, char name[NAME_BYTES], char *value, 
 
 /* Returns true for a SHELL that reads the words of a converted line otherwise than sh does. */
 static bool is_foreign_shell(const char *path) {
-    static const char *const names[] = {"csh",  "tcsh", "fish", "rbash", "pwsh",
-                                        "perl", "php",  "ruby", "python"};
+    static const char *const names[] = {"csh",  "bsd-csh", "nu",   "elvish", "xonsh",
+                                        "node", "tcsh",    "fish", "rbash",  "pwsh",
+                                        "perl", "php",     "ruby", "python"};
     const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
 
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
@@ -281,10 +282,12 @@ static enum outcome convert_job(struct conversion *c, const char *line, struct e
 
 /* Returns true if the job of `line` is meant to stay as it is. */
 static bool is_left(struct conversion *c, const char *line) {
-    const char *slash = strrchr(c->terms->vlock, '/'), *hash = strrchr(line, '#');
+    const char *slash = strrchr(c->terms->vlock, '/');
     const char *called = crontab_job_calls(line, c->terms->system, slash + 1);
-    bool marked = c->each_host || (hash && says_each_host(hash));
+    bool marked = c->each_host;
 
+    for (const char *hash = strchr(line, '#'); hash && !marked; hash = strchr(hash + 1, '#'))
+        marked = says_each_host(hash);
     c->each_host = false;
     if (called && strcmp(called, "vlock") == 0)
         report(c, CRONTAB_LEFT, "it calls vlock already", "");
