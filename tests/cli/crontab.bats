@@ -91,6 +91,15 @@ finds_store() {
     says '-u URL' vlock.conf BusyBox
 }
 
+@test "a variable of the crontab that changes the store or the shell of the jobs gets a warning" {
+    write_config conf
+    gives 0 crontab -q --config conf <<<$'VLOCK_URL=valkey://:secret@locks.example\nBASH_ENV=/env\n@daily job'
+    says 'line 1: its VLOCK_URL overrides' 'line 2: bash will read BASH_ENV twice'
+    [[ $stderr != *secret* ]]
+    gives 0 crontab -q -u local: <<<$'VLOCK_URL=local:/elsewhere\n@daily job'
+    [ -z "$stderr" ]
+}
+
 @test "the jobs find the store of a configuration file, however that was chosen" {
     write_config other/vlock/vlock.conf
     gives 0 crontab --config other/vlock/vlock.conf <<<'@daily true'

@@ -96,7 +96,9 @@ static int tell_refusals(const struct messages *messages, const struct crontab_r
     struct error why = {0};
 
     for (const struct crontab_report *at = reports; at->line; at++)
-        if (at->fate == CRONTAB_REFUSED) {
+        if (at->fate == CRONTAB_DOUBTED) {
+            message_warning(messages, "line %u: %s", at->line, at->text);
+        } else if (at->fate == CRONTAB_REFUSED) {
             error_set(&why, FAILED, EXIT_DATA,
                       "line %u is not converted, so each host still runs it: %s", at->line,
                       at->text);

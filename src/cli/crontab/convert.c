@@ -34,6 +34,14 @@ struct conversion {
     unsigned zone_line, shell_line, home_line;
 };
 
+static void report(struct conversion *c, enum crontab_fate fate, const char *text,
+                   const char *more) {
+    c->report->line = c->line;
+    c->report->fate = fate;
+    snprintf(c->report->text, sizeof c->report->text, "%s%s", text, more);
+    c->report++;
+}
+
 /* ---- the text as a whole ---- */
 
 /* Returns what no cron can read in the line at `at`, and what to do; or NULL. */
@@ -129,6 +137,13 @@ static bool note_other(struct conversion *c, const char *line) {
     else if (strcmp(name, "XDG_CONFIG_HOME") == 0 ||
              (strcmp(name, "HOME") == 0 && home && strcmp(value, home) != 0))
         c->home_line = c->line;
+    else if (strcmp(name, "VLOCK_URL") == 0 && !strstr(c->terms->store, " -u "))
+        report(c, CRONTAB_DOUBTED,
+               "its VLOCK_URL overrides the store of vlock.conf, except under BusyBox's cron",
+               ": remove it");
+    else if (strcmp(name, "BASH_ENV") == 0)
+        report(c, CRONTAB_DOUBTED, "bash will read BASH_ENV twice, and also where a job is skipped",
+               ": see that the file prints nothing, and does not set SHELL");
     return true;
 }
 
@@ -238,14 +253,6 @@ static enum outcome check_setting(const struct conversion *c, const struct cront
                          "another %s: use -u, --config, or /etc/vlock/vlock.conf",
                          c->line, c->home_line ? "HOME or XDG_CONFIG_HOME" : "user");
     return DONE;
-}
-
-static void report(struct conversion *c, enum crontab_fate fate, const char *text,
-                   const char *more) {
-    c->report->line = c->line;
-    c->report->fate = fate;
-    snprintf(c->report->text, sizeof c->report->text, "%s%s", text, more);
-    c->report++;
 }
 
 /* If a day field is a star with a step, most crons want both day fields to match, and BusyBox's

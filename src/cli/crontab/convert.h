@@ -24,10 +24,11 @@ struct crontab_terms {
 enum crontab_fate {
     CRONTAB_CONVERTED, /* the text begins with the name */
     CRONTAB_LEFT,      /* it is meant to stay as it is; the text says why */
+    CRONTAB_DOUBTED,   /* a variable that may change the jobs; the text says how, and what to do */
     CRONTAB_REFUSED    /* the text says why, and what to do */
 };
 
-/* What became of a job. */
+/* What became of a line. */
 struct crontab_report {
     unsigned line; /* from 1 on; 0 ends the list */
     enum crontab_fate fate;
