@@ -20,12 +20,12 @@ large() { enter "$1" -t 10m --slots 4 --take "${@:2}" "$K"; }
 # stands HOLDING WAITING: the lock has so many holders and waiters.
 stands() { until_true 30 shows "$K" ".holding == $1 and .waiting == $2" || is_so "$K" false; }
 
-# half_way [OPTION...]: after a success, A and B hold a slot each, and L has two of the three that it wants.
+# half_way: after a success, A and B hold a slot each, and L has two of the three that it wants.
 half_way() {
     gives 0 run --note before "$K" -- true
     small A
     small B
-    arrive L -t 10m --slots 4 --take 3 "$@" "$K"
+    arrive L -t 10m --slots 4 --take 3 "$K"
     stands 4 1
 }
 
@@ -116,14 +116,14 @@ left_nothing() {
 # together SIZE...: runs with -n start at once. Sets $inside to how many got in, when all others have ended.
 together() {
     local size label labels=()
-    rm -f served
+    : >served
     for size; do
         labels+=("n${#labels[@]}")
         arrive "${labels[-1]}" -n -E 0 -t 10m --slots 4 --take "$size" "$K"
     done
     is_decided() { was_served "$1" || is_over "${WAITER[$1]}"; }
     for label in "${labels[@]}"; do until_true 30 is_decided "$label"; done
-    inside=$(cat served 2>/dev/null | wc -l)
+    inside=$(wc -l <served)
     leave "${labels[@]}"
 }
 

@@ -14,11 +14,11 @@ in_grace() { shows "$K" '.grace_ms > 3000000'; }
 field() { cli hget "$(beside "$K" fence)" "$1"; }
 server_ms() { cli time | xargs printf '%d %d' | awk '{ printf "%.0f\n", $1 * 1000 + $2 / 1000 }'; }
 
-# lose_lock [OPTION...]: a restart loses a lock of an hour, for which W waits with these options.
+# lose_lock: a restart loses a lock of an hour, for which W waits.
 lose_lock() {
     own_server
     take -t 1h "$K"
-    line_up W "$@" "$K"
+    line_up W "$K"
     stop_server
     start_again
     until_true 30 in_grace
