@@ -29,6 +29,12 @@ half_way() {
     stands 4 1
 }
 
+with_own_server() {
+    [ "$STORE" = local ] || skip 'it has a server of its own, whatever the store'
+    start_server valkey
+    export VLOCK_URL=valkey://127.0.0.1:$PORT
+}
+
 left_nothing() {
     stands 2 0
     not was_served L
@@ -160,8 +166,7 @@ together() {
 
 # bats test_tags=same
 @test "the end of -w is one skip also on a distant server" {
-    start_server "$(server_of_this_file)"
-    export VLOCK_URL=valkey://127.0.0.1:$PORT
+    with_own_server
     small A
     start_proxy
     rule delay 60
@@ -223,7 +228,7 @@ together() {
 
 # bats test_tags=same
 @test "the command does not start if a slot was lost between two grants" {
-    start_server "$(server_of_this_file)"
+    with_own_server
     start_proxy
     export VLOCK_URL=$PROXY_URL
     gives 0 run --slots 4 --take 2 "$K" -- true # the server learns the scripts
@@ -241,8 +246,7 @@ together() {
 
 # bats test_tags=same
 @test "a release that fails is told once, not for each slot" {
-    start_server "$(server_of_this_file)"
-    export VLOCK_URL=valkey://127.0.0.1:$PORT
+    with_own_server
     large L 3 --connect-timeout 500ms
     stop_server
     rm hold.L
