@@ -72,7 +72,7 @@ use_rig() {
 # rig ORDER [WORD...]: prints the answer, a line for each item.
 rig() {
     local LC_ALL=C link answer
-    exec {link}<>"/dev/tcp/127.0.0.1/$RIG_PORT"
+    exec {link}<>"/dev/tcp/127.0.0.2/$RIG_PORT"
     printf '%s\0' $# "$@" >&"$link"
     IFS= read -rd '' answer <&"$link" || :
     exec {link}>&-

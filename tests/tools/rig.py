@@ -744,7 +744,8 @@ def main():
     parser.add_argument("--conf", action="append")
     options = vars(parser.parse_args())
     rig = TOPOLOGIES[options.pop("topology")](**options)
-    orders = socket.create_server(("127.0.0.1", 0))
+    # Not 127.0.0.1: there a vlock of another test may still try this port, which its proxy has had.
+    orders = socket.create_server(("127.0.0.2", 0))
     first = rig.primary()
     variables = {"RIG_PORT": orders.getsockname()[1], "RIG_URL": rig.url(), "SERVICE": SERVICE,
                  "RIG_PASSWORD": PASSWORD * rig.password, "SENTINEL_PASSWORD": SENTINEL_PASSWORD * rig.password,
