@@ -16,7 +16,7 @@
 #include <sys/wait.h>
 #include <time.h>
 
-enum { CASES = 16, ROUNDS = 2000, WARM_UP = 5 };
+enum { CASES = 32, ROUNDS = 2000, WARM_UP = 5 };
 enum measure { WALL, CPU, PEAK, MEASURES };
 
 struct trial {
