@@ -14,8 +14,9 @@
     X(EXIT_USAGE, 64, "usage: unknown option, bad duration, bad name")                            \
     X(EXIT_DATA, 65,                                                                              \
       "the token file is malformed or for another lock or store, or the "                         \
-      "lock has no expiry to extend or reset")                                                    \
-    X(EXIT_NO_TOKEN, 66, "no token, or the named token file is missing or empty")                 \
+      "lock has no expiry to extend or reset; for crontab: a line cannot be converted")           \
+    X(EXIT_NO_TOKEN, 66,                                                                          \
+      "no token, or the named token file is missing or empty; for crontab: unreadable input")     \
     X(EXIT_UNREACHABLE, 69, "the store cannot be reached, or did not answer in time")             \
     X(EXIT_BUG, 70, "a bug in vlock")                                                             \
     X(EXIT_SYSTEM, 71, "the system refused something (fork, memory, local I/O)")                  \
@@ -31,7 +32,7 @@
       "takes no writes, TLS verification, a directory or token file of another user")             \
     X(EXIT_CONFIG, 78,                                                                            \
       "configuration: empty or malformed URL or variable, bad configuration file; for list "      \
-      "--late: no job has a schedule")                                                            \
+      "--late: no job has a schedule; for crontab: the jobs would find no store")                 \
     X(EXIT_NOT_OWNED, 79,                                                                         \
       "not owned: the token no longer holds the lock; for run: the lock was lost while the "      \
       "command ran; for break and stop: the holder has changed")                                  \
