@@ -14,7 +14,7 @@
     X(EXIT_USAGE, 64, "usage: unknown option, bad duration, bad name")                            \
     X(EXIT_DATA, 65,                                                                              \
       "the token file is malformed or for another lock or store, or the "                         \
-      "lock has no expiry to extend or reset; for crontab: a line cannot be converted")           \
+      "lock has no expiry to extend or reset; for crontab: a bad line")                           \
     X(EXIT_NO_TOKEN, 66,                                                                          \
       "no token, or the named token file is missing or empty; for crontab: unreadable input")     \
     X(EXIT_UNREACHABLE, 69, "the store cannot be reached, or did not answer in time")             \
