@@ -111,7 +111,7 @@ static bool find_first(const struct acquisition *acq, struct context *ctx, struc
     return acq->set.count == 1 && holder_has_room(&acq->holder, acq->lock->limit) &&
            !acq->holder.grace.left_ms &&
            turn_ask(acq->lock->at, &ctx->loop, &request, by_ms, &answer, NULL) == DONE &&
-           answer.waiting > 0;
+           answer.queue.waiting > 0;
 }
 
 enum outcome acquisition_conclude(struct acquisition *acq, struct context *ctx,
@@ -120,7 +120,7 @@ enum outcome acquisition_conclude(struct acquisition *acq, struct context *ctx,
     bool late = outcome == UNSURE && lock_was_busy(lock);
     struct waiter first;
 
-    if (outcome == HELD && acq->holder.declined)
+    if (outcome == HELD && acq->holder.declined.why)
         return acquisition_describe_declined(acq, why);
     if (acq->lost && lock->ttl_ms != TTL_NONE) /* `why` is about that lock; this one expires */
         return outcome;
@@ -160,8 +160,8 @@ int64_t acquisition_note_holder(struct acquisition *acq, const struct context *c
 
     acq->holder = *answer;
     acq->waited = true;
-    if (!acq->place && answer->place >= 0)
-        acq->place = (unsigned)answer->place + 1;
+    if (!acq->place && answer->queue.place >= 0)
+        acq->place = (unsigned)answer->queue.place + 1;
     set_watch(&acq->set);
     look_ms = progress_held(progress, answer);
     if (!told && progress->told && advise_nested(acq, ctx, advice)) {
@@ -174,8 +174,9 @@ int64_t acquisition_note_holder(struct acquisition *acq, const struct context *c
 /* Passes the event to the set, and tells FRONT what we have. */
 static void hear(struct acquisition *acq, const struct lock_event *event) {
     set_hear(&acq->set, event);
-    acq->stopped = acq->stopped || (event->news == LOCK_LOST && event->by.news == STORE_ANSWERED &&
-                                    event->by.outcome == LOST && event->by.answer.stopped);
+    acq->stopped =
+        acq->stopped || (event->news == LOCK_LOST && event->by.news == STORE_ANSWERED &&
+                         event->by.outcome == LOST && event->by.answer.fate == FATE_STOPPED);
     if (acq->told)
         cleanup_tell(acq->told, &acq->set);
 }
@@ -249,7 +250,7 @@ static enum outcome advise(const struct acquisition *acq, const struct context *
     struct error before = *why;
     char advice[NESTED_BYTES];
 
-    if (acq->deadlock || acq->open || acq->holder.declined) /* `why` has the advice already */
+    if (acq->deadlock || acq->open || acq->holder.declined.why) /* `why` has the advice already */
         return HELD;
     if (holder_is_blocked(&acq->holder, acq->lock->limit))
         return error_set(why, HELD, EXIT_BUSY, "%s: if that holder has ended, see 'vlock break'",
@@ -305,7 +306,7 @@ static enum outcome wait_for_it(struct acquisition *acq, struct context *ctx, st
     text_copy(acq->holder.holder, sizeof acq->holder.holder, lock->token, strlen(lock->token));
     acquisition_note_delay(acq);
     warn_of_strangers(acq, ctx);
-    if (acq->holder.unrecorded && acq->job.has_serial)
+    if (acq->holder.result.unrecorded && acq->job.has_serial)
         message_warning(&ctx->messages,
                         "the store could not keep the serial, so an older build may "
                         "run after this one: see 'vlock doctor'");
@@ -386,7 +387,7 @@ static enum outcome take_plain(struct acquisition *acq, struct context *ctx, str
     if (outcome == DONE)
         outcome = wait_for_it(acq, ctx, why);
     if (outcome != HELD || !lock->is_enclosed || lock->life.joins || acq->holder.limit <= 1 ||
-        acq->deadlock || acq->holder.declined)
+        acq->deadlock || acq->holder.declined.why)
         return outcome;
     lock->is_enclosed = false;
     outcome = ask_around(acq, ctx, why);
@@ -471,7 +472,8 @@ static enum outcome start_over(struct acquisition *acq, struct context *ctx, str
             member->state = MEMBER_HELD;
             *why = member->released.why;
             outcome = FAILED;
-        } else if (member->released.outcome == LOST && member->released.answer.stopped) {
+        } else if (member->released.outcome == LOST &&
+                   member->released.answer.fate == FATE_STOPPED) {
             turn_to(acq, ctx, &member->lock);
             outcome = turn_released(&member->lock, &member->released, why);
         }

@@ -98,7 +98,7 @@ static enum outcome describe_done(const struct acquisition *acq, struct error *w
     time_t at;
 
     if (!until_ms)
-        until_ms = clock_wall_ms() + acq->holder.once_left_ms;
+        until_ms = clock_wall_ms() + acq->holder.declined.once_left_ms;
     at = (time_t)(until_ms / 1000);
     if (localtime_r(&at, &local))
         strftime(until, sizeof until, "%Y-%m-%d %H:%M:%S %Z", &local);
@@ -110,8 +110,8 @@ static enum outcome describe_done(const struct acquisition *acq, struct error *w
 bool acquisition_is_outnumbered(const struct acquisition *acq) {
     const struct answer *answer = &acq->holder;
 
-    return answer->declined == DECLINED_SUPERSEDED && answer->has_serial && acq->job.has_serial &&
-           answer->serial > acq->job.serial;
+    return answer->declined.why == DECLINED_SUPERSEDED && answer->declined.has_serial &&
+           acq->job.has_serial && answer->declined.serial > acq->job.serial;
 }
 
 enum outcome acquisition_describe_declined(const struct acquisition *acq, struct error *why) {
@@ -119,7 +119,7 @@ enum outcome acquisition_describe_declined(const struct acquisition *acq, struct
     const struct answer *answer = &acq->holder;
     struct token_holder named = {.pid = 0};
 
-    if (answer->declined == DECLINED_DONE)
+    if (answer->declined.why == DECLINED_DONE)
         return describe_done(acq, why);
     if (acq->job.unranked)
         return error_set(why, HELD, EXIT_BUSY, "the lock has a serial");
@@ -132,9 +132,10 @@ enum outcome acquisition_describe_declined(const struct acquisition *acq, struct
                          "superseded by %s%s: its serial is %llu, and this one %llu: to roll back, "
                          "give a greater --serial; if the build counter was "
                          "reset, run 'vlock forget' for this lock",
-                         who, note, (unsigned long long)answer->serial,
+                         who, note, (unsigned long long)answer->declined.serial,
                          (unsigned long long)acq->job.serial);
-    if (answer->has_serial && acq->job.has_serial) /* a later waiter has the place by now */
+    if (answer->declined.has_serial &&
+        acq->job.has_serial) /* a later waiter has the place by now */
         return error_set(
             why, HELD, EXIT_BUSY,
             "superseded by a newer run, which has given up since: start this one again");

@@ -16,14 +16,14 @@ static int status_of(const struct acquisition *acq, const struct context *ctx, e
                      const struct error *why) {
     if (outcome == STOPPED)
         return interrupt_status(&acq->interrupt, &ctx->loop);
-    if (outcome == HELD && !acq->deadlock && acq->holder.declined != DECLINED_DONE)
+    if (outcome == HELD && !acq->deadlock && acq->holder.declined.why != DECLINED_DONE)
         return acq->conflict;
     return outcome == DONE ? EXIT_DONE : (int)why->status;
 }
 
 const char *acquisition_outcome(const struct acquisition *acq, enum outcome outcome, int status) {
-    if (outcome == HELD && acq->holder.declined)
-        return acq->holder.declined == DECLINED_DONE ? "already-done" : "superseded";
+    if (outcome == HELD && acq->holder.declined.why)
+        return acq->holder.declined.why == DECLINED_DONE ? "already-done" : "superseded";
     return log_outcome(outcome, status);
 }
 
@@ -71,7 +71,7 @@ void acquisition_log(const struct acquisition *acq, const struct lock *lock,
     entry->place = acq->place;
     entry->held_by = acq->busy && (lock == acq->lock || acq->set.is_pool) ? &acq->holder : NULL;
     entry->serial = acq->job.has_serial ? &acq->job.serial : NULL;
-    entry->greater_serial = acquisition_is_outnumbered(acq) ? &acq->holder.serial : NULL;
+    entry->greater_serial = acquisition_is_outnumbered(acq) ? &acq->holder.declined.serial : NULL;
 }
 
 static void say_superseded(const struct acquisition *acq, const struct context *ctx, int status,
@@ -81,7 +81,8 @@ static void say_superseded(const struct acquisition *acq, const struct context *
     if (acquisition_is_outnumbered(acq))
         snprintf(members, sizeof members,
                  ",\"superseded\":true,\"serial\":%llu,\"greater_serial\":%llu",
-                 (unsigned long long)acq->job.serial, (unsigned long long)acq->holder.serial);
+                 (unsigned long long)acq->job.serial,
+                 (unsigned long long)acq->holder.declined.serial);
     message_error_with(&ctx->messages, why, status, members);
 }
 
@@ -118,7 +119,7 @@ static bool has_met_grace(const struct acquisition *acq) {
 
 int acquisition_status(const struct acquisition *acq, const struct context *ctx,
                        enum outcome outcome, const struct error *why) {
-    enum declined declined = outcome == HELD ? acq->holder.declined : DECLINED_NOT;
+    enum declined declined = outcome == HELD ? acq->holder.declined.why : DECLINED_NOT;
     const struct answer *holder = &acq->holder;
     int status = status_of(acq, ctx, outcome, why);
     bool is_hushed = outcome == HELD && (ctx->messages.quiet || status == 0);

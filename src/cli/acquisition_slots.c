@@ -79,7 +79,7 @@ static void hear_place(struct acquisition *acq, struct context *ctx, struct roun
 
     round->is_crossed =
         round->held && is_fresh &&
-        (answer->place < 0 || (unsigned)answer->place >= acq->set.count - round->held);
+        (answer->queue.place < 0 || (unsigned)answer->queue.place >= acq->set.count - round->held);
     if (round->held)
         look_ms = clock_earlier(look_ms, clock_now_ms() + (is_fresh ? LOOK_MS : SETTLE_MS));
     if (round->is_crossed)
@@ -152,7 +152,7 @@ static bool has_room(const struct acquisition *acq) {
     unsigned limit =
         pool->ttl_ms && pool->limit < acq->terms.limit ? pool->limit : acq->terms.limit;
 
-    return !pool->waiting && !pool->grace.left_ms && pool->holding + acq->set.count <= limit;
+    return !pool->queue.waiting && !pool->grace.left_ms && pool->holding + acq->set.count <= limit;
 }
 
 /* Returns HELD. Counts the run's one skip, and says what keeps it out. */
@@ -173,7 +173,7 @@ static enum outcome give_up(struct acquisition *acq, struct context *ctx, struct
     else
         holder_describe(holder, sizeof holder, &acq->holder);
     return error_set(why, HELD, EXIT_BUSY, "cannot get %u slots: %s%s", acq->set.count, holder,
-                     acq->holder.waiting ? "; an earlier waiter goes first" : "");
+                     acq->holder.queue.waiting ? "; an earlier waiter goes first" : "");
 }
 
 /* Ends the acquiring without any slot. */

@@ -120,10 +120,11 @@ void acquisition_check_ticks(const struct acquisition *acq, const struct context
                              enum outcome outcome) {
     struct messages messages = acquisition_job_messages(ctx);
 
-    if (outcome == HELD && acq->holder.declined == DECLINED_DONE)
+    if (outcome == HELD && acq->holder.declined.why == DECLINED_DONE)
         check_held_back(acq, &messages);
     else if (acq->job.once_ms && ticks_clash(&acq->when, acq->job.when, &acq->past.success, false))
         warn_of_clash(acq, &messages, false);
-    else if (outcome == HELD && acq->terms.first_ttl_ms && !acq->holder.declined && !acq->deadlock)
+    else if (outcome == HELD && acq->terms.first_ttl_ms && !acq->holder.declined.why &&
+             !acq->deadlock)
         check_hold(acq, &ctx->messages);
 }

@@ -23,12 +23,12 @@ enum {
 
 /* Writes ", 3rd of 5", or nothing if the place is not known. */
 static void put_place(char *text, size_t size, const struct answer *answer) {
-    unsigned place = (unsigned)answer->place + 1;
-    unsigned total = answer->waiting > place ? answer->waiting : place;
+    unsigned place = (unsigned)answer->queue.place + 1;
+    unsigned total = answer->queue.waiting > place ? answer->queue.waiting : place;
     const char *ending = "th";
 
     *text = '\0';
-    if (answer->place < 0)
+    if (answer->queue.place < 0)
         return;
     if (place / 10 % 10 != 1 && place % 10 >= 1 && place % 10 <= 3)
         ending = place % 10 == 1 ? "st" : place % 10 == 2 ? "nd" : "rd";
@@ -102,7 +102,7 @@ int64_t progress_held(void *arg, const struct answer *answer) {
     progress->held = true;
     if (progress->messages->quiet || !progress->began_ms)
         return CLOCK_NEVER;
-    progress->queued = progress->queued || answer->place >= 0;
+    progress->queued = progress->queued || answer->queue.place >= 0;
     if (waited_ms < SECOND_MS)
         return clock_after(progress->began_ms,
                            live_line_is_possible(progress->messages) ? SECOND_MS : FIRST_LINE_MS);

@@ -99,7 +99,7 @@ static void note_loss(const struct keeper *keeper, const struct lock *lock,
     char holder[HOLDER_BYTES];
     struct error whole;
 
-    if (by->outcome == LOST && by->answer.released)
+    if (by->outcome == LOST && by->answer.fate == FATE_RELEASED)
         return;
     event_log_of_lock(&keeper->events, "lost", EXIT_NOT_OWNED, lock);
     if (by->outcome == LOST)
@@ -147,7 +147,7 @@ static void keep(const struct keeper *keeper, struct lock *lock) {
             continue;
         if (event.news == LOCK_LOST) {
             note_loss(keeper, lock, &event.by);
-            if (event.by.outcome == LOST && event.by.answer.stopped)
+            if (event.by.outcome == LOST && event.by.answer.fate == FATE_STOPPED)
                 see_stop_through(keeper, lock);
             return;
         }

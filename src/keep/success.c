@@ -122,8 +122,8 @@ void success_record(struct lock_set *locks, struct loop *loop, struct guard *gua
     }
     loop_take_signals(loop, NULL, NULL, NULL);
     /* The lock may also be gone because the server has lost it, and the success with it. */
-    if (job->released.outcome == DONE && job->released.answer.presumed)
-        job->released.answer.unrecorded =
+    if (job->released.outcome == DONE && job->released.answer.result.presumed)
+        job->released.answer.result.unrecorded =
             !is_recorded(&job->lock, loop, clock_earlier(deadline_ms, stop_ms));
 }
 
@@ -140,12 +140,12 @@ void success_missed(const struct messages *messages) {
 void success_check(const struct messages *messages, const struct store_event *released) {
     const struct answer *answer = &released->answer;
 
-    if (released->outcome == LOST && answer->released)
+    if (released->outcome == LOST && answer->fate == FATE_RELEASED)
         success_missed(messages);
     else if (released->outcome == UNSURE && released->why.cause == CAUSE_FEW_REPLICAS)
         warn(messages, "too few replicas have the success", "see 'vlock doctor'");
-    else if (released->outcome != DONE || (answer->unrecorded && answer->presumed))
+    else if (released->outcome != DONE || (answer->result.unrecorded && answer->result.presumed))
         warn(messages, "the store has not confirmed the success", "see 'vlock status'");
-    else if (answer->unrecorded)
+    else if (answer->result.unrecorded)
         warn(messages, "the store could not record the success", "see 'vlock doctor'");
 }

@@ -93,7 +93,7 @@ enum outcome turn_release(struct lock *lock, struct loop *loop, int64_t leave_ms
             return error_set(why, STOPPED, EXIT_UNREACHABLE, "stopped while waiting for an answer");
         }
     } while (event.lock != lock || event.news != LOCK_RELEASED);
-    *on_purpose = event.by.outcome == LOST && event.by.answer.released;
+    *on_purpose = event.by.outcome == LOST && event.by.answer.fate == FATE_RELEASED;
     return turn_released(lock, &event.by, why);
 }
 

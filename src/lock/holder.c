@@ -308,7 +308,7 @@ static void describe_group(char *text, size_t size, const struct answer *answer)
                  answer->holding - 1, left);
 }
 
-/* For an answer that is `stopped`. */
+/* For an answer with FATE_STOPPED. */
 static void describe_stop(char *text, size_t size, const struct answer *answer) {
     char client[CLIENT_BYTES];
 
@@ -322,11 +322,11 @@ void holder_describe(char *text, size_t size, const struct answer *answer) {
     char client[CLIENT_BYTES], left[LEFT_BYTES], note[NOTE_MAX_BYTES + 4];
     struct token_holder holder = {.pid = 0};
 
-    if (answer->stopped) {
+    if (answer->fate == FATE_STOPPED) {
         describe_stop(text, size, answer);
         return;
     }
-    if (answer->no_lock) {
+    if (answer->fate == FATE_OVERWRITTEN) {
         snprintf(text, size, "the key holds a %s, not a lock",
                  *answer->holder ? answer->holder : "value of another type");
         return;
@@ -372,7 +372,7 @@ void holder_describe_refusal(char *text, size_t size, const struct answer *answe
 
     holder_describe(text, size, answer);
     length = strlen(text);
-    if (answer->split)
+    if (answer->doubt == DOUBT_SPLIT)
         snprintf(text + length, size - length, "; split: no majority of the servers says so");
     if (answer->grace.left_ms && answer->ttl_ms && !answer->kept)
         snprintf(text + length, size - length,
@@ -400,9 +400,9 @@ void holder_describe_share(char *text, size_t size, const struct holding *share)
 }
 
 void holder_describe_instead(char *text, size_t size, const struct answer *answer, bool on_server) {
-    if (answer->ttl_ms != 0 || answer->no_lock || answer->stopped)
+    if (answer->ttl_ms != 0 || answer->fate == FATE_OVERWRITTEN || answer->fate == FATE_STOPPED)
         holder_describe(text, size, answer);
-    else if (answer->forgotten)
+    else if (answer->fate == FATE_FORGOTTEN)
         snprintf(text, size,
                  "it is free, and the store has no record of it: check the name, the store and the "
                  "prefix; if they are right, it was lost in a restart or evicted" SEE_EVICTION);
@@ -413,12 +413,12 @@ void holder_describe_instead(char *text, size_t size, const struct answer *answe
 
 /* For a lease that had time left, and that no other client has taken. */
 static const char *cause_of_loss(const struct answer *answer) {
-    if (answer->released)
+    if (answer->fate == FATE_RELEASED)
         return "another process has released the lock";
-    if (answer->forgotten)
+    if (answer->fate == FATE_FORGOTTEN)
         return "the server has lost its data, and the lock with it (by eviction under "
                "maxmemory-policy, a restart, FLUSHALL or SWAPDB)";
-    if (answer->vanished)
+    if (answer->fate == FATE_VANISHED)
         return "the lock's key was evicted or deleted" SEE_EVICTION;
     return "the lock was broken or deleted";
 }
@@ -426,11 +426,11 @@ static const char *cause_of_loss(const struct answer *answer) {
 void holder_describe_loss(char *text, size_t size, const struct answer *answer, bool expired) {
     char client[CLIENT_BYTES];
 
-    if (answer->stopped) {
+    if (answer->fate == FATE_STOPPED) {
         describe_stop(text, size, answer);
         return;
     }
-    if (answer->no_lock) {
+    if (answer->fate == FATE_OVERWRITTEN) {
         snprintf(text, size, "the lock was overwritten: the key holds a %s",
                  *answer->holder ? answer->holder : "value of another type");
         return;
@@ -447,6 +447,7 @@ void holder_describe_loss(char *text, size_t size, const struct answer *answer, 
     snprintf(text, size, "%s by %s%s",
              expired ? "the lease expired, and the lock was acquired" : "the lock was taken over",
              write_client(client, answer->holder, answer->fenced, 0),
-             answer->vanished && !expired ? " after its key was evicted or deleted" SEE_EVICTION
-                                          : "");
+             answer->fate == FATE_VANISHED && !expired
+                 ? " after its key was evicted or deleted" SEE_EVICTION
+                 : "");
 }

@@ -342,7 +342,7 @@ static struct life_answer answer_for_life(const struct lock *lock,
             lock->gave_way || (lock->is_enclosed && !lock->life.joins && answer->limit > 1);
 
         out.deadlock = shuns || enclosing_reason(lock->name, answer->holder, lock->shell);
-        out.declined = answer->declined != DECLINED_NOT;
+        out.declined = answer->declined.why != DECLINED_NOT;
         out.stop_ms = hand_off_ms(lock, answer);
         /* An acquire that does not wait is counted by itself. */
         out.counted = lock->job && lock->job->skips && lock->life.deadline_ms != 0 && !shuns;
@@ -417,7 +417,7 @@ static bool hear_store_event(struct lock *lock, struct lock_event *out) {
         if (lock->adopted)
             hear_of_adopted(lock, by);
         lock->gave_way = lock->looks && by->outcome == HELD && !lock->life.joins &&
-                         !by->answer.declined && is_fellow_look(lock, &by->answer);
+                         !by->answer.declined.why && is_fellow_look(lock, &by->answer);
         answer = answer_for_life(lock, by);
         if (by->outcome == DONE && (before == LIFE_ASKING || before == LIFE_CLAIMED))
             lock_take_grant(lock, &by->answer);

@@ -13,7 +13,7 @@
 unsigned report_listed(const struct answer *answer, const struct waiter *waiters, unsigned room) {
     unsigned count = 0;
 
-    while (count < room && count < answer->waiting && *waiters[count].token)
+    while (count < room && count < answer->queue.waiting && *waiters[count].token)
         count++;
     return count;
 }
@@ -35,8 +35,8 @@ unsigned report_stopping(const struct answer *answer, const struct holding *hold
 }
 
 bool report_is_unseen(const struct answer *answer, const struct history *history) {
-    return !answer->ttl_ms && !answer->fence && !answer->grants && !answer->waiting &&
-           !answer->partial && !answer->members.strangers && !answer->grace.left_ms &&
+    return !answer->ttl_ms && !answer->fence && !answer->queue.grants && !answer->queue.waiting &&
+           answer->doubt != DOUBT_PARTIAL && !answer->members.strangers && !answer->grace.left_ms &&
            history_is_empty(history);
 }
 
@@ -192,14 +192,14 @@ static void put_details(FILE *to, const struct answer *answer, const struct deta
     unsigned count = report_listed(answer, details->waiters, REPORT_LISTED);
     struct answer one = *answer;
 
-    fputs(answer->partial ? ",\"waiters\":null" : ",\"waiters\":[", to);
-    for (unsigned i = 0; i < count && !answer->partial; i++) {
+    fputs(answer->doubt == DOUBT_PARTIAL ? ",\"waiters\":null" : ",\"waiters\":[", to);
+    for (unsigned i = 0; i < count && answer->doubt != DOUBT_PARTIAL; i++) {
         fputs(i ? "," : "", to);
         open_process(to, details->waiters[i].token, true, details->waiters[i].since_ms);
         report_limit(to, details->waiters[i].limit);
         putc('}', to);
     }
-    fputs(answer->partial ? ",\"holders\":[" : "],\"holders\":[", to);
+    fputs(answer->doubt == DOUBT_PARTIAL ? ",\"holders\":[" : "],\"holders\":[", to);
     count = report_holders(answer, details->holders);
     for (unsigned i = 0; i < count; i++) {
         const struct holding *holder = &details->holders[i];
@@ -331,20 +331,20 @@ void report_lock(FILE *to, const struct report *report) {
     else
         fputs("null", to);
     put_lease(to, answer);
-    put_number(to, "acquisitions", answer->grants != 0, answer->grants);
+    put_number(to, "acquisitions", answer->queue.grants != 0, answer->queue.grants);
     /* A fence is the time of its grant in us. */
     put_instant(to, "last_acquired", (int64_t)(answer->fence / 1000));
-    put_number(to, "waiting", !answer->partial, answer->waiting);
+    put_number(to, "waiting", answer->doubt != DOUBT_PARTIAL, answer->queue.waiting);
     if (report->details)
         put_details(to, answer, report->details);
     put_holding(to, answer);
     put_truth(to, "stopping", true,
               answer->stopping || report->stopping ||
                   (report->details && report_stopping(answer, report->details->holders)));
-    fputs(answer->split ? ",\"split\":true" : "", to);
+    fputs(answer->doubt == DOUBT_SPLIT ? ",\"split\":true" : "", to);
     report_members(to, report->store, &answer->members);
-    fputs(answer->partial ? ",\"partial\":true" : "", to);
-    put_history(to, answer, answer->partial && !answer->fence ? NULL : report->history);
+    fputs(answer->doubt == DOUBT_PARTIAL ? ",\"partial\":true" : "", to);
+    put_history(to, answer, store_omits_history(answer) ? NULL : report->history);
     put_grace(to, &answer->grace);
     putc('}', to);
 }

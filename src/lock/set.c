@@ -76,8 +76,8 @@ void set_hear(struct lock_set *set, const struct lock_event *event) {
         if (event->news == LOCK_ACQUIRED)
             member->state = MEMBER_HELD;
         if (event->news == LOCK_LOST && by->news == STORE_ANSWERED && by->outcome == LOST)
-            member->state =
-                by->answer.stopping || by->answer.stopped ? MEMBER_STOPPED : MEMBER_FREE;
+            member->state = by->answer.stopping || by->answer.fate == FATE_STOPPED ? MEMBER_STOPPED
+                                                                                   : MEMBER_FREE;
         if (event->news == LOCK_RELEASED)
             hear_released(member, by);
     }

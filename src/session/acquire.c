@@ -241,19 +241,20 @@ static void say_progress(struct session *s, struct handle *h, const struct answe
         return;
     lock_look_at(&h->lock, clock_after(now_ms, PROGRESS_MS));
     if (now_ms < h->told_ms + PROGRESS_MS || session_unread(s) >= MOST_UNREAD ||
-        (h->told_ms && h->told_fence == holder_fence(answer) && h->told_place == answer->place))
+        (h->told_ms && h->told_fence == holder_fence(answer) &&
+         h->told_place == answer->queue.place))
         return;
     h->told_ms = now_ms;
     h->told_fence = holder_fence(answer);
-    h->told_place = answer->place;
+    h->told_place = answer->queue.place;
     session_write(s, NULL, &reply);
 }
 
 void handle_waits(struct session *s, struct handle *h, const struct answer *answer) {
     if (h->task) {
         say_progress(s, h, answer);
-        if (!h->task->place && answer->place >= 0)
-            h->task->place = (unsigned)answer->place + 1;
+        if (!h->task->place && answer->queue.place >= 0)
+            h->task->place = (unsigned)answer->queue.place + 1;
         if (!h->task->seen && !h->task->query && answer->holding > 1) /* it names only one */
             session_query(s, h->task);
         session_note_holder(h->task, answer);

@@ -143,8 +143,8 @@ static void keep(struct session *s, struct handle *h, const struct store_event *
 /* Returns true if the lease has merely ended while the release was under way. The program had
  * finished its work by then. */
 static bool has_lapsed(const struct handle *h, const struct store_event *by) {
-    return h->was_in_time && lock_has_expired(&h->lock, clock_now_ms()) && !by->answer.released &&
-           !by->answer.stopped;
+    return h->was_in_time && lock_has_expired(&h->lock, clock_now_ms()) &&
+           by->answer.fate != FATE_RELEASED && by->answer.fate != FATE_STOPPED;
 }
 
 static void released(struct session *s, struct handle *h, const struct store_event *by) {
@@ -208,9 +208,9 @@ static const char *reason_for(const struct handle *h, const struct store_event *
     if (by->news != STORE_ANSWERED || by->outcome != LOST ||
         lock_has_expired(&h->lock, clock_now_ms()))
         return "expired";
-    if (by->answer.released || h->unconfirmed)
+    if (by->answer.fate == FATE_RELEASED || h->unconfirmed)
         return "released-elsewhere";
-    if (by->answer.stopped || (h->lock.limit > 1 && holder_is_group(&by->answer)))
+    if (by->answer.fate == FATE_STOPPED || (h->lock.limit > 1 && holder_is_group(&by->answer)))
         return "broken";
     return by->answer.ttl_ms ? "taken" : "broken";
 }

@@ -111,9 +111,9 @@ static void put_text(FILE *to, const char *member, const char *text) {
 static void put_holder(FILE *to, const struct answer *holder) {
     fputs(",\"holder\":", to);
     report_holder(to, holder);
-    if (holder->place >= 0)
-        fprintf(to, ",\"place\":%d", holder->place + 1);
-    fprintf(to, ",\"waiting\":%u", holder->waiting);
+    if (holder->queue.place >= 0)
+        fprintf(to, ",\"place\":%d", holder->queue.place + 1);
+    fprintf(to, ",\"waiting\":%u", holder->queue.waiting);
     report_limit(to, holder->limit);
     fprintf(to, ",\"holding\":%u", holder->holding);
 }

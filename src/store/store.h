@@ -267,71 +267,87 @@ struct members {
     uint8_t strangers;  /* they have a key that the quorum has not granted, and no majority has */
 };
 
-/* Filled in completely on DONE, HELD and LOST; unchanged otherwise.
- *  kind          DONE                          HELD               LOST
- *  ACQUIRE       ours: fence, ttl              busy: the holder   -
- *  WITHDRAW      nothing of ours is left       -                  -
- *  RELEASE       released                      -                  not ours (free, or the holder)
- *  EXTEND RESET  ours: the new ttl             -                  not ours
- *  RENEW RECOVER ours: the new ttl             -                  not ours
- *  BREAK         released                      -                  another token or fence, or free
- *  STOP          the marker: its ttl; or,      -                  another token or fence, or free
- *                without `stopping`, released
- *  FORGET        forgotten                     -                  -
- *  PEEK          ttl_ms == 0: free             -                  `token` is not the holder's
- *  LIST          see struct listing            -                  -
+/* What has become of a grant whose request is answered LOST. */
+enum fate {
+    FATE_UNKNOWN,   /* it has expired or was broken, or the store cannot tell */
+    FATE_RELEASED,  /* RENEW, RELEASE: by another process that has our token (`tell`) */
+    FATE_STOPPED,   /* RENEW, RELEASE: `holder` is the name of who did that */
+    FATE_VANISHED,  /* RENEW, RELEASE: no vlock has ended it. Its key has expired, or was evicted or
+                       deleted on a server */
+    FATE_FORGOTTEN, /* a server knows nothing of the lock, so it has lost its data */
+    FATE_OVERWRITTEN /* the key holds another type, which `holder` names ("list") or leaves empty */
+};
+
+/* Why an answer may not be the whole truth. */
+enum doubt {
+    DOUBT_NONE,
+    DOUBT_PARTIAL, /* PEEK: the lock's slot is moving. Who holds the lock, and for how long, is
+                      true. Whatever else is absent or 0 may be on another node */
+    DOUBT_SPLIT    /* PEEK, HELD of a quorum: strangers leave no majority; `holder` has the most */
+};
+
+/* Set completely on DONE, HELD and LOST, to 0 where nothing applies; unchanged otherwise.
+ *  kind          outcome                               what it tells beside the state of the lock
+ *  ACQUIRE       DONE: ours                            result, members.strangers
+ *                HELD: busy, or declined               queue, declined, grace, doubt
+ *  RELEASE       DONE: released. LOST: not ours        DONE: result. LOST: fate
+ *  EXTEND RESET  DONE: the new ttl. LOST: not ours     LOST: fate
+ *  RENEW RECOVER DONE: the new ttl. LOST: not ours     LOST: fate
+ *  BREAK         DONE: released                        grace
+ *  STOP          DONE: the marker if `stopping`, else released
+ *  BREAK STOP    LOST: another token or fence, or free
+ *  PEEK          DONE, or LOST: `token` does not hold  queue, grace, doubt, members
+ *  LIST          DONE                                  members; see struct listing
+ *  WITHDRAW      DONE: nothing of ours is left
+ *  FORGET        DONE: forgotten
  * An ACQUIRE whose id was withdrawn is answered SPENT: ask with a new one.
  * For a lock without expiry, EXTEND, RESET, RECOVER, and RENEW without an id, return FAILED/65 and
  * change nothing. An EXTEND to more than TTL_MAX_MS returns FAILED/64, and so does a STOP of a
- * whole group.
- *
- * In an answer about a group, `holder`, `fence`, `since_ms`, `ttl_ms`, `share_limit` and `slot` are
- * those of the share of `token`, if it has one. Otherwise they are those of the share that ends
- * first, except `ttl_ms`: HELD tells when the client fits by time alone, and other answers tell
- * when the last lease ends. */
+ * whole group. */
 struct answer {
     int64_t asked_ms; /* when the request was sent (CLOCK_BOOTTIME): a lease counts from here */
+    uint64_t server;  /* with `identifies`: tells this server from others; 0: not known */
+
+    struct {              /* Who waits? PEEK tells it with `waiters` */
+        int place;        /* HELD: how many waiters are before us; -1: not known */
+        unsigned waiting; /* how many clients wait, with us if we have a place; 0: not known */
+        uint64_t grants;  /* PEEK: how often a vlock has acquired the lock, unless that was
+                             forgotten after JOB_KEPT_MS without an acquire */
+    } queue;
+    struct { /* Why is the job not to run? */
+        enum declined why;
+        int64_t once_left_ms; /* DECLINED_DONE without a period: for how much longer */
+        bool has_serial;      /* DECLINED_SUPERSEDED: by a run with this `serial` */
+        uint64_t serial;
+    } declined;
+    struct {             /* Has the store got what the request's job was to record? */
+        bool unrecorded; /* it could not record that */
+        bool presumed;   /* RELEASE: the lock was not ours any more, presumably because an earlier
+                            copy of the request has released it and recorded the result */
+    } result;
+    enum fate fate;
+    enum doubt doubt;
+    struct grace grace;
+    struct members members;
+
+    /* The state of the lock: is it free, and how many hold it? */
     int64_t ttl_ms;   /* the time left; TTL_NONE: no expiry; 0: the lock is free */
-    int64_t since_ms; /* when the holder acquired the lock (wall clock); 0: not known */
-    uint64_t fence;   /* the last fence given for this lock; 0: not known */
-    bool fenced;      /* the present holder got the lock under `fence`, not an earlier one */
     bool kept;        /* HELD: the lock is free, but reserved for other clients for ttl_ms */
-    int place;        /* HELD: how many waiters are before us; -1: not known */
-    unsigned waiting; /* how many clients wait. PEEK with `waiters`; HELD with a place, which counts
-                         us, too; 0: not known */
-    uint64_t grants;  /* PEEK with `waiters`: how often a vlock has acquired the lock, unless that
-                         was forgotten after JOB_KEPT_MS without an acquire */
-    bool released;  /* LOST on RENEW, RELEASE: another process that has our token released the lock
-                       on purpose (`tell`) */
-    bool forgotten; /* LOST: a server knows nothing of the lock, so it has lost its data */
-    bool vanished;  /* LOST on RENEW, RELEASE: no vlock has ended our grant. Its key has expired, or
-                       was evicted or deleted on a server */
-    bool no_lock;   /* LOST: the key holds a value of another type, which `holder` names ("list")
-                       or, if it is not known, leaves empty */
-    bool lives; /* the lease of ttl_ms is not renewed any more (it has ended, or was stopped), but
-                   it keeps the lock for as long as its process lives. Ended: ttl_ms is 1 */
-    bool while_alive;       /* our lease does not end by time while this process lives */
-    unsigned holding;       /* how many hold the lock: 0 if it is free, 1 for a plain lock */
-    unsigned limit;         /* the smallest among the holders: 1, N or LIMIT_NONE; 0: free */
-    unsigned share_limit;   /* the limit of `holder` itself; 0: free */
-    unsigned slot;          /* of `holder`: as in struct holding */
-    enum declined declined; /* HELD */
-    int64_t once_left_ms;   /* DECLINED_DONE without a period: for how much longer */
-    bool has_serial;        /* DECLINED_SUPERSEDED: by a run with this `serial` */
-    uint64_t serial;
-    bool stopping;  /* `holder` is the marker of a stop */
-    bool preempted; /* HELD for an acquire that `preempts`: one that preempts has set that marker */
-    bool stopped;   /* LOST on RENEW, RELEASE: our grant was stopped. `holder` is then the name of
-                          who did that */
-    bool unrecorded; /* DONE: the store could not record the request's `result` */
-    bool presumed; /* DONE on RELEASE: the lock was not ours any more, presumably because an earlier
-                      copy of the request has released it and recorded the `result` */
-    bool partial;  /* PEEK: the lock's slot is moving. Who holds the lock, and for how long, is
-                      true. Whatever else is absent or 0 may be on another node */
-    bool split;    /* PEEK, HELD of a quorum: strangers leave no majority; `holder` has the most */
-    struct grace grace;     /* PEEK, HELD, BREAK */
-    struct members members; /* PEEK, LIST. ACQUIRE, if DONE: only `strangers` */
-    uint64_t server;        /* with `identifies`: tells this server from others; 0: not known */
+    uint64_t fence;   /* the last fence given for this lock; 0: not known */
+    unsigned holding; /* 0 if it is free, 1 for a plain lock */
+    unsigned limit;   /* the smallest among the holders: 1, N or LIMIT_NONE; 0: free */
+
+    /* Who holds it? In a group this, `fence` and `ttl_ms` are about the share of `token`, if it has
+     * one. Otherwise they are about the share that ends first, except `ttl_ms`: HELD tells when the
+     * client fits by time alone, and other answers tell when the last lease ends. */
+    int64_t since_ms;           /* when it acquired the lock (wall clock); 0: not known */
+    unsigned share_limit, slot; /* `limit` and `slot` as in struct holding; 0: free */
+    bool fenced;                /* it got the lock under `fence`, not an earlier one */
+    bool lives;       /* its lease is not renewed any more (it has ended, or was stopped), but it
+                         keeps the lock for as long as its process lives. Ended: ttl_ms is 1 */
+    bool while_alive; /* we hold it, and our lease does not end by time while this process lives */
+    bool stopping;    /* `holder` is the marker of a stop */
+    bool preempted;   /* HELD for an acquire that `preempts`: such a one has set that marker */
     char holder[TOKEN_MAX_BYTES + 1]; /* the holder's token, cut if it is longer; empty: free */
     char whose[TOKEN_MAX_BYTES + 1];  /* PEEK, HELD with `stopping`: the name of the holder that is
                                          being stopped; empty if that is not known */
@@ -495,6 +511,11 @@ unsigned store_traces(struct store_lock *lock, const char *id,
 /* Returns true if the request changes nothing. */
 static inline bool store_only_reads(enum request_kind kind) {
     return kind == ASK_PEEK || kind == ASK_LIST;
+}
+
+/* Returns true if a peek could not read the fence and the history, which lie on another node. */
+static inline bool store_omits_history(const struct answer *answer) {
+    return answer->doubt == DOUBT_PARTIAL && !answer->fence;
 }
 
 /* Returns true if `token` begins like the marker of a group or of a stop. */

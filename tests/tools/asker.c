@@ -136,7 +136,7 @@ static void print_peek(const struct answer *answer) {
                i ? "," : "", holders[i].token, holders[i].fence, holders[i].since_ms,
                holders[i].limit, holders[i].slot);
     printf("],\"waiters\":[");
-    for (unsigned i = 0; i < answer->waiting && i < CLIENTS; i++)
+    for (unsigned i = 0; i < answer->queue.waiting && i < CLIENTS; i++)
         printf("%s{\"token\":\"%s\",\"limit\":%u}", i ? "," : "", waiters[i].token,
                waiters[i].limit);
     printf("]");
@@ -149,7 +149,7 @@ static void ask(struct client *client, struct loop *loop) {
     enum outcome outcome =
         turn_ask(client->lock, loop, &client->request, clock_now_ms() + PATIENCE_MS, &answer, &why);
 
-    if (outcome == HELD && client->request.waits && !answer.declined)
+    if (outcome == HELD && client->request.waits && !answer.declined.why)
         store_listen(client->lock, &client->request);
     if (outcome == UNSURE || (outcome == FAILED && why.status != EXIT_USAGE))
         fprintf(stderr, "%s\n", why.text);
@@ -157,11 +157,11 @@ static void ask(struct client *client, struct loop *loop) {
            ",\"holding\":%u,\"limit\":%u,\"share_limit\":%u,\"slot\":%u,\"kept\":%d,"
            "\"declined\":%d,\"stopping\":%d,\"stopped\":%d",
            OUTCOMES[outcome], answer.holder, answer.fence, answer.ttl_ms, answer.holding,
-           answer.limit, answer.share_limit, answer.slot, answer.kept, answer.declined,
-           answer.stopping, answer.stopped);
+           answer.limit, answer.share_limit, answer.slot, answer.kept, answer.declined.why,
+           answer.stopping, answer.fate == FATE_STOPPED);
     printf(",\"preempted\":%d,\"since_ms\":%" PRId64 ",\"once_left_ms\":%" PRId64, answer.preempted,
-           answer.since_ms, answer.once_left_ms);
-    print_serial("serial", answer.has_serial, answer.serial);
+           answer.since_ms, answer.declined.once_left_ms);
+    print_serial("serial", answer.declined.has_serial, answer.declined.serial);
     if (client->request.kind == ASK_PEEK)
         print_peek(&answer);
     puts("}");

@@ -81,7 +81,7 @@ static bool renew(struct watcher *w, struct error *why) {
         tell("ours");
         return false;
     case LOST:
-        tell(answer.released ? "freed" : "lost");
+        tell(answer.fate == FATE_RELEASED ? "freed" : "lost");
         return true;
     case HELD:
     case SPENT:

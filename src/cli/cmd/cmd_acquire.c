@@ -148,7 +148,7 @@ static enum outcome acquire(struct acquire *a, struct error *why) {
     if (outcome != DONE)
         return outcome;
     outcome = acquisition_acquire(&a->acquisition, &a->ctx, why);
-    if (seen->holding <= 1 && !seen->declined) /* else it does not name all who hold the lock */
+    if (seen->holding <= 1 && !seen->declined.why) /* else it does not name all who hold the lock */
         token_output_clear(&a->output, seen->holder);
     return outcome == DONE ? pass_on(a, why) : outcome;
 }

@@ -49,7 +49,7 @@ static enum outcome forget(struct forgetting *f, struct error *why) {
 
     if (outcome != DONE)
         return outcome;
-    if (f->answer.partial && !f->answer.fence)
+    if (store_omits_history(&f->answer))
         return error_set(why, FAILED, EXIT_UNREACHABLE,
                          "nothing was forgotten, because the lock's slot is moving: retry soon");
     if (history_is_empty(&f->history)) {

@@ -104,7 +104,7 @@ static int64_t by_left(const struct answer *answer) {
 }
 
 static int64_t by_waiting(const struct answer *answer) {
-    return -(int64_t)answer->waiting;
+    return -(int64_t)answer->queue.waiting;
 }
 
 static const struct {
@@ -123,9 +123,9 @@ static int compare(const void *a, const void *b) {
 
 static bool is_wanted(const struct finding *f, const struct answer *answer) {
     /* A free lock may have waiters that could not be read. But a name alone cannot be marked. */
-    if (answer->partial && !f->ctx.options->value[OPT_PLAIN_NAMES])
+    if (answer->doubt == DOUBT_PARTIAL && !f->ctx.options->value[OPT_PLAIN_NAMES])
         return true;
-    return answer->ttl_ms || answer->waiting || answer->members.strangers ||
+    return answer->ttl_ms || answer->queue.waiting || answer->members.strangers ||
            answer->grace.left_ms || f->ctx.options->value[OPT_ALL] ||
            f->ctx.options->value[OPT_RUNS];
 }
@@ -150,7 +150,7 @@ static void arrange(struct finding *f, ranking *rank) {
         struct answer answer;
 
         if (lock->answer)
-            f->partial += holder_restore(lock->answer, &answer)->partial;
+            f->partial += holder_restore(lock->answer, &answer)->doubt == DOUBT_PARTIAL;
         if (lock->answer && (f->late.is_asked ? judge(f, lock, now_ms) : is_wanted(f, &answer))) {
             lock->rank = rank(&answer);
             survey->locks[kept++] = lock;

@@ -90,7 +90,8 @@ static enum outcome ask_to_reset(struct context *ctx, struct full_ttl ttl, struc
         warn_of_no_effect(ctx, answer.ttl_ms, ttl.ms);
     if (outcome != LOST)
         return outcome;
-    if (ctx->options->value[OPT_RECOVER] && answer.ttl_ms == 0 && !(recover && answer.forgotten))
+    if (ctx->options->value[OPT_RECOVER] && answer.ttl_ms == 0 &&
+        !(recover && answer.fate == FATE_FORGOTTEN))
         reason = recover ? ": it was released, or another vlock has held it since"
                          : ": a token without its fence cannot be recovered: use --token-file";
     if (*reason)

@@ -38,7 +38,7 @@ static enum outcome release(struct context *ctx, bool if_held, struct error *why
     if (context_store(ctx, why) != DONE)
         return FAILED;
     outcome = context_ask(ctx, &request, &answer, why);
-    if (outcome == LOST && answer.stopped)
+    if (outcome == LOST && answer.fate == FATE_STOPPED)
         end_endless_stop(ctx, request, &answer);
     status = outcome == LOST ? EXIT_NOT_OWNED : (int)why->status;
     log_end(ctx, log_outcome(DONE, outcome == DONE ? EXIT_DONE : status),
@@ -49,7 +49,7 @@ static enum outcome release(struct context *ctx, bool if_held, struct error *why
         return outcome;
     holder_describe_instead(holder, sizeof holder, &answer, ctx->address.kind != ADDRESS_LOCAL);
     return error_set(why, LOST, EXIT_NOT_OWNED, "not owned%s: %s",
-                     answer.stopped ? "" : ", nothing released", holder);
+                     answer.fate == FATE_STOPPED ? "" : ", nothing released", holder);
 }
 
 /* Ends the command if the lock is not ours any more, but the token file could not be removed.

@@ -154,7 +154,7 @@ static enum outcome adopt(struct run *run, struct error *why) {
     lock_init(lock, ctx->at, ctx->name, ctx->token, terms);
     lock_adopt(lock, held);
     run->acq.busy = false;
-    run->acq.holder.declined = DECLINED_NOT;
+    run->acq.holder.declined.why = DECLINED_NOT;
     if (command_env_adopt(ctx->name, ctx->token, lock->endless ? TTL_NONE : lock->ttl_ms, why) !=
         DONE)
         return FAILED;
@@ -172,7 +172,7 @@ static enum outcome take_own(struct run *run, struct guard *guard, bool again, s
         enclosing_shell_has(&run->ctx.shell, run->acq.holder.holder) &&
         lock_is_covered(run->acq.lock, &run->acq.holder))
         outcome = adopt(run, why);
-    else if (outcome == HELD && run->acq.job.unranked && run->acq.holder.declined)
+    else if (outcome == HELD && run->acq.job.unranked && run->acq.holder.declined.why)
         outcome = error_set(why, LOST, EXIT_NOT_OWNED,
                             "the token of this shell does not hold the lock any more, and a build "
                             "with a greater --serial may have had it: run the whole job again; if "
@@ -232,7 +232,7 @@ static enum outcome take_latest(struct run *run, struct guard *guard, struct err
     acq->wait_ms = 0;
     acq->job.skips = acq->job.latest = acq->job.preempts = acq->job.has_serial = false;
     outcome = take_own(run, guard, false, why);
-    if (outcome != DONE && (outcome != HELD || acq->holder.declined))
+    if (outcome != DONE && (outcome != HELD || acq->holder.declined.why))
         return outcome;
     acq->busy = false;
     *why = cannot;
@@ -357,7 +357,7 @@ static void say_released(struct run *run, const struct set_member *member) {
     char text[sizeof why.text + 80];
 
     messages.name = lock->name;
-    if (outcome == LOST && (lock->adopted || !answer->released)) {
+    if (outcome == LOST && (lock->adopted || answer->fate != FATE_RELEASED)) {
         run->lost = true;
         message_error(&messages, &why);
     } else if (outcome != DONE && lock->adopted) {

@@ -123,7 +123,7 @@ static void put_waiters(const struct status *s) {
     const struct waiter *waiters = s->details->waiters;
     unsigned count = report_listed(&s->answer, waiters, SHOWN_WAITERS);
 
-    sheet_put(&s->sheet, label(s, "waiting").text, "%u", s->answer.waiting);
+    sheet_put(&s->sheet, label(s, "waiting").text, "%u", s->answer.queue.waiting);
     for (unsigned i = 0; i < count; i++) {
         char who[HOLDER_WHO_BYTES], since[HOLDER_WHEN_BYTES], limit[32] = "";
         struct token_holder holder = {.pid = 0};
@@ -138,8 +138,8 @@ static void put_waiters(const struct status *s) {
         sheet_put(&s->sheet, numbered(s, i + 1).text, "%s since %s%s%s%s%s", who, since,
                   *holder.note ? " (" : "", holder.note, *holder.note ? ")" : "", limit);
     }
-    if (s->answer.waiting > count)
-        sheet_put(&s->sheet, label(s, "").text, "and %u more", s->answer.waiting - count);
+    if (s->answer.queue.waiting > count)
+        sheet_put(&s->sheet, label(s, "").text, "and %u more", s->answer.queue.waiting - count);
 }
 
 static void put_free(const struct status *s) {
@@ -203,17 +203,18 @@ static void put_text(struct status *s, FILE *to) {
         put_holder(s);
     else
         put_free(s);
-    if (s->answer.split)
+    if (s->answer.doubt == DOUBT_SPLIT)
         sheet_put(&s->sheet, label(s, "split").text, "no token has a majority of the servers");
-    if (s->answer.grants)
+    if (s->answer.queue.grants)
         sheet_put(&s->sheet, label(s, "acquired").text, "%llu time%s",
-                  (unsigned long long)s->answer.grants, s->answer.grants == 1 ? "" : "s");
+                  (unsigned long long)s->answer.queue.grants,
+                  s->answer.queue.grants == 1 ? "" : "s");
     sheet_put(&s->sheet, label(s, "store").text, "%s", s->ctx.address.shown);
     put_members(s);
-    if (s->answer.partial)
+    if (s->answer.doubt == DOUBT_PARTIAL)
         sheet_put(&s->sheet, label(s, "unread").text, "the waiters%s: the lock's slot is moving",
                   s->answer.fence ? "" : ", the fence and the last run");
-    else if (held || s->answer.waiting)
+    else if (held || s->answer.queue.waiting)
         put_waiters(s);
     history_tell(&s->details->history, s->answer.holding > 0, s->zone, put_past, &s->sheet);
 }

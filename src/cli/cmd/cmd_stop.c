@@ -51,7 +51,7 @@ static void describe_marker(char text[HOLDER_BYTES], const struct eviction *e,
 /* While a slot moves, the table of a group may be on another node. */
 static bool may_remain(const struct answer *marker, const struct answer *now) {
     return strcmp(now->holder, marker->holder) == 0 ||
-           (now->partial && text_begins(now->holder, STORE_GROUP_MARKER));
+           (now->doubt == DOUBT_PARTIAL && text_begins(now->holder, STORE_GROUP_MARKER));
 }
 
 /* Waits until `marker` is gone (DONE), or until `deadline_ms` (HELD/75). */

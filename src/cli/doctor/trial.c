@@ -321,8 +321,9 @@ static void look_at(struct doctor *d, const struct surveyed *lock, unsigned *sta
     if (answer && answer->ttl_ms == TTL_NONE && since_ms && clock_wall_ms() - since_ms > DAY_MS)
         f = doctor_note(d, "stale", RESULT_WARN,
                         "%s has been held for more than a day, and never expires", name);
-    else if (answer && answer->waiting > MANY_WAITERS)
-        f = doctor_note(d, "stale", RESULT_WARN, "%u clients wait for %s", answer->waiting, name);
+    else if (answer && answer->queue.waiting > MANY_WAITERS)
+        f = doctor_note(d, "stale", RESULT_WARN, "%u clients wait for %s", answer->queue.waiting,
+                        name);
     if (!f)
         return;
     doctor_advise(f, "its holder may have gone", "vlock status %s; vlock break %s", word, word);

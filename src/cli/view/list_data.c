@@ -151,9 +151,9 @@ static struct sample sample_of(enum metric metric, const struct answer *a, const
     case LEASE_SECONDS:
         return seconds(a->ttl_ms && a->ttl_ms != TTL_NONE, a->ttl_ms);
     case WAITERS:
-        return (struct sample){!a->partial, a->waiting};
+        return (struct sample){a->doubt != DOUBT_PARTIAL, a->queue.waiting};
     case ACQUISITIONS:
-        return (struct sample){a->grants != 0, (double)a->grants};
+        return (struct sample){a->queue.grants != 0, (double)a->queue.grants};
     case HOLDERS:
         return (struct sample){true, a->holding};
     case SUCCESS_SECONDS:
@@ -179,7 +179,7 @@ static struct sample sample_of(enum metric metric, const struct answer *a, const
     case GRACE_SECONDS:
         return seconds(a->grace.left_ms != 0, a->grace.left_ms);
     case PARTIAL:
-        return (struct sample){a->partial, 1};
+        return (struct sample){a->doubt == DOUBT_PARTIAL, 1};
     case METRICS:
         break;
     }
@@ -193,7 +193,7 @@ static struct sample read_metric(enum metric metric, const struct surveyed *lock
     holder_restore(lock->answer, &answer);
     if (lock->history)
         history_restore(lock->history, &history);
-    return sample_of(metric, &answer, &history, lock->history && (!answer.partial || answer.fence));
+    return sample_of(metric, &answer, &history, lock->history && !store_omits_history(&answer));
 }
 
 /* OpenMetrics describes a counter under its name without the suffix, and the text format of

@@ -113,19 +113,19 @@ static void fill_holder(struct row *row, const struct answer *answer, bool has_s
 }
 
 static void fill_lock(struct row *row, const struct answer *answer, const struct surveyed *lock) {
-    snprintf(row->cell[WAITING], CELL_BYTES, "%u", answer->waiting);
+    snprintf(row->cell[WAITING], CELL_BYTES, "%u", answer->queue.waiting);
     if (answer->ttl_ms) {
         fill_holder(row, answer, answer->stopping || lock->stopping);
     } else {
         for (enum column i = HOLDER; i <= LEFT; i++)
             write_cell(row, i, "-");
-        explain(row,
-                answer->waiting && !answer->grace.left_ms ? "(free: being handed over)" : "(free)");
+        explain(row, answer->queue.waiting && !answer->grace.left_ms ? "(free: being handed over)"
+                                                                     : "(free)");
     }
     remark_on_stops(row, answer, lock->stopping);
-    if (answer->partial)
+    if (answer->doubt == DOUBT_PARTIAL)
         mark_unread(row, WAITING, WAITING);
-    else if (answer->split)
+    else if (answer->doubt == DOUBT_SPLIT)
         explain(row, "(split: no token has a majority)");
     else if (answer->members.strangers && !answer->ttl_ms)
         explain(row, "(free, but a member has a foreign key)");
@@ -241,7 +241,7 @@ static void fill_runs(struct row *row, const struct answer *answer, const struct
     remark_on_stops(row, answer, lock->stopping);
     if (late && history_has_uncounted(&history))
         add_remark(row, "(a run without --once does not count)");
-    if (answer->partial && !answer->fence)
+    if (store_omits_history(answer))
         mark_unread(row, HOST, SKIPS);
 }
 

@@ -171,7 +171,7 @@ struct local_step {
     int64_t success_ms;     /* DECLINED_DONE: when that success began */
     struct rank superseder; /* DECLINED_SUPERSEDED */
     enum declined declined;
-    uint64_t stopped_fence; /* of the asker's grant, if the answer says that it was `stopped` */
+    uint64_t stopped_fence; /* of the asker's grant, if the answer is to say FATE_STOPPED */
     bool noted;             /* the journal has changed. If nothing else has, its write may fail */
     bool arrived;           /* the asker is the latest waiter now */
     bool unrecorded;        /* as in struct answer */

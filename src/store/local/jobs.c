@@ -216,18 +216,19 @@ void local_job_answer(const struct local_step *step, enum outcome outcome, struc
     const struct journal *journal = &step->record.journal;
     const struct job *job = &step->request->job;
 
-    out->declined = step->declined;
-    out->unrecorded = step->unrecorded;
+    out->declined.why = step->declined;
+    out->result.unrecorded = step->unrecorded;
     out->preempted = outcome == HELD && job->preempts && out->stopping && !step->declined &&
                      journal->preempted_fence == step->record.fence;
     if (step->declined == DECLINED_DONE) {
         out->since_ms = step->success_ms;
         if (!job->period.ends_ms)
-            out->once_left_ms = step->success_ms + job->once_ms - journal->history.held_back_ms;
+            out->declined.once_left_ms =
+                step->success_ms + job->once_ms - journal->history.held_back_ms;
     }
     if (step->declined == DECLINED_SUPERSEDED && !job->unranked) {
         memcpy(out->holder, journal->history.superseder, sizeof out->holder);
-        out->has_serial = step->superseder.has_serial;
-        out->serial = step->superseder.serial;
+        out->declined.has_serial = step->superseder.has_serial;
+        out->declined.serial = step->superseder.serial;
     }
 }

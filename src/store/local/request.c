@@ -133,10 +133,11 @@ static void fill_answer(const struct local_step *step, enum outcome outcome, str
         .asked_ms = step->now_ms,
         .fence = record->fence,
         .fenced = step->held,
-        .place = outcome == HELD ? step->place : -1,
-        .waiting = step->waiting,
-        .grants = record->grants,
-        .released = outcome == LOST && id && record_was_freed(record, id),
+        .queue.place = outcome == HELD ? step->place : -1,
+        .queue.waiting = step->waiting,
+        .queue.grants = record->grants,
+        .fate =
+            outcome == LOST && id && record_was_freed(record, id) ? FATE_RELEASED : FATE_UNKNOWN,
     };
     out->kept = step->kept;
     if (step->kept)

@@ -92,8 +92,8 @@ void local_stop_answer(const struct local_step *step, struct answer *out) {
     /* After the stop of a share that was only kept, `holder` is another share. */
     out->stopping = text_begins(out->holder, STORE_STOP_MARKER) &&
                     !(step->request->kind == ASK_STOP && step->group && !step->share);
-    out->stopped = step->stopped_fence != 0;
-    if (out->stopped)
-        snprintf(out->holder, sizeof out->holder, "%s",
-                 last->fence == step->stopped_fence ? last->by : "");
+    if (!step->stopped_fence || out->fate)
+        return;
+    out->fate = FATE_STOPPED;
+    stpcpy(out->holder, last->fence == step->stopped_fence ? last->by : "");
 }

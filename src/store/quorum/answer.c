@@ -15,13 +15,13 @@ void answer_newest(struct ballot *b, const struct view *view) {
     struct answer *answer = &b->answer;
     bool passed = !view->left_ms && foreign_has_passed(b, view);
 
-    *answer =
-        (struct answer){.asked_ms = b->round_ms,
-                        .fence = passed ? view->most.fence : b->newest.grant.fence,
-                        .grants = passed ? view->most.grants : value_number(&b->newest, "grants"),
-                        .place = view->most.place,
-                        .waiting = view->most.place >= 0 ? view->most.queued : 0,
-                        .members.count = (uint8_t)b->panel->count};
+    *answer = (struct answer){.asked_ms = b->round_ms,
+                              .fence = passed ? view->most.fence : b->newest.grant.fence,
+                              .queue.grants =
+                                  passed ? view->most.grants : value_number(&b->newest, "grants"),
+                              .queue.place = view->most.place,
+                              .queue.waiting = view->most.place >= 0 ? view->most.queued : 0,
+                              .members.count = (uint8_t)b->panel->count};
     for (unsigned i = 0; i < b->panel->count; i++) {
         const struct seat *seat = &b->seats[i];
         uint8_t bit = (uint8_t)(1U << i);
@@ -56,8 +56,8 @@ void answer_written(struct ballot *b) {
     RAISE(left_ms, b->call.ttl_ms);
     b->answer = (struct answer){.asked_ms = b->round_ms,
                                 .fence = b->call.value.grant.fence,
-                                .place = -1,
-                                .unrecorded = b->answer.unrecorded};
+                                .queue.place = -1,
+                                .result.unrecorded = b->answer.result.unrecorded};
     b->answer.members.strangers = foreign_rivals(b);
     if (!*b->call.value.grant.id)
         return;

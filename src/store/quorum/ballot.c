@@ -120,7 +120,7 @@ void ballot_fail(struct ballot *b, enum shortfall shortfall, unsigned counted) {
 static void leave(struct ballot *b, const struct view *view, bool skips, int64_t now_ms) {
     bool calm = view->most.skip_ms + PATIENCE_MS < (int64_t)(rules_clock_us(b, now_ms) / 1000);
 
-    b->call.notes_held_back = b->request.kind == ASK_ACQUIRE && b->answer.declined;
+    b->call.notes_held_back = b->request.kind == ASK_ACQUIRE && b->answer.declined.why;
     if (!skips && !b->call.notes_held_back && !b->acquire.queued)
         return;
     b->leads = false;
@@ -136,13 +136,13 @@ static void answer(struct ballot *b, const struct view *view, int64_t now_ms) {
     const struct request *request = &b->request;
 
     if (request->kind == ASK_ACQUIRE && b->outcome == HELD) {
-        if (request->waits && timing_will_wait(b, now_ms) && !b->answer.declined &&
+        if (request->waits && timing_will_wait(b, now_ms) && !b->answer.declined.why &&
             !b->call.ticket) {
             ballot_prepare(b, IF_FREE, now_ms); /* only now can it take a place */
             return;
         }
-        if (b->answer.declined || !request->waits)
-            leave(b, view, request->job.skips && !b->answer.declined, now_ms);
+        if (b->answer.declined.why || !request->waits)
+            leave(b, view, request->job.skips && !b->answer.declined.why, now_ms);
     }
     if (!request->waiters || !plain_begin(b, now_ms))
         b->phase = PHASE_ANSWERED;
@@ -409,7 +409,7 @@ static void take(struct ballot *b, const struct request *request, const struct o
     b->tries = 0;
     b->pause_ms = 5;
     b->wait_ends_ms = occasion->deadline_ms;
-    b->wrote = b->unsure = b->misfit = b->answer.unrecorded = false;
+    b->wrote = b->unsure = b->misfit = b->answer.result.unrecorded = false;
     b->call.skips = request->kind == ASK_WITHDRAW && request->job.skips;
     b->call.skipped = 0;
     b->call.notes_held_back = false;
@@ -433,7 +433,7 @@ static void begin_withdrawal(struct ballot *b, int64_t now_ms) {
         view_take(b, &view);
         b->outcome = DONE;
         leave(b, &view, b->request.job.skips, now_ms);
-        b->answer = (struct answer){.asked_ms = now_ms, .place = -1};
+        b->answer = (struct answer){.asked_ms = now_ms, .queue.place = -1};
         b->phase = PHASE_ANSWERED;
         return;
     }

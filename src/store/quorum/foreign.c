@@ -107,8 +107,8 @@ void foreign_answer(struct ballot *b, const struct view *view, const struct told
     }
     answer_newest(b, view);
     b->answer.fence = least->fence;
-    b->answer.grants = least->grants;
-    b->answer.split = alike < b->panel->needed;
+    b->answer.queue.grants = least->grants;
+    b->answer.doubt = alike < b->panel->needed ? DOUBT_SPLIT : DOUBT_NONE;
     answer_holder(&b->answer, like->token, left_ms, least->fenced);
 }
 

@@ -129,8 +129,8 @@ bool member_read(const struct answer *answer, const char *text, struct told *out
                          .blank = strchr(signs, 'b'),
                          .other_seat = seat ? *seat - '0' : -1,
                          .fenced = answer->fenced,
-                         .place = answer->place,
-                         .queued = answer->waiting,
+                         .place = answer->queue.place,
+                         .queued = answer->queue.waiting,
                          .left_ms = answer->ttl_ms,
                          .fence = answer->fence,
                          .server = answer->server};

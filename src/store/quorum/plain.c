@@ -77,7 +77,7 @@ void plain_hear(struct ballot *b, unsigned member, const struct store_event *eve
                           .fence = answer->fence};
     stpcpy(told->token, answer->holder);
     if (b->request.kind == ASK_PEEK)
-        b->answer.waiting = answer->waiting;
+        b->answer.queue.waiting = answer->queue.waiting;
 }
 
 static void end_with(struct ballot *b, enum outcome outcome, const struct view *view) {

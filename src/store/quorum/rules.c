@@ -51,7 +51,7 @@ static void record(struct ballot *b, int64_t now_ms) {
     if (kind == ASK_BREAK && request->by)
         value_record(&b->call.value, &broken, request->by, wall_ms(b, now_ms));
     else if (kind == ASK_RELEASE || kind == ASK_RESET || kind == ASK_RENEW)
-        b->answer.unrecorded =
+        b->answer.result.unrecorded =
             !value_record(&b->call.value, &request->job, NULL, wall_ms(b, now_ms));
 }
 
@@ -164,10 +164,10 @@ static bool is_declined(struct ballot *b, int64_t now_ms) {
     value_success(&b->newest, &success);
     if (!job->once_ms || !success_holds_back(&success, job, wall_ms(b, now_ms)))
         return false;
-    b->answer.declined = DECLINED_DONE;
+    b->answer.declined.why = DECLINED_DONE;
     b->answer.since_ms = success.began_ms;
     if (!job->period.ends_ms)
-        b->answer.once_left_ms = success.began_ms + job->once_ms - wall_ms(b, now_ms);
+        b->answer.declined.once_left_ms = success.began_ms + job->once_ms - wall_ms(b, now_ms);
     return true;
 }
 
@@ -264,9 +264,9 @@ static enum plan decide_over(struct ballot *b, const struct view *view, int64_t 
 
     answer_whoever(b, view);
     b->outcome = *b->target.id && has_ended_well(b, loss, now_ms) ? DONE : LOST;
-    b->answer.released = loss == LOSS_RELEASED;
-    b->answer.forgotten = !b->answer.fence && !b->answer.ttl_ms;
-    b->answer.unrecorded = loss && b->request.job.result.outcome;
+    if (loss == LOSS_RELEASED || (!b->answer.fence && !b->answer.ttl_ms))
+        b->answer.fate = loss == LOSS_RELEASED ? FATE_RELEASED : FATE_FORGOTTEN;
+    b->answer.result.unrecorded = loss && b->request.job.result.outcome;
     if (b->outcome == DONE && kind == ASK_RESET)
         b->answer.ttl_ms = 1;
     if (*b->target.id && grant_equals(newest, &b->target) &&
@@ -314,7 +314,7 @@ static enum plan decide_token(struct ballot *b, const struct view *view, int64_t
         enum plan plan = decide_over(b, view, now_ms);
 
         if (view->alike < b->panel->needed) /* what is left of the grant holds nothing */
-            b->answer = (struct answer){.place = -1, .released = b->answer.released};
+            b->answer = (struct answer){.queue.place = -1, .fate = b->answer.fate};
         return plan;
     }
     if (!ends && view->heard + view->open - view->foreign_keys < b->panel->needed)

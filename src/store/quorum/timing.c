@@ -265,7 +265,7 @@ bool timing_goes_to_queue(struct ballot *b, int64_t now_ms) {
     panel->passed.key = 0;
     b->acquire.ticket = panel->passed.ticket;
     b->outcome = HELD;
-    b->answer = (struct answer){.asked_ms = now_ms, .ttl_ms = 1, .kept = true, .place = -1};
+    b->answer = (struct answer){.asked_ms = now_ms, .ttl_ms = 1, .kept = true, .queue.place = -1};
     return true;
 }
 
@@ -306,12 +306,12 @@ void timing_listen_at(struct ballot *b, struct seat *seat) {
 /* The members ring the first waiter. The first few also look when the lease or the turn ends. */
 void ballot_listen(struct ballot *b, const struct request *request, int64_t now_ms) {
     const struct answer *last = &b->answer;
-    int place = last->place > 0 ? last->place : 0;
+    int place = last->queue.place > 0 ? last->queue.place : 0;
 
     b->request.kind = request->kind;
     b->phase = PHASE_LISTENING;
     b->notified = false;
-    b->resume_ms = now_ms + (last->split ? SPLIT_MS : waiting_slow_ms(place));
+    b->resume_ms = now_ms + (last->doubt == DOUBT_SPLIT ? SPLIT_MS : waiting_slow_ms(place));
     if ((place < RANKS || last->kept) && last->ttl_ms)
         b->resume_ms =
             clock_earlier(b->resume_ms,

@@ -283,15 +283,15 @@ static bool read_fact(const struct request *request, const redisReply *name,
     if (request->history)
         read_of_history(name, text, request->history);
     if (valkey_is_text(name, "serial"))
-        out->has_serial = read_serial(text, &out->serial);
+        out->declined.has_serial = read_serial(text, &out->declined.serial);
     else if (valkey_is_text(name, "rests") && read_numbers(text, 1, &number))
-        out->once_left_ms = number;
+        out->declined.once_left_ms = number;
     else if (valkey_is_text(name, "told") && request->kind == ASK_CALL)
         text_copy(request->call.told, TOLD_BYTES, text, value->len);
     else if (valkey_is_text(name, "name"))
         read_name(text, out->holder);
     else if (valkey_is_text(name, "vanished"))
-        out->vanished = true;
+        out->fate = out->fate ? out->fate : FATE_VANISHED;
     else if (valkey_is_text(name, "whose"))
         read_whose(request, text, out);
     else if (valkey_is_text(name, "since") && read_numbers(text, 1, &number))

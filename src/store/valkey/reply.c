@@ -63,21 +63,21 @@ static bool read_answer(const struct request *request, const redisReply *reply,
     if (store_only_reads(request->kind) && !request->token && *verdict != YES)
         return false;
     *out = (struct answer){.asked_ms = out->asked_ms,
-                           .place = -1,
+                           .queue.place = -1,
                            .ttl_ms = valkey_ttl_of(part(reply, AT_LEFT)->integer),
                            .fence = strtoull(part(reply, AT_FENCE)->str, NULL, 10),
                            .fenced = bits & BIT_FENCED,
                            .kept = bits & BIT_RESERVED,
-                           .released = bits & BIT_RELEASED,
-                           .stopped = bits & BIT_STOPPED,
+                           .fate = bits & BIT_RELEASED  ? FATE_RELEASED
+                                   : bits & BIT_STOPPED ? FATE_STOPPED
+                                                        : FATE_UNKNOWN,
                            .preempted = bits & BIT_PREEMPTED,
-                           .unrecorded = bits & BIT_UNRECORDED};
+                           .result.unrecorded = bits & BIT_UNRECORDED};
     if (out->fenced)
         out->since_ms = (int64_t)(out->fence / 1000); /* a fence is the time of its grant in us */
     valkey_copy_token(out->holder, part(reply, AT_VALUE)->str, part(reply, AT_VALUE)->len);
     out->holding = out->limit = out->share_limit = out->ttl_ms && !out->kept;
     out->stopping = text_begins(out->holder, STORE_STOP_MARKER);
-    out->forgotten = *verdict == NO && out->ttl_ms == 0 && out->fence == 0;
     return true;
 }
 
@@ -110,9 +110,9 @@ static bool read_place(const redisReply *reply, size_t count, struct answer *out
     if ((count != AT_RUN && !counts) || !has_types(reply, AT_TICKET, counts ? "sisi" : "sis") ||
         !is_count(part(reply, AT_PLACE), -1) || (counts && !is_count(part(reply, AT_QUEUED), 0)))
         return false;
-    out->place = (int)part(reply, AT_PLACE)->integer;
+    out->queue.place = (int)part(reply, AT_PLACE)->integer;
     if (counts)
-        out->waiting = (unsigned)part(reply, AT_QUEUED)->integer;
+        out->queue.waiting = (unsigned)part(reply, AT_QUEUED)->integer;
     return text_copy(told->ticket, sizeof told->ticket, part(reply, AT_TICKET)->str,
                      part(reply, AT_TICKET)->len) &&
            text_copy(told->run, sizeof told->run, part(reply, AT_RUN)->str,
@@ -174,8 +174,8 @@ static bool read_waiters(const struct request *request, const redisReply *reply,
         waiter->limit = 1;
         valkey_copy_token(waiter->token, blank + 1, one->len - (size_t)(blank + 1 - one->str));
     }
-    out->waiting = (unsigned)part(reply, AT_WAITING)->integer;
-    out->grants = (uint64_t)part(reply, AT_GRANTS)->integer;
+    out->queue.waiting = (unsigned)part(reply, AT_WAITING)->integer;
+    out->queue.grants = (uint64_t)part(reply, AT_GRANTS)->integer;
     return true;
 }
 
@@ -242,11 +242,12 @@ bool valkey_read_reply(const struct valkey_lock *lock, const redisReply *reply,
         return false;
     note_whole(out, part(reply, AT_BITS)->integer, told);
     has_facts = part(reply, AT_BITS)->integer & BIT_FACTS;
-    if (lock->ask.keys < 2) /* the script has not looked at the fence */
-        out->forgotten = false;
-    out->partial = request->kind == ASK_PEEK && lock->ask.retry.fewer;
-    out->presumed = request->kind == ASK_RELEASE && *verdict == NO;
-    if (out->stopped) /* a fact names who did it, if that is known */
+    /* With one key, the script has not looked at the fence. */
+    if (*verdict == NO && !out->fate && !out->ttl_ms && !out->fence && lock->ask.keys > 1)
+        out->fate = FATE_FORGOTTEN;
+    out->doubt = request->kind == ASK_PEEK && lock->ask.retry.fewer ? DOUBT_PARTIAL : DOUBT_NONE;
+    out->result.presumed = request->kind == ASK_RELEASE && *verdict == NO;
+    if (out->fate == FATE_STOPPED) /* a fact names who did it, if that is known */
         *out->holder = '\0';
     if (!read_additions(request, reply, reply->elements - has_facts, out, told) ||
         (has_facts && !valkey_read_facts(request, reply->element[reply->elements - 1], out, told)))

@@ -78,7 +78,7 @@ static void complete(struct valkey_lock *lock, struct answer *answer) {
     answer->limit = stages->limit;
     answer->share_limit = stages->share_limit;
     answer->slot = stages->slot;
-    answer->unrecorded = lock->request.job.result.outcome != NULL;
+    answer->result.unrecorded = lock->request.job.result.outcome != NULL;
 }
 
 /* Returns true if another stage follows the one that was answered DONE. */

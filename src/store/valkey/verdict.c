@@ -40,7 +40,8 @@ static enum outcome verdict_means(const struct valkey_lock *lock, enum verdict v
         /* An earlier attempt, whose reply was lost, may have released the lock. If another client
          * holds it now, it acquired it later. */
         return (kind == ASK_RELEASE || kind == ASK_BREAK || kind == ASK_STOP) &&
-                       lock->ask.retry.again && !out->answer.released && !out->answer.stopped
+                       lock->ask.retry.again && out->answer.fate != FATE_RELEASED &&
+                       out->answer.fate != FATE_STOPPED
                    ? DONE
                    : LOST;
     case ENDLESS:
@@ -51,7 +52,7 @@ static enum outcome verdict_means(const struct valkey_lock *lock, enum verdict v
         return error_set(why, SPENT, EXIT_UNREACHABLE, "the request was withdrawn before");
     case SUCCEEDED:
     case SUPERSEDED:
-        out->answer.declined = verdict == SUCCEEDED ? DECLINED_DONE : DECLINED_SUPERSEDED;
+        out->answer.declined.why = verdict == SUCCEEDED ? DECLINED_DONE : DECLINED_SUPERSEDED;
         return HELD;
     case VERDICTS:
         break;
@@ -108,7 +109,7 @@ static enum attempt_end lost_to_another_type(const char *error, struct store_eve
     const char *type = server_error_type(error);
     struct answer *answer = &out->answer;
 
-    *answer = (struct answer){.no_lock = true, .ttl_ms = TTL_NONE, .place = -1};
+    *answer = (struct answer){.fate = FATE_OVERWRITTEN, .ttl_ms = TTL_NONE, .queue.place = -1};
     text_copy(answer->holder, sizeof answer->holder, type ? type : "", type ? strlen(type) : 0);
     out->outcome = LOST;
     return ATTEMPT_ANSWERED;
@@ -254,7 +255,7 @@ static bool hear_shards(struct valkey_lock *lock, const redisReply *reply,
     if (!valkey_shards_read(lock, reply))
         return valkey_go_on(lock, STEP_REQUEST);
     out->outcome = DONE;
-    out->answer = (struct answer){.asked_ms = lock->ask.asked_ms, .place = -1};
+    out->answer = (struct answer){.asked_ms = lock->ask.asked_ms, .queue.place = -1};
     return valkey_attempt_over(lock, ATTEMPT_ANSWERED, out);
 }
 

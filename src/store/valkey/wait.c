@@ -198,10 +198,10 @@ void valkey_wait_answered(struct valkey_lock *lock, const struct answer *answer,
         wait->run_on = lock->node->on.number;
     }
     know(wait, answer, told);
-    wait->place = *lock->id ? answer->place : 0;
+    wait->place = *lock->id ? answer->queue.place : 0;
     if (!wait->rung) { /* a message may overtake the answer to an earlier request */
         wait->granted = false;
-        wait->queued_on = answer->place >= 0 && !wait->polls ? lock->node->on.number : 0;
+        wait->queued_on = answer->queue.place >= 0 && !wait->polls ? lock->node->on.number : 0;
     }
     wait->slow_ms = clock_spread_ms(waiting_slow_ms(wait->place));
     wait->pause_ms = clock_earlier(wait->pause_ms * 2, POLL_MOST_MS);

@@ -12,7 +12,7 @@
  * `waited_s`. */
 static int64_t next_s(int64_t waited_s) {
     const struct messages messages = {.name = "n"};
-    const struct answer answer = {.ttl_ms = 60000, .holder = "t", .place = -1};
+    const struct answer answer = {.ttl_ms = 60000, .holder = "t", .queue.place = -1};
     struct progress progress;
 
     progress_begin(&progress, &messages, "local:");

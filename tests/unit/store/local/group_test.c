@@ -64,7 +64,7 @@ static void test_stopped_waiter(void) {
     while (queue_for(&all[3], 3, 2) == HELD && is_woken(&all[3], "k", 3))
         ;
     check(holds(one, 3) && holds(one, 0) && !holds(one, 2), "that costs the next one a claim");
-    check(queue_for(&all[2], 2, 2) == HELD && all[2].answer.place == 0,
+    check(queue_for(&all[2], 2, 2) == HELD && all[2].answer.queue.place == 0,
           "the waiter comes back to the front");
 }
 

@@ -28,11 +28,11 @@ static void test_no_bell(void) {
     hold(directory, &holder, "none");
     if (mkdir(bell_of(1), 0700) != 0)
         exit(2);
-    check(stand(&poller, directory, "none", 1) == HELD && poller.answer.place == -1 &&
+    check(stand(&poller, directory, "none", 1) == HELD && poller.answer.queue.place == -1 &&
               wakes(&poller, "none", 1),
           "a waiter that can have no bell looks again and again");
     stand(&waiter, directory, "none", 2);
-    check(waiter.answer.place == 0 && release(&holder, "none", 0) == DONE &&
+    check(waiter.answer.queue.place == 0 && release(&holder, "none", 0) == DONE &&
               ask_waiting(&poller, "none", 1) == HELD && ask_waiting(&waiter, "none", 2) == DONE,
           "and overtakes nobody");
     release(&waiter, "none", 2);
@@ -66,9 +66,9 @@ static void test_false_bells(void) {
     fd = open(other, O_RDONLY | O_CLOEXEC);
     check(read(fd, &byte, 1) == 0, "and nothing is written to it");
     close(fd);
-    check(ask_waiting(&all[2], "false", 2) == HELD && all[2].answer.place == 0 &&
-              ask_waiting(&all[1], "false", 1) == HELD && all[1].answer.place == 0 &&
-              ask_waiting(&all[2], "false", 2) == HELD && all[2].answer.place == 1,
+    check(ask_waiting(&all[2], "false", 2) == HELD && all[2].answer.queue.place == 0 &&
+              ask_waiting(&all[1], "false", 1) == HELD && all[1].answer.queue.place == 0 &&
+              ask_waiting(&all[2], "false", 2) == HELD && all[2].answer.queue.place == 1,
           "a waiter that was passed over comes back with another bell, to its old place");
     check(ask_waiting(&all[4], "false", 4) == DONE && release(&all[4], "false", 4) == DONE &&
               was_rung(&all[1]) && ask_waiting(&all[1], "false", 1) == DONE,
@@ -94,7 +94,7 @@ static void test_damage(void) {
     check(release(&holder, "damage", 0) == DONE && local_is_held(&holder, "damage", token_of(3)),
           "a damaged entry is passed over");
     check(ask_waiting(&all[2], "damage", 2) == HELD && ask_waiting(&all[1], "damage", 1) == HELD &&
-              all[1].answer.place == 0,
+              all[1].answer.queue.place == 0,
           "its waiter comes back to its old place");
     if (ftruncate(fd, RECORD_BYTES) != 0)
         exit(2);
@@ -116,15 +116,15 @@ static void test_removal(void) {
         stand(&all[i], directory, "gone", i);
     unlink(in_directory("gone"));
     check(local_ask(&holder, ASK_ACQUIRE, "gone", "new", 9, WAIT_TTL_MS) == DONE &&
-              ask_waiting(&all[3], "gone", 3) == HELD && all[3].answer.place == 0 &&
-              ask_waiting(&all[1], "gone", 1) == HELD && all[1].answer.place == 0 &&
-              ask_waiting(&all[2], "gone", 2) == HELD && all[2].answer.place == 1,
+              ask_waiting(&all[3], "gone", 3) == HELD && all[3].answer.queue.place == 0 &&
+              ask_waiting(&all[1], "gone", 1) == HELD && all[1].answer.queue.place == 0 &&
+              ask_waiting(&all[2], "gone", 2) == HELD && all[2].answer.queue.place == 1,
           "a file that was removed is waited for where it is now, in the order of old");
     check(wakes(&all[1], "gone", 1), "the first looks now and then");
     local_remove(directory);
     mkdir(directory, 0700);
     check(ask_waiting(&all[2], "gone", 2) == DONE && ask_waiting(&all[1], "gone", 1) == HELD &&
-              all[1].answer.place == 0 && release(&all[2], "gone", 2) == DONE &&
+              all[1].answer.queue.place == 0 && release(&all[2], "gone", 2) == DONE &&
               was_rung(&all[1]) && ask_waiting(&all[1], "gone", 1) == DONE,
           "the same is true of the directory, bells and all");
     for (int i = 1; i <= 3; i++)
@@ -166,8 +166,8 @@ static int peek_as_stranger(void) {
     if (setgid(STRANGER) != 0 || setuid(STRANGER) != 0)
         return 99;
     return local_open(&local, directory) == DONE &&
-                   local_send(&local, "list", request, 0) == DONE && local.answer.waiting == 2 &&
-                   strcmp(waiters[1].token, token_of(2)) == 0
+                   local_send(&local, "list", request, 0) == DONE &&
+                   local.answer.queue.waiting == 2 && strcmp(waiters[1].token, token_of(2)) == 0
                ? 0
                : 1;
 }
@@ -185,7 +185,7 @@ static int full_disk(void) {
     while (write(fd, bytes, sizeof bytes) > 0)
         ;
     close(fd);
-    wrong += stand(&waiter, directory, "full", 1) != HELD || waiter.answer.place != -1;
+    wrong += stand(&waiter, directory, "full", 1) != HELD || waiter.answer.queue.place != -1;
     wrong += !wakes(&waiter, "full", 1);
     wrong += release(&holder, "full", 0) != DONE || ask_waiting(&waiter, "full", 1) != DONE;
     local_close(&waiter);

@@ -120,7 +120,7 @@ static bool joins_and_leaves(struct local *local) {
 /* With a ticket older than the others': it is put in front of them. */
 static bool is_first_and_leaves(struct local *local) {
     local_close(local);
-    return stand_with_ticket(local, ACTOR, 5) == HELD && local->answer.place == 0 &&
+    return stand_with_ticket(local, ACTOR, 5) == HELD && local->answer.queue.place == 0 &&
            local_ask(local, ASK_WITHDRAW, "k", token_of(ACTOR), ACTOR, 0) == DONE;
 }
 

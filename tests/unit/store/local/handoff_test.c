@@ -18,7 +18,7 @@ static void queue_up(struct local *all, const char *key, int count) {
         local_ask(&all[0], ASK_ACQUIRE, key, token_of(0), 0, WAIT_TTL_MS) != DONE)
         exit(2);
     for (int i = 1; i <= count; i++)
-        if (stand(&all[i], directory, key, i) != HELD || all[i].answer.place != i - 1)
+        if (stand(&all[i], directory, key, i) != HELD || all[i].answer.queue.place != i - 1)
             exit(2);
 }
 
@@ -42,7 +42,7 @@ static void test_order(void) {
 
     queue_up(all, "order", CROWD);
     fence = all[0].answer.fence;
-    check(peek(&all[0], "order", waiters, CROWD) == DONE && all[0].answer.waiting == CROWD,
+    check(peek(&all[0], "order", waiters, CROWD) == DONE && all[0].answer.queue.waiting == CROWD,
           "all waiters are counted");
     for (int i = 0; i < CROWD; i++)
         wrong += strcmp(waiters[i].token, token_of(i + 1)) != 0 ||
@@ -50,19 +50,19 @@ static void test_order(void) {
                  waiters[i].since_ms < clock_wall_ms() - 60000;
     check(wrong == 0, "and listed in the order they came, with their arrivals");
     memset(waiters, 0, sizeof waiters);
-    check(peek(&all[0], "order", waiters, 3) == DONE && all[0].answer.waiting == CROWD &&
+    check(peek(&all[0], "order", waiters, 3) == DONE && all[0].answer.queue.waiting == CROWD &&
               *waiters[2].token && !*waiters[3].token,
           "as far as there is room");
-    check(ask_waiting(&all[7], "order", 7) == HELD && all[7].answer.place == 6 &&
+    check(ask_waiting(&all[7], "order", 7) == HELD && all[7].answer.queue.place == 6 &&
               local_ask(&all[0], ASK_PEEK, "order", NULL, 0, 0) == DONE &&
-              all[0].answer.waiting == 0,
+              all[0].answer.queue.waiting == 0,
           "a waiter that asks again keeps its place; the list is only for those that ask for it");
     for (int i = 1; i <= CROWD; i++) {
         wrong += release(&all[i - 1], "order", i - 1) != DONE || !is_served(all, "order", i) ||
                  all[i].answer.fence <= fence;
         wrong += i < CROWD &&
                  (!was_rung(&all[i + 1]) || ask_waiting(&all[i + 1], "order", i + 1) != HELD ||
-                  all[i + 1].answer.place != 0);
+                  all[i + 1].answer.queue.place != 0);
         wrong += i + 2 <= CROWD && was_rung(&all[i + 2]);
         fence = all[i].answer.fence;
     }
@@ -135,7 +135,8 @@ static void test_the_dead(void) {
     drop_dead(&all[1]);
     drop_dead(&all[2]);
     drop_dead(&all[4]);
-    check(peek(&all[0], "dead", (struct waiter[1]){{0}}, 1) == DONE && all[0].answer.waiting == 3,
+    check(peek(&all[0], "dead", (struct waiter[1]){{0}}, 1) == DONE &&
+              all[0].answer.queue.waiting == 3,
           "the dead are not counted");
     check(count_bells(directory) == 6 && release(&all[0], "dead", 0) == DONE &&
               is_served(all, "dead", 3) && count_bells(directory) == 2,
@@ -191,8 +192,8 @@ static void test_late_confirmation(void) {
     release(&all[0], "later", 0);
     lapse(directory, "later");
     check(ask_waiting(&all[2], "later", 2) == DONE && ask_waiting(&all[1], "later", 1) == HELD &&
-              all[1].answer.place == 0 && ask_waiting(&all[3], "later", 3) == HELD &&
-              all[3].answer.place == 1,
+              all[1].answer.queue.place == 0 && ask_waiting(&all[3], "later", 3) == HELD &&
+              all[3].answer.queue.place == 1,
           "a waiter that confirms too late waits again, before those that came after it");
     release(&all[2], "later", 2);
     check(is_served(all, "later", 1), "and is the next one");
@@ -205,11 +206,11 @@ static void test_withdrawal(void) {
     queue_up(all, "leave", 5);
     check(local_ask(&all[3], ASK_WITHDRAW, "leave", token_of(3), 3, 0) == DONE &&
               count_bells(directory) == 4 && ask_waiting(&all[4], "leave", 4) == HELD &&
-              all[4].answer.place == 2 && !was_rung(&all[2]),
+              all[4].answer.queue.place == 2 && !was_rung(&all[2]),
           "a waiter that leaves the queue makes room");
     check(local_ask(&all[1], ASK_WITHDRAW, "leave", token_of(1), 1, 0) == DONE &&
               was_rung(&all[2]) && ask_waiting(&all[2], "leave", 2) == HELD &&
-              all[2].answer.place == 0,
+              all[2].answer.queue.place == 0,
           "the one that is first after that is told");
     release(&all[0], "leave", 0);
     check(local_is_held(&all[0], "leave", token_of(2)) &&
@@ -240,7 +241,7 @@ static void test_break(void) {
     check(local_send(&all[0], "break", breaks, 77) == DONE && is_served(all, "break", 1),
           "a lock that is broken is handed off");
     check(local_ask(&all[0], ASK_RENEW, "break", token_of(0), 0, 1000) == LOST &&
-              !all[0].answer.released &&
+              all[0].answer.fate != FATE_RELEASED &&
               local_send(&all[0], "break",
                          (struct request){.kind = ASK_RECOVER,
                                           .token = "waiter 0",
@@ -253,7 +254,7 @@ static void test_break(void) {
     breaks.tell = true;
     check(local_send(&all[0], "break", breaks, 79) == DONE && is_served(all, "break", 2) &&
               local_ask(&all[1], ASK_RENEW, "break", token_of(1), 1, 1000) == LOST &&
-              !all[1].answer.released,
+              all[1].answer.fate != FATE_RELEASED,
           "without a fence the token decides");
     check(local_send(&all[2], "break",
                      (struct request){.kind = ASK_RELEASE, .token = "waiter 2", .tell = true},
@@ -272,7 +273,7 @@ static void test_told(void) {
                (struct request){.kind = ASK_RELEASE, .token = "waiter 0", .tell = true}, NOBODYS);
     check(is_served(all, "told", 1) &&
               local_ask(&all[0], ASK_RENEW, "told", token_of(0), 0, 1000) == LOST &&
-              all[0].answer.released,
+              all[0].answer.fate == FATE_RELEASED,
           "a lock that a command of its holder released was released on purpose");
     close_all(all, 1);
 }

@@ -38,12 +38,12 @@ static enum outcome ask(const char *key, enum request_kind kind, int64_t ttl_ms,
 }
 
 static bool run(const char *key, struct job job) {
-    return ask(key, ASK_ACQUIRE, DAY_MS, job) == DONE && !one->answer.unrecorded &&
-           ask(key, ASK_RELEASE, 0, job) == DONE && !one->answer.unrecorded;
+    return ask(key, ASK_ACQUIRE, DAY_MS, job) == DONE && !one->answer.result.unrecorded &&
+           ask(key, ASK_RELEASE, 0, job) == DONE && !one->answer.result.unrecorded;
 }
 
 static bool is_declined(const char *key, struct job job, enum declined why) {
-    return ask(key, ASK_ACQUIRE, DAY_MS, job) == HELD && one->answer.declined == why;
+    return ask(key, ASK_ACQUIRE, DAY_MS, job) == HELD && one->answer.declined.why == why;
 }
 
 static struct job with_serial(uint64_t serial) {
@@ -126,7 +126,8 @@ static void test_kept_time(void) {
           "a success and a serial stay while their locks are in use");
     check(loses_file("k") && loses_file("s") && age_ledger("k", 35) && age_ledger("s", 35) &&
               reclaim_by(one, CLOCK_NEVER) && count_files(LEDGER_BEGINS "*") == 2 &&
-              is_declined("s", with_serial(6), DECLINED_SUPERSEDED) && one->answer.serial == 7,
+              is_declined("s", with_serial(6), DECLINED_SUPERSEDED) &&
+              one->answer.declined.serial == 7,
           "and 35 days after that");
     check(loses_file("s") && age_ledger("k", 37) && age_ledger("s", 37) &&
               reclaim_by(one, CLOCK_NEVER) && count_files(LEDGER_BEGINS "*") == 0,
@@ -204,7 +205,7 @@ static void test_frozen_waiter(void) {
               ask_latest(&all[2], 2) == DONE && release(&all[2], "k", 2) == DONE &&
               !loses_file("k"),
           "a file stays while a waiter does not know that it was superseded");
-    check(ask_latest(&all[1], 1) == HELD && all[1].answer.declined == DECLINED_SUPERSEDED &&
+    check(ask_latest(&all[1], 1) == HELD && all[1].answer.declined.why == DECLINED_SUPERSEDED &&
               loses_file("k"),
           "and goes when it knows");
 }

@@ -44,7 +44,7 @@ static bool run(const char *key, const char *token, int64_t once_ms) {
     if (local_send(one, key, request, 1) != DONE)
         return false;
     request.kind = ASK_RELEASE;
-    return local_send(one, key, request, 1) == DONE && !one->answer.unrecorded;
+    return local_send(one, key, request, 1) == DONE && !one->answer.result.unrecorded;
 }
 
 static void test_damage(void) {
@@ -86,7 +86,7 @@ static enum outcome ask_once(struct local *local, int number, int64_t once_ms) {
 }
 
 static bool is_done(struct local *local, int number) {
-    return ask_once(local, number, DAY_MS) == HELD && local->answer.declined == DECLINED_DONE;
+    return ask_once(local, number, DAY_MS) == HELD && local->answer.declined.why == DECLINED_DONE;
 }
 
 /* Returns how many files of successes there are, and writes the path of the first. */
@@ -140,7 +140,7 @@ static void test_once_file(void) {
     check(truncate(path, 20) == 0 && ask_once(one, 3, DAY_MS) == DONE,
           "a damaged file tells of no success");
     check(unlink(path) == 0 && mkdir(path, 0700) == 0 && end_with(3, 0, DAY_MS) == DONE &&
-              one->answer.unrecorded && local_is_free(one, "k"),
+              one->answer.result.unrecorded && local_is_free(one, "k"),
           "if a success cannot be recorded, the release says so, and still releases");
 }
 
@@ -156,12 +156,13 @@ static void test_stop(void) {
               send_as(one, 1, stop) == DONE && one->answer.stopping && has_result("lost", -1),
           "a stop puts its marker in place of the token, and is the result");
     lapse(directory, "k");
-    check(renew(&all[1], 1) == LOST && all[1].answer.stopped &&
+    check(renew(&all[1], 1) == LOST && all[1].answer.fate == FATE_STOPPED &&
               strcmp(all[1].answer.holder, BLANK OF_BOB) == 0 && release(one, "k", 1) == LOST &&
               queue_for(&all[2], 2, 1) == HELD,
           "the holder learns who stopped it, and the marker lasts while the holder lives");
     check(send_as(one, 3, end) == LOST && !holds(one, 2) && send_as(&all[1], 1, end) == LOST &&
-              all[1].answer.stopped && queue_for(&all[2], 2, 1) == DONE && has_result("lost", -1),
+              all[1].answer.fate == FATE_STOPPED && queue_for(&all[2], 2, 1) == DONE &&
+              has_result("lost", -1),
           "only the holder removes it, which hands the lock off");
     fence = all[2].answer.fence;
     send_as(one, 2, stop);
@@ -169,9 +170,9 @@ static void test_stop(void) {
     check(send_as(one, 2, (struct request){.kind = ASK_RECOVER, .fence = fence}) == LOST &&
               local_is_free(one, "k"),
           "otherwise it ends with the lease, and the grant is not recovered");
-    check(renew(one, 2) == LOST && one->answer.stopped && !one->answer.stopping &&
+    check(renew(one, 2) == LOST && one->answer.fate == FATE_STOPPED && !one->answer.stopping &&
               strcmp(one->answer.holder, BLANK OF_BOB) == 0 && renew(one, 3) == LOST &&
-              !one->answer.stopped,
+              one->answer.fate != FATE_STOPPED,
           "its holder still learns who stopped it");
     check(send_as(one, 4, (struct request){.kind = ASK_ACQUIRE, .ttl_ms = TTL_NONE}) == DONE &&
               send_as(one, 4, stop) == DONE && one->answer.ttl_ms == TTL_NONE,

@@ -222,7 +222,7 @@ static void test_leaving(void) {
         exit(2);
     ask_for(&all[1], ASK_WITHDRAW);
     check(all_are(&local, &all[1], 1, DONE) && ask_waiting(&next, "leave", 50) == HELD &&
-              next.answer.place == 2,
+              next.answer.queue.place == 2,
           "a waiter that withdraws leaves the queue, although its process waits for others");
     store_lock_free(all[0].lock);
     check(release(&holder, "leave", 0) == DONE && !was_rung(&next) &&

@@ -64,7 +64,7 @@ static inline bool take_event(struct local *local) {
     }
     member->outcome = event.outcome;
     member->answers++;
-    member->place = event.outcome == HELD ? event.answer.place : -1;
+    member->place = event.outcome == HELD ? event.answer.queue.place : -1;
     if (event.outcome == HELD && member->request.waits)
         store_listen(member->lock, &member->request);
     return true;

@@ -87,9 +87,11 @@ static void test_told(struct local *local) {
                      NOBODYS) == DONE,
           "a command releases its holder's lock");
     local_ask(local, ASK_ACQUIRE, "t", "bob", ID_3, 60000);
-    check(local_ask(local, ASK_RENEW, "t", "alice", ID_1, 60000) == LOST && local->answer.released,
+    check(local_ask(local, ASK_RENEW, "t", "alice", ID_1, 60000) == LOST &&
+              local->answer.fate == FATE_RELEASED,
           "and the holder learns that it was done on purpose, whoever has it now");
-    check(local_ask(local, ASK_RENEW, "t", "alice", ID_4, 60000) == LOST && !local->answer.released,
+    check(local_ask(local, ASK_RENEW, "t", "alice", ID_4, 60000) == LOST &&
+              local->answer.fate != FATE_RELEASED,
           "which is true of that grant only");
     local_ask(local, ASK_RELEASE, "t", "bob", ID_3, 0);
 }

@@ -49,7 +49,7 @@ static void test_hand_off(void) {
     check(is_woken(&waiter, "wake", 1) && wait_for(&waiter, "wake", 1) && local_reap(child) == 0,
           "a waiter that is handed the lock wakes up");
     check(is_woken(&next, "wake", 2) && ask_waiting(&next, "wake", 2) == HELD &&
-              next.answer.place == 0,
+              next.answer.queue.place == 0,
           "and the next one, to look how long it may take");
     release(&waiter, "wake", 1);
     check(is_woken(&next, "wake", 2) && ask_waiting(&next, "wake", 2) == DONE,

@@ -168,9 +168,9 @@ static void job_was_answered(struct client *c) {
         (c->of ? job_holds : job_releases)(c);
     } else if (c->found_busy && b->outcome != FAILED && has_waited_enough(c)) {
         job_withdraws(c);
-    } else if (b->outcome == HELD && s.wait_ms && !b->request.waits && !b->answer.declined) {
+    } else if (b->outcome == HELD && s.wait_ms && !b->request.waits && !b->answer.declined.why) {
         job_acquires(c, true);
-    } else if (b->outcome == HELD && s.wait_ms && !b->answer.declined && !chance(s.crashes)) {
+    } else if (b->outcome == HELD && s.wait_ms && !b->answer.declined.why && !chance(s.crashes)) {
         c->state = WAITS;
         ballot_listen(&c->ballot, &b->request, now_of(c));
         if (c->gives_up_ms)
@@ -204,7 +204,7 @@ static void job_has_released(struct client *c) {
     expect(outcome != LOST || !c->count || *is_taken(c->token), "79 without a break");
     expect(outcome != DONE || !was_broken || *is_taken(c->token) != 'b', "a break is not told");
     s.failures += !ballot_is_answer(outcome);
-    s.successes += outcome == DONE && !c->ballot.answer.unrecorded;
+    s.successes += outcome == DONE && !c->ballot.answer.result.unrecorded;
     if (outcome == DONE)
         note_over(c->of);
     if (s.granted < s.turns && outcome == DONE) {
