@@ -2,8 +2,8 @@
  *
  * Without --note and VLOCK_NOTE, vlock makes the note up: the URL of the job in CI, else
  * "USER: PROGRAM". It never contains the program's arguments, which may be secret. The note of
- * `run --hold-for` ends with "--hold-for DUR", so that other vlocks can tell a lock that outlives
- * its command from a stale one. */
+ * `run --hold-for` ends with "--hold-for DUR". This mark is a stored format and must not change:
+ * other vlocks, also older ones, tell by it that a lock outlives its command and is not stale. */
 #ifndef VLOCK_LOCK_NOTE_H
 #define VLOCK_LOCK_NOTE_H
 
