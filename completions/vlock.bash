@@ -6,7 +6,7 @@ _vlock_names() {
     local -a store=()
     shift
     for word; do
-        if [[ -n $next ]]; then store+=("$word") next=''; continue; fi
+        if [[ -n $next ]]; then store+=("${word/#\~\//$HOME/}") next=''; continue; fi
         case $word in
         -u|-P|--url|--prefix|--user|--password-file|--sentinel-user|--sentinel-password-file|--min-replicas|--map-address|--cacert|--cert|--key|--sni|--connect-timeout|--reply-timeout|--config|--profile) store+=("$word") next=1 ;;
         -u*|-P*|--url=*|--prefix=*|--user=*|--password-file=*|--sentinel-user=*|--sentinel-password-file=*|--min-replicas=*|--map-address=*|--cacert=*|--cert=*|--key=*|--sni=*|--connect-timeout=*|--reply-timeout=*|--config=*|--profile=*|--insecure) store+=("$word") ;;
@@ -18,9 +18,23 @@ _vlock_names() {
 
 _vlock_profiles() { sed -n 's/^[[:blank:]]*\[profile *\([[:alnum:]._-]*\) *\].*/\1/p' /etc/vlock/vlock.conf ~/.config/vlock/vlock.conf "$XDG_CONFIG_HOME/vlock/vlock.conf" "$VLOCK_CONFIG" 2>/dev/null; }
 
+# Sets word to $1 without its quotes, and quote to the one that is still open.
+_vlock_unquote() {
+    local at
+    word='' quote=''
+    for ((at = 0; at < ${#1}; at++)); do
+        case $quote:${1:at:2} in
+        :[\'\"]*) quote=${1:at:1} ;;
+        \':\'* | \":\"*) quote='' ;;
+        :\\* | \":\\[\\\"\$\`]) word+=${1:$((++at)):1} ;;
+        *) word+=${1:at:1} ;;
+        esac
+    done
+}
+
 _vlock() {
     local line=${COMP_LINE:-${COMP_WORDS[*]}} words=() at=() command='' ended='' from=0
-    local named='' before=''
+    local named='' before='' quote
     local letters='^-[nsaqvhV]*([wtlcEuP])$' word cur prev last i
     COMPREPLY=()
     # The words as vlock gets them: bash splits them at = and : as well.
@@ -34,6 +48,7 @@ _vlock() {
         line=${line#*"$word"}
     done
     last=$((${#words[@]} - 1))
+    for ((i = 1; i <= last; i++)); do _vlock_unquote "${words[i]}"; words[i]=$word; done
     for ((i = 1; i < last && !from; i++)); do
         case ${words[i]} in
         --wait|--ttl|--slots|--take|--lock|--command|--serial|--once|--token|--token-env|--token-file|--format|--note|--conflict-exit-code|--signal|--kill-after|--max-runtime|--hold-for|--on-lost|--keep-alive|--late|--sort|--fence|--grace|--url|--prefix|--user|--password-file|--sentinel-user|--sentinel-password-file|--min-replicas|--map-address|--cacert|--cert|--key|--sni|--connect-timeout|--reply-timeout|--config|--profile|--check|--log) ((++i)) ;;
@@ -110,11 +125,11 @@ _vlock() {
     if [[ -z $named && $cur != -* && ' acquire release extend reacquire owned locked run status wait break stop forget ' == *" $command "* ]]; then
         # For bash some characters end a word.
         word=${COMP_WORDBREAKS//[^:=@]/}
-        [[ -z $word ]] || before=${cur%"${cur##*["$word"]}"}
+        [[ -z $word || $quote ]] || before=${cur%"${cur##*["$word"]}"}
         while IFS= read -r word; do
-            printf -v word %q "${word#"$before"}"
+            [[ $quote ]] || printf -v word %q "${word#"$before"}"
             COMPREPLY+=("$word")
-        done < <(_vlock_names "${cur//\\/}" "${words[@]:1:last-1}")
+        done < <(_vlock_names "$cur" "${words[@]:1:last-1}")
         ((${#COMPREPLY[@]} == 0)) || return
     fi
     [[ $command == crontab && $cur != -* ]] && { compopt -o default 2>/dev/null; return; }

@@ -49,7 +49,7 @@ function __vlock_names
     set -l next ''
     for word in (commandline -opc)
         if test -n "$next"
-            set -a store $word
+            set -a store (string replace -r '^~/' ~/ -- $word)
             set next ''
             continue
         end
@@ -61,7 +61,7 @@ function __vlock_names
                 set -a store $word
         end
     end
-    set -l cur (commandline -ct)
+    set -l cur (commandline -ct | string unescape)
     string match -qr '[*?[\\\\]' -- $cur; and return
     command timeout 1 vlock $store -q list --all --names -- "$cur*" 2>/dev/null
 end

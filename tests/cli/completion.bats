@@ -90,6 +90,11 @@ locks_there_are() {
     mkdir locks
     export PATH=$PWD/real:$PATH VLOCK_URL=local:$PWD/locks
     for name in quixote/night 'quasi modo' quarry:7; do gives 0 -q acquire "$name"; done
+    # A store that only the command line names.
+    export HOME=$PWD OTHER="local:$PWD/other;locks"
+    gives 0 -u "$OTHER" acquire deploy
+    echo 'prefix = other:' >other.conf
+    gives 0 --config other.conf acquire deploy
 }
 
 completes_names() {
@@ -99,6 +104,13 @@ completes_names() {
     completes "vlock -u $VLOCK_URL break quarry:" "[-u][$VLOCK_URL][break][quarry:7]"
     completes 'vlock run quix' '[run][quixote/night]'
     completes 'vlock run -l a -l quix' '[run][-l][a][-l][quixote/night]'
+    completes "vlock status 'quasi m" '[status][quasi modo]'
+    completes 'vlock status "quarry:' '[status][quarry:7]'
+    completes "vlock -u '$OTHER' status dep" "[-u][$OTHER][status][deploy]"
+    completes "vlock --url=\"$OTHER\" status dep" "[--url=$OTHER][status][deploy]"
+    completes "vlock --url='$OTHER' status dep" "[--url=$OTHER][status][deploy]"
+    completes "vlock -u ${OTHER//;/\\;} status dep" "[-u][$OTHER][status][deploy]"
+    completes 'vlock --config ~/other.conf status dep' "[--config][$HOME/other.conf][status][deploy]"
 }
 
 @test "bash completes the names of locks" {
@@ -120,6 +132,18 @@ completes_names() {
             cut -f1 | sort)
         [ "$got" = $'quarry:7\nquasi modo' ] || { echo "$line: $got"; return 1; }
     done
+    for line in "vlock -u '$OTHER' status dep" 'vlock --config ~/other.conf status dep' "vlock -u '$OTHER' status 'dep"; do
+        got=$(fish --no-config -c '. $argv[1]; complete -C $argv[2]' "$(completions)/vlock.fish" "$line")
+        [ "$got" = deploy ] || { echo "$line: $got"; return 1; }
+    done
+}
+
+@test "bash runs nothing of the words that it reads to complete a name" {
+    locks_there_are
+    source "$(completions)/vlock.bash"
+    COMP_WORDS=(vlock -u '"$(touch ran)"' --prefix '`touch ran`' status "'\$(touch ran)") COMP_CWORD=6
+    _vlock || :
+    [ ! -e ran ]
 }
 
 @test "bash leaves the command that run starts to bash-completion where that is loaded" {

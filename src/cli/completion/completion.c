@@ -70,7 +70,8 @@ void completion_put_names(FILE *to) {
           "    local -a store=()\n"
           "    shift\n"
           "    for word; do\n"
-          "        if [[ -n $next ]]; then store+=(\"$word\") next=''; continue; fi\n"
+          "        if [[ -n $next ]]; then store+=(\"${word/#\\~\\//$HOME/}\") next=''; continue; "
+          "fi\n"
           "        case $word in\n"
           "        -u|-P",
           to);

@@ -5,11 +5,29 @@
 #include "cli/command.h"
 #include "cli/completion/completion.h"
 
+/* Not by eval, which would run what a word has in $(...). */
+static void bash_unquote(FILE *to) {
+    fputs("# Sets word to $1 without its quotes, and quote to the one that is still open.\n"
+          "_vlock_unquote() {\n"
+          "    local at\n"
+          "    word='' quote=''\n"
+          "    for ((at = 0; at < ${#1}; at++)); do\n"
+          "        case $quote:${1:at:2} in\n"
+          "        :[\\'\\\"]*) quote=${1:at:1} ;;\n"
+          "        \\':\\'* | \\\":\\\"*) quote='' ;;\n"
+          "        :\\\\* | \\\":\\\\[\\\\\\\"\\$\\`]) word+=${1:$((++at)):1} ;;\n"
+          "        *) word+=${1:at:1} ;;\n"
+          "        esac\n"
+          "    done\n"
+          "}\n\n",
+          to);
+}
+
 static void bash_where(FILE *to) {
     fputs(
         "_vlock() {\n"
         "    local line=${COMP_LINE:-${COMP_WORDS[*]}} words=() at=() command='' ended='' from=0\n"
-        "    local named='' before=''\n"
+        "    local named='' before='' quote\n"
         "    local letters='",
         to);
     completion_put_letters(to);
@@ -26,6 +44,8 @@ static void bash_where(FILE *to) {
           "        line=${line#*\"$word\"}\n"
           "    done\n"
           "    last=$((${#words[@]} - 1))\n"
+          "    for ((i = 1; i <= last; i++)); do _vlock_unquote \"${words[i]}\"; words[i]=$word; "
+          "done\n"
           "    for ((i = 1; i < last && !from; i++)); do\n"
           "        case ${words[i]} in\n        ",
           to);
@@ -94,11 +114,11 @@ static void bash_names(FILE *to) {
     fputs(" ' == *\" $command \"* ]]; then\n"
           "        # For bash some characters end a word.\n"
           "        word=${COMP_WORDBREAKS//[^:=@]/}\n"
-          "        [[ -z $word ]] || before=${cur%\"${cur##*[\"$word\"]}\"}\n"
+          "        [[ -z $word || $quote ]] || before=${cur%\"${cur##*[\"$word\"]}\"}\n"
           "        while IFS= read -r word; do\n"
-          "            printf -v word %q \"${word#\"$before\"}\"\n"
+          "            [[ $quote ]] || printf -v word %q \"${word#\"$before\"}\"\n"
           "            COMPREPLY+=(\"$word\")\n"
-          "        done < <(_vlock_names \"${cur//\\\\/}\" \"${words[@]:1:last-1}\")\n"
+          "        done < <(_vlock_names \"$cur\" \"${words[@]:1:last-1}\")\n"
           "        ((${#COMPREPLY[@]} == 0)) || return\n"
           "    fi\n",
           to);
@@ -110,6 +130,7 @@ void completion_put_bash(FILE *to) {
     fputs("_vlock_profiles() { ", to);
     completion_put_profiles(to);
     fputs("; }\n\n", to);
+    bash_unquote(to);
     bash_where(to);
     bash_command(to);
     bash_values(to);

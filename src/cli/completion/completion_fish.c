@@ -72,7 +72,7 @@ static void fish_names(FILE *to) {
           "    set -l next ''\n"
           "    for word in (commandline -opc)\n"
           "        if test -n \"$next\"\n"
-          "            set -a store $word\n"
+          "            set -a store (string replace -r '^~/' ~/ -- $word)\n"
           "            set next ''\n"
           "            continue\n"
           "        end\n"
@@ -91,7 +91,7 @@ static void fish_names(FILE *to) {
           "                set -a store $word\n"
           "        end\n"
           "    end\n"
-          "    set -l cur (commandline -ct)\n"
+          "    set -l cur (commandline -ct | string unescape)\n"
           "    string match -qr '[*?[\\\\\\\\]' -- $cur; and return\n"
           "    command timeout 1 " VLOCK_PROGRAM
           " $store -q list --all --names -- \"$cur*\" 2>/dev/null\n"

@@ -57,7 +57,7 @@ static void zsh_tables(FILE *to) {
     completion_put_names(to);
     fputs("_vlock_name() {\n"
           "    local -a names=(${(f)\"$(_vlock_names \"${(Q)PREFIX}\" "
-          "\"${(@)words[2,CURRENT-1]}\")\"})\n"
+          "\"${(@Q)words[2,CURRENT-1]}\")\"})\n"
           "    if (( $#names )); then compadd -a names; else _guard '^-*' NAME; fi\n"
           "}\n\n"
           "_vlock_profile() { compadd -- ${(f)\"$(",
