@@ -82,8 +82,11 @@ static enum outcome read_password(const struct finding *f, enum option option,
     ssize_t length = fd < 0 ? -1 : loop_read(f->loop, fd, head, sizeof head, f->deadline_ms);
 
     if (length < 0)
-        error_set(f->why, FAILED, EXIT_CONFIG, "cannot read the password file '%s%s': %s",
-                  of_variable ? "$" : "", of_variable ? option_rows[option].variable : path,
+        error_set(f->why, FAILED, EXIT_CONFIG,
+                  of_variable ? "cannot read the password file that %s names: %s: check its path, "
+                                "or unset it if there is no password"
+                              : "cannot read the password file '%s': %s",
+                  of_variable ? option_rows[option].variable : path,
                   errno == ETIMEDOUT ? "timed out, it has no data" : strerror(errno));
     if (fd >= 0 && fstat(fd, &status) == 0 && S_ISREG(status.st_mode))
         file->path = lasting_path(path);

@@ -221,7 +221,10 @@ pairs() {
         hides hunter2
     done
     VLOCK_PASSWORD_FILE=hunter2 gives 78 -u valkey://a locked "$K"
-    says VLOCK_PASSWORD_FILE
+    says 'the password file that VLOCK_PASSWORD_FILE names'
+    hides hunter2
+    VLOCK_SENTINEL_PASSWORD_FILE=hunter2 gives 78 -u valkey+sentinel://a/main locked "$K"
+    says 'the password file that VLOCK_SENTINEL_PASSWORD_FILE names'
     hides hunter2
 }
 
