@@ -11,6 +11,8 @@
 #include "lock/note.h"
 #include "lock/token.h"
 
+enum { TIME_BYTES = HOLDER_WHEN_BYTES + DURATION_TEXT_BYTES + 8 };
+
 static const struct shape shape = {
     sizeof(struct history),
     {SHAPE_STRING(struct history, last.who), SHAPE_STRING(struct history, last.by),
@@ -153,39 +155,40 @@ static void tell_skips(const struct teller *t, const struct history *history) {
         say(t, "behind", "%s", text);
 }
 
-static void tell_once(const struct teller *t, const struct history *history) {
-    int64_t until_ms = history_until_ms(history), left_ms = until_ms - clock_wall_ms();
-    char when[HOLDER_WHEN_BYTES], span[DURATION_TEXT_BYTES];
+/* Writes "DATE (in 3h)" or "DATE (3h ago)". Returns true if that time is still to come. */
+static bool write_time(char text[TIME_BYTES], const struct teller *t, int64_t at_ms) {
+    int64_t left_ms = at_ms - clock_wall_ms();
+    char date[HOLDER_WHEN_BYTES], span[DURATION_TEXT_BYTES];
 
-    holder_past(when, history->held_back_ms, t->zone);
-    if (history->held_back_ms)
-        say(t, "held back", "by --once, last %s", when);
-    if (!until_ms)
-        return;
-    holder_date(when, until_ms, t->zone);
+    holder_date(date, at_ms, t->zone);
     duration_span(span, left_ms > 0 ? left_ms : -left_ms);
-    if (left_ms > 0)
-        say(t, "--once", "is done until %s (in %s)", when, span);
-    else
-        say(t, "--once", "is due since %s (%s ago)", when, span);
+    snprintf(text, TIME_BYTES, left_ms > 0 ? "%s (in %s)" : "%s (%s ago)", date, span);
+    return left_ms > 0;
 }
 
-static void tell_schedule(const struct teller *t, const struct history *history) {
-    int64_t left_ms = history->due_ms - clock_wall_ms();
-    char once[JOB_WHEN_BYTES], when[HOLDER_WHEN_BYTES], span[DURATION_TEXT_BYTES];
+/* A terminal gets each fact once. Elsewhere a script may look for the line "--once". */
+static void tell_once(const struct teller *t, const struct history *history) {
+    int64_t until_ms = history_until_ms(history);
+    char once[JOB_WHEN_BYTES], when[TIME_BYTES], until[TIME_BYTES];
+    const char *state = write_time(until, t, until_ms) ? "done until" : "due since";
 
     snprintf(once, sizeof once, "%s", history->once);
     for (char *tab = once; (tab = strchr(tab, '\t'));) /* a crontab has them between its fields */
         *tab = ' ';
-    if (*once)
+    if (t->zone && until_ms && until_ms != history->due_ms)
+        say(t, "once", "%s%s%s %s", once, *once ? ", " : "", state, until);
+    else if (*once)
         say(t, "once", "%s", once);
-    holder_date(when, history->due_ms, t->zone);
-    duration_span(span, left_ms > 0 ? left_ms : -left_ms);
+    write_time(when, t, history->due_ms);
     if (history->due_ms)
-        say(t, "due", "%s (%s%s%s)", when, left_ms > 0 ? "in " : "", span,
-            left_ms > 0 ? "" : " ago");
+        say(t, "due", "%s", when);
     if (history_has_uncounted(history))
         say(t, "not counted", "the last success, because that run had no --once");
+    holder_past(when, history->held_back_ms, t->zone);
+    if (history->held_back_ms)
+        say(t, "held back", "by --once, last %s", when);
+    if (until_ms && !t->zone)
+        say(t, "--once", "is %s %s", state, until);
 }
 
 static void tell_superseded(const struct teller *t, const struct history *history) {
@@ -207,7 +210,6 @@ void history_tell(const struct history *history, bool held, bool zone, history_l
     holder_past(when, history->success_ms, zone);
     if (history->success_ms)
         say(&t, "last success", "%s", when);
-    tell_schedule(&t, history);
     tell_once(&t, history);
     if (history->skips)
         tell_skips(&t, history);

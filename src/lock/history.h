@@ -38,7 +38,7 @@ bool history_has_expired_pause(const struct history *history);
 /* Calls `line` for each fact, with a label of at most HISTORY_LABEL_COLUMNS:
  *     last run      web2, 2026-03-04 02:00:01 (6h ago), took 41s, exit 3 (root: backup)
  *     skipped       12 times, last 2026-03-04 02:00:01
- * `held`: the lock has a holder now. `zone`: each time has its zone. */
+ * `held`: the lock has a holder now. `zone`: for a terminal, where each time has its zone. */
 enum { HISTORY_LABEL_COLUMNS = sizeof "last success" - 1 };
 typedef void history_line(void *arg, const char *label, const char *text);
 void history_tell(const struct history *history, bool held, bool zone, history_line *line,

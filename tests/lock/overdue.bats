@@ -46,6 +46,26 @@ at_noon() { export TZ=NOON$((EPOCHSECONDS / 3600 % 24 - 12)); }
     gives 64 list --late 1h --openmetrics
 }
 
+@test "on a terminal status says once what --once was, and once when the job is due" {
+    at_noon
+    shown() { output=$(script -qec "exec '$VLOCK_BIN' status $1" /dev/null | tr -d '\r'); }
+    gives 0 run --once @daily "$K" true
+    shown "$K"
+    has_line '  once +@daily'
+    has_line "  due +$(date -d tomorrow +%F) 00:00:00 .*"
+    [ "$(grep -cE 'once|due|until' <<<"$output")" -eq 2 ]
+    gives 0 run --once day "$K-word" true
+    shown "$K-word"
+    has_line "  once +day, done until $(date -d tomorrow +%F) 00:00:00 .*"
+    [ "$(grep -cE 'once|due|until' <<<"$output")" -eq 1 ]
+    gives 3 run --once @daily "$K-failed" -- sh -c 'exit 3'
+    shown "$K-failed"
+    has_line "  due +$(date +%F) 00:00:00 .* ago\)"
+    [ "$(grep -cE 'once|due|until' <<<"$output")" -eq 1 ]
+    gives 0 status "$K"
+    has_line '  --once +is done until .*'
+}
+
 @test "status, JSON and the metrics tell the WHEN of the last success, and when the next is due" {
     at_noon
     due=$(date -d 'tomorrow 04:00' +%s)
