@@ -101,6 +101,23 @@ options_of() {
     diff "$BATS_TEST_TMPDIR/unknown" /dev/null
 }
 
+@test "each section that a page refers to on another page is there" {
+    # Such a reference is 'SOME SECTION in', and then the line '.Xr PAGE N'.
+    grep -hv '^\.S[hs] ' "$(root)"/man/* | tr '\n' ' ' | grep -oP '\b([A-Z]+ )+in \.Xr vlock\S* \d' |
+        sed -E 's/(.*) in \.Xr (.*) (.)/\2.\3 \1/' | sort -u >references
+    grep -qx 'vlock-guarantees.7 RETENTION' references
+    while read -r page section; do
+        grep -qx "\.Sh $section" "$(root)/man/$page" || { echo "$page has no $section"; return 1; }
+    done <references
+}
+
+@test "the manual says once how long a record is kept, and once which outage a job survives" {
+    cd "$(root)/man"
+    days=$(sed -n 's/^#define JOB_KEPT_MS ((int64_t)\([0-9]*\) \* 24 .*/\1/p' ../src/store/job.h)
+    [ "$(grep -owE "$days ?(d|days)" ./*)" = "./vlock-guarantees.7:$days days" ]
+    [ "$(grep -owE '34 ?(s|seconds)' ./*)" = './vlock-run.1:34 seconds' ]
+}
+
 @test "help and manual list the same exit statuses with the same words" {
     squeeze() { tr -s ' \n' ' ' | sed 's/^ //; s/ $//'; }
     "$VLOCK_BIN" help exit | tail -n +2 | squeeze >"$BATS_TEST_TMPDIR/help"
