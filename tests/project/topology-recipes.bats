@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The recipes of docs/topologies.md run as they stand, on real topologies.
+# The recipes of docs/topologies.md, quorum.md and hosted.md run as they stand, on real topologies.
 # bats file_tags=all,once
 
 load ../lib/helpers
@@ -9,7 +9,7 @@ load ../lib/recipes
 
 # block TITLE LANGUAGE: that code of that section. /etc/vlock is the test's directory.
 block() {
-    sed -n "/^## $1\$/,/^## /{/^\`\`\`$2/,/^\`\`\`\$/{/^\`\`\`/d; p}}" "$TESTS/../docs/topologies.md" |
+    sed -sn "/^## $1\$/,/^## /{/^\`\`\`$2/,/^\`\`\`\$/{/^\`\`\`/d; p}}" "$TESTS"/../docs/*.md |
         sed "s|/etc/vlock|$PWD|g" | grep .
 }
 
@@ -77,10 +77,10 @@ has_every_permission() {
     all_served H A
 }
 
-@test "A quorum" {
+@test "Set up the members" {
     start_quorum --members 3
     prepare
-    follow 'A quorum'
+    follow 'Set up the members'
     has_every_permission
     json_has '[.checks[] | select(.check == "quorum").result] == ["ok"]'
     hold
@@ -94,7 +94,7 @@ has_every_permission() {
 @test "Restart or replace a member" {
     start_quorum --members 3
     prepare
-    block 'A quorum' ini | sed -f <(sed 's|\(.*\) \(.*\)|s/\1/127.0.0.1:\2/|' hosts) >vlock.conf
+    block 'Set up the members' ini | sed -f <(sed 's|\(.*\) \(.*\)|s/\1/127.0.0.1:\2/|' hosts) >vlock.conf
     rig each config rewrite
     rig kill "$PORT"
     gives 0 run --once month once -- true

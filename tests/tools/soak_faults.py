@@ -310,7 +310,7 @@ class QuorumFaults(Faults):
             self.heal()
 
     def replaced_members(self):
-        """By the recipe of docs/topologies.md, and all in turn. They come back empty or with an old snapshot.
+        """By the recipe of docs/quorum.md, and all in turn. They come back empty or with an old snapshot.
         No result may be lost, unless a repair could not do its work."""
         count, members = self.rand.randint(1, len(self.it.nodes()) // 2), self.it.nodes()
         nodes = [members[(self.replaced + i) % len(members)] for i in range(count)]

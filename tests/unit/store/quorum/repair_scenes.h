@@ -121,7 +121,7 @@ static void count_beside_writes(void) {
     only_counts = false;
 }
 
-/* The recipe of docs/topologies.md. The new member may restart once more during the repair. */
+/* The recipe of docs/quorum.md. The new member may restart once more during the repair. */
 static void replace_member(unsigned member) {
     only_down(MEMBERS);
     set_health(member, DEAD);
