@@ -49,6 +49,15 @@ TEXT
     done <files
 }
 
+@test "the sections of man pages that the docs name exist" {
+    cat "$TESTS"/../README.md "$TESTS"/../docs/*.md | tr -s '\n ' ' ' |
+        grep -oE '[A-Z][A-Z ]*[A-Z] in `man vlock[^` ]*' | sed -E 's/(.*) in `man (.*)/\2 \1/' | sort -u >sections
+    [ "$(wc -l <sections)" -ge 12 ]
+    while read -r page section; do
+        grep -qx ".Sh $section" "$TESTS/../man/$page".[0-9] || { echo "$page has no $section"; return 1; }
+    done <sections
+}
+
 @test "the docs have a row for each folder of src and of tests" {
     cd "$TESTS/.."
     for folder in src/*/; do grep -q "^| \`${folder%/}\` |" docs/architecture.md; done
