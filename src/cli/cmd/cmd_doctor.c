@@ -18,7 +18,7 @@
 #include "keep/turn.h"
 #include "lock/token.h"
 
-enum { MOST_MS = 4000, CONNECT_MS = 1000, CHECK_COLUMNS = 11, INDENT = 18, MOST_SLIPS = 10 };
+enum { MOST_MS = 4000, CONNECT_MS = 1000, NAME_COLUMNS = 11, INDENT = 18, MOST_SLIPS = 10 };
 
 static const char *const words[] =
     {[RESULT_OK] = "ok", [RESULT_SKIP] = "skip", [RESULT_WARN] = "warn", [RESULT_FAIL] = "fail"};
@@ -34,7 +34,7 @@ static void check_config(struct doctor *d, const struct config *config) {
         const char *meant = settings_meant_variable(*at);
 
         if (meant)
-            doctor_advise(doctor_note(d, "config", RESULT_WARN, "unknown variable %.*s",
+            doctor_advise(doctor_note(d, CHECK_CONFIG, RESULT_WARN, "unknown variable %.*s",
                                       (int)strcspn(*at, "="), *at),
                           "it is ignored", "did you mean %s?", meant);
         slips += meant != NULL;
@@ -45,7 +45,7 @@ static void check_config(struct doctor *d, const struct config *config) {
 
         if (option_rows[option].commands & IN_CONFIG && setting.value &&
             settings_check(option, &setting, &why) != DONE) {
-            doctor_fail(d, "config", &why);
+            doctor_fail(d, CHECK_CONFIG, &why);
             slips++;
         }
     }
@@ -54,7 +54,7 @@ static void check_config(struct doctor *d, const struct config *config) {
             used += (size_t)snprintf(files + used, sizeof files - used, "%s%s", used ? ", " : "",
                                      config->files[i]);
     if (!slips)
-        doctor_note(d, "config", RESULT_OK, "%s", files);
+        doctor_note(d, CHECK_CONFIG, RESULT_OK, "%s", files);
 }
 
 /* Opens the store, and makes the object for a lock with a name that nobody else has. */
@@ -142,7 +142,7 @@ static void check_other_primaries(struct doctor *d) {
     unsigned at = 0;
 
     d->server = &other;
-    for (; at < d->other_count && doctor_has_time(d, "cluster"); at++) {
+    for (; at < d->other_count && doctor_has_time(d, CHECK_CLUSTER); at++) {
         if (doctor_reach_node(d, &d->others[at])) {
             doctor_check_server(d);
             doctor_check_permissions(d);
@@ -189,7 +189,7 @@ static void check_members(struct doctor *d) {
         if (doctor_enter_member(d, i, &why) == DONE)
             check_and_tidy(d, check_member);
         else
-            doctor_miss_server(d, "reach", &why);
+            doctor_miss_server(d, CHECK_REACH, &why);
         doctor_leave_member(d);
     }
     d->about = NULL;
@@ -216,12 +216,12 @@ static void examine(struct doctor *d, struct options *options, struct config *co
     if (outcome != DONE) {
         bool refused = *d->ctx.address.shown && d->ctx.address.kind == ADDRESS_LOCAL;
 
-        doctor_fail(d, refused ? "directory" : "config", &why);
+        doctor_fail(d, refused ? CHECK_DIRECTORY : CHECK_CONFIG, &why);
         return;
     }
     check_config(d, config);
     if (loop_take_signals(&d->ctx.loop, interrupt_on_signal, &d->interrupt, &why) != DONE) {
-        doctor_fail(d, "kernel", &why);
+        doctor_fail(d, CHECK_KERNEL, &why);
         return;
     }
     if (d->url->kind != ADDRESS_QUORUM)
@@ -240,49 +240,17 @@ static unsigned count(const struct doctor *d, enum result result) {
     return found;
 }
 
-/* Where a check is made. */
-enum scope {
-    AT_DIRECTORY = 1,
-    AT_STORE = 2,
-    AT_PRIMARY = 4,
-    AT_SENTINELS = 8,
-    AT_CLUSTER = 16,
-    AT_QUORUM = 32,
-    AT_MEMBER = 64
-};
-
-enum { AT_SERVERS = AT_STORE | AT_PRIMARY, AT_ANY = AT_DIRECTORY | AT_STORE };
-
-/* The checks that every examination of such a store has. An error may end it before them. */
-static const struct {
-    char name[12];
-    unsigned scope;
-} due[] = {{"config", AT_ANY},           {"directory", AT_DIRECTORY},
-           {"sentinel", AT_SENTINELS},   {"cluster", AT_CLUSTER},
-           {"quorum", AT_QUORUM},        {"reach", AT_STORE},
-           {"server", AT_SERVERS},       {"role", AT_SERVERS},
-           {"acl", AT_SERVERS},          {"push", AT_STORE | AT_MEMBER},
-           {"lock", AT_ANY | AT_MEMBER}, {"round trip", AT_ANY | AT_MEMBER},
-           {"eviction", AT_SERVERS},     {"memory", AT_SERVERS},
-           {"persistence", AT_SERVERS},  {"replicas", AT_SERVERS},
-           {"clients", AT_SERVERS},      {"idle", AT_SERVERS},
-           {"clock", AT_SERVERS},        {"stale", AT_ANY},
-           {"formats", AT_ANY},          {"repair", AT_QUORUM}};
-
-enum { DUE = sizeof due / sizeof *due, MOST_CHECKS = 2 * DUE };
-
-/* The names of the checks that were skipped, had no time, or were never begun; each once. */
+/* The checks that were skipped, had no time, or were never begun; each once. */
 struct unchecked {
-    const char *names[MOST_CHECKS];
+    enum check checks[CHECK_COUNT];
     unsigned count;
 };
 
-static void add_unchecked(struct unchecked *all, const char *check) {
+static void add_unchecked(struct unchecked *all, enum check check) {
     for (unsigned i = 0; i < all->count; i++)
-        if (strcmp(all->names[i], check) == 0)
+        if (all->checks[i] == check)
             return;
-    if (all->count < MOST_CHECKS)
-        all->names[all->count++] = check;
+    all->checks[all->count++] = check;
 }
 
 static bool is_due(const struct doctor *d, unsigned scope) {
@@ -304,14 +272,10 @@ static struct unchecked find_unchecked(const struct doctor *d) {
     for (unsigned i = 0; i < d->count; i++)
         if (d->findings[i].result == RESULT_SKIP || d->findings[i].late)
             add_unchecked(&all, d->findings[i].check);
-    for (unsigned i = 0; i < DUE; i++) {
-        bool missing = is_due(d, due[i].scope);
-
-        for (unsigned j = 0; missing && j < d->count; j++)
-            missing = strcmp(d->findings[j].check, due[i].name) != 0;
-        if (missing || (due[i].scope & of_each && d->missed_server))
-            add_unchecked(&all, due[i].name);
-    }
+    for (enum check check = 0; check < CHECK_COUNT; check++)
+        if ((is_due(d, check_rows[check].due) && !doctor_count(d, check, RESULT_OK)) ||
+            (check_rows[check].due & of_each && d->missed_server))
+            add_unchecked(&all, check);
     return all;
 }
 
@@ -323,15 +287,13 @@ static int status_of(const struct doctor *d) {
     return count(d, RESULT_WARN) ? EXIT_NO : EXIT_DONE;
 }
 
-/* Without -v what is well is left out, except four things and what has a remedy. */
 static bool is_shown(const struct doctor *d, const struct finding *f) {
     return f->result != RESULT_OK || *f->remedy || d->ctx.options->verbose ||
-           strcmp(f->check, "server") == 0 || strcmp(f->check, "quorum") == 0 ||
-           strcmp(f->check, "round trip") == 0 || strcmp(f->check, "repair") == 0;
+           check_rows[f->check].shown;
 }
 
 static bool is_alike(const struct finding *a, const struct finding *b) {
-    return *a->server && *b->server && a->result == b->result && strcmp(a->check, b->check) == 0 &&
+    return *a->server && *b->server && a->result == b->result && a->check == b->check &&
            strcmp(a->found, b->found) == 0 && strcmp(a->remedy, b->remedy) == 0;
 }
 
@@ -341,7 +303,7 @@ static const char *saved_by(const struct finding *f) {
         return "CONFIG REWRITE, or a restart undoes it";
     if (!text_begins(f->remedy, "ACL SETUSER "))
         return NULL;
-    return strcmp(f->check, "sentinel") == 0
+    return f->check == CHECK_SENTINEL
                ? "SENTINEL FLUSHCONFIG (with an ACL file: ACL SAVE), or a restart undoes it"
                : "CONFIG REWRITE (with an ACL file: ACL SAVE), or a restart undoes it";
 }
@@ -351,7 +313,7 @@ static const char *saved_by(const struct finding *f) {
 static const char *also_on(const struct doctor *d, const struct finding *f) {
     if (!saved_by(f))
         return NULL;
-    if (strcmp(f->check, "sentinel") == 0)
+    if (f->check == CHECK_SENTINEL)
         return "the same on every Sentinel";
     return d->is_cluster || d->url->topology == ADDRESS_SENTINEL ||
                    (d->url->kind != ADDRESS_QUORUM && told_number(d, "connected_slaves") > 0)
@@ -397,7 +359,8 @@ static void put_finding(const struct sheet *sheet, const struct doctor *d,
 
     if (repeats(d, f))
         return;
-    snprintf(lead, sizeof lead, "%-5s %-*s ", words[f->result], CHECK_COLUMNS, f->check);
+    snprintf(lead, sizeof lead, "%-5s %-*s ", words[f->result], NAME_COLUMNS,
+             check_rows[f->check].name);
     sheet_put(sheet, lead, "%s", f->found);
     servers = calloc(1, size);
     for (const struct finding *later = f; servers && later < d->findings + d->count; later++)
@@ -416,40 +379,39 @@ struct part {
     enum result least, most;
 };
 
-/* `check` is NULL for all checks. */
+/* `check` is CHECK_COUNT for all checks. */
 static void put_check(const struct sheet *sheet, const struct doctor *d, struct part part,
-                      const char *check) {
+                      enum check check) {
     for (const struct finding *f = d->findings; f < d->findings + d->count; f++)
         if (f->result >= part.least && f->result <= part.most && is_shown(d, f) &&
-            (!check || strcmp(f->check, check) == 0))
+            (check == CHECK_COUNT || f->check == check))
             put_finding(sheet, d, f);
 }
 
 /* The members of a quorum were examined one by one. The reader gets the verdict on the quorum
  * first, and then each check with all its members. */
 static void put_part(const struct sheet *sheet, const struct doctor *d, struct part part) {
+    bool done[CHECK_COUNT] = {[CHECK_QUORUM] = true};
+
     if (d->ctx.address.kind != ADDRESS_QUORUM) {
-        put_check(sheet, d, part, NULL);
+        put_check(sheet, d, part, CHECK_COUNT);
         return;
     }
-    put_check(sheet, d, part, "quorum");
+    put_check(sheet, d, part, CHECK_QUORUM);
     for (const struct finding *f = d->findings; f < d->findings + d->count; f++) {
-        const struct finding *first = d->findings;
-
-        while (strcmp(first->check, f->check) != 0)
-            first++;
-        if (first == f && strcmp(f->check, "quorum") != 0)
+        if (!done[f->check])
             put_check(sheet, d, part, f->check);
+        done[f->check] = true;
     }
 }
 
 static void put_unchecked(const struct sheet *sheet, const struct doctor *d) {
     struct unchecked unchecked = find_unchecked(d);
-    char lead[32], names[MOST_CHECKS * (sizeof due->name + 2)] = "";
+    char lead[32], names[CHECK_COUNT * (sizeof check_rows->name + 2)] = "";
 
     snprintf(lead, sizeof lead, "%u not checked: ", unchecked.count);
     for (unsigned i = 0; i < unchecked.count; i++)
-        add_name(names, sizeof names, unchecked.names[i]);
+        add_name(names, sizeof names, check_rows[unchecked.checks[i]].name);
     if (unchecked.count)
         sheet_put(sheet, lead, "%s%s", names,
                   d->missed_server ? " (counting those of a server that was not reached)" : "");
@@ -485,8 +447,8 @@ static void put_json(FILE *to, const struct doctor *d) {
     for (unsigned i = 0; i < d->count; i++) {
         const struct finding *f = &d->findings[i];
 
-        fprintf(to, "%s{\"check\":\"%s\",\"result\":\"%s\",\"finding\":", i ? "," : "", f->check,
-                words[f->result]);
+        fprintf(to, "%s{\"check\":\"%s\",\"result\":\"%s\",\"finding\":", i ? "," : "",
+                check_rows[f->check].name, words[f->result]);
         json_string(to, f->found);
         fputs(",\"reason\":", to);
         json_string(to, f->reason);
@@ -501,7 +463,7 @@ static void put_json(FILE *to, const struct doctor *d) {
     fprintf(to, "],\"warnings\":%u,\"errors\":%u,\"unchecked\":%u,\"unchecked_checks\":[",
             count(d, RESULT_WARN), count(d, RESULT_FAIL), unchecked.count);
     for (unsigned i = 0; i < unchecked.count; i++)
-        fprintf(to, "%s\"%s\"", i ? "," : "", unchecked.names[i]);
+        fprintf(to, "%s\"%s\"", i ? "," : "", check_rows[unchecked.checks[i]].name);
     fputs("]}\n", to);
 }
 

@@ -8,8 +8,6 @@
 #include "cli/doctor/talk.h"
 #include "wire/server_error.h"
 
-#define CHECK "cluster"
-
 /* What CLUSTER SLOTS tells. */
 struct map {
     struct doctor *d;
@@ -91,19 +89,19 @@ static void check_slots(struct doctor *d, const struct map *map) {
     struct finding *f;
 
     if (map->covered < CLUSTER_SLOTS) {
-        f = doctor_note(d, CHECK, RESULT_FAIL, "%u of %d slots have no primary",
+        f = doctor_note(d, CHECK_CLUSTER, RESULT_FAIL, "%u of %d slots have no primary",
                         CLUSTER_SLOTS - map->covered, CLUSTER_SLOTS);
         f->status = EXIT_UNREACHABLE;
         doctor_advise(f, "no lock in these slots can be acquired", "valkey-cli --cluster fix");
     } else if (map->unnamed) {
-        f = doctor_note(d, CHECK, RESULT_FAIL, "the primaries of %u slots have no address",
+        f = doctor_note(d, CHECK_CLUSTER, RESULT_FAIL, "the primaries of %u slots have no address",
                         map->unnamed);
         f->status = EXIT_CONFIG;
         doctor_advise(f, "vlock cannot go there",
                       "give each node its cluster-announce-hostname, or change "
                       "cluster-preferred-endpoint-type");
     } else {
-        doctor_note(d, CHECK, RESULT_OK, "all slots are on %u primar%s", primaries,
+        doctor_note(d, CHECK_CLUSTER, RESULT_OK, "all slots are on %u primar%s", primaries,
                     primaries == 1 ? "y" : "ies");
     }
     d->missed_server = d->missed_server || map->unnamed || map->lacks_memory;
@@ -128,20 +126,20 @@ static void check_state(struct doctor *d) {
 
     if (!told) {
         doctor_advise(
-            doctor_note(d, CHECK, RESULT_SKIP, "the state is not known"), NULL,
+            doctor_note(d, CHECK_CLUSTER, RESULT_SKIP, "the state is not known"), NULL,
             "allow the user +cluster|info, or look it up with valkey-cli --cluster check");
     } else if (!strstr(info, "cluster_state:ok")) {
-        f = doctor_note(d, CHECK, RESULT_FAIL, "the cluster is down");
+        f = doctor_note(d, CHECK_CLUSTER, RESULT_FAIL, "the cluster is down");
         f->status = EXIT_UNREACHABLE;
         doctor_advise(f, "no lock is granted or renewed",
                       "start the missing nodes: valkey-cli --cluster check names them");
     } else if (failing) {
-        doctor_advise(doctor_note(d, CHECK, RESULT_WARN, "the primaries of %ld slots are failing",
-                                  failing),
+        doctor_advise(doctor_note(d, CHECK_CLUSTER, RESULT_WARN,
+                                  "the primaries of %ld slots are failing", failing),
                       "the locks in these slots are not renewed until a replica takes over",
                       "start the missing nodes: valkey-cli --cluster check names them");
     } else {
-        doctor_note(d, CHECK, RESULT_OK, "the state is ok");
+        doctor_note(d, CHECK_CLUSTER, RESULT_OK, "the state is ok");
     }
     free(info);
 }
@@ -153,7 +151,7 @@ bool doctor_reach_node(struct doctor *d, const struct endpoint *node) {
 
     doctor_turn_to(d, node, trust);
     if (outcome != DONE)
-        return doctor_miss_server(d, "reach", &why);
+        return doctor_miss_server(d, CHECK_REACH, &why);
     return doctor_reach_server(d) && doctor_is_node_meant(d, node) && doctor_note_reached(d);
 }
 
@@ -178,7 +176,7 @@ bool doctor_check_cluster(struct doctor *d) {
             return false;
         stays = is_alone(d);
     } else {
-        doctor_advise(doctor_note(d, CHECK, RESULT_SKIP, "the primaries are not known"),
+        doctor_advise(doctor_note(d, CHECK_CLUSTER, RESULT_SKIP, "the primaries are not known"),
                       "doctor examines only one of them", "allow the user +cluster|slots");
         d->missed_server = true;
         stays = !ask_the_way(d, &map.home);

@@ -63,7 +63,7 @@ static enum outcome run(struct doctor *d, const char *script, unsigned *number,
 static void say_costs(struct doctor *d, unsigned refused) {
     if (refused & FEATURE_TIME && refused & EXPIRY_TIME) {
         struct finding *f =
-            doctor_note(d, "server", RESULT_FAIL, "no script may run TIME or PEXPIRETIME");
+            doctor_note(d, CHECK_SERVER, RESULT_FAIL, "no script may run TIME or PEXPIRETIME");
 
         f->status = EXIT_PROTOCOL;
         doctor_advise(f, "without a clock no lock can be acquired", ASK_PROVIDER);
@@ -71,18 +71,19 @@ static void say_costs(struct doctor *d, unsigned refused) {
     }
     for (const struct cost *cost = costs; cost < costs + sizeof costs / sizeof *costs; cost++)
         if (refused & cost->feature & ~d->home.refused) /* permissions.c has named those */
-            doctor_advise(doctor_note(d, "server", cost->result, "%s", cost->found), cost->reason,
-                          "%s", cost->result == RESULT_OK ? "" : ASK_PROVIDER);
+            doctor_advise(doctor_note(d, CHECK_SERVER, cost->result, "%s", cost->found),
+                          cost->reason, "%s", cost->result == RESULT_OK ? "" : ASK_PROVIDER);
 }
 
 void doctor_check_dialect(struct doctor *d) {
     enum talk_leave leave;
     unsigned refused;
 
-    if (!doctor_has_time(d, "server"))
+    if (!doctor_has_time(d, CHECK_SERVER))
         return;
     if (run(d, probe, &refused, &leave) != DONE) {
-        doctor_advise(doctor_note(d, "server", RESULT_SKIP, "what a script may do is not known"),
+        doctor_advise(doctor_note(d, CHECK_SERVER, RESULT_SKIP,
+                                  "what a script may do is not known"),
                       NULL, "mend what the other checks have found, then vlock doctor again");
         return;
     }
@@ -90,7 +91,7 @@ void doctor_check_dialect(struct doctor *d) {
     /* A server that knows the first line may still refuse the script: it may be a replica. */
     if (run(d, "#!lua flags=allow-oom\nreturn 0", &refused, &leave) == LOST &&
         leave != TALK_PERMITTED)
-        doctor_advise(doctor_note(d, "server", RESULT_WARN, "no script may begin with '#!lua'"),
+        doctor_advise(doctor_note(d, CHECK_SERVER, RESULT_WARN, "no script may begin with '#!lua'"),
                       "a server that is full may refuse to release a lock",
                       "keep the server well below its maxmemory");
 }

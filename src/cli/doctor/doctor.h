@@ -2,14 +2,13 @@
  *
  * Each check adds what it has found:
  *
- *     f = doctor_note(d, "idle", RESULT_WARN, "clients are cut off after %d s", idle);
+ *     f = doctor_note(d, CHECK_IDLE, RESULT_WARN, "clients are cut off after %d s", idle);
  *     doctor_advise(f, "waiters are idle", "CONFIG SET timeout 0");
  *
  * A check says RESULT_OK only of what it has seen. If the store does not tell, the check says
  * RESULT_SKIP, and the report counts and names it. Whatever is not RESULT_OK has a remedy.
  *
- * The names of the checks are an interface: vlock-doctor(1) lists them, and none is ever renamed.
- *
+ *     checks.h        the table of the checks
  *     machine.c       this machine: program, kernel, directory
  *     reach.c         which servers keep the locks, and whether they answer
  *     sentinels.c     the Sentinels, and the primary that they name
@@ -32,6 +31,7 @@
 #include <stdint.h>
 
 #include "cli/context.h"
+#include "cli/doctor/checks.h"
 #include "cli/interrupt.h"
 #include "cli/view/survey.h"
 #include "store/valkey/cluster.h"
@@ -43,7 +43,7 @@ struct sentinel;
 enum result { RESULT_OK, RESULT_SKIP, RESULT_WARN, RESULT_FAIL };
 
 struct finding {
-    const char *check;
+    enum check check;
     enum result result;
     enum exit_status status;          /* RESULT_FAIL */
     bool late;                        /* RESULT_WARN: there was no time for the check */
@@ -126,15 +126,15 @@ struct doctor {
 };
 
 /* Adds a finding. The pointer is valid until the next one is added. */
-struct finding *doctor_note(struct doctor *d, const char *check, enum result result,
+struct finding *doctor_note(struct doctor *d, enum check check, enum result result,
                             const char *format, ...) __attribute__((format(printf, 4, 5)));
 
 /* Adds a RESULT_FAIL with the message and the status of `why`, and a remedy that fits them.
  * doctor_advise() may replace the remedy. */
-struct finding *doctor_fail(struct doctor *d, const char *check, const struct error *why);
+struct finding *doctor_fail(struct doctor *d, enum check check, const struct error *why);
 
 /* Returns that remedy. */
-const char *doctor_remedy(const struct doctor *d, const char *check, const struct error *why);
+const char *doctor_remedy(const struct doctor *d, enum check check, const struct error *why);
 
 /* Adds to a finding why it matters (or NULL), and what to do. */
 void doctor_advise(struct finding *finding, const char *reason, const char *format, ...)
@@ -143,11 +143,14 @@ void doctor_advise(struct finding *finding, const char *reason, const char *form
 /* Adds to the remedy that --map-address may be the cure, if d->server was announced. */
 void doctor_advise_map(const struct doctor *d, struct finding *finding);
 
+/* Returns how many findings of `check` have the result `least`, or a worse one. */
+unsigned doctor_count(const struct doctor *d, enum check check, enum result least);
+
 /* Takes back the RESULT_OK of `check`, which a later check has disproved. */
-void doctor_retract(struct doctor *d, const char *check);
+void doctor_retract(struct doctor *d, enum check check);
 
 /* Returns true if there is time for another check. If not, notes that `check` is left out. */
-bool doctor_has_time(struct doctor *d, const char *check);
+bool doctor_has_time(struct doctor *d, enum check check);
 
 /* Returns until when a request may take that removes what a check has left (CLOCK_BOOTTIME): a
  * second from now, but all of them together have only one second after the last check. */
@@ -177,7 +180,7 @@ bool doctor_is_node_meant(struct doctor *d, const struct endpoint *announced);
 bool doctor_is_standby_meant(struct doctor *d, const struct standby *standby);
 
 /* Adds the failure that keeps d->server from being examined. Returns false. */
-bool doctor_miss_server(struct doctor *d, const char *check, const struct error *why);
+bool doctor_miss_server(struct doctor *d, enum check check, const struct error *why);
 
 /* Removes keys beside doctor's lock from d->home: at most four, followed by NULL. */
 void doctor_remove(struct doctor *d, const char *const keys[], int64_t deadline_ms);

@@ -38,7 +38,7 @@ static void write_outage(char text[DURATION_TEXT_BYTES], int64_t ms) {
 }
 
 void doctor_check_failover(struct doctor *d, int64_t timeout_ms) {
-    const char *check = d->is_cluster ? "cluster" : "sentinel";
+    enum check check = d->is_cluster ? CHECK_CLUSTER : CHECK_SENTINEL;
     const char *setting = d->is_cluster ? "cluster-node-timeout" : "down-after-milliseconds";
     char ttl[DURATION_TEXT_BYTES], bears[DURATION_TEXT_BYTES], takes[DURATION_TEXT_BYTES];
     int64_t ttl_ms = doctor_ttl_ms(d), kill_after_ms = 0, least_ms;

@@ -9,6 +9,12 @@
 
 enum { LEAST_MS = 1000 /* for one check */, TIDY_MS = 1000 };
 
+const struct check_row check_rows[CHECK_COUNT] = {
+#define X(id, ...) {__VA_ARGS__},
+    CHECKS(X)
+#undef X
+};
+
 /* Without memory the new finding takes the place of the last one that is no error. */
 static struct finding *add_finding(struct doctor *d) {
     struct finding *more;
@@ -30,7 +36,7 @@ static struct finding *add_finding(struct doctor *d) {
     return &d->findings[d->count++];
 }
 
-struct finding *doctor_note(struct doctor *d, const char *check, enum result result,
+struct finding *doctor_note(struct doctor *d, enum check check, enum result result,
                             const char *format, ...) {
     struct finding *finding = add_finding(d);
     va_list args;
@@ -46,7 +52,7 @@ struct finding *doctor_note(struct doctor *d, const char *check, enum result res
     return finding;
 }
 
-const char *doctor_remedy(const struct doctor *d, const char *check, const struct error *why) {
+const char *doctor_remedy(const struct doctor *d, enum check check, const struct error *why) {
     if (why->cause == CAUSE_FEW_REPLICAS) /* the advice is "retry", and the trial has */
         return d->connect->min_replicas
                    ? "connect its replicas again"
@@ -61,12 +67,10 @@ const char *doctor_remedy(const struct doctor *d, const char *check, const struc
         return why->advice;
     if (why->cause == CAUSE_TOPOLOGY)
         return "use the URL that the message names: -u URL";
-    if (strcmp(check, "config") == 0)
-        return "correct that setting: see vlock.conf(5)";
-    if (strcmp(check, "kernel") == 0 || why->status == EXIT_SYSTEM)
-        return "check the limits of this process, and what its container allows and mounts";
-    if (strcmp(check, "tls") == 0)
-        return "check --cacert, --cert and --key, and that the port speaks TLS";
+    if (why->status == EXIT_SYSTEM && check != CHECK_CONFIG)
+        return check_rows[CHECK_KERNEL].remedy;
+    if (check_rows[check].remedy)
+        return check_rows[check].remedy;
     if (d->url->kind == ADDRESS_LOCAL)
         return "mend the directory, or name another one: -u local:/DIR";
     if (why->status == EXIT_UNREACHABLE)
@@ -76,7 +80,7 @@ const char *doctor_remedy(const struct doctor *d, const char *check, const struc
     return "name a server of Valkey or Redis: -u URL";
 }
 
-struct finding *doctor_fail(struct doctor *d, const char *check, const struct error *why) {
+struct finding *doctor_fail(struct doctor *d, enum check check, const struct error *why) {
     struct finding *finding = doctor_note(d, check, RESULT_FAIL, "%s", why->text);
 
     finding->status = why->status;
@@ -84,11 +88,19 @@ struct finding *doctor_fail(struct doctor *d, const char *check, const struct er
     return finding;
 }
 
-void doctor_retract(struct doctor *d, const char *check) {
+unsigned doctor_count(const struct doctor *d, enum check check, enum result least) {
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < d->count; i++)
+        count += d->findings[i].check == check && d->findings[i].result >= least;
+    return count;
+}
+
+void doctor_retract(struct doctor *d, enum check check) {
     unsigned kept = 0;
 
     for (unsigned i = 0; i < d->count; i++)
-        if (d->findings[i].result != RESULT_OK || strcmp(d->findings[i].check, check) != 0 ||
+        if (d->findings[i].result != RESULT_OK || d->findings[i].check != check ||
             (d->member && strcmp(d->findings[i].server, d->member->name) != 0))
             d->findings[kept++] = d->findings[i];
     d->count = kept;
@@ -117,7 +129,7 @@ int64_t doctor_tidy_by_ms(const struct doctor *d) {
     return clock_after(clock_earlier(clock_now_ms(), d->deadline_ms), TIDY_MS);
 }
 
-bool doctor_has_time(struct doctor *d, const char *check) {
+bool doctor_has_time(struct doctor *d, enum check check) {
     struct finding *finding;
 
     if (!d->interrupt.signo && clock_now_ms() < d->deadline_ms - LEAST_MS)
@@ -126,8 +138,7 @@ bool doctor_has_time(struct doctor *d, const char *check) {
     finding->late = true;
     doctor_advise(finding, "the store answers slowly",
                   "vlock doctor again, or nearer to the store");
-    for (unsigned i = 0; i < d->count; i++) /* a trial that is refused retries to the end */
-        if (d->findings[i].result == RESULT_FAIL && strcmp(d->findings[i].check, "lock") == 0)
-            doctor_advise(finding, NULL, "mend what lock has found, then vlock doctor again");
+    if (doctor_count(d, CHECK_LOCK, RESULT_FAIL)) /* a trial that is refused retries to the end */
+        doctor_advise(finding, NULL, "mend what lock has found, then vlock doctor again");
     return false;
 }

@@ -6,30 +6,21 @@
 #include "cli/doctor/doctor.h"
 #include "cli/view/survey.h"
 
-#define CHECK  "formats"
 #define REASON "vlock cannot use that lock, and leaves its data as it is"
 
 enum { MOST_SAID = 5 };
 
-static unsigned count_said(const struct doctor *d) {
-    unsigned said = 0;
-
-    for (unsigned i = 0; i < d->count; i++)
-        said += strcmp(d->findings[i].check, CHECK) == 0;
-    return said;
-}
-
 void doctor_meet_unknown(struct doctor *d, const char *key, const struct error *why) {
-    unsigned said = count_said(d);
+    unsigned said = doctor_count(d, CHECK_FORMATS, RESULT_OK);
 
     if (why->status != EXIT_PROTOCOL)
         return;
     if (said < MOST_SAID)
-        doctor_advise(doctor_note(d, CHECK, RESULT_WARN, "%s: %s", key + strlen(d->ctx.prefix),
-                                  why->text),
+        doctor_advise(doctor_note(d, CHECK_FORMATS, RESULT_WARN, "%s: %s",
+                                  key + strlen(d->ctx.prefix), why->text),
                       REASON, "upgrade vlock here, or remove the data as the message says");
     else if (said == MOST_SAID)
-        doctor_advise(doctor_note(d, CHECK, RESULT_WARN, "there are more such locks"), NULL,
+        doctor_advise(doctor_note(d, CHECK_FORMATS, RESULT_WARN, "there are more such locks"), NULL,
                       "vlock list names them all");
 }
 
@@ -39,10 +30,11 @@ static void check_members(struct doctor *d, const struct surveyed *lock) {
     const struct members *members = &holder_restore(lock->answer, &room)->members;
 
     for (unsigned i = 0; i < members->count; i++) {
-        if (!(members->unreadable >> i & 1) || count_said(d) > MOST_SAID)
+        if (!(members->unreadable >> i & 1) ||
+            doctor_count(d, CHECK_FORMATS, RESULT_OK) > MOST_SAID)
             continue;
         d->about = d->members[i].name;
-        doctor_advise(doctor_note(d, CHECK, RESULT_WARN,
+        doctor_advise(doctor_note(d, CHECK_FORMATS, RESULT_WARN,
                                   "%s: its data is damaged, or a later version of vlock wrote it",
                                   lock->key + strlen(d->ctx.prefix)),
                       "the member has no vote on that lock",
@@ -61,10 +53,12 @@ void doctor_check_formats(struct doctor *d, const struct survey *survey) {
         else
             unread++;
     if (*survey->damaged)
-        doctor_advise(doctor_note(d, CHECK, RESULT_WARN,
+        doctor_advise(doctor_note(d, CHECK_FORMATS, RESULT_WARN,
                                   "the file '%s' is damaged, or another version of vlock wrote it",
                                   survey->damaged),
                       REASON, "upgrade vlock here, or remove the file once its lock is not in use");
-    if (count_said(d) == 0 && unread == 0) /* `stale` reports the locks that were not read */
-        doctor_note(d, CHECK, RESULT_OK, "this vlock understands each lock that it has found");
+    /* `stale` reports the locks that were not read. */
+    if (!unread && !doctor_count(d, CHECK_FORMATS, RESULT_OK))
+        doctor_note(d, CHECK_FORMATS, RESULT_OK,
+                    "this vlock understands each lock that it has found");
 }

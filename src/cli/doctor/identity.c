@@ -15,7 +15,7 @@
 static struct finding *note_wrong_server(struct doctor *d, enum exit_status status,
                                          const char *what) {
     struct finding *f =
-        doctor_note(d, "reach", RESULT_FAIL, "%s is %s", d->server->address.shown, what);
+        doctor_note(d, CHECK_REACH, RESULT_FAIL, "%s is %s", d->server->address.shown, what);
 
     f->status = status;
     doctor_advise(f, "vlock takes no lock there",
@@ -28,7 +28,7 @@ static struct finding *note_wrong_server(struct doctor *d, enum exit_status stat
 
 static void note_unchecked(struct doctor *d, const char *because, const char *detail,
                            const char *remedy) {
-    doctor_advise(doctor_note(d, "sentinel", RESULT_SKIP,
+    doctor_advise(doctor_note(d, CHECK_SENTINEL, RESULT_SKIP,
                               "vlock cannot check that this is the primary: %s%s", because, detail),
                   WRONG_LOCKS, "%s", remedy);
 }
@@ -42,11 +42,13 @@ bool doctor_is_primary_meant(struct doctor *d, const struct sentinel *finder) {
     server = identity_read_info(d->server->info);
     switch (identity_judge(&server, &service)) {
     case IDENTITY_RUN_ID:
-        doctor_note(d, "sentinel", RESULT_OK, "the primary has the run id that the Sentinels give");
+        doctor_note(d, CHECK_SENTINEL, RESULT_OK,
+                    "the primary has the run id that the Sentinels give");
         return true;
     case IDENTITY_FOLLOWED:
     case IDENTITY_HEIR:
-        doctor_note(d, "sentinel", RESULT_OK, "the primary is the one that the replicas follow");
+        doctor_note(d, CHECK_SENTINEL, RESULT_OK,
+                    "the primary is the one that the replicas follow");
         return true;
     case IDENTITY_NO_INFO:
         note_unchecked(d, "INFO ", d->server->info_refusal, "allow the user +info on every server");
@@ -57,7 +59,7 @@ bool doctor_is_primary_meant(struct doctor *d, const struct sentinel *finder) {
         return true;
     case IDENTITY_PROMOTED:
         f = doctor_note(
-            d, "sentinel", RESULT_SKIP,
+            d, CHECK_SENTINEL, RESULT_SKIP,
             "vlock cannot check yet that this is the primary: a failover has just ended");
         doctor_advise(f, "the Sentinels learn the new run id within 10 s", "vlock doctor again");
         return true;
@@ -125,7 +127,7 @@ bool doctor_is_node_meant(struct doctor *d, const struct endpoint *announced) {
     }
     outcome = talk_ask(talk, words, d->deadline_ms, &answer, &why);
     if (outcome != DONE && outcome != LOST)
-        return doctor_miss_server(d, "reach", &why);
+        return doctor_miss_server(d, CHECK_REACH, &why);
     kinship = cluster_is_kin(&d->kin, talk_reply(talk));
     if (kinship == KIN_NO) {
         note_wrong_server(d, EXIT_CONFIG, "not a node of this cluster");
@@ -133,7 +135,7 @@ bool doctor_is_node_meant(struct doctor *d, const struct endpoint *announced) {
         note_wrong_server(d, EXIT_UNREACHABLE, "another node than the one that is announced there");
         kinship = KIN_NO;
     } else if (kinship == KIN_UNKNOWN) {
-        doctor_advise(doctor_note(d, "cluster", RESULT_SKIP,
+        doctor_advise(doctor_note(d, CHECK_CLUSTER, RESULT_SKIP,
                                   "vlock cannot check that this node is of the cluster: "
                                   "CLUSTER SLOTS %s",
                                   told_refusal(outcome, answer)),

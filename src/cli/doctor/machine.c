@@ -31,7 +31,7 @@ enum {
 /* ---- program ---- */
 
 static void check_program(struct doctor *d) {
-    doctor_note(d, "program", RESULT_OK, "vlock " VLOCK_VERSION);
+    doctor_note(d, CHECK_PROGRAM, RESULT_OK, "vlock " VLOCK_VERSION);
 }
 
 /* ---- kernel ---- */
@@ -53,7 +53,7 @@ static bool check_run(struct doctor *d) {
 
     if (kernel_check(KERNEL_FOR_RUN, &why) != DONE || try_death_signal(&why) != DONE ||
         tree_find_proc(&proc, &why) != DONE) {
-        doctor_fail(d, "kernel", &why);
+        doctor_fail(d, CHECK_KERNEL, &why);
         return false;
     }
     close(proc);
@@ -65,7 +65,8 @@ static bool check_subreaper(struct doctor *d) {
 
     if (prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == 0)
         return true;
-    f = doctor_note(d, "kernel", RESULT_WARN, "prctl(PR_SET_CHILD_SUBREAPER): %s", strerror(errno));
+    f = doctor_note(d, CHECK_KERNEL, RESULT_WARN, "prctl(PR_SET_CHILD_SUBREAPER): %s",
+                    strerror(errno));
     doctor_advise(f,
                   "run may miss a background process of its command, which then outlives the lock",
                   "run vlock without an emulator, or in a sandbox that allows this call");
@@ -80,7 +81,7 @@ static bool check_pidfd(struct doctor *d) {
         close(pidfd);
         return true;
     }
-    f = doctor_note(d, "kernel", RESULT_WARN, "pidfd_open: %s", strerror(errno));
+    f = doctor_note(d, CHECK_KERNEL, RESULT_WARN, "pidfd_open: %s", strerror(errno));
     doctor_advise(f, "--keep-alive cannot watch a process",
                   "use Linux 5.3 or later, and a container that allows pidfd_open");
     return false;
@@ -95,7 +96,7 @@ static bool check_limits(struct doctor *d) {
     if (notify >= 0)
         close(notify);
     if (watch < 0) {
-        f = doctor_note(d, "kernel", RESULT_WARN, "inotify: %s", strerror(reason));
+        f = doctor_note(d, CHECK_KERNEL, RESULT_WARN, "inotify: %s", strerror(reason));
         doctor_advise(f, "waiters for locks of this machine have to poll",
                       notify < 0 ? "sysctl fs.inotify.max_user_instances=1024"
                                  : "sysctl fs.inotify.max_user_watches=65536");
@@ -103,7 +104,7 @@ static bool check_limits(struct doctor *d) {
     }
     if (getrlimit(RLIMIT_NOFILE, &files) != 0 || files.rlim_cur >= FEW_DESCRIPTORS)
         return true;
-    f = doctor_note(d, "kernel", RESULT_WARN, "a process may have only %llu open files",
+    f = doctor_note(d, CHECK_KERNEL, RESULT_WARN, "a process may have only %llu open files",
                     (unsigned long long)files.rlim_cur);
     doctor_advise(f, "vlock session needs one for each lock of this machine", "ulimit -n %d",
                   FEW_DESCRIPTORS);
@@ -117,7 +118,7 @@ static void check_kernel(struct doctor *d) {
 
     uname(&name);
     if (runs && keeps && limits)
-        doctor_note(d, "kernel", RESULT_OK, "%s %s", name.sysname, name.release);
+        doctor_note(d, CHECK_KERNEL, RESULT_OK, "%s %s", name.sysname, name.release);
 }
 
 void doctor_check_machine(struct doctor *d) {
@@ -134,8 +135,8 @@ static bool check_room(struct doctor *d, const char *path) {
     if (statvfs(path, &room) != 0 || (room.f_bavail * room.f_frsize >= LEAST_ROOM_BYTES &&
                                       (room.f_files == 0 || room.f_favail >= LEAST_INODES)))
         return true;
-    f = doctor_note(d, "directory", RESULT_WARN, "'%s' has room for %llu KiB and %llu files", path,
-                    (unsigned long long)(room.f_bavail * room.f_frsize / 1024),
+    f = doctor_note(d, CHECK_DIRECTORY, RESULT_WARN, "'%s' has room for %llu KiB and %llu files",
+                    path, (unsigned long long)(room.f_bavail * room.f_frsize / 1024),
                     (unsigned long long)room.f_favail);
     doctor_advise(f, "each lock needs a file of 8 KiB", "make room, or use -u local:/DIR");
     return false;
@@ -147,7 +148,7 @@ static bool check_cleaners(struct doctor *d, const char *path) {
 
     if (!text_begins(path, "/tmp/") && !text_begins(path, "/var/tmp/"))
         return true;
-    f = doctor_note(d, "directory", RESULT_WARN, "'%s' is a place for temporary files", path);
+    f = doctor_note(d, CHECK_DIRECTORY, RESULT_WARN, "'%s' is a place for temporary files", path);
     doctor_advise(f, "a program that removes old files may remove a lock that is held for days",
                   "use a directory elsewhere: -u local:/DIR");
     return false;
@@ -187,7 +188,8 @@ static bool check_namespace(struct doctor *d, const char *path) {
     if (!find_mount("/proc/self/mountinfo", path, ours) ||
         !find_mount("/proc/1/mountinfo", path, first) || strcmp(ours, first) == 0)
         return true;
-    f = doctor_note(d, "directory", RESULT_WARN, "for process 1, '%s' is another directory", path);
+    f = doctor_note(d, CHECK_DIRECTORY, RESULT_WARN, "for process 1, '%s' is another directory",
+                    path);
     doctor_advise(f, "a container, or a service with PrivateTmp, does not share these locks",
                   "share the directory with all that use the locks, or use a server");
     return false;
@@ -200,7 +202,7 @@ static bool check_lasting(struct doctor *d, const char *path) {
     if (statfs(path, &system) != 0 ||
         ((uint32_t)system.f_type != TMPFS_MAGIC && (uint32_t)system.f_type != RAMFS_MAGIC))
         return true;
-    doctor_advise(doctor_note(d, "directory", RESULT_OK, "%s is in memory", path),
+    doctor_advise(doctor_note(d, CHECK_DIRECTORY, RESULT_OK, "%s is in memory", path),
                   "a reboot forgets the results, the successes of --once, and --serial",
                   "for such jobs, use a directory on a disk: -u local:/DIR");
     return false;
@@ -218,5 +220,5 @@ void doctor_check_directory(struct doctor *d) {
     cleaners = check_cleaners(d, names[0]);
     shared = check_namespace(d, names[0]);
     if (check_lasting(d, names[0]) && room && cleaners && shared)
-        doctor_note(d, "directory", RESULT_OK, "%s", names[0]);
+        doctor_note(d, CHECK_DIRECTORY, RESULT_OK, "%s", names[0]);
 }

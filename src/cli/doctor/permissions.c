@@ -270,12 +270,12 @@ static void say_forbidden(struct doctor *d, const struct tries *t) {
 
     if (loss ==
         LIST) { /* an administrator may well keep SCAN back: it shows the names of all keys */
-        f = doctor_note(d, "acl", RESULT_OK, "user %s may run all commands of vlock but list",
+        f = doctor_note(d, CHECK_ACL, RESULT_OK, "user %s may run all commands of vlock but list",
                         user);
         advise_rule(d, t, user, f, "vlock list needs scan");
         return;
     }
-    f = doctor_note(d, "acl", loss == LOCKS ? RESULT_FAIL : RESULT_WARN, "user %s lacks: %s%s",
+    f = doctor_note(d, CHECK_ACL, loss == LOCKS ? RESULT_FAIL : RESULT_WARN, "user %s lacks: %s%s",
                     user, t->forbidden.said + strlen(", "),
                     strstr(t->forbidden.said, "scan") ? " (vlock list needs scan)" : "");
     f->status = EXIT_REFUSED;
@@ -286,11 +286,11 @@ static void say_unknown(struct doctor *d, const struct gaps *unknown) {
     struct finding *f;
 
     if (text_begins(unknown->said, ", eval")) {
-        f = doctor_note(d, "server", RESULT_FAIL, "the server runs no scripts");
+        f = doctor_note(d, CHECK_SERVER, RESULT_FAIL, "the server runs no scripts");
         doctor_advise(f, "every operation on a lock is a script",
                       "use a server that knows EVAL and EVALSHA");
     } else {
-        f = doctor_note(d, "server", unknown->loss == LOCKS ? RESULT_FAIL : RESULT_WARN,
+        f = doctor_note(d, CHECK_SERVER, unknown->loss == LOCKS ? RESULT_FAIL : RESULT_WARN,
                         "the server lacks the commands: %s", unknown->said + strlen(", "));
         doctor_advise(f, unknown->loss == LIST ? "vlock list needs scan" : reasons[unknown->loss],
                       "take their rename-command out of its configuration");
@@ -304,11 +304,12 @@ static void say(struct doctor *d, const struct tries *t) {
     if (*t->forbidden.said)
         say_forbidden(d, t);
     if (*t->untold.said)
-        doctor_advise(doctor_note(d, "acl", RESULT_SKIP, "the server gave no clear answer to: %s",
+        doctor_advise(doctor_note(d, CHECK_ACL, RESULT_SKIP,
+                                  "the server gave no clear answer to: %s",
                                   t->untold.said + strlen(", ")),
                       NULL, "compare the user's rule with PERMISSIONS in vlock-protocol(7)");
     else if (!*t->forbidden.said && t->unknown.loss != LOCKS)
-        doctor_note(d, "acl", RESULT_OK, "the user may do all that vlock needs");
+        doctor_note(d, CHECK_ACL, RESULT_OK, "the user may do all that vlock needs");
 }
 
 /* ---- the check ---- */
@@ -341,10 +342,10 @@ bool doctor_check_permissions(struct doctor *d) {
 
     name_all(d, &t);
     for (const struct need *need = needs; need < needs + sizeof needs / sizeof *needs; need++) {
-        if (!doctor_has_time(d, "acl"))
+        if (!doctor_has_time(d, CHECK_ACL))
             return true; /* the trial has no time either, and says so */
         if (applies(d, &t, need) && !try_need(d, &t, need, &why)) {
-            doctor_fail(d, "acl", &why);
+            doctor_fail(d, CHECK_ACL, &why);
             return false;
         }
     }

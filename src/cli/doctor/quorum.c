@@ -45,8 +45,9 @@ static bool has_failed(const struct doctor *d, const struct member *member) {
 static bool is_repeated(struct doctor *d, const struct member *member) {
     for (const struct member *earlier = d->members; *member->run_id && earlier < member; earlier++)
         if (strcmp(earlier->run_id, member->run_id) == 0) {
-            struct finding *f = doctor_note(d, "quorum", RESULT_FAIL, "%s and %s are one server",
-                                            earlier->name, member->name);
+            struct finding *f =
+                doctor_note(d, CHECK_QUORUM, RESULT_FAIL, "%s and %s are one server", earlier->name,
+                            member->name);
 
             f->status = EXIT_CONFIG;
             doctor_advise(f, "it would vote twice", "name each server once");
@@ -57,7 +58,7 @@ static bool is_repeated(struct doctor *d, const struct member *member) {
 
 static void say_untold(struct doctor *d, const struct member *member) {
     d->about = member->name;
-    doctor_advise(doctor_note(d, "quorum", RESULT_SKIP, "INFO tells no run_id"),
+    doctor_advise(doctor_note(d, CHECK_QUORUM, RESULT_SKIP, "INFO tells no run_id"),
                   "only the address tells this member from the others",
                   "allow INFO, or make sure that no other URL leads to this server");
     d->about = NULL;
@@ -87,7 +88,7 @@ bool doctor_check_quorum(struct doctor *d) {
         return false;
     if (fit >= needed)
         excuse_unreachable(d);
-    f = doctor_note(d, "quorum",
+    f = doctor_note(d, CHECK_QUORUM,
                     fit == count    ? RESULT_OK
                     : fit >= needed ? RESULT_WARN
                                     : RESULT_FAIL,
@@ -120,17 +121,18 @@ static bool say_lacking(struct doctor *d, const struct repair *repair, unsigned 
     repair_name_uncovered(repair, uncovered);
     d->about = d->members[index].name;
     if (member->lacking)
-        doctor_advise(doctor_note(d, "repair", RESULT_WARN,
+        doctor_advise(doctor_note(d, CHECK_REPAIR, RESULT_WARN,
                                   "lacks %s%u of %u lock%s; not covered: %s",
                                   is_whole ? "" : "at least ", member->lacking, repair->locks,
                                   repair->locks == 1 ? "" : "s", uncovered),
                       "their state may be lost if another member loses its data", "vlock repair");
     else if (why->cause == CAUSE_ACL)
-        doctor_advise(doctor_note(d, "repair", RESULT_SKIP, "its locks may not be listed or read"),
+        doctor_advise(doctor_note(d, CHECK_REPAIR, RESULT_SKIP,
+                                  "its locks may not be listed or read"),
                       NULL,
                       "allow the user +scan +dbsize, and set --prefix if its keys are limited");
     else if (repair->left_out >> index & 1)
-        doctor_advise(doctor_note(d, "repair", RESULT_SKIP, "its locks were not compared%s%s",
+        doctor_advise(doctor_note(d, CHECK_REPAIR, RESULT_SKIP, "its locks were not compared%s%s",
                                   *why->text ? ": " : "", why->text),
                       NULL, "vlock repair, once the member works");
     d->about = NULL;
@@ -144,7 +146,7 @@ void doctor_check_repair(struct doctor *d) {
     enum outcome outcome;
     struct error why;
 
-    if (!doctor_has_time(d, "repair"))
+    if (!doctor_has_time(d, CHECK_REPAIR))
         return;
     repair = (struct repair){.address = &d->ctx.address,
                              .connect = &d->ctx.connect,
@@ -156,17 +158,18 @@ void doctor_check_repair(struct doctor *d) {
         repair.left_out |= (unsigned)!d->members[i].answers << i;
     outcome = repair_run(&repair, &why);
     if (outcome == FAILED) {
-        doctor_fail(d, "repair", &why);
+        doctor_fail(d, CHECK_REPAIR, &why);
         return;
     }
     for (unsigned i = 0; i < count; i++)
         said += say_lacking(d, &repair, i, outcome == DONE);
     repair_name_uncovered(&repair, uncovered);
     if (outcome != DONE)
-        doctor_advise(doctor_note(d, "repair", RESULT_SKIP, "not all locks were compared in time"),
+        doctor_advise(doctor_note(d, CHECK_REPAIR, RESULT_SKIP,
+                                  "not all locks were compared in time"),
                       NULL, "vlock repair compares them all");
     else if (said < count && repair_has_majority(&repair))
-        doctor_note(d, "repair", RESULT_OK,
+        doctor_note(d, CHECK_REPAIR, RESULT_OK,
                     "%u of %u members have every lock (%u compared); not covered: %s", count - said,
                     count, repair.locks, uncovered);
 }

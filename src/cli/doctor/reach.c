@@ -57,7 +57,7 @@ static enum outcome ping(struct doctor *d, int tries, struct error *why) {
     return outcome == LOST ? DONE : outcome;
 }
 
-bool doctor_miss_server(struct doctor *d, const char *check, const struct error *why) {
+bool doctor_miss_server(struct doctor *d, enum check check, const struct error *why) {
     doctor_advise_map(d, doctor_fail(d, check, why));
     d->missed_server = true;
     return false;
@@ -65,19 +65,19 @@ bool doctor_miss_server(struct doctor *d, const char *check, const struct error 
 
 /* Notes a failure to connect, under the check that it belongs to. */
 static bool fail(struct doctor *d, const struct error *why) {
-    const char *check = why->status == EXIT_REFUSED    ? "acl"
-                        : why->status == EXIT_PROTOCOL ? "server"
-                                                       : "reach";
+    enum check check = why->status == EXIT_REFUSED    ? CHECK_ACL
+                       : why->status == EXIT_PROTOCOL ? CHECK_SERVER
+                                                      : CHECK_REACH;
 
     if (!d->server->talk || !talk_has_connected(d->server->talk))
         check = d->url->tls && why->status != EXIT_UNREACHABLE && why->cause != CAUSE_TOPOLOGY
-                    ? "tls"
-                    : "reach";
+                    ? CHECK_TLS
+                    : CHECK_REACH;
     return doctor_miss_server(d, check, why);
 }
 
 bool doctor_note_reached(struct doctor *d) {
-    doctor_note(d, "reach", RESULT_OK, "%s answers", d->server->address.shown);
+    doctor_note(d, CHECK_REACH, RESULT_OK, "%s answers", d->server->address.shown);
     return true;
 }
 
@@ -126,7 +126,7 @@ static enum outcome try_seed(struct doctor *d, const struct endpoint *seed, stru
                 error_set(why, LOST, EXIT_UNREACHABLE, "%s %s", d->server->address.shown, lack);
         if (outcome == DONE || outcome == STOPPED || why->status != EXIT_UNREACHABLE)
             return outcome;
-        doctor_advise(doctor_note(d, "reach", RESULT_WARN, "%s", why->text),
+        doctor_advise(doctor_note(d, CHECK_REACH, RESULT_WARN, "%s", why->text),
                       "vlock must try another host of the URL first",
                       "bring that node back into the cluster, or take it out of the URL");
     } while (talk_moves_on(d->server->talk, since_ms));
@@ -182,7 +182,8 @@ static bool is_wrong_url(struct doctor *d) {
     struct error why;
 
     if (mode == MODE_CLUSTER && d->member) {
-        struct finding *f = doctor_note(d, "role", RESULT_FAIL, "the server is part of a cluster");
+        struct finding *f =
+            doctor_note(d, CHECK_ROLE, RESULT_FAIL, "the server is part of a cluster");
 
         f->status = EXIT_CONFIG;
         doctor_advise(f, "its keys may be on another node", STANDS_ALONE);
@@ -193,7 +194,7 @@ static bool is_wrong_url(struct doctor *d) {
         return false;
     if (turn_ask(d->lock, &d->ctx.loop, &peek, d->deadline_ms, &answer, &why) == DONE)
         return false;
-    doctor_fail(d, "role", &why);
+    doctor_fail(d, CHECK_ROLE, &why);
     return true;
 }
 

@@ -8,8 +8,6 @@
 
 #include "cli/doctor/told.h"
 
-#define CHECK "replicas"
-
 struct replicas {
     long long connected;
     long long all;  /* also those that are known to be down */
@@ -30,9 +28,9 @@ static const char *mend(const struct doctor *d) {
 
 static void say_too_few(struct doctor *d, const struct replicas *r, unsigned wanted) {
     static const char reason[] = "no lock is granted or renewed";
-    struct finding *f =
-        doctor_note(d, CHECK, RESULT_FAIL, "--min-replicas is %u, but %lld replica%s connected",
-                    wanted, r->connected, r->connected == 1 ? " is" : "s are");
+    struct finding *f = doctor_note(d, CHECK_REPLICAS, RESULT_FAIL,
+                                    "--min-replicas is %u, but %lld replica%s connected", wanted,
+                                    r->connected, r->connected == 1 ? " is" : "s are");
 
     f->status = EXIT_UNREACHABLE;
     if (r->all > r->connected)
@@ -54,7 +52,7 @@ static void check_acknowledgements(struct doctor *d, const struct replicas *r) {
     if (wanted > r->connected) {
         say_too_few(d, r, wanted);
     } else if (wanted < r->all) {
-        f = doctor_note(d, CHECK, RESULT_WARN,
+        f = doctor_note(d, CHECK_REPLICAS, RESULT_WARN,
                         "--min-replicas is %u, but there are %lld replicas, %lld of them connected",
                         wanted, r->all, r->connected);
         doctor_advise(f, "a failover may promote a replica that lacks a lock",
@@ -63,7 +61,7 @@ static void check_acknowledgements(struct doctor *d, const struct replicas *r) {
                       r->all > r->connected ? "; first " : "",
                       r->all > r->connected ? mend(d) : "");
     } else {
-        f = doctor_note(d, CHECK, RESULT_OK,
+        f = doctor_note(d, CHECK_REPLICAS, RESULT_OK,
                         "%lld connected, and --min-replicas waits for all of them", r->all);
         if (!d->server->knows_replicas)
             doctor_advise(f, "doctor cannot see a replica that is down",
@@ -82,7 +80,7 @@ static void check_lone_writes(struct doctor *d, const struct replicas *r) {
 
     least = refuses && least < 1 ? 1 : least;
     if (least > 0 && lag > 0) {
-        f = doctor_note(d, CHECK, RESULT_OK, "%lld", r->all);
+        f = doctor_note(d, CHECK_REPLICAS, RESULT_OK, "%lld", r->all);
         if (least >= r->all)
             doctor_advise(f,
                           "min-replicas-to-write stops all locking while one server is down, "
@@ -90,7 +88,7 @@ static void check_lone_writes(struct doctor *d, const struct replicas *r) {
                           "if holders must outlast that, have %lld replicas", least + 1);
         return;
     }
-    f = doctor_note(d, CHECK, RESULT_WARN,
+    f = doctor_note(d, CHECK_REPLICAS, RESULT_WARN,
                     "the server has %lld replica%s, but %s writes while none is connected", r->all,
                     plural(r->all), least == 0 || lag == 0 ? "takes" : "may take");
     doctor_advise(f, "a failover can then forget many locks",
@@ -112,9 +110,9 @@ void doctor_check_replicas(struct doctor *d) {
     r.all = greater(r.connected, d->server->replicas);
     r.most = greater(r.all, d->server->most_replicas);
     if (r.connected < 0) {
-        told_skip_field(d, CHECK, "the number of replicas");
+        told_skip_field(d, CHECK_REPLICAS, "the number of replicas");
     } else if (d->member && r.all > 0) {
-        f = doctor_note(d, CHECK, RESULT_WARN, "the member has %lld replica%s", r.all,
+        f = doctor_note(d, CHECK_REPLICAS, RESULT_WARN, "the member has %lld replica%s", r.all,
                         plural(r.all));
         doctor_advise(
             f, "a replica that takes its place may lack a lock, and give it to a second holder",
@@ -122,16 +120,16 @@ void doctor_check_replicas(struct doctor *d) {
     } else if (d->connect->min_replicas) {
         check_acknowledgements(d, &r);
     } else if (r.connected < r.all) {
-        f = doctor_note(d, CHECK, RESULT_WARN, "%lld of %lld replica%s connected", r.connected,
-                        r.all, r.all == 1 ? " is" : "s are");
+        f = doctor_note(d, CHECK_REPLICAS, RESULT_WARN, "%lld of %lld replica%s connected",
+                        r.connected, r.all, r.all == 1 ? " is" : "s are");
         doctor_advise(f, r.connected ? NULL : "no replica can replace the primary", "%s", mend(d));
     } else if (r.all > 0) {
         check_lone_writes(d, &r);
     } else if (d->is_cluster || d->url->topology == ADDRESS_SENTINEL) {
-        doctor_advise(doctor_note(d, CHECK, RESULT_WARN, "no replica is connected"),
+        doctor_advise(doctor_note(d, CHECK_REPLICAS, RESULT_WARN, "no replica is connected"),
                       "nothing can replace the primary", "connect a replica: %s",
                       d->is_cluster ? "CLUSTER REPLICATE" : "REPLICAOF");
     } else {
-        doctor_note(d, CHECK, RESULT_OK, "0");
+        doctor_note(d, CHECK_REPLICAS, RESULT_OK, "0");
     }
 }

@@ -50,17 +50,17 @@ static void check_login(struct doctor *d) {
         return;
     leave = try_without_login(d);
     if (leave == TALK_PERMITTED) {
-        f = doctor_note(d, "open", RESULT_WARN, "everybody who reaches the server may use it");
+        f = doctor_note(d, CHECK_OPEN, RESULT_WARN, "everybody who reaches the server may use it");
         doctor_advise(f, "they can break and delete all locks",
                       "set a password: ACL SETUSER, or requirepass");
     } else if (leave == TALK_FORBIDDEN) {
-        doctor_note(d, "open", RESULT_OK, "the server asks for a login");
+        doctor_note(d, CHECK_OPEN, RESULT_OK, "the server asks for a login");
     } else {
-        f = doctor_note(d, "open", RESULT_SKIP, "a client without a login got no clear answer");
+        f = doctor_note(d, CHECK_OPEN, RESULT_SKIP, "a client without a login got no clear answer");
         doctor_advise(f, NULL, "make sure that the server asks for a password");
     }
     if (connect->password && !d->url->tls) {
-        f = doctor_note(d, "plaintext", RESULT_WARN,
+        f = doctor_note(d, CHECK_PLAINTEXT, RESULT_WARN,
                         "the password is sent to another host without TLS");
         doctor_advise(f, "anyone on the network path can read it", "use valkeys://");
     }
@@ -73,18 +73,18 @@ static void check_certificate(struct doctor *d) {
     if (!d->url->tls)
         return;
     if (d->connect->insecure) {
-        f = doctor_note(d, "tls", RESULT_WARN, "the server is not verified (--insecure)");
+        f = doctor_note(d, CHECK_TLS, RESULT_WARN, "the server is not verified (--insecure)");
         doctor_advise(f, "another server could take its place", "name its CA with --cacert");
     } else if (days < 0) {
-        f = doctor_note(d, "tls", RESULT_SKIP,
+        f = doctor_note(d, CHECK_TLS, RESULT_SKIP,
                         "the connection is gone, and its certificate with it");
         doctor_advise(f, NULL, "vlock doctor again");
     } else if (days < SOON_DAYS) {
-        f = doctor_note(d, "tls", RESULT_WARN, "the server's certificate ends in %d day%s", days,
-                        days == 1 ? "" : "s");
+        f = doctor_note(d, CHECK_TLS, RESULT_WARN, "the server's certificate ends in %d day%s",
+                        days, days == 1 ? "" : "s");
         doctor_advise(f, "then no vlock can connect any more", "renew it");
     } else {
-        doctor_note(d, "tls", RESULT_OK, "the server's certificate ends in %d days", days);
+        doctor_note(d, CHECK_TLS, RESULT_OK, "the server's certificate ends in %d days", days);
     }
 }
 
@@ -123,19 +123,19 @@ static void check_version(struct doctor *d, enum server_role role) {
     struct finding *f;
 
     if (!*version) {
-        told_skip_field(d, "server", "the version");
+        told_skip_field(d, CHECK_SERVER, "the version");
         return;
     }
     if (up_s >= 0 && up_s <= INT32_MAX)
         duration_span(up, up_s * 1000);
-    doctor_note(d, "server", RESULT_OK, "%s %s%s%s%s", name, version,
+    doctor_note(d, CHECK_SERVER, RESULT_OK, "%s %s%s%s%s", name, version,
                 role == ROLE_PRIMARY   ? ", primary"
                 : role == ROLE_REPLICA ? ", replica"
                                        : "",
                 *up ? ", up " : "", up);
     if (known && (major > 7 || (major == 7 && (*name == 'R' || minor >= 2))))
         return;
-    f = doctor_note(d, "server", RESULT_WARN,
+    f = doctor_note(d, CHECK_SERVER, RESULT_WARN,
                     known ? "%s %s is old" : "%s %s is not Valkey or Redis", name, version);
     doctor_advise(f,
                   known ? "it cannot tell waiters that it is their turn: they poll"
@@ -167,21 +167,21 @@ static void check_role(struct doctor *d, enum server_role role) {
     struct finding *f;
 
     if (role == ROLE_REPLICA) {
-        f = doctor_note(d, "role", RESULT_FAIL, "the server is a replica");
+        f = doctor_note(d, CHECK_ROLE, RESULT_FAIL, "the server is a replica");
         f->status = EXIT_REFUSED;
         advise_primary(d, f);
     }
     if (cluster == 1 && !d->is_cluster) {
-        f = doctor_note(d, "role", RESULT_FAIL, "the server is part of a cluster");
+        f = doctor_note(d, CHECK_ROLE, RESULT_FAIL, "the server is part of a cluster");
         f->status = EXIT_CONFIG;
         doctor_advise(f, "its greeting does not say so, and its keys may move to another node",
                       d->member ? STANDS_ALONE : "use a URL that begins with valkey+cluster://");
     } else if (role == ROLE_UNKNOWN) {
-        told_skip_field(d, "role", "the role");
+        told_skip_field(d, CHECK_ROLE, "the role");
     } else if (role == ROLE_PRIMARY && cluster < 0 && talk_mode(d->server->talk) == MODE_UNKNOWN) {
-        told_skip_field(d, "role", "primary, but cluster_enabled");
+        told_skip_field(d, CHECK_ROLE, "primary, but cluster_enabled");
     } else if (role == ROLE_PRIMARY) {
-        doctor_note(d, "role", RESULT_OK, "primary");
+        doctor_note(d, CHECK_ROLE, RESULT_OK, "primary");
     }
 }
 
@@ -192,13 +192,13 @@ static void check_eviction(struct doctor *d, long long most, const struct told *
     struct finding *f;
 
     if (most == 0) {
-        doctor_note(d, "eviction", RESULT_OK, "maxmemory is not set");
+        doctor_note(d, CHECK_EVICTION, RESULT_OK, "maxmemory is not set");
     } else if (policy->refusal) {
-        told_skip_setting(d, "eviction", "maxmemory-policy", policy, "noeviction");
+        told_skip_setting(d, CHECK_EVICTION, "maxmemory-policy", policy, "noeviction");
     } else if (strcmp(policy->value, "noeviction") == 0) {
-        doctor_note(d, "eviction", RESULT_OK, "maxmemory-policy is noeviction");
+        doctor_note(d, CHECK_EVICTION, RESULT_OK, "maxmemory-policy is noeviction");
     } else {
-        f = doctor_note(d, "eviction", RESULT_WARN, "maxmemory-policy is %s", policy->value);
+        f = doctor_note(d, CHECK_EVICTION, RESULT_WARN, "maxmemory-policy is %s", policy->value);
         doctor_advise(f,
                       most > 0 ? "a server that is full throws away locks while they are held"
                                : "if the server has a limit, it throws away locks that are held",
@@ -214,11 +214,11 @@ static void check_memory(struct doctor *d) {
 
     check_eviction(d, most, &policy);
     if (used < 0) {
-        told_skip_field(d, "memory", "used_memory");
+        told_skip_field(d, CHECK_MEMORY, "used_memory");
     } else if (most < 0) {
-        told_skip_setting(d, "memory", "maxmemory", &limit, "0, or well above what is used");
+        told_skip_setting(d, CHECK_MEMORY, "maxmemory", &limit, "0, or well above what is used");
     } else if (most > 0 && used > most / 10 * 9) {
-        f = doctor_note(d, "memory", RESULT_WARN, "%.0f %% of maxmemory is used",
+        f = doctor_note(d, CHECK_MEMORY, RESULT_WARN, "%.0f %% of maxmemory is used",
                         (double)used * 100 / (double)most);
         doctor_advise(f,
                       strcmp(policy.value, "noeviction") == 0
@@ -226,7 +226,7 @@ static void check_memory(struct doctor *d) {
                           : "a server that is full throws locks away, or gives none",
                       "raise maxmemory, or delete keys");
     } else {
-        doctor_note(d, "memory", RESULT_OK, "%lld MiB are used", used >> 20);
+        doctor_note(d, CHECK_MEMORY, RESULT_OK, "%lld MiB are used", used >> 20);
     }
 }
 
@@ -239,28 +239,29 @@ static void check_fsync(struct doctor *d) {
     struct finding *f;
 
     if (d->member && !always && *flush.value) {
-        f = doctor_note(d, "persistence", RESULT_WARN, "appendonly, appendfsync is %s",
+        f = doctor_note(d, CHECK_PERSISTENCE, RESULT_WARN, "appendonly, appendfsync is %s",
                         flush.value);
         doctor_advise(f, VOTES_TWICE, "CONFIG SET appendfsync always" STAY_DOWN);
         return;
     }
     if (strcmp(flush.value, "no") == 0) {
-        f = doctor_note(d, "persistence", RESULT_WARN, "appendonly, appendfsync is no");
+        f = doctor_note(d, CHECK_PERSISTENCE, RESULT_WARN, "appendonly, appendfsync is no");
         doctor_advise(f, "after a crash of its host all that the kernel had not written is lost",
                       "CONFIG SET appendfsync always");
         return;
     }
     if (!always && strcmp(flush.value, "everysec") != 0) {
-        told_skip_setting(d, "persistence", "appendonly, but appendfsync", &flush, "always");
+        told_skip_setting(d, CHECK_PERSISTENCE, "appendonly, but appendfsync", &flush, "always");
         return;
     }
     pauses = told_setting(d, NULL, "no-appendfsync-on-rewrite");
     if (strcmp(pauses.value, "yes") == 0) {
-        f = doctor_note(d, "persistence", RESULT_WARN, "appendonly, but no-appendfsync-on-rewrite");
+        f = doctor_note(d, CHECK_PERSISTENCE, RESULT_WARN,
+                        "appendonly, but no-appendfsync-on-rewrite");
         doctor_advise(f, "while the server saves, a crash of its host can lose many seconds",
                       "CONFIG SET no-appendfsync-on-rewrite no");
     } else {
-        doctor_note(d, "persistence", RESULT_OK, "appendonly, appendfsync is %s%s", flush.value,
+        doctor_note(d, CHECK_PERSISTENCE, RESULT_OK, "appendonly, appendfsync is %s%s", flush.value,
                     always ? "" : ": a crash can lose the last two seconds");
     }
 }
@@ -270,8 +271,8 @@ static void check_loading(struct doctor *d) {
 
     if (!told_is_loading(d))
         return;
-    doctor_retract(d, "server");
-    f = doctor_note(d, "server", RESULT_FAIL, "the server is still loading its data");
+    doctor_retract(d, CHECK_SERVER);
+    f = doctor_note(d, CHECK_SERVER, RESULT_FAIL, "the server is still loading its data");
     f->status = EXIT_UNREACHABLE;
     doctor_advise(f, "until it has finished, it grants and renews no lock",
                   "wait for that, then run vlock doctor again");
@@ -288,11 +289,11 @@ static void check_persistence(struct doctor *d) {
         return;
     }
     if (strcmp(append.value, "0") != 0 && strcmp(append.value, "no") != 0) {
-        told_skip_setting(d, "persistence", "appendonly", &append, "yes");
+        told_skip_setting(d, CHECK_PERSISTENCE, "appendonly", &append, "yes");
         return;
     }
     save = told_setting(d, NULL, "save");
-    f = doctor_note(d, "persistence", RESULT_WARN, "the server keeps %s on disk",
+    f = doctor_note(d, CHECK_PERSISTENCE, RESULT_WARN, "the server keeps %s on disk",
                     save.refusal  ? "snapshots at most"
                     : *save.value ? "only snapshots"
                                   : "nothing");
@@ -311,15 +312,17 @@ static void check_clients(struct doctor *d) {
     struct finding *f;
 
     if (now < 0) {
-        told_skip_field(d, "clients", "connected_clients");
+        told_skip_field(d, CHECK_CLIENTS, "connected_clients");
     } else if (most < 0 || most > INT32_MAX * 2LL + 1) {
-        told_skip_setting(d, "clients", "maxclients", &limit, "well above the number of clients");
+        told_skip_setting(d, CHECK_CLIENTS, "maxclients", &limit,
+                          "well above the number of clients");
     } else if (most > 0 && now > most * 8 / 10) {
-        f = doctor_note(d, "clients", RESULT_WARN, "%lld of %lld clients are connected", now, most);
+        f = doctor_note(d, CHECK_CLIENTS, RESULT_WARN, "%lld of %lld clients are connected", now,
+                        most);
         doctor_advise(f, "each vlock that holds a lock or waits for one is a client",
                       "CONFIG SET maxclients %lld", 2 * most);
     } else {
-        doctor_note(d, "clients", RESULT_OK, "%lld", now);
+        doctor_note(d, CHECK_CLIENTS, RESULT_OK, "%lld", now);
     }
 }
 
@@ -336,11 +339,11 @@ static void check_idle(struct doctor *d) {
     lease_given(&lease, ttl_ms, 0, ttl_ms, false);
     often = idle < IDLE_S && idle * 1000 <= lease.renew_at_ms;
     if (idle < 0) {
-        told_skip_setting(d, "idle", "timeout", &timeout, "0");
+        told_skip_setting(d, CHECK_IDLE, "timeout", &timeout, "0");
     } else if (idle == 0) {
-        doctor_note(d, "idle", RESULT_OK, "the server closes no idle connection");
+        doctor_note(d, CHECK_IDLE, RESULT_OK, "the server closes no idle connection");
     } else {
-        f = doctor_note(d, "idle", often ? RESULT_WARN : RESULT_OK,
+        f = doctor_note(d, CHECK_IDLE, often ? RESULT_WARN : RESULT_OK,
                         "the server closes a connection that is idle for %lld s", idle);
         if (often)
             doctor_advise(f, "a holder is idle for longer, and must connect again each time",
@@ -361,7 +364,7 @@ static void check_clock(struct doctor *d) {
     after_s = (double)clock_wall_ms() / 1000;
     server_s = outcome == DONE ? (double)strtoll(answer, &rest, 10) : 0;
     if (!rest || server_s <= 0) {
-        f = doctor_note(d, "clock", RESULT_SKIP, "TIME %s", told_refusal(outcome, answer));
+        f = doctor_note(d, CHECK_CLOCK, RESULT_SKIP, "TIME %s", told_refusal(outcome, answer));
         doctor_advise(f, NULL, "make sure that NTP sets the server's clock");
         free(answer);
         return;
@@ -370,12 +373,13 @@ static void check_clock(struct doctor *d) {
     off_s = server_s < before_s ? server_s - before_s : server_s > after_s ? server_s - after_s : 0;
     free(answer);
     if (off_s > CLOCKS_DIFFER_S || off_s < -CLOCKS_DIFFER_S) {
-        f = doctor_note(d, "clock", RESULT_WARN, "the server's clock is %.1f s %s, by this host's",
+        f = doctor_note(d, CHECK_CLOCK, RESULT_WARN,
+                        "the server's clock is %.1f s %s, by this host's",
                         off_s < 0 ? -off_s : off_s, off_s < 0 ? "slow" : "fast");
         doctor_advise(f, "times that status shows are wrong, and --hold-for may be too short",
                       "set both clocks by NTP");
     } else {
-        doctor_note(d, "clock", RESULT_OK, "the server's clock agrees with this host's");
+        doctor_note(d, CHECK_CLOCK, RESULT_OK, "the server's clock agrees with this host's");
     }
 }
 

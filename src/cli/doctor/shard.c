@@ -12,8 +12,6 @@
 #include "cli/doctor/talk.h"
 #include "cli/doctor/told.h"
 
-#define CHECK "cluster"
-
 enum { ID, ADDRESS, FLAGS, PRIMARY_ID, FIRST_SLOT = 8 };
 
 static const char *next_line(const char *line) {
@@ -52,12 +50,13 @@ static void check_open_slots(struct doctor *d, const char *own) {
         if (*word == '[' && count++ == 0)
             first = strtoul(word + 1, NULL, 10);
     if (!count) {
-        doctor_note(d, CHECK, RESULT_OK, "no slot is open");
+        doctor_note(d, CHECK_CLUSTER, RESULT_OK, "no slot is open");
         return;
     }
     if (count > 1)
         snprintf(more, sizeof more, ", and %u more", count - 1);
-    f = doctor_note(d, CHECK, RESULT_WARN, "slot %lu is open for a migration%s", first, more);
+    f = doctor_note(d, CHECK_CLUSTER, RESULT_WARN, "slot %lu is open for a migration%s", first,
+                    more);
     doctor_advise(f, "while a slot migrates, none of its locks can be acquired",
                   "if no resharding is under way: valkey-cli --cluster fix %s",
                   *d->server->name ? d->server->name : "HOST:PORT");
@@ -108,7 +107,7 @@ void doctor_check_shard(struct doctor *d) {
         note_replicas(d->server, nodes, own);
     } else {
         doctor_advise(
-            doctor_note(d, CHECK, RESULT_SKIP,
+            doctor_note(d, CHECK_CLUSTER, RESULT_SKIP,
                         "open slots and dead replicas are not known: CLUSTER NODES %s",
                         told_refusal(outcome, nodes)),
             NULL, "allow the user +cluster|nodes, or look them up with valkey-cli --cluster check");

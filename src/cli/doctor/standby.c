@@ -10,8 +10,6 @@
 #include "cli/doctor/talk.h"
 #include "cli/doctor/told.h"
 
-#define CHECK "replicas"
-
 enum { STANDBY_MS = 4000 /* for each */ };
 
 static void add_standby(struct doctor *d, const struct endpoint *announced, const char *id,
@@ -24,7 +22,8 @@ static void add_standby(struct doctor *d, const struct endpoint *announced, cons
             return;
     more = realloc(d->standbys, (d->standby_count + 1) * sizeof *more);
     if (!more) {
-        doctor_advise(doctor_note(d, CHECK, RESULT_SKIP, "a replica is not tried: out of memory"),
+        doctor_advise(doctor_note(d, CHECK_REPLICAS, RESULT_SKIP,
+                                  "a replica is not tried: out of memory"),
                       NULL, "vlock doctor again");
         return;
     }
@@ -107,7 +106,7 @@ static void check_info_cache(struct doctor *d, struct talk *talk) {
     bool told;
 
     if (ask_sentinel(d, talk, "INFO-CACHE", &told) == TALK_FORBIDDEN)
-        doctor_advise(doctor_note(d, "sentinel", RESULT_OK,
+        doctor_advise(doctor_note(d, CHECK_SENTINEL, RESULT_OK,
                                   "after a failover, new clients may wait up to 10 s"),
                       "with two replicas, one more permission cuts that to about a second",
                       "ACL SETUSER %s +sentinel|info-cache", doctor_sentinel_user(d));
@@ -161,7 +160,7 @@ static void try_standby(struct doctor *d, const struct standby *standby) {
     doctor_turn_to(d, &standby->announced, trust);
     name_as_replica(&d->server->address);
     if (outcome != DONE) {
-        doctor_miss_server(d, "reach", &why);
+        doctor_miss_server(d, CHECK_REACH, &why);
     } else if (!doctor_reach_server(d)) {
         struct finding *f = &d->findings[d->count - 1];
 
@@ -184,8 +183,8 @@ static void soften(struct doctor *d, unsigned first, const char *reason) {
             f->result = RESULT_WARN;
             f->reason = reason;
         }
-        if (strcmp(f->check, "reach") == 0)
-            f->check = CHECK;
+        if (f->check == CHECK_REACH)
+            f->check = CHECK_REPLICAS;
         if (f->result != RESULT_OK)
             d->findings[kept++] = *f;
     }

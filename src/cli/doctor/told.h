@@ -37,10 +37,10 @@ const char *told_refusal(enum outcome outcome, const char *answer);
 struct told told_setting(struct doctor *d, const char *of_info, const char *name);
 
 /* Notes that `check` is left out for want of the setting `name`, which should be `good`. */
-void told_skip_setting(struct doctor *d, const char *check, const char *name,
+void told_skip_setting(struct doctor *d, enum check check, const char *name,
                        const struct told *told, const char *good);
 
 /* Notes that `check` is left out for want of a field of INFO. */
-void told_skip_field(struct doctor *d, const char *check, const char *name);
+void told_skip_field(struct doctor *d, enum check check, const char *name);
 
 #endif

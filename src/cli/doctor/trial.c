@@ -49,10 +49,10 @@ void doctor_check_round_trip(struct doctor *d) {
             if (clock_now_ms() >= d->deadline_ms)
                 error_set(&why, FAILED, EXIT_UNREACHABLE, LATE);
             if (why.cause == CAUSE_ACL) /* `acl` or `lock` fails, and says more */
-                doctor_advise(doctor_note(d, "round trip", RESULT_SKIP, "not permitted"), NULL,
+                doctor_advise(doctor_note(d, CHECK_ROUND_TRIP, RESULT_SKIP, "not permitted"), NULL,
                               "mend the user's permissions first");
             else
-                doctor_fail(d, "round trip", &why);
+                doctor_fail(d, CHECK_ROUND_TRIP, &why);
             return;
         }
         took_us[count++] = clock_now_us() - begun_us;
@@ -61,12 +61,12 @@ void doctor_check_round_trip(struct doctor *d) {
     median_us = took_us[count / 2];
     worst_us = took_us[1 + (count - 2) * 99 / 100];
     if (worst_us <= SLOW_US && (ttl_ms == TTL_NONE || worst_us / 1000 <= ttl_ms / 20)) {
-        doctor_note(d, "round trip", RESULT_OK,
+        doctor_note(d, CHECK_ROUND_TRIP, RESULT_OK,
                     "%.2f ms (median), %.2f ms (99 of 100); connecting %.1f ms",
                     (double)median_us / 1000, (double)worst_us / 1000, (double)took_us[0] / 1000);
         return;
     }
-    f = doctor_note(d, "round trip", RESULT_WARN, "%lld ms (99 of 100)",
+    f = doctor_note(d, CHECK_ROUND_TRIP, RESULT_WARN, "%lld ms (99 of 100)",
                     (long long)(worst_us / 1000));
     doctor_advise(f, "little time is left to renew a lease", "use a longer -t, or a nearer server");
 }
@@ -183,12 +183,12 @@ static void end_client(struct doctor *d, struct client *c) {
 
 /* The trial may find a refusal that the single commands have not met. */
 static void say_failed(struct doctor *d, const struct error *why) {
-    struct finding *f = doctor_fail(d, "lock", why);
+    struct finding *f = doctor_fail(d, CHECK_LOCK, why);
 
     if (why->cause != CAUSE_ACL)
         return;
     doctor_advise(f, NULL, "compare the user's rule with PERMISSIONS in vlock-protocol(7)");
-    doctor_retract(d, "acl");
+    doctor_retract(d, CHECK_ACL);
 }
 
 /* A rule may fit the name of doctor's lock by chance, as ~*vlock* does. The digits at the end of
@@ -206,9 +206,9 @@ static void check_other_names(struct doctor *d) {
         turn_ask(lock, &d->ctx.loop, &peek, clock_earlier(d->deadline_ms, clock_now_ms() + TRY_MS),
                  &answer, &why) == FAILED &&
         why.cause == CAUSE_ACL) {
-        doctor_retract(d, "acl");
+        doctor_retract(d, CHECK_ACL);
         doctor_advise(
-            doctor_note(d, "acl", RESULT_WARN, "the user may lock only some names"),
+            doctor_note(d, CHECK_ACL, RESULT_WARN, "the user may lock only some names"),
             "the name of doctor's lock is one of them, yours may not be",
             "give doctor the --prefix of your locks, or see PERMISSIONS in vlock-protocol(7)");
     }
@@ -221,12 +221,12 @@ bool doctor_check_lock(struct doctor *d) {
     struct error why;
     bool works;
 
-    if (!doctor_has_time(d, "lock"))
+    if (!doctor_has_time(d, CHECK_LOCK))
         return false;
     works = make_client(d, &one, &why) == DONE && make_client(d, &two, &why) == DONE &&
             try_lock(d, &one, &two, &took_us, &why) == DONE;
     if (works)
-        doctor_note(d, "lock", RESULT_OK,
+        doctor_note(d, CHECK_LOCK, RESULT_OK,
                     "acquired, extended, handed over in %.2f ms, and released",
                     (double)took_us / 1000);
     else
@@ -269,7 +269,7 @@ void doctor_check_push(struct doctor *d) {
     bool rings, tracks;
     struct finding *f;
 
-    if (!doctor_has_time(d, "push") || !other) {
+    if (!doctor_has_time(d, CHECK_PUSH) || !other) {
         talk_free(other);
         return;
     }
@@ -277,10 +277,10 @@ void doctor_check_push(struct doctor *d) {
     tracks = talk_is_pushed_to(d->home.talk) && hears(d, other, track, look, set, "invalidate");
     talk_free(other);
     if (rings && tracks) {
-        doctor_note(d, "push", RESULT_OK, "messages and changes of keys arrive at once");
+        doctor_note(d, CHECK_PUSH, RESULT_OK, "messages and changes of keys arrive at once");
         return;
     }
-    f = doctor_note(d, "push", RESULT_WARN, "%s do not arrive",
+    f = doctor_note(d, CHECK_PUSH, RESULT_WARN, "%s do not arrive",
                     !rings && !tracks ? "messages and changes of keys"
                     : rings           ? "changes of keys"
                                       : "messages");
@@ -319,11 +319,11 @@ static void look_at(struct doctor *d, const struct surveyed *lock, unsigned *sta
     struct finding *f = NULL;
 
     if (answer && answer->ttl_ms == TTL_NONE && since_ms && clock_wall_ms() - since_ms > DAY_MS)
-        f = doctor_note(d, "stale", RESULT_WARN,
+        f = doctor_note(d, CHECK_STALE, RESULT_WARN,
                         "%s has been held for more than a day, and never expires", name);
     else if (answer && answer->queue.waiting > MANY_WAITERS)
-        f = doctor_note(d, "stale", RESULT_WARN, "%u clients wait for %s", answer->queue.waiting,
-                        name);
+        f = doctor_note(d, CHECK_STALE, RESULT_WARN, "%u clients wait for %s",
+                        answer->queue.waiting, name);
     if (!f)
         return;
     doctor_advise(f, "its holder may have gone", "vlock status %s; vlock break %s", word, word);
@@ -331,7 +331,7 @@ static void look_at(struct doctor *d, const struct surveyed *lock, unsigned *sta
 }
 
 static void skip_stale(struct doctor *d, const char *found, const char *remedy) {
-    doctor_advise(doctor_note(d, "stale", RESULT_SKIP, "%s", found), NULL, "%s", remedy);
+    doctor_advise(doctor_note(d, CHECK_STALE, RESULT_SKIP, "%s", found), NULL, "%s", remedy);
 }
 
 static void say_unlisted(struct doctor *d, const struct error *why) {
@@ -340,7 +340,7 @@ static void say_unlisted(struct doctor *d, const struct error *why) {
                    d->is_cluster ? "allow the user +scan +dbsize +cluster|slots"
                                  : "allow the user +scan +dbsize");
     else
-        skip_stale(d, why->text, doctor_remedy(d, "stale", why));
+        skip_stale(d, why->text, doctor_remedy(d, CHECK_STALE, why));
 }
 
 static bool is_large(struct doctor *d) {
@@ -358,11 +358,10 @@ static bool is_large(struct doctor *d) {
 static void say_sharded(struct doctor *d) {
     struct finding *f;
 
-    for (unsigned i = 0; i < d->count; i++)
-        if (d->findings[i].result == RESULT_FAIL && strcmp(d->findings[i].check, "role") == 0)
-            return;
-    doctor_retract(d, "role");
-    f = doctor_note(d, "role", RESULT_WARN, "the keys are spread over several servers");
+    if (doctor_count(d, CHECK_ROLE, RESULT_FAIL))
+        return;
+    doctor_retract(d, CHECK_ROLE);
+    f = doctor_note(d, CHECK_ROLE, RESULT_WARN, "the keys are spread over several servers");
     doctor_advise(
         f, "doctor has seen the settings of one at most, and list may miss locks",
         "keep the locks on one of them: use its address, or --prefix '{locks}:' if the proxy "
@@ -380,12 +379,12 @@ static void look_at_all(struct doctor *d, const struct survey *survey) {
     for (unsigned i = 0; i < survey->count && stale < MOST_SAID; i++)
         look_at(d, survey->locks[i], &stale);
     if (*survey->missing.text)
-        skip_stale(d, survey->missing.text, doctor_remedy(d, "stale", &survey->missing));
+        skip_stale(d, survey->missing.text, doctor_remedy(d, CHECK_STALE, &survey->missing));
     else if (unread || survey->sharded)
         skip_stale(d, unread ? "some locks cannot be read" : "some shards may not have been seen",
                    "vlock list says more");
     else if (!stale)
-        doctor_note(d, "stale", RESULT_OK, "no lock is stale, of %u", survey->count - own);
+        doctor_note(d, CHECK_STALE, RESULT_OK, "no lock is stale, of %u", survey->count - own);
     doctor_check_formats(d, survey);
 }
 
@@ -400,13 +399,13 @@ void doctor_check_stale(struct doctor *d) {
                             .arg = d};
     struct error why;
 
-    if (!doctor_has_time(d, "stale"))
+    if (!doctor_has_time(d, CHECK_STALE))
         return;
     if (is_large(d))
         skip_stale(d, "the server has too many keys", "vlock list --sort held");
     else if (survey_run(&survey, &why) == DONE)
         look_at_all(d, &survey);
-    else if (doctor_has_time(d, "stale"))
+    else if (doctor_has_time(d, CHECK_STALE))
         say_unlisted(d, &why);
     if (survey.sharded && !d->is_cluster)
         say_sharded(d);
