@@ -33,10 +33,11 @@ static void check_config(struct doctor *d, const struct config *config) {
     for (char **at = environ; *at && slips < MOST_SLIPS; at++) {
         const char *meant = settings_meant_variable(*at);
 
-        if (meant)
-            doctor_advise(doctor_note(d, CHECK_CONFIG, RESULT_WARN, "unknown variable %.*s",
-                                      (int)strcspn(*at, "="), *at),
-                          "it is ignored", "did you mean %s?", meant);
+        if (meant) {
+            doctor_note(d, CHECK_CONFIG, RESULT_WARN, "unknown variable %.*s",
+                        (int)strcspn(*at, "="), *at);
+            doctor_advise(d, "it is ignored", "did you mean %s?", meant);
+        }
         slips += meant != NULL;
     }
     for (enum option option = 0; option < OPTIONS; option++) {

@@ -86,18 +86,17 @@ static bool ask_the_way(struct doctor *d, struct endpoint *home) {
 
 static void check_slots(struct doctor *d, const struct map *map) {
     unsigned primaries = d->other_count + (*map->home.host != '\0');
-    struct finding *f;
 
     if (map->covered < CLUSTER_SLOTS) {
-        f = doctor_note(d, CHECK_CLUSTER, RESULT_FAIL, "%u of %d slots have no primary",
-                        CLUSTER_SLOTS - map->covered, CLUSTER_SLOTS);
-        f->status = EXIT_UNREACHABLE;
-        doctor_advise(f, "no lock in these slots can be acquired", "valkey-cli --cluster fix");
+        doctor_note(d, CHECK_CLUSTER, RESULT_FAIL, "%u of %d slots have no primary",
+                    CLUSTER_SLOTS - map->covered, CLUSTER_SLOTS);
+        d->last->status = EXIT_UNREACHABLE;
+        doctor_advise(d, "no lock in these slots can be acquired", "valkey-cli --cluster fix");
     } else if (map->unnamed) {
-        f = doctor_note(d, CHECK_CLUSTER, RESULT_FAIL, "the primaries of %u slots have no address",
-                        map->unnamed);
-        f->status = EXIT_CONFIG;
-        doctor_advise(f, "vlock cannot go there",
+        doctor_note(d, CHECK_CLUSTER, RESULT_FAIL, "the primaries of %u slots have no address",
+                    map->unnamed);
+        d->last->status = EXIT_CONFIG;
+        doctor_advise(d, "vlock cannot go there",
                       "give each node its cluster-announce-hostname, or change "
                       "cluster-preferred-endpoint-type");
     } else {
@@ -122,21 +121,20 @@ static void check_state(struct doctor *d) {
                 strstr(info, "cluster_state:");
     long failing =
         told ? count_of(info, "cluster_slots_fail:") + count_of(info, "cluster_slots_pfail:") : 0;
-    struct finding *f;
 
     if (!told) {
+        doctor_note(d, CHECK_CLUSTER, RESULT_SKIP, "the state is not known");
         doctor_advise(
-            doctor_note(d, CHECK_CLUSTER, RESULT_SKIP, "the state is not known"), NULL,
-            "allow the user +cluster|info, or look it up with valkey-cli --cluster check");
+            d, NULL, "allow the user +cluster|info, or look it up with valkey-cli --cluster check");
     } else if (!strstr(info, "cluster_state:ok")) {
-        f = doctor_note(d, CHECK_CLUSTER, RESULT_FAIL, "the cluster is down");
-        f->status = EXIT_UNREACHABLE;
-        doctor_advise(f, "no lock is granted or renewed",
+        doctor_note(d, CHECK_CLUSTER, RESULT_FAIL, "the cluster is down");
+        d->last->status = EXIT_UNREACHABLE;
+        doctor_advise(d, "no lock is granted or renewed",
                       "start the missing nodes: valkey-cli --cluster check names them");
     } else if (failing) {
-        doctor_advise(doctor_note(d, CHECK_CLUSTER, RESULT_WARN,
-                                  "the primaries of %ld slots are failing", failing),
-                      "the locks in these slots are not renewed until a replica takes over",
+        doctor_note(d, CHECK_CLUSTER, RESULT_WARN, "the primaries of %ld slots are failing",
+                    failing);
+        doctor_advise(d, "the locks in these slots are not renewed until a replica takes over",
                       "start the missing nodes: valkey-cli --cluster check names them");
     } else {
         doctor_note(d, CHECK_CLUSTER, RESULT_OK, "the state is ok");
@@ -176,8 +174,8 @@ bool doctor_check_cluster(struct doctor *d) {
             return false;
         stays = is_alone(d);
     } else {
-        doctor_advise(doctor_note(d, CHECK_CLUSTER, RESULT_SKIP, "the primaries are not known"),
-                      "doctor examines only one of them", "allow the user +cluster|slots");
+        doctor_note(d, CHECK_CLUSTER, RESULT_SKIP, "the primaries are not known");
+        doctor_advise(d, "doctor examines only one of them", "allow the user +cluster|slots");
         d->missed_server = true;
         stays = !ask_the_way(d, &map.home);
     }

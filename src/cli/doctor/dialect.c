@@ -62,17 +62,16 @@ static enum outcome run(struct doctor *d, const char *script, unsigned *number,
 
 static void say_costs(struct doctor *d, unsigned refused) {
     if (refused & FEATURE_TIME && refused & EXPIRY_TIME) {
-        struct finding *f =
-            doctor_note(d, CHECK_SERVER, RESULT_FAIL, "no script may run TIME or PEXPIRETIME");
-
-        f->status = EXIT_PROTOCOL;
-        doctor_advise(f, "without a clock no lock can be acquired", ASK_PROVIDER);
+        doctor_note(d, CHECK_SERVER, RESULT_FAIL, "no script may run TIME or PEXPIRETIME");
+        d->last->status = EXIT_PROTOCOL;
+        doctor_advise(d, "without a clock no lock can be acquired", ASK_PROVIDER);
         refused &= ~(unsigned)FEATURE_TIME;
     }
     for (const struct cost *cost = costs; cost < costs + sizeof costs / sizeof *costs; cost++)
-        if (refused & cost->feature & ~d->home.refused) /* permissions.c has named those */
-            doctor_advise(doctor_note(d, CHECK_SERVER, cost->result, "%s", cost->found),
-                          cost->reason, "%s", cost->result == RESULT_OK ? "" : ASK_PROVIDER);
+        if (refused & cost->feature & ~d->home.refused) { /* permissions.c has named those */
+            doctor_note(d, CHECK_SERVER, cost->result, "%s", cost->found);
+            doctor_advise(d, cost->reason, "%s", cost->result == RESULT_OK ? "" : ASK_PROVIDER);
+        }
 }
 
 void doctor_check_dialect(struct doctor *d) {
@@ -82,16 +81,16 @@ void doctor_check_dialect(struct doctor *d) {
     if (!doctor_has_time(d, CHECK_SERVER))
         return;
     if (run(d, probe, &refused, &leave) != DONE) {
-        doctor_advise(doctor_note(d, CHECK_SERVER, RESULT_SKIP,
-                                  "what a script may do is not known"),
-                      NULL, "mend what the other checks have found, then vlock doctor again");
+        doctor_note(d, CHECK_SERVER, RESULT_SKIP, "what a script may do is not known");
+        doctor_advise(d, NULL, "mend what the other checks have found, then vlock doctor again");
         return;
     }
     say_costs(d, refused);
     /* A server that knows the first line may still refuse the script: it may be a replica. */
     if (run(d, "#!lua flags=allow-oom\nreturn 0", &refused, &leave) == LOST &&
-        leave != TALK_PERMITTED)
-        doctor_advise(doctor_note(d, CHECK_SERVER, RESULT_WARN, "no script may begin with '#!lua'"),
-                      "a server that is full may refuse to release a lock",
+        leave != TALK_PERMITTED) {
+        doctor_note(d, CHECK_SERVER, RESULT_WARN, "no script may begin with '#!lua'");
+        doctor_advise(d, "a server that is full may refuse to release a lock",
                       "keep the server well below its maxmemory");
+    }
 }

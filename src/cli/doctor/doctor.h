@@ -2,8 +2,8 @@
  *
  * Each check adds what it has found:
  *
- *     f = doctor_note(d, CHECK_IDLE, RESULT_WARN, "clients are cut off after %d s", idle);
- *     doctor_advise(f, "waiters are idle", "CONFIG SET timeout 0");
+ *     doctor_note(d, CHECK_IDLE, RESULT_WARN, "clients are cut off after %d s", idle);
+ *     doctor_advise(d, "waiters are idle", "CONFIG SET timeout 0");
  *
  * A check says RESULT_OK only of what it has seen. If the store does not tell, the check says
  * RESULT_SKIP, and the report counts and names it. Whatever is not RESULT_OK has a remedy.
@@ -122,26 +122,27 @@ struct doctor {
     char bell[STORE_TRACE_BYTES]; /* a channel of doctor's own, in the slot of `key` */
     unsigned count, room;
     struct finding *findings; /* `few`, until there are more */
+    struct finding *last;     /* the one just added; not valid once findings are taken back */
     struct finding few[FEW_FINDINGS];
 };
 
-/* Adds a finding. The pointer is valid until the next one is added. */
-struct finding *doctor_note(struct doctor *d, enum check check, enum result result,
-                            const char *format, ...) __attribute__((format(printf, 4, 5)));
+/* Adds a finding, which becomes d->last. */
+void doctor_note(struct doctor *d, enum check check, enum result result, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
 
 /* Adds a RESULT_FAIL with the message and the status of `why`, and a remedy that fits them.
  * doctor_advise() may replace the remedy. */
-struct finding *doctor_fail(struct doctor *d, enum check check, const struct error *why);
+void doctor_fail(struct doctor *d, enum check check, const struct error *why);
 
 /* Returns that remedy. */
 const char *doctor_remedy(const struct doctor *d, enum check check, const struct error *why);
 
-/* Adds to a finding why it matters (or NULL), and what to do. */
-void doctor_advise(struct finding *finding, const char *reason, const char *format, ...)
+/* Adds to d->last why it matters (or NULL), and what to do. */
+void doctor_advise(struct doctor *d, const char *reason, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* Adds to the remedy that --map-address may be the cure, if d->server was announced. */
-void doctor_advise_map(const struct doctor *d, struct finding *finding);
+/* Adds to its remedy that --map-address may be the cure, if d->server was announced. */
+void doctor_advise_map(struct doctor *d);
 
 /* Returns how many findings of `check` have the result `least`, or a worse one. */
 unsigned doctor_count(const struct doctor *d, enum check check, enum result least);

@@ -42,7 +42,6 @@ void doctor_check_failover(struct doctor *d, int64_t timeout_ms) {
     const char *setting = d->is_cluster ? "cluster-node-timeout" : "down-after-milliseconds";
     char ttl[DURATION_TEXT_BYTES], bears[DURATION_TEXT_BYTES], takes[DURATION_TEXT_BYTES];
     int64_t ttl_ms = doctor_ttl_ms(d), kill_after_ms = 0, least_ms;
-    struct finding *f;
     struct error why;
     bool enough;
 
@@ -52,23 +51,23 @@ void doctor_check_failover(struct doctor *d, int64_t timeout_ms) {
     duration_format(ttl, ttl_ms);
     write_outage(bears, lease_bears_ms(ttl_ms, kill_after_ms));
     if (timeout_ms <= 0 || timeout_ms > INT32_MAX) {
-        f = doctor_note(d, check, RESULT_SKIP,
-                        "a TTL of %s tolerates an outage of %s, but %s is not known", ttl, bears,
-                        setting);
-        doctor_advise(f, NULL, "%slook it up, and compare it with FAILOVERS in vlock-doctor(1)",
+        doctor_note(d, check, RESULT_SKIP,
+                    "a TTL of %s tolerates an outage of %s, but %s is not known", ttl, bears,
+                    setting);
+        doctor_advise(d, NULL, "%slook it up, and compare it with FAILOVERS in vlock-doctor(1)",
                       d->is_cluster ? "allow the user +config|get; or " : "");
         return;
     }
     write_outage(takes, outage_ms(d, timeout_ms));
     least_ms = lease_least_ttl_ms(outage_ms(d, timeout_ms), kill_after_ms);
     enough = lease_bears_ms(ttl_ms, kill_after_ms) >= outage_ms(d, timeout_ms);
-    f = doctor_note(d, check, enough ? RESULT_OK : RESULT_WARN,
-                    "a TTL of %s is %s: it tolerates an outage of %s, and a failover may take %s",
-                    ttl, enough ? "enough" : "too short", bears, takes);
+    doctor_note(d, check, enough ? RESULT_OK : RESULT_WARN,
+                "a TTL of %s is %s: it tolerates an outage of %s, and a failover may take %s", ttl,
+                enough ? "enough" : "too short", bears, takes);
     if (!enough)
-        doctor_advise(f, "commands are stopped before the primary is replaced",
+        doctor_advise(d, "commands are stopped before the primary is replaced",
                       "use -t %llds or more, or lower %s", (long long)(least_ms / 1000), setting);
     else if (d->connect->min_replicas)
-        doctor_advise(f, "with --min-replicas, the outage lasts until the dead server is back",
+        doctor_advise(d, "with --min-replicas, the outage lasts until the dead server is back",
                       "if holders must outlast that, choose a TTL that covers it");
 }

@@ -36,9 +36,8 @@ static struct finding *add_finding(struct doctor *d) {
     return &d->findings[d->count++];
 }
 
-struct finding *doctor_note(struct doctor *d, enum check check, enum result result,
-                            const char *format, ...) {
-    struct finding *finding = add_finding(d);
+void doctor_note(struct doctor *d, enum check check, enum result result, const char *format, ...) {
+    struct finding *finding = d->last = add_finding(d);
     va_list args;
 
     *finding = (struct finding){.check = check, .result = result};
@@ -49,7 +48,6 @@ struct finding *doctor_note(struct doctor *d, enum check check, enum result resu
     va_start(args, format);
     vsnprintf(finding->found, sizeof finding->found, format, args);
     va_end(args);
-    return finding;
 }
 
 const char *doctor_remedy(const struct doctor *d, enum check check, const struct error *why) {
@@ -80,12 +78,10 @@ const char *doctor_remedy(const struct doctor *d, enum check check, const struct
     return "name a server of Valkey or Redis: -u URL";
 }
 
-struct finding *doctor_fail(struct doctor *d, enum check check, const struct error *why) {
-    struct finding *finding = doctor_note(d, check, RESULT_FAIL, "%s", why->text);
-
-    finding->status = why->status;
-    doctor_advise(finding, NULL, "%s", doctor_remedy(d, check, why));
-    return finding;
+void doctor_fail(struct doctor *d, enum check check, const struct error *why) {
+    doctor_note(d, check, RESULT_FAIL, "%s", why->text);
+    d->last->status = why->status;
+    doctor_advise(d, NULL, "%s", doctor_remedy(d, check, why));
 }
 
 unsigned doctor_count(const struct doctor *d, enum check check, enum result least) {
@@ -106,23 +102,23 @@ void doctor_retract(struct doctor *d, enum check check) {
     d->count = kept;
 }
 
-void doctor_advise(struct finding *finding, const char *reason, const char *format, ...) {
+void doctor_advise(struct doctor *d, const char *reason, const char *format, ...) {
     va_list args;
 
-    finding->reason = reason;
+    d->last->reason = reason;
     va_start(args, format);
-    vsnprintf(finding->remedy, sizeof finding->remedy, format, args);
+    vsnprintf(d->last->remedy, sizeof d->last->remedy, format, args);
     va_end(args);
 }
 
-void doctor_advise_map(const struct doctor *d, struct finding *finding) {
+void doctor_advise_map(struct doctor *d) {
     struct error remedy;
 
-    if (strstr(finding->found, "--map-address"))
+    if (strstr(d->last->found, "--map-address"))
         return;
-    error_set(&remedy, FAILED, finding->status, "%s", finding->remedy);
+    error_set(&remedy, FAILED, d->last->status, "%s", d->last->remedy);
     address_advise_map(&d->server->address, &remedy);
-    doctor_advise(finding, finding->reason, "%s", remedy.text);
+    doctor_advise(d, d->last->reason, "%s", remedy.text);
 }
 
 int64_t doctor_tidy_by_ms(const struct doctor *d) {
@@ -130,15 +126,12 @@ int64_t doctor_tidy_by_ms(const struct doctor *d) {
 }
 
 bool doctor_has_time(struct doctor *d, enum check check) {
-    struct finding *finding;
-
     if (!d->interrupt.signo && clock_now_ms() < d->deadline_ms - LEAST_MS)
         return true;
-    finding = doctor_note(d, check, RESULT_WARN, "not checked: there was no time left");
-    finding->late = true;
-    doctor_advise(finding, "the store answers slowly",
-                  "vlock doctor again, or nearer to the store");
+    doctor_note(d, check, RESULT_WARN, "not checked: there was no time left");
+    d->last->late = true;
+    doctor_advise(d, "the store answers slowly", "vlock doctor again, or nearer to the store");
     if (doctor_count(d, CHECK_LOCK, RESULT_FAIL)) /* a trial that is refused retries to the end */
-        doctor_advise(finding, NULL, "mend what lock has found, then vlock doctor again");
+        doctor_advise(d, NULL, "mend what lock has found, then vlock doctor again");
     return false;
 }

@@ -15,13 +15,14 @@ void doctor_meet_unknown(struct doctor *d, const char *key, const struct error *
 
     if (why->status != EXIT_PROTOCOL)
         return;
-    if (said < MOST_SAID)
-        doctor_advise(doctor_note(d, CHECK_FORMATS, RESULT_WARN, "%s: %s",
-                                  key + strlen(d->ctx.prefix), why->text),
-                      REASON, "upgrade vlock here, or remove the data as the message says");
-    else if (said == MOST_SAID)
-        doctor_advise(doctor_note(d, CHECK_FORMATS, RESULT_WARN, "there are more such locks"), NULL,
-                      "vlock list names them all");
+    if (said < MOST_SAID) {
+        doctor_note(d, CHECK_FORMATS, RESULT_WARN, "%s: %s", key + strlen(d->ctx.prefix),
+                    why->text);
+        doctor_advise(d, REASON, "upgrade vlock here, or remove the data as the message says");
+    } else if (said == MOST_SAID) {
+        doctor_note(d, CHECK_FORMATS, RESULT_WARN, "there are more such locks");
+        doctor_advise(d, NULL, "vlock list names them all");
+    }
 }
 
 /* A quorum does without a member that cannot read a lock, so only its answers tell of that. */
@@ -34,10 +35,10 @@ static void check_members(struct doctor *d, const struct surveyed *lock) {
             doctor_count(d, CHECK_FORMATS, RESULT_OK) > MOST_SAID)
             continue;
         d->about = d->members[i].name;
-        doctor_advise(doctor_note(d, CHECK_FORMATS, RESULT_WARN,
-                                  "%s: its data is damaged, or a later version of vlock wrote it",
-                                  lock->key + strlen(d->ctx.prefix)),
-                      "the member has no vote on that lock",
+        doctor_note(d, CHECK_FORMATS, RESULT_WARN,
+                    "%s: its data is damaged, or a later version of vlock wrote it",
+                    lock->key + strlen(d->ctx.prefix));
+        doctor_advise(d, "the member has no vote on that lock",
                       "upgrade vlock here, or delete the key that vlock status -v names once the "
                       "lock's TTL has passed");
         d->about = NULL;
@@ -52,11 +53,13 @@ void doctor_check_formats(struct doctor *d, const struct survey *survey) {
             check_members(d, survey->locks[i]);
         else
             unread++;
-    if (*survey->damaged)
-        doctor_advise(doctor_note(d, CHECK_FORMATS, RESULT_WARN,
-                                  "the file '%s' is damaged, or another version of vlock wrote it",
-                                  survey->damaged),
-                      REASON, "upgrade vlock here, or remove the file once its lock is not in use");
+    if (*survey->damaged) {
+        doctor_note(d, CHECK_FORMATS, RESULT_WARN,
+                    "the file '%s' is damaged, or another version of vlock wrote it",
+                    survey->damaged);
+        doctor_advise(d, REASON,
+                      "upgrade vlock here, or remove the file once its lock is not in use");
+    }
     /* `stale` reports the locks that were not read. */
     if (!unread && !doctor_count(d, CHECK_FORMATS, RESULT_OK))
         doctor_note(d, CHECK_FORMATS, RESULT_OK,

@@ -12,31 +12,26 @@
 
 #define WRONG_LOCKS "another server at that address would grant locks that exclude nobody"
 
-static struct finding *note_wrong_server(struct doctor *d, enum exit_status status,
-                                         const char *what) {
-    struct finding *f =
-        doctor_note(d, CHECK_REACH, RESULT_FAIL, "%s is %s", d->server->address.shown, what);
-
-    f->status = status;
-    doctor_advise(f, "vlock takes no lock there",
+static void note_wrong_server(struct doctor *d, enum exit_status status, const char *what) {
+    doctor_note(d, CHECK_REACH, RESULT_FAIL, "%s is %s", d->server->address.shown, what);
+    d->last->status = status;
+    doctor_advise(d, "vlock takes no lock there",
                   "have each server announce an address that leads to it");
-    doctor_advise_map(d, f);
+    doctor_advise_map(d);
     doctor_leave(d->server);
     d->missed_server = true;
-    return f;
 }
 
 static void note_unchecked(struct doctor *d, const char *because, const char *detail,
                            const char *remedy) {
-    doctor_advise(doctor_note(d, CHECK_SENTINEL, RESULT_SKIP,
-                              "vlock cannot check that this is the primary: %s%s", because, detail),
-                  WRONG_LOCKS, "%s", remedy);
+    doctor_note(d, CHECK_SENTINEL, RESULT_SKIP, "vlock cannot check that this is the primary: %s%s",
+                because, detail);
+    doctor_advise(d, WRONG_LOCKS, "%s", remedy);
 }
 
 bool doctor_is_primary_meant(struct doctor *d, const struct sentinel *finder) {
     const struct service_facts service = sentinel_facts(finder);
     struct server_facts server;
-    struct finding *f;
 
     told_read_info(d);
     server = identity_read_info(d->server->info);
@@ -58,19 +53,18 @@ bool doctor_is_primary_meant(struct doctor *d, const struct sentinel *finder) {
                        "make sure that the announced address leads to the primary");
         return true;
     case IDENTITY_PROMOTED:
-        f = doctor_note(
-            d, CHECK_SENTINEL, RESULT_SKIP,
-            "vlock cannot check yet that this is the primary: a failover has just ended");
-        doctor_advise(f, "the Sentinels learn the new run id within 10 s", "vlock doctor again");
+        doctor_note(d, CHECK_SENTINEL, RESULT_SKIP,
+                    "vlock cannot check yet that this is the primary: a failover has just ended");
+        doctor_advise(d, "the Sentinels learn the new run id within 10 s", "vlock doctor again");
         return true;
     case IDENTITY_WRONG:
         break;
     }
-    f = note_wrong_server(d, EXIT_UNREACHABLE,
-                          "not the server that the Sentinels monitor: they do not give its run id");
+    note_wrong_server(d, EXIT_UNREACHABLE,
+                      "not the server that the Sentinels monitor: they do not give its run id");
     if (server.up_s >= 0 && server.up_s <= SENTINEL_STALE_MS / 1000)
-        f->reason = "it has just started: if it is the primary, the Sentinels know it within "
-                    "10 s, so run vlock doctor again first";
+        d->last->reason = "it has just started: if it is the primary, the Sentinels know it within "
+                          "10 s, so run vlock doctor again first";
     return false;
 }
 
@@ -135,11 +129,11 @@ bool doctor_is_node_meant(struct doctor *d, const struct endpoint *announced) {
         note_wrong_server(d, EXIT_UNREACHABLE, "another node than the one that is announced there");
         kinship = KIN_NO;
     } else if (kinship == KIN_UNKNOWN) {
-        doctor_advise(doctor_note(d, CHECK_CLUSTER, RESULT_SKIP,
-                                  "vlock cannot check that this node is of the cluster: "
-                                  "CLUSTER SLOTS %s",
-                                  told_refusal(outcome, answer)),
-                      WRONG_LOCKS, "allow the user +cluster|slots on every node");
+        doctor_note(d, CHECK_CLUSTER, RESULT_SKIP,
+                    "vlock cannot check that this node is of the cluster: "
+                    "CLUSTER SLOTS %s",
+                    told_refusal(outcome, answer));
+        doctor_advise(d, WRONG_LOCKS, "allow the user +cluster|slots on every node");
     }
     free(answer);
     return kinship != KIN_NO;

@@ -61,13 +61,10 @@ static bool check_run(struct doctor *d) {
 }
 
 static bool check_subreaper(struct doctor *d) {
-    struct finding *f;
-
     if (prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == 0)
         return true;
-    f = doctor_note(d, CHECK_KERNEL, RESULT_WARN, "prctl(PR_SET_CHILD_SUBREAPER): %s",
-                    strerror(errno));
-    doctor_advise(f,
+    doctor_note(d, CHECK_KERNEL, RESULT_WARN, "prctl(PR_SET_CHILD_SUBREAPER): %s", strerror(errno));
+    doctor_advise(d,
                   "run may miss a background process of its command, which then outlives the lock",
                   "run vlock without an emulator, or in a sandbox that allows this call");
     return false;
@@ -75,14 +72,13 @@ static bool check_subreaper(struct doctor *d) {
 
 static bool check_pidfd(struct doctor *d) {
     int pidfd = (int)syscall(SYS_pidfd_open, getpid(), 0U);
-    struct finding *f;
 
     if (pidfd >= 0) {
         close(pidfd);
         return true;
     }
-    f = doctor_note(d, CHECK_KERNEL, RESULT_WARN, "pidfd_open: %s", strerror(errno));
-    doctor_advise(f, "--keep-alive cannot watch a process",
+    doctor_note(d, CHECK_KERNEL, RESULT_WARN, "pidfd_open: %s", strerror(errno));
+    doctor_advise(d, "--keep-alive cannot watch a process",
                   "use Linux 5.3 or later, and a container that allows pidfd_open");
     return false;
 }
@@ -91,22 +87,21 @@ static bool check_limits(struct doctor *d) {
     int notify = inotify_init1(IN_CLOEXEC | IN_NONBLOCK);
     int watch = notify < 0 ? -1 : inotify_add_watch(notify, "/", IN_DELETE_SELF), reason = errno;
     struct rlimit files;
-    struct finding *f;
 
     if (notify >= 0)
         close(notify);
     if (watch < 0) {
-        f = doctor_note(d, CHECK_KERNEL, RESULT_WARN, "inotify: %s", strerror(reason));
-        doctor_advise(f, "waiters for locks of this machine have to poll",
+        doctor_note(d, CHECK_KERNEL, RESULT_WARN, "inotify: %s", strerror(reason));
+        doctor_advise(d, "waiters for locks of this machine have to poll",
                       notify < 0 ? "sysctl fs.inotify.max_user_instances=1024"
                                  : "sysctl fs.inotify.max_user_watches=65536");
         return false;
     }
     if (getrlimit(RLIMIT_NOFILE, &files) != 0 || files.rlim_cur >= FEW_DESCRIPTORS)
         return true;
-    f = doctor_note(d, CHECK_KERNEL, RESULT_WARN, "a process may have only %llu open files",
-                    (unsigned long long)files.rlim_cur);
-    doctor_advise(f, "vlock session needs one for each lock of this machine", "ulimit -n %d",
+    doctor_note(d, CHECK_KERNEL, RESULT_WARN, "a process may have only %llu open files",
+                (unsigned long long)files.rlim_cur);
+    doctor_advise(d, "vlock session needs one for each lock of this machine", "ulimit -n %d",
                   FEW_DESCRIPTORS);
     return false;
 }
@@ -130,26 +125,23 @@ void doctor_check_machine(struct doctor *d) {
 
 static bool check_room(struct doctor *d, const char *path) {
     struct statvfs room;
-    struct finding *f;
 
     if (statvfs(path, &room) != 0 || (room.f_bavail * room.f_frsize >= LEAST_ROOM_BYTES &&
                                       (room.f_files == 0 || room.f_favail >= LEAST_INODES)))
         return true;
-    f = doctor_note(d, CHECK_DIRECTORY, RESULT_WARN, "'%s' has room for %llu KiB and %llu files",
-                    path, (unsigned long long)(room.f_bavail * room.f_frsize / 1024),
-                    (unsigned long long)room.f_favail);
-    doctor_advise(f, "each lock needs a file of 8 KiB", "make room, or use -u local:/DIR");
+    doctor_note(d, CHECK_DIRECTORY, RESULT_WARN, "'%s' has room for %llu KiB and %llu files", path,
+                (unsigned long long)(room.f_bavail * room.f_frsize / 1024),
+                (unsigned long long)room.f_favail);
+    doctor_advise(d, "each lock needs a file of 8 KiB", "make room, or use -u local:/DIR");
     return false;
 }
 
 /* Programs such as tmpreaper(8) remove old files there, whether they are in use or not. */
 static bool check_cleaners(struct doctor *d, const char *path) {
-    struct finding *f;
-
     if (!text_begins(path, "/tmp/") && !text_begins(path, "/var/tmp/"))
         return true;
-    f = doctor_note(d, CHECK_DIRECTORY, RESULT_WARN, "'%s' is a place for temporary files", path);
-    doctor_advise(f, "a program that removes old files may remove a lock that is held for days",
+    doctor_note(d, CHECK_DIRECTORY, RESULT_WARN, "'%s' is a place for temporary files", path);
+    doctor_advise(d, "a program that removes old files may remove a lock that is held for days",
                   "use a directory elsewhere: -u local:/DIR");
     return false;
 }
@@ -183,14 +175,12 @@ static bool find_mount(const char *mountinfo, const char *path, char found[MOUNT
 
 static bool check_namespace(struct doctor *d, const char *path) {
     char ours[MOUNT_BYTES], first[MOUNT_BYTES];
-    struct finding *f;
 
     if (!find_mount("/proc/self/mountinfo", path, ours) ||
         !find_mount("/proc/1/mountinfo", path, first) || strcmp(ours, first) == 0)
         return true;
-    f = doctor_note(d, CHECK_DIRECTORY, RESULT_WARN, "for process 1, '%s' is another directory",
-                    path);
-    doctor_advise(f, "a container, or a service with PrivateTmp, does not share these locks",
+    doctor_note(d, CHECK_DIRECTORY, RESULT_WARN, "for process 1, '%s' is another directory", path);
+    doctor_advise(d, "a container, or a service with PrivateTmp, does not share these locks",
                   "share the directory with all that use the locks, or use a server");
     return false;
 }
@@ -202,8 +192,8 @@ static bool check_lasting(struct doctor *d, const char *path) {
     if (statfs(path, &system) != 0 ||
         ((uint32_t)system.f_type != TMPFS_MAGIC && (uint32_t)system.f_type != RAMFS_MAGIC))
         return true;
-    doctor_advise(doctor_note(d, CHECK_DIRECTORY, RESULT_OK, "%s is in memory", path),
-                  "a reboot forgets the results, the successes of --once, and --serial",
+    doctor_note(d, CHECK_DIRECTORY, RESULT_OK, "%s is in memory", path);
+    doctor_advise(d, "a reboot forgets the results, the successes of --once, and --serial",
                   "for such jobs, use a directory on a disk: -u local:/DIR");
     return false;
 }

@@ -243,8 +243,8 @@ static bool try_need(struct doctor *d, struct tries *t, const struct need *need,
 /* The rule adds all that was not seen to be permitted: what a server refuses first hides what it
  * would refuse next. It adds no more, as a server takes no pattern for a user that has all keys or
  * all channels. */
-static void advise_rule(const struct doctor *d, const struct tries *t, const char *user,
-                        struct finding *f, const char *reason) {
+static void advise_rule(struct doctor *d, const struct tries *t, const char *user,
+                        const char *reason) {
     const char *p = d->ctx.prefix;
     bool channels = !t->unsharded && (t->channels_refused || !t->channels_seen);
     char keys[KEY_MAX_BYTES * 3 + 64] = "";
@@ -252,50 +252,47 @@ static void advise_rule(const struct doctor *d, const struct tries *t, const cha
     if (t->keys_refused || !t->keys_seen)
         snprintf(keys, sizeof keys, *p ? " ~%s* ~{%s*}:vlock:* ~{*}:vlock3:%s*" : " ~*", p, p, p);
     if (t->database_refused) /* db= replaces the user's list, which doctor cannot read */
-        doctor_advise(f, reason,
+        doctor_advise(d, reason,
                       "name the user's database in the URL, or add %s to db= in its rule", t->db);
     else if (text_is_plain(p, "._-/:@%+,=") && text_is_plain(user, "._-") &&
              strlen(user) + strlen(keys) + strlen(t->rule) + strlen("ACL SETUSER  &vlock:*") <
-                 sizeof f->remedy)
-        doctor_advise(f, reason, "ACL SETUSER %s%s%s%s", user, keys, channels ? " &vlock:*" : "",
+                 sizeof d->last->remedy)
+        doctor_advise(d, reason, "ACL SETUSER %s%s%s%s", user, keys, channels ? " &vlock:*" : "",
                       t->rule);
     else
-        doctor_advise(f, reason, "see PERMISSIONS in vlock-protocol(7)");
+        doctor_advise(d, reason, "see PERMISSIONS in vlock-protocol(7)");
 }
 
 static void say_forbidden(struct doctor *d, const struct tries *t) {
     const char *user = d->connect->user ? d->connect->user : "default";
     enum loss loss = t->forbidden.loss;
-    struct finding *f;
 
     if (loss ==
         LIST) { /* an administrator may well keep SCAN back: it shows the names of all keys */
-        f = doctor_note(d, CHECK_ACL, RESULT_OK, "user %s may run all commands of vlock but list",
-                        user);
-        advise_rule(d, t, user, f, "vlock list needs scan");
+        doctor_note(d, CHECK_ACL, RESULT_OK, "user %s may run all commands of vlock but list",
+                    user);
+        advise_rule(d, t, user, "vlock list needs scan");
         return;
     }
-    f = doctor_note(d, CHECK_ACL, loss == LOCKS ? RESULT_FAIL : RESULT_WARN, "user %s lacks: %s%s",
-                    user, t->forbidden.said + strlen(", "),
-                    strstr(t->forbidden.said, "scan") ? " (vlock list needs scan)" : "");
-    f->status = EXIT_REFUSED;
-    advise_rule(d, t, user, f, reasons[loss]);
+    doctor_note(d, CHECK_ACL, loss == LOCKS ? RESULT_FAIL : RESULT_WARN, "user %s lacks: %s%s",
+                user, t->forbidden.said + strlen(", "),
+                strstr(t->forbidden.said, "scan") ? " (vlock list needs scan)" : "");
+    d->last->status = EXIT_REFUSED;
+    advise_rule(d, t, user, reasons[loss]);
 }
 
 static void say_unknown(struct doctor *d, const struct gaps *unknown) {
-    struct finding *f;
-
     if (text_begins(unknown->said, ", eval")) {
-        f = doctor_note(d, CHECK_SERVER, RESULT_FAIL, "the server runs no scripts");
-        doctor_advise(f, "every operation on a lock is a script",
+        doctor_note(d, CHECK_SERVER, RESULT_FAIL, "the server runs no scripts");
+        doctor_advise(d, "every operation on a lock is a script",
                       "use a server that knows EVAL and EVALSHA");
     } else {
-        f = doctor_note(d, CHECK_SERVER, unknown->loss == LOCKS ? RESULT_FAIL : RESULT_WARN,
-                        "the server lacks the commands: %s", unknown->said + strlen(", "));
-        doctor_advise(f, unknown->loss == LIST ? "vlock list needs scan" : reasons[unknown->loss],
+        doctor_note(d, CHECK_SERVER, unknown->loss == LOCKS ? RESULT_FAIL : RESULT_WARN,
+                    "the server lacks the commands: %s", unknown->said + strlen(", "));
+        doctor_advise(d, unknown->loss == LIST ? "vlock list needs scan" : reasons[unknown->loss],
                       "take their rename-command out of its configuration");
     }
-    f->status = EXIT_PROTOCOL;
+    d->last->status = EXIT_PROTOCOL;
 }
 
 static void say(struct doctor *d, const struct tries *t) {
@@ -303,13 +300,13 @@ static void say(struct doctor *d, const struct tries *t) {
         say_unknown(d, &t->unknown);
     if (*t->forbidden.said)
         say_forbidden(d, t);
-    if (*t->untold.said)
-        doctor_advise(doctor_note(d, CHECK_ACL, RESULT_SKIP,
-                                  "the server gave no clear answer to: %s",
-                                  t->untold.said + strlen(", ")),
-                      NULL, "compare the user's rule with PERMISSIONS in vlock-protocol(7)");
-    else if (!*t->forbidden.said && t->unknown.loss != LOCKS)
+    if (*t->untold.said) {
+        doctor_note(d, CHECK_ACL, RESULT_SKIP, "the server gave no clear answer to: %s",
+                    t->untold.said + strlen(", "));
+        doctor_advise(d, NULL, "compare the user's rule with PERMISSIONS in vlock-protocol(7)");
+    } else if (!*t->forbidden.said && t->unknown.loss != LOCKS) {
         doctor_note(d, CHECK_ACL, RESULT_OK, "the user may do all that vlock needs");
+    }
 }
 
 /* ---- the check ---- */

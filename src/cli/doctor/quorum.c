@@ -45,12 +45,10 @@ static bool has_failed(const struct doctor *d, const struct member *member) {
 static bool is_repeated(struct doctor *d, const struct member *member) {
     for (const struct member *earlier = d->members; *member->run_id && earlier < member; earlier++)
         if (strcmp(earlier->run_id, member->run_id) == 0) {
-            struct finding *f =
-                doctor_note(d, CHECK_QUORUM, RESULT_FAIL, "%s and %s are one server", earlier->name,
-                            member->name);
-
-            f->status = EXIT_CONFIG;
-            doctor_advise(f, "it would vote twice", "name each server once");
+            doctor_note(d, CHECK_QUORUM, RESULT_FAIL, "%s and %s are one server", earlier->name,
+                        member->name);
+            d->last->status = EXIT_CONFIG;
+            doctor_advise(d, "it would vote twice", "name each server once");
             return true;
         }
     return false;
@@ -58,8 +56,8 @@ static bool is_repeated(struct doctor *d, const struct member *member) {
 
 static void say_untold(struct doctor *d, const struct member *member) {
     d->about = member->name;
-    doctor_advise(doctor_note(d, CHECK_QUORUM, RESULT_SKIP, "INFO tells no run_id"),
-                  "only the address tells this member from the others",
+    doctor_note(d, CHECK_QUORUM, RESULT_SKIP, "INFO tells no run_id");
+    doctor_advise(d, "only the address tells this member from the others",
                   "allow INFO, or make sure that no other URL leads to this server");
     d->about = NULL;
 }
@@ -74,7 +72,6 @@ static void excuse_unreachable(struct doctor *d) {
 bool doctor_check_quorum(struct doctor *d) {
     unsigned count = d->ctx.address.member_count, needed = count / 2 + 1, fit = 0;
     bool repeats = false;
-    struct finding *f;
 
     for (const struct member *member = d->members; member < d->members + count; member++) {
         if (is_repeated(d, member))
@@ -88,14 +85,14 @@ bool doctor_check_quorum(struct doctor *d) {
         return false;
     if (fit >= needed)
         excuse_unreachable(d);
-    f = doctor_note(d, CHECK_QUORUM,
-                    fit == count    ? RESULT_OK
-                    : fit >= needed ? RESULT_WARN
-                                    : RESULT_FAIL,
-                    "%u of %u members can be used, %u are needed", fit, count, needed);
-    f->status = EXIT_UNREACHABLE;
+    doctor_note(d, CHECK_QUORUM,
+                fit == count    ? RESULT_OK
+                : fit >= needed ? RESULT_WARN
+                                : RESULT_FAIL,
+                "%u of %u members can be used, %u are needed", fit, count, needed);
+    d->last->status = EXIT_UNREACHABLE;
     if (fit < count)
-        doctor_advise(f,
+        doctor_advise(d,
                       fit < needed    ? "no lock is granted or renewed"
                       : fit == needed ? "the loss of another one stops all locking"
                                       : NULL,
@@ -120,21 +117,21 @@ static bool say_lacking(struct doctor *d, const struct repair *repair, unsigned 
 
     repair_name_uncovered(repair, uncovered);
     d->about = d->members[index].name;
-    if (member->lacking)
-        doctor_advise(doctor_note(d, CHECK_REPAIR, RESULT_WARN,
-                                  "lacks %s%u of %u lock%s; not covered: %s",
-                                  is_whole ? "" : "at least ", member->lacking, repair->locks,
-                                  repair->locks == 1 ? "" : "s", uncovered),
-                      "their state may be lost if another member loses its data", "vlock repair");
-    else if (why->cause == CAUSE_ACL)
-        doctor_advise(doctor_note(d, CHECK_REPAIR, RESULT_SKIP,
-                                  "its locks may not be listed or read"),
-                      NULL,
+    if (member->lacking) {
+        doctor_note(d, CHECK_REPAIR, RESULT_WARN, "lacks %s%u of %u lock%s; not covered: %s",
+                    is_whole ? "" : "at least ", member->lacking, repair->locks,
+                    repair->locks == 1 ? "" : "s", uncovered);
+        doctor_advise(d, "their state may be lost if another member loses its data",
+                      "vlock repair");
+    } else if (why->cause == CAUSE_ACL) {
+        doctor_note(d, CHECK_REPAIR, RESULT_SKIP, "its locks may not be listed or read");
+        doctor_advise(d, NULL,
                       "allow the user +scan +dbsize, and set --prefix if its keys are limited");
-    else if (repair->left_out >> index & 1)
-        doctor_advise(doctor_note(d, CHECK_REPAIR, RESULT_SKIP, "its locks were not compared%s%s",
-                                  *why->text ? ": " : "", why->text),
-                      NULL, "vlock repair, once the member works");
+    } else if (repair->left_out >> index & 1) {
+        doctor_note(d, CHECK_REPAIR, RESULT_SKIP, "its locks were not compared%s%s",
+                    *why->text ? ": " : "", why->text);
+        doctor_advise(d, NULL, "vlock repair, once the member works");
+    }
     d->about = NULL;
     return member->lacking || member->unreadable.count || repair->left_out >> index & 1;
 }
@@ -164,12 +161,12 @@ void doctor_check_repair(struct doctor *d) {
     for (unsigned i = 0; i < count; i++)
         said += say_lacking(d, &repair, i, outcome == DONE);
     repair_name_uncovered(&repair, uncovered);
-    if (outcome != DONE)
-        doctor_advise(doctor_note(d, CHECK_REPAIR, RESULT_SKIP,
-                                  "not all locks were compared in time"),
-                      NULL, "vlock repair compares them all");
-    else if (said < count && repair_has_majority(&repair))
+    if (outcome != DONE) {
+        doctor_note(d, CHECK_REPAIR, RESULT_SKIP, "not all locks were compared in time");
+        doctor_advise(d, NULL, "vlock repair compares them all");
+    } else if (said < count && repair_has_majority(&repair)) {
         doctor_note(d, CHECK_REPAIR, RESULT_OK,
                     "%u of %u members have every lock (%u compared); not covered: %s", count - said,
                     count, repair.locks, uncovered);
+    }
 }

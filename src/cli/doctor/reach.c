@@ -58,7 +58,8 @@ static enum outcome ping(struct doctor *d, int tries, struct error *why) {
 }
 
 bool doctor_miss_server(struct doctor *d, enum check check, const struct error *why) {
-    doctor_advise_map(d, doctor_fail(d, check, why));
+    doctor_fail(d, check, why);
+    doctor_advise_map(d);
     d->missed_server = true;
     return false;
 }
@@ -126,8 +127,8 @@ static enum outcome try_seed(struct doctor *d, const struct endpoint *seed, stru
                 error_set(why, LOST, EXIT_UNREACHABLE, "%s %s", d->server->address.shown, lack);
         if (outcome == DONE || outcome == STOPPED || why->status != EXIT_UNREACHABLE)
             return outcome;
-        doctor_advise(doctor_note(d, CHECK_REACH, RESULT_WARN, "%s", why->text),
-                      "vlock must try another host of the URL first",
+        doctor_note(d, CHECK_REACH, RESULT_WARN, "%s", why->text);
+        doctor_advise(d, "vlock must try another host of the URL first",
                       "bring that node back into the cluster, or take it out of the URL");
     } while (talk_moves_on(d->server->talk, since_ms));
     return outcome;
@@ -182,11 +183,9 @@ static bool is_wrong_url(struct doctor *d) {
     struct error why;
 
     if (mode == MODE_CLUSTER && d->member) {
-        struct finding *f =
-            doctor_note(d, CHECK_ROLE, RESULT_FAIL, "the server is part of a cluster");
-
-        f->status = EXIT_CONFIG;
-        doctor_advise(f, "its keys may be on another node", STANDS_ALONE);
+        doctor_note(d, CHECK_ROLE, RESULT_FAIL, "the server is part of a cluster");
+        d->last->status = EXIT_CONFIG;
+        doctor_advise(d, "its keys may be on another node", STANDS_ALONE);
         return true;
     }
     if (mode != MODE_SENTINEL && !(mode == MODE_STANDALONE && url->topology == ADDRESS_CLUSTER) &&

@@ -28,18 +28,18 @@ static const char *mend(const struct doctor *d) {
 
 static void say_too_few(struct doctor *d, const struct replicas *r, unsigned wanted) {
     static const char reason[] = "no lock is granted or renewed";
-    struct finding *f = doctor_note(d, CHECK_REPLICAS, RESULT_FAIL,
-                                    "--min-replicas is %u, but %lld replica%s connected", wanted,
-                                    r->connected, r->connected == 1 ? " is" : "s are");
 
-    f->status = EXIT_UNREACHABLE;
+    doctor_note(d, CHECK_REPLICAS, RESULT_FAIL,
+                "--min-replicas is %u, but %lld replica%s connected", wanted, r->connected,
+                r->connected == 1 ? " is" : "s are");
+    d->last->status = EXIT_UNREACHABLE;
     if (r->all > r->connected)
-        doctor_advise(f, reason, "%s", mend(d));
+        doctor_advise(d, reason, "%s", mend(d));
     else if (r->most > r->all)
-        doctor_advise(f, reason, "give each shard %lld replica%s, and use --min-replicas %lld",
+        doctor_advise(d, reason, "give each shard %lld replica%s, and use --min-replicas %lld",
                       r->most, plural(r->most), r->most);
     else
-        doctor_advise(f, reason,
+        doctor_advise(d, reason,
                       "connect the missing replicas; use --min-replicas %lld only if no other "
                       "replica can come back",
                       r->all);
@@ -47,24 +47,23 @@ static void say_too_few(struct doctor *d, const struct replicas *r, unsigned wan
 
 static void check_acknowledgements(struct doctor *d, const struct replicas *r) {
     unsigned wanted = d->connect->min_replicas;
-    struct finding *f;
 
     if (wanted > r->connected) {
         say_too_few(d, r, wanted);
     } else if (wanted < r->all) {
-        f = doctor_note(d, CHECK_REPLICAS, RESULT_WARN,
-                        "--min-replicas is %u, but there are %lld replicas, %lld of them connected",
-                        wanted, r->all, r->connected);
-        doctor_advise(f, "a failover may promote a replica that lacks a lock",
+        doctor_note(d, CHECK_REPLICAS, RESULT_WARN,
+                    "--min-replicas is %u, but there are %lld replicas, %lld of them connected",
+                    wanted, r->all, r->connected);
+        doctor_advise(d, "a failover may promote a replica that lacks a lock",
                       "--min-replicas %lld, which counts all replicas%s%s%s", r->most,
                       r->most > r->all ? "; give each shard that many" : "",
                       r->all > r->connected ? "; first " : "",
                       r->all > r->connected ? mend(d) : "");
     } else {
-        f = doctor_note(d, CHECK_REPLICAS, RESULT_OK,
-                        "%lld connected, and --min-replicas waits for all of them", r->all);
+        doctor_note(d, CHECK_REPLICAS, RESULT_OK,
+                    "%lld connected, and --min-replicas waits for all of them", r->all);
         if (!d->server->knows_replicas)
-            doctor_advise(f, "doctor cannot see a replica that is down",
+            doctor_advise(d, "doctor cannot see a replica that is down",
                           "if there is one, count it in --min-replicas, too");
     }
 }
@@ -76,22 +75,21 @@ static void check_lone_writes(struct doctor *d, const struct replicas *r) {
     long long least = told_as_number(told_setting(d, NULL, "min-replicas-to-write").value);
     long long lag =
         refuses ? 1 : told_as_number(told_setting(d, NULL, "min-replicas-max-lag").value);
-    struct finding *f;
 
     least = refuses && least < 1 ? 1 : least;
     if (least > 0 && lag > 0) {
-        f = doctor_note(d, CHECK_REPLICAS, RESULT_OK, "%lld", r->all);
+        doctor_note(d, CHECK_REPLICAS, RESULT_OK, "%lld", r->all);
         if (least >= r->all)
-            doctor_advise(f,
+            doctor_advise(d,
                           "min-replicas-to-write stops all locking while one server is down, "
                           "also after a failover",
                           "if holders must outlast that, have %lld replicas", least + 1);
         return;
     }
-    f = doctor_note(d, CHECK_REPLICAS, RESULT_WARN,
-                    "the server has %lld replica%s, but %s writes while none is connected", r->all,
-                    plural(r->all), least == 0 || lag == 0 ? "takes" : "may take");
-    doctor_advise(f, "a failover can then forget many locks",
+    doctor_note(d, CHECK_REPLICAS, RESULT_WARN,
+                "the server has %lld replica%s, but %s writes while none is connected", r->all,
+                plural(r->all), least == 0 || lag == 0 ? "takes" : "may take");
+    doctor_advise(d, "a failover can then forget many locks",
                   "CONFIG SET %s%s; check fences, too: a failover can always forget the last lock",
                   least > 0 ? "min-replicas-max-lag 10" : "min-replicas-to-write 1",
                   r->all == 1 ? "; add a second replica first, or locking stops while one server "
@@ -105,29 +103,28 @@ static long long greater(long long a, long long b) {
 
 void doctor_check_replicas(struct doctor *d) {
     struct replicas r = {.connected = told_number(d, "connected_slaves")};
-    struct finding *f;
 
     r.all = greater(r.connected, d->server->replicas);
     r.most = greater(r.all, d->server->most_replicas);
     if (r.connected < 0) {
         told_skip_field(d, CHECK_REPLICAS, "the number of replicas");
     } else if (d->member && r.all > 0) {
-        f = doctor_note(d, CHECK_REPLICAS, RESULT_WARN, "the member has %lld replica%s", r.all,
-                        plural(r.all));
+        doctor_note(d, CHECK_REPLICAS, RESULT_WARN, "the member has %lld replica%s", r.all,
+                    plural(r.all));
         doctor_advise(
-            f, "a replica that takes its place may lack a lock, and give it to a second holder",
+            d, "a replica that takes its place may lack a lock, and give it to a second holder",
             "let no failover replace a member: the quorum does without it");
     } else if (d->connect->min_replicas) {
         check_acknowledgements(d, &r);
     } else if (r.connected < r.all) {
-        f = doctor_note(d, CHECK_REPLICAS, RESULT_WARN, "%lld of %lld replica%s connected",
-                        r.connected, r.all, r.all == 1 ? " is" : "s are");
-        doctor_advise(f, r.connected ? NULL : "no replica can replace the primary", "%s", mend(d));
+        doctor_note(d, CHECK_REPLICAS, RESULT_WARN, "%lld of %lld replica%s connected", r.connected,
+                    r.all, r.all == 1 ? " is" : "s are");
+        doctor_advise(d, r.connected ? NULL : "no replica can replace the primary", "%s", mend(d));
     } else if (r.all > 0) {
         check_lone_writes(d, &r);
     } else if (d->is_cluster || d->url->topology == ADDRESS_SENTINEL) {
-        doctor_advise(doctor_note(d, CHECK_REPLICAS, RESULT_WARN, "no replica is connected"),
-                      "nothing can replace the primary", "connect a replica: %s",
+        doctor_note(d, CHECK_REPLICAS, RESULT_WARN, "no replica is connected");
+        doctor_advise(d, "nothing can replace the primary", "connect a replica: %s",
                       d->is_cluster ? "CLUSTER REPLICATE" : "REPLICAOF");
     } else {
         doctor_note(d, CHECK_REPLICAS, RESULT_OK, "0");

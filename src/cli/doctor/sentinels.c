@@ -49,12 +49,11 @@ static const char *missing_rule(const struct error *why) {
                                       : "+sentinel|master +subscribe &+switch-master";
 }
 
-static void advise(const struct doctor *d, struct finding *f, const char *reason,
-                   const struct error *why) {
+static void advise(struct doctor *d, const char *reason, const struct error *why) {
     if (why->cause == CAUSE_ACL)
-        doctor_advise(f, reason, "ACL SETUSER %s %s", doctor_sentinel_user(d), missing_rule(why));
+        doctor_advise(d, reason, "ACL SETUSER %s %s", doctor_sentinel_user(d), missing_rule(why));
     else
-        doctor_advise(f, reason, "%s",
+        doctor_advise(d, reason, "%s",
                       why->cause == CAUSE_LOGIN
                           ? "give the Sentinels' login: --sentinel-user, --sentinel-password-file"
                       : why->status == EXIT_UNREACHABLE
@@ -80,9 +79,8 @@ static bool has_majority(const struct doctor *d, const struct sentinel *finder,
 
 /* For a Sentinel that names another primary than the one that vlock uses, or than the majority. */
 static void say_apart(struct doctor *d, const char *name, const char *primary, const char *but) {
-    doctor_advise(doctor_note(d, CHECK_SENTINEL, RESULT_WARN, "%s names %s, but %s", name, primary,
-                              but),
-                  "clients that ask other Sentinels may use another server",
+    doctor_note(d, CHECK_SENTINEL, RESULT_WARN, "%s names %s, but %s", name, primary, but);
+    doctor_advise(d, "clients that ask other Sentinels may use another server",
                   "if no failover is under way, send those that are wrong SENTINEL REMOVE, and "
                   "SENTINEL MONITOR with the right primary");
 }
@@ -103,63 +101,63 @@ static void check_one(struct doctor *d, const struct sentinel *finder, unsigned 
         error_set(&late, FAILED, EXIT_UNREACHABLE, "the Sentinel %s did not answer in time", name);
         why = &late;
     }
-    if (report->state != SENTINEL_ANSWERED)
-        advise(d, doctor_note(d, CHECK_SENTINEL, RESULT_WARN, "%s", why->text),
-               "without a majority of the Sentinels no client finds the primary", why);
-    else if (!used && !common)
+    if (report->state != SENTINEL_ANSWERED) {
+        doctor_note(d, CHECK_SENTINEL, RESULT_WARN, "%s", why->text);
+        advise(d, "without a majority of the Sentinels no client finds the primary", why);
+    } else if (!used && !common) {
         say_apart(d, name, primary,
                   report->down ? "it is down, and no majority names it" : "no majority does");
-    else if (report->failing_over)
-        doctor_advise(doctor_note(d, CHECK_SENTINEL, RESULT_WARN, "%s is replacing %s", name,
-                                  primary),
-                      "if that lasts, no replica can be promoted",
+    } else if (report->failing_over) {
+        doctor_note(d, CHECK_SENTINEL, RESULT_WARN, "%s is replacing %s", name, primary);
+        doctor_advise(d, "if that lasts, no replica can be promoted",
                       "vlock doctor again; read that Sentinel's log");
-    else if (chosen && !used)
+    } else if (chosen && !used) {
         say_apart(d, name, primary, "vlock follows a Sentinel with a greater epoch");
-    else if (report->down)
-        doctor_advise(doctor_note(d, CHECK_SENTINEL, RESULT_WARN, "%s does not reach %s", name,
-                                  primary),
-                      "it votes to replace that primary",
+    } else if (report->down) {
+        doctor_note(d, CHECK_SENTINEL, RESULT_WARN, "%s does not reach %s", name, primary);
+        doctor_advise(d, "it votes to replace that primary",
                       "see to it that the primary runs, and that this Sentinel reaches it");
-    else
+    } else {
         doctor_note(d, CHECK_SENTINEL, RESULT_OK, "%s names %s", name, primary);
+    }
 }
 
 /* `known`: the most Sentinels that one of them knows. */
 static void check_number(struct doctor *d, unsigned known) {
     unsigned listed = d->url->host_count;
 
-    if (listed < known && listed < ADDRESS_HOSTS)
+    if (listed < known && listed < ADDRESS_HOSTS) {
+        doctor_note(d, CHECK_SENTINEL, RESULT_WARN, "the URL lists %u of %u Sentinels", listed,
+                    known);
         doctor_advise(
-            doctor_note(d, CHECK_SENTINEL, RESULT_WARN, "the URL lists %u of %u Sentinels", listed,
-                        known),
-            "a majority of these may be on the small side of a partition",
+            d, "a majority of these may be on the small side of a partition",
             "list all of them; SENTINEL RESET makes a Sentinel forget those that are gone");
-    else if (listed > known)
-        doctor_advise(doctor_note(d, CHECK_SENTINEL, RESULT_WARN,
-                                  "the URL lists %u Sentinels, but they know only %u", listed,
-                                  known),
-                      "one may count twice, or not reach the others",
+    } else if (listed > known) {
+        doctor_note(d, CHECK_SENTINEL, RESULT_WARN,
+                    "the URL lists %u Sentinels, but they know only %u", listed, known);
+        doctor_advise(d, "one may count twice, or not reach the others",
                       "list each Sentinel once, and compare with SENTINEL SENTINELS");
-    else if (known < ENOUGH_SENTINELS)
-        doctor_advise(doctor_note(d, CHECK_SENTINEL, RESULT_WARN, "there %s",
-                                  known == 1 ? "is only one Sentinel" : "are only two Sentinels"),
-                      "while one is dead, the primary cannot be replaced",
+    } else if (known < ENOUGH_SENTINELS) {
+        doctor_note(d, CHECK_SENTINEL, RESULT_WARN, "there %s",
+                    known == 1 ? "is only one Sentinel" : "are only two Sentinels");
+        doctor_advise(d, "while one is dead, the primary cannot be replaced",
                       "run three, on three hosts");
+    }
 }
 
 /* For a Sentinel on another host, which has answered. */
 static void check_login(struct doctor *d) {
     const struct connect_options *login = d->connect->sentinel;
 
-    if (!hello_logs_in(login) && !login->cert)
-        doctor_advise(doctor_note(d, CHECK_OPEN, RESULT_WARN, "a Sentinel answers without a login"),
-                      "whoever may configure it can send clients and their password elsewhere",
+    if (!hello_logs_in(login) && !login->cert) {
+        doctor_note(d, CHECK_OPEN, RESULT_WARN, "a Sentinel answers without a login");
+        doctor_advise(d, "whoever may configure it can send clients and their password elsewhere",
                       "set a password on the Sentinels, and use --sentinel-password-file");
-    else if (login->password && !d->url->tls)
-        doctor_advise(doctor_note(d, CHECK_PLAINTEXT, RESULT_WARN,
-                                  "the Sentinels' password is sent to another host without TLS"),
-                      "anyone on the network path can read it", "use valkeys+sentinel://");
+    } else if (login->password && !d->url->tls) {
+        doctor_note(d, CHECK_PLAINTEXT, RESULT_WARN,
+                    "the Sentinels' password is sent to another host without TLS");
+        doctor_advise(d, "anyone on the network path can read it", "use valkeys+sentinel://");
+    }
 }
 
 /* The time of a Sentinel that watches another primary means nothing for `chosen`. */
@@ -214,8 +212,10 @@ bool doctor_check_sentinels(struct doctor *d) {
                                   : error_set(&why, FAILED, EXIT_SYSTEM, "out of memory");
     bool reached;
 
-    if (outcome != DONE)
-        advise(d, doctor_fail(d, CHECK_SENTINEL, &why), NULL, &why);
+    if (outcome != DONE) {
+        doctor_fail(d, CHECK_SENTINEL, &why);
+        advise(d, NULL, &why);
+    }
     for (unsigned i = 0; finder && i < d->url->host_count; i++)
         check_one(d, finder, i, outcome == DONE ? &chosen : NULL);
     if (finder)

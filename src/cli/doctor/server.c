@@ -44,45 +44,43 @@ static enum talk_leave try_without_login(struct doctor *d) {
 static void check_login(struct doctor *d) {
     const struct connect_options *connect = d->connect;
     enum talk_leave leave;
-    struct finding *f;
 
     if (d->url->kind == ADDRESS_UNIX || doctor_is_loopback(d->server->address.host))
         return;
     leave = try_without_login(d);
     if (leave == TALK_PERMITTED) {
-        f = doctor_note(d, CHECK_OPEN, RESULT_WARN, "everybody who reaches the server may use it");
-        doctor_advise(f, "they can break and delete all locks",
+        doctor_note(d, CHECK_OPEN, RESULT_WARN, "everybody who reaches the server may use it");
+        doctor_advise(d, "they can break and delete all locks",
                       "set a password: ACL SETUSER, or requirepass");
     } else if (leave == TALK_FORBIDDEN) {
         doctor_note(d, CHECK_OPEN, RESULT_OK, "the server asks for a login");
     } else {
-        f = doctor_note(d, CHECK_OPEN, RESULT_SKIP, "a client without a login got no clear answer");
-        doctor_advise(f, NULL, "make sure that the server asks for a password");
+        doctor_note(d, CHECK_OPEN, RESULT_SKIP, "a client without a login got no clear answer");
+        doctor_advise(d, NULL, "make sure that the server asks for a password");
     }
     if (connect->password && !d->url->tls) {
-        f = doctor_note(d, CHECK_PLAINTEXT, RESULT_WARN,
-                        "the password is sent to another host without TLS");
-        doctor_advise(f, "anyone on the network path can read it", "use valkeys://");
+        doctor_note(d, CHECK_PLAINTEXT, RESULT_WARN,
+                    "the password is sent to another host without TLS");
+        doctor_advise(d, "anyone on the network path can read it", "use valkeys://");
     }
 }
 
 static void check_certificate(struct doctor *d) {
     int days = talk_certificate_days(d->server->talk);
-    struct finding *f;
 
     if (!d->url->tls)
         return;
     if (d->connect->insecure) {
-        f = doctor_note(d, CHECK_TLS, RESULT_WARN, "the server is not verified (--insecure)");
-        doctor_advise(f, "another server could take its place", "name its CA with --cacert");
+        doctor_note(d, CHECK_TLS, RESULT_WARN, "the server is not verified (--insecure)");
+        doctor_advise(d, "another server could take its place", "name its CA with --cacert");
     } else if (days < 0) {
-        f = doctor_note(d, CHECK_TLS, RESULT_SKIP,
-                        "the connection is gone, and its certificate with it");
-        doctor_advise(f, NULL, "vlock doctor again");
+        doctor_note(d, CHECK_TLS, RESULT_SKIP,
+                    "the connection is gone, and its certificate with it");
+        doctor_advise(d, NULL, "vlock doctor again");
     } else if (days < SOON_DAYS) {
-        f = doctor_note(d, CHECK_TLS, RESULT_WARN, "the server's certificate ends in %d day%s",
-                        days, days == 1 ? "" : "s");
-        doctor_advise(f, "then no vlock can connect any more", "renew it");
+        doctor_note(d, CHECK_TLS, RESULT_WARN, "the server's certificate ends in %d day%s", days,
+                    days == 1 ? "" : "s");
+        doctor_advise(d, "then no vlock can connect any more", "renew it");
     } else {
         doctor_note(d, CHECK_TLS, RESULT_OK, "the server's certificate ends in %d days", days);
     }
@@ -120,7 +118,6 @@ static void check_version(struct doctor *d, enum server_role role) {
     long long up_s = told_number(d, "uptime_in_seconds");
     long major = strtol(version, &rest, 10), minor = *rest == '.' ? strtol(rest + 1, NULL, 10) : 0;
     bool known = strcmp(name, "Valkey") == 0 || strcmp(name, "Redis") == 0;
-    struct finding *f;
 
     if (!*version) {
         told_skip_field(d, CHECK_SERVER, "the version");
@@ -135,46 +132,45 @@ static void check_version(struct doctor *d, enum server_role role) {
                 *up ? ", up " : "", up);
     if (known && (major > 7 || (major == 7 && (*name == 'R' || minor >= 2))))
         return;
-    f = doctor_note(d, CHECK_SERVER, RESULT_WARN,
-                    known ? "%s %s is old" : "%s %s is not Valkey or Redis", name, version);
-    doctor_advise(f,
+    doctor_note(d, CHECK_SERVER, RESULT_WARN,
+                known ? "%s %s is old" : "%s %s is not Valkey or Redis", name, version);
+    doctor_advise(d,
                   known ? "it cannot tell waiters that it is their turn: they poll"
                         : "vlock is not tested with it",
                   "use Valkey 7.2, Redis 7.0, or a later one");
 }
 
-static void advise_primary(const struct doctor *d, struct finding *f) {
+static void advise_primary(struct doctor *d) {
     char host[256], port[8], db[16] = "";
 
     if (d->url->db)
         snprintf(db, sizeof db, "/%u", d->url->db);
     if (d->member)
-        doctor_advise(f, "locks are on its primary", STANDS_ALONE);
+        doctor_advise(d, "locks are on its primary", STANDS_ALONE);
     else if (*d->server->name)
-        doctor_advise(f, "it is still named as a primary",
+        doctor_advise(d, "it is still named as a primary",
                       "vlock doctor again, once the failover is over");
     else if (told_field(d, "master_host", host, sizeof host) &&
              told_field(d, "master_port", port, sizeof port))
-        doctor_advise(f, "locks are on its primary", "-u valkey%s://%s%s%s:%s%s",
+        doctor_advise(d, "locks are on its primary", "-u valkey%s://%s%s%s:%s%s",
                       d->url->tls ? "s" : "", strchr(host, ':') ? "[" : "", host,
                       strchr(host, ':') ? "]" : "", port, db);
     else
-        doctor_advise(f, "locks are on its primary", "name the primary: -u URL");
+        doctor_advise(d, "locks are on its primary", "name the primary: -u URL");
 }
 
 static void check_role(struct doctor *d, enum server_role role) {
     long long cluster = told_number(d, "cluster_enabled");
-    struct finding *f;
 
     if (role == ROLE_REPLICA) {
-        f = doctor_note(d, CHECK_ROLE, RESULT_FAIL, "the server is a replica");
-        f->status = EXIT_REFUSED;
-        advise_primary(d, f);
+        doctor_note(d, CHECK_ROLE, RESULT_FAIL, "the server is a replica");
+        d->last->status = EXIT_REFUSED;
+        advise_primary(d);
     }
     if (cluster == 1 && !d->is_cluster) {
-        f = doctor_note(d, CHECK_ROLE, RESULT_FAIL, "the server is part of a cluster");
-        f->status = EXIT_CONFIG;
-        doctor_advise(f, "its greeting does not say so, and its keys may move to another node",
+        doctor_note(d, CHECK_ROLE, RESULT_FAIL, "the server is part of a cluster");
+        d->last->status = EXIT_CONFIG;
+        doctor_advise(d, "its greeting does not say so, and its keys may move to another node",
                       d->member ? STANDS_ALONE : "use a URL that begins with valkey+cluster://");
     } else if (role == ROLE_UNKNOWN) {
         told_skip_field(d, CHECK_ROLE, "the role");
@@ -189,8 +185,6 @@ static void check_role(struct doctor *d, enum server_role role) {
 
 /* `most` is maxmemory; -1: not known. */
 static void check_eviction(struct doctor *d, long long most, const struct told *policy) {
-    struct finding *f;
-
     if (most == 0) {
         doctor_note(d, CHECK_EVICTION, RESULT_OK, "maxmemory is not set");
     } else if (policy->refusal) {
@@ -198,8 +192,8 @@ static void check_eviction(struct doctor *d, long long most, const struct told *
     } else if (strcmp(policy->value, "noeviction") == 0) {
         doctor_note(d, CHECK_EVICTION, RESULT_OK, "maxmemory-policy is noeviction");
     } else {
-        f = doctor_note(d, CHECK_EVICTION, RESULT_WARN, "maxmemory-policy is %s", policy->value);
-        doctor_advise(f,
+        doctor_note(d, CHECK_EVICTION, RESULT_WARN, "maxmemory-policy is %s", policy->value);
+        doctor_advise(d,
                       most > 0 ? "a server that is full throws away locks while they are held"
                                : "if the server has a limit, it throws away locks that are held",
                       "CONFIG SET maxmemory-policy noeviction, or a server of its own for locks");
@@ -210,7 +204,6 @@ static void check_memory(struct doctor *d) {
     struct told limit = told_setting(d, "maxmemory", "maxmemory");
     struct told policy = told_setting(d, "maxmemory_policy", "maxmemory-policy");
     long long most = told_as_number(limit.value), used = told_number(d, "used_memory");
-    struct finding *f;
 
     check_eviction(d, most, &policy);
     if (used < 0) {
@@ -218,9 +211,9 @@ static void check_memory(struct doctor *d) {
     } else if (most < 0) {
         told_skip_setting(d, CHECK_MEMORY, "maxmemory", &limit, "0, or well above what is used");
     } else if (most > 0 && used > most / 10 * 9) {
-        f = doctor_note(d, CHECK_MEMORY, RESULT_WARN, "%.0f %% of maxmemory is used",
-                        (double)used * 100 / (double)most);
-        doctor_advise(f,
+        doctor_note(d, CHECK_MEMORY, RESULT_WARN, "%.0f %% of maxmemory is used",
+                    (double)used * 100 / (double)most);
+        doctor_advise(d,
                       strcmp(policy.value, "noeviction") == 0
                           ? "a server that is full gives no locks"
                           : "a server that is full throws locks away, or gives none",
@@ -236,17 +229,16 @@ static void check_memory(struct doctor *d) {
 static void check_fsync(struct doctor *d) {
     struct told flush = told_setting(d, NULL, "appendfsync"), pauses;
     bool always = strcmp(flush.value, "always") == 0;
-    struct finding *f;
 
     if (d->member && !always && *flush.value) {
-        f = doctor_note(d, CHECK_PERSISTENCE, RESULT_WARN, "appendonly, appendfsync is %s",
-                        flush.value);
-        doctor_advise(f, VOTES_TWICE, "CONFIG SET appendfsync always" STAY_DOWN);
+        doctor_note(d, CHECK_PERSISTENCE, RESULT_WARN, "appendonly, appendfsync is %s",
+                    flush.value);
+        doctor_advise(d, VOTES_TWICE, "CONFIG SET appendfsync always" STAY_DOWN);
         return;
     }
     if (strcmp(flush.value, "no") == 0) {
-        f = doctor_note(d, CHECK_PERSISTENCE, RESULT_WARN, "appendonly, appendfsync is no");
-        doctor_advise(f, "after a crash of its host all that the kernel had not written is lost",
+        doctor_note(d, CHECK_PERSISTENCE, RESULT_WARN, "appendonly, appendfsync is no");
+        doctor_advise(d, "after a crash of its host all that the kernel had not written is lost",
                       "CONFIG SET appendfsync always");
         return;
     }
@@ -256,9 +248,8 @@ static void check_fsync(struct doctor *d) {
     }
     pauses = told_setting(d, NULL, "no-appendfsync-on-rewrite");
     if (strcmp(pauses.value, "yes") == 0) {
-        f = doctor_note(d, CHECK_PERSISTENCE, RESULT_WARN,
-                        "appendonly, but no-appendfsync-on-rewrite");
-        doctor_advise(f, "while the server saves, a crash of its host can lose many seconds",
+        doctor_note(d, CHECK_PERSISTENCE, RESULT_WARN, "appendonly, but no-appendfsync-on-rewrite");
+        doctor_advise(d, "while the server saves, a crash of its host can lose many seconds",
                       "CONFIG SET no-appendfsync-on-rewrite no");
     } else {
         doctor_note(d, CHECK_PERSISTENCE, RESULT_OK, "appendonly, appendfsync is %s%s", flush.value,
@@ -267,14 +258,12 @@ static void check_fsync(struct doctor *d) {
 }
 
 static void check_loading(struct doctor *d) {
-    struct finding *f;
-
     if (!told_is_loading(d))
         return;
     doctor_retract(d, CHECK_SERVER);
-    f = doctor_note(d, CHECK_SERVER, RESULT_FAIL, "the server is still loading its data");
-    f->status = EXIT_UNREACHABLE;
-    doctor_advise(f, "until it has finished, it grants and renews no lock",
+    doctor_note(d, CHECK_SERVER, RESULT_FAIL, "the server is still loading its data");
+    d->last->status = EXIT_UNREACHABLE;
+    doctor_advise(d, "until it has finished, it grants and renews no lock",
                   "wait for that, then run vlock doctor again");
 }
 
@@ -282,7 +271,6 @@ static void check_loading(struct doctor *d) {
 static void check_persistence(struct doctor *d) {
     struct told append = told_setting(d, told_is_loading(d) ? NULL : "aof_enabled", "appendonly"),
                 save;
-    struct finding *f;
 
     if (strcmp(append.value, "1") == 0 || strcmp(append.value, "yes") == 0) {
         check_fsync(d);
@@ -293,11 +281,11 @@ static void check_persistence(struct doctor *d) {
         return;
     }
     save = told_setting(d, NULL, "save");
-    f = doctor_note(d, CHECK_PERSISTENCE, RESULT_WARN, "the server keeps %s on disk",
-                    save.refusal  ? "snapshots at most"
-                    : *save.value ? "only snapshots"
-                                  : "nothing");
-    doctor_advise(f,
+    doctor_note(d, CHECK_PERSISTENCE, RESULT_WARN, "the server keeps %s on disk",
+                save.refusal  ? "snapshots at most"
+                : *save.value ? "only snapshots"
+                              : "nothing");
+    doctor_advise(d,
                   d->member ? VOTES_TWICE
                   : save.refusal || *save.value
                       ? "after a crash recent locks are free, although they are held"
@@ -309,7 +297,6 @@ static void check_persistence(struct doctor *d) {
 static void check_clients(struct doctor *d) {
     struct told limit = told_setting(d, "maxclients", "maxclients");
     long long most = told_as_number(limit.value), now = told_number(d, "connected_clients");
-    struct finding *f;
 
     if (now < 0) {
         told_skip_field(d, CHECK_CLIENTS, "connected_clients");
@@ -317,9 +304,8 @@ static void check_clients(struct doctor *d) {
         told_skip_setting(d, CHECK_CLIENTS, "maxclients", &limit,
                           "well above the number of clients");
     } else if (most > 0 && now > most * 8 / 10) {
-        f = doctor_note(d, CHECK_CLIENTS, RESULT_WARN, "%lld of %lld clients are connected", now,
-                        most);
-        doctor_advise(f, "each vlock that holds a lock or waits for one is a client",
+        doctor_note(d, CHECK_CLIENTS, RESULT_WARN, "%lld of %lld clients are connected", now, most);
+        doctor_advise(d, "each vlock that holds a lock or waits for one is a client",
                       "CONFIG SET maxclients %lld", 2 * most);
     } else {
         doctor_note(d, CHECK_CLIENTS, RESULT_OK, "%lld", now);
@@ -334,7 +320,6 @@ static void check_idle(struct doctor *d) {
     int64_t ttl_ms = doctor_ttl_ms(d);
     struct lease lease = {0};
     bool often;
-    struct finding *f;
 
     lease_given(&lease, ttl_ms, 0, ttl_ms, false);
     often = idle < IDLE_S && idle * 1000 <= lease.renew_at_ms;
@@ -343,10 +328,10 @@ static void check_idle(struct doctor *d) {
     } else if (idle == 0) {
         doctor_note(d, CHECK_IDLE, RESULT_OK, "the server closes no idle connection");
     } else {
-        f = doctor_note(d, CHECK_IDLE, often ? RESULT_WARN : RESULT_OK,
-                        "the server closes a connection that is idle for %lld s", idle);
+        doctor_note(d, CHECK_IDLE, often ? RESULT_WARN : RESULT_OK,
+                    "the server closes a connection that is idle for %lld s", idle);
         if (often)
-            doctor_advise(f, "a holder is idle for longer, and must connect again each time",
+            doctor_advise(d, "a holder is idle for longer, and must connect again each time",
                           "CONFIG SET timeout 0");
     }
 }
@@ -356,7 +341,6 @@ static void check_idle(struct doctor *d) {
 static void check_clock(struct doctor *d) {
     static const char *const words[] = {"TIME", NULL};
     double before_s = (double)clock_wall_ms() / 1000, after_s, server_s, off_s;
-    struct finding *f;
     struct error why;
     char *answer, *rest = NULL;
     enum outcome outcome = talk_ask(d->server->talk, words, d->deadline_ms, &answer, &why);
@@ -364,8 +348,8 @@ static void check_clock(struct doctor *d) {
     after_s = (double)clock_wall_ms() / 1000;
     server_s = outcome == DONE ? (double)strtoll(answer, &rest, 10) : 0;
     if (!rest || server_s <= 0) {
-        f = doctor_note(d, CHECK_CLOCK, RESULT_SKIP, "TIME %s", told_refusal(outcome, answer));
-        doctor_advise(f, NULL, "make sure that NTP sets the server's clock");
+        doctor_note(d, CHECK_CLOCK, RESULT_SKIP, "TIME %s", told_refusal(outcome, answer));
+        doctor_advise(d, NULL, "make sure that NTP sets the server's clock");
         free(answer);
         return;
     }
@@ -373,10 +357,9 @@ static void check_clock(struct doctor *d) {
     off_s = server_s < before_s ? server_s - before_s : server_s > after_s ? server_s - after_s : 0;
     free(answer);
     if (off_s > CLOCKS_DIFFER_S || off_s < -CLOCKS_DIFFER_S) {
-        f = doctor_note(d, CHECK_CLOCK, RESULT_WARN,
-                        "the server's clock is %.1f s %s, by this host's",
-                        off_s < 0 ? -off_s : off_s, off_s < 0 ? "slow" : "fast");
-        doctor_advise(f, "times that status shows are wrong, and --hold-for may be too short",
+        doctor_note(d, CHECK_CLOCK, RESULT_WARN, "the server's clock is %.1f s %s, by this host's",
+                    off_s < 0 ? -off_s : off_s, off_s < 0 ? "slow" : "fast");
+        doctor_advise(d, "times that status shows are wrong, and --hold-for may be too short",
                       "set both clocks by NTP");
     } else {
         doctor_note(d, CHECK_CLOCK, RESULT_OK, "the server's clock agrees with this host's");

@@ -44,7 +44,6 @@ static void check_open_slots(struct doctor *d, const char *own) {
     unsigned count = 0;
     unsigned long first = 0;
     char more[32] = "";
-    struct finding *f;
 
     for (const char *word = word_of(own, FIRST_SLOT); length_of(word); word = word_of(word, 1))
         if (*word == '[' && count++ == 0)
@@ -55,9 +54,8 @@ static void check_open_slots(struct doctor *d, const char *own) {
     }
     if (count > 1)
         snprintf(more, sizeof more, ", and %u more", count - 1);
-    f = doctor_note(d, CHECK_CLUSTER, RESULT_WARN, "slot %lu is open for a migration%s", first,
-                    more);
-    doctor_advise(f, "while a slot migrates, none of its locks can be acquired",
+    doctor_note(d, CHECK_CLUSTER, RESULT_WARN, "slot %lu is open for a migration%s", first, more);
+    doctor_advise(d, "while a slot migrates, none of its locks can be acquired",
                   "if no resharding is under way: valkey-cli --cluster fix %s",
                   *d->server->name ? d->server->name : "HOST:PORT");
 }
@@ -106,11 +104,12 @@ void doctor_check_shard(struct doctor *d) {
         check_open_slots(d, own);
         note_replicas(d->server, nodes, own);
     } else {
+        doctor_note(d, CHECK_CLUSTER, RESULT_SKIP,
+                    "open slots and dead replicas are not known: CLUSTER NODES %s",
+                    told_refusal(outcome, nodes));
         doctor_advise(
-            doctor_note(d, CHECK_CLUSTER, RESULT_SKIP,
-                        "open slots and dead replicas are not known: CLUSTER NODES %s",
-                        told_refusal(outcome, nodes)),
-            NULL, "allow the user +cluster|nodes, or look them up with valkey-cli --cluster check");
+            d, NULL,
+            "allow the user +cluster|nodes, or look them up with valkey-cli --cluster check");
     }
     free(nodes);
     doctor_check_failover(d, told_as_number(told_setting(d, NULL, "cluster-node-timeout").value));

@@ -22,9 +22,8 @@ static void add_standby(struct doctor *d, const struct endpoint *announced, cons
             return;
     more = realloc(d->standbys, (d->standby_count + 1) * sizeof *more);
     if (!more) {
-        doctor_advise(doctor_note(d, CHECK_REPLICAS, RESULT_SKIP,
-                                  "a replica is not tried: out of memory"),
-                      NULL, "vlock doctor again");
+        doctor_note(d, CHECK_REPLICAS, RESULT_SKIP, "a replica is not tried: out of memory");
+        doctor_advise(d, NULL, "vlock doctor again");
         return;
     }
     d->standbys = more;
@@ -105,11 +104,12 @@ static enum talk_leave ask_sentinel(const struct doctor *d, struct talk *talk, c
 static void check_info_cache(struct doctor *d, struct talk *talk) {
     bool told;
 
-    if (ask_sentinel(d, talk, "INFO-CACHE", &told) == TALK_FORBIDDEN)
-        doctor_advise(doctor_note(d, CHECK_SENTINEL, RESULT_OK,
-                                  "after a failover, new clients may wait up to 10 s"),
-                      "with two replicas, one more permission cuts that to about a second",
+    if (ask_sentinel(d, talk, "INFO-CACHE", &told) == TALK_FORBIDDEN) {
+        doctor_note(d, CHECK_SENTINEL, RESULT_OK,
+                    "after a failover, new clients may wait up to 10 s");
+        doctor_advise(d, "with two replicas, one more permission cuts that to about a second",
                       "ACL SETUSER %s +sentinel|info-cache", doctor_sentinel_user(d));
+    }
 }
 
 /* A Sentinel does not list a replica with 'replica-announced no', but counts and promotes it.
@@ -162,10 +162,8 @@ static void try_standby(struct doctor *d, const struct standby *standby) {
     if (outcome != DONE) {
         doctor_miss_server(d, CHECK_REACH, &why);
     } else if (!doctor_reach_server(d)) {
-        struct finding *f = &d->findings[d->count - 1];
-
-        if (f->status == EXIT_REFUSED)
-            doctor_advise(f, NULL, "make the user on every server: servers do not replicate users");
+        if (d->last->status == EXIT_REFUSED)
+            doctor_advise(d, NULL, "make the user on every server: servers do not replicate users");
     } else if (doctor_is_standby_meant(d, standby) &&
                !(standby->hidden && told_number(d, "slave_priority") == 0)) {
         doctor_check_permissions(d);

@@ -84,13 +84,12 @@ struct told told_setting(struct doctor *d, const char *of_info, const char *name
 
 void told_skip_setting(struct doctor *d, enum check check, const char *name,
                        const struct told *told, const char *good) {
-    doctor_advise(doctor_note(d, check, RESULT_SKIP, "%s is not known: CONFIG GET %s", name,
-                              told->refusal ? told->refusal : told_refusal(DONE, NULL)),
-                  NULL, "look it up in the server's configuration: it should be %s", good);
+    doctor_note(d, check, RESULT_SKIP, "%s is not known: CONFIG GET %s", name,
+                told->refusal ? told->refusal : told_refusal(DONE, NULL));
+    doctor_advise(d, NULL, "look it up in the server's configuration: it should be %s", good);
 }
 
 void told_skip_field(struct doctor *d, enum check check, const char *name) {
-    doctor_advise(doctor_note(d, check, RESULT_SKIP, "%s is not known: INFO %s", name,
-                              d->server->info_refusal),
-                  NULL, "look it up where the server is administered");
+    doctor_note(d, check, RESULT_SKIP, "%s is not known: INFO %s", name, d->server->info_refusal);
+    doctor_advise(d, NULL, "look it up where the server is administered");
 }

@@ -40,7 +40,6 @@ void doctor_check_round_trip(struct doctor *d) {
     int64_t median_us, worst_us, ttl_ms = doctor_ttl_ms(d);
     struct error why;
     struct answer answer;
-    struct finding *f;
     unsigned count = 0;
 
     while (count <= PEEKS && (count < 2 || clock_now_ms() < deadline_ms)) {
@@ -48,11 +47,12 @@ void doctor_check_round_trip(struct doctor *d) {
         if (turn_ask(d->lock, &d->ctx.loop, &request, d->deadline_ms, &answer, &why) != DONE) {
             if (clock_now_ms() >= d->deadline_ms)
                 error_set(&why, FAILED, EXIT_UNREACHABLE, LATE);
-            if (why.cause == CAUSE_ACL) /* `acl` or `lock` fails, and says more */
-                doctor_advise(doctor_note(d, CHECK_ROUND_TRIP, RESULT_SKIP, "not permitted"), NULL,
-                              "mend the user's permissions first");
-            else
+            if (why.cause == CAUSE_ACL) { /* `acl` or `lock` fails, and says more */
+                doctor_note(d, CHECK_ROUND_TRIP, RESULT_SKIP, "not permitted");
+                doctor_advise(d, NULL, "mend the user's permissions first");
+            } else {
                 doctor_fail(d, CHECK_ROUND_TRIP, &why);
+            }
             return;
         }
         took_us[count++] = clock_now_us() - begun_us;
@@ -66,9 +66,9 @@ void doctor_check_round_trip(struct doctor *d) {
                     (double)median_us / 1000, (double)worst_us / 1000, (double)took_us[0] / 1000);
         return;
     }
-    f = doctor_note(d, CHECK_ROUND_TRIP, RESULT_WARN, "%lld ms (99 of 100)",
-                    (long long)(worst_us / 1000));
-    doctor_advise(f, "little time is left to renew a lease", "use a longer -t, or a nearer server");
+    doctor_note(d, CHECK_ROUND_TRIP, RESULT_WARN, "%lld ms (99 of 100)",
+                (long long)(worst_us / 1000));
+    doctor_advise(d, "little time is left to renew a lease", "use a longer -t, or a nearer server");
 }
 
 /* ---- the trial ---- */
@@ -183,11 +183,10 @@ static void end_client(struct doctor *d, struct client *c) {
 
 /* The trial may find a refusal that the single commands have not met. */
 static void say_failed(struct doctor *d, const struct error *why) {
-    struct finding *f = doctor_fail(d, CHECK_LOCK, why);
-
+    doctor_fail(d, CHECK_LOCK, why);
     if (why->cause != CAUSE_ACL)
         return;
-    doctor_advise(f, NULL, "compare the user's rule with PERMISSIONS in vlock-protocol(7)");
+    doctor_advise(d, NULL, "compare the user's rule with PERMISSIONS in vlock-protocol(7)");
     doctor_retract(d, CHECK_ACL);
 }
 
@@ -207,9 +206,9 @@ static void check_other_names(struct doctor *d) {
                  &answer, &why) == FAILED &&
         why.cause == CAUSE_ACL) {
         doctor_retract(d, CHECK_ACL);
+        doctor_note(d, CHECK_ACL, RESULT_WARN, "the user may lock only some names");
         doctor_advise(
-            doctor_note(d, CHECK_ACL, RESULT_WARN, "the user may lock only some names"),
-            "the name of doctor's lock is one of them, yours may not be",
+            d, "the name of doctor's lock is one of them, yours may not be",
             "give doctor the --prefix of your locks, or see PERMISSIONS in vlock-protocol(7)");
     }
     store_lock_free(lock);
@@ -267,7 +266,6 @@ void doctor_check_push(struct doctor *d) {
                                                                              "PX",  "1000", NULL};
     struct talk *other = talk_new(&d->home.address, d->connect, &d->ctx.loop);
     bool rings, tracks;
-    struct finding *f;
 
     if (!doctor_has_time(d, CHECK_PUSH) || !other) {
         talk_free(other);
@@ -280,12 +278,12 @@ void doctor_check_push(struct doctor *d) {
         doctor_note(d, CHECK_PUSH, RESULT_OK, "messages and changes of keys arrive at once");
         return;
     }
-    f = doctor_note(d, CHECK_PUSH, RESULT_WARN, "%s do not arrive",
-                    !rings && !tracks ? "messages and changes of keys"
-                    : rings           ? "changes of keys"
-                                      : "messages");
+    doctor_note(d, CHECK_PUSH, RESULT_WARN, "%s do not arrive",
+                !rings && !tracks ? "messages and changes of keys"
+                : rings           ? "changes of keys"
+                                  : "messages");
     doctor_advise(
-        f,
+        d,
         tracks  ? "waiters poll"
         : rings ? "the first waiter polls, and a holder learns later that its lock is lost"
                 : "waiters poll, and a holder learns later that its lock is lost",
@@ -316,22 +314,22 @@ static void look_at(struct doctor *d, const struct surveyed *lock, unsigned *sta
     struct answer room;
     const struct answer *answer = lock->answer ? holder_restore(lock->answer, &room) : NULL;
     int64_t since_ms = answer ? holder_since_ms(answer) : 0;
-    struct finding *f = NULL;
 
     if (answer && answer->ttl_ms == TTL_NONE && since_ms && clock_wall_ms() - since_ms > DAY_MS)
-        f = doctor_note(d, CHECK_STALE, RESULT_WARN,
-                        "%s has been held for more than a day, and never expires", name);
+        doctor_note(d, CHECK_STALE, RESULT_WARN,
+                    "%s has been held for more than a day, and never expires", name);
     else if (answer && answer->queue.waiting > MANY_WAITERS)
-        f = doctor_note(d, CHECK_STALE, RESULT_WARN, "%u clients wait for %s",
-                        answer->queue.waiting, name);
-    if (!f)
+        doctor_note(d, CHECK_STALE, RESULT_WARN, "%u clients wait for %s", answer->queue.waiting,
+                    name);
+    else
         return;
-    doctor_advise(f, "its holder may have gone", "vlock status %s; vlock break %s", word, word);
+    doctor_advise(d, "its holder may have gone", "vlock status %s; vlock break %s", word, word);
     (*stale)++;
 }
 
 static void skip_stale(struct doctor *d, const char *found, const char *remedy) {
-    doctor_advise(doctor_note(d, CHECK_STALE, RESULT_SKIP, "%s", found), NULL, "%s", remedy);
+    doctor_note(d, CHECK_STALE, RESULT_SKIP, "%s", found);
+    doctor_advise(d, NULL, "%s", remedy);
 }
 
 static void say_unlisted(struct doctor *d, const struct error *why) {
@@ -356,14 +354,12 @@ static bool is_large(struct doctor *d) {
 }
 
 static void say_sharded(struct doctor *d) {
-    struct finding *f;
-
     if (doctor_count(d, CHECK_ROLE, RESULT_FAIL))
         return;
     doctor_retract(d, CHECK_ROLE);
-    f = doctor_note(d, CHECK_ROLE, RESULT_WARN, "the keys are spread over several servers");
+    doctor_note(d, CHECK_ROLE, RESULT_WARN, "the keys are spread over several servers");
     doctor_advise(
-        f, "doctor has seen the settings of one at most, and list may miss locks",
+        d, "doctor has seen the settings of one at most, and list may miss locks",
         "keep the locks on one of them: use its address, or --prefix '{locks}:' if the proxy "
         "knows hash tags");
 }
