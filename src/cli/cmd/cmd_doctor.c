@@ -6,7 +6,6 @@
 
 #include "base/clock.h"
 #include "base/json.h"
-#include "base/text.h"
 #include "cli/command.h"
 #include "cli/doctor/doctor.h"
 #include "cli/doctor/talk.h"
@@ -298,23 +297,19 @@ static bool is_alike(const struct finding *a, const struct finding *b) {
            strcmp(a->found, b->found) == 0 && strcmp(a->remedy, b->remedy) == 0;
 }
 
-/* Returns the command that saves what the remedy changes, or NULL. */
-static const char *saved_by(const struct finding *f) {
-    if (text_begins(f->remedy, "CONFIG SET "))
-        return "CONFIG REWRITE, or a restart undoes it";
-    if (!text_begins(f->remedy, "ACL SETUSER "))
-        return NULL;
-    return f->check == CHECK_SENTINEL
-               ? "SENTINEL FLUSHCONFIG (with an ACL file: ACL SAVE), or a restart undoes it"
-               : "CONFIG REWRITE (with an ACL file: ACL SAVE), or a restart undoes it";
-}
+/* The command that saves what a remedy changes. */
+static const char *const saved_by[] = {
+    [CHANGE_SETTING] = "CONFIG REWRITE, or a restart undoes it",
+    [CHANGE_USER] = "CONFIG REWRITE (with an ACL file: ACL SAVE), or a restart undoes it",
+    [CHANGE_SENTINEL_USER] =
+        "SENTINEL FLUSHCONFIG (with an ACL file: ACL SAVE), or a restart undoes it"};
 
 /* Returns where else the remedy is needed, or NULL. Servers replicate neither users nor settings.
  */
 static const char *also_on(const struct doctor *d, const struct finding *f) {
-    if (!saved_by(f))
+    if (f->change == CHANGE_NONE)
         return NULL;
-    if (f->check == CHECK_SENTINEL)
+    if (f->change == CHANGE_SENTINEL_USER)
         return "the same on every Sentinel";
     return d->is_cluster || d->url->topology == ADDRESS_SENTINEL ||
                    (d->url->kind != ADDRESS_QUORUM && told_number(d, "connected_slaves") > 0)
@@ -371,7 +366,7 @@ static void put_finding(const struct sheet *sheet, const struct doctor *d,
     free(servers);
     put_below(sheet, "", f->reason);
     put_below(sheet, "do: ", f->remedy);
-    put_below(sheet, "then: ", saved_by(f));
+    put_below(sheet, "then: ", saved_by[f->change]);
     put_below(sheet, "also: ", also_on(d, f));
 }
 

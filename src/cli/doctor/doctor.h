@@ -4,6 +4,7 @@
  *
  *     doctor_note(d, CHECK_IDLE, RESULT_WARN, "clients are cut off after %d s", idle);
  *     doctor_advise(d, "waiters are idle", "CONFIG SET timeout 0");
+ *     d->last->change = CHANGE_SETTING;
  *
  * A check says RESULT_OK only of what it has seen. If the store does not tell, the check says
  * RESULT_SKIP, and the report counts and names it. Whatever is not RESULT_OK has a remedy.
@@ -42,10 +43,15 @@ struct sentinel;
 
 enum result { RESULT_OK, RESULT_SKIP, RESULT_WARN, RESULT_FAIL };
 
+/* What a remedy changes, if it begins with CONFIG SET or ACL SETUSER. The report adds how to save
+ * the change, and which other servers need it. */
+enum change { CHANGE_NONE, CHANGE_SETTING, CHANGE_USER, CHANGE_SENTINEL_USER };
+
 struct finding {
     enum check check;
     enum result result;
-    enum exit_status status;          /* RESULT_FAIL */
+    enum exit_status status; /* RESULT_FAIL */
+    enum change change;
     bool late;                        /* RESULT_WARN: there was no time for the check */
     const char *reason;               /* why that matters; NULL: `found` says it */
     char server[ENDPOINT_TEXT_BYTES]; /* the primary or member; empty: the whole store */

@@ -33,7 +33,8 @@ enum way {
     CLUSTERED = 16, /* only for a cluster */
     UNCLUSTERED = 32,
     ACKNOWLEDGED = 64, /* only with --min-replicas */
-    TIMELESS = 128     /* only if TIME is wanting: it stands in for that */
+    TIMELESS = 128,    /* only if TIME is wanting: it stands in for that */
+    RUNS_SCRIPTS = 256
 };
 
 /* In `words` K stands for the lock, F, Q and W for the keys beside it, O for a key beside a lock
@@ -47,8 +48,8 @@ static const struct need {
     unsigned ways;
     enum feature feature; /* or 0 */
 } needs[] = {
-    {{"EVAL", "return 1", "1", "K"}, "eval", LOCKS, 0, 0},
-    {{"EVALSHA", "S", "1", "K"}, "evalsha", LOCKS, 0, 0},
+    {{"EVAL", "return 1", "1", "K"}, "eval", LOCKS, RUNS_SCRIPTS, 0},
+    {{"EVALSHA", "S", "1", "K"}, "evalsha", LOCKS, RUNS_SCRIPTS, 0},
     {{"SELECT", "D"}, "select", LOCKS, SCRIPTED | NOT_IN_0, FEATURE_SELECT},
     {{"GET", "K"}, "get", LOCKS, SCRIPTED, 0},
     {{"SET", "K", "x", "XX", "PX", "1"}, "set", LOCKS, SCRIPTED, 0},
@@ -100,6 +101,7 @@ struct tries {
     struct gaps forbidden, unknown, untold;
     char rule[LIST_BYTES]; /* " +hset +zadd": the commands that were not seen to be permitted */
     bool keys_seen, channels_seen, keys_refused, channels_refused, database_refused;
+    bool scan_refused, scripts_unknown;
     bool unsharded; /* the server has no sharded channels */
 };
 
@@ -194,6 +196,7 @@ static void note_refusal(struct tries *t, const struct need *need, const char *r
     }
     t->keys_refused = t->keys_refused || key;
     t->channels_refused = t->channels_refused || channel;
+    t->scan_refused = t->scan_refused || (need->loss == LIST && !key && !channel);
     add_gap(&t->forbidden, need,
             key       ? "use of these keys"
             : channel ? "use of the channels vlock:*"
@@ -212,6 +215,7 @@ static void note_answer(struct tries *t, const struct need *need, enum talk_leav
     } else if (leave == TALK_UNKNOWN && need->ways & SHARDED) {
         t->unsharded = true; /* the checks `server` and `push` tell of that */
     } else if (!(need->ways & PUSHED) && !(leave == TALK_UNTOLD && need->feature)) {
+        t->scripts_unknown |= leave == TALK_UNKNOWN && need->ways & RUNS_SCRIPTS;
         add_gap(leave == TALK_UNKNOWN ? &t->unknown : &t->untold, need, need->name);
     }
 }
@@ -251,16 +255,18 @@ static void advise_rule(struct doctor *d, const struct tries *t, const char *use
 
     if (t->keys_refused || !t->keys_seen)
         snprintf(keys, sizeof keys, *p ? " ~%s* ~{%s*}:vlock:* ~{*}:vlock3:%s*" : " ~*", p, p, p);
-    if (t->database_refused) /* db= replaces the user's list, which doctor cannot read */
+    if (t->database_refused) { /* db= replaces the user's list, which doctor cannot read */
         doctor_advise(d, reason,
                       "name the user's database in the URL, or add %s to db= in its rule", t->db);
-    else if (text_is_plain(p, "._-/:@%+,=") && text_is_plain(user, "._-") &&
-             strlen(user) + strlen(keys) + strlen(t->rule) + strlen("ACL SETUSER  &vlock:*") <
-                 sizeof d->last->remedy)
+    } else if (text_is_plain(p, "._-/:@%+,=") && text_is_plain(user, "._-") &&
+               strlen(user) + strlen(keys) + strlen(t->rule) + strlen("ACL SETUSER  &vlock:*") <
+                   sizeof d->last->remedy) {
         doctor_advise(d, reason, "ACL SETUSER %s%s%s%s", user, keys, channels ? " &vlock:*" : "",
                       t->rule);
-    else
+        d->last->change = CHANGE_USER;
+    } else {
         doctor_advise(d, reason, "see PERMISSIONS in vlock-protocol(7)");
+    }
 }
 
 static void say_forbidden(struct doctor *d, const struct tries *t) {
@@ -276,20 +282,21 @@ static void say_forbidden(struct doctor *d, const struct tries *t) {
     }
     doctor_note(d, CHECK_ACL, loss == LOCKS ? RESULT_FAIL : RESULT_WARN, "user %s lacks: %s%s",
                 user, t->forbidden.said + strlen(", "),
-                strstr(t->forbidden.said, "scan") ? " (vlock list needs scan)" : "");
+                t->scan_refused ? " (vlock list needs scan)" : "");
     d->last->status = EXIT_REFUSED;
     advise_rule(d, t, user, reasons[loss]);
 }
 
-static void say_unknown(struct doctor *d, const struct gaps *unknown) {
-    if (text_begins(unknown->said, ", eval")) {
+static void say_unknown(struct doctor *d, const struct tries *t) {
+    if (t->scripts_unknown) {
         doctor_note(d, CHECK_SERVER, RESULT_FAIL, "the server runs no scripts");
         doctor_advise(d, "every operation on a lock is a script",
                       "use a server that knows EVAL and EVALSHA");
     } else {
-        doctor_note(d, CHECK_SERVER, unknown->loss == LOCKS ? RESULT_FAIL : RESULT_WARN,
-                    "the server lacks the commands: %s", unknown->said + strlen(", "));
-        doctor_advise(d, unknown->loss == LIST ? "vlock list needs scan" : reasons[unknown->loss],
+        doctor_note(d, CHECK_SERVER, t->unknown.loss == LOCKS ? RESULT_FAIL : RESULT_WARN,
+                    "the server lacks the commands: %s", t->unknown.said + strlen(", "));
+        doctor_advise(d,
+                      t->unknown.loss == LIST ? "vlock list needs scan" : reasons[t->unknown.loss],
                       "take their rename-command out of its configuration");
     }
     d->last->status = EXIT_PROTOCOL;
@@ -297,7 +304,7 @@ static void say_unknown(struct doctor *d, const struct gaps *unknown) {
 
 static void say(struct doctor *d, const struct tries *t) {
     if (*t->unknown.said)
-        say_unknown(d, &t->unknown);
+        say_unknown(d, t);
     if (*t->forbidden.said)
         say_forbidden(d, t);
     if (*t->untold.said) {

@@ -95,6 +95,7 @@ static void check_lone_writes(struct doctor *d, const struct replicas *r) {
                   r->all == 1 ? "; add a second replica first, or locking stops while one server "
                                 "is down"
                               : "");
+    d->last->change = CHANGE_SETTING;
 }
 
 static long long greater(long long a, long long b) {

@@ -50,6 +50,7 @@ static const char *missing_rule(const struct error *why) {
 }
 
 static void advise(struct doctor *d, const char *reason, const struct error *why) {
+    d->last->change = why->cause == CAUSE_ACL ? CHANGE_SENTINEL_USER : CHANGE_NONE;
     if (why->cause == CAUSE_ACL)
         doctor_advise(d, reason, "ACL SETUSER %s %s", doctor_sentinel_user(d), missing_rule(why));
     else

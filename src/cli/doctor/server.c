@@ -197,6 +197,7 @@ static void check_eviction(struct doctor *d, long long most, const struct told *
                       most > 0 ? "a server that is full throws away locks while they are held"
                                : "if the server has a limit, it throws away locks that are held",
                       "CONFIG SET maxmemory-policy noeviction, or a server of its own for locks");
+        d->last->change = CHANGE_SETTING;
     }
 }
 
@@ -234,12 +235,14 @@ static void check_fsync(struct doctor *d) {
         doctor_note(d, CHECK_PERSISTENCE, RESULT_WARN, "appendonly, appendfsync is %s",
                     flush.value);
         doctor_advise(d, VOTES_TWICE, "CONFIG SET appendfsync always" STAY_DOWN);
+        d->last->change = CHANGE_SETTING;
         return;
     }
     if (strcmp(flush.value, "no") == 0) {
         doctor_note(d, CHECK_PERSISTENCE, RESULT_WARN, "appendonly, appendfsync is no");
         doctor_advise(d, "after a crash of its host all that the kernel had not written is lost",
                       "CONFIG SET appendfsync always");
+        d->last->change = CHANGE_SETTING;
         return;
     }
     if (!always && strcmp(flush.value, "everysec") != 0) {
@@ -251,6 +254,7 @@ static void check_fsync(struct doctor *d) {
         doctor_note(d, CHECK_PERSISTENCE, RESULT_WARN, "appendonly, but no-appendfsync-on-rewrite");
         doctor_advise(d, "while the server saves, a crash of its host can lose many seconds",
                       "CONFIG SET no-appendfsync-on-rewrite no");
+        d->last->change = CHANGE_SETTING;
     } else {
         doctor_note(d, CHECK_PERSISTENCE, RESULT_OK, "appendonly, appendfsync is %s%s", flush.value,
                     always ? "" : ": a crash can lose the last two seconds");
@@ -307,6 +311,7 @@ static void check_clients(struct doctor *d) {
         doctor_note(d, CHECK_CLIENTS, RESULT_WARN, "%lld of %lld clients are connected", now, most);
         doctor_advise(d, "each vlock that holds a lock or waits for one is a client",
                       "CONFIG SET maxclients %lld", 2 * most);
+        d->last->change = CHANGE_SETTING;
     } else {
         doctor_note(d, CHECK_CLIENTS, RESULT_OK, "%lld", now);
     }
@@ -330,9 +335,11 @@ static void check_idle(struct doctor *d) {
     } else {
         doctor_note(d, CHECK_IDLE, often ? RESULT_WARN : RESULT_OK,
                     "the server closes a connection that is idle for %lld s", idle);
-        if (often)
-            doctor_advise(d, "a holder is idle for longer, and must connect again each time",
-                          "CONFIG SET timeout 0");
+        if (!often)
+            return;
+        doctor_advise(d, "a holder is idle for longer, and must connect again each time",
+                      "CONFIG SET timeout 0");
+        d->last->change = CHANGE_SETTING;
     }
 }
 

@@ -109,6 +109,7 @@ static void check_info_cache(struct doctor *d, struct talk *talk) {
                     "after a failover, new clients may wait up to 10 s");
         doctor_advise(d, "with two replicas, one more permission cuts that to about a second",
                       "ACL SETUSER %s +sentinel|info-cache", doctor_sentinel_user(d));
+        d->last->change = CHANGE_SENTINEL_USER;
     }
 }
 
