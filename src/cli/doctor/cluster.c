@@ -17,10 +17,6 @@ struct map {
     bool lacks_memory;
 };
 
-static bool is_same(const struct endpoint *a, const struct endpoint *b) {
-    return strcmp(a->host, b->host) == 0 && strcmp(a->port, b->port) == 0;
-}
-
 static void find_home(void *arg, const struct slot_range *range) {
     struct map *map = arg;
 
@@ -39,11 +35,11 @@ static void add_other(void *arg, const struct slot_range *range) {
     struct endpoint *more;
 
     if (!range->primary && range->named)
-        doctor_add_standby(d, &range->server, range->id);
-    if (!range->primary || !range->named || is_same(&range->server, &map->home))
+        doctor_add_standby(d, &range->server, range->id, false);
+    if (!range->primary || !range->named || doctor_is_same(&range->server, &map->home))
         return;
     for (unsigned i = 0; i < d->other_count; i++)
-        if (is_same(&d->others[i], &range->server))
+        if (doctor_is_same(&d->others[i], &range->server))
             return;
     more = realloc(d->others, (d->other_count + 1) * sizeof *more);
     if (!more) {

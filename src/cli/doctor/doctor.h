@@ -195,6 +195,8 @@ void doctor_remove(struct doctor *d, const char *const keys[], int64_t deadline_
 /* Ends the conversation with `server`. */
 void doctor_leave(struct examined *server);
 
+bool doctor_is_same(const struct endpoint *a, const struct endpoint *b);
+
 /* Returns true if connections to `host` stay on this machine. */
 bool doctor_is_loopback(const char *host);
 
@@ -232,7 +234,8 @@ void doctor_check_replicas(struct doctor *d); /* the next part */
 bool doctor_ask_node_id(struct doctor *d, char id[ID_BYTES]);
 
 /* Notes a replica for doctor_check_standbys(), which is the last check and has its own time. */
-void doctor_add_standby(struct doctor *d, const struct endpoint *announced, const char *id);
+void doctor_add_standby(struct doctor *d, const struct endpoint *announced, const char *id,
+                        bool hidden);
 void doctor_check_standbys(struct doctor *d);
 
 /* Returns the TTL that the user's locks have; TTL_NONE also for a bad one. */

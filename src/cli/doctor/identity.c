@@ -73,14 +73,14 @@ struct probe {
     int slot; /* one that the node has as a primary; -1: none is known */
 };
 
-static bool is_same(const struct endpoint *a, const struct endpoint *b) {
+bool doctor_is_same(const struct endpoint *a, const struct endpoint *b) {
     return strcmp(a->host, b->host) == 0 && strcmp(a->port, b->port) == 0;
 }
 
 static void find_slot(void *arg, const struct slot_range *range) {
     struct probe *probe = arg;
 
-    if (range->primary && range->named && is_same(&range->server, probe->announced))
+    if (range->primary && range->named && doctor_is_same(&range->server, probe->announced))
         probe->slot = (int)range->first;
 }
 
@@ -102,7 +102,8 @@ static bool is_another_node(struct doctor *d, const struct endpoint *announced) 
     }
     another = talk_ask(d->server->talk, words, d->deadline_ms, &answer, &why) == LOST &&
               server_error_is(answer, "MOVED") &&
-              cluster_read_redirect(answer, announced->host, &named) && is_same(&named, announced);
+              cluster_read_redirect(answer, announced->host, &named) &&
+              doctor_is_same(&named, announced);
     free(answer);
     return another;
 }

@@ -28,12 +28,6 @@ enum {
     MOUNT_BYTES = PATH_MAX + 40
 };
 
-/* ---- program ---- */
-
-static void check_program(struct doctor *d) {
-    doctor_note(d, CHECK_PROGRAM, RESULT_OK, "vlock " VLOCK_VERSION);
-}
-
 /* ---- kernel ---- */
 
 /* Sets the signal for the death of our parent to what it is. */
@@ -117,7 +111,7 @@ static void check_kernel(struct doctor *d) {
 }
 
 void doctor_check_machine(struct doctor *d) {
-    check_program(d);
+    doctor_note(d, CHECK_PROGRAM, RESULT_OK, "vlock " VLOCK_VERSION);
     check_kernel(d);
 }
 

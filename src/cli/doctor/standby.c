@@ -12,13 +12,12 @@
 
 enum { STANDBY_MS = 4000 /* for each */ };
 
-static void add_standby(struct doctor *d, const struct endpoint *announced, const char *id,
+void doctor_add_standby(struct doctor *d, const struct endpoint *announced, const char *id,
                         bool hidden) {
     struct standby *more;
 
     for (const struct standby *s = d->standbys; s && s < d->standbys + d->standby_count; s++)
-        if (strcmp(s->announced.host, announced->host) == 0 &&
-            strcmp(s->announced.port, announced->port) == 0)
+        if (doctor_is_same(&s->announced, announced))
             return;
     more = realloc(d->standbys, (d->standby_count + 1) * sizeof *more);
     if (!more) {
@@ -30,10 +29,6 @@ static void add_standby(struct doctor *d, const struct endpoint *announced, cons
     more += d->standby_count++;
     *more = (struct standby){.announced = *announced, .hidden = hidden};
     snprintf(more->id, sizeof more->id, "%s", id);
-}
-
-void doctor_add_standby(struct doctor *d, const struct endpoint *announced, const char *id) {
-    add_standby(d, announced, id, false);
 }
 
 /* ---- the replicas behind Sentinels ---- */
@@ -54,7 +49,7 @@ static void add_of_sentinel(struct doctor *d, const redisReply *replica) {
         !strstr(field_of(replica, "flags"), "s_down") && *host && *port &&
         text_copy(at.host, sizeof at.host, host, strlen(host)) &&
         text_copy(at.port, sizeof at.port, port, strlen(port)))
-        doctor_add_standby(d, &at, field_of(replica, "runid"));
+        doctor_add_standby(d, &at, field_of(replica, "runid"), false);
 }
 
 /* `list` is the reply to SENTINEL REPLICAS, or NULL. */
@@ -82,7 +77,7 @@ static void ask_primary(struct doctor *d, const redisReply *list) {
             continue;
         port += strlen(",port=");
         if (text_copy(at.port, sizeof at.port, port, strcspn(port, ",")) && !is_listed(list, &at))
-            add_standby(d, &at, "", true);
+            doctor_add_standby(d, &at, "", true);
     }
 }
 
