@@ -21,9 +21,9 @@ static void zsh_choices(FILE *to, const char *choices) {
 static void zsh_option(FILE *to, const struct option_row *row) {
     fputs(row == &option_rows[OPT_LOCK] ? "            '*'" : "            ", to); /* repeatable */
     if (row->letter)
-        fprintf(to, "{-%c,--%s}", row->letter, row->name);
-    else
-        fprintf(to, "--%s", row->name);
+        fprintf(to, row->argument ? "{-%c+,--%s=}" : "{-%c,--%s}", row->letter, row->name);
+    else /* + and = let the value stand in the same word */
+        fprintf(to, row->argument ? "--%s=" : "--%s", row->name);
     fputs("'[", to);
     put_zsh_text(to, row->help);
     putc(']', to);
