@@ -435,7 +435,7 @@ PY
 
 # rule: what the page prints, one permission a word.
 rule() {
-    part PERMISSIONS 'GUARANTEES AND LIMITS' | sed -n '/^ACL SETUSER vlock/,/^\.Ed/p' |
+    part PERMISSIONS 'WORKED EXAMPLE' | sed -n '/^ACL SETUSER vlock/,/^\.Ed/p' |
         grep -v '^\.Ed' | tr '\n' ' ' |
         sed 's/^ACL SETUSER vlock on >PASSWORD resetkeys resetchannels -@all //'
 }
@@ -556,7 +556,7 @@ whole() {
 
 # costs: what the page says that one does without: the permissions of its list.
 costs() {
-    part PERMISSIONS 'GUARANTEES AND LIMITS' |
+    part PERMISSIONS 'WORKED EXAMPLE' |
         sed -n '/^A user can also have fewer/,$ {/^\.It no other/q; s/^\.It no //p}' |
         tr ' ,' '\n\n' | grep '^[a-z]' | grep -vx 'or\|no\|channels'
 }
@@ -594,7 +594,7 @@ says_of() { grep -q "$1" seen; }
 
 @test "a rule with a prefix is enough, and confines to it" {
     whole "$K" "{$K}"
-    prefixed=$(part PERMISSIONS 'GUARANTEES AND LIMITS' | grep '^ ~ci:')
+    prefixed=$(part PERMISSIONS 'WORKED EXAMPLE' | grep '^ ~ci:')
     set -f
     user $(rule | sed 's/~[^+]*//') $prefixed
     set +f
