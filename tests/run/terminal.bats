@@ -693,7 +693,7 @@ both_free() { is_free "$K" && is_free "$K-in"; }
 }
 
 @test "one vlock within another: Ctrl-C reaches CMD once; Ctrl-Z and fg work" {
-    export VLOCK_TTL=9s
+    export OPTIONS='-t 9s'
     open_terminal
     enter './locked "$VLOCK_BIN" run "$K-in" -- ./cmd'
     until_true 10 test -e id
