@@ -198,14 +198,15 @@ acknowledged() { gives_in_time 0 "$@"; }
     [ "$(held_count)" = 0 ]
 }
 
-# leases_over PORT MS COUNT: so many locks of the session have more time left on that node.
+# leases_over PORT MS COUNT: so many locks of the session have more time left on that node. The mark of an
+# acquire that was sent again is no lock, although its name may end with a digit.
 leases_over() {
     local count='local n = 0
         for _, key in ipairs(redis.call("keys", ARGV[1])) do
-            if redis.call("pttl", key) > tonumber(ARGV[2]) then n = n + 1 end
+            if key:find("}%-%d+$") and redis.call("pttl", key) > tonumber(ARGV[2]) then n = n + 1 end
         end
         return n'
-    [ "$(rig on "$1" eval "$count" 0 "{$K}-*[0-9]" "$2")" = "$3" ]
+    [ "$(rig on "$1" eval "$count" 0 "{$K}-*" "$2")" = "$3" ]
 }
 
 # A new connection renews every lock at once, so no lease has to be short.
@@ -223,7 +224,7 @@ leases_over() {
     until_true 30 has_waited $((before + 1))
     not has heard lost
     disperse
-    leases_over "$PRIMARY" 0 0
+    leases_over "$PRIMARY" 0 0 || { valkey-cli -p "$PRIMARY" keys "{$K}-*[0-9]" | head && cat err && false; }
 }
 
 # bats test_tags=all
