@@ -148,8 +148,8 @@ lost-reply lost-grant W                             | granted         | -       
 replicas H W expire W restart W                     | granted         | granted        | granted
 replicas H W expire W lost-grant X lost-grant W     | grace 4h        | grace 4h       | grace 5h
 
-# The limits of what a waiter can notice: these follow vlock-protocol(7), and fall short of
-# vlock-guarantees(7). The lease of a foreign client is not restored.
+# The losses that a waiter may miss, as "The server restarts" in vlock-guarantees(7) names them.
+# The lease of a foreign client is not restored.
 H W extend W lost-extend W expire W                 | -               | granted UNSAFE | -
 # The waiter takes an earlier holder with the same fence for the successor of a foreign H.
 E E-release H W lost-release W lost-release W       | -               | held 1h UNSAFE | -
