@@ -32,9 +32,6 @@ enum outcome schedule_parse(const char *text, struct schedule *out, struct error
  * schedule is. */
 enum outcome schedule_refuse_timer(const char *text, struct error *why);
 
-/* Returns true if `word` would do as one of the five fields. */
-bool schedule_is_field(const char *word);
-
 /* ---- the ticks (schedule.c) ---- */
 
 /* Returns the least number of days between two dates with ticks; 0 if no date has one. */

@@ -105,15 +105,6 @@ static enum fault parse_field(const struct field *field, const char *word, uint6
     }
 }
 
-bool schedule_is_field(const char *word) {
-    uint64_t values = 0;
-
-    for (int i = 0; i < FIELDS; i++)
-        if (parse_field(&fields[i], word, &values) == FAULT_NONE)
-            return true;
-    return false;
-}
-
 /* Returns true if `word` has the L, W or # of other schedulers. The W of "WED" is none. */
 static bool has_extension(const char *word) {
     for (const char *at = word; (at = strpbrk(at, "LWlw")); at++)

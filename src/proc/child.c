@@ -71,16 +71,6 @@ void child_found_restore(const struct child_found *found, const sigset_t *mask) 
     allow_core(&found->core); /* last: a pending signal has ended us by now */
 }
 
-void child_found_retake(void) {
-    struct sigaction ignore = {.sa_handler = SIG_IGN}, normal = {.sa_handler = SIG_DFL};
-    struct rlimit core;
-
-    forbid_core(&core);
-    sigaction(SIGPIPE, &ignore, NULL);
-    sigaction(SIGXFSZ, &ignore, NULL);
-    sigaction(SIGCHLD, &normal, NULL);
-}
-
 /* Returns true if the first line of the file holds a NUL: the file is not a script. */
 static bool is_binary(const char *file) {
     char bytes[128];

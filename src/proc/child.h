@@ -52,9 +52,6 @@ void child_found_free(struct child_found *found);
  * execve(). */
 void child_found_restore(const struct child_found *found, const sigset_t *mask);
 
-/* Prepares this process again, if execve() failed after child_found_restore(). */
-void child_found_retake(void);
-
 /* Starts `argv`, looked up in PATH, with the signal mask `mask`. `bound`: when this process is
  * killed, the kernel kills the command as well, whatever becomes of the command's own children.
  * FAILED/127: there is no such command; /126: it cannot be executed; /71: the system has no process

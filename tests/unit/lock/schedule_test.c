@@ -125,8 +125,6 @@ static void test_refusals(void) {
     snprintf(text, sizeof text, "%*s", JOB_WHEN_BYTES, "@daily");
     check(when_parse(text, &when, &why) == FAILED && when_parse(text + 1, &when, &why) == DONE,
           "WHEN is at most as long as a store keeps it");
-    check(schedule_is_field("*/5") && schedule_is_field("sun") && !schedule_is_field("backup"),
-          "a field is told from another word");
 }
 
 static void test_zones(void) {
