@@ -127,6 +127,8 @@ _vlock() {
         word=${COMP_WORDBREAKS//[^:=@]/}
         [[ -z $word || $quote ]] || before=${cur%"${cur##*["$word"]}"}
         while IFS= read -r word; do
+            # Within an open quote, these could end it, or be expanded.
+            [[ -z $quote || $word != *[\'\"\$\`\\\!]* ]] || continue
             [[ $quote ]] || printf -v word %q "${word#"$before"}"
             COMPREPLY+=("$word")
         done < <(_vlock_names "$cur" "${words[@]:1:last-1}")

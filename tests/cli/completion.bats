@@ -146,6 +146,17 @@ completes_names() {
     [ ! -e ran ]
 }
 
+@test "within an open quote, bash offers no name that could end the quote or run something" {
+    locks_there_are
+    for name in "x'" 'x"' 'x$(touch ran)' 'x`touch ran`' 'x\' 'x!!' 'x y'; do gives 0 acquire "$name"; done
+    source "$(completions)/vlock.bash"
+    for quote in \' \"; do
+        COMP_WORDS=(vlock status "${quote}x") COMP_CWORD=2
+        _vlock || :
+        [ "${COMPREPLY[*]}" = 'x y' ]
+    done
+}
+
 @test "bash leaves the command that run starts to bash-completion where that is loaded" {
     offset() {
         bash -c '. "$1"; eval "$2() { COMPREPLY=(at-\$1); }"; shift 2; COMP_WORDS=("$@")

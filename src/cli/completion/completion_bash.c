@@ -116,6 +116,8 @@ static void bash_names(FILE *to) {
           "        word=${COMP_WORDBREAKS//[^:=@]/}\n"
           "        [[ -z $word || $quote ]] || before=${cur%\"${cur##*[\"$word\"]}\"}\n"
           "        while IFS= read -r word; do\n"
+          "            # Within an open quote, these could end it, or be expanded.\n"
+          "            [[ -z $quote || $word != *[\\'\\\"\\$\\`\\\\\\!]* ]] || continue\n"
           "            [[ $quote ]] || printf -v word %q \"${word#\"$before\"}\"\n"
           "            COMPREPLY+=(\"$word\")\n"
           "        done < <(_vlock_names \"$cur\" \"${words[@]:1:last-1}\")\n"
