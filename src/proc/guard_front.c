@@ -77,6 +77,18 @@ static bool reap(const struct front *front) {
     return false;
 }
 
+/* GUARD looks for a signal that asks to end among FRONT's pending ones, and then in `asked_to_end`.
+ * So note it before reading it: FRONT may be held up just after the read, while the command ends.
+ */
+static void note_pending(const struct front *front) {
+    sigset_t pending;
+
+    if (sigpending(&pending) == 0)
+        for (int signo = SIGTERM; signo > 0; signo--)
+            if (sigismember(&pending, signo) && guard_asks_to_end(signo))
+                front->shared->told.asked_to_end |= 1 << signo;
+}
+
 /* Passes a signal on for GUARD to decide (guard_signals.c). Does not send the signal itself: the
  * kernel would merge it with the same signal if that is still pending in GUARD. A hangup only goes
  * to the process that leads the session. */
@@ -214,6 +226,7 @@ static void attend(struct front *front) {
             continue;
         if (fds[1].revents)
             stop(front);
+        note_pending(front);
         if (!fds[0].revents || read(front->signals, &info, sizeof info) != sizeof info)
             continue;
         if (info.ssi_signo == GUARD_WAKE)

@@ -73,6 +73,25 @@ sleeps() { grep -q '^State:.*sleeping' "/proc/$1/status"; }
     is_free "$K"
 }
 
+has_none_pending() { grep -q '^ShdPnd:\s*0*$' "/proc/$1/status"; }
+
+# FRONT is held up just after it has read a signal, which is then pending no more.
+@test "a command that ends with 0 before the front has passed its signal on is no success" {
+    strace -o /dev/null true || skip 'nothing can be traced here'
+    supervised strace -o calls -P 'anon_inode:[signalfd]' -e trace=read -e inject=read:delay_exit=1000000 \
+        "$VLOCK_BIN" run -t 10m --once 1h "$K" -- sh -c 'trap "exit 0" TERM; echo $$ >new; mv new there
+        while :; do sleep 0.05; done'
+    until_true 30 test -e there
+    front=$(pgrep -P "$FRONT")
+    kill -TERM "$front"
+    until_true 30 has_none_pending "$front"
+    kill -TERM "$(<there)" || : # on a slow machine, vlock has done that
+    ends 0 "$FRONT"
+    has calls DELAYED
+    gives 0 status --json "$K"
+    jq -e '.last_run.outcome == "stopped" and .last_success == null' <<<"$output"
+}
+
 # Two that go on starting others, in sessions of their own, until there is no file `grow`, or one
 # of them has started 1200, which is the file `outgrown`. They are `there` with one's 300th.
 GROWS='grows() {

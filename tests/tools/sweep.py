@@ -28,7 +28,7 @@ VITAL = {"execve", "exit", "exit_group", "restart_syscall", "rt_sigreturn", "wri
 PRCTLS = ["prctl:1", "prctl:15", "prctl:36"]
 # vlock must do without these.
 DISPENSABLE = {"prctl:15", "prctl:36", "close_range", "faccessat2", "inotify_add_watch", "inotify_init1",
-               "pidfd_send_signal", "pipe2", "prlimit64", "rt_sigtimedwait", "timerfd_create",
+               "pidfd_send_signal", "pipe2", "prlimit64", "rt_sigpending", "rt_sigtimedwait", "timerfd_create",
                "timerfd_settime"}
 
 # The command inherits the filter, so it needs little. It leaves a process behind, and ends with 5 when
