@@ -161,6 +161,7 @@ private() {
 
 @test "vlock may leave no core file, and its command has the limit that vlock was given" {
     prlimit --core=4096:8192 true || skip 'the hard limit of core files is lower here'
+    export ASAN_OPTIONS=${ASAN_OPTIONS-}:disable_coredump=0 # or the sanitizer lowers the limit before vlock sees it
     observe prlimit --core=4096:8192 "$VLOCK_BIN" run "$K" -- \
         sh -c 'awk "/core file/ { print \$5, \$6 }" /proc/$PPID/limits /proc/$$/limits'
     prints $'1 8192\n4096 8192'
