@@ -68,7 +68,7 @@ base() {
     rm -rf "$bases/$1.new/var/lib/apt/lists"/*
     chroot "$bases/$1.new" useradd -m -s /bin/bash newcomer
     echo 'newcomer ALL=(ALL) NOPASSWD: ALL' >"$bases/$1.new/etc/sudoers.d/newcomer"
-    echo 'Defaults logfile=/var/log/sudo.log' >>"$bases/$1.new/etc/sudoers.d/newcomer"
+    echo 'Defaults logfile=/var/log/sudo.log, loglinelen=0' >>"$bases/$1.new/etc/sudoers.d/newcomer"
     mv "$bases/$1.new" "$bases/$1"
 }
 
