@@ -35,6 +35,22 @@ pause_for() {
     cli pexpire "$(beside "$K" fence)" 86400000
 }
 
+# keep_paused MS FIELD...: until the process $! is killed, each FIELD says that the pause ends in MS.
+# A short pause is then still there when vlock asks, however long it has taken to start.
+keep_paused() {
+    background "$SERVER_KIND-cli" -s "$SOCK" -r -1 -i 0.01 eval "local time = redis.call('TIME')
+        local ends = string.format('%.0f', time[1] * 1000 + math.floor(time[2] / 1000) + ARGV[1])
+        for i = 2, #ARGV do redis.call('HSET', KEYS[1], ARGV[i], ends) end
+        return 'paused'" 1 "$(beside "$K" fence)" "$@"
+    until_true 30 has out paused
+}
+
+# is_skipped: a run does not get the lock. It can get it if the process of keep_paused has stalled.
+is_skipped() {
+    gives 0 run -q -n -E 0 "$K" -- echo ran || exit
+    [ "$output" != ran ]
+}
+
 # stays_quiet ARG...: the run is skipped without a word.
 stays_quiet() {
     gives 0 run -q -n -E 0 "$@" "$K" -- echo ran
@@ -107,16 +123,8 @@ warns() {
     lose_lock
     end_waiter
     [ "$(field grace)" = "$(field pause)" ]
-    shorten() { # to less than the longest of the other pauses
-        cli eval "local t = redis.call('TIME') local ends = string.format('%.0f', t[1] * 1000 + 1900)
-            redis.call('HSET', KEYS[1], 'pause', ends, 'grace', ends)" 1 "$(beside "$K" fence)"
-    }
-    told_or_over() {
-        shorten
-        gives 0 run -q -n -E 0 "$K" -- echo ran
-        [ "$output" != ran ] # else the period was over before the run asked
-    }
-    until_true 30 told_or_over
+    keep_paused 1900 pause grace # less than the longest of the other pauses
+    until_true 30 is_skipped
     says 'grace period'
 }
 
@@ -222,13 +230,12 @@ warns() {
 }
 
 @test "the short pauses for foreign clients and for returning waiters are no grace period" {
-    quiet_or_over() {
-        pause_for "$1"
-        is_so "$K" '.grace_ms == null' || exit
-        gives 0 run -q -n -E 0 "$K" -- echo ran || exit
-        [ -z "$stderr" ] || exit
-        [ "$output" != ran ] # else the pause was over before the run asked
-    }
-    until_true 30 quiet_or_over 150
-    until_true 30 quiet_or_over 2000
+    for ms in 150 2000; do
+        keep_paused "$ms" pause
+        is_so "$K" '.grace_ms == null'
+        until_true 30 is_skipped
+        [ -z "$stderr" ]
+        kill $!
+        ends 143 $!
+    done
 }
