@@ -6,7 +6,8 @@ On a server, VLOCK_TEST_SOCKET is where the foreign client connects.
 
 The steps depend on SEED alone, so two stores that pass have given the same answers. Every EPISODE steps begin with
 a new lock. Leases last for an hour, and a step ends one by resetting it to a millisecond. But a claim ends by real
-time, so on a slow machine an episode can differ for no fault. Such an episode is repeated.
+time, so on a slow machine an episode can differ for no fault. Such an episode is repeated. A server's pause for
+foreign clients, after a second of hand-offs, is no part of the rule either: each step puts it off by an hour.
 """
 import collections
 import json
@@ -230,6 +231,11 @@ class Store:
         if self.server:  # It sees the end of the connection no later than the first PING.
             self.server.ping()
             self.server.ping()
+
+    def put_off_pause(self):
+        fence = f"{{{self.key}}}:vlock:fence"
+        if self.server and self.server.hexists(fence, "handing"):
+            self.server.hset(fence, "handing", wall_ms() + HOUR_MS)
 
     def foreign_acquire(self, token):
         """A directory has no foreign clients. There a plain acquire with a foreign token stands in."""
@@ -677,6 +683,7 @@ class Episode:
                 steps += 1
                 self.seen[step.replace("_", " ")] += 1
                 self.compare()
+                self.store.put_off_pause()
         return self.seen
 
 
