@@ -5,6 +5,7 @@
 
 load ../lib/helpers
 load ../lib/queues
+load ../lib/holders
 
 setup_file() {
     local kind programs
@@ -108,6 +109,49 @@ end_listener() {
     rig end-move "$K" # MIGRATE refuses a key that is at the target already
     line_is "$K" b
     end_listener
+}
+
+# share_and_move N: $TOKEN has one of N shares of $K, and the slot begins to move.
+share_and_move() {
+    use_rig
+    for _ in $(seq "$1"); do take --slots 2 -t 10m "$K"; done
+    rig begin-move "$K" >/dev/null
+}
+
+@test "at the source, a share is extended and ended in each way, also the only one of its group" {
+    local name=$K shares
+    for shares in 1 2; do
+        for end in release break stop-break; do
+            K=$name-$shares-$end
+            share_and_move $shares
+            gives 0 extend --replace --token "$TOKEN" "$K" 5m
+            fence=$("$VLOCK_BIN" status --json "$K" | jq '[.holders[].fence] | max')
+            [[ $end != stop* ]] || gives 75 stop --yes -w 0 --fence "$fence" "$K"
+            case $end in
+            release) gives 0 release --token "$TOKEN" "$K" ;;
+            *) gives 0 break --yes --fence "$fence" "$K" ;;
+            esac
+            rig end-move "$K"
+            [ "$("$VLOCK_BIN" status --json "$K" | jq '.holders | length')" = $((shares - 1)) ]
+        done
+    done
+}
+
+@test "at the source, a run with the only share of a group is stopped, and the lock is free" {
+    use_rig
+    enter A --slots 2 -t 10m "$K"
+    rig begin-move "$K" >/dev/null
+    gives 0 stop --yes "$K"
+    goes 79 A
+    rig end-move "$K"
+    is_free "$K"
+}
+
+@test "the table of a group still expires after the stop of its only share" {
+    use_rig
+    take --slots 2 -t 10m "$K"
+    gives 75 stop --yes -w 0 "$K"
+    [ "$(cli pttl "$(beside "$K" shares)")" -gt 0 ]
 }
 
 @test "a withdrawal whose five keys are at the source may delete them" {

@@ -225,12 +225,14 @@ local function group_of(lock)
   function group.oldest() return (shares.ranked(0)) end
 
   -- Gives the caller's share the marker of a stop as its token. Its holder has then lost it.
+  -- The old token goes last: a sorted set that became empty would be deleted with its expiry, and
+  -- could not be created again while the slot moves.
   function group.rename(marker)
-    local share = lock.share
-    remove(share)
+    local share, old = lock.share, {token = lock.share.token}
     share.token, share.extends = marker, name_of(share.token)
     save_end(share, shares.left_until(share.ends))
     save_row(share)
+    remove(old)
     cut()
   end
 
