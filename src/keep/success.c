@@ -89,6 +89,7 @@ void success_record(struct lock_set *locks, struct loop *loop, struct guard *gua
     struct set_member *job = set_job(locks);
     int64_t deadline_ms = begin_attempt(guard, ends_ms), again_ms = CLOCK_NEVER;
     int64_t tell_ms = clock_now_ms() + TELL_MS, stop_ms = CLOCK_NEVER;
+    bool is_last = false;
     struct lock_event event;
 
     if (ends_ms == CLOCK_NEVER)
@@ -105,6 +106,11 @@ void success_record(struct lock_set *locks, struct loop *loop, struct guard *gua
             set_hear(locks, &event);
             again_ms =
                 is_refused(job) && now_ms + AGAIN_MS < ends_ms ? now_ms + AGAIN_MS : CLOCK_NEVER;
+            /* The store may have refused another lock just before it took the success. */
+            if (!is_last && !set_has(locks, MEMBER_RELEASING) && job->released.outcome == DONE) {
+                is_last = true;
+                ask_again(locks, deadline_ms);
+            }
         } else if (wake == WAKE_STOP) {
             stop_ms = clock_earlier(stop_ms, now_ms + SIGNALLED_MS);
         } else if (now_ms >= stop_ms) {
