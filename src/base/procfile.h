@@ -8,7 +8,11 @@ enum stat_field {
     STAT_PARENT = 4,
     STAT_FOREGROUND = 8, /* the foreground process group of its terminal; -1: it has none */
     STAT_THREADS = 20,
-    STAT_STARTED = 22 /* in ticks of 10 ms on CLOCK_BOOTTIME: USER_HZ is 100 wherever Linux runs */
+    STAT_STARTED = 22, /* in ticks of 10 ms on CLOCK_BOOTTIME: USER_HZ is 100 wherever Linux runs */
+    STAT_MEMORY = 23,  /* 0: a thread of the kernel, or a process that is ending */
+    STAT_CODE = 26,    /* 0 until execve() has set up the program and its environment */
+    STAT_ENV_START = 50,
+    STAT_ENV_END = 51
 };
 
 enum { STAT_TICK_MS = 10 };

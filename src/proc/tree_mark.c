@@ -13,6 +13,7 @@
  * group or the session, which the command shares with the script that has started vlock. */
 #include <fcntl.h>
 #include <limits.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
@@ -27,7 +28,7 @@
 
 #define VARIABLE "LOCK_GUARD_"
 
-enum { PID_BITS = 22, VARIABLE_BYTES = sizeof VARIABLE + TEXT_DECIMAL_BYTES };
+enum { PID_BITS = 22, VARIABLE_BYTES = sizeof VARIABLE + TEXT_DECIMAL_BYTES, EXEC_MS = 500 };
 
 static void name_variable(const struct tree *tree, char name[VARIABLE_BYTES]) {
     memcpy(name, VARIABLE, sizeof VARIABLE);
@@ -97,24 +98,57 @@ static bool take_limit(void *arg, const char *line) {
     return !found;
 }
 
-static bool has_variable(const struct tree *tree, int dir) {
+static uint64_t number_of(const char *stat, enum stat_field field) {
+    const char *text = procfile_stat(stat, field);
+
+    return text ? strtoull(text, NULL, 10) : 0;
+}
+
+/* Returns true if the `bytes` that were read are not the environment of the process: during
+ * execve(), /proc shows none, or only the first part. gVisor gives no start, nor the other
+ * numbers. */
+static bool is_cut_by_exec(int dir, uint64_t bytes) {
+    char stat[1024];
+
+    return file_read_small_at(dir, "stat", stat, sizeof stat) > 0 &&
+           number_of(stat, STAT_STARTED) && number_of(stat, STAT_MEMORY) &&
+           (!number_of(stat, STAT_CODE) ||
+            number_of(stat, STAT_ENV_END) - number_of(stat, STAT_ENV_START) != bytes);
+}
+
+enum variable { VARIABLE_LACKING, VARIABLE_FOUND, VARIABLE_UNSEEN };
+
+static enum variable seek_variable(const struct tree *tree, int dir) {
     int fd = openat(dir, "environ", O_RDONLY | O_CLOEXEC);
     char name[VARIABLE_BYTES], text[4096];
     size_t column = 0;
     bool agrees = true, found = false; /* the entry so far is the beginning of `name` */
-    ssize_t length;
+    uint64_t bytes = 0;
+    ssize_t length = 0;
 
     if (fd < 0)
-        return false;
+        return VARIABLE_LACKING;
     name_variable(tree, name);
-    while (!found && (length = read(fd, text, sizeof text)) > 0)
+    for (; !found && (length = read(fd, text, sizeof text)) > 0; bytes += (uint64_t)length)
         for (ssize_t i = 0; i < length && !found; i++) {
             found = agrees && !name[column] && text[i] == '=';
             agrees = !text[i] || (agrees && text[i] == name[column]);
             column = text[i] && agrees ? column + 1 : 0;
         }
     close(fd);
-    return found;
+    if (found)
+        return VARIABLE_FOUND;
+    return length == 0 && is_cut_by_exec(dir, bytes) ? VARIABLE_UNSEEN : VARIABLE_LACKING;
+}
+
+/* A background process has often just begun its program when the command ends. */
+static bool has_variable(const struct tree *tree, int dir) {
+    int64_t until_ms = clock_now_ms() + EXEC_MS;
+    enum variable seen;
+
+    while ((seen = seek_variable(tree, dir)) == VARIABLE_UNSEEN && clock_now_ms() < until_ms)
+        poll(NULL, 0, 1);
+    return seen == VARIABLE_FOUND;
 }
 
 bool tree_is_marked(const struct tree *tree, int dir) {

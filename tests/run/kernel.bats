@@ -170,6 +170,23 @@ grow_orphans() {
     is_no_more "$(<left.pid)"
 }
 
+# /proc shows no environment while a process is in execve(), which takes long with many arguments.
+# bats test_tags=same
+@test "without a subreaper: the variable is found in a process that is starting another program" {
+    need_filters
+    echo ': >began; [ ! -e going ] || exec sh again "$@"' >again
+    : >going
+    for _ in $(seq "$(rounds 10 40)"); do
+        rm -f began
+        # shellcheck disable=SC2016
+        observe "${NO_SUBREAPER[@]}" "$VLOCK_BIN" run "$K" -- prlimit --locks=100: \
+            sh -c 'sh again $(seq 20000) >/dev/null 2>&1 3>&- & echo $! >left.pid; until [ -e began ]; do :; done'
+        [ "$status" -eq 0 ]
+        says "(pid $(<left.pid))"
+        is_no_more "$(<left.pid)"
+    done
+}
+
 # bats test_tags=same
 @test "without a subreaper: the same token, group and session do not make a process the command's" {
     need_filters
