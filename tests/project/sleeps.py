@@ -33,6 +33,7 @@ BLOCKS = [
 #These calls may be there.
 KNOWN = {
     ("wire/lookup.c", "getaddrinfo"),  # in a thread of its own
+    ("proc/tree_mark.c", "poll"),  # without a subreaper, for an execve(), which also blocks reads of /proc/PID
     ("conf/login.c", "loop_read"),  # nothing is held yet: a password may come from a pipe
     ("wire/tls_context.c", "loop_wait"),  # likewise a certificate, and only in tls_files_await()
     ("base/output.c", "loop_writable"),  # message.h: while a lease depends on us, another process writes
