@@ -15,7 +15,7 @@ setup_file() {
 a_sentinel() {
     mkdir sentinel
     echo "unixsocket $PWD/sentinel/sock" >sentinel/conf
-    PORT=$((10000 + (RANDOM * 32768 + RANDOM) % 22000))
+    claim_port PORT "$PWD/sentinel"
     setpriv --pdeathsig KILL "$1-server" sentinel/conf --port "$PORT" --sentinel >log 2>&1 3>&- &
     until_true 20 test -S sentinel/sock
     SENTINEL=unix://$PWD/sentinel/sock

@@ -11,6 +11,19 @@ OLD_REDIS=$TESTS/../build/old-redis/redis-server
 
 # --- servers ---------------------------------------------------------------------------------
 
+# claim_port VARIABLE DIR: sets it to a port below those that the kernel hands out. No other suite of the
+# run chooses it as long as DIR exists, so a killed server finds it free again. tools/rig.py does the same.
+claim_port() {
+    local claim
+    while :; do
+        printf -v "$1" %d $((10000 + (RANDOM * 32768 + RANDOM) % 22000))
+        [ -n "${VLOCK_TEST_TEMPORARY-}" ] || return 0 # a suite that runs alone
+        claim=$VLOCK_TEST_TEMPORARY/port-${!1}
+        [ -e "$claim" ] || break
+    done
+    ln -sfn "$2" "$claim" 2>/dev/null || true # an old claim of another user cannot be replaced
+}
+
 # start_server valkey|redis|old-redis [ARG...]: a private server on a unix socket and a loopback
 # port, with nothing on disk. Exports SERVER_PID, SERVER (which of the three), SERVER_KIND (the same, or
 # redis for the old one), SOCK, PORT (and `cli` talks to it).
@@ -28,10 +41,10 @@ start_server() {
     dir=$(mktemp -d "${BATS_TEST_TMPDIR:-$BATS_FILE_TMPDIR}/server-XXXX")
     SOCK=$dir/sock
     for try in 1 2 3 4 5; do
-        PORT=$((10000 + (RANDOM * 32768 + RANDOM) % 22000))
+        claim_port PORT "$dir"
         if [ "${1-}" = --tls ]; then
             [ "$try" -gt 1 ] || make_certificates
-            TLS_PORT=$((PORT + 1))
+            claim_port TLS_PORT "$dir"
             tls=(--tls-port "$TLS_PORT" --tls-ca-cert-file "$CERTS/ca.crt"
                 --tls-cert-file "$CERTS/server.crt" --tls-key-file "$CERTS/server.key")
             [ "${2-}" = --tls-auth-clients ] || tls+=(--tls-auth-clients no)

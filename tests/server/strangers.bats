@@ -538,10 +538,12 @@ named() {
 # bats test_tags=all
 @test "an address of a name is passed over if its node is frozen or empty" {
     unshare -rm true || skip 'there are no mount namespaces here'
-    port=$((10000 + RANDOM % 10000))
+    local port bus
+    claim_port port "$PWD"
+    claim_port bus "$PWD"
     for n in 1 2 3; do
         background valkey-server --bind 127.0.0.$n --port "$port" --save '' --cluster-enabled yes \
-            --cluster-config-file $n.conf
+            --cluster-port "$bus" --cluster-config-file $n.conf
         nodes[n]=$!
         until_true 30 shows "$port" PONG -h 127.0.0.$n ping
     done

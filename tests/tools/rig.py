@@ -88,7 +88,21 @@ def until(fact, what, seconds=180):
     raise TimeoutError(f"never came true: {what}{last}")
 
 
-def free_ports():
+def claim_port(port, directory):
+    """Returns false if another suite of the run has the port: see claim_port in lib/stores.bash."""
+    if not (temporary := os.environ.get("VLOCK_TEST_TEMPORARY")):
+        return True
+    claim = os.path.join(temporary, f"port-{port}")
+    if os.path.exists(claim):
+        return False
+    with contextlib.suppress(OSError):
+        os.remove(claim)
+    with contextlib.suppress(OSError):
+        os.symlink(os.path.abspath(directory), claim)
+    return True
+
+
+def free_ports(directory):
     """Ports below those that the kernel hands out, so that a killed node finds its port free again."""
     for port in random.SystemRandom().sample(range(10000, 32000), 1000):
         with socket.socket() as trial:
@@ -96,7 +110,8 @@ def free_ports():
                 trial.bind(("127.0.0.1", port))
             except OSError:
                 continue
-        yield port
+        if claim_port(port, directory):
+            yield port
 
 
 class Node:
@@ -168,7 +183,7 @@ class Replicated:
         self.network, self.host = network, network.BEHIND if network else "127.0.0.1"
         self.dir, self.tls, self.password, self.program = directory, tls, password, program
         self.shard_count, self.replica_count, self.conf = shards, replicas, conf
-        self.servers, self.watchers, self.ports = [], [], free_ports()
+        self.servers, self.watchers, self.ports = [], [], free_ports(directory)
         for tries_left in (2, 1, 0):
             try:
                 self._start()
