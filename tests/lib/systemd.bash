@@ -72,6 +72,15 @@ end_systemd() {
 inside() { nsenter -t "${INIT:?}" "${NAMESPACES[@]}" env -u DBUS_SESSION_BUS_ADDRESS XDG_RUNTIME_DIR=/run/user "$@"; }
 ctl() { inside systemctl --user "$@"; }
 
+# while_frozen COMMAND...: runs it while no process of the manager can run. SIGKILL still ends them.
+while_frozen() {
+    [ -e "$GROUP/cgroup.freeze" ] || skip 'this kernel cannot freeze a control group'
+    echo 1 >"$GROUP/cgroup.freeze"
+    until_true 30 has "$GROUP/cgroup.events" 'frozen 1'
+    "$@"
+    echo 0 >"$GROUP/cgroup.freeze"
+}
+
 # property UNIT NAME...: prints the values on one line, in this order.
 property() {
     local all name values=()

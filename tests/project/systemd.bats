@@ -87,8 +87,8 @@ ONLY_RELEASED='s/-t 15s/-t 1h --kill-after 100ms/; /^Restart=/d'
     for victims in '$0' '$(pgrep -x lock-guard)' '$(pgrep -x lock-guard) $0'; do
         leads
         [[ $victims == *' $0' ]] || standby
-        # They are stopped first, so that neither has time to clean up after the other.
-        inside sh -c "set -- $victims; kill -STOP \$*; kill -KILL \$*" "$(property scheduler MainPID)"
+        # Neither may have time to clean up after the other. SIGSTOP would not do: the death of one continues the other.
+        while_frozen inside sh -c "kill -KILL $victims" "$(property scheduler MainPID)"
         [[ $victims == *' $0' ]] || ends 0 "$SECOND"
         until_true 30 has_ended scheduler
         flock -n alive true
