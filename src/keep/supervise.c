@@ -255,6 +255,8 @@ static void stop_tree(struct supervised *s, int64_t kill_at_ms) {
     if (clock_now_ms() >= s->kill_at_ms)
         return; /* kill_tree() comes at once */
     s->asked_ms = clock_now_ms();
+    if (supervised_overdue_at(s, s->asked_ms) > guard_told(s->guard)->due_ms)
+        tell_due(s); /* a busy machine may need more than AT_WORK_MS for what follows */
     /* A guard inside gets the signal from its own FRONT. */
     tree_ask_to_end(s->tree, s->options->signo, GUARD_NAME, s->kill_at_ms);
 }

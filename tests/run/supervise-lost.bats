@@ -332,6 +332,23 @@ HOOK
     held_by "$K" "$TOKEN"
 }
 
+# bats test_tags=same
+@test "a guard that is slow to send the first signal has until --kill-after, and starts the hook" {
+    strace -o /dev/null true || skip 'nothing can be traced here'
+    grow -t 1h --kill-after 10m --on-lost='exec:: >hooked' -- polite
+    guard=$(guard_of "$FRONT")
+    strace -o calls -e trace=pidfd_send_signal -e inject=pidfd_send_signal:delay_enter=2000000:when=1 \
+        -p "$guard" 2>/dev/null 3>&- &
+    until_true 30 is_traced "$guard"
+    broken
+    ends 79 "$FRONT"
+    not has err 'missed its deadline'
+    has calls DELAYED
+    [ -e family/polite.term ]
+    [ -e hooked ]
+    nothing_left
+}
+
 # bats test_tags=long
 @test "a guard that was stopped past the lease: vlock stops CMD without it, 79" {
     on_server || skip 'a lock of this machine that somebody holds does not end by time'
