@@ -106,9 +106,10 @@ struct tree {
     pid_t spared[TREE_SPARED];
     unsigned spared_count;
     bool changed;
-    bool unlisted; /* some of our own children, or of the marked processes, could not be listed */
-    bool vanished; /* a process that may have had the mark has ended during the scan */
-    void *mapped;  /* NULL: the list is in near_members */
+    bool unlisted;  /* some of our own children, or of the marked processes, could not be listed */
+    bool vanished;  /* a process that may have had the mark has ended, or hid it, in this scan */
+    unsigned scans; /* for the mark, that this look has completed */
+    void *mapped;   /* NULL: the list is in near_members */
     struct tree_member *members;
     uint32_t *slots; /* by pid: index + 1 into members; twice `room` */
     unsigned count, room;

@@ -116,9 +116,7 @@ static bool is_cut_by_exec(int dir, uint64_t bytes) {
             number_of(stat, STAT_ENV_END) - number_of(stat, STAT_ENV_START) != bytes);
 }
 
-enum variable { VARIABLE_LACKING, VARIABLE_FOUND, VARIABLE_UNSEEN };
-
-static enum variable seek_variable(const struct tree *tree, int dir) {
+static enum tree_marking seek_variable(const struct tree *tree, int dir) {
     int fd = openat(dir, "environ", O_RDONLY | O_CLOEXEC);
     char name[VARIABLE_BYTES], text[4096];
     size_t column = 0;
@@ -127,7 +125,7 @@ static enum variable seek_variable(const struct tree *tree, int dir) {
     ssize_t length = 0;
 
     if (fd < 0)
-        return VARIABLE_LACKING;
+        return TREE_UNMARKED;
     name_variable(tree, name);
     for (; !found && (length = read(fd, text, sizeof text)) > 0; bytes += (uint64_t)length)
         for (ssize_t i = 0; i < length && !found; i++) {
@@ -137,23 +135,19 @@ static enum variable seek_variable(const struct tree *tree, int dir) {
         }
     close(fd);
     if (found)
-        return VARIABLE_FOUND;
-    return length == 0 && is_cut_by_exec(dir, bytes) ? VARIABLE_UNSEEN : VARIABLE_LACKING;
+        return TREE_MARKED;
+    return length == 0 && is_cut_by_exec(dir, bytes) ? TREE_UNSEEN : TREE_UNMARKED;
 }
 
-/* A background process has often just begun its program when the command ends. */
-static bool has_variable(const struct tree *tree, int dir) {
-    int64_t until_ms = clock_now_ms() + EXEC_MS;
-    enum variable seen;
-
-    while ((seen = seek_variable(tree, dir)) == VARIABLE_UNSEEN && clock_now_ms() < until_ms)
-        poll(NULL, 0, 1);
-    return seen == VARIABLE_FOUND;
-}
-
-bool tree_is_marked(const struct tree *tree, int dir) {
+enum tree_marking tree_marking_of(const struct tree *tree, int dir, bool waits) {
+    int64_t until_ms = waits ? clock_now_ms() + EXEC_MS : 0;
+    enum tree_marking seen;
     uint64_t limit = 0;
 
     file_read_lines(dir, "limits", take_limit, &limit);
-    return limit == tree->mark.number || has_variable(tree, dir);
+    if (limit == tree->mark.number)
+        return TREE_MARKED;
+    while ((seen = seek_variable(tree, dir)) == TREE_UNSEEN && clock_now_ms() < until_ms)
+        poll(NULL, 0, 1);
+    return seen;
 }

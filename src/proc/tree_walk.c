@@ -85,6 +85,25 @@ static void name_descendant(struct tree *tree, pid_t pid) {
     name_if(tree, pid, false);
 }
 
+/* Returns true if a process on the list may be a living member. */
+static bool has_any(const struct tree *tree) {
+    for (unsigned i = 0; i < tree->count; i++)
+        if (tree->members[i].state == TREE_NAMED || is_in(tree, tree->members[i].pid))
+            return true;
+    return false;
+}
+
+/* A background process has often just begun its program when the command ends. But most processes
+ * in execve() are strangers, and no signal must wait for those. So this waits only if a whole scan
+ * has found nothing. */
+static bool is_marked(struct tree *tree, int dir) {
+    bool waits = tree->scans && !has_any(tree);
+    enum tree_marking marking = tree_marking_of(tree, dir, waits);
+
+    tree->vanished = tree->vanished || (marking == TREE_UNSEEN && !waits);
+    return marking == TREE_MARKED;
+}
+
 /* Puts a process on the list if it has the mark, whoever its parent is. */
 static void name_if_marked(struct tree *tree, pid_t pid) {
     struct tree_member *member = tree_list_find(tree, pid);
@@ -99,7 +118,7 @@ static void name_if_marked(struct tree *tree, pid_t pid) {
         tree->vanished = tree->vanished || errno == ENOENT || errno == ESRCH;
     } else if (sight.born_ticks && sight.born_ticks < tree->mark.since_ticks) {
         /* It is older than the mark. gVisor shows 0 as the start of every process. */
-    } else if (sight.dead || !tree_is_marked(tree, dir)) {
+    } else if (sight.dead || !is_marked(tree, dir)) {
         tree->vanished = tree->vanished || !tree_proc_look(dir, &sight) || sight.dead;
     } else {
         name_one(tree, pid);
@@ -116,13 +135,12 @@ static void name_if_marked(struct tree *tree, pid_t pid) {
 /* Puts the marked processes on the list. A process that has ended after /proc was listed may have
  * left a child that is too new for that listing, as a daemon does. Then /proc is listed again. */
 static void name_marked(struct tree *tree) {
-    int scans = 0;
-
+    tree->scans = 0;
     do {
         tree->vanished = false;
         if (!tree_proc_all(name_if_marked, tree))
             tree->unlisted = true;
-    } while (tree->vanished && ++scans < SCANS);
+    } while (tree->vanished && ++tree->scans < SCANS);
 }
 
 /* Puts our own children and the marked processes on the list; with TREE_BY_SCAN and unless `own`,

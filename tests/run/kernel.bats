@@ -129,8 +129,8 @@ grow_orphans() {
     # A guard that is late with SIGKILL is killed itself, perhaps before it has started the hook.
     grow_orphans --kill-after 5s --on-lost='exec:echo $$ >hook.pid; exec sleep 300'
     gives 0 break --yes "$K"
-    until_true 30 test -s hook.pid
     until_true 30 not is_guarded "$FRONT"
+    until_true 3 test -s hook.pid || { cat err && false; }
     kill "$FRONT" # it waits for the hook
     ends 79 "$FRONT"
     all_gone
@@ -185,6 +185,39 @@ grow_orphans() {
         says "(pid $(<left.pid))"
         is_no_more "$(<left.pid)"
     done
+}
+
+# With a page that cannot be read, /proc shows a part of the environment, as it does during execve().
+# bats test_tags=same
+@test "without a subreaper: no signal waits for another process that is starting a program" {
+    need_filters
+    strace -o /dev/null true || skip 'nothing can be traced here'
+    supervised "${NO_SUBREAPER[@]}" "$VLOCK_BIN" run -t 1h --kill-after 10m "$K" -- sh -c ': >began; exec sleep 300'
+    until_true 30 test -e began
+    guard=$(guard_of "$FRONT")
+    strace -o calls -e trace=poll,ppoll,kill,pidfd_send_signal -p "$guard" 2>/dev/null 3>&- &
+    tracer=$!
+    until_true 30 is_traced "$guard"
+    cat >stranger.py <<'PY'
+import ctypes, mmap, signal
+libc = ctypes.CDLL(None)
+libc.getenv.restype = ctypes.c_void_p
+page = (libc.getenv(b"FILL") // mmap.PAGESIZE + 1) * mmap.PAGESIZE
+assert libc.mprotect(ctypes.c_void_p(page), ctypes.c_size_t(mmap.PAGESIZE), 0) == 0
+open("hidden", "w")
+signal.pause()
+PY
+    background env FILL="$(printf %0131000d 0)" "$PYTHON" stranger.py
+    stranger=$!
+    until_true 30 test -e hidden
+    gives 0 break --yes "$K"
+    until_true 30 grep -q 'SIGTERM\|SIGKILL' calls
+    kill "$stranger"
+    ends 79 "$FRONT"
+    wait "$tracer"
+    has calls SIGTERM
+    sed '/SIGTERM/q' calls >before
+    not has before 'poll(NULL'
 }
 
 # bats test_tags=same
