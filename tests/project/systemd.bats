@@ -86,10 +86,14 @@ ONLY_RELEASED='s/-t 15s/-t 1h --kill-after 100ms/; /^Restart=/d'
     stubborn run-scheduler -
     for victims in '$0' '$(pgrep -x lock-guard)' '$(pgrep -x lock-guard) $0'; do
         leads
-        [[ $victims == *' $0' ]] || standby
-        # Neither may have time to clean up after the other. SIGSTOP would not do: the death of one continues the other.
-        while_frozen inside sh -c "kill -KILL $victims" "$(property scheduler MainPID)"
-        [[ $victims == *' $0' ]] || ends 0 "$SECOND"
+        if [[ $victims == *' $0' ]]; then
+            # Neither may have time to clean up after the other. SIGSTOP would not do: one's death continues the other.
+            while_frozen inside sh -c "kill -KILL $victims" "$(property scheduler MainPID)"
+        else
+            standby
+            inside sh -c "kill -KILL $victims" "$(property scheduler MainPID)"
+            ends 0 "$SECOND"
+        fi
         until_true 30 has_ended scheduler
         flock -n alive true
     done
