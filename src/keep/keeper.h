@@ -20,6 +20,8 @@
  * keeper is killed later, the lock expires with its time to live, on every store: the token is in
  * use, and its user may still extend the lease. (A lock that never expires stays.)
  *
+ * Before it releases the lock, the keeper has the steps of its token file end (steps.h).
+ *
  * Inside `vlock run` the keeper is a process that the command left behind. vlock tells it to end
  * like all of them, and so it releases its lock.
  *
@@ -52,6 +54,7 @@ struct keeper {
     int near, far; /* their socket: acquire's end, the keeper's end; or -1 */
     pid_t pid;     /* the keeper, as long as acquire answers for it; else 0 */
     /* in the keeper */
+    const char *file;      /* the token file F, as an absolute path; or NULL */
     struct keeper_log log; /* F.log, or syslog */
     int told;              /* how many signals have told the keeper to end */
 };

@@ -26,9 +26,11 @@ enum { MINE = STORE_KEEPS + 4 };
 static bool own_paths(struct keeper *keeper) {
     const char *file = keeper->options->value[OPT_TOKEN_FILE];
     struct connect_options *connect = keeper->connect;
-    const char **paths[] = {&connect->cacert, &connect->cert, &connect->key, &keeper->events.path};
+    const char **paths[] = {&connect->cacert, &connect->cert, &connect->key, &keeper->events.path,
+                            &keeper->file};
     bool done;
 
+    keeper->file = file;
     keeper->log.path = file ? file_absolute(file, ".log") : NULL;
     done = !file || keeper->log.path;
     if (keeper->log.path)

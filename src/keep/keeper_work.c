@@ -18,6 +18,7 @@
 #include "conf/connect.h"
 #include "keep/keeper_internal.h"
 #include "keep/keeper_log.h"
+#include "keep/steps.h"
 #include "keep/turn.h"
 #include "lock/holder.h"
 
@@ -65,6 +66,21 @@ static void note_kept(const struct keeper *keeper, const struct lock *lock,
               lock->ttl_ms == TTL_NONE ? "the lock never expires: use vlock release"
                                        : "the lock expires by itself");
     note(keeper, lock, &whole);
+}
+
+/* Waits until the steps of the script have ended; they renew the lease meanwhile. Returns false if
+ * a further signal ends the wait. The file stays open, so that no other step begins. */
+static bool end_steps(const struct keeper *keeper, const struct lock *lock) {
+    int told = keeper->told ? keeper->told : 1, file = steps_find(keeper->file, lock->token);
+    struct error why;
+
+    while (!steps_end(file, keeper->loop, NULL))
+        if (keeper->told > told) {
+            error_set(&why, FAILED, EXIT_BUSY, "a step of the script is still running");
+            note_kept(keeper, lock, &why);
+            return false;
+        }
+    return true;
 }
 
 /* Releases the lock. The end of the process may interrupt an attempt, which may have succeeded:
@@ -131,7 +147,8 @@ static void see_stop_through(const struct keeper *keeper, struct lock *lock) {
             return;
     }
     lock->insists = true;
-    if (turn_release(lock, keeper->loop, 0, try_until(lock), &(bool){false}, &why) != LOST)
+    if (end_steps(keeper, lock) &&
+        turn_release(lock, keeper->loop, 0, try_until(lock), &(bool){false}, &why) != LOST)
         note_kept(keeper, lock, &why);
 }
 
@@ -158,7 +175,8 @@ static void keep(const struct keeper *keeper, struct lock *lock) {
         }
         noted = event.news == LOCK_NOT_RENEWED;
     }
-    release(keeper, lock);
+    if (end_steps(keeper, lock))
+        release(keeper, lock);
 }
 
 /* Reports the start to acquire. Returns false if acquire has ended, or cannot be told. */

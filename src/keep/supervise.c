@@ -576,6 +576,8 @@ static void rest(struct supervised *s) {
     struct lock_event event;
 
     tell_due(s);
+    if (s->step.id && supervised_keeps(s))
+        deadline_ms = clock_earlier(deadline_ms, clock_now_ms() + STEP_LOOK_MS);
     if (clock_now_ms() < s->watch_from_ms) {
         deadline_ms = clock_earlier(deadline_ms, s->watch_from_ms);
     } else {
@@ -619,9 +621,14 @@ enum outcome supervise_start(struct supervised *s, char *const argv[], struct er
  * lock_next() tells LOCK_LOST first if CMD should have been stopped by now. */
 static void look_at_the_lease(struct supervised *s) {
     struct lock_event event;
+    struct error why;
 
     while (lock_next(store_of(s), &event))
         hear_lock_event(s, &event);
+    if (supervised_keeps(s) && is_at_work(s) && step_must_end(&s->step)) {
+        error_set(&why, LOST, EXIT_NOT_OWNED, "released or lost: its script is giving it up");
+        lose(s, s->messages, after_grace_ms(s), &why);
+    }
 }
 
 void supervise(struct supervised *s) {

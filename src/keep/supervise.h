@@ -34,7 +34,7 @@
  * FREED with all. The others are renewed until the tree is gone.
  *
  * A lock that the shell around us holds (--reenter, lock_adopt()) is KEPT as our own is. It is
- * never FREED: if it is released, it is LOST.
+ * never FREED: if it is released, or a release waits for this step (steps.h), it is LOST.
  *
  * After each sleep, the deadline of the lease comes first: the machine may have been suspended, or
  * this process stopped. */
@@ -48,6 +48,7 @@
 #include "base/loop.h"
 #include "base/message.h"
 #include "keep/run_options.h"
+#include "keep/steps.h"
 #include "lock/set.h"
 #include "proc/child.h"
 #include "proc/guard.h"
@@ -65,6 +66,7 @@ struct supervised {
     struct guard *guard;
     const struct child_found *found;
     struct tree *tree; /* after tree_init() */
+    struct step step;
     enum lease_state lease;
     /* the result */
     struct child child;

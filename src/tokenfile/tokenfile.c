@@ -202,6 +202,23 @@ bool tokenfile_peek(const char *path, const char *but, const char *name,
     return found;
 }
 
+int tokenfile_open_with(const char *path, bool is_entry, const char *token) {
+    struct tokenfile content;
+    const char *fault;
+    struct stat file;
+    int fd = -1;
+
+    if (!is_entry)
+        fd = tokenfile_open_regular(AT_FDCWD, path);
+    else if (stat(path, &file) == 0 && S_ISREG(file.st_mode))
+        fd = open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+    if (fd < 0 ||
+        (tokenfile_load(fd, &content, &fault) == LOAD_GOOD && strcmp(content.token, token) == 0))
+        return fd;
+    close(fd);
+    return -1;
+}
+
 void tokenfile_unlock(struct tokenfile_hold *hold) {
     if (hold->path)
         flock(hold->fd, LOCK_UN);

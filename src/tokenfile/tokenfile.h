@@ -120,6 +120,10 @@ enum outcome tokenfile_read(int fd, const char *path, const char *text, ssize_t 
 bool tokenfile_peek(const char *path, const char *but, const char *name,
                     char token[TOKEN_MAX_BYTES + 1]);
 
+/* Opens the file at `path` without its flock, if it has `token`. `is_entry`: `path` is an entry of
+ * /proc/PID/fd. Returns the descriptor, or -1. */
+int tokenfile_open_with(const char *path, bool is_entry, const char *token);
+
 /* Releases the flock, for a caller that has only read the file: no other vlock should have to wait
  * for our network. A caller that may still remove the file must keep the flock. Without it,
  * tokenfile_remove() could remove the next holder's file. */

@@ -1,6 +1,7 @@
 /* cmd_release.c - vlock release: releases a lock. */
 #include "cli/command.h"
 #include "cli/context.h"
+#include "keep/steps.h"
 #include "lock/holder.h"
 
 static void log_end(const struct context *ctx, const char *outcome, int status) {
@@ -37,6 +38,8 @@ static enum outcome release(struct context *ctx, bool if_held, struct error *why
 
     if (context_store(ctx, why) != DONE)
         return FAILED;
+    if (ctx->hold.path && !steps_end(ctx->hold.fd, &ctx->loop, &ctx->messages))
+        return error_set(why, FAILED, EXIT_BUSY, "not released: a step is still running");
     outcome = context_ask(ctx, &request, &answer, why);
     if (outcome == LOST && answer.fate == FATE_STOPPED)
         end_endless_stop(ctx, request, &answer);

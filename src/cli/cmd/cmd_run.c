@@ -106,6 +106,9 @@ static enum outcome prepare(struct run *run, struct error *why) {
                                                 : context_store(ctx, why)) != DONE ||
         acquisition_bind(acq, ctx, why) != DONE || tree_find_proc(&run->proc, why) != DONE)
         return FAILED;
+    /* No release waits for a step that it does not stop. */
+    run->supervised.step.file =
+        run->options.on_lost == LOST_WARN ? -1 : steps_open(ctx->token_path, ctx->file.token);
     return command_env_prepare(ctx->options, &ctx->address, &ctx->scope, ctx->name, ctx->token,
                                acq->terms.ttl_ms, run->borrowed, why);
 }
@@ -158,6 +161,8 @@ static enum outcome adopt(struct run *run, struct error *why) {
     if (command_env_adopt(ctx->name, ctx->token, lock->endless ? TTL_NONE : lock->ttl_ms, why) !=
         DONE)
         return FAILED;
+    if (strcmp(ctx->token, ctx->file.token) == 0 && !step_begin(&run->supervised.step))
+        return LOST;
     message_event(&ctx->messages, "this shell holds the lock: using its token");
     pairs_warn_reentered(ctx, false, terms->ttl_ms);
     return acquisition_acquire(&run->acq, ctx, why);
@@ -505,6 +510,7 @@ static int guard_work_of(struct guard *guard, void *arg) {
     supervise(&run->supervised);
     loop_take_signals(&run->ctx.loop, NULL, NULL, &why); /* no signal stops the release */
     status = finish(run, guard);
+    step_end(&run->supervised.step);
     log_end(run, run->lost ? "lost" : supervised_outcome(&run->supervised), status);
     return status;
 }

@@ -1,0 +1,58 @@
+/* steps.h - ends the steps of a script before its lock is released.
+ *
+ * A step is a `vlock run --reenter` under the lock of a token file. It would notice a release by
+ * itself, but only when the next holder has started. So `vlock release` and the keeper first have
+ * the steps end. They find each other through the token file, in which each step has two bytes,
+ * chosen by its process:
+ *
+ *     step                                      who releases
+ *     step_begin()  locks its byte RUNS
+ *                   looks at its byte ENDS      steps_end()  locks the bytes ENDS of all steps
+ *     renews the lease, starts the command                   waits until no byte RUNS is locked
+ *     looks at ENDS from time to time           releases the lock
+ *     stops the command, still renewing         ends, which unlocks ENDS
+ *     step_end()    unlocks RUNS
+ *
+ * Each side locks before it looks, so a step that begins meanwhile is either waited for or does not
+ * start. These are read locks of an open file description (fcntl(2)): nobody waits to take one, and
+ * RUNS lasts while FRONT or GUARD lives. Unlike a signal they reach a step under sudo or in a
+ * container. A network file system is left out, because there they conflict with the flock of
+ * tokenfile.h. */
+#ifndef VLOCK_KEEP_STEPS_H
+#define VLOCK_KEEP_STEPS_H
+
+#include <stdbool.h>
+#include <sys/types.h>
+
+#include "base/loop.h"
+#include "base/message.h"
+
+enum { STEP_LOOK_MS = 100 }; /* between two looks at ENDS */
+
+struct step {
+    int file; /* from steps_open(), before GUARD is made */
+    off_t id; /* from step_begin(); 0: nobody waits for this step */
+};
+
+/* Opens the token file at `path` (may be NULL) if it has `token`. Otherwise returns -1, with which
+ * the other functions do nothing. */
+int steps_open(const char *path, const char *token);
+
+/* Does the same, but also finds a file that was removed or replaced while a step has it open. */
+int steps_find(const char *path, const char *token);
+
+/* Has a release wait for this process. Returns false if a release has begun already. */
+bool step_begin(struct step *step);
+
+/* Returns true if a release waits for this step. */
+bool step_must_end(const struct step *step);
+
+/* Call it when nothing is left of the command. */
+void step_end(const struct step *step);
+
+/* Has all steps of `file` end, except those that this process runs in, and waits for that. No step
+ * begins until the file is closed. Tells `messages` (may be NULL) of a long wait. Returns false if
+ * the loop had to stop. */
+bool steps_end(int file, struct loop *loop, const struct messages *messages);
+
+#endif

@@ -1,0 +1,28 @@
+/* ancestors.h - this process, its parent, and so on: the callers of a command, as /proc shows them.
+ */
+#ifndef VLOCK_PROC_ANCESTORS_H
+#define VLOCK_PROC_ANCESTORS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+enum { ANCESTORS_MAX = 128 };
+
+struct ancestor {
+    pid_t pid;
+    uint64_t born_ticks; /* since boot; identifies the process together with the pid */
+};
+
+/* Writes this process and then its ancestors, at most `room`. Returns their number. The list ends
+ * before a process that /proc does not show. */
+unsigned ancestors_list(struct ancestor out[], unsigned room);
+
+/* Returns true if a process `pid` is running, and is neither this one nor an ancestor. */
+bool ancestors_runs_apart(pid_t pid);
+
+/* Returns true if the variable `first` was in the environment before `second` got its value: an
+ * ancestor was started with our value of `first`, but not with our value of `second`. */
+bool ancestors_had_before(const char *first, const char *second);
+
+#endif

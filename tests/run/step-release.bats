@@ -1,0 +1,171 @@
+#!/usr/bin/env bats
+# The lock of a token file is released while a step runs under it (run --reenter): the step has ended
+# before the next holder starts.
+# also on: valkey quorum
+# bats file_tags=quick
+
+load ../lib/helpers
+load ../lib/recipes
+
+BATS_TEST_NAME_PREFIX="$(store_of_this_file): "
+export BATS_TEST_NAME_PREFIX
+
+setup_file() { start_store "$(store_of_this_file)"; }
+
+# script_holds: $SCRIPT, a process with a keeper, has the lock in the file `token`.
+script_holds() {
+    witness work
+    background sleep 1000
+    SCRIPT=$!
+    gives 0 acquire -t 1h --keep-alive $SCRIPT --token-file token "$K"
+}
+
+# step_runs [WRAPPER...]: $STEP is a step that only ends when the file `held` is gone. A second job waits.
+step_runs() {
+    rm -f log asked
+    touch hold-step
+    VLOCK_TOKEN_FILE=$PWD/token background "$@" "$VLOCK_BIN" run --reenter -t 1h --kill-after 10m "$K" -- ./work step
+    STEP=$!
+    until_true 30 test -e held
+    second_copy "$K" "$VLOCK_BIN" run -q "$K" -- ./work next
+}
+
+# step_ends_first: the step is asked to end, and keeps the second job out until it has.
+step_ends_first() {
+    until_true 30 test -e asked
+    has_waiter "$K"
+    rm held
+    ends 79 "$STEP"
+    ends 0 "$SECOND"
+    logged "work step under $K" "work next under $K"
+    await_keepers
+}
+
+# bats test_tags=asan
+@test "after kill -9 of the script, the keeper releases the lock only when the step has ended" {
+    script_holds
+    step_runs
+    kill -KILL $SCRIPT
+    step_ends_first
+    has err 'its script is giving it up: stopping the command'
+    [ ! -e token.log ]
+}
+
+@test "so it does after a signal, and if the script has removed or replaced its token file" {
+    for change in : 'rm token' 'mv other token'; do
+        echo stranger >other
+        script_holds
+        step_runs
+        $change
+        kill -TERM "$(keepers)"
+        step_ends_first
+        kill $SCRIPT
+    done
+}
+
+@test "a second signal ends that wait, and the keeper says that the lock stays" {
+    script_holds
+    step_runs
+    kill -TERM "$(keepers)"
+    until_true 30 test -e asked
+    kill -TERM "$(keepers)"
+    await_keepers
+    has token.log 'not released: a step of the script is still running'
+    rm held
+    ends 79 "$STEP"
+    gives 0 release --token-file token "$K"
+    ends 0 "$SECOND"
+    kill $SCRIPT
+}
+
+@test "the keeper leaves the marker of a stop until the step has ended" {
+    [ "$(store_of_this_file)" != quorum ] || skip 'a quorum refuses stop'
+    script_holds
+    step_runs
+    gives 75 stop -w 0 --yes "$K"
+    until_true 30 has token.log 'stopped by'
+    kill -KILL $SCRIPT
+    until_true 30 grep -q "OFDLCK.*:$(stat -c %i token) $((1 << 60)) " /proc/locks # ENDS of steps.h
+    step_ends_first
+}
+
+# releases: $RELEASE is a `vlock release` of the token file.
+releases() {
+    setpriv --pdeathsig KILL "$VLOCK_BIN" release --token-file token "$K" 2>released 3>&- &
+    RELEASE=$!
+}
+
+# bats test_tags=asan
+@test "release waits for the step, says so, and exits with 0" {
+    script_holds
+    step_runs
+    releases
+    until_true 30 has released "waiting for a step under 'vlock run --reenter'"
+    step_ends_first
+    ends 0 $RELEASE
+    [ ! -e token ]
+    kill $SCRIPT
+}
+
+@test "release waits for a step in another pid and network namespace" {
+    unshare -pfn --mount-proc true || skip 'this needs namespaces'
+    apart=(unshare -pf --mount-proc --kill-child)
+    on_server || apart+=(-n)
+    script_holds
+    step_runs "${apart[@]}"
+    releases
+    step_ends_first
+    ends 0 $RELEASE
+    kill $SCRIPT
+}
+
+@test "a step that is killed as a whole, or has ended, keeps no release waiting" {
+    script_holds
+    step_runs
+    releases
+    until_true 30 test -e asked
+    kill -KILL "$STEP"
+    ends 0 $RELEASE
+    ends 0 "$SECOND"
+    logged "work step under $K" "work next under $K"
+    kill $SCRIPT
+    await_keepers
+}
+
+@test "no step begins while the keeper waits for another" {
+    script_holds
+    step_runs
+    kill -KILL $SCRIPT
+    until_true 30 test -e asked
+    VLOCK_TOKEN_FILE=token gives 79 run --reenter "$K" -- ./work late
+    step_ends_first
+}
+
+@test "a step that releases the lock waits for the other steps, but not for itself" {
+    script_holds
+    step_runs
+    VLOCK_TOKEN_FILE=token setpriv --pdeathsig KILL "$VLOCK_BIN" run --reenter "$K" -- \
+        env -u VLOCK_HELD -u VLOCK_TOKEN "$VLOCK_BIN" release --token-file token "$K" 2>own 3>&- &
+    own=$!
+    step_ends_first
+    ends 79 $own
+    not has own 'giving it up'
+    kill $SCRIPT
+}
+
+@test "release does not wait for a step with --on-lost warn, nor for one with a lock of its own" {
+    witness work
+    for lose in : "$VLOCK_BIN break --yes $K"; do
+        gives 0 acquire -t 1h --token-file token "$K"
+        $lose
+        option=--on-lost=warn wanted=79
+        [ "$lose" = : ] || option=-q wanted=0
+        touch hold-step
+        VLOCK_TOKEN_FILE=token background "$VLOCK_BIN" run --reenter $option "$K" -- ./work step
+        until_true 30 test -e held
+        gives 0 release --if-held --token-file token "$K"
+        rm held
+        ends $wanted $!
+        [ ! -e asked ]
+    done
+}
