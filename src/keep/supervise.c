@@ -370,7 +370,7 @@ static void lose_to(struct supervised *s, const struct messages *messages, const
     struct error why;
     char holder[HOLDER_BYTES];
 
-    if (answer->fate == FATE_RELEASED) { /* by the command, or by another process */
+    if (answer->fate == FATE_RELEASED && !lock->adopted) { /* by the command, or another process */
         if (supervised_keeps(s) && !set_has(s->locks, MEMBER_HELD))
             s->lease = LEASE_FREED;
         return;
