@@ -47,6 +47,7 @@ struct context {
     char token[TOKEN_MAX_BYTES + 1];
     bool led_by_file; /* context_store_of_shell(): the token file has changed the store or prefix */
     bool has_second;  /* the token is that of VLOCK_TOKEN_FILE, and VLOCK_NAME is NAME */
+    bool wants_own_token;        /* set by the caller: see context_token() */
     char key[KEY_MAX_BYTES + 1]; /* prefix and NAME */
     struct login login;
     struct enclosing_shell shell;
@@ -71,7 +72,8 @@ void context_keep_file(struct context *ctx);
 /* Finds the token: --token, --token-file, VLOCK_TOKEN_FILE, VLOCK_TOKEN. Returns LOST/66 if there
  * is no token at all; FAILED/66 if the token file that is named is missing, FAILED/65 if it is for
  * another lock; FAILED/64 or 78 for a token with a control character, because vlock never gives out
- * such a token. VLOCK_TOKEN_FILE gives way to VLOCK_TOKEN if it has no token for this lock. */
+ * such a token. VLOCK_TOKEN_FILE gives way to VLOCK_TOKEN if it has no token for this lock. With
+ * `wants_own_token`, a file that may be for this lock does not give way to an inherited token. */
 enum outcome context_token(struct context *ctx, struct error *why);
 
 /* Waits a moment for another vlock that uses the token file, as it is releasing the lock. Returns

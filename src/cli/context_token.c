@@ -12,6 +12,7 @@
 #include "conf/stray.h"
 #include "keep/turn.h"
 #include "lock/token.h"
+#include "proc/ancestors.h"
 
 bool context_environment_is_of_another(const struct context *ctx) {
     return enclosing_is_of_another(ctx->name);
@@ -178,6 +179,13 @@ static bool names_another_store(const struct context *ctx) {
     return another;
 }
 
+/* Returns true if VLOCK_TOKEN is the caller's, and the script has named the token file later. A run
+ * passes no VLOCK_TOKEN_FILE on. */
+static bool is_inherited(const struct context *ctx, const char *token) {
+    return enclosing_has(ctx->name, token) ||
+           ancestors_had_before("VLOCK_TOKEN", "VLOCK_TOKEN_FILE");
+}
+
 /* A CI job exports VLOCK_TOKEN_FILE, and often VLOCK_NAME, for its own lock. A script in that job
  * may hold a second lock in VLOCK_TOKEN. */
 static enum outcome read_file_of_variable(struct context *ctx, const char *path,
@@ -190,8 +198,11 @@ static enum outcome read_file_of_variable(struct context *ctx, const char *path,
     if (!token || strcmp(token, ctx->token) == 0)
         return outcome;
     if (!context_environment_is_of_another(ctx)) {
-        ctx->has_second = outcome == DONE && name;
-        return of_another || (missing && name) || (outcome == DONE && names_another_store(ctx))
+        bool may_stand_in = name && !(ctx->wants_own_token && is_inherited(ctx, token));
+
+        ctx->has_second = outcome == DONE && may_stand_in;
+        return of_another || (missing && may_stand_in) ||
+                       (outcome == DONE && names_another_store(ctx))
                    ? take_second(ctx, why)
                    : outcome;
     }

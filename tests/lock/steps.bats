@@ -113,3 +113,45 @@ first_builds() {
         says 'only --token-file F writes one'
     done
 }
+
+# hook OPTION: ./hook locks $K by itself, and has its trap in place before that.
+hook() {
+    cat >hook <<SH
+set -e
+export VLOCK_TOKEN_FILE=$PWD/hook.token
+trap '"$VLOCK_BIN" release $1 "$K"' EXIT
+"$VLOCK_BIN" acquire -n --token-file "\$VLOCK_TOKEN_FILE" "$K"
+SH
+}
+
+@test "the trap of a hook whose acquire has failed leaves the lock of its caller alone" {
+    gives 0 acquire --token-file stale "$K"
+    gives 0 break --yes "$K"
+    for option in --if-held ''; do
+        hook "$option"
+        for file in 'rm -f hook.token' ': >hook.token' 'cp stale hook.token'; do
+            gives 0 run "$K" -- sh -c "$file; ! sh hook && '$VLOCK_BIN' owned $K"
+            # shellcheck disable=SC2016 # of the shell inside
+            observe sh -c 'eval "$("$0" acquire -t 1h --format shell "$K")"; '"$file"'
+                ! sh hook && "$0" owned "$K" && "$0" release "$K"' "$VLOCK_BIN"
+            [ "$status" -eq 0 ]
+        done
+    done
+}
+
+@test "under a run, release --if-held leaves the lock alone, and a plain release frees it early" {
+    gives 0 run "$K" -- sh -ec "'$VLOCK_BIN' release --if-held $K; '$VLOCK_BIN' owned $K
+        '$VLOCK_BIN' release $K; ! '$VLOCK_BIN' locked $K"
+    [ -z "$stderr" ]
+    gives 0 acquire -t 1h --token-file token "$K"
+    VLOCK_TOKEN_FILE=token gives 0 run --reenter "$K" -- "$VLOCK_BIN" release --if-held --token-file token "$K"
+    gives 0 owned --token-file token "$K"
+}
+
+@test "release without a token names break, but not for a token file that is missing" {
+    take -t 1h "$K"
+    gives 66 release "$K"
+    says "use 'vlock break'"
+    gives 66 release --token-file missing "$K"
+    hides break
+}

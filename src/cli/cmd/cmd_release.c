@@ -69,6 +69,24 @@ static int end_with_file(struct context *ctx, enum outcome outcome, bool if_held
     return context_end(ctx, FAILED, &released);
 }
 
+/* Finds the token. LOST/66 also if --if-held must leave it alone: a trap may run although its
+ * script has acquired nothing, and the token is then that of the caller. */
+static enum outcome find_token(struct context *ctx, bool if_held, struct error *why) {
+    enum outcome outcome;
+    struct error before;
+
+    ctx->wants_own_token = true;
+    outcome = context_token(ctx, why);
+    before = *why;
+    if (outcome == LOST)
+        return error_set(why, LOST, EXIT_NO_TOKEN,
+                         "%s; to free the lock of another holder, use 'vlock break'", before.text);
+    if (outcome != DONE || !if_held || !enclosing_has(ctx->name, ctx->token))
+        return outcome;
+    message_event(&ctx->messages, "not released: the lock belongs to the run around this command");
+    return error_set(why, LOST, EXIT_NO_TOKEN, "no token of its own");
+}
+
 int cmd_release(const struct options *options, const struct child_found *found) {
     bool if_held = options->value[OPT_IF_HELD] != NULL;
     struct error why = {0}, removal = {0};
@@ -76,7 +94,7 @@ int cmd_release(const struct options *options, const struct child_found *found) 
     enum outcome outcome = context_open(&ctx, options, found, false, &why);
 
     if (outcome == DONE)
-        outcome = context_token(&ctx, &why);
+        outcome = find_token(&ctx, if_held, &why);
     if (outcome != DONE && why.status == EXIT_NO_TOKEN && if_held) {
         context_note_token(&ctx);
         context_close(&ctx);
