@@ -321,12 +321,13 @@ static enum outcome wait_for_it(struct acquisition *acq, struct context *ctx, st
 
 /* ---- the tokens around us ---- */
 
-enum { TOKENS_AROUND = 3 };
+enum { TOKENS_AROUND = 4 };
 
 /* Finds the tokens that a command or the shell around us has for `lock`. Returns their number. */
 static unsigned find_around(const struct lock *lock, char of_command[TOKEN_MAX_BYTES + 1],
                             const char *tokens[TOKENS_AROUND]) {
-    const char *all[TOKENS_AROUND] = {of_command, lock->shell->token, lock->shell->file_token};
+    const char *all[TOKENS_AROUND] = {of_command, lock->shell->token, lock->shell->file_token,
+                                      lock->shell->old_token};
     unsigned count = 0;
 
     if (!enclosing_token(lock->name, of_command, TOKEN_MAX_BYTES + 1))

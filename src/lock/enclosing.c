@@ -151,6 +151,8 @@ const char *enclosing_reason(const char *name, const char *token,
     if (shell && strcmp(token, shell->file_token) == 0)
         return shell->can_reenter ? SHELL_HOLDS("VLOCK_TOKEN_FILE") OR_REENTER
                                   : SHELL_HOLDS("VLOCK_TOKEN_FILE");
+    if (shell && strcmp(token, shell->old_token) == 0)
+        return SHELL_HOLDS("--token-file") ", or give each run its own file";
     return NULL;
 }
 

@@ -49,6 +49,7 @@ bool enclosing_is_of_another(const char *name);
 struct enclosing_shell {
     char token[TOKEN_MAX_BYTES + 1];      /* VLOCK_TOKEN, if it is for this lock; else empty */
     char file_token[TOKEN_MAX_BYTES + 1]; /* the token in the file VLOCK_TOKEN_FILE; else empty */
+    char old_token[TOKEN_MAX_BYTES + 1];  /* that in the file which acquire replaces; else empty */
     bool can_reenter;                     /* this command has the option --reenter */
 };
 

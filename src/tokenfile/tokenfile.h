@@ -144,6 +144,10 @@ enum {
     LEFTOVERS_MAX = 128 /* the next acquire removes the rest */
 };
 
+#define TOKENFILE_OF_SHARER                                                                     \
+    "the token file '%s' is that of another holder of this lock, so it stays as it is: name a " \
+    "file of its own for each holder"
+
 /* What the store says of the token in the file that a sharer would replace. */
 enum rival { RIVAL_NONE, RIVAL_UNKNOWN, RIVAL_HOLDS, RIVAL_GONE };
 

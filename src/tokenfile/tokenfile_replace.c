@@ -145,10 +145,7 @@ static enum outcome check_rival(struct tokenfile_draft *draft, const char *token
     if (draft->rival == RIVAL_GONE)
         return DONE;
     if (draft->rival == RIVAL_HOLDS)
-        return error_set(why, FAILED, EXIT_DATA,
-                         "the token file '%s' is that of another holder of this lock, so it stays "
-                         "as it is: name a file of its own for each holder",
-                         draft->base);
+        return error_set(why, FAILED, EXIT_DATA, TOKENFILE_OF_SHARER, draft->base);
     return error_set(why, PENDING, EXIT_UNREACHABLE,
                      "the store has not said whether the token in '%s' still holds the lock: try "
                      "again",

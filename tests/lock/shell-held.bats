@@ -92,19 +92,42 @@ at_once() {
     says deadlock
 }
 
-@test "the file that acquire is to write says nothing about the shell" {
+@test "acquire does not wait for the token in its own --token-file" {
     gives 0 acquire -t 1h --token-file f "$K"
+    cp f before
+    at_once 75 --token-file acquire --token-file f "$K"
+    at_once 75 --token-file acquire -w 1h -E 0 --token-file ./f "$K"
+    VLOCK_TOKEN_FILE=f at_once 75 --token-file acquire -n --token-file f "$K"
+    gives 75 acquire --shared --token-file f "$K"
+    gives 3 acquire -n -E 3 --token-file f "$K"
+    cmp f before
+    gives 0 break --yes "$K"
+    gives 0 acquire -t 1h --keep-alive $$ --token-file f "$K"
+    at_once 75 --token-file acquire --token-file f "$K"
+    gives 0 release --token-file f "$K"
+    await_keepers
+}
+
+@test "nor for a slot, if its own file has one" {
+    gives 0 acquire -t 1h --slots 2 --token-file f "$K"
+    take -t 1h --slots 2 "$K"
+    gives 65 acquire --slots 2 --token-file f "$K"
+    gives 75 acquire --token-file f "$K"
+    gives 0 owned --token-file f "$K"
+}
+
+@test "two runs of a script that share a token file still take turns" {
+    background sleep 1000
+    first=$!
+    gives 0 acquire -t 1h --keep-alive $first --token-file f "$K"
     export VLOCK_TOKEN_FILE=f
-    gives 75 acquire -n --token-file f "$K"
-    hides deadlock
-    gives 75 acquire -n --token-file ./f "$K"
-    hides deadlock
     background "$VLOCK_BIN" acquire -t 1h --token-file "$PWD/f" "$K"
     waiter=$!
-    until_true 30 sits_waiting "$waiter"
-    gives 0 release "$K"
+    until_true 10 sits_waiting "$waiter"
+    kill $first
     ends 0 "$waiter"
     gives 0 owned "$K"
+    await_keepers
 }
 
 @test "under run the command's own lock is named first, and only run offers --reenter" {

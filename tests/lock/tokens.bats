@@ -348,8 +348,16 @@ release_late_draft() {
     gives 0 release --if-held --token-file "${BASH_REMATCH[1]}" "$K"
 }
 
+# other_run_holds: another run of a script, which is still there, has the lock in the file f.
+other_run_holds() {
+    # shellcheck disable=SC2016 # of the shell inside
+    background sh -c '"$VLOCK_BIN" acquire -t 10m --token-file f "$K" && : >holds && exec sleep 1000'
+    OTHER=$!
+    until_true 10 test -e holds
+}
+
 @test "a waiter does not overwrite the holder's file before it has the lock" {
-    gives 0 acquire -t 10m --token-file f "$K"
+    other_run_holds
     token=$(field token f)
     background "$VLOCK_BIN" acquire -t 10m --token-file f "$K"
     waiter=$!
@@ -359,10 +367,11 @@ release_late_draft() {
     ends 0 "$waiter"
     held_by "$K" "$(field token f)"
     [ "$(field token f)" != "$token" ]
+    kill "$OTHER"
 }
 
 @test "acquire killed while it waits leaves the holder's file and no lock" {
-    gives 0 acquire -t 10m --token-file f "$K"
+    other_run_holds
     cp f copy
     background "$VLOCK_BIN" acquire -t 10m --token-file f "$K"
     waiter=$!
@@ -375,6 +384,7 @@ release_late_draft() {
     stderr=$(<err)
     release_late_draft "$signalled"
     [ -z "$(find . -name '.f*')" ]
+    kill "$OTHER"
 }
 
 @test "a missing token file is 66, a directory, FIFO or symbolic link 65" {

@@ -20,6 +20,8 @@
 #include "cli/token_output.h"
 #include "keep/keeper.h"
 #include "keep/witness.h"
+#include "lock/token.h"
+#include "proc/ancestors.h"
 
 struct acquire {
     struct context ctx;
@@ -118,6 +120,23 @@ static enum outcome check_first_process(const struct acquire *a, struct error *w
                : DONE;
 }
 
+/* The token in our own --token-file is one that only our caller would release. But runs of a script
+ * may share the file and take turns: the token then names a process that still runs. A caller that
+ * does not wait keeps the status of its -E. */
+static void note_old_token(struct acquire *a) {
+    const char *file = a->ctx.options->value[OPT_TOKEN_FILE];
+    char *token = a->ctx.shell.old_token, here[TOKEN_HOST_BYTES];
+    struct token_holder holder;
+
+    if (!file || (!a->acquisition.wait_ms && a->ctx.options->value[OPT_CONFLICT]) ||
+        !tokenfile_peek(file, NULL, a->ctx.name, token))
+        return;
+    token_host(here);
+    if (store_is_marker(token) || (token_read(token, &holder) && strcmp(holder.host, here) == 0 &&
+                                   ancestors_runs_apart((pid_t)holder.pid)))
+        *token = '\0';
+}
+
 /* Does everything that can fail before the store is asked. */
 static enum outcome prepare(struct acquire *a, struct error *why) {
     a->keeper.options = a->ctx.options;
@@ -134,6 +153,7 @@ static enum outcome prepare(struct acquire *a, struct error *why) {
         acquisition_bind(&a->acquisition, &a->ctx, why) != DONE ||
         acquisition_take_signals(&a->acquisition, &a->ctx, why) != DONE)
         return FAILED;
+    note_old_token(a);
     /* The draft of a token file outlives us, so its owner can use the lock, or release it. */
     if (a->acquisition.terms.ttl_ms == TTL_NONE && (a->output.form != FORM_FILE || a->keeper.asked))
         witness_start(&a->witness, a->acquisition.lock, &a->keeper, &a->ctx.messages);
@@ -150,6 +170,10 @@ static enum outcome acquire(struct acquire *a, struct error *why) {
     outcome = acquisition_acquire(&a->acquisition, &a->ctx, why);
     if (seen->holding <= 1 && !seen->declined.why) /* else it does not name all who hold the lock */
         token_output_clear(&a->output, seen->holder);
+    if (outcome == HELD && a->acquisition.terms.limit > 1 && seen->share_limit > 1 &&
+        *seen->holder && strcmp(seen->holder, a->ctx.shell.old_token) == 0)
+        return error_set(why, FAILED, EXIT_DATA, TOKENFILE_OF_SHARER,
+                         a->ctx.options->value[OPT_TOKEN_FILE]);
     return outcome == DONE ? pass_on(a, why) : outcome;
 }
 
