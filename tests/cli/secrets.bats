@@ -159,6 +159,12 @@ private() {
     await_keepers
 }
 
+@test "ps shows no part of a password that has an @" {
+    gives 0 run -u "local:$PWD/locks" "$K" -- \
+        sh -c 'tr "\0" "\n" <"/proc/$(ps -o ppid= $PPID | xargs)/cmdline"' "valkey://user:first@$PASSWORD@host"
+    [ "${lines[-1]}" = 'valkey://user:*****************@host' ]
+}
+
 @test "vlock may leave no core file, and its command has the limit that vlock was given" {
     prlimit --core=4096:8192 true || skip 'the hard limit of core files is lower here'
     export ASAN_OPTIONS=${ASAN_OPTIONS-}:disable_coredump=0 # or the sanitizer lowers the limit before vlock sees it
