@@ -45,6 +45,14 @@ static enum outcome add_word(struct options *out, enum option option, const char
     return DONE;
 }
 
+/* Returns false for the "shell" of a service account, which would run nothing. */
+static bool is_shell(const char *path) {
+    const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
+
+    return *path && strcmp(name, "false") != 0 && strcmp(name, "nologin") != 0 &&
+           strcmp(name, "true") != 0;
+}
+
 /* Unlike other options, a second -c does not replace the first: that would drop a command. */
 static enum outcome add_text(struct options *out, char *text, struct error *why) {
     static char standard[] = "/bin/sh", option[] = "-c";
@@ -53,7 +61,7 @@ static enum outcome add_text(struct options *out, char *text, struct error *why)
     if (*out->shell)
         return error_set(why, FAILED, EXIT_USAGE,
                          "-c is given twice: join the commands, as in -c 'first && second'");
-    out->shell[0] = shell && *shell ? shell : standard;
+    out->shell[0] = shell && is_shell(shell) ? shell : standard;
     out->shell[1] = option;
     out->shell[2] = text;
     return DONE;

@@ -35,6 +35,14 @@ setup_file() { export STORE_URL=local:$BATS_FILE_TMPDIR/locks; }
     prints /bin/sh
 }
 
+@test "-c uses /bin/sh if SHELL is that of a service account" {
+    for shell in /bin/false /usr/sbin/nologin /sbin/nologin false /bin/true; do
+        SHELL=$shell gives 0 run "$K" -c 'echo "$0"'
+        prints /bin/sh
+        [ -z "$stderr" ]
+    done
+}
+
 @test "a SHELL that cannot run is named as the cause" {
     SHELL=/no/shell gives 127 run "$K" -c true
     says "'/no/shell'" 'set SHELL'
