@@ -371,6 +371,7 @@ has_waiters() { [ "$("$VLOCK_BIN" status --json -- "$2" | jq .waiting)" = "$1" ]
 line() { recipe "$1" | sed -n "$2s/^/exec /p" >"line$2"; }
 
 @test "Several devices for one job" {
+    export SHELL=/no/shell # the recipe must not depend on the login shell
     with_programs
     install /dev/stdin bin/train-model <<'SH'
 #!/bin/sh
@@ -393,6 +394,7 @@ SH
 }
 
 @test "A pool of devices" {
+    export SHELL=/no/shell # the recipe must not depend on the login shell
     with_programs
     install /dev/stdin bin/train-model <<'SH'
 #!/bin/sh
