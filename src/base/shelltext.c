@@ -151,8 +151,9 @@ static const char *skip_command(const char *at) {
     return at + strlen(at);
 }
 
-bool shell_next_program(const char **at, char name[SHELL_NAME_BYTES]) {
-    const char *text = *at;
+/* shell_next_program(), which returns what shell_next_command() does. */
+static const char *find_program(const char **at, char name[SHELL_NAME_BYTES]) {
+    const char *text = *at, *begin = NULL;
     static const char before_command[] =
         " ! { } do done elif else exec fi if then time until while ";
     static const char preparing[] = " . : [ [[ alias cd command declare eval export for local "
@@ -179,11 +180,23 @@ bool shell_next_program(const char **at, char name[SHELL_NAME_BYTES]) {
                          !is_among(&token, " case function select ");
 
             text_copy(name, SHELL_NAME_BYTES, token.name, known ? strlen(token.name) : 0);
+            begin = *name ? token.at : NULL;
             break;
         }
     }
     *at = skip_command(*at);
+    return begin;
+}
+
+bool shell_next_program(const char **at, char name[SHELL_NAME_BYTES]) {
+    find_program(at, name);
     return *name;
+}
+
+const char *shell_next_command(const char **at) {
+    char name[SHELL_NAME_BYTES];
+
+    return find_program(at, name);
 }
 
 bool shell_program(const char *text, char name[SHELL_NAME_BYTES]) {

@@ -39,6 +39,10 @@ bool shell_program(const char *text, char name[SHELL_NAME_BYTES]);
  * a loop gets each program once, until **at is NUL. */
 bool shell_next_program(const char **at, char name[SHELL_NAME_BYTES]);
 
+/* Does the same, but returns where the word of the program begins; NULL if there is none but cd,
+ * test and the like, or if it cannot tell. */
+const char *shell_next_command(const char **at);
+
 /* Writes `text` as one word: as it is if a shell reads that the same, else in single quotes. */
 void shell_put_word(FILE *to, const char *text);
 

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/duration.h"
+#include "base/script.h"
 #include "base/text.h"
 #include "cli/context_internal.h"
 #include "cli/pairs.h"
@@ -14,17 +15,29 @@
 #include "lock/note.h"
 #include "lock/token.h"
 
+/* Returns the program for the note that vlock makes up: for a run, the script of its command. */
+static const char *choose_program(const struct acquisition *acq, const struct options *options,
+                                  char script[SHELL_NAME_BYTES]) {
+    const char *text = options->value[OPT_COMMAND];
+
+    if (options->run &&
+        (text ? script_of_text(text, script) : script_of_words(options->run, script)))
+        return script;
+    return acq->program;
+}
+
 /* Chooses the note: --note, VLOCK_NOTE, or one that vlock makes up. --hold-for adds its mark. */
 static const char *choose_note(const struct acquisition *acq, const struct context *ctx,
                                char note[NOTE_MAX_BYTES + 1]) {
     const char *hold_for = ctx->options->value[OPT_HOLD_FOR];
     const char *chosen = settings_value(ctx->options, OPT_NOTE);
+    char script[SHELL_NAME_BYTES];
     int64_t hold_for_ms;
 
     if (chosen)
         note_fit(note, chosen);
     else
-        note_make(note, acq->program, acq->pid);
+        note_make(note, choose_program(acq, ctx->options, script), acq->pid);
     if (hold_for && duration_parse(hold_for, &hold_for_ms))
         note_add_hold_for(note, hold_for_ms);
     return note;

@@ -26,12 +26,14 @@ notes() {
     [ "$(jq -r '.holder.note // ""' <<<"$output")" = "$wanted" ]
 }
 
-@test "the note of a run is USER: PROGRAM, and never an argument" {
+@test "the note of a run is USER: SCRIPT, and never an argument" {
     notes "$(id -un): sh" A=b
     vlock run "$K" /bin/echo secret-argument
-    observe "$VLOCK_BIN" run "$K" -- /usr/bin/env A=secret-argument "$VLOCK_BIN" status --json "$K"
-    [ "$(jq -r .holder.note <<<"$output")" = "$(id -un): env" ]
+    echo '"$VLOCK_BIN" status --json "$K"' >job.sh
+    gives 0 run --log log "$K" -- /usr/bin/env A=secret-argument nice sh ./job.sh secret-argument
+    [ "$(jq -r .holder.note <<<"$output")" = "$(id -un): job.sh" ]
     hides secret-argument
+    has log '"command":"env"'
 }
 
 @test "the note of an acquire is that of the script that called it, or of --keep-alive" {

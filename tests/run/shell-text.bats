@@ -97,9 +97,10 @@ setup_file() { export STORE_URL=local:$BATS_FILE_TMPDIR/locks; }
     [ ! -e ran ]
 }
 
-@test "the note and the log name the first program of TEXT, and no argument" {
-    gives 0 run --log log "$K" -c 'cd / && PASSWORD=secret env X=secret "$VLOCK_BIN" status "$K"'
-    [[ $output == *': env'$'\n'* ]]
+@test "the note names the script of TEXT, the log its first program, and neither an argument" {
+    echo '"$VLOCK_BIN" status "$K"' >job.sh
+    gives 0 run --log log "$K" -c 'cd . && PASSWORD=secret env X=secret sh job.sh secret'
+    [[ $output == *': job.sh'$'\n'* ]]
     hides secret
     has log '"command":"env"'
     SHELL=/bin/sh gives 0 run "$K" -c '"$VLOCK_BIN" status "$K"'

@@ -1,0 +1,198 @@
+/* script.c - knows the usual wrappers and interpreters, and which of their words is the script. */
+#include "base/script.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/text.h"
+
+enum { WORDS_MAX = 64, COMMAND_BYTES = 4096, OPTION_BYTES = 40 };
+
+enum runs {
+    RUNS_SCRIPT,        /* an interpreter: its first operand is the script */
+    RUNS_COMMAND,       /* a wrapper: its operands are a command, */
+    RUNS_AFTER_OPERAND, /* ... after one of its own, */
+    RUNS_AFTER_SETTINGS /* ... or after any VARIABLE=VALUE */
+};
+
+/* Each list has a space before and behind each word. An option that takes a value ends with '='.
+ * Leave out an option that takes code, or whose value is optional. */
+static const struct starter {
+    const char *names;
+    enum runs runs;
+    const char *options;
+} starters[] = {
+    {" ash bash dash ksh mksh sh zsh ", RUNS_SCRIPT, " -a -e -f -l -o= -u -v -x --login "},
+    {" java ", RUNS_SCRIPT, " -D= -X= -classpath= -cp= -jar -server "},
+    {" node nodejs ", RUNS_SCRIPT, " -r= --env-file= --max-old-space-size= --require= "},
+    {" perl ", RUNS_SCRIPT, " -I= -M= -T -W -X -w "},
+    {" php php-cgi php-cli ", RUNS_SCRIPT, " -c= -d= -f -n -q "},
+    {" pypy python ", RUNS_SCRIPT, " -B -E -I -O -S -W= -X= -m -s -u "},
+    {" ruby ", RUNS_SCRIPT, " -I= -r= -w "},
+    {" Rscript fish lua tclsh ", RUNS_SCRIPT, " "},
+    {" busybox cronic nohup run-one ", RUNS_COMMAND, " "},
+    {" chronic ", RUNS_COMMAND, " -e -v "},
+    {" doas ", RUNS_COMMAND, " -n -u= "},
+    {" ionice ", RUNS_COMMAND, " -c= -n= -t --class= --classdata= --ignore "},
+    {" nice ", RUNS_COMMAND, " -0 -1 -2 -3 -4 -5 -6 -7 -8 -9 -n= --adjustment= "},
+    {" runuser ", RUNS_COMMAND, " -g= -u= --user= "},
+    {" setsid ", RUNS_COMMAND, " -f -w --fork --wait "},
+    {" stdbuf ", RUNS_COMMAND, " -e= -i= -o= "},
+    {" systemd-cat ", RUNS_COMMAND, " -p= -t= --identifier= --priority= "},
+    {" time ", RUNS_COMMAND, " -a -f= -o= -p -v "},
+    {" chrt ", RUNS_AFTER_OPERAND, " -b -f -i -o -r --batch --idle "},
+    {" flock ", RUNS_AFTER_OPERAND,
+     " -E= -F -e -n -o -s -w= -x --close --conflict-exit-code= --exclusive --nb --no-fork "
+     "--nonblock --shared --timeout= --verbose --wait= "},
+    {" taskset ", RUNS_AFTER_OPERAND, " -a -c --cpu-list "},
+    {" timeout ", RUNS_AFTER_OPERAND,
+     " -k= -s= -v --foreground --kill-after= --preserve-status --signal= --verbose "},
+    {" env ", RUNS_AFTER_SETTINGS, " - -C= -i -u= --chdir= --ignore-environment --unset= "},
+    {" sudo ", RUNS_AFTER_SETTINGS, " -E -H -g= -i -n -u= --group= --set-home --user= "},
+};
+
+/* Returns true if `list` has the first `length` bytes of `word`, with `end` behind them. */
+static bool has(const char *list, const char *word, size_t length, const char *end) {
+    char wanted[OPTION_BYTES];
+
+    return length && length < sizeof wanted - sizeof " = " && !memchr(word, ' ', length) &&
+           snprintf(wanted, sizeof wanted, " %.*s%s ", (int)length, word, end) > 0 &&
+           strstr(list, wanted);
+}
+
+/* A version at the end of the name does not count, as in python3.11. */
+static const struct starter *starter_of(const char *name) {
+    size_t length = strlen(name);
+
+    while (length && strchr("0123456789.", name[length - 1]))
+        length--;
+    for (size_t i = 0; i < sizeof starters / sizeof *starters; i++)
+        if (has(starters[i].names, name, length, ""))
+            return &starters[i];
+    return NULL;
+}
+
+/* Returns how many words the option `word` takes up, 1 or 2; 0 if it is not known. */
+static int words_of_option(const char *options, const char *word) {
+    size_t length = strcspn(word, "=");
+
+    if (has(options, word, length, "="))
+        return word[length] ? 1 : 2;
+    if (has(options, word, length, ""))
+        return word[length] ? 0 : 1;
+    for (const char *at = word + 1; *at; at++) {
+        const char letter[] = {'-', *at};
+
+        if (has(options, letter, sizeof letter, "="))
+            return at[1] ? 1 : 2;
+        if (!has(options, letter, sizeof letter, ""))
+            return 0;
+    }
+    return word[1] ? 1 : 0;
+}
+
+/* Returns where the command or the script begins among the `words` that follow a starter; NULL if
+ * that is not known. */
+static char *const *skip_own_words(const struct starter *starter, char *const *words) {
+    while (*words && **words == '-') {
+        int count;
+
+        if (strcmp(*words, "--") == 0 && starter->runs != RUNS_SCRIPT) { /* php -- ARGUMENT */
+            words++;
+            break;
+        }
+        count = words_of_option(starter->options, *words);
+        if (!count || !words[count - 1])
+            return NULL;
+        words += count;
+    }
+    if (*words && starter->runs == RUNS_AFTER_OPERAND)
+        words++;
+    while (*words && starter->runs == RUNS_AFTER_SETTINGS && strchr(*words, '='))
+        words++;
+    return *words ? words : NULL;
+}
+
+/* Writes the name of the file `word`. Returns false, with `name` unchanged, if the word may be
+ * something else, or is only known after an expansion. */
+static bool take_name(const char *word, char name[SHELL_NAME_BYTES]) {
+    const char *slash = strrchr(word, '/'), *last = slash ? slash + 1 : word;
+
+    if (strchr("-+", *word) || strpbrk(word, "=:") || !*last || strpbrk(last, "$`(){}") ||
+        strlen(last) >= SHELL_NAME_BYTES)
+        return false;
+    return text_copy(name, SHELL_NAME_BYTES, last, strlen(last));
+}
+
+/* Writes the name of the script, or of the last program that is known. Returns true if the command
+ * may only prepare for another: inline code, or a program such as sleep. */
+static bool follow(char *const *words, char name[SHELL_NAME_BYTES]) {
+    const struct starter *starter;
+
+    *name = '\0';
+    while (words && *words && take_name(*words, name)) {
+        starter = starter_of(name);
+        if (!starter)
+            return has(" date echo exit false mkdir printf sleep test true ", name, strlen(name),
+                       "");
+        words = skip_own_words(starter, words + 1);
+        if (starter->runs == RUNS_SCRIPT)
+            return !words || !take_name(*words, name);
+    }
+    return false;
+}
+
+bool script_of_words(char *const argv[], char name[SHELL_NAME_BYTES]) {
+    follow(argv, name);
+    return *name;
+}
+
+/* The words of one command, as far as they fit. */
+struct command {
+    char *words[WORDS_MAX + 1];
+    char bytes[COMMAND_BYTES];
+};
+
+/* Splits the command at `at` into words, without quotes and backslashes. Expansions stay as they
+ * are written. Returns false if what follows may only look like commands. */
+static bool split(const char *at, struct command *command) {
+    struct shell_token token;
+    size_t count = 0, used = 0;
+
+    *command->words = NULL;
+    while (shell_next(&at, &token) && token.kind != SHELL_SEPARATOR) {
+        size_t length = (size_t)(at - token.at);
+
+        if (token.kind == SHELL_REDIRECTION && memmem(token.at, length, "<<", 2))
+            return false;
+        if (token.kind != SHELL_WORD)
+            continue;
+        if (count == WORDS_MAX || used + length >= sizeof command->bytes)
+            return false;
+        command->words[count++] = command->bytes + used;
+        command->words[count] = NULL;
+        for (const char *from = token.at; from < at; from++)
+            if (!strchr("'\"\\\n", *from))
+                command->bytes[used++] = *from;
+        command->bytes[used++] = '\0';
+    }
+    return *token.at != '(';
+}
+
+bool script_of_text(const char *text, char name[SHELL_NAME_BYTES]) {
+    char found[SHELL_NAME_BYTES];
+    struct command command;
+    bool goes_on = true;
+
+    *name = '\0';
+    for (const char *at = text, *begin; goes_on && (begin = shell_next_command(&at)) != NULL;) {
+        bool prepares;
+
+        goes_on = split(begin, &command);
+        prepares = follow(command.words, found);
+        if (*found && (!prepares || !*name))
+            text_copy(name, SHELL_NAME_BYTES, found, strlen(found));
+        goes_on = goes_on && prepares;
+    }
+    return *name || shell_program(text, name);
+}

@@ -1,0 +1,105 @@
+/* script_test.c - the script of a command, and never an argument or inline code. */
+#include "base/script.h"
+
+#include <string.h>
+
+#include "check.h"
+
+struct row {
+    const char *text, *script;
+};
+
+/* These are tried as a text, and as words. */
+static const struct row commands[] = {
+    {"/usr/bin/job secret", "job"},
+    {"php artisan secret", "artisan"},
+    {"/usr/bin/php8.2 -q -d a=secret -dsecret -f /srv/cron.php secret", "cron.php"},
+    {"python3.11 -uB -W secret /srv/digest.py secret", "digest.py"},
+    {"python3 -m app.jobs secret", "app.jobs"},
+    {"python3 env secret", "env"},
+    {"perl -w -I/secret -Msecret job.pl", "job.pl"},
+    {"node --max-old-space-size=4096 -r secret job.js", "job.js"},
+    {"java -Dkey=secret -Xmx1g -jar job.jar secret", "job.jar"},
+    {"bash -euo pipefail job.sh secret", "job.sh"},
+    {"busybox sh job.sh", "job.sh"},
+    {"env -i -u secret A=a/secret nice -n 19 ionice -c3 chronic php job.php", "job.php"},
+    {"nice -19 timeout -k 5 --signal INT 1h flock -w5 /run/secret job secret", "job"},
+    {"sudo -Hu secret -- A=secret job secret", "job"},
+    {"python3 -c secret secret", "python3"},
+    {"python3 -ucsecret secret", "python3"},
+    {"python3 - secret", "python3"},
+    {"perl -we secret secret", "perl"},
+    {"php -r secret", "php"},
+    {"php -- secret", "php"},
+    {"node --eval=secret secret", "node"},
+    {"node -p secret", "node"},
+    {"sh -ec secret secret", "sh"},
+    {"bash -s secret", "bash"},
+    {"bash +o secret job", "bash"},
+    {"env -S secret secret", "env"},
+    {"env A=secret", "env"},
+    {"flock lock -c secret", "flock"},
+    {"sudo -p secret job", "sudo"},
+    {"sudo -u", "sudo"},
+    {"timeout 5", "timeout"},
+    {"nice python3 --new secret job.py", "python3"},
+    {"php https://user:pass@host/secret", "php"},
+};
+
+static const struct row texts[] = {
+    {"cd /app && A=secret php 'artisan' secret >>log 2>&1", "artisan"},
+    {"cd /app || exit 1; sleep 5; exec python3 \"$HOME\"/job.py", "job.py"},
+    {"test -x /usr/bin/certbot -a \\! -d /run/systemd/system && perl -e 'sleep int(rand(43200))' "
+     "&& certbot -q renew",
+     "certbot"},
+    {"test -x /usr/sbin/anacron || { cd / && run-parts --report /etc/cron.daily; }", "run-parts"},
+    {"php >secret job.php | mail secret", "job.php"},
+    {"sudo -u \"$USER\" env A='a secret' job", "job"},
+    {"nice perl -e 'secret; secret'; sleep 1", "perl"},
+    {"php $OPTIONS secret", "php"},
+    {"php $(cat a/secret)", "php"},
+    {"php `cat a/secret`", "php"},
+    {"env $A secret; job", "env"},
+    {"python3 <<END\nsecret\nEND", "python3"},
+    {"<<END python3\nsecret\nEND", ""},
+    {"echo a=(a secret)", "echo"},
+    {"sleep 1; $PROGRAM secret", "sleep"},
+    {"cd secret", "cd"},
+    {"$PROGRAM secret", ""},
+};
+
+static void try_text(const struct row *row) {
+    char name[SHELL_NAME_BYTES];
+
+    check(script_of_text(row->text, name) == (*row->script != '\0') &&
+              strcmp(name, row->script) == 0,
+          "the text '%.*s' has the script '%s'", (int)strcspn(row->text, "\n"), row->text,
+          row->script);
+}
+
+static void try_words(const struct row *row) {
+    char name[SHELL_NAME_BYTES], text[200], *words[30], *rest = text;
+    size_t count = 0;
+
+    snprintf(text, sizeof text, "%s", row->text);
+    while ((words[count] = strsep(&rest, " ")) != NULL)
+        count++;
+    check(script_of_words(words, name) && strcmp(name, row->script) == 0, "so have its words");
+}
+
+int main(void) {
+    char name[SHELL_NAME_BYTES], text[10000] = "php job.php";
+
+    for (size_t i = 0; i < sizeof commands / sizeof *commands; i++) {
+        try_text(&commands[i]);
+        try_words(&commands[i]);
+    }
+    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
+        try_text(&texts[i]);
+    for (size_t i = strlen(text); i + 1 < sizeof text; i++)
+        text[i] = i % 2 ? ' ' : 'a';
+    check(script_of_text(text, name) && strcmp(name, "job.php") == 0, "many words do no harm");
+    memset(text + 4, 'a', sizeof text - 5);
+    check(script_of_text(text, name) && strcmp(name, "php") == 0, "nor does a long word");
+    return check_done();
+}
