@@ -105,6 +105,7 @@ static enum outcome settle_on_lost(struct run_options *options, const char *valu
 enum outcome run_options_read(struct run_options *out, const struct options *options,
                               int64_t ttl_ms, struct error *why) {
     struct run_options read = {.max_runtime_ms = CLOCK_NEVER,
+                               .is_text = options->value[OPT_COMMAND] != NULL,
                                .once = options->value[OPT_ONCE] != NULL,
                                .leave_children = options->value[OPT_LEAVE_CHILDREN] != NULL,
                                .wait_children = options->value[OPT_WAIT_CHILDREN] != NULL,

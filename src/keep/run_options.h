@@ -22,6 +22,7 @@ struct run_options {
                                for a TTL under 6 ms) */
     int64_t max_runtime_ms; /* CLOCK_NEVER: no bound */
     int64_t hold_for_ms;    /* the lock stays held for this long after it was acquired; 0: not */
+    bool is_text;           /* -c */
     bool once;              /* --once */
     bool leave_children;    /* what the command leaves behind is not stopped */
     bool wait_children;     /* ... or it may end by itself, under the lock */

@@ -20,6 +20,7 @@ enum {
     DAEMONS_MS = 60000,  /* --wait-children warns if only daemons have been left for so long, */
     DAEMONS_LOOK_MS = 2000, /* ... and looks for that so often */
     NAMES_MS = 1000,        /* if the lease ends sooner, there is no time to list the processes */
+    HANG_UP_MS = 5000,      /* a command that exits with 1 so soon after SIGHUP has ended of it */
     NAMES_BYTES = 256,
     KILL_FOR_MS = 100, /* kill for this time at most, then look at the lease */
     KILL_AGAIN_MS = 5  /* ... and wait this long for the store before going on */
@@ -117,11 +118,49 @@ static int64_t supervised_give_up_at(const struct supervised *s) {
 
 /* ---- signals ---- */
 
-/* The command has just ended. Notes whether it was cut short, and whether to wait for the rest. */
-static void note_end(struct supervised *s) {
+/* Returns the signal to vlock that has ended the command, or 0. At SIGHUP, zsh exits with 1. */
+static int fatal_signal(const struct supervised *s) {
+    int status = child_exit_status(&s->child), signo = status - EXIT_SIGNAL_BASE;
+    int64_t hung_up_ms = s->relayed_ms[SIGHUP];
+
+    if (status == 1 && guard_asks_to_end(SIGHUP) &&
+        (!hung_up_ms || clock_now_ms() - hung_up_ms < HANG_UP_MS))
+        signo = SIGHUP;
+    return guard_has_got(s->guard, signo) ? signo : 0;
+}
+
+/* Also finds a signal to the group that FRONT has not read yet. */
+static bool is_asked_by(const struct supervised *s, int signo) {
+    return guard_asks_to_end(signo) && guard_has_got(s->guard, signo);
+}
+
+/* Returns the signals by which to tell a process that would never end of the fatal one: it ignores
+ * them all. A program in the foreground of -c may ignore the signal, as it may without -c. A shell
+ * starts the others with SIGINT and SIGQUIT ignored. That shows nothing if vlock ignores SIGINT. */
+static uint32_t deaf_signals(const struct supervised *s, bool of_text) {
+    if (!of_text || s->ended_by == SIGINT)
+        return 1U << s->ended_by;
+    return guard_asks_to_end(SIGINT) ? 1U << s->ended_by | 1U << SIGINT | 1U << SIGQUIT : 0;
+}
+
+/* Sends the heirs what they have not had yet: the fatal signal, SIGTERM, and all that have come
+ * since `since_ms`. `of_text`: the new heirs were children of the shell of -c. Returns true if an
+ * heir lives. */
+static bool pass_on(struct supervised *s, int64_t since_ms, bool of_text) {
+    uint32_t due = 0;
+
+    for (int signo = 1; signo < TREE_SIGNALS; signo++)
+        if (s->relayed_ms[signo] &&
+            (signo == s->ended_by || signo == SIGTERM || s->relayed_ms[signo] >= since_ms))
+            due |= 1U << signo;
+    s->heirs.session = guard_session(s->guard);
+    return tree_pass_on(s->tree, &s->heirs, due, deaf_signals(s, of_text));
+}
+
+/* The command has ended, and so have its heirs. Notes whether to wait for the rest. */
+static void note_end_of_work(struct supervised *s) {
     char names[NAMES_BYTES] = "";
 
-    s->cut_short = s->stage != STAGE_RUNNING || guard_was_asked_to_end(s->guard, s->options->once);
     if (s->cut_short || !s->options->wait_children)
         return;
     /* A command that no signal has ended took SIGHUP or SIGQUIT for a request to reload. */
@@ -135,6 +174,30 @@ static void note_end(struct supervised *s) {
         message_event(s->messages, "the command exited: waiting for %s", names);
 }
 
+/* The command has just ended. `there`: we have other children. A signal to the whole group may end
+ * the command before FRONT has passed it on: then relay_signals() sends it to the heirs later. */
+static void note_end(struct supervised *s, bool there) {
+    s->cut_short = s->stage != STAGE_RUNNING || guard_was_asked_to_end(s->guard, s->options->once);
+    if (s->stage == STAGE_RUNNING && (there || tree_has_mark(s->tree))) {
+        s->ended_by = fatal_signal(s);
+        s->cut_short = s->cut_short || is_asked_by(s, SIGTERM) || is_asked_by(s, SIGINT);
+    }
+    s->has_heirs = s->ended_by != 0;
+    if (s->has_heirs) {
+        int64_t since_ms = s->relayed_ms[s->ended_by]; /* a dying shell has missed the later ones */
+
+        tree_note_death(&s->heirs);
+        pass_on(s, since_ms ? since_ms : CLOCK_NEVER, s->options->is_text);
+    } else {
+        note_end_of_work(s);
+    }
+}
+
+/* Returns true while the command runs, or its heirs, or what --wait-children waits for. */
+static bool is_at_work(const struct supervised *s) {
+    return !s->child.ended || s->has_heirs || s->awaits;
+}
+
 /* Reaps all children that have ended, and shows the user's shell if the command was stopped.
  * Returns false if there is no child left. */
 static bool see_children(struct supervised *s) {
@@ -144,8 +207,8 @@ static bool see_children(struct supervised *s) {
     if (s->child.stopped != stopped)
         guard_show_stopped(s->guard, s->child.pid, s->child.stopped);
     if (s->child.ended && !ended)
-        note_end(s);
-    if (s->child.ended && !s->awaits) { /* FRONT must know the status if this process is killed */
+        note_end(s, there);
+    if (!is_at_work(s)) { /* FRONT must know the status if this process is killed */
         guard_told(s->guard)->outcome = supervised_outcome(s);
         guard_told(s->guard)->status = supervised_status(s);
         guard_told(s->guard)->known = true;
@@ -155,20 +218,44 @@ static bool see_children(struct supervised *s) {
 
 /* Returns true if any process of the command is left. */
 static bool anything_left(struct supervised *s) {
-    return see_children(s) || (tree_has_mark(s->tree) && tree_lives(s->tree));
+    bool there = see_children(s);
+
+    if (there && !s->spares_daemons)
+        return true;
+    return (there || tree_has_mark(s->tree)) && tree_lives(s->tree);
 }
 
-/* Sends the command the signals that are meant for it. */
-static void relay_signals(const struct supervised *s) {
-    bool to_group;
-    int signo;
+/* Sends a signal to the command, which runs. */
+static void relay(struct supervised *s, int signo, enum guard_way way) {
+    void (*send)(const struct child *, int) =
+        way == GUARD_TO_ITS_GROUP ? child_signal_group : child_signal;
 
-    while ((signo = guard_next_signal(s->guard, s->child.pid, &to_group)) != 0) {
-        void (*send)(const struct child *, int) = to_group ? child_signal_group : child_signal;
-
+    if (way != GUARD_NOWHERE) {
         send(&s->child, signo);
         if (s->child.stopped) /* only then can it handle the signal; timeout(1) does the same */
             send(&s->child, SIGCONT);
+    }
+    /* A shell outlives these, and counts on a terminal to send them to its programs. */
+    if (signo == SIGINT || signo == SIGQUIT || signo == SIGWINCH) {
+        s->heirs.session = guard_session(s->guard);
+        tree_pass_through(s->tree, &s->heirs, s->child.pid, signo);
+    }
+}
+
+/* Sends the command, or its heirs, the signals that are meant for them. */
+static void relay_signals(struct supervised *s) {
+    enum guard_way way;
+    int signo;
+
+    while ((signo = guard_next_signal(s->guard, s->has_heirs ? 0 : s->child.pid, &way)) != 0) {
+        pid_t group = way == GUARD_NOWHERE ? guard_group(s->guard) : s->child.pid;
+
+        tree_note_signal(&s->heirs, signo, way == GUARD_TO_COMMAND ? -1 : group);
+        s->relayed_ms[signo] = clock_now_ms();
+        if (s->has_heirs)
+            pass_on(s, s->relayed_ms[signo], false);
+        else
+            relay(s, signo, way);
     }
 }
 
@@ -178,7 +265,7 @@ bool supervise_on_signal(void *arg, const struct signalfd_siginfo *info) {
 
     if (info->ssi_signo == SIGCHLD) {
         bool ended = s->child.ended, there = see_children(s);
-        return s->child.ended && (!ended || !there);
+        return s->child.ended && (!ended || !there || s->has_heirs || s->spares_daemons);
     }
     if (info->ssi_signo == GUARD_FRONT_GONE) {
         s->orphaned = guard_is_orphan(s->guard);
@@ -196,7 +283,7 @@ bool supervise_on_signal(void *arg, const struct signalfd_siginfo *info) {
     guard_note(s->guard, info);
     /* Ignore signals once the work has ended: they must not interrupt the release of the lock,
      * which takes limited time anyway. A service manager signals the command first and then us. */
-    if (!s->child.ended)
+    if (!s->child.ended || s->has_heirs)
         relay_signals(s);
     return s->awaits;
 }
@@ -212,8 +299,8 @@ static void tell_due(const struct supervised *s) {
 /* Leaves STAGE_RUNNING, or goes on to a later stage. */
 static void enter(struct supervised *s, enum stage stage) {
     s->stage = stage;
-    s->cut_short = s->cut_short || s->awaits;
-    s->awaits = false;
+    s->cut_short = s->cut_short || s->awaits || s->has_heirs;
+    s->awaits = s->has_heirs = false;
 }
 
 /* Kills the tree. If that takes long, returns, so that the lease can be renewed, and is called
@@ -306,7 +393,8 @@ static void run_hook(struct supervised *s, const char *name, const struct error 
     pid_t hook = -1;
 
     tree_unmark(s->tree);
-    if (!s->child.ended || !s->options->wait_children) /* or another process may have it by now */
+    /* After a long wait, another process may have the pid. */
+    if (!s->child.ended || (!s->options->wait_children && !s->ended_by))
         snprintf(pid, sizeof pid, "%ld", (long)s->child.pid);
     snprintf(text, sizeof text, "%s%s%s", several ? name : "", several ? ": " : "", lost->text);
     if (setenv("VLOCK_LOST", text, 1) == 0 && setenv("VLOCK_PID", pid, 1) == 0)
@@ -463,6 +551,19 @@ static void look_at_the_wait(struct supervised *s) {
         look_for_daemons(s);
 }
 
+/* Ends the wait for the heirs if none is left. Without FRONT they cannot be told from daemons. */
+static void look_at_the_heirs(struct supervised *s) {
+    bool live = pass_on(s, CLOCK_NEVER, false);
+
+    s->orphaned = guard_is_orphan(s->guard);
+    if (live || s->orphaned)
+        return;
+    s->has_heirs = false;
+    s->cut_short = s->cut_short || guard_was_asked_to_end(s->guard, s->options->once);
+    note_end_of_work(s);
+    see_children(s);
+}
+
 /* Names the processes that the command has left. One in our session is work that is cut short. A
  * daemon, such as ssh-agent, would never end, so --wait-children is no advice for it. */
 static void say_left(const struct supervised *s) {
@@ -473,7 +574,7 @@ static void say_left(const struct supervised *s) {
     if (*names)
         message_warning(s->messages, "the command exited but left %s running: stopping it %s",
                         names,
-                        s->cut_short
+                        s->cut_short || s->ended_by
                             ? "(vlock got a signal)"
                             : "(--wait-children waits for it, --leave-children lets it live)");
     tree_names_outside(s->tree, session, GUARD_NAME, names, sizeof names);
@@ -486,9 +587,19 @@ static void say_left(const struct supervised *s) {
         names);
 }
 
-/* After the command has ended: stops the processes that it has left running. */
+/* After the command has ended: stops the processes that it has left running. With
+ * --leave-children, only a signal leads here. */
 static void look_after_the_end(struct supervised *s) {
-    if (s->stage != STAGE_RUNNING || !anything_left(s))
+    if (s->stage != STAGE_RUNNING)
+        return;
+    if (s->options->leave_children && !s->spares_daemons) {
+        pid_t session = guard_session(s->guard);
+
+        s->spares_daemons = !guard_is_orphan(s->guard); /* or `session` is not known */
+        if (s->spares_daemons)
+            tree_spare_daemons(s->tree, session, GUARD_NAME);
+    }
+    if (!anything_left(s))
         return;
     if (!s->leave_at_ms) {
         s->leave_at_ms = clock_after(clock_now_ms(), LEFT_AFTER_MS);
@@ -501,9 +612,12 @@ static void look_after_the_end(struct supervised *s) {
     stop_tree(s, after_grace_ms(s));
 }
 
-/* Returns true while the command runs, or the processes that --wait-children waits for. */
-static bool is_at_work(const struct supervised *s) {
-    return !s->child.ended || s->awaits;
+/* Returns true if all that the command leaves may live on without the lock. What a signal leaves
+ * may be the job itself. */
+static bool spares_the_rest(const struct supervised *s) {
+    if (s->lease == LEASE_FREED)
+        return !s->options->wait_children;
+    return s->options->leave_children && !s->cut_short && !s->ended_by;
 }
 
 /* Does what is due: by the time, a signal or an event of the lock. */
@@ -511,6 +625,8 @@ static void act(struct supervised *s) {
     char span[DURATION_TEXT_BYTES];
     struct error why;
 
+    if (s->has_heirs)
+        look_at_the_heirs(s);
     if (s->awaits)
         look_at_the_wait(s);
     if (s->orphaned && (s->stage == STAGE_RUNNING || s->stage == STAGE_STOPPING)) {
@@ -524,17 +640,12 @@ static void act(struct supervised *s) {
         error_set(&why, FAILED, EXIT_TIMED_OUT, "stopped after %s (--max-runtime)", span);
         message_error(s->messages, &why);
     }
-    if (!is_at_work(s))
+    if (!is_at_work(s) && !spares_the_rest(s))
         look_after_the_end(s);
     if (s->stage == STAGE_KILLING)
         kill_tree(s);
     else if (s->stage == STAGE_STOPPING && clock_now_ms() >= s->kill_at_ms)
         kill_late(s);
-}
-
-/* Returns true if the processes that the command leaves may live on without the lock. */
-static bool spares_the_rest(const struct supervised *s) {
-    return s->options->leave_children || (s->lease == LEASE_FREED && !s->options->wait_children);
 }
 
 static bool over(struct supervised *s) {
@@ -554,9 +665,10 @@ static bool over(struct supervised *s) {
 static int64_t next_ms(const struct supervised *s) {
     switch (s->stage) {
     case STAGE_RUNNING:
+        if ((s->awaits || s->has_heirs) && tree_has_mark(s->tree))
+            return clock_earlier(s->end_at_ms, clock_now_ms() + AWAITED_MS);
         if (s->awaits)
-            return clock_earlier(s->end_at_ms, tree_has_mark(s->tree) ? clock_now_ms() + AWAITED_MS
-                                                                      : s->look_at_ms);
+            return clock_earlier(s->end_at_ms, s->look_at_ms);
         return s->leave_at_ms ? leave_at(s) : s->end_at_ms;
     case STAGE_STOPPING:
         return tree_has_mark(s->tree) ? clock_earlier(s->kill_at_ms, clock_now_ms() + ORPHANS_MS)

@@ -19,6 +19,10 @@
  * and never beyond a lease that cannot be renewed. If something is STUCK, the lock is not released:
  * it expires.
  *
+ * A shell dies of a signal without passing it on. So if a signal to vlock has ended the command,
+ * its heirs (tree_pass_on()) take its place: they get that signal and the later ones, and the tree
+ * goes on RUNNING until they are gone. What is left then was left behind by the command.
+ *
  * --wait-children: after the command has ended, the tree goes on RUNNING until it is gone. Until
  * then the run has no result, and a signal that asks vlock to end stops the tree, too.
  *
@@ -85,9 +89,14 @@ struct supervised {
     int64_t look_at_ms;    /* --wait-children: when to look whether only daemons are left */
     int64_t daemons_ms;    /* ... since when that is so; 0: it is not */
     bool awaits;           /* --wait-children: the command has ended, and the rest may still run */
+    int ended_by;          /* the signal to vlock that has ended the command, or 0 */
+    bool has_heirs;        /* ... and the heirs may still run */
+    bool spares_daemons;   /* --leave-children, after a signal: they are no part of the tree */
     bool starting;         /* GUARD reads the signals that it got in the command's group */
-    const struct lock *late_lock; /* its last renewal has failed; or NULL */
-    struct error late;            /* ... for this reason */
+    const struct lock *late_lock;     /* its last renewal has failed; or NULL */
+    struct error late;                /* ... for this reason */
+    int64_t relayed_ms[TREE_SIGNALS]; /* when each signal last came for the command; 0: never */
+    struct tree_heirs heirs;
 };
 
 /* The handler for loop_take_signals(): set it before supervise_start(). `arg` is a struct

@@ -63,12 +63,21 @@ bool guard_was_asked_to_end(const struct guard *guard, bool thorough) {
     return guard->shared->told.asked_to_end & ENDING;
 }
 
+bool guard_has_got(const struct guard *guard, int signo) {
+    return signo > 0 && signo < SIGNALS &&
+           (guard_waits_for(guard->front, (unsigned)signo) || guard->shared->got >> signo & 1);
+}
+
 void guard_forget_reloads(const struct guard *guard) {
     guard->shared->told.asked_to_end &= ENDING;
 }
 
 pid_t guard_session(const struct guard *guard) {
     return getsid(guard->front);
+}
+
+pid_t guard_group(const struct guard *guard) {
+    return getpgid(guard->front);
 }
 
 /* Has FRONT look into the shared memory, if FRONT lives. */

@@ -166,11 +166,15 @@ bool guard_was_asked_to_end(const struct guard *guard, bool thorough);
  * FRONT has not read yet. */
 int guard_ending_signal(const struct guard *guard, bool pending);
 
+/* Returns true if vlock has ever got this signal, even if FRONT has not read it yet. */
+bool guard_has_got(const struct guard *guard, int signo);
+
 /* Forgets the SIGHUP and SIGQUIT that vlock has got so far. */
 void guard_forget_reloads(const struct guard *guard);
 
-/* Returns the session of FRONT, in which the command has started. */
+/* Return the session and the process group of FRONT, in which the command has started. */
 pid_t guard_session(const struct guard *guard);
+pid_t guard_group(const struct guard *guard);
 
 /* Returns true if FRONT has been killed. Ask when GUARD_FRONT_GONE arrives. */
 bool guard_is_orphan(const struct guard *guard);
@@ -186,9 +190,16 @@ void guard_listen(struct guard *guard);
  * to pass on. Call guard_next_signal() afterwards. */
 void guard_note(struct guard *guard, const struct signalfd_siginfo *info);
 
-/* Returns the next signal that must be sent to `command`, a child of GUARD; 0 if there is none.
- * Sets *to_group if the signal went to FRONT's group, and the command is in another group. */
-int guard_next_signal(struct guard *guard, pid_t command, bool *to_group);
+/* Where a signal must be sent. */
+enum guard_way {
+    GUARD_TO_COMMAND,
+    GUARD_TO_ITS_GROUP, /* it went to FRONT's group, and the command is in another */
+    GUARD_NOWHERE       /* it went to FRONT's group, so the command has it */
+};
+
+/* Returns the next signal that is meant for `command`, and sets *way; 0 if there is none. `command`
+ * is a child of GUARD, or 0 for any process of FRONT's group. */
+int guard_next_signal(struct guard *guard, pid_t command, enum guard_way *way);
 
 /* Returns true if FRONT sent this signal, or the kernel did when FRONT died. */
 bool guard_from_front(const struct guard *guard, const struct signalfd_siginfo *info);

@@ -77,16 +77,21 @@ static bool reap(const struct front *front) {
     return false;
 }
 
-/* GUARD looks for a signal that asks to end among FRONT's pending ones, and then in `asked_to_end`.
- * So note it before reading it: FRONT may be held up just after the read, while the command ends.
- */
+static void note_got(const struct front *front, int signo) {
+    front->shared->got |= 1U << signo;
+    if (guard_asks_to_end(signo))
+        front->shared->told.asked_to_end |= 1 << signo;
+}
+
+/* GUARD looks for a signal among FRONT's pending ones, and then in the shared memory. So note it
+ * before reading it: FRONT may be held up just after the read, while the command ends. */
 static void note_pending(const struct front *front) {
     sigset_t pending;
 
     if (sigpending(&pending) == 0)
         for (int signo = SIGTERM; signo > 0; signo--)
-            if (sigismember(&pending, signo) && guard_asks_to_end(signo))
-                front->shared->told.asked_to_end |= 1 << signo;
+            if (sigismember(&pending, signo) && sigismember(&front->taken, signo))
+                note_got(front, signo);
 }
 
 /* Passes a signal on for GUARD to decide (guard_signals.c). Does not send the signal itself: the
@@ -95,10 +100,9 @@ static void note_pending(const struct front *front) {
 static void pass_on(const struct front *front, const struct signalfd_siginfo *info) {
     bool alone = info->ssi_signo == SIGHUP && getsid(0) == getpid();
 
-    if (guard_asks_to_end((int)info->ssi_signo)) {
-        front->shared->told.asked_to_end |= 1 << info->ssi_signo;
+    note_got(front, (int)info->ssi_signo);
+    if (guard_asks_to_end((int)info->ssi_signo))
         front->shared->told.impatient = front->shared->told.beside != 0;
-    }
     guard_put_note(&front->shared->passed,
                    &(struct note){.signo = (int)info->ssi_signo,
                                   .sender = (pid_t)info->ssi_pid,

@@ -40,6 +40,7 @@ struct shared {
     _Atomic bool ear_wanted;     /* GUARD wants FRONT to start the ear */
     _Atomic bool ear_reads;      /* the ear may have read a signal that it has not noted yet */
     _Atomic pid_t ear;           /* its pid; 0: there is no ear */
+    _Atomic unsigned got;        /* a bit for each signal that FRONT has got */
     _Atomic unsigned put, taken; /* bytes of `said` that GUARD has put, and FRONT has taken */
     struct error why;            /* why GUARD could not begin */
     struct notes passed;         /* from FRONT to GUARD: the signals that FRONT got */

@@ -210,20 +210,23 @@ void guard_note(struct guard *guard, const struct signalfd_siginfo *info) {
         add_sender(&guard->evidence->own[signo], sender, clock_now_ms());
 }
 
-int guard_next_signal(struct guard *guard, pid_t command, bool *to_group) {
+int guard_next_signal(struct guard *guard, pid_t command, enum guard_way *way) {
     struct notes *passed = &guard->shared->passed;
     struct note note;
 
     gather(guard);
-    while (passed->taken != guard->due_notes && guard_take_note(passed, &note)) {
+    *way = GUARD_TO_COMMAND;
+    if (passed->taken != guard->due_notes && guard_take_note(passed, &note)) {
         enum aim aim = find_aim(guard, &note);
 
-        *to_group = aim != AIM_PIDS && !in_group_of(guard->front, command);
-        if (*to_group || aim != AIM_GROUP)
-            return note.signo;
-        hush(guard, &note);
+        if (aim != AIM_PIDS && command && !in_group_of(guard->front, command)) {
+            *way = GUARD_TO_ITS_GROUP;
+        } else if (aim == AIM_GROUP) {
+            *way = GUARD_NOWHERE;
+            hush(guard, &note);
+        }
+        return note.signo;
     }
-    *to_group = false;
     guard->late |= guard_take_lost(passed);
     for (int signo = 1; guard->late && signo < SIGNALS; signo++) {
         uint64_t bit = (uint64_t)1 << signo;

@@ -33,7 +33,7 @@ static bool is_living(const struct tree_member *member) {
     return member->state == TREE_MEMBER || member->state == TREE_HIDDEN;
 }
 
-static int64_t now_ticks(void) {
+int64_t tree_now_ticks(void) {
     return clock_now_ms() / STAT_TICK_MS;
 }
 
@@ -45,15 +45,15 @@ void tree_init(struct tree *tree, int proc) {
     tree->proc = proc;
     tree->own = -1;
     tree->keep = 0;
-    tree->but = NULL;
+    tree->but = tree->no_daemon = NULL;
     tree->left = tree->spared_count = tree->program_count = 0;
     tree->changed = tree->unlisted = false;
     tree->since_ticks = 0;
     tree->mark = (struct tree_mark){0};
     if (waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) < 0)
         return;
-    tree->since_ticks = (uint64_t)now_ticks();
-    while (now_ticks() <= (int64_t)tree->since_ticks)
+    tree->since_ticks = (uint64_t)tree_now_ticks();
+    while (tree_now_ticks() <= (int64_t)tree->since_ticks)
         poll(NULL, 0, STAT_TICK_MS);
 }
 
@@ -62,6 +62,11 @@ bool tree_spare(struct tree *tree, pid_t pid) {
         return false;
     tree->spared[tree->spared_count++] = pid;
     return true;
+}
+
+void tree_spare_daemons(struct tree *tree, pid_t session, const char *name) {
+    tree->session = session;
+    tree->no_daemon = name;
 }
 
 /* Sleeps for `pause_ms`, but not beyond `deadline_ms`. */
@@ -88,6 +93,11 @@ static void gather_running(struct tree *tree, int64_t deadline_ms) {
     tree_walk(tree, 0);
     if (tree->changed)
         gather(tree, 0, clock_earlier(deadline_ms, clock_now_ms() + AGREE_MS));
+}
+
+void tree_list_all(struct tree *tree) {
+    begin_search(tree);
+    gather_running(tree, CLOCK_NEVER);
 }
 
 /* Returns true if the signal has reached the process. */
@@ -310,17 +320,14 @@ static unsigned add_names(struct tree *tree, char *out, size_t bytes, unsigned l
 
 enum whom { ALL, KILLABLE, IN_SESSION, OUTSIDE_SESSION };
 
-/* A process whose session cannot be told is not taken for a daemon. */
 static bool is_meant(struct tree *tree, struct tree_member *member, enum whom whom, pid_t session) {
     struct tree_sight sight;
-    pid_t own;
     bool meant;
     int dir;
 
     if (whom == ALL || whom == KILLABLE)
         return whom == ALL || !is_unkillable(member);
-    own = getsid(member->pid);
-    if (own < 0 || own == session)
+    if (!tree_is_daemon(member->pid, session))
         return whom == IN_SESSION;
     if (whom == IN_SESSION || !tree_walk_open(tree, member, &dir, &sight))
         return false;
@@ -337,8 +344,7 @@ static void write_names(struct tree *tree, enum whom whom, pid_t session, char *
     if (!bytes)
         return;
     *out = '\0';
-    begin_search(tree);
-    gather_running(tree, CLOCK_NEVER);
+    tree_list_all(tree);
     for (unsigned i = 0; i < tree->count; i++) {
         struct tree_member *member = &tree->members[i];
 

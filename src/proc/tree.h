@@ -55,6 +55,8 @@
 #define TREE_NEAR     256 /* processes that are listed without a mapping; a power of two */
 #define TREE_SPARED   16
 #define TREE_PROGRAMS 2
+#define TREE_HEIRS    1024
+#define TREE_SIGNALS  32 /* higher than every signal that is passed on */
 
 enum tree_how { TREE_UNTRIED, TREE_BY_CHILDREN, TREE_BY_SCAN };
 
@@ -80,6 +82,28 @@ struct tree_member {
     enum tree_state state;
     bool told;   /* signalled already, when it was found */
     bool listed; /* its parent has listed it in this look */
+    bool stopped;
+    bool passes; /* tree_pass_through(): its children get the signal */
+};
+
+/* A process that gets the signals which are meant for a shell above it. Sets of signals have the
+ * bit 1 << N for signal N. */
+struct tree_heir {
+    uint64_t born_ticks;
+    pid_t pid;
+    uint32_t told;    /* the signals that it has had */
+    uint32_t ignored; /* ... and those that it ignored before the first of them */
+    bool judged;      /* it has lost its parent, and `deaf` is set */
+    bool deaf;
+};
+
+/* The caller sets `session` before each use; all else is private, and begins as 0. */
+struct tree_heirs {
+    pid_t session;           /* a process in another session is a daemon, and no heir */
+    pid_t had[TREE_SIGNALS]; /* see tree_note_signal() */
+    uint64_t until_ticks;    /* a younger process may have started because of a signal */
+    unsigned count;
+    struct tree_heir all[TREE_HEIRS];
 };
 
 /* What our descendants inherit if we are no subreaper. */
@@ -105,6 +129,8 @@ struct tree {
     unsigned program_count;
     pid_t spared[TREE_SPARED];
     unsigned spared_count;
+    const char *no_daemon; /* see tree_spare_daemons(); NULL: daemons are in the tree */
+    pid_t session;
     bool changed;
     bool unlisted;  /* some of our own children, or of the marked processes, could not be listed */
     bool vanished;  /* a process that may have had the mark has ended, or hid it, in this scan */
@@ -150,6 +176,27 @@ void tree_hold(struct tree *tree);
 /* Takes the child `pid` (a guard, a hook) and its descendants out of the tree. Returns false if
  * there are TREE_SPARED of them already. */
 bool tree_spare(struct tree *tree, pid_t pid);
+
+/* Takes the daemons out of the tree: the processes in other sessions than `session`. One called
+ * `name` stays if it is found through its parent, as it may have children in `session`. */
+void tree_spare_daemons(struct tree *tree, pid_t session, const char *name);
+
+/* Notes that there is a new signal for the heirs, and which process group has it already (-1:
+ * none). Call it before the next two functions send that signal. */
+void tree_note_signal(struct tree_heirs *heirs, int signo, pid_t had);
+
+/* If our child `command` is `sh -c TEXT` without a trap, sends `signo` to its children, and so on
+ * through further such shells. */
+void tree_pass_through(struct tree *tree, struct tree_heirs *heirs, pid_t command, int signo);
+
+/* Notes that a signal has just ended the command. */
+void tree_note_death(struct tree_heirs *heirs);
+
+/* Sends each of `signals` once to each heir: a descendant that has lost its parent, and is older
+ * than the signal. Its own children get nothing while it lives, so that it can finish its work. A
+ * new heir that ignores all signals of `deaf` is left out, unless `deaf` is 0. Returns true if an
+ * heir lives. Call it again whenever one may have ended. */
+bool tree_pass_on(struct tree *tree, struct tree_heirs *heirs, uint32_t signals, uint32_t deaf);
 
 /* Sends `signo` once to every descendant that lives now, but not to processes that only start
  * because of the signal: what a trap runs must be able to finish. Returns how many it reached. If

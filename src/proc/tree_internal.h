@@ -19,6 +19,15 @@ struct tree_sight {
 /* Sets tree->proc and tree->how, unless they are known already. */
 void tree_find_how(struct tree *tree);
 
+/* Returns the time as /proc/PID/stat gives the start of a process. */
+int64_t tree_now_ticks(void);
+
+/* Makes a new list of the whole tree, which runs on meanwhile. */
+void tree_list_all(struct tree *tree);
+
+/* Returns true if the process is in another session; false also if that cannot be told. */
+bool tree_is_daemon(pid_t pid, pid_t session);
+
 /* Opens /proc/PID. Returns -1 with errno if that failed. The descriptor keeps meaning this process,
  * or nothing, even if another process gets the pid. */
 int tree_proc_open(const struct tree *tree, pid_t pid);

@@ -17,6 +17,18 @@ static bool is_spared(const struct tree *tree, pid_t pid) {
     return false;
 }
 
+bool tree_is_daemon(pid_t pid, pid_t session) {
+    pid_t own = getsid(pid);
+
+    return own >= 0 && own != session;
+}
+
+/* With a mark, the children of a spared process are found all the same. */
+static bool is_spared_daemon(const struct tree *tree, pid_t pid, const struct tree_sight *sight) {
+    return tree->no_daemon && !sight->dead && tree_is_daemon(pid, tree->session) &&
+           (tree_has_mark(tree) || strcmp(sight->comm, tree->no_daemon) != 0);
+}
+
 static bool is_in(const struct tree *tree, pid_t pid) {
     const struct tree_member *member = tree_list_find(tree, pid);
 
@@ -207,8 +219,10 @@ static bool judge(struct tree *tree, struct tree_member *member, const struct tr
     }
     member->born_ticks = sight->born_ticks;
     member->parent = sight->parent;
-    if (ours && (is_spared(tree, member->pid) ||
-                 (tree->since_ticks && sight->born_ticks <= tree->since_ticks)))
+    member->stopped = sight->state == 'T';
+    if (is_spared_daemon(tree, member->pid, sight) ||
+        (ours && (is_spared(tree, member->pid) ||
+                  (tree->since_ticks && sight->born_ticks <= tree->since_ticks))))
         become(tree, member, TREE_APART);
     else if (sight->dead)
         bury(tree, member);

@@ -17,7 +17,7 @@ static struct shared *shared;
 static struct guard guard;
 static struct all_evidence evidence;
 static pid_t command, ear;
-static bool to_group;
+static enum guard_way way;
 
 /* A process that does nothing, in our group or in one of its own. */
 static pid_t start(bool apart) {
@@ -69,8 +69,8 @@ static void ear_gets(int signo, pid_t sender, int64_t ago_ms) {
 static int sent(int signo) {
     int count = 0, next;
 
-    while ((next = guard_next_signal(&guard, command, &to_group)) != 0)
-        count += next == signo;
+    while ((next = guard_next_signal(&guard, command, &way)) != 0)
+        count += next == signo && way != GUARD_NOWHERE;
     return count;
 }
 
@@ -206,7 +206,7 @@ static void without_end(void) {
 
     begin();
     front_gets(SIGUSR1, SENDER, false);
-    for (; count < 1000 && guard_next_signal(&guard, command, &to_group) != 0; count++)
+    for (; count < 1000 && guard_next_signal(&guard, command, &way) != 0; count++)
         guard_put_note(&shared->passed, &(struct note){.signo = SIGUSR1, .sender = SENDER});
     check(count == 1, "a stream of signals does not keep GUARD from its loop");
 }

@@ -1,0 +1,208 @@
+/* tree_heirs.c - passes a signal on to the processes that a shell has not passed it on to. */
+#include <fcntl.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/file.h"
+#include "base/text.h"
+#include "proc/tree_internal.h"
+
+enum {
+    LINE_BYTES = 4096, /* a longer text of sh -c is not read */
+    LOOKS = 8
+};
+
+static bool is_shell(const char *path) {
+    static const char *const names[] = {"ash", "bash", "dash", "fish", "ksh", "mksh", "sh", "zsh"};
+    const char *slash = strrchr(path, '/');
+
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        if (strcmp(slash ? slash + 1 : path, names[i]) == 0)
+            return true;
+    return false;
+}
+
+/* Returns true if the process is `sh -c TEXT`, or a subshell of that, and TEXT sets no trap. Shells
+ * catch SIGINT with and without a trap, so only the text can tell. */
+static bool is_plain_shell(int dir) {
+    char line[LINE_BYTES];
+    ssize_t length = file_read_small_at(dir, "cmdline", line, sizeof line);
+    const char *word = line, *end = line + length;
+    bool has_text = false;
+
+    if (length <= 0 || length == sizeof line - 1)
+        return false;
+    if (strstr(word, "busybox"))
+        word += strlen(word) + 1;
+    if (word >= end || !is_shell(word))
+        return false;
+    while ((word += strlen(word) + 1) < end && *word == '-')
+        has_text = has_text || (word[1] != '-' && strchr(word, 'c'));
+    if (!has_text || word >= end)
+        return false;
+    for (const char *at = word; (at = strstr(at, "trap ")) != NULL; at++)
+        if (at == word || strchr(" \t\n;&|({", at[-1]))
+            return false;
+    return true;
+}
+
+/* A file_take_line: reads which signals a process ignores. */
+static bool take_ignored(void *arg, const char *line) {
+    static const char label[] = "SigIgn:";
+    bool found = text_begins(line, label);
+
+    if (found) /* there, signal 1 is bit 0 */
+        *(uint32_t *)arg = (uint32_t)(strtoull(line + strlen(label), NULL, 16) << 1);
+    return !found;
+}
+
+/* Forgets the heirs that have ended. Returns true if there were any. */
+static bool prune(const struct tree *tree, struct tree_heirs *heirs) {
+    unsigned before = heirs->count;
+
+    for (unsigned i = heirs->count; i-- > 0;) {
+        const struct tree_member *member = tree_list_find(tree, heirs->all[i].pid);
+
+        if (!member || member->state != TREE_MEMBER ||
+            member->born_ticks != heirs->all[i].born_ticks)
+            heirs->all[i] = heirs->all[--heirs->count];
+    }
+    return heirs->count < before;
+}
+
+static struct tree_heir *find(struct tree_heirs *heirs, pid_t pid) {
+    for (unsigned i = 0; i < heirs->count; i++)
+        if (heirs->all[i].pid == pid)
+            return &heirs->all[i];
+    return NULL;
+}
+
+/* Returns NULL if there is no room. The member then has to wait until another heir has ended. */
+static struct tree_heir *add(struct tree_heirs *heirs, const struct tree_member *member, int dir) {
+    struct tree_heir *heir = &heirs->all[heirs->count];
+
+    if (heirs->count == TREE_HEIRS)
+        return NULL;
+    heirs->count++;
+    *heir = (struct tree_heir){.pid = member->pid, .born_ticks = member->born_ticks};
+    file_read_lines(dir, "status", take_ignored, &heir->ignored);
+    return heir;
+}
+
+/* Sends the heir those of `signals` that it has not had. */
+static void tell(const struct tree_heirs *heirs, struct tree_heir *heir, uint32_t signals,
+                 const struct tree_member *member, int dir) {
+    for (int signo = TREE_SIGNALS - 1; signo > 0; signo--) {
+        pid_t had = heirs->had[signo];
+
+        if (signals & ~heir->told & 1U << signo && (had < 0 || had != getpgid(heir->pid))) {
+            tree_walk_send(member, dir, signo);
+            if (member->stopped) /* only then can it handle the signal */
+                tree_walk_send(member, dir, SIGCONT);
+        }
+    }
+    heir->told |= signals;
+}
+
+/* Returns the member's /proc/PID, which the caller closes; -1 if it is hidden, or a daemon. */
+static int open_in_session(struct tree *tree, struct tree_member *member, pid_t session) {
+    struct tree_sight sight;
+    int dir = -1;
+
+    if (!tree_is_daemon(member->pid, session))
+        tree_walk_open(tree, member, &dir, &sight);
+    return dir;
+}
+
+void tree_note_signal(struct tree_heirs *heirs, int signo, pid_t had) {
+    heirs->had[signo] = had;
+    heirs->until_ticks = (uint64_t)tree_now_ticks();
+    for (unsigned i = 0; i < heirs->count; i++)
+        heirs->all[i].told &= ~(1U << signo);
+}
+
+void tree_note_death(struct tree_heirs *heirs) {
+    heirs->until_ticks = (uint64_t)tree_now_ticks();
+}
+
+/* Parents come before their children on the list. */
+void tree_pass_through(struct tree *tree, struct tree_heirs *heirs, pid_t command, int signo) {
+    int dir = tree_proc_open(tree, command);
+    bool is_plain = dir >= 0 && is_plain_shell(dir);
+
+    if (dir >= 0)
+        close(dir);
+    if (!is_plain)
+        return;
+    tree_list_all(tree);
+    prune(tree, heirs);
+    for (unsigned i = 0; i < tree->count; i++) {
+        struct tree_member *member = &tree->members[i];
+        const struct tree_member *parent = tree_list_find(tree, member->parent);
+        struct tree_heir *heir = find(heirs, member->pid);
+
+        member->passes = member->pid == command;
+        if (!parent || !parent->passes || (dir = open_in_session(tree, member, heirs->session)) < 0)
+            continue;
+        member->passes = is_plain_shell(dir);
+        if (heir || (heir = add(heirs, member, dir)) != NULL)
+            tell(heirs, heir, 1U << signo, member, dir);
+        close(dir);
+    }
+    tree_list_clear(tree);
+}
+
+static bool is_orphan(const struct tree *tree, const struct tree_member *member) {
+    const struct tree_member *parent = tree_list_find(tree, member->parent);
+
+    return !parent || (parent->state != TREE_MEMBER && parent->state != TREE_HIDDEN);
+}
+
+/* Returns true if the member is a living heir that is not deaf. */
+static bool pass_to(struct tree *tree, struct tree_heirs *heirs, struct tree_member *member,
+                    uint32_t signals, uint32_t deaf) {
+    struct tree_heir *heir = find(heirs, member->pid);
+    bool awaited;
+    int dir;
+
+    if (!heir && member->born_ticks > heirs->until_ticks)
+        return false;
+    dir = open_in_session(tree, member, heirs->session);
+    if (dir < 0)
+        return false;
+    if (!heir)
+        heir = add(heirs, member, dir);
+    if (heir && !heir->judged) {
+        heir->judged = true;
+        heir->deaf = deaf && (heir->ignored & deaf) == deaf;
+    }
+    awaited = heir && !heir->deaf;
+    if (awaited && signals & ~heir->told) {
+        tell(heirs, heir, signals, member, dir);
+        heirs->until_ticks = (uint64_t)tree_now_ticks(); /* it may have forked until now */
+    }
+    close(dir);
+    return awaited;
+}
+
+/* The children of an heir that ends during a look may be missed in that look. */
+bool tree_pass_on(struct tree *tree, struct tree_heirs *heirs, uint32_t signals, uint32_t deaf) {
+    bool lives = false, ended = true;
+
+    for (int looks = 0; !lives && ended && looks < LOOKS; looks++) {
+        tree_list_all(tree);
+        ended = prune(tree, heirs);
+        for (unsigned i = 0; i < tree->count; i++) {
+            struct tree_member *member = &tree->members[i];
+
+            if (member->state != TREE_MEMBER || !is_orphan(tree, member))
+                continue;
+            lives = pass_to(tree, heirs, member, signals, deaf) || lives;
+            ended = ended || member->state != TREE_MEMBER;
+        }
+        tree_list_clear(tree);
+    }
+    return lives;
+}
