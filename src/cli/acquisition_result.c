@@ -4,9 +4,11 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/text.h"
 #include "keep/event_log.h"
 #include "keep/turn.h"
 #include "lock/history.h"
@@ -86,20 +88,43 @@ static void say_superseded(const struct acquisition *acq, const struct context *
     message_error_with(&ctx->messages, why, status, members);
 }
 
-/* Returns true if standard output looks as `>FILE` leaves it. Debian's cron gives each job an empty
- * file without a name, and a file that is standard error, too, is a log. */
-static bool is_output_emptied(void) {
+/* systemd opens the file of StandardOutput=file: as `>` does, but does not empty it. Emptying would
+ * have set the file's time. */
+static bool is_log_of_unit(const struct acquisition *acq, const struct context *ctx,
+                           const struct stat *output) {
+    const char *started = getenv("SYSTEMD_EXEC_PID");
+    unsigned long long pid;
+
+    return started && text_number(started, LONG_MAX, &pid) && (long)pid == acq->pid &&
+           output->st_mtime < ctx->found->began_wall_ms / 1000 - 1;
+}
+
+/* Returns true if standard output looks as `>FILE` leaves it. The size tells nothing, because the
+ * holder may have written to the file since. Debian's cron gives each job an empty file without a
+ * name, and a file that is standard error, too, is a log. */
+static bool is_output_emptied(const struct acquisition *acq, const struct context *ctx) {
     struct stat output, errors;
 
-    if (fstat(STDOUT_FILENO, &output) != 0 || !S_ISREG(output.st_mode) || output.st_size ||
-        !output.st_nlink || fcntl(STDOUT_FILENO, F_GETFL) & O_APPEND)
+    if (fstat(STDOUT_FILENO, &output) != 0 || !S_ISREG(output.st_mode) || !output.st_nlink ||
+        (fcntl(STDOUT_FILENO, F_GETFL) & (O_ACCMODE | O_APPEND)) != O_WRONLY ||
+        lseek(STDOUT_FILENO, 0, SEEK_CUR) != 0 || is_log_of_unit(acq, ctx, &output))
         return false;
     return fstat(STDERR_FILENO, &errors) != 0 || errors.st_dev != output.st_dev ||
            errors.st_ino != output.st_ino;
 }
 
-/* The shell opens the file before vlock starts, so a skipped run destroys the output of the one
- * that has done the job. */
+/* Returns true if a run has not come to its command: it was skipped, or the store, a loss or a
+ * signal has ended its wait. A command that cannot start would empty its file without vlock, too.
+ */
+static bool is_left_out(const struct acquisition *acq, enum outcome outcome, int status) {
+    bool cannot_start =
+        outcome == FAILED && (status == EXIT_NOT_FOUND || status == EXIT_CANNOT_EXECUTE);
+
+    return acq->program && outcome != DONE && !cannot_start;
+}
+
+/* The shell opens the file before vlock starts, so a run that is left out destroys the output of
+ * the one that does the job, or has done it. */
 static void warn_of_emptied(const struct context *ctx) {
     struct messages messages = acquisition_job_messages(ctx);
     char path[PATH_MAX] = "";
@@ -124,7 +149,7 @@ int acquisition_status(const struct acquisition *acq, const struct context *ctx,
     int status = status_of(acq, ctx, outcome, why);
     bool is_hushed = outcome == HELD && (ctx->messages.quiet || status == 0);
 
-    if (outcome == HELD && ctx->options->value[OPT_ONCE] && is_output_emptied())
+    if (is_left_out(acq, outcome, status) && is_output_emptied(acq, ctx))
         warn_of_emptied(ctx);
     /* -n keeps it from joining the queue, and only a waiter stops a holder. */
     if (outcome == HELD && !declined && !acq->deadlock && acq->job.preempts && !acq->wait_ms &&

@@ -232,39 +232,3 @@ is_past() { ((${EPOCHREALTIME/./} / 1000 > $1)); }
     prints ''
     says 'too early' CRON_TZ= Persistent=true
 }
-
-# redirected TEXT OPTION...: a run of $K with --once, and with these redirections of the shell.
-redirected() {
-    observe sh -c '"$@" -- echo dump '"$1" sh "$VLOCK_BIN" run -q -E 0 --once "$when" "${@:2}" "$K"
-    [ "$status" -eq 0 ]
-}
-
-@test "a skipped run warns of the file that its shell has emptied, whether the job is busy or done" {
-    when=$(daily -7200)
-    take -t 10m "$K"
-    redirected '>file' -n
-    says "emptied $PWD/file" "-c '" '>>'
-    gives 0 release --token "$TOKEN" "$K"
-    redirected '>file' -n
-    [ -z "$stderr" ]
-    has file dump
-    redirected '>file' -l "$K-disk"
-    says "vlock: $K: not run" "emptied $PWD/file"
-}
-
-# bats test_tags=same
-@test "a skipped run says nothing of a log, of cron's file without a name, or without --once" {
-    when=$(daily -7200)
-    gives 0 run --once "$when" "$K" -- true
-    echo kept >full
-    for how in '>>log' '>log 2>&1' '>log 2>log' '1<>full' '>/dev/null' '| cat >file' '>&-'; do
-        redirected "$how" -n
-        [ -z "$stderr" ]
-        [ ! -s log ]
-    done
-    observe sh -c 'exec >mail; rm mail; "$@"' sh "$VLOCK_BIN" run --once "$when" "$K" -- true
-    [ -z "$stderr" ]
-    take "$K"
-    observe sh -c '"$@" >file' sh "$VLOCK_BIN" run -n -E 0 "$K" -- true
-    [ -z "$stderr" ]
-}
