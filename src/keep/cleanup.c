@@ -86,24 +86,36 @@ void cleanup_tell(struct guard_told *told, const struct lock_set *locks) {
     }
 }
 
-/* Returns true if FRONT must release the lock, or keep it for `left_ms` more. If another process
- * may have our token, only the id or the fence shows that the lock is still that of GUARD. */
-static bool is_left(const struct cleanup *cleanup, struct set_member *member,
-                    const struct guard_grant *grant, int64_t left_ms, int64_t deadline_ms) {
+/* Takes over the grants that GUARD had. FRONT knows nothing of their leases. A request needs the id
+ * if another process may have our token, and to learn that the command has released a lock. */
+static void inherit(const struct cleanup *cleanup, const struct guard_told *told) {
+    for (unsigned i = 0; i < cleanup->locks->count; i++) {
+        struct set_member *member = &cleanup->locks->members[i];
+        struct lock *lock = &member->lock;
+
+        lock->fence = told->grants[i].fence;
+        if (!told->grants[i].armed)
+            continue;
+        member->state = MEMBER_HELD;
+        lock->at->store->proven = true;
+        lease_given(&lock->life.lease, lock->ttl_ms, clock_now_ms(), TTL_NONE, false);
+        if (!cleanup->ours || cleanup->locks->count > 1)
+            memcpy(lock->id, told->grants[i].id, sizeof lock->id);
+    }
+}
+
+/* Returns true if FRONT may keep the lock for the rest of --hold-for. That request has no id, so if
+ * another process may have our token, only the fence shows that the lock is still that of GUARD. */
+static bool is_left(const struct cleanup *cleanup, struct set_member *member, int64_t deadline_ms) {
     struct request request = {.kind = ASK_PEEK, .token = member->lock.token};
     struct store_event *peek = &member->released;
 
-    if (!grant->armed)
-        return false;
     if (cleanup->ours)
-        return true;
-    memcpy(member->lock.id, grant->id, sizeof member->lock.id);
-    if (!left_ms)
         return true;
     peek->outcome =
         turn_ask(member->lock.at, cleanup->loop, &request, deadline_ms, &peek->answer, &peek->why);
     if (peek->outcome == DONE)
-        return peek->answer.fence == grant->fence;
+        return peek->answer.fence == member->lock.fence;
     return peek->outcome == LOST && (peek->answer.stopping || member->lock.limit > 1);
 }
 
@@ -121,20 +133,19 @@ static void withdraw(const struct cleanup *cleanup, const struct guard_told *tol
     }
 }
 
-/* Releases the locks, or keeps them for the rest of --hold-for. */
-static void release(const struct cleanup *cleanup, const struct guard_told *told) {
+/* Releases the locks, or keeps them until `hold_until`. */
+static void release(const struct cleanup *cleanup, const struct guard_told *told,
+                    int64_t hold_until) {
     struct lock_set *locks = cleanup->locks;
-    struct store *store = locks->members->lock.at->store;
-    int64_t left_ms = told->hold_until > clock_now_ms() ? told->hold_until - clock_now_ms() : 0;
+    int64_t left_ms = hold_until > clock_now_ms() ? hold_until - clock_now_ms() : 0;
     int64_t deadline_ms = connect_deadline_ms(cleanup->connect);
     struct error why;
 
     loop_take_signals(cleanup->loop, NULL, NULL, &why); /* no signal stops this */
-    for (unsigned i = 0; i < locks->count; i++) {
-        store->proven = store->proven || told->grants[i].armed;
-        if (is_left(cleanup, &locks->members[i], &told->grants[i], left_ms, deadline_ms))
-            locks->members[i].state = MEMBER_HELD;
-    }
+    for (unsigned i = 0; i < locks->count && left_ms; i++)
+        if (locks->members[i].state == MEMBER_HELD &&
+            !is_left(cleanup, &locks->members[i], deadline_ms))
+            locks->members[i].state = MEMBER_FREE;
     if (store_must_keep(cleanup->job)) /* GUARD was due before its lease would end */
         success_record(locks, cleanup->loop, NULL, cleanup->messages,
                        success_deadline_ms(told->due_ms));
@@ -188,14 +199,37 @@ static void say_left(const struct cleanup *cleanup, const struct guard_told *tol
     cleanup_say_kept(cleanup->messages, &member->lock, kept);
 }
 
+/* Decides the result, and has the releases record it. Returns the lock whose loss has decided it,
+ * with the reason in *why; or NULL. Once the run is `over`, GUARD has decided, and a lock that is
+ * gone may be one that GUARD has released. */
+static const struct lock *settle_and_release(const struct cleanup *cleanup,
+                                             const struct guard_told *told, struct error *why) {
+    struct run_end *recorded = &cleanup->job->result, end;
+    int64_t hold_until = told->hold_until;
+    const struct lock *lost = NULL;
+
+    if (told->known && !told->over)
+        lost = turn_check_set(cleanup->locks, cleanup->loop, connect_deadline_ms(cleanup->connect),
+                              why);
+    if (lost)
+        history_run_end(recorded, "lost", EXIT_NOT_OWNED);
+    end = *recorded;
+    if (lost)
+        set_end_lost(cleanup->locks, recorded, &hold_until);
+    if (cleanup->locks->is_pool && !told->running && !told->over)
+        history_run_end(recorded, "busy", -1); /* the store keeps its last result */
+    release(cleanup, told, hold_until);
+    *recorded = end;
+    return lost;
+}
+
 void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told *told) {
+    struct messages of_lost = *cleanup->messages;
+    const struct lock *lost = NULL;
     bool dead = told->over;
-    struct run_end end;
+    struct error why;
 
     settle_end(&cleanup->job->result, told);
-    end = cleanup->job->result;
-    if (cleanup->locks->is_pool && !told->running && !told->over)
-        history_run_end(&cleanup->job->result, "busy", -1); /* the store keeps its last result */
     cleanup->job->delay_ms = told->delay_ms;
     if (told->beside)
         tree_spare(cleanup->tree, told->beside);
@@ -204,13 +238,15 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told 
         tree_kill_but(cleanup->tree, GUARD_NAME, told->due_ms);
         dead = tree_kill(cleanup->tree, clock_after(clock_now_ms(), KILLED_WITHIN_MS));
     }
-    for (unsigned i = 0; i < cleanup->locks->count; i++)
-        cleanup->locks->members[i].lock.fence = told->grants[i].fence;
+    inherit(cleanup, told);
     if (dead && !cleanup->borrowed)
-        release(cleanup, told);
-    cleanup->job->result = end;
+        lost = settle_and_release(cleanup, told, &why);
     /* Only now: stderr may be a pipe that nobody reads. */
     say_killed(cleanup, told, dead);
+    if (lost) {
+        of_lost.name = lost->name;
+        message_error(&of_lost, &why);
+    }
     for (unsigned i = 0; i < cleanup->locks->count; i++) {
         struct set_member *member = &cleanup->locks->members[i];
 

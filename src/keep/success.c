@@ -94,6 +94,8 @@ void success_record(struct lock_set *locks, struct loop *loop, struct guard *gua
 
     if (ends_ms == CLOCK_NEVER)
         ends_ms = deadline_ms;
+    if (guard && guard_was_asked_to_end(guard, false)) /* during turn_check_set() */
+        stop_ms = clock_now_ms() + SIGNALLED_MS;
     loop_take_signals(loop, on_signal, guard, NULL);
     set_release(locks, 0, deadline_ms);
     while (set_has(locks, MEMBER_RELEASING) || again_ms != CLOCK_NEVER) {

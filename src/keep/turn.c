@@ -120,3 +120,52 @@ enum outcome turn_release_set(struct lock_set *set, struct loop *loop, int64_t l
     }
     return STOPPED;
 }
+
+static bool is_checking(const struct lock_set *set) {
+    for (unsigned i = 0; i < set->count; i++)
+        if (set->members[i].lock.changes)
+            return true;
+    return false;
+}
+
+/* A loop_on_signal. */
+static bool wakes(void *arg, const struct signalfd_siginfo *info) {
+    (void)arg;
+    (void)info;
+    return true;
+}
+
+const struct lock *turn_check_set(struct lock_set *set, struct loop *loop, int64_t deadline_ms,
+                                  struct error *why) {
+    enum { SIGNALLED_MS = 2000 };
+    const struct lock *lost = NULL;
+    struct lock_event event;
+
+    if (set->count == 1)
+        return NULL;
+    for (unsigned i = 0; i < set->count; i++) {
+        struct lock *lock = &set->members[i].lock;
+
+        if (set->members[i].state == MEMBER_HELD)
+            lock_change(lock, ASK_RENEW, lock->ttl_ms, lock->id, deadline_ms);
+    }
+    loop_take_signals(loop, wakes, NULL, NULL);
+    while (is_checking(set)) {
+        enum wake wake;
+
+        if (loop->signalled)
+            deadline_ms = clock_earlier(deadline_ms, clock_now_ms() + SIGNALLED_MS);
+        wake = turn_next(set->members->lock.at->store, loop, deadline_ms, &event);
+        if (wake == WAKE_DEADLINE)
+            break;
+        if (wake != WAKE_READY)
+            continue;
+        set_hear(set, &event);
+        if (!lost && event.by.outcome == LOST && event.by.answer.fate != FATE_RELEASED) {
+            lost = event.lock;
+            turn_released(lost, &event.by, why);
+        }
+    }
+    loop_take_signals(loop, NULL, NULL, NULL);
+    return lost;
+}

@@ -53,6 +53,13 @@ enum outcome turn_release(struct lock *lock, struct loop *loop, int64_t leave_ms
 enum outcome turn_release_set(struct lock_set *set, struct loop *loop, int64_t leave_ms,
                               int64_t deadline_ms, struct error *why);
 
+/* After the command of a run with several grants has ended: asks in one round trip whether all that
+ * are HELD are still ours. Returns one that is not, with the reason in *why; or NULL. A grant that
+ * the command has released is not lost. Without an answer by `deadline_ms`, or two seconds after a
+ * signal, the lease counts. A single grant is not asked for, because its release tells the same. */
+const struct lock *turn_check_set(struct lock_set *set, struct loop *loop, int64_t deadline_ms,
+                                  struct error *why);
+
 /* Returns how the release of `lock` has ended with `by`, as turn_release() does. */
 enum outcome turn_released(const struct lock *lock, const struct store_event *by,
                            struct error *why);

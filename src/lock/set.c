@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "lock/history.h"
 
 struct lock *set_next_wanted(const struct lock_set *set) {
     struct lock *next = NULL;
@@ -65,6 +66,13 @@ static void hear_released(struct set_member *member, const struct store_event *b
     member->released = *by;
 }
 
+static void hear_lost(struct set_member *member, const struct store_event *by) {
+    bool is_stopped = by->answer.stopping || by->answer.fate == FATE_STOPPED;
+
+    member->state = is_stopped ? MEMBER_STOPPED : MEMBER_FREE;
+    member->released = *by;
+}
+
 void set_hear(struct lock_set *set, const struct lock_event *event) {
     const struct store_event *by = &event->by;
 
@@ -76,8 +84,7 @@ void set_hear(struct lock_set *set, const struct lock_event *event) {
         if (event->news == LOCK_ACQUIRED)
             member->state = MEMBER_HELD;
         if (event->news == LOCK_LOST && by->news == STORE_ANSWERED && by->outcome == LOST)
-            member->state = by->answer.stopping || by->answer.fate == FATE_STOPPED ? MEMBER_STOPPED
-                                                                                   : MEMBER_FREE;
+            hear_lost(member, by);
         if (event->news == LOCK_RELEASED)
             hear_released(member, by);
     }
@@ -130,6 +137,25 @@ void set_renew_now(struct lock_set *set) {
     for (unsigned i = 0; i < set->count; i++)
         if (set->members[i].state == MEMBER_HELD)
             lock_renew_by(&set->members[i].lock, 0);
+}
+
+void set_end_lost(const struct lock_set *set, struct run_end *end, int64_t *hold_until) {
+    if (!set->is_pool)
+        return;
+    *hold_until = 0;
+    if (set_has(set, MEMBER_STOPPED) || set_has(set, MEMBER_FREE))
+        history_run_end(end, "busy", -1); /* the store keeps its last result */
+}
+
+bool set_has_result(const struct lock_set *set) {
+    for (unsigned i = 0; i < set->count; i++) {
+        const struct set_member *member = &set->members[i];
+
+        if (member->lock.life.state == LIFE_RELEASED &&
+            (member->released.outcome == DONE || member->released.outcome == UNSURE))
+            return true;
+    }
+    return false;
 }
 
 static void release_member(struct set_member *member, int64_t leave_ms, int64_t deadline_ms) {

@@ -11,7 +11,11 @@
  *                          |  --the store says: stopped---> STOPPED
  *     HELD, STOPPED --set_release()--> RELEASING --answered, or not in time--> FREE
  *
- * A lock that is lost by time stays HELD: the store may still keep it for us. */
+ * A lock that is lost by time stays HELD: the store may still keep it for us.
+ *
+ * A run has one result, but each release records it in a step of its own, and no store takes a
+ * success back. So a run with several grants asks whether all are still its own before it releases
+ * any (turn_check_set()), and that answer decides. */
 #ifndef VLOCK_LOCK_SET_H
 #define VLOCK_LOCK_SET_H
 
@@ -30,8 +34,9 @@ enum member_state {
 struct set_member {
     struct lock lock; /* comes first, so the lock of an event is its member, too */
     enum member_state state;
-    struct store_event
-        released; /* how its last release has ended; outcome DONE if there was none */
+    /* How its last release has ended, or the answer LOST that has come instead. The outcome is DONE
+     * if there was neither. */
+    struct store_event released;
 };
 
 struct lock_set {
@@ -78,6 +83,13 @@ bool set_is_renewing(const struct lock_set *set);
 /* lock_watch(), and a renewal at once, for each lock that is HELD. */
 void set_watch(struct lock_set *set);
 void set_renew_now(struct lock_set *set);
+
+/* Call it if a run has lost a grant, before it releases the others. The other slots of a pool are
+ * of no use then: clears *hold_until, and leaves *end to a stop or a break that has recorded it. */
+void set_end_lost(const struct lock_set *set, struct run_end *end, int64_t *hold_until);
+
+/* After the releases: returns true if one of them has recorded the run's result, or may have. */
+bool set_has_result(const struct lock_set *set);
 
 /* Begins to release all locks that are not FREE, together. If `leave_ms` is not 0, lets those that
  * are HELD expire after that time instead. By `deadline_ms` none is RELEASING any more. */

@@ -62,14 +62,11 @@ is_done() {
     is_done
 }
 
-watches_both() { (($(grep -c ' HGET$' "$PROXY/log") >= 2)); }
-
 @test "another lock of the job is released if the server has refused that just before it took the success" {
     own_server
     start_proxy
     VLOCK_URL=$PROXY_URL enter A --once 1h -t 10m -l "$K-disk" "$K"
-    until_true 30 watches_both # so the next request for that lock is its release
-    rule instead "$K-disk" MISCONF Errors writing to the disk
+    rule instead result= MISCONF Errors writing to the disk # the job's own release comes last
     leave A
     has "$PROXY/log" fired
     is_free "$K-disk"

@@ -328,6 +328,26 @@ static enum outcome start(struct run *run, struct guard *guard, struct error *wh
 
 /* ---- releasing ---- */
 
+/* Decides the result of a run with several grants, before any release records it. If GUARD is
+ * killed before finish(), FRONT does this. */
+static void settle(struct run *run, struct guard *guard) {
+    struct supervised *s = &run->supervised;
+    struct messages messages = run->ctx.messages;
+    int64_t deadline_ms = connect_deadline_ms(&run->ctx.connect);
+    const struct lock *lost;
+    struct error why;
+
+    if (s->lease != LEASE_KEPT || s->stage == STAGE_STUCK)
+        return;
+    guard_due(guard, clock_after(deadline_ms, LATE_MS));
+    lost = turn_check_set(&run->acq.set, &run->ctx.loop, deadline_ms, &why);
+    if (!lost)
+        return;
+    s->lease = LEASE_LOST;
+    messages.name = lost->name;
+    message_error(&messages, &why);
+}
+
 /* Releases the locks or, with --hold-for, lets them expire when that time has passed. Either
  * records how the command has ended. */
 static void let_go(struct run *run, struct guard *guard) {
@@ -352,17 +372,21 @@ static void let_go(struct run *run, struct guard *guard) {
 }
 
 /* Says how the release of one lock has gone. An adopted lock was left to the shell instead, with
- * its full time to live. Either shows whether the lock was held to the end. */
+ * its full time to live. Either shows whether the lock was held to the end. But once another
+ * release has recorded the result, that result stands. */
 static void say_released(struct run *run, const struct set_member *member) {
     const struct answer *answer = &member->released.answer;
     struct messages messages = run->ctx.messages;
     const struct lock *lock = &member->lock;
     struct error why = {0};
     enum outcome outcome = turn_released(lock, &member->released, &why);
+    bool is_lost = outcome == LOST && (lock->adopted || answer->fate != FATE_RELEASED);
     char text[sizeof why.text + 80];
 
     messages.name = lock->name;
-    if (outcome == LOST && (lock->adopted || answer->fate != FATE_RELEASED)) {
+    if (is_lost && set_has_result(&run->acq.set)) {
+        message_warning(&messages, "the command exited, but then: %s", why.text);
+    } else if (is_lost) {
         run->lost = true;
         message_error(&messages, &why);
     } else if (outcome != DONE && lock->adopted) {
@@ -382,22 +406,13 @@ static void say_released(struct run *run, const struct set_member *member) {
                                       : "released after %s",
                       text);
     }
-    if (store_must_keep(&run->acq.job) && !lock->beside_job)
-        success_check(&messages, &member->released);
-}
-
-/* After the loss of a slot, the others are of no use. A stop or a break of that slot has recorded
- * the run's result already, with who did it. */
-static void end_pool(struct run *run) {
-    run->hold_until = 0;
-    if (set_has(&run->acq.set, MEMBER_STOPPED) || set_has(&run->acq.set, MEMBER_FREE))
-        history_run_end(&run->acq.job.result, "busy", -1);
 }
 
 /* Returns the exit status. After a loss, only a lock that stays for ever is worth another line. */
 static int release(struct run *run, struct guard *guard) {
     const struct supervised *s = &run->supervised;
     struct lock_set *set = &run->acq.set;
+    const struct messages of_job = acquisition_job_messages(&run->ctx);
     bool adopted = run->acq.lock->adopted, lost = s->lease == LEASE_LOST;
 
     history_run_end(&run->acq.job.result, supervised_outcome(s), supervised_status(s));
@@ -415,8 +430,8 @@ static int release(struct run *run, struct guard *guard) {
             success_check(&run->ctx.messages, &(struct store_event){.outcome = FAILED});
         return supervised_status(s);
     }
-    if (lost && set->is_pool)
-        end_pool(run);
+    if (lost)
+        set_end_lost(set, &run->acq.job.result, &run->hold_until);
     /* Also after a loss: if a lock is still ours, the next client need not wait. */
     let_go(run, guard);
     for (unsigned i = 0; i < set->count; i++) {
@@ -430,6 +445,8 @@ static int release(struct run *run, struct guard *guard) {
             (!lost || (lock_may_stay(&member->lock) && member->lock.ttl_ms == TTL_NONE)))
             say_released(run, member);
     }
+    if (store_must_keep(&run->acq.job))
+        success_check(&of_job, &set_job(set)->released);
     return run->lost ? EXIT_NOT_OWNED : supervised_status(s);
 }
 
@@ -509,6 +526,7 @@ static int guard_work_of(struct guard *guard, void *arg) {
     prepare_log(run);
     supervise(&run->supervised);
     loop_take_signals(&run->ctx.loop, NULL, NULL, &why); /* no signal stops the release */
+    settle(run, guard);
     status = finish(run, guard);
     step_end(&run->supervised.step);
     log_end(run, run->lost ? "lost" : supervised_outcome(&run->supervised), status);
