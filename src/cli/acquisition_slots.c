@@ -31,7 +31,8 @@ struct round {
     bool waits;
     bool is_crossed;    /* another client stands before one of our requests */
     unsigned held;      /* how many slots we have got */
-    int64_t granted_ms; /* when we heard of the last one */
+    int64_t first_ms;   /* when we heard of the first one */
+    int64_t granted_ms; /* ... and of the last one */
     int64_t trip_ms;    /* how long the store has taken to answer */
 };
 
@@ -61,8 +62,9 @@ static void end_round(struct acquisition *acq, struct context *ctx, struct round
 
 static void hear_grant(struct acquisition *acq, struct round *round,
                        const struct lock_event *event) {
-    round->held++;
     round->granted_ms = clock_now_ms();
+    if (!round->held++)
+        round->first_ms = round->granted_ms;
     acq->lock = event->lock;
     acq->holder = event->by.answer;
     for (unsigned i = 0; i < acq->set.count; i++)
@@ -114,6 +116,18 @@ static void hear(struct acquisition *acq, struct context *ctx, struct round *rou
     end_round(acq, ctx, round, by->outcome);
 }
 
+/* Returns true if all slots have come together, so that no answer is older than a check would be. A
+ * slot that was lost between two of our requests may have been granted to us again. */
+static bool is_of_one_piece(const struct acquisition *acq, const struct round *round) {
+    const struct set_member *members = acq->set.members;
+
+    for (unsigned i = 0; i < acq->set.count; i++)
+        for (unsigned j = 0; j < i; j++)
+            if (members[i].lock.slot == members[j].lock.slot)
+                return false;
+    return !acq->waited && round->granted_ms - round->first_ms < LOCK_WATCH_AFTER_MS;
+}
+
 /* Sends all requests, and waits until each has been granted or has ended. */
 static void play_round(struct acquisition *acq, struct context *ctx, struct round *round,
                        bool is_first, struct error *why) {
@@ -135,7 +149,7 @@ static void play_round(struct acquisition *acq, struct context *ctx, struct roun
         else
             end_round(acq, ctx, round, error_set(why, STOPPED, EXIT_BUSY, "stopped"));
     if (round->outcome == PENDING)
-        round->outcome = acquisition_confirm(acq, ctx, why); /* a lost slot may be granted again */
+        round->outcome = is_of_one_piece(acq, round) ? DONE : acquisition_confirm(acq, ctx, why);
 }
 
 /* Asks for the state of the pool, of which we hold nothing. DONE: it is in acq->holder. */

@@ -245,6 +245,18 @@ together() {
 }
 
 # bats test_tags=same
+@test "slots that come together are not checked again before the command starts" {
+    with_own_server
+    gives 0 run --slots 4 --take 2 "$K" -- true # the server learns the scripts
+    asks_once_for_each() {
+        cli config resetstat
+        gives 0 run --slots 4 --take 2 "$K" -- true
+        [ "$(questions)" -eq 6 ] # an acquire, a check and a release
+    }
+    until_true 30 asks_once_for_each # a stall between the two answers is worth the check
+}
+
+# bats test_tags=same
 @test "a release that fails is told once, not for each slot" {
     with_own_server
     large L 3 --connect-timeout 500ms
