@@ -56,12 +56,47 @@ static bool ends_grace(const struct eviction *e) {
     return e->kind == ASK_BREAK && !e->fence && e->seen.grace.left_ms;
 }
 
+/* The tokens of a run's slots differ only in their random part. */
+static bool is_same_run(const struct holding *a, const struct holding *b) {
+    struct token_holder one, other;
+
+    return token_read(*a->whose ? a->whose : a->token, &one) &&
+           token_read(*b->whose ? b->whose : b->token, &other) && one.pid == other.pid &&
+           one.made_ms == other.made_ms && strcmp(one.host, other.host) == 0 &&
+           strcmp(one.note, other.note) == 0;
+}
+
+/* If all `count` holders are slots of one run, chooses one and notes the rest. The one is being
+ * stopped already, or else has the run's VLOCK_FENCE. */
+static bool choose_run(struct eviction *e, const struct holding *holders, unsigned count) {
+    const struct holding *chosen = &holders[count - 1];
+    size_t length;
+
+    for (unsigned i = 0; i < count; i++) {
+        if (count > RUN_LOCKS_MAX || !is_same_run(holders, &holders[i]))
+            return false;
+        if (holder_is_stopping(&holders[i]))
+            chosen = &holders[i];
+    }
+    for (unsigned i = 0; i < count; i++)
+        if (&holders[i] != chosen)
+            e->rest[e->rest_count++] = holders[i];
+    holder_of_share(&e->seen, chosen);
+    show(e);
+    length = strlen(e->shown);
+    snprintf(e->shown + length, sizeof e->shown - length, ", with %u slots", count);
+    return true;
+}
+
 /* e->seen is a group: replaces it by the share that is meant. */
 static enum outcome choose_share(struct eviction *e, const struct holding *holders,
                                  struct error *why) {
     unsigned count = report_holders(&e->seen, holders), all = e->seen.holding;
     char text[HOLDER_BYTES], who[HOLDER_BYTES];
 
+    if (e->kind == ASK_STOP && !e->fence && all > 1 && count == all &&
+        choose_run(e, holders, count))
+        return DONE;
     for (unsigned i = 0; i < count; i++) {
         if (e->fence ? holders[i].fence != e->fence : all > 1)
             continue;

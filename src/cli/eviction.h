@@ -27,11 +27,13 @@ struct eviction {
 
     struct context ctx;
     struct interrupt interrupt;
-    uint64_t fence;                 /* --fence; 0: not given */
-    char by[TOKEN_MAX_BYTES + 1];   /* names this process, with the note */
-    bool has_note;                  /* the user has chosen that note */
-    struct answer seen;             /* the holder that was chosen; ttl_ms 0: the lock is free */
-    char shown[HOLDER_BYTES + 128]; /* the same in words */
+    uint64_t fence;                     /* --fence; 0: not given */
+    char by[TOKEN_MAX_BYTES + 1];       /* names this process, with the note */
+    bool has_note;                      /* the user has chosen that note */
+    struct answer seen;                 /* the holder that was chosen; ttl_ms 0: the lock is free */
+    char shown[HOLDER_BYTES + 128];     /* the same in words */
+    struct holding rest[RUN_LOCKS_MAX]; /* `stop`: the other slots of that holder's run (--take) */
+    unsigned rest_count;
     bool spares; /* `break` ends only a grace period: the lock is free, or has several holders */
 };
 
@@ -39,7 +41,8 @@ enum outcome eviction_open(struct eviction *e, const struct options *options,
                            const struct child_found *found, struct error *why);
 
 /* DONE also if there is nothing to do, which it tells the user. FAILED/64: the holder needs
- * --foreign, or several hold the lock and --fence is missing. LOST/79: no holder has that fence. */
+ * --foreign, or several hold the lock and --fence is missing. For `stop`, the slots of one run are
+ * one holder. LOST/79: no holder has that fence. */
 enum outcome eviction_choose(struct eviction *e, struct error *why);
 
 /* HELD/75: the user has not said yes. FAILED/64: there is no terminal to ask on. STOPPED. */

@@ -214,6 +214,31 @@ together() {
     done
 }
 
+@test "stop without a fence takes the slots of a single run for one holder" {
+    STUBBORN=1 large L 3 --kill-after 4m
+    gives 64 stop "$K"
+    says 'with 3 slots' --yes
+    gives 64 break --yes "$K"
+    gives 75 stop --yes -w 0 --note operator "$K"
+    background "$VLOCK_BIN" stop --note operator "$K" # this one only waits, so it does not ask
+    until_true 30 has err waiting
+    rm hold.L
+    ends 0 $!
+    is_so "$K" '(.held | not) and .last_run.note == "operator"'
+    goes 79 L
+    gives 0 run --slots 4 --take 3 --hold-for 1h "$K" -- true
+    gives 0 stop --yes "$K"
+    is_free "$K"
+}
+
+@test "stop without a fence does not choose between two runs" {
+    large L 2
+    large M 2
+    gives 64 stop --yes "$K"
+    says --fence
+    leave L M
+}
+
 @test "a slot that is broken during the wait is taken again, and one that is stopped ends the run" {
     half_way
     fence_of_last() { "$VLOCK_BIN" status --json "$K" | jq '.holders | map(.fence) | max'; }

@@ -87,6 +87,25 @@ static enum outcome await_end(struct eviction *e, struct answer *marker, int64_t
     return error_set(why, HELD, EXIT_BUSY, "not stopped yet: %s", text);
 }
 
+/* Stops the other slots of a run, after the first has gone. A run that lives has released them by
+ * then, or is about to. But --hold-for may keep them, or the run may be dead. */
+static enum outcome stop_rest(struct eviction *e, int64_t deadline_ms, struct error *why) {
+    for (unsigned i = 0; i < e->rest_count; i++) {
+        const struct request request = {.kind = ASK_STOP,
+                                        .by = e->by,
+                                        .token = e->rest[i].token,
+                                        .fence = e->rest[i].fence};
+        struct answer marker;
+        enum outcome outcome = context_ask(&e->ctx, &request, &marker, why);
+
+        if (outcome == DONE && marker.stopping)
+            outcome = await_end(e, &marker, deadline_ms, why);
+        if (outcome != DONE && outcome != LOST)
+            return outcome;
+    }
+    return DONE;
+}
+
 static void warn_of_lapse(struct eviction *e, const char *span) {
     bool is_named = !store_is_marker(holder_process(&e->seen));
     char who[HOLDER_WHO_BYTES];
@@ -114,6 +133,8 @@ static enum outcome watch_stop(struct eviction *e, struct answer *marker, int64_
     if (wait_ms)
         message_note(&e->ctx.messages, "waiting: %s", text);
     outcome = await_end(e, marker, clock_after(began_ms, wait_ms), why);
+    if (outcome == DONE)
+        outcome = stop_rest(e, clock_after(began_ms, wait_ms), why);
     duration_span(text, clock_now_ms() - began_ms);
     if (outcome == DONE && clock_now_ms() >= lapses_ms)
         warn_of_lapse(e, text);
@@ -161,8 +182,10 @@ static enum outcome stop_holder(struct eviction *e, struct error *why) {
         return watch_stop(e, &marker, wait_ms, why);
     /* Only --hold-for has kept the lock. Or a reply was lost, and the holder has gone before the
      * request was sent again. */
-    message_note(&e->ctx.messages, "stopped: it was %s", e->shown);
-    return DONE;
+    outcome = stop_rest(e, clock_after(clock_now_ms(), wait_ms), why);
+    if (outcome == DONE)
+        message_note(&e->ctx.messages, "stopped: it was %s", e->shown);
+    return outcome;
 }
 
 int cmd_stop(const struct options *options, const struct child_found *found) {
