@@ -41,9 +41,10 @@ static void describe_holder(struct acquisition *acq, const struct waiter *first,
     bool has_share =
         holder_is_group(&acq->holder) && strcmp(acq->holder.holder, acq->lock->token) == 0;
     char holder[HOLDER_BYTES];
-    bool wants_second = reason && wants_slot(acq->lock) && lock_is_covered(acq->lock, &acq->holder);
+    bool is_covered = lock_is_covered(acq->lock, &acq->holder);
+    bool wants_second = reason && wants_slot(acq->lock) && is_covered && acq->take == 1;
 
-    if (reason && !lock_is_covered(acq->lock, &acq->holder))
+    if (reason && !is_covered)
         reason = acq->lock->limit > 1 ? NO_UPGRADE "take the outer lock with the same --slots"
                                       : NO_UPGRADE "take the outer lock without -s or --slots";
     else if (wants_second && !acq->holder.slot)

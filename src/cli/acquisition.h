@@ -29,9 +29,10 @@ struct acquisition {
     struct guard_told *told; /* in GUARD: where FRONT learns of each lock; else NULL */
     struct lock_terms terms;
     struct job job;
-    struct when when; /* of --once */
-    struct past past; /* what the store has told of earlier runs */
-    unsigned take;    /* --take: how many slots; at least 1 */
+    struct when when;                 /* of --once */
+    struct past past;                 /* what the store has told of earlier runs */
+    unsigned take;                    /* --take: how many slots; at least 1 */
+    char lent_slots[SET_SLOTS_BYTES]; /* those that acquisition_reenter() has found; or empty */
     struct lock_set set;
     struct further_lock *further;
     struct lock *lock; /* the lock that is waited for, or has failed; after DONE set_lead() */
@@ -109,6 +110,12 @@ void acquisition_check_ticks(const struct acquisition *acq, const struct context
 /* Returns HELD/75: a token around us holds acq->lock, as `held` says, and we cannot use it. */
 enum outcome acquisition_refuse(struct acquisition *acq, const struct answer *held,
                                 struct error *why);
+
+/* --reenter: a token around us holds the lock, as `held` says, and keeps out all whom we would.
+ * From here on the set is that one lock. With --take, its holder must have enough slots, or the
+ * whole lock; they go to acq->lent_slots. HELD/75: it has too few. FAILED, STOPPED. */
+enum outcome acquisition_reenter(struct acquisition *acq, struct context *ctx,
+                                 const struct answer *held, struct error *why);
 
 /* Acquires the locks again, if a lease has expired before the command could start. Returns the
  * same as acquisition_acquire(). */

@@ -1,4 +1,4 @@
-/* acquisition_slots.c - acquires the K slots of `run --take K`.
+/* acquisition_slots.c - acquires the K slots of `run --take K`, or finds those of its caller.
  *
  * To a store these are K clients, each with a token and a share. The run sends all K requests at
  * once, so they usually stand together in the queue, and nobody passes them. It keeps the slots
@@ -10,10 +10,12 @@
  * away. If it still gets only some, another run has asked at the same time. Each of them gives its
  * slots back and then looks again, so the last one to do that finds the room. */
 #include <stdio.h>
+#include <string.h>
 
 #include "base/clock.h"
 #include "cli/acquisition_internal.h"
 #include "keep/turn.h"
+#include "lock/enclosing.h"
 #include "lock/holder.h"
 
 enum {
@@ -199,7 +201,7 @@ static enum outcome end_without(struct acquisition *acq, struct context *ctx, en
     outcome = acquisition_release(acq, ctx, acquisition_conclude(acq, ctx, outcome, why), why);
     for (unsigned i = 0; i < acq->set.count; i++)
         acq->set.members[i].lock.fence = acq->set.members[i].lock.slot = 0;
-    if (outcome != HELD || acq->deadlock || acq->open || acq->kept)
+    if (outcome != HELD || acq->deadlock || acq->open || acq->kept || acq->holder.declined.why)
         return outcome;
     look(acq, ctx, NULL); /* the last answer has counted our own slots */
     return give_up(acq, ctx, why);
@@ -258,4 +260,60 @@ enum outcome acquisition_take_slots(struct acquisition *acq, struct context *ctx
         if (outcome != DONE)
             return end_without(acq, ctx, outcome, why);
     }
+}
+
+/* ---- the slots of a caller ---- */
+
+/* Adds the slots of the commands around us, apart from that of `held`. Only the store knows whether
+ * one has been released or lost. */
+static enum outcome find_more(struct context *ctx, const struct answer *held,
+                              unsigned slots[SET_MEMBERS_MAX], unsigned *count, struct error *why) {
+    char token[TOKEN_MAX_BYTES + 1];
+    const struct request peek = {.kind = ASK_PEEK, .token = token, .limit = held->share_limit};
+    struct answer answer;
+
+    for (unsigned i = 0; *count < SET_MEMBERS_MAX && enclosing_token_at(ctx->name, i, token); i++) {
+        enum outcome outcome = LOST;
+        unsigned known = 0;
+
+        if (strcmp(token, held->holder) != 0)
+            outcome = context_ask(ctx, &peek, &answer, why);
+        if (outcome == LOST)
+            continue;
+        if (outcome != DONE)
+            return outcome == UNSURE ? FAILED : outcome;
+        while (known < *count && slots[known] != answer.slot)
+            known++;
+        if (known == *count)
+            slots[(*count)++] = answer.slot;
+    }
+    return DONE;
+}
+
+enum outcome acquisition_reenter(struct acquisition *acq, struct context *ctx,
+                                 const struct answer *held, struct error *why) {
+    unsigned slots[SET_MEMBERS_MAX] = {held->slot}, count = 1;
+    enum outcome outcome = DONE;
+
+    if (acq->take == 1)
+        return DONE;
+    acq->set = (struct lock_set){.members = acq->set.members, .count = 1};
+    acq->lock = &acq->set.members->lock;
+    acq->terms.joins = false;
+    if (held->slot)
+        outcome = find_more(ctx, held, slots, &count, why);
+    else /* the whole lock has all slots */
+        for (count = 0; count < acq->take; count++)
+            slots[count] = count + 1;
+    if (outcome != DONE)
+        return outcome;
+    if (count >= acq->take) {
+        set_write_slots(slots, count, acq->lent_slots);
+        return DONE;
+    }
+    acquisition_refuse(acq, held, why);
+    return error_set(why, HELD, EXIT_BUSY,
+                     "this command or its shell has only %u of the %u slots, and waiting for more "
+                     "could deadlock: call it under 'vlock run --slots %u --take %u'",
+                     count, acq->take, acq->terms.limit, acq->take);
 }

@@ -18,10 +18,10 @@ bool pairs_allow(const struct options *options, enum option advised) {
     for (size_t i = 0; i < sizeof jobs / sizeof *jobs; i++)
         if (options->value[jobs[i]])
             return false;
-    if (options->value[OPT_TAKE] && strcmp(options->value[OPT_TAKE], "1") != 0)
-        return false;
-    return advised == OPT_LOCK ? !options->value[OPT_REENTER]
-                               : !options->value[OPT_LOCK] && !options->value[OPT_HOLD_FOR];
+    if (advised == OPT_REENTER)
+        return !options->value[OPT_LOCK] && !options->value[OPT_HOLD_FOR];
+    return !options->value[OPT_REENTER] &&
+           (!options->value[OPT_TAKE] || strcmp(options->value[OPT_TAKE], "1") == 0);
 }
 
 /* For --once with -l. */
@@ -74,8 +74,6 @@ enum outcome pairs_read_take(const struct options *options, unsigned limit, unsi
     } others[] = {
         {OPT_LOCK,
          "--take above 1 works with one lock only: take the others with a nested vlock run"},
-        {OPT_REENTER,
-         "--take above 1 acquires slots of its own: give --take to the outer run only"},
         {OPT_TOKEN_ENV, "each slot of --take needs a token of its own: use one of them"},
         {OPT_TOKEN, "each slot of --take needs a token of its own: use one of them"}};
     const char *text = options->value[OPT_TAKE];

@@ -152,10 +152,12 @@ static bool set_number(const char *variable, uint64_t value) {
 }
 
 /* A step that reenters a run of --take has only one of its shares, but all of its slots. */
-static bool set_slot(const struct lock_set *locks, bool borrowed) {
+static bool set_slot(const struct lock_set *locks, bool borrowed, const char *lent_slots) {
     const struct lock *lock = &locks->members->lock;
     char text[SET_SLOTS_BYTES];
 
+    if (*lent_slots)
+        return set("VLOCK_SLOT", lent_slots);
     if (borrowed && enclosing_slots(lock->name, lock->slot, text, sizeof text))
         return set("VLOCK_SLOT", text);
     return !set_slots(locks, text) || set("VLOCK_SLOT", text);
@@ -178,10 +180,10 @@ static enum outcome grant_pool(const struct lock_set *locks, struct error *why) 
 }
 
 enum outcome command_env_grant(const struct lock_set *locks, bool listed, bool borrowed,
-                               struct error *why) {
+                               const char *lent_slots, struct error *why) {
     const struct lock *first = &set_lead(locks)->lock;
 
-    if (!set_number("VLOCK_FENCE", first->fence) || !set_slot(locks, borrowed) ||
+    if (!set_number("VLOCK_FENCE", first->fence) || !set_slot(locks, borrowed, lent_slots) ||
         (listed && unsetenv("VLOCK_FENCES") != 0) ||
         (listed && first->slot && unsetenv("VLOCK_SLOTS") != 0))
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");

@@ -27,8 +27,9 @@ enum outcome command_env_adopt(const char *name, const char *token, int64_t ttl_
 /* After the locks were acquired: sets VLOCK_FENCE and, with --slots, VLOCK_SLOT to those of the
  * first. Adds all to VLOCK_HELD, unless they are `borrowed`. `listed`: they were named with -l, so
  * it sets VLOCK_FENCES and, with --slots, VLOCK_SLOTS. For a pool it sets VLOCK_TOKEN and
- * VLOCK_FENCE to those of set_lead(), and adds its slots to VLOCK_SLOTS. Returns FAILED/71. */
+ * VLOCK_FENCE to those of set_lead(), and adds its slots to VLOCK_SLOTS. `lent_slots` is VLOCK_SLOT
+ * unless it is empty. Returns FAILED/71. */
 enum outcome command_env_grant(const struct lock_set *locks, bool listed, bool borrowed,
-                               struct error *why);
+                               const char *lent_slots, struct error *why);
 
 #endif

@@ -92,6 +92,19 @@ bool enclosing_token(const char *name, char *out, size_t bytes) {
     return find_value("VLOCK_HELD", name, out, bytes);
 }
 
+bool enclosing_token_at(const char *name, unsigned index, char out[TOKEN_MAX_BYTES + 1]) {
+    const char *entry = getenv("VLOCK_HELD");
+    char entry_name[NAME_MAX_BYTES + 1];
+    bool well_formed;
+
+    while (entry) {
+        entry = next_entry(entry, &well_formed, entry_name, out);
+        if (well_formed && strcmp(entry_name, name) == 0 && index-- == 0)
+            return true;
+    }
+    return false;
+}
+
 uint64_t enclosing_fence(const char *name) {
     unsigned long long fence;
     char text[24];

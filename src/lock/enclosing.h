@@ -25,6 +25,10 @@ bool enclosing_has(const char *name, const char *token);
  * false, with `out` unchanged, if there is no entry or no room for the token. */
 bool enclosing_token(const char *name, char *out, size_t bytes);
 
+/* Copies the token of the entry number `index`, from 0, among those that VLOCK_HELD has for the
+ * lock `name`: a run with --take adds one for each slot. Returns false if there are fewer. */
+bool enclosing_token_at(const char *name, unsigned index, char out[TOKEN_MAX_BYTES + 1]);
+
 /* Returns the fence that VLOCK_FENCES has for the lock `name`; 0 if there is none. */
 uint64_t enclosing_fence(const char *name);
 

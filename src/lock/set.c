@@ -29,21 +29,29 @@ struct set_member *set_lead(const struct lock_set *set) {
     return lead;
 }
 
-const char *set_slots(const struct lock_set *set, char text[SET_SLOTS_BYTES]) {
-    unsigned count = set->is_pool ? set->count : 1, last = 0;
+const char *set_write_slots(const unsigned *slots, unsigned count, char text[SET_SLOTS_BYTES]) {
+    unsigned last = 0;
     int used = 0;
 
     for (;;) {
         unsigned next = 0;
 
         for (unsigned i = 0; i < count; i++)
-            if (set->members[i].lock.slot > last && (!next || set->members[i].lock.slot < next))
-                next = set->members[i].lock.slot;
+            if (slots[i] > last && (!next || slots[i] < next))
+                next = slots[i];
         if (!next)
             return last ? text : NULL;
         used += snprintf(text + used, SET_SLOTS_BYTES - (size_t)used, last ? ",%u" : "%u", next);
         last = next;
     }
+}
+
+const char *set_slots(const struct lock_set *set, char text[SET_SLOTS_BYTES]) {
+    unsigned count = set->is_pool ? set->count : 1, slots[SET_MEMBERS_MAX];
+
+    for (unsigned i = 0; i < count; i++)
+        slots[i] = set->members[i].lock.slot;
+    return set_write_slots(slots, count, text);
 }
 
 struct set_member *set_job(const struct lock_set *set) {

@@ -24,6 +24,8 @@
 
 #include "lock/lock.h"
 
+enum { SET_MEMBERS_MAX = 32, SET_SLOTS_BYTES = 256 };
+
 enum member_state {
     MEMBER_FREE,
     MEMBER_HELD,
@@ -56,8 +58,10 @@ struct set_member *set_lead(const struct lock_set *set);
 
 /* Writes the slots of a pool in rising order, as in "1,3"; of another set, that of the first lock.
  * Returns `text`, or NULL if there is no slot. */
-enum { SET_SLOTS_BYTES = 256 };
 const char *set_slots(const struct lock_set *set, char text[SET_SLOTS_BYTES]);
+
+/* Does the same for at most SET_MEMBERS_MAX numbers. */
+const char *set_write_slots(const unsigned *slots, unsigned count, char text[SET_SLOTS_BYTES]);
 
 /* Returns the lock that must be acquired next; NULL if all are HELD. */
 struct lock *set_next_wanted(const struct lock_set *set);

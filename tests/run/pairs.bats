@@ -65,7 +65,7 @@ verdict() {
                 status=$?
             echo "$status $(cat out) $(wc -l <err)" >seen.$take
         done
-        if [[ $option == --@(lock=*|reenter|token*) ]]; then has seen.2 '64  '; else diff seen.1 seen.2; fi
+        if [[ $option == --@(lock=*|token*) ]]; then has seen.2 '64  '; else diff seen.1 seen.2; fi
     done
 }
 

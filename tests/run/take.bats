@@ -76,6 +76,67 @@ left_nothing() {
     is_free "$K"
 }
 
+# step K: sets STEP to a run that reenters with K of four slots.
+step() { STEP=("$VLOCK_BIN" run --slots 4 --take "$1" --reenter "$K" --); }
+
+@test "--take with --reenter runs in the slots of a caller that has enough, at any depth" {
+    small A
+    step 2
+    gives 0 run --slots 4 --take 2 "$K" -- "${STEP[@]}" printenv VLOCK_SLOT
+    prints 2,3
+    [ -z "$stderr" ]
+    gives 0 run --slots 4 --take 3 "$K" -- "${STEP[@]}" "${STEP[@]}" sh -c 'echo "$VLOCK_SLOT"; "$0" owned "$1"' \
+        "$VLOCK_BIN" "$K"
+    prints 2,3,4
+    gives 0 run --slots 4 --take 2 "$K" -- "$VLOCK_BIN" run --slots 2 -l "$K-a" -l "$K-b" -- "${STEP[@]}" printenv VLOCK_SLOT
+    prints 2,3
+    is_so "$K" '.holding == 1 and .acquisitions == 8'
+    leave A
+}
+
+@test "--take with --reenter takes its own slots without a caller, and has the first ones of a whole lock" {
+    step 3
+    observe "${STEP[@]}" "${STEP[@]}" printenv VLOCK_SLOT
+    prints 1,2,3
+    is_so "$K" '(.held | not) and .acquisitions == 3 and .last_run.status == 0'
+    gives 0 run "$K" -- "${STEP[@]}" printenv VLOCK_SLOT
+    prints 1,2,3
+    gives 0 acquire -t 10m --token-file token "$K"
+    VLOCK_TOKEN_FILE=token observe "${STEP[@]}" "${STEP[@]}" printenv VLOCK_SLOT
+    prints 1,2,3
+    [ "$status" -eq 0 ]
+    [ -z "$stderr" ]
+    gives 0 release --token-file token "$K"
+}
+
+@test "--take with --reenter refuses at once a caller that has too few slots" {
+    step 3
+    gives 75 run --slots 4 --take 2 "$K" -- "${STEP[@]}" touch ran
+    says 'only 2 of the 3 slots' '--take 3'
+    gives 75 run --slots 4 "$K" -- "$VLOCK_BIN" run -q -E 0 --slots 4 --take 2 --reenter "$K" -- touch ran
+    says 'only 1 of the 2 slots'
+    gives 75 run --slots 8 --take 3 "$K" -- "${STEP[@]}" touch ran
+    says 'the same --slots'
+    gives 75 run --slots 4 --take 3 "$K" -- sh -c 'first=$(echo "$VLOCK_HELD" | cut -d, -f1)
+        VLOCK_HELD=$first env -u VLOCK_TOKEN "$0" run --reenter --slots 4 "$1" -- "$0" release "$1" && shift && "$@"' \
+        "$VLOCK_BIN" "$K" "${STEP[@]}" touch ran
+    says 'only 2 of the 3 slots'
+    take -t 10m --slots 4 "$K"
+    VLOCK_TOKEN=$TOKEN gives 75 "${STEP[@]:1}" touch ran
+    says 'only 1 of the 3 slots'
+    is_so "$K" '.holding == 1 and .waiting == 0'
+    [ ! -e ran ]
+}
+
+@test "--take with --reenter runs no step of an older build after a newer one" {
+    step 2
+    take "$K"
+    gives 0 release --token "$TOKEN" "$K"
+    gives 0 run --serial 2 "$K" -- true
+    VLOCK_TOKEN=$TOKEN gives 79 "${STEP[@]:1}" true
+    says 'greater --serial'
+}
+
 @test "a stream of small runs does not pass a large one" {
     half_way
     line_up C -t 10m --slots 4 "$K"
@@ -305,7 +366,7 @@ together() {
     refused 'from 1 to 4' run --slots 4 --take 5 "$K" -- true
     refused 'from 1 to 32' run --slots 40 --take 33 "$K" -- true
     for bad in 0 -1 two; do refused "bad --take '$bad'" run --slots 4 --take $bad "$K" -- true; done
-    for other in --reenter --token=mine --token-env=HOME -lother; do
+    for other in --token=mine --token-env=HOME -lother; do
         refused '--take' run --slots 4 --take 2 "$other" "$K" -- true
         says "${other:0:2}"
     done
@@ -313,5 +374,5 @@ together() {
     gives 75 run --slots 4 "$K" -- "$VLOCK_BIN" run --slots 4 "$K" -- true
     says '--take 2'
     gives 75 run --slots 4 "$K" -- "$VLOCK_BIN" run --slots 4 --take 2 "$K" -- true
-    says 'has slot 1 already'
+    says 'use --reenter'
 }

@@ -39,6 +39,7 @@ enum {
 };
 
 _Static_assert((int)RUN_LOCKS_MAX <= (int)GUARD_GRANTS, "FRONT must know of every lock");
+_Static_assert((int)RUN_LOCKS_MAX <= (int)SET_MEMBERS_MAX, "a set has room for every lock");
 
 struct run {
     struct context ctx;
@@ -132,6 +133,9 @@ static enum outcome look_at_borrowed(struct run *run, struct error *why) {
         return outcome;
     if (!lock_is_covered(run->acq.lock, &answer))
         return acquisition_refuse(&run->acq, &answer, why);
+    outcome = acquisition_reenter(&run->acq, ctx, &answer, why);
+    if (outcome != DONE)
+        return outcome;
     lock_take_grant(run->acq.lock, &answer);
     pairs_warn_reentered(ctx, true, run->acq.terms.ttl_ms);
     return DONE;
@@ -175,18 +179,21 @@ static enum outcome take_own(struct run *run, struct guard *guard, bool again, s
 
     if (outcome == HELD && run->options.reenter &&
         enclosing_shell_has(&run->ctx.shell, run->acq.holder.holder) &&
-        lock_is_covered(run->acq.lock, &run->acq.holder))
-        outcome = adopt(run, why);
-    else if (outcome == HELD && run->acq.job.unranked && run->acq.holder.declined.why)
+        lock_is_covered(run->acq.lock, &run->acq.holder)) {
+        outcome = acquisition_reenter(&run->acq, &run->ctx, &run->acq.holder, why);
+        if (outcome == DONE)
+            outcome = adopt(run, why);
+    } else if (outcome == HELD && run->acq.job.unranked && run->acq.holder.declined.why) {
         outcome = error_set(why, LOST, EXIT_NOT_OWNED,
                             "the token of this shell does not hold the lock any more, and a build "
                             "with a greater --serial may have had it: run the whole job again; if "
                             "the token is for another lock, name that in VLOCK_NAME");
-    else if (outcome == DONE && !again && *run->ctx.file.name)
+    } else if (outcome == DONE && !again && *run->ctx.file.name) {
         message_warning(
             &run->ctx.messages,
             "the token in VLOCK_TOKEN_FILE does not hold the lock any more: the command "
             "runs under a lock of its own");
+    }
     if (outcome == LOST && run->acq.lock->adopted)
         error_set(why, LOST, EXIT_NOT_OWNED, "released or lost before the command could start");
     if (outcome != DONE)
@@ -288,8 +295,8 @@ static enum outcome start_now(struct run *run, struct error *why) {
     const struct context *ctx = &run->ctx;
     enum outcome outcome;
 
-    if (command_env_grant(&run->acq.set, ctx->options->lock_count > 0, run->borrowed, why) !=
-            DONE ||
+    if (command_env_grant(&run->acq.set, ctx->options->lock_count > 0, run->borrowed,
+                          run->acq.lent_slots, why) != DONE ||
         loop_take_signals(&run->ctx.loop, supervise_on_signal, s, why) != DONE)
         return FAILED;
     outcome = supervise_start(s, ctx->options->run, why);
