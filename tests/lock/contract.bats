@@ -114,11 +114,14 @@ fence_of_new_lock() {
     has_note $'a\nb\tc\e\x7fd\r\n' 'a b c  d  '
 }
 
-@test "-q silences the busy message, -E 0 that and the status" {
+@test "-q silences the busy message, -E 0 that and the status, of which acquire warns" {
     take -t 10m "$K"
     gives 75 -q acquire -n "$K"
     [ -z "$stderr" ]
     gives 0 acquire -n -E 0 "$K"
+    says 'go on without the lock'
+    prints ''
+    gives 0 -q acquire -n -E 0 "$K"
     [ -z "$stderr$output" ]
     gives 33 acquire -n --conflict-exit-code 33 "$K"
     gives 0 run -n -E 0 "$K" -- touch ran

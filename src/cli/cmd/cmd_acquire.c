@@ -228,6 +228,10 @@ int cmd_acquire(const struct options *options, const struct child_found *found) 
     if (!a.acquisition.interrupt.signo)
         outcome = keeper_explain(&a.keeper, outcome, &why);
     status = acquisition_status(&a.acquisition, &a.ctx, outcome, &why);
+    if (outcome == HELD && status == EXIT_DONE && !a.ctx.messages.quiet)
+        message_warning(&a.ctx.messages,
+                        "not acquired, but -E 0 lets the script go on without the lock: test for "
+                        "status 75 instead, or use 'vlock run -n -E 0' (-q hides this)");
     if (outcome == DONE && !a.acquisition.ttl_given && !a.keeper.asked)
         note_expiry(&a);
     if (outcome == DONE && !format && !a.ctx.options->value[OPT_TOKEN_FILE] &&
