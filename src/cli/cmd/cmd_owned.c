@@ -1,4 +1,7 @@
 /* cmd_owned.c - vlock owned: tells whether our token holds the lock. */
+#include <stdlib.h>
+#include <string.h>
+
 #include "cli/command.h"
 #include "cli/context.h"
 
@@ -8,12 +11,27 @@ static enum outcome look(struct context *ctx, struct error *why) {
     struct answer answer;
     enum outcome outcome = context_token(ctx, why);
 
-    if (outcome != DONE)
+    /* A run for another lock has replaced VLOCK_TOKEN, but the run around that one holds ours. */
+    if (outcome != DONE &&
+        !(outcome == LOST && enclosing_token(ctx->name, ctx->token, sizeof ctx->token)))
         return outcome;
     context_keep_file(ctx);
     if (context_store(ctx, why) != DONE)
         return FAILED;
     return context_ask(ctx, &request, &answer, why);
+}
+
+/* Returns true if VLOCK_TOKEN_FILE is only left over from a caller: it is for another lock, or a
+ * release has removed it. A relative path may be missing because of a cd. */
+static bool is_callers_file(const struct context *ctx, const struct error *why) {
+    const char *path = getenv("VLOCK_TOKEN_FILE");
+
+    if (!path || ctx->options->value[OPT_TOKEN_FILE])
+        return false;
+    return why->status == EXIT_NO_TOKEN
+               ? *path == '/'
+               : why->status == EXIT_DATA && *ctx->file.name && ctx->token_path &&
+                     strcmp(ctx->file.name, ctx->name) != 0;
 }
 
 int cmd_owned(const struct options *options, const struct child_found *found) {
@@ -27,6 +45,11 @@ int cmd_owned(const struct options *options, const struct child_found *found) {
         context_note_token(&ctx);
         context_close(&ctx);
         return EXIT_NO;
+    }
+    if (outcome == FAILED && is_callers_file(&ctx, &why)) { /* a plain no, with its own status */
+        message_event(&ctx.messages, "%s", why.text);
+        context_close(&ctx);
+        return (int)why.status;
     }
     return context_end(&ctx, outcome, &why);
 }
