@@ -1,85 +1,14 @@
 #!/usr/bin/env bats
-# A lock that shell steps share: the README's script as it is printed, and what the commands say when a step
-# goes wrong.
+# A lock that shell steps share: what the commands say and do when a step goes wrong.
 # also on: valkey
 # bats file_tags=quick
 
 load ../lib/helpers
-load ../lib/recipes
 
 BATS_TEST_NAME_PREFIX="$(store_of_this_file): "
 export BATS_TEST_NAME_PREFIX
 
 setup_file() { start_store "$(store_of_this_file)"; }
-
-# with_script [SED]: ./script is the README's, for the lock $K, with this folder for /tmp. `make` is a witness.
-with_script() {
-    mkdir bin tmp
-    ln -s "$VLOCK_BIN" bin/vlock
-    witness bin/make
-    export PATH=$PWD/bin:$PATH
-    sed -n '/^\*\*Share a lock/,/^\*\*Run/{/^```sh/,/^```$/{/^```/d; p}}' "$TESTS/../README.md" |
-        sed "s|/tmp/|$PWD/tmp/|; s/ job\\b/ $K/; ${1-}" >script
-    grep -q '^vlock acquire' script
-}
-
-# first_builds: the script runs, as $FIRST, and is in its first step.
-first_builds() {
-    touch hold-build
-    background sh script
-    FIRST=$!
-    until_true 30 test -e held
-}
-
-@test "two runs of the README's script take turns, say nothing, and leave nothing behind" {
-    with_script 's/^vlock acquire/& -q/'
-    first_builds
-    second_copy "$K" sh script
-    rm held
-    ends 0 "$FIRST"
-    ends 0 "$SECOND"
-    logged 'make build' 'make deploy' 'make build' 'make deploy'
-    is_free "$K"
-    await_keepers
-    [ -z "$(cat err second.out; ls -A tmp)" ]
-}
-
-@test "the README's script releases its lock after a cd, a failed step or a signal" {
-    with_script 's/^make build/cd \/ \&\& &/'
-    observe sh script
-    [ "$status/$stderr" = 0/ ]
-    is_free "$K"
-    touch fail-deploy
-    observe sh script
-    [ "$status/$stderr" = 3/ ]
-    is_free "$K"
-    first_builds
-    kill -TERM "$FIRST"
-    until_true 30 has_taken_signal "$FIRST"
-    is_held "$K"
-    rm held
-    ends 1 "$FIRST"
-    is_free "$K"
-    await_keepers
-}
-
-@test "the README's script fails if its lock was lost, and leaves the next holder's lock alone" {
-    with_script
-    first_builds
-    gives 0 break --yes "$K"
-    sed 's/^make build/: >second; while [ -e second ]; do sleep 0.05; done/' script >next
-    setpriv --pdeathsig KILL sh next 3>&- &
-    next=$!
-    until_true 30 test -e second
-    rm held
-    ends 79 "$FIRST"
-    logged 'make build'
-    is_held "$K"
-    rm second
-    ends 0 "$next"
-    logged 'make build' 'make deploy'
-    await_keepers
-}
 
 @test "of a missing token file, a command says only that it is missing" {
     gives 0 acquire -t 10m --token-file token "$K"

@@ -254,93 +254,64 @@ begins() {
     until_true 30 test -e held
 }
 
+# ../lock/self-lock.bats ends this script in every way.
 @test "Several steps under one lock" {
     with_programs
-    recipe 'Several steps under one lock' | sed '$s/$/ "$@"/' >script
-    runs 'sh script "a b"'
-    logged 'make build under deploy' 'make deploy a b under deploy'
-    rm log
-    touch fail-build
-    observe sh script
-    [ "$status" -eq 3 ]
-    logged 'make build under deploy'
-    gives 1 locked deploy
-}
-
-@test "Several steps under one lock: after a signal the next copy waits until the step is gone" {
-    with_programs
     recipe 'Several steps under one lock' >script
-    for signal in TERM HUP KILL; do
-        begins sh build
-        VLOCK_NAME=deploy second_copy deploy sh script # the name alone is no lock
-        kill -$signal "$FIRST"
-        [ $signal = KILL ] || { until_true 30 test -e asked && rm held; }
-        ends $((128 + $(kill -l $signal))) "$FIRST"
-        ends 0 "$SECOND"
-        logged 'make '{build,build,deploy}' under deploy'
-    done
-}
-
-@test "Several steps under one lock: a lost lock stops the step" {
-    with_programs
-    recipe 'Several steps under one lock' >script
-    begins sh build
-    gives 0 break --yes deploy
-    until_true 30 test -e asked
-    rm held
-    ends 79 "$FIRST"
-    logged 'make build under deploy'
+    sed -n '/^#!/,/^```/p' "$TESTS/../README.md" | sed '$d' | diff - script
+    runs 'sh script'
+    logged 'make '{build,deploy}' under deploy'
 }
 
 @test "A lock for a part of a script" {
     with_programs
     mkdir 'a folder'
-    recipe 'A lock for a part of a script' | sed 's|^make build|cd /; &|' >script
-    for shell in sh bash; do
-        rm -f log fail-build
-        runs "cd 'a folder' && $shell ../script"
-        touch fail-build
-        observe sh -c "cd 'a folder' && $shell ../script"
-        [ "$status" -eq 3 ]
-        logged 'make build' 'make deploy under deploy' 'make build'
+    export TMPDIR="$PWD/a folder"
+    recipe 'A lock for a part of a script' | sed 's|^vlock owned|cd /; &|' >script
+    for shell in sh bash 'busybox sh'; do
+        rm -f log
+        runs "$shell script"
+        logged 'make build' 'make '{migrate,deploy}' under deploy' 'make report'
         [ -z "$(ls -A 'a folder')" ]
         gives 1 locked deploy
     done
+    touch fail-migrate
+    observe sh script
+    [ "$status/$stderr" = 3/ ]
     await_keepers
+    gives 1 locked deploy
 }
 
-@test "A lock for a part of a script: after a signal the next copy waits until the step has ended" {
+@test "A lock for a part of a script: after a signal the next holder waits until the step has ended" {
     with_programs
-    recipe 'A lock for a part of a script' >script
-    for how in sh:TERM sh:INT bash:TERM bash:HUP; do
-        begins "${how%:*}" build
-        second_copy deploy sh script
+    export TMPDIR=$PWD
+    recipe 'A lock for a part of a script' | sed 's/--reenter/& -t 1h --kill-after 10m/' >script
+    for how in sh:TERM sh:KILL bash:TERM bash:HUP; do
+        begins "${how%:*}" migrate
+        second_copy deploy vlock run -q deploy -- make next
         kill "-${how#*:}" "$FIRST"
-        until_true 30 has_taken_signal "$FIRST"
-        gives 0 owned --token-file "deploy.$FIRST.lock" deploy
+        ends $((128 + $(kill -l "${how#*:}"))) "$FIRST"
+        until_true 30 test -e asked
+        has_waiter deploy
         rm held
-        ends 1 "$FIRST"
         ends 0 "$SECOND"
-        logged 'make build' 'make build' 'make deploy under deploy'
+        logged 'make build' 'make '{migrate,next}' under deploy'
     done
     await_keepers
 }
 
-@test "A lock for a part of a script: after a loss no step begins, and a supervised one is stopped" {
+@test "A lock for a part of a script: a loss stops the step, and no other begins" {
     with_programs
+    export TMPDIR=$PWD
     recipe 'A lock for a part of a script' >script
-    begins sh build
-    gives 0 break --yes deploy
-    until_true 30 has "deploy.$FIRST.lock.log" broken
-    rm held
-    ends 79 "$FIRST"
-    logged 'make build'
-    begins sh deploy
+    begins sh migrate
     gives 0 break --yes deploy
     until_true 30 test -e asked
+    await_keepers
+    grep -q broken tmp.*.log
     rm held
     ends 79 "$FIRST"
-    await_keepers
+    logged 'make build' 'make migrate under deploy'
 }
 
 @test "A step under sudo" {
@@ -348,8 +319,9 @@ begins() {
     # shellcheck disable=SC2016 # like sudo, it drops the variables; VLOCK_URL stands for the machine's vlock.conf
     install /dev/stdin bin/sudo <<<'#!/bin/sh
 unset VLOCK_TOKEN_FILE VLOCK_TOKEN VLOCK_HELD; exec "$@"'
-    recipe 'A lock for a part of a script' | sed '$d' >script
+    recipe 'A lock for a part of a script' | sed '/^export/q' >script
     recipe 'A step under sudo' >>script
+    echo 'vlock release deploy' >>script
     runs 'sh script'
     logged 'make build' 'make deploy under deploy'
     gives 1 locked deploy

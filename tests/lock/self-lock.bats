@@ -1,0 +1,158 @@
+#!/usr/bin/env bats
+# The README's script, which locks itself with one line. However it ends, no step of it runs beside the next holder.
+# also on: valkey
+# shellcheck disable=SC2016 # of the shell inside
+# bats file_tags=quick
+
+load ../lib/helpers
+load ../lib/recipes
+
+BATS_TEST_NAME_PREFIX="$(store_of_this_file): "
+export BATS_TEST_NAME_PREFIX
+
+setup_file() { start_store "$(store_of_this_file)"; }
+
+# with_script [SHELL]: ./script is the README's, for that shell and the lock $K. `make` is a witness.
+with_script() {
+    mkdir -p bin
+    ln -sf "$VLOCK_BIN" bin/vlock
+    witness bin/make
+    export PATH=$PWD/bin:$PATH
+    sed -n '/^#!/,/^```/p' "$TESTS/../README.md" |
+        sed "\$d; /^vlock/{s/ deploy / $K /g; s/ sh / ${1:-sh} /; s/ run / run -q -t 1h --kill-after 10m /}" >script
+    grep -q '^vlock owned' script
+}
+
+# builds [WRAPPER...]: $FIRST is in its first step, and a second copy waits.
+builds() {
+    rm -f log asked held
+    touch hold-build
+    background "$@" sh script
+    FIRST=$!
+    until_true 30 test -e held
+    second_copy "$K" sh script
+}
+
+# only_second_deploys STATUS: the first copy ends with that, in its first step.
+only_second_deploys() {
+    ends "$1" "$FIRST"
+    ends 0 "$SECOND"
+    logged 'make '{build,build,deploy}" under $K"
+}
+
+# step_is_awaited: the step has got SIGTERM, and keeps the second copy out until it ends.
+step_is_awaited() {
+    until_true 30 test -e asked
+    has_waiter "$K"
+    rm held
+}
+
+@test "two copies take turns in silence, with their arguments and the status of their last step" {
+    for shell in sh bash 'busybox sh'; do
+        with_script "$shell"
+        builds
+        rm held
+        ends 0 "$FIRST"
+        ends 0 "$SECOND"
+        logged 'make '{build,deploy,build,deploy}" under $K"
+        [ -z "$(cat out err second.out)" ]
+        echo 'echo "$#:$1"; exit 5' >>script
+        observe sh script 'a  b' ''
+        [ "$status/$output/$stderr" = '5/2:a  b/' ]
+    done
+}
+
+@test "after kill -9 and after each signal, the step is gone before the next copy starts" {
+    for shell in sh bash 'busybox sh'; do
+        with_script "$shell"
+        builds
+        kill -TERM "$FIRST"
+        step_is_awaited
+        only_second_deploys 143
+        for signal in KILL HUP USR1; do
+            builds
+            kill -$signal "$FIRST"
+            only_second_deploys $((128 + $(kill -l $signal)))
+        done
+    done
+}
+
+@test "so it is after Ctrl-C, Ctrl-\\ and kill -9 of the process group" {
+    with_script
+    ulimit -c 0
+    for signal in INT QUIT KILL; do
+        builds setsid
+        kill -$signal -- "-$FIRST"
+        [ $signal != QUIT ] || rm held # the witness is a bash, which ignores that
+        only_second_deploys $((128 + $(kill -l $signal)))
+    done
+}
+
+@test "stop ends the step before the next copy starts" {
+    with_script
+    builds
+    gives 75 stop -w 0 --yes "$K"
+    step_is_awaited
+    only_second_deploys 79
+}
+
+@test "a lost lock stops the step, and no other step begins" {
+    with_script
+    touch hold-build
+    background sh script
+    until_true 30 test -e held
+    gives 0 break --yes "$K"
+    until_true 30 test -e asked
+    rm held
+    ends 79 $!
+    logged "make build under $K"
+}
+
+@test "as process 1 of a container, the script ends its step at SIGTERM" {
+    unshare -pf --mount-proc true || skip 'this needs namespaces'
+    with_script
+    builds unshare -pf --mount-proc --kill-child
+    kill -TERM "$(pgrep -P "$FIRST")"
+    step_is_awaited
+    only_second_deploys 143
+}
+
+# runs_once COMMAND: it runs the steps of the script once, in silence, and leaves no lock.
+runs_once() {
+    rm -f log
+    observe sh -ec "$1"
+    [ "$status/$stderr" = 0/ ]
+    [ "$(cut -d' ' -f1,2 log | xargs)" = 'make build make deploy' ]
+    is_free "$K"
+}
+
+@test "the script can call itself, and run under vlock run, also with another lock in between" {
+    with_script
+    runs_once 'vlock run "$K" -- sh script'
+    runs_once 'vlock run "$K-other" -- sh script'
+    runs_once 'vlock run "$K" -- vlock run "$K-other" -- sh script'
+    runs_once 'vlock run -l "$K-other" -l "$K" -- sh script'
+    sed -i '2a [ -n "${1-}" ] || { sh "$0" again; exit; }' script
+    runs_once 'sh script'
+}
+
+@test "it can run under a script that has used acquire, for the same lock or another, or has released that" {
+    with_script
+    for name in "$K" "$K-other"; do
+        acquire="vlock acquire -t 1h --token-file f $name; export VLOCK_TOKEN_FILE=\$PWD/f"
+        runs_once "$acquire; sh script; vlock release $name"
+        runs_once "$acquire; vlock release $name; sh script"
+        runs_once "eval \"\$(vlock acquire -t 1h --format shell $name)\"; sh script; vlock release $name"
+    done
+}
+
+@test "the line does not loop if owned never says yes, nor without a store" {
+    with_script
+    sed "s/owned $K/owned typo/" script >typo
+    observe sh typo
+    [ "$status" -eq 75 ]
+    says deadlock
+    VLOCK_URL=unix://$PWD/nowhere observe sh script
+    [ "$status" -eq 69 ]
+    [ ! -e log ]
+}
