@@ -8,7 +8,7 @@ function __vlock_where
     set -l i 2
     while test $i -le (count $words)
         switch $words[$i]
-            case --wait --ttl --slots --take --lock --command --serial --once --token --token-env --token-file --format --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --on-lost --keep-alive --late --sort --fence --grace --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --connect-timeout --reply-timeout --config --profile --check --log
+            case --wait --ttl --slots --take --lock --command --serial --once --token --token-env --token-file --format --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --on-lost --keep-alive --late --sort --fence --grace --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --connect-timeout --reply-timeout --config --profile --check --log
                 set i (math $i + 1)
             case --
                 test "$command" = run; and set command run:
@@ -54,10 +54,10 @@ function __vlock_names
             continue
         end
         switch $word
-            case -u -P --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --map-address --cacert --cert --key --sni --connect-timeout --reply-timeout --config --profile
+            case -u -P --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --connect-timeout --reply-timeout --config --profile
                 set -a store $word
                 set next 1
-            case '-u*' '-P*' '--url=*' '--prefix=*' '--user=*' '--password-file=*' '--sentinel-user=*' '--sentinel-password-file=*' '--min-replicas=*' '--map-address=*' '--cacert=*' '--cert=*' '--key=*' '--sni=*' '--connect-timeout=*' '--reply-timeout=*' '--config=*' '--profile=*' --insecure
+            case '-u*' '-P*' '--url=*' '--prefix=*' '--user=*' '--password-file=*' '--sentinel-user=*' '--sentinel-password-file=*' '--min-replicas=*' '--restart-grace=*' '--map-address=*' '--cacert=*' '--cert=*' '--key=*' '--sni=*' '--connect-timeout=*' '--reply-timeout=*' '--config=*' '--profile=*' --insecure
                 set -a store $word
         end
     end
@@ -147,6 +147,7 @@ complete -c vlock -n '__vlock_is "" acquire release extend reacquire owned locke
 complete -c vlock -n '__vlock_is' -l sentinel-password -x -d ''
 complete -c vlock -n '__vlock_is "" acquire release extend reacquire owned locked run status list wait session break stop forget doctor repair config crontab' -l sentinel-password-file -rF -d 'a file whose first line is the Sentinels\' password (or VLOCK_SENTINEL_PASSWORD)'
 complete -c vlock -n '__vlock_is "" acquire release extend reacquire owned locked run status list wait session break stop forget doctor repair config crontab' -l min-replicas -x -d 'acquire or renew a lock only if N replicas acknowledge it (default 0)'
+complete -c vlock -n '__vlock_is "" acquire release extend reacquire owned locked run status list wait session break stop forget doctor repair config crontab' -l restart-grace -x -d 'after a server\'s start, leave holders this time to reclaim their locks (default 1s)'
 complete -c vlock -n '__vlock_is "" acquire release extend reacquire owned locked run status list wait session break stop forget doctor repair config crontab' -l map-address -x -d 'connect to TO where a Sentinel or a node announces FROM; each is HOST or HOST:PORT; repeatable'
 complete -c vlock -n '__vlock_is "" acquire release extend reacquire owned locked run status list wait session break stop forget doctor repair config crontab' -l cacert -rF -d 'TLS: the CA to verify the server with (default: the system\'s)'
 complete -c vlock -n '__vlock_is "" acquire release extend reacquire owned locked run status list wait session break stop forget doctor repair config crontab' -l cert -rF -d 'TLS: our certificate'

@@ -253,7 +253,7 @@ static enum outcome advise(const struct acquisition *acq, const struct context *
 
     if (acq->deadlock || acq->open || acq->holder.declined.why) /* `why` has the advice already */
         return HELD;
-    if (holder_is_blocked(&acq->holder, acq->lock->limit))
+    if (holder_is_blocked(&acq->holder, acq->lock->limit) && !acq->holder.grace.is_of_start)
         return error_set(why, HELD, EXIT_BUSY, "%s: if that holder has ended, see 'vlock break'",
                          before.text);
     context_explain_held(ctx, acq->wait_ms, before.text, why);

@@ -81,6 +81,9 @@ static enum outcome read_common(struct context *ctx, struct error *why) {
     if (settings_timeout(ctx->options, OPT_CONNECT_TIMEOUT, &connect->connect_timeout_ms, why) !=
         DONE)
         return FAILED;
+    connect->restart_grace_ms = DEFAULT_RESTART_GRACE_MS;
+    if (settings_duration(ctx->options, OPT_RESTART_GRACE, &connect->restart_grace_ms, why) != DONE)
+        return FAILED;
     connect->awaits_server = settings_value(ctx->options, OPT_CONNECT_TIMEOUT) != NULL;
     return settings_timeout(ctx->options, OPT_REPLY_TIMEOUT, &connect->reply_timeout_ms, why);
 }

@@ -53,7 +53,7 @@ static void show(struct eviction *e) {
 
 /* Returns true if the command is to end a grace period. --fence names one holder, and no more. */
 static bool ends_grace(const struct eviction *e) {
-    return e->kind == ASK_BREAK && !e->fence && e->seen.grace.left_ms;
+    return e->kind == ASK_BREAK && !e->fence && e->seen.grace.left_ms && !e->seen.grace.is_of_start;
 }
 
 /* The tokens of a run's slots differ only in their random part. */
@@ -145,8 +145,9 @@ enum outcome eviction_choose(struct eviction *e, struct error *why) {
         return outcome;
     if (e->seen.ttl_ms == 0) {
         message_note(&e->ctx.messages, "%s: there is nothing to %s%s", e->shown, e->verb,
-                     e->seen.grace.left_ms ? "; 'vlock break' without --fence ends the grace period"
-                                           : "");
+                     e->seen.grace.left_ms && !e->seen.grace.is_of_start
+                         ? "; 'vlock break' without --fence ends the grace period"
+                         : "");
         return DONE;
     }
     /* Its client cannot release the marker of a stop, which would then stay for ever. */

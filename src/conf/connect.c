@@ -29,6 +29,7 @@ static void change_member(const struct connect_options *common, const struct add
     copy.key = own_or(url, OPT_KEY, address_setting(url, OPT_CERT) ? NULL : common->key);
     if (insecure || address_setting(url, OPT_CACERT))
         copy.insecure = insecure && strcmp(insecure, "yes") == 0;
+    copy.is_member = true;
     copy.quorum = NULL;
     copy.members = NULL;
     copy.away = member->away;

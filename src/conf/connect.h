@@ -23,7 +23,9 @@ struct connect_options {
     bool
         awaits_server; /* the user has set connect_timeout_ms: for that long, every request is tried
                           again while the server refuses it for the moment, or is not there */
-    unsigned min_replicas; /* so many replicas must acknowledge a grant or a renewal; 0: none */
+    int64_t restart_grace_ms; /* after a server's start, holders have so long to reclaim */
+    bool is_member;           /* of a quorum, which has its own rules for a restart */
+    unsigned min_replicas;    /* so many replicas must acknowledge a grant or a renewal; 0: none */
     struct connect_options *sentinel; /* for the connections to Sentinels: the same with their
                                                own login. NULL unless the URL is +sentinel */
     const struct address *quorum;     /* the URL if it is ADDRESS_QUORUM, else NULL */

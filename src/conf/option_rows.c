@@ -137,6 +137,9 @@ const struct option_row option_rows[OPTIONS] = {
                                     "VLOCK_SENTINEL_PASSWORD)"},
     [OPT_MIN_REPLICAS] = {0, "min-replicas", "N", "VLOCK_MIN_REPLICAS", NULL, STORE,
                           "acquire or renew a lock only if N replicas acknowledge it (default 0)"},
+    [OPT_RESTART_GRACE] =
+        {0, "restart-grace", "DUR", "VLOCK_RESTART_GRACE", NULL, STORE,
+         "after a server's start, leave holders this time to reclaim their locks (default 1s)"},
     [OPT_MAP_ADDRESS] = {0, "map-address", "FROM=TO", "VLOCK_MAP_ADDRESS", NULL, STORE,
                          "connect to TO where a Sentinel or a node announces FROM; each is HOST or "
                          "HOST:PORT; repeatable"},

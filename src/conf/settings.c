@@ -131,19 +131,19 @@ static enum outcome bad(enum option option, const struct setting *setting, const
 /* Reads a DUR. For some options it may be 0 or "none". */
 static enum outcome read_duration(enum option option, const struct setting *setting, int64_t *ms,
                                   struct error *why) {
-    bool waits = option == OPT_WAIT;
+    bool waits = option == OPT_WAIT, may_be_zero = waits || option == OPT_RESTART_GRACE;
     const char *value = setting->value;
     const char *form = waits || option == OPT_TTL ? DURATION_FORM ", or none" : DURATION_FORM;
     int64_t read = waits ? CLOCK_NEVER : TTL_NONE;
 
     if (((waits || option == OPT_TTL) && strcmp(value, "none") == 0) ||
-        (duration_parse(value, &read) && (read || waits))) {
+        (duration_parse(value, &read) && (read || may_be_zero))) {
         *ms = read;
         return DONE;
     }
     if (waits && *value == '-') /* as other tools write it */
         return bad(option, setting, "use 0 to 104249991d, or none to wait without a limit", why);
-    return bad(option, setting, duration_advice(value, waits, form), why);
+    return bad(option, setting, duration_advice(value, may_be_zero, form), why);
 }
 
 /* address_parse() drops the blanks around a URL, and refuses quotes and comments. A password may

@@ -27,7 +27,7 @@ enum setting_level {
 };
 
 /* What counts if nothing is set. */
-enum { DEFAULT_TTL_MS = 60000, DEFAULT_TIMEOUT_MS = 5000 };
+enum { DEFAULT_TTL_MS = 60000, DEFAULT_TIMEOUT_MS = 5000, DEFAULT_RESTART_GRACE_MS = 1000 };
 
 struct setting {
     const char *value; /* NULL: the default counts */

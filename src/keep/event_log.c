@@ -238,6 +238,7 @@ static void write_entry(const struct event_log *log, const struct log_entry *ent
         number_member("greater_serial",
                       entry->greater_serial ? (int64_t)*entry->greater_serial : -1, -1),
         text_member("slots", entry->slots),
+        number_member("reclaims", life ? (int64_t)life->reclaims : -1, -1),
         {.name = NULL},
     };
 

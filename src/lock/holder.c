@@ -237,6 +237,12 @@ bool holder_kept(char text[HOLDER_WHO_BYTES], const struct answer *answer, bool 
     return true;
 }
 
+const char *holder_why_grace(const struct answer *answer) {
+    return answer->grace.is_of_start ? "the server has just started, and an earlier holder may "
+                                       "still come back (restart-grace)"
+                                     : "the server may have lost a holder that is still running";
+}
+
 const char *holder_grace(char text[HOLDER_WHO_BYTES], const struct answer *answer, bool zone) {
     char until[UNTIL_BYTES], left[HOLDER_WHEN_BYTES];
 
@@ -332,8 +338,8 @@ void holder_describe(char *text, size_t size, const struct answer *answer) {
         return;
     }
     if (answer->grace.left_ms && (answer->ttl_ms == 0 || answer->kept)) {
-        snprintf(text, size, "free, but blocked by %s: " HOLDER_WHY_GRACE,
-                 holder_grace(client, answer, false));
+        snprintf(text, size, "free, but blocked by %s: %s", holder_grace(client, answer, false),
+                 holder_why_grace(answer));
         return;
     }
     if (answer->ttl_ms == 0) {
@@ -375,9 +381,8 @@ void holder_describe_refusal(char *text, size_t size, const struct answer *answe
     if (answer->doubt == DOUBT_SPLIT)
         snprintf(text + length, size - length, "; split: no majority of the servers says so");
     if (answer->grace.left_ms && answer->ttl_ms && !answer->kept)
-        snprintf(text + length, size - length,
-                 "; further holders are blocked by %s: " HOLDER_WHY_GRACE,
-                 holder_grace(client, answer, false));
+        snprintf(text + length, size - length, "; further holders are blocked by %s: %s",
+                 holder_grace(client, answer, false), holder_why_grace(answer));
     if (answer->grace.left_ms || !holder_has_room(answer, limit))
         return;
     if (!first)

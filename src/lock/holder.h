@@ -16,8 +16,7 @@
 #include "lock/token.h"
 #include "store/store.h"
 
-#define HOLDER_UNNAMED   "a vlock with --token"
-#define HOLDER_WHY_GRACE "the server may have lost a holder that is still running"
+#define HOLDER_UNNAMED "a vlock with --token"
 
 enum { HOLDER_WHO_BYTES = 320, HOLDER_WHEN_BYTES = 80, HOLDER_BYTES = 768 };
 
@@ -42,6 +41,9 @@ bool holder_is_blocked(const struct answer *answer, unsigned limit);
 
 /* Writes "a grace period until 14:05:00, 3m12s left", and returns `text`. */
 const char *holder_grace(char text[HOLDER_WHO_BYTES], const struct answer *answer, bool zone);
+
+/* Returns the reason for that grace period. */
+const char *holder_why_grace(const struct answer *answer);
 
 /* Writes the holder phrase for a client with this `limit` that was refused. Adds a grace period,
  * or if holder_has_room(), the earlier waiter. That is `first`; NULL: it is not known. */

@@ -198,6 +198,7 @@ static enum life_action release(struct life *life, int64_t now_ms) {
 
 static enum life_action answered(struct life *life, const struct life_answer *answer,
                                  int64_t now_ms) {
+    life->reclaims += answer->reclaimed;
     switch (life->state) {
     case LIFE_ASKING:
     case LIFE_CLAIMED:

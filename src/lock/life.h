@@ -108,7 +108,8 @@ struct life {
                        UNSURE, it has ended during a request */
     unsigned spent; /* how many ids were withdrawn */
     unsigned renewals, renewal_failures; /* how many there were */
-    bool has_least;                      /* least_left_ms is known: the lease ends by time */
+    unsigned reclaims;     /* how often the server had lost the lock, and has it again */
+    bool has_least;        /* least_left_ms is known: the lease ends by time */
     int64_t least_left_ms; /* how much of the lease was left at its worst, before a renewal or the
                               release */
     enum outcome end; /* WITHDRAWING, WITHDRAWN: why. HELD: another client holds the lock; FAILED,
@@ -122,6 +123,7 @@ struct life_answer {
     int64_t stop_ms;  /* HELD: the holder was stopped for us, and has at most this left; else 0. If
   we gave up now, neither of us would do the work */
     bool while_alive; /* DONE: the lease does not end by time */
+    bool reclaimed;   /* DONE: see struct answer */
     bool deadlock;    /* HELD: the holder waits for us, so waiting would never end */
     bool declined;    /* HELD, FAILED: the wait ends, and the store has nothing of it */
     bool unacked;     /* UNSURE: the store has granted the lock, but too few replicas have that */

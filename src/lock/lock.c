@@ -334,6 +334,7 @@ static struct life_answer answer_for_life(const struct lock *lock,
         out.asked_ms = answer->asked_ms;
         out.ttl_ms = answer->ttl_ms;
         out.while_alive = answer->while_alive;
+        out.reclaimed = answer->reclaimed;
     }
     out.unacked = event->outcome == UNSURE && event->why.cause == CAUSE_FEW_REPLICAS;
     out.declined = event->outcome == FAILED && !lock->was_held && !lock->patient;

@@ -34,6 +34,10 @@
  *
  * Holding. Between two renewals, store_listen() reports at once that the lock may be lost.
  *
+ * Restarts. If a server has lost a grant of this process, the holder's next request puts it back,
+ * unless another client has had the lock since. Other requests wait for that while the server is
+ * young, also past their deadline: see valkey/reclaim.c.
+ *
  * Groups. Every acquire has a `limit`. A client is let in if no earlier client waits, and holders
  * + 1 is at most the smallest limit among the holders and the client itself. A holder with another
  * limit than 1 has a share, with its own token, lease and fence. A token has one share at most. The
@@ -134,8 +138,9 @@ enum { TOLD_BYTES = 4096 }; /* see `call` of struct request */
 /* A time in which a server grants the lock to no vlock, because it may have lost the grant of a
  * holder that still runs. Holders that the server knows go on. */
 struct grace {
-    int64_t left_ms; /* 0: there is none */
-    int64_t ends_ms; /* by the server's wall clock */
+    int64_t left_ms;  /* 0: there is none */
+    int64_t ends_ms;  /* by the server's wall clock */
+    bool is_of_start; /* the server has just started. No break ends that period */
 };
 
 /* The last result that was recorded for a lock. Times are those of the store's wall clock. */
@@ -325,6 +330,7 @@ struct answer {
         bool presumed;   /* RELEASE: the lock was not ours any more, presumably because an earlier
                             copy of the request has released it and recorded the result */
     } result;
+    bool reclaimed; /* DONE: the server had lost the grant, and has it again */
     enum fate fate;
     enum doubt doubt;
     struct grace grace;

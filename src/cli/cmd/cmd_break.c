@@ -10,6 +10,8 @@ static void tell(const struct eviction *e, const struct answer *now) {
 
     if (!e->spares)
         message_note(messages, "broken: it was %s", e->shown);
+    if (e->seen.grace.is_of_start) /* no break ends that */
+        return;
     if (now->grace.left_ms)
         message_note(messages, "still blocked by %s: 'vlock break' without --fence ends that",
                      holder_grace(grace, now, false));

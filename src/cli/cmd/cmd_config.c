@@ -25,6 +25,7 @@ static const char *const defaults[OPTIONS] = {
     [OPT_NOTE] = "made up",        [OPT_KILL_AFTER] = "a sixth of the TTL, at most 5s",
     [OPT_CACERT] = "the system's", [OPT_SNI] = "the host",
     [OPT_INSECURE] = "no",         [OPT_MIN_REPLICAS] = "0",
+    [OPT_RESTART_GRACE] = "1s",
 };
 
 static void write_default(enum option option, char text[DURATION_TEXT_BYTES]) {

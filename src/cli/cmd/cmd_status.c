@@ -158,8 +158,9 @@ static void put_free(const struct status *s) {
 static void put_grace(const struct status *s) {
     char text[HOLDER_WHO_BYTES];
 
-    sheet_put(&s->sheet, label(s, "blocked").text, "by %s: " HOLDER_WHY_GRACE ": see 'vlock break'",
-              holder_grace(text, &s->answer, s->zone));
+    sheet_put(&s->sheet, label(s, "blocked").text, "by %s: %s%s",
+              holder_grace(text, &s->answer, s->zone), holder_why_grace(&s->answer),
+              s->answer.grace.is_of_start ? "" : ": see 'vlock break'");
 }
 
 static void put_past(void *sheet, const char *word, const char *text) {

@@ -95,6 +95,11 @@ static void put_prolong(const struct valkey_lock *lock, struct arguments *args) 
     put(args, ARG_MARKER, stages->group.marker);
 }
 
+static void put_reclaim(const struct valkey_lock *lock, struct arguments *args) {
+    put(args, ARG_ID, lock->own.id);
+    put_number(args, ARG_MS, (uint64_t)valkey_reclaim_left_ms(lock));
+}
+
 static void put_call(const struct valkey_lock *lock, struct arguments *args) {
     char *caller = args->text[ARG_CALLER - 1];
     char *bell = stpcpy(caller + text_decimal(caller, lock->request.call.seat), " -") - 1;
@@ -146,6 +151,8 @@ void valkey_write_arguments(const struct valkey_lock *lock, unsigned script,
         put_word(args, ARG_WORDS, "endless", endless);
     else if (script == ASK_RELEASE)
         put_word(args, ARG_WORDS, "tell", request->tell);
+    else if (script == RECLAIM)
+        put_reclaim(lock, args);
     else if (script == PROLONG)
         put_prolong(lock, args);
     else if (script == ASK_CALL)

@@ -176,6 +176,9 @@ static bool answered(struct valkey_lock *lock, enum outcome outcome, struct stor
     if (!store_only_reads(lock->request.kind) && has_changed(lock, outcome, &out->answer))
         valkey_hear_change(lock->node, lock->base.key, strlen(lock->base.key));
     valkey_watch_asked(lock, outcome, &out->answer);
+    valkey_reclaim_note(lock, outcome, &out->answer);
+    if (outcome == DONE)
+        out->answer.reclaimed = lock->ask.has_reclaimed;
     return true;
 }
 
@@ -324,6 +327,12 @@ static int64_t await_proof(struct valkey_lock *lock) {
     return until_ms - retry->first_ms;
 }
 
+/* Returns true for a release, and for the reset with which a run with --hold-for ends. */
+static bool lets_go(const struct request *request) {
+    return request->kind == ASK_RELEASE ||
+           (request->kind == ASK_RESET && request->job.result.outcome);
+}
+
 /* A release that fails leaves its lock held, so by default it alone waits for the server. */
 static enum retry_action decide(struct valkey_lock *lock, enum attempt_end end, bool other_way) {
     const struct valkey *v = valkey_of(lock);
@@ -337,10 +346,12 @@ static enum retry_action decide(struct valkey_lock *lock, enum attempt_end end, 
         for (const struct node *node = v->nodes; node; node = node->next)
             over.mute = over.mute && !wire_was_answered(node->wire);
         over.elects_ms = elects_ms(v, over.mute);
-        if (!v->store.hurries && (v->connect->awaits_server || lock->request.kind == ASK_RELEASE))
+        if (!v->store.hurries && (v->connect->awaits_server || lets_go(&lock->request)))
             over.awaits_ms = v->connect->connect_timeout_ms;
         if (lacks_proof(lock) && await_proof(lock) > over.awaits_ms)
             over.awaits_ms = await_proof(lock);
+        if (lock->ask.young_until_ms - lock->ask.retry.first_ms > over.awaits_ms)
+            over.awaits_ms = lock->ask.young_until_ms - lock->ask.retry.first_ms;
     }
     return retry_next(&lock->ask.retry, &over, clock_now_ms());
 }

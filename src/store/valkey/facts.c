@@ -253,13 +253,15 @@ static void read_whose(const struct request *request, const char *text, struct a
 }
 
 /* Reads 'LEFT END'. */
-static bool read_grace(const char *text, struct grace *grace) {
+static bool read_grace(const char *text, bool is_of_start, struct grace *grace) {
     enum { LEFT, END, NUMBERS };
     long long number[NUMBERS];
 
     if (!read_numbers(text, NUMBERS, number) || number[LEFT] < 1 || number[END] < 1)
         return false;
-    *grace = (struct grace){.left_ms = valkey_ttl_of(number[LEFT]), .ends_ms = number[END]};
+    *grace = (struct grace){.left_ms = valkey_ttl_of(number[LEFT]),
+                            .ends_ms = number[END],
+                            .is_of_start = is_of_start};
     return true;
 }
 
@@ -279,7 +281,11 @@ static bool read_fact(const struct request *request, const redisReply *name,
     if (valkey_is_text(name, "limits"))
         return read_limits(request, text);
     if (valkey_is_text(name, "grace"))
-        return read_grace(text, &out->grace);
+        return read_grace(text, false, &out->grace);
+    if (valkey_is_text(name, "young"))
+        return read_grace(text, true, &told->boot.young);
+    if (valkey_is_text(name, "boot"))
+        return text_copy(told->boot.run, sizeof told->boot.run, text, value->len);
     if (request->history)
         read_of_history(name, text, request->history);
     if (valkey_is_text(name, "serial"))

@@ -198,7 +198,9 @@ bool valkey_identity_voids(const struct valkey_lock *lock, bool yes) {
     if (lock->request.kind == ASK_WITHDRAW)
         return !v->route.finder; /* in a cluster, another node may have the acquire */
     if (!shows_token(&lock->request))
-        return true; /* any server could have given this answer */
+        return true;                  /* any server could have given this answer */
+    if (yes && lock->own.is_unproven) /* a reclaim has told it the token, so no lease may count */
+        return lock->ask.step != STEP_RECLAIM && lock->request.kind != ASK_RELEASE;
     if (yes)
         return false; /* only the holder's own server knows the token */
     /* The Sentinels doubt a primary that was restarted. If it has lost the lock, the holder must

@@ -12,8 +12,8 @@
  * counts as a wrong server for as long as its proof is missing.
  *
  * A wrong server's answer does not count, and its grant is undone. Only a request that is easy to
- * undo is sent before the proof. A YES to a token needs no proof: no other server knows the token.
- */
+ * undo is sent before the proof. A YES to a token needs no proof: no other server knows the token,
+ * unless the holder has reclaimed its lock there (reclaim.c). */
 #ifndef VLOCK_STORE_VALKEY_IDENTITY_H
 #define VLOCK_STORE_VALKEY_IDENTITY_H
 

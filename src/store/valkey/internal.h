@@ -22,6 +22,7 @@
  *     bell.c     handles the messages that a waiter gets
  *     wait.c     subscribes to the bell, and decides when a waiter asks again
  *     watch.c    tells a holder when its lock may be lost
+ *     reclaim.c  has a holder reclaim a lock that the server has lost, and others wait for that
  *     track.c    has the server push the change of a key
  *     reply.c    reads and checks the reply to a script
  *     facts.c    ... and the named facts at its end
@@ -57,7 +58,7 @@ enum {
 enum { TWIN_LEAST_KEYS = 4 };
 
 /* The scripts: one for each kind of request, and these. */
-enum { CONFIRM = ASK_LIST + 1, PROLONG, SCRIPTS };
+enum { CONFIRM = ASK_LIST + 1, PROLONG, RECLAIM, SCRIPTS };
 
 /* ---- one lock ---- */
 
@@ -78,6 +79,7 @@ enum ask_step {
     STEP_CLAIM,   /* a waiter confirms a lock that was handed off to it */
     STEP_EXPIRY,  /* an acquire without expiry: the second step, which removes the expiry */
     STEP_UNDO,    /* undo what the server must not have done */
+    STEP_RECLAIM, /* put back a grant that the server has lost; the request follows again */
     STEP_BARRIER, /* no script: the answer waits for the replicas */
     STEP_SHARDS   /* no script: a listing asks CLUSTER SLOTS */
 };
@@ -115,13 +117,15 @@ struct ask {
     bool whole;             /* the script was sent as text, not by its hash */
     unsigned misses;        /* how often the server did not know the hash */
     uint64_t nth;           /* the script's number among those sent over the connection */
-    bool old_form;     /* the script was sent without '#!lua', which the server does not know */
-    bool selected;     /* the script was told that the connection has selected the database */
-    bool select_sent;  /* the server has refused the script's database, and SELECT was sent */
-    bool role_asked;   /* ASK_PEEK: sent again with ROLE, as the role was not known */
-    bool shards_asked; /* ASK_LIST: STEP_SHARDS is over */
-    bool guessed;      /* no node was known for the slot: the attempt went to the guide */
-    bool goes_back;    /* ASK_WITHDRAW: the attempt goes to a node of struct debtors */
+    bool old_form;      /* the script was sent without '#!lua', which the server does not know */
+    bool selected;      /* the script was told that the connection has selected the database */
+    bool select_sent;   /* the server has refused the script's database, and SELECT was sent */
+    bool role_asked;    /* ASK_PEEK: sent again with ROLE, as the role was not known */
+    bool shards_asked;  /* ASK_LIST: STEP_SHARDS is over */
+    bool guessed;       /* no node was known for the slot: the attempt went to the guide */
+    bool goes_back;     /* ASK_WITHDRAW: the attempt goes to a node of struct debtors */
+    bool has_reclaimed; /* STEP_RECLAIM was answered YES */
+    int64_t young_until_ms;  /* the server has just started: ask again by then; 0: it has not */
     struct node *sent_on_to; /* the next attempt must go there; or NULL */
     int64_t begun_ms;        /* when this attempt began */
     int64_t asked_ms;        /* when its last script was sent */
@@ -174,6 +178,17 @@ struct hold {
     int64_t alarmed_ms, pause_ms;  /* the last such report, and the pause before the next */
 };
 
+/* The grant that this process has acquired, as far as a reclaim needs it. */
+struct own {
+    uint64_t fence; /* 0: there was none */
+    unsigned limit, slot;
+    int64_t ends_ms;               /* of its lease; 0: it is over, or has no expiry */
+    char id[REQUEST_ID_BYTES + 1]; /* of the acquire */
+    char run[RUN_BYTES];           /* of the server that has last said YES; empty: not known */
+    bool may_be_released;          /* a release was not answered */
+    bool is_unproven;              /* it was reclaimed at a server whose proof is missing */
+};
+
 enum listening { TO_NOTHING, TO_ITS_TURN, TO_ITS_LOSS };
 
 /* How the names of the keys beside a lock begin: see keys.c. */
@@ -212,6 +227,7 @@ struct valkey_lock {
     struct ask ask;
     struct wait wait;
     struct hold hold;
+    struct own own;
     struct held held;
     struct group group;
 };
@@ -555,7 +571,7 @@ void valkey_write_arguments(const struct valkey_lock *lock, unsigned script,
 
 /* ---- terms.c ---- */
 
-enum { MOST_TERMS = 12 };
+enum { MOST_TERMS = 13 };
 
 /* Arguments of the form NAME=VALUE: see scripts/state.lua. */
 struct terms {
@@ -568,12 +584,19 @@ struct terms {
 /* Sets the terms of the script that carries out `request` itself. */
 void valkey_write_terms(const struct request *request, struct terms *terms);
 
+/* Sets all terms of script `number` for the lock's request. */
+void valkey_terms_for(const struct valkey_lock *lock, unsigned number, struct terms *terms);
+
 /* ---- reply.c ---- */
 
 /* What a reply has beyond struct answer. A text is empty if it is missing. */
 struct told {
     char ticket[TICKET_BYTES];
     char run[RUN_BYTES];
+    struct {
+        char run[RUN_BYTES];
+        struct grace young; /* the time that holders still have to reclaim their locks */
+    } boot;
     /* About the lock as a whole, where the answer is about one share: */
     struct group group;
     uint64_t fence, holder; /* the last fence, and the hash of the lock's value */
@@ -717,5 +740,27 @@ void valkey_watch_change(struct valkey_lock *lock);
 
 /* Handles the reply to a command that was sent for ASIDE_WATCH. */
 void valkey_watch_aside(struct valkey_lock *lock, const char *command, const redisReply *reply);
+
+/* ---- reclaim.c ---- */
+
+/* Returns true if the request needs to know the server's run, and whether it has just begun. */
+bool valkey_asks_for_boot(const struct valkey_lock *lock);
+
+/* Notes how a request has ended. */
+void valkey_reclaim_note(struct valkey_lock *lock, enum outcome outcome,
+                         const struct answer *answer);
+
+/* Returns what is left of the lease that is to be reclaimed. */
+int64_t valkey_reclaim_left_ms(const struct valkey_lock *lock);
+
+/* Call it with each reply. Returns true if it is not the answer yet: the step *next follows. */
+bool valkey_reclaim_follows(struct valkey_lock *lock, enum verdict verdict,
+                            const struct answer *answer, const struct told *told,
+                            enum ask_step *next);
+
+/* Returns true if the request must be sent again, because a holder may still reclaim the lock. If
+ * the caller is not to wait for that, sets answer->grace. */
+bool valkey_is_too_early(struct valkey_lock *lock, enum verdict verdict, struct answer *answer,
+                         const struct told *told);
 
 #endif

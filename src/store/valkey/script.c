@@ -26,7 +26,7 @@ static const struct script *const scripts[SCRIPTS] = {
     [ASK_PEEK] = &script_peek,       [ASK_LIST] = &script_list,
     [ASK_STOP] = &script_stop,       [ASK_FORGET] = &script_forget,
     [ASK_CALL] = &script_member,     [CONFIRM] = &script_confirm,
-    [PROLONG] = &script_prolong,
+    [PROLONG] = &script_prolong,     [RECLAIM] = &script_reclaim,
 };
 
 static unsigned script_number(const struct valkey_lock *lock) {
@@ -43,6 +43,8 @@ static unsigned script_number(const struct valkey_lock *lock) {
         return lock->request.limit > 1 ? ASK_RENEW : CONFIRM;
     case STEP_UNDO:
         return lock->ask.undo;
+    case STEP_RECLAIM:
+        return RECLAIM;
     }
     return lock->request.kind;
 }
@@ -61,6 +63,7 @@ static bool has_twin(unsigned number) {
 static bool wants_twin(const struct valkey_lock *lock, unsigned number) {
     return has_twin(number) && (!lock->ask.no_table || number == ASK_ACQUIRE) &&
            (lock->request.limit > 1 || *lock->group.marker ||
+            (number == RECLAIM && lock->own.limit > 1) ||
             text_begins(lock->request.token, STORE_GROUP_MARKER));
 }
 
@@ -186,12 +189,12 @@ static void send_script(struct valkey_lock *lock, unsigned number, bool whole) {
 
     lock->ask.keys = argc - BEFORE_KEYS;
     text_decimal(count, lock->ask.keys);
-    valkey_name_keys(lock, &keys, request->id);
+    valkey_name_keys(lock, &keys, number == RECLAIM ? lock->own.id : request->id);
     valkey_write_arguments(lock, number, &args);
     for (unsigned i = 0; i < args.count; i++)
         argv[argc++] = args.all[i];
-    valkey_write_terms(request, &terms);
-    for (unsigned i = 0; number == request->kind && i < terms.count; i++)
+    valkey_terms_for(lock, number, &terms);
+    for (unsigned i = 0; i < terms.count; i++)
         argv[argc++] = terms.all[i];
     if (lock->ask.follows_acquire)
         send_undo(lock, which, argc, argv);
@@ -211,12 +214,14 @@ static void send_script(struct valkey_lock *lock, unsigned number, bool whole) {
  * call that lasts unless the server has answered one: vlock may exit before the server can answer
  * that it does not have the script. But if the text is on its way for another lock, the hash is
  * enough: it arrives behind the text. After ASK the hash would save nothing, as a node that is new
- * to the slot seldom has the script. */
+ * to the slot seldom has the script. Nor has a new server that of a reclaim, which is urgent. */
 static bool whole_at_once(const struct valkey_lock *lock, unsigned number) {
     const struct on_connection *on = &lock->node->on;
     bool lasts =
         number == ASK_CALL ? lock->request.call.lasts && !on->worked : number == ASK_WITHDRAW;
 
+    if (number == RECLAIM)
+        return !on->text_nth[lock->ask.twin][number];
     return lock->ask.retry.asking ||
            (lasts && on->text_nth[lock->ask.twin][number] <= on->answered);
 }

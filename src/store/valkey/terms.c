@@ -1,4 +1,4 @@
-/* terms.c - writes the arguments NAME=VALUE of a script. A plain lock without a result has none. */
+/* terms.c - writes the arguments NAME=VALUE of a script. */
 #include <stdio.h>
 #include <string.h>
 
@@ -99,4 +99,21 @@ void valkey_write_terms(const struct request *request, struct terms *terms) {
     add_if(terms, "spares", request->grace_ends_ms && !request->token);
     if (kind == ASK_PEEK && request->holders)
         add_number(terms, "holders", request->holders_room);
+}
+
+void valkey_terms_for(const struct valkey_lock *lock, unsigned number, struct terms *terms) {
+    const struct own *own = &lock->own;
+    char text[3 * TEXT_DECIMAL_BYTES];
+
+    terms->count = 0;
+    terms->used = 0;
+    if (number == lock->request.kind)
+        valkey_write_terms(&lock->request, terms);
+    if (number == RECLAIM) {
+        snprintf(text, sizeof text, "%llu %u %u", (unsigned long long)own->fence,
+                 own->limit == LIMIT_NONE ? 0 : own->limit, own->slot);
+        add(terms, "had", "", text);
+    }
+    if ((number == lock->request.kind || number == RECLAIM) && valkey_asks_for_boot(lock))
+        add_number(terms, "boot", (uint64_t)valkey_of(lock)->connect->restart_grace_ms);
 }

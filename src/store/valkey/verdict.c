@@ -266,6 +266,37 @@ static bool has_nothing_to_undo(const struct valkey_lock *lock, const redisReply
            (lock->request.kind != ASK_ACQUIRE || reply->type == REDIS_REPLY_ERROR);
 }
 
+/* Handles a reply that is the answer of a script. */
+static bool hear_answer(struct valkey_lock *lock, enum verdict verdict, const struct told *told,
+                        struct store_event *out) {
+    struct node *node = lock->node;
+    enum ask_step next;
+
+    if (valkey_identity_voids(lock, verdict == YES))
+        return undo(lock, verdict, out);
+    node->on.worked = !valkey_refusal(node, NULL);
+    if (node->on.worked && !store_only_reads(lock->request.kind) && !valkey_greets_as_replica(node))
+        valkey_of(lock)->served = true;
+    valkey_route_served(lock);
+    lock->group = told->group;
+    lock->ask.no_table = false;
+    if (valkey_needs_twin(lock, verdict))
+        return valkey_go_on(lock, lock->ask.step);
+    /* A refused confirmation tells nothing about the lock: acquire.lua follows. */
+    if (!(confirms(lock) && verdict == NO))
+        valkey_wait_answered(lock, &out->answer, told);
+    if (!node->on.worked || valkey_greets_as_replica(node))
+        return judge(lock, verdict, out);
+    if (valkey_reclaim_follows(lock, verdict, &out->answer, told, &next))
+        return valkey_go_on(lock, next);
+    if (!valkey_is_too_early(lock, verdict, &out->answer, told))
+        return judge(lock, verdict, out);
+    error_set(&out->why, FAILED, EXIT_UNREACHABLE,
+              "%s has just started, and gives earlier holders time to reclaim their locks",
+              node->address->shown);
+    return valkey_attempt_over(lock, ATTEMPT_PUT_OFF, out);
+}
+
 bool valkey_replied(struct valkey_lock *lock, redisReply *reply, struct store_event *out) {
     struct valkey *v = valkey_of(lock);
     struct node *node = lock->node;
@@ -291,18 +322,5 @@ bool valkey_replied(struct valkey_lock *lock, redisReply *reply, struct store_ev
     }
     connect_log(v->connect, "< %s: verdict %d, fence %llu", valkey_script_name(lock), (int)verdict,
                 (unsigned long long)out->answer.fence);
-    if (valkey_identity_voids(lock, verdict == YES))
-        return undo(lock, verdict, out);
-    node->on.worked = !valkey_refusal(node, NULL);
-    if (node->on.worked && !store_only_reads(lock->request.kind) && !valkey_greets_as_replica(node))
-        v->served = true;
-    valkey_route_served(lock);
-    lock->group = told.group;
-    lock->ask.no_table = false;
-    if (valkey_needs_twin(lock, verdict))
-        return valkey_go_on(lock, lock->ask.step);
-    /* A refused confirmation tells nothing about the lock: acquire.lua follows. */
-    if (!(confirms(lock) && verdict == NO))
-        valkey_wait_answered(lock, &out->answer, &told);
-    return judge(lock, verdict, out);
+    return hear_answer(lock, verdict, &told, out);
 }

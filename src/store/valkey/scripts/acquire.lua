@@ -31,6 +31,7 @@
 -- Terms: limit=N  of a sharer, only to the twin; 0: none
 --        skip     count a skip if the lock is busy
 --        unranked  decline if the lock has a serial
+--        boot=MS  grant nothing for so long after the server's start: see young_for()
 --        and those of once.lua and latest.lua
 -- Adds to the answer: ticket, place in the queue (0: first; -1: not in it; at most 2 for a waiter
 -- that has handed off a lock that lay free), run; for a waiter also the number of waiters, those
@@ -42,12 +43,14 @@ if words == '' and not (record.held or record.grant or record.pause or record.fr
   group_of) then
   local keys, terms = record.keys, record.terms
   local grants = not (terms.once or terms.latest or terms.unranked or terms.run) and
-    has_no_queue(keys) and not call('GET', keys.mark) and now() > 0 and grants_of(record)
+    has_no_queue(keys) and not call('GET', keys.mark) and now() > 0 and
+    not young_for(terms) and grants_of(record)
   local fence = grants and grants.next_fence()
   if fence then
     grants.note_own(fence)
     call('SET', keys.lock, token, 'PX', ARGV[ARG_MS])
-    return {YES, record.last, tonumber(ARGV[ARG_MS]), token, BIT_FENCED, '', -1, ''}
+    return {YES, record.last, tonumber(ARGV[ARG_MS]), token, BIT_FENCED + BIT_FACTS, '', -1, '',
+            {'boot', server_run()}}
   end
 end
 
@@ -227,6 +230,19 @@ local function busy(place, waiting)
   return reply
 end
 
+-- The server has just started, so a holder may be about to reclaim the lock or a share. A waiter
+-- makes a pause, which also keeps a release from handing the lock off. Any other caller will ask
+-- again, and has not been skipped.
+local function wait_for_holders()
+  local left = young_for(terms)
+  if left and kind then
+    local queue = queue_of(lock)
+    if (queue.pause_left() or 0) < left and not queue.grace(left) then return busy(-1, 0) end
+  elseif left and (not lock.held or lock.is_marked(GROUP)) then
+    return busy(-1, 0)
+  end
+end
+
 local function give_up()
   if kind then return end
   if terms.skip and (group or not lock.is_marked(GROUP)) then -- else the twin will decide
@@ -274,4 +290,5 @@ end
 
 return learn_time() or refuse_old_copy() or note_death() or allow_for_restart() or
   give_back_claim() or decline() or confirm_own_grant() or end_own_stop() or preempt() or
-  wait_for_lost_queue() or grant_if_first() or enter_group() or give_up() or join_queue()
+  wait_for_lost_queue() or wait_for_holders() or grant_if_first() or enter_group() or give_up() or
+  join_queue()

@@ -194,14 +194,50 @@ local function group_of(lock)
     admit(id, token, limit, ms, 'h')
   end
 
+  local function make_table(seed)
+    call('DEL', ends, rows)
+    head = {marker = GROUP .. string.sub(redis.sha1hex(id .. seed), 1, 32), count = 0,
+            limits = {}, slots = '', finished = 0, cuts = 0, lapsed = {}}
+    lock.head, is_new = head, true
+  end
+
   -- Turns the last grant, which is the caller's, into the first share of a new group.
   function group.begin(limit, ms)
-    call('DEL', ends, rows)
+    make_table(lock.last)
     if lock.claim then keys.write(try, 'HDEL', 'claim') end
-    head = {marker = GROUP .. string.sub(redis.sha1hex(id .. lock.last), 1, 32), count = 0,
-            limits = {}, slots = '', finished = 0, cuts = 0, lapsed = {}}
-    lock.head, lock.claim, is_new = head, nil, true
+    lock.claim = nil
     admit(id, token, limit, ms, 'h')
+  end
+
+  local function holder_of(slot)
+    for at = 1, slot > 0 and string.sub(head.slots, slot, slot) == 'x' and head.count or 0 do
+      local it = shares.at(at - 1)
+      if it.slot == slot then return it end
+    end
+  end
+
+  -- Gives the caller its lost share `it` back: see reclaim.lua. Returns false if there is no room.
+  -- `may_evict`: a holder of its slot with a lower fence has ended.
+  function group.readmit(it, ms, may_evict)
+    if not head then make_table(server_run()) end
+    local earlier = holder_of(it.slot)
+    if earlier and not (may_evict and tonumber(earlier.fence) < tonumber(it.fence)) then
+      return false
+    end
+    if not (earlier or has_room(it.limit)) then return false end
+    it.id, it.token, it.state, it.extends = id, token, 'h', ''
+    call('HSET', rows, 'lapsed', GONE) -- other shares may be missing: see restore()
+    save_end(it, ms)
+    save_row(it)
+    if earlier then
+      remove(earlier)
+      shares.tally(head, earlier, -1)
+    end
+    head.slots, has_moved = head.slots .. string.rep('.', it.slot - #head.slots), true
+    shares.tally(head, it, 1)
+    if earlier then cut() else save_head() end
+    shares.own(it)
+    return true
   end
 
   -- Ends the caller's share, or the whole group if the token is its marker. Returns false if what

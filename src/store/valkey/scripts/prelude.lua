@@ -108,6 +108,17 @@ local function try(command, ...)
   return reply
 end
 
+-- Returns a field of INFO that has hex digits; nil if the server does not tell it.
+local server_info
+local function server_field(name)
+  server_info = server_info or try('INFO', 'server') or ''
+  local _, at = string.find(server_info, name, 1, true)
+  return at and string.match(server_info, '^%x+', at + 1)
+end
+
+-- Returns the id of the server's run, which is new after each start; empty if it is not known.
+local function server_run() return server_field('run_id:') or '' end
+
 -- The script selects the database itself, because it is sent before the answer to any SELECT is
 -- known: if there is no such database, nothing else happens, and nothing is locked in database 0.
 -- A server that lets no script select one runs the script once the connection has selected it.

@@ -13,12 +13,13 @@ local record, ms = read_record(open_keys()), tonumber(ARGV[ARG_MS])
 
 -- The usual case: the holder of a plain lock keeps its lease alive.
 if record.ours and record.grant == id and not (record.claim or record.freed or group_of) and
-  ARGV[ARG_WORDS] == '' and not next(record.terms) and record.holder == redis.sha1hex(token) then
+  ARGV[ARG_WORDS] == '' and not record.terms.result and record.holder == redis.sha1hex(token) then
   local keys = record.keys
   local left = call('PTTL', keys.lock)
   if left < ms then call('PEXPIRE', keys.lock, ARGV[ARG_MS]) end
   keys.write(try, 'PEXPIRE', keys.kept)
-  return {YES, record.last or '0', math.max(left, ms), token, BIT_FENCED}
+  return {YES, record.last or '0', math.max(left, ms), token, BIT_FENCED + BIT_FACTS,
+          {'boot', server_run()}}
 end
 
 -- The build joins all other parts here: state plain come first.

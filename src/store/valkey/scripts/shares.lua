@@ -7,7 +7,8 @@
 --           slots     a character for each slot number: x if it is in use, else a dot
 --           finished  how many shares have a result already
 --           cuts      how often a share has lapsed, was shortened, or was ended by another process
---           lapsed    what `cuts` became when a share that was held last lapsed; may be missing
+--           lapsed    what `cuts` became when a share that was held last lapsed, or GONE
+--                     once a share was reclaimed; may be missing
 --           run       the server's run in which a waiter last came; may be missing
 --           @TOKEN    'ID LIMIT FENCE SLOT STATE EXTENDS'. STATE is c for a claim, h for a share
 --                     that is held, r for one that has a result. The TOKEN of a share that is

@@ -1,0 +1,171 @@
+/* reclaim.c - lets a holder outlast a restart of the server, as in NFS and Chubby: holders reclaim
+ * their locks while newcomers wait.
+ *
+ * Each answer tells the server's run, and for how long that run is still young (`restart-grace`).
+ *
+ * A holder notes the run that has last confirmed its grant. That run has lost nothing, so its NO is
+ * final: a break, a stop, a DEL. After a NO of another run, the holder sends scripts/reclaim.lua,
+ * and then its request again. Only the answer to that request prolongs the lease, so a reclaim
+ * passes the barrier of --min-replicas. Nothing is reclaimed after the lease has ended. Nor is a
+ * lock without expiry: no lease limits for how long its holder may have been cut off.
+ *
+ * A young server grants nothing (scripts/acquire.lua), and its "free" or "not yours" may be about
+ * to change. So everybody else asks again until the holder is back or the time is over. A waiter
+ * joins the queue instead, behind a grace period. */
+#include <stdio.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/text.h"
+#include "store/valkey/internal.h"
+
+enum {
+    PATIENCE_MS = 5000, /* a caller without a token takes a longer youth for a grace period */
+    TURN_MS = 500       /* a waiter needs this much time after it */
+};
+
+/* Returns true if the request, with its token, acts on a grant. */
+static bool is_about_grant(enum request_kind kind) {
+    return kind == ASK_RENEW || kind == ASK_RELEASE || kind == ASK_EXTEND || kind == ASK_RESET ||
+           kind == ASK_RECOVER;
+}
+
+bool valkey_asks_for_boot(const struct valkey_lock *lock) {
+    enum request_kind kind = lock->request.kind;
+
+    return !valkey_of(lock)->connect->is_member &&
+           (kind == ASK_ACQUIRE || kind == ASK_PEEK || is_about_grant(kind));
+}
+
+/* ---- the holder ---- */
+
+void valkey_reclaim_note(struct valkey_lock *lock, enum outcome outcome,
+                         const struct answer *answer) {
+    enum request_kind kind = lock->request.kind;
+    struct own *own = &lock->own;
+
+    if (kind == ASK_ACQUIRE && outcome == DONE) {
+        own->fence = answer->fence;
+        own->limit = answer->share_limit;
+        own->slot = answer->slot;
+        text_copy(own->id, sizeof own->id, lock->request.id, strlen(lock->request.id));
+    } else if (kind != ASK_ACQUIRE && !is_about_grant(kind)) {
+        return;
+    }
+    if (outcome == UNSURE && kind == ASK_RELEASE)
+        own->may_be_released = true;
+    if (outcome == FAILED || outcome == UNSURE)
+        return;
+    own->ends_ms = 0;
+    if (outcome != DONE || kind == ASK_RELEASE || answer->ttl_ms == TTL_NONE)
+        return;
+    own->may_be_released = false;
+    own->ends_ms = clock_after(answer->asked_ms, answer->ttl_ms - answer->ttl_ms / 100);
+}
+
+int64_t valkey_reclaim_left_ms(const struct valkey_lock *lock) {
+    int64_t left_ms = lock->own.ends_ms - clock_now_ms();
+
+    return left_ms > 0 ? left_ms : 1;
+}
+
+/* Returns true if the NO to the holder's request may be that of a server which has lost the grant.
+ * While a slot moves, the keys that would tell may be on another node. */
+static bool may_reclaim(const struct valkey_lock *lock, const struct answer *answer,
+                        const struct told *told) {
+    const struct own *own = &lock->own;
+    const struct retry *retry = &lock->ask.retry;
+
+    if (!own->fence || clock_now_ms() >= own->ends_ms)
+        return false;
+    if (!*own->run || !*told->boot.run || strcmp(own->run, told->boot.run) == 0)
+        return false;
+    if (answer->fate == FATE_RELEASED || answer->fate == FATE_STOPPED)
+        return false;
+    if (own->may_be_released && lock->request.kind != ASK_RELEASE)
+        return false; /* the next holder may have had the lock since */
+    return lock->ask.step == STEP_REQUEST && !retry->fewer && !retry->asking;
+}
+
+static void say_reclaimed(const struct valkey_lock *lock) {
+    const struct connect_options *connect = valkey_of(lock)->connect;
+    char line[KEY_MAX_BYTES + 160];
+
+    if (!connect->event)
+        return;
+    snprintf(line, sizeof line, "reclaimed %s under fence %llu: the server had lost it",
+             lock->base.key, (unsigned long long)lock->own.fence);
+    connect->event(connect->event_arg, line);
+}
+
+bool valkey_reclaim_follows(struct valkey_lock *lock, enum verdict verdict,
+                            const struct answer *answer, const struct told *told,
+                            enum ask_step *next) {
+    enum request_kind kind = lock->request.kind;
+    bool is_wrong = valkey_is_wrong_server(lock->node);
+    struct own *own = &lock->own;
+
+    if (verdict == YES && (kind == ASK_ACQUIRE || is_about_grant(kind))) {
+        stpcpy(own->run, told->boot.run);
+        own->is_unproven = own->is_unproven && is_wrong;
+    }
+    if (verdict == YES && lock->ask.step == STEP_RECLAIM) {
+        lock->ask.has_reclaimed = true;
+        say_reclaimed(lock);
+        *next = STEP_REQUEST;
+        return true;
+    }
+    if (verdict != NO || !is_about_grant(kind) || !may_reclaim(lock, answer, told))
+        return false;
+    /* The Sentinels need some seconds to know a primary that was restarted or promoted. Newcomers
+     * wait for that, and the holder must be there before them. */
+    if (is_wrong && !lock->node->on.proof.likely)
+        return false;
+    own->is_unproven = is_wrong;
+    *next = STEP_RECLAIM;
+    return true;
+}
+
+/* ---- everybody else ---- */
+
+/* Returns true if a holder that comes back would change the answer. */
+static bool is_open(const struct valkey_lock *lock, enum verdict verdict,
+                    const struct answer *answer) {
+    const struct request *request = &lock->request;
+    bool has_room = !answer->ttl_ms || answer->kept || *lock->group.marker;
+
+    if (request->kind == ASK_ACQUIRE)
+        return verdict == NO && (has_room || request->will_wait);
+    if (!request->token)
+        return has_room;
+    if (lock->own.fence && request->kind != ASK_PEEK)
+        return false; /* we are that holder */
+    return verdict == NO && answer->fate != FATE_RELEASED && answer->fate != FATE_STOPPED;
+}
+
+bool valkey_is_too_early(struct valkey_lock *lock, enum verdict verdict, struct answer *answer,
+                         const struct told *told) {
+    const struct request *request = &lock->request;
+    const struct grace *young = &told->boot.young;
+    int64_t until_ms = clock_after(clock_now_ms(), young->left_ms);
+    bool has_token = request->kind != ASK_ACQUIRE && request->token;
+    bool can_wait = request->kind == ASK_ACQUIRE && request->will_wait &&
+                    lock->ask.retry.deadline_ms > clock_after(until_ms, TURN_MS);
+
+    if (!young->left_ms)
+        return false;
+    if (answer->grace.left_ms && answer->grace.ends_ms <= young->ends_ms)
+        answer->grace = *young; /* a waiter has made it */
+    if (!is_open(lock, verdict, answer))
+        return false;
+    if (!has_token && (can_wait || young->left_ms > PATIENCE_MS)) {
+        if (!answer->grace.left_ms)
+            answer->grace = *young;
+        return false;
+    }
+    if (!lock->ask.young_until_ms) /* once, or a server that keeps crashing would never let go */
+        retry_prolong(&lock->ask.retry,
+                      connect_deadline_ms(valkey_of(lock)->connect) + young->left_ms);
+    lock->ask.young_until_ms = until_ms + 1;
+    return true;
+}

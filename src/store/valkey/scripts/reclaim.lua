@@ -1,0 +1,77 @@
+-- #!lua flags=allow-oom
+-- keys 5, with state names grants deaths once result stops plain
+-- twin with free waiters queue handoff shares group
+-- Gives a holder the grant back that this server has lost, under its old fence. ARG_MS is what is
+-- left of its lease. The holder sends this only to another run of the server than the one that has
+-- last confirmed its grant: see reclaim.c.
+-- Terms: had='FENCE LIMIT SLOT'  of the grant. The limit 0 is none
+--
+-- The record decides. It may be empty, or that of a snapshot or of a replica that was behind. Of
+-- two grants, that with the lower fence has ended. The answer NO is that of renew.lua.
+local lock = lock_of(read_record(open_keys()))
+local group = group_of and group_of(lock)
+local answer = group and group.update_and_answer or lock.answer
+local keys, texts, ms = lock.keys, texts_of(lock.keys), tonumber(ARGV[ARG_MS])
+local had, limit, slot = string.match(lock.terms.had, '^(%d+) (%d+) (%d+)$')
+local fence, last, began = tonumber(had), tonumber(lock.last or 0), server_began() or 0
+
+-- A grant is reclaimed once in each run. So a late copy of this request revives nothing.
+local mark = 'reclaimed ' .. server_run()
+local function has_ended()
+  return call('GET', keys.mark) == mark or string.match(texts.read('result'), '^%d+') == had
+end
+
+-- The record ends before this grant.
+local is_unheard = last and last < fence
+-- Whoever the record names has had the lock before us. A lower fence alone does not show that: this
+-- server may have granted the lock since, with a clock that is behind. `began` is up to a second early.
+local follows_all = is_unheard and last < (began + 1000) * 1000
+local is_vacant = not lock.held or follows_all and lock.is_fenced(lock.held)
+
+-- The earlier holder's hand-off is over.
+local function end_claim()
+  keys.write(try, 'HDEL', 'claim', 'handing')
+  lock.claim, lock.handing = nil, nil
+end
+
+local function reclaim_lock()
+  local has_expired = last == fence and lock.grant == id -- only the renewals were lost
+  local follows_group = follows_all and lock.head and lock.head.lapse_cuts ~= tonumber(GONE)
+  if not (is_vacant and (is_unheard or has_expired) or follows_group) then return false end
+  end_claim()
+  if is_unheard then grants_of(lock).note(fence, id, token) end
+  lock.put(token, ms)
+  if group then group.sweep() end
+  return true
+end
+
+-- The last fence stays behind. So the other sharers can follow, in any order. And the waiters still
+-- see the loss, as not all of those sharers may come back.
+local function reclaim_share()
+  local has_granted_nothing = last < began * 1000
+  local who = texts.read('who')
+  local was_group = string.find(who, '^%d+ %S+ %d+$') or string.find(who, ' NOBODY$')
+  local has_lapsed = lock.head and lock.head.lapse_cuts or not lock.held and lock.grant and was_group
+  if not (is_unheard or has_granted_nothing and has_lapsed) then return false end
+  if not (lock.head or is_vacant) then return false end
+  if not lock.head then end_claim() end
+  local it = {limit = tonumber(limit), fence = had, slot = tonumber(slot)}
+  if not group.readmit(it, ms, has_granted_nothing or follows_all) then return false end
+  if is_unheard then
+    lock.grants = digits((tonumber(lock.grants) or 0) + 1)
+    keys.write(try, 'HSET', 'grants', lock.grants)
+  end
+  return true
+end
+
+if lock.ours and lock.grant == id then return answer(YES) end
+if lock.ours or not (last and lock.is_readable) or keys.former or has_ended() or
+  not (limit == '1' and reclaim_lock or reclaim_share)() then
+  stops_of(lock, group).tell()
+  return answer(NO)
+end
+try('SET', keys.mark, mark, 'PX', MARK_MS)
+if lock.died and string.match(texts.read('died'), '^%d+') == had then deaths_of(lock).forget() end
+local reply = answer(YES)
+keys.write(try, 'PEXPIRE', keys.kept) -- last, as the answer of a group may have made the hash
+return reply
