@@ -461,10 +461,11 @@ void store_lock_free(struct store_lock *lock);
 /* Begins `request`, whose strings must last until it has ended. That is reported as STORE_ANSWERED,
  * by `deadline_ms` (CLOCK_BOOTTIME) at the latest. A request that is not patient also ends after
  * the time that `connect` allows for one connection and one reply. If the server is away, it fails
- * at once. But an ASK_RELEASE, and every request if connect->awaits_server is set, is tried again
- * for the connect timeout, unless the store `hurries`. A lock has one request at a time, and does
- * not listen meanwhile. If an ASK_ACQUIRE ends UNSURE, the caller must send an ASK_WITHDRAW with
- * the same id. FAILED/64: the store lacks an ability that the request needs. */
+ * at once. But an ASK_RELEASE, an ASK_RESET with a result, and every request if
+ * connect->awaits_server is set, is tried again for the connect timeout, unless the store
+ * `hurries`. A lock has one request at a time, and does not listen meanwhile. If an ASK_ACQUIRE
+ * ends UNSURE, the caller must send an ASK_WITHDRAW with the same id. FAILED/64: the store lacks an
+ * ability that the request needs. */
 void store_begin(struct store_lock *lock, const struct request *request, int64_t deadline_ms);
 
 /* Reports STORE_NOTIFIED, once, when it is worth sending `request` again:

@@ -116,10 +116,16 @@ static void attempt(struct valkey_lock *lock) {
         valkey_wake_at(lock, ask->retry.give_up_ms);
 }
 
+/* Returns true for a release, and for the reset with which a run with --hold-for ends. */
+static bool lets_go(const struct request *request) {
+    return request->kind == ASK_RELEASE ||
+           (request->kind == ASK_RESET && request->job.result.outcome);
+}
+
 static enum retry_kind retry_kind_of(const struct request *request) {
     if (request->kind == ASK_WITHDRAW)
         return RETRY_WITHDRAWAL;
-    if (request->kind == ASK_RELEASE)
+    if (lets_go(request))
         return RETRY_RELEASE;
     return request->reply_ms ? RETRY_RENEWAL : RETRY_REQUEST;
 }
@@ -325,12 +331,6 @@ static int64_t await_proof(struct valkey_lock *lock) {
     if (is_usual || lock->request.will_wait)
         retry_prolong(retry, until_ms + FAIR_TRY_MS);
     return until_ms - retry->first_ms;
-}
-
-/* Returns true for a release, and for the reset with which a run with --hold-for ends. */
-static bool lets_go(const struct request *request) {
-    return request->kind == ASK_RELEASE ||
-           (request->kind == ASK_RESET && request->job.result.outcome);
 }
 
 /* A release that fails leaves its lock held, so by default it alone waits for the server. */
