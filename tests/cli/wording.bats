@@ -12,7 +12,7 @@ setup_file() { start_store valkey; }
 each_guard() {
     local how command words
     for words in 'gives run -n @ touch ran' 'gives run -q -n @ touch ran' 'waits_out run @ touch ran' \
-        'gives acquire -n @' 'waits_out acquire @' 'gives wait -n @' 'waits_out wait @'; do
+        'gives acquire -q -n @' 'waits_out acquire -q @' 'gives wait -n @' 'waits_out wait @'; do
         read -r how command words <<<"$words"
         # shellcheck disable=SC2086 # words
         "$how" 0 "$command" -E 0 ${words/@/$K}
