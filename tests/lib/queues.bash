@@ -238,7 +238,9 @@ own_server() {
 
 # start_again [ARG...]: starts it anew, where it was, after stop_server.
 start_again() {
-    setpriv --pdeathsig KILL "$SERVER_KIND-server" --bind 127.0.0.1 -::1 --port "$PORT" \
+    local program=("$SERVER_KIND-server" --bind 127.0.0.1 -::1)
+    [ "$SERVER" != old-redis ] || program=("$OLD_REDIS" --bind 127.0.0.1)
+    setpriv --pdeathsig KILL "${program[@]}" --port "$PORT" \
         --unixsocket "$SOCK" --save '' --dir "${SOCK%/*}" "${SERVER_TLS[@]}" "$@" \
         >>"${SOCK%/*}/log" 2>&1 3>&- &
     export SERVER_PID=$!

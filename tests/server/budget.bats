@@ -38,8 +38,8 @@ has_run() { [ -n "$(inside "$1")" ]; }
     exec 4>&-
     cli echo finished >/dev/null
     until_true 30 grep -q finished seen
-    [ "$(inside acquire)" = 'GET HMGET ZRANGE GET TIME HSET PEXPIRE PTTL DEL SET' ]
-    [[ $(inside renew) == 'GET HMGET PTTL PEXPIRE'?( PEXPIRE) ]]
+    [ "$(inside acquire)" = 'GET HMGET ZRANGE GET TIME HSET PEXPIRE PTTL DEL SET INFO' ]
+    [[ $(inside renew) == 'GET HMGET PTTL PEXPIRE'?( PEXPIRE)' INFO' ]]
     [ "$(inside release)" = 'GET HMGET ZRANGE HDEL DEL' ]
 }
 

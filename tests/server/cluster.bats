@@ -442,12 +442,15 @@ survives() {
     is_free "$K"
 }
 
-@test "a grant that a failover has lost stops its holder, and the next fence is greater" {
+@test "a holder reclaims a grant that a failover has lost, and the next fence is greater" {
     replica=$(rig replicas "$K")
     rig detach "$replica"
     hold
+    token=$(value_of "$K")
     rig promote "$replica"
-    ends 79 "${WAITER[H]}"
+    until_true 30 held_by "$K" "$token"
+    rm hold.H
+    ends 0 "${WAITER[H]}"
     serve_later A
     ends 0 "${WAITER[A]}"
     order_is H A

@@ -47,6 +47,24 @@ acknowledged() { gives_in_time 0 "$@"; }
     gives 0 acquire -n --token second -t 10m "$K"
 }
 
+@test "a reclaim counts only when the replicas have acknowledged it" {
+    [ "$TOPOLOGY" = replicated ] || skip 'this restarts a primary that nobody replaces'
+    start
+    background "$VLOCK_BIN" run -v --min-replicas 2 -w 10m -t 1h "$K" -- sh -c ': >began; until [ -e end ]; do sleep 0.05; done'
+    holder=$!
+    until_true 30 test -e began
+    freeze_replicas
+    rig kill "$PRIMARY"
+    rig revive "$PRIMARY"
+    until_true 30 has err "reclaimed $K"
+    asks_in_vain
+    sed -n '/reclaimed/,$p' err | not grep 'renewed, '
+    rig revive "${REPLICAS[@]}"
+    until_true 30 eval "sed -n '/reclaimed/,\$p' err | grep -q 'renewed, '"
+    touch end
+    ends 0 $holder
+}
+
 @test "2 of 2 replicas grant no lock that a failover could lose" {
     start
     export VLOCK_MIN_REPLICAS=2

@@ -92,17 +92,35 @@ keeps_order() {
     keeps_order planned 2
 }
 
-@test "a holder whose grant the failover has lost is told: 79" {
+# loses_grant: H holds $K at a primary whose replicas do not have that.
+loses_grant() {
     watched
     # shellcheck disable=SC2046 # ports
     rig detach $(rig replicas)
     hold H
     stay_primary "$PORT"
-    rig replace "$PORT"
-    ends 79 "${WAITER[H]}"
 }
 
-# bats test_tags=all
+@test "a holder reclaims a grant that the failover has lost" {
+    loses_grant
+    token=$(value_of "$K")
+    rig replace "$PORT"
+    until_true 30 held_by "$K" "$token"
+    rm hold.H
+    ends 0 "${WAITER[H]}"
+    is_free "$K"
+}
+
+@test "it is told if another client has got the lock first: 79" {
+    loses_grant
+    stop_them H
+    rig replace "$PORT"
+    take -w 10m -t 10m "$K"
+    go_on H
+    ends 79 "${WAITER[H]}"
+    held_by "$K" "$TOKEN"
+}
+
 @test "a holder hears of a failover from Sentinels that have all restarted" {
     watched
     hold H

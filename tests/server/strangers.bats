@@ -405,6 +405,25 @@ all_refused() {
 learns_after() { on "$S" sentinel debug info-period "$1"; }
 is_queued() { shows "$1" "^$2\$" zcard "{$K}:vlock:queue"; }
 
+@test "a holder reclaims at a restarted primary at once, but its lease counts only when the Sentinel knows that server" {
+    one_sentinel
+    later holder run -vv -t 10m "$K" -- sh -c ': >began; until [ -e end ]; do sleep 0.05; done'
+    holder=$!
+    until_true 30 test -e began
+    learns_after 3600000
+    stop_server
+    background valkey-server --port "$PRIMARY" --bind 127.0.0.1 --save ''
+    until_true 30 has said.holder "reclaimed $K"
+    has_asked_twice() { (($(sed -n '/reclaimed/,$p' said.holder | grep -c 'renew: verdict 1') >= 2)); }
+    until_true 30 has_asked_twice
+    not has said.holder 'renewed, '
+    learns_after 100
+    until_true 30 has said.holder 'renewed, '
+    gives 75 run -n "$K" -- true
+    touch end
+    ends 0 $holder
+}
+
 @test "a waiter keeps newcomers from a lock that a restart has lost, before the Sentinel knows the primary" {
     one_sentinel
     gives 0 acquire -t 10m "$K"

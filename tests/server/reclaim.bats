@@ -1,0 +1,365 @@
+#!/usr/bin/env bats
+# A server restarts without its data: holders reclaim their locks, and everybody else waits for that.
+# losses.bats has the orders of several faults.
+# also on: redis old-redis
+# shellcheck disable=SC2016,SC2086 # of the shell inside; $form has words
+# bats file_tags=quick
+
+load ../lib/helpers
+load ../lib/queues
+load ../lib/holders
+load ../lib/session
+
+setup_file() { start_store "$(server_of_this_file)"; }
+
+FORMS=('' '--slots 3' --shared)
+
+restart() { stop_server && start_again "$@"; }
+fence_of() { variable "$1" VLOCK_FENCE; }
+is_back() { shows "$K" "any(.holders[]; .fence == $(fence_of "$1"))"; }
+# comes_back LABEL...: these hold $K again, under their old fences.
+comes_back() {
+    local label
+    for label; do until_true 30 is_back "$label" || { cat "err.$label" && return 1; }; done
+}
+# talks LABEL: that run, which has -vv, has had a YES from the present server.
+talks() { until_true 30 has_yes "$1"; }
+has_yes() { (($(told 'renew: verdict 1' "$1") > 0)); }
+
+# --- holders ---------------------------------------------------------------------------------
+
+# bats test_tags=asan
+@test "a run keeps its lock and fence through two restarts, in silence, and the next fence is greater" {
+    own_server
+    for form in "${FORMS[@]}"; do
+        rm -f served log
+        enter H -t 1h --log log $form "$K"
+        for _ in 1 2; do
+            restart
+            comes_back H
+        done
+        ttl_between "$K" 1800000 5400000
+        gives 75 acquire -n "$K"
+        leave H
+        [ ! -s err.H ]
+        jq -e '.reclaims == 2 and .status == 0' log
+        is_so "$K" '.last_run.status == 0 and .last_success != null and (.died | not) and (.last_run.stale | not)'
+        enter N $form "$K"
+        leave N
+        order_is H N
+        [ -z "$(for key in $(cli keys '*'); do cli pttl "$key"; done | grep -x -- -1)" ]
+    done
+}
+
+@test "-v tells of the reclaim, also for a lock that was handed off" {
+    own_server
+    take -t 1h "$K"
+    line_up H -v -t 1h "$K"
+    gives 0 release --token "$TOKEN" "$K"
+    gets_in H
+    restart
+    comes_back H
+    leave H
+    has err.H "reclaimed $K under fence $(fence_of H)"
+}
+
+@test "each sharer gets its own slot back, in either order, also if the other has ended meanwhile" {
+    own_server
+    for order in 'A C' 'C A'; do
+        read -r first second <<<"$order"
+        rm -f served
+        for label in A B C; do enter $label -t 1h --slots 3 "$K"; done
+        leave B
+        stop_them "$second"
+        restart
+        comes_back "$first"
+        leave "$first"
+        go_on "$second"
+        comes_back "$second"
+        is_so "$K" "[.holders[].slot] == [$(variable "$second" VLOCK_SLOT)]"
+        leave "$second"
+    done
+}
+
+@test "a run with -l or --take keeps all its locks and slots" {
+    own_server
+    enter L -t 1h -l "$K" -l "$K-2" -q
+    enter T -t 1h --slots 4 --take 2 "$K-pool"
+    restart
+    until_true 30 is_held "$K"
+    until_true 30 is_held "$K-2"
+    until_true 30 shows "$K-pool" '[.holders[].slot] | sort == [1, 2]'
+    leave L T
+    [ -z "$(cat err.L err.T)" ]
+}
+
+@test "a keeper and a session keep their locks, and an extend right after the restart counts" {
+    own_server
+    gives 0 acquire -t 1h --keep-alive $$ --token-file token "$K-kept"
+    session
+    asks 0 acquired acquire -t 1h "$K"
+    asks 0 acquired acquire -t 1h --slots 2 "$K-slot"
+    stop_server
+    tell 1 extend "$K" 1h
+    start_again {TO}>&-
+    hear 1
+    [ "$status" = 0 ] || asks 0 extended extend "$K" 1h # the server was away for too long
+    ttl_between "$K" 5400000 10800000
+    VLOCK_RESTART_GRACE=1h gives 0 release --token-file token "$K-kept"
+    asks 0 released release "$K-slot"
+    hangs_up 0
+    not has heard lost
+    await_keepers
+    [ ! -e token.log ]
+}
+
+# ends_in_outage STATUS OPTION...: the command ends with that while the server is down.
+ends_in_outage() {
+    rm -f served
+    echo "$1" >exit.H
+    enter H -t 1h --connect-timeout 10m "${@:2}" "$K"
+    stop_server
+    rm hold.H
+    until_true 30 not pgrep -P "$(guard_of_run H)" -x sh
+    start_again
+    goes "$1" H
+    not grep -v 'not confirmed the success yet' err.H
+    is_so "$K" ".last_run.status == $1"
+}
+
+@test "a job that ends in the outage has its own status, and its result is recorded" {
+    own_server
+    for form in "${FORMS[@]}" '--slots 3 --take 2'; do
+        ends_in_outage 3 $form
+        is_free "$K"
+    done
+    ends_in_outage 0 --once 1h
+    gives 0 run --once 1h "$K" -- touch again
+    [ ! -e again ]
+    ends_in_outage 0 --hold-for 5h
+    ttl_between "$K" 14400000 18000000
+}
+
+@test "the snapshot has an earlier holder, or has the holder with a lease that has ended" {
+    own_server
+    for earlier in "${FORMS[@]}"; do
+        for form in "${FORMS[@]:0:2}"; do
+            [ "$earlier$form" != '--shared--slots 3' ] || continue # readers leave room for a slot
+            rm -f served
+            take -t 1h $earlier "$K"
+            cli save
+            gives 0 release --token "$TOKEN" "$K"
+            enter H -t 1h $form "$K"
+            restart
+            comes_back H
+            is_so "$K" '.holders | length == 1'
+            until_true 30 is_older_than_a_second H
+            stop_them H
+            cli del "$K" "$(beside "$K" shares)" "$(beside "$K" sharers)" # as their expiry would
+            cli eval "for _, key in ipairs(redis.call('keys', '*mark*')) do redis.call('del', key) end" 0
+            cli save
+            restart
+            go_on H
+            comes_back H
+            is_so "$K" '(.died | not)'
+            leave H
+        done
+    done
+}
+is_older_than_a_second() { ((${EPOCHREALTIME/./} / 1000000 > $(fence_of "$1") / 1000000)); }
+
+# --- what is not reclaimed -------------------------------------------------------------------
+
+@test "break, stop, DEL and FLUSHDB are final once the holder has talked to that server" {
+    own_server
+    for form in "${FORMS[@]:0:2}"; do
+        for saves in : 'cli save'; do
+            for end in "vlock break --yes $K" "vlock stop --yes $K" "cli del $K" 'cli flushdb'; do
+                rm -f served "${SOCK%/*}/dump.rdb"
+                enter H -vv -t 1h $form "$K"
+                stop_them H
+                $saves
+                restart
+                mark_all H
+                go_on H
+                talks H
+                $end
+                goes 79 H
+                is_free "$K"
+                cli flushall
+            done
+        done
+    done
+}
+
+@test "a reclaim replaces no foreign key, and follows no later grant" {
+    own_server
+    for form in "${FORMS[@]:0:2}"; do
+        for rival in "cli set $K python px 600000" "gives 0 acquire -t 1h $form $K" "gives 0 run $form $K true"; do
+            rm -f served
+            enter H -t 1h $form "$K"
+            stop_them H
+            restart
+            $rival
+            before=$(value_of "$K")
+            go_on H
+            goes 79 H
+            [ "$(value_of "$K")" = "$before" ]
+            cli flushall
+        done
+    done
+}
+
+@test "a holder whose lease has ended, or has no end, does not reclaim" {
+    own_server
+    enter H -t none "$K"
+    restart
+    goes 79 H
+    gives 0 acquire -t 2s --keep-alive $$ --token-file token "$K"
+    keeper=$(keepers)
+    freeze "$keeper"
+    until_true 30 is_free "$K"
+    restart
+    kill -CONT "$keeper"
+    await_keepers
+    [ -s token.log ]
+    [ "$(cli dbsize)" = 0 ]
+}
+
+@test "a late copy of a reclaim does not revive a share that was released" {
+    own_server
+    enter H -t 1h --slots 2 "$K"
+    enter P -t 1h --slots 2 "$K"
+    id=$(cli hget "$(beside "$K" sharers)" "@$(variable H VLOCK_TOKEN)" | cut -d' ' -f1)
+    restart
+    comes_back H P
+    leave H
+    script=reclaim.twin.lua
+    [ "$SERVER" != old-redis ] || script=reclaim.twin.old.lua
+    cli eval "$(<"$(forms)/$script")" 7 "$K" "$(beside "$K" fence)" "$(cli keys "*$id*")" \
+        "$(beside "$K" queue)" "$(beside "$K" waiters)" "$(beside "$K" shares)" "$(beside "$K" sharers)" \
+        "$(variable H VLOCK_TOKEN)" "$id" 60000 '' '' "had=$(fence_of H) 2 1" >answer
+    [ "$(head -1 answer)" = 0 ]
+    is_so "$K" '.holders | length == 1'
+    leave P
+}
+
+@test "without INFO, nobody waits and nothing is reclaimed" {
+    own_server --rename-command INFO ''
+    export VLOCK_RESTART_GRACE=1h
+    enter H -n -t 1h "$K"
+    restart --rename-command INFO ''
+    goes 79 H
+}
+
+# --- everybody else --------------------------------------------------------------------------
+
+# bats test_tags=asan
+@test "on a new server, each way to ask waits for a second at least, gets the lock, and counts no skip" {
+    unset VLOCK_RESTART_GRACE
+    began=${EPOCHREALTIME/./}
+    own_server
+    ways=(-n '-w 100ms' '-w 10m' '-n --slots 2' '-n --slots 2 --take 2' '-n --once 1h' '-w 100ms --latest' "-n -l $K-x")
+    for i in "${!ways[@]}"; do arrive "$i" -q -E 0 ${ways[i]} "$K-$i"; done
+    session
+    asks 0 acquired acquire -n "$K"
+    hangs_up 0
+    for i in "${!ways[@]}"; do
+        gets_in "$i" || { has "err.$i" 'in time' && continue; } # -w has ended before the first answer
+        leave "$i"
+        (($(fence_of "$i") >= began + 1000000))
+        [ ! -s "err.$i" ]
+        is_so "$K-$i" '.skips == 0'
+    done
+}
+
+@test "while the holder may come back, nobody gets its lock, and a refusal says why, also with -q -E 0" {
+    own_server
+    for form in "${FORMS[@]:0:2}"; do
+        rm -f served
+        enter H -t 1h $form "$K"
+        stop_them H
+        restart
+        export VLOCK_RESTART_GRACE=1h
+        for way in -n "-n $form" '-n --slots 3 --take 2'; do
+            gives 0 run -q -E 0 $way "$K" -- touch ran
+            says 'grace period' 'the server has just started'
+            hides break
+        done
+        gives 0 status "$K"
+        [[ $output == *'has just started'* ]]
+        gives 0 break --yes "$K"
+        says 'nothing to break'
+        line_up W $form "$K"
+        go_on H
+        comes_back H
+        leave H
+        is_so "$K" '.held == false and .grace_ms > 1800000 and .waiting == 1'
+        served_are H
+        kill "${WAITER[W]}"
+        goes 143 W
+        VLOCK_RESTART_GRACE=0
+        cli flushall
+    done
+    [ ! -e ran ]
+}
+
+@test "owned, extend, release and a step report no loss before the holder is back" {
+    own_server
+    for form in "${FORMS[@]:0:2}"; do
+        for earlier in : "take -t 1h $K"; do
+            rm -f served
+            $earlier
+            cli save
+            [ "$earlier" = : ] || gives 0 release --token "$TOKEN" "$K"
+            enter H -t 1h $form "$K"
+            for words in "owned $K" "extend $K 1m" "run --reenter $form $K true" "release $K"; do
+                stop_them H
+                restart
+                VLOCK_RESTART_GRACE=1h VLOCK_TOKEN=$(variable H VLOCK_TOKEN) VLOCK_HELD=$(variable H VLOCK_HELD) \
+                    background "$VLOCK_BIN" -vv $words
+                asker=$!
+                until_true 30 has err 'verdict 0'
+                go_on H
+                ends 0 $asker
+            done
+            leave H
+        done
+    done
+}
+
+@test "locked and wait do not call a lock free while its holder may come back" {
+    own_server
+    enter H -t 1h "$K"
+    stop_them H
+    began=$EPOCHSECONDS
+    restart
+    VLOCK_RESTART_GRACE=2s gives 1 locked "$K"
+    ((EPOCHSECONDS >= began + 2))
+    go_on H
+    comes_back H
+    leave H
+}
+
+@test "with a grace as long as the TTL, a plain acquire gets no second holder" {
+    own_server
+    began=${EPOCHREALTIME/./}
+    gives 0 acquire -t 2s --token-file token "$K"
+    restart
+    export VLOCK_RESTART_GRACE=2s
+    enter N -n "$K"
+    (($(fence_of N) >= began + 2000000))
+    gives 79 release --token-file token "$K"
+    leave N
+}
+
+@test "the setting is a DUR in an option, a variable or the file, and the command inherits it" {
+    own_server
+    gives 64 run --restart-grace soon "$K" -- true
+    VLOCK_RESTART_GRACE=-1 gives 78 run "$K" -- true
+    unset VLOCK_RESTART_GRACE
+    install -Dm 600 /dev/stdin .config/vlock/vlock.conf <<<'restart-grace = 1h'
+    gives 75 run -n "$K" -- true
+    gives 0 run -n --restart-grace 0 "$K" -- "$VLOCK_BIN" run -n "$K-inner" -- true
+    gives 0 -u "local:$PWD" run -n "$K" -- true
+}
