@@ -136,8 +136,13 @@ static bool is_asked_by(const struct supervised *s, int signo) {
 
 /* Returns the signals by which to tell a process that would never end of the fatal one: it ignores
  * them all. A program in the foreground of -c may ignore the signal, as it may without -c. A shell
- * starts the others with SIGINT and SIGQUIT ignored. That shows nothing if vlock ignores SIGINT. */
+ * starts the others with SIGINT and SIGQUIT ignored. That shows nothing if vlock ignores SIGINT.
+ *
+ * Only SIGTERM and SIGINT tell every program to end. A helper may take another signal for a request
+ * to reload, so that one is only for a program that is known to be in the foreground of -c. */
 static uint32_t deaf_signals(const struct supervised *s, bool of_text) {
+    if (s->ended_by != SIGINT && s->ended_by != SIGTERM && !is_asked_by(s, SIGTERM))
+        return of_text && guard_asks_to_end(SIGINT) ? 1U << SIGINT | 1U << SIGQUIT : TREE_ALL_DEAF;
     if (!of_text || s->ended_by == SIGINT)
         return 1U << s->ended_by;
     return guard_asks_to_end(SIGINT) ? 1U << s->ended_by | 1U << SIGINT | 1U << SIGQUIT : 0;

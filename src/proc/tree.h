@@ -57,6 +57,7 @@
 #define TREE_PROGRAMS 2
 #define TREE_HEIRS    1024
 #define TREE_SIGNALS  32 /* higher than every signal that is passed on */
+#define TREE_ALL_DEAF UINT32_MAX
 
 enum tree_how { TREE_UNTRIED, TREE_BY_CHILDREN, TREE_BY_SCAN };
 
@@ -194,8 +195,8 @@ void tree_note_death(struct tree_heirs *heirs);
 
 /* Sends each of `signals` once to each heir: a descendant that has lost its parent, and is older
  * than the signal. Its own children get nothing while it lives, so that it can finish its work. A
- * new heir that ignores all signals of `deaf` is left out, unless `deaf` is 0. Returns true if an
- * heir lives. Call it again whenever one may have ended. */
+ * new heir that ignores all signals of `deaf` is left out, unless `deaf` is 0. TREE_ALL_DEAF leaves
+ * out each new one. Returns true if an heir lives. Call it again whenever one may have ended. */
 bool tree_pass_on(struct tree *tree, struct tree_heirs *heirs, uint32_t signals, uint32_t deaf);
 
 /* Sends `signo` once to every descendant that lives now, but not to processes that only start

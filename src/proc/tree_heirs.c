@@ -176,7 +176,7 @@ static bool pass_to(struct tree *tree, struct tree_heirs *heirs, struct tree_mem
         heir = add(heirs, member, dir);
     if (heir && !heir->judged) {
         heir->judged = true;
-        heir->deaf = deaf && (heir->ignored & deaf) == deaf;
+        heir->deaf = deaf == TREE_ALL_DEAF || (deaf && (heir->ignored & deaf) == deaf);
     }
     awaited = heir && !heir->deaf;
     if (awaited && signals & ~heir->told) {

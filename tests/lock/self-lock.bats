@@ -65,13 +65,10 @@ step_is_awaited() {
 @test "after kill -9 and after each signal, the step is gone before the next copy starts" {
     for shell in sh bash 'busybox sh'; do
         with_script "$shell"
-        builds
-        kill -TERM "$FIRST"
-        step_is_awaited
-        only_second_deploys 143
-        for signal in KILL HUP USR1; do
+        for signal in TERM KILL HUP USR1; do
             builds
             kill -$signal "$FIRST"
+            [ $signal = KILL ] || step_is_awaited
             only_second_deploys $((128 + $(kill -l $signal)))
         done
     done

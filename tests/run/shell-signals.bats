@@ -175,6 +175,21 @@ outlives_shell() {
     nothing_left
 }
 
+@test "after another signal than SIGTERM and SIGINT, a helper that goes on is left behind" {
+    printf '#!/bin/sh\nworker a &\nwait\n' >script
+    chmod +x script
+    for signo in 1 10; do
+        for command in '-- ./script' '-c ./script' '-c ./script;:' '-c worker${IFS}a&wait'; do
+            # shellcheck disable=SC2086 # words
+            SHELL=/bin/sh starts "$K" $command
+            kill -$signo "$FRONT"
+            until_true 30 has err 'stopping it (vlock got a signal)'
+            ends $((128 + signo)) "$FRONT"
+            nothing_left
+        done
+    done
+}
+
 # bats test_tags=quick
 @test "after a signal, --leave-children spares only daemons" {
     for first in : 'trap "exit 0" TERM'; do
