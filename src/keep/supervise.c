@@ -20,7 +20,7 @@ enum {
     DAEMONS_MS = 60000,  /* --wait-children warns if only daemons have been left for so long, */
     DAEMONS_LOOK_MS = 2000, /* ... and looks for that so often */
     NAMES_MS = 1000,        /* if the lease ends sooner, there is no time to list the processes */
-    HANG_UP_MS = 5000,      /* a command that exits with 1 so soon after SIGHUP has ended of it */
+    HANG_UP_MS = 5000,      /* a command that exits so soon after SIGHUP may have ended of it */
     NAMES_BYTES = 256,
     KILL_FOR_MS = 100, /* kill for this time at most, then look at the lease */
     KILL_AGAIN_MS = 5  /* ... and wait this long for the store before going on */
@@ -134,6 +134,21 @@ static bool is_asked_by(const struct supervised *s, int signo) {
     return guard_asks_to_end(signo) && guard_has_got(s->guard, signo);
 }
 
+/* Returns true if the command's trap may have exited because of SIGHUP or SIGQUIT. A command that
+ * goes on, and succeeds later, has taken the signal for a request to reload. */
+static bool has_hung_up(const struct supervised *s) {
+    static const int signals[] = {SIGHUP, SIGQUIT};
+
+    for (size_t i = 0; i < sizeof signals / sizeof *signals; i++) {
+        int64_t came_ms = s->relayed_ms[signals[i]];
+
+        if (is_asked_by(s, signals[i]) &&
+            (child_exit_status(&s->child) || !came_ms || clock_now_ms() - came_ms < HANG_UP_MS))
+            return true;
+    }
+    return false;
+}
+
 /* Returns the signals by which to tell a process that would never end of the fatal one: it ignores
  * them all. A program in the foreground of -c may ignore the signal, as it may without -c. A shell
  * starts the others with SIGINT and SIGQUIT ignored. That shows nothing if vlock ignores SIGINT.
@@ -185,6 +200,7 @@ static void note_end(struct supervised *s, bool there) {
     s->cut_short = s->stage != STAGE_RUNNING || guard_was_asked_to_end(s->guard, s->options->once);
     if (s->stage == STAGE_RUNNING && (there || tree_has_mark(s->tree))) {
         s->ended_by = fatal_signal(s);
+        s->leaves_work = s->ended_by || (s->options->leave_children && has_hung_up(s));
         s->cut_short = s->cut_short || is_asked_by(s, SIGTERM) || is_asked_by(s, SIGINT);
     }
     s->has_heirs = s->ended_by != 0;
@@ -579,7 +595,7 @@ static void say_left(const struct supervised *s) {
     if (*names)
         message_warning(s->messages, "the command exited but left %s running: stopping it %s",
                         names,
-                        s->cut_short || s->ended_by
+                        s->cut_short || s->leaves_work
                             ? "(vlock got a signal)"
                             : "(--wait-children waits for it, --leave-children lets it live)");
     tree_names_outside(s->tree, session, GUARD_NAME, names, sizeof names);
@@ -622,7 +638,7 @@ static void look_after_the_end(struct supervised *s) {
 static bool spares_the_rest(const struct supervised *s) {
     if (s->lease == LEASE_FREED)
         return !s->options->wait_children;
-    return s->options->leave_children && !s->cut_short && !s->ended_by;
+    return s->options->leave_children && !s->cut_short && !s->leaves_work;
 }
 
 /* Does what is due: by the time, a signal or an event of the lock. */

@@ -91,6 +91,7 @@ struct supervised {
     bool awaits;           /* --wait-children: the command has ended, and the rest may still run */
     int ended_by;          /* the signal to vlock that has ended the command, or 0 */
     bool has_heirs;        /* ... and the heirs may still run */
+    bool leaves_work;      /* a signal or its trap has ended the command: the rest may be the job */
     bool spares_daemons;   /* --leave-children, after a signal: they are no part of the tree */
     bool starting;         /* GUARD reads the signals that it got in the command's group */
     const struct lock *late_lock;     /* its last renewal has failed; or NULL */

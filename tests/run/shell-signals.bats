@@ -209,6 +209,17 @@ outlives_shell() {
 }
 
 # bats test_tags=quick
+@test "so it does if the script's trap exits at SIGHUP or SIGQUIT" {
+    for signal in HUP QUIT; do
+        SHELL=/bin/sh starts --leave-children "$K" -c "trap 'exit 2' $signal; worker a & wait"
+        kill -$signal "$FRONT"
+        ends 2 "$FRONT"
+        has err 'stopping it (vlock got a signal)'
+        nothing_left
+    done
+}
+
+# bats test_tags=quick
 @test "a lost lock and kill -9 end a worker that takes its time" {
     outlives_shell --leave-children --on-lost 'exec:echo "[$VLOCK_PID]" >hooked'
     gives 0 stop --yes "$K"
