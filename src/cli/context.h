@@ -76,6 +76,11 @@ void context_keep_file(struct context *ctx);
  * `wants_own_token`, a file that may be for this lock does not give way to an inherited token. */
 enum outcome context_token(struct context *ctx, struct error *why);
 
+/* Opens the token file at `path` under its flock, if it can and the file has ctx->token. Otherwise
+ * *hold, which must have no file, stays so. Returns DONE or STOPPED. */
+enum outcome context_hold_file(struct context *ctx, const char *path, struct tokenfile_hold *hold,
+                               struct error *why);
+
 /* Waits a moment for another vlock that uses the token file, as it is releasing the lock. Returns
  * PENDING: try again; FAILED: `deadline_ms` has come, and `why` stays as it is; STOPPED. */
 enum outcome context_token_file_busy(struct context *ctx, int64_t deadline_ms, struct error *why);

@@ -49,15 +49,31 @@ enum outcome context_token_file_busy(struct context *ctx, int64_t deadline_ms, s
     return PENDING;
 }
 
-static enum outcome open_token_file(struct context *ctx, const char *path, struct error *why) {
+static enum outcome open_token_file(struct context *ctx, const char *path, struct tokenfile *file,
+                                    struct tokenfile_hold *hold, struct error *why) {
     int64_t deadline_ms = connect_deadline_ms(&ctx->connect);
     enum outcome outcome;
 
     do
-        outcome = tokenfile_open(path, &ctx->file, &ctx->hold, why);
+        outcome = tokenfile_open(path, file, hold, why);
     while (outcome == PENDING &&
            (outcome = context_token_file_busy(ctx, deadline_ms, why)) == PENDING);
     return outcome;
+}
+
+enum outcome context_hold_file(struct context *ctx, const char *path, struct tokenfile_hold *hold,
+                               struct error *why) {
+    struct tokenfile file;
+    struct error failure;
+    enum outcome outcome = open_token_file(ctx, path, &file, hold, &failure);
+
+    if (outcome == STOPPED) {
+        *why = failure;
+        return STOPPED;
+    }
+    if (outcome == DONE && strcmp(file.token, ctx->token) != 0)
+        tokenfile_close(hold);
+    return DONE;
 }
 
 /* Another user could have written the file, so only its token counts. FAILED/77 if it names another
@@ -73,8 +89,8 @@ static enum outcome check_doubtful_file(struct context *ctx, const char *path, s
 
 static enum outcome read_token_file(struct context *ctx, const char *path, struct error *why) {
     int fd = tokenfile_descriptor(path);
-    enum outcome outcome =
-        fd >= 0 ? read_descriptor(ctx, fd, path, why) : open_token_file(ctx, path, why);
+    enum outcome outcome = fd >= 0 ? read_descriptor(ctx, fd, path, why)
+                                   : open_token_file(ctx, path, &ctx->file, &ctx->hold, why);
 
     if (outcome != DONE)
         return outcome;

@@ -153,15 +153,36 @@ static bool for_others(int file, off_t range, const struct spared *spared,
     return any;
 }
 
+bool steps_is_ending_us(int file) {
+    struct spared ours;
+
+    if (!is_local(file) || !is_taken(file, ENDS, IDS))
+        return false;
+    spare_ancestors(&ours);
+    for (unsigned i = 0; ours.ids[i] != IDS; i++)
+        if (is_taken(file, RUNS + ours.ids[i], 1) && is_taken(file, ENDS + ours.ids[i], 1))
+            return true;
+    return false;
+}
+
+bool steps_ask_to_end(int file) {
+    struct spared spared;
+
+    if (!is_local(file))
+        return false;
+    spare_ancestors(&spared);
+    for_others(file, ENDS, &spared, take);
+    return for_others(file, RUNS, &spared, is_taken);
+}
+
 bool steps_end(int file, struct loop *loop, const struct messages *messages) {
     enum { AGAIN_MS = 20, TELL_MS = 2000 };
     int64_t tell_ms = clock_now_ms() + TELL_MS;
     struct spared spared;
 
-    if (!is_local(file))
+    if (!steps_ask_to_end(file))
         return true;
     spare_ancestors(&spared);
-    for_others(file, ENDS, &spared, take);
     while (for_others(file, RUNS, &spared, is_taken)) {
         if (messages && clock_now_ms() >= tell_ms) {
             message_progress(messages, "waiting for a step under 'vlock run --reenter' to end");

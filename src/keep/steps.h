@@ -17,7 +17,12 @@
  * start. These are read locks of an open file description (fcntl(2)): nobody waits to take one, and
  * RUNS lasts while FRONT or GUARD lives. Unlike a signal they reach a step under sudo or in a
  * container. A network file system is left out, because there they conflict with the flock of
- * tokenfile.h. */
+ * tokenfile.h.
+ *
+ * A step's trap may use the token file, so nobody waits under its flock. The trap may even release
+ * the lock. If its step is being ended, it leaves that to the process which waits for the step:
+ * two traps would otherwise wait for each other. `vlock release` looks at that and locks ENDS under
+ * the flock, so that two of them never leave the lock to each other. */
 #ifndef VLOCK_KEEP_STEPS_H
 #define VLOCK_KEEP_STEPS_H
 
@@ -50,9 +55,15 @@ bool step_must_end(const struct step *step);
 /* Call it when nothing is left of the command. */
 void step_end(const struct step *step);
 
-/* Has all steps of `file` end, except those that this process runs in, and waits for that. No step
- * begins until the file is closed. Tells `messages` (may be NULL) of a long wait. Returns false if
- * the loop had to stop. */
+/* Returns true if this process runs in a step that another waits for, to release the lock. */
+bool steps_is_ending_us(int file);
+
+/* Has all steps of `file` end, except those that this process runs in. No step begins until the
+ * file is closed. Returns true if any of them is still running. */
+bool steps_ask_to_end(int file);
+
+/* Does the same, and waits for their end. Tells `messages` (may be NULL) of a long wait. Returns
+ * false if the loop had to stop. */
 bool steps_end(int file, struct loop *loop, const struct messages *messages);
 
 #endif

@@ -153,6 +153,50 @@ releases() {
     kill $SCRIPT
 }
 
+# trap_runs NAME: $! is a step whose trap uses the token file, and then writes the file NAME.
+trap_runs() {
+    cat >trapped <<'SH'
+trap '"$VLOCK_BIN" owned --token-file token "$K" && "$VLOCK_BIN" release --token-file token "$K" &&
+    "$VLOCK_BIN" release --if-held --token-file token "$K"; echo $? >"$1"; exit' TERM
+: >"$1.runs"
+while :; do sleep 0.05; done
+SH
+    VLOCK_TOKEN_FILE=token setpriv --pdeathsig KILL "$VLOCK_BIN" run --reenter -t 1h --kill-after 10m "$K" -- \
+        sh trapped "$1" 2>>traps 3>&- &
+    until_true 30 test -e "$1.runs"
+}
+
+@test "the traps of steps can use the token file while release waits, and free the lock beside no other step" {
+    script_holds
+    trap_runs one
+    one=$!
+    trap_runs two
+    two=$!
+    step_runs
+    releases
+    until_true 30 test -s one -a -s two
+    [ "$(cat one two | xargs)" = '0 0' ]
+    ends 79 $one
+    ends 79 $two
+    step_ends_first
+    ends 0 $RELEASE
+    [ ! -e token ]
+    kill $SCRIPT
+}
+
+@test "release does not remove a file that has replaced its own while it waited" {
+    script_holds
+    step_runs
+    releases
+    until_true 30 test -e asked
+    echo stranger >other
+    flock -w 30 token mv other token
+    step_ends_first
+    ends 0 $RELEASE
+    has token stranger
+    kill $SCRIPT
+}
+
 @test "release does not wait for a step with --on-lost warn, nor for one with a lock of its own" {
     witness work
     for lose in : "$VLOCK_BIN break --yes $K"; do

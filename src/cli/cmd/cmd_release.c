@@ -29,6 +29,23 @@ static void end_endless_stop(struct context *ctx, struct request request,
         message_warning(&ctx->messages, "the marker of its stop may stay: use 'vlock break'");
 }
 
+/* Ends the steps of the token file, as steps.h says. PENDING: another process is releasing the
+ * lock, and waits for the step that we run in. */
+static enum outcome end_steps(struct context *ctx, struct error *why) {
+    struct tokenfile_hold steps = ctx->hold; /* stays open, so that no other step begins */
+
+    if (steps.path && steps_is_ending_us(steps.fd))
+        return PENDING;
+    if (!steps.path || !steps_ask_to_end(steps.fd))
+        return DONE;
+    tokenfile_unlock(&steps);
+    ctx->hold = (struct tokenfile_hold){.fd = -1};
+    if (!steps_end(steps.fd, &ctx->loop, &ctx->messages))
+        return error_set(why, FAILED, EXIT_BUSY, "not released: a step is still running");
+    /* The file may have been replaced meanwhile: read it again, to be allowed to remove it. */
+    return context_hold_file(ctx, steps.path, &ctx->hold, why);
+}
+
 static enum outcome release(struct context *ctx, bool if_held, struct error *why) {
     const struct request request = {.kind = ASK_RELEASE, .token = ctx->token, .tell = true};
     struct answer answer;
@@ -36,10 +53,6 @@ static enum outcome release(struct context *ctx, bool if_held, struct error *why
     enum outcome outcome;
     int status;
 
-    if (context_store(ctx, why) != DONE)
-        return FAILED;
-    if (ctx->hold.path && !steps_end(ctx->hold.fd, &ctx->loop, &ctx->messages))
-        return error_set(why, FAILED, EXIT_BUSY, "not released: a step is still running");
     outcome = context_ask(ctx, &request, &answer, why);
     if (outcome == LOST && answer.fate == FATE_STOPPED)
         end_endless_stop(ctx, request, &answer);
@@ -99,6 +112,12 @@ int cmd_release(const struct options *options, const struct child_found *found) 
         context_note_token(&ctx);
         context_close(&ctx);
         return EXIT_DONE;
+    }
+    if (outcome == DONE)
+        outcome = context_store(&ctx, &why) == DONE ? end_steps(&ctx, &why) : FAILED;
+    if (outcome == PENDING) {
+        message_event(&ctx.messages, "the lock is released as soon as this step has ended");
+        return context_end(&ctx, DONE, &why);
     }
     if (outcome == DONE)
         outcome = release(&ctx, if_held, &why);
