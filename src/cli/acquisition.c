@@ -139,11 +139,16 @@ enum outcome acquisition_conclude(struct acquisition *acq, struct context *ctx,
 enum { NESTED_BYTES = 4 * NAME_MAX_BYTES };
 
 /* Two nested runs that take their locks in opposite order wait for each other. Writes how to avoid
- * that; returns false if this is no nested run, or one that cannot have -l. */
+ * that; returns false if this is no nested run, or one that cannot have -l. -l is of no use if a
+ * script around both runs is the holder. */
 static bool advise_nested(const struct acquisition *acq, const struct context *ctx,
                           char advice[NESTED_BYTES]) {
-    char outer[NAME_MAX_BYTES + 1];
+    char outer[NAME_MAX_BYTES + 1], token[TOKEN_MAX_BYTES + 1];
 
+    if (enclosing_outer_token(acq->lock->name, token) && strcmp(token, acq->holder.holder) == 0) {
+        snprintf(advice, NESTED_BYTES, "a script around this command holds it: use run --reenter");
+        return true;
+    }
     if (!acq->program || !pairs_allow(ctx->options, OPT_LOCK) || !enclosing_innermost(outer) ||
         strcmp(outer, acq->lock->name) == 0)
         return false;
@@ -322,13 +327,13 @@ static enum outcome wait_for_it(struct acquisition *acq, struct context *ctx, st
 
 /* ---- the tokens around us ---- */
 
-enum { TOKENS_AROUND = 4 };
+enum { TOKENS_AROUND = 5 };
 
 /* Finds the tokens that a command or the shell around us has for `lock`. Returns their number. */
 static unsigned find_around(const struct lock *lock, char of_command[TOKEN_MAX_BYTES + 1],
                             const char *tokens[TOKENS_AROUND]) {
     const char *all[TOKENS_AROUND] = {of_command, lock->shell->token, lock->shell->file_token,
-                                      lock->shell->old_token};
+                                      lock->shell->old_token, lock->shell->outer_token};
     unsigned count = 0;
 
     if (!enclosing_token(lock->name, of_command, TOKEN_MAX_BYTES + 1))

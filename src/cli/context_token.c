@@ -288,15 +288,19 @@ void context_keep_file(struct context *ctx) {
 void context_shell_for(const struct context *ctx, const char *name, struct enclosing_shell *shell) {
     char room[TOKEN_MAX_BYTES + 1];
     const char *token = getenv("VLOCK_TOKEN"), *path = enclosing_token_file(name, room);
+    const char *const *given = ctx->options->value;
 
     shell->can_reenter =
         strcmp(ctx->options->command, "run") == 0 && pairs_allow(ctx->options, OPT_REENTER);
     if (token && !enclosing_is_of_another(name) && !store_is_marker(token))
         text_copy(shell->token, sizeof shell->token, token, strlen(token));
     if (path)
-        tokenfile_peek(path, ctx->options->value[OPT_TOKEN_FILE], name, shell->file_token);
+        tokenfile_peek(path, given[OPT_TOKEN_FILE], name, shell->file_token);
     if (store_is_marker(shell->file_token))
         *shell->file_token = '\0';
+    /* A sharer may get a share of its own beside that script. */
+    if (given[OPT_REENTER] || (!given[OPT_SHARED] && !given[OPT_SLOTS]))
+        enclosing_outer_token(name, shell->outer_token);
 }
 
 void context_shell(struct context *ctx) {

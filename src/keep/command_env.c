@@ -12,6 +12,7 @@
 #include "conf/settings.h"
 #include "lock/enclosing.h"
 #include "store/store.h"
+#include "tokenfile/tokenfile.h"
 
 static bool set(const char *variable, const char *value) {
     return setenv(variable, value, 1) == 0;
@@ -134,10 +135,32 @@ enum outcome command_env_adopt(const char *name, const char *token, int64_t ttl_
                : error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
 }
 
+/* Lists what a script around us has acquired, before its variables are replaced. */
+static bool list_outer(void) {
+    const char *name = getenv("VLOCK_NAME"), *token = getenv("VLOCK_TOKEN");
+    const char *path = getenv("VLOCK_TOKEN_FILE");
+    struct tokenfile file;
+    char *whole;
+    bool done;
+
+    if (!getenv("VLOCK_HELD") &&
+        (unsetenv("VLOCK_OUTER_TOKENS") != 0 || unsetenv("VLOCK_OUTER_FILES") != 0))
+        return false;
+    if (token && !enclosing_has(name ? name : "", token) &&
+        enclosing_add_outer(name, token, NULL, NULL) != DONE)
+        return false;
+    if (!path || !tokenfile_peek_all(path, NULL, &file))
+        return true;
+    whole = file_absolute(path, "");
+    done = enclosing_add_outer(file.bare ? NULL : file.name, file.token, whole, NULL) == DONE;
+    free(whole);
+    return done;
+}
+
 enum outcome command_env_prepare(const struct options *options, const struct address *address,
                                  const struct url_scope *scope, const char *name, const char *token,
                                  int64_t ttl_ms, bool borrowed, struct error *why) {
-    if (!unset_overridden(options) || !set_token(name, token, ttl_ms, borrowed) ||
+    if (!unset_overridden(options) || !list_outer() || !set_token(name, token, ttl_ms, borrowed) ||
         unsetenv("VLOCK_TOKEN_FILE") != 0 || !set_store(options, address, scope))
         return error_set(why, FAILED, EXIT_SYSTEM, "cannot set up the command's environment: %s",
                          strerror(errno));

@@ -13,6 +13,7 @@ enum { ENCODED_TOKEN_BYTES = 3 * TOKEN_MAX_BYTES + 1, ENCODED_NAME_BYTES = 3 * N
 #define SHELL_HOLDS(by) \
     "this shell holds that lock (" by "), waiting would deadlock: release it first"
 #define OR_REENTER ", or use --reenter"
+#define ANY_NAME   "*"
 
 /* Decodes the entry at `entry`. Returns the next entry, or NULL at the end. */
 static const char *next_entry(const char *entry, bool *well_formed, char name[NAME_MAX_BYTES + 1],
@@ -147,13 +148,35 @@ const char *enclosing_token_file(const char *name, char room[TOKEN_MAX_BYTES + 1
                                                                                             : path;
 }
 
+/* A script that unsets VLOCK_HELD wants to know nothing of its callers. */
+static bool find_outer(const char *variable, const char *name, char out[TOKEN_MAX_BYTES + 1]) {
+    return getenv("VLOCK_HELD") && (find_value(variable, name, out, TOKEN_MAX_BYTES + 1) ||
+                                    find_value(variable, ANY_NAME, out, TOKEN_MAX_BYTES + 1));
+}
+
+bool enclosing_outer_token(const char *name, char out[TOKEN_MAX_BYTES + 1]) {
+    return find_outer("VLOCK_OUTER_TOKENS", name, out);
+}
+
+const char *enclosing_outer_file(const char *name, char room[TOKEN_MAX_BYTES + 1]) {
+    return find_outer("VLOCK_OUTER_FILES", name, room) ||
+                   find_value("VLOCK_JOB_LOCKS", name, room, TOKEN_MAX_BYTES + 1)
+               ? room
+               : NULL;
+}
+
+static bool is_only_outer(const struct enclosing_shell *shell, const char *token) {
+    return strcmp(token, shell->outer_token) == 0 && strcmp(token, shell->token) != 0 &&
+           strcmp(token, shell->file_token) != 0;
+}
+
 const char *enclosing_reason(const char *name, const char *token,
                              const struct enclosing_shell *shell) {
     bool renamed;
 
     if (!*token)
         return NULL;
-    if (find_entry(name, token, &renamed))
+    if (find_entry(name, token, &renamed) || (shell && is_only_outer(shell, token)))
         return shell && shell->can_reenter && !renamed
                    ? "this command runs inside that lock, waiting would deadlock: use --reenter"
                    : "this command runs inside that lock, waiting would deadlock: leave this call "
@@ -170,7 +193,8 @@ const char *enclosing_reason(const char *name, const char *token,
 }
 
 bool enclosing_shell_has(const struct enclosing_shell *shell, const char *token) {
-    return *token && (strcmp(token, shell->token) == 0 || strcmp(token, shell->file_token) == 0);
+    return *token && (strcmp(token, shell->token) == 0 || strcmp(token, shell->file_token) == 0 ||
+                      strcmp(token, shell->outer_token) == 0);
 }
 
 enum outcome enclosing_check(struct error *why) {
@@ -204,6 +228,17 @@ static enum outcome add_entry(const char *variable, const char *name, const char
 
 enum outcome enclosing_add(const char *name, const char *token, struct error *why) {
     return add_entry("VLOCK_HELD", name, token, why);
+}
+
+enum outcome enclosing_add_outer(const char *name, const char *token, const char *path,
+                                 struct error *why) {
+    if (!name || strlen(name) > NAME_MAX_BYTES)
+        name = ANY_NAME;
+    if (strlen(token) <= TOKEN_MAX_BYTES &&
+        add_entry("VLOCK_OUTER_TOKENS", name, token, why) != DONE)
+        return FAILED;
+    return path && strlen(path) <= TOKEN_MAX_BYTES ? add_entry("VLOCK_OUTER_FILES", name, path, why)
+                                                   : DONE;
 }
 
 enum outcome enclosing_add_slots(const char *name, const char *slots, struct error *why) {

@@ -6,7 +6,12 @@
  * for it would deadlock.
  *
  * VLOCK_FENCES has the same form, with the fences of one `run -l` in place of the tokens. So has
- * VLOCK_JOB_LOCKS, with the token files of all locks that the steps of a CI job have acquired. */
+ * VLOCK_JOB_LOCKS, with the token files of all locks that the steps of a CI job have acquired.
+ *
+ * A run replaces VLOCK_TOKEN and removes VLOCK_TOKEN_FILE. If a script has set them after `vlock
+ * acquire`, the run lists them in VLOCK_OUTER_TOKENS and VLOCK_OUTER_FILES, under the name `*` if
+ * they name no lock. No command takes the token to release or to extend from there. An entry may be
+ * stale: a token counts only if it holds the lock, and a file only if it has the token. */
 #ifndef VLOCK_LOCK_ENCLOSING_H
 #define VLOCK_LOCK_ENCLOSING_H
 
@@ -41,6 +46,13 @@ bool enclosing_slots(const char *name, unsigned slot, char *out, size_t bytes);
  * own. A path from that list is written to `room`. */
 const char *enclosing_token_file(const char *name, char room[TOKEN_MAX_BYTES + 1]);
 
+/* Copies the token that a script outside a run around us has for the lock `name`. Returns false,
+ * with `out` unchanged, if there is none. */
+bool enclosing_outer_token(const char *name, char out[TOKEN_MAX_BYTES + 1]);
+
+/* Returns the token file of such a script, or of the CI job, in `room`; or NULL. */
+const char *enclosing_outer_file(const char *name, char room[TOKEN_MAX_BYTES + 1]);
+
 /* Writes the NAME of the innermost lock. Returns false if there is none. */
 bool enclosing_innermost(char name[NAME_MAX_BYTES + 1]);
 
@@ -51,10 +63,11 @@ bool enclosing_is_of_another(const char *name);
 /* Tokens that the shell around this command may hold. No `vlock run` put them into VLOCK_HELD: the
  * shell acquired these locks with `vlock acquire`. */
 struct enclosing_shell {
-    char token[TOKEN_MAX_BYTES + 1];      /* VLOCK_TOKEN, if it is for this lock; else empty */
-    char file_token[TOKEN_MAX_BYTES + 1]; /* the token in the file VLOCK_TOKEN_FILE; else empty */
-    char old_token[TOKEN_MAX_BYTES + 1];  /* that in the file which acquire replaces; else empty */
-    bool can_reenter;                     /* this command has the option --reenter */
+    char token[TOKEN_MAX_BYTES + 1];       /* VLOCK_TOKEN, if it is for this lock; else empty */
+    char file_token[TOKEN_MAX_BYTES + 1];  /* the token in the file VLOCK_TOKEN_FILE; else empty */
+    char old_token[TOKEN_MAX_BYTES + 1];   /* that in the file which acquire replaces; else empty */
+    char outer_token[TOKEN_MAX_BYTES + 1]; /* enclosing_outer_token(); else empty */
+    bool can_reenter;                      /* this command has the option --reenter */
 };
 
 /* Returns true if `token` is one of these. */
@@ -75,5 +88,9 @@ enum outcome enclosing_add(const char *name, const char *token, struct error *wh
 enum outcome enclosing_add_slots(const char *name, const char *slots, struct error *why);
 enum outcome enclosing_add_number(const char *variable, const char *name, uint64_t number,
                                   struct error *why);
+
+/* Adds to VLOCK_OUTER_TOKENS and VLOCK_OUTER_FILES. `name` and `path` may be NULL. FAILED/71. */
+enum outcome enclosing_add_outer(const char *name, const char *token, const char *path,
+                                 struct error *why);
 
 #endif

@@ -120,6 +120,9 @@ enum outcome tokenfile_read(int fd, const char *path, const char *text, ssize_t 
 bool tokenfile_peek(const char *path, const char *but, const char *name,
                     char token[TOKEN_MAX_BYTES + 1]);
 
+/* Reads all of the file in that way, whichever lock it is for. */
+bool tokenfile_peek_all(const char *path, const char *but, struct tokenfile *out);
+
 /* Opens the file at `path` without its flock, if it has `token`. `is_entry`: `path` is an entry of
  * /proc/PID/fd. Returns the descriptor, or -1. */
 int tokenfile_open_with(const char *path, bool is_entry, const char *token);

@@ -143,6 +143,15 @@ runs_once() {
     done
 }
 
+@test "it can run under such a script with a run of another lock in between" {
+    with_script
+    for acquire in 'vlock acquire -t 1h --token-file f "$K"; export VLOCK_TOKEN_FILE=f' \
+        'eval "$(vlock acquire -t 1h --format shell "$K")"' 'export VLOCK_TOKEN="$(vlock acquire -t 1h "$K")"'; do
+        runs_once "$acquire; timeout 30 vlock run $K-a -- vlock run $K-b -- sh script; vlock release $K"
+        runs_once "$acquire; vlock release $K; vlock run $K-a -- sh script"
+    done
+}
+
 @test "the line does not loop if owned never says yes, nor without a store" {
     with_script
     sed "s/owned $K/owned typo/" script >typo

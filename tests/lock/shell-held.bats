@@ -138,3 +138,32 @@ at_once() {
     hides --reenter
     [ ! -e ran ]
 }
+
+@test "a run of another lock does not hide the shell's lock, and does not let its command release it" {
+    gives 0 acquire -t 1h --token-file f "$K"
+    between=(run "$K-other" -- "$VLOCK_BIN")
+    export VLOCK_TOKEN_FILE=f
+    gives 75 "${between[@]}" run -n "$K" -- true
+    says 'waiting would deadlock: use --reenter'
+    gives 0 "${between[@]}" run -n --reenter "$K" -- true
+    gives 0 "${between[@]}" release --if-held "$K"
+    gives 66 "${between[@]}" release "$K"
+    gives 0 owned "$K"
+    gives 1 run "$K-other" -- env -u VLOCK_HELD "$VLOCK_BIN" "${between[@]/other/third}" owned "$K"
+    # The next holder of a shared file is a stranger.
+    # shellcheck disable=SC2016 # for the shell inside
+    gives 1 run "$K-other" -- sh -c '"$0" release --token-file f "$1" && "$0" acquire -t 1h --token-file f "$1" &&
+        "$0" owned "$1"' "$VLOCK_BIN" "$K"
+}
+
+@test "there a sharer gets a share of its own, and is told if it waits for the shell" {
+    eval "$("$VLOCK_BIN" acquire -t 1h --slots 2 --format shell "$K")"
+    gives 0 run "$K-other" -- "$VLOCK_BIN" run --slots 2 "$K" -- true
+    gives 0 release "$K"
+    eval "$("$VLOCK_BIN" acquire -t 1h --format shell "$K")"
+    background "$VLOCK_BIN" run "$K-other" -- "$VLOCK_BIN" run --shared "$K" -- true
+    waiter=$!
+    until_true 30 has err 'a script around this command holds it: use run --reenter'
+    gives 0 release "$K"
+    ends 0 $waiter
+}

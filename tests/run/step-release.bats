@@ -153,6 +153,27 @@ releases() {
     kill $SCRIPT
 }
 
+@test "so does a step that releases by the VLOCK_TOKEN of its run, also in another directory" {
+    script_holds
+    step_runs
+    VLOCK_TOKEN_FILE=token setpriv --pdeathsig KILL "$VLOCK_BIN" run --reenter "$K" -- \
+        env -C / "$VLOCK_BIN" release "$K" 2>own 3>&- &
+    own=$!
+    step_ends_first
+    ends 79 $own
+    [ -e token ]
+    kill $SCRIPT
+}
+
+@test "release waits for a step inside a run of another lock" {
+    script_holds
+    step_runs "$VLOCK_BIN" run "$K-other" --
+    releases
+    step_ends_first
+    ends 0 $RELEASE
+    kill $SCRIPT
+}
+
 # trap_runs NAME: $! is a step whose trap uses the token file, and then writes the file NAME.
 trap_runs() {
     cat >trapped <<'SH'

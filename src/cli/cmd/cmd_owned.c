@@ -11,9 +11,11 @@ static enum outcome look(struct context *ctx, struct error *why) {
     struct answer answer;
     enum outcome outcome = context_token(ctx, why);
 
-    /* A run for another lock has replaced VLOCK_TOKEN, but the run around that one holds ours. */
-    if (outcome != DONE &&
-        !(outcome == LOST && enclosing_token(ctx->name, ctx->token, sizeof ctx->token)))
+    /* A run for another lock has replaced VLOCK_TOKEN, but a run or a script around it has ours. */
+    if (outcome == LOST && (enclosing_token(ctx->name, ctx->token, sizeof ctx->token) ||
+                            enclosing_outer_token(ctx->name, ctx->token)))
+        outcome = DONE;
+    if (outcome != DONE)
         return outcome;
     context_keep_file(ctx);
     if (context_store(ctx, why) != DONE)

@@ -33,17 +33,23 @@ static void end_endless_stop(struct context *ctx, struct request request,
  * lock, and waits for the step that we run in. */
 static enum outcome end_steps(struct context *ctx, struct error *why) {
     struct tokenfile_hold steps = ctx->hold; /* stays open, so that no other step begins */
+    bool is_ours = steps.path != NULL;
+    char room[TOKEN_MAX_BYTES + 1];
+    const char *outer = is_ours ? NULL : enclosing_outer_file(ctx->name, room);
 
+    /* A step has only the token. The file is its script's, and stays. */
+    if (outer && context_hold_file(ctx, outer, &steps, why) != DONE)
+        return STOPPED;
     if (steps.path && steps_is_ending_us(steps.fd))
         return PENDING;
-    if (!steps.path || !steps_ask_to_end(steps.fd))
+    if (!steps.path || (!steps_ask_to_end(steps.fd) && is_ours))
         return DONE;
     tokenfile_unlock(&steps);
     ctx->hold = (struct tokenfile_hold){.fd = -1};
     if (!steps_end(steps.fd, &ctx->loop, &ctx->messages))
         return error_set(why, FAILED, EXIT_BUSY, "not released: a step is still running");
     /* The file may have been replaced meanwhile: read it again, to be allowed to remove it. */
-    return context_hold_file(ctx, steps.path, &ctx->hold, why);
+    return is_ours ? context_hold_file(ctx, steps.path, &ctx->hold, why) : DONE;
 }
 
 static enum outcome release(struct context *ctx, bool if_held, struct error *why) {

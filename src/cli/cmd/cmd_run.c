@@ -79,15 +79,32 @@ static void set_terms(struct run *run) {
     const struct enclosing_shell *shell = &run->ctx.shell;
     struct lock_terms *terms = &run->acq.terms;
     struct job *job = &run->acq.job;
+    bool has_token = *shell->token || *shell->file_token;
 
     terms->first_ttl_ms = run->options.hold_for_ms;
     terms->kill_after_ms = run->options.kill_after_ms;
     terms->stops_command = terms->alive = true;
     terms->insists = terms->ttl_ms == TTL_NONE; /* what is left behind stays for ever */
     /* With --reenter, the lock that is found busy may be the one to use. */
-    job->skips = !run->options.reenter || (!*shell->token && !*shell->file_token);
+    job->skips = !run->options.reenter || (!has_token && !*shell->outer_token);
     /* A lock of its own would let a step of an older build run after a newer build. */
-    job->unranked = !job->skips || (run->options.reenter && is_token_file_gone());
+    job->unranked = run->options.reenter && (has_token || is_token_file_gone());
+}
+
+/* Returns the token whose file a step would be found in: see steps.h. */
+static const char *token_of_steps(const struct context *ctx) {
+    return ctx->token_path ? ctx->file.token : ctx->shell.outer_token;
+}
+
+/* No release waits for a step that it does not stop. */
+static int open_steps(const struct run *run) {
+    const struct context *ctx = &run->ctx;
+    char room[TOKEN_MAX_BYTES + 1];
+
+    if (!run->options.reenter || run->borrowed || run->options.on_lost == LOST_WARN)
+        return -1;
+    return steps_open(ctx->token_path ? ctx->token_path : enclosing_outer_file(ctx->name, room),
+                      token_of_steps(ctx));
 }
 
 /* Reads and checks all settings. */
@@ -107,9 +124,7 @@ static enum outcome prepare(struct run *run, struct error *why) {
                                                 : context_store(ctx, why)) != DONE ||
         acquisition_bind(acq, ctx, why) != DONE || tree_find_proc(&run->proc, why) != DONE)
         return FAILED;
-    /* No release waits for a step that it does not stop. */
-    run->supervised.step.file =
-        run->options.on_lost == LOST_WARN ? -1 : steps_open(ctx->token_path, ctx->file.token);
+    run->supervised.step.file = open_steps(run);
     return command_env_prepare(ctx->options, &ctx->address, &ctx->scope, ctx->name, ctx->token,
                                acq->terms.ttl_ms, run->borrowed, why);
 }
@@ -165,7 +180,7 @@ static enum outcome adopt(struct run *run, struct error *why) {
     if (command_env_adopt(ctx->name, ctx->token, lock->endless ? TTL_NONE : lock->ttl_ms, why) !=
         DONE)
         return FAILED;
-    if (strcmp(ctx->token, ctx->file.token) == 0 && !step_begin(&run->supervised.step))
+    if (strcmp(ctx->token, token_of_steps(ctx)) == 0 && !step_begin(&run->supervised.step))
         return LOST;
     message_event(&ctx->messages, "this shell holds the lock: using its token");
     pairs_warn_reentered(ctx, false, terms->ttl_ms);
