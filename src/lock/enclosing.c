@@ -188,7 +188,8 @@ const char *enclosing_reason(const char *name, const char *token,
         return shell->can_reenter ? SHELL_HOLDS("VLOCK_TOKEN_FILE") OR_REENTER
                                   : SHELL_HOLDS("VLOCK_TOKEN_FILE");
     if (shell && strcmp(token, shell->old_token) == 0)
-        return SHELL_HOLDS("--token-file") ", or give each run its own file";
+        return "the token in --token-file holds that lock: release it with that file, or give each "
+               "run its own";
     return NULL;
 }
 

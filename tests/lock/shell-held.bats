@@ -95,15 +95,19 @@ at_once() {
 @test "acquire does not wait for the token in its own --token-file" {
     gives 0 acquire -t 1h --token-file f "$K"
     cp f before
-    at_once 75 --token-file acquire --token-file f "$K"
-    at_once 75 --token-file acquire -w 1h -E 0 --token-file ./f "$K"
-    VLOCK_TOKEN_FILE=f at_once 75 --token-file acquire -n --token-file f "$K"
+    of_file() {
+        gives 75 acquire "$@" "$K"
+        says "$K: held by" 'the token in --token-file holds that lock: release it with that file, or give each run its own'
+    }
+    of_file --token-file f
+    of_file -w 1h -E 0 --token-file ./f
+    VLOCK_TOKEN_FILE=f of_file -n --token-file f
     gives 75 acquire --shared --token-file f "$K"
     gives 3 acquire -n -E 3 --token-file f "$K"
     cmp f before
     gives 0 break --yes "$K"
     gives 0 acquire -t 1h --keep-alive $$ --token-file f "$K"
-    at_once 75 --token-file acquire --token-file f "$K"
+    of_file --token-file f
     gives 0 release --token-file f "$K"
     await_keepers
 }
