@@ -292,6 +292,7 @@ void context_shell_for(const struct context *ctx, const char *name, struct enclo
 
     shell->can_reenter =
         strcmp(ctx->options->command, "run") == 0 && pairs_allow(ctx->options, OPT_REENTER);
+    shell->is_acquire = strcmp(ctx->options->command, "acquire") == 0;
     if (token && !enclosing_is_of_another(name) && !store_is_marker(token))
         text_copy(shell->token, sizeof shell->token, token, strlen(token));
     if (path)

@@ -13,6 +13,7 @@ enum { ENCODED_TOKEN_BYTES = 3 * TOKEN_MAX_BYTES + 1, ENCODED_NAME_BYTES = 3 * N
 #define SHELL_HOLDS(by) \
     "this shell holds that lock (" by "), waiting would deadlock: release it first"
 #define OR_REENTER ", or use --reenter"
+#define INSIDE     "this command runs inside that lock, waiting would deadlock: "
 #define ANY_NAME   "*"
 
 /* Decodes the entry at `entry`. Returns the next entry, or NULL at the end. */
@@ -176,11 +177,13 @@ const char *enclosing_reason(const char *name, const char *token,
 
     if (!*token)
         return NULL;
-    if (find_entry(name, token, &renamed) || (shell && is_only_outer(shell, token)))
-        return shell && shell->can_reenter && !renamed
-                   ? "this command runs inside that lock, waiting would deadlock: use --reenter"
-                   : "this command runs inside that lock, waiting would deadlock: leave this call "
-                     "out";
+    if (find_entry(name, token, &renamed) || (shell && is_only_outer(shell, token))) {
+        if (shell && shell->can_reenter && !renamed)
+            return INSIDE "use --reenter";
+        return shell && shell->is_acquire ? INSIDE
+                   "leave this call out, and its release, which may free the caller's lock"
+                                          : INSIDE "leave this call out";
+    }
     if (shell && strcmp(token, shell->token) == 0)
         return shell->can_reenter ? SHELL_HOLDS("VLOCK_TOKEN") OR_REENTER
                                   : SHELL_HOLDS("VLOCK_TOKEN");

@@ -68,6 +68,7 @@ struct enclosing_shell {
     char old_token[TOKEN_MAX_BYTES + 1];   /* that in the file which acquire replaces; else empty */
     char outer_token[TOKEN_MAX_BYTES + 1]; /* enclosing_outer_token(); else empty */
     bool can_reenter;                      /* this command has the option --reenter */
+    bool is_acquire;                       /* ... or is `vlock acquire` */
 };
 
 /* Returns true if `token` is one of these. */

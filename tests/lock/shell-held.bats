@@ -138,7 +138,7 @@ at_once() {
     gives 75 run "$K" -- "$VLOCK_BIN" run "$K" -- touch ran
     says "$K: held by" 'this command runs inside that lock, waiting would deadlock: use --reenter'
     gives 75 run "$K" -- "$VLOCK_BIN" acquire "$K"
-    says 'this command runs inside that lock, waiting would deadlock'
+    says 'this command runs inside that lock, waiting would deadlock: leave this call out, and its release'
     hides --reenter
     [ ! -e ran ]
 }
