@@ -77,6 +77,8 @@ static const struct {
     {"nonblock", FOR_STOP, "to return at once: -w 0"},
     {"preempt", FOR_ACQUIRE, "only vlock run has it; to drop older waiters, use --latest"},
     {"once", FOR_ACQUIRE, "only a run has a result: vlock run --once '0 4 * * *' NAME -- CMD"},
+    {"take", FOR_ACQUIRE,
+     "only a run takes several slots: vlock run --slots N --take K NAME -- CMD"},
     {"every", FOR_RUN, "for one success in each period: --once '0 4 * * *'"},
     {"daily", FOR_RUN, "use --once day"},
     {"force", FOR_NAMES, "to take a lock from its holder: vlock break --yes NAME"},

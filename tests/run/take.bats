@@ -376,3 +376,7 @@ together() {
     gives 75 run --slots 4 "$K" -- "$VLOCK_BIN" run --slots 4 --take 2 "$K" -- true
     says 'use --reenter'
 }
+
+@test "acquire refuses --take, and points to run" {
+    refused 'vlock run --slots N --take K' acquire --slots 3 --take 2 "$K"
+}
