@@ -37,6 +37,7 @@ static enum outcome check_room(const struct setting *setting, int64_t kill_after
                                struct error *why) {
     char source[SETTING_SOURCE_BYTES];
     char given[DURATION_TEXT_BYTES], ttl[DURATION_TEXT_BYTES], longest[DURATION_TEXT_BYTES];
+    char least[DURATION_TEXT_BYTES];
     int64_t longest_ms = lease_longest_kill_after_ms(ttl_ms);
     const char *key = setting->file ? ": kill-after" : "";
 
@@ -45,16 +46,17 @@ static enum outcome check_room(const struct setting *setting, int64_t kill_after
     duration_format(given, kill_after_ms);
     duration_format(ttl, ttl_ms);
     duration_format(longest, longest_ms);
+    duration_format(least, lease_least_ttl_ms(0, kill_after_ms));
     settings_source(OPT_KILL_AFTER, setting, source);
     if (longest_ms < 1)
         return error_set(
             why, FAILED, settings_status(setting),
-            "%s%s %s does not fit into a lease of %s: leave it out, or use a longer -t", source,
-            key, given, ttl);
+            "%s%s %s does not fit into a lease of %s: leave it out, or use at least -t %s", source,
+            key, given, ttl, least);
     return error_set(why, FAILED, settings_status(setting),
-                     "%s%s %s leaves too little time to renew a lease of %s: use at most %s, or a "
-                     "longer -t",
-                     source, key, given, ttl, longest);
+                     "%s%s %s leaves too little time to renew a lease of %s: use at most %s, or at "
+                     "least -t %s",
+                     source, key, given, ttl, longest, least);
 }
 
 static enum outcome settle_kill_after(int64_t *kill_after_ms, const struct options *options,

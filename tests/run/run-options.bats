@@ -46,12 +46,13 @@ refuses() {
 @test "a --kill-after that leaves the lease no time for renewals is refused, the longest is named" {
     too_long() {
         echo "--kill-after $1 leaves too little time to renew a lease of $2: use at most $3," \
-            "or a longer -t"
+            "or at least -t $4"
     }
-    refuses "$(too_long 60s 60s 29.148s)" --kill-after 60
+    refuses "$(too_long 60s 60s 29.148s 2m3s)" --kill-after 60
+    gives 0 run -t 2m3s --kill-after 60 "$K" -- true
     gives 0 run --kill-after 29.148s "$K" -- true
-    VLOCK_TTL=10s refuses "$(too_long 5s 10s 4.648s)" --kill-after 5s
-    refuses '--kill-after 1ms does not fit into a lease of 5ms: leave it out, or use a longer -t' \
+    VLOCK_TTL=10s refuses "$(too_long 5s 10s 4.648s 11s)" --kill-after 5s
+    refuses '--kill-after 1ms does not fit into a lease of 5ms: leave it out, or use at least -t 1s' \
         -t 5ms --kill-after 1ms
     gives 0 run -t none --kill-after 1h "$K" -- true
 }

@@ -90,9 +90,10 @@ static void test_given(void) {
 static void test_refused(void) {
     refused("--kill-after 29.149s", 60000,
             "--kill-after 29.149s leaves too little time to renew a lease of 60s: use at most "
-            "29.148s, or a longer -t");
-    refused("--kill-after 1ms", 5,
-            "--kill-after 1ms does not fit into a lease of 5ms: leave it out, or use a longer -t");
+            "29.148s, or at least -t 61s");
+    refused(
+        "--kill-after 1ms", 5,
+        "--kill-after 1ms does not fit into a lease of 5ms: leave it out, or use at least -t 1s");
     refused("--hold-for 5m --reenter", 60000,
             "--hold-for and --reenter together: --reenter uses a lock that another command keeps: "
             "use one of them");
