@@ -51,7 +51,7 @@ _vlock() {
     for ((i = 1; i <= last; i++)); do _vlock_unquote "${words[i]}"; words[i]=$word; done
     for ((i = 1; i < last && !from; i++)); do
         case ${words[i]} in
-        --wait|--ttl|--slots|--take|--lock|--command|--serial|--once|--token|--token-env|--token-file|--format|--note|--conflict-exit-code|--signal|--kill-after|--max-runtime|--hold-for|--on-lost|--keep-alive|--late|--sort|--fence|--grace|--url|--prefix|--user|--password-file|--sentinel-user|--sentinel-password-file|--min-replicas|--restart-grace|--map-address|--cacert|--cert|--key|--sni|--connect-timeout|--reply-timeout|--config|--profile|--check|--log) ((++i)) ;;
+        --wait|--ttl|--slots|--take|--lock|--command|--serial|--once|--token|--token-env|--token-file|--format|--note|--conflict-exit-code|--signal|--kill-after|--max-runtime|--hold-for|--on-lost|--keep-alive|--late|--sort|--for|--fence|--grace|--url|--prefix|--user|--password-file|--sentinel-user|--sentinel-password-file|--min-replicas|--restart-grace|--map-address|--cacert|--cert|--key|--sni|--connect-timeout|--reply-timeout|--config|--profile|--check|--log) ((++i)) ;;
         --) if [[ $command == run ]]; then from=$((i + 1)); else ended=1; fi ;;
         -*) [[ ${words[i]} =~ $letters ]] && ((++i)) ;;
         *)
@@ -101,6 +101,7 @@ _vlock() {
     --keep-alive) return ;;
     --late) return ;;
     --sort) mapfile -t COMPREPLY < <(compgen -W 'name held left waiting' -- "$cur"); return ;;
+    --for) return ;;
     --fence) return ;;
     --grace) return ;;
     -u|--url) return ;;
@@ -123,7 +124,7 @@ _vlock() {
     --check) compopt -o default 2>/dev/null; return ;;
     --log) compopt -o default 2>/dev/null; return ;;
     esac
-    if [[ -z $named && $cur != -* && ' acquire release extend reacquire owned locked run status wait break stop forget ' == *" $command "* ]]; then
+    if [[ -z $named && $cur != -* && ' acquire release extend reacquire owned locked run status wait break stop pause resume forget ' == *" $command "* ]]; then
         # For bash some characters end a word.
         word=${COMP_WORDBREAKS//[^:=@]/}
         [[ -z $word || $quote ]] || before=${cur%"${cur##*["$word"]}"}
@@ -150,15 +151,17 @@ _vlock() {
     session) word=' --ttl --keep-alive --json --grace --progress --tokens --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
     break) word=' --note --json --fence --foreign --yes --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
     stop) word=' --wait --note --json --fence --foreign --yes --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
+    pause) word=' --nonblock --wait --note --json --for --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
+    resume) word=' --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
     forget) word=' --json --yes --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     doctor) word=' --ttl --kill-after --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     repair) word=' --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     config) word=' --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --check --quiet --verbose --help --version' ;;
     crontab) word=' --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --system --quiet --verbose --help --version' ;;
-    help) word='acquire release extend reacquire owned locked run status list wait session break stop forget doctor repair config crontab help completion version exit store formats --help --version' ;;
+    help) word='acquire release extend reacquire owned locked run status list wait session break stop pause resume forget doctor repair config crontab help completion version exit store formats --help --version' ;;
     completion) word='bash zsh fish --help --version' ;;
     version) word=' --verbose --help --version' ;;
-    *) word='acquire release extend reacquire owned locked run status list wait session break stop forget doctor repair config crontab help completion version --help --version' ;;
+    *) word='acquire release extend reacquire owned locked run status list wait session break stop pause resume forget doctor repair config crontab help completion version --help --version' ;;
     esac
     mapfile -t COMPREPLY < <(compgen -W "$word" -- "$cur")
 }

@@ -88,6 +88,8 @@ static enum outcome check_member(const struct options *options, const char *word
 static const char *option_for_duration(const struct command *command) {
     if (command->bit & (FOR_ACQUIRE | FOR_REACQUIRE))
         return "for the time to live, use -t";
+    if (command->bit == FOR_PAUSE)
+        return "for the length of the pause, use --for";
     return command->bit & (FOR_WAIT | FOR_STOP) ? "to bound the wait, use -w" : NULL;
 }
 

@@ -14,6 +14,7 @@
 #include "lock/enclosing.h"
 #include "lock/history.h"
 #include "lock/holder.h"
+#include "lock/pause.h"
 
 enum outcome acquisition_take_signals(struct acquisition *acq, struct context *ctx,
                                       struct error *why) {
@@ -170,6 +171,8 @@ int64_t acquisition_note_holder(struct acquisition *acq, const struct context *c
         acq->place = (unsigned)answer->queue.place + 1;
     set_watch(&acq->set);
     look_ms = progress_held(progress, answer);
+    if (acq->job.ahead) /* nobody tells us if the holder becomes a pause, which we replace */
+        look_ms = clock_earlier(look_ms, clock_now_ms() + LIFE_FRESH_MS);
     if (!told && progress->told && advise_nested(acq, ctx, advice)) {
         live_line_erase(&progress->live);
         message_progress(progress->messages, "%s", advice);
@@ -261,6 +264,8 @@ static enum outcome advise(const struct acquisition *acq, const struct context *
     if (holder_is_blocked(&acq->holder, acq->lock->limit) && !acq->holder.grace.is_of_start)
         return error_set(why, HELD, EXIT_BUSY, "%s: if that holder has ended, see 'vlock break'",
                          before.text);
+    if (pause_read(acq->holder.holder, NULL))
+        return error_set(why, HELD, EXIT_BUSY, "%s: 'vlock resume' ends a pause", before.text);
     context_explain_held(ctx, acq->wait_ms, before.text, why);
     before = *why;
     if (acq->wait_ms && advise_nested(acq, ctx, advice))

@@ -147,7 +147,8 @@ enum outcome acquisition_bind(struct acquisition *acq, struct context *ctx, stru
     if (!acq->set.members || (count > 1 && !acq->further))
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
     acq->lock = &acq->set.members->lock;
-    acq->set.is_pool = acq->terms.joins = acq->take > 1;
+    acq->set.is_pool = acq->take > 1;
+    acq->terms.joins = acq->terms.joins || acq->set.is_pool;
     acq->terms.beside_job = acq->job.once_ms && count > 1;
     lock_init(acq->lock, ctx->at, ctx->name, ctx->token, &acq->terms);
     for (acq->set.count = 1; acq->set.count < count; acq->set.count++)

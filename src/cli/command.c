@@ -74,6 +74,15 @@ const struct command command_rows[] = {
      "several holders, choose one with --fence N. --yes and --fence N skip the question; without a "
      "terminal, one of them is required. A quorum does not support stop.",
      "vlock stop --yes --note 'it hangs' deploy", cmd_stop},
+    {"pause", FOR_PAUSE, "[OPTION...] NAME", 1, 1, "let nobody have a lock for a time",
+     "Needs --for DUR. Waits until those who hold the lock now have ended, and goes ahead of all "
+     "waiters. The pause ends after DUR, or with 'vlock resume'. A second pause replaces the "
+     "first.",
+     "vlock pause --for 8h --note 'disk swap' backup", cmd_pause},
+    {"resume", FOR_RESUME, "[OPTION...] NAME", 1, 1, "end a pause",
+     "Hands the lock to the first waiter. Needs no token, and never takes the lock from a job. "
+     "Exits 0 even if there is no pause.",
+     "vlock resume backup", cmd_resume},
     {"forget", FOR_FORGET, "[OPTION...] NAME", 1, 1, "clear a lock's job history",
      "Removes the last run, the count of skips, the last success and the serial, so a job that is "
      "done for this period can run again. Does not change holders, waiters or the fence. Asks you "
@@ -138,7 +147,8 @@ static const char *synonym(const char *word) {
         {"locks", "list"},     {"force-unlock", "break"}, {"steal", "break"},
         {"held", "locked"},    {"kill", "stop"},          {"renew", "extend"},
         {"refresh", "extend"}, {"cancel", "stop"},        {"clear", "forget"},
-        {"cron", "crontab"},
+        {"cron", "crontab"},   {"disable", "pause"},      {"suspend", "pause"},
+        {"freeze", "pause"},   {"enable", "resume"},      {"unpause", "resume"},
     };
 
     for (size_t i = 0; i < sizeof synonyms / sizeof *synonyms; i++)

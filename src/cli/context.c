@@ -50,8 +50,8 @@ enum outcome context_make_key(struct context *ctx, const char *prefix, enum exit
 static void begin_context(struct context *ctx, const struct options *options,
                           const struct child_found *found) {
     enum {
-        FOR_OPERATORS = FOR_STOP | FOR_BREAK | FOR_FORGET | FOR_STATUS | FOR_LIST | FOR_REPAIR |
-                        FOR_DOCTOR | FOR_CONFIG
+        FOR_OPERATORS = FOR_STOP | FOR_BREAK | FOR_FORGET | FOR_PAUSE | FOR_RESUME | FOR_STATUS |
+                        FOR_LIST | FOR_REPAIR | FOR_DOCTOR | FOR_CONFIG
     };
     const struct command *command = command_find(options->command);
 

@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "cli/question.h"
 #include "lock/note.h"
+#include "lock/pause.h"
 #include "lock/report.h"
 
 static enum outcome read_options(struct eviction *e, struct error *why) {
@@ -150,6 +151,12 @@ enum outcome eviction_choose(struct eviction *e, struct error *why) {
                          : "");
         return DONE;
     }
+    if (e->kind == ASK_STOP && pause_read(e->seen.holder, NULL)) {
+        message_note(&e->ctx.messages, "%s: there is nothing to stop; 'vlock resume' ends a pause",
+                     e->shown);
+        e->seen.ttl_ms = 0;
+        return DONE;
+    }
     /* Its client cannot release the marker of a stop, which would then stay for ever. */
     if (e->kind == ASK_STOP && holder_is_foreign(&e->seen) && e->seen.ttl_ms == TTL_NONE)
         return error_set(why, FAILED, EXIT_USAGE,
@@ -173,6 +180,8 @@ enum outcome eviction_choose(struct eviction *e, struct error *why) {
 #define GRACE_ENDS "the grace period ends, although the earlier holder may still be running"
 
 static const char *risk_of(const struct eviction *e) {
+    if (pause_read(e->seen.holder, NULL) && !ends_grace(e))
+        return "the pause ends, as with 'vlock resume'";
     if (e->spares)
         return e->seen.ttl_ms ? GRACE_ENDS "; the holders that are shown go on" : GRACE_ENDS;
     return ends_grace(e) ? "the holder that is shown loses it, and " GRACE_ENDS : e->risk;
@@ -211,7 +220,7 @@ static void log_end(const struct eviction *e, int status) {
 
 enum outcome eviction_send(struct eviction *e, struct answer *now, struct error *why) {
     struct request request = {.kind = e->kind,
-                              .by = e->by,
+                              .by = pause_read(e->seen.holder, NULL) ? NULL : e->by,
                               .token = e->spares ? NULL : e->seen.holder,
                               .fence = holder_fence(&e->seen),
                               .grace_ends_ms = ends_grace(e) ? e->seen.grace.ends_ms : 0};

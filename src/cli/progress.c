@@ -8,6 +8,7 @@
 #include "base/duration.h"
 #include "base/text.h"
 #include "lock/holder.h"
+#include "lock/pause.h"
 
 enum {
     SECOND_MS = 1000,
@@ -73,7 +74,9 @@ static void say_line(struct progress *progress, const struct answer *answer) {
     message_progress(progress->messages, "%s", text);
     progress->told = true;
     progress->said_ms = now_ms;
-    progress->next_line_ms = clock_after(progress->began_ms, line_after(waited_ms));
+    progress->next_line_ms =
+        clock_after(progress->began_ms,
+                    line_after(waited_ms < FIRST_LINE_MS ? FIRST_LINE_MS : waited_ms));
     progress->fence = answer->fence;
     text_copy(progress->holder, sizeof progress->holder, answer->holder, strlen(answer->holder));
 }
@@ -103,6 +106,10 @@ int64_t progress_held(void *arg, const struct answer *answer) {
     if (progress->messages->quiet || !progress->began_ms)
         return CLOCK_NEVER;
     progress->queued = progress->queued || answer->queue.place >= 0;
+    if (pause_read(answer->holder, NULL) && strcmp(answer->holder, progress->holder) != 0) {
+        live_line_erase(&progress->live); /* this wait may take hours, so that is said at once */
+        say_line(progress, answer);
+    }
     if (waited_ms < SECOND_MS)
         return clock_after(progress->began_ms,
                            live_line_is_possible(progress->messages) ? SECOND_MS : FIRST_LINE_MS);

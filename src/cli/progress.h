@@ -1,6 +1,6 @@
 /* progress.h - what a long wait tells the user on stderr.
  *
- *     progress_begin()          when the wait begins: nothing is written for the first second
+ *     progress_begin()          when the wait begins: nothing but a pause is told for a second
  *     next = progress_held()    when the store says that the lock is held. Ask the store again at
  *                               `next`, so that the text stays true
  *     progress_end()            before anything else is written, and before a command starts

@@ -8,7 +8,10 @@
 #include "base/duration.h"
 #include "base/nearest.h"
 
-enum { TAKES = FOR_ACQUIRE | FOR_RUN, WAITS = TAKES | FOR_WAIT | LINE_ACQUIRE | LINE_WAIT };
+enum {
+    TAKES = FOR_ACQUIRE | FOR_RUN,
+    WAITS = TAKES | FOR_WAIT | FOR_PAUSE | LINE_ACQUIRE | LINE_WAIT
+};
 enum { MOST_LETTERS = 3 }; /* of short options in one word, as in -xnq */
 
 #define NO_PASSWORD \
@@ -85,6 +88,10 @@ static const struct {
     {"t", FOR_WAIT | FOR_STOP | LINE_WAIT, "to bound the wait: -w DUR"},
     {"t", FOR_EXTEND | LINE_EXTEND, "write the DUR after the name of the lock"},
     {"ttl", FOR_EXTEND | LINE_EXTEND, "write the DUR after the name of the lock"},
+    {"t", FOR_PAUSE, "use --for DUR"},
+    {"ttl", FOR_PAUSE, "use --for DUR"},
+    {"until", FOR_PAUSE, "use --for DUR"},
+    {"reason", FOR_PAUSE | FOR_BREAK | FOR_STOP, "use --note TEXT"},
     {"min-runtime", FOR_RUN, "to keep the lock for a minimum time: --hold-for DUR"},
     {"l", FOR_CRONTAB, CRONTAB_IS_FILTER},
     {"e", FOR_CRONTAB, CRONTAB_IS_FILTER},

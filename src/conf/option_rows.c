@@ -11,10 +11,11 @@ enum {
 };
 
 const struct option_row option_rows[OPTIONS] = {
-    [OPT_NONBLOCK] = {'n', "nonblock", NULL, NULL, NULL, TAKE | FOR_WAIT | LINE_ACQUIRE | LINE_WAIT,
+    [OPT_NONBLOCK] = {'n', "nonblock", NULL, NULL, NULL,
+                      TAKE | FOR_WAIT | FOR_PAUSE | LINE_ACQUIRE | LINE_WAIT,
                       "do not wait: exit 75 if the lock is held"},
     [OPT_WAIT] = {'w', "wait", "DUR", "VLOCK_WAIT", NULL,
-                  TAKE | FOR_WAIT | FOR_STOP | IN_CONFIG | LINE_ACQUIRE | LINE_WAIT,
+                  TAKE | FOR_WAIT | FOR_STOP | FOR_PAUSE | IN_CONFIG | LINE_ACQUIRE | LINE_WAIT,
                   "wait at most DUR, including the time to connect (default: forever); none undoes "
                   "VLOCK_WAIT"},
     [OPT_TTL] =
@@ -54,9 +55,10 @@ const struct option_row option_rows[OPTIONS] = {
                         "stdout"},
     [OPT_FORMAT] = {0, "format", "FMT", NULL, "shell json github dotenv", FOR_ACQUIRE,
                     "how to print the token: shell, json, github or dotenv (vlock help formats)"},
-    [OPT_NOTE] = {0, "note", "TEXT", "VLOCK_NOTE", NULL, TAKE | END | IN_CONFIG | LINE_ACQUIRE,
-                  "what others see beside the holder, up to 128 bytes; '' for none; break, stop: "
-                  "the reason"},
+    [OPT_NOTE] =
+        {0, "note", "TEXT", "VLOCK_NOTE", NULL, TAKE | END | FOR_PAUSE | IN_CONFIG | LINE_ACQUIRE,
+         "what others see beside the holder, up to 128 bytes; '' for none; break, stop, pause: "
+         "the reason"},
     [OPT_CONFLICT] = {'E', "conflict-exit-code", "N", NULL, NULL, TAKE | FOR_WAIT,
                       "exit with N (0 to 255) instead of 75 if the lock is held"},
     [OPT_IF_HELD] = {0, "if-held", NULL, NULL, NULL, FOR_RELEASE,
@@ -102,6 +104,7 @@ const struct option_row option_rows[OPTIONS] = {
     [OPT_PLAIN_NAMES] = {0, "names", NULL, NULL, NULL, FOR_LIST, "print only names, one per line"},
     [OPT_OPENMETRICS] = {0, "openmetrics", NULL, NULL, NULL, FOR_LIST,
                          "print metrics in OpenMetrics format"},
+    [OPT_FOR] = {0, "for", "DUR", NULL, NULL, FOR_PAUSE, "how long the pause lasts (required)"},
     [OPT_FENCE] = {0, "fence", "N", NULL, NULL, END,
                    "act only on the holder whose fence is N (see vlock status)"},
     [OPT_FOREIGN] = {0, "foreign", NULL, NULL, NULL, END | FOR_LIST,
@@ -164,9 +167,9 @@ const struct option_row option_rows[OPTIONS] = {
     [OPT_SYSTEM] = {0, "system", NULL, NULL, NULL, FOR_CRONTAB,
                     "each job has a user after its schedule, as in /etc/cron.d"},
     [OPT_LOG] = {0, "log", "F", "VLOCK_LOG", NULL,
-                 TAKE | FOR_RELEASE | END | FOR_SESSION | IN_CONFIG,
+                 TAKE | FOR_RELEASE | END | FOR_PAUSE | FOR_RESUME | FOR_SESSION | IN_CONFIG,
                  "append a line of JSON to F for each lock that is acquired, released, broken, "
-                 "stopped or lost, and for each run; - is stdout"},
+                 "stopped, paused, resumed or lost, and for each run; - is stdout"},
     [OPT_QUIET] = {'q', "quiet", NULL, NULL, NULL, FOR_STORES, "print only errors and warnings"},
     [OPT_VERBOSE] = {'v', "verbose", NULL, NULL, NULL, FOR_STORES | FOR_VERSION,
                      "say what happens; -vv also shows what is sent and received"},

@@ -35,7 +35,7 @@ struct event_log {
 /* A member that is 0 or NULL is written as null, except `status`, `wait_ms` and `hold_ms`: there -1
  * means null. */
 struct log_entry {
-    const char *event; /* "run", "acquire", "release", "break", "stop", "lost" */
+    const char *event; /* "run", "acquire", "release", "break", "stop", "pause", "resume", "lost" */
     const char *name, *key;
     const char *token;       /* the holder's: its host, pid and note are written, not the token */
     int status;              /* the exit status */

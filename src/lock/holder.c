@@ -15,6 +15,7 @@
 #include "base/procfile.h"
 #include "base/text.h"
 #include "lock/note.h"
+#include "lock/pause.h"
 
 #define SEE_EVICTION " (check that the server's maxmemory-policy is noeviction)"
 
@@ -92,6 +93,8 @@ long holder_pid(const struct token_holder *holder) {
     char host[TOKEN_HOST_BYTES];
     int64_t start_ms;
 
+    if (pause_has_pid(holder->pid))
+        return 0;
     token_host(host);
     if (strcmp(host, holder->host) != 0)
         return holder->pid;
@@ -216,7 +219,7 @@ static void write_until(char text[UNTIL_BYTES], int64_t left_ms, bool zone) {
     struct tm now, then;
 
     *text = '\0';
-    if (!local_time(now_ms, &now) || !local_time(now_ms + left_ms, &then))
+    if (left_ms == TTL_NONE || !local_time(now_ms, &now) || !local_time(now_ms + left_ms, &then))
         return;
     if (then.tm_year == now.tm_year && then.tm_yday == now.tm_yday)
         strftime(text, UNTIL_BYTES, " until %H:%M:%S", &then);
@@ -234,6 +237,20 @@ bool holder_kept(char text[HOLDER_WHO_BYTES], const struct answer *answer, bool 
         return false;
     write_until(until, answer->ttl_ms, zone);
     snprintf(text, HOLDER_WHO_BYTES, "kept by %s%s", holder.host, until);
+    return true;
+}
+
+bool holder_paused(char text[HOLDER_BYTES], const struct answer *answer, bool zone) {
+    char until[UNTIL_BYTES], reason[NOTE_MAX_BYTES + 4];
+    struct pause pause;
+    enum pause_cause cause = pause_read(answer->holder, &pause);
+
+    if (!cause)
+        return false;
+    write_until(until, answer->ttl_ms, zone);
+    snprintf(text, HOLDER_BYTES, "paused by %s on %s%s%s%s", pause.user, pause.host,
+             cause == PAUSE_FAILURE ? " after a failure," : "", until,
+             in_parentheses(reason, sizeof reason, pause.reason));
     return true;
 }
 
@@ -325,7 +342,7 @@ static void describe_stop(char *text, size_t size, const struct answer *answer) 
 }
 
 void holder_describe(char *text, size_t size, const struct answer *answer) {
-    char client[CLIENT_BYTES], left[LEFT_BYTES], note[NOTE_MAX_BYTES + 4];
+    char client[HOLDER_BYTES], left[LEFT_BYTES], note[NOTE_MAX_BYTES + 4];
     struct token_holder holder = {.pid = 0};
 
     if (answer->fate == FATE_STOPPED) {
@@ -355,6 +372,8 @@ void holder_describe(char *text, size_t size, const struct answer *answer) {
     token_read(answer->holder, &holder);
     if (holder_is_group(answer))
         describe_group(text, size, answer);
+    else if (holder_paused(client, answer, false))
+        snprintf(text, size, "%s", client);
     else if (holder_kept(client, answer, false))
         snprintf(text, size, "%s%s", client, in_parentheses(note, sizeof note, holder.note));
     else

@@ -24,6 +24,7 @@ enum { HOLDER_WHO_BYTES = 320, HOLDER_WHEN_BYTES = 80, HOLDER_BYTES = 768 };
  *     held by HOST pid PID for SPAN (NOTE), LEFT left
  *     held by 'fc1e...' (no vlock token), never expires
  *     kept by HOST until 14:05:00 (NOTE)      after the command of run --hold-for
+ *     paused by USER on HOST until 14:05:00 (WHY)
  *     held shared by HOST pid PID for SPAN (NOTE), LEFT left
  *     held in slot 1 of 3 by HOST pid PID for SPAN (NOTE), LEFT left
  *     all 3 slots are taken, by HOST pid PID for SPAN (NOTE) and 2 more, LEFT left
@@ -31,6 +32,9 @@ enum { HOLDER_WHO_BYTES = 320, HOLDER_WHEN_BYTES = 80, HOLDER_BYTES = 768 };
  *     held by HOST pid PID (NOTE) (being stopped), LEFT left
  * A lock that is free or reserved, and a key that holds no lock, have sentences of their own. */
 void holder_describe(char *text, size_t size, const struct answer *answer);
+
+/* Writes that phrase, and returns true, if the lock is paused. `zone`: with the time's zone. */
+bool holder_paused(char text[HOLDER_BYTES], const struct answer *answer, bool zone);
 
 /* Returns true if `answer` has refused a client with this `limit` although the group has room for
  * it. So an earlier waiter or a grace period keeps it out. */

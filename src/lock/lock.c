@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "lock/pause.h"
 #include "lock/token.h"
 
 enum {
@@ -339,8 +340,9 @@ static struct life_answer answer_for_life(const struct lock *lock,
     out.unacked = event->outcome == UNSURE && event->why.cause == CAUSE_FEW_REPLICAS;
     out.declined = event->outcome == FAILED && !lock->was_held && !lock->patient;
     if (event->outcome == HELD) {
-        bool shuns =
-            lock->gave_way || (lock->is_enclosed && !lock->life.joins && answer->limit > 1);
+        bool shuns = lock->gave_way ||
+                     (lock->is_enclosed && !lock->life.joins && answer->limit > 1) ||
+                     (lock->job && lock->job->ahead && pause_read(answer->holder, NULL));
 
         out.deadlock = shuns || enclosing_reason(lock->name, answer->holder, lock->shell);
         out.declined = answer->declined.why != DECLINED_NOT;

@@ -4,10 +4,12 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/clock.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "lock/history.h"
 #include "lock/holder.h"
+#include "lock/pause.h"
 #include "lock/token.h"
 
 unsigned report_listed(const struct answer *answer, const struct waiter *waiters, unsigned room) {
@@ -108,7 +110,9 @@ void report_limit(FILE *to, unsigned limit) {
 static void open_who(FILE *to, const char *token, bool vlock, bool has_ended) {
     struct token_holder holder;
     bool named = token_read(token, &holder);
-    long pid = !named ? 0 : has_ended ? holder.pid : holder_pid(&holder);
+    long pid = !named || pause_has_pid(holder.pid) ? 0
+               : has_ended                         ? holder.pid
+                                                   : holder_pid(&holder);
 
     fprintf(to, "{\"vlock\":%s,\"host\":", vlock || named ? "true" : "false");
     json_string(to, named ? holder.host : NULL);
@@ -171,6 +175,25 @@ static void put_grace(FILE *to, const struct grace *grace) {
     put_instant(to, "grace_until", grace->ends_ms);
 }
 
+static void put_pause(FILE *to, const struct answer *answer) {
+    struct pause pause;
+    enum pause_cause cause = pause_read(answer->holder, &pause);
+
+    put_truth(to, "paused", true, cause != PAUSE_NONE);
+    if (!cause) {
+        fputs(",\"pause\":null", to);
+        return;
+    }
+    fprintf(to, ",\"pause\":{\"cause\":\"%s\",\"user\":", pause_cause_name(cause));
+    json_string(to, pause.user);
+    fputs(",\"host\":", to);
+    json_string(to, pause.host);
+    fputs(",\"note\":", to);
+    json_string(to, *pause.reason ? pause.reason : NULL);
+    put_instant(to, "until", answer->ttl_ms == TTL_NONE ? 0 : clock_wall_ms() + answer->ttl_ms);
+    putc('}', to);
+}
+
 void report_held(char members[REPORT_HELD_BYTES], const struct answer *answer) {
     FILE *to = fmemopen(members, REPORT_HELD_BYTES, "w");
 
@@ -182,6 +205,8 @@ void report_held(char members[REPORT_HELD_BYTES], const struct answer *answer) {
         put_lease(to, answer);
         put_holding(to, answer);
     }
+    if (pause_read(answer->holder, NULL))
+        put_pause(to, answer);
     if (answer->grace.left_ms)
         put_grace(to, &answer->grace);
     if (ferror(to) | fclose(to)) /* half an object is none */
@@ -346,5 +371,6 @@ void report_lock(FILE *to, const struct report *report) {
     fputs(answer->doubt == DOUBT_PARTIAL ? ",\"partial\":true" : "", to);
     put_history(to, answer, store_omits_history(answer) ? NULL : report->history);
     put_grace(to, &answer->grace);
+    put_pause(to, answer);
     putc('}', to);
 }

@@ -70,8 +70,12 @@ struct past {
 struct job {
     struct run_end result; /* ASK_RELEASE, ASK_RESET, ASK_RENEW: recorded if the answer is DONE and
                               the grant has no result yet */
-    bool skips;     /* ASK_ACQUIRE that does not wait, if it is HELD and not declined; ASK_WITHDRAW:
-                       count a skip, once for this id */
+    bool skips; /* ASK_ACQUIRE that does not wait, if it is HELD and not declined; ASK_WITHDRAW:
+                   count a skip, once for this id */
+    const char *pause; /* ASK_RESET of the plain lock, also of one without expiry: if not NULL, the
+                          token that replaces the holder's in the same step (lock/pause.h). The
+                          grant then needs no result, and its end is no death */
+    bool ahead;        /* ASK_ACQUIRE: go before all waiters, except on a quorum */
     bool ends_stop; /* ASK_RELEASE by a holder whose work has ended: also release the lock, or the
                        place in its group, if it has the marker of `token`'s stop (still LOST) */
 

@@ -22,7 +22,7 @@ enum {
     NARROW_OPTION_COLUMN = 25,
     WIDE_OPTION_COLUMN = 31,
     EXIT_COLUMN = 7,
-    OVERVIEW_LINES = 9, /* what `vlock` alone shows of the overview: up to the last command */
+    OVERVIEW_LINES = 10, /* what `vlock` alone shows of the overview: up to the last command */
     PATIENCE_MS = 1000
 };
 
@@ -66,6 +66,7 @@ static const struct {
     {OPT_FOREIGN, FOR_STOP, "stop the holder even if it is not vlock"},
     {OPT_WAIT, FOR_STOP, "wait at most DUR for the holder to end (default: forever)"},
     {OPT_NOTE, FOR_BREAK | FOR_STOP, "the reason, which status shows (up to 128 bytes)"},
+    {OPT_NOTE, FOR_PAUSE, "the reason, which status shows (about 100 bytes)"},
     {OPT_NOTE, FOR_ALL, "a note that others see with the holder, up to 128 bytes; '' for none"},
     {OPT_FOREIGN, FOR_LIST,
      "also show string keys that match PATTERN, which may be locks of other clients"},
@@ -195,9 +196,9 @@ static void put_overview(FILE *to) {
           "Look     list     all locks         status  who holds one\n"
           "         wait     until it is free  owned, locked  exit 0/1\n"
           "Operate  stop     end the holder    break   free it at once\n"
+          "         pause    let nobody in     resume  end a pause\n"
           "         doctor   check the store   config  show settings\n"
           "         forget   clear history     repair  resync a quorum\n"
-          "\n"
           "vlock run deploy -- make deploy     man vlock\n"
           "vlock help exit | store | formats   vlock help COMMAND\n"
           "also: crontab, completion, version  vlock COMMAND --help\n",

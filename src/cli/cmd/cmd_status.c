@@ -65,13 +65,15 @@ static void put_search(const struct status *s) {
 
 static void put_holder(const struct status *s) {
     const struct answer *answer = &s->answer;
-    char who[HOLDER_WHO_BYTES], text[HOLDER_WHEN_BYTES];
+    char who[HOLDER_BYTES], text[HOLDER_WHEN_BYTES];
     int64_t since_ms = holder_since_ms(answer);
     struct token_holder holder = {.pid = 0};
 
-    token_read(answer->holder, &holder);
-    if (!holder_kept(who, answer, s->zone))
-        holder_who(who, answer->holder, answer->fenced);
+    if (!holder_paused(who, answer, s->zone)) {
+        token_read(answer->holder, &holder);
+        if (!holder_kept(who, answer, s->zone))
+            holder_who(who, answer->holder, answer->fenced);
+    }
     sheet_put(&s->sheet, label(s, "holder").text, "%s", who);
     put_process(s, "process", "", answer->whose);
     holder_past(text, since_ms, s->zone);

@@ -7,6 +7,7 @@
 #include "cli/view/list.h"
 #include "lock/history.h"
 #include "lock/holder.h"
+#include "lock/pause.h"
 #include "lock/report.h"
 
 static const char *name_of(const struct survey *survey, const struct surveyed *lock) {
@@ -91,6 +92,8 @@ enum metric {
     SUPERSEDED_SECONDS,
     SERIAL,
     GRACE_SECONDS,
+    PAUSED,
+    PAUSE_SECONDS,
     PARTIAL,
     METRICS
 };
@@ -121,6 +124,9 @@ static const struct {
      "When a run was last superseded."},
     {"vlock_serial", "", "gauge", NULL, "The greatest serial that was granted."},
     {"vlock_grace_seconds", "", "gauge", "seconds", "What is left of a grace period."},
+    {"vlock_paused", "", "gauge", NULL, "1 if the lock is paused, else 0."},
+    {"vlock_paused_until_timestamp_seconds", "", "gauge", "seconds",
+     "When the pause ends. The labels say who has made it, and why."},
     {"vlock_partial", "", "gauge", NULL, "1 if other metrics of the lock could not be read."},
 };
 
@@ -178,6 +184,11 @@ static struct sample sample_of(enum metric metric, const struct answer *a, const
         return (struct sample){h->has_serial, (double)h->serial};
     case GRACE_SECONDS:
         return seconds(a->grace.left_ms != 0, a->grace.left_ms);
+    case PAUSED:
+        return (struct sample){true, pause_read(a->holder, NULL) != PAUSE_NONE};
+    case PAUSE_SECONDS:
+        return seconds(a->ttl_ms != TTL_NONE && pause_read(a->holder, NULL),
+                       clock_wall_ms() + a->ttl_ms);
     case PARTIAL:
         return (struct sample){a->doubt == DOUBT_PARTIAL, 1};
     case METRICS:
@@ -194,6 +205,27 @@ static struct sample read_metric(enum metric metric, const struct surveyed *lock
     if (lock->history)
         history_restore(lock->history, &history);
     return sample_of(metric, &answer, &history, lock->history && !store_omits_history(&answer));
+}
+
+static void put_more_label(FILE *to, const char *label, const char *text) {
+    char shown[4 * TOKEN_HOST_BYTES];
+
+    text_printable(shown, sizeof shown, text);
+    fprintf(to, "\",%s=\"", label);
+    put_label(to, shown);
+}
+
+static void put_pause_labels(FILE *to, const struct surveyed *lock) {
+    struct answer answer;
+    struct pause pause;
+    enum pause_cause cause = pause_read(holder_restore(lock->answer, &answer)->holder, &pause);
+
+    if (!cause)
+        return;
+    put_more_label(to, "cause", pause_cause_name(cause));
+    put_more_label(to, "user", pause.user);
+    put_more_label(to, "host", pause.host);
+    put_more_label(to, "note", pause.reason);
 }
 
 /* OpenMetrics describes a counter under its name without the suffix, and the text format of
@@ -225,6 +257,8 @@ unsigned list_metrics(FILE *to, const struct list *list) {
                 continue;
             fprintf(to, "%s%s{name=\"", metrics[metric].name, metrics[metric].suffix);
             put_label(to, name);
+            if (metric == PAUSE_SECONDS)
+                put_pause_labels(to, survey->locks[i]);
             fprintf(to, metric == SERIAL ? "\"} %.0f\n" : "\"} %.15g\n", sample.value);
         }
     }

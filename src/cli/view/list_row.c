@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "lock/history.h"
 #include "lock/holder.h"
+#include "lock/pause.h"
 #include "lock/token.h"
 
 /* The text may come from another machine. */
@@ -71,6 +72,18 @@ static void remark_on_grace(struct row *row, const struct answer *answer) {
     if (answer->grace.left_ms)
         snprintf(row->remark + kept, sizeof row->remark - kept, "%s(blocked by %s)",
                  kept ? " " : "", holder_grace(text, answer, false));
+}
+
+/* The remark has all that the note of a pause has. */
+static void remark_on_pause(struct row *row, const struct answer *answer, bool keeps_note) {
+    char text[HOLDER_BYTES], shown[HOLDER_BYTES];
+
+    if (!holder_paused(text, answer, false))
+        return;
+    if (!keeps_note)
+        *row->cell[NOTE] = '\0';
+    text_printable(shown, sizeof shown, text);
+    add_remark(row, shown);
 }
 
 /* ---- the holder ---- */
@@ -227,15 +240,20 @@ static void fill_holders_host(struct row *row, const struct answer *answer,
 static void fill_runs(struct row *row, const struct answer *answer, const struct surveyed *lock,
                       bool late) {
     bool stopping = lock->stopping && lock->stopping >= answer->holding;
+    bool paused = pause_read(answer->holder, NULL) != PAUSE_NONE;
     struct history history;
 
-    write_cell(row, STATE, stopping ? "stopping" : answer->ttl_ms ? "held" : "free");
+    write_cell(row, STATE,
+               stopping         ? "stopping"
+               : paused         ? "paused"
+               : answer->ttl_ms ? "held"
+                                : "free");
     fill_run(row, history_restore(lock->history, &history));
     write_age(row, DUE, history.due_ms);
     if (history.died)
         fill_death(row, &history);
     /* If the stop is the last run, the row names that holder already, and tells why. */
-    if (answer->ttl_ms && row->form != ROW_PLAIN &&
+    if (answer->ttl_ms && !paused && row->form != ROW_PLAIN &&
         !(answer->stopping && history.has_run && history.last.fence == answer->fence))
         fill_holders_host(row, answer, &history);
     remark_on_stops(row, answer, lock->stopping);
@@ -258,5 +276,6 @@ void row_fill(struct row *row, const struct list *list, const struct surveyed *l
         fill_runs(row, &answer, lock, list->late);
     else
         fill_lock(row, &answer, lock);
+    remark_on_pause(row, &answer, list->runs);
     remark_on_grace(row, &answer);
 }

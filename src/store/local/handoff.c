@@ -150,12 +150,13 @@ bool local_queue_hand_off(struct local_step *step) {
 }
 
 /* Returns true if we came before `entry`: our claim has expired, and we have lost our place with
- * it. */
+ * it. Or if we go ahead of all. */
 static bool came_before(const struct local_step *step, const struct queue_entry *entry) {
     const struct local_wait *wait = &step->lock->wait;
 
-    return step->request->waits && strcmp(wait->id, step->request->id) == 0 && wait->ticket &&
-           wait->ticket < entry->ticket;
+    return step->request->job.ahead ||
+           (step->request->waits && strcmp(wait->id, step->request->id) == 0 && wait->ticket &&
+            wait->ticket < entry->ticket);
 }
 
 bool local_queue_turn(struct local_step *step) {
@@ -252,12 +253,23 @@ static bool hang_bell(struct local_step *step) {
            (!step->record.version_2 || doorbell_alias(bell, &step->store->dir, step->request->id));
 }
 
+/* Returns the ticket with which we join; 0: the next one. */
+static int64_t choose_ticket(const struct local_step *step) {
+    const struct record_queue *queue = &step->record.queue;
+    struct queue_entry first;
+
+    for (uint64_t at = queue->first; step->request->job.ahead && at < queue->next; at++)
+        if (queue_read(step->file->fd, queue, at, &first) == QUEUE_WAITS)
+            return first.ticket - 1;
+    return step->lock->wait.ticket;
+}
+
 static bool join(struct local_step *step) {
     const struct request *request = step->request;
     struct local_store *store = step->store;
     struct local_wait *wait = &step->lock->wait;
     const char *bell = step->record.version_2 ? request->id : step->store->bell.name;
-    struct queue_entry entry = {.ticket = wait->ticket,
+    struct queue_entry entry = {.ticket = choose_ticket(step),
                                 .ttl_ms = request->ttl_ms,
                                 .limit = request->limit > 1 ? request->limit : 0};
     bool full = queue_is_full(&step->record.queue);

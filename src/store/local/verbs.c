@@ -251,6 +251,23 @@ static enum outcome prolong(struct local_step *step) {
     return DONE;
 }
 
+/* An ASK_RESET with `pause`. The first waiter may have expected a later end. */
+static enum outcome turn_into_pause(struct local_step *step) {
+    const char *pause = step->request->job.pause;
+
+    if (step->held && strcmp(step->record.token, pause) == 0) /* the request was sent again */
+        return DONE;
+    if (!is_ours(step) || step->group)
+        return lost(step);
+    local_result_own(step);
+    local_journal(step)->reported_fence = step->record.fence;
+    local_grant_hide_life(step);
+    text_copy(step->record.token, sizeof step->record.token, pause, strlen(pause));
+    local_grant_ttl(step, step->request->ttl_ms);
+    local_queue_tell_first(step);
+    return DONE;
+}
+
 /* Acquires a lock again under its old fence, if no other client has held it since its lease
  * expired. An expired lease leaves its token in the file; a release or a withdrawal removes it
  * (local_grant_none()). A marker is nobody's token. */
@@ -276,8 +293,9 @@ static enum outcome by_kind(struct local_step *step) {
         return release(step);
     case ASK_BREAK:
         return break_lock(step);
-    case ASK_EXTEND:
     case ASK_RESET:
+        return step->request->job.pause ? turn_into_pause(step) : prolong(step);
+    case ASK_EXTEND:
     case ASK_RENEW:
         return prolong(step);
     case ASK_RECOVER:

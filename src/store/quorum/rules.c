@@ -75,6 +75,8 @@ static bool change(struct ballot *b, int64_t left_ms, int64_t now_ms) {
         if (value_change(&call->value, id)) {
             call->value.grant.lease = (id + call->version.time_us) % VERSION_CLIENTS;
             call->ttl_ms = request->ttl_ms + (kind == ASK_EXTEND ? left_ms : 0);
+            if (request->job.pause) /* a member with the old token has the old lease, too */
+                stpcpy(b->holder, request->job.pause);
         }
     } else {
         value_free(&call->value, kind == ASK_BREAK ? LOSS_BROKEN

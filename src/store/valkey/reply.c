@@ -252,5 +252,8 @@ bool valkey_read_reply(const struct valkey_lock *lock, const redisReply *reply,
     if (!read_additions(request, reply, reply->elements - has_facts, out, told) ||
         (has_facts && !valkey_read_facts(request, reply->element[reply->elements - 1], out, told)))
         return false;
-    return !names_holder(request, *verdict) || strcmp(out->holder, request->token) == 0;
+    return !names_holder(request, *verdict) ||
+           strcmp(out->holder, request->kind == ASK_RESET && request->job.pause
+                                   ? request->job.pause
+                                   : request->token) == 0;
 }

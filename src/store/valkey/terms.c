@@ -74,6 +74,7 @@ static void add_of_acquire(struct terms *terms, const struct request *request) {
     if (job->has_serial)
         add_number(terms, "serial", job->serial);
     add_if(terms, "preempt", job->preempts);
+    add_if(terms, "ahead", job->ahead);
     add_if(terms, "unranked", job->unranked);
     add_if(terms, "past", job->past && !job->once_ms);
     add_if(terms, "skip", job->skips && !request->waits);
@@ -92,6 +93,8 @@ void valkey_write_terms(const struct request *request, struct terms *terms) {
         add_of_acquire(terms, request);
     if (kind == ASK_RELEASE || kind == ASK_RESET || kind == ASK_RENEW)
         add_result(terms, &request->job);
+    if (kind == ASK_RESET && request->job.pause)
+        add(terms, "pause", "", request->job.pause);
     if ((kind == ASK_BREAK || kind == ASK_STOP) && request->by)
         add(terms, "by", "", request->by);
     if (request->grace_ends_ms)

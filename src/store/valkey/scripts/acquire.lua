@@ -30,6 +30,7 @@
 -- ARG_CUTS      `cuts` of the group in the caller's last answer, or 0
 -- Terms: limit=N  of a sharer, only to the twin; 0: none
 --        skip     count a skip if the lock is busy
+--        ahead    go before all waiters
 --        unranked  decline if the lock has a serial
 --        boot=MS  grant nothing for so long after the server's start: see young_for()
 --        and those of once.lua and latest.lua
@@ -182,7 +183,7 @@ local function grant_if_first()
   local queue = queue_of(lock)
   paused = queue.pause_left()
   local it = not paused and queue.first()
-  local is_first = not it or it.id == id
+  local is_first = not it or it.id == id or terms.ahead
   -- This waiter has come back over a new connection, and the waiters before it were dropped because
   -- their connections are broken. They may be about to come back, too.
   if not paused and is_first and queue.dropped and ticket ~= '' and says('bell') and
@@ -254,9 +255,9 @@ end
 -- A re-send of the first request finds its ticket in the queue.
 local function find_ticket(queue, tail)
   local at = try('ZRANK', keys.queue, id)
-  if not at then return queue.new_ticket(tail) end
-  local found = try('ZRANGE', keys.queue, at, at, 'WITHSCORES')
-  return found and digits(found[2]) or '' -- Dragonfly's scores are numbers
+  if not at and not (terms.ahead and tail[1]) then return queue.new_ticket(tail) end
+  local found = try('ZRANGE', keys.queue, at or 0, at or 0, 'WITHSCORES')
+  return found and digits(found[2] - (at and 0 or 1)) or ''
 end
 
 local function join_queue()

@@ -1,7 +1,7 @@
 -- Remembers a holder whose lease has ended without a release. The fence hash:
 --       who   a text, 'GRANTS NAME' of the last grant. An older vlock writes none, but raises
 --             `grants`. A group expires with its table, so it has 'GRANTS NAME FENCE' of a share
---             that would then count, or 'GRANTS NOBODY'
+--             that would then count, or 'GRANTS NOBODY', which `vlock pause` writes, too
 --       died  a text, 'FENCE NAME' of such a holder, until the next result or release
 local function deaths_of(lock)
   local texts, deaths = texts_of(lock.keys), {}

@@ -1,0 +1,40 @@
+/* pause.c - makes and reads the token of a pause. */
+#include "lock/pause.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/text.h"
+#include "base/username.h"
+#include "lock/note.h"
+
+#define PAUSED_BY "paused by "
+
+enum outcome pause_make(char token[TOKEN_MAX_BYTES + 1], enum pause_cause cause, const char *reason,
+                        struct error *why) {
+    char user[USERNAME_BYTES], text[USERNAME_BYTES + 2 * NOTE_MAX_BYTES], note[NOTE_MAX_BYTES + 1];
+
+    user_name(user, sizeof user);
+    snprintf(text, sizeof text, PAUSED_BY "%s%s%s", user, *reason ? ": " : "", reason);
+    return token_make(token, cause, note_fit(note, text), why);
+}
+
+enum pause_cause pause_read(const char *token, struct pause *out) {
+    struct token_holder holder;
+    const char *user = holder.note + strlen(PAUSED_BY), *end;
+
+    if (!token_read(token, &holder) || !pause_has_pid(holder.pid) ||
+        !text_begins(holder.note, PAUSED_BY))
+        return PAUSE_NONE;
+    end = user + strcspn(user, ":");
+    if (out) {
+        text_copy(out->user, sizeof out->user, user, (size_t)(end - user));
+        stpcpy(out->host, holder.host);
+        stpcpy(out->reason, text_begins(end, ": ") ? end + strlen(": ") : "");
+    }
+    return (enum pause_cause)holder.pid;
+}
+
+const char *pause_cause_name(enum pause_cause cause) {
+    return cause == PAUSE_FAILURE ? "failure" : "manual";
+}

@@ -1,0 +1,42 @@
+/* pause.h - a pause: a grant that no process holds, and that only keeps others out.
+ *
+ * To a store, to an older vlock and to redis-py it is an exclusive lock with a TTL. Only its token
+ * tells it from a job, by a PID that no process can have. So no --note can make a job look like a
+ * pause. These two PIDs and the note "paused by USER[: WHY]" are a stored format.
+ *
+ * A pause is never acquired. A holder turns its grant into one: see `pause` in store/job.h. */
+#ifndef VLOCK_LOCK_PAUSE_H
+#define VLOCK_LOCK_PAUSE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "lock/token.h"
+
+enum pause_cause {
+    PAUSE_NONE = 0,
+    PAUSE_CHOSEN = INT32_MAX,     /* by `vlock pause` */
+    PAUSE_FAILURE = INT32_MAX - 1 /* by `run --pause-on-failure` */
+};
+
+struct pause {
+    char user[NOTE_MAX_BYTES + 1], host[TOKEN_HOST_BYTES];
+    char reason[NOTE_MAX_BYTES + 1]; /* may be empty */
+};
+
+/* Returns true if a token with this PID is that of a pause. */
+static inline bool pause_has_pid(long pid) {
+    return pid == PAUSE_CHOSEN || pid == PAUSE_FAILURE;
+}
+
+/* Makes the token of a pause by this user and host. Cuts `reason` to fit. FAILED/71. */
+enum outcome pause_make(char token[TOKEN_MAX_BYTES + 1], enum pause_cause cause, const char *reason,
+                        struct error *why);
+
+/* Returns why the lock with this token is paused, and fills in *out, which may be NULL. */
+enum pause_cause pause_read(const char *token, struct pause *out);
+
+/* Returns the word for JSON and metrics. */
+const char *pause_cause_name(enum pause_cause cause);
+
+#endif

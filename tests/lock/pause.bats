@@ -1,0 +1,200 @@
+#!/usr/bin/env bats
+# vlock pause and resume: nobody gets the lock, nobody loses it, and the history stays as it is.
+# also on: valkey cluster sentinel old-redis dragonfly quorum
+# bats file_tags=quick
+
+load ../lib/helpers
+load ../lib/queues
+load ../lib/holders
+
+BATS_TEST_NAME_PREFIX="$(store_of_this_file): "
+export BATS_TEST_NAME_PREFIX
+
+setup_file() { start_store "$(store_of_this_file)"; }
+
+waits() { until_true 30 shows "$K" ".waiting == $1" || is_so "$K" false; }
+
+# pause_later ARG...: a pause that has to wait. Its id is in $PAUSER.
+pause_later() {
+    background "$VLOCK_BIN" pause "$@" "$K"
+    PAUSER=$!
+}
+
+@test "a pause keeps everybody out, and says by whom, why and until when" {
+    gives 0 run "$K" -- true
+    gives 0 pause --for 8h --note 'disk "swap"' --log log "$K"
+    [ -z "$output$stderr" ]
+    phrase="paused by $(id -un) on $HOSTNAME until *(disk \"swap\")"
+    for asks in "run -n $K true" "acquire -n $K" "wait -n $K" "status $K" "list $K" "list --runs $K"; do
+        # shellcheck disable=SC2086 # words
+        vlock $asks
+        [[ $output$stderr == *$phrase* ]]
+        [[ $status == 75 || $asks == status* || $asks == list* ]]
+    done
+    gives 0 locked "$K"
+    is_so "$K" ".held and .paused and .holder.pid == null and .ttl_ms > 28000000 and (.pause | .cause == \"manual\"
+        and .user == \"$(id -un)\" and .host == \"$HOSTNAME\" and .note == \"disk \\\"swap\\\"\" and .until != null)"
+    gives 0 list --openmetrics "$K"
+    [[ $output == *"vlock_paused{name=\"$K\"} 1"* ]]
+    [[ $output == *"_seconds{name=\"$K\",cause=\"manual\",user=\"$(id -un)\",host=\"$HOSTNAME\",note=\"disk \\\"swap\\\"\"} "* ]]
+    gives 0 run -n -E 0 "$K" -- echo ran
+    [ -z "$output$stderr" ]
+    gives 0 resume --log log "$K"
+    jq -se 'map([.event, .status]) == [["pause", 0], ["resume", 0]]' log
+    is_so "$K" '(.held or .paused | not) and .pause == null'
+}
+
+@test "a waiter hears of the pause with its first answer, and resume lets the waiters in, in order" {
+    gives 0 pause --for 1h "$K"
+    arrive A -w 1s "$K"
+    until_true 30 is_over "${WAITER[A]}"
+    has err.A 'waiting' || not has err.A 'paused by' # another wait says nothing for 2 s
+    arrive B "$K"
+    waits 1
+    arrive C "$K"
+    waits 2
+    until_true 30 has err.C 'paused by'
+    gives 0 resume "$K"
+    says 'resumed, 2 waiting'
+    gets_in B
+    leave B C
+    served_are B C
+}
+
+@test "a pause waits for the holder, and goes ahead of the waiters" {
+    enter H "$K"
+    arrive A "$K"
+    waits 1
+    arrive B "$K"
+    waits 2
+    gives 75 pause -n --for 1h "$K"
+    waits_out 75 pause --for 1h "$K"
+    pause_later --for 1h
+    waits 3
+    if on_quorum; then leave H A B; else leave H; fi
+    ends 0 "$PAUSER"
+    is_so "$K" .paused
+    on_quorum || { served_are H && waits 2; }
+    gives 0 resume "$K"
+    on_quorum || leave A B
+    served_are H A B
+}
+
+@test "a pause of a semaphore waits for all holders, and lets no further one in" {
+    ! on_quorum || skip 'a quorum has no slots'
+    enter A --slots 2 "$K"
+    enter B --slots 2 "$K"
+    line_up C --slots 2 "$K"
+    pause_later --for 1h
+    waits 2
+    leave A
+    is_so "$K" '.holding == 1 and .waiting == 2'
+    leave B
+    ends 0 "$PAUSER"
+    gives 75 run -n --slots 2 "$K" -- true
+    says 'paused by'
+    served_are A B
+    gives 0 resume "$K"
+    leave C
+}
+
+@test "a second pause changes the time and the note, also if both have waited" {
+    enter H "$K"
+    pause_later --for 2h
+    first=$PAUSER
+    waits 1
+    pause_later --for 2h
+    waits 2
+    leave H
+    ends 0 "$first"
+    ends 0 "$PAUSER"
+    arrive A "$K"
+    waits 1
+    gives 0 pause -n --for 10m --note shorter "$K"
+    says 'this replaces a pause'
+    is_so "$K" '.pause.note == "shorter" and .ttl_ms <= 600000 and .waiting == 1'
+    gives 0 pause --for 100ms "$K"
+    gets_in A
+    leave A
+}
+
+@test "resume never takes the lock from a job, whatever its note" {
+    gives 0 resume "$K"
+    says 'there is no pause'
+    enter H --note "paused by $(id -un): really" "$K"
+    is_so "$K" '.paused | not'
+    gives 0 resume "$K"
+    says 'there is no pause' 'held by'
+    leave H
+}
+
+@test "neither a pause, nor its end in any way, changes the history" {
+    history_now() { "$VLOCK_BIN" status --json "$K" | jq -c '[.last_run, .last_success, .died, .dead_holder, .skips]'; }
+    leaves_history() {
+        local before end
+        before=$(history_now)
+        for end in "resume" "break --yes" "pause --for 1ms"; do
+            gives 0 pause --for 1h "$K"
+            [ "$(history_now)" = "$before" ]
+            # shellcheck disable=SC2086 # words
+            gives 0 $end "$K"
+            gives 0 wait "$K"
+            [ "$(history_now)" = "$before" ]
+        done
+    }
+    gives 3 run "$K" -- sh -c 'exit 3'
+    leaves_history
+    take -t 10m "$K"
+    gives 0 release --token "$TOKEN" "$K"
+    is_so "$K" '.last_run.stale and (.died | not)'
+    leaves_history
+    take -t 10m "$K"
+    gives 0 extend --replace --token "$TOKEN" "$K" 1ms
+    gives 0 wait "$K"
+    is_so "$K" .died
+    leaves_history
+}
+
+@test "stop leaves a pause alone" {
+    ! on_quorum || skip 'a quorum has no stop'
+    gives 0 pause --for 1h "$K"
+    gives 0 stop --yes "$K"
+    says 'nothing to stop' 'vlock resume'
+    is_so "$K" '.paused and (.stopping | not)'
+}
+
+@test "list --late says that an overdue job is paused, and keeps its status" {
+    gives 1 run --once '0 0 1 1 *' "$K" -- false
+    gives 0 pause --for 1h --note why "$K"
+    gives 1 list --late 1ms "$K"
+    [[ ${lines[1]} == "$K  paused "*'paused by'*'(why)' ]]
+}
+
+@test "a pause needs an end, warns of a name that is new, and does not wait for its own caller" {
+    refused 'add --for DUR' pause "$K"
+    refused "'none'" pause --for none "$K"
+    gives 0 pause -q --for 1h "$K"
+    says 'has never seen this lock'
+    gives 0 resume "$K"
+    gives 75 run "$K" -- "$VLOCK_BIN" pause --for 1h "$K"
+    says 'pause it afterwards'
+}
+
+@test "a pause that is given up leaves no place in the queue" {
+    enter H "$K"
+    pause_later --for 1h
+    waits 1
+    kill "$PAUSER"
+    ends 143 "$PAUSER"
+    leave H
+    is_so "$K" '(.held | not) and .waiting == 0'
+}
+
+@test "both commands warn if no store is named" {
+    [ "$STORE" = local ] || skip 'no store is used'
+    unset VLOCK_URL
+    gives 0 pause --for 1m "$K"
+    says 'no server is set'
+    gives 0 resume "$K"
+    says 'no server is set' resumed
+}
