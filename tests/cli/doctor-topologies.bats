@@ -36,7 +36,7 @@ OF_A_SERVER=(server role acl eviction memory persistence replicas clients idle c
     examine
     fits sentinel 69
     found sentinel fail 'only 1 of 3'
-    unchecked reach push lock 'round trip' stale formats "${OF_A_SERVER[@]}"
+    unchecked reach push lock 'round trip' restart stale formats "${OF_A_SERVER[@]}"
 }
 
 # bats test_tags=all
@@ -212,6 +212,7 @@ OF_A_SERVER=(server role acl eviction memory persistence replicas clients idle c
     [ "$status" -eq 1 ]
     found server ok 'no script may run TIME'
     found server warn 'after a restart a waiter may'
+    found restart warn 'cannot reclaim'
     found push warn 'the first waiter polls'
     found lock ok
     start_dialect_store dragonfly
@@ -219,13 +220,41 @@ OF_A_SERVER=(server role acl eviction memory persistence replicas clients idle c
     [ "$status" -eq 1 ]
     found server warn "'#!lua'"
     found server warn run_id
+    found restart warn 'cannot reclaim'
     not found server warn SHARDNUMSUB
     found lock ok
     start_dialect old-dragonfly
     examine -u "$DIALECT_URL/2"
     found server ok 'no script may select'
+    found restart warn 'cannot reclaim'
     found lock ok
     [ "$(cli info keyspace | grep -c ^db)" = 0 ]
+}
+
+@test "restart: only a server that tells its scripts when it started is called safe" {
+    export VLOCK_RESTART_GRACE=1h
+    start_server valkey --appendonly yes
+    start_dialect enterprise
+    examine -u "$DIALECT_URL"
+    found restart warn 'cannot reclaim'
+    not found restart ok
+    start_dialect no-hello
+    examine -u "$DIALECT_URL"
+    found restart ok 'keep their locks'
+    start_dialect no-uptime
+    examine -u "$DIALECT_URL"
+    fits '' 0
+    unchecked restart
+    not found restart ok
+}
+
+@test "restart: a young cluster and a young primary behind Sentinels are fit" {
+    for topology in sentinel cluster; do
+        fit "$topology"
+        examine --restart-grace 1h
+        found lock ok
+        found restart ok 'keep their locks'
+    done
 }
 
 @test "acl: a user without TIME has locks, unless it lacks PEXPIRETIME, too" {

@@ -21,11 +21,11 @@ serve() {
     grep -qE '^ok    server +Valkey [0-9.]+, primary, up ' <<<"$output"
     grep -qE '^ok    round trip ' <<<"$output"
     [ "${lines[-1]}" = '0 warnings, 0 errors' ]
-    [ "$(grep -c '^ok' <<<"$output")" = 2 ]
+    [ "$(grep -c '^ok' <<<"$output")" = 3 ]
     doctor -v
     [ "$status" -eq 0 ]
     for check in program config reach server role acl push lock eviction memory persistence replicas \
-        clients idle clock stale kernel 'round trip'; do
+        restart clients idle clock stale kernel 'round trip'; do
         grep -qE "^ok    $check +" <<<"$output"
     done
     [ "$(cli dbsize)" = 0 ]
@@ -260,7 +260,7 @@ uses_every_command() {
     unchecked server eviction memory persistence replicas clients idle
     examine -u "unix://$PWD/nobody"
     unchecked server role acl push lock 'round trip' eviction memory persistence replicas clients \
-        idle clock stale formats
+        restart idle clock stale formats
     mkdir locks
     examine -u "local:$PWD/locks"
     unchecked
@@ -309,10 +309,62 @@ uses_every_command() {
     cli config set appendonly no save '60 1' timeout 300 >/dev/null
     examine
     found persistence warn 'only snapshots'
+    found persistence warn 'successes of --once'
     found idle ok 'for 300 s'
     start_server valkey --save '60 1' --rename-command config ''
     examine -u "unix://$SOCK"
     found persistence warn 'snapshots at most'
+}
+
+@test "restart: says that jobs keep their locks, and what the grace does not cover" {
+    serve
+    unset VLOCK_RESTART_GRACE
+    doctor
+    [ "$status" -eq 0 ]
+    grep -qx 'ok    restart     running jobs keep their locks: new clients wait 1s for them' <<<"$output"
+    examine
+    found restart ok "a crash of the server's host needs restart-grace = 25s"
+    found restart ok 'a slow load of a snapshot'
+    examine --restart-grace 25s
+    found restart ok 'that covers a crash'
+    examine --restart-grace 25s -t 3m
+    found restart ok 'needs restart-grace = 65s'
+    examine --restart-grace 0
+    fits '' 0
+    found restart ok 'a new client may take a lock'
+    not found restart ok 'keep their locks'
+    examine -t none
+    fits '' 0
+    found restart ok 'only locks with a TTL'
+    not found restart ok 'keep their locks'
+    mkdir locks
+    examine -u "local:$PWD/locks"
+    not found restart ok
+}
+
+@test "restart: doctor's trial does not wait for a server that has just started" {
+    serve
+    export VLOCK_RESTART_GRACE=1h
+    gives 75 run -n "$K" -- true
+    examine --connect-timeout 10m
+    fits '' 0
+    unchecked
+    found lock ok
+    found restart ok 'the server has just started'
+    [ "$(cli dbsize)" = 0 ]
+}
+
+@test "restart: without INFO no job keeps its lock" {
+    serve
+    cli acl setuser ci on '>pw' '~*' '&*' +@all -info >/dev/null
+    VLOCK_USER=ci VLOCK_PASSWORD=pw examine --restart-grace 1s
+    fits $'acl\nrestart' 1
+    found restart warn 'cannot reclaim'
+    not found restart ok
+    start_server valkey --appendonly yes --rename-command info ''
+    examine -u "unix://$SOCK" --restart-grace 1s
+    fits $'restart\nserver' 1
+    not found restart ok
 }
 
 @test "server: a command that was renamed is named" {

@@ -167,6 +167,7 @@ is_about() {
     unchecked
     found quorum ok '3 of 3'
     for check in reach acl lock push persistence; do is_about $check ok "${M[@]}"; done
+    json_has 'all(.checks[].check, .unchecked_checks[]; . != "restart")'
     [ "$(rig each dbsize | sort -u)" = 0 ]
     rig on "${M[0]}" config set appendfsync everysec
     rig on "${M[2]}" config set appendonly no

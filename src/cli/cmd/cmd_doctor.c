@@ -103,6 +103,9 @@ static bool await_server(struct doctor *d) {
     struct connect_options *connect = &d->ctx.connect;
     struct answer answer;
 
+    /* Doctor's lock has a new name. Nobody will reclaim it, so a young server may grant it. */
+    d->restart_grace_ms = connect->restart_grace_ms;
+    connect->restart_grace_ms = 0;
     if (connect->awaits_server) {
         turn_ask(d->lock, &d->ctx.loop, &peek,
                  clock_after(clock_now_ms(), connect->connect_timeout_ms), &answer, NULL);
@@ -261,7 +264,7 @@ static bool is_due(const struct doctor *d, unsigned scope) {
     if (url->kind == ADDRESS_LOCAL)
         return scope & AT_DIRECTORY;
     return scope & AT_STORE || (scope & AT_SENTINELS && url->topology == ADDRESS_SENTINEL) ||
-           (scope & AT_QUORUM && url->kind == ADDRESS_QUORUM) ||
+           scope & (url->kind == ADDRESS_QUORUM ? AT_QUORUM : AT_NO_QUORUM) ||
            (scope & AT_CLUSTER && (d->is_cluster || url->topology == ADDRESS_CLUSTER));
 }
 

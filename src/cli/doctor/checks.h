@@ -15,6 +15,7 @@ enum scope {
     AT_CLUSTER = 16,
     AT_QUORUM = 32,
     AT_MEMBER = 64,
+    AT_NO_QUORUM = 128, /* one server, Sentinels or a cluster */
     AT_SERVERS = AT_STORE | AT_PRIMARY,
     AT_ANY = AT_DIRECTORY | AT_STORE
 };
@@ -51,6 +52,7 @@ struct check_row {
     X(EVICTION, .name = "eviction", .due = AT_SERVERS)                                        \
     X(MEMORY, .name = "memory", .due = AT_SERVERS)                                            \
     X(PERSISTENCE, .name = "persistence", .due = AT_SERVERS)                                  \
+    X(RESTART, .name = "restart", .due = AT_NO_QUORUM, .shown = true)                         \
     X(REPLICAS, .name = "replicas", .due = AT_SERVERS)                                        \
     X(CLIENTS, .name = "clients", .due = AT_SERVERS)                                          \
     X(IDLE, .name = "idle", .due = AT_SERVERS)                                                \

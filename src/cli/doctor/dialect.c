@@ -17,15 +17,18 @@ static const char probe[] =
     "  return type(reply) == 'table' and reply.err end "
     "local select = ARGV[1] ~= '0' and refusal('SELECT', ARGV[1]) "
     "local info = redis.pcall('INFO', 'server') "
+    "local function lacks(field) return type(info) ~= 'string' or not info:find(field) end "
     "local count = refusal('PUBSUB', 'SHARDNUMSUB', ARGV[2]) "
     "if count and count:find('non cluster mode') then"
     "  count = refusal('PUBSUB', 'NUMSUB', ARGV[2]) end "
     "return (refusal('TIME') and 1 or 0) +"
-    "  (type(info) == 'string' and info:find('run_id:') and 0 or 2) +"
+    "  (lacks('run_id:') and 2 or 0) +"
+    "  ((lacks('run_id:%x') or lacks('uptime_in_seconds:%d')) and 64 or 0) +"
     "  (refusal('SPUBLISH', ARGV[2], 'x') and 4 or 0) + (count and 8 or 0) + (select and 16 or 0) +"
     "  (refusal('PEXPIRETIME', KEYS[1]) and 32 or 0)";
 
-enum { EXPIRY_TIME = 32 }; /* in that sum: PEXPIRETIME, which stands in for TIME */
+/* In that sum: PEXPIRETIME, which stands in for TIME, and a usable run id and uptime in INFO. */
+enum { EXPIRY_TIME = 32, START = 64 };
 
 static const struct cost {
     enum feature feature;
@@ -86,6 +89,7 @@ void doctor_check_dialect(struct doctor *d) {
         return;
     }
     say_costs(d, refused);
+    doctor_check_restart(d, !(refused & FEATURE_INFO), !(refused & START));
     /* A server that knows the first line may still refuse the script: it may be a replica. */
     if (run(d, "#!lua flags=allow-oom\nreturn 0", &refused, &leave) == LOST &&
         leave != TALK_PERMITTED) {

@@ -23,6 +23,7 @@
  *     standby.c       the replicas that may be promoted: whether vlock could use them then
  *     permissions.c   what its user may do
  *     dialect.c       what it lets a script do
+ *     restart.c       whether running jobs keep their locks when it restarts
  *     trial.c         a lock of doctor's own, round trips, pushed messages, stale locks
  *     formats.c       data that this vlock does not understand */
 #ifndef VLOCK_CLI_DOCTOR_DOCTOR_H
@@ -111,6 +112,7 @@ struct doctor {
     struct interrupt interrupt; /* the signal that has stopped doctor */
     int64_t deadline_ms;        /* no check goes on after that (CLOCK_BOOTTIME) */
     int64_t reply_timeout_ms;   /* the user's: that of `connect` may be shorter */
+    int64_t restart_grace_ms;   /* the user's: that of `connect` is 0 */
     struct examined home;       /* the server that has doctor's own lock; local: without `talk` */
     struct examined *server;    /* the one under examination: `home`, or another primary */
     const char *about;          /* for `server` of the findings that are added now, or NULL */
@@ -249,6 +251,9 @@ void doctor_check_failover(struct doctor *d, int64_t timeout_ms);
 bool doctor_check_permissions(struct doctor *d);
 
 void doctor_check_dialect(struct doctor *d); /* after the permissions, on d->home */
+
+/* A part of that. The arguments say what INFO tells a script. */
+void doctor_check_restart(struct doctor *d, bool has_run_id, bool has_start);
 
 void doctor_check_push(struct doctor *d);
 void doctor_check_round_trip(struct doctor *d);

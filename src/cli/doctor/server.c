@@ -292,8 +292,8 @@ static void check_persistence(struct doctor *d) {
     doctor_advise(d,
                   d->member ? VOTES_TWICE
                   : save.refusal || *save.value
-                      ? "after a crash recent locks are free, although they are held"
-                      : "after a restart all locks are free, although they are held",
+                      ? "a crash loses recent successes of --once, and locks that nobody renews"
+                      : "a restart loses successes of --once, and locks that nobody renews",
                   "configure 'appendonly yes' and 'appendfsync always'%s",
                   d->member ? STAY_DOWN : "");
 }

@@ -1,0 +1,81 @@
+/* restart.c - says whether running jobs keep their locks when the server restarts without its data,
+ * and what that does not cover. store/valkey/reclaim.c has the mechanism.
+ *
+ * Scripts rely on doctor's exit status. So this check warns only of a missing run id, of which
+ * `acl` or `server` warns anyway. What the user has chosen passes, with a note. */
+#include <stdio.h>
+
+#include "base/duration.h"
+#include "cli/doctor/doctor.h"
+#include "cli/doctor/told.h"
+#include "lock/lease.h"
+
+#define SLOW_LOAD "a slow load of a snapshot uses the grace up"
+#define NO_WAIT   "a new client may take a lock before its holder has reclaimed it"
+
+enum { RECONNECT_MS = 5000 };
+
+/* A host that crashes closes no connection, so a holder notices that only at its next renewal. */
+static int64_t grace_for_crash_ms(int64_t ttl_ms) {
+    struct lease lease = {0};
+
+    lease_given(&lease, ttl_ms, 0, ttl_ms, false);
+    return (lease.renew_at_ms + RECONNECT_MS + 999) / 1000 * 1000;
+}
+
+static void say_survived(struct doctor *d, int64_t ttl_ms) {
+    static char left[160];
+    char grace[DURATION_TEXT_BYTES], needed[DURATION_TEXT_BYTES];
+
+    duration_format(grace, d->restart_grace_ms);
+    duration_format(needed, grace_for_crash_ms(ttl_ms));
+    snprintf(left, sizeof left,
+             "a crash of the server's host needs restart-grace = %s, and " SLOW_LOAD, needed);
+    doctor_note(d, CHECK_RESTART, RESULT_OK,
+                "running jobs keep their locks: new clients wait %s for them", grace);
+    d->last->reason = d->restart_grace_ms < grace_for_crash_ms(ttl_ms)
+                          ? left
+                          : "that covers a crash of the server's host, but " SLOW_LOAD;
+}
+
+/* The trial does not wait for a young server, so it does not show that other clients must. */
+static void say_young(struct doctor *d) {
+    long long up_s = told_number(d, "uptime_in_seconds");
+    char left[DURATION_TEXT_BYTES];
+
+    if (up_s < 0 || up_s >= (d->restart_grace_ms + 1999) / 1000)
+        return;
+    duration_span(left, d->restart_grace_ms + 1000 - up_s * 1000);
+    doctor_note(d, CHECK_RESTART, RESULT_OK,
+                "the server has just started: new clients wait for up to %s", left);
+}
+
+void doctor_check_restart(struct doctor *d, bool has_run_id, bool has_start) {
+    int64_t ttl_ms = doctor_ttl_ms(d);
+
+    if (d->member)
+        return;
+    if (!has_run_id) {
+        doctor_note(d, CHECK_RESTART, RESULT_WARN, "running jobs cannot reclaim their locks");
+        doctor_advise(d, "a restart stops each job whose lock it loses",
+                      "let scripts read run_id with INFO, or see that the server loses no write");
+        return;
+    }
+    if (!has_start) {
+        doctor_note(d, CHECK_RESTART, RESULT_SKIP, "INFO tells no script when the server started");
+        doctor_advise(d, NO_WAIT, "see that the server loses no write in a restart");
+        return;
+    }
+    if (ttl_ms == TTL_NONE) {
+        doctor_note(d, CHECK_RESTART, RESULT_OK, "only locks with a TTL are reclaimed");
+        doctor_advise(d, "a restart stops a job with -t none if it loses the lock",
+                      "give the job a TTL, or see that the server loses no write");
+    } else if (!d->restart_grace_ms) {
+        doctor_note(d, CHECK_RESTART, RESULT_OK, "restart-grace is 0");
+        doctor_advise(d, NO_WAIT, "remove that setting, unless the server loses no write");
+    } else {
+        say_survived(d, ttl_ms);
+    }
+    if (d->restart_grace_ms)
+        say_young(d);
+}
