@@ -35,6 +35,7 @@ finds_store() {
 }
 
 @test "stderr lists the jobs and what changes for them, without their arguments; -q leaves that out" {
+    unset VLOCK_RESTART_GRACE
     printf '%s\n' '@daily backup --key secret' '# vlock: each host' '@daily logrotate' >tab
     gives 0 crontab -u "unix://$PWD/none" tab
     says 'one host only' 'line 1: backup-' 'line 3: each host' 'is skipped' 'repeats' 'without the store'
@@ -92,6 +93,7 @@ finds_store() {
 }
 
 @test "a variable of the crontab that changes the store or the shell of the jobs gets a warning" {
+    unset VLOCK_RESTART_GRACE
     write_config conf
     gives 0 crontab -q --config conf <<<$'VLOCK_URL=valkey://:secret@locks.example\nBASH_ENV=/env\n@daily job'
     says 'line 1: its VLOCK_URL overrides' 'line 2: bash will read BASH_ENV twice'
@@ -127,6 +129,15 @@ finds_store() {
     prints "it's \$a:"
     gives 0 crontab -u valkey://a -u valkey://b -u valkey://c --password-file pw --insecure <<<'@daily job'
     [[ $output == *" -u 'valkey://a valkey://b valkey://c' --password-file $PWD/pw --insecure --once "* ]]
+}
+
+@test "--restart-grace is copied, and its variable, which the jobs lack, gets a warning" {
+    gives 0 crontab -u valkey://a --restart-grace 25s <<<'@daily job'
+    [[ $output == *' -u valkey://a --restart-grace 25s --once '* ]]
+    VLOCK_RESTART_GRACE=25s gives 0 crontab -q -u valkey://a <<<'@daily job'
+    says 'VLOCK_RESTART_GRACE is set here, but not for the jobs'
+    gives 64 crontab -u valkey://a --restart-grace 25x <<<'@daily job'
+    prints ''
 }
 
 @test "a password, a % or a # in the options is 78, and is not shown" {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The settings for several servers: the Sentinels' login and --min-replicas.
+# The settings for several servers: the Sentinels' login and --min-replicas; and --restart-grace.
 
 load ../lib/helpers
 
@@ -57,4 +57,23 @@ is_set() { [ "$(jq ".settings[\"$1\"].set" <<<"$output")" = "${2-true}" ]; }
     gives 0 -u "local:$PWD" run "$K" -- true
     gives 0 config --json -u $URL
     is_set min-replicas
+}
+
+@test "--restart-grace is a DUR or 0, and a bad one is named with its source" {
+    unset VLOCK_RESTART_GRACE
+    for bad in 1x -1 none ''; do
+        gives 64 -u $URL --restart-grace="$bad" locked "$K"
+        says "bad DUR '$bad' in --restart-grace"
+    done
+    VLOCK_RESTART_GRACE=off gives 78 -u $URL locked "$K"
+    says "bad DUR 'off' in VLOCK_RESTART_GRACE"
+    conf 'restart-grace = soon'
+    gives 78 config
+    says "bad DUR 'soon' in restart-grace"
+    for good in 0 25s; do
+        conf "restart-grace = $good"
+        gives 0 config
+        grep -qE "^restart-grace +$good " <<<"$output"
+    done
+    gives 0 -u "local:$PWD" --restart-grace 1h run -n "$K" -- true
 }
