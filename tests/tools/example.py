@@ -42,6 +42,8 @@ def is_like(shown, found, times):
         return False
     if isinstance(shown, str) and re.fullmatch(r"\d{16}", shown):
         return bool(re.fullmatch(r"\d{16}", found)) and times.setdefault(shown, found) == found
+    if shown == "RUN":
+        return bool(re.fullmatch(r"[0-9a-f]{40}", found))
     if isinstance(shown, int) and shown >= 1000:
         return 0 < found and abs(shown - found) < 30000
     return shown == found
