@@ -13,6 +13,7 @@
 #include "keep/turn.h"
 #include "lock/history.h"
 #include "lock/holder.h"
+#include "lock/pause.h"
 
 static int status_of(const struct acquisition *acq, const struct context *ctx, enum outcome outcome,
                      const struct error *why) {
@@ -161,7 +162,8 @@ int acquisition_status(const struct acquisition *acq, const struct context *ctx,
     else if (is_hushed && outcome == HELD && !declined && acq->job.once_ms && acq->set.count > 1)
         message_warning(&ctx->messages, "%s was not run: %s", set_job(&acq->set)->lock.name,
                         why->text);
-    else if (is_hushed && !declined && has_met_grace(acq))
+    else if (is_hushed && !declined && /* nobody has chosen this skip */
+             (has_met_grace(acq) || pause_read(holder->holder, NULL) == PAUSE_FAILURE))
         message_warning(&ctx->messages, "%s", why->text);
     else if (declined == DECLINED_DONE || (declined && is_hushed))
         message_event(&ctx->messages, "%s", why->text);

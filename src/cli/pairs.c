@@ -18,6 +18,8 @@ bool pairs_allow(const struct options *options, enum option advised) {
     for (size_t i = 0; i < sizeof jobs / sizeof *jobs; i++)
         if (options->value[jobs[i]])
             return false;
+    if (options->value[OPT_PAUSE_ON_FAILURE])
+        return false;
     if (advised == OPT_REENTER)
         return !options->value[OPT_LOCK] && !options->value[OPT_HOLD_FOR];
     return !options->value[OPT_REENTER] &&
@@ -35,6 +37,27 @@ static enum outcome check_job_locks(const struct options *options, struct error 
                          "-n with --once and -l would skip a tick whenever another job has the "
                          "lock: leave out -n, or use -w DUR instead");
     return DONE;
+}
+
+/* FAILED/64 if `option` is given with one of `others`, which end with OPTIONS. */
+static enum outcome exclude_all(const struct options *options, enum option option,
+                                const enum option *others, const char *reason, struct error *why) {
+    for (; *others != OPTIONS; others++)
+        if (options_exclude(options, option, *others, reason, why) != DONE)
+            return FAILED;
+    return DONE;
+}
+
+static enum outcome check_pause(const struct options *options, struct error *why) {
+    static const enum option keepers[] = {OPT_ONCE, OPT_HOLD_FOR, OPTIONS};
+    static const enum option others[] = {OPT_REENTER, OPT_LOCK, OPT_SHARED, OPT_SLOTS, OPTIONS};
+
+    if (exclude_all(options, OPT_PAUSE_ON_FAILURE, keepers,
+                    "each decides when the next run may start: use one of them", why) != DONE)
+        return FAILED;
+    return exclude_all(
+        options, OPT_PAUSE_ON_FAILURE, others,
+        "a pause needs one exclusive lock that this run acquires itself: use one of them", why);
 }
 
 enum outcome pairs_check(const struct options *options, unsigned limit, struct error *why) {
@@ -56,6 +79,8 @@ enum outcome pairs_check(const struct options *options, unsigned limit, struct e
                 options_exclude(options, jobs[i], others[j].option, reason, why) != DONE)
                 return FAILED;
         }
+    if (check_pause(options, why) != DONE)
+        return FAILED;
     if (options->value[OPT_ONCE] && options->value[OPT_LOCK] &&
         check_job_locks(options, why) != DONE)
         return FAILED;

@@ -77,6 +77,9 @@ const struct option_row option_rows[OPTIONS] = {
                          "stop CMD after DUR, and exit 124"},
     [OPT_HOLD_FOR] = {0, "hold-for", "DUR", NULL, NULL, FOR_RUN,
                       "keep the lock until DUR after it was acquired, even if CMD ends sooner"},
+    [OPT_PAUSE_ON_FAILURE] =
+        {0, "pause-on-failure", "DUR", NULL, NULL, FOR_RUN,
+         "if CMD fails or is stopped, keep the lock as a pause for DUR, or until vlock resume"},
     [OPT_LEAVE_CHILDREN] = {0, "leave-children", NULL, NULL, NULL, FOR_RUN,
                             "do not stop what CMD leaves running in the background"},
     [OPT_WAIT_CHILDREN] = {0, "wait-children", NULL, NULL, NULL, FOR_RUN,

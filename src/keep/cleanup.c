@@ -203,9 +203,9 @@ static void say_left(const struct cleanup *cleanup, const struct guard_told *tol
  * with the reason in *why; or NULL. Once the run is `over`, GUARD has decided, and a lock that is
  * gone may be one that GUARD has released. */
 static const struct lock *settle_and_release(const struct cleanup *cleanup,
-                                             const struct guard_told *told, struct error *why) {
+                                             const struct guard_told *told, int64_t hold_until,
+                                             struct error *why) {
     struct run_end *recorded = &cleanup->job->result, end;
-    int64_t hold_until = told->hold_until;
     const struct lock *lost = NULL;
 
     if (told->known && !told->over)
@@ -226,6 +226,7 @@ static const struct lock *settle_and_release(const struct cleanup *cleanup,
 void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told *told) {
     struct messages of_lost = *cleanup->messages;
     const struct lock *lost = NULL;
+    int64_t hold_until = told->hold_until;
     bool dead = told->over;
     struct error why;
 
@@ -239,8 +240,11 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told 
         dead = tree_kill(cleanup->tree, clock_after(clock_now_ms(), KILLED_WITHIN_MS));
     }
     inherit(cleanup, told);
-    if (dead && !cleanup->borrowed)
-        lost = settle_and_release(cleanup, told, &why);
+    if (told->running)
+        failure_prepare(cleanup->failure, cleanup->job, &cleanup->locks->members->lock,
+                        &hold_until);
+    if ((dead || cleanup->job->pause) && !cleanup->borrowed)
+        lost = settle_and_release(cleanup, told, hold_until, &why);
     /* Only now: stderr may be a pipe that nobody reads. */
     say_killed(cleanup, told, dead);
     if (lost) {
@@ -251,10 +255,11 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told 
         struct set_member *member = &cleanup->locks->members[i];
 
         if (told->grants[i].armed)
-            say_left(cleanup, told, member, dead);
+            say_left(cleanup, told, member, dead || cleanup->job->pause);
         else if (member->released.outcome == FAILED)
             cleanup_say_open(cleanup->messages, &member->lock, &member->released.why);
     }
+    failure_tell(cleanup->failure, cleanup->messages, cleanup->locks->members);
     if (store_must_keep(cleanup->job))
         success_check(cleanup->messages, dead ? &set_job(cleanup->locks)->released
                                               : &(struct store_event){.outcome = FAILED});

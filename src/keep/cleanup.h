@@ -8,6 +8,7 @@
 #include "base/loop.h"
 #include "base/message.h"
 #include "conf/connect.h"
+#include "keep/failure.h"
 #include "lock/set.h"
 #include "proc/guard.h"
 #include "proc/tree.h"
@@ -18,10 +19,11 @@ struct cleanup {
     struct loop *loop;
     struct lock_set *locks; /* FRONT's own: never asked for, and the store has no connection */
     struct job *job;        /* of these locks: their releases record its result */
-    bool ours;              /* no other client has this token */
-    bool borrowed;          /* --reenter: the lock belongs to a command around us */
-    struct tree *tree;      /* the processes that FRONT has inherited from GUARD; from a tree_init()
-                               before GUARD was made */
+    struct failure *failure;
+    bool ours;         /* no other client has this token */
+    bool borrowed;     /* --reenter: the lock belongs to a command around us */
+    struct tree *tree; /* the processes that FRONT has inherited from GUARD; from a tree_init()
+                          before GUARD was made */
 };
 
 /* In GUARD, before the first request: has FRONT learn the id of each acquire before it is sent. */
@@ -31,7 +33,7 @@ void cleanup_prepare(struct guard_told *told, struct lock_set *locks);
 void cleanup_tell(struct guard_told *told, const struct lock_set *locks);
 
 /* In FRONT: kills what is left of the command, and releases the locks, or leaves them for the rest
- * of --hold-for. Sets the result of cleanup->job. */
+ * of --hold-for, or pauses them. Sets the result of cleanup->job. */
 void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told *told);
 
 /* In FRONT, once the locks are released: waits for the command of --on-lost=exec, if there is one,

@@ -138,7 +138,8 @@ static const struct {
     {"To acquire the lock",
      {OPT_COMMAND, OPT_NONBLOCK, OPT_WAIT, OPT_TTL, OPT_CONFLICT, OPT_NOTE, OPT_REENTER, OPT_SLOTS,
       OPT_TAKE, OPT_SHARED, OPT_LOCK, OPTIONS}},
-    {"For jobs", {OPT_ONCE, OPT_HOLD_FOR, OPT_LATEST, OPT_SERIAL, OPT_PREEMPT, OPTIONS}},
+    {"For jobs",
+     {OPT_ONCE, OPT_HOLD_FOR, OPT_PAUSE_ON_FAILURE, OPT_LATEST, OPT_SERIAL, OPT_PREEMPT, OPTIONS}},
     {"To supervise the command",
      {OPT_MAX_RUNTIME, OPT_SIGNAL, OPT_KILL_AFTER, OPT_WAIT_CHILDREN, OPT_LEAVE_CHILDREN,
       OPT_ON_LOST, OPTIONS}},
@@ -154,6 +155,7 @@ static void put_run(FILE *to, bool shown[OPTIONS]) {
           "  to drop older runs that still wait    --latest\n"
           "  no older build after a newer one      --serial N\n"
           "  to stop an older run that has begun   --preempt\n"
+          "  to keep the lock after a failure      --pause-on-failure DUR\n"
           "  a time limit for the command          --max-runtime DUR\n"
           "  to end a holder that hangs            vlock stop NAME\n"
           "  to free the lock of a dead holder     vlock break NAME\n",

@@ -23,6 +23,7 @@
 #include "cli/pairs.h"
 #include "keep/cleanup.h"
 #include "keep/command_env.h"
+#include "keep/failure.h"
 #include "keep/run_options.h"
 #include "keep/success.h"
 #include "keep/supervise.h"
@@ -49,7 +50,8 @@ struct run {
     int proc;           /* /proc, from tree_find_proc() */
     bool borrowed;      /* --reenter: the lock belongs to a command around us, which releases it */
     bool lost;          /* a lock was not ours any more when it was to be released */
-    int64_t hold_until; /* --hold-for: CLOCK_BOOTTIME ms, 0: not */
+    int64_t hold_until; /* --hold-for, or the end of a pause: CLOCK_BOOTTIME ms; 0: neither */
+    struct failure failure;
     struct token_holder holder; /* for the log; pid 0: not read */
     struct supervised supervised;
     char program[SHELL_NAME_BYTES]; /* the first program of -c TEXT */
@@ -116,7 +118,8 @@ static enum outcome prepare(struct run *run, struct error *why) {
     acq->pid = (long)getpid();
     acq->program = text && shell_program(text, run->program) ? run->program : ctx->options->run[0];
     if (acquisition_prepare(acq, ctx, why) != DONE ||
-        run_options_read(&run->options, ctx->options, acq->terms.ttl_ms, why) != DONE)
+        run_options_read(&run->options, ctx->options, acq->terms.ttl_ms, why) != DONE ||
+        settings_duration(ctx->options, OPT_PAUSE_ON_FAILURE, &run->failure.pause_ms, why) != DONE)
         return FAILED;
     borrow(run);
     set_terms(run);
@@ -421,7 +424,8 @@ static void say_released(struct run *run, const struct set_member *member) {
         snprintf(text, sizeof text, "the command exited, but the lock could not be released: %s",
                  why.text);
         cleanup_say_kept(&messages, lock, text);
-    } else if (!lock->adopted && (!run->acq.set.is_pool || lock == run->acq.lock)) {
+    } else if (!lock->adopted && !run->failure.is_due &&
+               (!run->acq.set.is_pool || lock == run->acq.lock)) {
         duration_span(text, clock_now_ms() - run->acq.taken_ms);
         message_event(&messages,
                       run->hold_until ? "the command exited after %s: the lock is kept (--hold-for)"
@@ -438,11 +442,12 @@ static int release(struct run *run, struct guard *guard) {
     bool adopted = run->acq.lock->adopted, lost = s->lease == LEASE_LOST;
 
     history_run_end(&run->acq.job.result, supervised_outcome(s), supervised_status(s));
+    failure_prepare(&run->failure, &run->acq.job, run->acq.lock, &run->hold_until);
     if (s->lease == LEASE_FREED && store_must_keep(&run->acq.job))
         success_missed(&run->ctx.messages);
     if (s->lease == LEASE_FREED || (lost && adopted))
         return supervised_status(s);
-    if (s->stage == STAGE_STUCK && !adopted) {
+    if (s->stage == STAGE_STUCK && !adopted && !run->acq.job.pause) {
         for (unsigned i = 0; i < set->count; i++)
             if (set->members[i].state != MEMBER_FREE &&
                 (!lost || run->acq.terms.ttl_ms == TTL_NONE))
@@ -550,6 +555,7 @@ static int guard_work_of(struct guard *guard, void *arg) {
     loop_take_signals(&run->ctx.loop, NULL, NULL, &why); /* no signal stops the release */
     settle(run, guard);
     status = finish(run, guard);
+    failure_tell(&run->failure, &run->ctx.messages, run->acq.set.members);
     step_end(&run->supervised.step);
     log_end(run, run->lost ? "lost" : supervised_outcome(&run->supervised), status);
     return status;
@@ -562,6 +568,7 @@ static int clean_up(struct run *run, const struct guard_told *told) {
                               .loop = &run->ctx.loop,
                               .locks = &run->acq.set,
                               .job = &run->acq.job,
+                              .failure = &run->failure,
                               .ours = !run->ctx.options->value[OPT_TOKEN],
                               .borrowed = run->borrowed,
                               .tree = &run->tree};

@@ -1,0 +1,56 @@
+/* failure.c - makes the pause after a failed run, and tells the user of it. */
+#include "keep/failure.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/text.h"
+#include "lock/history.h"
+#include "lock/holder.h"
+#include "lock/pause.h"
+
+void failure_prepare(struct failure *failure, struct job *job, const struct lock *lock,
+                     int64_t *hold_until) {
+    char end[HISTORY_END_BYTES], reason[HISTORY_END_BYTES + NOTE_MAX_BYTES + 8];
+    struct run_result run = {.status = job->result.status};
+    struct token_holder holder = {.pid = 0};
+
+    failure->is_due = failure->pause_ms && job->result.ending == RUN_FAILED;
+    if (!failure->is_due || strcmp(job->result.outcome, "lost") == 0)
+        return;
+    snprintf(run.outcome, sizeof run.outcome, "%s", job->result.outcome);
+    history_end(end, &run);
+    token_read(lock->token, &holder);
+    snprintf(reason, sizeof reason, "%s%s%s", end, *holder.note ? " of " : "", holder.note);
+    if (pause_make(failure->token, PAUSE_FAILURE, reason, NULL) != DONE)
+        return;
+    job->pause = failure->token;
+    *hold_until = clock_after(clock_now_ms(), failure->pause_ms);
+}
+
+/* The answer is LOST if GUARD has made the pause before it was killed. */
+static bool is_paused(const struct set_member *member) {
+    const struct store_event *by = &member->released;
+
+    return member->lock.life.state == LIFE_RELEASED && pause_read(by->answer.holder, NULL) &&
+           (by->outcome == DONE || (by->outcome == LOST && by->answer.fence == member->lock.fence));
+}
+
+void failure_tell(const struct failure *failure, const struct messages *messages,
+                  const struct set_member *member) {
+    const char *name = member->lock.name;
+    char text[HOLDER_BYTES];
+
+    if (!failure->is_due)
+        return;
+    if (!text_is_plain(name, "._-/:@+,") || *name == '-') /* a shell would need more */
+        name = "NAME";
+    if (is_paused(member) && holder_paused(text, &member->released.answer, false))
+        message_warning(messages, "%s: to end the pause, run 'vlock resume %s'", text, name);
+    else
+        message_warning(messages,
+                        "the run has failed, but the lock %s paused: to keep others out, run "
+                        "'vlock pause --for DUR %s'",
+                        member->released.outcome == UNSURE ? "may not be" : "is not", name);
+}
