@@ -284,7 +284,11 @@ static void warn_of_strangers(const struct acquisition *acq, const struct contex
                 ctx->address.members[i].shown);
 }
 
-/* Waits for acq->lock, or for all slots of a pool, and tells the user about the wait. */
+static enum outcome (*const waits[])(struct acquisition *, struct context *, struct error *) =
+    {[SET_ALL] = wait_until_decided, [SET_SLOTS] = acquisition_take_slots};
+
+/* Waits for acq->lock, or for requests that are sent together, and tells the user about the wait.
+ */
 static enum outcome wait_for_it(struct acquisition *acq, struct context *ctx, struct error *why) {
     struct progress *progress = &acq->progress;
     const struct lock *lock;
@@ -299,7 +303,7 @@ static enum outcome wait_for_it(struct acquisition *acq, struct context *ctx, st
     ctx->connect.away = progress_away;
     ctx->connect.away_arg = progress;
     loop_watch_outputs(&ctx->loop, true);
-    outcome = (acq->set.is_pool ? acquisition_take_slots : wait_until_decided)(acq, ctx, why);
+    outcome = waits[acq->set.kind](acq, ctx, why);
     loop_watch_outputs(&ctx->loop, false);
     ctx->connect.away = NULL;
     progress_end(progress, outcome == DONE ? "taken" : NULL);
@@ -528,7 +532,7 @@ static enum outcome look_at_job(struct acquisition *acq, struct context *ctx, st
 /* Acquires all locks. If one is lost meanwhile, but not stopped, begins again while the wait
  * lasts. */
 static enum outcome take_all(struct acquisition *acq, struct context *ctx, struct error *why) {
-    if (acq->set.is_pool)
+    if (acq->set.kind != SET_ALL)
         return wait_for_it(acq, ctx, why);
     for (;;) {
         enum outcome outcome = take_in_order(acq, ctx, why);
@@ -591,7 +595,7 @@ enum outcome acquisition_acquire_again(struct acquisition *acq, struct context *
     enum outcome outcome;
 
     if (acq->set.count > 1) {
-        outcome = (acq->set.is_pool ? acquisition_give_back : start_over)(acq, ctx, why);
+        outcome = (acq->set.kind == SET_ALL ? start_over : acquisition_give_back)(acq, ctx, why);
         return end_acquiring(acq, ctx, outcome == DONE ? take_all(acq, ctx, why) : outcome, why);
     }
     acq->set.members->state = MEMBER_FREE; /* another client may hold it, so FRONT must leave it */

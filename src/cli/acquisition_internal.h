@@ -1,5 +1,5 @@
-/* acquisition_internal.h - the steps of a wait that acquisition.c shares with acquisition_slots.c.
- */
+/* acquisition_internal.h - the steps of a wait that acquisition.c shares with the ways to send
+ * several requests at once. */
 #ifndef VLOCK_CLI_ACQUISITION_INTERNAL_H
 #define VLOCK_CLI_ACQUISITION_INTERNAL_H
 
@@ -28,6 +28,27 @@ enum outcome acquisition_confirm(struct acquisition *acq, struct context *ctx, s
 /* Releases all locks to begin again. No command has run, so the last result stays. Returns DONE
  * unless a lock may stay in our own way for ever, one was stopped, or a signal has come. */
 enum outcome acquisition_give_back(struct acquisition *acq, struct context *ctx, struct error *why);
+
+/* Requests that are under way together. */
+struct round {
+    /* Gets each event. It may call round_end(). */
+    void (*hear)(struct acquisition *acq, struct context *ctx, struct round *round,
+                 const struct lock_event *event, struct error *why);
+    struct lock *only;    /* the one lock to ask for; NULL: all of the set */
+    bool waits, patient;  /* see round_can_wait(), and struct lock */
+    enum outcome outcome; /* that of round_end(); PENDING: each request has ended by itself */
+};
+
+/* Returns false if so little is left of the wait that the run only tries. */
+bool round_can_wait(const struct acquisition *acq);
+
+/* Sends the requests, and waits until each member of the set has been granted or has ended. */
+void round_play(struct acquisition *acq, struct context *ctx, struct round *round,
+                struct error *why);
+
+/* Withdraws the remaining requests. */
+void round_end(struct acquisition *acq, struct context *ctx, struct round *round,
+               enum outcome outcome);
 
 /* Acquires the slots of --take. Ends with all of them (DONE), or with none. */
 enum outcome acquisition_take_slots(struct acquisition *acq, struct context *ctx,

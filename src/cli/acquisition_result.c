@@ -38,9 +38,7 @@ enum outcome acquisition_release(struct acquisition *acq, struct context *ctx, e
     if (!set_has(set, MEMBER_HELD) && !set_has(set, MEMBER_STOPPED) &&
         !set_has(set, MEMBER_RELEASING))
         return outcome;
-    if (set->is_pool && set_next_wanted(set)) {
-        history_run_end(&acq->job.result, "busy", -1); /* the last result stays */
-    } else if (acq->program) {
+    if (!(set_next_wanted(set) && set_end_unbegun(set, &acq->job.result)) && acq->program) {
         int status = status_of(acq, ctx, outcome, why);
 
         history_run_end(&acq->job.result, log_outcome(outcome, status), status);
@@ -53,16 +51,15 @@ enum outcome acquisition_release(struct acquisition *acq, struct context *ctx, e
         enum outcome released = turn_released(&member->lock, &member->released, &other);
         struct error before = *why;
 
-        if (released == DONE || released == LOST) /* LOST: the lock is no longer ours */
+        if (released == DONE || released == LOST || /* LOST: the lock is no longer ours */
+            set_repeats_failure(set, member))
             continue;
         acq->kept = true;
         error_set(why, outcome, before.status, "%s; and %s could not be released: %s", before.text,
-                  set->is_pool     ? "a slot"
-                  : set->count > 1 ? member->lock.name
-                                   : "the lock",
+                  set->kind == SET_SLOTS ? "a slot"
+                  : set->count > 1       ? member->lock.name
+                                         : "the lock",
                   other.text);
-        if (set->is_pool)
-            break;
     }
     return outcome;
 }
@@ -72,7 +69,8 @@ void acquisition_log(const struct acquisition *acq, const struct lock *lock,
     log_entry_of_lock(entry, lock);
     entry->wait_ms = acq->began_ms ? acq->taken_ms - acq->began_ms : -1;
     entry->place = acq->place;
-    entry->held_by = acq->busy && (lock == acq->lock || acq->set.is_pool) ? &acq->holder : NULL;
+    entry->held_by =
+        acq->busy && (lock == acq->lock || set_names(&acq->set) == 1) ? &acq->holder : NULL;
     entry->serial = acq->job.has_serial ? &acq->job.serial : NULL;
     entry->greater_serial = acquisition_is_outnumbered(acq) ? &acq->holder.declined.serial : NULL;
 }

@@ -119,7 +119,8 @@ struct further_lock {
 static enum outcome bind_further(struct acquisition *acq, const struct context *ctx, unsigned i,
                                  struct error *why) {
     struct further_lock *further = &acq->further[i - 1];
-    const char *name = acq->set.is_pool ? ctx->name : ctx->options->locks[i];
+    bool is_slot = acq->set.kind == SET_SLOTS;
+    const char *name = is_slot ? ctx->name : ctx->options->locks[i];
     struct lock_terms terms = acq->terms;
     struct store_lock *at;
 
@@ -132,27 +133,26 @@ static enum outcome bind_further(struct acquisition *acq, const struct context *
     context_shell_for(ctx, name, &further->shell);
     terms.shell = &further->shell;
     terms.beside_job = acq->job.once_ms && i + 1 < ctx->options->lock_count;
-    lock_init(&acq->set.members[i].lock, at, name, acq->set.is_pool ? further->token : ctx->token,
-              &terms);
-    return acq->set.is_pool ? token_vary(further->token, ctx->token, why) : DONE;
+    lock_init(&acq->set.members[i].lock, at, name, is_slot ? further->token : ctx->token, &terms);
+    return is_slot ? token_vary(further->token, ctx->token, why) : DONE;
 }
 
 enum outcome acquisition_bind(struct acquisition *acq, struct context *ctx, struct error *why) {
     unsigned count = ctx->options->lock_count ? ctx->options->lock_count : acq->take;
+    enum set_kind kind = acq->take > 1 ? SET_SLOTS : SET_ALL;
 
     if (check_store(acq, ctx->store, why) != DONE)
         return FAILED;
-    acq->set.members = calloc(count, sizeof *acq->set.members);
+    set_init(&acq->set, calloc(count, sizeof *acq->set.members), count, kind);
     acq->further = count > 1 ? calloc(count - 1, sizeof *acq->further) : NULL;
     if (!acq->set.members || (count > 1 && !acq->further))
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
     acq->lock = &acq->set.members->lock;
-    acq->set.is_pool = acq->take > 1;
-    acq->terms.joins = acq->terms.joins || acq->set.is_pool;
+    acq->terms.joins = acq->terms.joins || kind != SET_ALL;
     acq->terms.beside_job = acq->job.once_ms && count > 1;
     lock_init(acq->lock, ctx->at, ctx->name, ctx->token, &acq->terms);
-    for (acq->set.count = 1; acq->set.count < count; acq->set.count++)
-        if (bind_further(acq, ctx, acq->set.count, why) != DONE)
+    for (unsigned i = 1; i < count; i++)
+        if (bind_further(acq, ctx, i, why) != DONE)
             return FAILED;
     return DONE;
 }

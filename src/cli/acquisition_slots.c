@@ -19,18 +19,16 @@
 #include "lock/holder.h"
 
 enum {
-    LEAST_WAIT_MS = 50, /* with less left of -w, the run only tries */
-    SETTLE_MS = 20,     /* after a grant, more may follow at once */
-    LOOK_MS = 1000,     /* a waiter that reconnects takes its old place, and nobody tells us */
+    SETTLE_MS = 20, /* after a grant, more may follow at once */
+    LOOK_MS = 1000, /* a waiter that reconnects takes its old place, and nobody tells us */
     FIRST_PAUSE_MS = 8,
     MOST_DOUBLINGS = 5,
     MOST_TRIES = 20 /* of a run that does not wait */
 };
 
 /* One attempt to get all slots. */
-struct round {
-    enum outcome outcome; /* PENDING, or why it has ended */
-    bool waits;
+struct attempt {
+    struct round round; /* comes first, so hear() finds the rest */
     bool is_crossed;    /* another client stands before one of our requests */
     unsigned held;      /* how many slots we have got */
     int64_t first_ms;   /* when we heard of the first one */
@@ -38,76 +36,53 @@ struct round {
     int64_t trip_ms;    /* how long the store has taken to answer */
 };
 
-static bool is_under_way(const struct lock_set *set) {
-    for (unsigned i = 0; i < set->count; i++)
-        if (lock_is_wanted(&set->members[i].lock) ||
-            set->members[i].lock.life.state == LIFE_WITHDRAWING)
-            return true;
-    return false;
-}
-
-/* Withdraws the remaining requests. */
-static void end_round(struct acquisition *acq, struct context *ctx, struct round *round,
-                      enum outcome outcome) {
-    round->outcome = outcome;
-    if (outcome == STOPPED) /* a lost reader must not stop the withdrawals */
-        loop_watch_outputs(&ctx->loop, false);
-    for (unsigned i = 0; i < acq->set.count && (round->waits || outcome != HELD); i++) {
-        struct lock *lock = &acq->set.members[i].lock;
-
-        if (outcome == STOPPED)
-            lock->life.withdraw_ms = 0;
-        if (lock_is_wanted(lock))
-            lock_cancel(lock);
-    }
-}
-
-static void hear_grant(struct acquisition *acq, struct round *round,
+static void hear_grant(struct acquisition *acq, struct attempt *attempt,
                        const struct lock_event *event) {
-    round->granted_ms = clock_now_ms();
-    if (!round->held++)
-        round->first_ms = round->granted_ms;
+    attempt->granted_ms = clock_now_ms();
+    if (!attempt->held++)
+        attempt->first_ms = attempt->granted_ms;
     acq->lock = event->lock;
     acq->holder = event->by.answer;
     for (unsigned i = 0; i < acq->set.count; i++)
-        lock_look_at(&acq->set.members[i].lock, round->granted_ms + SETTLE_MS);
+        lock_look_at(&acq->set.members[i].lock, attempt->granted_ms + SETTLE_MS);
 }
 
 /* Our remaining requests must have the first places. Only a request that was sent after our last
  * grant was heard can be compared with their number. */
-static void hear_place(struct acquisition *acq, struct context *ctx, struct round *round,
+static void hear_place(struct acquisition *acq, struct context *ctx, struct attempt *attempt,
                        const struct lock_event *event) {
     const struct answer *answer = &event->by.answer;
     int64_t look_ms = acquisition_note_holder(acq, ctx, answer);
-    bool is_fresh = answer->asked_ms > round->granted_ms;
+    bool is_fresh = answer->asked_ms > attempt->granted_ms;
 
-    round->is_crossed =
-        round->held && is_fresh &&
-        (answer->queue.place < 0 || (unsigned)answer->queue.place >= acq->set.count - round->held);
-    if (round->held)
+    attempt->is_crossed = attempt->held && is_fresh &&
+                          (answer->queue.place < 0 ||
+                           (unsigned)answer->queue.place >= acq->set.count - attempt->held);
+    if (attempt->held)
         look_ms = clock_earlier(look_ms, clock_now_ms() + (is_fresh ? LOOK_MS : SETTLE_MS));
-    if (round->is_crossed)
-        end_round(acq, ctx, round, HELD);
+    if (attempt->is_crossed)
+        round_end(acq, ctx, &attempt->round, HELD);
     else
         lock_look_at(event->lock, look_ms);
 }
 
 static void hear(struct acquisition *acq, struct context *ctx, struct round *round,
                  const struct lock_event *event, struct error *why) {
+    struct attempt *attempt = (struct attempt *)round;
     const struct store_event *by = &event->by;
 
-    if (!round->trip_ms && by->news == STORE_ANSWERED && by->outcome == DONE)
-        round->trip_ms = clock_now_ms() - by->answer.asked_ms;
-    if (event->news == LOCK_ACQUIRED && round->outcome != PENDING)
-        round->held++;
-    if (round->outcome != PENDING)
+    if (!attempt->trip_ms && by->news == STORE_ANSWERED && by->outcome == DONE)
+        attempt->trip_ms = clock_now_ms() - by->answer.asked_ms;
+    if (event->news == LOCK_ACQUIRED && attempt->round.outcome != PENDING)
+        attempt->held++;
+    if (attempt->round.outcome != PENDING)
         return;
     if (event->news == LOCK_ACQUIRED)
-        hear_grant(acq, round, event);
+        hear_grant(acq, attempt, event);
     if (event->news == LOCK_WAITS)
-        hear_place(acq, ctx, round, event);
+        hear_place(acq, ctx, attempt, event);
     if (event->news == LOCK_LOST)
-        end_round(acq, ctx, round, acquisition_note_loss(acq, event, why));
+        round_end(acq, ctx, &attempt->round, acquisition_note_loss(acq, event, why));
     if (event->news != LOCK_GIVES_UP)
         return;
     acq->lock = event->lock;
@@ -115,43 +90,19 @@ static void hear(struct acquisition *acq, struct context *ctx, struct round *rou
         *why = by->why;
     else if (by->news == STORE_ANSWERED)
         acq->holder = by->answer;
-    end_round(acq, ctx, round, by->outcome);
+    round_end(acq, ctx, &attempt->round, by->outcome);
 }
 
 /* Returns true if all slots have come together, so that no answer is older than a check would be. A
  * slot that was lost between two of our requests may have been granted to us again. */
-static bool is_of_one_piece(const struct acquisition *acq, const struct round *round) {
+static bool is_of_one_piece(const struct acquisition *acq, const struct attempt *attempt) {
     const struct set_member *members = acq->set.members;
 
     for (unsigned i = 0; i < acq->set.count; i++)
         for (unsigned j = 0; j < i; j++)
             if (members[i].lock.slot == members[j].lock.slot)
                 return false;
-    return !acq->waited && round->granted_ms - round->first_ms < LOCK_WATCH_AFTER_MS;
-}
-
-/* Sends all requests, and waits until each has been granted or has ended. */
-static void play_round(struct acquisition *acq, struct context *ctx, struct round *round,
-                       bool is_first, struct error *why) {
-    struct lock_event event;
-
-    acq->lost = NULL;
-    for (unsigned i = 0; i < acq->set.count && round->outcome == PENDING; i++) {
-        struct lock *lock = &acq->set.members[i].lock;
-
-        lock->patient = !is_first;
-        /* To ask again, or to count its skip, the run must know that its requests are gone. */
-        lock->life.withdraw_ms = connect_deadline_ms(&ctx->connect) - clock_now_ms();
-        if (lock_acquire(lock, round->waits ? acq->deadline_ms : 0, why) != DONE)
-            end_round(acq, ctx, round, FAILED);
-    }
-    while (is_under_way(&acq->set))
-        if (acquisition_next_event(acq, ctx, &event) == WAKE_READY)
-            hear(acq, ctx, round, &event, why);
-        else
-            end_round(acq, ctx, round, error_set(why, STOPPED, EXIT_BUSY, "stopped"));
-    if (round->outcome == PENDING)
-        round->outcome = is_of_one_piece(acq, round) ? DONE : acquisition_confirm(acq, ctx, why);
+    return !acq->waited && attempt->granted_ms - attempt->first_ms < LOCK_WATCH_AFTER_MS;
 }
 
 /* Asks for the state of the pool, of which we hold nothing. DONE: it is in acq->holder. */
@@ -207,21 +158,21 @@ static enum outcome end_without(struct acquisition *acq, struct context *ctx, en
     return give_up(acq, ctx, why);
 }
 
-static bool is_worth_another(const struct acquisition *acq, const struct round *round,
+static bool is_worth_another(const struct acquisition *acq, const struct attempt *attempt,
                              unsigned tries) {
     for (unsigned i = 0; i < acq->set.count; i++)
         if (lock_may_stay(&acq->set.members[i].lock))
             return false;
     if (acq->lost) /* a very short lease would be lost again and again */
-        return round->outcome == LOST && round->waits && !acq->stopped &&
+        return attempt->round.outcome == LOST && attempt->round.waits && !acq->stopped &&
                acq->terms.ttl_ms >= LOCK_LEAST_CHECKED_MS;
-    return round->outcome == HELD &&
-           (round->is_crossed || (!round->waits && round->held && tries < MOST_TRIES));
+    return attempt->round.outcome == HELD &&
+           (attempt->is_crossed || (!attempt->round.waits && attempt->held && tries < MOST_TRIES));
 }
 
-static enum outcome pause_at_random(struct context *ctx, const struct round *round, unsigned tries,
-                                    int64_t deadline_ms, struct error *why) {
-    int64_t most_ms = (FIRST_PAUSE_MS + round->trip_ms)
+static enum outcome pause_at_random(struct context *ctx, const struct attempt *attempt,
+                                    unsigned tries, int64_t deadline_ms, struct error *why) {
+    int64_t most_ms = (FIRST_PAUSE_MS + attempt->trip_ms)
                       << (tries < MOST_DOUBLINGS ? tries : MOST_DOUBLINGS);
     int64_t until_ms = clock_now_ms() + 2 * clock_spread_ms(most_ms) - most_ms;
     struct lock_event event;
@@ -229,7 +180,8 @@ static enum outcome pause_at_random(struct context *ctx, const struct round *rou
 
     do
         wake = turn_next(ctx->store, &ctx->loop,
-                         round->waits ? clock_earlier(until_ms, deadline_ms) : until_ms, &event);
+                         attempt->round.waits ? clock_earlier(until_ms, deadline_ms) : until_ms,
+                         &event);
     while (wake == WAKE_READY);
     return wake == WAKE_STOP ? error_set(why, STOPPED, EXIT_BUSY, "stopped") : DONE;
 }
@@ -238,25 +190,29 @@ enum outcome acquisition_take_slots(struct acquisition *acq, struct context *ctx
                                     struct error *why) {
     acq->job.skips = false; /* see give_up() */
     for (unsigned tries = 1;; tries++) {
-        struct round round = {.outcome = PENDING,
-                              .waits = acq->deadline_ms > clock_now_ms() + LEAST_WAIT_MS};
-        enum outcome outcome = round.waits ? DONE : look(acq, ctx, why);
+        struct attempt attempt = {
+            .round = {.hear = hear, .waits = round_can_wait(acq), .patient = tries > 1}};
+        struct round *round = &attempt.round;
+        enum outcome outcome = round->waits ? DONE : look(acq, ctx, why);
 
         if (outcome != DONE)
             return outcome;
-        if (!round.waits && !has_room(acq))
+        if (!round->waits && !has_room(acq))
             return give_up(acq, ctx, why);
-        play_round(acq, ctx, &round, tries == 1, why);
-        if (round.outcome == DONE)
+        round_play(acq, ctx, round, why);
+        if (round->outcome == PENDING)
+            round->outcome =
+                is_of_one_piece(acq, &attempt) ? DONE : acquisition_confirm(acq, ctx, why);
+        if (round->outcome == DONE)
             return DONE;
-        if (!is_worth_another(acq, &round, tries))
-            return end_without(acq, ctx, round.outcome, why);
+        if (!is_worth_another(acq, &attempt, tries))
+            return end_without(acq, ctx, round->outcome, why);
         message_event(&ctx->messages, "%s: giving %u of %u slots back to begin again",
-                      acq->lost ? why->text : "another client has come between", round.held,
+                      acq->lost ? why->text : "another client has come between", attempt.held,
                       acq->set.count);
         outcome = acquisition_give_back(acq, ctx, why);
         if (outcome == DONE)
-            outcome = pause_at_random(ctx, &round, tries, acq->deadline_ms, why);
+            outcome = pause_at_random(ctx, &attempt, tries, acq->deadline_ms, why);
         if (outcome != DONE)
             return end_without(acq, ctx, outcome, why);
     }
@@ -297,7 +253,7 @@ enum outcome acquisition_reenter(struct acquisition *acq, struct context *ctx,
 
     if (acq->take == 1)
         return DONE;
-    acq->set = (struct lock_set){.members = acq->set.members, .count = 1};
+    set_init(&acq->set, acq->set.members, 1, SET_ALL);
     acq->lock = &acq->set.members->lock;
     acq->terms.joins = false;
     if (held->slot)

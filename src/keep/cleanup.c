@@ -216,8 +216,8 @@ static const struct lock *settle_and_release(const struct cleanup *cleanup,
     end = *recorded;
     if (lost)
         set_end_lost(cleanup->locks, recorded, &hold_until);
-    if (cleanup->locks->is_pool && !told->running && !told->over)
-        history_run_end(recorded, "busy", -1); /* the store keeps its last result */
+    if (!told->running && !told->over)
+        set_end_unbegun(cleanup->locks, recorded);
     release(cleanup, told, hold_until);
     *recorded = end;
     return lost;

@@ -187,9 +187,8 @@ static bool set_slot(const struct lock_set *locks, bool borrowed, const char *le
 }
 
 /* The last entry of VLOCK_HELD is the one that a step reenters. */
-static enum outcome grant_pool(const struct lock_set *locks, struct error *why) {
+static enum outcome grant_pool(const struct lock_set *locks, const char *slots, struct error *why) {
     const struct lock *lead = &set_lead(locks)->lock;
-    char slots[SET_SLOTS_BYTES];
 
     for (unsigned i = 0; i < locks->count; i++)
         if (&locks->members[i].lock != lead &&
@@ -198,20 +197,21 @@ static enum outcome grant_pool(const struct lock_set *locks, struct error *why) 
     if (!set("VLOCK_TOKEN", lead->token))
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
     return enclosing_add(lead->name, lead->token, why) == DONE
-               ? enclosing_add_slots(lead->name, set_slots(locks, slots), why)
+               ? enclosing_add_slots(lead->name, slots, why)
                : FAILED;
 }
 
 enum outcome command_env_grant(const struct lock_set *locks, bool listed, bool borrowed,
                                const char *lent_slots, struct error *why) {
     const struct lock *first = &set_lead(locks)->lock;
+    char slots[SET_SLOTS_BYTES];
 
     if (!set_number("VLOCK_FENCE", first->fence) || !set_slot(locks, borrowed, lent_slots) ||
         (listed && unsetenv("VLOCK_FENCES") != 0) ||
         (listed && first->slot && unsetenv("VLOCK_SLOTS") != 0))
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
-    if (locks->is_pool)
-        return grant_pool(locks, why);
+    if (set_pool_slots(locks, slots))
+        return grant_pool(locks, slots, why);
     for (unsigned i = 0; i < locks->count && !borrowed; i++) {
         const struct lock *lock = &locks->members[i].lock;
 

@@ -438,7 +438,7 @@ static void lose(struct supervised *s, const struct messages *messages, int64_t 
     if (!warn)
         stop_tree(s, kill_at_ms); /* before the warning, which may take long */
     tell_due(s);
-    if (!first && s->locks->is_pool) /* its slots are lost together */
+    if (!first && set_names(s->locks) == 1) /* its slots are lost together */
         return;
     if (warn) {
         message_warning(messages, "%s: the command goes on without it", why->text);

@@ -7,6 +7,30 @@
 #include "base/clock.h"
 #include "lock/history.h"
 
+void set_init(struct lock_set *set, struct set_member *members, unsigned count,
+              enum set_kind kind) {
+    *set = (struct lock_set){.members = members, .count = count, .kind = kind};
+}
+
+static bool is_pool(const struct lock_set *set) {
+    return set->kind == SET_SLOTS;
+}
+
+unsigned set_names(const struct lock_set *set) {
+    return is_pool(set) ? 1 : set->count;
+}
+
+bool set_speaks(const struct lock_set *set, const struct set_member *member) {
+    return !is_pool(set) || member == set_lead(set);
+}
+
+bool set_repeats_failure(const struct lock_set *set, const struct set_member *member) {
+    enum outcome outcome = member->released.outcome;
+
+    return is_pool(set) && member != set->members && outcome != DONE && outcome != LOST &&
+           outcome == member[-1].released.outcome;
+}
+
 struct lock *set_next_wanted(const struct lock_set *set) {
     struct lock *next = NULL;
 
@@ -23,7 +47,7 @@ struct lock *set_next_wanted(const struct lock_set *set) {
 struct set_member *set_lead(const struct lock_set *set) {
     struct set_member *lead = set->members;
 
-    for (unsigned i = 1; set->is_pool && i < set->count; i++)
+    for (unsigned i = 1; is_pool(set) && i < set->count; i++)
         if (set->members[i].lock.fence > lead->lock.fence)
             lead = &set->members[i];
     return lead;
@@ -47,11 +71,15 @@ const char *set_write_slots(const unsigned *slots, unsigned count, char text[SET
 }
 
 const char *set_slots(const struct lock_set *set, char text[SET_SLOTS_BYTES]) {
-    unsigned count = set->is_pool ? set->count : 1, slots[SET_MEMBERS_MAX];
+    unsigned count = is_pool(set) ? set->count : 1, slots[SET_MEMBERS_MAX];
 
     for (unsigned i = 0; i < count; i++)
         slots[i] = set->members[i].lock.slot;
     return set_write_slots(slots, count, text);
+}
+
+const char *set_pool_slots(const struct lock_set *set, char text[SET_SLOTS_BYTES]) {
+    return is_pool(set) ? set_slots(set, text) : NULL;
 }
 
 struct set_member *set_job(const struct lock_set *set) {
@@ -148,11 +176,17 @@ void set_renew_now(struct lock_set *set) {
 }
 
 void set_end_lost(const struct lock_set *set, struct run_end *end, int64_t *hold_until) {
-    if (!set->is_pool)
+    if (!is_pool(set))
         return;
     *hold_until = 0;
     if (set_has(set, MEMBER_STOPPED) || set_has(set, MEMBER_FREE))
         history_run_end(end, "busy", -1); /* the store keeps its last result */
+}
+
+bool set_end_unbegun(const struct lock_set *set, struct run_end *end) {
+    if (is_pool(set))
+        history_run_end(end, "busy", -1);
+    return is_pool(set);
 }
 
 bool set_has_result(const struct lock_set *set) {
@@ -175,7 +209,7 @@ static void release_member(struct set_member *member, int64_t leave_ms, int64_t 
 
 /* Each slot of a pool records the run's result, and the store keeps the last one. */
 void set_release(struct lock_set *set, int64_t leave_ms, int64_t deadline_ms) {
-    struct set_member *last = set->is_pool ? set_lead(set) : &set->members[set->count - 1];
+    struct set_member *last = is_pool(set) ? set_lead(set) : &set->members[set->count - 1];
 
     for (unsigned i = 0; i < set->count; i++)
         if (&set->members[i] != last)

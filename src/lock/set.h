@@ -1,9 +1,5 @@
-/* set.h - the locks of one command: usually one, with `run -l` several. They share a store and a
- * token, and each has its own lease.
- *
- * They are acquired one after the other, in the order of their keys, so two sets cannot wait for
- * each other. With `run --take`, the set is a pool instead: its members are slots of one lock, each
- * with a token of its own (cli/acquisition_slots.c).
+/* set.h - the requests and grants of one command: usually one, else as enum set_kind says. They
+ * share a store, and each has its own lease. Only set.c and cli/acquisition*.c know the kinds.
  *
  * Nothing here sleeps. The owner passes every event of lock_next() to set_hear():
  *
@@ -41,16 +37,29 @@ struct set_member {
     struct store_event released;
 };
 
+enum set_kind {
+    SET_ALL, /* one lock, or all of -l. They have one token, and are acquired one after the other in
+                the order of their keys, so two sets cannot wait for each other */
+    SET_SLOTS /* --take: slots of one lock, a pool, each with a token of its own */
+};
+
 struct lock_set {
     struct set_member *members; /* in the order in which the user has named them */
     unsigned count;             /* at least 1 */
-    bool is_pool;
+    enum set_kind kind;
 };
 
+void set_init(struct lock_set *set, struct set_member *members, unsigned count, enum set_kind kind);
+
 /* Returns how many different locks the set has. */
-static inline unsigned set_names(const struct lock_set *set) {
-    return set->is_pool ? 1 : set->count;
-}
+unsigned set_names(const struct lock_set *set);
+
+/* Returns true if messages about its lock are left to this member: only one slot of a pool has
+ * them. */
+bool set_speaks(const struct lock_set *set, const struct set_member *member);
+
+/* Returns true if the release of a slot has failed just as that of the slot before it. */
+bool set_repeats_failure(const struct lock_set *set, const struct set_member *member);
 
 /* Returns the member that stands for the run: the first, or in a pool the one with the greatest
  * fence. */
@@ -59,6 +68,9 @@ struct set_member *set_lead(const struct lock_set *set);
 /* Writes the slots of a pool in rising order, as in "1,3"; of another set, that of the first lock.
  * Returns `text`, or NULL if there is no slot. */
 const char *set_slots(const struct lock_set *set, char text[SET_SLOTS_BYTES]);
+
+/* Does the same, but only for a pool. */
+const char *set_pool_slots(const struct lock_set *set, char text[SET_SLOTS_BYTES]);
 
 /* Does the same for at most SET_MEMBERS_MAX numbers. */
 const char *set_write_slots(const unsigned *slots, unsigned count, char text[SET_SLOTS_BYTES]);
@@ -91,6 +103,10 @@ void set_renew_now(struct lock_set *set);
 /* Call it if a run has lost a grant, before it releases the others. The other slots of a pool are
  * of no use then: clears *hold_until, and leaves *end to a stop or a break that has recorded it. */
 void set_end_lost(const struct lock_set *set, struct run_end *end, int64_t *hold_until);
+
+/* Call it if a run ends before it had all its grants, or before its command began. Returns true,
+ * and sets *end so, if the store is to keep its last result: a part of a pool is no run. */
+bool set_end_unbegun(const struct lock_set *set, struct run_end *end);
 
 /* After the releases: returns true if one of them has recorded the run's result, or may have. */
 bool set_has_result(const struct lock_set *set);

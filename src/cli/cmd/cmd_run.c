@@ -424,8 +424,7 @@ static void say_released(struct run *run, const struct set_member *member) {
         snprintf(text, sizeof text, "the command exited, but the lock could not be released: %s",
                  why.text);
         cleanup_say_kept(&messages, lock, text);
-    } else if (!lock->adopted && !run->failure.is_due &&
-               (!run->acq.set.is_pool || lock == run->acq.lock)) {
+    } else if (!lock->adopted && !run->failure.is_due && set_speaks(&run->acq.set, member)) {
         duration_span(text, clock_now_ms() - run->acq.taken_ms);
         message_event(&messages,
                       run->hold_until ? "the command exited after %s: the lock is kept (--hold-for)"
@@ -464,11 +463,7 @@ static int release(struct run *run, struct guard *guard) {
     for (unsigned i = 0; i < set->count; i++) {
         const struct set_member *member = &set->members[i];
 
-        if (set->is_pool && i && member->released.outcome != DONE &&
-            member->released.outcome != LOST &&
-            member->released.outcome == member[-1].released.outcome)
-            continue; /* the slot before it has said the same */
-        if (member->lock.life.state == LIFE_RELEASED &&
+        if (member->lock.life.state == LIFE_RELEASED && !set_repeats_failure(set, member) &&
             (!lost || (lock_may_stay(&member->lock) && member->lock.ttl_ms == TTL_NONE)))
             say_released(run, member);
     }
@@ -516,7 +511,7 @@ static void log_end(const struct run *run, const char *outcome, int status) {
                                   .status = status,
                                   .outcome = outcome,
                                   .hold_ms = -1,
-                                  .slots = set->is_pool ? set_slots(set, slots) : NULL,
+                                  .slots = set_pool_slots(set, slots),
                                   .command = slash ? slash + 1 : command,
                                   .holder = run->holder.pid ? &run->holder : NULL};
 
