@@ -23,8 +23,7 @@ enum outcome acquisition_take_signals(struct acquisition *acq, struct context *c
 
 /* ---- the wait ---- */
 
-/* Makes `lock` the one that waits and messages are about. */
-static void turn_to(struct acquisition *acq, struct context *ctx, struct lock *lock) {
+void acquisition_turn_to(struct acquisition *acq, struct context *ctx, struct lock *lock) {
     acq->lock = lock;
     ctx->messages.name = lock->name;
 }
@@ -284,8 +283,10 @@ static void warn_of_strangers(const struct acquisition *acq, const struct contex
                 ctx->address.members[i].shown);
 }
 
-static enum outcome (*const waits[])(struct acquisition *, struct context *, struct error *) =
-    {[SET_ALL] = wait_until_decided, [SET_SLOTS] = acquisition_take_slots};
+static enum outcome (*const waits[])(struct acquisition *, struct context *,
+                                     struct error *) = {[SET_ALL] = wait_until_decided,
+                                                        [SET_SLOTS] = acquisition_take_slots,
+                                                        [SET_ANY] = acquisition_take_any};
 
 /* Waits for acq->lock, or for requests that are sent together, and tells the user about the wait.
  */
@@ -461,7 +462,7 @@ static enum outcome take_in_order(struct acquisition *acq, struct context *ctx, 
     while ((lock = set_next_wanted(&acq->set)) != NULL) {
         enum outcome outcome;
 
-        turn_to(acq, ctx, lock);
+        acquisition_turn_to(acq, ctx, lock);
         lock->patient = acq->began_ms != 0;
         outcome = lock_acquire(lock, deadline_of_next(acq), why);
         if (outcome == DONE)
@@ -490,7 +491,7 @@ static enum outcome start_over(struct acquisition *acq, struct context *ctx, str
             outcome = FAILED;
         } else if (member->released.outcome == LOST &&
                    member->released.answer.fate == FATE_STOPPED) {
-            turn_to(acq, ctx, &member->lock);
+            acquisition_turn_to(acq, ctx, &member->lock);
             outcome = turn_released(&member->lock, &member->released, why);
         }
     }
@@ -518,7 +519,7 @@ static enum outcome look_at_job(struct acquisition *acq, struct context *ctx, st
 
     if (!acq->job.once_ms || lock == set_next_wanted(&acq->set))
         return DONE;
-    turn_to(acq, ctx, lock);
+    acquisition_turn_to(acq, ctx, lock);
     lock->looks = acq->deadline_ms != 0;
     outcome = lock_acquire(lock, acq->deadline_ms, why);
     if (outcome == DONE)
@@ -539,7 +540,7 @@ static enum outcome take_all(struct acquisition *acq, struct context *ctx, struc
 
         if (!acq->lost)
             return outcome;
-        turn_to(acq, ctx, acq->lost);
+        acquisition_turn_to(acq, ctx, acq->lost);
         /* A very short lease would be lost again and again. */
         if (clock_now_ms() >= acq->deadline_ms || acq->terms.ttl_ms < LOCK_LEAST_CHECKED_MS ||
             acq->open || acq->stopped)
@@ -559,7 +560,8 @@ static enum outcome check_leases(struct acquisition *acq, struct context *ctx, s
         return error_set(
             why, LOST, EXIT_NOT_OWNED,
             "the lease expired before the command or the caller had it: use a longer -t");
-    turn_to(acq, ctx, &set_lead(&acq->set)->lock);
+    acquisition_turn_to(acq, ctx, &set_lead(&acq->set)->lock);
+    ctx->name = acq->lock->name; /* --any has chosen it */
     return DONE;
 }
 
@@ -573,13 +575,14 @@ static enum outcome end_acquiring(struct acquisition *acq, struct context *ctx,
 
 enum outcome acquisition_acquire(struct acquisition *acq, struct context *ctx, struct error *why) {
     bool plain = acq->set.count == 1 && (acq->terms.limit <= 1 || acq->lock->adopted);
+    bool asks = !plain && acq->set.kind != SET_ANY;
     enum outcome outcome = enclosing_check(why);
 
     acq->deadline_ms = acq->wait_ms ? clock_after(clock_now_ms(), acq->wait_ms) : 0;
     if (loop_sleep(&ctx->loop, 0) == WAKE_STOP) /* a signal came before the first request */
         return error_set(why, STOPPED, EXIT_BUSY, "stopped");
-    for (unsigned i = 0; i < set_names(&acq->set) && outcome == DONE && !plain; i++) {
-        turn_to(acq, ctx, &acq->set.members[i].lock);
+    for (unsigned i = 0; i < set_names(&acq->set) && outcome == DONE && asks; i++) {
+        acquisition_turn_to(acq, ctx, &acq->set.members[i].lock);
         outcome = ask_around(acq, ctx, why);
     }
     if (outcome != DONE)

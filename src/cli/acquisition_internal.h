@@ -5,6 +5,9 @@
 
 #include "cli/acquisition.h"
 
+/* Makes `lock` the one that waits and messages are about. */
+void acquisition_turn_to(struct acquisition *acq, struct context *ctx, struct lock *lock);
+
 /* Waits for the next event of a lock, and passes it to the set. Tells the user meanwhile why the
  * store does not answer. Returns WAKE_READY or WAKE_STOP. */
 enum wake acquisition_next_event(struct acquisition *acq, struct context *ctx,
@@ -53,5 +56,8 @@ void round_end(struct acquisition *acq, struct context *ctx, struct round *round
 /* Acquires the slots of --take. Ends with all of them (DONE), or with none. */
 enum outcome acquisition_take_slots(struct acquisition *acq, struct context *ctx,
                                     struct error *why);
+
+/* Acquires one of the locks of --any. After DONE the set has only that one. */
+enum outcome acquisition_take_any(struct acquisition *acq, struct context *ctx, struct error *why);
 
 #endif

@@ -56,7 +56,7 @@ static enum outcome choose_token(const struct acquisition *acq, struct context *
     return DONE;
 }
 
-/* FAILED/64 for a bad NAME of -l, or one that is given twice. */
+/* FAILED/64 for a bad NAME of -l or --any, or one that is given twice. */
 static enum outcome check_names(const struct options *options, struct error *why) {
     for (unsigned i = 1; i < options->lock_count; i++) {
         if (settings_check_name(options->locks[i], EXIT_USAGE, why) != DONE)
@@ -77,10 +77,12 @@ enum outcome acquisition_prepare(struct acquisition *acq, struct context *ctx, s
         settings_wait(options, &acq->wait_ms, why) != DONE ||
         settings_conflict(options, &acq->conflict, why) != DONE ||
         options_limit(options, &acq->terms.limit, why) != DONE ||
+        pairs_check(options, acq->terms.limit, why) != DONE ||
         pairs_read_take(options, acq->terms.limit, &acq->take, why) != DONE ||
-        pairs_check(options, acq->terms.limit, why) != DONE || check_names(options, why) != DONE ||
-        acquisition_read_job(acq, ctx, why) != DONE)
+        check_names(options, why) != DONE || acquisition_read_job(acq, ctx, why) != DONE)
         return FAILED;
+    if (options->value[OPT_ANY])
+        ctx->messages.name = options->value[OPT_ANY];
     context_shell(ctx);
     acq->terms.shell = &ctx->shell;
     acq->terms.job = &acq->job;
@@ -109,7 +111,8 @@ static enum outcome check_store(const struct acquisition *acq, const struct stor
     return DONE;
 }
 
-/* What a lock of -l or a slot of --take needs beyond the first, which has all that in the context.
+/* What a lock of -l or --any, or a slot of --take needs beyond the first, which has all that in the
+ * context.
  */
 struct further_lock {
     char key[KEY_MAX_BYTES + 1], token[TOKEN_MAX_BYTES + 1];
@@ -139,7 +142,10 @@ static enum outcome bind_further(struct acquisition *acq, const struct context *
 
 enum outcome acquisition_bind(struct acquisition *acq, struct context *ctx, struct error *why) {
     unsigned count = ctx->options->lock_count ? ctx->options->lock_count : acq->take;
-    enum set_kind kind = acq->take > 1 ? SET_SLOTS : SET_ALL;
+    enum set_kind kind = count == 1                     ? SET_ALL
+                         : acq->take > 1                ? SET_SLOTS
+                         : ctx->options->value[OPT_ANY] ? SET_ANY
+                                                        : SET_ALL;
 
     if (check_store(acq, ctx->store, why) != DONE)
         return FAILED;
@@ -158,6 +164,6 @@ enum outcome acquisition_bind(struct acquisition *acq, struct context *ctx, stru
 }
 
 void acquisition_end(struct acquisition *acq) {
-    free(acq->set.members);
+    free(acq->set.all);
     free(acq->further);
 }

@@ -18,7 +18,7 @@ bool pairs_allow(const struct options *options, enum option advised) {
     for (size_t i = 0; i < sizeof jobs / sizeof *jobs; i++)
         if (options->value[jobs[i]])
             return false;
-    if (options->value[OPT_PAUSE_ON_FAILURE])
+    if (options->value[OPT_PAUSE_ON_FAILURE] || options->value[OPT_ANY])
         return false;
     if (advised == OPT_REENTER)
         return !options->value[OPT_LOCK] && !options->value[OPT_HOLD_FOR];
@@ -60,6 +60,18 @@ static enum outcome check_pause(const struct options *options, struct error *why
         "a pause needs one exclusive lock that this run acquires itself: use one of them", why);
 }
 
+static enum outcome check_any(const struct options *options, struct error *why) {
+    static const enum option shares[] = {OPT_TAKE, OPT_SLOTS, OPT_SHARED, OPTIONS};
+    static const enum option named[] = {OPT_REENTER, OPT_ONCE,    OPT_LATEST,
+                                        OPT_SERIAL,  OPT_PREEMPT, OPTIONS};
+
+    if (exclude_all(options, OPT_ANY, shares,
+                    "--any takes one whole lock: nest one run in the other", why) != DONE)
+        return FAILED;
+    return exclude_all(options, OPT_ANY, named,
+                       "that option needs one NAME: nest one run in the other", why);
+}
+
 enum outcome pairs_check(const struct options *options, unsigned limit, struct error *why) {
     static const struct {
         enum option option;
@@ -69,6 +81,8 @@ enum outcome pairs_check(const struct options *options, unsigned limit, struct e
                   {OPT_LOCK, "works with one lock only: take the others with a nested vlock run"},
                   {OPT_REENTER, "needs a lock that this run acquires itself: use one of them"}};
 
+    if (check_any(options, why) != DONE || check_pause(options, why) != DONE)
+        return FAILED;
     for (size_t i = 0; i < sizeof jobs / sizeof *jobs; i++)
         for (size_t j = 0; options->value[jobs[i]] && j < sizeof others / sizeof *others; j++) {
             char reason[128];
@@ -79,8 +93,6 @@ enum outcome pairs_check(const struct options *options, unsigned limit, struct e
                 options_exclude(options, jobs[i], others[j].option, reason, why) != DONE)
                 return FAILED;
         }
-    if (check_pause(options, why) != DONE)
-        return FAILED;
     if (options->value[OPT_ONCE] && options->value[OPT_LOCK] &&
         check_job_locks(options, why) != DONE)
         return FAILED;

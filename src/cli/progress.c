@@ -17,6 +17,7 @@ enum {
     CHANGED_MS = 10 * SECOND_MS,   /* a new holder is reported no sooner after the last line */
     LOOK_MS = 20 * SECOND_MS,      /* ... and looked for after half to all of this */
     FOREGROUND_MS = 3 * SECOND_MS, /* a job in the background may come to the foreground */
+    PLACE_BYTES = 40,
     TEXT_BYTES = 1024
 };
 
@@ -36,13 +37,22 @@ static void put_place(char *text, size_t size, const struct answer *answer) {
     snprintf(text, size, ", %u%s of %u", place, ending, total);
 }
 
+static void describe(const struct progress *progress, const struct answer *answer,
+                     char place[PLACE_BYTES], char holder[TEXT_BYTES]) {
+    *place = '\0';
+    stpcpy(holder, progress->about);
+    if (*holder)
+        return;
+    put_place(place, PLACE_BYTES, answer);
+    holder_describe(holder, HOLDER_BYTES, answer);
+}
+
 static void say_live(struct progress *progress, const struct answer *answer) {
-    char text[TEXT_BYTES], place[40], holder[HOLDER_BYTES], span[DURATION_TEXT_BYTES];
+    char text[2 * TEXT_BYTES], place[PLACE_BYTES], holder[TEXT_BYTES], span[DURATION_TEXT_BYTES];
     int64_t waited_ms = clock_now_ms() - progress->began_ms;
 
     duration_span(span, waited_ms - waited_ms % SECOND_MS);
-    put_place(place, sizeof place, answer);
-    holder_describe(holder, sizeof holder, answer);
+    describe(progress, answer, place, holder);
     snprintf(text, sizeof text, "waiting %s%s, %s", span, place, holder);
     if (live_line_show(&progress->live, progress->messages, text))
         progress->told = true;
@@ -61,12 +71,11 @@ static int64_t line_after(int64_t waited_ms) {
 }
 
 static void say_line(struct progress *progress, const struct answer *answer) {
-    char text[TEXT_BYTES], place[40], holder[HOLDER_BYTES], span[DURATION_TEXT_BYTES];
+    char text[2 * TEXT_BYTES], place[PLACE_BYTES], holder[TEXT_BYTES], span[DURATION_TEXT_BYTES];
     int64_t now_ms = clock_now_ms(), waited_ms = now_ms - progress->began_ms;
 
     duration_span(span, waited_ms - waited_ms % SECOND_MS);
-    put_place(place, sizeof place, answer);
-    holder_describe(holder, sizeof holder, answer);
+    describe(progress, answer, place, holder);
     if (progress->said_ms)
         snprintf(text, sizeof text, "still waiting after %s%s: %s", span, place, holder);
     else

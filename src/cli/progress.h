@@ -43,6 +43,7 @@ struct progress {
     bool queued;    /* we have a place in the queue */
     uint64_t fence; /* of the holder in the last log line */
     char holder[TOKEN_MAX_BYTES + 1];
+    char about[1000]; /* the caller may write here what to say instead of one holder and place */
 };
 
 /* Begins a wait. `messages` and `store` (the address as it may be shown) must outlive

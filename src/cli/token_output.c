@@ -66,6 +66,8 @@ static enum outcome check_values(enum token_format form, const struct context *c
                                  struct error *why) {
     enum outcome outcome = check_value(form, "NAME", ctx->name, why);
 
+    for (unsigned i = 1; i < ctx->options->lock_count && outcome == DONE; i++)
+        outcome = check_value(form, "NAME", ctx->options->locks[i], why);
     if (outcome == DONE)
         outcome = check_value(form, "the prefix", ctx->prefix, why);
     return outcome == DONE ? check_value(form, "the token", ctx->token, why) : outcome;

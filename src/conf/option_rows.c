@@ -32,6 +32,9 @@ const struct option_row option_rows[OPTIONS] = {
                   "with --slots: take K slots, all or none; VLOCK_SLOT lists them, as in 1,3"},
     [OPT_LOCK] = {'l', "lock", "NAME", NULL, NULL, FOR_RUN,
                   "also take this lock; repeat for up to 32 locks, and write -- before CMD"},
+    [OPT_ANY] =
+        {0, "any", "LIST", NULL, NULL, TAKE,
+         "instead of NAME, take any one of up to 32 locks, as in a,b,c; VLOCK_NAME says which"},
     [OPT_COMMAND] = {'c', "command", "TEXT", NULL, NULL, FOR_RUN,
                      "instead of CMD, give TEXT to $SHELL -c (default /bin/sh); may follow NAME"},
     [OPT_LATEST] = {0, "latest", NULL, NULL, NULL, TAKE,

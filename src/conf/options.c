@@ -72,6 +72,9 @@ static enum outcome add_text(struct options *out, char *text, struct error *why)
 static enum outcome given(struct options *out, enum option option, char *value, struct error *why) {
     if ((option == OPT_URL || option == OPT_MAP_ADDRESS) && value && out->value[option])
         return add_word(out, option, value, why);
+    if (option == OPT_ANY && out->value[option]) /* the first list would be dropped in silence */
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "--any is given twice: join the lists, as in --any a,b,c");
     if (option == OPT_VERBOSE)
         out->verbose++;
     out->value[option] = value ? value : "";
@@ -269,6 +272,39 @@ static enum outcome end_locks(struct options *out, struct error *why) {
     return DONE;
 }
 
+/* Makes the names in the LIST of --any the locks. The first of them becomes the operand. */
+static enum outcome end_any(struct options *out, struct error *why) {
+    static char *list; /* lasts as long as argv */
+    char *rest;
+
+    if (options_exclude(out, OPT_ANY, OPT_LOCK,
+                        "--any takes one of its locks, and -l all: nest one run in the other",
+                        why) != DONE)
+        return FAILED;
+    if (out->operand_count)
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "the LIST of --any stands in place of NAME: write it without blanks%s",
+                         strcmp(out->command, "run") == 0 ? ", and write -- before the command"
+                                                          : "");
+    free(list);
+    rest = list = strdup(out->value[OPT_ANY]);
+    if (!list)
+        return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+    while (rest) {
+        char *name = strsep(&rest, ",");
+
+        if (!*name || *name == ' ' || name[strlen(name) - 1] == ' ')
+            return error_set(why, FAILED, EXIT_USAGE,
+                             "the LIST of --any has an empty name, or a blank beside a comma: "
+                             "write it as in a,b,c");
+        if (add_lock(out, name, why) != DONE)
+            return FAILED;
+    }
+    out->operands[0] = out->locks[0]; /* in the place of the command's word */
+    out->operands[out->operand_count = 1] = NULL;
+    return DONE;
+}
+
 enum outcome options_parse(char **argv, struct options *out, struct error *why) {
     char **at = argv, **operands = argv;
     enum outcome outcome = DONE;
@@ -301,11 +337,15 @@ enum outcome options_parse(char **argv, struct options *out, struct error *why) 
     out->unread = at;
     if (!out->run && at > operands + out->operand_count)
         operands[out->operand_count] = NULL;
-    if (outcome != DONE || !out->command || strcmp(out->command, "run") != 0 ||
-        out->value[OPT_HELP])
+    if (outcome != DONE || !out->command || out->value[OPT_HELP])
         return outcome;
+    if (strcmp(out->command, "run") != 0)
+        return out->value[OPT_ANY] && strcmp(out->command, "acquire") == 0 ? end_any(out, why)
+                                                                           : DONE;
     if (*out->shell && end_text(out, why) != DONE)
         return FAILED;
+    if (out->value[OPT_ANY])
+        return end_any(out, why);
     return out->lock_count ? end_locks(out, why) : DONE;
 }
 

@@ -56,6 +56,7 @@ enum option {
     OPT_SLOTS,
     OPT_TAKE,
     OPT_LOCK,
+    OPT_ANY,
     OPT_COMMAND,
     OPT_LATEST,
     OPT_SERIAL,
@@ -154,7 +155,7 @@ struct options {
     unsigned operand_count;
     char **run;     /* for `run`: the command and its arguments, then NULL; otherwise NULL */
     char *shell[4]; /* with -c, `run` points here: the shell, "-c" and TEXT */
-    char *locks[RUN_LOCKS_MAX]; /* with -l: all NAMEs of `run`, in the order as typed */
+    char *locks[RUN_LOCKS_MAX]; /* with -l or --any: all NAMEs, in the order as typed */
     unsigned lock_count;
     bool lock_is_operand; /* the last of them has no -l */
 

@@ -67,14 +67,47 @@ enum outcome cleanup_withdraw(const struct lock *lock, const char *id, struct lo
     return DONE;
 }
 
+static bool has_withdrawal(const struct lock_set *locks) {
+    for (unsigned i = 0; i < locks->all_count; i++)
+        if (locks->all[i].lock.life.state == LIFE_WITHDRAWING)
+            return true;
+    return false;
+}
+
+void cleanup_spares(struct lock_set *locks, struct loop *loop,
+                    const struct connect_options *connect, const struct messages *messages) {
+    int64_t deadline_ms = connect_deadline_ms(connect);
+    struct lock_event event;
+    struct error why = {.text = "no answer"};
+
+    if (locks->kind != SET_ANY) /* else the run has got none, and has waited for each answer */
+        set_withdraw_again(locks);
+    while (locks->all_count > locks->count && has_withdrawal(locks) &&
+           turn_next(locks->all->lock.at->store, loop, deadline_ms, &event) == WAKE_READY) {
+        set_hear(locks, &event);
+        if (event.news == LOCK_WITHDRAWN && event.by.outcome != DONE)
+            why = event.by.why;
+    }
+    for (unsigned i = 0; i < locks->all_count; i++) {
+        const struct lock *lock = &locks->all[i].lock;
+
+        if (set_is_spare(locks, &locks->all[i]) &&
+            (lock_may_stay(lock) || lock->life.state == LIFE_WITHDRAWING)) {
+            cleanup_say_open(messages, lock, &why);
+            if (lock->ttl_ms != TTL_NONE) /* the others expire, too */
+                return;
+        }
+    }
+}
+
 void cleanup_prepare(struct guard_told *told, struct lock_set *locks) {
-    for (unsigned i = 0; i < locks->count; i++)
-        locks->members[i].lock.id_copy = told->grants[i].id;
+    for (unsigned i = 0; i < locks->all_count; i++)
+        locks->all[i].lock.id_copy = told->grants[i].id;
 }
 
 void cleanup_tell(struct guard_told *told, const struct lock_set *locks) {
-    for (unsigned i = 0; i < locks->count; i++) {
-        const struct set_member *member = &locks->members[i];
+    for (unsigned i = 0; i < locks->all_count; i++) {
+        const struct set_member *member = &locks->all[i];
         struct guard_grant *grant = &told->grants[i];
         bool was_armed = grant->armed;
 
@@ -89,14 +122,15 @@ void cleanup_tell(struct guard_told *told, const struct lock_set *locks) {
 /* Takes over the grants that GUARD had. FRONT knows nothing of their leases. A request needs the id
  * if another process may have our token, and to learn that the command has released a lock. */
 static void inherit(const struct cleanup *cleanup, const struct guard_told *told) {
-    for (unsigned i = 0; i < cleanup->locks->count; i++) {
-        struct set_member *member = &cleanup->locks->members[i];
+    for (unsigned i = 0; i < cleanup->locks->all_count; i++) {
+        struct set_member *member = &cleanup->locks->all[i];
         struct lock *lock = &member->lock;
 
         lock->fence = told->grants[i].fence;
         if (!told->grants[i].armed)
             continue;
         member->state = MEMBER_HELD;
+        set_choose(cleanup->locks, member);
         lock->at->store->proven = true;
         lease_given(&lock->life.lease, lock->ttl_ms, clock_now_ms(), TTL_NONE, false);
         if (!cleanup->ours || cleanup->locks->count > 1)
@@ -123,8 +157,8 @@ static bool is_left(const struct cleanup *cleanup, struct set_member *member, in
 static void withdraw(const struct cleanup *cleanup, const struct guard_told *told) {
     int64_t deadline_ms = connect_deadline_ms(cleanup->connect);
 
-    for (unsigned i = 0; i < cleanup->locks->count; i++) {
-        struct set_member *member = &cleanup->locks->members[i];
+    for (unsigned i = 0; i < cleanup->locks->all_count; i++) {
+        struct set_member *member = &cleanup->locks->all[i];
 
         if (!told->grants[i].armed)
             member->released.outcome =
@@ -251,8 +285,8 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told 
         of_lost.name = lost->name;
         message_error(&of_lost, &why);
     }
-    for (unsigned i = 0; i < cleanup->locks->count; i++) {
-        struct set_member *member = &cleanup->locks->members[i];
+    for (unsigned i = 0; i < cleanup->locks->all_count; i++) {
+        struct set_member *member = &cleanup->locks->all[i];
 
         if (told->grants[i].armed)
             say_left(cleanup, told, member, dead || cleanup->job->pause);

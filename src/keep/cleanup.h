@@ -47,6 +47,11 @@ void cleanup_await_hook(const struct guard_told *told, struct loop *loop,
 enum outcome cleanup_withdraw(const struct lock *lock, const char *id, struct loop *loop,
                               int64_t deadline_ms, struct error *why);
 
+/* Call it before the process ends or forks. Waits for the withdrawals of the spares of --any, and
+ * warns if one has failed. */
+void cleanup_spares(struct lock_set *locks, struct loop *loop,
+                    const struct connect_options *connect, const struct messages *messages);
+
 /* Warns that this has failed because of `why`. */
 void cleanup_say_open(const struct messages *of_run, const struct lock *lock,
                       const struct error *why);

@@ -206,8 +206,8 @@ enum outcome command_env_grant(const struct lock_set *locks, bool listed, bool b
     const struct lock *first = &set_lead(locks)->lock;
     char slots[SET_SLOTS_BYTES];
 
-    if (!set_number("VLOCK_FENCE", first->fence) || !set_slot(locks, borrowed, lent_slots) ||
-        (listed && unsetenv("VLOCK_FENCES") != 0) ||
+    if (!set("VLOCK_NAME", first->name) || !set_number("VLOCK_FENCE", first->fence) ||
+        !set_slot(locks, borrowed, lent_slots) || (listed && unsetenv("VLOCK_FENCES") != 0) ||
         (listed && first->slot && unsetenv("VLOCK_SLOTS") != 0))
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
     if (set_pool_slots(locks, slots))

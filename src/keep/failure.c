@@ -37,13 +37,15 @@ static bool is_paused(const struct set_member *member) {
            (by->outcome == DONE || (by->outcome == LOST && by->answer.fence == member->lock.fence));
 }
 
-void failure_tell(const struct failure *failure, const struct messages *messages,
+void failure_tell(const struct failure *failure, const struct messages *of_run,
                   const struct set_member *member) {
     const char *name = member->lock.name;
+    struct messages named = *of_run, *messages = &named;
     char text[HOLDER_BYTES];
 
     if (!failure->is_due)
         return;
+    named.name = name;
     if (!text_is_plain(name, "._-/:@+,") || *name == '-') /* a shell would need more */
         name = "NAME";
     if (is_paused(member) && holder_paused(text, &member->released.answer, false))

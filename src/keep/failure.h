@@ -21,7 +21,7 @@ void failure_prepare(struct failure *failure, struct job *job, const struct lock
                      int64_t *hold_until);
 
 /* After the release: if a pause is due, says how to end it, or warns that there is none. */
-void failure_tell(const struct failure *failure, const struct messages *messages,
+void failure_tell(const struct failure *failure, const struct messages *of_run,
                   const struct set_member *member);
 
 #endif

@@ -18,7 +18,7 @@
 
 #include "base/message.h"
 #include "keep/keeper.h"
-#include "lock/lock.h"
+#include "lock/set.h"
 
 struct witness {
     pid_t pid;  /* 0: there is none */
@@ -29,7 +29,7 @@ struct witness {
 /* Call it before the store is first asked, once the loop takes the signals. `keeper` has the loop,
  * the title and the options of the connection, even if no keeper is asked for. If the system has no
  * process to spare, acquire goes on without a witness. */
-void witness_start(struct witness *witness, struct lock *lock, const struct keeper *keeper,
+void witness_start(struct witness *witness, struct lock_set *locks, const struct keeper *keeper,
                    const struct messages *messages);
 
 /* Ends the witness, if there is one. */

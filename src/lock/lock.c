@@ -430,6 +430,8 @@ static bool hear_store_event(struct lock *lock, struct lock_event *out) {
         by->outcome = HELD; /* the reason if this ends the wait */
         tell_life(lock, by->news == STORE_NOTIFIED ? LIFE_NOTIFIED : LIFE_DUE, NULL);
     }
+    if (lock->id_copy && lock->life.state == LIFE_WITHDRAWN && !lock_may_stay(lock))
+        *lock->id_copy = '\0';
     if (!take_news(lock, before, out))
         return false;
     if (out->news == LOCK_GIVES_UP && lock->life.end == SPENT)

@@ -59,7 +59,7 @@ struct lock {
     bool looks; /* a run with --once and -l only wants to know whether its job is done: give up at
                    once, and set `gave_way`, if another run of the job has just taken the lock */
     char *id_copy; /* gets the id of each acquire before that is sent, for a process that outlives
-                      this one; or NULL */
+                      this one, and is emptied once nothing is left of that acquire; or NULL */
     /* set by lock.c */
     bool adopted;      /* see lock_adopt() */
     bool endless;      /* ... and it has no expiry, so it is looked at instead of renewed */

@@ -9,7 +9,34 @@
 
 void set_init(struct lock_set *set, struct set_member *members, unsigned count,
               enum set_kind kind) {
-    *set = (struct lock_set){.members = members, .count = count, .kind = kind};
+    *set = (struct lock_set){
+        .members = members, .count = count, .kind = kind, .all = members, .all_count = count};
+}
+
+void set_choose(struct lock_set *set, struct set_member *member) {
+    if (set->kind != SET_ANY)
+        return;
+    set->kind = SET_ALL;
+    set->members = member;
+    set->count = 1;
+    member->released = (struct store_event){.outcome = DONE};
+    for (unsigned i = 0; i < set->all_count; i++)
+        if (lock_is_wanted(&set->all[i].lock))
+            lock_cancel(&set->all[i].lock);
+}
+
+bool set_is_spare(const struct lock_set *set, const struct set_member *member) {
+    return set->kind == SET_ANY || (set->all_count > set->count && member != set->members);
+}
+
+void set_withdraw_again(struct lock_set *set) {
+    for (unsigned i = 0; i < set->all_count; i++) {
+        struct lock *lock = &set->all[i].lock;
+
+        if (set_is_spare(set, &set->all[i]) && lock->life.state == LIFE_WITHDRAWN &&
+            lock_may_stay(lock))
+            lock_end_again(lock, 0);
+    }
 }
 
 static bool is_pool(const struct lock_set *set) {
@@ -124,6 +151,8 @@ void set_hear(struct lock_set *set, const struct lock_event *event) {
         if (event->news == LOCK_RELEASED)
             hear_released(member, by);
     }
+    if (event->news == LOCK_RENEWED)
+        set_withdraw_again(set);
 }
 
 bool set_has(const struct lock_set *set, enum member_state state) {

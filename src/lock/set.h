@@ -33,23 +33,37 @@ struct set_member {
     struct lock lock; /* comes first, so the lock of an event is its member, too */
     enum member_state state;
     /* How its last release has ended, or the answer LOST that has come instead. The outcome is DONE
-     * if there was neither. */
+     * if there was neither. Before a SET_ANY has chosen: the last answer about the holder. */
     struct store_event released;
 };
 
 enum set_kind {
     SET_ALL, /* one lock, or all of -l. They have one token, and are acquired one after the other in
                 the order of their keys, so two sets cannot wait for each other */
-    SET_SLOTS /* --take: slots of one lock, a pool, each with a token of its own */
+    SET_SLOTS, /* --take: slots of one lock, a pool, each with a token of its own */
+    SET_ANY    /* --any: locks with one token, of which one is enough: see set_choose() */
 };
 
 struct lock_set {
     struct set_member *members; /* in the order in which the user has named them */
     unsigned count;             /* at least 1 */
     enum set_kind kind;
+    struct set_member *all; /* the members and the spares. Each keeps its index here */
+    unsigned all_count;
 };
 
 void set_init(struct lock_set *set, struct set_member *members, unsigned count, enum set_kind kind);
+
+/* For SET_ANY: `member` is ours, and from now on the set is that one lock. The others become
+ * spares, whose requests are withdrawn beside its life. Does nothing to another set. */
+void set_choose(struct lock_set *set, struct set_member *member);
+
+/* Returns true if no command will ever depend on this one of set->all. */
+bool set_is_spare(const struct lock_set *set, const struct set_member *member);
+
+/* Sends the withdrawals of spares again that the store has not confirmed. Each renewal does that.
+ */
+void set_withdraw_again(struct lock_set *set);
 
 /* Returns how many different locks the set has. */
 unsigned set_names(const struct lock_set *set);

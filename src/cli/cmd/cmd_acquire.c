@@ -12,13 +12,16 @@
 
 #include "base/clock.h"
 #include "base/duration.h"
+#include "base/json.h"
 #include "base/output.h"
 #include "cli/acquisition.h"
 #include "cli/command.h"
 #include "cli/context.h"
 #include "cli/print.h"
 #include "cli/token_output.h"
+#include "keep/cleanup.h"
 #include "keep/keeper.h"
+#include "keep/turn.h"
 #include "keep/witness.h"
 #include "lock/token.h"
 #include "proc/ancestors.h"
@@ -35,7 +38,8 @@ struct acquire {
  * this very command asks for both on stdout. */
 static struct event_log events_of(const struct acquire *a, const struct messages *messages) {
     struct event_log log = context_events(&a->ctx, messages);
-    bool prints = a->output.form == FORM_FILE ? a->ctx.options->value[OPT_SLOTS] != NULL
+    const char *const *given = a->ctx.options->value;
+    bool prints = a->output.form == FORM_FILE ? given[OPT_SLOTS] || given[OPT_ANY]
                                               : a->output.form != FORM_GITHUB;
 
     log.stdout_taken = a->output.form == FORM_SHELL || (prints && !a->ctx.options->value[OPT_LOG]);
@@ -67,16 +71,52 @@ static enum outcome tell_slot(const struct acquire *a, struct error *why) {
                            strerror(errno));
 }
 
+/* Later commands need the NAME that --any has chosen. */
+static enum outcome tell_name(const struct acquire *a, struct error *why) {
+    struct print print;
+
+    if (!a->ctx.options->value[OPT_ANY])
+        return DONE;
+    if (a->output.form == FORM_TOKEN)
+        message_warning(&a->ctx.messages,
+                        "--any has taken this lock, but stdout has only the token: "
+                        "use --token-file or --format, which print the name");
+    if (a->output.form != FORM_FILE)
+        return DONE;
+    print_begin(&print);
+    if (print.to && a->ctx.messages.json) {
+        fputs("{\"name\":", print.to);
+        json_string(print.to, a->ctx.name);
+        fputs("}\n", print.to);
+    } else if (print.to) {
+        fprintf(print.to, "%s\n", a->ctx.name);
+    }
+    return print_end(&print, a->ctx.found, why);
+}
+
+/* Makes the draft of the token file, or tries the other output. */
+static enum outcome prepare_output(struct acquire *a, struct error *why) {
+    token_output_end(&a->output);
+    return token_output_prepare(&a->output, &a->ctx, a->acquisition.terms.ttl_ms, a->ctx.found,
+                                why);
+}
+
 /* Hands the lock over: the token to the caller and, with --keep-alive, the lease to the keeper. */
 static enum outcome hand_over(struct acquire *a, struct error *why) {
     struct lock *lock = a->acquisition.lock;
-    enum outcome outcome = start_keeper(a, why);
+    enum outcome outcome = DONE;
 
+    if (lock != &a->acquisition.set.all->lock) /* the draft names the first lock of --any */
+        outcome = prepare_output(a, why);
+    if (outcome == DONE)
+        outcome = start_keeper(a, why);
     if (outcome != DONE)
         return outcome;
     outcome = token_output_give(&a->output, &a->ctx, lock, why);
     if (outcome == DONE)
         outcome = tell_slot(a, why);
+    if (outcome == DONE)
+        outcome = tell_name(a, why);
     if (outcome != DONE)
         return outcome;
     /* The token file may have been in use, or the pipe full. */
@@ -137,8 +177,41 @@ static void note_old_token(struct acquire *a) {
         *token = '\0';
 }
 
+/* With --any, the old token file may be for another lock of the list than the new one, and then it
+ * would never be replaced. So this removes it, unless its token still holds that lock. */
+static enum outcome clear_old_file(struct acquire *a, struct error *why) {
+    const char *file = a->ctx.options->value[OPT_TOKEN_FILE];
+    const struct lock_set *set = &a->acquisition.set;
+    struct tokenfile old;
+    const struct request peek = {.kind = ASK_PEEK, .token = old.token};
+    struct answer answer;
+
+    if (!file || set->count == 1 || !tokenfile_peek_all(file, NULL, &old) || old.bare ||
+        strcmp(old.prefix, a->ctx.prefix) != 0)
+        return DONE;
+    for (unsigned i = 0; i < set->count; i++) {
+        const struct lock *lock = &set->members[i].lock;
+        enum outcome outcome;
+
+        if (strcmp(lock->name, old.name) != 0)
+            continue;
+        outcome = turn_ask(lock->at, &a->ctx.loop, &peek, connect_deadline_ms(&a->ctx.connect),
+                           &answer, why);
+        if (outcome == DONE)
+            return error_set(why, FAILED, EXIT_DATA,
+                             "the token in '%s' still holds %s: release that, or name another file",
+                             file, old.name);
+        if (outcome != LOST)
+            return outcome;
+        tokenfile_forget(file, old.token);
+    }
+    return DONE;
+}
+
 /* Does everything that can fail before the store is asked. */
 static enum outcome prepare(struct acquire *a, struct error *why) {
+    enum outcome outcome;
+
     a->keeper.options = a->ctx.options;
     a->keeper.connect = &a->ctx.connect;
     a->keeper.loop = &a->ctx.loop;
@@ -153,12 +226,15 @@ static enum outcome prepare(struct acquire *a, struct error *why) {
         acquisition_bind(&a->acquisition, &a->ctx, why) != DONE ||
         acquisition_take_signals(&a->acquisition, &a->ctx, why) != DONE)
         return FAILED;
+    outcome = clear_old_file(a, why);
+    if (outcome != DONE)
+        return outcome;
     note_old_token(a);
     /* The draft of a token file outlives us, so its owner can use the lock, or release it. */
-    if (a->acquisition.terms.ttl_ms == TTL_NONE && (a->output.form != FORM_FILE || a->keeper.asked))
-        witness_start(&a->witness, a->acquisition.lock, &a->keeper, &a->ctx.messages);
-    return token_output_prepare(&a->output, &a->ctx, a->acquisition.terms.ttl_ms, a->ctx.found,
-                                why);
+    if (a->acquisition.terms.ttl_ms == TTL_NONE &&
+        (a->output.form != FORM_FILE || a->keeper.asked || a->acquisition.set.count > 1))
+        witness_start(&a->witness, &a->acquisition.set, &a->keeper, &a->ctx.messages);
+    return prepare_output(a, why);
 }
 
 static enum outcome acquire(struct acquire *a, struct error *why) {
@@ -168,7 +244,9 @@ static enum outcome acquire(struct acquire *a, struct error *why) {
     if (outcome != DONE)
         return outcome;
     outcome = acquisition_acquire(&a->acquisition, &a->ctx, why);
-    if (seen->holding <= 1 && !seen->declined.why) /* else it does not name all who hold the lock */
+    cleanup_spares(&a->acquisition.set, &a->ctx.loop, &a->ctx.connect, &a->ctx.messages);
+    if (seen->holding <= 1 && !seen->declined.why &&
+        a->acquisition.set.all_count == 1) /* else it does not name all who hold the lock */
         token_output_clear(&a->output, seen->holder);
     if (outcome == HELD && a->acquisition.terms.limit > 1 && seen->share_limit > 1 &&
         *seen->holder && strcmp(seen->holder, a->ctx.shell.old_token) == 0)

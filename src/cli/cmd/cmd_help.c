@@ -52,6 +52,9 @@ static const struct {
     {OPT_JSON, FOR_SESSION, "write each answer and event as JSON"},
     {OPT_SLOTS, FOR_ACQUIRE,
      "take one of N slots (a semaphore); --format and --token-file print the slot number"},
+    {OPT_ANY, FOR_ACQUIRE,
+     "instead of NAME, take any one of up to 32 locks, as in a,b,c; --format and --token-file "
+     "print which"},
     {OPT_TOKEN, FOR_ACQUIRE | FOR_RUN,
      "use this token instead of a new one; ps shows it to every user, so prefer --token-env"},
     {OPT_TOKEN, FOR_ALL,
@@ -137,7 +140,7 @@ static const struct {
 } run_groups[] = {
     {"To acquire the lock",
      {OPT_COMMAND, OPT_NONBLOCK, OPT_WAIT, OPT_TTL, OPT_CONFLICT, OPT_NOTE, OPT_REENTER, OPT_SLOTS,
-      OPT_TAKE, OPT_SHARED, OPT_LOCK, OPTIONS}},
+      OPT_TAKE, OPT_SHARED, OPT_LOCK, OPT_ANY, OPTIONS}},
     {"For jobs",
      {OPT_ONCE, OPT_HOLD_FOR, OPT_PAUSE_ON_FAILURE, OPT_LATEST, OPT_SERIAL, OPT_PREEMPT, OPTIONS}},
     {"To supervise the command",
@@ -293,7 +296,7 @@ static void put_formats(FILE *to) {
           "  --format dotenv  the variables as KEY=value lines\n"
           "\n"
           "With --slots, VLOCK_SLOT is set too, and --token-file\n"
-          "prints the slot number.\n"
+          "prints the slot number. With --any it prints the name.\n"
           "\n"
           "Read --format shell in two steps, to keep the exit status:\n"
           "  lock=$(vlock acquire --format shell x) && eval \"$lock\"\n"

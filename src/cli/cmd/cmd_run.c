@@ -313,7 +313,7 @@ static enum outcome start_now(struct run *run, struct error *why) {
     const struct context *ctx = &run->ctx;
     enum outcome outcome;
 
-    if (command_env_grant(&run->acq.set, ctx->options->lock_count > 0, run->borrowed,
+    if (command_env_grant(&run->acq.set, ctx->options->value[OPT_LOCK] != NULL, run->borrowed,
                           run->acq.lent_slots, why) != DONE ||
         loop_take_signals(&run->ctx.loop, supervise_on_signal, s, why) != DONE)
         return FAILED;
@@ -541,6 +541,7 @@ static int guard_work_of(struct guard *guard, void *arg) {
         outcome = start(run, guard, &why);
     if (outcome != DONE) {
         status = acquisition_status(&run->acq, &run->ctx, outcome, &why);
+        cleanup_spares(&run->acq.set, &run->ctx.loop, &run->ctx.connect, &run->ctx.messages);
         guard_told(guard)->signo = outcome == STOPPED ? run->acq.interrupt.signo : 0;
         log_end(run, acquisition_outcome(&run->acq, outcome, status), status);
         return status;
@@ -551,6 +552,8 @@ static int guard_work_of(struct guard *guard, void *arg) {
     settle(run, guard);
     status = finish(run, guard);
     failure_tell(&run->failure, &run->ctx.messages, run->acq.set.members);
+    guard_due(guard, clock_after(connect_deadline_ms(&run->ctx.connect), LATE_MS));
+    cleanup_spares(&run->acq.set, &run->ctx.loop, &run->ctx.connect, &run->ctx.messages);
     step_end(&run->supervised.step);
     log_end(run, run->lost ? "lost" : supervised_outcome(&run->supervised), status);
     return status;
