@@ -88,7 +88,7 @@ fence_of() { "$VLOCK_BIN" status --json "$1" | jq '.fence // .last_run.fence'; }
     is_free "$B"
 }
 
-@test "a restart of the server makes a waiting run begin again, and stops a running one" {
+@test "a run keeps its locks through a restart of the server, while it waits and while it runs" {
     [ "$STORE" = valkey ] || skip 'for one server'
     own_server
     name_three
@@ -98,15 +98,17 @@ fence_of() { "$VLOCK_BIN" status --json "$1" | jq '.fence // .last_run.fence'; }
     before=$(fence_of "$A")
     stop_server
     start_again
-    until_true 30 has err.R 'begin again'
+    for name in "$A" "$B"; do until_true 30 is_held "$name"; done
     gives 0 release --token "$TOKEN" "$C"
     gets_in R
     for name in "$A" "$B" "$C"; do held_by "$name" "$(variable R VLOCK_TOKEN)"; done
-    (($(fence_of "$A") > before))
+    (($(fence_of "$A") == before))
+    not has err.R 'begin again'
     rm "${SOCK%/*}/dump.rdb"
     stop_server
     start_again
-    goes 79 R
+    for name in "$A" "$B" "$C"; do until_true 30 held_by "$name" "$(variable R VLOCK_TOKEN)"; done
+    leave R
     all_free
 }
 

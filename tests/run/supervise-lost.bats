@@ -131,12 +131,16 @@ renewed() { (($(cli pttl "$K") > 500000)); }
 }
 
 # bats test_tags=asan
-@test "a server that comes back empty: the lock is lost" {
+@test "a server that comes back empty, and gives the lock to another client first: the lock is lost" {
     on_server || skip 'there is no server'
     own_server
     grow -t 10m --kill-after 200ms -- session deaf
+    guard=$(pgrep -P "$FRONT" -x lock-guard)
+    freeze "$guard"
     stop_server
     start_again
+    set_key "$K" another 600000
+    kill -CONT "$guard"
     ends 79 "$FRONT"
     nothing_left
 }

@@ -489,7 +489,10 @@ is_queued() { shows "$1" "^$2\$" zcard "{$K}:vlock:queue"; }
     kill -KILL "$WATCHER"
     until_true 30 is_over "$WATCHER"
     start_watcher 127.0.0.1 "$S" "sentinel monitor locks 127.0.0.1 $PORT 1"
-    ends 79 "$holder"
+    until_true 30 shows "$PORT" 1 exists "$K" # it has reclaimed its lock there
+    kill "$holder"
+    ends 143 "$holder"
+    shows "$PORT" 0 exists "$K"
 }
 
 # --- a server that has only stalled ----------------------------------------------------------
