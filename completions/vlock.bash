@@ -51,7 +51,7 @@ _vlock() {
     for ((i = 1; i <= last; i++)); do _vlock_unquote "${words[i]}"; words[i]=$word; done
     for ((i = 1; i < last && !from; i++)); do
         case ${words[i]} in
-        --wait|--ttl|--slots|--take|--lock|--command|--serial|--once|--token|--token-env|--token-file|--format|--note|--conflict-exit-code|--signal|--kill-after|--max-runtime|--hold-for|--on-lost|--keep-alive|--late|--sort|--for|--fence|--grace|--url|--prefix|--user|--password-file|--sentinel-user|--sentinel-password-file|--min-replicas|--restart-grace|--map-address|--cacert|--cert|--key|--sni|--connect-timeout|--reply-timeout|--config|--profile|--check|--log) ((++i)) ;;
+        --wait|--ttl|--slots|--take|--lock|--any|--command|--serial|--once|--token|--token-env|--token-file|--format|--note|--conflict-exit-code|--signal|--kill-after|--max-runtime|--hold-for|--pause-on-failure|--on-lost|--keep-alive|--late|--sort|--for|--fence|--grace|--url|--prefix|--user|--password-file|--sentinel-user|--sentinel-password-file|--min-replicas|--restart-grace|--map-address|--cacert|--cert|--key|--sni|--connect-timeout|--reply-timeout|--config|--profile|--check|--log) ((++i)) ;;
         --) if [[ $command == run ]]; then from=$((i + 1)); else ended=1; fi ;;
         -*) [[ ${words[i]} =~ $letters ]] && ((++i)) ;;
         *)
@@ -84,6 +84,7 @@ _vlock() {
     -t|--ttl) return ;;
     --slots) return ;;
     --take) return ;;
+    --any) return ;;
     -c|--command) return ;;
     --serial) return ;;
     --once) mapfile -t COMPREPLY < <(compgen -W 'hour day week month' -- "$cur"); return ;;
@@ -97,6 +98,7 @@ _vlock() {
     --kill-after) return ;;
     --max-runtime) return ;;
     --hold-for) return ;;
+    --pause-on-failure) return ;;
     --on-lost) mapfile -t COMPREPLY < <(compgen -W 'stop warn exec:' -- "$cur"); return ;;
     --keep-alive) return ;;
     --late) return ;;
@@ -138,13 +140,13 @@ _vlock() {
     fi
     [[ $command == crontab && $cur != -* ]] && { compopt -o default 2>/dev/null; return; }
     case $command in
-    acquire) word=' --nonblock --wait --ttl --shared --slots --latest --serial --token --token-env --token-file --format --note --conflict-exit-code --keep-alive --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
+    acquire) word=' --nonblock --wait --ttl --shared --slots --any --latest --serial --token --token-env --token-file --format --note --conflict-exit-code --keep-alive --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
     release) word=' --token --token-file --if-held --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
     extend) word=' --token --token-file --replace --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     reacquire) word=' --ttl --token --token-file --recover --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     owned) word=' --token --token-file --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     locked) word=' --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
-    run) word=' --nonblock --wait --ttl --shared --slots --take --lock --command --latest --serial --preempt --once --token --token-env --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --leave-children --wait-children --reenter --on-lost --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
+    run) word=' --nonblock --wait --ttl --shared --slots --take --lock --any --command --latest --serial --preempt --once --token --token-env --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --pause-on-failure --leave-children --wait-children --reenter --on-lost --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
     status) word=' --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     list) word=' --all --runs --late --sort --json --names --openmetrics --foreign --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     wait) word=' --nonblock --wait --conflict-exit-code --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;

@@ -8,7 +8,7 @@ function __vlock_where
     set -l i 2
     while test $i -le (count $words)
         switch $words[$i]
-            case --wait --ttl --slots --take --lock --command --serial --once --token --token-env --token-file --format --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --on-lost --keep-alive --late --sort --for --fence --grace --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --connect-timeout --reply-timeout --config --profile --check --log
+            case --wait --ttl --slots --take --lock --any --command --serial --once --token --token-env --token-file --format --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --pause-on-failure --on-lost --keep-alive --late --sort --for --fence --grace --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --connect-timeout --reply-timeout --config --profile --check --log
                 set i (math $i + 1)
             case --
                 test "$command" = run; and set command run:
@@ -99,9 +99,10 @@ complete -c vlock -n '__vlock_is acquire run wait pause' -s n -l nonblock -d 'do
 complete -c vlock -n '__vlock_is acquire run wait stop pause' -s w -l wait -x -d 'wait at most DUR, including the time to connect (default: forever); none undoes VLOCK_WAIT'
 complete -c vlock -n '__vlock_is acquire reacquire run session doctor' -s t -l ttl -x -d 'the lock\'s time to live: a DUR, or none (default 60s; reacquire: a DUR, by default from the token file)'
 complete -c vlock -n '__vlock_is acquire run' -s s -l shared -d 'take a shared (read) lock, which any number of clients can hold together'
-complete -c vlock -n '__vlock_is acquire run' -l slots -x -d 'take one of N slots (a semaphore); VLOCK_SLOT is the slot number, 1 to N'
+complete -c vlock -n '__vlock_is acquire run' -l slots -x -d 'take one of N slots (a semaphore); VLOCK_SLOT is the slot, 1 to N, and VLOCK_SLOT_INDEX the same from 0'
 complete -c vlock -n '__vlock_is run' -l take -x -d 'with --slots: take K slots, all or none; VLOCK_SLOT lists them, as in 1,3'
 complete -c vlock -n '__vlock_is run' -s l -l lock -x -a '(__vlock_names)' -d 'also take this lock; repeat for up to 32 locks, and write -- before CMD'
+complete -c vlock -n '__vlock_is acquire run' -l any -x -d 'instead of NAME, take any one of up to 32 locks, as in a,b,c; VLOCK_NAME says which'
 complete -c vlock -n '__vlock_is run' -s c -l command -x -d 'instead of CMD, give TEXT to $SHELL -c (default /bin/sh); may follow NAME'
 complete -c vlock -n '__vlock_is acquire run' -l latest -d 'keep only the newest waiter that has this option; older ones exit 75'
 complete -c vlock -n '__vlock_is acquire run' -l serial -x -d 'like --latest, by build number: exit 75 if a higher N is waiting or has had the lock'
@@ -120,6 +121,7 @@ complete -c vlock -n '__vlock_is run' -l signal -x -a 'TERM INT HUP QUIT USR1 US
 complete -c vlock -n '__vlock_is run doctor' -l kill-after -x -d 'the time from the stop signal to KILL (default: a sixth of the TTL, at most 5s)'
 complete -c vlock -n '__vlock_is run' -l max-runtime -x -d 'stop CMD after DUR, and exit 124'
 complete -c vlock -n '__vlock_is run' -l hold-for -x -d 'keep the lock until DUR after it was acquired, even if CMD ends sooner'
+complete -c vlock -n '__vlock_is run' -l pause-on-failure -x -d 'if CMD fails or is stopped, keep the lock as a pause for DUR, or until vlock resume'
 complete -c vlock -n '__vlock_is run' -l leave-children -d 'do not stop what CMD leaves running in the background'
 complete -c vlock -n '__vlock_is run' -l wait-children -d 'hold the lock until all processes that CMD started have ended'
 complete -c vlock -n '__vlock_is run' -l reenter -d 'reentrant: if this shell or an enclosing run holds the lock, run CMD under it'

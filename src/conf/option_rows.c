@@ -27,7 +27,8 @@ const struct option_row option_rows[OPTIONS] = {
     [OPT_SHARED] = {'s', "shared", NULL, NULL, NULL, TAKE | LINE_ACQUIRE,
                     "take a shared (read) lock, which any number of clients can hold together"},
     [OPT_SLOTS] = {0, "slots", "N", NULL, NULL, TAKE | LINE_ACQUIRE,
-                   "take one of N slots (a semaphore); VLOCK_SLOT is the slot number, 1 to N"},
+                   "take one of N slots (a semaphore); VLOCK_SLOT is the slot, 1 to N, and "
+                   "VLOCK_SLOT_INDEX the same from 0"},
     [OPT_TAKE] = {0, "take", "K", NULL, NULL, FOR_RUN,
                   "with --slots: take K slots, all or none; VLOCK_SLOT lists them, as in 1,3"},
     [OPT_LOCK] = {'l', "lock", "NAME", NULL, NULL, FOR_RUN,

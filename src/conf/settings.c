@@ -384,9 +384,9 @@ enum outcome settings_check_environment(struct error *why) {
 }
 
 const char *settings_meant_variable(const char *entry) {
-    static const char *const others[] = {"VLOCK_NAME",  "VLOCK_FENCE", "VLOCK_HELD",
-                                         "VLOCK_LOST",  "VLOCK_PID",   "VLOCK_SLOT",
-                                         "VLOCK_SLOTS", "VLOCK_FENCES"};
+    static const char *const others[] = {"VLOCK_NAME",  "VLOCK_FENCE",  "VLOCK_HELD",
+                                         "VLOCK_LOST",  "VLOCK_PID",    "VLOCK_SLOT",
+                                         "VLOCK_SLOTS", "VLOCK_FENCES", "VLOCK_SLOT_INDEX"};
     enum { OTHERS = sizeof others / sizeof *others, PREFIX = sizeof "VLOCK_" - 1 };
     struct nearest nearest = {.typed = NULL};
     size_t length = strcspn(entry, "=");

@@ -174,16 +174,31 @@ static bool set_number(const char *variable, uint64_t value) {
     return set(variable, number);
 }
 
+/* Sets VLOCK_SLOT to `slots`, as in "1,3", and VLOCK_SLOT_INDEX to the same counted from 0. */
+static bool set_slot_variables(const char *slots) {
+    char indexes[SET_SLOTS_BYTES] = "", *end = NULL;
+
+    for (const char *at = slots; *at; at = end + (*end == ',')) {
+        unsigned long slot = strtoul(at, &end, 10);
+        size_t used = strlen(indexes);
+
+        if (!slot)
+            break;
+        snprintf(indexes + used, sizeof indexes - used, used ? ",%lu" : "%lu", slot - 1);
+    }
+    return set("VLOCK_SLOT", slots) && set("VLOCK_SLOT_INDEX", indexes);
+}
+
 /* A step that reenters a run of --take has only one of its shares, but all of its slots. */
 static bool set_slot(const struct lock_set *locks, bool borrowed, const char *lent_slots) {
     const struct lock *lock = &locks->members->lock;
     char text[SET_SLOTS_BYTES];
 
     if (*lent_slots)
-        return set("VLOCK_SLOT", lent_slots);
+        return set_slot_variables(lent_slots);
     if (borrowed && enclosing_slots(lock->name, lock->slot, text, sizeof text))
-        return set("VLOCK_SLOT", text);
-    return !set_slots(locks, text) || set("VLOCK_SLOT", text);
+        return set_slot_variables(text);
+    return !set_slots(locks, text) || set_slot_variables(text);
 }
 
 /* The last entry of VLOCK_HELD is the one that a step reenters. */

@@ -48,6 +48,7 @@ left_nothing() {
     leave B
     large L 2 --log log
     [ "$(variable L VLOCK_SLOT)" = 2,4 ]
+    [ "$(variable L VLOCK_SLOT_INDEX) $(variable A VLOCK_SLOT_INDEX)" = '1,3 0' ]
     is_so "$K" "[.holders[] | select(.pid == ${WAITER[L]} and .host)] |
         (map(.slot) | sort) == [2, 4] and (map(.fence) | max) == $(variable L VLOCK_FENCE)"
     gives 0 run -q -n -E 0 --slots 4 "$K" -- echo ran
