@@ -48,7 +48,7 @@ answers() {
 # hold_with_waiter: A holds $K on the node $SOURCE. B waits, and its messages go to the file `rung`.
 hold_with_waiter() {
     BELL="0123456789abcdef{$(tag_of "$K")}" SOURCE=$(rig primary "$K")
-    answers '1 * A 2*' "$SOURCE" acquire 5 A a 600000 '' 0 '' 0 '' 0 - 0
+    answers '1 * A 10 * boot *' "$SOURCE" acquire 5 A a 600000 '' 0 '' 0 '' 0 - 0
     : >rung
     setpriv --pdeathsig KILL "$SERVER-cli" -p "$SOURCE" ssubscribe "vlock:bell:$BELL" >rung 2>&1 3>&- &
     LISTENER=$!
