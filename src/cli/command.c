@@ -136,37 +136,71 @@ const struct command *command_find(const char *name) {
     return NULL;
 }
 
-/* Returns the command that other tools, or people, call `word`; NULL if there is none. */
-static const char *synonym(const char *word) {
-    static const struct {
-        const char *word, *command;
-    } synonyms[] = {
-        {"lock", "acquire"},   {"unlock", "release"},     {"exec", "run"},
-        {"do", "run"},         {"with", "run"},           {"info", "status"},
-        {"show", "status"},    {"who", "status"},         {"ls", "list"},
-        {"locks", "list"},     {"force-unlock", "break"}, {"steal", "break"},
-        {"held", "locked"},    {"kill", "stop"},          {"renew", "extend"},
-        {"refresh", "extend"}, {"cancel", "stop"},        {"clear", "forget"},
-        {"cron", "crontab"},   {"disable", "pause"},      {"suspend", "pause"},
-        {"freeze", "pause"},   {"enable", "resume"},      {"unpause", "resume"},
-    };
+#define SEE_STATUS "'vlock status NAME' shows the holder, the waiters and the last run"
+#define NO_CANCEL                                                                               \
+    "to remove a waiter, end its process, which 'vlock status NAME' shows; 'vlock stop' would " \
+    "end the holder, and not a waiter"
+#define NO_REMOVAL                                                                              \
+    "a free lock needs no removal; 'vlock break' takes a lock from its holder, 'vlock resume' " \
+    "ends a pause, and 'vlock forget' lets a job with --once run again"
 
-    for (size_t i = 0; i < sizeof synonyms / sizeof *synonyms; i++)
-        if (strcmp(synonyms[i].word, word) == 0)
-            return synonyms[i].command;
+/* What other tools, or people, call a command. A word that can mean several things has advice. */
+static const struct synonym {
+    const char *words, *command, *advice;
+} synonyms[] = {
+    {" lock ", "acquire", NULL},
+    {" unlock ", "release", NULL},
+    {" exec do with start ", "run", NULL},
+    {" info show who why describe get ", "status", NULL},
+    {" ls locks ps top ", "list", NULL},
+    {" force-unlock steal ", "break", NULL},
+    {" held ", "locked", NULL},
+    {" kill ", "stop", NULL},
+    {" renew refresh ", "extend", NULL},
+    {" cron ", "crontab", NULL},
+    {" disable suspend freeze drain ", "pause", NULL},
+    {" enable unpause ", "resume", NULL},
+    {" logs log history ", NULL,
+     SEE_STATUS ", and 'vlock list --runs' that of each lock; --log FILE records every run"},
+    {" hold ", NULL,
+     "'vlock run' holds a lock for a command, and 'vlock pause' lets nobody have it"},
+    {" cancel abort dequeue ", NULL, NO_CANCEL},
+    {" clear reset remove delete rm ", NULL, NO_REMOVAL},
+};
+
+static const struct synonym *find_synonym(const char *word) {
+    size_t length = strlen(word);
+
+    for (size_t i = 0; i < sizeof synonyms / sizeof *synonyms && length && !strchr(word, ' '); i++)
+        for (const char *at = synonyms[i].words; (at = strstr(at + 1, word)) != NULL;)
+            if (at[-1] == ' ' && at[length] == ' ')
+                return &synonyms[i];
     return NULL;
 }
 
 enum outcome command_unknown(const char *name, struct error *why) {
-    struct nearest nearest = {.typed = name, .length = strlen(name), .best = synonym(name)};
+    enum { HARMFUL = FOR_STOP | FOR_BREAK | FOR_FORGET | FOR_PAUSE | FOR_RESUME };
+    const struct synonym *synonym = find_synonym(name);
+    struct nearest nearest = {.typed = name, .length = strlen(name)};
+    const struct command *meant;
 
     if (text_is_url(name)) /* it may hold a password */
         return error_set(why, FAILED, EXIT_USAGE,
                          "a URL is not a command: use vlock -u URL COMMAND, see 'vlock help'");
-    for (unsigned i = 0; i < command_count && !synonym(name); i++)
+    if (synonym && synonym->advice)
+        return error_set(why, FAILED, EXIT_USAGE, "unknown command '%s': %s", name,
+                         synonym->advice);
+    for (unsigned i = 0; i < command_count; i++)
         nearest_try(&nearest, command_rows[i].name);
-    if (nearest.best)
+    meant = synonym        ? command_find(synonym->command)
+            : nearest.best ? command_find(nearest.best)
+                           : NULL;
+    if (meant && meant->bit & HARMFUL) /* a guess may be wrong */
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "unknown command '%s': did you mean '%s'? That would %s", name,
+                         meant->name, meant->summary);
+    if (meant)
         return error_set(why, FAILED, EXIT_USAGE, "unknown command '%s': did you mean '%s'?", name,
-                         nearest.best);
+                         meant->name);
     return error_set(why, FAILED, EXIT_USAGE, "unknown command '%s': see 'vlock help'", name);
 }

@@ -163,8 +163,8 @@ static void say_local(const struct context *ctx) {
     const char *kind = user_name(user, sizeof user) ? "user " : "";
 
     message_warning(&ctx->messages,
-                    "no server is set: this lock covers only %s%s on this machine (set VLOCK_URL; "
-                    "-u local: if that is meant)",
+                    "no server is set: this lock covers only %s%s on this machine (set url in "
+                    "/etc/vlock/vlock.conf, or VLOCK_URL; -u local: if that is meant)",
                     kind, user);
 }
 

@@ -95,6 +95,12 @@ static const struct {
     {"pause-on-failure", FOR_ACQUIRE,
      "only a run has a result: vlock run --pause-on-failure DUR NAME -- CMD"},
     {"keep-on-failure", FOR_RUN, "use --pause-on-failure DUR"},
+    {"slot", TAKES,
+     "vlock chooses the slot; for a certain device, give each a lock of its own: --any a,b,c "
+     "takes one that is free, and vlock pause takes one out"},
+    {"secure", FOR_STORES, "use -u valkeys://host"},
+    {"server", FOR_STORES, "put the host into the URL: -u valkey://host"},
+    {"skip", TAKES, "to give up if the lock is held: -n"},
     {"min-runtime", FOR_RUN, "to keep the lock for a minimum time: --hold-for DUR"},
     {"l", FOR_CRONTAB, CRONTAB_IS_FILTER},
     {"e", FOR_CRONTAB, CRONTAB_IS_FILTER},

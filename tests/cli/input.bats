@@ -132,7 +132,7 @@ setup_file() { start_store local; }
     name=vlock-test-$$-$RANDOM
     gives 0 run "$name" -- true
     [ "$(grep -c 'no server is set' <<<"$stderr")" -eq 1 ]
-    says VLOCK_URL local:
+    [[ $stderr == */etc/vlock/vlock.conf*VLOCK_URL*local:* ]]
     gives 1 -q locked "$name"
     LOGNAME=mallory gives 1 -q locked "$name"
     says 'no server is set' "this lock covers only user $(id -un) on this machine"
@@ -423,10 +423,29 @@ slip() {
 }
 
 @test "a command that is close to none, or too short to tell, gets no guess" {
-    for word in rn xx uire frobnicate sesame ps; do
+    for word in rn xx uire frobnicate swordfish; do
         slip "unknown command '$word': see 'vlock help'" "$word" "$K"
     done
     slip "unknown command '': see 'vlock help'" ''
+}
+
+@test "no guess leads to harm: it says what that command would do, or which one is for what" {
+    slip "unknown command 'kill': did you mean 'stop'? That would stop a lock's holder, then pass the lock on" kill "$K"
+    while IFS='|' read -r words advice; do
+        for word in $words; do
+            gives 64 "$word" "$K"
+            says "$advice"
+        done
+    done <<'WORDS'
+force-unlock steal brake|'break'? That would take a lock from its holder
+disable suspend|'pause'? That would let nobody have a lock
+cancel|to remove a waiter, end its process
+clear reset|'vlock forget' lets a job with --once run again
+logs history|'vlock status NAME' shows
+WORDS
+    gives 64 acquire --slot 2 "$K"
+    says 'vlock chooses the slot' 'vlock pause'
+    hides 'did you mean'
 }
 
 @test "what others call a command gets vlock's name for it" {
@@ -438,10 +457,8 @@ slip() {
 acquire lock
 release unlock
 run exec do with
-status info show who
-list ls locks
-break force-unlock steal
-stop kill cancel
+status info show who why describe
+list ls locks ps
 extend renew refresh
 WORDS
 }
