@@ -248,6 +248,13 @@ OF_A_SERVER=(server role acl eviction memory persistence replicas clients idle c
     not found restart ok
 }
 
+@test "Redict is called by its name" {
+    start_server redis
+    start_dialect redict
+    examine -u "$DIALECT_URL"
+    found server ok 'Redict 7.3.6'
+}
+
 @test "restart: a young cluster and a young primary behind Sentinels are fit" {
     for topology in sentinel cluster; do
         fit "$topology"

@@ -31,6 +31,7 @@ DIALECTS = {
     "enterprise": {"in_scripts": {"INFO": NOT_IN_SCRIPTS, "SELECT": "ERR DB index is out of range"},
                    "commands": ["CLIENT", "SELECT"]},
     "no-hello": {"commands": ["HELLO"]},
+    "redict": {"info": "redict_version:7.3.6"},
     "no-uptime": {"no_uptime": True},
 }
 
@@ -118,6 +119,9 @@ def wrapped(text):
 
 def translated(words, database):
     name = words[0].upper().decode()
+    if name == "INFO" and "info" in DIALECT:
+        script = f"return '{DIALECT['info']}\\r\\n' .. redis.call('INFO', unpack(ARGV))"
+        return [b"EVAL", script.encode(), b"0", *words[1:]]
     if name in DIALECT.get("commands", ()):
         return [b"SELECT", b"-1"] if name == "SELECT" else [words[0] + b"?"]
     if name == "EVAL" and DIALECT.get("dragonfly") and words[1].startswith(b"#!"):

@@ -96,6 +96,8 @@ static const char *brand(const struct doctor *d, char version[32]) {
         return "Dragonfly";
     if (told_field(d, "valkey_version", version, 32))
         return "Valkey";
+    if (told_field(d, "redict_version", version, 32))
+        return "Redict";
     told_field(d, "redis_version", version, 32);
     return told_field(d, "executable", program, sizeof program) && strstr(program, "keydb")
                ? "KeyDB"
@@ -117,7 +119,8 @@ static void check_version(struct doctor *d, enum server_role role) {
     const char *name = brand(d, version);
     long long up_s = told_number(d, "uptime_in_seconds");
     long major = strtol(version, &rest, 10), minor = *rest == '.' ? strtol(rest + 1, NULL, 10) : 0;
-    bool known = strcmp(name, "Valkey") == 0 || strcmp(name, "Redis") == 0;
+    bool known =
+        strcmp(name, "Valkey") == 0 || strcmp(name, "Redis") == 0 || strcmp(name, "Redict") == 0;
 
     if (!*version) {
         told_skip_field(d, CHECK_SERVER, "the version");
