@@ -21,7 +21,7 @@ jobs:
     steps:
       # Without git, the next step would fetch a tarball.
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # the tests build the releases from the history
           persist-credentials: false
