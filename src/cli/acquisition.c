@@ -14,7 +14,6 @@
 #include "lock/enclosing.h"
 #include "lock/history.h"
 #include "lock/holder.h"
-#include "lock/pause.h"
 
 enum outcome acquisition_take_signals(struct acquisition *acq, struct context *ctx,
                                       struct error *why) {
@@ -263,9 +262,7 @@ static enum outcome advise(const struct acquisition *acq, const struct context *
     if (holder_is_blocked(&acq->holder, acq->lock->limit) && !acq->holder.grace.is_of_start)
         return error_set(why, HELD, EXIT_BUSY, "%s: if that holder has ended, see 'vlock break'",
                          before.text);
-    if (pause_read(acq->holder.holder, NULL))
-        return error_set(why, HELD, EXIT_BUSY, "%s: 'vlock resume' ends a pause", before.text);
-    context_explain_held(ctx, acq->wait_ms, before.text, why);
+    context_explain_held(ctx, acq->wait_ms, &acq->holder, before.text, why);
     before = *why;
     if (acq->wait_ms && advise_nested(acq, ctx, advice))
         error_set(why, HELD, EXIT_BUSY, "%s; %s", before.text, advice);

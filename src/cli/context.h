@@ -24,6 +24,7 @@
 #include "conf/settings.h"
 #include "keep/event_log.h"
 #include "lock/enclosing.h"
+#include "lock/holder.h"
 #include "proc/child.h"
 #include "store/store.h"
 #include "tokenfile/tokenfile.h"
@@ -112,9 +113,14 @@ enum outcome context_ask(struct context *ctx, const struct request *request, str
                          struct error *why);
 
 /* Returns HELD/75: the lock is held after a wait of `wait_ms`. The message is the holder phrase
- * `holder`, followed by how to wait, unless -E says that the caller expects this. */
-enum outcome context_explain_held(const struct context *ctx, int64_t wait_ms, const char *holder,
-                                  struct error *why);
+ * `holder` of the answer `held`, followed by what to do, unless -E says that the caller expects
+ * this. */
+enum outcome context_explain_held(const struct context *ctx, int64_t wait_ms,
+                                  const struct answer *held, const char *holder, struct error *why);
+
+/* Writes why ctx->token does not hold the lock, as the answer `lost` says. Once a stop or a break
+ * is over, only the last result tells of it, so this may ask the store again. */
+void context_describe_loss(struct context *ctx, const struct answer *lost, char text[HOLDER_BYTES]);
 
 /* Prints the message of `why` for a command that will exit with `status` because the lock is held.
  * `holder` is the answer that tells who holds the lock; it is empty if there was none. */

@@ -8,19 +8,28 @@
 #include "cli/context_internal.h"
 #include "conf/settings.h"
 #include "conf/stray.h"
+#include "keep/turn.h"
 #include "lock/holder.h"
+#include "lock/pause.h"
 #include "lock/report.h"
 #include "lock/token.h"
 
 enum { HINT_BYTES = 512 };
 
-enum outcome context_explain_held(const struct context *ctx, int64_t wait_ms, const char *holder,
+enum outcome context_explain_held(const struct context *ctx, int64_t wait_ms,
+                                  const struct answer *held, const char *holder,
                                   struct error *why) {
     char span[DURATION_TEXT_BYTES];
 
+    if (pause_read(held->holder, NULL))
+        return error_set(why, HELD, EXIT_BUSY, "%s: 'vlock resume' ends a pause", holder);
     if (ctx->options->value[OPT_CONFLICT])
         return error_set(why, HELD, EXIT_BUSY, "%s", holder);
     duration_format(span, wait_ms);
+    if (held->ttl_ms == TTL_NONE) /* no wait is sure to end */
+        return error_set(why, HELD, EXIT_BUSY,
+                         "%s: %s%s%sif that holder has ended, see 'vlock break'", holder,
+                         wait_ms ? "gave up after " : "", wait_ms ? span : "", wait_ms ? ": " : "");
     if (wait_ms)
         return error_set(why, HELD, EXIT_BUSY, "%s: gave up after %s: wait longer with -w", holder,
                          span);
@@ -28,6 +37,33 @@ enum outcome context_explain_held(const struct context *ctx, int64_t wait_ms, co
         return error_set(why, HELD, EXIT_BUSY, "%s: leave out -n to wait, or use -w DUR instead",
                          holder);
     return error_set(why, HELD, EXIT_BUSY, "%s: use -w DUR to wait", holder);
+}
+
+/* Returns true if the last result is that our token's grant was stopped or broken. */
+static bool was_taken(const struct context *ctx, const struct history *history) {
+    struct token_holder own, last;
+
+    return history->has_run && *history->last.by && token_read(ctx->token, &own) &&
+           token_read(history->last.who, &last) && own.made_ms == last.made_ms &&
+           own.pid == last.pid && strcmp(own.host, last.host) == 0;
+}
+
+void context_describe_loss(struct context *ctx, const struct answer *lost,
+                           char text[HOLDER_BYTES]) {
+    struct history history;
+    const struct request peek = {.kind = ASK_PEEK, .history = &history};
+    struct answer now;
+    struct error why;
+    size_t length;
+
+    holder_describe_instead(text, HOLDER_BYTES, lost, ctx->address.kind != ADDRESS_LOCAL);
+    if (lost->fate || ctx->options->value[OPT_IF_HELD] ||
+        turn_ask(ctx->at, &ctx->loop, &peek, connect_deadline_ms(&ctx->connect), &now, &why) !=
+            DONE ||
+        !was_taken(ctx, &history))
+        return;
+    length = (size_t)(stpcpy(text, "'vlock stop' or 'vlock break' has taken the lock, by ") - text);
+    holder_name(text + length, HOLDER_BYTES - length, history.last.by);
 }
 
 void context_say_held(const struct context *ctx, int status, const struct answer *holder,

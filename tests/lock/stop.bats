@@ -241,6 +241,41 @@ stop_until_lapse() {
     done
 }
 
+@test "the stop of a frozen run names no end of its overdue lease" {
+    [ "$(store_of_this_file)" = local ] || skip 'on a server the lock ends with the lease'
+    stubborn -t 1h --token mine
+    guard=$(pgrep -P "$HOLDER" lock-guard)
+    freeze "$guard"
+    gives 0 extend --replace --token mine "$K" 50ms
+    until_true 20 status_is .overdue
+    gives 75 stop --yes -w 0 "$K"
+    says 'its lease is overdue'
+    hides 'ends in'
+    : >end
+    kill -CONT "$guard"
+    ends 79 "$HOLDER"
+}
+
+@test "after a stop or a break is over, a command with the old token still names that cause" {
+    take -t 1h "$K"
+    gives 75 stop --yes -w 0 --note 'it hangs' "$K"
+    gives 0 break --yes "$K"
+    for command in release reacquire; do
+        gives 79 $command --token "$TOKEN" "$K"
+        says "'vlock stop' or 'vlock break' has taken the lock" '(it hangs)'
+        hides expired
+    done
+}
+
+@test "nobody is told to wait longer for a lock that never expires" {
+    take -t none "$K"
+    for command in acquire wait; do
+        waits_out 75 $command "$K"
+        says 'gave up after' 'vlock break'
+        hides ' -w'
+    done
+}
+
 @test "with a frozen run in one slot, a time left is shown only to those for whom it is true" {
     [ "$(store_of_this_file)" = local ] || skip 'on a server the share ends with the lease'
     stubborn --slots 2 -t 2h

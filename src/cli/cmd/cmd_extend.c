@@ -28,7 +28,7 @@ static enum outcome ask_to_extend(struct context *ctx, int64_t ms, struct error 
     }
     if (outcome != LOST)
         return outcome;
-    holder_describe_instead(holder, sizeof holder, &answer, ctx->address.kind != ADDRESS_LOCAL);
+    context_describe_loss(ctx, &answer, holder);
     return error_set(why, LOST, EXIT_NOT_OWNED, "not owned, nothing extended: %s", holder);
 }
 

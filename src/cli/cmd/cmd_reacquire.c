@@ -46,7 +46,7 @@ static enum outcome explain_endless(struct context *ctx, struct error *why) {
     char holder[HOLDER_BYTES];
 
     if (outcome == LOST) {
-        holder_describe_instead(holder, sizeof holder, &answer, ctx->address.kind != ADDRESS_LOCAL);
+        context_describe_loss(ctx, &answer, holder);
         return error_set(why, LOST, EXIT_NOT_OWNED, "not owned, nothing reset: %s", holder);
     }
     if (outcome != DONE)
@@ -97,7 +97,7 @@ static enum outcome ask_to_reset(struct context *ctx, struct full_ttl ttl, struc
     if (*reason)
         holder_describe(holder, sizeof holder, &answer);
     else
-        holder_describe_instead(holder, sizeof holder, &answer, ctx->address.kind != ADDRESS_LOCAL);
+        context_describe_loss(ctx, &answer, holder);
     return error_set(why, LOST, EXIT_NOT_OWNED, "not owned, nothing reset: %s%s", holder, reason);
 }
 

@@ -69,7 +69,7 @@ static enum outcome release(struct context *ctx, bool if_held, struct error *why
         message_event(&ctx->messages, "released");
     if (outcome != LOST)
         return outcome;
-    holder_describe_instead(holder, sizeof holder, &answer, ctx->address.kind != ADDRESS_LOCAL);
+    context_describe_loss(ctx, &answer, holder);
     return error_set(why, LOST, EXIT_NOT_OWNED, "not owned%s: %s",
                      answer.fate == FATE_STOPPED ? "" : ", nothing released", holder);
 }

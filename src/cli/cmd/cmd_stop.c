@@ -34,11 +34,17 @@ static void describe_marker(char text[HOLDER_BYTES], const struct eviction *e,
                  "the lock stays held until %s releases it, and never expires: if that holder is "
                  "dead, use 'vlock break'",
                  who);
+    else if (holder_is_overdue(marker))
+        snprintf(text, HOLDER_BYTES,
+                 "the lock stays held until %s has stopped, however long that takes: its lease is "
+                 "overdue; if its vlock run, session or keeper is frozen, continue or kill that "
+                 "process and its children",
+                 who);
     else if (marker->lives)
         snprintf(text, HOLDER_BYTES,
                  "the lock stays held until %s has stopped, however long that takes; if that is a "
                  "script with --keep-alive, at most until the lease ends in %s; if its vlock run, "
-                 "session or keeper is frozen, resume or kill that process and its children",
+                 "session or keeper is frozen, continue or kill that process and its children",
                  who, span);
     else
         snprintf(

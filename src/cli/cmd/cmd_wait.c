@@ -35,7 +35,7 @@ static enum outcome explain(struct wait *w, struct error *why) {
     w->held_around = deadlock != NULL;
     if (deadlock)
         return error_set(why, HELD, EXIT_BUSY, "%s: %s", holder, deadlock);
-    return context_explain_held(&w->ctx, w->wait_ms, holder, why);
+    return context_explain_held(&w->ctx, w->wait_ms, &w->holder, holder, why);
 }
 
 /* An answer names only one of several holders. If a command or the shell around us is one of them,
