@@ -91,9 +91,10 @@ const struct option_row option_rows[OPTIONS] = {
     [OPT_REENTER] =
         {0, "reenter", NULL, NULL, NULL, FOR_RUN,
          "reentrant: if this shell or an enclosing run holds the lock, run CMD under it"},
-    [OPT_ON_LOST] = {0, "on-lost", "WHAT", NULL, "stop warn exec:", FOR_RUN,
-                     "if the lock is lost: stop (stop CMD, the default), warn (let it run), or "
-                     "exec:COMMAND (stop CMD and run COMMAND)"},
+    [OPT_ON_LOST] =
+        {0, "on-lost", "WHAT", NULL, "stop stop-if-taken warn exec:", FOR_RUN,
+         "if the lock is lost: stop (stop CMD, the default), stop-if-taken (but not for a "
+         "fault of the store), warn (let it run), or exec:COMMAND (stop CMD and run COMMAND)"},
     [OPT_KEEP_ALIVE] = {0, "keep-alive", "PID", NULL, NULL, FOR_ACQUIRE | FOR_SESSION,
                         "release everything when process PID ends; acquire: renew the lock in the "
                         "background until then"},

@@ -89,6 +89,8 @@ static enum outcome settle_on_lost(struct run_options *options, const char *valu
                                    struct error *why) {
     if (!value || strcmp(value, "stop") == 0) {
         options->on_lost = LOST_STOP;
+    } else if (strcmp(value, "stop-if-taken") == 0) {
+        options->on_lost = LOST_STOP_IF_TAKEN;
     } else if (strcmp(value, "warn") == 0) {
         options->on_lost = LOST_WARN;
     } else if (text_begins(value, "exec:")) {
@@ -99,7 +101,8 @@ static enum outcome settle_on_lost(struct run_options *options, const char *valu
                              "no command in --on-lost=exec: write --on-lost=exec:CMD");
     } else {
         return error_set(why, FAILED, EXIT_USAGE,
-                         "bad value '%s' in --on-lost: use stop, warn or exec:CMD", value);
+                         "bad value '%s' in --on-lost: use stop, stop-if-taken, warn or exec:CMD",
+                         value);
     }
     return DONE;
 }

@@ -9,11 +9,12 @@
 #include "base/outcome.h"
 #include "conf/options.h"
 
-/* --on-lost: what happens when the lock is lost. vlock exits with 79 in all three cases. */
+/* --on-lost: what happens when the lock is lost. vlock exits with 79 in all cases. */
 enum on_lost {
-    LOST_STOP, /* the command is stopped */
-    LOST_WARN, /* the command goes on, and vlock warns */
-    LOST_EXEC  /* the command is stopped, and `hook` runs beside that */
+    LOST_STOP,          /* the command is stopped */
+    LOST_STOP_IF_TAKEN, /* as LOST_STOP if somebody has taken the lock; else as LOST_WARN */
+    LOST_WARN,          /* the command goes on, and vlock warns */
+    LOST_EXEC           /* the command is stopped, and `hook` runs beside that */
 };
 
 struct run_options {

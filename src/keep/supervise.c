@@ -76,10 +76,16 @@ static bool lease_runs(const struct supervised *s, int64_t now_ms) {
     return set_has(s->locks, MEMBER_HELD) && now_ms < lease_overdue_at(lease_of(s));
 }
 
+/* Returns true if the command may go on without the lease. */
+static bool only_warns(const struct supervised *s) {
+    return s->options->on_lost == LOST_WARN ||
+           (s->options->on_lost == LOST_STOP_IF_TAKEN && !s->is_taken);
+}
+
 /* Returns when FRONT must kill this process (CLOCK_BOOTTIME ms), because it has then missed a
  * deadline of the lease; or CLOCK_NEVER. */
 static int64_t supervised_overdue_at(const struct supervised *s, int64_t now_ms) {
-    bool warn = s->options->on_lost == LOST_WARN, lost = s->lease == LEASE_LOST;
+    bool warn = only_warns(s), lost = s->lease == LEASE_LOST;
     int64_t overdue_ms = lease_overdue_at(lease_of(s)), due_ms = CLOCK_NEVER;
 
     if (warn && s->stage != STAGE_KILLING)
@@ -430,7 +436,7 @@ static void run_hook(struct supervised *s, const char *name, const struct error 
 /* Stops the command, because a lock is lost or about to expire. `messages` name that lock. */
 static void lose(struct supervised *s, const struct messages *messages, int64_t kill_at_ms,
                  const struct error *why) {
-    bool warn = s->options->on_lost == LOST_WARN, first = s->lease != LEASE_LOST;
+    bool warn = only_warns(s), first = s->lease != LEASE_LOST;
     struct error said;
 
     s->lease = LEASE_LOST;
@@ -484,6 +490,7 @@ static void lose_to(struct supervised *s, const struct messages *messages, const
             s->lease = LEASE_FREED;
         return;
     }
+    s->is_taken = s->is_taken || lock_is_taken(lock, answer, clock_now_ms());
     holder_describe_loss(holder, sizeof holder, answer, lock_has_expired(lock, clock_now_ms()));
     /* The store tells only the process that acquired a lock whether it was released on purpose. */
     error_set(&why, LOST, EXIT_NOT_OWNED, "%s%s",
@@ -760,6 +767,7 @@ static void look_at_the_lease(struct supervised *s) {
         hear_lock_event(s, &event);
     if (supervised_keeps(s) && is_at_work(s) && step_must_end(&s->step)) {
         error_set(&why, LOST, EXIT_NOT_OWNED, "released or lost: its script is giving it up");
+        s->is_taken = true;
         lose(s, s->messages, after_grace_ms(s), &why);
     }
 }

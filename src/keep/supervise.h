@@ -8,7 +8,8 @@
  *
  *   the lease   KEPT --> LOST    another client has the lock, or the lease is about to end
  *                    --> FREED   the command has released the lock itself, or the lock belongs to a
- *                                command around this one (--reenter)
+ *                                command around this one (--reenter), or --overlap has
+ *                                released it
  *   the tree    RUNNING --> STOPPING --> KILLING --> KILLED --> gone
  *                                            --> STUCK    something cannot be killed
  *
@@ -27,9 +28,10 @@
  * then the run has no result, and a signal that asks vlock to end stops the tree, too.
  *
  * --on-lost=warn: if the lease is LOST, vlock only warns. The tree goes on RUNNING without a lease,
- * until one of the other reasons stops it. --on-lost=exec: vlock stops the tree, and starts a hook
- * once it has sent the first signal. The hook is a child of FRONT and not a part of the tree. In
- * all cases a lease that is LOST is never renewed again.
+ * until one of the other reasons stops it. --on-lost=stop-if-taken does the same, unless somebody
+ * has taken a lock. --on-lost=exec: vlock stops the tree, and starts a hook once it has sent the
+ * first signal. The hook is a child of FRONT and not a part of the tree. In all cases a lease that
+ * is LOST is never renewed again.
  *
  * If the lease is FREED, nothing is stopped for it. --max-runtime and the death of FRONT still stop
  * the tree, but processes that the command leaves running live on, unless vlock waits for them.
@@ -93,6 +95,7 @@ struct supervised {
     bool has_heirs;        /* ... and the heirs may still run */
     bool leaves_work;      /* a signal or its trap has ended the command: the rest may be the job */
     bool spares_daemons;   /* --leave-children, after a signal: they are no part of the tree */
+    bool is_taken;         /* a lock was lost by somebody's doing: lock_is_taken() */
     bool starting;         /* GUARD reads the signals that it got in the command's group */
     const struct lock *late_lock;     /* its last renewal has failed; or NULL */
     struct error late;                /* ... for this reason */

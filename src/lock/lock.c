@@ -4,14 +4,16 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/text.h"
+#include "lock/holder.h"
 #include "lock/pause.h"
 #include "lock/token.h"
 
 enum {
     AGAIN_MS = 500, /* the least time for lock_acquire_again() */
     PAUSE_MS = 500, /* a server pauses a free lock for less, unless it has lost its data */
-    /* A renewal waits for a reply for a third of the time that is left. So if a connection hangs,
-     * there is time to try another one. */
+    /* A renewal waits for a reply for a third of the time that is left. So if a connection
+     * hangs, there is time to try another one. */
     RENEWAL_TRIES = 3,
     LEAST_REPLY_MS = 100
 };
@@ -61,6 +63,22 @@ bool lock_was_busy(const struct lock *lock) {
 
 bool lock_is_covered(const struct lock *lock, const struct answer *held) {
     return held->share_limit <= 1 || held->share_limit <= lock->limit;
+}
+
+bool lock_is_taken(const struct lock *lock, const struct answer *answer, int64_t now_ms) {
+    /* The other holders of a group have taken nothing from us. */
+    bool has_other_holder = answer->ttl_ms && !answer->kept && !holder_is_group(answer);
+    bool has_lost_shares = text_begins(answer->holder, STORE_GROUP_MARKER);
+    /* A break leaves the last fence. In a group, the answer has that of another share. */
+    bool is_older_state = answer->fence < lock->fence && !holder_is_group(answer);
+
+    if (answer->fate == FATE_STOPPED || answer->fate == FATE_RELEASED || answer->stopping)
+        return true;
+    if (has_lost_shares)
+        return false;
+    if (has_other_holder)
+        return true;
+    return answer->fate == FATE_UNKNOWN && !is_older_state && !lock_has_expired(lock, now_ms);
 }
 
 void lock_take_grant(struct lock *lock, const struct answer *held) {

@@ -137,6 +137,11 @@ bool lock_was_busy(const struct lock *lock);
 /* Returns true if the holder of `held` keeps out all whom this lock's limit keeps out. */
 bool lock_is_covered(const struct lock *lock, const struct answer *held);
 
+/* For the `answer` LOST to a renewal: returns true if somebody has taken the lock away, by a stop,
+ * a break, a release or an acquire. Returns false if it has only expired, or the store has lost it.
+ */
+bool lock_is_taken(const struct lock *lock, const struct answer *answer, int64_t now_ms);
+
 /* Takes the fence and the slot from an answer about the lock's token. */
 void lock_take_grant(struct lock *lock, const struct answer *held);
 

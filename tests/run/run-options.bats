@@ -67,7 +67,7 @@ use one of them" --hold-for 1s --reenter
 
 @test "--on-lost that is nothing vlock knows, or without a command to execute, is refused" {
     for value in '' Stop kill exec 'stop '; do
-        refuses "bad value '$value' in --on-lost: use stop, warn or exec:CMD" --on-lost "$value"
+        refuses "bad value '$value' in --on-lost: use stop, stop-if-taken, warn or exec:CMD" --on-lost "$value"
     done
     for value in exec: 'exec: '; do
         refuses 'no command in --on-lost=exec: write --on-lost=exec:CMD' "--on-lost=$value"
@@ -86,7 +86,7 @@ use one of them" --hold-for 1s --reenter
 @test "of a value that comes twice the last counts, -u aside" {
     gives 124 run -n --max-runtime 1h --max-runtime 100ms "$K" -- sleep 60
     gives 0 run -n --signal nonsense --signal=INT --on-lost stop --on-lost=warn "$K" -- true
-    refuses "bad value 'nonsense' in --on-lost: use stop, warn or exec:CMD" \
+    refuses "bad value 'nonsense' in --on-lost: use stop, stop-if-taken, warn or exec:CMD" \
         --on-lost warn --on-lost nonsense
     gives 0 acquire -n -t 1h -t 5m --token T "$K"
     ttl_between "$K" 1 300000

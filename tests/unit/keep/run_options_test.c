@@ -102,9 +102,12 @@ static void test_refused(void) {
             "TTL with -t");
     refused("--on-lost=exec:", 60000, "no command in --on-lost=exec: write --on-lost=exec:CMD");
     refused("--on-lost=exec:\t", 60000, "no command in --on-lost=exec: write --on-lost=exec:CMD");
-    refused("--on-lost=kill", 60000, "bad value 'kill' in --on-lost: use stop, warn or exec:CMD");
-    refused("--on-lost=", 60000, "bad value '' in --on-lost: use stop, warn or exec:CMD");
-    refused("--on-lost=Stop", 60000, "bad value 'Stop' in --on-lost: use stop, warn or exec:CMD");
+    refused("--on-lost=kill", 60000,
+            "bad value 'kill' in --on-lost: use stop, stop-if-taken, warn or exec:CMD");
+    refused("--on-lost=", 60000,
+            "bad value '' in --on-lost: use stop, stop-if-taken, warn or exec:CMD");
+    refused("--on-lost=Stop", 60000,
+            "bad value 'Stop' in --on-lost: use stop, stop-if-taken, warn or exec:CMD");
     refused("--leave-children=no", 60000, "option '--leave-children' takes no value");
     refused("--reenter=", 60000, "option '--reenter' takes no value");
     refused("--keep-alive 1", 60000, "'run' takes no option '--keep-alive'");

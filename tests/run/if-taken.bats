@@ -1,0 +1,120 @@
+#!/usr/bin/env bats
+# vlock run --on-lost stop-if-taken: a person or another holder stops CMD, and a fault of the store does not.
+# also on: valkey quorum
+# bats file_tags=quick
+
+load ../lib/helpers
+load ../lib/queues
+load ../lib/trees
+
+BATS_TEST_NAME_PREFIX="$(store_of_this_file): "
+export BATS_TEST_NAME_PREFIX
+
+setup_file() { start_store "$(store_of_this_file)"; }
+
+begin() { grow -t 10m --kill-after 200ms --on-lost stop-if-taken "$@" -- plain ignorer; }
+
+is_stopped() {
+    ends 79 "$FRONT"
+    nothing_left
+    has err 'stopping the command'
+}
+
+goes_on() {
+    until_true 30 has err 'the command goes on without it'
+    lives root
+    lives plain
+    touch family/end
+    ends 79 "$FRONT"
+    not has err 'stopping the command'
+}
+
+on_one_server() { on_server && ! on_quorum; }
+
+@test "stop and break end the command" {
+    for verb in stop break; do
+        [ $verb = break ] || ! on_quorum || continue # a quorum has no stop
+        begin
+        gives 0 "$verb" --yes "$K"
+        is_stopped
+        is_free "$K"
+    done
+}
+
+@test "a break of a slot ends its command, also while the other slot is held" {
+    ! on_quorum || skip 'a quorum has no slots'
+    take --slots 2 -t 10m "$K"
+    begin --slots 2
+    gives 0 status --json "$K"
+    gives 0 break --yes --fence "$(jq '[.holders[].fence] | max' <<<"$output")" "$K"
+    is_stopped
+}
+
+@test "another holder ends the command" {
+    on_one_server || skip 'only a single server lets a foreign client take the lock at once'
+    begin
+    cli set "$K" stranger px 600000
+    is_stopped
+}
+
+@test "the command goes on if the store has lost the lock, or all of its data" {
+    ! on_quorum || skip 'a holder writes its lock to the members again'
+    if on_server; then
+        begin
+        cli del "$K"
+        goes_on
+        begin
+        cli flushall
+    else
+        export VLOCK_URL=local:$PWD/locks
+        begin -t 3s
+        rm -r locks
+    fi
+    goes_on
+}
+
+@test "a stop of one lock ends the command after the store has lost the other" {
+    on_one_server || skip 'only a single server loses one key at once'
+    begin -l "$K-other"
+    cli del "$K-other"
+    until_true 30 has err 'the command goes on without it'
+    gives 0 stop --yes "$K"
+    is_stopped
+}
+
+@test "the command survives a restart of the server, and a stop then ends it" {
+    [ "$STORE" = valkey ] || skip 'there is no single server'
+    own_server
+    begin
+    stop_server
+    start_again
+    until_true 30 is_held "$K"
+    lives root
+    gives 0 stop --yes "$K"
+    is_stopped
+    not has err 'goes on'
+}
+
+# bats test_tags=long
+@test "the command goes on past the end of its lease while the store is down" {
+    if on_quorum; then
+        start_quorum --members 3
+        use_rig
+        begin -t 9s
+        # shellcheck disable=SC2046 # ports
+        rig kill $(rig nodes)
+    else
+        [ "$STORE" = valkey ] || skip 'there is no single server'
+        own_server
+        begin -t 9s
+        stop_server
+    fi
+    goes_on
+}
+
+@test "the release of its script ends a step" {
+    gives 0 acquire -t 10m --token-file token "$K"
+    VLOCK_TOKEN_FILE=$PWD/token begin --reenter
+    gives 0 release --token-file token "$K"
+    is_stopped
+}
