@@ -48,6 +48,8 @@ const struct option_row option_rows[OPTIONS] = {
     [OPT_ONCE] = {0, "once", "WHEN", NULL, "hour day week month", FOR_RUN,
                   "skip CMD and exit 0 if it has already succeeded in this period; WHEN is a cron "
                   "schedule, hour, day, week, month or a DUR"},
+    [OPT_OVERLAP] = {0, "overlap", NULL, NULL, NULL, FOR_RUN,
+                     "with --once: claim the period, and then run CMD without the lock"},
     [OPT_TOKEN] = {0, "token", "T", "VLOCK_TOKEN", NULL, TAKE | OWN | LINE_ACQUIRE,
                    "the token that shows ownership; acquire, run: acquire the lock with this one. "
                    "ps shows it to every user: use VLOCK_TOKEN or --token-file"},

@@ -62,6 +62,7 @@ enum option {
     OPT_SERIAL,
     OPT_PREEMPT,
     OPT_ONCE,
+    OPT_OVERLAP,
     OPT_TOKEN,
     OPT_TOKEN_ENV,
     OPT_TOKEN_FILE,

@@ -107,11 +107,23 @@ static enum outcome settle_on_lost(struct run_options *options, const char *valu
     return DONE;
 }
 
+static enum outcome check_overlap(const struct options *options, struct error *why) {
+    static const char reason[] = "with --overlap the command runs without a lock: use one of them";
+
+    if (options->value[OPT_OVERLAP] && !options->value[OPT_ONCE])
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "--overlap needs a period to claim: add --once WHEN");
+    if (options_exclude(options, OPT_OVERLAP, OPT_LOCK, reason, why) != DONE)
+        return FAILED;
+    return options_exclude(options, OPT_OVERLAP, OPT_ON_LOST, reason, why);
+}
+
 enum outcome run_options_read(struct run_options *out, const struct options *options,
                               int64_t ttl_ms, struct error *why) {
     struct run_options read = {.max_runtime_ms = CLOCK_NEVER,
                                .is_text = options->value[OPT_COMMAND] != NULL,
                                .once = options->value[OPT_ONCE] != NULL,
+                               .overlap = options->value[OPT_OVERLAP] != NULL,
                                .leave_children = options->value[OPT_LEAVE_CHILDREN] != NULL,
                                .wait_children = options->value[OPT_WAIT_CHILDREN] != NULL,
                                .reenter = options->value[OPT_REENTER] != NULL};
@@ -126,6 +138,7 @@ enum outcome run_options_read(struct run_options *out, const struct options *opt
                         "--wait-children keeps the lock for background processes, and "
                         "--leave-children releases it: use one of them",
                         why) != DONE ||
+        check_overlap(options, why) != DONE ||
         settle_on_lost(&read, options->value[OPT_ON_LOST], why) != DONE)
         return FAILED;
     *out = read;

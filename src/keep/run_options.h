@@ -25,6 +25,7 @@ struct run_options {
     int64_t hold_for_ms;    /* the lock stays held for this long after it was acquired; 0: not */
     bool is_text;           /* -c */
     bool once;              /* --once */
+    bool overlap;           /* ... whose success is recorded before the command starts */
     bool leave_children;    /* what the command leaves behind is not stopped */
     bool wait_children;     /* ... or it may end by itself, under the lock */
     bool reenter;           /* use the lock of a command around this one */

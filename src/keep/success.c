@@ -135,6 +135,21 @@ void success_record(struct lock_set *locks, struct loop *loop, struct guard *gua
             !is_recorded(&job->lock, loop, clock_earlier(deadline_ms, stop_ms));
 }
 
+enum outcome success_claim(struct lock_set *locks, struct run_end *result, struct loop *loop,
+                           const struct messages *messages, int64_t deadline_ms,
+                           struct error *why) {
+    const struct set_member *job = set_job(locks);
+
+    history_run_end(result, "done", 0);
+    if (turn_release_set(locks, loop, 0, deadline_ms, why) != DONE)
+        return STOPPED;
+    if (job->released.outcome == LOST)
+        return turn_released(&job->lock, &job->released, why);
+    success_check(messages, &job->released);
+    *result = (struct run_end){.outcome = NULL};
+    return DONE;
+}
+
 static void warn(const struct messages *messages, const char *reason, const char *advice) {
     message_warning(messages, "%s: the next run with --once may run the command again: %s", reason,
                     advice);

@@ -22,6 +22,12 @@ int64_t success_deadline_ms(int64_t ends_ms);
 void success_record(struct lock_set *locks, struct loop *loop, struct guard *guard,
                     const struct messages *messages, int64_t ends_ms);
 
+/* --overlap: releases the lock with a success in *result before the command has run. Returns DONE
+ * if the command is to run. It also is, with a warning, if the store has not confirmed the release:
+ * the other hosts have found the lock busy, and skip this period. */
+enum outcome success_claim(struct lock_set *locks, struct run_end *result, struct loop *loop,
+                           const struct messages *messages, int64_t deadline_ms, struct error *why);
+
 /* Warns unless that release has recorded the success. */
 void success_check(const struct messages *messages, const struct store_event *released);
 

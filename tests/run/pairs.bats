@@ -11,7 +11,7 @@ setup_file() { start_store local; }
 
 # Each option, with each value that makes a difference. --command only stands for CMD.
 OPTIONS=(--nonblock --wait=1m --ttl=1h --ttl=none --conflict-exit-code=9 --note=why --reenter --slots=2
-    --shared --lock=other --once=day --latest --serial=1 --preempt --signal=INT --signal=KILL
+    --shared --lock=other --once=day --overlap --latest --serial=1 --preempt --signal=INT --signal=KILL
     --kill-after=1s --max-runtime=1h --hold-for=1ms --leave-children --wait-children --on-lost=warn --on-lost=exec:true
     --token=mine --token-env=SECRET --log=log --json --quiet --take=2)
 
@@ -21,6 +21,8 @@ verdict() {
     [[ "$1 $2" != --@(reenter|slots=2|shared|lock=other)' '--@(once=day|latest|serial=1|preempt) ]] ||
         { echo refused && return; }
     case "$1 $2" in
+    '--once=day --overlap') echo fine ;;
+    *--overlap*) echo refused ;;
     '--slots=2 --take=2') echo fine ;;
     *' --take=2') echo refused ;;
     '--nonblock --wait='* | '--slots=2 --shared' | '--token=mine --token-env'*) echo refused ;;

@@ -75,6 +75,11 @@ static bool is_token_file_gone(void) {
     return path && access(path, F_OK) != 0;
 }
 
+/* Returns true if the command runs without a lease of this run. */
+static bool is_unleased(const struct run *run) {
+    return run->borrowed || run->options.overlap;
+}
+
 /* Says on what terms a run holds its locks. With --hold-for a lock must last that long even if we
  * are killed, so that is its first time to live; renewals do not shorten it. */
 static void set_terms(struct run *run) {
@@ -284,6 +289,16 @@ static enum outcome take(struct run *run, struct guard *guard, struct error *why
     return outcome;
 }
 
+/* --overlap: gives the lock back, so that the next period can begin while the command runs. */
+static enum outcome claim(struct run *run, struct guard *guard, struct error *why) {
+    struct context *ctx = &run->ctx;
+    enum outcome outcome = success_claim(&run->acq.set, &run->acq.job.result, &ctx->loop,
+                                         &ctx->messages, connect_deadline_ms(&ctx->connect), why);
+
+    cleanup_tell(guard_told(guard), &run->acq.set);
+    return outcome;
+}
+
 /* Releases our locks, because the command cannot start. Returns `outcome`. */
 static enum outcome give_up(struct run *run, enum outcome outcome, struct error *why) {
     return acquisition_release(&run->acq, &run->ctx, outcome, why);
@@ -299,7 +314,7 @@ static enum outcome begin_run(struct run *run, struct guard *guard, struct error
         if (!guard_begin(guard))
             return give_up(run, error_set(why, STOPPED, EXIT_BUSY, "stopped"), why);
         /* If the lease was too short from the beginning, do not try again and again. */
-        if (run->borrowed || !in_time || clock_now_ms() < lease_stop_at(lease))
+        if (is_unleased(run) || !in_time || clock_now_ms() < lease_stop_at(lease))
             return DONE;
         guard_told(guard)->running = false;
         outcome = take_own(run, guard, true, why);
@@ -338,7 +353,7 @@ static enum outcome start(struct run *run, struct guard *guard, struct error *wh
     s->guard = guard;
     s->found = run->ctx.found;
     s->tree = &run->tree;
-    s->lease = run->borrowed ? LEASE_FREED : LEASE_KEPT;
+    s->lease = is_unleased(run) ? LEASE_FREED : LEASE_KEPT;
     if (tree_has_mark(s->tree))
         message_warning(s->messages,
                         "the kernel refuses PR_SET_CHILD_SUBREAPER: a background process of the "
@@ -442,7 +457,7 @@ static int release(struct run *run, struct guard *guard) {
 
     history_run_end(&run->acq.job.result, supervised_outcome(s), supervised_status(s));
     failure_prepare(&run->failure, &run->acq.job, run->acq.lock, &run->hold_until);
-    if (s->lease == LEASE_FREED && store_must_keep(&run->acq.job))
+    if (s->lease == LEASE_FREED && !run->options.overlap && store_must_keep(&run->acq.job))
         success_missed(&run->ctx.messages);
     if (s->lease == LEASE_FREED || (lost && adopted))
         return supervised_status(s);
@@ -516,7 +531,7 @@ static void log_end(const struct run *run, const char *outcome, int status) {
                                   .holder = run->holder.pid ? &run->holder : NULL};
 
         acquisition_log(&run->acq, &(i ? &set->members[i] : set_lead(set))->lock, &entry);
-        if (entry.fence && !run->borrowed) /* FRONT only knows the fence */
+        if (entry.fence && !is_unleased(run)) /* FRONT only knows the fence */
             entry.hold_ms =
                 run->acq.taken_ms ? clock_now_ms() - run->acq.taken_ms : log_held_ms(entry.fence);
         event_log_write(&log, &entry);
@@ -537,6 +552,8 @@ static int guard_work_of(struct guard *guard, void *arg) {
     run->acq.told = guard_told(guard);
     cleanup_prepare(run->acq.told, &run->acq.set);
     outcome = take(run, guard, &why);
+    if (outcome == DONE && run->options.overlap)
+        outcome = claim(run, guard, &why);
     if (outcome == DONE)
         outcome = start(run, guard, &why);
     if (outcome != DONE) {
@@ -571,7 +588,7 @@ static int clean_up(struct run *run, const struct guard_told *told) {
                               .borrowed = run->borrowed,
                               .tree = &run->tree};
 
-    if (told->wrong_clock)
+    if (told->wrong_clock || run->options.overlap)
         cleanup.job->once_ms = 0;
     cleanup_after_guard(&cleanup, told);
     log_end(run, cleanup.job->result.outcome, cleanup.job->result.status);
