@@ -51,7 +51,7 @@ _vlock() {
     for ((i = 1; i <= last; i++)); do _vlock_unquote "${words[i]}"; words[i]=$word; done
     for ((i = 1; i < last && !from; i++)); do
         case ${words[i]} in
-        --wait|--ttl|--slots|--take|--lock|--any|--command|--serial|--once|--token|--token-env|--token-file|--format|--note|--conflict-exit-code|--signal|--kill-after|--max-runtime|--hold-for|--pause-on-failure|--on-lost|--keep-alive|--late|--sort|--for|--fence|--grace|--url|--prefix|--user|--password-file|--sentinel-user|--sentinel-password-file|--min-replicas|--restart-grace|--map-address|--cacert|--cert|--key|--sni|--connect-timeout|--reply-timeout|--config|--profile|--check|--log) ((++i)) ;;
+        --wait|--ttl|--slots|--take|--lock|--any|--command|--serial|--once|--token|--token-env|--token-file|--format|--note|--conflict-exit-code|--signal|--kill-after|--max-runtime|--hold-for|--pause-on-failure|--on-lost|--keep-alive|--late|--sort|--for|--fence|--grace|--url|--prefix|--user|--password-file|--sentinel-user|--sentinel-password-file|--min-replicas|--restart-grace|--map-address|--cacert|--cert|--key|--sni|--connect-timeout|--reply-timeout|--config|--profile|--check|--zone|--log) ((++i)) ;;
         --) if [[ $command == run ]]; then from=$((i + 1)); else ended=1; fi ;;
         -*) [[ ${words[i]} =~ $letters ]] && ((++i)) ;;
         *)
@@ -99,7 +99,7 @@ _vlock() {
     --max-runtime) return ;;
     --hold-for) return ;;
     --pause-on-failure) return ;;
-    --on-lost) mapfile -t COMPREPLY < <(compgen -W 'stop warn exec:' -- "$cur"); return ;;
+    --on-lost) mapfile -t COMPREPLY < <(compgen -W 'stop stop-if-taken warn exec:' -- "$cur"); return ;;
     --keep-alive) return ;;
     --late) return ;;
     --sort) mapfile -t COMPREPLY < <(compgen -W 'name held left waiting' -- "$cur"); return ;;
@@ -124,6 +124,7 @@ _vlock() {
     --config) compopt -o default 2>/dev/null; return ;;
     -P|--profile) mapfile -t COMPREPLY < <(compgen -W "$(_vlock_profiles)" -- "$cur"); return ;;
     --check) compopt -o default 2>/dev/null; return ;;
+    --zone) return ;;
     --log) compopt -o default 2>/dev/null; return ;;
     esac
     if [[ -z $named && $cur != -* && ' acquire release extend reacquire owned locked run status wait break stop pause resume forget ' == *" $command "* ]]; then
@@ -146,7 +147,7 @@ _vlock() {
     reacquire) word=' --ttl --token --token-file --recover --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     owned) word=' --token --token-file --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     locked) word=' --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
-    run) word=' --nonblock --wait --ttl --shared --slots --take --lock --any --command --latest --serial --preempt --once --token --token-env --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --pause-on-failure --leave-children --wait-children --reenter --on-lost --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
+    run) word=' --nonblock --wait --ttl --shared --slots --take --lock --any --command --latest --serial --preempt --once --overlap --token --token-env --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --pause-on-failure --leave-children --wait-children --reenter --on-lost --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --log --quiet --verbose --help --version' ;;
     status) word=' --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     list) word=' --all --runs --late --sort --json --names --openmetrics --foreign --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     wait) word=' --nonblock --wait --conflict-exit-code --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
@@ -159,7 +160,7 @@ _vlock() {
     doctor) word=' --ttl --kill-after --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     repair) word=' --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --quiet --verbose --help --version' ;;
     config) word=' --json --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --check --quiet --verbose --help --version' ;;
-    crontab) word=' --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --system --quiet --verbose --help --version' ;;
+    crontab) word=' --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --insecure --connect-timeout --reply-timeout --config --profile --system --no-system --zone --undo --quiet --verbose --help --version' ;;
     help) word='acquire release extend reacquire owned locked run status list wait session break stop pause resume forget doctor repair config crontab help completion version exit store formats --help --version' ;;
     completion) word='bash zsh fish --help --version' ;;
     version) word=' --verbose --help --version' ;;

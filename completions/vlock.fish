@@ -8,7 +8,7 @@ function __vlock_where
     set -l i 2
     while test $i -le (count $words)
         switch $words[$i]
-            case --wait --ttl --slots --take --lock --any --command --serial --once --token --token-env --token-file --format --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --pause-on-failure --on-lost --keep-alive --late --sort --for --fence --grace --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --connect-timeout --reply-timeout --config --profile --check --log
+            case --wait --ttl --slots --take --lock --any --command --serial --once --token --token-env --token-file --format --note --conflict-exit-code --signal --kill-after --max-runtime --hold-for --pause-on-failure --on-lost --keep-alive --late --sort --for --fence --grace --url --prefix --user --password-file --sentinel-user --sentinel-password-file --min-replicas --restart-grace --map-address --cacert --cert --key --sni --connect-timeout --reply-timeout --config --profile --check --zone --log
                 set i (math $i + 1)
             case --
                 test "$command" = run; and set command run:
@@ -108,6 +108,7 @@ complete -c vlock -n '__vlock_is acquire run' -l latest -d 'keep only the newest
 complete -c vlock -n '__vlock_is acquire run' -l serial -x -d 'like --latest, by build number: exit 75 if a higher N is waiting or has had the lock'
 complete -c vlock -n '__vlock_is run' -l preempt -d 'like --latest, and also stop a running holder that has --preempt'
 complete -c vlock -n '__vlock_is run' -l once -x -a 'hour day week month' -d 'skip CMD and exit 0 if it has already succeeded in this period; WHEN is a cron schedule, hour, day, week, month or a DUR'
+complete -c vlock -n '__vlock_is run' -l overlap -d 'with --once: claim the period, and then run CMD without the lock'
 complete -c vlock -n '__vlock_is acquire release extend reacquire owned run' -l token -x -d 'the token that shows ownership; acquire, run: acquire the lock with this one. ps shows it to every user: use VLOCK_TOKEN or --token-file'
 complete -c vlock -n '__vlock_is acquire run' -l token-env -x -d 'acquire the lock with the token in this variable, which ps does not show'
 complete -c vlock -n '__vlock_is acquire release extend reacquire owned' -l token-file -rF -d 'the file that holds the token; acquire: write the token to it, not to stdout'
@@ -125,7 +126,7 @@ complete -c vlock -n '__vlock_is run' -l pause-on-failure -x -d 'if CMD fails or
 complete -c vlock -n '__vlock_is run' -l leave-children -d 'do not stop what CMD leaves running in the background'
 complete -c vlock -n '__vlock_is run' -l wait-children -d 'hold the lock until all processes that CMD started have ended'
 complete -c vlock -n '__vlock_is run' -l reenter -d 'reentrant: if this shell or an enclosing run holds the lock, run CMD under it'
-complete -c vlock -n '__vlock_is run' -l on-lost -x -a 'stop warn exec:' -d 'if the lock is lost: stop (stop CMD, the default), warn (let it run), or exec:COMMAND (stop CMD and run COMMAND)'
+complete -c vlock -n '__vlock_is run' -l on-lost -x -a 'stop stop-if-taken warn exec:' -d 'if the lock is lost: stop (stop CMD, the default), stop-if-taken (but not for a fault of the store), warn (let it run), or exec:COMMAND (stop CMD and run COMMAND)'
 complete -c vlock -n '__vlock_is acquire session' -l keep-alive -x -d 'release everything when process PID ends; acquire: renew the lock in the background until then'
 complete -c vlock -n '__vlock_is list' -s a -l all -d 'also show free locks that were held in the last 36 days'
 complete -c vlock -n '__vlock_is list' -l runs -d 'show each lock\'s last run, last success and skips; implies -a'
@@ -165,6 +166,9 @@ complete -c vlock -n '__vlock_is "" acquire release extend reacquire owned locke
 complete -c vlock -n '__vlock_is "" acquire release extend reacquire owned locked run status list wait session break stop pause resume forget doctor repair config crontab' -s P -l profile -x -a '(__vlock_profiles)' -d 'use the section [profile NAME] of the configuration files'
 complete -c vlock -n '__vlock_is config' -l check -rF -d 'only check this configuration file'
 complete -c vlock -n '__vlock_is crontab' -l system -d 'each job has a user after its schedule, as in /etc/cron.d'
+complete -c vlock -n '__vlock_is crontab' -l no-system -d 'no job has a user, even if its first word looks like one'
+complete -c vlock -n '__vlock_is crontab' -l zone -x -d 'the time zone in which cron reads the schedules; CRON_TZ: follow such lines'
+complete -c vlock -n '__vlock_is crontab' -l undo -d 'print the original lines of a converted crontab'
 complete -c vlock -n '__vlock_is acquire release run session break stop pause resume' -l log -rF -d 'append a line of JSON to F for each lock that is acquired, released, broken, stopped, paused, resumed or lost, and for each run; - is stdout'
 complete -c vlock -n '__vlock_is "" acquire release extend reacquire owned locked run status list wait session break stop pause resume forget doctor repair config crontab' -s q -l quiet -d 'print only errors and warnings'
 complete -c vlock -n '__vlock_is "" acquire release extend reacquire owned locked run status list wait session break stop pause resume forget doctor repair config crontab version' -s v -l verbose -d 'say what happens; -vv also shows what is sent and received'

@@ -213,6 +213,21 @@ void shell_put_quoted(FILE *to, const char *text) {
     putc('\'', to);
 }
 
+const char *shell_read_quoted(const char *at, char *text, size_t size) {
+    if (*at != '\'')
+        return NULL;
+    for (size_t length = 0; length < size && *++at; length++) {
+        text[length] = *at;
+        if (text_begins(at, "'\\''")) {
+            at += 3;
+        } else if (*at == '\'') {
+            text[length] = '\0';
+            return at + 1;
+        }
+    }
+    return NULL;
+}
+
 void shell_put_word(FILE *to, const char *text) {
     if (*text && text_is_plain(text, "+,-./:@_"))
         fputs(text, to);

@@ -49,4 +49,8 @@ void shell_put_word(FILE *to, const char *text);
 /* Writes `text` in single quotes. */
 void shell_put_quoted(FILE *to, const char *text);
 
+/* Reads such a word at `at` into `text` (`size` bytes). Returns its end; NULL if there is none, or
+ * if it does not fit. */
+const char *shell_read_quoted(const char *at, char *text, size_t size);
+
 #endif

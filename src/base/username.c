@@ -49,3 +49,23 @@ bool user_name(char *text, size_t size) {
     snprintf(text, size, "uid %lu", (unsigned long)uid);
     return false;
 }
+
+struct search {
+    const char *name;
+    bool is_found;
+};
+
+/* A file_take_line. */
+static bool compare_entry(void *arg, const char *line) {
+    struct search *search = arg;
+
+    search->is_found = text_begins(line, search->name) && line[strlen(search->name)] == ':';
+    return !search->is_found;
+}
+
+bool user_exists(const char *name) {
+    struct search search = {.name = name};
+
+    file_read_lines(AT_FDCWD, "/etc/passwd", compare_entry, &search);
+    return search.is_found;
+}

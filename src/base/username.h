@@ -17,4 +17,7 @@ enum { USERNAME_BYTES = 64 };
  * load none. */
 bool user_name(char *text, size_t size);
 
+/* Returns true if /etc/passwd has a user of this name. */
+bool user_exists(const char *name);
+
 #endif

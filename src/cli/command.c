@@ -108,8 +108,9 @@ const struct command command_rows[] = {
      "convert a crontab, so that each job runs on one host",
      "Reads FILE or stdin, and prints it with each job under vlock. Installs nothing, and contacts "
      "no store. Name the store with -u or in a vlock.conf, because not every cron passes variables "
-     "on. A job after the comment '# vlock: each host' stays as it is. So does a job that cannot "
-     "be converted safely: vlock reports it, and exits 65.",
+     "on. A job after the comment '# vlock: each host' stays as it is, or is turned back. After "
+     "'# vlock: overlap', a run may start while the last one lasts. A job that cannot be converted "
+     "safely is copied: vlock reports it, and exits 65.",
      "vlock crontab -u valkey://locks.example old >new", cmd_crontab},
     {"help", FOR_HELP, "[OPTION...] [COMMAND]", 0, 1, "explain vlock or one of its commands",
      "Other subjects: exit (the exit statuses), store (URLs, options of the store and TLS), "

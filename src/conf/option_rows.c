@@ -176,6 +176,12 @@ const struct option_row option_rows[OPTIONS] = {
                    "only check this configuration file"},
     [OPT_SYSTEM] = {0, "system", NULL, NULL, NULL, FOR_CRONTAB,
                     "each job has a user after its schedule, as in /etc/cron.d"},
+    [OPT_NO_SYSTEM] = {0, "no-system", NULL, NULL, NULL, FOR_CRONTAB,
+                       "no job has a user, even if its first word looks like one"},
+    [OPT_ZONE] = {0, "zone", "ZONE", NULL, NULL, FOR_CRONTAB,
+                  "the time zone in which cron reads the schedules; CRON_TZ: follow such lines"},
+    [OPT_UNDO] = {0, "undo", NULL, NULL, NULL, FOR_CRONTAB,
+                  "print the original lines of a converted crontab"},
     [OPT_LOG] = {0, "log", "F", "VLOCK_LOG", NULL,
                  TAKE | FOR_RELEASE | END | FOR_PAUSE | FOR_RESUME | FOR_SESSION | IN_CONFIG,
                  "append a line of JSON to F for each lock that is acquired, released, broken, "

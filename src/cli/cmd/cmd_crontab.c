@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "cli/command.h"
 #include "cli/crontab/convert.h"
+#include "cli/crontab/marks.h"
 #include "cli/crontab/setup.h"
 #include "cli/print.h"
 
@@ -63,44 +64,86 @@ static bool list(const struct messages *messages, const struct crontab_report *r
         if (at->fate == fate) {
             if (!any)
                 message_note(messages, "%s", heading);
-            message_note(messages, "  line %u: %s", at->line, at->text);
+            if (fate == CRONTAB_REFUSED) /* an error says why */
+                message_note(messages, "  line %u: %s", at->line, at->outline);
+            else
+                message_note(messages, "  line %u: %s (%s)", at->line, at->outline, at->text);
             any = true;
         }
     return any;
 }
 
+static void tell_terms(const struct messages *messages, const struct crontab_setup *setup) {
+    message_note(messages, "if each host needs a job, write '" CRONTAB_EACH_HOST
+                           "' above it, and convert again");
+    message_note(messages, "nothing starts without the store, which is %s%s", setup->shown,
+                 setup->is_local ? "; other hosts do not see it: to share the jobs, name a server"
+                                 : "");
+    if (!setup->has_prefix)
+        message_note(messages, "two applications with the same line on one store count as one "
+                               "job: give each application its own --prefix");
+}
+
 static void tell_changes(const struct messages *messages, const struct crontab_setup *setup,
                          const struct crontab_report *reports) {
-    static const char *const differences[] = {"a tick is skipped while the last run lasts",
-                                              "a later host repeats a run that did not exit with 0",
-                                              "nothing starts without the store"};
+    bool locks =
+        list(messages, reports, CRONTAB_CONVERTED, "these jobs will run on one host only:");
+    bool overlaps, updates, restores;
 
-    if (list(messages, reports, CRONTAB_CONVERTED, "these jobs will run on one host only:")) {
-        message_note(messages, "if each host needs one, as it needs logrotate, write '# vlock: "
-                               "each host' above it in the original, and convert that again");
-        message_note(messages, "what else changes for them:");
-        for (size_t i = 0; i < sizeof differences / sizeof *differences; i++)
-            message_note(messages, "  %s", differences[i]);
-        message_note(messages, "the store is %s%s", setup->shown,
-                     setup->is_local ? ", which other hosts do not see: to share the jobs, name a "
-                                       "server"
-                                     : "");
-    } else {
-        message_note(messages, "no job was converted");
+    if (locks) {
+        message_note(messages, "a later host repeats a run that did not exit with 0");
+        message_note(messages, "a tick is skipped while the last run lasts: if runs are meant to "
+                               "overlap, write '" CRONTAB_OVERLAP "' above the job");
     }
+    overlaps = list(messages, reports, CRONTAB_OVERLAPS,
+                    "these jobs will run once for each tick, on one host, and their runs may "
+                    "overlap:");
+    if (locks || overlaps)
+        tell_terms(messages, setup);
+    updates = list(messages, reports, CRONTAB_UPDATED, "these jobs are brought up to date:");
+    restores = list(messages, reports, CRONTAB_RESTORED, "these jobs have their original line:");
+    if (!locks && !overlaps && !updates && !restores)
+        message_note(messages, "no job was %s", setup->terms.undoes ? "restored" : "converted");
     list(messages, reports, CRONTAB_LEFT, "these jobs stay as they are:");
+    list(messages, reports, CRONTAB_REFUSED, "these jobs cannot be converted:");
+}
+
+/* The daemon of a container has the same TZ, and does not pass it on. */
+static void warn_of_zone(const struct messages *messages, const struct crontab_terms *terms,
+                         const struct crontab_report *reports) {
+    const char *zone = getenv("TZ");
+
+    while (reports->line && !reports->lacks_zone)
+        reports++;
+    if (reports->line && zone && *zone)
+        message_warning(messages,
+                        "TZ is set here, but cron does not pass it to the jobs, which may then "
+                        "lose ticks: if the cron daemon has this time zone, add --zone %s%s",
+                        terms->zone.follows ? "CRON_TZ," : "", zone);
+}
+
+/* A line keeps them: with others, its job would not be the one that the other hosts run. */
+static void warn_of_store(const struct messages *messages, const struct crontab_report *reports) {
+    while (reports->line && !reports->lacks_store)
+        reports++;
+    if (reports->line)
+        message_warning(messages,
+                        "line %u was converted with other options of the store, and keeps them: to "
+                        "change the options, use --undo, and convert the result",
+                        reports->line);
 }
 
 /* Returns the exit status. */
-static int tell_refusals(const struct messages *messages, const struct crontab_report *reports) {
+static int tell_faults(const struct messages *messages, const struct crontab_report *reports) {
     struct error why = {0};
 
     for (const struct crontab_report *at = reports; at->line; at++)
         if (at->fate == CRONTAB_DOUBTED) {
             message_warning(messages, "line %u: %s", at->line, at->text);
-        } else if (at->fate == CRONTAB_REFUSED) {
-            error_set(&why, FAILED, EXIT_DATA,
-                      "line %u is not converted, so each host still runs it: %s", at->line,
+        } else if (at->fate == CRONTAB_REFUSED || at->fate == CRONTAB_MISTAKEN) {
+            error_set(&why, FAILED, EXIT_DATA, "line %u%s: %s", at->line,
+                      at->fate == CRONTAB_REFUSED ? " is not converted, so each host still runs it"
+                                                  : "",
                       at->text);
             message_error(messages, &why);
         }
@@ -130,6 +173,23 @@ static enum outcome convert(const char *file, const struct crontab_terms *terms,
     return FAILED;
 }
 
+/* Fills *setup from the command line and the configuration. */
+static enum outcome prepare(struct crontab_setup *setup, const struct options *options,
+                            const char *file, const struct messages *messages, struct error *why) {
+    struct crontab_terms *terms = &setup->terms;
+
+    if (file && text_is_url(file) && access(file, F_OK) != 0) /* it may hold a password */
+        return error_set(why, FAILED, EXIT_USAGE, "a URL is not a FILE: write -u before it");
+    if (options_exclude(options, OPT_SYSTEM, OPT_NO_SYSTEM,
+                        "the jobs have a user, or they have none: use one of them", why) != DONE ||
+        crontab_zone_read(options->value[OPT_ZONE], &terms->zone, why) != DONE)
+        return FAILED;
+    terms->no_system = options->value[OPT_NO_SYSTEM] != NULL;
+    terms->system = options->value[OPT_SYSTEM] || (file && !terms->no_system && is_of_system(file));
+    terms->undoes = options->value[OPT_UNDO] != NULL;
+    return terms->undoes ? DONE : crontab_setup_find(setup, options, messages, why);
+}
+
 int cmd_crontab(const struct options *options, const struct child_found *found) {
     const char *operand = options->operand_count ? options->operands[0] : "-";
     const char *file = strcmp(operand, "-") != 0 ? operand : NULL;
@@ -140,20 +200,18 @@ int cmd_crontab(const struct options *options, const struct child_found *found) 
     enum outcome outcome;
     int status;
 
-    if (file && text_is_url(file) && access(file, F_OK) != 0) /* it may hold a password */
-        outcome = error_set(&why, FAILED, EXIT_USAGE, "a URL is not a FILE: write -u before it");
-    else
-        outcome = crontab_setup_find(&setup, options, &messages, &why);
+    outcome = prepare(&setup, options, file, &messages, &why);
     if (outcome == DONE) {
         messages.name = file;
-        setup.terms.system = options->value[OPT_SYSTEM] || (file && is_of_system(file));
         outcome = convert(file, &setup.terms, found, &reports, &why);
     }
     if (outcome == DONE && reports) {
         messages.name = NULL;
         tell_changes(&messages, &setup, reports);
+        warn_of_zone(&messages, &setup.terms, reports);
         messages.name = file;
-        status = tell_refusals(&messages, reports);
+        warn_of_store(&messages, reports);
+        status = tell_faults(&messages, reports);
     } else {
         message_error(&messages, &why);
         status = (int)why.status;

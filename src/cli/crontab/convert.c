@@ -1,45 +1,47 @@
-/* convert.c - goes through the lines of a crontab, names its jobs, and writes them anew. */
+/* convert.c - goes through the lines of a crontab, and decides what becomes of each. */
 #include "cli/crontab/convert.h"
 
 #include <ctype.h>
-#include <stdint.h>
+#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
-#include "base/shelltext.h"
 #include "base/text.h"
 #include "base/textfile.h"
 #include "cli/crontab/job.h"
+#include "cli/crontab/line.h"
+#include "cli/crontab/marks.h"
+#include "cli/crontab/names.h"
+#include "cli/crontab/users.h"
 
-#define EACH_HOST "# vlock: each host"
-
-enum { PROGRAM_MAX_BYTES = 32, HASH_DIGITS = 6, NAME_BYTES = 80 };
-
-/* The names PROGRAM-HASH, PROGRAM-HASH-2 and so on are in use, up to this number. */
-struct stem {
-    uint64_t key; /* text_hash() of PROGRAM-HASH */
-    unsigned long number;
-};
+enum { VARIABLE_BYTES = 80, REPORTS_PER_LINE = 4 };
 
 struct conversion {
     const struct crontab_terms *terms;
     FILE *to;
     struct crontab_report *report; /* the next one */
-    struct stem *stems;            /* room for two for each line */
-    size_t stem_count;
+    struct crontab_names names;
     unsigned line;
-    bool each_host; /* the comment stands before the next job */
+    unsigned marks; /* for the next job */
+    struct crontab_zone_lines zones;
     /* The lines whose variables count for the jobs that follow; 0: there is none. */
-    unsigned zone_line, shell_line, home_line;
+    unsigned shell_line, home_line;
 };
 
-static void report(struct conversion *c, enum crontab_fate fate, const char *text,
-                   const char *more) {
+/* Returns the report. `command` is NULL unless the job is to be listed. */
+__attribute__((format(printf, 4, 5))) static struct crontab_report *report(
+    struct conversion *c, enum crontab_fate fate, const char *command, const char *format, ...) {
+    va_list arguments;
+
     c->report->line = c->line;
     c->report->fate = fate;
-    snprintf(c->report->text, sizeof c->report->text, "%s%s", text, more);
-    c->report++;
+    if (command)
+        crontab_outline(command, c->report->outline);
+    va_start(arguments, format);
+    vsnprintf(c->report->text, sizeof c->report->text, format, arguments);
+    va_end(arguments);
+    return c->report++;
 }
 
 /* ---- the text as a whole ---- */
@@ -80,23 +82,13 @@ static enum outcome split(char *text, size_t length, unsigned *count, struct err
 
 /* ---- comments and variables ---- */
 
-/* Case and blanks do not count, and a reason may follow. */
-static bool says_each_host(const char *comment) {
-    for (const char *wanted = EACH_HOST; *wanted; wanted++) {
-        comment += strspn(comment, "#" CRONTAB_BLANKS);
-        if (*wanted != '#' && *wanted != ' ' && tolower((unsigned char)*comment++) != *wanted)
-            return false;
-    }
-    return true;
-}
-
 /* Returns false if `line` sets no variable. Its name and its value may stand in quotes. */
-static bool read_variable(const char *line, char name[NAME_BYTES], char *value, size_t size) {
+static bool read_variable(const char *line, char name[VARIABLE_BYTES], char *value, size_t size) {
     size_t quoted = *line == '"' || *line == '\'';
     size_t length = strcspn(line + quoted, quoted ? "\"'" : "=" CRONTAB_BLANKS);
     const char *at = line + quoted + length;
 
-    text_copy(name, NAME_BYTES, line + quoted, length);
+    text_copy(name, VARIABLE_BYTES, line + quoted, length);
     at += quoted && *at;
     at += strspn(at, CRONTAB_BLANKS);
     if (*at != '=')
@@ -119,129 +111,141 @@ static bool is_foreign_shell(const char *path) {
     return false;
 }
 
-/* Returns true if `line` is no job, and notes what it means for the jobs that follow. */
-static bool note_other(struct conversion *c, const char *line) {
-    char name[NAME_BYTES], value[CRONTAB_LINE_MAX + 1];
+static void note_marks(struct conversion *c, unsigned marks) {
+    c->marks |= marks;
+    if (marks & MARK_UNKNOWN)
+        report(c, CRONTAB_MISTAKEN, NULL,
+               "its comment begins with 'vlock:', but is no known mark: write '" CRONTAB_EACH_HOST
+               "' or '" CRONTAB_OVERLAP "', or begin it with another word");
+}
+
+static void note_cron_tz(struct conversion *c, const char *value) {
+    const struct crontab_zone *zone = &c->terms->zone;
+
+    c->zones.cron_tz_line = *value ? c->line : 0;
+    text_copy(c->zones.cron_tz, sizeof c->zones.cron_tz, value, strlen(value));
+    if (*value && zone->name && !zone->follows && strcmp(value, zone->name) != 0)
+        report(c, CRONTAB_DOUBTED, NULL,
+               "its CRON_TZ is not the zone of --zone, which is right for Debian's cron and "
+               "BusyBox's: for a cron that obeys the line, as cronie does, use --zone CRON_TZ,%s",
+               zone->name);
+}
+
+static void note_variable(struct conversion *c, const char *name, const char *value) {
     const char *home = c->terms->home;
 
-    if (!*line || *line == '#') {
-        c->each_host = c->each_host || says_each_host(line);
-        return true;
-    }
-    if (!read_variable(line, name, value, sizeof value))
-        return false;
-    if (strcmp(name, "TZ") == 0 || strcmp(name, "CRON_TZ") == 0)
-        c->zone_line = c->line;
+    if (strcmp(name, "TZ") == 0)
+        c->zones.tz_line = c->line;
+    else if (strcmp(name, "CRON_TZ") == 0)
+        note_cron_tz(c, value);
     else if (strcmp(name, "SHELL") == 0)
         c->shell_line = is_foreign_shell(value) ? c->line : 0;
     else if (strcmp(name, "XDG_CONFIG_HOME") == 0 ||
              (strcmp(name, "HOME") == 0 && home && strcmp(value, home) != 0))
         c->home_line = c->line;
     else if (strcmp(name, "VLOCK_URL") == 0 && !strstr(c->terms->store, " -u "))
-        report(c, CRONTAB_DOUBTED,
-               "its VLOCK_URL overrides the store of vlock.conf, except under BusyBox's cron",
-               ": remove it");
+        report(c, CRONTAB_DOUBTED, NULL,
+               "its VLOCK_URL overrides the store of vlock.conf, except under BusyBox's cron: "
+               "remove it");
     else if (strcmp(name, "BASH_ENV") == 0)
-        report(c, CRONTAB_DOUBTED, "bash will read BASH_ENV twice, and also where a job is skipped",
-               ": see that the file prints nothing, and does not set SHELL");
-    return true;
+        report(c, CRONTAB_DOUBTED, NULL,
+               "bash will read BASH_ENV twice, and also where a job is skipped: see that the file "
+               "prints nothing, and does not set SHELL");
 }
 
-/* ---- names ---- */
+static bool is_job(const char *line) {
+    char name[VARIABLE_BYTES], value[CRONTAB_LINE_MAX + 1];
 
-static struct stem *find_stem(struct conversion *c, const char *name, size_t length) {
-    uint64_t key = text_hash(name, length);
-
-    for (size_t i = 0; i < c->stem_count; i++)
-        if (c->stems[i].key == key)
-            return &c->stems[i];
-    c->stems[c->stem_count] = (struct stem){.key = key};
-    return &c->stems[c->stem_count++];
+    return *line && *line != '#' && !read_variable(line, name, value, sizeof value);
 }
 
-/* If `line` was converted earlier, keeps a new job from getting its name: the two would count as
- * one. The name stands before -c. */
-static void reserve_name(struct conversion *c, const char *line) {
-    const char *end = *line == '#' ? NULL : strstr(line, " -c "), *name = end, *stem_end = NULL;
-    unsigned long number;
-    struct stem *stem;
+/* Notes what a line that is no job means for the jobs that follow. */
+static void note_other(struct conversion *c, const char *line) {
+    char name[VARIABLE_BYTES], value[CRONTAB_LINE_MAX + 1];
 
-    while (name && name > line && name[-1] != ' ')
-        name--;
-    for (const char *at = name; at && at < end; at++)
-        if (*at == '-' && strspn(at + 1, "0123456789abcdef") == HASH_DIGITS)
-            stem_end = at + 1 + HASH_DIGITS;
-    if (!stem_end)
-        return;
-    number = *stem_end == '-' ? strtoul(stem_end + 1, NULL, 10) : 1;
-    number = number > 1 && number < UINT32_MAX / 2 ? number : 1;
-    stem = find_stem(c, name, (size_t)(stem_end - name));
-    if (stem->number < number)
-        stem->number = number;
+    if (*line == '#')
+        note_marks(c, crontab_mark_of(line));
+    else if (!c->terms->undoes && read_variable(line, name, value, sizeof value))
+        note_variable(c, name, value);
 }
 
-/* Writes PROGRAM-HASH, and returns its length. */
-static size_t make_stem(const struct crontab_job *job, char name[NAME_BYTES]) {
-    char program[SHELL_NAME_BYTES], all[sizeof *job];
-    size_t length = 0;
-    uint64_t hash;
+/* ---- a user after the schedule ---- */
 
-    shell_program(job->command, program);
-    for (const char *at = program; *at && length < PROGRAM_MAX_BYTES; at++)
-        if (isalnum((unsigned char)*at) || (length && strchr("._-", *at)))
-            name[length++] = *at;
-    hash = text_hash(all, (size_t)snprintf(all, sizeof all, "%s\n%s\n%s", job->when, job->user,
-                                           job->command));
-    return length + (size_t)snprintf(name + length, NAME_BYTES - length, "%s-%06x",
-                                     length ? "" : "job",
-                                     (unsigned)((hash ^ hash >> 24 ^ hash >> 48) & 0xffffff));
+static bool must_guess_users(const struct crontab_terms *terms) {
+    return !terms->system && !terms->no_system && !terms->undoes;
 }
 
-/* Writes the name as a word for the shell. */
-static void make_name(struct conversion *c, const struct crontab_job *job, char name[NAME_BYTES]) {
-    size_t length = make_stem(job, name);
-    unsigned long number = ++find_stem(c, name, length)->number;
+/* Returns the first line that shows a user, or 0. Lines that may have one count if a comment names
+ * that column, or if there are several and no others. */
+static unsigned find_user(const char *at, unsigned count) {
+    unsigned jobs = 0, doubts = 0, doubted = 0;
+    bool has_column = false;
 
-    if (number > 1)
-        length += (size_t)snprintf(name + length, NAME_BYTES - length, "-%lu", number);
-    if (!c->terms->system)
-        snprintf(name + length, NAME_BYTES - length, "-\"$LOGNAME\"");
+    for (unsigned number = 1; number <= count; number++, at += strlen(at) + 1) {
+        const char *line = at + strspn(at, CRONTAB_BLANKS);
+        enum crontab_first_word word;
+
+        has_column = has_column || (*line == '#' && crontab_names_user_column(line));
+        if (!is_job(line) || !(isdigit((unsigned char)*line) || strchr("*@", *line)))
+            continue;
+        word = crontab_first_word(crontab_job_words(line));
+        if (word == CRONTAB_IS_USER)
+            return number;
+        jobs++;
+        if (word == CRONTAB_MAY_BE_USER && !doubts++)
+            doubted = number;
+    }
+    return has_column || (doubts > 1 && doubts == jobs) ? doubted : 0;
 }
 
-/* ---- jobs ---- */
+/* ---- writing a line ---- */
 
-/* Returns the new line, to be freed; NULL without memory. */
-static char *make_line(const struct crontab_terms *terms, const struct crontab_job *job,
-                       const char *name) {
-    char *line = NULL;
-    size_t length;
-    FILE *to = open_memstream(&line, &length);
+/* A line that is written here first, because it may be too long for cron. */
+struct draft {
+    char text[2 * CRONTAB_LINE_MAX];
+    FILE *to;
+};
 
-    if (!to)
-        return NULL;
-    fprintf(to, "%s %s%s", job->when, job->user, *job->user ? " " : "");
-    shell_put_word(to, terms->vlock);
-    fprintf(to, " run -n -E 0 --leave-children --on-lost warn%s --once '%s' %s -c ", terms->store,
-            job->when, name);
-    shell_put_quoted(to, job->command);
-    if (job->comment)
-        fprintf(to, " %s", job->comment);
-    if (fclose(to) == 0)
-        return line;
-    free(line);
-    return NULL;
+static enum outcome begin_draft(struct draft *draft, struct error *why) {
+    memset(draft->text, 0, sizeof draft->text);
+    draft->to = fmemopen(draft->text, sizeof draft->text - 1, "w");
+    return draft->to ? DONE : error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
 }
+
+/* Copies the draft to the result. FAILED/65 if it is too long. */
+static enum outcome end_draft(struct conversion *c, struct draft *draft, struct error *why) {
+    if (fclose(draft->to) != 0 || strlen(draft->text) > CRONTAB_LINE_MAX)
+        return crontab_job_too_long(why);
+    fprintf(c->to, "%s\n", draft->text);
+    return DONE;
+}
+
+static enum outcome copy(struct conversion *c, const char *whole) {
+    fprintf(c->to, "%s\n", whole);
+    return DONE;
+}
+
+static bool is_to_overlap(const struct conversion *c, const char *command) {
+    return c->marks & MARK_OVERLAP || crontab_is_scheduler(command);
+}
+
+static void point_out_chore(struct conversion *c, const char *command) {
+    char chore[CRONTAB_CHORE_BYTES];
+
+    if (crontab_find_chore(command, chore))
+        report(c, CRONTAB_DOUBTED, NULL,
+               "%s usually belongs to each host, but will run on one only: if each host needs it, "
+               "write '" CRONTAB_EACH_HOST "' above the line, and convert again",
+               chore);
+}
+
+/* ---- jobs that are not converted yet ---- */
 
 /* Refuses a job that is good in itself, for the sake of a variable or of its user. */
 static enum outcome check_setting(const struct conversion *c, const struct crontab_job *job,
                                   struct error *why) {
     const char *owner = c->terms->owner;
 
-    if (c->zone_line)
-        return error_set(why, FAILED, EXIT_DATA,
-                         "line %u sets a time zone, which crons read differently: remove that "
-                         "line, or write 'vlock run --once' by hand",
-                         c->zone_line);
     if (c->shell_line)
         return error_set(why, FAILED, EXIT_DATA,
                          "the SHELL of line %u does not read a line as sh does: " CRONTAB_USE_SCRIPT
@@ -262,75 +266,214 @@ static bool has_disputed_days(const struct schedule *schedule) {
            schedule->values[FIELD_WEEKDAY] != 0x7f;
 }
 
-/* Writes the job's new line. FAILED/65 if it is to be copied instead. */
-static enum outcome convert_job(struct conversion *c, const char *line, struct error *why) {
-    char name[NAME_BYTES], *made;
-    struct crontab_job job;
-    bool fits;
+static void report_converted(struct conversion *c, const struct crontab_job *job, const char *name,
+                             const char *once) {
+    bool overlaps = is_to_overlap(c, job->command);
 
-    if (crontab_job_read(line, c->terms->system, &job, why) != DONE ||
+    report(c, overlaps ? CRONTAB_OVERLAPS : CRONTAB_CONVERTED, job->command, "%s%s", name,
+           has_disputed_days(&job->schedule)
+               ? ", only on days that match both day fields, also under BusyBox's cron"
+               : "")
+        ->lacks_zone = strcmp(once, job->when) == 0;
+    point_out_chore(c, job->command);
+    if (must_guess_users(c->terms) && crontab_first_word(job->command) == CRONTAB_MAY_BE_USER)
+        report(c, CRONTAB_DOUBTED, NULL,
+               "'%.*s' is no program on this machine: add --system if it is a user, or else "
+               "--no-system",
+               (int)strcspn(job->command, CRONTAB_BLANKS), job->command);
+}
+
+/* Writes the job's new line. FAILED/65 if it is to be copied instead. */
+static enum outcome convert_job(struct conversion *c, const char *whole, struct error *why) {
+    char name[CRONTAB_NAME_BYTES], once[JOB_WHEN_BYTES];
+    struct crontab_job job;
+    struct draft draft;
+
+    if (crontab_job_read(whole + strspn(whole, CRONTAB_BLANKS), c->terms->system, &job, why) !=
+            DONE ||
         check_setting(c, &job, why) != DONE)
         return FAILED;
-    make_name(c, &job, name);
-    made = make_line(c->terms, &job, name);
-    if (!made)
-        return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
-    fits = strlen(made) <= CRONTAB_LINE_MAX;
-    if (fits) {
-        fprintf(c->to, "%s\n", made);
-        report(c, CRONTAB_CONVERTED, name,
-               has_disputed_days(&job.schedule)
-                   ? ", only on days that match both day fields, also under BusyBox's cron"
-                   : "");
-    }
-    free(made);
-    return fits ? DONE : crontab_job_too_long(why);
+    /* Also for a job that is refused below: an equal one behind it must keep its number. */
+    crontab_name_make(&c->names, &job, name);
+    if (c->marks & MARK_UNKNOWN)
+        return error_set(why, FAILED, EXIT_DATA, "its mark is not known: correct that");
+    if (crontab_zone_once(&c->terms->zone, &c->zones, job.when, once, why) != DONE ||
+        begin_draft(&draft, why) != DONE)
+        return FAILED;
+    crontab_line_write(draft.to, whole, &job, c->terms,
+                       is_to_overlap(c, job.command) ? CRONTAB_FORM_OVERLAPS : CRONTAB_FORM_LOCKS,
+                       once, name);
+    if (end_draft(c, &draft, why) != DONE)
+        return FAILED;
+    report_converted(c, &job, name, once);
+    return DONE;
+}
+
+/* For a line with vlock that was written by hand. */
+static void doubt_marks(struct conversion *c, const char *line) {
+    if (c->marks & MARK_EACH_HOST ? strstr(line, " --once") != NULL
+                                  : c->marks & MARK_OVERLAP && !strstr(line, " --overlap"))
+        report(c, CRONTAB_DOUBTED, NULL,
+               "its mark has no effect, because 'vlock crontab' has not written this line: edit "
+               "the line itself");
 }
 
 /* Returns true if the job of `line` is meant to stay as it is. */
-static bool is_left(struct conversion *c, const char *line) {
-    const char *slash = strrchr(c->terms->vlock, '/');
-    const char *called = crontab_job_calls(line, c->terms->system, slash + 1);
-    bool marked = c->each_host;
+static bool is_left(struct conversion *c, const char *line, const char *command) {
+    const char *called = crontab_job_calls(command, strrchr(c->terms->vlock, '/') + 1);
 
-    for (const char *hash = strchr(line, '#'); hash && !marked; hash = strchr(hash + 1, '#'))
-        marked = says_each_host(hash);
-    c->each_host = false;
-    if (called && strcmp(called, "vlock") == 0)
-        report(c, CRONTAB_LEFT, "it calls vlock already", "");
-    else if (marked)
-        report(c, CRONTAB_LEFT, "each host runs it, as its comment says", "");
-    else if (strncasecmp(line, "@reboot", strlen("@reboot")) == 0)
-        report(c, CRONTAB_LEFT, "each host runs it at @reboot", "");
-    else if (called)
-        report(c, CRONTAB_LEFT, "each host runs it, because it calls ", called);
-    else
+    if (called && strcmp(called, "vlock") == 0) {
+        report(c, CRONTAB_LEFT, command, "it calls vlock already");
+        doubt_marks(c, line);
+    } else if (c->marks & MARK_EACH_HOST) {
+        report(c, CRONTAB_LEFT, command, "each host runs it, as its comment says");
+    } else if (strncasecmp(line, "@reboot", strlen("@reboot")) == 0) {
+        report(c, CRONTAB_LEFT, command, "each host runs it at @reboot");
+    } else if (called) {
+        report(c, CRONTAB_LEFT, command, "each host runs it, because it calls %s", called);
+    } else {
         return false;
+    }
     return true;
 }
 
-static enum outcome convert_line(struct conversion *c, const char *whole, struct error *why) {
-    const char *line = whole + strspn(whole, CRONTAB_BLANKS);
+static enum outcome treat_original(struct conversion *c, const char *whole, struct error *why) {
+    const char *line = whole + strspn(whole, CRONTAB_BLANKS), *words = crontab_job_words(line);
+    const char *command = c->terms->system ? crontab_next_word(words) : words;
 
-    if (!note_other(c, line) && !is_left(c, line)) {
-        if (convert_job(c, line, why) == DONE)
+    if (c->terms->undoes) {
+        if (strstr(line, " --once"))
+            report(c, CRONTAB_LEFT, command, "'vlock crontab' has not written it");
+    } else if (!is_left(c, line, command)) {
+        if (convert_job(c, whole, why) == DONE)
             return DONE;
         if (why->status != EXIT_DATA)
             return FAILED;
-        report(c, CRONTAB_REFUSED, why->text, "");
+        report(c, CRONTAB_REFUSED, command, "%s", why->text);
     }
-    fprintf(c->to, "%s\n", whole);
+    return copy(c, whole);
+}
+
+/* ---- jobs that were converted earlier ---- */
+
+static enum outcome restore(struct conversion *c, const char *whole,
+                            const struct crontab_line *line) {
+    if (!line->tail) {
+        report(c, CRONTAB_MISTAKEN, NULL,
+               "it does not end with -c 'COMMAND' any more, so its original is not known: restore "
+               "it by hand");
+        return copy(c, whole);
+    }
+    crontab_line_undo(c->to, whole, line);
+    putc('\n', c->to);
+    report(c, CRONTAB_RESTORED, line->command, "each host runs it again");
     return DONE;
+}
+
+/* Writes the new value of the line's --once. Only --zone takes the place of a zone in it. */
+static void update_once(struct conversion *c, const struct crontab_line *line,
+                        char once[CRONTAB_LINE_MAX + 1]) {
+    const char *schedule = crontab_line_schedule(line);
+    bool has_zone = strchr(line->once, '=') != NULL;
+    struct error why;
+
+    if (crontab_zone_once(&c->terms->zone, &c->zones, schedule, once, &why) != DONE) {
+        if (!has_zone || c->terms->zone.name)
+            report(c, CRONTAB_DOUBTED, NULL, "%s", why.text);
+    } else if (strchr(once, '=')) {
+        return;
+    }
+    memcpy(once, line->once, sizeof line->once);
+}
+
+/* Gives the line the form and the zone that a new one would get. FAILED/65 if it is to be copied.
+ */
+static enum outcome update(struct conversion *c, const char *whole, const struct crontab_line *line,
+                           struct error *why) {
+    bool overlaps = line->form == CRONTAB_FORM_OVERLAPS || is_to_overlap(c, line->command);
+    enum crontab_form form = overlaps ? CRONTAB_FORM_OVERLAPS : CRONTAB_FORM_LOCKS;
+    char once[CRONTAB_LINE_MAX + 1];
+    struct crontab_report *made;
+    struct draft draft;
+
+    update_once(c, line, once);
+    if (form == line->form && strcmp(once, line->once) == 0) {
+        made = report(c, CRONTAB_LEFT, line->command, "it is converted already");
+        copy(c, whole);
+    } else {
+        if (begin_draft(&draft, why) != DONE)
+            return FAILED;
+        crontab_line_rewrite(draft.to, whole, line, form, once);
+        if (end_draft(c, &draft, why) != DONE)
+            return FAILED;
+        made = report(c, CRONTAB_UPDATED, line->command, "%s",
+                      form == line->form ? "it has a new zone"
+                      : overlaps         ? "its runs may overlap now"
+                                         : "'vlock stop' ends it now");
+        if (line->form == CRONTAB_FORM_OLD)
+            point_out_chore(c, line->command);
+    }
+    made->lacks_zone = !strchr(once, '=');
+    made->lacks_store = !crontab_line_has_store(line, c->terms->store);
+    return DONE;
+}
+
+static enum outcome treat_converted(struct conversion *c, const char *whole,
+                                    const struct crontab_line *line, struct error *why) {
+    if (!crontab_line_agrees(whole, line)) {
+        report(c, CRONTAB_MISTAKEN, NULL,
+               "its time fields differ from its --once '%s', so it may lose ticks: write the same "
+               "schedule in both places",
+               line->once);
+        return copy(c, whole);
+    }
+    if (c->terms->undoes || c->marks & MARK_EACH_HOST)
+        return restore(c, whole, line);
+    if (c->marks & MARK_UNKNOWN)
+        return copy(c, whole);
+    if (update(c, whole, line, why) == DONE)
+        return DONE;
+    if (why->status != EXIT_DATA)
+        return FAILED;
+    report(c, CRONTAB_MISTAKEN, NULL, "it is not brought up to date, because %s", why->text);
+    return copy(c, whole);
+}
+
+/* ---- all lines ---- */
+
+static enum outcome treat_line(struct conversion *c, const char *whole, struct error *why) {
+    const char *line = whole + strspn(whole, CRONTAB_BLANKS);
+    struct crontab_line converted;
+    enum outcome outcome;
+
+    if (!is_job(line)) {
+        note_other(c, line);
+        return copy(c, whole);
+    }
+    note_marks(c, crontab_marks_in(line));
+    outcome = crontab_line_read(whole, &converted) ? treat_converted(c, whole, &converted, why)
+                                                   : treat_original(c, whole, why);
+    c->marks = 0;
+    return outcome;
 }
 
 static enum outcome convert_lines(struct conversion *c, const char *lines, unsigned count,
                                   struct error *why) {
     const char *at = lines;
 
+    c->line = must_guess_users(c->terms) ? find_user(lines, count) : 0;
+    if (c->line) {
+        report(c, CRONTAB_MISTAKEN, NULL,
+               "a user seems to follow its schedule, so nothing is converted: add --system for a "
+               "file of /etc/cron.d, or --no-system if the word is a command");
+        for (unsigned i = 0; i < count; i++, at += strlen(at) + 1)
+            copy(c, at);
+        return DONE;
+    }
     for (unsigned i = 0; i < count; i++, at += strlen(at) + 1)
-        reserve_name(c, at + strspn(at, CRONTAB_BLANKS));
+        crontab_name_reserve(&c->names, at + strspn(at, CRONTAB_BLANKS));
     for (c->line = 1, at = lines; c->line <= count; c->line++, at += strlen(at) + 1)
-        if (convert_line(c, at, why) != DONE)
+        if (treat_line(c, at, why) != DONE)
             return FAILED;
     return DONE;
 }
@@ -351,12 +494,12 @@ enum outcome crontab_convert(const char *text, size_t length, const struct cront
     if (!lines)
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
     if (split(memcpy(lines, text, length), length, &count, why) == DONE) {
-        c.report = *reports = calloc(count + 1, sizeof **reports);
-        c.stems = calloc(2 * (size_t)count + 1, sizeof *c.stems);
-        outcome = c.report && c.stems ? convert_lines(&c, lines, count, why)
-                                      : error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+        c.report = *reports = calloc(REPORTS_PER_LINE * (size_t)count + 1, sizeof **reports);
+        c.names.stems = calloc(2 * (size_t)count + 1, sizeof *c.names.stems);
+        outcome = c.report && c.names.stems ? convert_lines(&c, lines, count, why)
+                                            : error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
     }
-    free(c.stems);
+    free(c.names.stems);
     free(lines);
     return outcome;
 }

@@ -1,7 +1,6 @@
 /* convert.h - puts each job of a crontab under `vlock run --once`, as vlock-crontab(1) describes.
  *
- * The conversion depends on the text and the terms alone. So each host makes the same names of the
- * same crontab, with every release: a name that changed would let a job run twice. */
+ * It also brings a line up to date that was converted earlier, or gives its original back. */
 #ifndef VLOCK_CLI_CRONTAB_CONVERT_H
 #define VLOCK_CLI_CRONTAB_CONVERT_H
 
@@ -10,6 +9,8 @@
 #include <stdio.h>
 
 #include "base/outcome.h"
+#include "cli/crontab/command.h"
+#include "cli/crontab/zone.h"
 
 enum { CRONTAB_MAX_BYTES = 1 << 20, CRONTAB_MAX_LINES = 10000 };
 
@@ -17,21 +18,31 @@ struct crontab_terms {
     const char *vlock; /* its absolute path */
     const char *store; /* the options of the store, for a shell, each after a space */
     bool system;       /* a user follows each schedule */
+    bool no_system;    /* none does, whatever the lines look like */
+    bool undoes;       /* --undo, which needs no other terms */
+    struct crontab_zone zone;
     /* If only a user's own vlock.conf names the store: that user and HOME. Otherwise NULL. */
     const char *owner, *home;
 };
 
 enum crontab_fate {
     CRONTAB_CONVERTED, /* the text begins with the name */
+    CRONTAB_OVERLAPS,  /* likewise, and the job only claims its tick */
+    CRONTAB_UPDATED,   /* it was converted earlier; the text says what is new */
+    CRONTAB_RESTORED,  /* it is the original again */
     CRONTAB_LEFT,      /* it is meant to stay as it is; the text says why */
-    CRONTAB_DOUBTED,   /* a variable that may change the jobs; the text says how, and what to do */
-    CRONTAB_REFUSED    /* the text says why, and what to do */
+    CRONTAB_REFUSED,   /* it cannot be converted; the text says why, and what to do */
+    CRONTAB_DOUBTED,   /* a warning; the text says what may be wrong, and what to do */
+    CRONTAB_MISTAKEN   /* an error; likewise */
 };
 
-/* What became of a line. */
+/* What became of a line, or what is to be said of it. A line may have several. */
 struct crontab_report {
     unsigned line; /* from 1 on; 0 ends the list */
     enum crontab_fate fate;
+    bool lacks_zone;                     /* the line has a --once without a zone */
+    bool lacks_store;                    /* it was converted with other options of the store */
+    char outline[CRONTAB_OUTLINE_BYTES]; /* of the command; empty for a warning and an error */
     char text[sizeof((struct error *)NULL)->text];
 };
 

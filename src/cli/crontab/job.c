@@ -1,21 +1,52 @@
 /* job.c - splits a job's line, finds the programs that it calls, and refuses what is not safe. */
 #include "cli/crontab/job.h"
 
+#include <ctype.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "base/shelltext.h"
 #include "base/text.h"
+#include "cli/crontab/command.h"
 #include "conf/stray.h"
 #include "store/job.h"
 
-/* Returns the word after the one at `at`. */
-static const char *next_word(const char *at) {
+const char *crontab_next_word(const char *at) {
     at += strcspn(at, CRONTAB_BLANKS);
     return at + strspn(at, CRONTAB_BLANKS);
 }
 
 static int count_fields(const char *line) {
     return *line == '@' ? 1 : FIELDS;
+}
+
+const char *crontab_job_words(const char *line) {
+    line += strspn(line, CRONTAB_BLANKS);
+    for (int words = count_fields(line); words > 0; words--)
+        line = crontab_next_word(line);
+    return line;
+}
+
+bool crontab_job_when(const char *line, char when[CRONTAB_LINE_MAX + 1]) {
+    const char *at = line + strspn(line, CRONTAB_BLANKS);
+    int missing = count_fields(at);
+    char *end = when;
+
+    if (crontab_job_words(at) - at > CRONTAB_LINE_MAX)
+        at = "";
+    for (; missing > 0 && *at; missing--, at = crontab_next_word(at)) {
+        end = stpcpy(end, end > when ? " " : "");
+        end = mempcpy(end, at, strcspn(at, CRONTAB_BLANKS));
+    }
+    *end = '\0';
+    return !missing;
+}
+
+bool crontab_has_every_day(const struct schedule *schedule) {
+    bool all_days = schedule->values[FIELD_DAY] == 0xfffffffe;
+    bool all_weekdays = schedule->values[FIELD_WEEKDAY] == 0x7f;
+
+    return schedule->needs_both_days ? all_days && all_weekdays : all_days || all_weekdays;
 }
 
 /* ---- what it calls ---- */
@@ -32,14 +63,6 @@ static bool mentions(const char *text, const char *program) {
     return false;
 }
 
-/* Returns true if `name` is a program that starts one of its arguments. */
-static bool is_starter(const char *name) {
-    return mentions("ash bash busybox chronic chrt cronic dash doas env flock invoke-rc.d ionice "
-                    "nice nohup run-one runuser service setsid sh start su sudo systemctl "
-                    "systemd-cat taskset time timeout",
-                    name);
-}
-
 static bool calls(const char *command, const char *program) {
     char name[SHELL_NAME_BYTES];
     bool starts = false;
@@ -48,7 +71,7 @@ static bool calls(const char *command, const char *program) {
         if (shell_next_program(&at, name)) {
             if (strcmp(name, program) == 0)
                 return true;
-            starts = starts || is_starter(name);
+            starts = starts || crontab_is_starter(name);
         }
     return starts && mentions(command, program);
 }
@@ -69,12 +92,9 @@ static bool has_run(const char *command, const char *vlock) {
     return false;
 }
 
-const char *crontab_job_calls(const char *line, bool system, const char *own) {
+const char *crontab_job_calls(const char *command, const char *own) {
     const char *const names[] = {"vlock", "valkey-lock", own};
-    const char *command = line;
 
-    for (int words = count_fields(line) + system; words > 0; words--)
-        command = next_word(command);
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         if (calls(command, names[i]) || has_run(command, names[i]))
             return "vlock";
@@ -96,23 +116,39 @@ enum outcome crontab_job_too_long(struct error *why) {
         CRONTAB_LINE_MAX);
 }
 
+/* Returns true if the word at `at`, behind five fields, is a day of the week or a year. The first
+ * field is the seconds then, as for supercronic and Quartz, or the last one the year. */
+static bool is_further_field(const char *at, bool system) {
+    size_t length = strcspn(at, CRONTAB_BLANKS);
+    char text[JOB_WHEN_BYTES];
+    struct schedule schedule;
+
+    if (*at == '*' || *at == '?')
+        return true;
+    if (!*crontab_next_word(at))
+        return false;
+    snprintf(text, sizeof text, "* * * * %.*s", (int)strcspn(at, "#L" CRONTAB_BLANKS), at);
+    return (isdigit((unsigned char)*at) && strspn(at, "0123456789,-/#L") == length) ||
+           (!system && isalpha((unsigned char)*at) &&
+            schedule_parse(text, &schedule, NULL) == DONE);
+}
+
 /* Moves *at behind the schedule. The parser's message repeats a field, so it only gets what looks
  * like fields: a short schedule ends with a part of the command. */
-static enum outcome read_schedule(const char **at, struct crontab_job *job, struct error *why) {
-    int missing = count_fields(*at);
-    char *end = job->when;
+static enum outcome read_schedule(const char **at, bool system, struct crontab_job *job,
+                                  struct error *why) {
+    bool is_whole = crontab_job_when(*at, job->when);
 
-    for (; missing > 0 && **at; missing--, *at = next_word(*at)) {
-        end = stpcpy(end, end > job->when ? " " : "");
-        end = mempcpy(end, *at, strcspn(*at, CRONTAB_BLANKS));
-    }
-    *end = '\0';
+    *at = crontab_job_words(*at);
     if (stray_unseen(job->when))
         return error_set(why, FAILED, EXIT_DATA, "its schedule %s", stray_unseen(job->when));
-    if (missing || !text_is_plain(job->when, " *?,-/@#~"))
+    if (!is_whole || !text_is_plain(job->when, " *?,-/@#~"))
         return refuse(why, "it does not begin with a schedule: write five fields, or a name such "
                            "as @daily, and the command on the same line");
-    if (end - job->when >= JOB_WHEN_BYTES)
+    if (is_further_field(*at, system))
+        return refuse(why, "its schedule has a sixth or a seventh field: remove the seconds and "
+                           "the year");
+    if (strlen(job->when) >= JOB_WHEN_BYTES)
         return error_set(why, FAILED, EXIT_DATA,
                          "its schedule has more than %d bytes: write its lists as ranges or steps",
                          JOB_WHEN_BYTES - 1);
@@ -125,23 +161,14 @@ static enum outcome read_schedule(const char **at, struct crontab_job *job, stru
 /* Moves *at behind the user, if the form has one. */
 static enum outcome read_user(const char **at, bool system, struct crontab_job *job,
                               struct error *why) {
-    char *user = job->user;
-
-    text_copy(user, sizeof job->user, *at, strcspn(*at, CRONTAB_BLANKS));
-    if (system) {
-        *at = next_word(*at);
-        return text_is_plain(user, "._-@$:\\")
-                   ? DONE
-                   : refuse(why, "no user follows its schedule: add one, or read the file from "
-                                 "stdin without --system");
-    }
-    if (strcmp(user, "root") == 0 || strcmp(user, "www-data") == 0 || strcmp(user, "nobody") == 0)
-        return error_set(why, FAILED, EXIT_DATA,
-                         "its command begins with the user '%s': for a file of /etc/cron.d, add "
-                         "--system",
-                         user);
-    *user = '\0';
-    return DONE;
+    *job->user = '\0';
+    if (!system)
+        return DONE;
+    text_copy(job->user, sizeof job->user, *at, strcspn(*at, CRONTAB_BLANKS));
+    *at = crontab_next_word(*at);
+    return text_is_plain(job->user, "._-@$:\\")
+               ? DONE
+               : refuse(why, "no user follows its schedule: add one, or use --no-system");
 }
 
 /* Writes the command as Debian's cron gives it to the shell. Returns false if that cuts it. */
@@ -172,12 +199,14 @@ static enum outcome read_command(const char *at, struct crontab_job *job, struct
     size_t length = strcspn(at, "#");
 
     if (!unescape(job->command, at))
-        return refuse(why, "it has a % without a backslash, where most crons end the command: "
-                           "write \\% for a percent sign, or " CRONTAB_USE_SCRIPT);
+        return refuse(
+            why,
+            "it has a % without a backslash, where most crons end the command: " CRONTAB_USE_SCRIPT
+            ", where a % needs no backslash");
     if (!ends_at_hash(at) || !ends_at_hash(job->command))
         return refuse(why, "it has a # that begins no comment, where BusyBox's cron ends the "
                            "command: " CRONTAB_USE_SCRIPT);
-    job->comment = at[length] ? at + length : NULL;
+    job->command_at = at;
     while (length && strchr(CRONTAB_BLANKS, at[length - 1]))
         length--;
     text_copy(job->command, sizeof job->command, at, length);
@@ -186,8 +215,6 @@ static enum outcome read_command(const char *at, struct crontab_job *job, struct
     if (*at == '-')
         return refuse(why, "its command begins with '-', which cronie takes for an option: remove "
                            "the option");
-    if (*at == '*' || *at == '?')
-        return refuse(why, "its schedule has a sixth field: remove the seconds or the year");
     if (at[length - 1] == '\\')
         return refuse(why, "its command ends with a backslash, which crons read differently: "
                            "write it on one line, or " CRONTAB_USE_SCRIPT);
@@ -198,7 +225,8 @@ enum outcome crontab_job_read(const char *line, bool system, struct crontab_job 
                               struct error *why) {
     if (strlen(line) > CRONTAB_LINE_MAX)
         return crontab_job_too_long(why);
-    if (read_schedule(&line, job, why) != DONE || read_user(&line, system, job, why) != DONE)
+    if (read_schedule(&line, system, job, why) != DONE ||
+        read_user(&line, system, job, why) != DONE)
         return FAILED;
     return read_command(line, job, why);
 }

@@ -5,7 +5,7 @@
  *   - Debian's cron and cronie end it at a % that has no backslash, and drop the backslash of \%.
  *     Debian's also makes \ of \\. Quotes mean nothing to them.
  *   - BusyBox's cron ends it at the first #, wherever that stands, and joins a line that ends with
- *     a backslash to the next.
+ *     a backslash to the next. It keeps the backslash of \%, and so does supercronic.
  *
  * Single quotes around the command change none of these readings, unless a cron would cut off the
  * closing quote. Such a line is refused. */
@@ -26,13 +26,26 @@ struct crontab_job {
     char when[CRONTAB_LINE_MAX + 1];    /* with one space between its fields */
     char user[CRONTAB_LINE_MAX + 1];    /* empty in a user's crontab */
     char command[CRONTAB_LINE_MAX + 1]; /* without the comment, and without blanks around it */
-    const char *comment;                /* in the line, from its '#' on; or NULL */
+    const char *command_at;             /* where that begins in the line */
     struct schedule schedule;
 };
 
-/* Returns the program for whose sake the job of `line` stays as it is: "vlock", "run-parts" or
- * "anacron". NULL if it calls none of them. `own` is a further name of vlock. */
-const char *crontab_job_calls(const char *line, bool system, const char *own);
+/* Returns the word after the one at `at`, as cron splits a line. */
+const char *crontab_next_word(const char *at);
+
+/* Returns what follows the schedule of `line`. */
+const char *crontab_job_words(const char *line);
+
+/* Writes the schedule of `line`, with one space between its fields. Returns false if the line ends
+ * before that does, or is too long. */
+bool crontab_job_when(const char *line, char when[CRONTAB_LINE_MAX + 1]);
+
+/* Returns true if the two day fields leave out no day. */
+bool crontab_has_every_day(const struct schedule *schedule);
+
+/* Returns the program for whose sake a job stays as it is: "vlock", "run-parts" or "anacron". NULL
+ * if `command` calls none of them. `own` is a further name of vlock. */
+const char *crontab_job_calls(const char *command, const char *own);
 
 /* Reads the job of `line`, which begins with no blank. With `system`, a user follows the schedule.
  * FAILED/65 if the job cannot be converted safely. The message shows nothing of the command. */

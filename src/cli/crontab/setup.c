@@ -106,6 +106,7 @@ static enum outcome find_store(struct crontab_setup *setup, const struct view *v
                                struct error *why) {
     struct setting url = settings_find(&view->options, OPT_URL);
     unsigned own = view->options.value[OPT_CONFIG] == view->own_file ? CONFIG_OPTION : CONFIG_USER;
+    const char *prefix = settings_value(&view->options, OPT_PREFIX);
     struct address address;
     enum outcome outcome;
 
@@ -124,6 +125,7 @@ static enum outcome find_store(struct crontab_setup *setup, const struct view *v
                             "logs and mails each line: use --user and --password-file, or a "
                             "vlock.conf");
     text_copy(setup->shown, sizeof setup->shown, address.shown, strlen(address.shown));
+    setup->has_prefix = prefix && *prefix;
     setup->is_local = address.kind == ADDRESS_LOCAL;
     address_wipe(&address);
     if (url.file && url.file == view->config.files[own]) {

@@ -15,9 +15,9 @@
 #include "conf/options.h"
 
 struct crontab_setup {
-    struct crontab_terms terms;    /* all but `system` */
+    struct crontab_terms terms;    /* the caller adds those that are not about the store */
     char shown[ADDRESS_URL_BYTES]; /* the store, for people */
-    bool is_local;
+    bool is_local, has_prefix;
     char *vlock, *store, owner[USERNAME_BYTES]; /* private */
 };
 

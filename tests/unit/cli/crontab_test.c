@@ -6,10 +6,10 @@
 #include "check.h"
 #include "cli/crontab/job.h"
 
-#define RUN   "/bin/vlock run -n -E 0 --leave-children --on-lost warn"
+#define RUN   "/bin/vlock run -n -E 0 --leave-children --on-lost stop-if-taken"
 #define DAILY "@daily " RUN " --once '@daily' "
 
-static struct crontab_terms terms = {.vlock = "/bin/vlock", .store = ""};
+static struct crontab_terms terms = {.vlock = "/bin/vlock", .store = "", .no_system = true};
 static struct crontab_report *reports;
 static struct error why;
 static char *result;
@@ -59,17 +59,18 @@ static void test_lines(void) {
            "'cd /app && pg_dump shop > /backup/shop.sql'\n");
     expect("@daily job", DAILY "job-212397-\"$LOGNAME\" -c 'job'\n");
     expect(" \t@daily\t\tjob \t# it's a # b\n",
-           DAILY "job-212397-\"$LOGNAME\" -c 'job' # it's a # b\n");
+           " \t@daily\t\t" RUN
+           " --once '@daily' job-212397-\"$LOGNAME\" -c 'job' \t# it's a # b\n");
     expect("@daily job\n@daily job # again\n",
            DAILY "job-212397-\"$LOGNAME\" -c 'job'\n" DAILY
                  "job-212397-2-\"$LOGNAME\" -c 'job' # again\n");
     expect("@daily job\n" DAILY "job-212397-2-\"$LOGNAME\" -c 'edited'\n", DAILY
            "job-212397-3-\"$LOGNAME\" -c 'job'\n" DAILY "job-212397-2-\"$LOGNAME\" -c 'edited'\n");
     expect("@daily $JOB 'a\tb' \\%;#",
-           DAILY "job-467453-\"$LOGNAME\" -c '$JOB '\\''a\tb'\\'' \\%;' #\n");
+           DAILY "job-467453-\"$LOGNAME\" -c '$JOB '\\''a\tb'\\'' \\%;';#\n");
     terms.system = true;
     expect("@daily\twww-data\tjob",
-           "@daily www-data " RUN " --once '@daily' job-09d7e5 -c 'job'\n");
+           "@daily\twww-data\t" RUN " --once '@daily' job-09d7e5 -c 'job'\n");
     expect_fate("@daily /bin/job secret", CRONTAB_REFUSED, "no user");
     expect_fate("@daily root", CRONTAB_REFUSED, "no command");
     expect_fate("@daily root run-parts /a", CRONTAB_LEFT, "run-parts");
@@ -91,11 +92,17 @@ static void test_left(void) {
         {"@daily test -x /usr/sbin/anacron || { cd / && run-parts /etc/cron.daily; }", "run-parts"},
         {"@daily if true; then /usr/sbin/invoke-rc.d anacron start; fi", "anacron"},
         {"@daily $FIRST; /usr/sbin/anacron -s", "anacron"}};
-    static const char *const others[] = {
-        "@daily grep vlock log >/var/log/vlock",  "@daily nice tar cf a /etc/vlock",
-        "@daily vlock-report anacron run-parts",  "@daily job # not vlock run",
-        "@daily echo 'a; run-parts b'",           "@daily rootkit-check",
-        "# TZ=UTC\nMY_TZ=UTC\n@daily TZ=UTC job", "SHELL=/bin/csh\nSHELL=/bin/bash\n@daily job"};
+    static const char *const others[] = {"@daily grep vlock log >/var/log/vlock",
+                                         "@daily nice tar cf a /etc/vlock",
+                                         "@daily vlock-report anacron run-parts",
+                                         "@daily job # not vlock run",
+                                         "@daily echo 'a; run-parts b'",
+                                         "@daily rootkit-check",
+                                         "0 4 * * * 7z a b",
+                                         "0 4 * * * 2>log job",
+                                         "0 4 * * * monit reload",
+                                         "# TZ=UTC\nMY_TZ=UTC\n@daily TZ=UTC job",
+                                         "SHELL=/bin/csh\nSHELL=/bin/bash\n@daily job"};
 
     check(is_copied(" # a\t\n\n\t\nA = 'b # %' \n\"B C\"=1\nMAILTO=") && !reports->line,
           "comments, empty lines and variables are copied");
@@ -133,7 +140,11 @@ static void test_refused(void) {
                                           {"@daily -n job", "'-'"},
                                           {"@daily job \\", "backslash"},
                                           {"@daily job \\ ", "backslash"},
-                                          {"@daily www-data job", "--system"}};
+                                          {"0 0 4 * * 1 2027 job", "seventh"},
+                                          {"0 30 4 1 1 MON-FRI * job", "seventh"},
+                                          {"30 45 12 * * * * job", "seventh"},
+                                          {"0 0 4 ? * 6L job", "sixth"},
+                                          {"0 4 * * * 2027-2030 job", "sixth"}};
     char text[2 * CRONTAB_LINE_MAX] = "@daily job a";
     size_t fitting;
 
@@ -147,6 +158,51 @@ static void test_refused(void) {
     expect_fate(text, CRONTAB_REFUSED, "998");
     memset(text + fitting, 'a', sizeof text - fitting - 1);
     expect_fate(text, CRONTAB_REFUSED, "998");
+}
+
+static void test_zones(void) {
+    static const char *const everywhere[] = {"* * * * *", "*/5 * * * *", "7-59/15 * 1-31 * 0-7"};
+    static const char *const others[] = {"*/10 * * * *", "0,30 * * * *",   "@hourly",
+                                         "* 1-23 * * *", "* * 2 * *",      "* * * 2 *",
+                                         "* * * * 2",    "0-59 0-23 * * *"};
+    char text[80];
+
+    for (size_t i = 0; i < sizeof everywhere / sizeof *everywhere; i++) {
+        snprintf(text, sizeof text, "TZ=Asia/Tokyo\n%s job", everywhere[i]);
+        check(convert(text) && reports->fate == CRONTAB_CONVERTED, "no zone affects %s",
+              everywhere[i]);
+    }
+    for (size_t i = 0; i < sizeof others / sizeof *others; i++) {
+        snprintf(text, sizeof text, "TZ=Asia/Tokyo\n%s job", others[i]);
+        check(is_copied(text) && strstr(reports->text, "--zone"), "a zone affects %s", others[i]);
+    }
+}
+
+static void test_outlines(void) {
+    static const char *const rows[][2] = {
+        {"cd /app && php artisan queue:prune >>/dev/null 2>&1",
+         "cd /app && php artisan queue:prune"},
+        {"test -x /a && perl -e 'sleep 1' && certbot -q renew", "... && perl ... && certbot ..."},
+        {"/bin/bash -lc 'A=secret bin/rake sync'", "bash ... rake sync"},
+        {"sudo -u ann python3 -m shop.clean", "sudo ... python3 ... shop.clean"},
+        {"nice -n10 /usr/sbin/logrotate /a.conf", "nice ... /usr/sbin/logrotate /a.conf"},
+        {"A=secret dump -psecret --key secret --pass=secret | gzip", "... dump ... | gzip"},
+        {"job --password /secret 'a secret' s3cret KEY=secret", "job ..."},
+        {"curl -su a:secret https://a:secret@b.example/cron.php?k=secret",
+         "curl ... b.example/cron.php"},
+        {"curl https://b.example/1-secret https://a:se/cret@b", "curl b.example ..."},
+        {"$PHP job.php; 'open", "$PHP job.php;"}};
+    char outline[CRONTAB_OUTLINE_BYTES], many[CRONTAB_LINE_MAX] = "job";
+
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        crontab_outline(rows[i][0], outline);
+        if (!check(strcmp(outline, rows[i][1]) == 0, "outlines %s", rows[i][0]))
+            printf("# %s\n", outline);
+    }
+    for (size_t at = strlen(many); at + sizeof " word" < sizeof many; at += strlen(" word"))
+        memcpy(many + at, " word", sizeof " word");
+    crontab_outline(many, outline);
+    check(strstr(outline, "word ...") != NULL, "a long command is cut");
 }
 
 static void test_own_store(void) {
@@ -163,6 +219,8 @@ int main(void) {
     test_lines();
     test_left();
     test_refused();
+    test_zones();
+    test_outlines();
     test_own_store();
     free(result);
     free(reports);

@@ -1,0 +1,230 @@
+/* command.c - knows some programs by their names, and outlines a command. */
+#include "cli/crontab/command.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/shelltext.h"
+#include "base/text.h"
+#include "cli/crontab/job.h"
+
+#define DIGITS "0123456789"
+#define BREAKS CRONTAB_BLANKS "'\"`;&|()<>"
+#define GAP    "..."
+
+#define MDADM   "checkarray mdadm mdcheck raid-check"
+#define SYSSTAT "debian-sa1 sa1 sa2 sadc sysstat"
+#define CHORES                                                                                   \
+    "acme.sh aide apt apt-get btrfs certbot certbot-auto chronyc dehydrated dnf e2scrub_all "    \
+    "freshclam fstrim hwclock journalctl letsencrypt letsencrypt-auto logrotate ntpdate reboot " \
+    "rkhunter sessionclean shutdown smartctl systemctl systemd-tmpfiles tmpreaper tmpwatch "     \
+    "unattended-upgrade updatedb yum zpool " MDADM " " SYSSTAT
+
+enum { PATH_SHOWN_BYTES = 32, NESTING_MAX = 2 };
+
+/* ---- names ---- */
+
+bool crontab_is_among(const char *name, const char *list) {
+    size_t length = strlen(name);
+
+    for (const char *at = list; length && (at = strstr(at, name)) != NULL; at++)
+        if ((at == list || at[-1] == ' ') && (!at[length] || at[length] == ' '))
+            return !strchr(name, ' ');
+    return false;
+}
+
+bool crontab_is_starter(const char *name) {
+    return crontab_is_among(name, "ash bash busybox chronic chrt cronic dash doas env flock "
+                                  "invoke-rc.d ionice nice nohup run-one runuser service setsid sh "
+                                  "start su sudo systemctl systemd-cat taskset time timeout");
+}
+
+bool crontab_runs_others(const char *name) {
+    size_t length = strlen(name);
+    char stem[SHELL_NAME_BYTES];
+
+    while (length && strchr(DIGITS ".", name[length - 1])) /* python3.11 */
+        length--;
+    text_copy(stem, sizeof stem, name, length);
+    return (crontab_is_starter(name) && strcmp(name, "start") != 0) ||
+           crontab_is_among(stem, "Rscript java ksh node nodejs npm npx perl php php-cgi python "
+                                  "ruby run-parts vlock zsh");
+}
+
+bool crontab_is_script(const char *path) {
+    const char *dot = strrchr(path, '.');
+
+    return dot && dot > path && crontab_is_among(dot + 1, "bash js php pl py rb sh");
+}
+
+/* Writes the next word from *at on, also inside quotes, and moves *at behind it. Returns false at
+ * the end. The target of a redirection is no word. */
+static bool next_word(const char **at, char word[CRONTAB_LINE_MAX + 1]) {
+    for (;;) {
+        size_t gap = strspn(*at, BREAKS), length = strcspn(*at + gap, BREAKS);
+        bool is_target = memchr(*at, '>', gap) != NULL;
+
+        text_copy(word, CRONTAB_LINE_MAX + 1, *at + gap, length);
+        *at += gap + length;
+        if (!length || !is_target)
+            return length != 0;
+    }
+}
+
+/* ---- kinds of jobs ---- */
+
+bool crontab_is_scheduler(const char *command) {
+    char word[CRONTAB_LINE_MAX + 1];
+
+    while (next_word(&command, word))
+        if (crontab_is_among(word, "cron:run schedule:run"))
+            return true;
+    return false;
+}
+
+static bool is_below(const char *path, const char *folder) {
+    return text_begins(path, folder) && strchr("/", path[strlen(folder)]);
+}
+
+bool crontab_find_chore(const char *command, char chore[CRONTAB_CHORE_BYTES]) {
+    static const char *const folders[] = {"/tmp", "/var/tmp", "/var/log", "/var/lib/php"};
+    char word[CRONTAB_LINE_MAX + 1];
+    const char *folder = NULL;
+    bool deletes = false, has_docker = false;
+
+    while (next_word(&command, word)) {
+        const char *slash = strrchr(word, '/'), *name = slash ? slash + 1 : word;
+
+        name = crontab_is_among(name, MDADM) ? "mdadm" : name;
+        name = crontab_is_among(name, SYSSTAT) ? "sysstat" : name;
+        if (crontab_is_among(name, CHORES))
+            return text_copy(chore, CRONTAB_CHORE_BYTES, name, strlen(name));
+        if (has_docker && strcmp(word, "prune") == 0)
+            return snprintf(chore, CRONTAB_CHORE_BYTES, "the pruning of containers") > 0;
+        has_docker = has_docker || crontab_is_among(name, "docker podman");
+        deletes = deletes || crontab_is_among(name, "-delete rm rmdir");
+        for (size_t i = 0; i < sizeof folders / sizeof *folders; i++)
+            if (is_below(word, folders[i]))
+                folder = folders[i];
+    }
+    return deletes && folder &&
+           snprintf(chore, CRONTAB_CHORE_BYTES, "the cleaning of %s", folder) > 0;
+}
+
+/* ---- the outline ---- */
+
+struct outline {
+    char *text;
+    size_t length;
+    bool is_full;
+};
+
+static bool ends_with_gap(const struct outline *outline) {
+    return outline->length >= strlen(GAP) &&
+           strcmp(outline->text + outline->length - strlen(GAP), GAP) == 0;
+}
+
+static void add(struct outline *outline, const char *word) {
+    if (outline->is_full)
+        return;
+    outline->is_full = outline->length + strlen(word) + sizeof "  " GAP > CRONTAB_OUTLINE_BYTES;
+    word = outline->is_full ? GAP : word;
+    if (strcmp(word, GAP) == 0 && ends_with_gap(outline))
+        return;
+    outline->length +=
+        (size_t)snprintf(outline->text + outline->length, CRONTAB_OUTLINE_BYTES - outline->length,
+                         "%s%s", outline->length && *word != ';' ? " " : "", word);
+}
+
+/* Shows the host without a login, and a path without digits: that of a ping is its key. */
+static void add_url(struct outline *outline, const char *word) {
+    const char *host = strstr(word, "://") + strlen("://"), *login = strrchr(host, '@');
+    char shown[CRONTAB_OUTLINE_BYTES];
+    size_t length, with_path;
+
+    if (login && host + strcspn(host, "/?") < login) { /* it is not clear where the login ends */
+        add(outline, GAP);
+        return;
+    }
+    host = login ? login + 1 : host;
+    length = strcspn(host, "/?" BREAKS);
+    with_path = strcspn(host, "?" BREAKS);
+    if (strcspn(host + length, DIGITS) >= with_path - length)
+        length = with_path;
+    text_copy(shown, sizeof shown, host, length);
+    add(outline, *shown && text_is_plain(shown, "-./:_") ? shown : GAP);
+}
+
+/* The value of -m, as in `python -m`, is a program. */
+static bool may_take_value(const char *word) {
+    return *word == '-' && !crontab_is_among(word, "- -- -m") && !strpbrk(word, DIGITS "=");
+}
+
+/* `option` is the word before this one if that may take it as its value, or else empty. */
+static void add_argument(struct outline *outline, const char *word, const char *name,
+                         const char *option) {
+    bool is_path = strchr("/~.", *word) || text_begins(word, "$HOME/") || crontab_is_script(word);
+    bool is_known = crontab_runs_others(word) || crontab_is_among(word, CHORES);
+
+    if (strstr(word, "://"))
+        add_url(outline, word);
+    else if (*word == '-' || strcasestr(option, "pass") || !text_is_plain(word, "$*-./:_~"))
+        add(outline, GAP);
+    else if (is_path)
+        add(outline, strlen(word) > PATH_SHOWN_BYTES && *name ? name : word);
+    else
+        add(outline, is_known || (!*option && !strpbrk(word, DIGITS "$")) ? word : GAP);
+}
+
+/* Writes the word without its quotes, if they are around all of it. */
+static void unquote(char word[CRONTAB_LINE_MAX + 1], const char *at, const char *end) {
+    size_t quoted = end - at >= 2 && strchr("'\"", *at) && end[-1] == *at;
+
+    text_copy(word, CRONTAB_LINE_MAX + 1, at + quoted, (size_t)(end - at) - 2 * quoted);
+}
+
+/* NOLINTNEXTLINE(misc-no-recursion): for the text of `sh -c`, at most NESTING_MAX times */
+static void add_commands(struct outline *outline, const char *at, int nesting) {
+    char word[CRONTAB_LINE_MAX + 1], option[SHELL_NAME_BYTES] = "";
+    bool is_first = true, is_test = false, has_shell = false;
+    struct shell_token token;
+
+    while (shell_next(&at, &token) && token.kind != SHELL_COMMENT) {
+        bool is_text = has_shell && *option && option[strlen(option) - 1] == 'c';
+
+        if (token.kind == SHELL_SEPARATOR) {
+            at += *at == *token.at && strchr("&|", *at);
+            is_first = true;
+            is_test = has_shell = false;
+        }
+        unquote(word, token.at, at);
+        is_test = is_test || (is_first && crontab_is_among(word, "[ [[ test"));
+        if (token.kind == SHELL_REDIRECTION)
+            continue;
+        if (token.kind == SHELL_SEPARATOR)
+            add(outline, word);
+        else if (is_test || (is_first && strchr(word, '=')))
+            add(outline, GAP);
+        else if (is_first)
+            add(outline, *token.name ? token.name : text_is_plain(word, "${}_") ? word : GAP);
+        else if (is_text && nesting < NESTING_MAX)
+            add_commands(outline, word, nesting + 1);
+        else
+            add_argument(outline, word, token.name, option);
+        is_first = is_first && (token.kind == SHELL_SEPARATOR || strchr(word, '=') ||
+                                crontab_is_among(word, "! { do else exec if then"));
+        has_shell =
+            has_shell || crontab_is_among(token.name, "ash bash dash flock runuser sh su zsh");
+        text_copy(option, sizeof option, word, may_take_value(word) ? strlen(word) : 0);
+    }
+}
+
+void crontab_outline(const char *command, char outline[CRONTAB_OUTLINE_BYTES]) {
+    struct outline made = {.text = outline};
+
+    *outline = '\0';
+    add_commands(&made, command, 0);
+    if (!made.length)
+        add(&made, GAP);
+}

@@ -1,0 +1,156 @@
+/* line.c - writes and reads the line of line.h. */
+#include "cli/crontab/line.h"
+
+#include <string.h>
+
+#include "base/shelltext.h"
+#include "base/text.h"
+#include "store/job.h"
+
+static const char *const forms[] = {[CRONTAB_FORM_LOCKS] =
+                                        "--leave-children --on-lost stop-if-taken",
+                                    [CRONTAB_FORM_OVERLAPS] = "--overlap",
+                                    [CRONTAB_FORM_OLD] = "--leave-children --on-lost warn"};
+
+/* ---- writing ---- */
+
+void crontab_line_write(FILE *to, const char *whole, const struct crontab_job *job,
+                        const struct crontab_terms *terms, enum crontab_form form, const char *once,
+                        const char *name) {
+    const char *tail = job->command_at + strlen(job->command);
+
+    fwrite(whole, 1, (size_t)(job->command_at - whole), to);
+    shell_put_word(to, terms->vlock);
+    fprintf(to, " run -n -E 0 %s%s --once '%s' %s -c ", forms[form], terms->store, once, name);
+    shell_put_quoted(to, job->command);
+    fprintf(to, "%s%s", *tail == '#' ? ";" : "", tail);
+}
+
+void crontab_line_rewrite(FILE *to, const char *whole, const struct crontab_line *line,
+                          enum crontab_form form, const char *once) {
+    fwrite(whole, 1, (size_t)(line->form_at - whole), to);
+    fputs(forms[form], to);
+    fwrite(line->form_end, 1, (size_t)(line->once_at - line->form_end), to);
+    shell_put_quoted(to, once);
+    fputs(line->once_end, to);
+}
+
+void crontab_line_undo(FILE *to, const char *whole, const struct crontab_line *line) {
+    fwrite(whole, 1, (size_t)(line->call - whole), to);
+    fprintf(to, "%s%s", line->command, line->tail);
+}
+
+/* ---- reading ---- */
+
+/* Returns what follows `words` at `at`, without blanks before it; NULL if they are not there. */
+static const char *behind(const char *at, const char *words) {
+    size_t length = strlen(words);
+
+    if (!text_begins(at, words) || !strspn(at + length, CRONTAB_BLANKS))
+        return NULL;
+    return at + length + strspn(at + length, CRONTAB_BLANKS);
+}
+
+/* Moves *at to the next word of a shell. Returns false if it is not at a word. */
+static bool skip_word(const char **at) {
+    struct shell_token token;
+
+    if (!shell_next(at, &token) || token.kind != SHELL_WORD)
+        return false;
+    *at += strspn(*at, CRONTAB_BLANKS);
+    return true;
+}
+
+static bool is_path(const char *at) {
+    return *at == '/' || text_begins(at, "'/");
+}
+
+static bool read_form(const char *at, struct crontab_line *line) {
+    for (size_t i = 0; i < sizeof forms / sizeof *forms; i++)
+        if (behind(at, forms[i])) {
+            line->form = (enum crontab_form)i;
+            line->form_at = at;
+            line->form_end = at + strlen(forms[i]);
+            return true;
+        }
+    return false;
+}
+
+/* Returns the value of --once, if all options of a converted line precede it. */
+static const char *read_options(const char *at, struct crontab_line *line) {
+    bool skips = false, is_quiet = false, has_form = false;
+
+    while (!behind(at, "--once")) {
+        skips = skips || behind(at, "-n");
+        is_quiet = is_quiet || behind(at, "-E 0");
+        has_form = has_form || read_form(at, line);
+        if (!skip_word(&at))
+            return NULL;
+    }
+    return skips && is_quiet && has_form ? behind(at, "--once") : NULL;
+}
+
+/* `at` is behind WHEN. Returns false if no -c follows. */
+static bool read_end(const char *at, struct crontab_line *line) {
+    const char *rest;
+
+    at += strspn(at, CRONTAB_BLANKS);
+    while (!behind(at, "-c"))
+        if (behind(at, "--") || !skip_word(&at))
+            return false;
+    at = shell_read_quoted(behind(at, "-c"), line->command, sizeof line->command);
+    rest = at ? at + strspn(at, CRONTAB_BLANKS) : NULL;
+    if (rest && *line->command && text_begins(at, ";#") &&
+        strchr(";&", line->command[strlen(line->command) - 1]))
+        line->tail = at + 1;
+    else if (rest && *line->command && (!*rest || (*rest == '#' && rest > at)))
+        line->tail = at;
+    else
+        *line->command = '\0';
+    return true;
+}
+
+bool crontab_line_read(const char *whole, struct crontab_line *line) {
+    const char *at = crontab_job_words(whole);
+
+    if (!is_path(at))
+        at = crontab_next_word(at); /* behind the user */
+    *line = (struct crontab_line){.call = at};
+    if (!is_path(at) || !skip_word(&at) || !behind(at, "run"))
+        return false;
+    line->once_at = read_options(at, line);
+    if (!line->once_at)
+        return false;
+    line->once_end = shell_read_quoted(line->once_at, line->once, sizeof line->once);
+    return line->once_end && read_end(line->once_end, line);
+}
+
+bool crontab_line_has_store(const struct crontab_line *line, const char *store) {
+    const char *at = strstr(line->form_end, store);
+
+    return at && at < line->once_at && strchr(CRONTAB_BLANKS, at[strlen(store)]);
+}
+
+const char *crontab_line_schedule(const struct crontab_line *line) {
+    const char *at = line->once + strspn(line->once, CRONTAB_BLANKS);
+
+    return text_begins(at, "CRON_TZ=") || text_begins(at, "TZ=") ? crontab_next_word(at) : at;
+}
+
+static bool parse(const char *text, size_t length, struct schedule *schedule) {
+    char copy[JOB_WHEN_BYTES];
+
+    return text_copy(copy, sizeof copy, text, length) &&
+           schedule_parse(copy, schedule, NULL) == DONE;
+}
+
+bool crontab_line_agrees(const char *whole, const struct crontab_line *line) {
+    const char *schedule = crontab_line_schedule(line);
+    char fields[CRONTAB_LINE_MAX + 1];
+    struct schedule one, other;
+
+    return crontab_job_when(whole, fields) && parse(fields, strlen(fields), &one) &&
+           parse(schedule, strlen(schedule), &other) &&
+           memcmp(one.values, other.values, sizeof one.values) == 0 &&
+           one.needs_both_days == other.needs_both_days;
+}

@@ -1,0 +1,59 @@
+/* line.h - a converted line: writes it, recognises it, and gives its original back.
+ *
+ *     LEAD VLOCK run -n -E 0 FORM [STORE] --once 'WHEN' NAME -c 'COMMAND'TAIL
+ *
+ * LEAD and TAIL are all bytes of the original before and behind COMMAND, so the line alone is
+ * enough for the way back. If a comment touches the command, as in `job;#why`, a ';' precedes it:
+ * it would be a part of the quoted word otherwise. */
+#ifndef VLOCK_CLI_CRONTAB_LINE_H
+#define VLOCK_CLI_CRONTAB_LINE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdio.h>
+
+#include "cli/crontab/convert.h"
+#include "cli/crontab/job.h"
+
+enum crontab_form {
+    CRONTAB_FORM_LOCKS,    /* the job holds its lock */
+    CRONTAB_FORM_OVERLAPS, /* it only claims its tick */
+    CRONTAB_FORM_OLD       /* as 1.1.0 wrote it: `vlock stop` does not end the job */
+};
+
+/* The pointers are into the line. A user may have added options, and edited NAME and COMMAND. */
+struct crontab_line {
+    const char *call; /* VLOCK */
+    const char *form_at, *form_end;
+    const char *once_at, *once_end; /* 'WHEN' */
+    const char *tail;               /* NULL if the line does not end as above any more */
+    enum crontab_form form;
+    char once[CRONTAB_LINE_MAX + 1];
+    char command[CRONTAB_LINE_MAX + 1]; /* empty without `tail` */
+};
+
+/* Writes the converted form of `whole`, the line from which `job` was read. */
+void crontab_line_write(FILE *to, const char *whole, const struct crontab_job *job,
+                        const struct crontab_terms *terms, enum crontab_form form, const char *once,
+                        const char *name);
+
+/* Returns true if the job of `whole` is a converted one, with or without a user. */
+bool crontab_line_read(const char *whole, struct crontab_line *line);
+
+/* Returns true if the time fields of `whole` tick when its --once does, apart from the zone. */
+bool crontab_line_agrees(const char *whole, const struct crontab_line *line);
+
+/* Returns true if the line has `store`, the options of struct crontab_terms. */
+bool crontab_line_has_store(const struct crontab_line *line, const char *store);
+
+/* Returns the schedule in line->once, behind its zone if it has one. */
+const char *crontab_line_schedule(const struct crontab_line *line);
+
+/* Writes `whole` with another form and another value of --once. */
+void crontab_line_rewrite(FILE *to, const char *whole, const struct crontab_line *line,
+                          enum crontab_form form, const char *once);
+
+/* Writes the original of `whole`, which has a `tail`. */
+void crontab_line_undo(FILE *to, const char *whole, const struct crontab_line *line);
+
+#endif

@@ -1,0 +1,38 @@
+/* marks.c - recognises a mark. */
+#include "cli/crontab/marks.h"
+
+#include <ctype.h>
+#include <string.h>
+
+#include "cli/crontab/job.h"
+
+#define GAPS "#" CRONTAB_BLANKS
+
+/* Returns what follows `wanted` in `comment`, or NULL. The bytes of `gaps` do not count. */
+static const char *behind(const char *comment, const char *wanted, const char *gaps) {
+    for (; *wanted; wanted++) {
+        comment += strspn(comment, gaps);
+        if (*wanted != '#' && *wanted != ' ' && tolower((unsigned char)*comment++) != *wanted)
+            return NULL;
+    }
+    return comment;
+}
+
+unsigned crontab_mark_of(const char *comment) {
+    const char *rest = behind(comment, CRONTAB_OVERLAP, GAPS);
+
+    if (behind(comment, CRONTAB_EACH_HOST, GAPS))
+        return MARK_EACH_HOST;
+    if (rest && strchr(CRONTAB_BLANKS ",.:;", *rest))
+        return MARK_OVERLAP;
+    /* A mark that was copied from a web page may have a no-break space. */
+    return behind(comment, "# vlock:", GAPS "\xc2\xa0") ? MARK_UNKNOWN : 0;
+}
+
+unsigned crontab_marks_in(const char *line) {
+    unsigned marks = 0;
+
+    for (const char *hash = strchr(line, '#'); hash; hash = strchr(hash + 1, '#'))
+        marks |= crontab_mark_of(hash);
+    return marks;
+}

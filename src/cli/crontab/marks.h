@@ -1,0 +1,21 @@
+/* marks.h - the comments with which a user tells the conversion how to treat a job. */
+#ifndef VLOCK_CLI_CRONTAB_MARKS_H
+#define VLOCK_CLI_CRONTAB_MARKS_H
+
+#define CRONTAB_EACH_HOST "# vlock: each host"
+#define CRONTAB_OVERLAP   "# vlock: overlap"
+
+enum crontab_mark {
+    MARK_EACH_HOST = 1,
+    MARK_OVERLAP = 2,
+    MARK_UNKNOWN = 4 /* it begins with "vlock:", and is none of the others */
+};
+
+/* Returns the mark that `comment` is, from its '#' on; or 0. Case and blanks do not count, and a
+ * reason may follow. */
+unsigned crontab_mark_of(const char *comment);
+
+/* Returns the marks at the end of a job's line, as bits. */
+unsigned crontab_marks_in(const char *line);
+
+#endif

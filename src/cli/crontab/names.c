@@ -1,0 +1,71 @@
+/* names.c - makes PROGRAM-HASH, and numbers the jobs that share it. */
+#include "cli/crontab/names.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/shelltext.h"
+#include "base/text.h"
+
+enum { PROGRAM_MAX_BYTES = 32, HASH_DIGITS = 6 };
+
+static struct crontab_stem *find_stem(struct crontab_names *names, const char *name,
+                                      size_t length) {
+    uint64_t key = text_hash(name, length);
+
+    for (size_t i = 0; i < names->count; i++)
+        if (names->stems[i].key == key)
+            return &names->stems[i];
+    names->stems[names->count] = (struct crontab_stem){.key = key};
+    return &names->stems[names->count++];
+}
+
+/* The name stands before -c. */
+void crontab_name_reserve(struct crontab_names *names, const char *line) {
+    const char *end = *line == '#' ? NULL : strstr(line, " -c "), *name = end, *stem_end = NULL;
+    unsigned long number;
+    struct crontab_stem *stem;
+
+    while (name && name > line && name[-1] != ' ')
+        name--;
+    for (const char *at = name; at && at < end; at++)
+        if (*at == '-' && strspn(at + 1, "0123456789abcdef") == HASH_DIGITS)
+            stem_end = at + 1 + HASH_DIGITS;
+    if (!stem_end)
+        return;
+    number = *stem_end == '-' ? strtoul(stem_end + 1, NULL, 10) : 1;
+    number = number > 1 && number < UINT32_MAX / 2 ? number : 1;
+    stem = find_stem(names, name, (size_t)(stem_end - name));
+    if (stem->number < number)
+        stem->number = number;
+}
+
+/* Writes PROGRAM-HASH, and returns its length. */
+static size_t make_stem(const struct crontab_job *job, char name[CRONTAB_NAME_BYTES]) {
+    char program[SHELL_NAME_BYTES], all[sizeof *job];
+    size_t length = 0;
+    uint64_t hash;
+
+    shell_program(job->command, program);
+    for (const char *at = program; *at && length < PROGRAM_MAX_BYTES; at++)
+        if (isalnum((unsigned char)*at) || (length && strchr("._-", *at)))
+            name[length++] = *at;
+    hash = text_hash(all, (size_t)snprintf(all, sizeof all, "%s\n%s\n%s", job->when, job->user,
+                                           job->command));
+    return length + (size_t)snprintf(name + length, CRONTAB_NAME_BYTES - length, "%s-%06x",
+                                     length ? "" : "job",
+                                     (unsigned)((hash ^ hash >> 24 ^ hash >> 48) & 0xffffff));
+}
+
+void crontab_name_make(struct crontab_names *names, const struct crontab_job *job,
+                       char name[CRONTAB_NAME_BYTES]) {
+    size_t length = make_stem(job, name);
+    unsigned long number = ++find_stem(names, name, length)->number;
+
+    if (number > 1)
+        length += (size_t)snprintf(name + length, CRONTAB_NAME_BYTES - length, "-%lu", number);
+    if (!*job->user)
+        snprintf(name + length, CRONTAB_NAME_BYTES - length, "-\"$LOGNAME\"");
+}

@@ -1,0 +1,121 @@
+/* users.c - weighs what speaks for a user, and what for a command. */
+#include "cli/crontab/users.h"
+
+#include <ctype.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/shelltext.h"
+#include "base/text.h"
+#include "base/username.h"
+#include "cli/crontab/command.h"
+#include "cli/crontab/job.h"
+
+/* A crontab is often converted on another machine than the one that runs it. */
+#define USUAL_ACCOUNTS                                                                            \
+    "admin apache app azureuser centos debian deploy deployer django ec2-user forge git http "    \
+    "jenkins mastodon munin mysql nginx node odoo pi postgres rails redis tomcat ubuntu vagrant " \
+    "web webapp www"
+#define SHELL_WORDS \
+    "case cd command echo eval exec export for if printf set source test ulimit umask until while"
+#define TOOLS "cat chmod chown cp curl find logrotate make mv rake rm rsync tar touch wget"
+
+static bool is_executable(const char *path) {
+    struct stat facts;
+
+    return stat(path, &facts) == 0 && S_ISREG(facts.st_mode) && facts.st_mode & S_IXUSR;
+}
+
+static bool is_in_path(const char *name, const char *folders) {
+    char path[PATH_MAX];
+
+    for (const char *at = folders; at && *at; at += *at == ':') {
+        size_t length = strcspn(at, ":");
+
+        snprintf(path, sizeof path, "%.*s/%s", (int)length, at, name);
+        if (*at == '/' && is_executable(path))
+            return true;
+        at += length;
+    }
+    return false;
+}
+
+static bool is_usual_program(const char *name) {
+    return crontab_runs_others(name) || crontab_is_among(name, SHELL_WORDS) ||
+           crontab_is_among(name, TOOLS);
+}
+
+static bool is_program(const char *name) {
+    return is_usual_program(name) || is_in_path(name, getenv("PATH")) ||
+           is_in_path(name, "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
+}
+
+/* Returns true if `word` is much more likely the beginning of a command than an argument. */
+static bool begins_command(const char *word, const char *rest) {
+    size_t capitals = strspn(word, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_0123456789");
+
+    if (strchr(word, '/'))
+        return strstr(word, "bin/") || crontab_is_script(word) ||
+               (*word == '/' && is_executable(word)) || (capitals && word[capitals] == '=');
+    if (!*rest || strchr("<>|&;#", *rest))
+        return crontab_is_script(word);
+    if (strcmp(word, "test") == 0)
+        return *rest == '-';
+    return crontab_is_script(word) || (capitals && word[capitals] == '=') ||
+           crontab_runs_others(word) ||
+           crontab_is_among(word, ". bundle command curl docker echo exec export find mysqldump "
+                                  "pg_dump psql rake rm rsync source umask wget");
+}
+
+/* Returns true if `word` and `rest` make sense only as the beginning of a command. */
+static bool is_shell_syntax(const char *word, const char *rest) {
+    return *word == '(' || strcmp(word, "{") == 0 || strcmp(word, "[") == 0 ||
+           strcmp(word, "[[") == 0 || (*rest && crontab_is_among(word, "cd for if"));
+}
+
+enum crontab_first_word crontab_first_word(const char *words) {
+    const char *second = crontab_next_word(words), *rest = crontab_next_word(second);
+    char first[USERNAME_BYTES], next[CRONTAB_LINE_MAX + 1];
+    bool is_account;
+
+    if (!text_copy(first, sizeof first, words, strcspn(words, CRONTAB_BLANKS)) ||
+        !text_copy(next, sizeof next, second, strcspn(second, CRONTAB_BLANKS)) ||
+        !(isalpha((unsigned char)*first) || *first == '_') || !text_is_plain(first, "._-") ||
+        crontab_is_script(first))
+        return CRONTAB_IS_COMMAND;
+    if (crontab_is_among(first, "nobody root www-data"))
+        return CRONTAB_IS_USER;
+    if (!*next || strchr("-<>|&;#", *next) || isdigit((unsigned char)*next) ||
+        crontab_is_among(first, SHELL_WORDS " time"))
+        return CRONTAB_IS_COMMAND;
+    if (is_shell_syntax(next, rest))
+        return CRONTAB_IS_USER;
+    is_account = crontab_is_among(first, USUAL_ACCOUNTS) || user_exists(first);
+    if (is_usual_program(first)) /* `node app.js`, but also the user of node's images */
+        return is_account && (crontab_runs_others(next) || strstr(next, "bin/node"))
+                   ? CRONTAB_IS_USER
+                   : CRONTAB_IS_COMMAND;
+    if (is_program(first))
+        return is_account && begins_command(next, rest) ? CRONTAB_IS_USER : CRONTAB_IS_COMMAND;
+    if (is_account || begins_command(next, rest))
+        return CRONTAB_IS_USER;
+    return strchr("/~$.", *next) ? CRONTAB_MAY_BE_USER : CRONTAB_IS_COMMAND;
+}
+
+bool crontab_names_user_column(const char *comment) {
+    for (const char *at = comment; *at; at = crontab_next_word(at)) {
+        const char *user = at + (*at == '<');
+
+        if (text_begins(user, "user") && at > comment &&
+            (strstr(comment, " dow") || strstr(comment, "\tdow") || strchr(comment, '*'))) {
+            const char *command = crontab_next_word(at);
+
+            if (text_begins(command + (*command == '<'), "command"))
+                return true;
+        }
+    }
+    return false;
+}

@@ -1,0 +1,42 @@
+/* zone.h - the time zone in which --once reads a job's schedule.
+ *
+ * It must be the zone in which cron reads it, and no line of a crontab says which that is:
+ *
+ *   - Debian's cron and cronie schedule by the TZ of the daemon, and do not pass it to the job.
+ *   - cronie also obeys CRON_TZ= lines. Debian's and BusyBox's do not.
+ *   - None obeys a TZ= line.
+ *
+ * A job gets the variables of both lines, and `vlock run` would follow them. So the user names the
+ * zone with --zone, or a job behind such a line is refused. */
+#ifndef VLOCK_CLI_CRONTAB_ZONE_H
+#define VLOCK_CLI_CRONTAB_ZONE_H
+
+#include <stdbool.h>
+
+#include "base/outcome.h"
+#include "cli/crontab/job.h"
+#include "store/job.h"
+
+/* --zone ZONE, --zone CRON_TZ or --zone CRON_TZ,ZONE */
+struct crontab_zone {
+    bool follows;     /* a CRON_TZ= line names the zone of the jobs behind it */
+    const char *name; /* the zone of all other jobs, or NULL */
+};
+
+/* What the lines before a job have set. A line number is 0 if its variable is not set. */
+struct crontab_zone_lines {
+    unsigned tz_line, cron_tz_line;
+    char cron_tz[CRONTAB_LINE_MAX + 1];
+};
+
+/* Reads the value of --zone, which may be NULL and must outlive *zone. FAILED/64 for a zone that
+ * this machine does not know. */
+enum outcome crontab_zone_read(const char *value, struct crontab_zone *zone, struct error *why);
+
+/* Writes the value of --once for the valid schedule `when`. FAILED/65 if the job needs a zone, and
+ * that is not known. */
+enum outcome crontab_zone_once(const struct crontab_zone *zone,
+                               const struct crontab_zone_lines *lines, const char *when,
+                               char once[JOB_WHEN_BYTES], struct error *why);
+
+#endif

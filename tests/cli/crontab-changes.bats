@@ -1,0 +1,191 @@
+#!/usr/bin/env bats
+# vlock crontab: marks, the way back, a second conversion, users, zones, and what the report points out.
+# shellcheck disable=SC2016 # for the shell of a job
+# bats file_tags=quick
+
+load ../lib/helpers
+
+# converts STATUS LINE...: converts these lines with the options in $WITH.
+converts() {
+    unset VLOCK_RESTART_GRACE
+    # shellcheck disable=SC2086 # words
+    TZ=${ZONE-} gives "$1" crontab -u local: ${WITH-} < <(printf '%s\n' "${@:2}")
+}
+
+# as_1_1_0 WHEN NAME COMMAND: the line that this release wrote
+as_1_1_0() {
+    echo "$1 /usr/bin/vlock run -n -E 0 --leave-children --on-lost warn -u local: --once '$1' $2 -c '$3'"
+}
+
+# once_of N: the value of --once in that line of the output, from 0
+once_of() { sed -n "s/.* --once '\([^']*\)'.*/\1/p" <<<"${lines[$1]}"; }
+
+@test "random crontabs are converted and restored, byte for byte" {
+    python3 -B "$TESTS/tools/crontabs.py" "$VLOCK_BIN" "${CRONTAB_SEED:-1}" "$(rounds 25 500)"
+}
+
+@test "a marked job and a scheduler may overlap, keep their names, and are listed" {
+    converts 0 '@daily job' '# vlock: overlap' '@daily job' '@daily job # VLOCK: Overlap, for the queue' \
+        '* * * * * cd /app && php artisan schedule:run>>/dev/null' '* * * * * sh -c "bin/magento cron:run"' \
+        '* * * * * php artisan schedule:run-failed >schedule:run'
+    [ "$(grep -n -e ' --overlap ' <<<"$output" | cut -d: -f1 | xargs)" = '3 4 5 6' ]
+    [[ ${lines[2]} == *' job-212397-2-"$LOGNAME" '* ]]
+    [[ $stderr == *'may overlap:'*'line 5: cd /app && php artisan schedule:run'* ]]
+}
+
+@test "a second conversion brings the lines of 1.1.0 up to date, and keeps names and edits" {
+    one=$(as_1_1_0 @daily 'my-name' job) two=$(as_1_1_0 '* * * * *' php-123456 'php artisan schedule:run')
+    one="${one/ run / run --max-runtime 1h } >/dev/null"
+    by_hand='@daily vlock run -n -E 0 --on-lost warn --once @daily a -- b'
+    converts 0 "$one" "$two" '# vlock: overlap' "$one" "$by_hand"
+    prints "${one/warn/stop-if-taken}
+${two/--leave-children --on-lost warn/--overlap}
+# vlock: overlap
+${one/--leave-children --on-lost warn/--overlap}
+$by_hand"
+    says 'brought up to date' "'vlock stop' ends it now"
+    hides 'other options'
+    WITH='-q --prefix shop:' converts 0 "$two"
+    says 'line 1 was converted with other options' --undo
+}
+
+@test "a line of 1.1.0 that would become too long stays, and is an error" {
+    line=$(as_1_1_0 @daily job '')
+    line=$(as_1_1_0 @daily job "$(printf 'a%.0s' $(seq $((998 - ${#line}))))")
+    converts 65 "$line"
+    prints "$line"
+    says 'line 1: it is not brought up to date'
+}
+
+@test "--undo needs no store, restores a line of 1.1.0, and reports one that it cannot read" {
+    line=$(as_1_1_0 '0 4 * * *' job-123456 job)
+    gives 0 crontab --undo <<<"${line/ \/usr/ root /usr} # why"
+    prints '0 4 * * * root job # why'
+    says 'line 1: job'
+    gives 65 crontab --undo <<<"$line | cat"
+    prints "$line | cat"
+    says 'line 1: ' 'by hand'
+}
+
+@test "a mark that cannot act on a line with vlock gets a warning" {
+    WITH=-q converts 0 '# vlock: each host' '@daily vlock run --once @daily a -- b' \
+        '@daily vlock run --once @daily a -- b # vlock: overlap' '@daily vlock list # vlock: each host'
+    says 'line 2: its mark has no effect' 'line 3: its mark has no effect'
+    hides 'line 4'
+}
+
+@test "an unknown mark is an error, its job stays, and an equal job keeps its number" {
+    for mark in '# vlock: each-host' '#VLOCK : overlaps' '## vlock:' '# vlock: overlap=no' $'#\xc2\xa0vlock: each host'; do
+        WITH=-q converts 65 "$mark" '@daily job' '@daily job'
+        says "line 1: its comment begins with 'vlock:'"
+        [ "${lines[1]}" = '@daily job' ]
+        [[ ${lines[2]} == *' job-212397-2-'* ]]
+        converts 65 "@daily job $mark"
+        prints "@daily job $mark"
+    done
+    converts 0 '# vlock runs these: all' '# see vlock: it locks'
+}
+
+@test "a converted line whose time fields differ from its --once is an error" {
+    line=$(as_1_1_0 '0 0 * * *' job job)
+    for WITH in -q --undo; do
+        converts 65 '' "0 5${line#0 0}"
+        says "line 2: its time fields differ from its --once '0 0 * * *'"
+        prints $'\n'"0 5${line#0 0}"
+        converts 0 "@daily ${line#'0 0 * * * '}"
+    done
+}
+
+@test "jobs that belong to each host are pointed out, also with -q" {
+    while IFS='|' read -r what command; do
+        WITH=-q converts 0 "@daily $command"
+        if [ "$what" ]; then says "line 1: $what usually belongs to each host"; else [ -z "$stderr" ]; fi
+    done <<'END'
+certbot|perl -e 'sleep 1' && certbot -q renew
+logrotate|sh -c "nice /usr/sbin/logrotate /a.conf"
+mdadm|if true; then /usr/share/mdadm/checkarray --cron; fi
+sysstat|command -v debian-sa1 >/dev/null && debian-sa1 1 1
+the cleaning of /tmp|find /tmp/ -mtime +7 -delete
+the cleaning of /var/tmp|rm -rf /var/tmp/a*
+the pruning of containers|docker system prune -f
+|rm /srv/a >/tmp/log 2>>/var/log/certbot
+|rm /tmpfiles/a
+END
+}
+
+@test "without a prefix, the report says that two applications share a job" {
+    converts 0 '@daily job'
+    says 'two applications' --prefix
+    WITH='--prefix shop:' converts 0 '@daily job'
+    [[ $stderr != *--prefix* ]]
+    install -Dm 600 /dev/stdin .config/vlock/vlock.conf <<<'prefix = shop:'
+    converts 0 '@daily job'
+    [[ $stderr != *--prefix* ]]
+}
+
+@test "a file that seems to have users is copied and refused, until an option says what it is" {
+    for words in 'deploy cd /srv && rake' 'ubuntu /home/ubuntu/job' 'postgres pg_dump shop' 'kim (cd /a; b)' \
+        'kim /usr/bin/job' 'kim php artisan a' 'kim RAILS_ENV=production job' 'kim ./job.sh' 'kim [ -x a ] && a' \
+        'kim test -x a && a' 'node node app.js' 'git cd /srv && git gc' 'root job' 'daemon job'; do
+        converts 65 '@daily /bin/job' "@reboot $words"
+        prints $'@daily /bin/job\n'"@reboot $words"
+        says 'line 2: a user seems to follow' --system --no-system
+        WITH=--system converts 0 "@daily $words"
+        [[ $output == "@daily ${words%% *} /"*" run -n "* ]]
+        WITH=--no-system converts 0 "@daily $words"
+        [[ $output == "@daily /"*" run -n "* ]]
+    done
+    WITH='--system --no-system' converts 64 ''
+}
+
+@test "an unknown word before a path gets a warning, or is a user if the rest of the file says so" {
+    WITH=-q converts 0 '@daily kim /srv/job'
+    says "'kim' is no program" --system
+    converts 65 '@daily kim /srv/job' '@daily lee ~/job'
+    converts 65 '# m h dom mon dow user	command' '@daily kim /srv/job'
+    converts 65 "$(as_1_1_0 @daily job job | sed 's/ / kim /')" '@daily kim job'
+}
+
+@test "usual commands are not taken for users" {
+    WITH=-q converts 0 '# m h dom mon dow command' '@daily '{'php /srv/a.php','nice /usr/bin/job','node /srv/a.js'} \
+        '@daily '{'cd /a/bin/ && b','wp cron event run','nginx -s reload','backup --all','backup.sh /usr/bin/'} \
+        '@daily '{'echo cd a','rake db:sync A=1','mytool test','mytool start now','deploy >log','ls /usr/bin/'}
+    [ -z "$stderr" ]
+}
+
+@test "--zone is written into each --once, also behind TZ= and CRON_TZ=, and changes no name" {
+    WITH='-q --zone CET-1' converts 0 '@daily job' TZ=UTC '0 4 * * * a' CRON_TZ=JST-9 '* * * * * b'
+    [ "$(once_of 0), $(once_of 2), $(once_of 4)" = 'CRON_TZ=CET-1 @daily, CRON_TZ=CET-1 0 4 * * *, CRON_TZ=CET-1 * * * * *' ]
+    [[ ${lines[0]} == *' job-212397-"$LOGNAME" '* ]]
+    says 'line 4: its CRON_TZ is not the zone of --zone' 'use --zone CRON_TZ,CET-1'
+    line=${lines[0]}
+    converts 0 "$line"
+    prints "$line"
+    WITH='--zone UTC' converts 0 "$line"
+    prints "${line/CET-1/UTC}"
+}
+
+@test "--zone CRON_TZ follows those lines, and a zone behind a comma is for the other jobs" {
+    tab=('@daily a' 'CRON_TZ="JST-9"' '@daily b' CRON_TZ= '@daily c' TZ=UTC '@daily d' CRON_TZ=No/Where '@daily e')
+    WITH='--zone CRON_TZ' converts 65 "${tab[@]}"
+    [ "$(once_of 0), $(once_of 2), $(once_of 4), $(once_of 6)" = '@daily, CRON_TZ=JST-9 @daily, @daily, ' ]
+    says 'line 7 is not converted' '--zone CRON_TZ,ZONE' 'does not know the zone of line 8'
+    WITH='--zone CRON_TZ,CET-1' converts 0 "${tab[@]:0:7}"
+    [ "$(once_of 0), $(once_of 2), $(once_of 6)" = 'CRON_TZ=CET-1 @daily, CRON_TZ=JST-9 @daily, CRON_TZ=CET-1 @daily' ]
+}
+
+@test "a zone that is not known is 64" {
+    for zone in '' No/Where 'CET-1 x' "CET-1'" 'CRON_TZ,' CRON_TZ=CET-1; do
+        gives 64 crontab -u local: --zone "$zone" </dev/null
+        says 'of --zone'
+    done
+}
+
+@test "TZ gets a warning while a line has no zone" {
+    ZONE=JST-9 WITH=-q converts 0 '@daily job'
+    says 'TZ is set here' '--zone JST-9'
+    ZONE=JST-9 WITH='-q --zone JST-9' converts 0 "$output"
+    [ -z "$stderr" ]
+    ZONE=JST-9 WITH=-q converts 0 "$output"
+    [ -z "$stderr" ]
+}
