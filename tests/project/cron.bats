@@ -1,9 +1,10 @@
 #!/usr/bin/env bats
 # vlock crontab under Debian's cron and BusyBox's: three hosts with the converted crontab do what one host does
-# with the original. A host is a cron in namespaces of its own, which sees no crontab or mailer of this machine.
+# with the original.
 # bats file_tags=all,once,long
 
 load ../lib/helpers
+load ../lib/crons
 
 CRONS='debian busybox'
 
@@ -16,6 +17,7 @@ GREETING=hello
 @ echo one two | tr a-z A-Z >>pipe; echo "it's" 'a  "b"' c\\d \$e >>quotes
 @ echo 100\% "$(date -ud @0 +\%Y)" >>percent   # it's a comment
 @ A='1 2' printenv A >>variable; echo "$0 $SHELL $LOGNAME $GREETING $PATH [$(cat)]" >>variable
+@ sh /run/percent
 @ echo to stdout; echo to stderr >&2
 @ (sleep 2; echo late >>background) &
 @ echo twice >>repeated
@@ -35,32 +37,11 @@ MAILTO=carl
 TAB
 }
 
-# write_host: ./host CRON HOME [VLOCK] is a host. With VLOCK it converts its crontabs first.
-write_host() {
-    install -D /dev/stdin sbin/sendmail <<'SH'
-#!/bin/sh
-echo "$(sed -n '1,/^$/{/^To:/p;d}; p' | tr '\n' '|')" >>/run/home/mail
-SH
-    cp /usr/sbin/cron sbin
-    printf '%s:x:%s::/run/home:/bin/sh\n' root 0:0 worker 4242:4242 >passwd
-    printf '%s required pam_permit.so\n' auth account session >pam
-    cat >host <<'SH'
-cron=$1 home=$2 vlock=${3-}
-mount -t tmpfs -o mode=755 tmpfs /run
-mkdir /run/home /run/store
-mount --bind "$home" /run/home
-mount --bind "${SOCK%/*}" /run/store
-[ -z "$vlock" ] || cp "$vlock" /run/vlock
-for folder in /var/spool/cron /etc/cron.d /etc/vlock; do
-    [ ! -d $folder ] || mount -t tmpfs -o mode=755 tmpfs $folder
-done
-for file in /etc/crontab /dev/log; do
-    [ ! -e $file ] || mount --bind /dev/null $file
-done
-mount --bind passwd /etc/passwd
-mount --bind pam /etc/pam.d/cron
-mount --bind sbin /usr/sbin
+# write_converting_host: a host with VLOCK converts its crontabs first.
+write_converting_host() {
+    write_host <<'SH'
 convert() { if [ -n "$vlock" ]; then /run/vlock crontab -u unix:///run/store/sock "$@"; else cat; fi; }
+echo 'date -ud @0 "+%Y" >>script' >/run/percent
 tabs=/var/spool/cron/crontabs
 mkdir $tabs
 convert <jobs >$tabs/root
@@ -84,27 +65,15 @@ done
 SH
 }
 
-# start_host CRON WORLD [VLOCK]: the hosts of a world share their files and their mail.
-start_host() {
-    local home=$1-$2
-    install -dm 777 "$home" "$home/app"
-    for file in users system mail; do [ -e "$home/$file" ] || install -m 666 /dev/null "$home/$file"; done
-    setpriv --pdeathsig KILL unshare --mount --net --pid --fork --mount-proc --kill-child \
-        sh -e host "$1" "$home" "${@:3}" >"said${#HOSTS[@]}" 2>&1 </dev/null 3>&- &
-    HOSTS+=($!)
-}
-
 # effects FOLDER: each line of each file
 effects() { (cd "$1" && grep -r '' . | sort); }
 
 @test "three hosts leave the files and send the mail that one did, and run each job once for each tick" {
-    [ -x /usr/sbin/cron ] || skip "there is no Debian's cron here"
+    needs_cron
     busybox --list | grep -qx crond || skip 'there is no BusyBox with crond here'
-    [ "$(id -u)" = 0 ] || skip 'a cron needs root'
-    unshare --mount --net --pid --fork --mount-proc true || skip 'no namespaces can be made here'
     first=$(((EPOCHSECONDS + 20) / 60 * 60 + 60)) HOSTS=()
     write_jobs "$(env -u TZ date -d @$first +%-M),$(env -u TZ date -d @$((first + 60)) +%-M) * * * *"
-    write_host
+    write_converting_host
     for cron in $CRONS; do
         start_server valkey --unixsocketperm 777
         chmod 755 "${SOCK%/*}"
@@ -121,7 +90,7 @@ effects() { (cd "$1" && grep -r '' . | sort); }
         effects "$cron-before" | tee before
         effects "$cron-after" | diff before -
         for line in app/directory:/run/home/app 'pipe:ONE TWO' 'percent:100% 1970' 'variable:1 2' background:late \
-            users:root users:worker 'bash:a b' 'mail:To: ann|to stdout|to stderr|' 'mail:To: bob|from bash|'; do
+            script:1970 users:root users:worker 'bash:a b' 'mail:To: ann|to stdout|to stderr|' 'mail:To: bob|from bash|'; do
             [ "$(grep -cxF "./$line" before)" = 2 ]
         done
         [ "$(grep -c repeated:twice before)" = 4 ]
