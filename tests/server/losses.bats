@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
-# What scripts/losses.lua decides for a waiter that comes back, in each order of the faults. The verdicts are
-# those of "The server restarts" in vlock-guarantees(7), and of "Restarts" in vlock-protocol(7).
+# What scripts/losses.lua decides for a waiter that comes back, and scripts/reclaim.lua for a holder, in each order
+# of the faults. The verdicts are those of "The server restarts" in vlock-guarantees(7), and of "Restarts" in
+# vlock-protocol(7).
 # also on: redis
 # bats file_tags=quick,once
 #
@@ -36,7 +37,7 @@
 load ../lib/helpers
 load ../lib/queues
 
-table() {
+waiters() {
     cat <<'TABLE'
 # events                                            | vlock           | foreign        | share
 
@@ -164,6 +165,227 @@ H W lost-grant X W lost-grant W                     | grace 1h UNSAFE | -       
 TABLE
 }
 
+# In the second table, H and P are sessions, which renew. Like a waiter, a session reaches the server only when the
+# row says so. A verdict has a word for each answer to a session or a waiter, except for the `held 2h` with
+# which a waiter first hears of H.
+#
+# `failover` and the `lost-` events lead to a server that is older than the lock, as a replica is. With `restart`
+# behind them, they are a restart from a snapshot.
+#
+# More events:
+#   Y, Q          a later session gets the lock for 1 hour; Q is a reader
+#   renew         H connects, renews, and loses its connection; P-renew and so on for the other sessions
+#   renew!        the same, but the server's YES to the renewal is lost; so for `reclaim!` and `release!`
+#   late-reclaim  a copy of H's last reclaim arrives
+#   empty         a server without data takes over
+#   lapse         the server's lease for H runs out, as in an old snapshot, and H still relies on its own
+#   lapse-all     the same for all holders
+#   break, stop   an operator does that to H; P-break and P-stop
+#   DEL, FLUSHDB  the lock's key is deleted, or all its keys
+#   N             a new waiter, for which the server is young: its restart-grace is 1 hour
+#
+# More verdicts:
+#   kept          the renewal has succeeded
+#   reclaimed     the same after a reclaim. H must have its old fence and slot, and a whole lease
+#   released      the release has succeeded
+#   lost          the session has reported the loss
+#   ignored       the late copy has changed no lease
+#
+# No request of a session may lower the fence or replace a rightful holder, and each grant must have the greatest
+# fence. UNSAFE also marks a holder that goes on after a break, a stop or a DEL, or after another client has had its
+# lock or its slot. Only the three cases at the end may need that mark.
+holders() {
+    cat <<'TABLE'
+# events                                                | vlock                         | share
+
+# Every order of the four faults. The tool checks that none is missing.
+H restart failover renew! lost-grant renew              | reclaimed                     | reclaimed
+H restart failover lost-grant renew! renew              | kept                          | kept
+H restart renew! failover lost-grant renew              | reclaimed                     | reclaimed
+H restart renew! lost-grant failover renew              | reclaimed                     | reclaimed
+H restart lost-grant failover renew! renew              | kept                          | kept
+H restart lost-grant renew! failover renew              | kept                          | kept
+H failover restart renew! lost-grant renew              | reclaimed                     | reclaimed
+H failover restart lost-grant renew! renew              | kept                          | kept
+H failover renew! restart lost-grant renew              | reclaimed                     | reclaimed
+H failover renew! lost-grant restart renew              | reclaimed                     | reclaimed
+H failover lost-grant restart renew! renew              | kept                          | kept
+H failover lost-grant renew! restart renew              | kept                          | kept
+H renew! restart failover lost-grant renew              | reclaimed                     | reclaimed
+H renew! restart lost-grant failover renew              | reclaimed                     | reclaimed
+H renew! failover restart lost-grant renew              | reclaimed                     | reclaimed
+H renew! failover lost-grant restart renew              | reclaimed                     | reclaimed
+H renew! lost-grant restart failover renew              | reclaimed                     | reclaimed
+H renew! lost-grant failover restart renew              | reclaimed                     | reclaimed
+H lost-grant restart failover renew! renew              | kept                          | kept
+H lost-grant restart renew! failover renew              | kept                          | kept
+H lost-grant failover restart renew! renew              | kept                          | kept
+H lost-grant failover renew! restart renew              | kept                          | kept
+H lost-grant renew! restart failover renew              | kept                          | kept
+H lost-grant renew! failover restart renew              | kept                          | kept
+
+# Nothing is lost, or everything, also twice.
+H restart renew                                         | kept                          | kept
+H failover renew                                        | kept                          | kept
+H empty renew                                           | reclaimed                     | reclaimed
+H empty restart renew renew                             | reclaimed, kept               | reclaimed, kept
+H empty restart renew restart renew                     | reclaimed, kept               | reclaimed, kept
+H empty restart renew empty restart renew               | reclaimed, reclaimed          | reclaimed, reclaimed
+
+# The server has H, but not its renewals. An expiry in the run that H has talked to is final.
+H lapse restart renew                                   | reclaimed                     | reclaimed
+H lapse-all restart renew                               | reclaimed                     | reclaimed
+H lapse renew                                           | lost                          | lost
+H lapse restart renew lapse renew                       | reclaimed, lost               | reclaimed, lost
+# Only on a server that has granted nothing is it sure that nobody has had the slot since.
+H lapse-all failover renew                              | reclaimed                     | lost
+
+# The answer to the reclaim is lost, or a copy of it comes late.
+H empty restart reclaim! renew                          | kept                          | kept
+H empty restart reclaim! restart renew                  | kept                          | kept
+H empty restart reclaim! empty restart renew            | reclaimed                     | reclaimed
+H empty restart reclaim! break renew                    | lost                          | lost
+H empty restart reclaim! stop renew                     | lost                          | lost
+H empty restart reclaim! DEL renew                      | lost                          | lost
+H empty restart renew! break renew                      | lost                          | lost
+H empty restart renew! DEL renew                        | lost                          | lost
+H empty restart renew late-reclaim                      | reclaimed, ignored            | reclaimed, ignored
+H empty restart renew release late-reclaim              | reclaimed, released, ignored  | reclaimed, released, ignored
+H empty restart renew release X late-reclaim            | reclaimed, released, ignored  | reclaimed, released, ignored
+H empty restart renew break late-reclaim                | reclaimed, ignored            | reclaimed, ignored
+H empty restart renew DEL late-reclaim                  | reclaimed, ignored            | reclaimed, ignored
+
+# H ends in the outage, or its release is lost, or the answer to that.
+H empty restart release                                 | released                      | released
+H lapse-all restart release                             | released                      | released
+H lost-grant restart release W                          | released, granted             | released, granted
+H empty restart X release                               | lost                          | lost
+H W release lost-release restart W                      | released, held 2h             | released, held 2h
+H empty restart reclaim! release                        | released                      | released
+H empty restart release! release                        | released                      | released
+H release! restart release                              | released                      | released
+H release! empty restart release                        | released                      | released
+H release! X restart release                            | released                      | released
+H release! Y empty restart release Y-renew              | released, reclaimed           | released, reclaimed
+H release! Y empty restart Y-renew release Y-renew      | reclaimed, released, kept     | reclaimed, released, kept
+
+# The snapshot has an earlier holder. A replica may have granted the lock to that one since, with a clock that is
+# behind, so H does not replace it there.
+E E-release H lost-grant restart renew                  | reclaimed                     | reclaimed
+E E-release H lost-release restart renew                | reclaimed                     | reclaimed
+E E-release H lost-release restart E-release renew      | reclaimed                     | reclaimed
+R R-release H lost-release restart renew                | reclaimed                     | -
+E E-release H lost-release renew                        | lost                          | lost
+
+# A later holder was first, whether or not it is still there.
+H empty restart X renew                                 | lost                          | lost
+H empty restart X X-release renew                       | lost                          | lost
+H lost-grant X renew                                    | lost                          | lost
+H lost-grant X restart renew                            | lost                          | lost
+H lost-grant X X-release restart renew                  | lost                          | lost
+H lost-grant restart X renew                            | lost                          | lost
+H lost-grant restart X X-release renew                  | lost                          | lost
+H lapse restart X renew                                 | lost                          | lost
+H lapse restart X X-release renew                       | lost                          | lost
+H lapse restart X X-release restart renew               | lost                          | -
+H break Y empty restart Y-renew renew                   | reclaimed, lost               | reclaimed, lost
+
+# A foreign key is never replaced, even if it is from the snapshot.
+H empty restart F renew                                 | lost                          | lost
+H lapse-all restart F renew                             | lost                          | lost
+F F-release H lost-release restart renew                | lost                          | -
+
+# A waiter comes back before or after H. A reclaim ends no grace period. A reclaimed share does not hide the loss
+# from a waiter, because other sharers may be missing.
+H W empty restart W renew W                             | grace 2h, reclaimed, grace 2h | grace 5h, reclaimed, grace 5h
+H W empty restart renew W                               | reclaimed, held 2h            | reclaimed, grace 5h
+H W lost-grant W renew W                                | grace 2h, reclaimed, grace 2h | grace 5h, reclaimed, grace 5h
+H W lost-grant renew W                                  | reclaimed, held 2h            | reclaimed, grace 5h
+H W lost-grant restart W renew                          | grace 2h, reclaimed           | grace 5h, reclaimed
+H W lost-grant restart renew W                          | reclaimed, held 2h            | reclaimed, grace 5h
+H W lapse restart W renew W                             | grace 2h, reclaimed, grace 2h | grace 2h, reclaimed, grace 2h
+H W lapse restart renew W                               | reclaimed, held 2h            | reclaimed, short
+E E-release H W lost-release restart W renew            | grace 2h, reclaimed           | grace 5h, reclaimed
+E E-release H W lost-release restart renew W            | reclaimed, held 2h            | reclaimed, grace 5h
+H W empty restart reclaim! W renew                      | held 2h, kept                 | grace 5h, kept
+H W empty restart renew release W                       | reclaimed, released, short    | reclaimed, released, grace 5h
+H W empty restart W release W                           | grace 2h, released, grace 2h  | grace 5h, released, grace 5h
+H W empty restart W later W renew                       | grace 2h, granted, lost       | grace 5h, granted, lost
+# A newcomer waits while the server is young, also for a lock that an earlier holder has released.
+H empty restart N renew N                               | grace 1h, reclaimed, grace 1h | grace 1h, reclaimed, grace 1h
+H empty restart renew N                                 | reclaimed, grace 1h           | reclaimed, grace 1h
+H lapse-all restart N renew                             | grace 1h, reclaimed           | grace 1h, reclaimed
+H lost-grant restart N release N                        | grace 1h, released, grace 1h  | grace 1h, released, grace 1h
+E E-release H lost-release restart N E-release N renew  | grace 1h, grace 1h, reclaimed | grace 1h, grace 1h, reclaimed
+
+# A break or a stop is final if the server has it. So is a DEL in a run that H has talked to.
+H break renew                                           | lost                          | lost
+H stop renew                                            | lost                          | lost
+H DEL renew                                             | lost                          | lost
+H FLUSHDB renew                                         | lost                          | lost
+H break restart renew                                   | lost                          | lost
+H stop restart renew                                    | lost                          | lost
+H break failover renew                                  | lost                          | lost
+H break X X-release restart renew                       | lost                          | lost
+H restart break renew                                   | lost                          | lost
+H restart stop renew                                    | lost                          | lost
+H restart renew DEL renew                               | kept, lost                    | kept, lost
+H restart renew FLUSHDB renew                           | kept, lost                    | kept, lost
+H empty restart renew break renew                       | reclaimed, lost               | reclaimed, lost
+H empty restart renew stop renew                        | reclaimed, lost               | reclaimed, lost
+H empty restart renew DEL renew                         | reclaimed, lost               | reclaimed, lost
+H empty restart renew FLUSHDB renew                     | reclaimed, lost               | reclaimed, lost
+H empty restart renew break restart renew               | reclaimed, lost               | reclaimed, lost
+H empty restart renew stop restart renew                | reclaimed, lost               | reclaimed, lost
+H empty restart renew break X X-release restart renew   | reclaimed, lost               | reclaimed, lost
+H break P-break restart renew                           | -                             | lost
+H break P-release restart renew                         | -                             | released, lost
+
+# Two sharers, in either order. The first may have ended before the second is back.
+H empty restart renew P-renew                           | -                             | reclaimed, reclaimed
+H empty restart P-renew renew                           | -                             | reclaimed, reclaimed
+H empty renew P-renew                                   | -                             | reclaimed, reclaimed
+H empty P-renew renew                                   | -                             | reclaimed, reclaimed
+H lost-grant restart renew P-renew                      | -                             | reclaimed, kept
+H lost-grant restart P-renew renew                      | -                             | kept, reclaimed
+H lapse restart renew P-renew                           | -                             | reclaimed, kept
+H lapse restart P-renew renew                           | -                             | kept, reclaimed
+H lapse-all restart renew P-renew                       | -                             | reclaimed, reclaimed
+H lapse-all restart P-renew renew                       | -                             | reclaimed, reclaimed
+E E-release H lost-release restart renew P-renew        | -                             | reclaimed, kept
+E E-release H lost-release restart P-renew renew        | -                             | kept, reclaimed
+H empty restart release P-renew                         | -                             | released, reclaimed
+H empty restart P-release renew                         | -                             | released, reclaimed
+H empty restart renew restart P-renew                   | -                             | reclaimed, reclaimed
+H empty restart renew break P-renew                     | -                             | reclaimed, reclaimed
+# A newcomer or a waiter comes between the two.
+H empty restart renew X P-renew                         | -                             | reclaimed, lost
+H empty restart P-renew X renew                         | -                             | reclaimed, lost
+H empty restart P-renew N renew                         | -                             | reclaimed, grace 1h, reclaimed
+H W empty restart renew W P-renew                       | -                             | reclaimed, grace 5h, reclaimed
+H W empty restart P-renew W renew                       | -                             | reclaimed, grace 5h, reclaimed
+H W empty restart P-release W renew                     | -                             | released, grace 5h, reclaimed
+H W lapse-all restart P-renew W renew                   | -                             | reclaimed, grace 2h, reclaimed
+
+# The three cases that "The server restarts" in vlock-guarantees(7) names. In each, H is cut off or frozen.
+# A break or a stop that H has not heard of, and that the restart has lost, is undone. A later holder that does not
+# renew goes on beside H. One that renews replaces H.
+H break empty restart renew                             | reclaimed UNSAFE              | reclaimed UNSAFE
+H stop empty restart renew                              | reclaimed UNSAFE              | reclaimed UNSAFE
+H break X empty restart renew                           | reclaimed UNSAFE              | reclaimed UNSAFE
+H break Y empty restart renew Y-renew                   | reclaimed, reclaimed UNSAFE   | reclaimed, reclaimed UNSAFE
+# A DEL between the server's start and the return of H is undone.
+H restart DEL renew                                     | reclaimed UNSAFE              | reclaimed UNSAFE
+H restart FLUSHDB renew                                 | reclaimed UNSAFE              | reclaimed UNSAFE
+# A foreign client that comes and goes in that time leaves no trace.
+H empty restart F F-release renew                       | reclaimed UNSAFE              | reclaimed UNSAFE
+TABLE
+}
+
 @test "a waiter blocks a lock that the server may have lost, in each order of the faults" {
-    table | python "$TESTS/tools/losses.py" "$(server_of_this_file)-server"
+    waiters | python "$TESTS/tools/losses.py" "$(server_of_this_file)-server" waiters
+}
+
+@test "a holder reclaims a lock that the server has lost, and no other, in each order of the faults" {
+    holders | python "$TESTS/tools/losses.py" "$(server_of_this_file)-server" holders
 }

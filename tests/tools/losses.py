@@ -1,15 +1,17 @@
-"""losses.py - plays the table of tests/server/losses.bats, which explains its rows.
+"""losses.py - plays a table of tests/server/losses.bats, which explains its rows.
 
-    losses.py SERVER-PROGRAM <TABLE
+    losses.py SERVER-PROGRAM waiters|holders <TABLE
 
 Holders and waiters are real vlocks. A waiter is frozen, except while this tool relays one acquire of it to the
-server, so the row alone decides in which order things happen. No verdict depends on speed: leases are whole hours,
-and a short pause is made to last until the row ends it.
+server, and so is a holder that renews. So the row alone decides in which order things happen. No verdict depends on
+speed: leases are whole hours, and a short pause is made to last until the row ends it.
 
 Prints each case that fails, and the number of cases. Works in the current directory.
 """
 import itertools
+import json
 import os
+import re
 import select
 import signal
 import socket
@@ -22,13 +24,10 @@ import resp
 HOUR_MS = 3600000
 SLACK_MS = HOUR_MS // 3  # no test runs for longer
 BACK_MS = 2000  # the longest of the short pauses
-KINDS = ("vlock", "foreign", "share")
-FAULTS = ("restart", "failover", "lost-reply", "lost-grant")
-HOURS = {"H": 2, "E": 1, "X": 1, "F": 1, "R": 1, "P": 5}
+HOURS = {"H": 2, "E": 1, "X": 1, "Y": 1, "F": 1, "R": 1, "Q": 1, "P": 5}
 GROUP, YES, TWIN_KEYS = b"vlock:shared:", 1, 7
 PATIENT = ["--connect-timeout", "1h", "--reply-timeout", "1h"]
 MORTAL = ["setpriv", "--pdeathsig", "KILL"]
-CASES_AT_ONCE = 48
 
 
 class Failure(Exception):
@@ -41,6 +40,16 @@ def now_ms():
 
 def in_hours(end_ms):
     return "forever" if end_ms == float("inf") else f"{round((end_ms - now_ms()) / HOUR_MS)}h"
+
+
+def await_next_second():
+    time.sleep(1.01 - time.time() % 1)
+
+
+def freeze(process):
+    process.send_signal(signal.SIGSTOP)
+    if process.returncode is None:
+        os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
 
 class Link:
@@ -116,9 +125,7 @@ class Waiter:
             answer = None
             while not answer:
                 answer = self.relay(resp.read(requests), link, client, is_lost)
-            self.process.send_signal(signal.SIGSTOP)
-            if self.process.returncode is None:
-                os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+            freeze(self.process)
         link.close()
         return answer[0] == YES
 
@@ -150,8 +157,106 @@ class Waiter:
         self.listener.close()
 
 
+class Unbuffered:
+    """Reads no more from a socket than it is asked for, so select() tells whether more has come."""
+
+    def __init__(self, link):
+        self.link = link
+
+    def read(self, count):
+        return self.link.recv(count, socket.MSG_WAITALL)
+
+    def readline(self):
+        line = b""
+        while not line.endswith(b"\n") and (byte := self.read(1)):
+            line += byte
+        return line
+
+
+class Holder:
+    """A session with one lock, which reaches a server only through talk(). It renews when a connection has ended."""
+
+    def __init__(self):
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.talker, its = socket.socketpair()
+        with its:
+            self.process = subprocess.Popen(
+                [*MORTAL, os.environ["VLOCK_BIN"], "session", "-vv", "--json", *PATIENT], stdin=its, stdout=its,
+                stderr=its, env={**os.environ, "VLOCK_URL": f"redis://127.0.0.1:{self.listener.getsockname()[1]}"})
+        self.reclaim = None  # the last request that has reclaimed the lock
+        self.is_asked = self.has_reclaimed = False
+
+    def tell(self, *words):
+        """If the answer to the last request was lost, the session is still busy with that one."""
+        if not self.is_asked:
+            self.talker.sendall(" ".join(["1", *words]).encode() + b"\n")
+        self.is_asked = True
+
+    def talk(self, server, loses=None):
+        """Relays a new connection until the session has answered or renewed, and returns its word for that.
+        Returns None as soon as the script `loses` says YES, which the session does not hear."""
+        self.process.send_signal(signal.SIGCONT)
+        link, client, word, self.has_reclaimed = Link(server.path), None, None, False
+        while not word:
+            ready = select.select([self.talker, client or self.listener], [], [])[0]
+            if select.select([self.talker], [], [], 0)[0]:  # first, so that no request follows the last word
+                word = self.hear(Unbuffered(self.talker).readline().decode())
+            elif self.listener in ready:
+                client = self.listener.accept()[0]
+                client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            elif not self.relay(resp.read(Unbuffered(client)), link, client, loses):
+                break
+        freeze(self.process)
+        link.close()
+        if client:
+            client.close()
+        return word
+
+    def hear(self, line):
+        if not line:
+            raise Failure("the session has ended")
+        if not self.is_asked and re.search(rf"< renew\b.*: verdict {YES},", line):
+            return "reclaimed" if self.has_reclaimed else "kept"
+        said = json.loads(line) if line.startswith("{") else {}
+        if "id" in said:
+            self.is_asked = False
+            return said["word"]
+        return not self.is_asked and said.get("event") == "lost" and "lost"
+
+    def relay(self, request, link, client, loses):
+        """Returns false if the answer is lost."""
+        link.socket.sendall(request.raw)
+        while (reply := resp.read(link.stream)).kind == b">":  # a holder learns from answers alone
+            pass
+        if reply.kind == b"-" and request.value[0] == b"EVAL":
+            raise Failure(reply.value.decode())
+        if request.value[0].startswith(b"EVAL") and reply.kind == b"*" and reply.value[0] == YES:
+            if (script := self.script_of(request.value)) == "reclaim":
+                self.reclaim, self.has_reclaimed = request.value, True
+            if script == loses:
+                return False
+        client.sendall(reply.raw)
+        return True
+
+    @staticmethod
+    def script_of(request):
+        """A renewal is the only script of a holder that does not declare the queue."""
+        if any(word.startswith(b"had=") for word in request):
+            return "reclaim"
+        return "release" if any(word.endswith(b":vlock:queue") for word in request) else "renew"
+
+    def end(self):
+        self.process.kill()
+        self.process.wait()
+        self.talker.close()
+        self.listener.close()
+
+
 class Case:
     """One row with one kind of holder, on a lock of its own."""
+    KINDS = ("vlock", "foreign", "share")
+    ORDERS = ("H W", ("restart", "failover", "lost-reply", "lost-grant"), "W")  # every order needs a row
+    AT_ONCE = 48
 
     def __init__(self, key, events, kind, wanted, servers):
         self.key, self.events, self.kind, self.wanted = key, events, kind, wanted
@@ -163,6 +268,11 @@ class Case:
         self.waiters, self.before = {}, {}
         self.relies = {}  # of each holder, the end of the lease that it was given
         self.short_end, self.verdict, self.breach = None, None, None
+
+    @staticmethod
+    def restart(servers):
+        for server in servers:
+            server.restart()
 
     def call(self, *words):
         return self.server.call(*words)
@@ -203,12 +313,14 @@ class Case:
     def is_foreign(self, holder):
         return holder == "F" or holder == "H" and self.kind == "foreign"
 
+    def options_of(self, holder):
+        return ["--shared"] if holder in "RQ" else self.options
+
     def take(self, holder):
         if self.is_foreign(holder):
             self.call("SET", self.key, holder, "NX", "PX", HOURS[holder] * HOUR_MS)
         else:
-            options = ["--shared"] if holder == "R" else self.options
-            self.vlock("acquire", holder, "-n", "-t", f"{HOURS[holder]}h", *options)
+            self.vlock("acquire", holder, "-n", "-t", f"{HOURS[holder]}h", *self.options_of(holder))
         if holder != "P":  # a waiter may have a share beside it
             self.relies[holder] = self.leases()[holder]
 
@@ -242,6 +354,9 @@ class Case:
 
     def expire(self):
         self.reach(self.leases()["H"])
+        self.lapse()
+
+    def lapse(self):
         if self.kind == "share":
             self.call("ZADD", self.shares, 1, "H")
         else:
@@ -278,10 +393,12 @@ class Case:
         for holder, end_ms in {} if is_lost else leases.items():
             waiter.knows[holder] = max(end_ms, waiter.knows.get(holder, 0))
 
-    def happen(self, event):
+    def keep_copy(self, event):
         change = "release" if event.endswith("release") else {"H": "grant", "extend": "extend"}.get(event)
         if change and change not in self.before and f"lost-{change}" in self.events:
             self.before[change] = self.copy()
+
+    def happen(self, event):
         if event in HOURS:
             return self.take(event)
         if event.endswith("-release") and event[0] in HOURS:
@@ -313,6 +430,7 @@ class Case:
                 if event == "restart":
                     yield True
                 else:
+                    self.keep_copy(event)
                     self.happen(event)
             found = self.verdict + (" UNSAFE" if self.breach else "")
             if found != self.wanted:
@@ -321,45 +439,185 @@ class Case:
             why = error if isinstance(error, Failure) else f"at {event}: {error!r}"
             failures.append(f"row '{' '.join(self.events)}', column {self.kind}: {why}")
         finally:
-            for waiter in self.waiters.values():
-                waiter.end()
+            self.end()
+
+    def end(self):
+        for waiter in self.waiters.values():
+            waiter.end()
 
 
-def read_table(text):
-    """Returns the events and the three verdicts of each row."""
+class RenewingCase(Case):
+    """A row of the second table, in which H, P, Q and Y renew."""
+    KINDS = ("vlock", "share")
+    ORDERS = ("H", ("restart", "failover", "renew!", "lost-grant"), "renew")
+    AT_ONCE = 150
+
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.sharers = f"{{{self.key}}}:vlock:sharers"
+        self.holders, self.words = {}, []
+        self.grants = {}  # of each holder, the fence and the slot that it was given
+        self.ended = {}   # of each holder that must not go on, the reason
+
+    @staticmethod
+    def restart(servers):
+        """A server tells its start in whole seconds, and a reclaim compares that with fences. So no grant may
+        happen in the second of a start."""
+        await_next_second()
+        Case.restart(servers)
+        await_next_second()
+
+    def grant_of(self, holder):
+        """Returns the fence and the slot that the server has for a holder. The whole lock has the slot None."""
+        if self.call("GET", self.key).startswith(GROUP):
+            return tuple(map(int, self.call("HGET", self.sharers, f"@{holder}").split()[2:4]))
+        return self.field("fence"), None
+
+    def note_grant(self, holder):
+        fence, slot = self.grant_of(holder)
+        if not self.is_foreign(holder) and any(fence <= earlier for earlier, _ in self.grants.values()):
+            self.breach = f"the fence of {holder} is not the greatest"
+        for other, (_, its) in self.grants.items():
+            if None in (its, slot) or its == slot > 0:
+                self.ended.setdefault(other, f"{holder} has had the lock")
+        self.grants[holder] = fence, slot
+
+    def take(self, holder):
+        if holder in "HPQY":
+            it = self.holders[holder] = Holder()
+            it.tell("acquire", "-n", "-t", f"{HOURS[holder]}h", "--token", holder, *self.options_of(holder), self.key)
+            if (word := it.talk(self.server)) != "acquired":
+                raise Failure(f"acquire of {holder}: {word}")
+            self.relies[holder] = self.leases()[holder]
+        else:
+            super().take(holder)
+        self.note_grant(holder)
+
+    def release(self, holder, loses=None):
+        if holder not in self.holders:
+            return super().release(holder)
+        self.relies.pop(holder, None)
+        self.ended[holder] = "it has released the lock"
+        self.holders[holder].tell("release", self.key)
+        self.talk(holder, loses)
+
+    def talk(self, holder, loses=None):
+        word = self.spare_others(holder, lambda: self.holders[holder].talk(self.server, loses))
+        self.words += [word] if word else []
+        if word == "lost":
+            self.relies.pop(holder, None)
+        if word not in ("kept", "reclaimed"):
+            return
+        self.relies[holder] = self.leases()[holder]
+        if self.grant_of(holder) != self.grants[holder] or in_hours(self.relies[holder]) != f"{HOURS[holder]}h":
+            raise Failure(f"{holder} goes on with another fence, slot or lease")
+        if holder in self.ended:
+            self.breach = f"{holder} goes on although {self.ended[holder]}"
+
+    def spare_others(self, holder, request):
+        """No request of a holder may lower the fence, or end a grant on which another client rightly relies."""
+        fence, others = self.field("fence"), (self.leases().keys() & self.relies.keys()) - {holder, *self.ended}
+        others -= {it for it, end_ms in self.leases().items() if end_ms < now_ms()}
+        answer = request()
+        if self.field("fence") < fence or others - self.leases().keys():
+            raise Failure(f"{holder} has lowered the fence, or has replaced another holder")
+        return answer
+
+    def repeat_reclaim(self):
+        """A copy arrives that the network has held back."""
+        if not self.holders["H"].reclaim:
+            raise Failure("H has not reclaimed")
+        before = self.leases()
+        self.spare_others("H", lambda: self.call(*self.holders["H"].reclaim))
+        self.words.append("ignored" if self.leases() == before else "revived")
+
+    def evict(self, verb, holder):
+        """A stop exits with 75 while its holder has not ended."""
+        done = subprocess.run([os.environ["VLOCK_BIN"], verb, "--fence", str(self.grants[holder][0]), *PATIENT,
+                               *["-w", "0"] * (verb == "stop"), self.key],
+                              env={**os.environ, "VLOCK_URL": f"unix://{self.server.path}"}, capture_output=True)
+        if done.returncode != {"break": 0, "stop": 75}[verb]:
+            raise Failure(f"{verb}: status {done.returncode}: {done.stderr.decode()}")
+        self.relies.pop(holder, None)
+        self.ended[holder] = f"of a {verb}"
+
+    def delete(self, *keys):
+        self.call("DEL", *keys)
+        self.ended.update({holder: "of a DEL" for holder in self.grants})
+
+    def ask(self, name, is_lost=False):
+        is_first = name not in self.waiters
+        if is_first and name == "N":
+            self.waiters[name] = Waiter(name, self.key, [*self.waiter_options, "--restart-grace", "1h"])
+        super().ask(name, is_lost)
+        if not (is_first and self.verdict == "held 2h"):
+            self.words.append(self.verdict)
+        if self.verdict == "granted":
+            self.note_grant(name)
+
+    def happen(self, event):
+        holder, deed = re.fullmatch(r"(?:([A-Z])-)?(.*)", event).groups("H")
+        loses = deed[:-1] if deed.endswith("!") else None
+        if deed in ("renew", "renew!", "reclaim!"):
+            self.talk(holder, loses)
+        elif deed in ("break", "stop"):
+            self.evict(deed, holder)
+        else:
+            {
+                "release!": lambda: self.release(holder, loses),
+                "late-reclaim": self.repeat_reclaim,
+                "N": lambda: self.ask("N"),
+                "empty": lambda: self.move([]),
+                "lapse": self.lapse,
+                "lapse-all": lambda: self.call("DEL", self.key, self.shares, self.sharers),
+                "DEL": lambda: self.delete(self.key),
+                "FLUSHDB": lambda: self.delete(*(key for key, _, _ in self.copy())),
+            }.get(deed, lambda: Case.happen(self, event))()
+        self.verdict = ", ".join(self.words)
+
+    def end(self):
+        super().end()
+        for holder in self.holders.values():
+            holder.end()
+
+
+def read_table(text, kinds):
+    """Returns the events and the verdicts of each row."""
     rows = [[cell.strip() for cell in line.split("|")] for line in text.splitlines() if line and line[0] != "#"]
-    return [(events.split(), dict(zip(KINDS, verdicts, strict=True))) for events, *verdicts in rows]
+    return [(events.split(), dict(zip(kinds, verdicts, strict=True))) for events, *verdicts in rows]
 
 
-def missing_orders(rows):
+def missing_orders(rows, first, faults, last):
     whole = [events for events, verdicts in rows if "-" not in verdicts.values()]
-    orders = (["H", "W", *order, "W"] for order in itertools.permutations(FAULTS))
+    orders = ([*first.split(), *order, last] for order in itertools.permutations(faults))
     return [f"row '{' '.join(order)}' is missing, or lacks a verdict" for order in orders if order not in whole]
 
 
-def play_all(rows, program):
+def play_all(rows, case, program):
     """Returns the number of cases, and the failures. Cases share their restarts, which cost the most."""
     servers = [Server(program, f"server{number}") for number in range(3)]
+    await_next_second()
     cells = [(events, *cell) for events, verdicts in rows for cell in verdicts.items() if cell[1] != "-"]
     failures = []
-    games = [Case(f"lock{number}", *cell, servers).play(failures) for number, cell in enumerate(cells)]
+    games = [case(f"lock{number}", *cell, servers).play(failures) for number, cell in enumerate(cells)]
     playing = []
     while games or playing:
         playing = [game for game in playing if next(game, False)]
-        while games and len(playing) < CASES_AT_ONCE:
+        while games and len(playing) < case.AT_ONCE:
             game = games.pop(0)
             playing += [game] * next(game, False)
-        for server in servers if playing else []:
-            server.restart()
+        if playing:
+            case.restart(servers)
     for server in servers:
         server.stop()
     return len(cells), failures
 
 
 def main():
-    rows = read_table(sys.stdin.read())
-    count, failures = play_all(rows, sys.argv[1])
-    failures += missing_orders(rows)
+    case = {"waiters": Case, "holders": RenewingCase}[sys.argv[2]]
+    rows = read_table(sys.stdin.read(), case.KINDS)
+    count, failures = play_all(rows, case, sys.argv[1])
+    failures += missing_orders(rows, *case.ORDERS)
     print(*failures, f"{len(rows)} rows, {count} cases, {len(failures)} failures", sep="\n")
     return bool(failures)
 
