@@ -356,6 +356,9 @@ E E-release H lost-release restart renew P-renew        | -                     
 E E-release H lost-release restart P-renew renew        | -                             | kept, reclaimed
 H empty restart release P-renew                         | -                             | released, reclaimed
 H empty restart P-release renew                         | -                             | released, reclaimed
+H lapse restart P-release renew                         | -                             | released, reclaimed
+H lapse-all restart release P-renew                     | -                             | released, reclaimed
+H lapse-all restart P-release renew                     | -                             | released, reclaimed
 H empty restart renew restart P-renew                   | -                             | reclaimed, reclaimed
 H empty restart renew break P-renew                     | -                             | reclaimed, reclaimed
 # A newcomer or a waiter comes between the two.
@@ -366,6 +369,8 @@ H W empty restart renew W P-renew                       | -                     
 H W empty restart P-renew W renew                       | -                             | reclaimed, grace 5h, reclaimed
 H W empty restart P-release W renew                     | -                             | released, grace 5h, reclaimed
 H W lapse-all restart P-renew W renew                   | -                             | reclaimed, grace 2h, reclaimed
+H W lapse restart P-release W renew                     | -                             | released, grace 5h, reclaimed
+H W lapse-all restart P-release W renew                 | -                             | released, grace 5h, reclaimed
 
 # The three cases that "The server restarts" in vlock-guarantees(7) names. In each, H is cut off or frozen.
 # A break or a stop that H has not heard of, and that the restart has lost, is undone. A later holder that does not

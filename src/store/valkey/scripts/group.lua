@@ -240,6 +240,11 @@ local function group_of(lock)
     return true
   end
 
+  -- Returns true if a share that has lapsed may still be reclaimed: see reclaim.lua.
+  local function misses_sharers()
+    return head.lapse_cuts and (tonumber(lock.last) or 0) < (server_began() or 0) * 1000
+  end
+
   -- Ends the caller's share, or the whole group if the token is its marker. Returns false if what
   -- is left is a plain lock, which the script must release.
   function group.leave(by_another)
@@ -248,7 +253,7 @@ local function group_of(lock)
       remove(lock.share)
       shares.tally(head, lock.share, -1)
       if by_another then cut() else save_head() end
-    elseif pause_left() then
+    elseif pause_left() or lock.share and misses_sharers() then
       expire()
     else
       remove_table()
