@@ -216,6 +216,28 @@ local function group_of(lock)
     end
   end
 
+  -- Returns how many shares have a greater fence, and the smallest limit among them.
+  local function count_after(fence)
+    local count, least = 0, math.huge
+    for at = 1, head.count do
+      local it = shares.at(at - 1)
+      if tonumber(it.fence) > fence then
+        count, least = count + 1, it.limit > 0 and math.min(least, it.limit) or least
+      end
+    end
+    return count, least
+  end
+
+  -- The record ends before the share `it`, which had room when it was granted. So enough of the
+  -- recorded shares have ended. Without a common slot nothing tells which, so they stay until they
+  -- lapse, and only those that were reclaimed count.
+  local function had_room(it)
+    local last = tonumber(lock.last) or 0
+    if last >= tonumber(it.fence) then return false end
+    local count, least = count_after(last)
+    return count < least and (it.limit == 0 or count < it.limit)
+  end
+
   -- Gives the caller its lost share `it` back: see reclaim.lua. Returns false if there is no room.
   -- `may_evict`: a holder of its slot with a lower fence has ended.
   function group.readmit(it, ms, may_evict)
@@ -224,7 +246,7 @@ local function group_of(lock)
     if earlier and not (may_evict and tonumber(earlier.fence) < tonumber(it.fence)) then
       return false
     end
-    if not (earlier or has_room(it.limit)) then return false end
+    if not (earlier or has_room(it.limit) or may_evict and had_room(it)) then return false end
     it.id, it.token, it.state, it.extends = id, token, 'h', ''
     call('HSET', rows, 'lapsed', GONE) -- other shares may be missing: see restore()
     save_end(it, ms)
