@@ -275,6 +275,7 @@ E E-release H lost-grant restart renew                  | reclaimed             
 E E-release H lost-release restart renew                | reclaimed                     | reclaimed
 E E-release H lost-release restart E-release renew      | reclaimed                     | reclaimed
 R R-release H lost-release restart renew                | reclaimed                     | reclaimed
+Q empty Q-renew Q-release H lost-release restart renew  | reclaimed, released, reclaimed | -
 E E-release H lost-release renew                        | lost                          | lost
 
 # A later holder was first, whether or not it is still there.
@@ -289,6 +290,7 @@ H lapse restart X renew                                 | lost                  
 H lapse restart X X-release renew                       | lost                          | lost
 H lapse restart X X-release restart renew               | lost                          | -
 H break Y empty restart Y-renew renew                   | reclaimed, lost               | reclaimed, lost
+H break Q empty restart Q-renew renew                   | reclaimed, lost               | -
 H break Q empty restart P-renew Q-renew renew           | -                             | reclaimed, reclaimed, lost
 
 # A foreign key is never replaced, even if it is from the snapshot.

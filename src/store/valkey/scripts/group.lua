@@ -228,6 +228,9 @@ local function group_of(lock)
     return count, least
   end
 
+  -- Returns true if all shares were granted before this fence.
+  function group.precedes(fence) return count_after(fence) == 0 end
+
   -- The record ends before the share `it`, which had room when it was granted. So enough of the
   -- recorded shares have ended. Without a common slot nothing tells which, so they stay until they
   -- lapse, and only those that were reclaimed count.

@@ -36,7 +36,7 @@ end
 
 local function reclaim_lock()
   local has_expired = last == fence and lock.grant == id -- only the renewals were lost
-  local follows_group = follows_all and lock.head and lock.head.lapse_cuts ~= tonumber(GONE)
+  local follows_group = follows_all and lock.head and group.precedes(fence)
   if not (is_vacant and (is_unheard or has_expired) or follows_group) then return false end
   end_claim()
   if is_unheard then grants_of(lock).note(fence, id, token) end
