@@ -343,6 +343,10 @@ H empty restart renew stop restart renew                | reclaimed, lost       
 H empty restart renew break X X-release restart renew   | reclaimed, lost               | reclaimed, lost
 H break P-break restart renew                           | -                             | lost
 H break P-release restart renew                         | -                             | released, lost
+# The result of P replaces that of H, and shares are missing from the record for other reasons.
+H empty renew P-renew break P-break restart renew       | -                             | reclaimed, reclaimed, lost
+H lapse restart renew break P-stop restart renew        | -                             | reclaimed, lost
+H lapse restart renew break P-break restart renew       | -                             | reclaimed, lost
 
 # Two sharers, in either order. The first may have ended before the second is back.
 H empty restart renew P-renew                           | -                             | reclaimed, reclaimed

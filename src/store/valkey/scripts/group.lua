@@ -270,10 +270,18 @@ local function group_of(lock)
     return head.lapse_cuts and (tonumber(lock.last) or 0) < (server_began() or 0) * 1000
   end
 
+  -- The field `broken` of the fence hash has the ids of the last shares that were broken. Nothing
+  -- else would tell them from shares that the server has lost: see reclaim.lua.
+  local function note_broken(it)
+    local earlier = try('HGET', keys.fences, 'broken') or ''
+    keys.write(try, 'HSET', 'broken', string.sub(it.id .. earlier, 1, 512))
+  end
+
   -- Ends the caller's share, or the whole group if the token is its marker. Returns false if what
   -- is left is a plain lock, which the script must release.
   function group.leave(by_another)
     if not lock.is_marked(GROUP) then return false end
+    if lock.share and lock.terms.by then note_broken(lock.share) end
     if lock.share and head.count > 1 then
       remove(lock.share)
       shares.tally(head, lock.share, -1)
