@@ -32,8 +32,8 @@ minute() { SOAK_TRIES=5 SOAK_WORKERS=$(rounds 3 6) soak 60 "${SOAK_SEED:-$RANDOM
     "$PYTHON" -B "$TESTS/lock/soak_judge_test.py"
 }
 
-# These seeds give rolling restarts, and an old snapshot, a half moved slot or a failed member.
-@test "a short soak on a server and in a directory finds nothing" { short 11 18 server; }
+# These seeds give rolling restarts, and an old snapshot and an empty restart, a half moved slot or a failed member.
+@test "a short soak on a server and in a directory finds nothing" { short 11 649 server; }
 @test "a short soak on a cluster finds nothing" { short 10 55 cluster; }
 @test "a short soak through Sentinel finds nothing" { short 9 213 sentinel; }
 @test "a short soak on a quorum finds nothing" { short 9 116 quorum3; }

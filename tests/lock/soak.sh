@@ -7,7 +7,7 @@
 # soak.sh --judge FILE: judges a record of SOAK_RECORD again.
 # TOPOLOGY is one of these:
 #   server            (default) One crowd has the local store. The other has a server that is frozen, cut
-#                     off and restarted, also from an old snapshot.
+#                     off and restarted: with all its data, from an old snapshot, or empty.
 #   cluster, sentinel Nodes are killed, frozen, restarted and replaced, and slots stay half moved. The
 #                     crowd "sure" has --min-replicas with all replicas, and "plain" has not.
 #   quorum, quorum3   Five or three members, of which a minority fails. They restart without a pause,

@@ -10,8 +10,8 @@ import unittest
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "tools"))
 from soak import BLIND, report  # noqa: E402
 from soak_judge import IN_GRACE, MAY_GO_BACK, MAY_REPEAT, RULES, verdict  # noqa: E402
-from soak_record import (AMNESIA, ANY, CUT, DATA_LOSS, FAILOVER, HARMLESS, MOVING, NO_REPLICA, OUTAGE,  # noqa: E402
-                         SILENCE, Call, Fault, Record, Turn, load, save)
+from soak_record import (AMNESIA, ANY, CUT, DATA_LOSS, EMPTY, FAILOVER, HARMLESS, MOVING,  # noqa: E402
+                         NO_REPLICA, OUTAGE, SILENCE, YOUNG, Call, Fault, Record, Turn, load, save)
 
 
 def held(start, end, fence, kind="run", name="a", **fields):
@@ -36,6 +36,12 @@ def fault(effect, began, ended, **fields):
     return Fault("made up", effect, began, ended, **fields)
 
 
+def restart(at, grace=1.5, down=0.1, snapshot=None):
+    """The one server comes back empty, or from the snapshot of an earlier instant."""
+    loss = [fault(DATA_LOSS, snapshot, at)] if snapshot else [fault(it, at, at) for it in (DATA_LOSS, EMPTY)]
+    return [*loss, fault(OUTAGE, at, at + down), fault(YOUNG, at + down, at + down + grace)]
+
+
 def stalls(seconds, every):
     return [(n * every, n * every + seconds) for n in range(int(30 / every))]
 
@@ -47,7 +53,7 @@ def record_of(*entries, **facts):
     return Record(turns=only(Turn), calls=only(Call), faults=only(Fault), stalls=only(tuple), trip=0.2, **facts)
 
 
-EFFECTS = OUTAGE, SILENCE, CUT, NO_REPLICA, MOVING, FAILOVER, DATA_LOSS, AMNESIA
+EFFECTS = OUTAGE, SILENCE, CUT, NO_REPLICA, MOVING, FAILOVER, DATA_LOSS, AMNESIA, EMPTY, YOUNG
 UNRELATED = {"nothing": [],
              "faults of another lock": [fault(it, -9, 99, tags=("z",)) for it in EFFECTS],
              "earlier and later faults": [fault(it, at, at + 9) for it in EFFECTS for at in (-10, 30)],
@@ -151,6 +157,44 @@ class Judging(unittest.TestCase):
         self.finds("false losses", turn, fault(FAILOVER, 7, 8), sure=True)
         self.finds(None, turn, *(fault(CUT, at, at) for at in (6, 6.8, 7.6)))
         self.finds("false losses", lost(1, 19, ttl=10), fault(OUTAGE, 12, 15))
+
+    def test_a_restart_is_no_excuse_for_a_holder_that_renews(self):
+        for faults in restart(5), restart(5, snapshot=2):
+            for fields in {}, {"kind": "keeper"}, {"kind": "session"}, {"limit": 2, "slots": (1,)}:
+                self.finds("false losses", lost(1, 5.5, ttl=10, **fields), *faults)
+                self.finds("overlaps", held(1, 9, 1, ttl=10, **fields), held(7, 8, 2), *faults)
+            for fields in {"kind": "acquire", "ttl": 10, "lease_until": 10.7}, {"ttl": math.inf}:
+                self.finds(None, lost(1, 8, **fields), held(7, 8, 2), *faults)
+            self.finds(None, lost(1, 8, ttl=10), held(7, 8, 2), *faults, mixed=True)
+
+    def test_a_holder_that_cannot_reclaim_in_time(self):
+        both = lost(1, 8, ttl=10), held(7, 8, 2)
+        for why in fault(OUTAGE, 5.5, 7), fault(SILENCE, 5.1, 6), fault(CUT, 5.8, 5.8), (5.2, 6):
+            self.finds(None, *both, *restart(5), why)
+        self.finds(None, *both, *restart(5, grace=1))
+        self.finds(None, lost(1, 8, ttl=10, deed="freeze"), both[1], *restart(5))
+        self.finds("false losses", both[0], held(9, 10, 2), *restart(5, grace=1))  # nobody else has asked
+        self.finds(None, lost(1, 8, ttl=10, kind="keeper"), *restart(5, grace=1))
+        self.finds("overlaps", held(1, 8, 1, ttl=10), both[1], *restart(5), fault(OUTAGE, 6.4, 6.5))
+        self.finds(None, lost(1, 7), *restart(5, down=1.9))  # its lease has ended
+
+    def test_a_job_that_ends_around_a_restart(self):
+        once = {"options": ("--once", "1h"), "ttl": 10}
+        again, warned = held(15, 16, 2, **once), {"said": f"vlock: a: {MAY_REPEAT}", **once}
+        for faults in restart(5, down=0.5), restart(5, down=0.5, snapshot=2):
+            self.finds(None, held(1, 4, 1, **once), again, *faults)
+            self.finds("repeated jobs", held(1, 7, 1, **once), again, *faults)
+            self.finds("repeated jobs", held(1, 5.2, 1, ended=6, **warned), again, *faults)
+            self.finds(None, held(1, 5.2, 1, ended=10.2, **warned), again, *faults, fault(OUTAGE, 5.6, 10))
+        self.finds(None, held(1, 5.2, 1, ended=10.2, **warned), again, *restart(5, down=6))
+        self.finds("repeated jobs", held(1, 2, 1, **once), again, *restart(5, snapshot=3))
+
+    def test_an_end_that_the_holder_has_not_heard_of(self):
+        sign = call("status", 8, holders=(1,))
+        for end in [call("break", 4.5, fence=1)], [call("release", 4.5, fence=1), held(1, 4.5, 1, kind="keeper")]:
+            self.finds(None, *end, sign, *restart(5))
+            self.finds("revived grants", *end, sign, *restart(7))
+        self.finds("revived grants", call("release", 4.5, fence=1), sign, *restart(5))
 
     def test_losses_without_renewals_and_by_preemption(self):
         self.finds("false losses", lost(1, 3, kind="acquire", lease_until=4.8))

@@ -8,8 +8,8 @@ import time
 
 import rig
 from soak_crowd import LONG_TTL, TAGS, TTL, Client
-from soak_record import (AMNESIA, CUT, DATA_LOSS, FAILOVER, HARMLESS, MOVING, NO_REPLICA, OUTAGE, SILENCE, Fault,
-                         merged, now)
+from soak_record import (AMNESIA, CUT, DATA_LOSS, EMPTY, FAILOVER, HARMLESS, MOVING, NO_REPLICA, OUTAGE, RESTART_GRACE,
+                         SILENCE, YOUNG, Fault, merged, now)
 
 
 class Stalls:
@@ -102,13 +102,23 @@ class ServerFaults(Faults):
 
     def all(self):
         return [self.cuts, self.pauses, self.freezes, self.restarts, self.rolling_restarts, self.partitions,
-                self.old_snapshots]
+                self.old_snapshots, self.empty_restarts]
 
     def away(self, how, *seconds):
+        server = self.it.servers[0]
         with self.causing(SILENCE if how == self.freeze else OUTAGE):
-            how(self.it.servers[0])
+            how(server)
             self.linger(*seconds)
+            restarts = server.is_dead()
             self.heal()
+        if restarts:
+            self.note_youth(server)
+
+    def note_youth(self, server):
+        """The server counts its uptime in whole seconds, and the grace begins when the first of them has ended."""
+        began, info = now(), server.info("server")
+        ends = int(info["server_time_usec"]) // 10 ** 6 - int(info["uptime_in_seconds"]) + 1 + RESTART_GRACE
+        self.record.append(Fault(self.what, YOUNG, began, max(began, now() + ends - time.time())))
 
     def pauses(self):
         self.away(self.freeze, 0.8)
@@ -127,10 +137,27 @@ class ServerFaults(Faults):
             self.away(self.it.kill, 0, 0)
 
     def old_snapshots(self):
-        with self.causing(DATA_LOSS):
-            self.it.snapshot(self.it.servers[0])
-            self.linger(3, 1)
-            self.away(self.it.restore, 0.3)
+        """Some are older than the TTL. What is written after the restart is not lost."""
+        def restore(server):
+            self.it.restore(server)
+            self.record.append(Fault(self.what, DATA_LOSS, began, now()))
+        began = now()
+        self.it.snapshot(self.it.servers[0])
+        self.linger(1.25 * TTL, 1)
+        self.away(restore, 0.3)
+        self.spare_youth()
+
+    def empty_restarts(self):
+        def destroy(server):
+            with self.causing(DATA_LOSS, EMPTY):
+                self.it.destroy(server)
+        self.away(destroy, 1)
+        self.spare_youth()
+
+    def spare_youth(self):
+        """A fault in the restart-grace excuses the holders, so most of the time there is none."""
+        if self.rand.random() < 0.75:
+            time.sleep(RESTART_GRACE)
 
 
 class FailoverFaults(Faults):

@@ -14,8 +14,8 @@ import itertools
 import math
 import signal
 
-from soak_record import (AMNESIA, CUT, DATA_LOSS, FAILOVER, FREEZE, KILL_AFTER, MOVING, NO_REPLICA, OUTAGE, SILENCE,
-                         STOP_WAIT, merged)
+from soak_record import (AMNESIA, CUT, DATA_LOSS, EMPTY, FAILOVER, FREEZE, KILL_AFTER, MOVING, NO_REPLICA, OUTAGE,
+                         SILENCE, STOP_WAIT, YOUNG, merged)
 
 MOST_STALLED = 0.2  # a second, or a call with the second before its end, is not judged if stalls fill more of it
 LEAST_SHARE = 0.9   # a soak is blind if it has judged less of its calls, or of its time
@@ -25,6 +25,8 @@ CLAIM = 2          # MOST_CLAIM_MS: the time that a waiter has to confirm a hand
 REST = 0.3         # LOST_MS: a free lock rests so long for waiters that connect anew
 PAUSE = 0.25       # PAUSE_MOST_MS, between two attempts
 REPLY = 5          # the default of --reply-timeout
+CONNECT = 5        # that of --connect-timeout, for which a release waits for the server
+RECLAIM_TRIPS = 2  # what a reclaim adds to a request: itself, and the request again
 DETOUR_TRIPS = 3   # what a new connection may add to a request: Sentinels or redirections, and the script
 
 KILLS = {"front", "guard", "both", "group"}
@@ -102,22 +104,44 @@ class Judge:
         return max(turn.began, self.before_good_time(min(turn.ttl, alive - turn.began), alive))
 
     def may_be_lost(self, turn, at):
-        """True if the store may have lost the holder's last lease by then. The wait before the grant does not count."""
+        """True if the store may have lost the holder's last lease by then, and the holder may have been unable to
+        reclaim it. The wait before the grant does not count."""
         since = self.last_lease(turn)
         if turn.granted is not None and not turn.has_parts:
             since = max(since, self.before_good_time(self.request_time(True) + FREEZE, turn.granted))
-        return self.faults(self.losses, turn.names, min(since, at), at)
+        losses = self.faults(self.losses, turn.names, min(since, at), at)
+        return not all(self.must_reclaim(turn, it, at) for it in losses)
 
-    def cannot_renew(self, turn):
+    def must_reclaim(self, turn, loss, at):
+        """True if the holder renews, the one server has lost data in a restart, and nobody can have got in by then
+        before the holder was back. An older program neither reclaims nor waits. For the lease, see cannot_renew()."""
+        youths = [it for it in self.faults({YOUNG}, turn.names, loss.ended, math.inf) if it.began >= loss.ended]
+        if not youths or turn.kind == "acquire" or turn.ttl == math.inf or self.record.mixed:
+            return False
+        young, needed = min(youths, key=lambda it: it.began), self.request_time(True) + FREEZE * (turn.deed == "freeze")
+        if max(self.good_times(self.outages, turn.names, young.began, young.ended)) >= needed:
+            return True
+        # After the grace it is a race, in which a keeper may also be overtaken by the release of its own script.
+        return turn.kind != "keeper" and not any(
+            it.began < at and loss.ended < it.ended for name in turn.names for it in self.others(turn, name))
+
+    def may_miss(self, name, ended):
+        """True if the server has restarted empty before a holder can have heard of what ended then."""
+        return self.faults({EMPTY}, [name], ended,
+                           self.after_good_time(self.request_time(True) + FREEZE, AWAY, name, ended))
+
+    def cannot_renew(self, turn, until):
         """True if some renewal of this turn may have had too little good time before its command must stop."""
         if turn.ttl == math.inf:
             return False
         room = turn.ttl * 2 / 3 - slack(turn.ttl) - (KILL_AFTER if turn.kind != "keeper" else 0)
         due = self.last_lease(turn) + turn.ttl / 3
-        while due + room <= turn.lost + 0.1:
+        while due + room <= until + 0.1:
             direct, anew = self.request_time(False) + PAUSE, self.request_time(True)
             if self.faults({MOVING}, turn.names, due, due + room):
                 direct = anew = anew + turn.ttl / 6  # it tries with all keys first
+            if self.faults({DATA_LOSS}, turn.names, self.last_lease(turn), due + room):
+                direct = anew = anew + RECLAIM_TRIPS * self.record.trip
             first, *others = self.good_times(self.outages, turn.names, due, due + room)
             if first < direct and all(seconds < anew for seconds in others):
                 return True
@@ -158,7 +182,9 @@ class Judge:
         breaks = [it.ended for it in self.calls[name]
                   if it.verb == "break" and it.status == 0 and it.fence == turn.fences.get(name)]
         over = max([turn.ended, *breaks])
-        if (turn.released or breaks) and not self.faults({FAILOVER, DATA_LOSS}, [name], turn.began, over):
+        may_return = self.faults({FAILOVER, DATA_LOSS}, [name], turn.began, over) or \
+            turn.kind == "keeper" and self.may_miss(name, over)
+        if (turn.released or breaks) and not may_return:
             return over
         if turn.granted is not None or turn.deed in KILLS or turn.warned or disturbed or not self.was_refused(turn):
             rest = turn.ttl + CLAIM
@@ -183,7 +209,7 @@ class Judge:
         if any(it.verb == "forget" and it.began < at and first.began < self.may_arrive_until(it)
                for it in self.calls[name]):
             return "forget"
-        return (self.faults(self.losses, [name], *written) or
+        return (self.faults(self.losses, [name], *written) or self.faults({EMPTY}, [name], written[0], at) or
                 self.faults({AMNESIA}, [name], first.began, at)) and "lost data"
 
     def may_arrive_until(self, call):
@@ -288,7 +314,7 @@ class Judge:
             return "lost data"
         if turn.kind == "acquire" and turn.granted is not None:
             return turn.lost >= turn.lease_until and "lease over"
-        return self.cannot_renew(turn) and "outage"
+        return self.cannot_renew(turn, turn.lost) and "outage"
 
     def refusals(self):
         """A 75, or a silent -E 0, although nobody held or waited. Or "done" in a period without a success."""
@@ -352,8 +378,14 @@ class Judge:
                         turn.began, turn.held_until), turn))
             for end, fence in ends:
                 if late := [sign for at, sign in signs[fence] if at > end.ended]:
-                    yield [end, late[0]], \
-                        self.faults({FAILOVER, DATA_LOSS}, [name], end.began, end.ended) and "lost data"
+                    yield [end, late[0]], self.may_be_undone(name, end, fence) and "lost data"
+
+    def may_be_undone(self, name, end, fence):
+        """A holder reclaims a grant that another process has ended, if it has not heard of that."""
+        is_by_another = getattr(end, "verb", "") == "break" or any(
+            it.kind == "keeper" and it.fences.get(name) == fence for it in self.turns[name])
+        return self.faults({FAILOVER, DATA_LOSS}, [name], end.began, end.ended) or \
+            is_by_another and self.may_miss(name, end.ended)
 
     def repeats(self):
         """A run with --once after a success of the same or a later period. A DUR outlasts the use of its name."""
@@ -368,7 +400,18 @@ class Judge:
             first.period[0] >= turn.period[1]
 
     def may_repeat(self, name, success, at):
-        return MAY_REPEAT in success.said and "warning" or self.may_forget(name, success, at)
+        return MAY_REPEAT in success.said and not self.must_record(success) and "warning" or \
+            self.may_forget(name, success, at)
+
+    def must_record(self, success):
+        """True if the run has ended around a restart that it could outlast. Its warning is then no excuse."""
+        over = success.held_until or success.granted
+        losses = self.faults({DATA_LOSS}, success.names, self.last_lease(success), success.ended)
+        if not losses or self.may_be_lost(success, success.ended) or self.evicted(success, {"break", "stop"}):
+            return False
+        needed = self.request_time(True) + RECLAIM_TRIPS * self.record.trip
+        done = self.after_good_time(needed, self.outages, success.names[0], over)
+        return done < over + CONNECT and not self.cannot_renew(success, max(done, success.ended))
 
     def smaller_serials(self):
         """A run after a greater serial was granted."""

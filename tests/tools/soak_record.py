@@ -11,10 +11,11 @@ import re
 import time
 
 START = time.monotonic()
-KILL_AFTER = 0.2  # the --kill-after of each run, and the --grace of each session
-STOP_WAIT = 2     # the -w of each stop
-FREEZE = 0.5      # for how long the deed "freeze" stops a vlock
-ANY = math.inf    # the limit of --shared
+KILL_AFTER = 0.2   # the --kill-after of each run, and the --grace of each session
+STOP_WAIT = 2      # the -w of each stop
+FREEZE = 0.5       # for how long the deed "freeze" stops a vlock
+RESTART_GRACE = 1  # the default, which all clients have
+ANY = math.inf     # the limit of --shared
 
 # What a fault does to clients.
 OUTAGE = "outage"          # requests fail or wait, and connections break
@@ -25,6 +26,8 @@ MOVING = "moving"          # a slot migrates: holders go on, and nobody else get
 FAILOVER = "failover"      # the writes of this span may be lost, unless replicas have acknowledged them
 DATA_LOSS = "data loss"    # the writes of this span may be lost
 AMNESIA = "amnesia"        # results may be lost, but no grant whose lease still runs
+EMPTY = "empty"            # all earlier results are lost; the DATA_LOSS beside it tells of the grants
+YOUNG = "young"            # the one server is back from a restart, and its restart-grace has not ended
 HARMLESS = "harmless"      # no client may notice
 
 # These messages report no trouble with the store.
