@@ -180,6 +180,7 @@ TABLE
 #   empty         a server without data takes over
 #   lapse         the server's lease for H runs out, as in an old snapshot, and H still relies on its own
 #   lapse-all     the same for all holders
+#   unconfirmed   the server has only a hand-off to H, whose claim has run out; Q-unconfirmed
 #   break, stop   an operator does that to H; P-break and P-stop
 #   DEL, FLUSHDB  the lock's key is deleted, or all its keys
 #   N             a new waiter, for which the server is young: its restart-grace is 1 hour
@@ -235,6 +236,8 @@ H empty restart renew empty restart renew               | reclaimed, reclaimed  
 # The server has H, but not its renewals. An expiry in the run that H has talked to is final.
 H lapse restart renew                                   | reclaimed                     | reclaimed
 H lapse-all restart renew                               | reclaimed                     | reclaimed
+H unconfirmed restart renew                             | reclaimed                     | reclaimed
+Q Q-unconfirmed restart Q-renew                         | reclaimed                     | -
 H lapse renew                                           | lost                          | lost
 H lapse restart renew lapse renew                       | reclaimed, lost               | reclaimed, lost
 # Only on a server that has granted nothing is it sure that nobody has had the slot since.

@@ -541,6 +541,16 @@ class RenewingCase(Case):
         self.relies.pop(holder, None)
         self.ended[holder] = f"of a {verb}"
 
+    def unconfirm(self, holder):
+        """Leaves what a snapshot has of a hand-off whose claim has run out. The first sharer's is the whole lock."""
+        if len(self.leases()) > 1:
+            row = self.call("HGET", self.sharers, f"@{holder}")
+            self.call("HSET", self.sharers, f"@{holder}", row.replace(b" h ", b" c "))
+            return self.call("ZADD", self.shares, 1, holder)
+        self.call("DEL", self.key, self.shares, self.sharers)
+        self.call("HDEL", self.fence, "who1", "who2")
+        self.call("HSET", self.fence, "fence", self.grants[holder][0], "claim", 1)
+
     def delete(self, *keys):
         self.call("DEL", *keys)
         self.ended.update({holder: "of a DEL" for holder in self.grants})
@@ -569,6 +579,7 @@ class RenewingCase(Case):
                 "N": lambda: self.ask("N"),
                 "empty": lambda: self.move([]),
                 "lapse": self.lapse,
+                "unconfirmed": lambda: self.unconfirm(holder),
                 "lapse-all": lambda: self.call("DEL", self.key, self.shares, self.sharers),
                 "DEL": lambda: self.delete(self.key),
                 "FLUSHDB": lambda: self.delete(*(key for key, _, _ in self.copy())),

@@ -29,6 +29,9 @@ local is_unheard = last and last < fence
 local follows_all = is_unheard and last < (began + 1000) * 1000
 local is_vacant = not lock.held or follows_all and lock.is_fenced(lock.held)
 
+-- Only the renewals were lost, or the confirmation of a hand-off.
+local has_expired = last == fence and lock.grant == id
+
 -- The earlier holder's hand-off is over.
 local function end_claim()
   keys.write(try, 'HDEL', 'claim', 'handing')
@@ -36,7 +39,6 @@ local function end_claim()
 end
 
 local function reclaim_lock()
-  local has_expired = last == fence and lock.grant == id -- only the renewals were lost
   local follows_group = follows_all and lock.head and group.precedes(fence)
   if not (is_vacant and (is_unheard or has_expired) or follows_group) then return false end
   end_claim()
@@ -52,8 +54,9 @@ local function reclaim_share()
   local has_granted_nothing = last < began * 1000
   local who = texts.read('who')
   local was_group = string.find(who, '^%d+ %S+ %d+$') or string.find(who, ' NOBODY$')
-  local has_lapsed = lock.head and lock.head.lapse_cuts or not lock.held and lock.grant and was_group
-  if not (is_unheard or has_granted_nothing and has_lapsed) then return false end
+  local has_lapsed = lock.head and (lock.head.lapse_cuts or lock.claim) or
+    not lock.held and lock.grant and was_group
+  if not (is_unheard or has_expired or has_granted_nothing and has_lapsed) then return false end
   if not (lock.head or is_vacant) then return false end
   if not lock.head then end_claim() end
   local it = {limit = tonumber(limit), fence = had, slot = tonumber(slot)}
