@@ -118,6 +118,19 @@ pause_later() {
     leave A
 }
 
+@test "of several pauses that come together and do not wait, none fails" {
+    for _ in {1..5}; do
+        pids=()
+        for _ in 1 2 3; do
+            background "$VLOCK_BIN" pause -n --for 1h "$K"
+            pids+=($!)
+        done
+        for pid in "${pids[@]}"; do ends 0 "$pid"; done
+        is_so "$K" .paused
+        gives 0 resume "$K"
+    done
+}
+
 @test "resume never takes the lock from a job, whatever its note" {
     gives 0 resume "$K"
     says 'there is no pause'

@@ -3,19 +3,23 @@
  * It acquires the lock ahead of all waiters, with a short lease, and turns that grant into the
  * pause. If it is killed in between, the lease expires. A pause that is there already is turned
  * into the new one, so the lock is never free in between. */
+#include <string.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "cli/acquisition.h"
 #include "cli/command.h"
-#include "keep/turn.h"
 #include "lock/history.h"
 #include "lock/holder.h"
-#include "lock/note.h"
 #include "lock/pause.h"
 #include "lock/report.h"
 
-enum { MOST_TRIES = 20 }; /* each one was beaten by another pause or a resume */
+#define PAUSING "vlock pause" /* the note until the grant is a pause */
+
+enum {
+    MOST_TRIES = 20, /* each one was beaten by another pause or a resume */
+    MOMENT_MS = 50
+};
 
 struct pausing {
     struct context ctx;
@@ -29,17 +33,15 @@ static enum outcome prepare(struct pausing *p, struct error *why) {
     struct context *ctx = &p->ctx;
     struct acquisition *acq = &p->acq;
     const char *reason = settings_value(ctx->options, OPT_NOTE);
-    char note[NOTE_MAX_BYTES + 1];
 
     if (!ctx->options->value[OPT_FOR])
         return error_set(why, FAILED, EXIT_USAGE,
                          "a pause needs an end, so that it cannot be forgotten: add --for DUR, as "
                          "in --for 8h");
     acq->pid = (long)getpid();
-    note_make(note, "pause", acq->pid);
     if (settings_duration(ctx->options, OPT_FOR, &p->for_ms, why) != DONE ||
         acquisition_prepare(acq, ctx, why) != DONE ||
-        token_make(ctx->token, acq->pid, note, why) != DONE ||
+        token_make(ctx->token, acq->pid, PAUSING, why) != DONE ||
         pause_make(p->token, PAUSE_CHOSEN, reason ? reason : "", why) != DONE)
         return FAILED;
     acq->terms.ttl_ms = DEFAULT_TTL_MS;
@@ -91,6 +93,13 @@ static enum outcome replace(struct pausing *p, struct error *why) {
     return outcome;
 }
 
+/* Returns true if another `vlock pause` has the lock, and is about to turn it into its pause. */
+static bool is_fellow(const struct answer *held) {
+    struct token_holder holder;
+
+    return token_read(held->holder, &holder) && strcmp(holder.note, PAUSING) == 0;
+}
+
 /* LOST: try again. */
 static enum outcome take(struct pausing *p, int64_t deadline_ms, struct error *why) {
     struct acquisition *acq = &p->acq;
@@ -103,6 +112,10 @@ static enum outcome take(struct pausing *p, int64_t deadline_ms, struct error *w
     p->seen = acq->holder;
     if (outcome == HELD && pause_read(p->seen.holder, NULL))
         return LOST;
+    if (outcome == HELD && is_fellow(&p->seen))
+        return loop_sleep(&p->ctx.loop, clock_now_ms() + MOMENT_MS) == WAKE_STOP
+                   ? error_set(why, STOPPED, EXIT_BUSY, "stopped")
+                   : LOST;
     if (outcome == HELD && acq->deadlock)
         return error_set(why, HELD, EXIT_BUSY,
                          "this command or its shell holds the lock, and a pause would wait for "
@@ -128,8 +141,8 @@ static enum outcome pause_lock(struct pausing *p, struct error *why) {
             break;
     }
     if (outcome == LOST)
-        return error_set(why, LOST, EXIT_NOT_OWNED,
-                         "not paused, because the holder changed again and again: try again");
+        return error_set(why, FAILED, EXIT_BUSY,
+                         "not paused, because another 'vlock pause' is in the way: try again");
     holder_describe(text, sizeof text, &p->seen);
     if (outcome == DONE)
         (isatty(STDERR_FILENO) ? message_note : message_event)(&p->ctx.messages, "%s", text);
