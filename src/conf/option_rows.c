@@ -85,7 +85,7 @@ const struct option_row option_rows[OPTIONS] = {
                       "keep the lock until DUR after it was acquired, even if CMD ends sooner"},
     [OPT_PAUSE_ON_FAILURE] =
         {0, "pause-on-failure", "DUR", NULL, NULL, FOR_RUN,
-         "if CMD fails or is stopped, keep the lock as a pause for DUR, or until vlock resume"},
+         "if CMD fails or is killed, keep the lock as a pause for DUR, or until vlock resume"},
     [OPT_LEAVE_CHILDREN] = {0, "leave-children", NULL, NULL, NULL, FOR_RUN,
                             "do not stop what CMD leaves running in the background"},
     [OPT_WAIT_CHILDREN] = {0, "wait-children", NULL, NULL, NULL, FOR_RUN,

@@ -15,8 +15,8 @@
 
 enum pause_cause {
     PAUSE_NONE = 0,
-    PAUSE_CHOSEN = INT32_MAX,     /* by `vlock pause` */
-    PAUSE_FAILURE = INT32_MAX - 1 /* by `run --pause-on-failure` */
+    PAUSE_CHOSEN = STORE_PAUSE_PID,   /* by `vlock pause` */
+    PAUSE_FAILURE = STORE_FAILURE_PID /* by `run --pause-on-failure` */
 };
 
 struct pause {

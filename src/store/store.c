@@ -2,6 +2,7 @@
 #include "store/store.h"
 
 #include <stddef.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -134,6 +135,15 @@ unsigned store_traces(struct store_lock *lock, const char *id,
 
 unsigned store_forked(struct store *store, int kept[STORE_KEEPS]) {
     return store->kind->forked(store, kept);
+}
+
+bool store_is_pause(const char *token) {
+    enum { FIELDS_BEFORE_PID = 3 };
+    const char *at = strncmp(token, "vl1:", strlen("vl1:")) == 0 ? token : NULL;
+
+    for (int i = 0; i < FIELDS_BEFORE_PID && at; i++)
+        at = strchr(at + 1, ':');
+    return at && strtoll(at + 1, NULL, 10) >= STORE_FAILURE_PID;
 }
 
 bool store_is_marker(const char *token) {

@@ -528,6 +528,12 @@ static inline bool store_omits_history(const struct answer *answer) {
 /* Returns true if `token` begins like the marker of a group or of a stop. */
 bool store_is_marker(const char *token);
 
+/* The PIDs that mark a token of vlock as that of a pause (lock/pause.h). */
+enum { STORE_PAUSE_PID = INT32_MAX, STORE_FAILURE_PID = INT32_MAX - 1 };
+
+/* Returns true if `token` has one of them. */
+bool store_is_pause(const char *token);
+
 /* Returns true if the store has this ability. A command asks before it sends any request. */
 bool store_can(const struct store *store, enum store_ability ability);
 

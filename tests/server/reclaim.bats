@@ -140,6 +140,43 @@ ends_in_outage() {
     ttl_between "$K" 14400000 18000000
 }
 
+@test "a run that fails in the outage leaves its pause" {
+    own_server
+    enter H -t 1h --connect-timeout 5m --pause-on-failure 1h "$K"
+    stop_server
+    echo 3 >exit.H
+    rm hold.H
+    until_true 30 not pgrep -P "$(guard_of_run H)" -x sh
+    start_again
+    goes 3 H
+    has err.H 'to end the pause'
+    is_so "$K" '.pause.cause == "failure" and .last_run.status == 3'
+}
+
+@test "a holder brings back its serial, and can still be preempted" {
+    own_server
+    enter H -t 1h --serial 5 --preempt "$K"
+    restart
+    comes_back H
+    gives 75 run --serial 3 "$K" -- true
+    says superseded
+    enter N --serial 6 --preempt "$K"
+    goes 79 H
+    leave N
+}
+
+@test "a waiter that has seen a long pause does not block the lock for that long after a restart" {
+    own_server
+    gives 0 pause --for 8h "$K"
+    line_up W -q "$K"
+    until_quiet
+    restart
+    until_true 30 shows "$K" '.grace_ms != null'
+    is_so "$K" '.grace_ms <= 60000'
+    gives 0 break --yes "$K"
+    leave W
+}
+
 @test "the snapshot has an earlier holder, or has the holder with a lease that has ended" {
     own_server
     for earlier in "${FORMS[@]}"; do
@@ -339,6 +376,23 @@ is_older_than_a_second() { ((${EPOCHREALTIME/./} / 1000000 > $(fence_of "$1") / 
     go_on H
     comes_back H
     leave H
+}
+
+@test "on a node of a cluster, the grace begins when the node serves again" {
+    [ "$SERVER" != old-redis ] || skip 'it has no option for the port of its bus'
+    claim_port bus "$BATS_TEST_TMPDIR"
+    # shellcheck disable=SC2154 # claim_port sets it
+    node=(--cluster-enabled yes --cluster-port "$bus")
+    own_server "${node[@]}"
+    cli cluster addslotsrange 0 16383
+    enter H -w 5m -t 1h "$K"
+    stop_server
+    began=${EPOCHREALTIME/./}
+    start_again "${node[@]}"
+    VLOCK_RESTART_GRACE=1s enter N -w 5m "$K-other"
+    (($(fence_of N) >= began + 3000000))
+    comes_back H
+    leave H N
 }
 
 @test "with a grace as long as the TTL, a plain acquire gets no second holder" {

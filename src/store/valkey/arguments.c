@@ -6,7 +6,8 @@
 #include "store/valkey/internal.h"
 
 /* If a restart of the server has lost a lock without expiry, no other client acquires the lock for
- * this time: a guess. */
+ * this time: a guess. It is also the most for a pause, under which nothing runs. The pause may have
+ * been resumed since the waiter last asked, and then the lease of the next holder is not known. */
 enum { RESTART_ENDLESS_MS = 60000 };
 
 /* Sets an argument. Those before it are empty unless they are set, too. */
@@ -38,7 +39,7 @@ static void put_word(struct arguments *args, unsigned at, const char *word, bool
 static uint64_t lease_left_ms(const struct wait *wait) {
     int64_t left_ms;
 
-    if (wait->left_ms <= 0 || wait->left_ms == TTL_NONE)
+    if (wait->left_ms <= 0 || wait->left_ms == TTL_NONE || wait->is_pause)
         return 0;
     left_ms = wait->known_ms + wait->left_ms - clock_now_ms();
     return left_ms > 0 ? (uint64_t)left_ms : 0;
@@ -47,14 +48,15 @@ static uint64_t lease_left_ms(const struct wait *wait) {
 static void put_waiter(const struct valkey_lock *lock, struct arguments *args) {
     const struct wait *wait = &lock->wait;
     unsigned connection = lock->node->on.number;
+    bool guesses =
+        wait->longest_ms == TTL_NONE || (wait->is_pause && wait->longest_ms > RESTART_ENDLESS_MS);
 
     put_word(args, ARG_WORDS, "fenced", wait->fenced);
     put_word(args, ARG_WORDS, "here", wait->queued_on == connection);
     put_word(args, ARG_WORDS, "handed", wait->granted);
     put_word(args, ARG_WORDS, valkey_wait_kind(lock), true);
     put(args, ARG_TICKET, wait->ticket);
-    put_number(args, ARG_PAUSE,
-               (uint64_t)(wait->longest_ms == TTL_NONE ? RESTART_ENDLESS_MS : wait->longest_ms));
+    put_number(args, ARG_PAUSE, (uint64_t)(guesses ? RESTART_ENDLESS_MS : wait->longest_ms));
     if (wait->run_on != connection) /* it may lead to a server that was restarted */
         put(args, ARG_RUN, *wait->run ? wait->run : "?");
     put_number(args, ARG_HEARD, wait->fence);

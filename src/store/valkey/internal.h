@@ -162,6 +162,7 @@ struct wait {
     int64_t lazy_ms;     /* ask again at this instant, because of a message; 0: none */
     int64_t look_ms;     /* while listening: the earliest of these instants */
     bool fenced;         /* the holder got the lock under `fence` */
+    bool is_pause;       /* that holder is a pause */
     bool polls;          /* the last request said so: no message will arrive */
     bool rung;           /* a message arrived: ask again at once */
     bool granted;        /* the lock was handed off to us: confirm it */

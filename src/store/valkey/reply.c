@@ -235,6 +235,8 @@ static bool names_holder(const struct request *request, enum verdict verdict) {
 bool valkey_read_reply(const struct valkey_lock *lock, const redisReply *reply,
                        enum verdict *verdict, struct answer *out, struct told *told) {
     const struct request *request = &lock->request;
+    bool pauses =
+        request->kind == ASK_RESET && request->job.pause && lock->ask.step != STEP_RECLAIM;
     bool has_facts;
 
     out->asked_ms = lock->ask.asked_ms;
@@ -253,7 +255,5 @@ bool valkey_read_reply(const struct valkey_lock *lock, const redisReply *reply,
         (has_facts && !valkey_read_facts(request, reply->element[reply->elements - 1], out, told)))
         return false;
     return !names_holder(request, *verdict) ||
-           strcmp(out->holder, request->kind == ASK_RESET && request->job.pause
-                                   ? request->job.pause
-                                   : request->token) == 0;
+           strcmp(out->holder, pauses ? request->job.pause : request->token) == 0;
 }

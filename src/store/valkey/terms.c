@@ -63,17 +63,21 @@ static void add_result(struct terms *terms, const struct job *job) {
     add_once(terms, job);
 }
 
+static void add_rank(struct terms *terms, const struct job *job) {
+    if (job->latest || job->preempts)
+        add_number(terms, "latest", (uint64_t)job_waited_ms(job, clock_now_ms()));
+    if (job->has_serial)
+        add_number(terms, "serial", job->serial);
+    add_if(terms, "preempt", job->preempts);
+}
+
 static void add_of_acquire(struct terms *terms, const struct request *request) {
     const struct job *job = &request->job;
 
     if (request->limit > 1)
         add_number(terms, "limit", request->limit == LIMIT_NONE ? 0 : request->limit);
     add_once(terms, job);
-    if (job->latest || job->preempts)
-        add_number(terms, "latest", (uint64_t)job_waited_ms(job, clock_now_ms()));
-    if (job->has_serial)
-        add_number(terms, "serial", job->serial);
-    add_if(terms, "preempt", job->preempts);
+    add_rank(terms, job);
     add_if(terms, "ahead", job->ahead);
     add_if(terms, "unranked", job->unranked);
     add_if(terms, "past", job->past && !job->once_ms);
@@ -116,6 +120,7 @@ void valkey_terms_for(const struct valkey_lock *lock, unsigned number, struct te
         snprintf(text, sizeof text, "%llu %u %u", (unsigned long long)own->fence,
                  own->limit == LIMIT_NONE ? 0 : own->limit, own->slot);
         add(terms, "had", "", text);
+        add_rank(terms, &lock->request.job);
     }
     if ((number == lock->request.kind || number == RECLAIM) && valkey_asks_for_boot(lock))
         add_number(terms, "boot", (uint64_t)valkey_of(lock)->connect->restart_grace_ms);

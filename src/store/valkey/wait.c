@@ -170,6 +170,7 @@ static void know(struct wait *wait, const struct answer *answer, const struct to
         if ((!same && !earlier) || told->longest_ms > wait->longest_ms)
             wait->longest_ms = told->longest_ms;
         wait->holder = told->holder;
+        wait->is_pause = store_is_pause(answer->holder);
     }
     if (!answer->kept && !earlier) {
         wait->fence = told->fence;

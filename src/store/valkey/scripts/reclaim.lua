@@ -1,10 +1,11 @@
 -- #!lua flags=allow-oom
--- keys 5, with state names grants deaths once result stops plain
+-- keys 5, with state names grants deaths once result stops latest plain
 -- twin with free waiters queue handoff shares group
 -- Gives a holder the grant back that this server has lost, under its old fence. ARG_MS is what is
 -- left of its lease. The holder sends this only to another run of the server than the one that has
 -- last confirmed its grant: see reclaim.c.
 -- Terms: had='FENCE LIMIT SLOT'  of the grant. The limit 0 is none
+--        and those of latest.lua, with which the grant was acquired
 --
 -- The record decides. It may be empty, or that of a snapshot or of a replica that was behind. Of
 -- two grants, that with the lower fence has ended. The answer NO is that of renew.lua.
@@ -25,7 +26,8 @@ end
 -- The record ends before this grant.
 local is_unheard = last and last < fence
 -- Whoever the record names has had the lock before us. A lower fence alone does not show that: this
--- server may have granted the lock since, with a clock that is behind. `began` is up to a second early.
+-- server may have granted the lock since, with a clock that is behind. `began` is up to a second
+-- early.
 local follows_all = is_unheard and last < (began + 1000) * 1000
 local is_vacant = not lock.held or follows_all and lock.is_fenced(lock.held)
 
@@ -45,6 +47,7 @@ local function reclaim_lock()
   if is_unheard then grants_of(lock).note(fence, id, token) end
   lock.put(token, ms)
   if group then group.sweep() end
+  if lock.terms.latest then latest_of(lock, '').note_grant() end
   return true
 end
 
