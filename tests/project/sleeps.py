@@ -1,4 +1,4 @@
-#!/ usr / bin / env python3
+#!/usr/bin/env python3
 """sleeps.py: nothing in src/ blocks, except the loop and its callers in keep and cli. One file that sleeps
 for itself would hold up all locks of its process. Prints each place that may block, and fails."""
 import pathlib

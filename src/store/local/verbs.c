@@ -252,7 +252,7 @@ static enum outcome prolong(struct local_step *step) {
 }
 
 /* An ASK_RESET with `pause`. The first waiter may have expected a later end. */
-static enum outcome turn_into_pause(struct local_step *step) {
+static enum outcome become_pause(struct local_step *step) {
     const char *pause = step->request->job.pause;
 
     if (step->held && strcmp(step->record.token, pause) == 0) /* the request was sent again */
@@ -294,7 +294,7 @@ static enum outcome by_kind(struct local_step *step) {
     case ASK_BREAK:
         return break_lock(step);
     case ASK_RESET:
-        return step->request->job.pause ? turn_into_pause(step) : prolong(step);
+        return step->request->job.pause ? become_pause(step) : prolong(step);
     case ASK_EXTEND:
     case ASK_RENEW:
         return prolong(step);
