@@ -67,6 +67,13 @@ static enum outcome add_text(struct options *out, char *text, struct error *why)
     return DONE;
 }
 
+/* Returns true for a `warn` behind `stop-if-taken`. It is only for 1.1.0, which lacks that value.
+ */
+static bool is_fallback(const struct options *out, enum option option, const char *value) {
+    return option == OPT_ON_LOST && value && out->value[option] && strcmp(value, "warn") == 0 &&
+           strcmp(out->value[option], "stop-if-taken") == 0;
+}
+
 /* Stores the value of an option; NULL: it takes none. If an option is given twice, the last value
  * counts, as in timeout(1). -u, -l and --map-address add up. */
 static enum outcome given(struct options *out, enum option option, char *value, struct error *why) {
@@ -75,6 +82,8 @@ static enum outcome given(struct options *out, enum option option, char *value, 
     if (option == OPT_ANY && out->value[option]) /* the first list would be dropped in silence */
         return error_set(why, FAILED, EXIT_USAGE,
                          "--any is given twice: join the lists, as in --any a,b,c");
+    if (is_fallback(out, option, value))
+        return DONE;
     if (option == OPT_VERBOSE)
         out->verbose++;
     out->value[option] = value ? value : "";

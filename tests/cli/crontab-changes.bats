@@ -38,7 +38,7 @@ once_of() { sed -n "s/.* --once '\([^']*\)'.*/\1/p" <<<"${lines[$1]}"; }
     one="${one/ run / run --max-runtime 1h } >/dev/null"
     by_hand='@daily vlock run -n -E 0 --on-lost warn --once @daily a -- b'
     converts 0 "$one" "$two" '# vlock: overlap' "$one" "$by_hand"
-    prints "${one/warn/stop-if-taken}
+    prints "${one/warn/stop-if-taken --on-lost=warn}
 ${two/--leave-children --on-lost warn/--overlap}
 # vlock: overlap
 ${one/--leave-children --on-lost warn/--overlap}

@@ -12,7 +12,8 @@ export BATS_TEST_NAME_PREFIX
 
 setup_file() { start_store "$(store_of_this_file)"; }
 
-begin() { grow -t 10m --kill-after 200ms --on-lost stop-if-taken "$@" -- plain ignorer; }
+# The warn behind it is for 1.1.0, as in a converted crontab.
+begin() { grow -t 10m --kill-after 200ms --on-lost stop-if-taken --on-lost=warn "$@" -- plain ignorer; }
 
 is_stopped() {
     ends 79 "$FRONT"

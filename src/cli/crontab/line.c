@@ -7,8 +7,9 @@
 #include "base/text.h"
 #include "store/job.h"
 
+/* One crontab may go to hosts with two versions. 1.1.0 reads only the last --on-lost. */
 static const char *const forms[] = {[CRONTAB_FORM_LOCKS] =
-                                        "--leave-children --on-lost stop-if-taken",
+                                        "--leave-children --on-lost stop-if-taken --on-lost=warn",
                                     [CRONTAB_FORM_OVERLAPS] = "--overlap",
                                     [CRONTAB_FORM_OLD] = "--leave-children --on-lost warn"};
 
