@@ -39,12 +39,12 @@ with_pipe() {
     ((${#lines[@]} <= 14))
 }
 
-@test "vlock alone shows the first nine lines of the overview on stderr: 64" {
+@test "vlock alone shows the first ten lines of the overview on stderr: 64" {
     gives 0 help
-    head -n 9 <<<"$output" >nine
+    head -n 10 <<<"$output" >ten
     gives 64
     [ -z "$output" ]
-    diff nine - <<<"$stderr"
+    diff ten - <<<"$stderr"
 }
 
 @test "help COMMAND has usage, example, and the command's own options, and points to the others" {

@@ -9,16 +9,18 @@ load ../lib/session
 
 setup_file() { start_store local; }
 
-# Each option, with each value that makes a difference. --command only stands for CMD.
+# Each option, with each value that makes a difference. --command only stands for CMD, and --any for NAME.
 OPTIONS=(--nonblock --wait=1m --ttl=1h --ttl=none --conflict-exit-code=9 --note=why --reenter --slots=2
     --shared --lock=other --once=day --overlap --latest --serial=1 --preempt --signal=INT --signal=KILL
     --kill-after=1s --max-runtime=1h --hold-for=1ms --leave-children --wait-children --on-lost=warn --on-lost=exec:true
-    --token=mine --token-env=SECRET --log=log --json --quiet --take=2)
+    --token=mine --token-env=SECRET --log=log --json --quiet --pause-on-failure=1h --take=2)
 
 # The verdict on the pairs that are not just fine, on a lock that is free.
 verdict() {
     [ "$1 $2" != '--lock=other --once=day' ] || { echo fine && return; }
     [[ "$1 $2" != --@(reenter|slots=2|shared|lock=other)' '--@(once=day|latest|serial=1|preempt) ]] ||
+        { echo refused && return; }
+    [[ "$1 $2" != --@(reenter|slots=2|shared|lock=other|once=day|hold-for=1ms)' --pause-on-failure'* ]] ||
         { echo refused && return; }
     case "$1 $2" in
     '--once=day --overlap') echo fine ;;
@@ -37,7 +39,7 @@ verdict() {
     gives 0 help run
     # shellcheck disable=SC2013 # words
     for option in $(grep -oE '^ +(-., )?--[a-z-]+' <<<"$output" | grep -o -- '--.*'); do
-        [[ " ${OPTIONS[*]} --verbose --command " == *" $option"[\ =]* ]] || { echo "no verdict on $option" && false; }
+        [[ " ${OPTIONS[*]} --verbose --command --any " == *" $option"[\ =]* ]] || { echo "no verdict on $option" && false; }
     done
 }
 
@@ -54,6 +56,16 @@ verdict() {
             verdict "$one" "$other" >wanted
             has wanted "$seen" || { echo "$one $other: $seen" && cat err && false; }
         done
+    done
+}
+
+@test "each option is fine beside --any, or is refused" {
+    export SECRET=mine
+    for option in "${OPTIONS[@]}"; do
+        wanted=0
+        [[ $option != --@(reenter|slots|shared|lock|once|overlap|latest|serial|preempt|take)* ]] || wanted=64
+        gives $wanted run --prefix "$option:" "$option" --any "$K,other" -- echo ran
+        ((wanted)) || [ "$output$stderr" = ran ]
     done
 }
 

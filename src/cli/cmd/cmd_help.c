@@ -159,7 +159,8 @@ static void put_run(FILE *to, bool shown[OPTIONS]) {
           "  to drop older runs that still wait    --latest\n"
           "  no older build after a newer one      --serial N\n"
           "  to stop an older run that has begun   --preempt\n"
-          "  to keep the lock after a failure      --pause-on-failure DUR\n"
+          "  to keep the lock after a failure      --pause-on-failure\n"
+          "  any free one of several locks         --any a,b,c\n"
           "  a time limit for the command          --max-runtime DUR\n"
           "  to end a holder that hangs            vlock stop NAME\n"
           "  to free the lock of a dead holder     vlock break NAME\n",
