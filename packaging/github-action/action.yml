@@ -13,10 +13,15 @@
 # running may outlive the lock. Where that matters, install vlock and write the step as
 # `vlock run --reenter "$VLOCK_NAME" -- ./deploy.sh`, or let what it changes compare fences.
 #
-# Later steps have VLOCK_NAME, VLOCK_FENCE and VLOCK_TOKEN_FILE. With the inputs `slots`, `user` and
-# `cacert` they also have VLOCK_SLOT, VLOCK_USER and VLOCK_CACERT. They can check the lock with
-# `vlock owned "$VLOCK_NAME"`, or release it early with `vlock release`. Each vlock in a step needs
-# the password in VLOCK_PASSWORD. Under `slots` or `shared`, `vlock run --reenter` needs that option.
+# Later steps have VLOCK_NAME, VLOCK_FENCE and VLOCK_TOKEN_FILE. With the input `slots` they also
+# have VLOCK_SLOT, and VLOCK_SLOT_INDEX, which counts from 0. With `user` and `cacert` they have
+# VLOCK_USER and VLOCK_CACERT. They can check the lock with `vlock owned "$VLOCK_NAME"`, or release
+# it early with `vlock release`. Each vlock in a step needs the password in VLOCK_PASSWORD. Under
+# `slots` or `shared`, `vlock run --reenter` needs that option.
+#
+# With `any: pixel7,pixel8` in place of `name`, the job gets one of these locks. VLOCK_NAME and the
+# output `name` say which. That is for one job: it does not go with another `mode`, nor with `slots`,
+# `shared`, `latest` or `serial`.
 #
 # For two locks, use two steps, in the same order in every workflow. The variables above then
 # describe the second lock. VLOCK_JOB_LOCKS lists both, so vlock 1.0.0 or later finds each by name.
@@ -42,8 +47,11 @@ name: vlock
 description: Hold a lock in Valkey or Redis until the job ends, or over several jobs
 inputs:
   name:
-    description: The name of the lock
-    required: true
+    description: The name of the lock. Set either this or `any`.
+  any:
+    description: >-
+      In place of `name`, up to 32 names with commas between them and no blanks. The job gets one of
+      these locks; see the output `name`. Only in the mode hold.
   url:
     description: >-
       The store, for example valkeys://locks.example. Without it VLOCK_URL or the configuration of
@@ -105,6 +113,8 @@ inputs:
 outputs:
   acquired:
     description: true if the step got the lock, or found that the run held it; else false
+  name:
+    description: The name of the lock that the job has; with `any`, the one that it got
   slot:
     description: With `slots`, the number of this job's slot, from 1
   fence:

@@ -20,6 +20,12 @@ function caFile(tokenFile) {
     return `${tokenFile}.ca`;
 }
 
+// Returns the name of the lock that the token file is for, undefined if there is no file.
+function nameIn(tokenFile) {
+    return existsSync(tokenFile) ? /\nname=([^\n]*)/.exec(readFileSync(tokenFile, "utf8"))?.[1] :
+        undefined;
+}
+
 // Returns 32 hexadecimal digits that stand for `values`.
 function digest(...values) {
     return createHash("sha256").update(JSON.stringify(values)).digest("hex").slice(0, 32);
@@ -127,6 +133,6 @@ function vlock(settings, args, started = () => {}) {
 }
 
 module.exports = {
-    annotate, caFile, digest, environment, fail, mask, program, say, settingsFile, settingsOfStep,
-    vlock,
+    annotate, caFile, digest, environment, fail, mask, nameIn, program, say, settingsFile,
+    settingsOfStep, vlock,
 };

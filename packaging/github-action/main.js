@@ -11,7 +11,8 @@ const {
     waitsForItself,
 } = require("./flags.js");
 const {
-    annotate, caFile, environment, fail, mask, program, say, settingsFile, settingsOfStep, vlock,
+    annotate, caFile, environment, fail, mask, nameIn, program, say, settingsFile, settingsOfStep,
+    vlock,
 } = require("./lib.js");
 const { leaveMark, releaseWith, survey, takeMark, tokenOfRun } = require("./run.js");
 
@@ -137,9 +138,11 @@ function guard(child) {
     child.on("exit", () => shell.stdin.end("done\n"));
 }
 
-// Runs a command of vlock on the lock and its token file.
-function ask({ settings, name, tokenFile }, args, started) {
-    return vlock(settings, [...args, `--token-file=${tokenFile}`, "--", name], started);
+// Runs a command of vlock on the lock and its token file. With `any`, the name is a list.
+function ask({ settings, name, any, tokenFile }, args, started) {
+    const which = any ? [`--any=${name}`] : ["--", name];
+
+    return vlock(settings, [...args, `--token-file=${tokenFile}`, ...which], started);
 }
 
 // Ends the wait of `child` if it is in vain. Returns whether it did.
@@ -183,7 +186,8 @@ function handOver({ name, tokenFile, settings }, { fence, slot }) {
     const entry = `${encodeURIComponent(name)}=${encodeURIComponent(tokenFile)}`;
     const all = [process.env.VLOCK_JOB_LOCKS, entry].filter(Boolean).join(",");
     const variables = { VLOCK_NAME: name, VLOCK_TOKEN_FILE: tokenFile, VLOCK_FENCE: fence,
-                        VLOCK_SLOT: slot, VLOCK_JOB_LOCKS: all };
+                        VLOCK_SLOT: slot, VLOCK_SLOT_INDEX: slot && String(slot - 1),
+                        VLOCK_JOB_LOCKS: all };
 
     for (const option of ["user", "cacert"].filter(input)) {
         const variable = `VLOCK_${option.toUpperCase()}`;
@@ -191,7 +195,7 @@ function handOver({ name, tokenFile, settings }, { fence, slot }) {
         variables[variable] = settings[variable];
     }
     save("GITHUB_ENV", Object.fromEntries(Object.entries(variables).filter(([, value]) => value)));
-    save("GITHUB_OUTPUT", { acquired: true, fence: fence ?? "", slot: slot ?? "" });
+    save("GITHUB_OUTPUT", { acquired: true, name, fence: fence ?? "", slot: slot ?? "" });
 }
 
 // The store has answered that the lock is not ours.
@@ -243,10 +247,19 @@ async function useGrant(lock, fence) {
     return await beginFirstJob(flags, input("ttl")) && (await ask(lock, ["owned"])).status !== NO;
 }
 
-async function acquire(lock) {
-    const { name } = lock, begun = performance.now();
-    const metTwin = lock.run && await clearWay(lock);
-    const { status, output, error, superseded, cancelled, inVain } = await waitFor(lock);
+// Returns the lock that vlock has chosen from the list of `any`.
+function chosenOf(list) {
+    const name = nameIn(list.tokenFile);
+
+    save("GITHUB_STATE", { name });
+    return { ...list, name, any: false };
+}
+
+async function acquire(wanted) {
+    const begun = performance.now();
+    const metTwin = wanted.run && await clearWay(wanted);
+    const { status, output, error, superseded, cancelled, inVain } = await waitFor(wanted);
+    const lock = wanted.any && status === 0 ? chosenOf(wanted) : wanted, { name } = lock;
 
     save("GITHUB_OUTPUT", { waited: Math.floor((performance.now() - begun) / 1000) });
     if (cancelled && status === 0)
@@ -411,6 +424,25 @@ function readMode() {
     return mode;
 }
 
+// Returns the name of the lock, or the list of the input `any`.
+function readName(mode) {
+    const [other] = [...["slots", "serial"].filter(input), ...["shared", "latest"].filter(flag)];
+
+    if (!input("name") && !input("any"))
+        throw new Error("the lock has no name: set the input 'name', or 'any'");
+    if (!input("any"))
+        return input("name");
+    if (input("name"))
+        throw new Error("the input 'any' stands in place of 'name': remove one of them");
+    // The token of a run depends on the name, and is needed before the lock is chosen.
+    if (mode !== "hold")
+        throw new Error(`the input 'any' is for the lock of one job, not for the mode ${mode}: ` +
+                        "use the input 'name'");
+    if (other)
+        throw new Error(`the inputs 'any' and '${other}' do not go together: remove one of them`);
+    return input("any");
+}
+
 // Returns "" unless the job is one of several legs of a matrix.
 function readLeg() {
     return ["", "null", "{}"].includes(input("matrix")) ? "" :
@@ -429,9 +461,7 @@ async function main() {
     if (input("password"))
         mask(input("password"));
     save("GITHUB_OUTPUT", { acquired: false });
-    const name = input("name"), mode = readMode();
-    if (!name)
-        throw new Error("the lock has no name: set the input 'name'");
+    const mode = readMode(), name = readName(mode), any = input("any") !== "";
     const options = optionsOfAcquire(), optional = flag("optional");
     const scope = input("scope"), fence = readFence(mode);
     const run = mode === "hold" ? undefined : tokenOfRun(name, scope);
@@ -443,11 +473,11 @@ async function main() {
     // Now, because post.js must know all this if the step does not come to its end. It cannot read
     // the settings again: later steps change variables, and in nested composite actions the runner
     // gives a post step the inputs of the outer action.
-    save("GITHUB_STATE", { name, token_file: tokenFile });
+    save("GITHUB_STATE", { name, token_file: tokenFile, ...(any && { any }) });
     writeFileSync(settingsFile(tokenFile), JSON.stringify({ settings, owner }),
                   { mode: 0o600, flag: "wx" });
     await MODES[mode]({
-        name, scope, fence, options, optional, run, owner, tokenFile, settings,
+        name, any, scope, fence, options, optional, run, owner, tokenFile, settings,
         store: namedStore(settings), leg: readLeg(),
     });
 }

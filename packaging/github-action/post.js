@@ -7,7 +7,7 @@ const { existsSync, readFileSync, rmSync } = require("node:fs");
 const path = require("node:path");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { endFirstJob } = require("./flags.js");
-const { caFile, fail, say, settingsFile, vlock } = require("./lib.js");
+const { caFile, fail, nameIn, say, settingsFile, vlock } = require("./lib.js");
 
 const NO = 1, LOST = 79;
 
@@ -102,7 +102,8 @@ async function main() {
     if (!tokenFile)
         return;
     await endWait(Number(pid), tokenFile);
-    await finish(name, tokenFile);
+    // With the input `any`, main.js may have ended before it heard which lock it got.
+    await finish(process.env.STATE_any && nameIn(tokenFile) || name, tokenFile);
     rmSync(caFile(tokenFile), { force: true });
 }
 

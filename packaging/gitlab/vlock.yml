@@ -20,6 +20,8 @@
 # VLOCK_OPTIONS has further options of `vlock acquire`: `--slots 3`, which gives the script
 # VLOCK_SLOT, `--shared`, `--latest`, or `--serial $CI_PIPELINE_IID`, with which an older pipeline
 # does not get the lock after a newer one. `vlock run --reenter` needs the first two as well.
+# `--any` is not among them, since these jobs know their lock by VLOCK_NAME. For one of several
+# locks, write `vlock run --any LIST -- COMMAND` in the script of a job that extends nothing here.
 #
 # A job that does not get the lock ends with 75. With VLOCK_OPTIONAL: "true" its script runs all the
 # same, and VLOCK_ACQUIRED tells it whether it has the lock: true or false.

@@ -342,6 +342,62 @@ with_password() {
     shows "$K: released"
 }
 
+@test "github: with any, a job gets one of the locks, is told which, and releases that one" {
+    gives 0 pause --for 1h "ci:$K.a"
+    job '"$VLOCK_BIN" owned "$VLOCK_NAME" &&
+        env -u VLOCK_NAME -u VLOCK_TOKEN_FILE -u VLOCK_FENCE "$VLOCK_BIN" owned '"'$K b=%'" any="$K.a,$K b=%" prefix=ci:
+    ends 0 "$JOB"
+    [ "$(found '[.outputs.name, .env.VLOCK_NAME] | join("/")')" = "$K b=%/$K b=%" ]
+    shows "$K b=%: released"
+    gives 1 locked "ci:$K b=%"
+    gives 0 locked "ci:$K.a"
+    is_left_alone
+}
+
+@test "github: with any, a job finds all locks busy, is cancelled in its wait, or gets the first that is free" {
+    take -t 10m "$K.a"
+    take -t 10m "$K"
+    job 'touch begun' any="$K.a,$K" wait=0
+    fails "$K.a,$K is busy" 'none of the 2 locks is free'
+    [ "$(found '[.outputs.name, .env.VLOCK_NAME] | join("")')" = '' ]
+    job true any="$K.a,$K"
+    until_true 30 step_waits
+    kill -INT "$JOB"
+    fails "$K.a,$K was not acquired" 'the step was cancelled'
+    wait_for_it "$K" 0
+    wait_for_it "$K.a" 0
+    job '"$VLOCK_BIN" break --yes "$VLOCK_NAME"' any="$K.a,$K"
+    until_true 30 step_waits
+    gives 0 release --token "$TOKEN" "$K"
+    fails "$K was lost"
+    is_left_alone
+}
+
+@test "github: with any, the post step releases a lock that main.js has not heard of" {
+    take -t 10m "$K.a"
+    take -t 10m "$K"
+    job true any="$K.a,$K"
+    until_true 30 step_waits
+    step=$(main_js) waiter=$(sed -n '/^pid<</{n;p}' temp/GITHUB_STATE_main)
+    kill -STOP "$step"
+    gives 0 release --token "$TOKEN" "$K"
+    until_true 30 state_is "$waiter" Z
+    kill -KILL "$step"
+    ends 1 "$JOB"
+    shows "$K: released"
+    is_left_alone
+}
+
+@test "github: any is refused beside a name, another mode, and the inputs that need one lock" {
+    for other in "name=$K/in place of 'name'" 'mode=acquire/not for the mode acquire' "slots=2/'any' and 'slots'" \
+        "latest=true/'any' and 'latest'"; do
+        job 'touch begun' any="$K,$K.b" ttl=10m "${other%/*}"
+        fails vlock "${other##*/}"
+        [ ! -e begun ]
+    done
+    is_left_alone
+}
+
 @test "github: with two steps, the commands of a job find each of its locks by name" {
     export FIRST="$K,a=%b" VLOCK_WAIT=0
     cat >steps <<'SH'

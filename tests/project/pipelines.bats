@@ -317,11 +317,12 @@ refuses() {
 }
 
 @test "github: jobs with slots have a number each, and one more finds the lock busy" {
-    apart 1 job "echo \$VLOCK_SLOT >slot; $LASTS" name="$K" slots=2
+    apart 1 job "echo \$VLOCK_SLOT >slot; echo \$VLOCK_SLOT_INDEX >index; $LASTS" name="$K" slots=2
     first=$JOB
     until_true 30 test -e 1/begun
     passes true slots=2 mode=acquire ttl=10m
     [ "$(<1/slot) $(found .outputs.slot) $(found .env.VLOCK_SLOT)" = '1 2 2' ]
+    [ "$(<1/index) $(found .env.VLOCK_SLOT_INDEX)" = '0 1' ]
     job true name="$K" slots=2 wait=0
     fails "$K is busy" 'slots are taken'
     passes '"$VLOCK_BIN" run -n --reenter --slots 2 "$VLOCK_NAME" -- true' mode=check
