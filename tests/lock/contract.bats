@@ -710,6 +710,23 @@ ended_by() {
     is_free "$K"
 }
 
+# --- a pause ---------------------------------------------------------------------------------
+
+@test "a pause keeps everybody out until it is resumed, and resume takes the lock from no job" {
+    gives 3 run "$K" -- sh -c 'exit 3'
+    gives 0 pause --for 1h --note why "$K"
+    ttl_between "$K" 3000000 3600000
+    gives 75 acquire -n "$K"
+    says 'paused by' why
+    gives 0 resume "$K"
+    gives 0 status --json "$K"
+    jq -e '(.held or .paused or .died or .last_run.stale | not) and .last_run.status == 3' <<<"$output"
+    take -t 10m "$K"
+    gives 75 pause -n --for 1h "$K"
+    gives 0 resume "$K"
+    held_by "$K" "$TOKEN"
+}
+
 # --- what is left behind ---------------------------------------------------------------------
 
 @test "an idle lock leaves nothing but its fence on a server" {

@@ -54,6 +54,16 @@ assert raises(LockError, it.release)'
     held_by "$K" "$TOKEN"
 }
 
+@test "redis-py cannot take a paused lock, and resume leaves the lock of redis-py alone" {
+    gives 0 pause --for 1h "$K"
+    py 'it = lock(timeout=60); assert not it.acquire(blocking=False) and it.locked()'
+    gives 0 resume "$K"
+    token=$(py 'it = lock(timeout=60); assert it.acquire(blocking=False); print(it.local.token.decode())')
+    gives 75 pause -n --for 1h "$K"
+    gives 0 resume "$K"
+    held_by "$K" "$token"
+}
+
 @test "vlock extends, reacquires and releases a redis-py lock whose token it was given" {
     token=$(py 'it = lock(timeout=60); assert it.acquire(); print(it.local.token.decode())')
     gives 0 owned --token "$token" "$K"
