@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# This vlock beside the last release, on each kind of store; with --all, also beside 0.2.0 and 0.3.0. Each test
+# This vlock beside the last release, on each kind of store; with --all, also beside 0.2.0 to 1.0.0. Each test
 # has two rounds, and in the second the programs change parts. releases.bats has scripts and earlier releases.
 # also on: valkey quorum! cluster sentinel
 # bats file_tags=long
@@ -18,7 +18,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
 # The RELEASEs cannot do what the function needs.
 both_ways() {
     local name=$K release
-    for release in "$LAST" ${VLOCK_TEST_FULL:+"$PERIODS" "$SHARING"}; do
+    for release in "$LAST" ${VLOCK_TEST_FULL:+"$SCHEDULES" "$PERIODS" "$SHARING"}; do
         [[ " ${*:2} " != *" $release "* ]] || continue
         use_release "$release"
         ONE=$OLD OTHER=$VLOCK_BIN K=$name-$release in_new_folder "$1"
@@ -38,6 +38,22 @@ other() { VLOCK_BIN=$OTHER "$@"; }
 waiting() { "$VLOCK_BIN" status --json -- "$1" | jq .waiting; }
 
 not_on_quorum() { ! on_quorum || skip "a quorum has no $1"; }
+
+pause_holds() {
+    gives 0 run "$K" -- true
+    gives 0 pause --for 1h "$K"
+    one gives 75 run -n "$K" -- true
+    one line_up A "$K"
+    other line_up B "$K"
+    [ ! -e served ]
+    gives 0 resume "$K"
+    gets_in A
+    one is_so "$K" '.died | not'
+    leave A B
+    order_is A B
+}
+
+@test "both wait behind a pause, and are served in order when it is resumed" { both_ways pause_holds; }
 
 take_turns() {
     one gives 0 acquire -t 10m --note first --token-file token "$K"

@@ -97,7 +97,7 @@ vlock run --serial 6 deploy -- true
 SCRIPT
 }
 
-last_script() {
+schedules_script() {
     cat <<'SCRIPT'
 vlock run --once '0 4 * * *' --log - nightly -- sh -c 'exit 3'
 vlock list --late 0 --json
@@ -111,6 +111,13 @@ vlock repair
 SCRIPT
 }
 
+last_script() {
+    cat <<'SCRIPT'
+vlock run --slots 3 --take 2 taken -- sh -c 'env | grep ^VLOCK_ | sort'
+vlock run -n --slots 3 --take 2 taken -- "$V" status --json taken
+SCRIPT
+}
+
 script() {
     plain_script
     [ "$release" != "$PLAIN" ] || return 0
@@ -118,6 +125,8 @@ script() {
     [ "$release" != "$SHARING" ] || return 0
     periods_script
     [ "$release" != "$PERIODS" ] || return 0
+    schedules_script
+    [ "$release" != "$SCHEDULES" ] || return 0
     last_script
 }
 
@@ -136,7 +145,7 @@ same_answers() {
 # bats file_tags=all,once,long
 
 @test "a script gets from this vlock all that an earlier release has answered" {
-    beside_each same_answers "$PLAIN" "$SHARING" "$PERIODS"
+    beside_each same_answers "$PLAIN" "$SHARING" "$PERIODS" "$SCHEDULES"
 }
 
 # --- plain locks ----------------------------------------------------------------------------
@@ -298,6 +307,58 @@ race() {
 
 @test "a release and this vlock never hold a lock together" {
     beside_each race
+}
+
+# --- a pause --------------------------------------------------------------------------------
+
+# Only this vlock releases, as in served_in_order.
+pause_is_respected() {
+    local n
+    [ "$release $K" != '0f8ef05 a}b' ] || return 0 # it has a queue of its own there, which a pause cannot pass
+    old take --token holder "$K"
+    for n in 1 2; do
+        : >hold.$n
+        start "$OLD" $n --token "turn $n"
+        until_true 20 waits $n
+    done
+    background "$VLOCK_BIN" pause --for 1h "$K"
+    local pauser=$!
+    until_true 20 waits 3
+    gives 0 release --token holder "$K"
+    ends 0 $pauser
+    old gives 75 run -n "$K" -- true
+    old gives 0 locked "$K"
+    is_so "$K" '.paused and .waiting == 2'
+    [ ! -e served ]
+    gives 0 resume "$K"
+    for n in 1 2; do
+        until_true 20 was_served $n
+        old is_so "$K" '.died | not'
+        gives 0 release --token "turn $n" "$K"
+        rm hold.$n
+        ends 0 "${WAITER[$n]}"
+    done
+    order_is 1 2
+}
+
+@test "waiters of a release keep their order behind a pause, and get the lock when it is resumed" {
+    beside_each pause_is_respected
+}
+
+pause_is_no_death() {
+    gives 3 run --pause-on-failure 1h "$K" -- sh -c 'exit 3'
+    old gives 75 run -n "$K" -- true
+    gives 0 resume "$K"
+    old is_so "$K" '(.held or .died | not) and .last_run.status == 3'
+    gives 0 pause --for 1ms "$K"
+    until_true 20 shows "$K" '.held | not'
+    old is_so "$K" '(.held or .died | not) and .last_run.status == 3'
+    old gives 0 run -n "$K" -- true
+    [ -z "$stderr" ]
+}
+
+@test "a release sees the last result and no death after a pause that is resumed, or runs out" {
+    beside_each pause_is_no_death "$SHARING" "$PERIODS" "$SCHEDULES" "$LAST"
 }
 
 # --- groups, results and stops beside a release that knows none -----------------------------
@@ -518,7 +579,7 @@ sharers_held_by_life() {
 served_among_sharers() {
     group_behind_release
     stand c -s
-    [[ $release == @("$SHARING"|"$PERIODS"|"$LAST") ]] || old gives 79 release --token a "$K"
+    [[ $release == @("$SHARING"|"$PERIODS"|"$SCHEDULES"|"$LAST") ]] || old gives 79 release --token a "$K"
     rm hold.a
     ends 0 "${WAITER[a]}"
     shows "$K" '.holding == 1 and .waiting == 2'
