@@ -115,7 +115,7 @@ options_of() {
     cd "$(root)/man"
     days=$(sed -n 's/^#define JOB_KEPT_MS ((int64_t)\([0-9]*\) \* 24 .*/\1/p' ../src/store/job.h)
     [ "$(grep -owE "$days ?(d|days)" ./*)" = "./vlock-guarantees.7:$days days" ]
-    [ "$(grep -owE '34 ?(s|seconds)' ./*)" = './vlock-run.1:34 seconds' ]
+    [ "$(grep -owE '34 ?(s|seconds)' ./*)" = './vlock-guarantees.7:34 seconds' ]
 }
 
 @test "help and manual list the same exit statuses with the same words" {
