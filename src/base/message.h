@@ -27,7 +27,7 @@ struct messages {
     const char *name;     /* NAME of the lock; NULL while there is none */
     bool quiet;           /* -q: errors and warnings only */
     int verbose;          /* 1: -v, events too; 2: -vv, the traffic with the server too */
-    bool json;            /* --json: each line is a JSON object, see vlock-status(1) */
+    bool json;            /* --json: each line is a JSON object, see vlock-output(7) */
     message_carry *carry; /* has another process write the lines; NULL: write them here */
     const void *by;
 };

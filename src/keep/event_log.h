@@ -6,7 +6,7 @@
  *     event_log_write(&log, &entry);
  *
  * Each line is one write to the end of the file. An error there is a warning, and never changes an
- * exit status. vlock-status(1) has the members.
+ * exit status. vlock-output(7) has the members.
  *
  * If the path names a descriptor of the caller ("-", /dev/stderr, /dev/fd/3), vlock writes to that
  * descriptor and does not open the path. A socket cannot be opened, nor can another user's pipe;

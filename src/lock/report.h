@@ -5,7 +5,7 @@
  *      "waiters":[{...}],"holders":[{...}],"limit":1,"holding":1,"stopping":false,
  *      "last_run":{...},"last_success":"...","skips":0,"last_skip":null,...,"seen":true}
  *
- * vlock-status(1) has the members. */
+ * vlock-output(7) has the members. */
 #ifndef VLOCK_LOCK_REPORT_H
 #define VLOCK_LOCK_REPORT_H
 

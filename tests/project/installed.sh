@@ -68,6 +68,11 @@ works vlock
 has_tls vlock
 has_docs /usr
 shows /usr/share/man/man1/vlock.1.gz man -w vlock
+for page in man/*; do
+    page=${page#man/}
+    shows "/$page.gz" man -w "${page%.*}"
+done
+for command in pause resume break forget; do shows /vlock-stop.1.gz man -w "vlock-$command"; done
 # The function that loads completions has had several names.
 # shellcheck disable=SC2016 # of the shell inside
 shows '-F _vlock vlock' bash -c '. /usr/share/bash-completion/bash_completion

@@ -40,16 +40,18 @@ end_waiter() {
     ends 143 "${WAITER[waiter]}"
 }
 
-@test "status and list print only fields that vlock-status(1) describes" {
+@test "status and list print only fields that vlock-output(7) describes" {
     busy_lock
-    section vlock-status.1 'A lock' | marked_words >described
+    section vlock-output.7 'A lock' | marked_words >described
     "$VLOCK_BIN" status --json "$K" | are_in described
-    section vlock-status.1 'All locks' | marked_words >>described
+    section vlock-output.7 'All locks' | marked_words >>described
     "$VLOCK_BIN" list --json --runs | are_in described
     end_waiter
+    gives 0 pause --for 1h "$K-paused"
+    "$VLOCK_BIN" status --json "$K-paused" | are_in described
 }
 
-@test "messages and the log have only fields that vlock-status(1) describes" {
+@test "messages and the log have only fields that vlock-output(7) describes" {
     busy_lock
     gives 75 --json run -n --log log "$K" -- true
     echo "$stderr" >messages
@@ -58,21 +60,21 @@ end_waiter() {
     gives 75 --json run --serial 1 --log log "$K" -- true
     echo "$stderr" >>messages
     gives 0 run --slots 2 --log log "$K-slots" -- true
-    { section vlock-status.1 Messages | marked_words && printf '%s\n' vlock host pid note token since process; } >described
+    { section vlock-output.7 Messages | marked_words && printf '%s\n' vlock host pid note token since process; } >described
     are_in described <messages
-    { section vlock-status.1 'THE LOG' | marked_words && printf '%s\n' vlock since process; } >described
+    { section vlock-output.7 'THE LOG' | marked_words && printf '%s\n' vlock since process; } >described
     are_in described <log
 }
 
 @test "config, doctor, acquire and session print only fields that their pages describe" {
-    section vlock-status.1 Settings | marked_words >described
+    section vlock-output.7 Settings | marked_words >described
     "$VLOCK_BIN" config --json | jq '.settings |= [.[]]' | are_in described
     section vlock-doctor.1 JSON | marked_words >described
     vlock doctor --json
     are_in described <<<"$output"
     sed -n '/^\.It Cm json$/,/^\.It /p' "$MAN/vlock-acquire.1" | grep -oE '[a-z_]+' >described
     "$VLOCK_BIN" acquire --slots 2 --json "$K" | are_in described
-    { section vlock-session.1 JSON | grep -oE '[a-z_]+' && section vlock-status.1 'A lock' | marked_words; } >described
+    { section vlock-session.1 JSON | grep -oE '[a-z_]+' && section vlock-output.7 'A lock' | marked_words; } >described
     printf '%s\n' "1 acquire -n $K" "2 acquire -n --slots 2 $K" "3 status $K" '4 nonsense' |
         "$VLOCK_BIN" session --json | are_in described
 }
@@ -80,7 +82,7 @@ end_waiter() {
 # Some fields appear only in states that are hard to reach, such as a slot that moves.
 @test "each field that the source spells out is in the manual, and each field of a lock is in the source" {
     {
-        section vlock-status.1 'A lock' 'All locks' Settings Messages 'THE LOG' | marked_words
+        section vlock-output.7 'A lock' 'All locks' Settings Messages 'THE LOG' | marked_words
         section vlock-doctor.1 JSON REPAIR | marked_words
         section vlock-session.1 JSON | grep -oE '[a-z_]+'
     } >described
@@ -88,5 +90,5 @@ end_waiter() {
     grep -qx partial spelled
     not grep -vxFf described spelled
     grep -rhoE '"[a-z_]+\\?"' "$TESTS/../src/lock" "$TESTS/../src/cli" | tr -d '\\"' >quoted
-    section vlock-status.1 'A lock' | grep '^\.It' | marked_words | not grep -vxFf quoted
+    section vlock-output.7 'A lock' | grep '^\.It' | marked_words | not grep -vxFf quoted
 }

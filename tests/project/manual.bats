@@ -25,7 +25,7 @@ needs_node() { command -v node >/dev/null || skip 'there is no node here'; }
 
 @test "the examples run in a shell that has VLOCK_URL, and leave no lock" {
     with_vlock
-    for page in vlock.1 vlock-{acquire,run,status}.1; do
+    for page in vlock.1 vlock-{acquire,run,status,stop}.1; do
         for ((n = 1; ; n++)); do
             example "$page" $n >script || break
             ! grep -q locks.example script || continue

@@ -303,7 +303,7 @@ static void put_formats(FILE *to) {
           "Read --format shell in two steps, to keep the exit status:\n"
           "  lock=$(vlock acquire --format shell x) && eval \"$lock\"\n"
           "\n"
-          "status --json prints one JSON object: see man vlock-status.\n",
+          "status --json prints one JSON object: see man vlock-output.\n",
           to);
 }
 
