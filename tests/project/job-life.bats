@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# "The life of a job" in docs/cron.md, under the installed cron(8) and with the alert.
+# The steps of a job's life in docs/cron.md, and the README's crontab, under the installed cron(8) and with the alert.
 #
 # That cron has mounts, processes and a network of its own, so it sees no crontab of the machine. In there the
 # test's directory is /run/test, sendmail writes to ./mail, and the test sets the clock.
@@ -157,6 +157,15 @@ installs() {
     typed 'crontab table; touch /var/spool/cron/crontabs /var/spool/cron/crontabs/root -d @'"$NOW"
 }
 
+@test "the README's crontab finds vlock in /usr/local/bin, and starts its job" {
+    start_cron '01 04:10'
+    cp bin/backup bin/sync-orders
+    sed -n '/^```cron/,/^```$/{/^```/d; p}' "$TESTS/../README.md" >table
+    typed 'crontab table; touch /var/spool/cron/crontabs /var/spool/cron/crontabs/root -d @'"$NOW"
+    at '01 04:15' '01 04:20' '01 04:30'
+    ran 'Mon 04:15 sync' 'Mon 04:30 sync'
+}
+
 @test "a job is installed, changed, run by hand, paused, renamed and retired, and the alert is always right" {
     start_cron '01 04:10'
     typed "vlock run --once @yearly another -- true" # or the alert would say that it has no job
@@ -202,13 +211,16 @@ installs() {
     at '09 04:00' '09 04:20' '09 04:40'
     ran
     at '09 12:00'
-    grep '^backup .*expired.*disk swap' mail
-    not has mail died
+    grep '^backup .*paused.*disk swap' mail
+    at '10 00:01'
+    typed 'vlock status backup'
+    grep '^backup: free' <<<"$output"
+    not grep died <<<"$output"
     typed "$(recipe 'Run a job by hand')"
 
-    echo '# a pause that is resumed, with its token or by another user'
+    echo '# a pause that is resumed, or broken'
     for day in 10 11; do
-        at "$day 00:00"
+        at "$day 00:02"
         typed "$(recipe 'Pause a job' | sed 1q)"
         [ -z "$stderr" ]
         at "$day 04:00"

@@ -134,11 +134,11 @@ is_silent() {
     [ "$(cut -d' ' -f1,2 log | xargs)" = 'backup under make under' ]
 }
 
-@test "More than one simple command" {
+@test "the README's job with -c" {
     with_programs
     at_half_past_noon
     printf '#!/bin/sh\necho "$1 under $VLOCK_NAME"\n' | install /dev/stdin bin/pg_dump
-    line=$(tick 'More than one simple command' | sed "s|/backup|$PWD/locks|")
+    line=$(sed -n "s|^30 2 [* ]*\(.*\)/backup|\1$PWD/locks|p" "$TESTS/../README.md")
     is_silent "$line"
     is_silent "$line"
     [ "$(<locks/shop.sql)" = 'shop under dump' ]
@@ -149,14 +149,15 @@ is_silent() {
 # job-life.bats has all steps of a job's life, under a real cron.
 @test "Pause a job" {
     with_programs
-    recipe 'Pause a job' | sed "s|/etc/vlock|$PWD|; s|/var/tmp|$PWD|" >steps
-    observe sh -c "$(sed 1q steps)"
-    [ "$status" -eq 78 ]
-    install -m 600 /dev/stdin vlock.conf <<<"url = $VLOCK_URL"
+    recipe 'Pause a job' >steps
+    gives 0 run backup -- true
     is_silent "$(sed 1q steps)"
     is_silent "$(tick 'A nightly job with three tries')"
     [ ! -e log ]
-    is_silent "$(sed 1d steps)"
+    gives 0 status backup
+    grep "paused by $(id -un) .* until .*disk swap" <<<"$output"
+    observe sh -c "$(sed 1d steps)"
+    [ "$status" -eq 0 ]
     is_silent "$(tick 'A nightly job with three tries')"
     logged 'backup under backup'
 }
@@ -215,10 +216,10 @@ alerts() {
     alerts '0x99 stale' 120 0 1
 }
 
-@test "packaging/cron has no line that docs/cron.md lacks" {
+@test "packaging/cron has no line that docs/cron.md and the README lack" {
     sed -n 's/  root  /  /p' "$TESTS/../packaging/cron/vlock" >commands
     [ -s commands ]
-    not grep -vxFf "$TESTS/../docs/cron.md" commands
+    not grep -vxFf "$TESTS/../docs/cron.md" -f "$TESTS/../README.md" commands
 }
 
 @test "A job that may hang" {
@@ -365,7 +366,7 @@ SH
     for job in "${jobs[@]}"; do ends 0 "$job"; done
 }
 
-@test "A pool of devices" {
+@test "Numbered devices" {
     export SHELL=/no/shell # the recipe must not depend on the login shell
     with_programs
     install /dev/stdin bin/train-model <<'SH'
@@ -375,7 +376,7 @@ flock -n 9 || echo overlap >>log
 echo "$CUDA_VISIBLE_DEVICES" >>log
 until rm "end$CUDA_VISIBLE_DEVICES" 2>/dev/null || [ -e end ]; do sleep 0.05 9>&-; done
 SH
-    recipe 'A pool of devices' >script
+    recipe 'Numbered devices' >script
     jobs=()
     for _ in 1 2 3 4 5; do
         background sh script
@@ -389,6 +390,84 @@ SH
     touch end
     for job in "${jobs[@]}"; do ends 0 "$job"; done
     [ "$(sed 1,4d log)" = 2 ]
+}
+
+@test "A pool of devices" {
+    with_programs
+    install /dev/stdin bin/run-tests <<'SH'
+#!/bin/sh
+echo "$1" >>log
+until [ -e end ]; do sleep 0.05; done
+SH
+    for n in 1 2 3; do line 'A pool of devices' $n; done
+    sh line2
+    jobs=()
+    for _ in 1 2 3; do
+        background sh line1
+        jobs+=($!)
+    done
+    until_true 30 has_lines 2 log
+    until_true 30 has_waiters 1 pixel7
+    [ "$(sort log | xargs)" = 'iphone pixel8' ]
+    sh line3
+    until_true 30 has_lines 3 log
+    touch end
+    for job in "${jobs[@]}"; do ends 0 "$job"; done
+    [ "$(sed 1,2d log)" = pixel7 ]
+}
+
+@test "A device for a job" {
+    with_programs
+    export TMPDIR=$PWD
+    take pixel7
+    runs "$(recipe 'A device for a job')"
+    logged 'make '{install,test}' under pixel8'
+    gives 1 locked pixel8
+    await_keepers
+}
+
+# keeps_the_lock SCRIPT: it releases the lock after a success. After a failure, the next deploy waits, as $SECOND.
+keeps_the_lock() {
+    runs "sh $1"
+    gives 1 locked deploy
+    touch fail-deploy
+    observe sh "$1"
+    [ "$status" -eq 3 ]
+    says 'vlock resume deploy'
+    rm fail-deploy
+    second_copy deploy sh "$1"
+    logged 'make deploy under deploy'{,}
+}
+
+@test "Keep the lock after a failure" {
+    with_programs
+    for n in 1 2 3; do line 'Keep the lock after a failure' $n; done
+    keeps_the_lock line1
+    runs 'sh line2'
+    grep 'paused .* after a failure.*exit 3' <<<"$output"
+    sh line3
+    ends 0 "$SECOND"
+    logged 'make deploy under deploy'{,,}
+}
+
+@test "Keep the lock after a failed deploy" {
+    with_programs
+    line 'Keep the lock after a failed deploy' 1
+    keeps_the_lock line1
+    gives 0 resume deploy
+    ends 0 "$SECOND"
+}
+
+@test "the commands in the README's table of tasks" {
+    with_programs
+    sed -n '/^## Find your task/,/^## /p' "$TESTS/../README.md" | grep -o '`vlock [^`]*`' | tr -d '`' |
+        grep -vx -e 'vlock run --once' -e 'vlock stop deploy' >commands # "A holder that hangs" has the stop
+    [ "$(wc -l <commands)" -ge 6 ]
+    gives 0 run backup -- true
+    sh -e commands
+    [ "$(cut -d' ' -f1,2 log | xargs)" = 'make deploy make test' ]
+    gives 1 locked backup
+    gives 0 locked pixel7
 }
 
 @test "Readers and a writer" {
