@@ -96,7 +96,7 @@ TABLE
 @test "help run has the groups of the manual, with their options in the same order" {
     gives 0 help run
     sed -nE '/^To acquire/,/^Other options/{s/^((To|For) .*):$/\1/p; s/^ {2,6}(-., )?(--[a-z-]+).*/\2/p}' <<<"$output" >shown
-    sed -nE '/^\.Sh OPTIONS/,/^\.Sh SCHEDULED JOBS/{s/^\.Ss //p; s/^\.It.* Fl (-[a-z-]+).*/-\1/p}' "$TESTS/../man/vlock-run.1" |
+    sed -nE '/^\.Sh OPTIONS/,/^\.Sh /{s/^\.Ss //p; s/^\.It.* Fl (-[a-z-]+).*/-\1/p}' "$TESTS/../man/vlock-run.1" |
         diff - shown
 }
 
