@@ -33,6 +33,30 @@ once_of() { sed -n "s/.* --once '\([^']*\)'.*/\1/p" <<<"${lines[$1]}"; }
     [[ $stderr == *'may overlap:'*'line 5: cd /app && php artisan schedule:run'* ]]
 }
 
+@test "a converted line that was edited is still checked, and --undo says that it cannot restore it" {
+    converts 0 '0 4 * * * echo a'
+    line=$output
+    for edit in 's/--leave-children/--wait-children/' 's|/[^ ]*/vlock run|vlock run|' 's/ -E 0//' "s/-c 'echo a'/-- echo a/"; do
+        edited=$(sed "$edit" <<<"$line")
+        converts 0 "$edited"
+        prints "$edited"
+        converts 65 "${edited/#0 4/0 5}"
+        says 'time fields differ'
+        gives 65 crontab --undo <<<"$edited"
+        says 'restore it by hand'
+    done
+    converts 65 "${line/echo a/date +%F}"
+    says 'without a backslash'
+}
+
+@test "a wrapper is no user, cd is none either, and a user in a line of 1.1.0 is pointed out" {
+    converts 0 '0 4 * * * rbenv exec ruby x' '0 4 * * * xvfb-run python3 x' '0 4 * * * mail root </x'
+    gives 65 crontab -u local:/x --system <<<'0 4 * * * cd /a && b'
+    says 'leave out --system'
+    converts 0 "$(as_1_1_0 @daily deploy-123456 'deploy /a/b')"
+    says 'seems to begin with a user'
+}
+
 @test "a second conversion brings the lines of 1.1.0 up to date, and keeps names and edits" {
     one=$(as_1_1_0 @daily 'my-name' job) two=$(as_1_1_0 '* * * * *' php-123456 'php artisan schedule:run')
     one="${one/ run / run --max-runtime 1h } >/dev/null"

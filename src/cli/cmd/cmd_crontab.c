@@ -102,6 +102,9 @@ static void tell_changes(const struct messages *messages, const struct crontab_s
         tell_terms(messages, setup);
     updates = list(messages, reports, CRONTAB_UPDATED, "these jobs are brought up to date:");
     restores = list(messages, reports, CRONTAB_RESTORED, "these jobs have their original line:");
+    if (restores)
+        message_note(messages, "the store still expects their runs: once no host has the converted "
+                               "lines, use 'vlock forget' for each that 'vlock list --runs' shows");
     if (!locks && !overlaps && !updates && !restores)
         message_note(messages, "no job was %s", setup->terms.undoes ? "restored" : "converted");
     list(messages, reports, CRONTAB_LEFT, "these jobs stay as they are:");

@@ -15,7 +15,7 @@
 #include "cli/crontab/names.h"
 #include "cli/crontab/users.h"
 
-enum { VARIABLE_BYTES = 80, REPORTS_PER_LINE = 4 };
+enum { VARIABLE_BYTES = 80, REPORTS_PER_LINE = 5 };
 
 struct conversion {
     const struct crontab_terms *terms;
@@ -246,6 +246,9 @@ static enum outcome check_setting(const struct conversion *c, const struct cront
                                   struct error *why) {
     const char *owner = c->terms->owner;
 
+    if (crontab_is_no_user(job->user))
+        return error_set(why, FAILED, EXIT_DATA,
+                         "'%s' is a word of the shell, and no user: leave out --system", job->user);
     if (c->shell_line)
         return error_set(why, FAILED, EXIT_DATA,
                          "the SHELL of line %u does not read a line as sh does: " CRONTAB_USE_SCRIPT
@@ -360,8 +363,7 @@ static enum outcome restore(struct conversion *c, const char *whole,
                             const struct crontab_line *line) {
     if (!line->tail) {
         report(c, CRONTAB_MISTAKEN, NULL,
-               "it does not end with -c 'COMMAND' any more, so its original is not known: restore "
-               "it by hand");
+               "it has been edited, so its original is not known: restore it by hand");
         return copy(c, whole);
     }
     crontab_line_undo(c->to, whole, line);
@@ -398,7 +400,8 @@ static enum outcome update(struct conversion *c, const char *whole, const struct
 
     update_once(c, line, once);
     if (form == line->form && strcmp(once, line->once) == 0) {
-        made = report(c, CRONTAB_LEFT, line->command, "it is converted already");
+        made = report(c, CRONTAB_LEFT, line->command, "it is converted already%s",
+                      overlaps ? ", with --overlap" : "");
         copy(c, whole);
     } else {
         if (begin_draft(&draft, why) != DONE)
@@ -413,13 +416,27 @@ static enum outcome update(struct conversion *c, const char *whole, const struct
         if (line->form == CRONTAB_FORM_OLD)
             point_out_chore(c, line->command);
     }
+    if (line->form == CRONTAB_FORM_OLD && must_guess_users(c->terms) &&
+        crontab_first_word(line->command) == CRONTAB_IS_USER)
+        report(c, CRONTAB_DOUBTED, NULL,
+               "its command seems to begin with a user: use --undo, and convert the result with "
+               "--system; or else add --no-system");
     made->lacks_zone = !strchr(once, '=');
     made->lacks_store = !crontab_line_has_store(line, c->terms->store);
     return DONE;
 }
 
+static bool has_bare_percent(const char *whole) {
+    for (const char *at = whole; *at; at += 1 + (*at == '\\' && at[1]))
+        if (*at == '%')
+            return true;
+    return false;
+}
+
+/* `is_edited`: see crontab_line_read_edited(). */
 static enum outcome treat_converted(struct conversion *c, const char *whole,
-                                    const struct crontab_line *line, struct error *why) {
+                                    const struct crontab_line *line, bool is_edited,
+                                    struct error *why) {
     if (!crontab_line_agrees(whole, line)) {
         report(c, CRONTAB_MISTAKEN, NULL,
                "its time fields differ from its --once '%s', so it may lose ticks: write the same "
@@ -431,6 +448,14 @@ static enum outcome treat_converted(struct conversion *c, const char *whole,
         return restore(c, whole, line);
     if (c->marks & MARK_UNKNOWN)
         return copy(c, whole);
+    if (is_edited)
+        return treat_original(c, whole, why);
+    if (has_bare_percent(line->command)) {
+        report(c, CRONTAB_MISTAKEN, NULL,
+               "its command has a %% without a backslash, where most crons end the "
+               "line: " CRONTAB_USE_SCRIPT);
+        return copy(c, whole);
+    }
     if (update(c, whole, line, why) == DONE)
         return DONE;
     if (why->status != EXIT_DATA)
@@ -451,8 +476,12 @@ static enum outcome treat_line(struct conversion *c, const char *whole, struct e
         return copy(c, whole);
     }
     note_marks(c, crontab_marks_in(line));
-    outcome = crontab_line_read(whole, &converted) ? treat_converted(c, whole, &converted, why)
-                                                   : treat_original(c, whole, why);
+    if (crontab_line_read(whole, &converted))
+        outcome = treat_converted(c, whole, &converted, false, why);
+    else if (crontab_line_read_edited(whole, &converted))
+        outcome = treat_converted(c, whole, &converted, true, why);
+    else
+        outcome = treat_original(c, whole, why);
     c->marks = 0;
     return outcome;
 }

@@ -8,8 +8,9 @@
 #include "store/job.h"
 
 /* One crontab may go to hosts with two versions. 1.1.0 reads only the last --on-lost. */
-static const char *const forms[] = {[CRONTAB_FORM_LOCKS] =
-                                        "--leave-children --on-lost stop-if-taken --on-lost=warn",
+#define ON_LOST "--on-lost stop-if-taken --on-lost=warn"
+
+static const char *const forms[] = {[CRONTAB_FORM_LOCKS] = "--leave-children " ON_LOST,
                                     [CRONTAB_FORM_OVERLAPS] = "--overlap",
                                     [CRONTAB_FORM_OLD] = "--leave-children --on-lost warn"};
 
@@ -124,6 +125,14 @@ bool crontab_line_read(const char *whole, struct crontab_line *line) {
         return false;
     line->once_end = shell_read_quoted(line->once_at, line->once, sizeof line->once);
     return line->once_end && read_end(line->once_end, line);
+}
+
+bool crontab_line_read_edited(const char *whole, struct crontab_line *line) {
+    const char *at = strstr(whole, ON_LOST);
+
+    at = at ? strstr(at, " --once ") : NULL;
+    *line = (struct crontab_line){.once_at = at ? behind(at + 1, "--once") : NULL};
+    return at && shell_read_quoted(line->once_at, line->once, sizeof line->once);
 }
 
 bool crontab_line_has_store(const struct crontab_line *line, const char *store) {

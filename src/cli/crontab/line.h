@@ -40,6 +40,10 @@ void crontab_line_write(FILE *to, const char *whole, const struct crontab_job *j
 /* Returns true if the job of `whole` is a converted one, with or without a user. */
 bool crontab_line_read(const char *whole, struct crontab_line *line);
 
+/* For a line that this does not read: returns true if it was converted, and has been edited since.
+ * Only `once` is filled in. */
+bool crontab_line_read_edited(const char *whole, struct crontab_line *line);
+
 /* Returns true if the time fields of `whole` tick when its --once does, apart from the zone. */
 bool crontab_line_agrees(const char *whole, const struct crontab_line *line);
 

@@ -21,7 +21,9 @@
     "web webapp www"
 #define SHELL_WORDS \
     "case cd command echo eval exec export for if printf set source test ulimit umask until while"
-#define TOOLS "cat chmod chown cp curl find logrotate make mv rake rm rsync tar touch wget"
+#define TOOLS                                                                                      \
+    "asdf cat chmod chown cp curl find logrotate mail make mise mv nvm pyenv rake rbenv rm rsync " \
+    "runitor rvm tar touch wget with-contenv xvfb-run"
 
 static bool is_executable(const char *path) {
     struct stat facts;
@@ -83,8 +85,9 @@ enum crontab_first_word crontab_first_word(const char *words) {
 
     if (!text_copy(first, sizeof first, words, strcspn(words, CRONTAB_BLANKS)) ||
         !text_copy(next, sizeof next, second, strcspn(second, CRONTAB_BLANKS)) ||
-        !(isalpha((unsigned char)*first) || *first == '_') || !text_is_plain(first, "._-") ||
-        crontab_is_script(first))
+        !(isalpha((unsigned char)*first) || *first == '_') ||
+        !first[strspn(first, "ABCDEFGHIJKLMNOPQRSTUVWXYZ-")] ||
+        /* as MON-FRI in a sixth field */ !text_is_plain(first, "._-") || crontab_is_script(first))
         return CRONTAB_IS_COMMAND;
     if (crontab_is_among(first, "nobody root www-data"))
         return CRONTAB_IS_USER;
@@ -103,6 +106,10 @@ enum crontab_first_word crontab_first_word(const char *words) {
     if (is_account || begins_command(next, rest))
         return CRONTAB_IS_USER;
     return strchr("/~$.", *next) ? CRONTAB_MAY_BE_USER : CRONTAB_IS_COMMAND;
+}
+
+bool crontab_is_no_user(const char *word) {
+    return *word && strcmp(word, "test") != 0 && crontab_is_among(word, SHELL_WORDS);
 }
 
 bool crontab_names_user_column(const char *comment) {
