@@ -59,10 +59,11 @@ static enum outcome look(struct pausing *p, struct error *why) {
     enum outcome outcome = context_ask(&p->ctx, &peek, &p->seen, why);
 
     if (outcome == DONE && report_is_unseen(&p->seen, &history))
-        message_warning(&p->ctx.messages,
-                        "%s has never seen this lock, or not for a month: check the name, the "
-                        "store and the prefix",
-                        p->ctx.address.shown);
+        message_warning(
+            &p->ctx.messages,
+            "%s has never seen this lock, or not for a month: it is paused all the same, "
+            "but check the name, the store and the prefix",
+            p->ctx.address.shown);
     return outcome;
 }
 

@@ -13,6 +13,7 @@
 #include "cli/view/sheet.h"
 #include "lock/history.h"
 #include "lock/holder.h"
+#include "lock/pause.h"
 #include "lock/report.h"
 #include "lock/token.h"
 
@@ -195,7 +196,11 @@ static void put_text(struct status *s, FILE *to) {
     bool held = s->answer.ttl_ms != 0;
 
     s->sheet = (struct sheet){.to = to}; /* NAME is not broken: the reader will copy it */
-    sheet_put(&s->sheet, "", "%s: %s", s->ctx.name, held ? "held" : "free");
+    /* In a pipe a pause is "held": scripts know only that word and "free". */
+    sheet_put(&s->sheet, "", "%s: %s", s->ctx.name,
+              sheet_for(to).columns && pause_read(s->answer.holder, NULL) ? "paused"
+              : held                                                      ? "held"
+                                                                          : "free");
     s->sheet = sheet_for(to);
     s->zone = s->sheet.columns != 0;
     if (s->answer.grace.left_ms)
