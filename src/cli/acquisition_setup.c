@@ -140,13 +140,18 @@ static enum outcome bind_further(struct acquisition *acq, const struct context *
     return is_slot ? token_vary(further->token, ctx->token, why) : DONE;
 }
 
-enum outcome acquisition_bind(struct acquisition *acq, struct context *ctx, struct error *why) {
-    unsigned count = ctx->options->lock_count ? ctx->options->lock_count : acq->take;
-    enum set_kind kind = count == 1                     ? SET_ALL
-                         : acq->take > 1                ? SET_SLOTS
-                         : ctx->options->value[OPT_ANY] ? SET_ANY
-                                                        : SET_ALL;
+static enum set_kind kind_of(const struct acquisition *acq, const struct options *options) {
+    if (acq->take > 1)
+        return SET_SLOTS;
+    return options->value[OPT_ANY] && options->lock_count > 1 ? SET_ANY : SET_ALL;
+}
 
+enum outcome acquisition_bind(struct acquisition *acq, struct context *ctx, struct error *why) {
+    enum set_kind kind = kind_of(acq, ctx->options);
+    unsigned count = acq->take > 1 ? acq->take : 1;
+
+    if (ctx->options->lock_count)
+        count = ctx->options->lock_count;
     if (check_store(acq, ctx->store, why) != DONE)
         return FAILED;
     set_init(&acq->set, calloc(count, sizeof *acq->set.members), count, kind);

@@ -78,7 +78,7 @@ waits_for() { arrive "$1" --any "$(list "${@:2}")" && each '.waiting == 1' "${@:
     go_on Y
     gets_in Y
     [ "$(variable Y VLOCK_NAME)" = "$K.c" ] && spare=d || spare=c
-    each '(.held or .died or .last_run.stale | not) and .last_run.status == 0' $spare
+    each '(.held or .died or .last_run.stale | not) and .last_run.status == 0' "$spare"
     leave Y
 }
 

@@ -47,7 +47,7 @@ has_yes() { (($(told 'renew: verdict 1' "$1") > 0)); }
         enter N $form "$K"
         leave N
         order_is H N
-        [ -z "$(for key in $(cli keys '*'); do cli pttl "$key"; done | grep -x -- -1)" ]
+        for key in $(cli keys '*'); do [ "$(cli pttl "$key")" != -1 ]; done
     done
 }
 

@@ -1,6 +1,6 @@
 -- #!lua flags=allow-oom
--- keys 5, with state names grants deaths once result stops latest plain
--- twin with free waiters queue handoff shares group
+-- keys 5, with state names grants deaths once result stops waiters queue latest plain
+-- twin with free handoff shares group
 -- Gives a holder the grant back that this server has lost, under its old fence. ARG_MS is what is
 -- left of its lease. The holder sends this only to another run of the server than the one that has
 -- last confirmed its grant: see reclaim.c.
