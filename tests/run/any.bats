@@ -44,6 +44,8 @@ waits_for() { arrive "$1" --any "$(list "${@:2}")" && each '.waiting == 1' "${@:
     says 'none of the 4 locks is free' "$K.a is held by" 'and 1 more'
     ((${#stderr} < 1100)) && [[ $stderr != *$'\n'* ]]
     each '.skips == 1' a b c d
+    gives 0 status "$(list a b c d)"
+    says "use 'vlock list'"
     leave A B C D
 }
 

@@ -146,7 +146,9 @@ static enum outcome pause_lock(struct pausing *p, struct error *why) {
                          "not paused, because another 'vlock pause' is in the way: try again");
     holder_describe(text, sizeof text, &p->seen);
     if (outcome == DONE)
-        (isatty(STDERR_FILENO) ? message_note : message_event)(&p->ctx.messages, "%s", text);
+        (isatty(STDERR_FILENO) || p->acq.progress.told
+             ? message_note
+             : message_event)(&p->ctx.messages, "%s", text);
     return outcome;
 }
 

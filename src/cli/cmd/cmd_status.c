@@ -158,6 +158,13 @@ static void put_free(const struct status *s) {
             *s->ctx.prefix ? " ('" : " (none)", s->ctx.prefix, *s->ctx.prefix ? "')" : "");
 }
 
+/* "free" must not be taken for the state of a pool. */
+static void note_list(const struct status *s) {
+    if (strchr(s->ctx.name, ',') && report_is_unseen(&s->answer, &s->details->history))
+        message_note(&s->ctx.messages,
+                     "this is taken as one name: for the locks of an --any LIST, use 'vlock list'");
+}
+
 static void put_grace(const struct status *s) {
     char text[HOLDER_WHO_BYTES];
 
@@ -268,7 +275,10 @@ static enum outcome show(struct status *s, struct error *why) {
     if (context_store(&s->ctx, why) != DONE)
         return FAILED;
     outcome = ask_status(s, why);
-    return outcome == DONE ? print_status(s, why) : outcome;
+    if (outcome != DONE)
+        return outcome;
+    note_list(s);
+    return print_status(s, why);
 }
 
 int cmd_status(const struct options *options, const struct child_found *found) {
