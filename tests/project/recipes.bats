@@ -399,7 +399,7 @@ SH
 echo "$1" >>log
 until [ -e end ]; do sleep 0.05; done
 SH
-    for n in 1 2 3; do line 'A pool of devices' $n; done
+    for n in 1 2 3 4; do line 'A pool of devices' $n; done
     sh line2
     jobs=()
     for _ in 1 2 3; do
@@ -409,6 +409,7 @@ SH
     until_true 30 has_lines 2 log
     until_true 30 has_waiters 1 pixel7
     [ "$(sort log | xargs)" = 'iphone pixel8' ]
+    [ "$(sh line4 | awk 'NR > 1 { print $1 }' | xargs)" = 'iphone pixel7 pixel8' ]
     sh line3
     until_true 30 has_lines 3 log
     touch end
