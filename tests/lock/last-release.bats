@@ -43,10 +43,15 @@ pause_holds() {
     gives 0 run "$K" -- true
     gives 0 pause --for 1h "$K"
     one gives 75 run -n "$K" -- true
-    one line_up A "$K"
-    other line_up B "$K"
+    ALONE=1 one line_up A "$K"
+    ALONE=1 other line_up B "$K"
     [ ! -e served ]
     gives 0 resume "$K"
+    if on_quorum && [[ $K == *"$SHARING"* ]]; then # 0.2.0 knows no turns at the members, so either may be first
+        leave A B
+        each_once A B
+        return
+    fi
     gets_in A
     one is_so "$K" '.died | not'
     leave A B
