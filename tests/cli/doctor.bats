@@ -160,6 +160,11 @@ uses_every_command() {
         take -t none "$name"
         waits_out 75 stop --yes "$name"
         gives 0 break --yes "$name"
+        gives 0 pause --for 1h "$name"
+        gives 0 resume "$name"
+        gives 1 run --pause-on-failure 1h --any "$name,$name-2" -- false
+        says 'to end the pause'
+        gives 0 resume "$name-2"
         gives 0 forget --yes "$name"
         says forgotten
     done
@@ -182,7 +187,7 @@ uses_every_command() {
 @test "acl: a user with just the rule that doctor advises can run every command of vlock" {
     # repair needs a quorum, and crontab contacts no store.
     [ "$(commands_on_locks | grep -vx 'repair\|crontab' | sort | xargs)" = \
-        'acquire break config doctor extend forget list locked owned reacquire release run session status stop wait' ]
+        'acquire break config doctor extend forget list locked owned pause reacquire release resume run session status stop wait' ]
     export VLOCK_USER=ci VLOCK_PASSWORD=pw
     for setup in 'valkey 2 ci:' 'redis 0' 'old-redis 1 ci:'; do
         read -r server database prefix <<<"$setup"

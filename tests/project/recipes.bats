@@ -462,7 +462,7 @@ keeps_the_lock() {
 @test "the commands in the README's table of tasks" {
     with_programs
     sed -n '/^## Find your task/,/^## /p' "$TESTS/../README.md" | grep -o '`vlock [^`]*`' | tr -d '`' |
-        grep -vx -e 'vlock run --once' -e 'vlock stop deploy' >commands # "A holder that hangs" has the stop
+        grep -vx -e 'vlock run --once' -e 'vlock stop deploy' -e 'vlock crontab' >commands # these have their own recipes
     [ "$(wc -l <commands)" -ge 6 ]
     gives 0 run backup -- true
     sh -e commands

@@ -35,7 +35,7 @@ all_code() { sed 's/--.*//' "$(root)"/src/store/valkey/scripts/*.lua; }
     run mandoc -T lint -W warning "$(root)/man/vlock-protocol.7"
     [ "$status" -eq 0 ]
     [ -z "$output" ]
-    grep -q '^\.Xr vlock-protocol 7' "$(root)/man/vlock.1"
+    grep -q '^\.It Xr vlock-protocol 7' "$(root)/man/vlock.1"
 }
 
 # numbers FILE...: 'NAME VALUE' for each constant, of Lua's `local A, B = 1, 2` and of C's enums.
