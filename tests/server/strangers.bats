@@ -325,8 +325,12 @@ all_refused() {
     holder=$!
     until_true 30 is_held "$K"
     on "$S" sentinel debug info-period 3600000
+    guard=$(pgrep -P "$holder" -x lock-guard)
+    freeze "$guard" # or it would reclaim its lock
     stop_server
     background valkey-server --port "$PRIMARY" --bind 127.0.0.1 --save ''
+    until_true 30 shows "$PRIMARY" OK set "$K" another
+    kill -CONT "$guard"
     ends 79 "$holder"
 }
 
