@@ -91,6 +91,8 @@ void valkey_ask_role(struct valkey_lock *lock) {
     node->on.role = ROLE_UNKNOWN;
     if (!node->on.sent || node->on.role_refused || node->store->route.clustered)
         return;
+    if (!knows_hello && !node->on.answered) /* the greeting is still on its way */
+        return;
     if (!knows_hello && node->role_ends > 1) /* a proxy closes the connection at ROLE */
         return;
     node->on.role_open = !knows_hello;
