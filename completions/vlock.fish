@@ -122,7 +122,7 @@ complete -c vlock -n '__vlock_is run' -l signal -x -a 'TERM INT HUP QUIT USR1 US
 complete -c vlock -n '__vlock_is run doctor' -l kill-after -x -d 'the time from the stop signal to KILL (default: a sixth of the TTL, at most 5s)'
 complete -c vlock -n '__vlock_is run' -l max-runtime -x -d 'stop CMD after DUR, and exit 124'
 complete -c vlock -n '__vlock_is run' -l hold-for -x -d 'keep the lock until DUR after it was acquired, even if CMD ends sooner'
-complete -c vlock -n '__vlock_is run' -l pause-on-failure -x -d 'if CMD fails or is stopped, keep the lock as a pause for DUR, or until vlock resume'
+complete -c vlock -n '__vlock_is run' -l pause-on-failure -x -d 'if CMD fails or is killed, keep the lock as a pause for DUR, or until vlock resume'
 complete -c vlock -n '__vlock_is run' -l leave-children -d 'do not stop what CMD leaves running in the background'
 complete -c vlock -n '__vlock_is run' -l wait-children -d 'hold the lock until all processes that CMD started have ended'
 complete -c vlock -n '__vlock_is run' -l reenter -d 'reentrant: if this shell or an enclosing run holds the lock, run CMD under it'
