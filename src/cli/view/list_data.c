@@ -188,7 +188,7 @@ static struct sample sample_of(enum metric metric, const struct answer *a, const
         return (struct sample){true, pause_read(a->holder, NULL) != PAUSE_NONE};
     case PAUSE_SECONDS:
         return seconds(a->ttl_ms != TTL_NONE && pause_read(a->holder, NULL),
-                       clock_wall_ms() + a->ttl_ms);
+                       clock_after(clock_wall_ms(), a->ttl_ms));
     case PARTIAL:
         return (struct sample){a->doubt == DOUBT_PARTIAL, 1};
     case METRICS:
