@@ -67,7 +67,7 @@ end_listener() {
         answers '1 * A 2 1 * B 1' "$SOURCE" peek 5 '' '' 0 '' 9
         answers '1 *' "$SOURCE" lasting release 5 A a 0 ''
         until_true 30 has rung 'granted b'
-        answers '1 * B 2' "$SOURCE" confirm 2 B b 600000 ''
+        answers '1 * B 10 boot *' "$SOURCE" confirm 2 B b 600000 ''
         answers '1 * -2  0' "$SOURCE" break 5 B '' 0 ''
         end_listener
     done
@@ -103,7 +103,7 @@ end_listener() {
     answers '1 0 * A 0 0  0' "$target" asking peek 1 '' '' 0 '' 9
     answers '1 0 -2  0 0 *' "$SOURCE" list 0 '' '' 0 0 1000 "$K"
     rig move-key "$(beside "$K" fence)"
-    answers '1 [1-9]* A 2' "$target" asking renew 2 A a 800000 ''
+    answers '1 [1-9]* A 10 boot *' "$target" asking renew 2 A a 800000 ''
     answers '1 *' "$target" asking release 2 A '' 0 tell
     answers '1 0 -2  0' "$target" asking peek 1 '' '' 0 ''
     rig end-move "$K" # MIGRATE refuses a key that is at the target already
