@@ -98,7 +98,7 @@ static const struct {
     {"slot", TAKES,
      "vlock chooses the slot; for a certain device, give each a lock of its own: --any a,b,c "
      "takes one that is free, and vlock pause takes one out"},
-    {"secure", FOR_STORES, "use -u valkeys://host"},
+    {"secure", FOR_STORES, "use -u valkeys://host: see 'vlock help store'"},
     {"server", FOR_STORES, "put the host into the URL: -u valkey://host"},
     {"skip", TAKES, "to give up if the lock is held: -n"},
     {"min-runtime", FOR_RUN, "to keep the lock for a minimum time: --hold-for DUR"},

@@ -107,6 +107,7 @@ TABLE
     for stderr in "${answers[@]}"; do
         K=$K+
         advice '(.*)'
+        [[ $ADVICE != --any* ]] || ADVICE="vlock run $ADVICE -- true" # in place of NAME
         [[ $ADVICE == vlock* ]] || ADVICE="vlock run $ADVICE $K -- true"
         as_typed "$ADVICE"
     done

@@ -153,17 +153,17 @@ static const struct {
 static void put_run(FILE *to, bool shown[OPTIONS]) {
     fputs("\n"
           "I want ...\n"
-          "  to skip quietly if it is running      -n -E 0\n"
-          "  one success per cron tick             --once '0 4 * * *'\n"
-          "  at most one start per DUR             -n --hold-for DUR\n"
-          "  to drop older runs that still wait    --latest\n"
-          "  no older build after a newer one      --serial N\n"
-          "  to stop an older run that has begun   --preempt\n"
-          "  to keep the lock after a failure      --pause-on-failure\n"
-          "  any free one of several locks         --any a,b,c\n"
-          "  a time limit for the command          --max-runtime DUR\n"
-          "  to end a holder that hangs            vlock stop NAME\n"
-          "  to free the lock of a dead holder     vlock break NAME\n",
+          "  to skip quietly if it is running    -n -E 0\n"
+          "  one success per cron tick           --once '0 4 * * *'\n"
+          "  at most one start per DUR           -n --hold-for DUR\n"
+          "  to drop older runs that still wait  --latest\n"
+          "  no older build after a newer one    --serial N\n"
+          "  to stop an older run that is busy   --preempt\n"
+          "  to keep the lock after a failure    --pause-on-failure DUR\n"
+          "  any free one of several locks       --any a,b,c\n"
+          "  a time limit for the command        --max-runtime DUR\n"
+          "  to end a holder that hangs          vlock stop NAME\n"
+          "  to free the lock of a dead holder   vlock break NAME\n",
           to);
     for (size_t i = 0; i < sizeof run_groups / sizeof *run_groups; i++) {
         fprintf(to, "\n%s:\n", run_groups[i].title);
