@@ -292,7 +292,7 @@ class Client:
             call.status, call.ended = self.ask(turn, "release", turn.note)["status"], now()
             self.record.calls.append(call)
             turn.released = call.status == 0
-        elif turn.status != 75:
+        else:
             turn.said = got.get("message", "")
         if turn.status not in (0, 75) or turn.status == 0 and call.status not in (0, 79):
             self.leave()  # or it would go on trying, for a turn that has ended
