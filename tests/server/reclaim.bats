@@ -25,6 +25,8 @@ comes_back() {
 # talks LABEL: that run, which has -vv, has had a YES from the present server.
 talks() { until_true 30 has_yes "$1"; }
 has_yes() { (($(told 'renew: verdict 1' "$1") > 0)); }
+# has_its_place LABEL: that waiter, which has -vv, has had the answer to its second request.
+has_its_place() { (($(grep -c '< acquire: verdict' "err.$1") >= 2)); }
 
 # --- holders ---------------------------------------------------------------------------------
 
@@ -168,8 +170,8 @@ ends_in_outage() {
 @test "a waiter that has seen a long pause does not block the lock for that long after a restart" {
     own_server
     gives 0 pause --for 8h "$K"
-    line_up W -q "$K"
-    until_quiet
+    line_up W -qvv "$K"
+    until_true 30 has_its_place W
     restart
     until_true 30 shows "$K" '.grace_ms != null'
     is_so "$K" '.grace_ms <= 60000'
