@@ -171,6 +171,13 @@ waits_for() { arrive "$1" --any "$(list "${@:2}")" && each '.waiting == 1' "${@:
     leave a
 }
 
+@test "acquire leaves the token file of another store alone" {
+    gives 0 -u "local:$PWD/other" acquire -t 1h --token-file f "$K.b"
+    gives 65 acquire --any "$(list a b)" --token-file f
+    gives 0 -u "local:$PWD/other" owned --token-file f "$K.b"
+    each '.held | not' a b
+}
+
 @test "an acquire that has waited has left the other queues when it exits" {
     hold a b
     background "$VLOCK_BIN" acquire --any "$(list a b)" --token-file f

@@ -178,7 +178,8 @@ static void note_old_token(struct acquire *a) {
 }
 
 /* With --any, the old token file may be for another lock of the list than the new one, and then it
- * would never be replaced. So this removes it, unless its token still holds that lock. */
+ * would never be replaced. So this removes it, unless its token still holds that lock, or is
+ * for another store, which we have not asked. */
 static enum outcome clear_old_file(struct acquire *a, struct error *why) {
     const char *file = a->ctx.options->value[OPT_TOKEN_FILE];
     const struct lock_set *set = &a->acquisition.set;
@@ -187,7 +188,7 @@ static enum outcome clear_old_file(struct acquire *a, struct error *why) {
     struct answer answer;
 
     if (!file || set->count == 1 || !tokenfile_peek_all(file, NULL, &old) || old.bare ||
-        strcmp(old.prefix, a->ctx.prefix) != 0)
+        strcmp(old.prefix, a->ctx.prefix) != 0 || !address_is_store(&a->ctx.address, old.store))
         return DONE;
     for (unsigned i = 0; i < set->count; i++) {
         const struct lock *lock = &set->members[i].lock;
