@@ -80,7 +80,8 @@ void cleanup_spares(struct lock_set *locks, struct loop *loop,
     struct lock_event event;
     struct error why = {.text = "no answer"};
 
-    if (locks->kind != SET_ANY) /* else the run has got none, and has waited for each answer */
+    if (locks->all_count >
+        locks->count) /* else the run has got none, and has waited for each answer */
         set_withdraw_again(locks);
     while (locks->all_count > locks->count && has_withdrawal(locks) &&
            turn_next(locks->all->lock.at->store, loop, deadline_ms, &event) == WAKE_READY) {
