@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/duration.h"
+#include "keep/relay.h"
 #include "keep/turn.h"
 #include "lock/holder.h"
 
@@ -20,7 +21,6 @@ enum {
     DAEMONS_MS = 60000,  /* --wait-children warns if only daemons have been left for so long, */
     DAEMONS_LOOK_MS = 2000, /* ... and looks for that so often */
     NAMES_MS = 1000,        /* if the lease ends sooner, there is no time to list the processes */
-    HANG_UP_MS = 5000,      /* a command that exits so soon after SIGHUP may have ended of it */
     NAMES_BYTES = 256,
     KILL_FOR_MS = 100, /* kill for this time at most, then look at the lease */
     KILL_AGAIN_MS = 5  /* ... and wait this long for the store before going on */
@@ -122,66 +122,7 @@ static int64_t supervised_give_up_at(const struct supervised *s) {
     return clock_earlier(s->give_up_at_ms, kill_at_ms + (overdue_at_ms - kill_at_ms) / 2);
 }
 
-/* ---- signals ---- */
-
-/* Returns the signal to vlock that has ended the command, or 0. At SIGHUP, zsh exits with 1. */
-static int fatal_signal(const struct supervised *s) {
-    int status = child_exit_status(&s->child), signo = status - EXIT_SIGNAL_BASE;
-    int64_t hung_up_ms = s->relayed_ms[SIGHUP];
-
-    if (status == 1 && guard_asks_to_end(SIGHUP) &&
-        (!hung_up_ms || clock_now_ms() - hung_up_ms < HANG_UP_MS))
-        signo = SIGHUP;
-    return guard_has_got(s->guard, signo) ? signo : 0;
-}
-
-/* Also finds a signal to the group that FRONT has not read yet. */
-static bool is_asked_by(const struct supervised *s, int signo) {
-    return guard_asks_to_end(signo) && guard_has_got(s->guard, signo);
-}
-
-/* Returns true if the command's trap may have exited because of SIGHUP or SIGQUIT. A command that
- * goes on, and succeeds later, has taken the signal for a request to reload. */
-static bool has_hung_up(const struct supervised *s) {
-    static const int signals[] = {SIGHUP, SIGQUIT};
-
-    for (size_t i = 0; i < sizeof signals / sizeof *signals; i++) {
-        int64_t came_ms = s->relayed_ms[signals[i]];
-
-        if (is_asked_by(s, signals[i]) &&
-            (child_exit_status(&s->child) || !came_ms || clock_now_ms() - came_ms < HANG_UP_MS))
-            return true;
-    }
-    return false;
-}
-
-/* Returns the signals by which to tell a process that would never end of the fatal one: it ignores
- * them all. A program in the foreground of -c may ignore the signal, as it may without -c. A shell
- * starts the others with SIGINT and SIGQUIT ignored. That shows nothing if vlock ignores SIGINT.
- *
- * Only SIGTERM and SIGINT tell every program to end. A helper may take another signal for a request
- * to reload, so that one is only for a program that is known to be in the foreground of -c. */
-static uint32_t deaf_signals(const struct supervised *s, bool of_text) {
-    if (s->ended_by != SIGINT && s->ended_by != SIGTERM && !is_asked_by(s, SIGTERM))
-        return of_text && guard_asks_to_end(SIGINT) ? 1U << SIGINT | 1U << SIGQUIT : TREE_ALL_DEAF;
-    if (!of_text || s->ended_by == SIGINT)
-        return 1U << s->ended_by;
-    return guard_asks_to_end(SIGINT) ? 1U << s->ended_by | 1U << SIGINT | 1U << SIGQUIT : 0;
-}
-
-/* Sends the heirs what they have not had yet: the fatal signal, SIGTERM, and all that have come
- * since `since_ms`. `of_text`: the new heirs were children of the shell of -c. Returns true if an
- * heir lives. */
-static bool pass_on(struct supervised *s, int64_t since_ms, bool of_text) {
-    uint32_t due = 0;
-
-    for (int signo = 1; signo < TREE_SIGNALS; signo++)
-        if (s->relayed_ms[signo] &&
-            (signo == s->ended_by || signo == SIGTERM || s->relayed_ms[signo] >= since_ms))
-            due |= 1U << signo;
-    s->heirs.session = guard_session(s->guard);
-    return tree_pass_on(s->tree, &s->heirs, due, deaf_signals(s, of_text));
-}
+/* ---- the end of the command, and signals ---- */
 
 /* The command has ended, and so have its heirs. Notes whether to wait for the rest. */
 static void note_end_of_work(struct supervised *s) {
@@ -205,16 +146,17 @@ static void note_end_of_work(struct supervised *s) {
 static void note_end(struct supervised *s, bool there) {
     s->cut_short = s->stage != STAGE_RUNNING || guard_was_asked_to_end(s->guard, s->options->once);
     if (s->stage == STAGE_RUNNING && (there || tree_has_mark(s->tree))) {
-        s->ended_by = fatal_signal(s);
-        s->leaves_work = s->ended_by || (s->options->leave_children && has_hung_up(s));
-        s->cut_short = s->cut_short || is_asked_by(s, SIGTERM) || is_asked_by(s, SIGINT);
+        s->ended_by = relay_fatal_signal(s);
+        s->leaves_work = s->ended_by || (s->options->leave_children && relay_has_hung_up(s));
+        s->cut_short =
+            s->cut_short || relay_is_asked_by(s, SIGTERM) || relay_is_asked_by(s, SIGINT);
     }
     s->has_heirs = s->ended_by != 0;
     if (s->has_heirs) {
         int64_t since_ms = s->relayed_ms[s->ended_by]; /* a dying shell has missed the later ones */
 
         tree_note_death(&s->heirs);
-        pass_on(s, since_ms ? since_ms : CLOCK_NEVER, s->options->is_text);
+        relay_to_heirs(s, since_ms ? since_ms : CLOCK_NEVER, s->options->is_text);
     } else {
         note_end_of_work(s);
     }
@@ -250,40 +192,6 @@ static bool anything_left(struct supervised *s) {
     if (there && !s->spares_daemons)
         return true;
     return (there || tree_has_mark(s->tree)) && tree_lives(s->tree);
-}
-
-/* Sends a signal to the command, which runs. */
-static void relay(struct supervised *s, int signo, enum guard_way way) {
-    void (*send)(const struct child *, int) =
-        way == GUARD_TO_ITS_GROUP ? child_signal_group : child_signal;
-
-    if (way != GUARD_NOWHERE) {
-        send(&s->child, signo);
-        if (s->child.stopped) /* only then can it handle the signal; timeout(1) does the same */
-            send(&s->child, SIGCONT);
-    }
-    /* A shell outlives these, and counts on a terminal to send them to its programs. */
-    if (signo == SIGINT || signo == SIGQUIT || signo == SIGWINCH) {
-        s->heirs.session = guard_session(s->guard);
-        tree_pass_through(s->tree, &s->heirs, s->child.pid, signo);
-    }
-}
-
-/* Sends the command, or its heirs, the signals that are meant for them. */
-static void relay_signals(struct supervised *s) {
-    enum guard_way way;
-    int signo;
-
-    while ((signo = guard_next_signal(s->guard, s->has_heirs ? 0 : s->child.pid, &way)) != 0) {
-        pid_t group = way == GUARD_NOWHERE ? guard_group(s->guard) : s->child.pid;
-
-        tree_note_signal(&s->heirs, signo, way == GUARD_TO_COMMAND ? -1 : group);
-        s->relayed_ms[signo] = clock_now_ms();
-        if (s->has_heirs)
-            pass_on(s, s->relayed_ms[signo], false);
-        else
-            relay(s, signo, way);
-    }
 }
 
 bool supervise_on_signal(void *arg, const struct signalfd_siginfo *info) {
@@ -581,7 +489,7 @@ static void look_at_the_wait(struct supervised *s) {
 
 /* Ends the wait for the heirs if none is left. Without FRONT they cannot be told from daemons. */
 static void look_at_the_heirs(struct supervised *s) {
-    bool live = pass_on(s, CLOCK_NEVER, false);
+    bool live = relay_to_heirs(s, CLOCK_NEVER, false);
 
     s->orphaned = guard_is_orphan(s->guard);
     if (live || s->orphaned)
