@@ -199,7 +199,7 @@ enum outcome eviction_confirm(struct eviction *e, struct error *why) {
                          e->shown, has_fence ? "--yes, or --fence with that number" : "--yes",
                          risk);
     message_warning(&e->ctx.messages, "%s", e->shown);
-    message_warning(&e->ctx.messages, "if you %s the lock, %s", e->verb, risk);
+    message_warning(&e->ctx.messages, "if you %s it, %s", e->verb, risk);
     snprintf(question, sizeof question, "%s it?", e->verb);
     snprintf(otherwise, sizeof otherwise, "the lock was not %s", e->done);
     return question_ask(&e->ctx, &e->interrupt, question, otherwise, why);

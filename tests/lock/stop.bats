@@ -71,6 +71,7 @@ stop_until_lapse() {
     has_line "$K +$HOSTNAME:$HOLDER .*"
     gives 75 acquire -n "$K"
     says "$HOSTNAME pid $HOLDER (job) (being stopped)"
+    until_true 20 has err waiting:
     [ ! -e ran ]
     not is_over "$stopper"
     : >end
@@ -94,6 +95,16 @@ stop_until_lapse() {
     ends 79 "$HOLDER"
     : >end
     ends 0 "$next"
+}
+
+@test "a stop that is over within a second gives no advice on frozen or dead holders" {
+    stubborn -t 1h --kill-after 1ms
+    begun=${EPOCHREALTIME/./}
+    gives 0 stop --yes "$K"
+    took=$((${EPOCHREALTIME/./} - begun))
+    says 'stopping: it was held' 'stopped after'
+    ((took >= 1000000)) || hides waiting frozen 'vlock break'
+    ends 79 "$HOLDER"
 }
 
 @test "stop ends if its reply is lost, and the holder has gone by the time it asks again" {

@@ -113,7 +113,7 @@ stop_unanswered() {
     take -t 10m "$K"
     STARTED=${EPOCHREALTIME/./}
     asks_for stop stop --yes -w "$1" "$K"
-    until_true 30 eval "has err.stop waiting: || is_late $1"
+    until_true 30 eval "has err.stop stopping: || is_late $1"
     freeze "$SERVER_PID"
     all_end_with_69 "$1"
 }

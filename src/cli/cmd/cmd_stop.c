@@ -18,6 +18,9 @@
  * after a quarter of the time that we have waited, within these bounds. */
 enum { LEAST_LOOK_MS = 50, MOST_LOOK_MS = 3000 };
 
+/* Most stops are over by then, and need no advice on holders that are frozen or gone. */
+enum { ADVISE_AFTER_MS = 1000 };
+
 /* Writes whom the marker waits for, and how long it can last. */
 static void describe_marker(char text[HOLDER_BYTES], const struct eviction *e,
                             struct answer *marker) {
@@ -70,6 +73,7 @@ static enum outcome await_end(struct eviction *e, struct answer *marker, int64_t
                                  .patient = true};
     int64_t began_ms = clock_now_ms(), held_ms = began_ms, look_ms;
     char text[HOLDER_BYTES];
+    bool has_advised = false;
     struct answer now;
 
     while (clock_now_ms() < deadline_ms) {
@@ -84,6 +88,11 @@ static enum outcome await_end(struct eviction *e, struct answer *marker, int64_t
             return DONE;
         marker->lives = now.lives;
         held_ms = clock_now_ms();
+        if (!has_advised && held_ms - began_ms >= ADVISE_AFTER_MS && held_ms < deadline_ms) {
+            describe_marker(text, e, marker);
+            message_note(&ctx->messages, "waiting: %s", text);
+            has_advised = true;
+        }
         look_ms = held_ms + clock_earlier(LEAST_LOOK_MS + (held_ms - began_ms) / 4, MOST_LOOK_MS);
         look_ms = clock_earlier(look_ms, life_last_look_ms(deadline_ms, held_ms));
         if (turn_listen(ctx->at, &ctx->loop, &peek, look_ms) == WAKE_STOP)
@@ -129,23 +138,20 @@ static enum outcome watch_stop(struct eviction *e, struct answer *marker, int64_
     int64_t lapses_ms = marker->ttl_ms == TTL_NONE
                             ? CLOCK_NEVER
                             : clock_after(marker->asked_ms, marker->ttl_ms - 1);
-    char text[HOLDER_BYTES];
+    char span[DURATION_TEXT_BYTES];
     enum outcome outcome;
 
     if (loop_take_signals(&e->ctx.loop, interrupt_on_signal, &e->interrupt, why) != DONE)
         return FAILED;
-    describe_marker(text, e, marker);
     message_note(&e->ctx.messages, "stopping: it was %s", e->shown);
-    if (wait_ms)
-        message_note(&e->ctx.messages, "waiting: %s", text);
     outcome = await_end(e, marker, clock_after(began_ms, wait_ms), why);
     if (outcome == DONE)
         outcome = stop_rest(e, clock_after(began_ms, wait_ms), why);
-    duration_span(text, clock_now_ms() - began_ms);
+    duration_span(span, clock_now_ms() - began_ms);
     if (outcome == DONE && clock_now_ms() >= lapses_ms)
-        warn_of_lapse(e, text);
+        warn_of_lapse(e, span);
     else if (outcome == DONE)
-        message_note(&e->ctx.messages, "stopped after %s", text);
+        message_note(&e->ctx.messages, "stopped after %s", span);
     return outcome;
 }
 
