@@ -321,6 +321,35 @@ uses_every_command() {
     found persistence warn 'snapshots at most'
 }
 
+@test "persistence: a server that is in use keeps its pauses and locks when the advice is followed" {
+    printf 'save 60 1\n' >server.conf
+    start() {
+        setpriv --pdeathsig KILL "${VLOCK_TEST_SERVER:-valkey}-server" "$PWD/server.conf" --port 0 \
+            --unixsocket "$SOCK" --dir "$PWD" >>server.log 2>&1 3>&- &
+        SERVER_PID=$!
+        until_true 30 eval 'cli ping | grep -x PONG'
+    }
+    start_server valkey
+    stop_server
+    start
+    export VLOCK_URL=unix://$SOCK
+    take -t 1h "$K"
+    gives 0 pause --for 1h "$K-paused"
+    examine
+    found persistence warn pauses
+    doctor
+    grep -oE 'CONFIG (SET append[a-z]+ [a-z]+|REWRITE)' <<<"$output" | uniq >advice
+    [ "$(cli <advice | xargs)" = 'OK OK OK' ]
+    until_true 30 eval 'cli info persistence | grep -c "^aof_rewrite_\(in_progress\|scheduled\):0" | grep -x 2'
+    stop_server
+    start
+    gives 0 owned --token "$TOKEN" "$K"
+    gives 0 locked "$K-paused"
+    examine
+    found persistence ok 'appendfsync is always'
+    stop_server
+}
+
 @test "restart: says that jobs keep their locks, and what the grace does not cover" {
     serve
     unset VLOCK_RESTART_GRACE

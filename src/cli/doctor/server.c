@@ -228,6 +228,7 @@ static void check_memory(struct doctor *d) {
 }
 
 #define VOTES_TWICE "a member that forgets a lock in a restart may give it to a second holder"
+#define UNRENEWED   "pauses, successes of --once, and locks that nobody renews"
 #define STAY_DOWN   ", or keep the member down for the longest TTL after a crash"
 
 static void check_fsync(struct doctor *d) {
@@ -292,13 +293,14 @@ static void check_persistence(struct doctor *d) {
                 save.refusal  ? "snapshots at most"
                 : *save.value ? "only snapshots"
                               : "nothing");
+    /* Not in the file alone: a server that starts with appendonly ignores its snapshot. */
     doctor_advise(d,
-                  d->member ? VOTES_TWICE
-                  : save.refusal || *save.value
-                      ? "a crash loses recent successes of --once, and locks that nobody renews"
-                      : "a restart loses successes of --once, and locks that nobody renews",
-                  "configure 'appendonly yes' and 'appendfsync always'%s",
+                  d->member                     ? VOTES_TWICE
+                  : save.refusal || *save.value ? "a crash loses recent " UNRENEWED
+                                                : "a restart loses " UNRENEWED,
+                  "CONFIG SET appendonly yes, and CONFIG SET appendfsync always%s",
                   d->member ? STAY_DOWN : "");
+    d->last->change = CHANGE_SETTING;
 }
 
 static void check_clients(struct doctor *d) {
