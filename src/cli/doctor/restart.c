@@ -24,13 +24,15 @@ static int64_t grace_for_crash_ms(int64_t ttl_ms) {
 }
 
 static void say_survived(struct doctor *d, int64_t ttl_ms) {
-    static char left[160];
+    static char left[192];
     char grace[DURATION_TEXT_BYTES], needed[DURATION_TEXT_BYTES];
 
     duration_format(grace, d->restart_grace_ms);
     duration_format(needed, grace_for_crash_ms(ttl_ms));
     snprintf(left, sizeof left,
-             "a crash of the server's host needs restart-grace = %s, and " SLOW_LOAD, needed);
+             "without persistence, a crash of the server's host needs restart-grace = %s, "
+             "and " SLOW_LOAD,
+             needed);
     doctor_note(d, CHECK_RESTART, RESULT_OK,
                 "running jobs keep their locks: new clients wait %s for them", grace);
     d->last->reason = d->restart_grace_ms < grace_for_crash_ms(ttl_ms)
