@@ -50,6 +50,8 @@ static enum outcome too_few(const struct options *options, const struct command 
     if (command->bit & FOR_NAMES && command->bit != FOR_RUN && options->operand_count == 0 &&
         getenv("VLOCK_NAME"))
         hint = " (only run takes it from VLOCK_NAME)";
+    else if (command->bit == FOR_STATUS)
+        hint = " ('vlock list' shows all locks)";
     return error_set(why, FAILED, EXIT_USAGE, "no %.*s%s: usage: vlock %s %s",
                      (int)strcspn(name, " "), name, hint, command->name, command->usage);
 }

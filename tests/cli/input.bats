@@ -500,7 +500,9 @@ WORDS
 @test "an operand too many or too few is named, with the usage" {
     for command in $(commands_with_name | grep -vx 'run\|extend'); do
         usage="usage: vlock $command [OPTION...] NAME"
-        slip "no NAME: $usage" $command
+        hint=''
+        [ "$command" != status ] || hint=" ('vlock list' shows all locks)"
+        slip "no NAME$hint: $usage" $command
         slip "one NAME too many: 'y': $usage" $command x y
         slip "2 operands too many, 'y' is the first: $usage" $command x y z
         VLOCK_NAME=x slip "no NAME (only run takes it from VLOCK_NAME): $usage" $command
