@@ -69,12 +69,14 @@ with_pipe() {
     printf '#!/bin/sh\nexec "%s" "$@"\n' "$VLOCK_BIN" >bin/vlock
     printf '#!/bin/sh\necho made "$1"\n' >bin/make
     chmod +x bin/*
-    export PATH=$PWD/bin:$PATH
+    export PATH=$PWD/bin:$PATH TMPDIR=$PWD
     runs() { # runs COMMAND: the example of COMMAND
         local example
         example=$("$VLOCK_BIN" help "$1" | sed -n 's/^Example: //p')
         [ -n "$example" ]
-        observe bash -c "${example//'/tmp/job.$$ job'/'token deploy'}" # all in one shell
+        # As if in one shell, and for one lock.
+        observe bash -c "[ ! -e name ] || file=\$(<name); trap 'echo \"\$file\" >name' EXIT
+            ${example//'" job'/'" deploy'}"
         [ "$status" -eq 0 ]
     }
     runs acquire
