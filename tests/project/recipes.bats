@@ -44,16 +44,6 @@ runs() {
 # tick TITLE: the command of a line for cron, whose first five words say when
 tick() { recipe "$1" | sed -En 's/^([^ =]+ ){5} *//p'; }
 
-@test "A job that must not overlap" {
-    with_programs
-    runs "$(tick 'A job that must not overlap')"
-    logged 'import-orders under import'
-    bin/vlock -u local: acquire -t 10m import >token
-    runs "$(tick 'A job that must not overlap')"
-    [ -z "$output" ]
-    logged 'import-orders under import'
-}
-
 # at_half_past_noon: a zone in which a quarter of an hour has just begun, so that no tick falls into the test
 at_half_past_noon() {
     local west=$(((EPOCHSECONDS / 60 + 690) % 1440))
@@ -226,6 +216,10 @@ alerts() {
     with_programs
     runs "$(tick 'A job that may hang')"
     logged 'import-orders under import'
+    bin/vlock -u local: acquire -t 10m --token-file token import
+    is_silent "$(tick 'A job that may hang')"
+    logged 'import-orders under import'
+    bin/vlock release --token-file token import
     touch hold-
     observe sh -c "$(tick 'A job that may hang' | sed 's/ 9m / 200ms --kill-after 100ms /')"
     [ "$status" -eq 124 ]
