@@ -69,14 +69,12 @@ with_pipe() {
     printf '#!/bin/sh\nexec "%s" "$@"\n' "$VLOCK_BIN" >bin/vlock
     printf '#!/bin/sh\necho made "$1"\n' >bin/make
     chmod +x bin/*
-    export PATH=$PWD/bin:$PATH TMPDIR=$PWD
+    export PATH=$PWD/bin:$PATH
     runs() { # runs COMMAND: the example of COMMAND
         local example
         example=$("$VLOCK_BIN" help "$1" | sed -n 's/^Example: //p')
         [ -n "$example" ]
-        # As if in one shell, and for one lock.
-        observe bash -c "[ ! -e name ] || file=\$(<name); trap 'echo \"\$file\" >name' EXIT
-            ${example//'" job'/'" deploy'}"
+        observe bash -c "file=token; ${example//'" job'/'" deploy'}" # all for one lock
         [ "$status" -eq 0 ]
     }
     runs acquire
