@@ -219,7 +219,7 @@ alerts() {
     bin/vlock -u local: acquire -t 10m --token-file token import
     is_silent "$(tick 'A job that may hang')"
     logged 'import-orders under import'
-    bin/vlock release --token-file token import
+    bin/vlock -u local: release --token-file token import
     touch hold-
     observe sh -c "$(tick 'A job that may hang' | sed 's/ 9m / 200ms --kill-after 100ms /')"
     [ "$status" -eq 124 ]
