@@ -487,12 +487,17 @@ is_queued() { shows "$1" "^$2\$" zcard "{$K}:vlock:queue"; }
     start_server valkey
     first=("sentinel monitor locks 127.0.0.1 $old 1" 'sentinel config-epoch locks 5')
     start_watcher 127.0.0.1 "$S" "${first[@]}" 'sentinel current-epoch 5'
-    background "$VLOCK_BIN" -u "valkey+sentinel://127.0.0.1:$S/locks" run "$K" -- sleep 300
+    background "$VLOCK_BIN" -u "valkey+sentinel://127.0.0.1:$S/locks" run -t 1h "$K" -- sh -c ': >started; exec sleep 3000'
     holder=$!
-    until_true 30 shows "$old" 1 exists "$K"
+    until_true 30 test -e started
+    # A holder that comes before the Sentinel knows the new server takes it for a stranger, and stops.
+    guard=$(pgrep -P "$holder" lock-guard)
+    freeze "$guard"
     kill -KILL "$WATCHER"
     until_true 30 is_over "$WATCHER"
     start_watcher 127.0.0.1 "$S" "sentinel monitor locks 127.0.0.1 $PORT 1"
+    until_true 30 has_run_id "$S"
+    kill -CONT "$guard"
     until_true 30 shows "$PORT" 1 exists "$K" # it has reclaimed its lock there
     kill "$holder"
     ends 143 "$holder"
