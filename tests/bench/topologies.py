@@ -102,6 +102,8 @@ def after_a_promotion(topology):
     """A client asks for a free lock while its primary is dead. Its fence is the time of the grant.
 
     Returns the ms since the promotion, and with Sentinels those since the first of them announced it."""
+    rig.until(lambda: all(int(node.info("server")["uptime_in_seconds"]) > 4 for node in topology.servers),
+              "the server of the last round is past its restart-grace")
     old = topology.primary("job")
     topology.kill(old)
     client = subprocess.Popen([VLOCK, "-q", "-u", topology.url(), "run", "-w", "3m", "job", "--",
