@@ -276,7 +276,9 @@ static int run(char **argv, const struct child_found *found) {
         /* The right form is no help if the command has no such option. */
         if (options.is_malformed && command)
             options_check(&options, command->name, command->bit, &why);
-        if (options.unknown)
+        if (options.unknown && options.command && !command)
+            command_unknown(options.command, &why);
+        else if (options.unknown)
             hint_option(&options, command ? command->bit : 0, &why);
         return refuse_line(&options, manner, &why);
     }

@@ -19,6 +19,9 @@ enum { MOST_LETTERS = 3 }; /* of short options in one word, as in -xnq */
 
 #define CRONTAB_IS_FILTER "it only converts text: crontab -l | vlock crontab >new"
 
+/* Without --yes: a guess may be wrong, and stop then says what it would do. */
+#define END_HOLDER "to end a holder that hangs: vlock stop NAME"
+
 #define SEE_FLOCK "see docs/flock.md (FILES in 'man vlock')"
 
 /* What other lock tools and timeout(1) call their options. A hint is only for the commands that
@@ -84,7 +87,8 @@ static const struct {
      "only a run takes several slots: vlock run --slots N --take K NAME -- CMD"},
     {"every", FOR_RUN, "for one success in each period: --once '0 4 * * *'"},
     {"daily", FOR_RUN, "use --once day"},
-    {"force", FOR_NAMES, "to take a lock from its holder: vlock break --yes NAME"},
+    {"force", FOR_RUN, "to run a job that is done, leave out --once; " END_HOLDER},
+    {"force", FOR_NAMES, END_HOLDER "; to free the lock of a dead one: vlock break NAME"},
     {"t", FOR_WAIT | FOR_STOP | LINE_WAIT, "to bound the wait: -w DUR"},
     {"t", FOR_EXTEND | LINE_EXTEND, "write the DUR after the name of the lock"},
     {"ttl", FOR_EXTEND | LINE_EXTEND, "write the DUR after the name of the lock"},

@@ -587,10 +587,22 @@ connection: --connect-timeout DUR" run "$K" --timeout=5 touch ran
     [ ! -e ran ]
 }
 
+@test "an unknown command gets its own advice, whatever options follow it" {
+    for command in logs cancel unlock; do
+        gives 64 "$command" "$K"
+        advice=${stderr#vlock: }
+        slip "$advice" "$command" -f "$K"
+        slip "$advice" "$command" --force "$K"
+    done
+}
+
 @test "advice names only what the command takes, also where the command follows the mistake" {
     slip "unknown option '--force': use --yes" --force break "$K"
-    slip "unknown option '--force': to take a lock from its holder: vlock break --yes NAME" \
+    stop='to end a holder that hangs: vlock stop NAME'
+    slip "unknown option '--force': $stop; to free the lock of a dead one: vlock break NAME" \
         --force release "$K"
+    slip "unknown option '--force': to run a job that is done, leave out --once; $stop" \
+        run --force --once day "$K" -- true
     slip "'status' takes no option '--ttl'" status -ttl "$K"
     slip "'status' takes no option '-w'" status -w=5 "$K"
     slip "'status' takes no option '--nonblock'" status --nonblock=1 "$K"
