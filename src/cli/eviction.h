@@ -34,6 +34,7 @@ struct eviction {
     char shown[HOLDER_BYTES + 128];     /* the same in words */
     struct holding rest[RUN_LOCKS_MAX]; /* `stop`: the other slots of that holder's run (--take) */
     unsigned rest_count;
+    bool may_be_lost; /* `stop`: the server may have lost a marker */
     bool spares; /* `break` ends only a grace period: the lock is free, or has several holders */
 };
 

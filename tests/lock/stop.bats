@@ -126,6 +126,28 @@ stop_until_lapse() {
     has err 'stopped: it was held'
 }
 
+@test "stop does not say that the command has ended if a restart has lost the marker" {
+    [ "$(store_of_this_file)" = valkey ] || skip 'needs one server of its own'
+    for state in empty snapshot; do
+        rm -f started end asked
+        own_server
+        gives 0 run "$K" -- true
+        [ $state = empty ] || cli save
+        stubborn -t 1h --kill-after 5m
+        background "$VLOCK_BIN" stop --yes "$K"
+        stopper=$!
+        until_true 20 test -e asked
+        until_true 20 has err waiting:
+        stop_server
+        start_again
+        ends 0 "$stopper"
+        has err 'may have lost it, so the command may still be running'
+        not has err 'stopped after'
+        : >end
+        ends 79 "$HOLDER"
+    done
+}
+
 @test "if -w ends first the status is 75, the marker stays, and break removes it" {
     take -t 1h "$K"
     waits_out 75 stop --yes "$K"

@@ -63,6 +63,12 @@ static bool may_remain(const struct answer *marker, const struct answer *now) {
            (now->doubt == DOUBT_PARTIAL && text_begins(now->holder, STORE_GROUP_MARKER));
 }
 
+/* Returns true if the marker may be gone only because a restart or a failover has lost it. */
+static bool may_be_lost(const struct answer *marker, const struct answer *now) {
+    return (marker->fence && now->fate == FATE_FORGOTTEN) ||
+           (marker->server && now->server && now->server != marker->server);
+}
+
 /* Waits until `marker` is gone (DONE), or until `deadline_ms` (HELD/75). */
 static enum outcome await_end(struct eviction *e, struct answer *marker, int64_t deadline_ms,
                               struct error *why) {
@@ -70,6 +76,7 @@ static enum outcome await_end(struct eviction *e, struct answer *marker, int64_t
     const struct request peek = {.kind = ASK_PEEK,
                                  .token = marker->holder,
                                  .waits = true,
+                                 .identifies = true,
                                  .patient = true};
     int64_t began_ms = clock_now_ms(), held_ms = began_ms, look_ms;
     char text[HOLDER_BYTES];
@@ -84,8 +91,11 @@ static enum outcome await_end(struct eviction *e, struct answer *marker, int64_t
             break;
         if (outcome != DONE && outcome != LOST)
             return outcome;
-        if (!may_remain(marker, &now))
+        if (!may_remain(marker, &now)) {
+            e->may_be_lost = e->may_be_lost || may_be_lost(marker, &now);
             return DONE;
+        }
+        marker->server = now.server;
         marker->lives = now.lives;
         held_ms = clock_now_ms();
         if (!has_advised && held_ms - began_ms >= ADVISE_AFTER_MS && held_ms < deadline_ms) {
@@ -121,14 +131,18 @@ static enum outcome stop_rest(struct eviction *e, int64_t deadline_ms, struct er
     return DONE;
 }
 
-static void warn_of_lapse(struct eviction *e, const char *span) {
+/* The marker is gone, but perhaps not because the holder has ended its command. */
+static void warn_of_doubt(struct eviction *e, const char *span) {
     bool is_named = !store_is_marker(holder_process(&e->seen));
     char who[HOLDER_WHO_BYTES];
 
     holder_who(who, holder_process(&e->seen), e->seen.fenced);
     message_warning(&e->ctx.messages,
-                    "the lease has ended after %s, but the command may still be running: %s%s",
-                    span, is_named ? "look for " : "see whose it is with 'vlock status'",
+                    "the stop is over after %s, but %s, so the command may still be running: %s%s",
+                    span,
+                    e->may_be_lost ? "a restart or a failover of the server may have lost it"
+                                   : "the lease had ended by then",
+                    is_named ? "look for " : "see whose it is with 'vlock status'",
                     is_named ? who : "");
 }
 
@@ -148,8 +162,8 @@ static enum outcome watch_stop(struct eviction *e, struct answer *marker, int64_
     if (outcome == DONE)
         outcome = stop_rest(e, clock_after(began_ms, wait_ms), why);
     duration_span(span, clock_now_ms() - began_ms);
-    if (outcome == DONE && clock_now_ms() >= lapses_ms)
-        warn_of_lapse(e, span);
+    if (outcome == DONE && (e->may_be_lost || clock_now_ms() >= lapses_ms))
+        warn_of_doubt(e, span);
     else if (outcome == DONE)
         message_note(&e->ctx.messages, "stopped after %s", span);
     return outcome;
