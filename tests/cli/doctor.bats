@@ -326,7 +326,7 @@ uses_every_command() {
     start() {
         setpriv --pdeathsig KILL "${VLOCK_TEST_SERVER:-valkey}-server" "$PWD/server.conf" --port 0 \
             --unixsocket "$SOCK" --dir "$PWD" >>server.log 2>&1 3>&- &
-        SERVER_PID=$!
+        export SERVER_PID=$!
         until_true 30 eval 'cli ping | grep -x PONG'
     }
     start_server valkey
