@@ -10,7 +10,7 @@
 /* One crontab may go to hosts with two versions. 1.1.0 reads only the last --on-lost. */
 #define ON_LOST "--on-lost stop-if-taken --on-lost=warn"
 
-static const char *const forms[] = {[CRONTAB_FORM_LOCKS] = "--leave-children " ON_LOST,
+static const char *const forms[] = {[CRONTAB_FORM_LOCKS] = ("--leave-children " ON_LOST),
                                     [CRONTAB_FORM_OVERLAPS] = "--overlap",
                                     [CRONTAB_FORM_OLD] = "--leave-children --on-lost warn"};
 
