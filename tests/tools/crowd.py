@@ -18,13 +18,14 @@ import select
 import signal
 import subprocess
 import sys
+import threading
 import time
 
 from session import LONG, PATIENT, Session, check
 
 VLOCK, URL = sys.argv[1:3]
 NAMES, SESSIONS, HANDLES = 100, 50, 100
-SHORT_TTL, LONG_TTL, CLAIM = 6, 36000, 2  # seconds
+SHORT_TTL, LONG_TTL, CLAIM, POLLED = 6, 36000, 2, 1  # seconds
 
 
 class Grant:
@@ -66,6 +67,24 @@ class Order:
         self.queues = []  # (NAME, when, notes)
         self.fences = {}  # note: fence
         self.turns = collections.defaultdict(dict)  # NAME: {fence: the earliest time at which that grant has ended}
+        self.late = set()  # the notes of waiters that poll, and may once have been silent for POLLED
+
+    def watch_polls(self):
+        """Such a waiter rightly loses its place. Its line on the server says when it has last asked."""
+        import redis
+        server, asked = redis.Redis(unix_socket_path=os.environ["SOCK"], decode_responses=True), {}
+        while True:
+            time.sleep(0.1)
+            reads = server.pipeline(transaction=False)
+            for number in range(NAMES):
+                reads.hvals(f"{{crowd{number}}}:vlock:waiters")
+            try:
+                *tables, (now, us) = reads.time().execute()
+            except redis.ConnectionError:
+                continue
+            before, asked = asked, {line.rsplit(":", 1)[1]: int(line.split()[1]) / 1000
+                                    for table in tables for line in table if line.startswith("p ")}
+            self.late |= {note for note, when in (asked | before).items() if now + us / 1e6 - when >= POLLED}
 
     def look(self):
         name = f"crowd{random.randrange(NAMES)}"
@@ -84,10 +103,10 @@ class Order:
         """The pairs of neighbours, and how many of them changed places without a reason."""
         pairs = wrong = 0
         for name, when, queue in self.queues:
-            fences = [self.fences[note] for note in queue if note in self.fences]
-            pairs += max(len(fences) - 1, 0)
-            wrong += sum(first > second and not self.may_have_lapsed(name, when, second)
-                         for first, second in zip(fences, fences[1:]))
+            served = [(note, self.fences[note]) for note in queue if note in self.fences]
+            pairs += max(len(served) - 1, 0)
+            wrong += sum(first > second and note not in self.late and not self.may_have_lapsed(name, when, second)
+                         for (note, first), (_, second) in zip(served, served[1:]))
         return pairs, wrong
 
     def saw_enough(self):
@@ -229,11 +248,13 @@ def run(seconds, witness, order):
 
 def main():
     order, witness = Order(), Witness()
+    if os.environ.get("SERVER") == "old-redis":
+        threading.Thread(target=order.watch_polls, daemon=True).start()
     left = run(int(sys.argv[3]), witness, order)
     pairs, wrong = order.compare()
     print(f"{len(order.fences)} locks acquired by {Program.count} sessions; ended, killed, terminated: "
           f"{list(left.values())}; {witness.overtaken} leases ended unseen; "
-          f"{wrong} of {pairs} neighbours changed places")
+          f"{wrong} of {pairs} neighbours changed places; {len(order.late)} waiters may have polled late")
     # A waiter whose connection was cut may be passed over.
     check(wrong <= 1 + pairs / 50, "the order was not kept")
 
