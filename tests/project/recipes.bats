@@ -419,6 +419,12 @@ SH
     logged 'make '{install,test}' under pixel8'
     gives 1 locked pixel8
     await_keepers
+    # Another job may have used the device between two steps.
+    rm log
+    observe sh -c "$(recipe 'A device for a job' | sed '/make install/a vlock break --yes "$device"')"
+    [ "$status" -eq 79 ]
+    logged 'make install under pixel8'
+    await_keepers
 }
 
 # keeps_the_lock SCRIPT: it releases the lock after a success. After a failure, the next deploy waits, as $SECOND.
