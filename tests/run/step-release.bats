@@ -234,3 +234,19 @@ SH
         [ ! -e asked ]
     done
 }
+
+# has_socket PID
+has_socket() { [ -n "$(find "/proc/$1/fd" -lname 'socket:*')" ]; }
+
+@test "a signal, as from the run around it, ends a release only when that is over" {
+    [ "$(store_of_this_file)" = valkey ] || skip 'this needs one server to hold the release up'
+    gives 0 acquire -t 1h --token-file token "$K"
+    freeze "$SERVER_PID"
+    background "$VLOCK_BIN" release --connect-timeout 10m --reply-timeout 10m --token-file token "$K" </dev/null
+    RELEASE=$!
+    until_true 30 has_socket $RELEASE && kill -TERM $RELEASE && until_true 30 has_taken_signal $RELEASE
+    kill -CONT "$SERVER_PID"
+    ends 143 $RELEASE
+    is_free "$K"
+    [ ! -e token ]
+}

@@ -1,6 +1,7 @@
 /* cmd_release.c - vlock release: releases a lock. */
 #include "cli/command.h"
 #include "cli/context.h"
+#include "cli/interrupt.h"
 #include "keep/steps.h"
 #include "lock/holder.h"
 
@@ -106,10 +107,38 @@ static enum outcome find_token(struct context *ctx, bool if_held, struct error *
     return error_set(why, LOST, EXIT_NO_TOKEN, "no token of its own");
 }
 
+/* A signal ends a release only when that is over. The run around it sends one as soon as it sees
+ * the lock free: before the token file is removed, and on a quorum perhaps before a majority has
+ * it. */
+static bool defer_signal(void *interrupt, const struct signalfd_siginfo *info) {
+    interrupt_on_signal(interrupt, info);
+    return false;
+}
+
+/* Returns the exit status. */
+static int release_and_end(struct context *ctx, bool if_held) {
+    struct error why = {0}, removal = {0};
+    enum outcome outcome = release(ctx, if_held, &why);
+
+    /* The token is of no use any more. But it still is if the store could not be asked, or if it
+     * may have been changed on its way into the file. A bare token may be another store's, and the
+     * file need not be a token file at all. */
+    if ((outcome == DONE || (outcome == LOST && !ctx->file.bare && !context_doubts_token(ctx))) &&
+        tokenfile_remove(&ctx->hold, &removal) != DONE)
+        return end_with_file(ctx, outcome, if_held, &why, &removal);
+    if (outcome == LOST && why.status == EXIT_NOT_OWNED && if_held) {
+        context_note_token(ctx);
+        outcome = DONE;
+    }
+    return context_end(ctx, outcome, &why);
+}
+
 int cmd_release(const struct options *options, const struct child_found *found) {
     bool if_held = options->value[OPT_IF_HELD] != NULL;
-    struct error why = {0}, removal = {0};
+    struct interrupt interrupt = {0};
+    struct error why = {0};
     struct context ctx = {0};
+    int status;
     enum outcome outcome = context_open(&ctx, options, found, false, &why);
 
     if (outcome == DONE)
@@ -125,17 +154,13 @@ int cmd_release(const struct options *options, const struct child_found *found) 
         message_event(&ctx.messages, "the lock is released as soon as this step has ended");
         return context_end(&ctx, DONE, &why);
     }
-    if (outcome == DONE)
-        outcome = release(&ctx, if_held, &why);
-    /* The token is of no use any more. But it still is if the store could not be asked, or if it
-     * may have been changed on its way into the file. A bare token may be another store's, and the
-     * file need not be a token file at all. */
-    if ((outcome == DONE || (outcome == LOST && !ctx.file.bare && !context_doubts_token(&ctx))) &&
-        tokenfile_remove(&ctx.hold, &removal) != DONE)
-        return end_with_file(&ctx, outcome, if_held, &why, &removal);
-    if (outcome == LOST && why.status == EXIT_NOT_OWNED && if_held) {
-        context_note_token(&ctx);
-        outcome = DONE;
-    }
-    return context_end(&ctx, outcome, &why);
+    if (outcome != DONE)
+        return context_end(&ctx, outcome, &why);
+    loop_take_signals(&ctx.loop, defer_signal, &interrupt,
+                      &why); /* it releases also if this fails */
+    status = release_and_end(&ctx, if_held);
+    loop_sleep(&ctx.loop, 0);
+    return interrupt.signo
+               ? interrupt_die(interrupt_status(&interrupt, &ctx.loop), found, &ctx.loop)
+               : status;
 }
