@@ -24,9 +24,11 @@ faulty() {
     crowd "$VLOCK_BIN" "$(rounds 30 400)"
 }
 
+# Each has a prefix of its own. Under a common one, a pause that no resume reaches could be found first.
 @test "the judge finds runs that ignore the others" {
-    faulty '[ "$word" != --any ] || export VLOCK_PREFIX=other:'
+    faulty '[ "$word" != --any ] || export VLOCK_PREFIX=other$$:'
     run crowd ./faulty 10000
+    echo "$output"
     [[ $status == 1 && $output == *'overlap in'* ]]
 }
 
