@@ -129,7 +129,7 @@ enum outcome acquisition_conclude(struct acquisition *acq, struct context *ctx,
     } else if (outcome == HELD || late) {
         describe_holder(acq, find_first(acq, ctx, &first) ? &first : NULL, why);
         if (lock_may_stay(lock) && (lock->life.joins || outcome != HELD))
-            explain_open(acq, why);
+            acq->open = true; /* see explain_held() */
         return HELD;
     }
     return outcome == UNSURE ? FAILED : outcome;
@@ -257,7 +257,7 @@ static enum outcome advise(const struct acquisition *acq, const struct context *
     struct error before = *why;
     char advice[NESTED_BYTES];
 
-    if (acq->deadlock || acq->open || acq->holder.declined.why) /* `why` has the advice already */
+    if (acq->deadlock || acq->holder.declined.why) /* `why` has the advice already */
         return HELD;
     if (holder_is_blocked(&acq->holder, acq->lock->limit) && !acq->holder.grace.is_of_start)
         return error_set(why, HELD, EXIT_BUSY, "%s: if that holder has ended, see 'vlock break'",
@@ -267,6 +267,21 @@ static enum outcome advise(const struct acquisition *acq, const struct context *
     if (acq->wait_ms && advise_nested(acq, ctx, advice))
         error_set(why, HELD, EXIT_BUSY, "%s; %s", before.text, advice);
     return HELD;
+}
+
+/* Completes `why` for a lock that is held. A wait ends on time, so the answer to its withdrawal is
+ * always missing if the server is far away. That must not cost the user the advice. */
+static enum outcome explain_held(struct acquisition *acq, const struct context *ctx,
+                                 struct error *why) {
+    enum outcome outcome = advise(acq, ctx, why);
+    const struct error before = *why;
+
+    if (!acq->open)
+        return outcome;
+    error_set(why, HELD, before.status, "%s; the last request for the lock has no answer yet",
+              before.text);
+    explain_open(acq, why);
+    return outcome;
 }
 
 /* A client of one member alone excludes nobody, but may well believe that it does. */
@@ -312,7 +327,7 @@ static enum outcome wait_for_it(struct acquisition *acq, struct context *ctx, st
     acq->taken_ms = clock_now_ms();
     duration_span(span, acq->taken_ms - began_ms);
     if (outcome == HELD)
-        return advise(acq, ctx, why);
+        return explain_held(acq, ctx, why);
     if (outcome != DONE)
         return outcome;
     lock = acq->lock;

@@ -89,7 +89,7 @@ hold() { take -t 1h --note why --keep-alive=$$ "$K"; }
         [[ $command != run* ]] || words=(true)
         # shellcheck disable=SC2086 # words
         gives_in_time 75 $command "$K" "${words[@]}"
-        [[ $stderr == *"$K: waiting"*$'\n'*'left: gave up after 4.5s: wait longer with -w' ]]
+        [[ $stderr == *"$K: waiting"*$'\n'*'left: gave up after 4.5s: wait longer with -w'* ]]
     done
 }
 

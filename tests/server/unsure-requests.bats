@@ -128,6 +128,14 @@ hello='ON HELLO %7\r\n$6\r\nserver\r\n$6\r\nvalkey\r\n$7\r\nversion\r\n$5\r\n8.0
     has err 'lease expired'
 }
 
+@test "a wait whose withdrawal is answered late still says that it has given up, and what to do" {
+    proxied
+    take -t 1h "$K"
+    rule delay 60
+    waits_out 75 acquire -t 60s "$K"
+    says 'held by ' 'gave up after' 'wait longer with -w; ' 'if it was acquired after all, it expires in 60s'
+}
+
 @test "an acquire that a proxy answers with an error of its own is withdrawn" {
     start_scripted "$hello" 'ON * +OK\r\n' 'ON EVALSHA -ERR upstream timeout\r\n' SERVE
     gives 76 -u "redis://127.0.0.1:$SCRIPTED_PORT" acquire -n -t 60s "$K"
