@@ -21,6 +21,7 @@ witness() {
         printf '#!/bin/bash\ncd %q || exit\n' "$PWD" >"$program"
         cat >>"$program" <<'SH'
 trap ': >asked' TERM
+trap 'trap - INT; kill -INT $$' INT # bash ignores a SIGINT that comes just as its child ends
 exec 9>>inside
 flock -n 9 || echo overlap >>log
 echo "${0##*/}${1:+ $*}${VLOCK_NAME:+ under $VLOCK_NAME}" >>log
