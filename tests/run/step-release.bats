@@ -250,3 +250,17 @@ has_socket() { [ -n "$(find "/proc/$1/fd" -lname 'socket:*')" ]; }
     is_free "$K"
     [ ! -e token ]
 }
+
+# takes_signals PID: it has a signalfd.
+takes_signals() { [ -n "$(find "/proc/$1/fd" -lname '*signalfd*')" ]; }
+
+@test "a signal ends the retries of a release whose servers are away" {
+    on_server || skip 'a directory is never away'
+    urls=(-u "unix://$PWD/a")
+    ! on_quorum || urls+=(-u "unix://$PWD/b" -u "unix://$PWD/c")
+    background "$VLOCK_BIN" release "${urls[@]}" --connect-timeout 1h --token T "$K"
+    RELEASE=$!
+    until_true 30 takes_signals $RELEASE
+    kill -TERM $RELEASE
+    ends 143 $RELEASE
+}

@@ -18,6 +18,8 @@
 #include "store/quorum/ballot.h"
 #include "wire/server_error.h"
 
+enum { HURRY_MS = 2000 }; /* after a signal, a release waits so long for members that are away */
+
 struct quorum {
     struct store store;
     const struct address *address;
@@ -443,8 +445,12 @@ static void report_answer(struct quorum_lock *lock, struct store_event *out) {
 static bool step(struct quorum *q, struct quorum_lock *lock, struct store_event *out) {
     struct ballot *b = &lock->ballot;
     int64_t now_ms = clock_now_ms();
-    enum ballot_news news = ballot_step(b, now_ms);
+    enum ballot_news news;
 
+    /* The signal may have come after begin(). */
+    if (q->store.hurries && b->request.kind == ASK_RELEASE && !b->request.patient)
+        b->occasion.persists_ms = clock_earlier(b->occasion.persists_ms, now_ms + HURRY_MS);
+    news = ballot_step(b, now_ms);
     if (lock->freed && !is_busy(lock)) {
         destroy(q, lock);
         return false;
