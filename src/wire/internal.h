@@ -57,6 +57,7 @@ struct wire {
     bool knows_hello;   /* it has accepted HELLO before */
     unsigned mutes;     /* how many connections in a row it closed after HELLO, without agreeing */
     bool mute_at_hello; /* for that reason, leave HELLO out of the next greeting */
+    unsigned doubts;    /* how often wire_take_doubt() was true since it last accepted HELLO */
     bool greets_anew;   /* see wire_take_new_hello() */
 };
 

@@ -114,6 +114,15 @@ bool wire_take_new_hello(struct wire *wire) {
     return anew;
 }
 
+bool wire_take_doubt(struct wire *wire) {
+    enum { DOUBTS = 1, DOUBTS_IF_KNOWN = 10 };
+    bool doubts = wire_is_open(wire) && wire->agreed && !wire_answers_unknown_commands(wire) &&
+                  wire->doubts < (wire->knows_hello ? DOUBTS_IF_KNOWN : DOUBTS);
+
+    wire->doubts += doubts;
+    return doubts;
+}
+
 /* ---- what is sent ---- */
 
 static bool queue(struct wire *wire, const struct pending_reply *sent, unsigned argc,
@@ -242,7 +251,7 @@ static void greeted(struct wire *wire, const char *command, const redisReply *re
     case HELLO_FINE:
         if (strcmp(command, "HELLO") == 0) {
             wire->resp3 = wire->knows_hello = true;
-            wire->mutes = 0;
+            wire->mutes = wire->doubts = 0;
             wire->role = hello_role(reply);
             wire->mode = hello_mode(reply);
         }

@@ -149,6 +149,11 @@ const struct error *wire_refused(const struct wire *wire);
  * log in. The next connection uses AUTH, so the caller must send its commands again at once. */
 bool wire_take_new_hello(struct wire *wire);
 
+/* Returns true if this connection works without HELLO, but the server may well know it: a tunnel
+ * closes connections, too, while its server is away. A caller that wants pushes then leaves the
+ * connection, and the next one begins with HELLO. It returns true only a few times in a row. */
+bool wire_take_doubt(struct wire *wire);
+
 /* Notes that the server of this connection is of no use: the next connection tries the other
  * addresses of its name first. The wire does that itself if a connection ends without an answer. */
 void wire_shun(struct wire *wire);

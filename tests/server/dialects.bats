@@ -268,26 +268,74 @@ confined() {
 waiter_polls() { cli hvals "{$K}:vlock:waiters" | grep -q '^p '; }
 tracks_both() { cli info stats | grep -q "^tracking_total_keys:2"; }
 
+# start_tunnel [COUNT]: see tools/tunnel.py. Its pid is in $TUNNEL.
+start_tunnel() {
+    find_python
+    setpriv --pdeathsig KILL "$PYTHON" "$TESTS/tools/tunnel.py" "$PORT" "$@" >port 3>&- &
+    TUNNEL=$!
+    until_true 30 test -s port
+    TUNNEL_URL=valkey://127.0.0.1:$(<port)
+}
+
+# watches N: the vlock in the background has asked N times to be told of a change.
+watches() { (($(grep -c '> CLIENT CACHING' err) >= $1)); }
+
 # A tunnel accepts connections while its server is away, and closes them. vlock then tries a
 # connection without HELLO, on which nothing can be run after a subscription.
 @test "a waiter goes on over a connection without HELLO, beside a holder whose renewal is answered first" {
-    local tunnel
-    find_python
-    setpriv --pdeathsig KILL "$PYTHON" "$TESTS/tools/tunnel.py" "$PORT" >port 3>&- &
-    tunnel=$!
-    until_true 30 test -s port
+    start_tunnel
     gives 0 -q acquire -t 10m --token T "$K"
     VLOCK_TOKEN=T gives 0 run --reenter "$K" -- true # the server now knows the script of a renewal
-    session -u "valkey://127.0.0.1:$(<port)" -t 10m
+    session -u "$TUNNEL_URL" -t 10m
     asks 0 acquired acquire "$K-held"
     tell w acquire "$K"
     until_true 30 waits_in_line "$K" 1
     until_true 30 tracks_both
-    kill -USR1 "$tunnel"
+    kill -USR1 "$TUNNEL"
     until_true 30 waiter_polls
     gives 0 release --token T "$K"
     hear w
     [ "$status $word" = '0 acquired' ]
     hangs_up 0
-    kill "$tunnel"
+    kill "$TUNNEL"
+}
+
+@test "a holder whose server was away behind a tunnel learns at once of a break, as before" {
+    start_tunnel 4
+    background "$VLOCK_BIN" -vv run -u "$TUNNEL_URL" -t 1h "$K" -- sleep 1000
+    holder=$!
+    until_true 30 watches 1
+    kill -USR1 "$TUNNEL"
+    until_true 30 watches 2
+    has err 'no RESP3'
+    gives 0 break --yes "$K"
+    ends 79 $holder
+    kill "$TUNNEL"
+}
+
+@test "... also if the server was away when vlock began, and a waiter then stops polling" {
+    start_tunnel 1
+    kill -USR1 "$TUNNEL"
+    take -t 1h "$K"
+    background "$VLOCK_BIN" -vv run -u "$TUNNEL_URL" -t 1h "$K" -- sh -c ': >there; exec sleep 1000'
+    holder=$!
+    until_true 30 watches 1
+    has err 'no RESP3'
+    until_true 30 not waiter_polls
+    gives 0 release --token "$TOKEN" "$K"
+    until_true 30 test -e there
+    gives 0 break --yes "$K"
+    ends 79 $holder
+    kill "$TUNNEL"
+}
+
+@test "a proxy that closes at each HELLO is not tried with it again and again" {
+    curt_proxy close
+    take -t 1h "$K"
+    background "$VLOCK_BIN" -vv run "$K" -- true
+    waiter=$!
+    until_true 60 eval '(($(grep -c "< acquire: " err) >= 5))'
+    [ "$(grep -c 'may know HELLO' err)" = 1 ]
+    gives 0 release --token "$TOKEN" "$K"
+    ends 0 $waiter
 }

@@ -1,15 +1,18 @@
 #!/usr/bin/env python3
-"""tunnel.py PORT: passes connections on to that port, and prints its own port.
+"""tunnel.py PORT [COUNT]: passes connections on to that port, and prints its own port.
 
 After SIGUSR1 it ends its connections, and closes each new one that begins with HELLO. A client sees the
 same of a tunnel whose server is away, and comes back just when the client tries a greeting without HELLO.
+With COUNT it closes only so many.
 """
 import asyncio
 import contextlib
+import itertools
 import signal
 import sys
 
 clients, away = [], asyncio.Event()
+cuts = itertools.repeat(True, *map(int, sys.argv[2:]))
 
 
 async def copy(source, target):
@@ -21,7 +24,7 @@ async def copy(source, target):
 async def serve(from_client, to_client):
     clients.append(to_client)
     first = await from_client.read(1 << 16)
-    if away.is_set() and b"HELLO" in first:
+    if away.is_set() and b"HELLO" in first and next(cuts, False):
         to_client.close()
         return
     await asyncio.sleep(0.5 * away.is_set())  # more requests are sent before the first is answered

@@ -49,6 +49,18 @@
 #include "store/valkey/internal.h"
 #include "wire/server_error.h"
 
+/* Without HELLO the server pushes nothing, for as long as the connection lasts. All that listen
+ * ask again when it has ended. */
+static void try_hello_again(struct node *node) {
+    struct error why;
+
+    if (node->on.sent != node->on.answered || !wire_take_doubt(node->wire))
+        return;
+    connect_log(node->store->connect, "the server may know HELLO after all: reconnecting");
+    error_set(&why, FAILED, EXIT_UNREACHABLE, "reconnecting to %s", node->address->shown);
+    valkey_leave(node, &why);
+}
+
 static void listen_for(struct store_lock *base, const struct request *request) {
     struct valkey_lock *lock = (struct valkey_lock *)base;
 
@@ -63,6 +75,7 @@ static void listen_for(struct store_lock *base, const struct request *request) {
         lock->listens = TO_ITS_TURN;
         valkey_wait_listen(lock);
     }
+    try_hello_again(lock->node);
 }
 
 /* ---- the end of a connection ---- */
