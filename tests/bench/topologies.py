@@ -100,14 +100,13 @@ def last_logged_ms(node, words):
 
 def after_a_promotion(topology):
     """A client asks for a free lock while its primary is dead. Its fence is the time of the grant.
+    It has no restart-grace, which would apply only because these servers are new.
 
     Returns the ms since the promotion, and with Sentinels those since the first of them announced it."""
-    rig.until(lambda: all(int(node.info("server")["uptime_in_seconds"]) > 4 for node in topology.servers),
-              "the server of the last round is past its restart-grace")
     old = topology.primary("job")
     topology.kill(old)
-    client = subprocess.Popen([VLOCK, "-q", "-u", topology.url(), "run", "-w", "3m", "job", "--",
-                               "printenv", "VLOCK_FENCE"], stdout=subprocess.PIPE)
+    client = subprocess.Popen([VLOCK, "-q", "-u", topology.url(), "run", "--restart-grace=0", "-w", "3m", "job",
+                               "--", "printenv", "VLOCK_FENCE"], stdout=subprocess.PIPE)
     new = topology.replace(old)
     granted_ms = int(client.communicate()[0]) / 1000
     since = [last_logged_ms(new, r"\w+ MODE enabled|Failover election won")]
