@@ -24,7 +24,7 @@ import time
 from session import LONG, PATIENT, Session, check
 
 VLOCK, URL = sys.argv[1:3]
-NAMES, SESSIONS, HANDLES = 100, 50, 100
+NAMES, FEW_NAMES, SESSIONS, HANDLES = 100, 10, 50, 100
 SHORT_TTL, LONG_TTL, CLAIM, POLLED = 6, 36000, 2, 1  # seconds
 
 
@@ -86,8 +86,8 @@ class Order:
                                     for table in tables for line in table if line.startswith("p ")}
             self.late |= {note for note, when in (asked | before).items() if now + us / 1e6 - when >= POLLED}
 
-    def look(self):
-        name = f"crowd{random.randrange(NAMES)}"
+    def look(self, names):
+        name = f"crowd{random.randrange(names)}"
         when = time.time() * 1e6
         shown = subprocess.run([VLOCK, "-u", URL, *PATIENT, "status", "--json", name], stdout=subprocess.PIPE,
                                check=True)
@@ -167,11 +167,15 @@ class Program:
         if what == "cancel":
             check(word == "cancelled" or name not in self.asked, f"cancel {name}: {word}")
 
-    def ask(self):
+    def ask(self, is_calm):
         self.settle()
         self.next += 1
         id, handle = str(self.next), f"h{random.randrange(HANDLES)}"
         waits = [other for other, asked in self.asked.items() if asked[0] == "acquire"]
+        if is_calm and self.held:
+            handle = next(iter(self.held))
+        elif is_calm and self.asked:
+            return
         if handle in self.held:
             self.stop(handle)
             self.asked[id] = ("release", handle, None)
@@ -182,7 +186,8 @@ class Program:
             self.asked[id] = ("cancel", self.asked[other][1], other)
             self.session.send(f"{id} cancel {other}\n")
         elif not any(asked[1] == handle for asked in self.asked.values()):
-            name, wait = f"crowd{random.randrange(NAMES)}", random.choice(["0", "1s", "30s"])
+            name = f"crowd{random.randrange(FEW_NAMES if is_calm else NAMES)}"
+            wait = random.choice(["0", "1s", "30s"])
             self.asked[id] = ("acquire", handle, name)
             self.session.send(f"{id} acquire -w {wait} --note {self.number}.{id} --as {handle} {name}\n")
 
@@ -223,13 +228,16 @@ def run(seconds, witness, order):
     programs, left = [], dict.fromkeys([None, signal.SIGKILL, signal.SIGTERM], 0)
     until = time.monotonic() + seconds
     while time.monotonic() < until or not order.saw_enough():
+        # A thousand waiters that poll can swamp a slow server, so that hardly any is served. If too little was seen
+        # in time, each program goes on with one lock at a time.
+        is_calm = time.monotonic() >= until
         while len(programs) < SESSIONS:
             programs.append(Program(witness, order))
         select.select([program.session.process.stdout for program in programs], [], [], 0.01)
         for program in programs:
             program.hear()
         for program in random.sample(programs, 10):
-            program.ask()
+            program.ask(is_calm)
         if random.random() < 0.02:
             how = random.choice(list(left))
             program = random.choice(programs)
@@ -238,7 +246,7 @@ def run(seconds, witness, order):
                 programs.remove(program)
                 program.leave(how)
         if random.random() < 0.02:
-            order.look()
+            order.look(FEW_NAMES if is_calm else NAMES)
         if random.random() < 0.002 and "SOCK" in os.environ:
             trouble_server()
     for program in programs:
