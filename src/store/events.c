@@ -51,6 +51,12 @@ void events_add(struct events *events, const char *line) {
         events->damaged++;
 }
 
+void events_add_unnoted(struct events *events, const char *line) {
+    if (events->unnoted_count < EVENTS_KEPT && line &&
+        read_event(line, &events->unnoted[events->unnoted_count]))
+        events->unnoted_count++;
+}
+
 enum event_kind event_deed(const struct request *request, const char **token) {
     enum request_kind kind = request->kind;
 

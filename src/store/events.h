@@ -52,10 +52,14 @@ struct events {
     unsigned damaged; /* lines that could not be read */
     unsigned count;
     struct event all[EVENTS_KEPT + 1]; /* the newest first */
+    /* The same for holders that have died since. A later request will write their events. */
+    unsigned unnoted_count;
+    struct event unnoted[EVENTS_KEPT];
 };
 
 /* Adds the event in `line`, which any client can have written, after the others. */
 void events_add(struct events *events, const char *line);
+void events_add_unnoted(struct events *events, const char *line);
 
 /* Returns what an operator, a failure or --preempt does with this request if that succeeds, and
  * sets *token to the one that names them. EVENT_KINDS: nothing. */

@@ -82,6 +82,48 @@ events_are() {
     done
 }
 
+# share NOTE...: each gets a share, whose token is in the file of that name.
+share() { for note; do gives 0 acquire --shared --note "$note" -t 1h --token-file "$note" "$K"; done; }
+
+# lapse NOTE...: their leases end, usually with no request between the first end and the last.
+lapse() {
+    for note; do gives 0 extend --replace --token-file "$note" "$K" 2s; done
+    until_true 30 gives 1 locked "$K"
+    [ "$STORE" != valkey ] || until_true 30 has_no_key
+}
+has_no_key() { [ "$(cli exists "$K")" = 0 ]; }
+
+# bats test_tags=asan
+@test "each holder of a group that dies as a whole is one event" {
+    local long
+    long=$(printf 'c%.0s' {1..60})
+    share a b "$long" d
+    gives 0 release --token-file b "$K"
+    lapse a "$long" d
+    events_are died:{d,"$long",a} acquire:b
+    tells 'all(.events[]; .fence)'
+    gives 0 run --note next "$K" -- true
+    events_are run:next died:{d,"$long",a} acquire:b
+}
+
+# bats test_tags=slow
+@test "of more than 20 dead sharers, the last 20 are shown" {
+    share {1..23}
+    lapse {1..23}
+    tells '[.events[] | select(.event == "died").note | tonumber] | unique | length == 20'
+    gives 0 run "$K" -- true
+    tells '[.events[].event] == ["run"] + [range(19) | "died"]'
+}
+
+# bats test_tags=slow
+@test "a share that 1.2.0 has released is no death" {
+    use_release "$PAUSING"
+    share a b
+    old gives 0 release --token-file a "$K"
+    lapse b
+    tells '[.events[].note] == ["b"]'
+}
+
 @test "the last failure outlasts 20 successes, and status points to it" {
     gives 1 run --note first "$K" -- false
     gives 0 status "$K"

@@ -137,6 +137,11 @@ static void print_history(void) {
 }
 
 static void print_events(void) {
+    printf(",\"unnoted\":[");
+    for (unsigned i = 0; i < events.unnoted_count; i++)
+        printf("%s[%" PRIu64 ",\"%s\"]", i ? "," : "", events.unnoted[i].of.fence,
+               events.unnoted[i].of.who);
+    putchar(']');
     printf(",\"unseen\":%" PRIu64 ",\"dropped\":%" PRIu64 ",\"damaged\":%u,\"events\":[",
            events.unseen, events.dropped, events.damaged);
     for (unsigned i = 0; i < events.count; i++) {

@@ -183,6 +183,7 @@ class Events:
     def compare(self, peek):
         noted = [death for got in peek["events"][::-1] for death in self.deaths if death[:3] == got[:3]]
         self.deaths = [death for death in self.deaths if death not in noted]
+        expect("deaths without an event", sorted(peek["unnoted"]), sorted(death[1:3] for death in self.deaths))
         if self.new:
             expect("deaths that a later event has passed over", self.deaths, [])
         for event in noted + self.new:
@@ -473,8 +474,6 @@ class Episode:
             self.seen["died"] += 1
             self.seen["died during a pause"] += bool(client.under)
             self.history.events.died(client)
-        elif self.store.server and self.rule.holders == [client] and client.held_limit > 1 and not client.confirmed:
-            self.history.events.unseen += 1  # only the group's table, which has expired, knew that it was a claim
         self.end(client)
         self.somebody_asks()
 

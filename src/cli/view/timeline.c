@@ -31,26 +31,38 @@ static bool has_come_back(const struct timeline *newer, const struct event *even
     return false;
 }
 
+/* Begins the timeline with the deaths that have no event. */
+static void add_deaths(struct timeline *out, const struct events *events,
+                       const struct history *history) {
+    out->count = events->unnoted_count;
+    memcpy(out->all, events->unnoted, out->count * sizeof *out->all);
+    if (!out->count && history->died && !has_death(events, history)) {
+        out->all[0] = (struct event){.kind = EVENT_DIED,
+                                     .of = {.status = -1, .started_ms = history->died_since_ms}};
+        stpcpy(out->all[out->count++].of.who, history->dead);
+    }
+    if (out->count) {
+        out->all[out->count - 1].unseen = out->unseen;
+        out->unseen = out->dropped = 0;
+    }
+}
+
 void timeline_make(struct timeline *out, const struct events *events, const struct history *history,
                    const struct answer *now) {
+    unsigned room;
+
     out->unseen = events->unseen;
     out->dropped = events->dropped;
     out->is_quorum = now->members.count != 0;
-    out->count = 0;
-    if (history->died && !has_death(events, history)) {
-        out->all[0] = (struct event){.kind = EVENT_DIED,
-                                     .unseen = events->unseen,
-                                     .of = {.status = -1, .started_ms = history->died_since_ms}};
-        stpcpy(out->all[out->count++].of.who, history->dead);
-        out->unseen = 0;
-    }
+    add_deaths(out, events, history);
+    room = out->count ? EVENTS_KEPT : EVENTS_KEPT + 1; /* a death is the last failure */
     if (history->has_run && !events->count) {
-        uint64_t *unseen = out->count ? &out->all->unseen : &out->unseen;
+        uint64_t *unseen = out->count ? &out->all[out->count - 1].unseen : &out->unseen;
 
         *unseen -= *unseen > 0;
         out->all[out->count++] = (struct event){.kind = EVENT_RUN, .of = history->last};
     }
-    for (unsigned i = 0; i < events->count; i++)
+    for (unsigned i = 0; i < events->count && out->count < room; i++)
         if (!has_come_back(out, &events->all[i]))
             out->all[out->count++] = events->all[i];
 }

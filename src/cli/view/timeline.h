@@ -10,11 +10,11 @@ struct timeline {
     uint64_t unseen, dropped; /* as in struct events */
     bool is_quorum;
     unsigned count;
-    struct event all[EVENTS_KEPT + 2];
+    struct event all[EVENTS_KEPT + 1];
 };
 
-/* Adds to `events` what only the lock's record tells: a death that no request has noted yet, and
- * the last run if there is no event at all, as on a quorum. */
+/* Adds to `events` what only the lock's record tells: the deaths that no request has noted yet,
+ * and the last run if there is no event at all, as on a quorum. */
 void timeline_make(struct timeline *out, const struct events *events, const struct history *history,
                    const struct answer *now);
 

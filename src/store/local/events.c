@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/text.h"
 #include "store/local/internal.h"
 
@@ -116,6 +117,23 @@ void local_events_sign(const struct local_step *step) {
         close(file.fd);
 }
 
+/* The events of a peek are the deaths that it has found in a group, or during a pause. */
+static void tell_unnoted(const struct local_step *step, struct events *out) {
+    const struct record *record = &step->record;
+    char line[sizeof "died 0 " + EVENT_LINE_BYTES];
+
+    if (!step->held && local_grant_was_deserted(record)) {
+        snprintf(line, sizeof line, "died 0 - %" PRIu64 " %" PRId64 " - - %s", record->fence,
+                 clock_wall_ms(), event_who(record->token));
+        events_add_unnoted(out, line);
+    }
+    for (unsigned i = step->event_count; i > 0; i--) {
+        stpcpy(stpcpy(line, "died 0 "), step->events[i - 1].line);
+        line[strcspn(line, "\n")] = '\0';
+        events_add_unnoted(out, line);
+    }
+}
+
 void local_events_tell(const struct local_step *step, struct events *out) {
     struct eventfile file;
     uint64_t unseen = open_file(step, O_RDONLY, &file);
@@ -126,6 +144,7 @@ void local_events_tell(const struct local_step *step, struct events *out) {
         text_copy(line, sizeof line, file.lines[i], strcspn(file.lines[i], "\n"));
         events_add(out, line);
     }
+    tell_unnoted(step, out);
     if (file.fd >= 0)
         close(file.fd);
 }

@@ -242,19 +242,23 @@ static void read_of_history(const redisReply *name, const char *text, struct his
     }
 }
 
-/* Reads 'UNSEEN DROPPED', and then the events. */
+/* Reads 'UNSEEN DROPPED UNNOTED', and then the events. */
 static bool read_events(const redisReply *list, struct events *out) {
-    long long number[2];
+    long long number[3] = {0};
 
     if (!out || list->type != REDIS_REPLY_ARRAY || !list->elements)
         return false;
     *out = (struct events){.count = 0};
-    if (read_numbers(text_of(list->element[0]), 2, number) && number[0] >= 0 && number[1] >= 0) {
+    if (read_numbers(text_of(list->element[0]), 3, number) && number[0] >= 0 && number[1] >= 0) {
         out->unseen = (uint64_t)number[0];
         out->dropped = (uint64_t)number[1];
     }
-    for (size_t i = 1; i < list->elements; i++)
-        events_add(out, text_of(list->element[i]));
+    for (size_t i = 1; i < list->elements; i++) {
+        if ((long long)i <= number[2])
+            events_add_unnoted(out, text_of(list->element[i]));
+        else
+            events_add(out, text_of(list->element[i]));
+    }
     return true;
 }
 

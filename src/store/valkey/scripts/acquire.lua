@@ -183,9 +183,7 @@ end
 
 local function note_death()
   if lock.has_lapsed then pauses_of(lock).settle() end
-  if lock.held or not lock.grant then return end
-  local deaths = deaths_of(lock)
-  deaths.note(deaths.of_last())
+  if lock.grant and not lock.held then deaths_of(lock).note() end
 end
 
 local function wait_for_lost_queue()

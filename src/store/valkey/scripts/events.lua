@@ -5,8 +5,9 @@
 --       A to T   a text for each event, in a ring; U has a last failure that the ring has dropped
 -- Terms: user=USER        write events
 --        deed='KIND WHO'  the event of the request itself
+local RING = 20
+
 local function events_of(lock)
-  local RING = 20
   local keys, texts, user, events = lock.keys, texts_of(lock.keys), lock.terms.user, {}
   local count, failure, seen =
     string.match(try('HGET', keys.fences, 'events') or '', '^(%d+) (%d+) (%d+)$')
@@ -73,11 +74,15 @@ local function events_of(lock)
     end
   end
 
-  -- Tells 'UNSEEN DROPPED' and then the events, the newest first.
-  function events.tell(open)
-    local is_apart = failure > 0 and failure <= count - RING
-    local list = {digits(math.max(grants - open - seen, 0)) .. ' ' ..
-                  digits(is_apart and count - RING - failure or 0)}
+  -- Tells 'UNSEEN DROPPED UNNOTED' and then the events, the newest first. The first UNNOTED are
+  -- made from `dead`, which is that of deaths.unnoted().
+  function events.tell(open, dead)
+    local is_apart, unnoted = failure > 0 and failure <= count - RING, math.min(#dead, RING)
+    local list = {string.format('%.0f %.0f %d', math.max(grants - open - seen, 0),
+                                is_apart and count - RING - failure or 0, unnoted)}
+    for at = #dead, #dead - unnoted + 1, -1 do
+      list[#list + 1] = 'died 0 - ' .. string.gsub(dead[at], ' ', ' ' .. digits((now())) .. ' - - ')
+    end
     for number = count, math.max(count - RING + 1, 1), -1 do
       list[#list + 1] = texts.read(field(number))
     end

@@ -17,7 +17,10 @@ local function grants_of(lock)
   -- Returns true if the last grant was a hand-off of the whole lock that its waiter has not taken
   -- up. If it ends like that, nobody has held the lock, and the next grant is counted in its place.
   function grants.is_unconfirmed()
-    return lock.claim and lock.grants and lock.settled ~= lock.grants and not lock.head
+    if not (lock.claim and lock.grants) or lock.settled == lock.grants or lock.head then return end
+    -- `claim` outlasts a group, but `who` shows that there was one: see deaths.lua.
+    local who = texts_of(keys).read('who')
+    return who ~= lock.grants .. ' NOBODY' and string.match(who, '^(%d+) %S+ %d+$') ~= lock.grants
   end
 
   -- Records that the acquire `of` has the lock for the token `to`, under what next_fence() has

@@ -60,16 +60,8 @@ local function group_of(lock)
   local function expire()
     remove_table()
     lock.put(false)
-    deaths_of(lock).note_group() -- those that have died are noted
+    deaths_of(lock).note_group({}) -- those that have died are noted
     has_expired = true
-  end
-
-  local function note_deaths()
-    local deaths = deaths_of(lock)
-    for at, it in ipairs(head.lapsed) do
-      deaths.note(deaths.of_share(it), #head.lapsed - at)
-      if it.state == 'c' then events_of(lock).note_unused() end
-    end
   end
 
   local function drop_lapsed()
@@ -396,19 +388,9 @@ local function group_of(lock)
     return misfits or must_touch
   end
 
-  -- Returns a share that is held and has no result: the caller's, or one of the last to end.
-  local function find_open()
-    local MOST_TRIES, deaths = 8, deaths_of(lock)
-    if lock.share and deaths.of_share(lock.share) then return lock.share end
-    for at = 1, head.count > head.finished and math.min(head.count, MOST_TRIES) or 0 do
-      local it = shares.at(-at)
-      if it and deaths.of_share(it) then return it end
-    end
-  end
-
   local function update()
     local it = group.let_in()
-    if has_moved or has_turned then deaths_of(lock).note_group(find_open()) end
+    if has_moved or has_turned then deaths_of(lock).note_group(shares.between(-RING, -1)) end
     if has_granted then -- so no version recovers a share
       lock.last = digits(lock.last + 1)
       keys.write(call, 'HSET', 'fence', lock.last)
@@ -433,7 +415,7 @@ local function group_of(lock)
   end
 
   if head and head.lapsed[1] then
-    note_deaths()
+    deaths_of(lock).note()
     if head.count == 0 then expire() else drop_lapsed() end
   end
   return group

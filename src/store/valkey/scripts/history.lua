@@ -15,15 +15,6 @@ local function history_of(lock)
     if text and text ~= '' then lock.tell(fact, text) end
   end
 
-  local function last_death()
-    local deaths = deaths_of(lock)
-    local text = deaths.of_last()
-    for _, it in ipairs(lock.head and lock.head.lapsed or {}) do
-      text = deaths.of_share(it) or text
-    end
-    return text or lock.died and texts.read('died')
-  end
-
   -- Each grant that is neither settled nor still under way has ended without a result.
   function history.tell()
     local success, skips, skipped, rested, once, lasts, serial, outrun, plan = unpack(try(
@@ -39,10 +30,9 @@ local function history_of(lock)
     tell_text('behind', count == skips and behind)
     tell_text('outrun', outrun and texts.read('outrun'))
     tell_text('granted', serial)
-    tell_text('died', last_death())
-    if not lock.terms.events then return end
-    local dead = lock.head and #lock.head.lapsed or deaths_of(lock).of_last() and 1 or 0
-    events_of(lock).tell(count_open() + dead)
+    local dead, lapsed = deaths_of(lock).unnoted()
+    tell_text('died', dead[#dead] or lock.died and texts.read('died'))
+    if lock.terms.events then events_of(lock).tell(count_open() + lapsed, dead) end
   end
 
   function history.forget()

@@ -18,14 +18,17 @@ local function pieces(field, text, at, ...)
     pieces(field, string.sub(text, PIECE_BYTES + 1), at + 1, ...)
 end
 
+local function count_pieces(text) return math.floor(#text / PIECE_BYTES) + 1 end
+
 local function texts_of(keys)
   local texts = {}
 
-  function texts.read(field)
+  -- Reads the text that begins behind the first `kept` pieces.
+  function texts.read(field, kept)
     local text, at = '', 0
     while #text == at * PIECE_BYTES do
       at = at + 1
-      text = text .. (try('HGET', keys.fences, field .. at) or '')
+      text = text .. (try('HGET', keys.fences, field .. (kept or 0) + at) or '')
     end
     return text
   end
@@ -39,7 +42,7 @@ local function texts_of(keys)
   -- More fields and values may follow. Returns false if the server refuses.
   function texts.write(field, text, ...)
     if not keys.write(try, 'HSET', pieces(field, text, 1, ...)) then return false end
-    texts.erase(field, math.floor(#text / PIECE_BYTES) + 1)
+    texts.erase(field, count_pieces(text))
     return true
   end
 

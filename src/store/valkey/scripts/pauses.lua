@@ -39,7 +39,7 @@ local function pauses_of(lock)
     if lock.is_fenced(lock.held) and
       keys.write(try, 'HSET', 'holder', redis.sha1hex(pause), 'paused', lock.last or 0) then
       lock.holder = redis.sha1hex(pause)
-      deaths_of(lock).note_group(nil)
+      deaths_of(lock).note_group({})
       keys.write(try, 'PEXPIRE', digits(keys.kept + ms))
     end
     lock.under, lock.has_lapsed = nil, false
@@ -70,8 +70,7 @@ local function pauses_of(lock)
   -- Writes what read_during() has concluded, so that older versions see it, too.
   function pauses.settle()
     if not lock.has_lapsed then return end
-    local deaths = deaths_of(lock)
-    deaths.note(deaths.of_last())
+    deaths_of(lock).note()
     pauses.begin(lock.held, math.max(lock.left(), 1))
   end
 

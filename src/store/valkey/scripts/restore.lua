@@ -63,7 +63,7 @@ local function restore_pause(lock, is_noted)
              'grants', lock.grants, 'restored', sha, 'paused', lock.last)
   keys.write(try, 'HDEL', 'claim', 'handing', 'during', 'preempts')
   keys.write(try, 'PEXPIRE', digits(keys.kept + left))
-  deaths_of(lock).note_group(nil)
+  deaths_of(lock).note_group({})
   lock.put(pause, left)
   grace.note_back(fence)
 end

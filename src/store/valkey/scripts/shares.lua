@@ -79,6 +79,15 @@ local function shares_of(lock)
 
   function shares.at(rank) return read_share(shares.ranked(rank)) end
 
+  -- Returns the shares from one rank to another.
+  function shares.between(from, to)
+    local list, all = {}, call('ZRANGE', ends, from, to, 'WITHSCORES')
+    for at = 1, #all, 2 do
+      list[#list + 1] = read_share(all[at], tonumber(all[at + 1]) or math.huge)
+    end
+    return list
+  end
+
   -- Returns the share of a token, unless it has none or that has lapsed.
   function shares.find(of)
     local at = lock.head and try('ZRANK', ends, of)
@@ -107,10 +116,8 @@ local function shares_of(lock)
 
   function shares.tell_holders(room)
     local list, from = {}, #lock.head.lapsed
-    local all = room > 0 and call('ZRANGE', ends, from, from + room - 1, 'WITHSCORES') or {}
-    for at = 1, #all, 2 do
-      local it = read_share(all[at], tonumber(all[at + 1]) or math.huge)
-      if it then list[#list + 1] = described(it) end
+    for at, it in ipairs(room > 0 and shares.between(from, from + room - 1) or {}) do
+      list[at] = described(it)
     end
     lock.tell('holders', list)
   end
