@@ -115,6 +115,19 @@ has_no_key() { [ "$(cli exists "$K")" = 0 ]; }
     tells '[.events[].event] == ["run"] + [range(19) | "died"]'
 }
 
+# bats test_tags=slow,same,server
+@test "a sharer's death is kept however many finished shares outlast it" {
+    [ "$STORE" = valkey ] || skip "a directory keeps the table of a group"
+    gives 0 run --shared --hold-for 30m "$K" -- true
+    share a b
+    for _ in {1..21}; do gives 0 run --shared --hold-for 2h "$K" -- true; done
+    cli pexpire "$K" 1
+    until_true 30 has_no_key
+    tells '[.events[:3][] | .event] == ["died", "died", "run"]'
+    gives 0 run "$K" -- true
+    tells '[.events[] | select(.event == "died").note] == ["b", "a"] and ([.events[].unseen] | add == 0)'
+}
+
 # bats test_tags=slow
 @test "a share that 1.2.0 has released is no death" {
     use_release "$PAUSING"

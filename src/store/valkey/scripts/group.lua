@@ -388,9 +388,25 @@ local function group_of(lock)
     return misfits or must_touch
   end
 
+  -- Returns up to RING shares that have no result, in the order of their ends. Many finished shares
+  -- may outlast them (--hold-for), so those that are not among the last are sought from the front.
+  local function find_open()
+    local open, wanted = {}, math.min(head.count - head.finished, RING)
+    for _, it in ipairs(wanted > 0 and shares.between(-RING, -1) or {}) do
+      if it.state ~= 'r' then open[#open + 1] = it end
+    end
+    local late = #open
+    for at = 1, head.count - RING do
+      if #open >= wanted then break end
+      local it = shares.at(at - 1)
+      if it and it.state ~= 'r' then table.insert(open, #open - late + 1, it) end
+    end
+    return open
+  end
+
   local function update()
     local it = group.let_in()
-    if has_moved or has_turned then deaths_of(lock).note_group(shares.between(-RING, -1)) end
+    if has_moved or has_turned then deaths_of(lock).note_group(find_open()) end
     if has_granted then -- so no version recovers a share
       lock.last = digits(lock.last + 1)
       keys.write(call, 'HSET', 'fence', lock.last)
