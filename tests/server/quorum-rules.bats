@@ -9,9 +9,10 @@ load ../lib/helpers
 BATS_TEST_NAME_PREFIX="${VLOCK_TEST_STORE:-valkey}: "
 export BATS_TEST_NAME_PREFIX
 
-# The second test compiles and runs the simulation some fifty times.
+# The second test compiles and runs the simulation some fifty times. Beside the other suites it gets a
+# tenth of a processor, so only the limit of the whole run bounds it.
 # shellcheck disable=SC2034 # bats reads it
-BATS_TEST_TIMEOUT=3600
+BATS_TEST_TIMEOUT=14400
 
 setup_file() { start_store "${VLOCK_TEST_STORE:-valkey}"; }
 
