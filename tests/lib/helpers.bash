@@ -280,6 +280,16 @@ state_is() {
 # freeze PID: SIGSTOP, and it has stopped. (A process that is running now goes on for a moment.)
 freeze() { kill -STOP "$1" && until_true 30 state_is "$1" Tt; }
 
+# lose_host PID: both processes of this run die, and neither releases. The end of one wakes the other, even
+# if that is frozen. So the one that dies second is left without a file descriptor to reach the store.
+lose_host() {
+    freeze "$1"
+    prlimit --pid "$1" --nofile=0
+    pkill -KILL -P "$1" -x lock-guard
+    kill -KILL "$1" || : # it may have given up already
+    wait "$1" || :
+}
+
 # plight PID: what it and all that descends from it are doing, for who reads why a test failed.
 plight() {
     local pid

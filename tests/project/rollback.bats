@@ -64,9 +64,9 @@ with redis.Redis(unix_socket_path=sys.argv[1]).lock(sys.argv[2], timeout=600, sl
         case $victim in
         vlock) kill -KILL $! ;;
         guard) kill -KILL "$guard" ;;
-        host) freeze $! && kill -KILL "$guard" $! ;;
+        host) lose_host $! ;;
         esac
-        ends 137 $!
+        [ $victim = host ] || ends 137 $!
         rm held
         [ $victim != host ] || gives 0 extend --replace --token "$token" "$K" 1ms
         is_idle

@@ -29,12 +29,8 @@ is_back() {
 
 # dies LABEL: as with its host. Its lease is then cut short.
 dies() {
-    local guard
-    guard=$(guard_of_run "$1")
-    freeze "${WAITER[$1]}"
-    kill -KILL "$guard" "${WAITER[$1]}"
+    lose_host "${WAITER[$1]}"
     rm "hold.$1"
-    goes 137 "$1"
     flock alone true
     gives 0 extend --replace --token "$(variable "$1" VLOCK_TOKEN)" "$K" 1ms
 }
