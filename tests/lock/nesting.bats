@@ -6,6 +6,8 @@
 
 load ../lib/helpers
 
+export BATS_TEST_TIMEOUT=3600 # all rounds take minutes of a processor, which the other suites share
+
 setup_file() { start_store "$(store_of_this_file)"; }
 
 # shell STATUS TEXT: a bash with vlock in its PATH ends with STATUS.

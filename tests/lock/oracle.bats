@@ -5,6 +5,8 @@
 
 load ../lib/helpers
 
+export BATS_TEST_TIMEOUT=3600 # all rounds take minutes of a processor, which the other suites share
+
 setup_file() { start_server valkey; }
 
 # on_both_stores STEPS [jobs|pauses]: both agree with the oracle, and so have taken the same steps.
