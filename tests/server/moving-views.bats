@@ -1,7 +1,9 @@
 #!/usr/bin/env bats
-# What status and list say while a cluster cannot show a whole lock: never that all is well.
+# What status, list and resume say while a cluster cannot show a whole lock: never that all is well.
 
 load ../lib/helpers
+load ../lib/queues
+load ../lib/holders
 
 # For a status alone: with so little time, the message may be that the store has not answered.
 briefly() { gives "$1" "${@:2}" --reply-timeout 500ms --connect-timeout 500ms; }
@@ -33,4 +35,22 @@ briefly() { gives "$1" "${@:2}" --reply-timeout 500ms --connect-timeout 500ms; }
 
     rig kill "$(rig primary "$K")"
     briefly 69 list --late 1h
+}
+
+@test "resume fails while a moving slot hides the pause beneath a run" {
+    start_cluster --replicas 0
+    use_rig
+    gives 0 pause --for 1h "$K"
+    enter R --during-pause -t 1h "$K"
+    rig begin-move "$K" >/dev/null
+    rig move-key "$K"
+    is_so "$K" '.partial and .held'
+    gives 69 resume "$K"
+    says 'nothing was resumed'
+    gives 69 resume --match "$K"
+    rig end-move "$K"
+    leave R
+    is_so "$K" .paused
+    gives 0 resume "$K"
+    is_free "$K"
 }

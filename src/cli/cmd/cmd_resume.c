@@ -90,9 +90,15 @@ static void end_pause(struct batch *b, struct resumed *r, const struct answer *p
         batch_ask(b, &r->target, request, conclude);
 }
 
+/* Only the lock's record tells of a pause beneath a run, also after that run has died. */
+static bool may_hide_pause(const struct answer *seen) {
+    return store_omits_history(seen) && *seen->holder && !pause_read(seen->holder, NULL);
+}
+
 static void looked(struct batch *b, struct target *t, const struct lock_event *event) {
     const struct answer *seen = &event->by.answer;
     struct pause pause;
+    struct error why = {0};
     char text[HOLDER_BYTES];
 
     if (b->is_stopped) {
@@ -103,6 +109,10 @@ static void looked(struct batch *b, struct target *t, const struct lock_event *e
         conclude(b, t, event);
     } else if (pause_read(seen->holder, &pause) && (pause.is_matched || !b->pattern)) {
         end_pause(b, (struct resumed *)t, seen);
+    } else if (may_hide_pause(seen)) {
+        error_set(&why, FAILED, EXIT_UNREACHABLE,
+                  "nothing was resumed, because the lock's slot is moving: retry soon");
+        batch_end(b, t, (int)why.status, &why);
     } else {
         holder_describe(text, sizeof text, seen);
         if (!b->pattern)
