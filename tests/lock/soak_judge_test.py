@@ -415,6 +415,13 @@ class Judging(unittest.TestCase):
         self.finds("false refusals", pause, refused(2, 12, wait=10), refused(3, 11, wait=8, **during))
         self.finds(None, pause, held(2, 12, 1, **during), refused(3, 11, wait=8, **during))
 
+    def test_a_partial_status_beside_a_run_during_a_pause(self):
+        pause, run, moving = operate("pause", 1), held(3, 5, 1, options=(DURING,)), fault(MOVING, 3.5, 9)
+        self.finds(None, pause, run, moving, call("status", 4, unread=True))
+        self.finds("broken pauses", pause, run, moving, call("status", 4))
+        self.finds("broken pauses", pause, run, moving, call("status", 7, unread=True))
+        self.finds("broken pauses", pause, run, call("status", 4, unread=True))
+
     def test_patterns(self):
         window = operate("pause", 3, match=True), operate("resume", 4, match=True), held(5, 6, 2)
         self.finds(None, held(1, 2, 1), *window)

@@ -181,6 +181,7 @@ class Client:
     def status(self, name):
         call, lock = self.call("status", name, "--json")
         call.paused = bool(lock.get("paused") or lock.get("during_pause_until"))
+        call.unread = bool(lock.get("partial") and lock.get("held"))
         if lock.get("held") and not any(map(lock.get, ("stopping", "split", "paused"))):
             call.holders = tuple(filter(None, (it.get("fence") for it in lock.get("holders") or [lock])))
         call.waiters = tuple(it["note"] for it in lock.get("waiters") or [])

@@ -341,7 +341,13 @@ class Judge:
                 for look in self.calls[name]:
                     if look.verb == "status" and look.status == 0 and not look.paused and \
                             max(since, pauser.ended) < look.began and look.ended < until:
-                        yield [pauser, look], self.why_unpaused(name, pauser, look.ended)
+                        yield [pauser, look], self.why_unpaused(name, pauser, look.ended) or self.why_unread(look)
+
+    def why_unread(self, look):
+        """While a slot moves, `status` cannot see the pause beneath a run. It must then say that it is partial."""
+        return look.unread and self.faults({MOVING}, [look.name], look.began, look.ended) and any(
+            DURING in it.options and it.began < look.ended and not (it.released and it.ended < look.began)
+            for it in self.turns[look.name]) and "a moving slot"
 
     def revived_pauses(self):
         """A pause that is seen after its resume has exited with 0."""

@@ -64,6 +64,7 @@ class Call:
     holders: tuple = ()   # status: the fences of the holders
     waiters: tuple = ()   # status: the notes of the waiters, in order
     paused: bool = False  # status: there is a pause, perhaps beneath a run
+    unread: bool = False  # status: the lock is held, and it has said that it could read only a part
     names: tuple = ()     # pause, resume: its locks. With --match, `name` is empty, as for a list
     wait: float = 0       # for how long it must go on trying
 
