@@ -126,6 +126,17 @@ static enum outcome borrow_slots(struct acquisition *acq, const struct answer *h
     return acquisition_meet_holder(acq, END_UNUSABLE);
 }
 
+/* While a slot moves, the store may confirm a token without its fence. A run has passed that on. */
+static void take_grant(struct lock *lock, const struct answer *held,
+                       const struct inherited *caller) {
+    const struct inherited *run =
+        inherited_find(inherited_all(), FROM_RUN, lock->name, caller->lock.token);
+
+    lock_take_grant(lock, held);
+    if (run && store_omits_history(held))
+        lock->fence = run->lock.fence;
+}
+
 /* PENDING: no caller holds the lock. Only runs can lend the locks of -l. */
 static enum outcome find_caller(struct acquisition *acq, const struct inherited **caller,
                                 struct error *why) {
@@ -143,7 +154,7 @@ static enum outcome find_caller(struct acquisition *acq, const struct inherited 
         if (!lock_is_covered(lock, &acq->holder) ||
             (needs_all && !inherited_is_run(lock->name, (*caller)->lock.token)))
             return acquisition_meet_holder(acq, END_UNUSABLE);
-        lock_take_grant(lock, &acq->holder);
+        take_grant(lock, &acq->holder, *caller);
         set_choose(&acq->set, &acq->set.members[i]);
         if (!needs_all || !i)
             return borrow_slots(acq, &acq->holder, why);

@@ -54,3 +54,21 @@ briefly() { gives "$1" "${@:2}" --reply-timeout 500ms --connect-timeout 500ms; }
     gives 0 resume "$K"
     is_free "$K"
 }
+
+@test "a step inside a run has the run's fence while the slot moves" {
+    start_cluster --replicas 0
+    use_rig
+    # shellcheck disable=SC2016 # of the shell inside
+    background "$VLOCK_BIN" run -t 1h "$K" -c 'printenv VLOCK_FENCE >outer
+        until [ -e moved ]; do sleep 0.05; done
+        "$VLOCK_BIN" run --reenter "$VLOCK_NAME" -- printenv VLOCK_FENCE >inner; : >stepped'
+    holder=$!
+    until_true 30 test -s outer
+    rig begin-move "$K" >/dev/null
+    rig move-key "$K"
+    touch moved
+    until_true 30 test -e stepped
+    rig end-move "$K"
+    cmp outer inner
+    ends 0 $holder
+}
