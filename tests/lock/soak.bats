@@ -16,15 +16,17 @@ soak() {
     [[ ${lines[-1]} == 'soak: 0 findings;'* ]]
 }
 
+# workers COUNT: under the sanitizers a call costs five times as much, and so many clients would stall two processors.
+workers() { if [[ $VLOCK_BIN == */asan/* ]]; then echo 2; else echo "$1"; fi; }
+
 # Only a blind soak is tried again, never one with a finding.
 short() {
     local tries=2
     [ -z "${VLOCK_TEST_FULL-}" ] || tries=5
-    SOAK_TRIES=$tries SOAK_WORKERS=4 soak "$@"
+    SOAK_TRIES=$tries SOAK_WORKERS=$(workers 4) soak "$@"
 }
 
-# Under the sanitizers, six busy clients in each crowd would stall two processors by themselves.
-minute() { SOAK_TRIES=5 SOAK_WORKERS=$(rounds 3 6) soak 60 "${SOAK_SEED:-$RANDOM}" "$1"; }
+minute() { SOAK_TRIES=5 SOAK_WORKERS=$(workers 6) soak 60 "${SOAK_SEED:-$RANDOM}" "$1"; }
 
 # bats test_tags=once
 @test "each count of the judge fires on a made-up record, unless its own cause explains it" {

@@ -680,7 +680,9 @@ class Crowd:
             thread.join()
 
     def start(self, seed, workers):
-        roles = workers * [(SCENES, TAGS)] + [(scenes, [tag]) for scenes in LONG_SCENES for tag in TAGS]
+        """A small crowd also has fewer workers for the long scenes, which then share the tags."""
+        few = min(workers, len(TAGS))
+        roles = workers * [(SCENES, TAGS)] + [(scenes, TAGS[i::few]) for scenes in LONG_SCENES for i in range(few)]
         for i, (scenes, tags) in enumerate(roles):
             worker = Worker(self, f"{seed} {self.title} {i}", list(self.programs)[i % len(self.programs)], tags)
             self.threads.append(threading.Thread(target=worker.work, args=(scenes,), daemon=True))
