@@ -55,6 +55,20 @@ briefly() { gives "$1" "${@:2}" --reply-timeout 500ms --connect-timeout 500ms; }
     is_free "$K"
 }
 
+@test "resume answers as usual while a moving slot has the lock and its record on one node" {
+    start_cluster --replicas 0
+    use_rig
+    enter H -t 1h "{$K}held"
+    gives 0 pause --for 1h "$K"
+    enter R --during-pause -t 1h "$K"
+    rig begin-move "$K" >/dev/null
+    gives 0 resume "{$K}held"
+    says 'there is no pause'
+    gives 75 resume "$K"
+    rig end-move "$K"
+    leave H R
+}
+
 @test "a step inside a run has the run's fence while the slot moves" {
     start_cluster --replicas 0
     use_rig

@@ -12,6 +12,7 @@
 struct resumed {
     struct target target;
     struct answer pause;
+    bool has_looked_again;
     int64_t hold_ms;                /* what is left of a --hold-for beneath that pause */
     char hold[TOKEN_MAX_BYTES + 1]; /* the token for that time */
 };
@@ -97,6 +98,7 @@ static bool may_hide_pause(const struct answer *seen) {
 
 static void looked(struct batch *b, struct target *t, const struct lock_event *event) {
     const struct answer *seen = &event->by.answer;
+    struct resumed *r = (struct resumed *)t;
     struct pause pause;
     struct error why = {0};
     char text[HOLDER_BYTES];
@@ -108,7 +110,10 @@ static void looked(struct batch *b, struct target *t, const struct lock_event *e
     } else if (seen->pause_ms) {
         conclude(b, t, event);
     } else if (pause_read(seen->holder, &pause) && (pause.is_matched || !b->pattern)) {
-        end_pause(b, (struct resumed *)t, seen);
+        end_pause(b, r, seen);
+    } else if (may_hide_pause(seen) && !r->has_looked_again) {
+        r->has_looked_again = true; /* without the waiters, whose keys need not exist */
+        batch_ask(b, t, (struct request){.kind = ASK_PEEK}, looked);
     } else if (may_hide_pause(seen)) {
         error_set(&why, FAILED, EXIT_UNREACHABLE,
                   "nothing was resumed, because the lock's slot is moving: retry soon");
