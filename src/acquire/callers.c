@@ -126,15 +126,15 @@ static enum outcome borrow_slots(struct acquisition *acq, const struct answer *h
     return acquisition_meet_holder(acq, END_UNUSABLE);
 }
 
-/* While a slot moves, the store may confirm a token without its fence. A run has passed that on. */
+/* While a slot moves, the store may confirm a token without its fence. The caller may know it. */
 static void take_grant(struct lock *lock, const struct answer *held,
                        const struct inherited *caller) {
     const struct inherited *run =
         inherited_find(inherited_all(), FROM_RUN, lock->name, caller->lock.token);
 
     lock_take_grant(lock, held);
-    if (run && store_omits_history(held))
-        lock->fence = run->lock.fence;
+    if (store_omits_history(held) && (run || strcmp(caller->lock.name, lock->name) == 0))
+        lock->fence = (run ? run : caller)->lock.fence;
 }
 
 /* PENDING: no caller holds the lock. Only runs can lend the locks of -l. */
@@ -174,7 +174,10 @@ enum ending_kind acquisition_reenter(struct acquisition *acq, const struct inher
 }
 
 enum ending_kind acquisition_adopt(struct acquisition *acq, struct error *why) {
+    uint64_t fence = acq->lock->fence; /* see take_grant() */
+
     lock_init(acq->lock, acq->lock->at, acq->lock->name, acq->plan.token, &acq->plan.terms);
     lock_adopt(acq->lock, &acq->holder);
+    acq->lock->fence = fence;
     return acquisition_acquire(acq, why);
 }

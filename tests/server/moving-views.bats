@@ -86,3 +86,22 @@ briefly() { gives "$1" "${@:2}" --reply-timeout 500ms --connect-timeout 500ms; }
     cmp outer inner
     ends 0 $holder
 }
+
+@test "a step that begins under an acquire while the slot moves has its fence, and outlasts the move" {
+    start_cluster --replicas 0
+    use_rig
+    gives 0 acquire -t 1h --token-file token "$K"
+    gives 0 status --json "$K"
+    fence=$(jq .fence <<<"$output") token=$(value_of "$K")
+    rig begin-move "$K" >/dev/null
+    rig move-key "$K"
+    VLOCK_TOKEN_FILE=$PWD/token enter file --reenter "$K"
+    VLOCK_TOKEN=$token VLOCK_NAME=$K VLOCK_FENCE=$fence enter variable --reenter "$K"
+    VLOCK_TOKEN=$token enter bare --reenter "$K"
+    rig end-move "$K"
+    for step in file variable bare; do
+        leave $step
+        [ ! -s err.$step ]
+        [ $step = bare ] || [ "$(variable $step VLOCK_FENCE)" = "$fence" ]
+    done
+}
