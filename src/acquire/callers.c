@@ -5,6 +5,10 @@
 #include "acquire/internal.h"
 #include "base/clock.h"
 #include "keep/turn.h"
+#include "lock/token.h"
+#include "proc/ancestors.h"
+
+enum { RECLAIM_LOOK_MS = 100, RECLAIM_MOST_MS = 60000 };
 
 enum outcome callers_find_holder(struct store_lock *at, struct loop *loop, const struct pick *pick,
                                  struct request peek, int64_t deadline_ms,
@@ -137,6 +141,35 @@ static void take_grant(struct lock *lock, const struct answer *held,
         lock->fence = (run ? run : caller)->lock.fence;
 }
 
+/* Returns true if the server has lost the grant of `run`, which is there to reclaim it. */
+static bool may_come_back(const struct inherited *run, const struct answer *seen) {
+    struct token_holder holder;
+
+    return run && !run->lock.bare && !run->is_unheld && run->lock.ttl_ms != TTL_NONE &&
+           seen->reclaimable && run->lock.fence >= seen->reclaimable &&
+           token_read(run->lock.token, &holder) && ancestors_has((pid_t)holder.pid);
+}
+
+/* After a failover, a step may reach the new primary before its run does. It must neither fail nor
+ * take the lock from that run, which reclaims it within its TTL or has lost it. */
+static enum outcome await_holder(struct acquisition *acq, struct lock *lock,
+                                 const struct inherited **caller, struct error *why) {
+    const struct pick pick = acq->plan.pick(acq->plan.pick_arg, lock->name, TO_REENTER);
+    int64_t until_ms = acq->deadline_ms ? acq->deadline_ms : connect_deadline_ms(acq->plan.connect);
+    int64_t began_ms = clock_now_ms();
+
+    for (;;) {
+        enum outcome outcome = acquisition_find_holder(acq, lock, &pick, caller, why);
+        int64_t next_ms = clock_after(clock_now_ms(), RECLAIM_LOOK_MS);
+
+        if (outcome != LOST || !may_come_back(pick.run, &acq->holder) || next_ms > until_ms ||
+            next_ms - began_ms > clock_earlier(pick.run->lock.ttl_ms, RECLAIM_MOST_MS))
+            return outcome;
+        if (loop_sleep(acq->plan.loop, next_ms) == WAKE_STOP)
+            return error_set(why, STOPPED, EXIT_BUSY, "stopped");
+    }
+}
+
 /* PENDING: no caller holds the lock. Only runs can lend the locks of -l. */
 static enum outcome find_caller(struct acquisition *acq, const struct inherited **caller,
                                 struct error *why) {
@@ -144,8 +177,7 @@ static enum outcome find_caller(struct acquisition *acq, const struct inherited 
 
     for (unsigned i = set_names(&acq->set); i-- > 0;) {
         struct lock *lock = &acq->set.members[i].lock;
-        const struct pick pick = acq->plan.pick(acq->plan.pick_arg, lock->name, TO_REENTER);
-        enum outcome outcome = acquisition_find_holder(acq, lock, &pick, caller, why);
+        enum outcome outcome = await_holder(acq, lock, caller, why);
 
         if (outcome == LOST && !needs_all)
             continue;

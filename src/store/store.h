@@ -335,8 +335,10 @@ struct answer {
         bool presumed;   /* RELEASE: the lock was not ours any more, presumably because an earlier
                             copy of the request has released it and recorded the result */
     } result;
-    bool reclaimed; /* DONE: the server had lost the grant, and has it again */
-    bool fragile;   /* RESET with a `pause`: the server is known to lose that pause in a crash */
+    uint64_t reclaimable; /* a server has no record of this fence or a later one, so the holder of
+                             such a grant may come to reclaim it; 0: nobody can */
+    bool reclaimed;       /* DONE: the server had lost the grant, and has it again */
+    bool fragile; /* RESET with a `pause`: the server is known to lose that pause in a crash */
     enum fate fate;
     enum doubt doubt;
     struct grace grace;

@@ -484,6 +484,53 @@ signal.pause()' "$PORT"
     done
 }
 
+# steps_later OPTION...: H holds $K. At the file `go`, its command runs `sh step`, and writes that status to `stepped`.
+steps_later() {
+    rm -f go outer inner said stepped
+    background "$VLOCK_BIN" run -t 1h "$@" "$K" -c 'printenv VLOCK_FENCE >outer
+        until [ -e go ]; do sleep 0.05; done; sh step >inner 2>said; echo $? >stepped'
+    WAITER[H]=$!
+    until_true 30 test -s outer
+}
+
+@test "a step waits for the reclaim of its run although there is no restart grace, as after a failover" {
+    own_server
+    export VLOCK_RESTART_GRACE=0
+    for form in "${FORMS[@]:0:2}"; do
+        for line in '"$VLOCK_BIN" run -vv --reenter %s -- printenv VLOCK_FENCE' \
+            'eval "$("$VLOCK_BIN" script -vv %s) exit 1"; printenv VLOCK_FENCE'; do
+            echo "${line/\%s/$form $K}" >step
+            steps_later $form
+            stop_them H
+            restart
+            touch go
+            until_true 30 has said 'verdict 0'
+            go_on H
+            goes 0 H
+            [ "$(cat stepped)" = 0 ]
+            cmp outer inner
+            cli save # the next restart brings back an earlier fence
+        done
+    done
+}
+
+@test "that wait ends with -w, and there is none for a lock that was broken or has gone to another client" {
+    own_server
+    export VLOCK_RESTART_GRACE=0
+    for loss in restart "gives 0 break --yes $K" "restart; take -t 1h $K"; do
+        echo '"$VLOCK_BIN" run -vv -w 2s --reenter "$VLOCK_NAME" -- echo ran' >step
+        steps_later
+        stop_them H
+        eval "$loss"
+        touch go
+        until_true 30 test -s stepped
+        [ "$(cat stepped inner)" = 79 ]
+        [ "$loss" = restart ] || [ "$(grep -c 'verdict 0' said)" = 1 ]
+        go_on H
+        until_true 30 is_over "${WAITER[H]}"
+    done
+}
+
 @test "locked and wait do not call a lock free while its holder may come back" {
     own_server
     enter H -t 1h "$K"

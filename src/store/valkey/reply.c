@@ -254,6 +254,7 @@ bool valkey_read_reply(const struct valkey_lock *lock, const redisReply *reply,
     if (!read_additions(request, reply, reply->elements - has_facts, out, told) ||
         (has_facts && !valkey_read_facts(request, reply->element[reply->elements - 1], out, told)))
         return false;
+    out->reclaimable = *told->boot.run ? told->fence + 1 : 0;
     return !names_holder(request, *verdict) || (pauses && store_is_pause(out->holder)) ||
            strcmp(out->holder, pauses ? request->job.pause : request->token) == 0;
 }
