@@ -82,7 +82,7 @@ bool lock_is_taken(const struct lock *lock, const struct answer *answer, int64_t
 }
 
 void lock_take_grant(struct lock *lock, const struct answer *held) {
-    if (!lock->awaits_fence)
+    if (held->fence || !lock->was_moving)
         lock->fence = held->fence;
     if (lock->limit && lock->limit != LIMIT_NONE)
         lock->slot = held->slot ? held->slot : 1; /* the plain lock is the only slot */
@@ -243,7 +243,7 @@ enum outcome lock_acquire(struct lock *lock, int64_t deadline_ms, struct error *
 void lock_adopt(struct lock *lock, const struct answer *held) {
     lock->adopted = true;
     lock->endless = held->ttl_ms == TTL_NONE;
-    lock->awaits_fence = store_omits_history(held);
+    lock->was_moving = store_omits_history(held);
     lock_take_grant(lock, held);
 }
 
@@ -427,10 +427,8 @@ static void hear_of_adopted(struct lock *lock, struct store_event *by) {
     if (by->outcome != DONE || lock->life.state == LIFE_WITHDRAWING)
         return;
     lock->endless = by->answer.ttl_ms == TTL_NONE;
-    if (lock->awaits_fence && by->answer.fence) {
-        lock->awaits_fence = false;
+    if (lock->was_moving && !lock->fence)
         lock->fence = by->answer.fence;
-    }
     if (by->answer.fence > lock->fence)
         by->outcome = LOST;
 }

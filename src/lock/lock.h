@@ -66,7 +66,7 @@ struct lock {
     /* set by lock.c */
     bool adopted;      /* see lock_adopt() */
     bool endless;      /* ... and it has no expiry, so it is looked at instead of renewed */
-    bool awaits_fence; /* ... while its slot moved, and the store has not told its fence yet */
+    bool was_moving;   /* ... while its slot moved, so the store did not tell its fence */
     int64_t leaves_ms; /* lock_leave(): the time to live to leave; else 0 */
     bool was_held;     /* the last acquire was answered HELD */
     bool gave_way;     /* see `looks` */

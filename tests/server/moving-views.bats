@@ -105,3 +105,19 @@ briefly() { gives "$1" "${@:2}" --reply-timeout 500ms --connect-timeout 500ms; }
         [ $step = bare ] || [ "$(variable $step VLOCK_FENCE)" = "$fence" ]
     done
 }
+
+@test "such a step notices a later grant to the same token" {
+    start_cluster --replicas 0
+    use_rig
+    gives 0 acquire -t 1h --token mine --token-file token "$K"
+    rig begin-move "$K" >/dev/null
+    rig move-key "$K"
+    VLOCK_TOKEN_FILE=$PWD/token enter S --reenter "$K"
+    stop_them S
+    rig end-move "$K"
+    gives 0 break --yes "$K"
+    gives 0 acquire -t 1h --token mine "$K"
+    go_on S
+    rm hold.S
+    goes 79 S
+}
