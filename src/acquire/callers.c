@@ -141,17 +141,18 @@ static void take_grant(struct lock *lock, const struct answer *held,
         lock->fence = (run ? run : caller)->lock.fence;
 }
 
-/* Returns true if the server has lost the grant of `run`, which is there to reclaim it. */
+/* Returns true if the server has lost the grant of `run`, which may be there to reclaim it. */
 static bool may_come_back(const struct inherited *run, const struct answer *seen) {
     struct token_holder holder;
 
     return run && !run->lock.bare && !run->is_unheld && run->lock.ttl_ms != TTL_NONE &&
            seen->reclaimable && run->lock.fence >= seen->reclaimable &&
-           token_read(run->lock.token, &holder) && ancestors_has((pid_t)holder.pid);
+           (!token_read(run->lock.token, &holder) || ancestors_has((pid_t)holder.pid));
 }
 
 /* After a failover, a step may reach the new primary before its run does. It must neither fail nor
- * take the lock from that run, which reclaims it within its TTL or has lost it. */
+ * take the lock from that run, which reclaims it within its TTL or has lost it.
+ * PENDING: no caller holds the lock. LOST/79: the run has not come in time. */
 static enum outcome await_holder(struct acquisition *acq, struct lock *lock,
                                  const struct inherited **caller, struct error *why) {
     const struct pick pick = acq->plan.pick(acq->plan.pick_arg, lock->name, TO_REENTER);
@@ -162,9 +163,14 @@ static enum outcome await_holder(struct acquisition *acq, struct lock *lock,
         enum outcome outcome = acquisition_find_holder(acq, lock, &pick, caller, why);
         int64_t next_ms = clock_after(clock_now_ms(), RECLAIM_LOOK_MS);
 
-        if (outcome != LOST || !may_come_back(pick.run, &acq->holder) || next_ms > until_ms ||
+        if (outcome != LOST || !may_come_back(pick.run, &acq->holder))
+            return outcome == LOST ? PENDING : outcome;
+        if (next_ms > until_ms ||
             next_ms - began_ms > clock_earlier(pick.run->lock.ttl_ms, RECLAIM_MOST_MS))
-            return outcome;
+            return error_set(
+                why, LOST, EXIT_NOT_OWNED,
+                "not run: the server has lost the lock of the command around this one, "
+                "which has not reclaimed it: run the whole job again");
         if (loop_sleep(acq->plan.loop, next_ms) == WAKE_STOP)
             return error_set(why, STOPPED, EXIT_BUSY, "stopped");
     }
@@ -179,10 +185,10 @@ static enum outcome find_caller(struct acquisition *acq, const struct inherited 
         struct lock *lock = &acq->set.members[i].lock;
         enum outcome outcome = await_holder(acq, lock, caller, why);
 
-        if (outcome == LOST && !needs_all)
+        if (outcome == PENDING && !needs_all)
             continue;
         if (outcome != DONE)
-            return outcome == LOST ? PENDING : outcome;
+            return outcome;
         if (!lock_is_covered(lock, &acq->holder) ||
             (needs_all && !inherited_is_run(lock->name, (*caller)->lock.token)))
             return acquisition_meet_holder(acq, END_UNUSABLE);

@@ -500,7 +500,7 @@ steps_later() {
         for line in '"$VLOCK_BIN" run -vv --reenter %s -- printenv VLOCK_FENCE' \
             'eval "$("$VLOCK_BIN" script -vv %s) exit 1"; printenv VLOCK_FENCE'; do
             echo "${line/\%s/$form $K}" >step
-            steps_later $form
+            steps_later $form ${form:+--token "mine${#line}"}
             stop_them H
             restart
             touch go
@@ -529,6 +529,21 @@ steps_later() {
         go_on H
         until_true 30 is_over "${WAITER[H]}"
     done
+}
+
+@test "a script whose -w ends before that reclaim does not take the lock from its run" {
+    own_server
+    export VLOCK_RESTART_GRACE=0
+    echo 'eval "$("$VLOCK_BIN" script -w 2s "$VLOCK_NAME") exit 1"; echo ran' >step
+    steps_later
+    stop_them H
+    restart
+    touch go
+    until_true 30 test -s stepped
+    [ "$(cat stepped inner)" = 79 ]
+    has said 'has not reclaimed it'
+    go_on H
+    goes 0 H
 }
 
 @test "locked and wait do not call a lock free while its holder may come back" {
