@@ -156,7 +156,8 @@ static bool may_come_back(const struct inherited *run, const struct answer *seen
 static enum outcome await_holder(struct acquisition *acq, struct lock *lock,
                                  const struct inherited **caller, struct error *why) {
     const struct pick pick = acq->plan.pick(acq->plan.pick_arg, lock->name, TO_REENTER);
-    int64_t until_ms = acq->deadline_ms ? acq->deadline_ms : connect_deadline_ms(acq->plan.connect);
+    int64_t least_ms = connect_deadline_ms(acq->plan.connect);
+    int64_t until_ms = acq->deadline_ms > least_ms ? acq->deadline_ms : least_ms;
     int64_t began_ms = clock_now_ms();
 
     for (;;) {

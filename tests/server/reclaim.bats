@@ -514,7 +514,24 @@ steps_later() {
     done
 }
 
-@test "that wait ends with -w, and there is none for a lock that was broken or has gone to another client" {
+@test "a short -w waits for that reclaim as long as -n does" {
+    has_asked_often() { [ -s stepped ] || (($(grep -sc 'verdict 0' said) + 0 > 25)); }
+    own_server
+    export VLOCK_RESTART_GRACE=0
+    for wait in -n '-w 2s'; do
+        echo '"$VLOCK_BIN" run -vv --connect-timeout 1m --reenter' $wait '"$VLOCK_NAME" -- true' >step
+        steps_later
+        stop_them H
+        restart
+        touch go
+        until_true 30 has_asked_often
+        go_on H
+        goes 0 H
+        [ "$(cat stepped)" = 0 ]
+    done
+}
+
+@test "that wait ends, and there is none for a lock that was broken or has gone to another client" {
     own_server
     export VLOCK_RESTART_GRACE=0
     for loss in restart "gives 0 break --yes $K" "restart; take -t 1h $K"; do
