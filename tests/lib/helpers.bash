@@ -22,6 +22,24 @@ VLOCK_BIN=${VLOCK_BIN:-$TESTS/../build/dev/vlock}
 [[ $VLOCK_BIN == /* ]] || VLOCK_BIN=$PWD/$VLOCK_BIN
 export VLOCK_BIN
 
+# Some tests start vlock as another user, who may be unable to enter the checkout. In that case VLOCK_BIN
+# becomes a copy that every user can run, with links to the rest of the build directory beside it. bats
+# removes the copy with its other files, and the directories of the tests stay closed.
+open_program_to_all() {
+    local build=${VLOCK_BIN%/*} name=${VLOCK_BIN##*/} open
+    ((EUID == 0)) && [ -x "$VLOCK_BIN" ] || return 0
+    ! setpriv --reuid 65534 --regid 65534 --clear-groups test -x "$VLOCK_BIN" 2>/dev/null || return 0
+    open=$BATS_RUN_TMPDIR/open/${build##*/}
+    if [ ! -d "$open" ]; then
+        install -d -m 700 "$BATS_RUN_TMPDIR"/{suite,file,test}
+        install -D -m 755 "$VLOCK_BIN" "$open/$name"
+        find "$build/" -mindepth 1 -maxdepth 1 ! -name "$name" -exec ln -s -t "$open" {} +
+        chmod go+x "$BATS_RUN_TMPDIR"
+    fi
+    VLOCK_BIN=$open/$name
+}
+[ -n "${BATS_TEST_TMPDIR-}" ] || open_program_to_all # once for a file: its tests inherit the result
+
 # Nothing of the caller's environment decides what a test sees.
 clean_environment() {
     local name

@@ -80,7 +80,7 @@ count_of() {
 repository() {
     mkdir -p repo/tests/{lib,project,unit} repo/packaging bin
     cp "$TESTS"/{run.sh,CMakeLists.txt} repo/tests
-    cp "$TESTS"/lib/{one.sh,processes.sh,helpers.bash,stores.bash} repo/tests/lib
+    cp "$TESTS"/lib/{one.sh,leaks.supp,processes.sh,helpers.bash,stores.bash} repo/tests/lib
     cat >repo/packaging/lib.sh <<'SH'
 say() { printf '%s\n' "$*"; }
 die() { say "$*" >&2 && exit 1; }
@@ -220,6 +220,21 @@ logged() { LC_ALL=C sort -u log | paste -sd, -; }
         exec env -i PATH="$PWD/bin:/usr/bin:/bin" LOG="$PWD/log" sh repo/tests/run.sh 3>&-'
     [ "$status" -ne 77 ] || skip 'there is no overlay file system here'
     [ "${lines[-1]}" = '3 passed, 0 failed' ]
+}
+
+@test "another user can run the program of a checkout that is closed, and cannot enter a test's directory" {
+    [ "$(id -u)" = 0 ] || skip 'only root can become another user'
+    repository
+    mkdir -p repo/build/release
+    printf '#!/bin/sh\ncat "$1"\n' | install -m 700 /dev/stdin repo/build/release/vlock
+    put user.bats quick 'as another user' 'other=(setpriv --reuid 54321 --regid 54321 --clear-groups env)' \
+        'suppressions=${LSAN_OPTIONS#*=}' '"${other[@]}" "$VLOCK_BIN" "${suppressions%%:*}"' \
+        '[ -f "${VLOCK_BIN%/*}/CMakeCache.txt" ]' 'not "${other[@]}" test -e "$PWD"' 'echo "$VLOCK_BIN" >"$LOG"'
+    chmod 700 repo
+    runs
+    [ "$last" = '3 passed, 0 failed' ]
+    [[ $(<log) == */release/vlock ]]
+    [ ! -e "$(<log)" ]
 }
 
 @test "a suite that takes long is begun first" {
