@@ -237,14 +237,14 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
     is_so "$K" '.ttl_ms <= 600000'
 }
 
-@test "at a terminal, a pause asks before it shortens a failure's" {
-    answered() { observe env SHELL=/bin/sh script -qec "'$VLOCK_BIN' pause --for 1h $K" /dev/null <<<"$1"; }
-    fail_job
-    answered n
-    [[ $status == 75 && $output == *'shorten it? [y/N]'* ]]
-    is_so "$K" '.pause.cause == "failure"'
-    answered y
-    is_so "$K" '.pause.cause == "manual" and .ttl_ms <= 3600000'
+@test "at a terminal, a pause shortens a failure's with a warning and without a question" {
+    for yes in '' --yes; do
+        fail_job
+        observe env SHELL=/bin/sh script -qec "'$VLOCK_BIN' pause $yes --for 1h $K" /dev/null <<<n
+        [[ $status == 0 && $output == *'this shortens a pause'* && $output != *'[y/N]'* ]]
+        is_so "$K" '.pause.cause == "manual" and .ttl_ms <= 3600000'
+        gives 0 resume "$K"
+    done
 }
 
 @test "a pause that waits while the job fails leaves the longer pause of that failure" {
