@@ -39,6 +39,16 @@ waits() { until_true 30 shows "$K" ".waiting == $1" || is_so "$K" false; }
     leave B
 }
 
+@test "the pause counts from the failure, not from the start of the run" {
+    enter A --pause-on-failure 1h "$K"
+    until_true 30 shows "$K" 'now - (.last_acquired | sub("[.].*"; "Z") | fromdate) > 3'
+    echo 1 >exit.A
+    failed=$(date +%s)
+    rm hold.A
+    goes 1 A
+    is_so "$K" "(.pause.until | sub(\"[.].*\"; \"Z\") | fromdate) >= $failed + 3599"
+}
+
 @test "a success releases the lock, and so does a command that cannot start" {
     gives 0 run "${PAUSES[@]}" "$K" -- true
     [ -z "$stderr" ]

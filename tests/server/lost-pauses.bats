@@ -66,6 +66,21 @@ resumes() {
     resumes W
 }
 
+@test "a waiter does not put the pause in place of a foreign client that came after the loss" {
+    own_server
+    make_pause
+    waits W
+    kill -STOP "$(guard_of_run W)"
+    restart
+    cli set "$K" program nx px 600000
+    kill -CONT "$(guard_of_run W)"
+    until_true 30 wait_for_it "$K" 1
+    [ "$(value_of "$K")" = program ]
+    cli del "$K"
+    is_kept
+    resumes W
+}
+
 @test "the snapshot has an earlier holder, an earlier pause, or the job that has failed since" {
     own_server
     take -t 1h "$K"
