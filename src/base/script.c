@@ -1,8 +1,11 @@
 /* script.c - knows the usual wrappers and interpreters, and which of their words is the script. */
 #include "base/script.h"
 
+#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/text.h"
 
@@ -113,37 +116,89 @@ static char *const *skip_own_words(const struct starter *starter, char *const *w
     return *words ? words : NULL;
 }
 
-/* Writes the name of the file `word`. Returns false, with `name` unchanged, if the word may be
- * something else, or is only known after an expansion. */
-static bool take_name(const char *word, char name[SHELL_NAME_BYTES]) {
+size_t script_plain_length(const char *word) {
+    return strchr("-+", *word) ? 0 : strcspn(word, " \t\n\r=:;&|<>$`(){}");
+}
+
+/* Returns true if `word` has the form of a path. Its directory may have expansions, as in
+ * $HOME/job and $(dirname $0)/job. */
+static bool is_plain_path(const char *word, const char *last) {
+    bool in_backquotes = false;
+    int depth = 0;
+
+    for (const char *at = word; at < last; at++)
+        if (*at == '`')
+            in_backquotes = !in_backquotes;
+        else if (strchr("({)}", *at))
+            depth += strchr("({", *at) ? 1 : -1;
+        else if (!depth && !in_backquotes && !strchr(at == word ? "$" : "$-+", *at) &&
+                 !script_plain_length((const char[]){*at, '\0'}))
+            return false;
+    return !depth && !in_backquotes && !last[script_plain_length(last)];
+}
+
+/* Appends `word` to the directory in `path`, as cd(1) would. Expands a ~ or a variable that begins
+ * the word. */
+static void enter(char path[PATH_MAX], const char *word) {
+    size_t length = strchr("~$", *word) ? strcspn(word, "/") : 0, used;
+    const char *name = *word == '~' ? "HOME" : word + strspn(word, "${"), *value = NULL;
+    char variable[OPTION_BYTES];
+
+    if (length && text_copy(variable, sizeof variable, name, strcspn(name, "}/")))
+        value = getenv(variable);
+    used = *(value ? value : word) == '/' ? 0 : strlen(path);
+    snprintf(path + used, PATH_MAX - used, "/%s%s", value ? value : "",
+             word + (value ? length : 0));
+}
+
+/* Returns true if `word` leads to a file from `directory`, or else through PATH. */
+static bool is_file(const char *directory, const char *word) {
+    const char *list = strchr(word, '/') ? NULL : getenv("PATH");
+    char path[PATH_MAX];
+    struct stat status;
+
+    for (size_t length = strlen(directory);; list += length + (list[length] == ':')) {
+        snprintf(path, sizeof path, "%.*s", (int)length, directory);
+        enter(path, word);
+        if (stat(path, &status) == 0 && S_ISREG(status.st_mode))
+            return true;
+        if (!list || !*list)
+            return false;
+        directory = list;
+        length = strcspn(list, ":");
+    }
+}
+
+/* Writes the name of the file `word`, for a command that starts in `directory`. Returns false, with
+ * `name` unchanged, if the word may be something else, or is only known after an expansion. */
+static bool take_name(const char *directory, const char *word, char name[SHELL_NAME_BYTES]) {
     const char *slash = strrchr(word, '/'), *last = slash ? slash + 1 : word;
 
-    if (strchr("-+", *word) || strpbrk(word, "=:") || !*last || strpbrk(last, "$`(){}") ||
-        strlen(last) >= SHELL_NAME_BYTES)
-        return false;
-    return text_copy(name, SHELL_NAME_BYTES, last, strlen(last));
+    return *last && strlen(last) < SHELL_NAME_BYTES &&
+           (is_plain_path(word, last) || is_file(directory, word)) &&
+           text_copy(name, SHELL_NAME_BYTES, last, strlen(last));
 }
 
 /* Writes the name of the script, or of the last program that is known. Returns true if the command
  * may only prepare for another: inline code, or a program such as sleep. */
-static bool follow(char *const *words, char name[SHELL_NAME_BYTES]) {
+static bool follow(const char *directory, char *const *words, char name[SHELL_NAME_BYTES]) {
     const struct starter *starter;
 
     *name = '\0';
-    while (words && *words && take_name(*words, name)) {
+    while (words && *words && take_name(directory, *words, name)) {
         starter = starter_of(name);
         if (!starter)
             return has(" date echo exit false mkdir printf sleep test true ", name, strlen(name),
                        "");
         words = skip_own_words(starter, words + 1);
         if (starter->runs == RUNS_SCRIPT)
-            return !words || !take_name(*words, name);
+            return !words || !take_name(directory, *words, name);
     }
     return false;
 }
 
 bool script_of_words(char *const argv[], char name[SHELL_NAME_BYTES]) {
-    follow(argv, name);
+    follow(".", argv, name);
     return *name;
 }
 
@@ -179,8 +234,37 @@ static bool split(const char *at, struct command *command) {
     return *token.at != '(';
 }
 
+/* Writes and returns the directory to which the commands of `text` before `end` have changed. */
+static const char *directory_at(const char *text, const char *end, char directory[PATH_MAX]) {
+    struct shell_token token;
+    struct command command;
+
+    text_copy(directory, PATH_MAX, ".", 1);
+    while (shell_next(&text, &token) && token.at < end)
+        if (strcmp(token.name, "cd") == 0 && split(text, &command) && *command.words)
+            enter(directory, *command.words);
+    return directory;
+}
+
+bool program_of_words(char *const argv[], char name[SHELL_NAME_BYTES]) {
+    *name = '\0';
+    return *argv && take_name(".", *argv, name);
+}
+
+bool program_of_text(const char *text, char name[SHELL_NAME_BYTES]) {
+    const char *begin = shell_next_command(&(const char *){text});
+    char directory[PATH_MAX];
+    struct command command;
+
+    if (!begin)
+        return shell_program(text, name); /* cd, test and the like */
+    split(begin, &command);
+    *name = '\0';
+    return *command.words && take_name(directory_at(text, begin, directory), *command.words, name);
+}
+
 bool script_of_text(const char *text, char name[SHELL_NAME_BYTES]) {
-    char found[SHELL_NAME_BYTES];
+    char found[SHELL_NAME_BYTES], directory[PATH_MAX];
     struct command command;
     bool goes_on = true;
 
@@ -189,10 +273,10 @@ bool script_of_text(const char *text, char name[SHELL_NAME_BYTES]) {
         bool prepares;
 
         goes_on = split(begin, &command);
-        prepares = follow(command.words, found);
+        prepares = follow(directory_at(text, begin, directory), command.words, found);
         if (*found && (!prepares || !*name))
             text_copy(name, SHELL_NAME_BYTES, found, strlen(found));
         goes_on = goes_on && prepares;
     }
-    return *name || shell_program(text, name);
+    return *name || program_of_text(text, name);
 }

@@ -5,11 +5,22 @@
  *     timeout 1h python3 -c CODE                                     python3
  *
  * An argument or inline code may be a secret. So only the known options of known programs are
- * skipped. At anything else the search ends, and the name is that of the last program. */
+ * skipped. At anything else the search ends, and the name is that of the last program.
+ *
+ * The word in the place of a program may be a secret, too, after a mistake: an assignment, an
+ * option, a URL, or a whole command line. So a word that does not have the form of a plain path
+ * gives a name only if there is such a file.
+ *
+ *     nice PGPASSWORD=a/b pg_dump                                    nice
+ *     'mysqldump -pSECRET shop > /backup/shop.sql'                   (none)
+ *     '/opt/my tools/back up'                                        back up, if it exists
+ *
+ * All that vlock records of a command comes from these functions. */
 #ifndef VLOCK_BASE_SCRIPT_H
 #define VLOCK_BASE_SCRIPT_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 #include "base/shelltext.h"
 
@@ -18,7 +29,15 @@
 bool script_of_words(char *const argv[], char name[SHELL_NAME_BYTES]);
 
 /* Does the same for a line of sh(1). Passes over the commands that only prepare, such as cd, test,
- * sleep and inline code. If no other follows, it names the first program, as shell_program(). */
+ * sleep and inline code. If no other follows, it names the first program, as program_of_text(). */
 bool script_of_text(const char *text, char name[SHELL_NAME_BYTES]);
+
+/* These name the first program, even if that is a wrapper or an interpreter. */
+bool program_of_words(char *const argv[], char name[SHELL_NAME_BYTES]);
+bool program_of_text(const char *text, char name[SHELL_NAME_BYTES]);
+
+/* Returns the length of the beginning of `word` that has the form of a plain path. The rest may be
+ * an argument or a value. */
+size_t script_plain_length(const char *word);
 
 #endif

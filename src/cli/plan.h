@@ -3,6 +3,7 @@
 #define VLOCK_CLI_PLAN_H
 
 #include "acquire/acquisition.h"
+#include "base/shelltext.h"
 #include "cli/context.h"
 
 /* Reads the options, and makes the token for plan->pid. The caller may then add to `terms` and
@@ -11,6 +12,10 @@ enum outcome plan_read(struct plan *plan, struct context *ctx, struct error *why
 
 /* Once the store is open: completes the plan, and calls acquisition_bind(). */
 enum outcome plan_bind(struct acquisition *acq, struct context *ctx, struct error *why);
+
+/* Returns the first program of a run's command, for plan->program; empty if it has no name that may
+ * be recorded (base/script.h). `name` is room for the result. */
+const char *plan_program(const struct options *options, char name[SHELL_NAME_BYTES]);
 
 /* Returns the time of -w, which plan_read() has checked. */
 int64_t plan_wait_ms(const struct context *ctx);

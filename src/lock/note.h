@@ -20,8 +20,8 @@
  * turns each control character into a space. Returns `note`. */
 const char *note_fit(char note[NOTE_MAX_BYTES + 1], const char *text);
 
-/* Makes a note up. `program` is the program or script that runs, of which the part after the last
- * '/' is used; if it is NULL, the name of the process `pid` is used. */
+/* Makes a note up. `program` is the name of what runs (base/script.h), or empty. If it is NULL, the
+ * name of the process `pid` is used. */
 void note_make(char note[NOTE_MAX_BYTES + 1], const char *program, long pid);
 
 /* Returns true if the note has a form that note_make() gives. */

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/file.h"
-#include "base/text.h"
+#include "base/script.h"
 #include "proc/child_internal.h"
 
 enum { HEAD_BYTES = 4096, LOADER_BYTES = 256 };
@@ -118,15 +118,21 @@ static bool is_built_in(const char *name) {
     return false;
 }
 
-/* For ENOENT if there is no such file. */
+/* If there is no such file, `name` may be an assignment or a whole command line. Messages end up in
+ * mails and logs, so this shows it only up to where a secret could begin. */
 static enum outcome explain_not_found(const char *name, int error, struct error *why) {
-    bool blank = strpbrk(name, " \t\n"), quotable = !strchr(name, '\'') && !text_has_control(name);
     const char *reason = strchr(name, '/') ? strerror(error) : "not found in PATH";
+    size_t plain = script_plain_length(name);
+    char shown[sizeof why->text];
     struct stat here;
 
+    snprintf(shown, sizeof shown, "%.*s%s", (int)plain + 1, name,
+             name[plain] && name[plain + 1] ? "..." : "");
+    if (error != ENOENT)
+        return cannot_run(why, shown, strerror(error));
     if (variable_length(name))
         return error_set(why, FAILED, EXIT_NOT_FOUND,
-                         "cannot run '%s': %s: to set a variable: -- env %.*s=VALUE CMD", name,
+                         "cannot run '%s': %s: to set a variable: -- env %.*s=VALUE CMD", shown,
                          reason, (int)variable_length(name), name);
     if (is_built_in(name))
         return error_set(why, FAILED, EXIT_NOT_FOUND,
@@ -136,12 +142,9 @@ static enum outcome explain_not_found(const char *name, int error, struct error 
     if (!strchr(name, '/') && stat(name, &here) == 0 && S_ISREG(here.st_mode))
         return error_set(why, FAILED, EXIT_NOT_FOUND, "cannot run '%s': %s: did you mean './%s'?",
                          name, reason, name);
-    if (!blank)
-        return error_set(why, FAILED, EXIT_NOT_FOUND, "cannot run '%s': %s", name,
-                         *name ? reason : "the command is empty");
-    return error_set(why, FAILED, EXIT_NOT_FOUND,
-                     "cannot run '%s': %s: for a shell command: -- sh -c %s%s%s", name, reason,
-                     quotable ? "'" : "", quotable ? name : "COMMAND", quotable ? "'" : "");
+    return error_set(why, FAILED, EXIT_NOT_FOUND, "cannot run '%s': %s%s", shown,
+                     *name ? reason : "the command is empty",
+                     strpbrk(name, " \t\n") ? ": for a shell command: -- sh -c 'COMMAND'" : "");
 }
 
 /* For ENOENT although the file exists: something that it needs to run is missing. */
@@ -210,8 +213,7 @@ enum outcome child_failed(const char *name, int error, struct error *why) {
     struct head head;
 
     if (!find_file(name, file, &found))
-        return error == ENOENT ? explain_not_found(name, error, why)
-                               : cannot_run(why, name, strerror(error));
+        return explain_not_found(name, error, why);
     if (error == EACCES)
         return explain_denied(name, &found, why);
     if (error != ENOENT && error != ENOEXEC)

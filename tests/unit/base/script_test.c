@@ -44,6 +44,9 @@ static const struct row commands[] = {
     {"timeout 5", "timeout"},
     {"nice python3 --new secret job.py", "python3"},
     {"php https://user:pass@host/secret", "php"},
+    {"nice A=a/secret job", "nice"},
+    {"timeout 5 A=secret job", "timeout"},
+    {"/opt/a-b/c++/job secret", "job"},
 };
 
 static const struct row texts[] = {
@@ -66,6 +69,20 @@ static const struct row texts[] = {
     {"sleep 1; $PROGRAM secret", "sleep"},
     {"cd secret", "cd"},
     {"$PROGRAM secret", ""},
+    {"'A=a/secret' job", ""},
+    {"a-b=a/secret job", ""},
+    {"'job -psecret'", ""},
+    {"'job -p a/secret'", ""},
+    {"job\\ a/secret", ""},
+    {"'job;/bin/secret'", ""},
+    {"https://user:secret@host", ""},
+    {"sudo 'job -psecret'", "sudo"},
+    {"sh 'job -p a/secret'", "sh"},
+    {"cd /app && env A=b 'job\t/secret'", "env"},
+    {"\"$(which job) -p a/secret\"", ""},
+    {"\"$(cd \"$(dirname \"$0\")\" && pwd)/job\" secret", "job"},
+    {"`dirname $0`/job secret", "job"},
+    {"${BIN:-/usr/bin}/job secret", "job"},
 };
 
 static void try_text(const struct row *row) {
