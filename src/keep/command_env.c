@@ -234,7 +234,8 @@ enum outcome command_env_write(const struct command_env *env, struct error *why)
                 (unsetenv("VLOCK_OUTER_TOKENS") == 0 && unsetenv("VLOCK_OUTER_FILES") == 0 &&
                  unsetenv("VLOCK_TERMS") == 0);
 
-    done = done && add_outer(FROM_VARIABLE) && add_outer(FROM_FILE) && set_locks(env);
+    done = done && add_outer(FROM_VARIABLE) && add_outer(FROM_FILE) && add_outer(FROM_OPTION) &&
+           set_locks(env);
     if (!options->value[OPT_HIDE_STORE])
         done =
             done && (!env->url || set("VLOCK_URL", env->url)) &&

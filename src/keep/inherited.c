@@ -172,6 +172,15 @@ enum outcome inherited_read(struct options *options, struct error *why) {
     return lacks_memory ? error_set(why, FAILED, EXIT_SYSTEM, "out of memory") : DONE;
 }
 
+enum outcome inherited_add_option(const struct tokenfile *lock, const char *path,
+                                  struct error *why) {
+    struct inherited *entry = add(FROM_OPTION, "", "");
+
+    entry->lock = *lock;
+    entry->path = path && tokenfile_descriptor(path) < 0 ? path : NULL;
+    return lacks_memory ? error_set(why, FAILED, EXIT_SYSTEM, "out of memory") : DONE;
+}
+
 const struct inheritance *inherited_all(void) {
     return &all;
 }

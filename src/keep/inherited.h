@@ -21,7 +21,7 @@
 #define INHERITED_ANY_NAME "*"
 #define INHERITED_UNHELD   "unheld" /* the TTL in VLOCK_TERMS of a run with --overlap */
 
-enum source { FROM_FILE, FROM_VARIABLE, FROM_JOB, FROM_RUN, FROM_OUTER };
+enum source { FROM_OPTION, FROM_FILE, FROM_VARIABLE, FROM_JOB, FROM_RUN, FROM_OUTER };
 
 struct inherited {
     struct inherited *next; /* in the order of the sources, and then the innermost first */
@@ -42,6 +42,11 @@ struct inheritance {
 
 /* Reads all of it for a command, and tells `options`. FAILED/71. */
 enum outcome inherited_read(struct options *options, struct error *why);
+
+/* Adds the lock that an option of `run --owned` names. No other token then counts for this command.
+ * `path` is its token file, or NULL. FAILED/71. */
+enum outcome inherited_add_option(const struct tokenfile *lock, const char *path,
+                                  struct error *why);
 
 /* Returns what was read. */
 const struct inheritance *inherited_all(void);

@@ -137,8 +137,15 @@ static const struct inherited *pick_lead(const struct wish *wish, struct pick *p
 }
 
 struct pick inherited_pick(const struct inheritance *all, const struct wish *wish) {
+    const struct inherited *named = inherited_find(all, FROM_OPTION, NULL, NULL);
     struct pick pick = {.count = 0};
 
+    if (named && wish->purpose != TO_AWAIT)
+        return (struct pick){.tokens = {named},
+                             .count = 1,
+                             .sure = 1,
+                             .file = named,
+                             .run = inherited_find(all, FROM_RUN, wish->name, named->lock.token)};
     pick_own(all, wish, &pick);
     if (wish->purpose >= TO_LOOK)
         pick_callers(all, wish, &pick);

@@ -16,7 +16,8 @@ VLOCK, SEED, COUNT, *STORES = sys.argv[1:]
 PREFIXES = ('', 'p:')
 HOUR_MS, DEFAULT_TTL = 3600_000, '60s'
 REPL = 'repl() { while echo "END $?" && read -r line; do eval "$line"; done; }; repl'
-RUNS = ('run', 'reenter', '-l', '--any')
+STEPS = ('--reenter', '--owned', '--token-file')
+RUNS = ('run', '-l', '--any') + STEPS
 ACQUIRES = ('shell', 'token', 'file')
 
 Lock = collections.namedtuple('Lock', 'store prefix name')
@@ -32,6 +33,7 @@ class Grant:
     locks: list
     hours: int
     share: str
+    file: pathlib.Path
 
 
 class Model:
@@ -110,16 +112,20 @@ class Scene:
         model, dice, lock = self.model, self.dice, self.any_lock()
         kind, held = dice.choice(RUNS + ACQUIRES), model.holder(lock, model.grants)
         other = lock._replace(name=f'c{depth}{lock.name}')
-        if held and (kind != 'reenter' or held not in model.known()):
+        fits = {'--reenter': not held or held in model.known(), '--owned': held in model.known(),
+                '--token-file': held and held.kind == 'file'}.get(kind, not held)
+        if not fits:
             return self.nest(depth)
+        file = pathlib.Path(f'{lock.name}.{depth}').absolute()
         share = '' if kind == '--any' else dice.choice(('', '', '--shared', '--slots 2'))
-        grant = held or Grant(kind, [other, lock] if kind == '-l' else [lock], 3 * depth, share)
+        grant = held or Grant(kind, [other, lock] if kind == '-l' else [lock], 3 * depth, share, file)
         has_options = lock != Lock(model.store, model.prefix, lock.name) or model.meant(lock.name) != lock
         place = words(lock._replace(name='')) if has_options else ''
         options = f"-n {grant.share} {place}" + ('' if held else f' -t {grant.hours}h')
-        file = pathlib.Path(f'{lock.name}.{depth}').absolute()
         line = {'run': f'"$V" run {options} {lock.name}',
-                'reenter': f'"$V" run --reenter {options} {lock.name}',
+                '--reenter': f'"$V" run --reenter {options} {lock.name}',
+                '--owned': f'"$V" run --owned {options} {lock.name}',
+                '--token-file': f'"$V" run --token-file "{grant.file}" {options} {lock.name}',
                 '-l': f'"$V" run {options} -l {other.name} -l {lock.name}',
                 '--any': f'"$V" acquire -t 1h {words(other)} && "$V" run {options} --any {other.name},{lock.name}',
                 'shell': f'eval "$("$V" acquire {options} --format shell {lock.name})"',
@@ -140,22 +146,31 @@ class Scene:
     def spell(self, lock):
         return lock.name if self.model.meant(lock.name) == lock and self.dice.random() < 0.6 else words(lock)
 
+    def step(self, option, lock, spelled, under, statuses):
+        """A step runs under the grant `under`, or else under a lock of its own, if it runs at all."""
+        line = (f'"$V" run -n -E 9 {option} {under.share if under else ""} {spelled} '
+                '-c "printenv VLOCK_FENCE VLOCK_TTL; :"')
+        status, output = self.do(line)
+        self.expect(option, line, status, status if status in statuses else statuses)
+        if status != 0:
+            self.expect("a refused step's output", line, output, '')
+            return
+        fence, _, ttl = output.partition('\n')
+        state = self.state(lock)
+        self.expect("the step's lock", line, int(fence), (state if under else state['last_run'] or {}).get('fence'))
+        if under and under.kind != 'token':  # a bare token has no TTL
+            self.expect("the step's TTL", line, ttl, f'{under.hours}h')
+
     def look(self, lock):
         """owned, acquire and run, which know the locks of all callers"""
         model = self.model
         known, held = model.holder(lock, model.known()), model.holder(lock, model.grants)
         line = f'"$V" owned {self.spell(lock)}'
         self.expect('owned', line, self.do(line)[0] == 0, bool(known))
-        line = (f'"$V" run -n -E 9 --reenter {known.share if known else ""} {self.spell(lock)} '
-                '-c "printenv VLOCK_FENCE VLOCK_TTL; :"')
-        status, output = self.do(line)
-        self.expect('reenter', line, status, 9 if held and not known else 0)
-        if status == 0:
-            fence, _, ttl = output.partition('\n')
-            state = self.state(lock)
-            self.expect("reenter's lock", line, int(fence), (state if held else state['last_run'] or {}).get('fence'))
-            if known and known.kind != 'token':  # a bare token has no TTL
-                self.expect("reenter's TTL", line, ttl, f'{known.hours}h')
+        self.step('--reenter', lock, self.spell(lock), known, {9 if held and not known else 0})
+        self.step('--owned', lock, self.spell(lock), known, {0} if known else {66, 79})
+        if held and held.kind == 'file':  # also one that no variable names any more
+            self.step(f'--token-file "{held.file}"', lock, words(lock), held, {0})
         line = f'"$V" run -n -E 9 {words(lock)} -- printenv VLOCK_TTL'
         if held and self.dice.random() < 0.5:
             line = f'"$V" acquire -n -E 9 {words(lock)}'

@@ -1,0 +1,118 @@
+#!/usr/bin/env bats
+# A step runs under the lock of its token, or not at all: run --owned and run --token-file.
+# also on: valkey cluster sentinel quorum!
+# shellcheck disable=SC2016,SC2030,SC2031 # of the shell inside; each test has its own variables
+# bats file_tags=quick
+
+load ../lib/helpers
+load ../lib/trees
+
+setup_file() { start_store "$(store_of_this_file)"; }
+
+# job [OPTION...]: acquires $K into the file `token`, and its token into $TOKEN.
+job() {
+    gives 0 acquire -t 1h --token-file token "$@" "$K"
+    TOKEN=$(sed -n 's/^token=//p' token)
+}
+
+# each_form STATUS CMD...: a step ends with STATUS, however it is given the token.
+each_form() {
+    local wanted=$1
+    shift
+    gives "$wanted" run --token-file token "$K" -- "$@"
+    gives "$wanted" run --token-file /dev/fd/7 "$K" -- "$@" 7<token
+    VLOCK_TOKEN_FILE=token gives "$wanted" run --owned "$K" -- "$@"
+    VLOCK_TOKEN=$TOKEN gives "$wanted" run --owned "$K" -- "$@"
+    MINE=$TOKEN gives "$wanted" run --owned --token-env MINE "$K" -- "$@"
+    VLOCK_TOKEN=$TOKEN gives "$wanted" run --owned --reenter -q -n -E 0 "$K" -- "$@"
+}
+
+# bats test_tags=asan
+@test "a step runs under its token's lock, says nothing, and leaves the lock held" {
+    job
+    each_form 4 sh -c '[ "$VLOCK_TOKEN" = "$0" ] && "$VLOCK_BIN" run --owned "$K" -- sh -c "exit 4"' "$TOKEN"
+    gives 0 run --token-file token "$K" -- printenv VLOCK_TTL
+    prints 1h
+    [ -z "$stderr" ]
+    gives 0 release --token-file token "$K"
+}
+
+@test "after its lease has ended a step does not start, whether the lock is held, was held, or is free" {
+    job
+    gives 0 extend --token-file token --replace "$K" 10ms
+    until_true 30 is_free "$K"
+    each_form 79 touch ran
+    says 'not run' 'it is free'
+    gives 0 acquire -t 1h --token-file other "$K"
+    each_form 79 touch ran
+    says 'held by'
+    gives 0 release --token-file other "$K"
+    each_form 79 touch ran
+    [ ! -e ran ]
+    is_free "$K"
+}
+
+@test "without a token for this lock the status is 66, and nothing is acquired" {
+    gives 66 run --owned -n -E 0 "$K" -- touch ran
+    says 'no token'
+    gives 66 run --token-file missing "$K" -- touch ran
+    says missing
+    VLOCK_TOKEN_FILE=missing gives 66 run --owned "$K" -- touch ran
+    says "'missing' is missing"
+    gives 66 run "$K-outer" -- "$VLOCK_BIN" run --owned "$K" -- touch ran
+    job
+    gives 65 run --token-file token "$K-other" -- touch ran
+    VLOCK_TOKEN_FILE=token gives 66 run --owned "$K-other" -- touch ran
+    gives 65 run --token-file token --prefix other: "$K" -- touch ran
+    VLOCK_TOKEN_FILE=token gives 79 run --owned --prefix other: "$K" -- touch ran
+    [ ! -e ran ]
+}
+
+@test "beside --token-file no other token counts, but the command still finds the script's other locks" {
+    job
+    cp token stale
+    gives 0 release --token-file token "$K"
+    job
+    VLOCK_TOKEN=$TOKEN VLOCK_TOKEN_FILE=token gives 79 run --token-file stale "$K" -- touch ran
+    gives 79 run --token-file token "$K" -- "$VLOCK_BIN" run --token-file stale "$K" -- touch ran
+    [ ! -e ran ]
+    gives 0 acquire -t 1h --token-file second "$K-second"
+    VLOCK_TOKEN_FILE=second gives 4 run --token-file token "$K" -- \
+        "$VLOCK_BIN" run --owned "$K-second" -- "$VLOCK_BIN" run --owned "$K" -- sh -c 'exit 4'
+}
+
+@test "the token file gives the step its store and prefix, unless others can write it" {
+    job --prefix ci:
+    unset VLOCK_URL
+    gives 0 run --token-file token "$K" -- "$VLOCK_BIN" owned "$K"
+    [ -z "$stderr" ]
+    chmod g+w token
+    gives 77 run --token-file token --prefix ci: "$K" -- touch ran
+    [ ! -e ran ]
+}
+
+@test "a break stops the step, and a release waits for its end" {
+    for end in 'break --yes' 'release --token-file token'; do
+        job
+        without began
+        supervised "$VLOCK_BIN" run --token-file token "$K" -- sh -c 'setsid sleep 300 & echo $! >child; : >began; wait'
+        until_true 30 test -e began
+        # shellcheck disable=SC2086 # words
+        gives 0 $end "$K"
+        [[ $end == break* ]] || is_no_more "$(<child)"
+        ends 79 "$FRONT"
+        nothing_left
+    done
+}
+
+# bats test_tags=same
+@test "options that need a lock of the run's own are refused under the name that was typed" {
+    job
+    gives 64 run --token-file token --once day "$K" -- touch ran
+    says '--once and --token-file'
+    gives 64 run --owned --hold-for 1h "$K" -- touch ran
+    says '--hold-for and --owned'
+    gives 64 run --owned -l "$K" -l other -- touch ran
+    hides --reenter
+    [ ! -e ran ]
+}
