@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/duration.h"
 #include "base/file.h"
@@ -145,6 +146,15 @@ static bool add_terms(const char *name, const char *token, const char *ttl, uint
            add("VLOCK_TERMS", inherited_key(key, name, token), terms);
 }
 
+/* Names this process as the "guard" or the "script" of a run's lock: see struct inherited. */
+static bool add_process(const char *name, const char *token, const char *role) {
+    char key[24], whole[32], pid[TEXT_DECIMAL_BYTES];
+
+    snprintf(whole, sizeof whole, "%s.%s", inherited_key(key, name, token), role);
+    text_decimal(pid, (uint64_t)getpid());
+    return add("VLOCK_TERMS", whole, pid);
+}
+
 /* Lists what a script around us has acquired, as its variables are replaced. */
 static bool add_outer(enum source source) {
     const struct inherited *entry = inherited_find(inherited_all(), source, NULL, NULL);
@@ -194,6 +204,7 @@ static bool set_slot(const struct command_env *env) {
 }
 
 static bool add_lock(const struct command_env *env, const struct lock *lock, const char *ttl) {
+    const struct inherited *run = inherited_find(inherited_all(), FROM_RUN, lock->name, NULL);
     char fence[TEXT_DECIMAL_BYTES], slot[TEXT_DECIMAL_BYTES];
 
     text_decimal(fence, lock->fence);
@@ -201,9 +212,13 @@ static bool add_lock(const struct command_env *env, const struct lock *lock, con
     if (env->options->value[OPT_LOCK] && (!add("VLOCK_FENCES", lock->name, fence) ||
                                           (lock->slot && !add("VLOCK_SLOTS", lock->name, slot))))
         return false;
-    return env->run || (add("VLOCK_HELD", lock->name, lock->token) &&
-                        add_terms(lock->name, lock->token, env->is_unheld ? INHERITED_UNHELD : ttl,
-                                  lock->fence, env->scope->address->shown, env->prefix));
+    if (env->run)
+        return !env->options->is_script || !run || run->script ||
+               add_process(lock->name, run->lock.token, "script");
+    return add("VLOCK_HELD", lock->name, lock->token) &&
+           add_terms(lock->name, lock->token, env->is_unheld ? INHERITED_UNHELD : ttl, lock->fence,
+                     env->scope->address->shown, env->prefix) &&
+           add_process(lock->name, lock->token, "guard");
 }
 
 /* A step reenters the last entry of a pool, so that is its lead. */

@@ -103,6 +103,14 @@ static void add_file(struct inherited *entry, const char *path, const char *repl
         entry->may_be_awaited = true;
 }
 
+static pid_t find_process(const struct tokenfile *lock, const char *role) {
+    char key[24], whole[32];
+    struct pair pair;
+
+    snprintf(whole, sizeof whole, "%s.%s", inherited_key(key, lock->name, lock->token), role);
+    return find_pair("VLOCK_TERMS", whole, &pair) ? (pid_t)strtol(pair.value, NULL, 10) : 0;
+}
+
 /* Versions before 1.3.0 write no terms. */
 static void add_terms(struct inherited *entry) {
     struct tokenfile *lock = &entry->lock;
@@ -141,6 +149,8 @@ static void add_runs(const char *const *given) {
             entry->lock.fence = fence_of(more.value);
         if (find_pair("VLOCK_SLOTS", pair.key, &more))
             entry->slots = keep(more.value);
+        entry->guard = find_process(&entry->lock, "guard");
+        entry->script = find_process(&entry->lock, "script");
         add_terms(entry);
     }
 }

@@ -8,7 +8,8 @@
  *     VLOCK_HELD          NAME=TOKEN for each lock or slot of the runs around us
  *     VLOCK_FENCES, VLOCK_SLOTS                those of a run with -l or --take
  *     VLOCK_OUTER_TOKENS, VLOCK_OUTER_FILES    the first two, as each run has found them
- *     VLOCK_TERMS         inherited_key()=TTL;FENCE;STORE<tab>PREFIX for those tokens, if known
+ *     VLOCK_TERMS         inherited_key()=TTL;FENCE;STORE<tab>PREFIX for those tokens, if known,
+ *                         and KEY.guard=PID and KEY.script=PID for the fields of those names
  *
  * A list is `KEY=VALUE,...`, percent-encoded, the outermost lock first. The NAME `*` stands for
  * any. An entry may be stale, so only the store can say that its token holds a lock. */
@@ -30,6 +31,8 @@ struct inherited {
     const char *slots;     /* as in "1,3", or NULL */
     bool is_missing;       /* there is no such file */
     bool is_unheld;        /* a run with --overlap, which has released the lock */
+    pid_t guard;           /* the GUARD of a run, or 0 */
+    pid_t script;          /* that of a script around us that has entered the run's lock, or 0 */
     bool may_be_awaited;   /* this command waits for that holder as for a stranger */
     struct tokenfile lock; /* 0 or empty: not known. `bare`: neither are prefix and store */
 };
