@@ -315,6 +315,12 @@ uint64_t text_hash(const char *bytes, size_t length) {
     return hash;
 }
 
+const char *text_basename(const char *path) {
+    const char *slash = strrchr(path, '/');
+
+    return slash ? slash + 1 : path;
+}
+
 bool text_begins(const char *s, const char *prefix) {
     if (!s)
         return false;

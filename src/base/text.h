@@ -85,6 +85,9 @@ uint64_t text_hash(const char *bytes, size_t length);
 /* Returns true if `s` begins with `prefix`; false if `s` is NULL. */
 bool text_begins(const char *s, const char *prefix);
 
+/* Returns what follows the last slash of `path`, or all of it. */
+const char *text_basename(const char *path);
+
 /* Returns true if a terminal might take a part of `s` for a command, or not show it. */
 bool text_hides(const char *s);
 

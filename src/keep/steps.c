@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "base/localfs.h"
+#include "base/text.h"
 #include "proc/ancestors.h"
 #include "proc/guard.h"
 #include "tokenfile/tokenfile.h"
@@ -33,10 +34,10 @@ int steps_open(const char *path, const char *token) {
 
 /* Returns true if the entry of /proc/PID/fd is a removed file whose name was that of `path`. */
 static bool was_called(const char *entry, const char *path) {
-    const char *slash = strrchr(path, '/'), *name;
+    const char *name;
     char target[PATH_MAX + 16] = "", wanted[NAME_MAX + 16];
 
-    snprintf(wanted, sizeof wanted, "/%s (deleted)", slash ? slash + 1 : path);
+    snprintf(wanted, sizeof wanted, "/%s (deleted)", text_basename(path));
     name = readlink(entry, target, sizeof target - 1) > 0 ? strrchr(target, '/') : NULL;
     return name && strcmp(name, wanted) == 0;
 }

@@ -8,20 +8,18 @@
 
 #include "base/file.h"
 #include "base/text.h"
+#include "base/words.h"
+#include "proc/process.h"
 #include "proc/tree_internal.h"
 
 enum {
-    LINE_BYTES = 4096, /* a longer text of sh -c is not read */
     LOOKS = 8,
     SAME_FILE = 0 /* KCMP_FILE, without the headers of the kernel */
 };
 
-static bool is_shell(const char *path) {
-    static const char *const names[] = {"ash", "bash", "dash", "fish", "ksh", "mksh", "sh", "zsh"};
-    const char *slash = strrchr(path, '/');
-
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-        if (strcmp(slash ? slash + 1 : path, names[i]) == 0)
+static bool sets_trap(const char *text) {
+    for (const char *at = text; (at = strstr(at, "trap ")) != NULL; at++)
+        if (at == text || strchr(" \t\n;&|({", at[-1]))
             return true;
     return false;
 }
@@ -29,25 +27,14 @@ static bool is_shell(const char *path) {
 /* Returns true if the process is `sh -c TEXT`, or a subshell of that, and TEXT sets no trap. Shells
  * catch SIGINT with and without a trap, so only the text can tell. */
 static bool is_plain_shell(int dir) {
-    char line[LINE_BYTES];
-    ssize_t length = file_read_small_at(dir, "cmdline", line, sizeof line);
-    const char *word = line, *end = line + length;
-    bool has_text = false;
+    char **words = words_read(openat(dir, "cmdline", O_RDONLY | O_CLOEXEC));
+    char **argv = words && *words ? words + (strstr(*words, "busybox") != NULL) : NULL;
+    bool is_text = false, is_shell = argv && *argv && process_is_shell(*argv);
+    char **operand = is_shell ? process_shell_operand(argv, *argv, &is_text) : NULL;
+    bool is_plain = operand && is_text && !sets_trap(*operand);
 
-    if (length <= 0 || length == sizeof line - 1)
-        return false;
-    if (strstr(word, "busybox"))
-        word += strlen(word) + 1;
-    if (word >= end || !is_shell(word))
-        return false;
-    while ((word += strlen(word) + 1) < end && *word == '-')
-        has_text = has_text || (word[1] != '-' && strchr(word, 'c'));
-    if (!has_text || word >= end)
-        return false;
-    for (const char *at = word; (at = strstr(at, "trap ")) != NULL; at++)
-        if (at == word || strchr(" \t\n;&|({", at[-1]))
-            return false;
-    return true;
+    free(words);
+    return is_plain;
 }
 
 /* A file_take_line: reads which signals a process ignores. */

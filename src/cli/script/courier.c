@@ -14,8 +14,9 @@
 
 #include "base/file.h"
 #include "base/text.h"
+#include "base/words.h"
 #include "cli/script/script.h"
-#include "cli/script/words.h"
+#include "proc/process.h"
 
 #define FILE_NAME "vlock-script-1" /* with the number of the format */
 
@@ -99,15 +100,15 @@ static bool unpack(int fd, struct parcel *parcel) {
 }
 
 enum outcome courier_receive(pid_t courier, struct parcel *parcel, struct error *why) {
-    char path[48], name[64] = "";
+    char path[PROCESS_PATH_BYTES], name[64] = "";
     int fd;
 
-    snprintf(path, sizeof path, "/proc/%ld/fd/0", (long)courier);
-    if (readlink(path, name, sizeof name - 1) < 0 || !strstr(name, "memfd:" FILE_NAME) ||
-        (fd = open(path, O_RDONLY | O_CLOEXEC)) < 0 || !unpack(fd, parcel))
+    if (readlink(process_path(path, courier, "fd/0"), name, sizeof name - 1) < 0 ||
+        !strstr(name, "memfd:" FILE_NAME) || (fd = open(path, O_RDONLY | O_CLOEXEC)) < 0 ||
+        !unpack(fd, parcel))
         return error_set(why, FAILED, EXIT_SYSTEM,
                          "the output of 'vlock script' works only once, at once, and for the same "
-                         "user: write " SCRIPT_LINE);
+                         "user: write " SCRIPT_LINE ", or " SCRIPT_USE_RUN);
     if (kill(courier, SIGKILL) == 0)
         waitpid(courier, NULL, 0);
     return DONE;

@@ -20,9 +20,10 @@
 
 #include "base/outcome.h"
 
-#define SCRIPT_LINE         "eval \"$(vlock script NAME) exit 1\""
-#define SCRIPT_USE_RUN      "remove the line, and write vlock run NAME -- COMMAND"
-#define SCRIPT_NO_DIRECTORY "cannot tell in which directory the script began: put the line above cd"
+#define SCRIPT_LINE    "eval \"$(vlock script NAME) exit 1\""
+#define SCRIPT_USE_RUN "remove the line, and write vlock run NAME -- COMMAND"
+#define SCRIPT_NO_DIRECTORY \
+    "cannot tell in which directory the script began: put the line above cd, or " SCRIPT_USE_RUN
 
 /* If *argv is that of step 2, replaces it and the environment with those of step 1. FAILED/71: they
  * cannot be fetched. */

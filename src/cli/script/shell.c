@@ -14,13 +14,13 @@
 #include "base/file.h"
 #include "base/procfile.h"
 #include "base/text.h"
+#include "base/words.h"
 #include "cli/script/script.h"
-#include "cli/script/words.h"
 #include "proc/kernel.h"
+#include "proc/process.h"
 
 enum {
     FORKED_WITHOUT_EXEC = 0x40, /* PF_FORKNOEXEC, the flag that ps shows as F=1 */
-    PROC_PATH_BYTES = 48,
     STAT_BYTES = 1024,
     AUXV_BYTES = 1024,
     SETTLE_MS = 1000,
@@ -29,17 +29,6 @@ enum {
 
 /* What a process does with our standard output. */
 enum use { USE_UNKNOWN, USE_NONE, USE_WRITES, USE_READS };
-
-static const char *in_proc(char path[PROC_PATH_BYTES], pid_t pid, const char *name) {
-    snprintf(path, PROC_PATH_BYTES, "/proc/%ld/%s", (long)pid, name);
-    return path;
-}
-
-static int open_in_proc(pid_t pid, const char *name) {
-    char path[PROC_PATH_BYTES];
-
-    return open(in_proc(path, pid, name), O_RDONLY | O_CLOEXEC);
-}
 
 /* A link in /proc has the mode in which its file is open. Some sandboxes show all bits. */
 static bool is_read_end(int directory, const char *name, long fd) {
@@ -52,12 +41,10 @@ static bool is_read_end(int directory, const char *name, long fd) {
 /* gVisor shows no flags of a process. But each exec chooses new random addresses, so only a fork
  * has the auxiliary vector of its parent. */
 static bool is_copy_on_gvisor(const struct shell_process *process) {
-    char path[PROC_PATH_BYTES], own[AUXV_BYTES], parents[AUXV_BYTES];
-    ssize_t length = file_read_small(in_proc(path, process->pid, "auxv"), own, sizeof own);
+    char own[AUXV_BYTES], parents[AUXV_BYTES];
+    ssize_t length = process_read(process->pid, "auxv", own, sizeof own);
 
-    return length > 0 &&
-           file_read_small(in_proc(path, process->parent, "auxv"), parents, sizeof parents) ==
-               length &&
+    return length > 0 && process_read(process->parent, "auxv", parents, sizeof parents) == length &&
            memcmp(own, parents, (size_t)length) == 0;
 }
 
@@ -65,12 +52,12 @@ static bool is_copy_on_gvisor(const struct shell_process *process) {
 static enum use look_at(pid_t pid, const struct stat *output, struct shell_process *process) {
     struct file_list list = {.directory = -1};
     bool reads = false, writes = false, is_listed;
-    char path[PROC_PATH_BYTES], text[STAT_BYTES];
+    char text[STAT_BYTES];
     const char *name;
     struct stat file;
 
-    if (file_read_small(in_proc(path, pid, "stat"), text, sizeof text) < 0 ||
-        !procfile_stat(text, STAT_FLAGS) || (list.directory = open_in_proc(pid, "fd")) < 0)
+    if (process_read(pid, "stat", text, sizeof text) < 0 || !procfile_stat(text, STAT_FLAGS) ||
+        (list.directory = process_open(pid, "fd")) < 0)
         return USE_UNKNOWN;
     memset(process, 0, sizeof *process);
     process->pid = pid;
@@ -131,7 +118,7 @@ static bool may_be_captured(const struct stat *output) {
  * the last of them. */
 static enum use find_reader(struct shell *shell) {
     struct shell_process *process = &shell->process, parent;
-    char path[PROC_PATH_BYTES];
+    char path[PROCESS_PATH_BYTES];
     struct stat output;
     enum use use;
 
@@ -139,7 +126,7 @@ static enum use find_reader(struct shell *shell) {
         return USE_NONE;
     use = look_when_settled(getppid(), &output, process);
     shell->is_indirect = use == USE_NONE; /* a filter: follow its output */
-    if (shell->is_indirect && stat(in_proc(path, process->pid, "fd/1"), &output) == 0 &&
+    if (shell->is_indirect && stat(process_path(path, process->pid, "fd/1"), &output) == 0 &&
         may_be_captured(&output))
         use = USE_WRITES;
     for (; use == USE_WRITES; *process = parent) {
@@ -149,33 +136,6 @@ static enum use find_reader(struct shell *shell) {
         shell->is_indirect = shell->is_indirect || !process->is_copy;
     }
     return use;
-}
-
-bool shell_read_program(pid_t pid, char program[PATH_MAX]) {
-    static const char gone[] = " (deleted)";
-    char path[PROC_PATH_BYTES], *end;
-    ssize_t length = readlink(in_proc(path, pid, "exe"), program, PATH_MAX - 1);
-
-    if (length <= 0)
-        return false;
-    program[length] = '\0';
-    end = strrchr(program, ' ');
-    if (end && strcmp(end, gone) == 0)
-        *end = '\0';
-    return true;
-}
-
-static const char *name_of(const char *path) {
-    const char *slash = strrchr(path, '/');
-
-    return slash ? slash + 1 : path;
-}
-
-/* A version or a variant may follow the name, as in ksh93 and bash-static. */
-static bool is_shell(const char *name) {
-    size_t length = strcspn(name, "0123456789.-_");
-
-    return text_begins(name, "busybox") || (length >= 2 && text_begins(name + length - 2, "sh"));
 }
 
 static enum outcome hidden(struct error *why) {
@@ -189,19 +149,23 @@ enum outcome shell_find(struct shell *shell, struct error *why) {
     struct shell_process *process = &shell->process;
     enum use use = find_reader(shell);
 
-    if (use == USE_UNKNOWN ||
-        (use != USE_NONE && !shell_read_program(process->pid, process->program)))
+    if (use == USE_UNKNOWN || (use != USE_NONE && !process_program(process->pid, process->program)))
         return hidden(why);
     /* ksh93 does not fork for $(...): it redirects its own output. */
-    if (use == USE_NONE || !is_shell(name_of(process->program)) ||
-        (use == USE_WRITES && !text_begins(name_of(process->program), "ksh")))
+    if (use == USE_NONE ||
+        (use == USE_WRITES && !text_begins(text_basename(process->program), "ksh")))
         return error_set(why, FAILED, EXIT_USAGE,
                          "no shell evaluates this command, so nothing is locked: in a script, "
                          "write " SCRIPT_LINE);
+    if (!process_is_shell(process->program)) /* or an emulator runs the shell */
+        return error_set(
+            why, FAILED, EXIT_USAGE,
+            "'%s' is no shell that can start again, so nothing is locked: " SCRIPT_USE_RUN,
+            process->program);
     free(argv);
     free(env);
-    shell->argv = argv = words_read(open_in_proc(process->pid, "cmdline"));
-    shell->env = env = words_read(open_in_proc(process->pid, "environ"));
+    shell->argv = argv = words_read(process_open(process->pid, "cmdline"));
+    shell->env = env = words_read(process_open(process->pid, "environ"));
     if (!argv || !*argv || !env)
         return hidden(why);
     if (*env && !**env) /* ksh93 has overwritten both lists */
@@ -219,44 +183,11 @@ bool shell_captures_us(void) {
     return shell_find(&shell, NULL) == DONE && !shell.is_indirect;
 }
 
-/* Reads a word of short options. Returns how many of the next words are their values. Only bash
- * and the ash family go on with letters after an o: for the others, -oerrexit is one option. */
-static unsigned read_letters(const char *word, const char *program, bool *is_text, bool *is_input) {
-    bool joins = strstr(program, "ksh") || strstr(program, "zsh");
-    unsigned values = 0;
-
-    for (const char *at = word + 1; *at && !(joins && *at == 'o' && at[1]); at++) {
-        values += *at == 'o' || (*at == 'O' && !joins);
-        *is_text = *is_text || *at == 'c';
-        *is_input = *is_input || *at == 's';
-    }
-    return values;
-}
-
-char **shell_operand(const struct shell *shell, bool *is_text) {
-    unsigned values = text_begins(name_of(*shell->argv), "busybox"); /* as in `busybox sh` */
-    char **at = shell->argv + 1;
-    bool is_input = false, ended = false;
-
-    *is_text = false;
-    for (; *at && !ended && (values || **at == '-' || **at == '+'); at++) {
-        if (values)
-            values--;
-        else if (strcmp(*at, "-") == 0 || strcmp(*at, "--") == 0)
-            ended = true;
-        else if (text_begins(*at, "--"))
-            values = strcmp(*at, "--rcfile") == 0 || strcmp(*at, "--init-file") == 0 ||
-                     strcmp(*at, "--emulate") == 0;
-        else
-            values = read_letters(*at, name_of(shell->process.program), is_text, &is_input);
-    }
-    return *at && (*is_text || !is_input) ? at : NULL;
-}
-
 bool shell_reads_input(const struct shell *shell) {
     bool is_text;
 
-    return !shell->process.is_copy && !shell_operand(shell, &is_text);
+    return !shell->process.is_copy &&
+           !process_shell_operand(shell->argv, shell->process.program, &is_text);
 }
 
 bool shell_has_file(const struct shell *shell, const char *directory, const char *path) {

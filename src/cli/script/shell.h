@@ -38,18 +38,10 @@ enum outcome shell_find(struct shell *shell, struct error *why);
 /* Returns true if we run in $(...), with no other program in between. */
 bool shell_captures_us(void);
 
-/* Returns where the shell's first operand stands in shell->argv: its script or, if *is_text is set,
- * the text of -c. Returns NULL if the shell reads its standard input. */
-char **shell_operand(const struct shell *shell, bool *is_text);
-
 /* Returns true if the shell reads commands from a terminal, a pipe or the like. */
 bool shell_reads_input(const struct shell *shell);
 
 /* Returns true if the shell had the file open that `path` names, seen from `directory`. */
 bool shell_has_file(const struct shell *shell, const char *directory, const char *path);
-
-/* Writes the path of the program of any process, even if an upgrade has replaced that file. Returns
- * false with errno if /proc does not show it. */
-bool shell_read_program(pid_t pid, char program[PATH_MAX]);
 
 #endif

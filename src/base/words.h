@@ -1,6 +1,6 @@
 /* words.h - a list of strings that each end with a NUL, as /proc has arguments and variables. */
-#ifndef VLOCK_CLI_SCRIPT_WORDS_H
-#define VLOCK_CLI_SCRIPT_WORDS_H
+#ifndef VLOCK_BASE_WORDS_H
+#define VLOCK_BASE_WORDS_H
 
 /* Reads `fd` to its end, and closes it. Returns the words, then NULL, in one block for free().
  * Returns NULL with errno if that fails, or if `fd` is -1. */

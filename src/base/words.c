@@ -1,5 +1,5 @@
 /* words.c - reads and searches lists of strings. */
-#include "cli/script/words.h"
+#include "base/words.h"
 
 #include <stdlib.h>
 #include <string.h>
