@@ -1,28 +1,32 @@
 # What run.sh runs on this build: a test of CTest for each unit test, and for each suite on each of its
 # stores. Their names are BUILD/unit_base_text_test, BUILD/contract.bats and BUILD/contract@valkey.bats.
-# There are three runs: `quick`, the `rest` of what CI runs, and `all`.
+# There are four runs: `quick`, the `rest` of what CI runs, `all`, and `search`. A unit test has the label
+# `unit`. A suite has the label `suite` and that of its folder: `ctest -L '^server$'`.
 #
-# Stores. A suite runs on its base store, and on those that one line at its head names:
+# Stores. A suite runs on its base store, and on those that lines at its head name:
 #     # also on: valkey redis cluster!
-# Without --all it runs on the base store, `valkey`, and each store with a `!`. The suite learns its store
-# from VLOCK_TEST_STORE, through store_of_this_file (lib/stores.bash). By hand:
+# The quick run and the rest use the base store, `valkey`, and each store with a `!`. The suite learns its
+# store from VLOCK_TEST_STORE, through store_of_this_file (lib/stores.bash). By hand:
 #     VLOCK_TEST_STORE=valkey bats tests/lock/contract.bats
 #
 # Tags. A line `# bats test_tags=asan,long` stands above a test, or `# bats file_tags=...` above all
 # tests that follow. A test without a tag runs on release with --rest, and on both builds with --all.
-#   quick  in the quick run, and so not in the rest
-#   slow   in the rest, although its file has `quick`
-#   all    only with --all, or when its file is named
-#   asan   with --rest under the sanitizers as well, on the base store
-#   once   does not depend on the build, and runs on the first one only
-#   long   takes long, so its suite begins first
-#   same   the same on every store, so without --all it runs on the base store only. With the tag `server`
-#          beside it, it runs on the further stores only, as it cannot happen on this machine's own
+#   quick   in the quick run, and so not in the rest. It may need only what `run.sh --packages` prints
+#   slow    in the rest, although its file has `quick`
+#   base    with `quick`: in the quick run on the base store, and in the rest on the further stores
+#   all     only with --all, or when its file is named
+#   search  only with --search
+#   asan    with --rest under the sanitizers as well, on the base store
+#   once    does not depend on the build, and runs on the first one only
+#   long    takes long, so its suite begins first
+#   cpu     computes most of the time with --all or --search, so its suite gets a processor there
+#   same    the same on every store, so it runs on the base store only. With the tag `server` beside it,
+#           it runs on the further stores only, as it cannot happen on this machine's own
 # How often a race is tried: rounds() in lib/helpers.bash and in unit/check.h.
 add_subdirectory(unit)
 
 set(VLOCK_TEST_BUILDS "" CACHE STRING "The builds that are tested together, in order; empty: this one")
-set(VLOCK_TEST_RUN quick CACHE STRING "Which tests CTest runs: quick, rest or all")
+set(VLOCK_TEST_RUN quick CACHE STRING "Which tests CTest runs: quick, rest, all or search")
 set(run "${VLOCK_TEST_RUN}")
 get_filename_component(build "${CMAKE_BINARY_DIR}" NAME)
 string(REPLACE " " ";" builds "${VLOCK_TEST_BUILDS}")
@@ -31,78 +35,152 @@ if(NOT build IN_LIST builds)
 endif()
 list(GET builds 0 first)
 
-# job(NAME FILE COST [STORE FILTERS]): CTest begins with the highest COST.
-function(job name file cost)
+set(SUITES_PER_PROCESSOR 7) # as run.sh counts
+
+# job(NAME FILE LABELS COST TAGS [STORE FILTERS]): CTest begins with the highest COST. Suites that compute
+# come first, because later the small ones would never leave a whole processor free.
+function(job name file labels cost tags)
+    set(processors 1)
+    if("long" IN_LIST tags)
+        math(EXPR cost "${cost} + 100000")
+    endif()
+    if("cpu" IN_LIST tags AND run MATCHES "all|search")
+        math(EXPR cost "${cost} + 1000000")
+        set(processors ${SUITES_PER_PROCESSOR})
+    endif()
     add_test(NAME "${build}/${name}" WORKING_DIRECTORY "${CMAKE_SOURCE_DIR}"
         COMMAND sh "${CMAKE_CURRENT_SOURCE_DIR}/lib/one.sh" "${CMAKE_BINARY_DIR}" "${name}" "${file}" ${ARGN})
-    set_tests_properties("${build}/${name}" PROPERTIES COST ${cost})
+    set_tests_properties("${build}/${name}" PROPERTIES LABELS "${labels}" COST ${cost} PROCESSORS ${processors})
+    if(name STREQUAL soak.bats) # beside other suites it is blind
+        set_tests_properties("${build}/${name}" PROPERTIES RUN_SERIAL ON COST 0)
+    endif()
 endfunction()
 
-if(NOT (run STREQUAL rest AND build STREQUAL first)) # there, the quick run has them
+set(computing_units "simulation_test$")
+if(NOT run STREQUAL search AND NOT (run STREQUAL rest AND build STREQUAL first)) # the quick run has those
     get_directory_property(units DIRECTORY unit BUILDSYSTEM_TARGETS)
     list(FILTER units INCLUDE REGEX "^unit_")
     foreach(unit IN LISTS units)
-        job(${unit} "${CMAKE_CURRENT_BINARY_DIR}/unit/${unit}" 1)
+        set(tags "")
+        if(unit MATCHES "${computing_units}")
+            set(tags cpu)
+        endif()
+        job(${unit} "${CMAKE_CURRENT_BINARY_DIR}/unit/${unit}" unit 1 "${tags}")
     endforeach()
-endif()
-
-# The arguments of bats --filter-tags. A test runs if it has all that one of them asks for. A suite
-# that lacks the tag `wanted` is not started at all.
-set(wanted "")
-if(run STREQUAL all)
-    set(filters "!once once")
-elseif(run STREQUAL quick)
-    set(filters "!all,quick,!slow")
-    set(wanted quick)
-elseif(build STREQUAL asan)
-    set(filters "!all,asan")
-    set(wanted asan)
-else()
-    set(filters "!all,!quick !all,slow")
-endif()
-if(NOT build STREQUAL first)
-    string(REGEX REPLACE "[^ ]+" "\\0,!once" filters "${filters}")
-endif()
-set(base_filters "${filters}")
-set(further_filters "${filters}")
-if(NOT run STREQUAL all)
-    string(REGEX REPLACE "[^ ]+" "\\0,!same \\0,!server" base_filters "${filters}")
-    string(REGEX REPLACE "[^ ]+" "\\0,!same \\0,server" further_filters "${filters}")
 endif()
 
 # What the sanitizers would see in these, they see on another store or in another suite.
 set(not_for_asan "^(counters@valkey(-tls)?|session@valkey-tls|surroundings@.*|terminal@.*)$")
 string(APPEND not_for_asan "|@.*(newest-|dragonfly|serverless|enterprise|cluster-|sentinel-)")
 
+# Sets `filters` to the arguments of bats --filter-tags for SUITE on STORE, which is `base` or a word of the
+# line "also on". A test runs if it has all that one filter asks for. Without a filter, none runs.
+function(choose_filters suite store)
+    string(REPLACE "!" "" name "${suite}@${store}")
+    set(is_usual OFF)
+    if(store MATCHES "^(base|valkey)$|!$")
+        set(is_usual ON)
+    endif()
+    set(is_for_search OFF)
+    if(build STREQUAL asan AND name MATCHES "@(cluster|sentinel|quorum)$" AND NOT suite STREQUAL contract)
+        set(is_for_search ON)
+    endif()
+
+    # Redis is the second kind of server, for which one build is enough.
+    if((name MATCHES "@(old-)?redis$" AND NOT build STREQUAL first) OR
+       (build STREQUAL asan AND NOT store STREQUAL base AND name MATCHES "${not_for_asan}"))
+        set(filters "")
+    elseif(run STREQUAL search AND is_for_search)
+        set(filters search !search)
+    elseif(run STREQUAL search)
+        set(filters search)
+    elseif(run STREQUAL all AND NOT is_for_search)
+        set(filters !search)
+    elseif(run STREQUAL all OR NOT is_usual OR (build STREQUAL asan AND NOT store STREQUAL base))
+        set(filters "")
+    elseif(run STREQUAL quick AND store STREQUAL base)
+        set(filters quick,!slow)
+    elseif(run STREQUAL quick)
+        set(filters quick,!slow,!base)
+    elseif(build STREQUAL asan)
+        set(filters asan)
+    elseif(store STREQUAL base)
+        set(filters !quick slow)
+    else()
+        set(filters !quick slow base)
+    endif()
+
+    if(run MATCHES "quick|rest")
+        list(TRANSFORM filters APPEND ",!all,!search")
+    endif()
+    if(NOT build STREQUAL first)
+        list(TRANSFORM filters APPEND ",!once")
+    endif()
+    if(store STREQUAL base)
+        list(TRANSFORM filters REPLACE "^.+$" "\\0,!same;\\0,!server")
+    else()
+        list(TRANSFORM filters REPLACE "^.+$" "\\0,!same;\\0,server")
+    endif()
+    set(filters "${filters}" PARENT_SCOPE)
+endfunction()
+
+# Sets `tag_sets` to the different sets of tags that the tests of FILE have, each as ",once,quick,".
+function(read_tag_sets file)
+    file(READ "${file}" text)
+    string(REGEX MATCHALL "\n(# bats [a-z]+_tags=[a-z,]*|@test )" lines "${text}")
+    set(of_file "")
+    set(of_test "")
+    set(sets "")
+    foreach(line IN LISTS lines)
+        if(line MATCHES "file_tags=(.*)")
+            set(of_file "${CMAKE_MATCH_1}")
+        elseif(line MATCHES "test_tags=(.*)")
+            set(of_test "${CMAKE_MATCH_1}")
+        else()
+            list(APPEND sets ",${of_file},${of_test},")
+            set(of_test "")
+        endif()
+    endforeach()
+    list(REMOVE_DUPLICATES sets)
+    set(tag_sets "${sets}" PARENT_SCOPE)
+endfunction()
+
+# Sets `chosen` to those of `tag_sets` that one of `filters` accepts, as bats decides it.
+function(choose_tag_sets)
+    set(chosen "")
+    foreach(filter IN LISTS filters)
+        set(accepted "${tag_sets}")
+        string(REPLACE "," ";" conditions "${filter}")
+        foreach(condition IN LISTS conditions)
+            if(condition MATCHES "^!(.*)")
+                list(FILTER accepted EXCLUDE REGEX ",${CMAKE_MATCH_1},")
+            else()
+                list(FILTER accepted INCLUDE REGEX ",${condition},")
+            endif()
+        endforeach()
+        list(APPEND chosen ${accepted})
+    endforeach()
+    set(chosen "${chosen}" PARENT_SCOPE)
+endfunction()
+
 file(GLOB suites CONFIGURE_DEPENDS "${CMAKE_CURRENT_SOURCE_DIR}/*/*.bats")
 foreach(file IN LISTS suites)
     get_filename_component(suite "${file}" NAME_WLE)
-    file(STRINGS "${file}" tags REGEX "^# bats [a-z]+_tags=")
-    if(wanted AND NOT tags MATCHES "[=,]${wanted}")
-        continue()
-    endif()
+    string(REGEX REPLACE ".*/([^/]+)/[^/]+$" "\\1" folder "${file}")
     file(SIZE "${file}" cost)
-    if(tags MATCHES "[=,]long")
-        math(EXPR cost "${cost} + 100000")
-    endif()
-    job(${suite}.bats "${file}" ${cost} base "${base_filters}")
-    if(suite STREQUAL soak) # beside other suites it is blind
-        set_tests_properties("${build}/soak.bats" PROPERTIES RUN_SERIAL ON COST 0)
-    endif()
-
-    file(STRINGS "${file}" line REGEX "^# also on:")
-    string(REPLACE "# also on:" "" line "${line}")
-    string(REGEX MATCHALL "[^ ;]+" words "${line}")
-    foreach(word IN LISTS words)
-        string(REPLACE "!" "" store "${word}")
-        if(NOT run STREQUAL all AND (build STREQUAL asan OR NOT word MATCHES "^valkey$|!$"))
-            continue()
+    read_tag_sets("${file}")
+    file(STRINGS "${file}" lines REGEX "^# also on:")
+    string(REPLACE "# also on:" "" lines "${lines}")
+    string(REGEX MATCHALL "[^ ;]+" words "${lines}")
+    foreach(word IN ITEMS base ${words})
+        choose_filters(${suite} ${word})
+        choose_tag_sets()
+        if(chosen)
+            string(REPLACE "!" "" store "${word}")
+            string(REGEX REPLACE "@base$" "" name "${suite}@${store}")
+            string(REPLACE "," ";" tags "${chosen}")
+            list(JOIN filters " " filters)
+            job(${name}.bats "${file}" "suite;${folder}" ${cost} "${tags}" ${store} "${filters}")
         endif()
-        # Redis is the second kind of server, for which one build is enough.
-        if((store MATCHES "^(old-)?redis$" AND NOT build STREQUAL first) OR
-           (build STREQUAL asan AND "${suite}@${store}" MATCHES "${not_for_asan}"))
-            continue()
-        endif()
-        job(${suite}@${store}.bats "${file}" ${cost} ${store} "${further_filters}")
     endforeach()
 endforeach()

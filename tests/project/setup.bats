@@ -86,7 +86,9 @@ setup_system() {
         'Inst gone:arm64 (1 Debian [arm64])' 'Remv old [1]' 'Conf libc6 (2 Debian [amd64])' >simulation
     provides need gone:amd64 gone:arm64 prometheus a-server
     announces 'architectures, for good: arm64 -' 'install: gone:amd64 gone:arm64 prometheus a-server -' \
-        'what they need: libc6:arm64 -' 'UPGRADE what is installed: libc6 -' 'REMOVE: old -' 'disable the services'
+        'what they need: libc6:arm64 -' 'UPGRADE what is installed: libc6 -' 'would have to REMOVE: old -' \
+        'disable the services'
+    grep -q 'apt-get .* --no-remove .* install ' log
     grep -qx 'APT::Architectures:: "arm64";' private.conf
     [[ $(head -n 1 log) == 'sudo '* ]]
     grep -qx 'dpkg --add-architecture arm64' log
@@ -180,7 +182,7 @@ setup_system() {
 # stub FILE TEXT: a script
 stub() { printf '#!/bin/sh\n%s\n' "$2" | install -D /dev/stdin "$1"; }
 
-@test "run.sh refuses an old bats before it installs anything, and --all asks for libFuzzer" {
+@test "run.sh refuses an old bats before it installs anything, and --search asks for libFuzzer" {
     mkdir tests
     cp -R "$TESTS"/{run.sh,lint.sh,lib} tests
     cp -R "$TESTS/../packaging" .
@@ -190,8 +192,73 @@ stub() { printf '#!/bin/sh\n%s\n' "$2" | install -D /dev/stdin "$1"; }
     [ "$status/$output" = 1/ ]
     says 'need bats 1.8'
     stub bin/bats 'echo Bats 1.11.1'
-    observe env PATH="$PWD/bin:$PATH" sh tests/run.sh --all
+    observe env PATH="$PWD/bin:$PATH" sh tests/run.sh --search
     announces ' clang ' ' libclang-rt-dev '
+}
+
+# checkout: run.sh and what it calls, on a system without hiredis. The build fails at once.
+checkout() {
+    setup_system
+    mkdir tests
+    cp -R "$TESTS"/{run.sh,lint.sh,lib} tests
+    cp -R "$TESTS/../packaging" .
+    stub bin/pkg-config 'exit 1'
+    stub bin/cmake 'echo >built; exit 1'
+}
+
+@test "the quick run needs few packages, each other run needs those too, and --packages changes nothing" {
+    checkout
+    on_system sh tests/run.sh --packages
+    echo "$output" >quick
+    grep -x valkey-server quick
+    not grep -xE 'need|wish|backport|clang|systemd|nodejs|qemu-user|redis-server|zsh|' quick
+    [ "$(wc -l <quick)" -le 22 ]
+    for run in --rest --all --search; do
+        on_system sh tests/run.sh $run --packages
+        [ -z "$(LC_ALL=C comm -23 quick - <<<"$output")" ]
+        announces clang systemd
+        [ ! -s log ]
+    done
+    [ ! -e build ]
+}
+
+@test "run.sh asks for a busybox only if there is none" {
+    checkout
+    for tool in sh dirname grep sort tr uname sed awk cat; do ln -s "$(command -v $tool)" bin; done
+    on_system env PATH="$PWD/bin" sh tests/run.sh --packages
+    announces busybox-static
+    stub bin/busybox :
+    on_system env PATH="$PWD/bin" sh tests/run.sh --rest --packages
+    hides busybox
+}
+
+@test "run.sh --dry-run says what it would install and download, and changes nothing" {
+    checkout
+    on_system sh tests/run.sh --dry-run
+    announces 'install: gcc ' 'from the backports' valkey-server 'the source of hiredis' "to be written: $PWD/build"
+    hides 'Redis 6.0'
+    [ ! -s log ]
+    on_system sh tests/run.sh --dry-run --all
+    announces 'install: gcc ' 'Redis 6.0' gVisor
+    [ ! -s log ]
+    [ ! -e build ]
+    [ ! -e built ]
+}
+
+@test "where nothing is missing, the quick run begins to build without sudo and without a download" {
+    checkout
+    install -D /dev/null build/hiredis/hiredis.h
+    stub bin/jq 'echo jq-1.6'
+    stub bin/micromamba 'echo micromamba >>log'
+    on_system sh tests/run.sh --packages
+    echo "$output" >installed
+    on_system sh tests/run.sh --dry-run
+    announces 'to be installed: nothing'
+    hides downloaded
+    on_system sh -c '! sh tests/run.sh 3>&-'
+    [ -e built ] || [[ $stderr == *'would read /etc/vlock/vlock.conf'* ]]
+    [ ! -s log ]
+    [ ! -e private.conf ]
 }
 
 @test "without apt, quickstart.sh names what is missing, and builds when all is there" {

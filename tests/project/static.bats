@@ -14,6 +14,7 @@ setup_file() {
 make_root() {
     [ -x "$STATIC" ] || skip 'this build has no static program'
     { [ "$(id -u)" = 0 ] && unshare -m true 2>/dev/null; } || skip 'only root can make a root'
+    not ldd "$(command -v busybox)" || skip 'the busybox here is not static'
     unset SSL_CERT_FILE SSL_CERT_DIR
     mkdir -p root/{bin,etc,proc}
     cp "$STATIC" root/bin/vlock

@@ -84,7 +84,9 @@ repository() {
     cat >repo/packaging/lib.sh <<'SH'
 say() { printf '%s\n' "$*"; }
 die() { say "$*" >&2 && exit 1; }
+have() { command -v "$1" >/dev/null; }
 provide() { :; }
+dry_run=
 SH
     : >repo/packaging/get-source.sh
     : >repo/packaging/release.sh
@@ -133,7 +135,7 @@ runs() {
 # logged: what was run, sorted, each BUILD NAME on a line of its own
 logged() { LC_ALL=C sort -u log | paste -sd, -; }
 
-@test "the quick run and the rest run each test once, --all everything, and a name that file" {
+@test "the quick run and the rest run each test once, --all and --search everything, and a name that file" {
     repository
     put plain.bats '' plain
     also plain.bats 'valkey redis cluster! other'
@@ -141,6 +143,7 @@ logged() { LC_ALL=C sort -u log | paste -sd, -; }
     put tags.bats all,quick 'all (only)'
     put tags.bats long,asan alone
     put tags.bats once,quick,slow 'whatever build'
+    put tags.bats search,quick,asan searching
     put same.bats same,quick any
     put same.bats same,server,quick server
     also same.bats valkey
@@ -156,26 +159,145 @@ logged() { LC_ALL=C sort -u log | paste -sd, -; }
     [ "$last" = '10 passed, 0 failed' ] # and two builds, and the unit test
     runs --all
     [ "$status" -eq 0 ]
-    [ "$(logged)" = 'asan all (only),asan alone,asan any,asan any@valkey,asan both, by default,'\
-'asan plain,asan plain@cluster,asan plain@other,asan plain@valkey,asan server,asan server@valkey,'\
-'full: yes,linted,release all (only),release alone,release any,release any@valkey,'\
+    [ "$(logged)" = 'asan all (only),asan alone,asan any,asan both, by default,'\
+'asan plain,asan plain@other,asan plain@valkey,asan server@valkey,'\
+'full: yes,linted,release all (only),release alone,release any,'\
 'release both, by default,release plain,release plain@cluster,release plain@other,release plain@redis,'\
-'release plain@valkey,release server,release server@valkey,release whatever build' ]
-    [ "$last" = '32 passed, 0 failed' ] # and 3 builds, the unit test twice, the linters, the fuzzing, the README
+'release plain@valkey,release server@valkey,release whatever build' ]
+    [ "$last" = '26 passed, 0 failed' ] # and 3 builds, the unit test twice, the linters, the README
+    runs --search
+    [ "$status" -eq 0 ]
+    [ "$(logged)" = 'asan plain@cluster,asan searching,full: yes,release searching' ]
+    [ "$last" = '6 passed, 0 failed' ] # and two builds, and the fuzzing
     runs plain.bats tests/plain@redis.bats
     [ "$(logged)" = 'asan plain,full: yes,release plain,release plain@redis' ]
     runs plan.bats
     [ "$status" -eq 1 ]
     [[ $output == *'FAILED  there is no test plan.bats'* ]]
-    runs --fast
-    [ "$status" -ne 0 ]
-    says usage
+    for wrong in --fast '--all --search' 'plain.bats --resume'; do
+        # shellcheck disable=SC2086 # words
+        runs $wrong
+        [ "$status" -ne 0 ]
+        says usage
+    done
+}
+
+@test "the tag base leaves the further stores of a quick test to the rest" {
+    repository
+    put file.bats quick,base first
+    put file.bats quick second
+    also file.bats 'valkey quorum!'
+    runs
+    [ "$(logged)" = 'full: no,release first,release second,release second@quorum,release second@valkey' ]
+    runs --rest
+    [ "$(logged)" = 'full: no,release first@quorum,release first@valkey' ]
+}
+
+# registered RUN BUILD: configures the project's own suites for this run, and prints CTest's list of them.
+registered() {
+    cmake -S repo -B "$2" -DVLOCK_TEST_RUN="$1" '-DVLOCK_TEST_BUILDS=release asan' >/dev/null
+    ctest --test-dir "$2" --show-only=json-v1
+}
+
+@test "the runs together leave out no test of the project, and no suite of a run is empty" {
+    repository
+    (cd "$TESTS" && cp --parents ./*/*.bats "$OLDPWD/repo/tests")
+    for run in quick rest all search; do
+        for build in release asan; do registered $run $build >"$run.$build.json"; done
+    done
+    python3 - repo/tests <<'PY'
+import glob, json, re, sys
+
+tags = {}
+for file in glob.glob(sys.argv[1] + "/*/*.bats"):
+    of_file, of_test, tests = "", "", tags.setdefault(file.split("/")[-1], {})
+    for line in open(file, errors="replace"):
+        if match := re.match(r"# bats (file|test)_tags=(.*)", line):
+            of_file, of_test = (match[2], of_test) if match[1] == "file" else (of_file, match[2])
+        elif line.startswith("@test "):
+            tests[line], of_test = {*of_file.split(","), *of_test.split(",")}, ""
+
+def executions(run):
+    found = set()
+    for build in ["release"] if run == "quick" else ["release", "asan"]:
+        for job in json.load(open(f"{run}.{build}.json"))["tests"]:
+            if job["name"].endswith(".bats"):
+                *_, path, store, filters = job["command"]
+                file = path.split("/")[-1]
+                chosen = {(file, test, store, build) for test, has in tags[file].items() if any(
+                    all((tag.lstrip("!") in has) != tag.startswith("!") for tag in one.split(","))
+                    for one in filters.split())}
+                assert chosen, f"{run}: {job['name']} is empty"
+                found |= chosen
+    return found
+
+quick, rest, everything, search = map(executions, ("quick", "rest", "all", "search"))
+assert not quick & rest and not everything & search
+in_ci, anywhere = ({one[:2] for one in runs} for runs in (quick | rest, everything | search))
+for file, tests in tags.items():
+    for test, has in tests.items():
+        assert (file, test) in anywhere, (file, test)
+        assert (file, test) in in_ci or has & {"all", "search"}, (file, test)
+PY
+}
+
+@test "tests have labels, and with --all a suite that computes has a processor and begins first" {
+    repository
+    put light.bats quick,long light
+    put heavy.bats quick,cpu heavy
+    for case in quick:1 all:7; do
+        registered "${case%:*}" release | jq -r '.tests[] | (.properties | from_entries) as $has |
+            "\(.name) \($has.LABELS | join(",")) \($has.PROCESSORS // 1)"' | sort >got
+        diff got - <<TEXT
+release/heavy.bats project,suite ${case#*:}
+release/light.bats project,suite 1
+release/unit_x_test unit 1
+TEXT
+    done
+    runs VLOCK_TEST_BUILDS=release VLOCK_TEST_JOBS=7 heavy.bats light.bats
+    [ "$(sed -n 's/^release //p' log | paste -sd/)" = heavy/light ]
+}
+
+@test "--resume runs only what has not passed, unless a file or the kind of run is another" {
+    repository
+    put good.bats quick good
+    put bad.bats quick bad 'echo bad >>"$LOG"' '[ -n "${MENDED-}" ]'
+    echo 'echo roots >>"$LOG"; [ -n "${MENDED-}" ]' >repo/tests/project/roots.sh
+    everything='bad,full: yes,linted,release good,roots'
+    runs VLOCK_TEST_BUILDS=release --resume
+    [ "$(logged)/$last" = "$everything/5 passed, 2 failed" ]
+    runs MENDED=yes # the quick run neither counts for --all, nor makes it start again
+    runs VLOCK_TEST_BUILDS=release --all --resume
+    [ "$status/$(logged)/$last" = '1/bad,roots/5 passed, 2 failed' ]
+    [ ! -s log.units ]
+    runs VLOCK_TEST_BUILDS=release MENDED=yes --resume
+    [ "$status/$(logged)/$last" = '0/bad,roots/7 passed, 0 failed' ]
+    runs VLOCK_TEST_BUILDS=release bad.bats # a later failure counts
+    runs VLOCK_TEST_BUILDS=release MENDED=yes --resume
+    [ "$(logged)/$last" = 'bad/7 passed, 0 failed' ]
+    echo '# changed' >>repo/tests/lib/stores.bash
+    runs VLOCK_TEST_BUILDS=release MENDED=yes --resume
+    [ "$(logged)/$last" = "$everything/7 passed, 0 failed" ]
+}
+
+@test "only --search has a seed, and after a finding it says how to use that seed again" {
+    repository
+    put seed.bats '' fixed '[ -z "${VLOCK_TEST_SEED-}" ]'
+    put seed.bats search,once random 'echo "$VLOCK_TEST_SEED" >"$LOG"; false'
+    runs VLOCK_TEST_BUILDS=release VLOCK_TEST_SEED=5 seed.bats
+    [ "$status" -eq 0 ]
+    for seed in '' 5; do
+        runs VLOCK_TEST_BUILDS=release VLOCK_TEST_SEED=$seed --search seed.bats
+        [ "$status" -eq 1 ]
+        [[ $(<log) =~ ^${seed:-[0-9]+}$ ]]
+        [[ ${lines[-2]} == *": VLOCK_TEST_SEED=$(<log) sh tests/run.sh --search seed.bats" ]]
+    done
 }
 
 @test "the quick run and the rest have the unit tests of one build each, and --all those of both" {
     repository
     put plain.bats '' plain
-    for case in :release --rest:asan plain.bats: unit_x_test:release,asan --all:release,asan; do
+    for case in :release --rest:asan plain.bats: unit_x_test:release,asan --all:release,asan --search:; do
         : >repo/cmake.log
         # shellcheck disable=SC2086 # one argument or none
         runs ${case%:*}
@@ -201,7 +323,7 @@ logged() { LC_ALL=C sort -u log | paste -sd, -; }
     runs ROOTS=77 VLOCK_TEST_BUILDS=release --all
     [ "$status" -eq 0 ]
     [[ $output == *'left out the README, followed in fresh roots of Debian: only root can'* ]]
-    [ "$last" = '6 passed, 0 failed, 1 skipped' ]
+    [ "$last" = '5 passed, 0 failed, 1 skipped' ]
     runs ROOTS=1 VLOCK_TEST_BUILDS=release --all
     [ "$status" -eq 1 ]
     [[ $output == *'FAILED  the README, followed in fresh roots of Debian'* ]]

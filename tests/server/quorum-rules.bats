@@ -9,8 +9,8 @@ load ../lib/helpers
 BATS_TEST_NAME_PREFIX="${VLOCK_TEST_STORE:-valkey}: "
 export BATS_TEST_NAME_PREFIX
 
-# The second test compiles and runs the simulation some fifty times. Beside the other suites it gets a
-# tenth of a processor, so only the limit of the whole run bounds it.
+# The second test compiles and runs the simulation some fifty times, so only the limit of the whole
+# run bounds it.
 # shellcheck disable=SC2034 # bats reads it
 BATS_TEST_TIMEOUT=14400
 
@@ -23,7 +23,7 @@ setup_file() { start_store "${VLOCK_TEST_STORE:-valkey}"; }
     [[ $output != *' 0 '* ]]
 }
 
-# bats test_tags=all,once,same,long
+# bats test_tags=search,once,same,long,cpu
 @test "the simulation fails without each rule" {
     [ "${VLOCK_TEST_STORE:-valkey}" = valkey ] || skip 'the store has no part in it'
     python "$TESTS/tools/without_rules.py" "$PWD" 3>&-

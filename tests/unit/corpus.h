@@ -3,7 +3,7 @@
  *     static void take(const char *bytes, size_t length) { ... wrong = "a key has no value"; }
  *
  * Include it behind that function. The test runs with each file of CORPUS, as it is and changed in
- * a few places (fuzz.h). `run.sh --all` also builds it with VLOCK_LIBFUZZER: then libFuzzer changes
+ * a few places (fuzz.h). `run.sh --search` builds it with VLOCK_LIBFUZZER: then libFuzzer changes
  * the files, and looks for what leads to code that no input has reached yet. */
 #ifndef VLOCK_CORPUS_H
 #define VLOCK_CORPUS_H
