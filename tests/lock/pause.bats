@@ -466,3 +466,79 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
     gives 0 pause -w 1m --for 2h "$K"
     is_so "$K" .paused
 }
+
+# ---- the window lasts ----
+
+# ages NAME: its pause of an hour is three seconds old.
+ages() { until_true 30 shows "$1" '.paused and .ttl_ms < 3597000'; }
+is_renewed() { is_so "$1" ".paused and (.pause.until | sub(\"[.].*\"; \"Z\") | fromdate) >= $2 + 3598"; }
+
+# pause_behind_job ARG...: pauses locks, of which $K-slow is held by the run S. The id is in $PAUSER.
+pause_behind_job() {
+    enter S "$K-slow"
+    background "$VLOCK_BIN" pause "$@"
+    PAUSER=$!
+    until_true 30 shows "$K-slow" '.waiting == 1'
+}
+
+@test "after a slow job, each pause lasts for the whole of --for, and is one event" {
+    gives 0 run "$K-free" -- true
+    gives 0 run --hold-for 30m "$K-kept" -- true
+    gives 0 pause --for 1h "$K-spared"
+    pause_behind_job --for 1h --log log --match "$K-*"
+    ages "$K-free"
+    ages "$K-kept"
+    ended=$(date +%s)
+    leave S
+    ends 0 "$PAUSER"
+    has err 'locks paused: 4 of 4'
+    for name in "$K"-{free,kept,slow}; do is_renewed "$name" "$ended"; done
+    is_so "$K-spared" '.ttl_ms < 3597000'
+    [ "$(wc -l <log)" = 4 ]
+    gives 0 history --json "$K-free"
+    on_quorum || jq -e '[.events[].event] == ["pause", "run"]' <<<"$output"
+    gives 0 resume --match "$K-*"
+    gives 1 locked "$K-free"
+    is_so "$K-kept" '(.paused | not) and .ttl_ms > 1500000 and .ttl_ms < 1797000'
+}
+
+@test "a pause that has ended meanwhile is made again after the job that got in, and another's stays" {
+    pause_behind_job --for 1h "$K"-{ended,replaced,slow}
+    ages "$K-ended"
+    ages "$K-replaced"
+    gives 0 resume "$K-ended"
+    enter J "$K-ended"
+    gives 0 pause --for 10m --note other "$K-replaced"
+    leave S
+    until_true 30 shows "$K-ended" '.waiting == 1'
+    ages "$K-slow"
+    ended=$(date +%s)
+    leave J
+    ends 0 "$PAUSER"
+    has err "$K-ended: its pause ended during the wait"
+    has err "$K-replaced: stays paused"
+    for name in "$K"-{ended,slow}; do is_renewed "$name" "$ended"; done
+    is_so "$K-replaced" '.pause.note == "other" and .ttl_ms <= 600000'
+}
+
+@test "a pause that gives up on one lock still renews the others" {
+    enter S "$K-slow"
+    began=$(date +%s)
+    gives 75 pause -w 4s --for 1h "$K"-{free,slow}
+    says 'locks paused: 1 of 2'
+    is_renewed "$K-free" $((began + 5))
+    leave S
+}
+
+@test "a pause is renewed after a run during it" {
+    ! on_quorum || skip 'a quorum has no --during-pause'
+    pause_behind_job --for 1h "$K"-{free,slow}
+    ages "$K-free"
+    enter R --during-pause "$K-free"
+    leave S
+    until_true 30 shows "$K-free" '.waiting == 1'
+    ended=$(date +%s)
+    leave R
+    ends 0 "$PAUSER"
+    is_renewed "$K-free" "$ended"
+}
