@@ -387,6 +387,23 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
     is_so "$K" '.paused and .ttl_ms > 3600000'
 }
 
+@test "resume --match fails for a run during a pause only if it would end that pause" {
+    ! on_quorum || skip 'a quorum has no --during-pause'
+    fail_job "$K-failed"
+    gives 0 run "$K-job" -- true
+    gives 0 pause --for 1h --match "$K-*"
+    enter R --during-pause "$K-failed"
+    gives 0 resume -q --match "$K-*"
+    says "$K-failed: still held during a pause"
+    gives 1 locked "$K-job"
+    gives 0 pause --for 1h --match "$K-job"
+    enter S --during-pause "$K-job"
+    gives 75 resume --match "$K-*"
+    says "$K-job: not resumed"
+    leave R S
+    is_so "$K-failed" '.pause.cause == "failure"'
+}
+
 @test "a hold outlasts a run with --during-pause" {
     ! on_quorum || skip 'a quorum has no --during-pause'
     gives 0 run --hold-for 20h "$K" -- true
