@@ -70,7 +70,7 @@ void context_say_held(const struct context *ctx, int status, const struct answer
                       const struct error *why) {
     char members[REPORT_HELD_BYTES] = "";
 
-    if (ctx->messages.json && (*holder->holder || holder->grace.left_ms))
+    if (ctx->messages.json)
         report_held(members, holder);
     message_error_with(&ctx->messages, why, status, members);
 }

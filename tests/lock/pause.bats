@@ -559,3 +559,26 @@ pause_behind_job() {
     ends 0 "$PAUSER"
     is_renewed "$K-free" "$ended"
 }
+
+# ---- what is said ----
+
+@test "each busy error says whether the lock is paused, and until when beneath a run" {
+    # busy_is FILTER COMMAND...
+    busy_is() {
+        for command in "${@:2}"; do
+            # shellcheck disable=SC2086 # words
+            gives 75 --json $command
+            jq -se "last | .error == \"busy\" and .holder and has(\"pause\") and has(\"during_pause_until\") and $1" <<<"$stderr"
+        done
+    }
+    asks=("run -n $K true" "acquire -n $K" "wait -n $K" "pause --no-replace -n --for 1h $K")
+    enter A "$K"
+    busy_is '.paused == false and .pause == null and .during_pause_until == null' "${asks[@]}"
+    leave A
+    gives 0 pause --for 1h "$K"
+    busy_is '.paused and .pause.cause == "manual" and .during_pause_until == null' "${asks[@]}"
+    ! on_quorum || return 0
+    enter R --during-pause "$K"
+    busy_is '.paused == false and .during_pause_until' "${asks[@]}" "resume $K"
+    leave R
+}
