@@ -9,6 +9,7 @@
 #include "acquire/deadline.h"
 #include "base/text.h"
 #include "cli/question.h"
+#include "cli/reason.h"
 #include "keep/turn.h"
 #include "lock/note.h"
 #include "lock/pause.h"
@@ -25,6 +26,7 @@ static enum outcome read_options(struct eviction *e, struct error *why) {
                          "bad fence '%s': use the number that 'vlock status' shows", text);
     e->fence = fence;
     e->has_note = note != NULL;
+    reason_warn_if_cut(&e->ctx, NOTE_MAX_BYTES);
     if (!note)
         note_make(made, e->verb, getpid());
     return token_make(e->by, getpid(), note ? note_fit(made, note) : made, why);

@@ -20,6 +20,13 @@ enum outcome pause_make(char token[TOKEN_MAX_BYTES + 1], enum pause_cause cause,
     return token_make(token, cause, note_fit(note, text), why);
 }
 
+size_t pause_reason_room(void) {
+    char user[USERNAME_BYTES];
+
+    user_name(user, sizeof user);
+    return NOTE_MAX_BYTES - strlen(PAUSED_BY ": ") - strlen(user);
+}
+
 enum pause_cause pause_read(const char *token, struct pause *out) {
     struct token_holder holder;
     const char *user = holder.note + strlen(PAUSED_BY), *end;

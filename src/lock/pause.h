@@ -36,6 +36,9 @@ static inline bool pause_has_pid(long pid) {
 enum outcome pause_make(char token[TOKEN_MAX_BYTES + 1], enum pause_cause cause, const char *reason,
                         struct error *why);
 
+/* Returns how many bytes of a reason fit. */
+size_t pause_reason_room(void);
+
 /* Returns why the lock with this token is paused, and fills in *out, which may be NULL. */
 enum pause_cause pause_read(const char *token, struct pause *out);
 

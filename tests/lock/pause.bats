@@ -582,3 +582,26 @@ pause_behind_job() {
     busy_is '.paused == false and .during_pause_until' "${asks[@]}" "resume $K"
     leave R
 }
+
+@test "an operator's command says when it cuts --note, and a job's command does not" {
+    local user room long
+    user=$(id -un) room=$((116 - ${#user})) long=$(printf 'x%.0s' {1..129})
+    gives 0 run -q --note "$long" "$K" -- true
+    [ -z "$stderr" ]
+    gives 0 pause -q --for 1h --note "${long:0:room}" "$K"
+    hides 'is cut'
+    is_so "$K" ".pause.note | length == $room"
+    gives 0 pause -q --for 1h --note "${long:0:room+1}" "$K"
+    says '--note is cut' "only $room are kept"
+    VLOCK_NOTE=$long gives 0 pause -q --for 1h "$K"
+    hides 'is cut'
+    for command in resume 'break --yes' 'stop --yes'; do
+        [[ $command != stop* ]] || ! on_quorum || continue
+        # shellcheck disable=SC2086 # words
+        gives 0 $command -q --note "$long" "$K"
+        says '--note is cut' 'only 128 are kept'
+        # shellcheck disable=SC2086 # words
+        gives 0 $command -q --note "${long:1}" "$K"
+        hides 'is cut'
+    done
+}

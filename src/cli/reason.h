@@ -1,0 +1,22 @@
+/* reason.h - the --note with which an operator gives the reason for a pause, resume, stop or break.
+ */
+#ifndef VLOCK_CLI_REASON_H
+#define VLOCK_CLI_REASON_H
+
+#include <string.h>
+
+#include "cli/context.h"
+
+/* Warns if --note is longer than the `room` bytes that are kept of it. A note from the environment
+ * or from a file is meant for all commands, also those of cron, so it gets no warning. */
+static inline void reason_warn_if_cut(const struct context *ctx, size_t room) {
+    const char *note = ctx->options->value[OPT_NOTE];
+
+    if (note && strlen(note) > room)
+        message_warning(&ctx->messages,
+                        "--note is cut, because it has %zu bytes and only %zu are kept: shorten "
+                        "it, or put what matters first",
+                        strlen(note), room);
+}
+
+#endif
