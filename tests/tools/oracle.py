@@ -606,7 +606,7 @@ class Episode:
     def step_recover(self):
         """A lease ends, and its holder comes back before any other client. That is no death."""
         client = self.pick_holder()
-        if not client or client.limit > 1 or self.rule.queue or client.under:
+        if not client or client.limit > 1 or self.rule.queue or client.under or client.has_result:
             return False
         self.store.ask(OPERATOR, "reset", token=client.token, ttl_ms=1)
         time.sleep(0.004)
