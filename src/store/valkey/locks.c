@@ -74,6 +74,8 @@ void valkey_lock_free(struct store_lock *base) {
     table_remove(&valkey_of(lock)->by_key, &lock->by_key);
     valkey_part(lock);
     valkey_forget_pause(lock);
+    free(lock->own.unless);
+    lock->own.unless = NULL;
     lock->freed = true;
     if (!lock->unanswered)
         free(lock);

@@ -11,14 +11,31 @@
  * A twin may run between two stages, once the keys are together again. It fits all three expiries
  * to the end of the lease, unless that of NAME fits already. So the end comes first, and NAME last.
  *
+ * An armed grant (struct unless) in a slot that moves. Its lease is in the fence hash, and NAME
+ * lasts longer than that by the length of the pause. So before a script changes NAME alone,
+ *
+ *     STAGE_ARMED     prolongs the lease in the hash, and tells that length, if the grant is armed
+ *
  * A probe. With --min-replicas, an acquire that preempts must stop no holder while a replica is
  * missing, because it could not get the lock then. So a script that does nothing comes first, and
  * the replicas must acknowledge its barrier. */
+#include <string.h>
+
 #include "base/clock.h"
 #include "store/valkey/internal.h"
 
 static bool keeps_lease(const struct request *request) {
     return request->kind == ASK_RENEW || request->kind == ASK_RESET;
+}
+
+/* Returns true if the request is about to change the expiry of NAME alone, and the grant may be
+ * armed. The process that has acquired the lock knows whether it is. */
+static bool may_be_armed(const struct valkey_lock *lock) {
+    const struct request *request = &lock->request;
+    bool has_acquired = request->id && strcmp(request->id, lock->own.id) == 0;
+
+    return lock->ask.retry.fewer && !lock->ask.stages.knows_armed && !*lock->group.marker &&
+           (!has_acquired || lock->own.unless);
 }
 
 /* Only an acquire without a ticket stops a holder. A probe counts until the request has to pause or
@@ -43,6 +60,8 @@ void valkey_stage_choose(struct valkey_lock *lock) {
     else if (ask->stages.at == STAGE_WHOLE && ask->no_table && *lock->group.marker &&
              !ask->retry.asking)
         ask->stages.at = STAGE_SHARES;
+    else if (ask->stages.at == STAGE_WHOLE && may_be_armed(lock))
+        ask->stages.at = STAGE_ARMED;
     if (ask->stages.at != STAGE_WHOLE)
         ask->step = STEP_STAGE;
 }
@@ -87,7 +106,15 @@ static bool advance(struct valkey_lock *lock, struct answer *answer) {
 
     switch (stages->at) {
     case STAGE_WHOLE:
+        if (stages->armed_ms && lock->ask.keys == 1) /* the lease counts from STAGE_ARMED */
+            answer->asked_ms = stages->asked_ms;
         break;
+    case STAGE_ARMED:
+        stages->asked_ms = answer->asked_ms;
+        stages->armed_ms = *answer->holder && lock->own.unless ? lock->own.unless->ms : 0;
+        stages->knows_armed = true;
+        stages->at = STAGE_WHOLE;
+        return true;
     case STAGE_PROBE:
         stages->probed_on = lock->node->on.number;
         stages->probed_ms = clock_now_ms();
@@ -111,10 +138,11 @@ static bool advance(struct valkey_lock *lock, struct answer *answer) {
 
 bool valkey_stage_follows(struct valkey_lock *lock, struct store_event *out) {
     struct ask *ask = &lock->ask;
+    bool is_unarmed = ask->stages.at == STAGE_ARMED && out->outcome == LOST && !*out->answer.holder;
 
     if (out->outcome == LOST && valkey_stage_meets_group(lock))
         ask->stages.at = STAGE_SHARES;
-    else if (out->outcome != DONE || !advance(lock, &out->answer))
+    else if ((out->outcome != DONE && !is_unarmed) || !advance(lock, &out->answer))
         return false;
     ask->retry.asking = false; /* the next key may still be at the source */
     ask->retry.hops = 0;
