@@ -17,6 +17,9 @@ void cleanup_say_kept(const struct messages *of_run, const struct lock *lock, co
     struct messages named = *of_run, *messages = &named;
     const struct lease *lease = &lock->life.lease;
     int64_t now_ms = clock_now_ms();
+    const char *then = lock->job && lock->job->unless
+                           ? ", and may then be paused (--pause-unless-done): see 'vlock status'"
+                           : "";
     char left[DURATION_TEXT_BYTES];
 
     named.name = lock->name;
@@ -26,11 +29,11 @@ void cleanup_say_kept(const struct messages *of_run, const struct lock *lock, co
     }
     if (lease->ends_ms == CLOCK_NEVER) { /* the lease ends only after we do */
         duration_span(left, lock->ttl_ms);
-        message_warning(messages, "%s: the lock lapses within %s", reason, left);
+        message_warning(messages, "%s: the lock lapses within %s%s", reason, left, then);
         return;
     }
     duration_span(left, lease->ends_ms > now_ms ? lease->ends_ms - now_ms : 0);
-    message_warning(messages, "%s: the lock lapses in %s", reason, left);
+    message_warning(messages, "%s: the lock lapses in %s%s", reason, left, then);
 }
 
 void cleanup_say_open(const struct messages *of_run, const struct lock *lock,
@@ -43,7 +46,8 @@ void cleanup_say_open(const struct messages *of_run, const struct lock *lock,
         "the request for the lock could not be withdrawn: %s: if it was acquired after all, %s",
         why->text,
         lock->ttl_ms == TTL_NONE ? "it may never expire: see 'vlock status', and 'vlock break'"
-                                 : "it expires by itself");
+        : lock->job && lock->job->unless ? "it becomes a pause when it expires: see 'vlock status'"
+                                         : "it expires by itself");
 }
 
 enum outcome cleanup_withdraw(const struct lock *lock, const char *id, struct loop *loop,

@@ -28,12 +28,14 @@ void failure_prepare(struct failure *failure, struct job *job, const struct lock
     *hold_until = clock_after(clock_now_ms(), failure->pause_ms);
 }
 
-/* The answer is LOST if GUARD has made the pause before it was killed. */
+/* The answer is LOST if GUARD has made the pause before it was killed, or the store has made it. */
 static bool is_paused(const struct set_member *member) {
     const struct store_event *by = &member->released;
 
     return member->lock.life.state == LIFE_RELEASED && pause_read(by->answer.holder, NULL) &&
-           (by->outcome == DONE || (by->outcome == LOST && by->answer.fence == member->lock.fence));
+           (by->outcome == DONE ||
+            (by->outcome == LOST &&
+             (by->answer.fence == member->lock.fence || pause_is_unfinished(by->answer.holder))));
 }
 
 void failure_tell(const struct failure *failure, const struct messages *of_run,
@@ -53,6 +55,11 @@ void failure_tell(const struct failure *failure, const struct messages *of_run,
                         risk ? "; " : "", risk ? risk : "");
     else if (member->released.outcome == DONE && member->released.answer.pause_ms)
         message_warning(messages, "paused after this failure; a run with --during-pause has begun");
+    else if (member->lock.job->unless && member->released.outcome != LOST)
+        message_warning(messages,
+                        "the run has failed, so the store pauses the lock when its lease ends: to "
+                        "end that pause, run 'vlock resume %s'",
+                        name);
     else
         message_warning(messages,
                         "the run has failed, but the lock %s paused: to keep others out, run "

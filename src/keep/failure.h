@@ -1,5 +1,6 @@
-/* failure.h - `run --pause-on-failure`: the request that would release the lock of a failed run
- * turns it into a pause instead. GUARD sends it, or FRONT if GUARD was killed. */
+/* failure.h - `run --pause-on-failure` and `--pause-unless-done`: the request that would release
+ * the lock of a failed run turns it into a pause instead. GUARD sends it, or FRONT if GUARD was
+ * killed. */
 #ifndef VLOCK_KEEP_FAILURE_H
 #define VLOCK_KEEP_FAILURE_H
 

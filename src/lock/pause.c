@@ -9,7 +9,8 @@
 #include "base/username.h"
 #include "lock/note.h"
 
-#define PAUSED_BY "paused by "
+#define PAUSED_BY  "paused by "
+#define UNFINISHED "no success reported"
 
 enum outcome pause_make(char token[TOKEN_MAX_BYTES + 1], enum pause_cause cause, const char *reason,
                         struct error *why) {
@@ -25,6 +26,22 @@ size_t pause_reason_room(void) {
 
     user_name(user, sizeof user);
     return NOTE_MAX_BYTES - strlen(PAUSED_BY ": ") - strlen(user);
+}
+
+enum outcome pause_make_unfinished(char token[TOKEN_MAX_BYTES + 1], const char *of,
+                                   struct error *why) {
+    char reason[sizeof UNFINISHED + NOTE_MAX_BYTES + 4];
+    struct token_holder holder = {.pid = 0};
+
+    token_read(of, &holder);
+    snprintf(reason, sizeof reason, UNFINISHED "%s%s", *holder.note ? " by " : "", holder.note);
+    return pause_make(token, PAUSE_FAILURE, reason, why);
+}
+
+bool pause_is_unfinished(const char *token) {
+    struct pause pause;
+
+    return pause_read(token, &pause) == PAUSE_FAILURE && text_begins(pause.reason, UNFINISHED);
 }
 
 enum pause_cause pause_read(const char *token, struct pause *out) {

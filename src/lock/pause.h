@@ -18,7 +18,7 @@
 enum pause_cause {
     PAUSE_NONE = 0,
     PAUSE_CHOSEN = STORE_PAUSE_PID,   /* by `vlock pause` */
-    PAUSE_FAILURE = STORE_FAILURE_PID /* by `run --pause-on-failure` or `release --pause` */
+    PAUSE_FAILURE = STORE_FAILURE_PID /* by a failed job, or `release --pause` */
 };
 
 struct pause {
@@ -38,6 +38,14 @@ enum outcome pause_make(char token[TOKEN_MAX_BYTES + 1], enum pause_cause cause,
 
 /* Returns how many bytes of a reason fit. */
 size_t pause_reason_room(void);
+
+/* Makes the token of the pause that the store leaves if the holder of the token `of` never reports
+ * how its job has ended (--pause-unless-done). FAILED/71. */
+enum outcome pause_make_unfinished(char token[TOKEN_MAX_BYTES + 1], const char *of,
+                                   struct error *why);
+
+/* Returns true if that function has made the token. */
+bool pause_is_unfinished(const char *token);
 
 /* Returns why the lock with this token is paused, and fills in *out, which may be NULL. */
 enum pause_cause pause_read(const char *token, struct pause *out);
