@@ -36,10 +36,11 @@ happened() { jq -e '[.[$ARGS.positional[]] >= 5] | all' local.json --args "$@"; 
         unseen 'old failures'
 }
 
-@test "random steps with pauses, runs during them, and resumes" {
+@test "random steps with pauses, runs during them, resumes, and --pause-unless-done" {
     on_both_stores "$(rounds 3000 30000)" pauses
     happened pause during resume 'pause after stop' 'releases into a pause' 'died during a pause' \
-        'pauses that end too soon' 'resumes beside a run' 'lost replies'
+        'pauses that end too soon' 'resumes beside a run' 'lost replies' 'armed releases' \
+        'armed leases that end' 'armed stops' 'two pauses beneath a run'
 }
 
 @test "random commands that pause and resume several locks, by name and with --match" {

@@ -396,6 +396,20 @@ class Judging(unittest.TestCase):
         self.finds("broken pauses", *gave_up, fault(OUTAGE, 2, 10))
         self.finds(None, *gave_up, fault(OUTAGE, 2, 22))
 
+    def test_only_a_success_frees_an_armed_lock(self):
+        killed = held(1, 2, 1, armed="fails", status=-9, deed="both", released=False)
+        for sign in held(8, 9, 2), call("status", 8), call("foreign", 8):
+            self.finds("broken pauses", killed, sign)
+            self.finds("broken pauses", killed, sign, fault(OUTAGE, 2, 7))
+            self.finds(None, killed, sign, *restart(5))
+        self.finds(None, killed, call("status", 3, holders=(1,)), call("foreign", 3, 75), still_held=["a"])
+        self.finds(None, killed, operate("resume", 3), call("status", 9, paused=True))
+        self.finds("revived pauses", killed, call("status", 7, paused=True), operate("resume", 8),
+                   call("status", 9, paused=True))
+        success = held(1, 2, 1, armed="succeeds")
+        self.finds(None, success, held(3, 4, 2), call("foreign", 5))
+        self.finds("revived pauses", success, call("status", 8, paused=True))
+
     def test_a_waiter_that_forgets_the_pause(self):
         story = operate("pause", 1), held(8, 9, 3, began=2, wait=8, note="w"), *restart(5)
         look = call("status", 3, paused=True, waiters=("w",))

@@ -26,6 +26,7 @@ struct client {
     char key[LINE_BYTES], line[LINE_BYTES]; /* the store keeps pointers into both */
     struct request request;
     struct under under;
+    struct unless unless;
 };
 
 static struct holding holders[CLIENTS];
@@ -218,6 +219,11 @@ static bool serve(struct client *client, const struct address *address, struct l
     }
     client->request = request_of(words);
     client->request.job.during = number_of(words, "during") ? &client->under : NULL;
+    if (text_of(words, "unless")) {
+        client->unless.ms = number_of(words, "unless_ms");
+        snprintf(client->unless.token, sizeof client->unless.token, "%s", text_of(words, "unless"));
+        client->request.job.unless = &client->unless;
+    }
     client->store->writes_events = number_of(words, "events");
     ask(client, loop);
     return true;

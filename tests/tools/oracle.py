@@ -2,7 +2,8 @@
 """oracle.py ASKER URL SEED STEPS [jobs|pauses]: takes random steps on a real store, through asker.c, and compares each
 answer, and a peek after each step, with what the rule of limits says. With `jobs` the steps include results, skips,
 --once, --latest, --serial, --preempt, --hold-for, stops and forget, and each fact and time of the history is compared.
-So is each event. `pauses` adds pauses by operators, failures and releases, runs during them, and resumes.
+So is each event. `pauses` adds pauses by operators, failures and releases, runs during them, resumes, and grants
+with --pause-unless-done.
 On a server, VLOCK_TEST_SOCKET is where the foreign client connects.
 
 The steps depend on SEED alone, so two stores that pass have given the same answers. Every EPISODE steps begin with
@@ -75,6 +76,7 @@ class Client:
         self.listens = self.confirmed = self.stopped = self.has_result = False
         self.displaced_by = None
         self.under = None  # the pause during which it holds
+        self.armed = None  # the pause that its confirmed grant leaves unless it is released
 
     def __repr__(self):
         return self.token.rsplit(":", 1)[-1]
@@ -459,6 +461,23 @@ class Episode:
         used = {client.line for client in self.rule.holders + self.rule.queue}
         return Client(self.serial, min(set(range(OPERATOR)) - used), limit, **options)
 
+    def new_pause(self, pid):
+        """No two pauses end in the same hour."""
+        self.serial += 1
+        return Pause(self.serial, pid, (self.rand.randrange(3) * 200 + self.serial + 1) * HOUR_MS)
+
+    def maybe_arm(self, client):
+        if self.jobs == "pauses" and client.limit == 1 and "once_ms" not in client.options and self.rand.random() < 0.4:
+            client.armed = self.new_pause(FAILURE)
+            client.options.update(unless=client.armed.token, unless_ms=client.armed.ttl_ms)
+        return client
+
+    def leave_armed_pause(self, client, how):
+        if client.armed and client.confirmed:
+            self.seen[f"armed {how}"] += 1
+            self.seen["two pauses beneath a run"] += bool(client.under)
+            client.under = max(filter(None, (client.under, client.armed)), key=lambda pause: pause.ttl_ms)
+
     def somebody_asks(self):
         """After a change that no request has made, a store goes on when the next client asks."""
         waiter = self.pick(self.rule.queue, lambda client: not self.judge(client)[0])
@@ -474,6 +493,7 @@ class Episode:
             self.seen["died"] += 1
             self.seen["died during a pause"] += bool(client.under)
             self.history.events.died(client)
+        self.leave_armed_pause(client, "leases that end")
         self.end(client)
         self.somebody_asks()
 
@@ -523,7 +543,7 @@ class Episode:
         options = {"waits": 1} if waits else {"skips": 1} if self.jobs else {}
         if self.jobs and limit == 1 and self.rand.random() < 0.25:
             options.update(self.once())
-        return self.acquire(self.new_client(limit, **options))
+        return self.acquire(self.maybe_arm(self.new_client(limit, **options)))
 
     def step_confirm(self):
         client = self.pick(self.rule.holders, lambda client: not client.confirmed)
@@ -548,6 +568,7 @@ class Episode:
         elif not client.has_result:
             self.history.events.add("acquire", client.fence, client.name)
         self.history.dead = None
+        self.seen["armed releases"] += bool(client.armed)
         self.send(client, "release", "DONE", **fields)
         self.end(client)
         self.rule.settle()
@@ -606,7 +627,7 @@ class Episode:
     def step_recover(self):
         """A lease ends, and its holder comes back before any other client. That is no death."""
         client = self.pick_holder()
-        if not client or client.limit > 1 or self.rule.queue or client.under or client.has_result:
+        if not client or client.limit > 1 or self.rule.queue or client.under or client.has_result or client.armed:
             return False
         self.store.ask(OPERATOR, "reset", token=client.token, ttl_ms=1)
         time.sleep(0.004)
@@ -682,7 +703,7 @@ class Episode:
             client.options["began_ms"] = self.boot_ms + (201 * self.serial - 50000) * MINUTE_MS
         if self.rand.random() < 0.1:
             client.options.update(self.once())
-        return client
+        return self.maybe_arm(client)
 
     def step_latest(self):
         if len(self.rule.queue) >= MOST_CLIENTS:
@@ -700,6 +721,7 @@ class Episode:
         preempts = arrives and "preempts" in client.options and holder
         if preempts and "preempts" in holder.options and not holder.has_result and not holder.is_peer(client):
             self.seen["preempted"] += 1
+            holder.armed = None
             self.stopped(holder, client)
         self.acquire(client)
         expect(f"preempted, for {client}", self.answer["preempted"],
@@ -738,7 +760,7 @@ class Episode:
 
     def step_hold_for(self):
         client = self.pick_holder()
-        return client and self.send(client, "reset", "DONE", ttl_ms=HOUR_MS, **self.result(client))
+        return client and not client.armed and self.send(client, "reset", "DONE", ttl_ms=HOUR_MS, **self.result(client))
 
     def step_unused(self):
         """A run with --once and -l gives its own lock back, before it waits for the others."""
@@ -769,6 +791,7 @@ class Episode:
         is_last = self.history.last and self.history.last[2] == client.fence  # else the name may be forgotten
         expect(f"who has stopped {client}", (answer["stopped"], answer["holder"]),
                (1, client.stopper.name if is_last or answer["holder"] else ""))
+        self.leave_armed_pause(client, "stops")
         self.end(client)
         self.rule.settle()
         return True
@@ -776,15 +799,15 @@ class Episode:
     # ---- the steps of pauses
 
     def turn(self, client, pid, **fields):
-        """Turns the grant into a pause. No two pauses end in the same hour."""
-        self.serial += 1
-        pause = Pause(self.serial, pid, (self.rand.randrange(3) * 200 + self.serial + 1) * HOUR_MS)
+        """Turns the grant into a pause, which is at least as long as that of an armed grant."""
+        pause = self.new_pause(pid)
+        asked_ms, pause.ttl_ms = pause.ttl_ms, max(pause.ttl_ms, client.armed.ttl_ms if client.armed else 0)
         if not client.under or client.under.ttl_ms < pause.ttl_ms:
             client.under = pause
             self.deed("pause", client, pause)
         else:
             self.seen["pauses that end too soon"] += 1
-        self.send(client, "reset", "DONE", pause=pause.token, ttl_ms=pause.ttl_ms, **fields)
+        self.send(client, "reset", "DONE", pause=pause.token, ttl_ms=asked_ms, **fields)
         self.end(client)
         return True
 
@@ -822,7 +845,7 @@ class Episode:
     def step_during(self):
         if len(self.rule.queue) >= MOST_CLIENTS or not self.rule.pause() and self.rand.random() < 0.8:
             return False
-        return self.acquire(self.new_client(1, waits=1, during=1))
+        return self.acquire(self.maybe_arm(self.new_client(1, waits=1, during=1)))
 
     def step_resume(self):
         pause, run = self.rule.pause(), self.pick(self.rule.holders, lambda one: one.under)

@@ -51,7 +51,9 @@ def make_crowds(kind, topology, faults, directory):
         return Crowd(title, record, directory, {**os.environ, "SOAK_MARK": MARK}, programs, options, features)
     if kind == "server":
         os.mkdir(f"{directory}/locks", 0o700)
-        return [crowd("server"), crowd("local", "-u", f"local:{directory}/locks", features=FEATURES - {"login"})]
+        server = crowd("server")
+        server.url = "redis://" + topology.url().partition("://")[2]
+        return [server, crowd("local", "-u", f"local:{directory}/locks", features=FEATURES - {"login"})]
     if kind.startswith("quorum"):
         return [crowd("quorum", features={"once", "periods", "schedules", "repair", "pauses", "steps"}, trips=3)]
     return [crowd("sure", f"--min-replicas={topology.replica_count}", sure=True, trips=3), crowd("plain")]

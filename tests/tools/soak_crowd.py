@@ -12,6 +12,7 @@ import threading
 import time
 import urllib.parse
 
+import redis
 from rig import LOGIN
 from soak_record import ANY, CONNECT, FREEZE, KILL_AFTER, STOP_WAIT, Call, Turn, now
 
@@ -26,11 +27,12 @@ ENDLESS_CLAIM_MS = 30000      # see vlock-protocol(7)
 DEEDS = {"plain": 30, "stray": 3, "deaf": 2, "daemon": 3, "front": 4, "guard": 4, "both": 1, "group": 1,
          "term": 3, "freeze": 2}
 FEATURES = {"shares", "stop", "latest", "once", "endless", "periods", "serial", "login", "stop a share", "schedules",
-            "equal serials", "repair", "take", "pauses", "during", "steps"}
+            "equal serials", "repair", "take", "pauses", "during", "steps", "armed"}
 # A program that refuses these options lacks these features.
 CAME_WITH = {("--once", "1s"): {"once"}, ("--once", "day"): {"periods", "serial", "login", "stop a share"},
              ("--once", "* * * * *"): {"schedules", "equal serials", "repair"},
-             ("--slots", "1", "--take", "1"): {"take"}, ("--during-pause",): {"pauses", "during", "steps"}}
+             ("--slots", "1", "--take", "1"): {"take"}, ("--during-pause",): {"pauses", "during", "steps"},
+             ("--pause-unless-done", "1s"): {"armed"}}
 MINUTE, HOUR, DAY = 60, 3600, 86400
 PERIODS = {"* * * * *": MINUTE, "hour": HOUR, "day": DAY}
 EARLY = 1.9  # since vlock knows schedules, a run that starts so shortly before a period belongs to it
@@ -123,6 +125,7 @@ def beat(seconds):
 def terms(turn):
     """The options that run, acquire and a session's acquire have in common."""
     return [*(["-w", f"{turn.wait}s"] if turn.wait < math.inf else []), "--note", turn.note,
+            *["--pause-unless-done", PAUSE_FOR] * bool(turn.armed),
             "-t", f"{turn.ttl}s" if turn.ttl < math.inf else "none",
             *{1: [], ANY: ["--shared"]}.get(turn.limit, ["--slots", str(turn.limit)])]
 
@@ -165,6 +168,27 @@ class Client:
         call.ended = now()
         self.record.calls.append(call)
         return call
+
+    def wait_as_foreigner(self, name, seconds):
+        """Waits as 1.3.0 and as redis-py do, where the soak has them. Each frees the lock as soon as it gets it."""
+        def record(waiter):
+            call = Call("foreign", name, now(), said=waiter.__name__)
+            call.status, call.ended = 0 if waiter() else 75, now()
+            self.record.calls.append(call)
+
+        def released_vlock():
+            command = [os.environ["SOAK_WAITER"], *self.crowd.options, "run", "-w", f"{seconds}s", name, "true"]
+            return subprocess.run(command, env=self.crowd.env, capture_output=True, timeout=HANG).returncode == 0
+
+        def redis_py():
+            has_entered = False
+            with contextlib.suppress(redis.RedisError), redis.Redis.from_url(self.crowd.url, socket_timeout=2) as to:
+                lock = to.lock(f"{self.crowd.title}:{name}", timeout=1, sleep=0.3, blocking_timeout=seconds)
+                if has_entered := lock.acquire():
+                    lock.release()
+            return has_entered
+        waiters = [released_vlock] * ("SOAK_WAITER" in os.environ) + [redis_py] * bool(self.crowd.url)
+        self.crowd.together(*(lambda it=it: record(it) for it in waiters))
 
     def repair(self, down):
         """True if it has brought all members level, except so many that are down."""
@@ -294,6 +318,8 @@ class Client:
             turn.lease_until = call.began + 0.98 * turn.ttl
         self.crowd.over.wait(0 if turn.kind == "keeper" else seconds)
         turn.held_until = min(now(), turn.lease_until)
+        if call.status != 79 and turn.armed == "fails":
+            return
         if call.status != 79:
             call, _ = self.call("release", name, *["--pause", PAUSE_FOR] * turn.pauses, **grant)
         if call.status == 79:
@@ -588,6 +614,33 @@ class Worker:
             self.resume([name])
         self.crowd.together(operator, lambda: time.sleep(0.6) or self.wait_behind(name, seconds=10))
 
+    def deploy_armed(self):
+        """A deploy with --pause-unless-done succeeds, fails, is killed, or never releases, while others wait."""
+        name, client, seconds = self.fresh_name(), self.client, self.rand.uniform(0.7, 2)
+        way = self.rand.choice(["run", "run", "acquire", "keeper"])
+        fields = {"ttl": TTL, "wait": 8, "armed": self.rand.choice(["succeeds", "fails", "fails"])}
+        if way == "run" and fields["armed"] == "fails":
+            fields.update(fails=True, deed=self.rand.choice(["plain", "front", "guard", "both", "group"]),
+                          after=self.rand.uniform(0, seconds))
+
+        def operator():
+            if way == "run":
+                client.run([name], seconds, **fields)
+            else:
+                client.acquire(name, seconds, keeper=way == "keeper", **fields)
+            for _ in range(3 * TTL):  # until the lease is over, also at the end of the soak
+                look, lock = client.status(name)
+                if look.status == 0 and (look.paused or not lock["held"]):
+                    break
+                time.sleep(1)
+
+        def rivals():
+            time.sleep(0.6)
+            self.crowd.together(lambda: self.wait_behind(name, seconds=TTL + 3),
+                                lambda: client.wait_as_foreigner(name, TTL + 3))
+        self.crowd.together(operator, rivals)
+        self.resume([name])
+
     def pause_long(self):
         """A waiter has seen the pause, whatever comes then. If it needs another lock too, that one stays usable."""
         stem, client, seconds = self.fresh_name(), self.client, self.rand.randint(2, 6)
@@ -644,13 +697,13 @@ SCENES = {Worker.contend: (10, None), Worker.share: (10, "shares"), Worker.take_
           Worker.deploy: (4, "serial"), Worker.come_late: (2, "login"), Worker.stop_a_slot: (1, "stop a share"),
           Worker.stop_a_share: (2, "stop a share"), Worker.do_old_job: (4, "once"),
           Worker.do_on_one_disk: (5, "schedules"), Worker.build_matrix: (1, "equal serials"),
-          Worker.fail_and_repair: (1, "pauses"), Worker.pause_many: (1, "pauses")}
+          Worker.fail_and_repair: (1, "pauses"), Worker.pause_many: (1, "pauses"), Worker.deploy_armed: (1, "armed")}
 # These last long enough to meet a fault in their middle, and cost little. Each has workers of its own.
 LONG_SCENES = [{Worker.hold_long: (2, None), Worker.nest: (1, "steps"), Worker.step_long: (1, "steps")},
                {Worker.share_long: (3, "shares"), Worker.take_alone: (1, None)},
                {Worker.relay: (1, None), Worker.do_once_slowly: (1, "once")},
                {Worker.fail_and_repair: (3, "pauses"), Worker.pause_long: (2, "pauses"),
-                Worker.pause_many: (1, "pauses")}]
+                Worker.pause_many: (1, "pauses"), Worker.deploy_armed: (3, "armed")}]
 
 
 class Crowd:
@@ -660,7 +713,7 @@ class Crowd:
         self.title, self.record, self.env, self.programs, self.options = title, record, env, programs, options
         self.dir, self.over, self.numbers = os.path.join(directory, title), threading.Event(), itertools.count()
         self.features = {program: features - self.lacks(path) for program, path in programs.items()}
-        self.threads = []
+        self.threads, self.url = [], None  # the URL for redis-py, if that takes part
         os.mkdir(self.dir)
 
     def lacks(self, path):

@@ -33,7 +33,7 @@ KILLS = {"front", "guard", "both", "group"}
 STATUSES = {"run": {0, 3, 75, 79}, "acquire": {0, 75, 79}, "keeper": {0, 75, 79}, "session": {0, 75, 79},
             "status": {0}, "owned": {0, 1}, "reacquire": {0, 79}, "release": {0, 79}, "break": {0, 79},
             "stop": {0, 75, 79}, "list": {0}, "forget": {0}, "repair": {0}, "partial repair": {69},
-            "step": {0, 75, 79}, "pause": {0}, "resume": {0}}
+            "step": {0, 75, 79}, "pause": {0}, "resume": {0}, "foreign": {0, 75}}
 RANKED = {"--latest", "--preempt", "--serial"}
 AWAY = {OUTAGE, SILENCE, CUT}
 MAY_REPEAT = "the next run with --once may run the command again"
@@ -122,9 +122,13 @@ class Judge:
 
     def must_reclaim(self, turn, loss, at):
         """True if the holder renews, the one server has lost data in a restart, and nobody can have got in by then
-        before the holder was back. An older program neither reclaims nor waits. For the lease, see cannot_renew()."""
+        before the holder was back. An older program neither reclaims nor waits, and redis-py does not wait. For the
+        lease, see cannot_renew()."""
         youths = [it for it in self.faults({YOUNG}, turn.names, loss.ended, math.inf) if it.began >= loss.ended]
         if not youths or turn.kind == "acquire" or turn.ttl == math.inf or self.record.mixed:
+            return False
+        if any(it.verb == "foreign" and it.status == 0 and it.said == "redis_py" and it.began < at and
+               loss.ended < it.ended for it in self.calls[turn.names[0]]):
             return False
         young, needed = min(youths, key=lambda it: it.began), self.request_time(True) + FREEZE * (turn.deed == "freeze")
         if max(self.good_times(self.outages, turn.names, young.began, young.ended)) >= needed:
@@ -253,7 +257,7 @@ class Judge:
 
     def pausers(self, name):
         return [it for it in self.calls.get(name, ()) if it.verb == "pause"] + [
-            it for it in self.turns.get(name, ()) if it.pauses and it.granted is not None]
+            it for it in self.turns.get(name, ()) if it.armed or it.pauses and it.granted is not None]
 
     def resumes(self, name, pauser):
         """A pattern ends only the pause of a pattern."""
@@ -264,6 +268,8 @@ class Judge:
         """The span in which only runs with --during-pause may have the lock. After a failure there is no gap."""
         if isinstance(pauser, Call):
             since = pauser.ended if pauser.status == 0 else math.inf
+        elif pauser.armed:
+            since = pauser.granted if pauser.armed == "fails" and pauser.granted is not None else math.inf
         else:
             has_failed = pauser.status in (3, 79) if pauser.kind == "run" else pauser.released
             since = pauser.granted if has_failed else math.inf
@@ -271,12 +277,20 @@ class Judge:
                                        self.faults(AWAY | {FAILOVER}, [name], it.began, it.ended))])
 
     def may_pause_until(self, name, pauser):
-        """The store may lose a resume. A waiter undoes one that it has missed, or that came before it was back."""
+        """The store may lose a resume. A waiter undoes one that it has missed, or that came before it was back.
+        A resume ends the pause of --pause-unless-done only once that has begun, and a success must leave none."""
+        armed = getattr(pauser, "armed", "")
+        if armed == "succeeds" and pauser.released and not self.may_miss(name, pauser.ended) and \
+                not self.faults({FAILOVER, DATA_LOSS}, [name], pauser.began, pauser.ended):
+            return pauser.ended
         for call in self.resumes(name, pauser):
             losses = self.faults({FAILOVER, DATA_LOSS}, [name], pauser.began, call.ended)
             is_clear = pauser.status == 0 if isinstance(pauser, Call) else \
                 pauser.released or pauser.kind == "run" and NOT_PAUSED not in pauser.said
             unsettled = [it.ended for it in losses] + [pauser.ended] * (not is_clear)
+            if armed and not any(it.paused and max([pauser.ended, *unsettled]) < it.began and it.ended < call.began
+                                 for it in self.calls[name]):
+                continue
             if call.status == 0 and not self.may_miss(name, call.ended) and all(
                     self.after_good_time(self.request_time(True), AWAY, name, it) < call.began for it in unsettled):
                 return call.ended
@@ -300,7 +314,8 @@ class Judge:
         else:
             written = pauser.held_until or pauser.granted
             done = self.after_good_time(self.request_time(True), self.outages, name, written)
-            if (NOT_PAUSED in pauser.said or pauser.lost) and self.cannot_renew(pauser, max(done, pauser.ended)):
+            if not pauser.armed and (NOT_PAUSED in pauser.said or pauser.lost) and \
+                    self.cannot_renew(pauser, max(done, pauser.ended)):
                 return "outage"
             if self.may_be_lost(pauser, pauser.ended):
                 return "lost data"
@@ -339,7 +354,12 @@ class Judge:
                         all(it.granted >= turn.granted for it in inside)
                     yield [pauser, turn], not knew and self.why_unpaused(name, pauser, turn.granted)
                 for look in self.calls[name]:
-                    if look.verb == "status" and look.status == 0 and not look.paused and \
+                    if look.verb == "foreign" and look.status == 0 and since < look.began and look.ended < until:
+                        yield [pauser, look], self.faults(
+                            self.losses | {EMPTY, AMNESIA}, [name], pauser.began, look.ended) and "lost data"
+                    is_leased = getattr(pauser, "armed", "") and (
+                        look.unread or pauser.fences.get(name) in look.holders)
+                    if look.verb == "status" and look.status == 0 and not look.paused and not is_leased and \
                             max(since, pauser.ended) < look.began and look.ended < until:
                         yield [pauser, look], self.why_unpaused(name, pauser, look.ended) or self.why_unread(look)
 

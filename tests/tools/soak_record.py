@@ -53,7 +53,8 @@ class Fault:
 
 @dataclasses.dataclass
 class Call:
-    """One command of vlock, or one request to a session."""
+    """One command of vlock, or one request to a session. With the verb "foreign", a client that knows nothing of
+    --pause-unless-done has waited for the lock; the status is 0 if it got in."""
     verb: str
     name: str
     began: float
@@ -98,6 +99,7 @@ class Turn:
     lease_until: float = None  # acquire: its lease lasts at least until then
     released: bool = False     # it was told that the lock is released, without a warning
     pauses: bool = False       # it has --pause-on-failure, or ends with release --pause
+    armed: str = ""            # with --pause-unless-done: its job "succeeds", or "fails" in some way
 
     @property
     def has_parts(self):
