@@ -12,7 +12,7 @@ local function undo_of(lock, group)
     local place = try('ZRANK', keys.queue, id)
     local has_grant = lock.ours and lock.grant == id
     if place then queue_of(lock).forget(id) end
-    if has_grant then
+    if has_grant and not (lock.share and lock.share.state == 'r') then -- else it has its event
       grants_of(lock).note_unused()
       events_of(lock).note_unused()
     end
