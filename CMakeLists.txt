@@ -90,8 +90,10 @@ configure_file(cmake/install_name.h.in "${generated}/install_name.h")
 
 include(cmake/static.cmake)
 
+enable_testing()
+add_test(NAME smoke COMMAND sh "${CMAKE_SOURCE_DIR}/tests/smoke.sh" "$<TARGET_FILE:vlock>")
+set_tests_properties(smoke PROPERTIES LABELS smoke)
 if(VLOCK_TESTS)
-    enable_testing()
     add_subdirectory(tests)
 endif()
 
