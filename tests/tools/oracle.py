@@ -866,7 +866,8 @@ class Episode:
         if self.jobs:
             weights.update(latest=14, stop=4, end_stop=10, hold_for=3, forget=2, recover=6, unused=8)
         if self.jobs == "pauses":
-            weights.update(pauser=5, pause=12, pause_after_stop=15, during=25, resume=12, arrive=12, latest=6, expiry=5)
+            weights.update(pauser=5, pause=12, pause_after_stop=15, during=25, resume=12, arrive=12, latest=6, expiry=7,
+                           stop=9, end_stop=15)
         if self.is_calm:
             weights.update({"break": 0}, stop=0, latest=0, expiry=0, forget=0, confirm=100, release=100)
         steps = 0
