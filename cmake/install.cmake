@@ -89,7 +89,7 @@ function(install_example_renamed example)
     foreach(file IN LISTS files)
         set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "packaging/${file}")
         file(READ "${CMAKE_SOURCE_DIR}/packaging/${file}" text)
-        string(REGEX REPLACE "([ =`])vlock (-u|run|acquire|release|owned|status) "
+        string(REGEX REPLACE "([ =`])vlock (-u|run|acquire|release|resume|owned|status) "
             "\\1${VLOCK_INSTALL_NAME} \\2 " text "${text}")
         file(WRITE "${CMAKE_BINARY_DIR}/examples/${file}" "${text}")
         install(FILES "${CMAKE_BINARY_DIR}/examples/${file}"
