@@ -11,16 +11,15 @@
 #ifndef VLOCK_CLI_PRINT_H
 #define VLOCK_CLI_PRINT_H
 
-#include <stddef.h>
 #include <stdio.h>
 
+#include "base/memory.h"
 #include "base/outcome.h"
 #include "proc/child.h"
 
 struct print {
     FILE *to;
-    char *text;
-    size_t length;
+    struct memory_text memory;
 };
 
 void print_begin(struct print *print);

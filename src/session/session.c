@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/duration.h"
+#include "base/output.h"
 #include "lock/note.h"
 #include "session/internal.h"
 
@@ -292,8 +293,8 @@ int session_serve(const struct session_settings *settings, int *signo) {
     note_make(s->note, NULL, settings->pid);
     settings->connect->away = session_note_away;
     settings->connect->away_arg = s;
-    if (session_open_output(s, &why) == DONE &&
-        loop_take_signals(settings->loop, on_signal, s, &why) == DONE) {
+    s->output_fd = output_open_again(STDOUT_FILENO);
+    if (loop_take_signals(settings->loop, on_signal, s, &why) == DONE) {
         session_write_ready(s);
         serve(s);
         status = finish(s);

@@ -186,9 +186,8 @@ static enum outcome convert(const char *file, const struct crontab_terms *terms,
     free(text);
     if (outcome == DONE)
         return print_end(&print, found, why);
-    if (print.to)
-        fclose(print.to);
-    free(print.text);
+    memory_close(&print.memory);
+    free(print.memory.text);
     return FAILED;
 }
 

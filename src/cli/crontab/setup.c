@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/file.h"
+#include "base/memory.h"
 #include "base/shelltext.h"
 #include "base/text.h"
 #include "conf/config.h"
@@ -172,14 +173,15 @@ static enum outcome put_option(FILE *to, enum option option, const char *value, 
 static enum outcome make_options(struct crontab_setup *setup, const struct options *options,
                                  struct error *why) {
     enum outcome outcome = DONE;
-    size_t length;
-    FILE *to = open_memstream(&setup->store, &length);
+    struct memory_text words;
+    FILE *to = memory_open(&words);
 
     for (enum option option = 0; to && option < OPTIONS && outcome == DONE; option++)
         if (is_of_store(option) && options->value[option])
             outcome = put_option(to, option, options->value[option], why);
-    if (!to || fclose(to) != 0)
-        return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+    if (!memory_close(&words))
+        outcome = error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+    setup->store = words.text;
     return outcome;
 }
 

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/memory.h"
 #include "wire/server_error.h"
 #include "wire/wire.h"
 
@@ -133,14 +134,15 @@ static void put(FILE *to, const redisReply *reply) {
 }
 
 static enum outcome read_answer(const redisReply *reply, char **answer, struct error *why) {
-    size_t length;
-    FILE *to = open_memstream(answer, &length);
+    struct memory_text lines;
 
-    if (!to)
+    if (memory_open(&lines))
+        put(lines.to, reply);
+    if (!memory_close(&lines)) {
+        free(lines.text);
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
-    put(to, reply);
-    if (fclose(to) != 0)
-        return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+    }
+    *answer = lines.text;
     return reply->type == REDIS_REPLY_ERROR ? LOST : DONE;
 }
 

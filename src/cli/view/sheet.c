@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/memory.h"
 #include "base/output.h"
 #include "base/terminal.h"
 #include "base/text.h"
@@ -121,10 +122,12 @@ void sheet_put(const struct sheet *sheet, const char *lead, const char *format, 
             text_printable(safe, 4 * (size_t)length + 1, text);
         free(text);
     }
-    if (safe && sheet->columns >= strlen(lead) + LEAST_ROOM)
+    if (!safe)
+        (void)getc(sheet->to); /* a read sets the error of a stream that is open for writing */
+    else if (sheet->columns >= strlen(lead) + LEAST_ROOM)
         put_wrapped(sheet, lead, safe);
     else
-        fprintf(sheet->to, "%s%s\n", lead, safe ? safe : "(out of memory)");
+        fprintf(sheet->to, "%s%s\n", lead, safe);
     free(safe);
 }
 
@@ -132,24 +135,24 @@ void sheet_put(const struct sheet *sheet, const char *lead, const char *format, 
 static bool wrap_message(const void *by, const char *bytes, size_t length, bool needed) {
     static const char lead[] = "vlock: ";
     struct sheet sheet = {.columns = terminal_columns(STDERR_FILENO)};
-    char *text = strndup(bytes + strlen(lead), length - strlen(lead) - 1), *lines = NULL;
-    size_t size = 0;
+    char *text = strndup(bytes + strlen(lead), length - strlen(lead) - 1);
+    struct memory_text lines = {.to = NULL};
+    bool is_whole;
 
     (void)by;
     (void)needed;
     if (text && sheet.columns >= strlen(lead) + LEAST_ROOM)
-        sheet.to = open_memstream(&lines, &size);
-    if (sheet.to) {
+        sheet.to = memory_open(&lines);
+    if (sheet.to)
         put_wrapped(&sheet, lead, text);
-        size = fclose(sheet.to) == 0 ? size : 0;
+    is_whole = memory_close(&lines);
+    if (is_whole) {
+        lines.text[lines.length - 1] = bytes[length - 1];
+        output_error(lines.text, lines.length, PATIENCE_MS);
     }
-    if (size) {
-        lines[size - 1] = bytes[length - 1];
-        output_error(lines, size, PATIENCE_MS);
-    }
-    free(lines);
+    free(lines.text);
     free(text);
-    return size > 0;
+    return is_whole;
 }
 
 void sheet_wrap_messages(struct messages *messages) {

@@ -1,0 +1,38 @@
+/* memory.c - the stream of memory.h. */
+#include "base/memory.h"
+
+#include <stdlib.h>
+
+#include "base/text.h"
+
+static ssize_t append(void *cookie, const char *bytes, size_t length) {
+    struct memory_text *memory = cookie;
+
+    if (memory->length + length >= memory->room) {
+        size_t room = memory->room + memory->room / 2 + length + 1;
+        char *larger = realloc(memory->text, room);
+
+        if (!larger) {
+            memory->is_cut = true;
+            return 0;
+        }
+        memory->text = larger;
+        memory->room = room;
+    }
+    text_copy(memory->text + memory->length, length + 1, bytes, length);
+    memory->length += length;
+    return (ssize_t)length;
+}
+
+FILE *memory_open(struct memory_text *memory) {
+    *memory = (struct memory_text){.to = NULL};
+    memory->to = fopencookie(memory, "w", (cookie_io_functions_t){.write = append});
+    return memory->to;
+}
+
+bool memory_close(struct memory_text *memory) {
+    if (!memory->to || ferror(memory->to) | fclose(memory->to))
+        return false;
+    append(memory, "", 0);
+    return !memory->is_cut;
+}
