@@ -86,7 +86,7 @@ void handle_release(struct session *s, struct handle *h) {
     h->was_in_time = !lock_has_expired(&h->lock, clock_now_ms());
     h->state = HANDLE_RELEASING;
     timers_set(&s->timers, &h->timer, CLOCK_NEVER);
-    lock_release(&h->lock, session_reply_deadline_ms(s));
+    lock_release(&h->lock, connect_deadline_ms(s->set->connect));
 }
 
 void handle_end_lock(struct session *s, struct handle *h) {

@@ -92,13 +92,23 @@ static void update_stage(struct session *s) {
         await_server(s);
 }
 
+/* Returns when a session that closes ends at the latest. A release that has got no answer by
+ * close_by_ms has the time for a new connection. */
+static int64_t ends_ms(const struct session *s) {
+    for (struct table_entry *entry = table_walk(&s->handles, NULL);
+         entry && clock_now_ms() >= s->close_by_ms; entry = table_walk(&s->handles, entry))
+        if (((struct handle *)entry->owner)->state == HANDLE_RELEASING)
+            return clock_after(s->close_by_ms, s->set->connect->connect_timeout_ms);
+    return s->close_by_ms;
+}
+
 static bool is_over(const struct session *s) {
     if (s->no_memory)
         return true;
     if (s->stage == SESSION_ENDING && !s->input_is_empty)
         return false; /* what was asked before the signal has its answer, too */
     if (s->stage == SESSION_OPEN || s->handles.count || s->queries)
-        return s->stage == SESSION_CLOSING && clock_now_ms() >= s->close_by_ms;
+        return s->stage == SESSION_CLOSING && clock_now_ms() >= ends_ms(s);
     return true;
 }
 
@@ -118,7 +128,7 @@ static void sleep_until_event(struct session *s) {
     store_before_sleep(store, &sleeper);
     sleeper_until(&sleeper, timers_next_ms(&s->timers));
     if (s->stage == SESSION_CLOSING)
-        sleeper_until(&sleeper, s->close_by_ms);
+        sleeper_until(&sleeper, ends_ms(s));
     sleeper_until(&sleeper, session_outage_due_ms(s));
     if (session_has_lines(s) || /* the last flush has made room for them */
         (s->stage == SESSION_ENDING && !s->input_is_empty && !waits))
