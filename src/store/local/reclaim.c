@@ -4,8 +4,10 @@
  * changing it, on a disk a hundred times longer. All files are looked at together, by a process
  * that has just made some more of them (floor.h says when), or that has no room for another.
  *
- * Where room is scarce, a release also tries to remove its own file. Other users share that room in
- * /run/lock, and cannot remove our files when they need it.
+ * A directory keeps a reserve of unused files, so that their jobs can start on a full disk: as many
+ * as fit into an eighth of the file system, and at most SPARED_MOST. Beyond that, and where room is
+ * scarce, a release also tries to remove its own file. Other users share that room in /run/lock,
+ * and cannot remove our files when they need it.
  *
  * A file is unused if its lock is free, has no living waiter, and no former holder or superseded
  * waiter may still look at it. A lease that has expired keeps its file in use for JOB_KEPT_MS, as
@@ -13,11 +15,10 @@
  * so for a marker, a claim, or a grant that has its result. A process that may not remove another
  * user's file makes it a hole instead (record.h).
  *
- * A file also has the history of its lock (journal.h). So a look at all files keeps the newest of
- * those with an event of the last JOB_KEPT_MS: as many as fit into an eighth of the file system,
- * and at most SPARED_MOST. Where room is scarce it keeps none. Ledgers that bind no more (ledger.h)
- * are kept by the same rule, and counted apart. The events (eventfile.h) go with the lock's file.
- * A file that has only those, as after `acquire`, ranks behind all with a journal.
+ * A file also has the history of its lock (journal.h). So the reserve consists of the newest files
+ * with an event of the last JOB_KEPT_MS. Unless room is scarce, ledgers that bind no more
+ * (ledger.h) are kept by the same rule, and counted apart. The events (eventfile.h) go with the
+ * lock's file. A file that has only those, as after `acquire`, ranks behind all with a journal.
  *
  *     the ledger gets the journal     if the lock has a ledger
  *     the floor is raised (floor.h)   a kill after that has done no harm: fences grow somewhat more
@@ -296,8 +297,8 @@ static uint32_t reclaim_all(struct reclaiming *r, DIR *list) {
     const struct dirent *entry;
     uint32_t kept = 0;
 
-    if (!r->expired && !directory_room_is_scarce(dir))
-        r->locks.most = r->ledgers.most = directory_files_to_spare(dir, SPARED_MOST);
+    r->locks.most = directory_files_to_spare(dir, SPARED_MOST);
+    r->ledgers.most = r->expired || directory_room_is_scarce(dir) ? 0 : r->locks.most;
     while ((entry = readdir(list))) {
         if (text_begins(entry->d_name, LEDGER_BEGINS))
             kept += !reclaim_ledger(r, entry->d_name);
@@ -343,6 +344,19 @@ enum local_reclaimed local_reclaim(struct local_store *store, bool expired) {
         return RECLAIM_REFUSED;
     closedir(list);
     return RECLAIM_DONE;
+}
+
+bool local_exceeds_reserve(const struct directory *dir) {
+    unsigned most = directory_files_to_spare(dir, SPARED_MOST), count = 0;
+    const struct dirent *entry;
+    DIR *list = open_list(dir);
+
+    if (!list)
+        return true;
+    while (count <= most && (entry = readdir(list)))
+        count += *entry->d_name != '.';
+    closedir(list);
+    return count > most;
 }
 
 void local_reclaim_one(struct local_lock *lock) {
