@@ -76,7 +76,8 @@ enum outcome context_token(struct context *ctx, enum purpose purpose, struct err
 enum outcome context_read_file(struct context *ctx, const char *path, struct error *why);
 
 /* Call it if `acquire --token-file` has failed under a script that has this lock in VLOCK_TOKEN.
- * Leaves a mark beside the file, so that a trap's `release` does not take that token instead. */
+ * If the file is VLOCK_TOKEN_FILE, leaves a mark beside it, so that a trap's `release` does not
+ * take that token instead. */
 void context_mark_refused(const struct context *ctx);
 
 /* Opens the token file at `path` under its flock, if it can and the file has ctx->token. Otherwise

@@ -3,6 +3,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "acquire/acquisition.h"
@@ -164,13 +165,31 @@ static enum outcome take_inherited(struct context *ctx, const struct inherited *
 
 #define REFUSED_MARK "%s.refused" /* a symbolic link, whose text is inherited_key() */
 
+/* Returns true if both paths have one name in one directory. No file need be there. */
+static bool is_same_place(const char *const paths[2]) {
+    char directory[PATH_MAX];
+    struct stat in[2];
+
+    for (int i = 0; i < 2; i++) {
+        if (!paths[i])
+            return false;
+        snprintf(directory, sizeof directory, "%.*s.", (int)(basename(paths[i]) - paths[i]),
+                 paths[i]);
+        if (stat(directory, &in[i]) != 0)
+            return false;
+    }
+    return in[0].st_dev == in[1].st_dev && in[0].st_ino == in[1].st_ino &&
+           strcmp(basename(paths[0]), basename(paths[1])) == 0;
+}
+
 void context_mark_refused(const struct context *ctx) {
     const struct inherited *held = inherited_find(inherited_all(), FROM_VARIABLE, ctx->name, NULL);
+    const char *const files[] = {inherited_all()->path, ctx->options->value[OPT_TOKEN_FILE]};
     char path[PATH_MAX], key[24];
 
-    if (!held || inherited_is_run(ctx->name, held->lock.token))
+    if (!held || inherited_is_run(ctx->name, held->lock.token) || !is_same_place(files))
         return;
-    snprintf(path, sizeof path, REFUSED_MARK, ctx->options->value[OPT_TOKEN_FILE]);
+    snprintf(path, sizeof path, REFUSED_MARK, files[0]);
     if (readlink(path, key, sizeof key) > 0)
         unlink(path);
     if (symlink(inherited_key(key, ctx->name, held->lock.token), path) != 0)
