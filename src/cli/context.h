@@ -41,9 +41,10 @@ struct context {
     bool store_named;       /* by the user, a configuration file or the token file */
     struct url_scope scope; /* which login belongs to it */
     struct connect_options connect;
-    uint64_t fence;         /* the fence that came with the token; 0: not known */
-    const char *token_from; /* "--token" or "VLOCK_TOKEN", if one of them gave the token */
-    const char *token_path; /* the token file that was named, or NULL */
+    uint64_t fence;           /* the fence that came with the token; 0: not known */
+    const char *token_from;   /* "--token" or "VLOCK_TOKEN", if one of them gave the token */
+    const char *token_path;   /* the token file that was named, or NULL */
+    const char *store_of_run; /* of the run that the token is from, if that counts; or NULL */
     struct tokenfile_hold hold;
     char token[TOKEN_MAX_BYTES + 1];
     char key[KEY_MAX_BYTES + 1]; /* prefix and NAME */

@@ -248,6 +248,20 @@ static enum outcome take_holder(struct context *ctx, const struct pick *pick, bo
     return found && found != pick->file ? take_inherited(ctx, found, why) : outcome;
 }
 
+/* If the token is that of a run around us, goes to its store and prefix, as for a token file. A run
+ * with --hide-store sets no variables for them. */
+static enum outcome follow_run(struct context *ctx, struct error *why) {
+    const struct inherited *run = inherited_find(inherited_all(), FROM_RUN, ctx->name, ctx->token);
+
+    if (!run || run->lock.bare)
+        return DONE;
+    if (settings_find(ctx->options, OPT_URL).level < LEVEL_ENVIRONMENT)
+        ctx->store_of_run = run->lock.store;
+    return settings_find(ctx->options, OPT_PREFIX).level < LEVEL_ENVIRONMENT
+               ? context_make_key(ctx, run->lock.prefix, EXIT_CONFIG, why)
+               : DONE;
+}
+
 enum outcome context_token(struct context *ctx, enum purpose purpose, struct error *why) {
     const char *const *given = ctx->options->value;
     const struct inheritance *all = inherited_all();
@@ -273,6 +287,8 @@ enum outcome context_token(struct context *ctx, enum purpose purpose, struct err
                              : "");
     outcome = pick.file ? take_file(ctx, pick.file->path, purpose, why)
                         : take_inherited(ctx, pick.tokens[0], why);
+    if (outcome == DONE && !pick.file && pick.sure == 1)
+        outcome = follow_run(ctx, why);
     if (outcome == DONE && pick.count > 1)
         outcome = take_holder(ctx, &pick, purpose == TO_RELEASE, why);
     return outcome == LOST ? DONE : outcome; /* the command says what has become of the first */

@@ -88,6 +88,15 @@ $by_hand"
     done
 }
 
+@test "each conversion with -u or --prefix says that the other locks of a job do not get them" {
+    WITH='--prefix shop:' converts 0 '@daily job'
+    says 'other locks that a job takes itself'
+    WITH='--prefix shop:' converts 0 "$output"
+    says 'other locks that a job takes itself'
+    WITH=--undo converts 0 "$output"
+    hides 'other locks'
+}
+
 @test "an edited line of 1.2.0 gets a warning until it hides the store, and a line by hand stays" {
     old="@daily vlock run -n -E 0 --leave-children --on-lost stop-if-taken --on-lost=warn --once '@daily' a -c 'b'"
     WITH=-q converts 0 "$old"

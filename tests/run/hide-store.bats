@@ -19,3 +19,21 @@ settings() { grep '^VLOCK_' | grep -vE '^VLOCK_(NAME|TOKEN|FENCE|TTL|HELD|TERMS)
 @test "a command that has the same store and prefix still finds the lock" {
     VLOCK_URL=local:$PWD/locks gives 0 run --hide-store job -- "$VLOCK_BIN" run -n --reenter job -- "$VLOCK_BIN" owned job
 }
+
+@test "owned, extend and release find the lock of the run, but other commands and other locks do not" {
+    echo "url = local:$PWD/other" | install -m 600 /dev/stdin conf
+    cat >job <<'END'
+for verb in owned reacquire; do "$VLOCK_BIN" $verb "$VLOCK_NAME"; done
+"$VLOCK_BIN" extend "$VLOCK_NAME" 1h
+"$VLOCK_BIN" owned --prefix else: "$VLOCK_NAME" || echo $?
+"$VLOCK_BIN" run -n "$VLOCK_NAME" -- "$VLOCK_BIN" list --names
+"$VLOCK_BIN" release "$VLOCK_NAME"
+"$VLOCK_BIN" owned "$VLOCK_NAME" || echo $?
+END
+    unset VLOCK_URL
+    for setting in "VLOCK_URL=local:$PWD/locks" "VLOCK_CONFIG=$PWD/conf"; do
+        observe env "$setting" "$VLOCK_BIN" run --hide-store -u "local:$PWD/locks" --prefix shop: job -- sh -e job
+        [ "$status" -eq 0 ]
+        [ "$(grep -v shop: <<<"$output" | xargs)" = '1 job 1' ]
+    done
+}

@@ -225,6 +225,10 @@ int cmd_crontab(const struct options *options, const struct child_found *found) 
     if (outcome == DONE && reports) {
         messages.name = NULL;
         tell_changes(&messages, &setup, reports);
+        if (!setup.terms.undoes && (options->value[OPT_URL] || options->value[OPT_PREFIX]))
+            message_note(&messages,
+                         "other locks that a job takes itself get neither -u nor "
+                         "--prefix: name the store and the prefix in the job, or in vlock.conf");
         warn_of_zone(&messages, &setup.terms, reports);
         messages.name = file;
         warn_of_store(&messages, reports);
