@@ -23,6 +23,11 @@
  * Inside `vlock run` the keeper is a process that the command left behind. vlock tells it to end
  * like all of them, and so it releases its lock.
  *
+ * With VLOCK_KEEPER_IGNORES_TERM in its environment, the keeper ignores SIGTERM. The GitLab
+ * template sets it, because the Docker executor sends SIGTERM to each process of a cancelled job,
+ * while the script may still be cleaning up. Starting acquire with SIGTERM ignored could not
+ * replace that variable: a cancelled job would go on waiting for the lock.
+ *
  * Nobody reads the output of a keeper. It reports its errors to a file beside the token file,
  * F.log, or to syslog (keeper_log.h). */
 #ifndef VLOCK_KEEP_KEEPER_H
