@@ -325,7 +325,7 @@ refuses() {
     [ "$(<1/index) $(found .env.VLOCK_SLOT_INDEX)" = '0 1' ]
     job true name="$K" slots=2 wait=0
     fails "$K is busy" 'slots are taken'
-    passes '"$VLOCK_BIN" run -n --reenter --slots 2 "$VLOCK_NAME" -- true' mode=check
+    passes '"$VLOCK_BIN" run --owned --slots 2 "$VLOCK_NAME" -- true' mode=check
     passes true mode=release
     touch 1/go
     ends 0 "$first"
@@ -392,7 +392,7 @@ refuses() {
 
 @test "gitlab: VLOCK_OPTIONS gives a job a slot, or a shared lock" {
     take -t 10m --slots 2 "$K"
-    gitlab 'vlock run -n --reenter --slots 2 "$VLOCK_NAME" -- true' 'printenv VLOCK_SLOT >slot' \
+    gitlab 'vlock run --owned --slots 2 "$VLOCK_NAME" -- true' 'printenv VLOCK_SLOT >slot' \
         -- 'VLOCK_OPTIONS=--slots 2'
     bash_reads 0 script
     bash_reads 0 after_script
@@ -461,6 +461,26 @@ pipeline_job() {
     pipeline_job 2 0 unlock
     logged 'make deploy under staging'{,}
     is_free staging
+}
+
+@test "gitlab: the jobs of a pipeline's lock say that the variables for a pause do not apply, and go on" {
+    for variable in VLOCK_PAUSE_UNLESS_DONE=1d VLOCK_PAUSE_ON_FAILURE=true; do
+        for name in lock deploy unlock; do
+            pipeline_job 1 0 $name VLOCK_NAME="$K" $variable
+            says 'neither VLOCK_PAUSE_UNLESS_DONE nor VLOCK_PAUSE_ON_FAILURE applies'
+        done
+        is_free "$K"
+    done
+}
+
+@test "gitlab: a failed step pauses a pipeline's lock with release --pause, and the last job leaves that pause" {
+    pipeline_job 1 0 lock VLOCK_NAME="$K"
+    advice=$(grep -o '|| { vlock release --pause[^`]*' "$TESTS/../docs/ci.md")
+    pipeline_script 1 deploy VLOCK_NAME="$K" -- "vlock run --owned \"\$VLOCK_NAME\" -- false $advice"
+    bash_reads 1 script
+    pipeline_job 1 79 unlock VLOCK_NAME="$K"
+    gives 75 run -n "$K" -- true
+    says 'after a failure'
 }
 
 @test "gitlab: with --serial no older pipeline gets the lock after a newer one" {
@@ -590,7 +610,8 @@ leg() { pipeline_job 1 "$3" "$4" VLOCK_NAME="$K" CI_NODE_INDEX="$1" "CI_JOB_NAME
         grep -qx VLOCK_SLOT=$pipeline builds/project/vlock.env
     done
     pipeline_job 1 0 unlock VLOCK_NAME="$K"
-    pipeline_job 2 0 deploy VLOCK_NAME="$K"
+    pipeline_script 2 deploy VLOCK_NAME="$K" -- 'vlock run --owned --slots 2 "$VLOCK_NAME" -- true'
+    bash_reads 0 script
     pipeline_job 2 0 unlock VLOCK_NAME="$K"
     is_free "$K"
 }
@@ -601,7 +622,8 @@ leg() { pipeline_job 1 "$3" "$4" VLOCK_NAME="$K" CI_NODE_INDEX="$1" "CI_JOB_NAME
     pipeline_job 2 75 lock VLOCK_NAME="$K" VLOCK_WAIT=0
     pipeline_job 2 0 lock "${own[@]}"
     [ "$(<builds/project/vlock.env)" = VLOCK_ACQUIRED=false ]
-    pipeline_job 2 0 deploy "${own[@]}"
+    pipeline_script 2 deploy "${own[@]}" -- '[ "$VLOCK_ACQUIRED" = false ]'
+    bash_reads 0 script
     pipeline_job 2 0 unlock "${own[@]}"
     pipeline_job 2 69 deploy "${own[@]}" "VLOCK_URL=unix://$PWD/none"
     for acquired in false true; do

@@ -76,6 +76,16 @@ finishes() {
     prints ''
 }
 
+# finishes_paused TEXT...: the runner fails, has printed each TEXT, and has left a pause. Ends that pause.
+finishes_paused() {
+    ends 1 "$RUNNER" || { cat out err; return 1; }
+    cat err >>out
+    shows "$@"
+    gives 75 run -n deploy -- true
+    says 'after a failure'
+    gives 0 resume deploy
+}
+
 # deployed LINE...: `make` has run once for each LINE, in any order. Different locks may overlap.
 deployed() { diff <(grep -vx overlap log | sort) <(printf '%s\n' "$@" | sort); }
 
@@ -99,15 +109,15 @@ with_fence() {
         s/mode: \(check\|release\)/&, fence: "${{ needs.lock.outputs.fence }}"/' $PUSH
 }
 
-@test "act: a job waits for the lock, alone and in a matrix, and releases it after a failure" {
+@test "act: a job waits for the lock, alone and in a matrix, and pauses it after a failure" {
     with act
-    { recipe 'GitHub Actions' && echo '- run: vlock run --reenter deploy -- make deploy'; } | in_workflow >$PUSH
+    { recipe 'GitHub Actions' && echo '- run: vlock run --owned deploy -- make deploy'; } | in_workflow >$PUSH
     take -t 10m deploy
     touch fail-deploy
     begin_act
     until_true 30 wait_for_it deploy 1
     gives 0 release --token "$TOKEN" deploy
-    finishes 1 'deploy: released'
+    finishes_paused 'deploy is paused'
     logged 'make deploy under deploy'
     rm fail-deploy
     with_matrix job
@@ -115,7 +125,7 @@ with_fence() {
     begin_act
     finishes 0
     logged 'make deploy under deploy'{,}
-    sed -i 's/\(name:\|--reenter\) deploy/&-${{ matrix.target }}/' $PUSH
+    sed -i 's/\(name:\|--owned\) deploy/&-${{ matrix.target }}/' $PUSH
     begin_act
     finishes 0
     deployed 'make deploy under deploy-'{staging,production}
@@ -124,9 +134,9 @@ with_fence() {
 @test "act: a job holds two locks by two steps, and a third step for one of them fails at once" {
     with act
     {
-        for name in database deploy; do recipe 'GitHub Actions' | sed "s/name: deploy/name: $name/"; done
+        for name in database deploy; do recipe 'GitHub Actions' | sed "s/name: deploy/name: $name/; /pause-unless/d"; done
         echo '- run: vlock owned database && vlock owned deploy'
-        echo '- run: vlock run --reenter database -- vlock run --reenter deploy -- make one'
+        echo '- run: vlock run --owned database -- vlock run --owned deploy -- make one'
         echo '- run: vlock run --reenter deploy -- vlock run --reenter database -- make two'
         recipe 'GitHub Actions' | sed 's/name: deploy/name: database/'
     } | in_workflow >$PUSH
@@ -150,6 +160,16 @@ with_fence() {
     rm held
     finishes 0
     deployed 'make deploy under staging'{,}
+}
+
+@test "act: without if: always(), the lock of several jobs stays held after a failure" {
+    with act
+    recipe 'One lock over several GitHub jobs' | sed '/if: always()/d' >$PUSH
+    touch fail-deploy
+    begin_act
+    ends 1 "$RUNNER"
+    logged 'make deploy under staging'
+    is_held staging
 }
 
 @test "act: the environments of a matrix do not wait for each other, or take turns on one lock" {
@@ -197,27 +217,27 @@ with_fence() {
 
 PIPELINE=project/.gitlab-ci.yml
 
-@test "gitlab-ci-local: a job waits for the lock, alone and in a matrix, and releases it after a failure" {
+@test "gitlab-ci-local: a job waits for the lock, alone and in a matrix, and pauses it after a failure" {
     with gitlab-ci-local rsync
     { recipe 'GitLab CI' && echo '  before_script: ["true"]'; } >$PIPELINE
+    begin_gitlab
+    finishes 1 'the job did not hold the lock'
+    [ ! -s log ]
+    sed -i 's/\["true"\]/[!reference [.vlock, before_script]]/' $PIPELINE
     take -t 10m deploy
     touch fail-deploy
     begin_gitlab
     until_true 30 wait_for_it deploy 1
     gives 0 release --token "$TOKEN" deploy
-    finishes 1 'the job did not hold the lock'
+    finishes_paused 'deploy: paused for 1d'
     logged 'make deploy under deploy'
-    sed -i 's/\["true"\]/[!reference [.vlock, before_script]]/' $PIPELINE
-    begin_gitlab
-    finishes 1
-    not has out 'vlock: deploy: the job did not'
     rm fail-deploy
     { recipe 'GitLab CI' && echo '  parallel: {matrix: [{TARGET: [staging, production]}]}'; } |
         sed 's/^    VLOCK_NAME.*/&\n    VLOCK_OPTIONS: --serial $CI_PIPELINE_IID/' >$PIPELINE
     begin_gitlab
     finishes 0
     logged 'make deploy under deploy'{,}
-    sed -i 's/\(VLOCK_NAME:\|--reenter\) deploy/&-$TARGET/' $PIPELINE
+    sed -i 's/\(VLOCK_NAME:\|--owned\) deploy/&-$TARGET/' $PIPELINE
     begin_gitlab
     finishes 0
     deployed 'make deploy under deploy-'{staging,production}
@@ -236,6 +256,11 @@ PIPELINE=project/.gitlab-ci.yml
     touch fail-deploy
     begin_gitlab
     finishes 1 'PASS  unlock'
+    echo '  when: on_success' >>$PIPELINE
+    begin_gitlab
+    ends 1 "$RUNNER"
+    is_held staging
+    gives 0 break --yes staging
     rm fail-deploy
     sed -i 's/^deploy:/&\n  parallel: {matrix: [{TARGET: [a, b]}]}/' $PIPELINE
     begin_gitlab
