@@ -4,11 +4,12 @@
 const { spawn } = require("node:child_process");
 const { createHash } = require("node:crypto");
 const { existsSync, readFileSync } = require("node:fs");
-const path = require("node:path");
 const { createInterface } = require("node:readline");
 
 // The variables that decide which store vlock asks, how it logs in, and which libraries it loads.
 const SETTING = /^(VLOCK_|XDG_|HOME$|SSL_|OPENSSL_|LD_)/;
+
+let program;
 
 // The file beside the token file in which main.js leaves what post.js needs. It may hold a password.
 function settingsFile(tokenFile) {
@@ -64,18 +65,10 @@ function fail(title, text) {
     process.exitCode = 1;
 }
 
-// Returns the path of the program, or throws if it is not the one that was released.
-function program() {
-    const name = `linux-${process.arch}`;
-    const file = path.join(__dirname, "bin", name);
-    const sums = path.join(__dirname, "bin", "SHA256SUMS");
-
-    if (!existsSync(file) || !existsSync(sums))
-        throw new Error(`'${file}' or its SHA256SUMS is missing: use the tag of a release`);
-    const sum = createHash("sha256").update(readFileSync(file)).digest("hex");
-    if (!readFileSync(sums, "utf8").split("\n").includes(`${sum}  ${name}`))
-        throw new Error(`'${file}' was not run: SHA256SUMS has another checksum`);
-    return file;
+// Sets the program that the functions below run. main.js finds it (program.js), and post.js takes
+// the same.
+function useProgram(file) {
+    program = file;
 }
 
 // Returns the variables of this step whose names pass `test`.
@@ -113,7 +106,7 @@ function parse(line) {
 function vlock(settings, args, started = () => {}) {
     return new Promise((resolve, reject) => {
         const stdio = ["ignore", "pipe", "pipe"];
-        const child = spawn(program(), ["--json", ...args], { env: environment(settings), stdio });
+        const child = spawn(program, ["--json", ...args], { env: environment(settings), stdio });
         const result = { output: "", error: "", superseded: false };
 
         child.on("error", reject);
@@ -133,6 +126,6 @@ function vlock(settings, args, started = () => {}) {
 }
 
 module.exports = {
-    annotate, caFile, digest, environment, fail, mask, nameIn, program, say, settingsFile,
-    settingsOfStep, vlock,
+    annotate, caFile, digest, environment, fail, mask, nameIn, say, settingsFile, settingsOfStep,
+    useProgram, vlock,
 };

@@ -1,7 +1,7 @@
 # ci.bash - the GitHub action, and single jobs of GitHub and GitLab (tools/github.py, tools/gitlab.py).
 # shellcheck shell=bash disable=SC2034,SC2154 # variables of the suites and of helpers.bash
 
-# make_action: the action as a release has it, in $ACTION, with its program in $PROGRAM.
+# make_action: the action with a folder bin, in $ACTION, with its program in $PROGRAM.
 make_action() {
     local arch
     export ACTION=$BATS_FILE_TMPDIR/action PROGRAM
@@ -14,6 +14,27 @@ make_action() {
     sum_up
 }
 sum_up() { (cd "${PROGRAM%/*}" && sha256sum "${PROGRAM##*/}" >SHA256SUMS); }
+
+# make_release: the action without a folder bin, in the source tree ./source of the version 7.8.9, and that version's
+# release of OWNER/vlock below ./served. Sets ACTION, and TARBALL to the file with the program.
+make_release() {
+    local name
+    name=vlock-static-7.8.9-linux-$(uname -m)
+    ACTION=$PWD/source/packaging/github-action
+    TARBALL=$PWD/served/OWNER/vlock/releases/download/v7.8.9/$name.tar.gz
+    mkdir -p "${ACTION%/*}" "${TARBALL%/*}" "$name/bin"
+    cp -r "$TESTS/../packaging/github-action" "$ACTION"
+    rm -rf "${ACTION:?}/bin"
+    sed -E 's/^(project\(vlock VERSION) [0-9.]+/\1 7.8.9/' "$TESTS/../CMakeLists.txt" >source/CMakeLists.txt
+    cp "$TESTS/../packaging/copyright" "$name/LICENSE"
+    cp "$VLOCK_BIN" "$name/bin/vlock"
+    tar --format=gnu --sort=name -c "$name" | gzip -1 >"$TARBALL"
+    sum_up_release
+}
+sum_up_release() { (cd "${TARBALL%/*}" && sha256sum "${TARBALL##*/}" >SHA256SUMS); }
+
+# downloads: how often tools/release_server.py was asked for the tarball. Each download is two requests.
+downloads() { echo $(($(grep -c '^GET .*\.tar\.gz ' requests) / 2)); }
 
 # job COMMAND [INPUT=VALUE...]: begins a job of two steps, the action and COMMAND. Its id is in
 # $JOB, its log in `out`.

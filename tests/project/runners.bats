@@ -50,13 +50,14 @@ commit() {
     : >log
 }
 
-# begin_act: begins the workflow, as $RUNNER. Its jobs run on this machine, and its log is in `out`.
+# begin_act [OPTION...]: begins the workflow, as $RUNNER. Its jobs run on this machine, and its log is in `out`.
 begin_act() {
     commit
     background "${OFFLINE[@]}" env -u VLOCK_URL DOCKER_HOST="unix://$PWD/none" ACT_DISABLE_VERSION_CHECK=1 \
         act push -C project -W .github/workflows/push.yml -P ubuntu-latest=-self-hosted --no-cache-server \
-        --container-daemon-socket - --action-offline-mode --local-repository "OWNER/vlock@TAG=$BATS_FILE_TMPDIR/vlock" \
-        -s GITHUB_TOKEN=none -s LOCK_PASSWORD=sesame
+        --container-daemon-socket - --action-offline-mode \
+        --local-repository "OWNER/vlock@TAG=${SOURCE:-$BATS_FILE_TMPDIR/vlock}" \
+        -s GITHUB_TOKEN=token-of-the-job -s LOCK_PASSWORD=sesame "$@"
     RUNNER=$!
 }
 
@@ -143,6 +144,58 @@ with_fence() {
     begin_act
     finishes 1 'database is held by this job already' 'database: released' 'deploy: released'
     logged 'make one under deploy' 'make two under database'
+}
+
+# with_release: the action has no program. Its release is served in the network namespace in which act will run.
+with_release() {
+    with act ip nsenter
+    make_release
+    find_python
+    rm bin/vlock
+    SOURCE=$PWD/source
+    setpriv --pdeathsig KILL unshare --net --map-root-user sh -c 'ip link set lo up && exec "$@"' sh \
+        "$PYTHON" "$TESTS/tools/release_server.py" served 3>&- &
+    SERVER=$!
+    until_true 30 test -s url
+    OFFLINE=(nsenter --target "$SERVER" --user --net --preserve-credentials)
+}
+
+@test "act: the action downloads its release once in a job, and later steps call that vlock" {
+    with_release
+    {
+        for name in database deploy; do recipe 'GitHub Actions' | sed "s/name: deploy/name: $name/"; done
+        echo '- run: case $(command -v vlock) in "$RUNNER_TEMP"/*) ;; *) exit 1 ;; esac'
+        echo "- run: rm -r $PWD/served && vlock run --owned deploy -- make deploy"
+    } | in_workflow >$PUSH
+    begin_act --env GITHUB_SERVER_URL="$(<url)"
+    finishes 0 'database: released' 'deploy: released'
+    logged 'make deploy under deploy'
+    [ "$(downloads)" = 1 ]
+    not grep -iE 'token-of-the-job|^authorization:' requests
+    kill "$SERVER"
+}
+
+@test "act: a download that is cut, wrong or missing fails the step, and the input program helps" {
+    with_release
+    { recipe 'GitHub Actions' && echo '- run: vlock run --owned deploy -- make deploy'; } | in_workflow >$PUSH
+    touch "$TARBALL.cut"
+    begin_act --env GITHUB_SERVER_URL="$(<url)"
+    finishes 1 'cannot download' "the input 'program'"
+    [ "$(downloads)" = 3 ]
+    rm "$TARBALL.cut"
+    echo more >>"$TARBALL"
+    begin_act --env GITHUB_SERVER_URL="$(<url)"
+    finishes 1 'was not run: SHA256SUMS has another checksum'
+    rm "$TARBALL"
+    begin_act --env GITHUB_SERVER_URL="$(<url)"
+    finishes 1 'HTTP status 404' "the input 'program'"
+    gives 0 status --json deploy
+    [ "$(jq .fence <<<"$output")" = null ]
+    sed -i "s|^\( *\)name: deploy|&\n\1program: $VLOCK_BIN|" $PUSH
+    begin_act --env GITHUB_SERVER_URL="$(<url)"
+    finishes 0
+    logged 'make deploy under deploy'
+    kill "$SERVER"
 }
 
 @test "act: several jobs hold one lock, also with the fence and a matrix, and release it after a failure" {

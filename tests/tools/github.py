@@ -88,7 +88,8 @@ class Job:
         self.inputs = {f"INPUT_{name.upper()}": value for name, value in (defaults | inputs).items()}
         os.makedirs("temp", exist_ok=True)
         self.env = RUN | os.environ | {"RUNNER_TEMP": os.path.abspath("temp"), "GITHUB_ACTIONS": "true",
-                                       "RUNNER_TRACKING_ID": "github_1"}
+                                       "RUNNER_TRACKING_ID": "github_1", "GITHUB_PATH": os.path.abspath("temp/PATH")}
+        open(self.env["GITHUB_PATH"], "w").close()
 
     def read_files(self):
         for variable, what in FILES.items():
@@ -148,7 +149,9 @@ def main():
     job = Job(sys.argv[1], dict(word.split("=", 1) for word in sys.argv[3:]))
     good = job.run("main")
     if good:
-        step = subprocess.run(["sh", "-c", sys.argv[2]], env=job.env | job.found["env"])
+        with open(job.env["GITHUB_PATH"]) as f:
+            path = ":".join([*reversed(f.read().splitlines()), job.env["PATH"]])
+        step = subprocess.run(["sh", "-c", sys.argv[2]], env=job.env | job.found["env"] | {"PATH": path})
         good = step.returncode == 0
         job.read_files()
     job.inputs["INPUT_JOB-STATUS"] = "success" if good else "failure"
