@@ -167,7 +167,19 @@ static bool is_mine(int fd, const int *mine, unsigned count) {
     return fd < 3;
 }
 
-/* For a kernel before 5.9, which has no close_range(2). */
+/* Returns false if there is no close_range(2): Linux before 5.9 lacks it, and so do the headers of
+ * glibc 2.31. */
+static bool close_between(unsigned first, unsigned last) {
+#ifdef SYS_close_range
+    return syscall(SYS_close_range, first, last, 0U) == 0;
+#else
+    (void)first;
+    (void)last;
+    return false;
+#endif
+}
+
+/* For a system without close_range(2). */
 static void close_listed(const int *mine, unsigned count) {
     struct file_list list = {.directory = open("/proc/self/fd", O_RDONLY | O_CLOEXEC)};
     const char *name;
@@ -192,7 +204,7 @@ void file_close_others(const int *mine, unsigned count) {
         for (unsigned i = 0; i < count; i++)
             if (mine[i] >= (int)from && (unsigned)mine[i] < next)
                 next = (unsigned)mine[i];
-        if (next > from && syscall(SYS_close_range, from, next - 1, 0U) != 0) {
+        if (next > from && !close_between(from, next - 1)) {
             close_listed(mine, count);
             return;
         }
