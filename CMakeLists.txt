@@ -9,7 +9,8 @@ option(VLOCK_WERROR "Warnings are errors (for developers, not for packagers)" OF
 option(VLOCK_TESTS "Build the unit tests, and tell CTest of all tests" OFF)
 set(VLOCK_SANITIZE "" CACHE STRING "Sanitizers, as -fsanitize= takes them")
 set(VLOCK_INSTALL_NAME vlock CACHE STRING
-    "File name of the program, its page and its completions, where another program is called vlock")
+    "Name of the program, also in its help and advice, where another program is called vlock")
+option(VLOCK_SHARED_HIREDIS "Link the system's shared hiredis, and never a copy of it" OFF)
 set(VLOCK_HIREDIS_SOURCE "${CMAKE_SOURCE_DIR}/build/hiredis" CACHE PATH
     "Source tree of hiredis >= 1.1, used instead of the system's if it is there")
 
@@ -37,6 +38,7 @@ if(NOT CMAKE_BUILD_TYPE STREQUAL Debug)
 endif()
 
 include(cmake/hiredis.cmake)
+include(cmake/rename.cmake)
 include(cmake/version.cmake)
 
 set(THREADS_PREFER_PTHREAD_FLAG ON)
@@ -75,15 +77,16 @@ add_custom_command(OUTPUT "${generated}/scripts.h" BYPRODUCTS "${generated}/scri
     COMMENT "Embedding src/store/valkey/scripts/*.lua" VERBATIM)
 
 # Everything but main(), so that unit tests can link to it.
-file(GLOB_RECURSE core CONFIGURE_DEPENDS "${CMAKE_SOURCE_DIR}/src/*.c")
-list(REMOVE_ITEM core "${CMAKE_SOURCE_DIR}/src/main.c")
+file(GLOB_RECURSE core CONFIGURE_DEPENDS RELATIVE "${CMAKE_SOURCE_DIR}" "${CMAKE_SOURCE_DIR}/src/*.c")
+list(REMOVE_ITEM core src/main.c)
+list(TRANSFORM core PREPEND "${sources_root}/")
 add_library(vlock_core STATIC ${core} ${script_headers})
 set_target_properties(vlock_core PROPERTIES LINKER_LANGUAGE C)
-target_include_directories(vlock_core PUBLIC "${CMAKE_SOURCE_DIR}/src" "${generated}")
+target_include_directories(vlock_core PUBLIC "${sources_root}/src" "${generated}")
 target_link_libraries(vlock_core
     PUBLIC vlock_flags PRIVATE vlock_hiredis Threads::Threads ${CMAKE_DL_LIBS})
 
-add_executable(vlock src/main.c)
+add_executable(vlock "${sources_root}/src/main.c")
 target_link_libraries(vlock PRIVATE vlock_core)
 set_target_properties(vlock PROPERTIES OUTPUT_NAME "${VLOCK_INSTALL_NAME}")
 configure_file(cmake/install_name.h.in "${generated}/install_name.h")

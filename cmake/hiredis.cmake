@@ -1,27 +1,43 @@
 # vlock_hiredis: hiredis 1.1 or newer (RESP3 pushes), compiled from VLOCK_HIREDIS_SOURCE if that is there,
-# else the system's. Sources say #include <hiredis/hiredis.h> for both.
+# else the system's. Sources say #include <hiredis/hiredis.h> for both. With VLOCK_SHARED_HIREDIS it is
+# the system's shared library, or an error.
 set(tree "${VLOCK_HIREDIS_SOURCE}")
 find_package(PkgConfig)
-if(PKG_CONFIG_FOUND AND NOT EXISTS "${tree}/hiredis.h")
+if(PKG_CONFIG_FOUND AND (VLOCK_SHARED_HIREDIS OR NOT EXISTS "${tree}/hiredis.h"))
     pkg_check_modules(HIREDIS hiredis>=1.1)
+    set(folders PATHS ${HIREDIS_LIBRARY_DIRS} ${HIREDIS_LIBDIR} NO_DEFAULT_PATH)
+else()
+    set(HIREDIS_FOUND OFF) # the cache may have the result of an earlier configuration
 endif()
 
-if(HIREDIS_FOUND AND NOT EXISTS "${tree}/hiredis.h")
+set(library "")
+if(VLOCK_SHARED_HIREDIS)
+    if(HIREDIS_FOUND)
+        find_library(VLOCK_HIREDIS_LIBRARY libhiredis.so ${folders})
+        mark_as_advanced(VLOCK_HIREDIS_LIBRARY)
+        set(library "${VLOCK_HIREDIS_LIBRARY}")
+    endif()
+    if(NOT library)
+        message(FATAL_ERROR "VLOCK_SHARED_HIREDIS is on, but pkg-config knows no libhiredis.so of "
+            "version 1.1 or newer.\nInstall one, or configure with -DVLOCK_SHARED_HIREDIS=OFF.")
+    endif()
+elseif(HIREDIS_FOUND)
     # Each shared library costs every start of vlock some 5 %: static when there is one.
-    find_library(VLOCK_HIREDIS_ARCHIVE libhiredis.a
-        PATHS ${HIREDIS_LIBRARY_DIRS} ${HIREDIS_LIBDIR} NO_DEFAULT_PATH)
+    find_library(VLOCK_HIREDIS_ARCHIVE libhiredis.a ${folders})
     mark_as_advanced(VLOCK_HIREDIS_ARCHIVE)
+    set(library "${VLOCK_HIREDIS_ARCHIVE}")
+    if(NOT library)
+        set(library "${HIREDIS_LINK_LIBRARIES}")
+    endif()
+endif()
+
+if(HIREDIS_FOUND)
     add_library(vlock_hiredis INTERFACE)
     target_include_directories(vlock_hiredis SYSTEM INTERFACE
         ${HIREDIS_INCLUDE_DIRS} ${HIREDIS_INCLUDEDIR})
     target_compile_options(vlock_hiredis INTERFACE ${HIREDIS_CFLAGS_OTHER})
-    if(VLOCK_HIREDIS_ARCHIVE)
-        target_link_libraries(vlock_hiredis INTERFACE ${VLOCK_HIREDIS_ARCHIVE})
-        message(STATUS "hiredis ${HIREDIS_VERSION}: ${VLOCK_HIREDIS_ARCHIVE}")
-    else()
-        target_link_libraries(vlock_hiredis INTERFACE ${HIREDIS_LINK_LIBRARIES})
-        message(STATUS "hiredis ${HIREDIS_VERSION}: ${HIREDIS_LINK_LIBRARIES}")
-    endif()
+    target_link_libraries(vlock_hiredis INTERFACE ${library})
+    message(STATUS "hiredis ${HIREDIS_VERSION}: ${library}")
     return()
 endif()
 

@@ -6,7 +6,7 @@
 find_library(VLOCK_SSL_ARCHIVE libssl.a HINTS "${OPENSSL_INCLUDE_DIR}/../lib")
 find_library(VLOCK_CRYPTO_ARCHIVE libcrypto.a HINTS "${OPENSSL_INCLUDE_DIR}/../lib")
 mark_as_advanced(VLOCK_SSL_ARCHIVE VLOCK_CRYPTO_ARCHIVE)
-if(VLOCK_SANITIZE OR NOT VLOCK_SSL_ARCHIVE OR NOT VLOCK_CRYPTO_ARCHIVE)
+if(VLOCK_SANITIZE OR VLOCK_SHARED_HIREDIS OR NOT VLOCK_SSL_ARCHIVE OR NOT VLOCK_CRYPTO_ARCHIVE)
     return()
 endif()
 get_target_property(hiredis_type vlock_hiredis TYPE)
@@ -21,7 +21,8 @@ if(PKG_CONFIG_FOUND)
     list(REMOVE_ITEM CRYPTO_STATIC_LIBRARIES crypto)
 endif()
 
-add_executable(vlock-static EXCLUDE_FROM_ALL src/main.c src/wire/lookup.c src/wire/openssl.c)
+add_executable(vlock-static EXCLUDE_FROM_ALL "${sources_root}/src/main.c"
+    "${sources_root}/src/wire/lookup.c" "${sources_root}/src/wire/openssl.c")
 set_target_properties(vlock-static PROPERTIES OUTPUT_NAME vlock RUNTIME_OUTPUT_DIRECTORY static)
 target_compile_definitions(vlock-static PRIVATE VLOCK_STATIC)
 # glibc warns that getaddrinfo() and dlopen() load the host's libraries. Those two files see to it that

@@ -2,6 +2,12 @@
 # file is compiled again when the commit changes.
 set(VLOCK_COMMIT "" CACHE STRING "The commit that is built, where there is no git to ask")
 set(commit "${VLOCK_COMMIT}")
+if(NOT commit)
+    # In a source tarball this file has the commit (.gitattributes). It goes before git, because a
+    # packager may keep the unpacked tarball in a repository with other commits.
+    file(STRINGS "${CMAKE_SOURCE_DIR}/cmake/commit.txt" commit REGEX "^[0-9a-f]+$")
+    string(SUBSTRING "${commit}" 0 12 commit)
+endif()
 if(NOT commit AND EXISTS "${CMAKE_SOURCE_DIR}/.git")
     execute_process(COMMAND git -c "safe.directory=*" log -1 --abbrev=12 --format=%h
         WORKING_DIRECTORY "${CMAKE_SOURCE_DIR}" OUTPUT_VARIABLE commit ERROR_QUIET
@@ -18,5 +24,5 @@ endif()
 include(cmake/source_date.cmake)
 vlock_source_date()
 string(TIMESTAMP date "%Y-%m-%d" UTC)
-set_source_files_properties(src/cli/cmd/cmd_version.c PROPERTIES COMPILE_DEFINITIONS
+set_source_files_properties("${sources_root}/src/cli/cmd/cmd_version.c" PROPERTIES COMPILE_DEFINITIONS
     "VLOCK_COMMIT=\"${commit}, ${date}\"")

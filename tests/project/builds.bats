@@ -81,3 +81,57 @@ builds() {
     PKG_CONFIG_LIBDIR=$PWD builds -DCMAKE_C_COMPILER=musl-gcc -DOPENSSL_INCLUDE_DIR="$PWD/include"
     VLOCK_BIN=$PWD/build/vlock again "$TESTS/run/supervise-tree.bats"
 }
+
+# bats test_tags=all
+@test "with glibc 2.31 and the headers of Debian 11, it supervises a command and keeps a lock alive" {
+    [ -e "$TESTS/../build/hiredis/hiredis.h" ] || skip 'there is no source of hiredis here'
+    grep -qx ID=debian /etc/os-release || skip 'the libraries are fetched on Debian only'
+    # shellcheck disable=SC2016 # of the shell inside
+    sh -euc '. "$0"; private_apt deb bullseye main; unpack_packages libc6 libc6-dev linux-libc-dev libssl-dev libssl1.1
+        cp -a "$scratch/unpacked" root' "$TESTS/../packaging/lib.sh" || skip 'not fetched: the libraries of Debian 11'
+    find root -lname '/*' | while read -r link; do ln -sfn "$PWD/root$(readlink "$link")" "$link"; done
+    libraries=$PWD/root/lib/$(gcc -dumpmachine)
+    more=$PWD/root/usr/lib/$(gcc -dumpmachine)
+    builds -DCMAKE_SYSROOT="$PWD/root" \
+        "-DCMAKE_EXE_LINKER_FLAGS=-B$more -L$more -Wl,-rpath,$libraries:$more,--dynamic-linker,$libraries/ld-2.31.so"
+    build/vlock version -v | grep -x 'libc  *glibc 2.31'
+    VLOCK_BIN=$PWD/build/vlock again "$TESTS/run/supervise-tree.bats"
+    # The keeper must close the pipe without close_range(2), or cat would not end.
+    export VLOCK_URL=local:$PWD/locks
+    observe sh -c "build/vlock acquire --keep-alive $$ --token-file token job 7>&1 | cat"
+    [ "$status" -eq 0 ]
+    gives 0 release --token-file token job
+    await_keepers
+}
+
+@test "with VLOCK_SHARED_HIREDIS and no shared hiredis, CMake fails instead of taking a copy" {
+    observe env PKG_CONFIG_LIBDIR="$PWD" cmake -S "$TESTS/.." -B build -DVLOCK_SHARED_HIREDIS=ON
+    [ "$status" -ne 0 ]
+    says 'VLOCK_SHARED_HIREDIS is on'
+}
+
+# bats test_tags=all
+@test "with VLOCK_SHARED_HIREDIS and a packager's flags it links libhiredis.so, although there is an archive and a source" {
+    [ -e "$TESTS/../build/hiredis/hiredis.h" ] || skip 'there is no source of hiredis here'
+    cp -RL "$TESTS/../build/hiredis" hiredis
+    make -C hiredis -j 2 OPTIMIZATION=-O0 LIBRARY_PATH=lib PREFIX="$PWD/system" install
+    ls system/lib/libhiredis.{a,so}
+    export PKG_CONFIG_PATH=$PWD/system/lib/pkgconfig
+    CFLAGS=-g LDFLAGS=-Wl,--build-id=0x1234abcd SOURCE_DATE_EPOCH=86400 builds -DVLOCK_SHARED_HIREDIS=ON \
+        -DVLOCK_COMMIT=abcdef -DCMAKE_INSTALL_PREFIX=/usr -DCMAKE_INSTALL_BINDIR=tools
+    not cmake --build build --target vlock-static
+    DESTDIR=$PWD/stage cmake --install build >/dev/null
+    readelf -dnSW stage/usr/tools/vlock >elf
+    grep 'NEEDED.*libhiredis\.so' elf
+    grep -F .debug_info elf
+    grep 'Build ID: 1234abcd' elf
+    start_server valkey
+    program=(env LD_LIBRARY_PATH="$PWD/system/lib" stage/usr/tools/vlock)
+    observe "${program[@]}" -u "valkey://127.0.0.1:$PORT" run "$K" -- sh -c 'exit 5'
+    [ "$status" -eq 5 ]
+    "${program[@]}" version -v | grep 'source  *abcdef, 1970-01-02'
+
+    # Without the option, the same directory goes back to the source, and then to the archive.
+    cmake -B build -S "$TESTS/.." -DVLOCK_SHARED_HIREDIS=OFF | grep 'hiredis .*built from'
+    cmake -B build -S "$TESTS/.." -DVLOCK_HIREDIS_SOURCE="$PWD/none" | grep 'hiredis .*/libhiredis\.a$'
+}

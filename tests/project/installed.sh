@@ -67,6 +67,7 @@ apt-get -q -y install "$packages"/*.deb
 works vlock
 has_tls vlock
 has_docs /usr
+shows "vlock: no command: see 'vlock help'" vlock -v
 shows /usr/share/man/man1/vlock.1.gz man -w vlock
 for page in man/*; do
     page=${page#man/}
@@ -104,6 +105,7 @@ rpm --root /tmp/rpm -i --nodeps "$packages"/*.rpm
 [ ! -e /tmp/rpm/usr/bin/vlock ] || die "/usr/bin/vlock belongs to another package"
 shows ' valkey-lock run -E' cat /tmp/rpm/usr/share/doc/valkey-lock/examples/systemd/vlock@.service
 works /tmp/rpm/usr/bin/valkey-lock
+shows "vlock: no command: see 'valkey-lock help'" /tmp/rpm/usr/bin/valkey-lock -v
 works /tmp/rpm/usr/lib/valkey-lock/bin/vlock
 has_tls /tmp/rpm/usr/bin/valkey-lock
 has_docs /tmp/rpm/usr
