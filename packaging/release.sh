@@ -3,8 +3,9 @@
 #
 # Makes a release in DIR (default: build/dist, which it empties first). For x86-64 and for arm64 it has
 # a .deb and an .rpm with vlock on the system's C library, two .tar.gz with the static program (with
-# everything, and alone), and that program for the GitHub action. The same commit gives the same bytes in
-# any folder, if Debian's compilers, libraries and rpm are the same.
+# everything, and alone), and that program for a copy of the GitHub action that must not download it. In a
+# git checkout it also has the source tarball. The same commit gives the same bytes in any folder, if
+# Debian's compilers, libraries and rpm are the same. publish.sh publishes the files.
 #
 # Run it on the oldest Debian that the .deb and the .rpm are for: they may need a glibc as new as the one
 # that they were built with. It adds the other machine's architecture to dpkg, and apt may then upgrade
@@ -63,8 +64,8 @@ provide need $needed
 [ -z "$dry_run" ] || exit 0
 sh packaging/get-source.sh --always
 
-# build NAME TARGET...: the program under that name for $machine, as the preset `release` has it. A second
-# name compiles only the few files that know the name. -B: the cross compiler's own glibc gets no updates.
+# build NAME TARGET...: the program under that name for $machine, as the preset `release` has it.
+# -B: the cross compiler's own glibc gets no updates.
 build() {
     name=$1 cross=''
     shift
@@ -85,9 +86,14 @@ pack() (
 
 rm -rf build/package
 [ $# -gt 0 ] || rm -rf "$into"
-# The tag of a release also has these programs, in packaging/github-action/bin.
+# The action uses these programs if they are copied to packaging/github-action/bin.
 action=$into/github-action/bin
 mkdir -p build/package/made "$action"
+if [ -e .git ]; then
+    sh packaging/source.sh build/package/made
+else
+    say "this is no git checkout, so the release gets no source tarball, and publish.sh will refuse it"
+fi
 for machine in $machines; do
     describe "$machine"
     build vlock vlock vlock-static

@@ -5,16 +5,17 @@
 
 load ../lib/helpers
 load ../lib/releases
+load ../lib/checkout
 
 # Each test compiles all of vlock, or waits for a mirror.
-BATS_TEST_TIMEOUT=3000
+export BATS_TEST_TIMEOUT=3000
 
-# make_packages FOLDER: in a copy of this checkout there, as someone has it who unpacked a release
+# make_packages FOLDER: in a copy of this checkout there
 make_packages() {
-    mkdir -p "$1/build"
-    tar -C "$TESTS/.." -c --exclude=./build --exclude=./.git . | tar -x -C "$1"
+    make_checkout "$1"
+    mkdir "$1/build"
     # release.sh fetches what is missing.
-    cp -R "$TESTS"/../build/hiredis "$1/build" 2>/dev/null || true
+    cp -RL "$TESTS"/../build/hiredis "$1/build" 2>/dev/null || true
     [ "$(umask)" != 0002 ] || chmod -R g+w "$1" # as git makes them then
     sh "$1/packaging/release.sh" "$1/packages" >"$1/build/log" 2>&1 || {
         tail -n 40 "$1/build/log"
@@ -27,11 +28,12 @@ setup_file() {
     make_packages "$BATS_FILE_TMPDIR/first"
 }
 
-@test "there is a package of each kind for each machine, and its checksum" {
+@test "there is a package of each kind for each machine, the source, and their checksums" {
     cd "$BATS_FILE_TMPDIR/first/packages"
     ls valkey-lock_*_{amd64,arm64}.deb valkey-lock-*.{x86_64,aarch64}.rpm
     ls vlock-{[0-9]*,static-*}-linux-{x86_64,aarch64}.tar.gz
-    [ "$(sha256sum -c SHA256SUMS | grep -c ': OK$')" = 8 ]
+    ls "vlock-$("$VLOCK_BIN" --version | cut -d ' ' -f 2).tar.gz"
+    [ "$(sha256sum -c SHA256SUMS | grep -c ': OK$')" = 9 ]
     [ "$(dpkg-deb -f ./*_arm64.deb Architecture) $(rpm -qp --qf '%{ARCH}' ./*.aarch64.rpm)" = 'arm64 aarch64' ]
     cd github-action/bin
     [ "$(sha256sum -c SHA256SUMS | grep -c '^linux-\(x64\|arm64\): OK$')" = 2 ]
