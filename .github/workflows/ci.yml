@@ -1,7 +1,11 @@
-# The linters and the tests, for each push and pull request.
+# The linters and the tests, for each push to a branch and each pull request. For a tag, release.yml calls this.
 name: CI
 
-on: [push, pull_request]
+on:
+  push:
+    branches: ['**']
+  pull_request:
+  workflow_call:
 
 permissions:
   contents: read
