@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # vlock builds without a warning, and works, with each OpenSSL, on 32 bits, with musl, and with a packager's flags.
-# bats file_tags=once
+# bats file_tags=once,cpu
 
 load ../lib/helpers
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # Installed as valkey-lock, the program has that name in its help and advice (cmake/rename.cmake). There,
 # `vlock` would lock the user's console.
-# bats file_tags=once,long
+# bats file_tags=once,long,cpu
 
 load ../lib/helpers
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # The packages of a release: made twice, they are the same; installed in fresh minimal roots of
 # Debian, they work, and leave nothing when they are removed (installed.sh).
-# bats file_tags=all,once,long
+# bats file_tags=all,once,long,cpu
 
 load ../lib/helpers
 load ../lib/releases

@@ -61,14 +61,14 @@ does_main_job() {
     grep -F "$COMMIT, " build/compile_commands.json
 }
 
-# bats test_tags=all,long
+# bats test_tags=all,long,cpu
 @test "the tarball builds, knows its version and commit, and does the main job" {
     sh "$CHECKOUT/packaging/source.sh" .
     tar -xf vlock-*.tar.gz
     does_main_job vlock-*/
 }
 
-# bats test_tags=all,long
+# bats test_tags=all,long,cpu
 @test "so does a clone by URL" {
     git clone -q "file://$CHECKOUT" clone
     does_main_job clone
