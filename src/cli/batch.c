@@ -48,10 +48,10 @@ enum outcome batch_open(struct batch *b, const struct options *options,
         if (settings_check_name(name, EXIT_USAGE, why) != DONE)
             return FAILED;
         if (kind)
-            message_warning(&b->ctx.messages,
-                            "'%s' looks like a %s, but counts as one NAME: for several locks, give "
-                            "each NAME as a word of its own, or use --match PATTERN",
-                            name, kind);
+            message_note(&b->ctx.messages,
+                         "'%s' looks like a %s, but counts as one NAME: for several locks, give "
+                         "each NAME as a word of its own, or use --match PATTERN",
+                         name, kind);
     }
     batch_turn_to(b, NULL);
     return DONE;
