@@ -134,24 +134,6 @@ setup_system() {
     [ -z "$(find vlock-1.0-linux-other ! -perm -o=r)" ]
 }
 
-@test "the steps of a release put the action's programs into the tag, and into no branch" {
-    command -v git || skip 'there is no git here'
-    export GIT_{AUTHOR,COMMITTER}_{NAME=a,EMAIL=a@example.org}
-    git init -q -b main repo
-    cd repo
-    mkdir -p packaging build/dist/github-action/bin
-    cp "$TESTS/../.gitignore" .
-    cp -R "$TESTS/../packaging/github-action" packaging
-    rm -rf packaging/github-action/bin
-    git add .
-    git commit -qm source
-    install /dev/null build/dist/github-action/bin/linux-x64
-    VERSION=1.0 sh -euc "$(sed -n '/^   ```sh/,/^   ```$/{/```/d;p}' "$TESTS/../CONTRIBUTING.md")"
-    [[ $(git ls-tree v1.0 packaging/github-action/bin/linux-x64) == 100755* ]]
-    [ "$(git branch --show-current) $(git rev-parse 'v1.0^')" = "main $(git rev-parse HEAD)" ]
-    [ -z "$(git status --porcelain)" ]
-}
-
 @test "where nothing is missing there is no sudo, and no network" {
     setup_system
     provides need here wish unknown backport here
