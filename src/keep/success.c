@@ -147,6 +147,7 @@ enum outcome success_claim(struct lock_set *locks, struct run_end *result, struc
     const struct set_member *job = set_job(locks);
 
     history_run_end(result, "done", 0);
+    result->is_claim = true;
     if (turn_release_set(locks, loop, 0, deadline_ms, why) != DONE)
         return STOPPED;
     if (job->released.outcome == LOST)

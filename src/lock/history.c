@@ -26,9 +26,9 @@ static enum run_ending ending_of(const char *outcome, int status) {
 }
 
 void history_run_end(struct run_end *end, const char *outcome, int status) {
-    end->outcome = outcome;
-    end->status = status;
-    end->ending = ending_of(outcome, status);
+    *end = (struct run_end){.outcome = outcome,
+                            .status = status,
+                            .ending = ending_of(outcome, status)};
 }
 
 bool history_is_success(const struct run_result *run) {

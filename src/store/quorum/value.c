@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "store/events.h"
 
 /* See "Names" in store.h. */
 #define BLANK_TOKEN "vl1:00000000000000000000000000000000:"
@@ -224,6 +225,8 @@ bool value_has_changes(const struct value *value, uint64_t since) {
 
 /* ---- results ---- */
 
+enum { CLAIM = 'c' };
+
 void value_withdraw(struct value *value) {
     uint64_t grants = value_number(value, "grants");
 
@@ -309,6 +312,16 @@ static void add_success(struct value *value, const struct job *job, int64_t sinc
     set_plan(value, &success);
 }
 
+/* Returns the field `ranas` for the result of the grant; "" for a run that has ended by itself. */
+static const char *ran_as(const struct value *value, const struct run_end *end, const char *by,
+                          char text[WORD_BYTES]) {
+    char tag[EVENT_TAG_DIGITS + 1];
+    int letter = end->is_claim ? CLAIM : by ? (int)event_read_id(value->grant.id, tag) : 0;
+
+    snprintf(text, WORD_BYTES, "%" PRIu64 ",%c", value->grant.fence, letter);
+    return letter ? text : "";
+}
+
 bool value_record(struct value *value, const struct job *job, const char *by, int64_t now_ms) {
     const struct run_end *end = &job->result;
     uint64_t since_ms = (uint64_t)job_began_ms(job, value_began_ms(value), now_ms);
@@ -333,6 +346,7 @@ bool value_record(struct value *value, const struct job *job, const char *by, in
     if (!set(&next, "result", text) || !set(&next, "ran", get(value->fields, "who", text)) ||
         !set(&next, "started", get(value->fields, "began", text)) ||
         !set(&next, "by", by ? name_of(by) : "") ||
+        !set(&next, "ranas", ran_as(value, end, by, text)) ||
         strlen(next.fields) + RESERVED_BYTES > FIELDS_BYTES) {
         value_passed(value);
         return false;
@@ -344,7 +358,7 @@ bool value_record(struct value *value, const struct job *job, const char *by, in
 void value_forget(struct value *value, uint64_t skips, int64_t now_ms) {
     static const char *const fields[] = {"result",  "ran",   "by",     "stale", "success", "once",
                                          "until",   "dated", "period", "date",  "died",    "dead",
-                                         "planned", "from",  "due",    "when"};
+                                         "planned", "from",  "due",    "when",  "ranas"};
 
     for (size_t i = 0; i < sizeof fields / sizeof *fields; i++)
         set(value, fields[i], "");
@@ -384,6 +398,10 @@ static bool read_result(const struct value *value, struct run_result *out) {
     out->duration_ms = number[ENDED] - out->started_ms;
     read_name(value, "ran", out->who);
     read_name(value, "by", out->by);
+    if (strtoull(get(value->fields, "ranas", text), &at, 10) == out->fence && *at == ',') {
+        out->is_claim = at[1] == CLAIM;
+        out->taken_as = at[1];
+    }
     return true;
 }
 

@@ -13,6 +13,7 @@
  *     stale     1 if an earlier grant since the last result has ended without one
  *     started   `began` of the grant of the last result
  *     result    FENCE,ENDED,STATUS,OUTCOME of the last result; `ran` and `by` are its names
+ *     ranas     FENCE,LETTER: that result is a claim (c), or else the enum taker of a broken grant
  *     success   when the last success began
  *     once      the same for a run with --once. With until, dated, period, date: struct success
  *     planned   `once`, if due, from and when are about that success: 0.3.0 only carries them along
