@@ -12,9 +12,11 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "base/localfs.h"
+#include "base/procfile.h"
 #include "base/text.h"
 #include "proc/ancestors.h"
 #include "proc/guard.h"
+#include "proc/process.h"
 #include "tokenfile/tokenfile.h"
 
 /* Where the two ranges begin. Each has a byte for every id. */
@@ -25,7 +27,10 @@
 /* ---- the file ---- */
 
 static bool is_local(int file) {
-    return file >= 0 && localfs_is(file, &(uint32_t){0});
+    enum { PROC = 0x9fa0 };
+    uint32_t type;
+
+    return file >= 0 && (localfs_is(file, &type) || type == PROC);
 }
 
 int steps_open(const char *path, const char *token) {
@@ -74,6 +79,16 @@ int steps_find(const char *path, const char *token) {
     return file;
 }
 
+bool steps_open_run(struct step *step, pid_t guard) {
+    char name[sizeof GUARD_NAME + 2];
+
+    process_read(guard, "comm", name, sizeof name);
+    if (strcmp(name, GUARD_NAME "\n") != 0)
+        return false;
+    *step = (struct step){.file = process_open(guard, "fd"), .guard = process_open(guard, "stat")};
+    return true;
+}
+
 /* ---- its bytes ---- */
 
 /* The pid alone may be that of another step in another container. */
@@ -111,7 +126,8 @@ bool step_begin(struct step *step) {
 }
 
 bool step_must_end(const struct step *step) {
-    return step->id && is_taken(step->file, ENDS + step->id, 1);
+    return (step->id && is_taken(step->file, ENDS + step->id, 1)) ||
+           (step->guard > 0 && procfile_has_ended(step->guard));
 }
 
 void step_end(const struct step *step) {

@@ -22,7 +22,11 @@
  * A step's trap may use the token file, so nobody waits under its flock. The trap may even release
  * the lock. If its step is being ended, it leaves that to the process which waits for the step:
  * two traps would otherwise wait for each other. `vlock release` looks at that and locks ENDS under
- * the flock, so that two of them never leave the lock to each other. */
+ * the flock, so that two of them never leave the lock to each other.
+ *
+ * A script that has entered the lock of a run is a step of that run, which has it end before it
+ * releases the lock. Their file is /proc/PID/fd of the run's GUARD, which other users cannot open
+ * to keep the run waiting. A script of another user only notices the end of that GUARD. */
 #ifndef VLOCK_KEEP_STEPS_H
 #define VLOCK_KEEP_STEPS_H
 
@@ -35,8 +39,9 @@
 enum { STEP_LOOK_MS = 100 }; /* between two looks at ENDS */
 
 struct step {
-    int file; /* from steps_open(), before GUARD is made */
-    off_t id; /* from step_begin(); 0: nobody waits for this step */
+    int file;  /* from steps_open(), before GUARD is made */
+    int guard; /* from steps_open_run(): /proc/PID/stat of that GUARD; 0: none */
+    off_t id;  /* from step_begin(); 0: nobody waits for this step */
 };
 
 /* Opens the token file at `path` (may be NULL) if it has `token`. Otherwise returns -1, with which
@@ -46,10 +51,13 @@ int steps_open(const char *path, const char *token);
 /* Does the same, but also finds a file that was removed or replaced while a step has it open. */
 int steps_find(const char *path, const char *token);
 
+/* Opens the files of the run whose GUARD is `guard`. Returns false if /proc does not show that. */
+bool steps_open_run(struct step *step, pid_t guard);
+
 /* Has a release wait for this process. Returns false if a release has begun already. */
 bool step_begin(struct step *step);
 
-/* Returns true if a release waits for this step. */
+/* Returns true if a release waits for this step, or its run has ended. */
 bool step_must_end(const struct step *step);
 
 /* Call it when nothing is left of the command. */

@@ -40,7 +40,8 @@
  * FREED with all. The others are renewed until the tree is gone.
  *
  * A lock that the shell around us holds (--reenter, lock_adopt()) is KEPT as our own is. It is
- * never FREED: if it is released, or a release waits for this step (steps.h), it is LOST.
+ * never FREED: if it is released, or a release waits for this step (steps.h), it is LOST. The
+ * lock of a run that a script has entered is LOST when that run's command ends.
  *
  * After each sleep, the deadline of the lease comes first: the machine may have been suspended, or
  * this process stopped. */
@@ -101,6 +102,7 @@ struct supervised {
     struct error late;                /* ... for this reason */
     int64_t relayed_ms[TREE_SIGNALS]; /* when each signal last came for the command; 0: never */
     struct tree_heirs heirs;
+    int scripts; /* the file of the scripts that have entered our lock (steps.h); 0: not open */
 };
 
 /* The handler for loop_take_signals(): set it before supervise_start(). `arg` is a struct
