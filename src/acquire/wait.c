@@ -8,6 +8,8 @@
 #include "keep/cleanup.h"
 #include "keep/turn.h"
 #include "lock/holder.h"
+#include "lock/token.h"
+#include "proc/ancestors.h"
 
 void acquisition_turn_to(struct acquisition *acq, struct lock *lock) {
     acq->lock = lock;
@@ -57,6 +59,23 @@ enum outcome acquisition_conclude(struct acquisition *acq, enum outcome outcome)
     return acquisition_meet_holder(acq, END_BUSY);
 }
 
+/* Without its caller's variables, a script would wait for itself, or be skipped each time. */
+static void warn_of_caller(struct acquisition *acq, const char *token) {
+    char here[TOKEN_HOST_BYTES];
+    struct token_holder holder;
+
+    token_host(here);
+    if (!acq->plan.minds_caller || !token_read(token, &holder) || strcmp(holder.host, here) != 0 ||
+        holder.pid == acq->plan.pid || !ancestors_has((pid_t)holder_pid(&holder)))
+        return;
+    acq->plan.minds_caller = false;
+    live_line_erase(&acq->progress.live);
+    message_warning(acq->plan.messages,
+                    "this script's own caller (pid %ld) holds the lock, and has not passed its "
+                    "token on: put the line below 'exec sudo', or pass VLOCK_TOKEN to the script",
+                    holder.pid);
+}
+
 int64_t acquisition_note_holder(struct acquisition *acq, const struct answer *answer) {
     struct progress *progress = &acq->progress;
     char advice[NESTED_BYTES];
@@ -68,6 +87,7 @@ int64_t acquisition_note_holder(struct acquisition *acq, const struct answer *an
         message_note(acq->plan.messages, SAME_TOKEN ": waiting until that is released, or expires");
     acq->holder = *answer;
     acq->waited = true;
+    warn_of_caller(acq, answer->holder);
     if (!acq->place && answer->queue.place >= 0)
         acq->place = (unsigned)answer->queue.place + 1;
     set_watch(&acq->set);
@@ -201,6 +221,9 @@ enum outcome acquisition_wait(struct acquisition *acq, struct error *why) {
         message_warning(acq->plan.messages, "%s", acq->plan.at->store->unchecked.text);
         *acq->plan.at->store->unchecked.text = '\0';
     }
+    for (unsigned i = 0; acq->ending.kind == END_BUSY && i < acq->set.count; i++)
+        warn_of_caller(acq, acq->set.kind == SET_ANY ? acq->set.members[i].seen.answer.holder
+                                                     : acq->holder.holder);
     acq->taken_ms = clock_now_ms();
     duration_span(span, acq->taken_ms - began_ms);
     if (outcome != DONE)
