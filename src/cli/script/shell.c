@@ -5,7 +5,6 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <sched.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -190,13 +189,11 @@ bool shell_reads_input(const struct shell *shell) {
            !process_shell_operand(shell->argv, shell->process.program, &is_text);
 }
 
-bool shell_has_file(const struct shell *shell, const char *directory, const char *path) {
+bool shell_has_file(const struct shell *shell, const char *path) {
     const struct shell_process *process = &shell->process;
-    char whole[2 * PATH_MAX];
     struct stat file;
 
-    snprintf(whole, sizeof whole, "%s/%s", directory, path);
-    if (stat(*path == '/' ? path : whole, &file) != 0)
+    if (stat(path, &file) != 0)
         return false;
     for (unsigned i = 0; i < process->file_count; i++)
         if (process->files[i].device == file.st_dev && process->files[i].inode == file.st_ino)

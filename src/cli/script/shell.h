@@ -41,7 +41,7 @@ bool shell_captures_us(void);
 /* Returns true if the shell reads commands from a terminal, a pipe or the like. */
 bool shell_reads_input(const struct shell *shell);
 
-/* Returns true if the shell had the file open that `path` names, seen from `directory`. */
-bool shell_has_file(const struct shell *shell, const char *directory, const char *path);
+/* Returns true if the shell had the file open that `path` names. */
+bool shell_has_file(const struct shell *shell, const char *path);
 
 #endif
