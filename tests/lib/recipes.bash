@@ -1,8 +1,8 @@
 # recipes.bash - the recipes of docs/, for the tests that run them as they stand.
 
-# recipe TITLE: the fenced code in the section with this title
+# recipe TITLE: the fenced code in the section with this title, without its transcripts (transcripts.bash)
 recipe() {
-    sed -sn "/^## $1\$/,/^## /{/^\`\`\`/,/^\`\`\`\$/{/^\`\`\`/d; p}}" "$TESTS"/../docs/*.md | grep .
+    sed -sn "/^## $1\$/,/^## /{/^\`\`\`console/,/^\`\`\`\$/d; /^\`\`\`/,/^\`\`\`\$/{/^\`\`\`/d; p}}" "$TESTS"/../docs/*.md | grep .
 }
 
 # read_yaml FILTER: applies a filter of jq to the YAML on stdin.
