@@ -3,6 +3,7 @@
 #include "store/local/group.h"
 
 #include <glob.h>
+#include <sys/vfs.h>
 
 #include "base/text.h"
 
@@ -67,6 +68,17 @@ static bool loses_file(const char *key) {
     return count_files(key) == 0;
 }
 
+static bool is_tiny;
+
+/* Stands in for the system's. A file system of one block has no reserve of unused files. */
+int fstatfs(int fd, struct statfs *room) {
+    int result = statfs(directory, room);
+
+    (void)fd;
+    room->f_blocks = is_tiny ? 1 : room->f_blocks;
+    return result;
+}
+
 /* Makes the ledger as old as if the lock was last used so many days ago. */
 static bool age_ledger(const char *key, int64_t days) {
     struct record record = {0};
@@ -103,6 +115,7 @@ static void test_history_outlasts_file(void) {
     local_sleep_until(clock_now_ms() + 3);
     check(look("k") && history.died && history.stale && history.held_back_ms, "that was a death");
     before = history;
+    is_tiny = true;
     check(local_reclaim((struct local_store *)one->store, true) == RECLAIM_DONE &&
               count_files("k") == 0 && look("k") && history.last.status == 3 &&
               history.last.started_ms == before.last.started_ms &&
@@ -110,6 +123,7 @@ static void test_history_outlasts_file(void) {
               history.held_back_ms == before.held_back_ms &&
               history.once_until_ms == before.success_ms + DAY_MS && is_listed(),
           "without its file the lock has the same history, and is listed");
+    is_tiny = false;
     check(ask("k", ASK_ACQUIRE, DAY_MS, (struct job){0}) == DONE && look("k") &&
               history.last.status == 3 && strcmp(history.dead, BLANK OF_BOB) == 0 && is_listed(),
           "a new file goes on with it");
