@@ -18,6 +18,7 @@ requests from then on, counted from 1, over all connections, until it has fired 
     middle N rst|fin K  closed after K bytes of N's reply
     late N              request N and what follows on its connection is held, and sent on when
                         DIR/go exists, even if the client has gone by then
+    late N WORD         the same, and then `late WORD`: with =HELLO the next connection is held, too
     delay MS            each reply is held for MS (never used up)
     hold N              the reply to request N is held until DIR/go exists
     stray N TEXT        an error reply that nobody asked for stands before the reply to request N
@@ -112,7 +113,7 @@ class Proxy:
         with LOCK:
             rule = self.rule
             if rule and rule[0] in kinds and rule[1] == str(number):
-                self.rule = None
+                self.rule = ["late", *rule[2:]] if rule[0] == "late" and rule[2:] else None
                 self.log("fired")
                 return rule
         return None
