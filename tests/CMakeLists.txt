@@ -5,15 +5,17 @@
 #
 # Stores. A suite runs on its base store, and on those that lines at its head name:
 #     # also on: valkey redis cluster!
-# The quick run and the rest use the base store, `valkey`, and each store with a `!`. The suite learns its
-# store from VLOCK_TEST_STORE, through store_of_this_file (lib/stores.bash). By hand:
+# CI uses the base store, `valkey`, and each store with a `!`; the quick run uses only the base store, unless
+# a test has the tag `both`. The suite learns its store from VLOCK_TEST_STORE, through store_of_this_file
+# (lib/stores.bash). By hand:
 #     VLOCK_TEST_STORE=valkey bats tests/lock/contract.bats
 #
 # Tags. A line `# bats test_tags=asan,long` stands above a test, or `# bats file_tags=...` above all
 # tests that follow. A test without a tag runs on release with --rest, and on both builds with --all.
-#   quick   in the quick run, and so not in the rest. It may need only what `run.sh --packages` prints
+#   quick   in the quick run on the base store, and in the rest on the further stores. It may need only
+#           what `run.sh --packages` prints
+#   both    with `quick`: in the quick run on `valkey`, too
 #   slow    in the rest, although its file has `quick`
-#   base    with `quick`: in the quick run on the base store, and in the rest on the further stores
 #   all     only with --all, or when its file is named
 #   search  only with --search
 #   asan    with --rest under the sanitizers as well, on the base store
@@ -98,16 +100,20 @@ function(choose_filters suite store)
         set(filters !search)
     elseif(run STREQUAL all OR NOT is_usual OR (build STREQUAL asan AND NOT store STREQUAL base))
         set(filters "")
-    elseif(run STREQUAL quick AND store STREQUAL base)
-        set(filters quick,!slow)
-    elseif(run STREQUAL quick)
-        set(filters quick,!slow,!base)
-    elseif(build STREQUAL asan)
+    elseif(run STREQUAL rest AND build STREQUAL asan)
         set(filters asan)
     elseif(store STREQUAL base)
-        set(filters !quick slow)
+        set(in_quick quick,!slow)
+        set(in_rest !quick slow)
+        set(filters ${in_${run}})
+    elseif(name MATCHES "@valkey$")
+        set(in_quick quick,both,!slow)
+        set(in_rest !quick !both slow)
+        set(filters ${in_${run}})
+    elseif(run STREQUAL rest)
+        set(filters quick !quick)
     else()
-        set(filters !quick slow base)
+        set(filters "")
     endif()
 
     if(run MATCHES "quick|rest")

@@ -145,7 +145,7 @@ logged() { LC_ALL=C sort -u log | paste -sd, -; }
     put tags.bats once,quick,slow 'whatever build'
     put tags.bats search,quick,asan searching
     put same.bats same,quick any
-    put same.bats same,server,quick server
+    put same.bats same,server,quick,both server
     also same.bats valkey
     runs
     [ "$status" -eq 0 ]
@@ -182,15 +182,15 @@ logged() { LC_ALL=C sort -u log | paste -sd, -; }
     done
 }
 
-@test "the tag base leaves the further stores of a quick test to the rest" {
+@test "a quick test runs on its further stores in the rest, and with the tag both on Valkey in the quick run" {
     repository
-    put file.bats quick,base first
-    put file.bats quick second
+    put file.bats quick first
+    put file.bats quick,both second
     also file.bats 'valkey quorum!'
     runs
-    [ "$(logged)" = 'full: no,release first,release second,release second@quorum,release second@valkey' ]
+    [ "$(logged)" = 'full: no,release first,release second,release second@valkey' ]
     runs --rest
-    [ "$(logged)" = 'full: no,release first@quorum,release first@valkey' ]
+    [ "$(logged)" = 'full: no,release first@quorum,release first@valkey,release second@quorum' ]
 }
 
 # registered RUN BUILD: configures the project's own suites for this run, and prints CTest's list of them.
