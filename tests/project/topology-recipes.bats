@@ -129,6 +129,8 @@ has_every_permission() {
     rm held
     ends 0 $!
     logged 'backup.sh under nightly'
+    echo 'printenv VLOCK_URL' | install /dev/stdin backup.sh
+    [ "$(VLOCK_URL=local:$PWD/configured sh -c "$(recipe 'Move to another store')")" = "local:$PWD/configured" ]
 }
 
 @test "Sentinel" {

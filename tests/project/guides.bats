@@ -1,0 +1,95 @@
+#!/usr/bin/env bats
+# The output that the README and the guides on servers, services and programs show is what vlock prints.
+# bats file_tags=once
+
+load ../lib/helpers
+load ../lib/recipes
+load ../lib/transcripts
+
+setup_file() { start_store valkey; }
+
+# bats test_tags=quick
+@test "the README's first screen shows a real wait, and has the commands to install and test" {
+    # The deploy ends when the second run has said that it waits.
+    printf '#!/bin/sh\nuntil [ -s err ]; do sleep 0.05; done\n' | install /dev/stdin deploy.sh
+    transcript README.md 'vlock' |
+        sed '1a$ await vlock locked deploy
+            s/echo my turn/& 2>\&1 | tee err/' | replay
+    head -n 26 "$TESTS/../README.md" >screen
+    has screen '    sh packaging/quickstart.sh'
+    has screen '    sh tests/run.sh'
+}
+
+# bats test_tags=quick
+@test "the README's steps share a lock by a file and by a variable" {
+    transcript README.md 'Share a lock between steps' | TMPDIR=$PWD replay
+    gives 1 locked deploy
+}
+
+@test "the README's script ends if vlock is missing" {
+    sed -n '/^#!/,/^```/p' "$TESTS/../README.md" | sed '$d' >script
+    mkdir bin
+    witness bin/make
+    observe env PATH="$PWD/bin" /bin/sh script
+    [ "$status" -eq 1 ]
+    hides make bash
+    [ ! -e log ]
+}
+
+@test "doctor confirms the settings for persistence" {
+    recipe Persistence >server.conf
+    start_server valkey --include "$PWD/server.conf" --dir "$PWD"
+    transcript docs/server.md 'Persistence' | VLOCK_URL=unix://$SOCK replay
+    stop_server
+}
+
+@test "a prefix keeps a lock apart from an application's key" {
+    transcript docs/server.md 'Share a server with an application' |
+        sed "s|valkey-cli|$SERVER_KIND-cli -s $SOCK|" | replay --no-terminal
+}
+
+@test "the user can be confined to a prefix" {
+    start_server valkey
+    keys=$(grep -o '^`~locks:[^`]*' "$TESTS/../docs/server.md" | tr -d '`')
+    recipe 'A user for vlock' | sed "s|valkey-cli -h locks.example|$SERVER_KIND-cli -s $SOCK|; s|~\*|$keys|" | sh
+    export VLOCK_URL=unix://$SOCK VLOCK_USER=vlock VLOCK_PASSWORD_FILE=password
+    gives 0 --prefix locks: run --once day job -- true
+    gives 77 --prefix other: run job -- true
+    stop_server
+}
+
+@test "status shows the leader and its standby" {
+    witness run-scheduler
+    touch hold-
+    background "$VLOCK_BIN" run -t 1h scheduler -- ./run-scheduler
+    leader=$!
+    until_true 30 test -e held
+    second_copy scheduler "$VLOCK_BIN" run scheduler -- ./run-scheduler
+    transcript docs/services.md 'Leader and standby' | replay
+    rm held
+    ends 0 $leader
+    ends 0 "$SECOND"
+}
+
+@test "a session answers each request, and releases its locks at the end" {
+    transcript docs/programs.md 'Many locks from one program' | replay
+}
+
+@test "unlike flock, vlock stops a background process" {
+    transcript docs/flock.md 'What differs' | replay
+}
+
+@test "doctor and the metrics count the members of a quorum, which refuses what its page lists" {
+    start_quorum --members 3
+    export VLOCK_URL=$RIG_URL
+    transcript docs/quorum.md 'Check the members' | replay
+    for option in --shared '--slots 2' --latest '--serial 1' --preempt '--pause-unless-done 1d' --during-pause \
+        '-t none' '--min-replicas 1'; do
+        grep -qF -- "\`${option% [12]*}\`" "$TESTS/../docs/quorum.md"
+        read -ra words <<<"$option"
+        gives 64 run "${words[@]}" "$K" -- true
+    done
+    gives 64 stop --yes "$K"
+    gives 1 run --pause-on-failure 1h "$K" -- false
+    gives 0 resume "$K"
+}
