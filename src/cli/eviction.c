@@ -213,6 +213,9 @@ enum outcome eviction_confirm(struct eviction *e, struct error *why) {
                          risk);
     message_warning(&e->ctx.messages, "%s", e->shown);
     message_warning(&e->ctx.messages, "if you %s it, %s", e->verb, risk);
+    if (e->kind == ASK_BREAK && e->seen.armed_ms)
+        message_warning(&e->ctx.messages, "a break also drops the pause of --pause-unless-done: to "
+                                          "keep that, wait for the lease to end");
     snprintf(question, sizeof question, "%s it?", e->verb);
     snprintf(otherwise, sizeof otherwise, "the lock was not %s", e->done);
     return question_ask(&e->ctx, &e->interrupt, question, otherwise, why);

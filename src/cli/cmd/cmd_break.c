@@ -10,6 +10,9 @@ static void tell(const struct eviction *e, const struct answer *now) {
 
     if (!e->spares)
         message_note(messages, "broken: it was %s", e->shown);
+    if (!e->spares && e->seen.armed_ms)
+        message_warning(messages, "this has dropped the pause of --pause-unless-done, so the next "
+                                  "job may start: to keep it out, run 'vlock pause'");
     if (e->seen.grace.is_of_start) /* no break ends that */
         return;
     if (now->grace.left_ms)

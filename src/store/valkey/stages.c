@@ -111,7 +111,7 @@ static bool advance(struct valkey_lock *lock, struct answer *answer) {
         break;
     case STAGE_ARMED:
         stages->asked_ms = answer->asked_ms;
-        stages->armed_ms = *answer->holder && lock->own.unless ? lock->own.unless->ms : 0;
+        stages->armed_ms = answer->armed_ms;
         stages->knows_armed = true;
         stages->at = STAGE_WHOLE;
         return true;
