@@ -105,6 +105,15 @@ each_form() {
     done
 }
 
+@test "a step in the background ends before the run around it releases the lock" {
+    gives 0 run --leave-children "$K" -- sh -c '
+        "$VLOCK_BIN" run --owned "$K" -- sh -c "echo \$\$ >child; : >began; exec sleep 300" >/dev/null 2>&1 &
+        until [ -e began ]; do sleep 0.05; done'
+    says 'step running under its lock'
+    is_no_more "$(<child)"
+    is_free "$K"
+}
+
 # bats test_tags=same
 @test "options that need a lock of the run's own are refused under the name that was typed" {
     job
