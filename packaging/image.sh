@@ -33,7 +33,8 @@ for pair in x86_64:amd64 aarch64:arm64; do
     [ "$(buildah inspect --type container --format '{{.OCIv1.Architecture}}' "$container")" = "$architecture" ] ||
         die "the base $base has no image for $architecture"
     buildah copy --quiet "$container" "$usr" /usr
-    buildah config --cmd '[]' --entrypoint '["vlock"]' "$container"
+    buildah config --cmd '[]' "$container"
+    buildah config --entrypoint '["vlock"]' "$container"
     for label; do buildah config --label "$label" "$container"; done
     # The time of the files is that of the commit.
     image=$(buildah commit --quiet --rm --timestamp "$(stat -c %Y "$usr/bin/vlock")" "$container")

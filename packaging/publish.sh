@@ -111,7 +111,9 @@ image() {
         buildah login --authfile "$work/auth.json" --username "$GITHUB_ACTOR" --password-stdin "$VLOCK_REGISTRY"
     buildah manifest push --quiet --all --authfile "$work/auth.json" --digestfile "$work/digest" \
         "localhost/vlock:$version" "docker://$name:$version"
-    digest=$(cat "$work/digest")
+    # With --digestfile, buildah 1.28 exits with 0 after a failed push, and leaves the file empty.
+    digest=$(grep -xE 'sha256:[0-9a-f]{64}' "$work/digest") ||
+        die "$name:$version was not pushed: check that the token may write this package"
     say "pushed $name:$version@$digest"
     [ -z "${GITHUB_OUTPUT-}" ] || printf 'name=%s\ndigest=%s\n' "$name" "$digest" >>"$GITHUB_OUTPUT"
 }

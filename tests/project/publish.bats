@@ -10,9 +10,8 @@ setup_file() { make_certificates; }
 # start_github: starts the server in ./github, and makes ./repo, a clone of ./origin.git with the scripts.
 start_github() {
     command -v gh >/dev/null || skip 'there is no gh here'
-    find_python
     mkdir github
-    background env -C github "$PYTHON" "$TESTS/tools/github_api.py" "$CERTS" sesame
+    background env -C github python3 "$TESTS/tools/github_api.py" "$CERTS" sesame
     SERVER=$!
     until_true 30 test -e github/port
     HOST=127.0.0.1:$(<github/port)
@@ -285,11 +284,14 @@ push_base() {
     start_github
     push_base amd64
     tag_version 1.4.0
-    not sh repo/packaging/publish.sh image v1.4.0
+    observe sh repo/packaging/publish.sh image v1.4.0
+    [ "$status" -ne 0 ]
+    says arm64
     not grep team/locks github/requests
     push_base amd64 arm64
     echo '^PUT /v2/team/locks/manifests/1.4.0' >github/refuse
-    not sh repo/packaging/publish.sh image v1.4.0
+    observe sh repo/packaging/publish.sh image v1.4.0
+    [ "$status" -ne 0 ]
     grep -f github/refuse github/requests
     [ ! -e outputs ]
 }
