@@ -57,16 +57,20 @@ check_tag() {
     [ -n "$(changes)" ] || die "CHANGELOG.md has no section '## $version - DATE'"
 }
 
+# first_missing LIST: prints an essential file that the file LIST does not name. The GitHub action downloads
+# the checksums and the static tarballs by these names.
+first_missing() {
+    printf '%s\n' SHA256SUMS "vlock-$version.tar.gz" "vlock-static-$version-linux-x86_64.tar.gz" \
+        "vlock-static-$version-linux-aarch64.tar.gz" | grep -vxFf "$1" | head -n 1
+}
+
 # Writes the names of the release's files, sorted, to $work/files.
 check_files() {
     (cd "$dist" && sha256sum --quiet --strict --check SHA256SUMS) ||
         die "the files in $dist are missing or damaged: run packaging/release.sh"
     { sed 's/^[0-9a-f]*  //' "$dist/SHA256SUMS" && say SHA256SUMS; } | LC_ALL=C sort >"$work/files"
-    # The GitHub action downloads the static tarballs by these names.
-    for file in "vlock-$version.tar.gz" "vlock-static-$version-linux-x86_64.tar.gz" \
-        "vlock-static-$version-linux-aarch64.tar.gz"; do
-        grep -qxF "$file" "$work/files" || die "$dist/SHA256SUMS lacks $file: run packaging/release.sh"
-    done
+    file=$(first_missing "$work/files")
+    [ -z "$file" ] || die "$dist/SHA256SUMS lacks $file: run packaging/release.sh"
     gzip -dc "$dist/vlock-$version.tar.gz" >"$work/source.tar"
     [ "$(git get-tar-commit-id <"$work/source.tar")" = "$commit" ] ||
         die "the files in $dist are those of another commit: run packaging/release.sh"
@@ -85,6 +89,11 @@ read_releases() {
     gh api --paginate "repos/$GITHUB_REPOSITORY/releases" --jq '.[] | .tag_name + " " +
         (if .draft then "draft" elif .prerelease then "prerelease" else "published" end)' >"$work/releases"
     state=$(awk -v tag="$tag" '$1 == tag { print $2 == "draft" ? $2 : "published" }' "$work/releases" | sort | tail -n 1)
+}
+
+# Writes the names of the files that GitHub has of TAG to $work/uploaded.
+read_uploaded() {
+    gh release view "$tag" --json assets --jq '.assets[] | select(.state == "uploaded") | .name' >"$work/uploaded"
 }
 
 # is_newest PREFIX: of the published releases whose tags begin so, none is later than TAG.
@@ -121,7 +130,7 @@ image() {
 publish_draft() {
     [ -n "$state" ] || die "there is no draft of $tag: run the step draft first"
     # GitHub can make a published release immutable, so a missing file could never be added.
-    gh release view "$tag" --json assets --jq '.assets[] | select(.state == "uploaded") | .name' >"$work/uploaded"
+    read_uploaded
     LC_ALL=C sort "$work/uploaded" | cmp -s - "$work/files" ||
         die "the draft of $tag does not have the files of $dist: run the step draft again"
     latest=false
@@ -153,6 +162,10 @@ export GH_REPO="$GH_HOST/$GITHUB_REPOSITORY"
 check_remote_tag
 read_releases
 if [ "$state" = published ]; then
+    # A release that is made on GitHub's page also creates its tag, and so starts the workflow.
+    read_uploaded
+    file=$(first_missing "$work/uploaded")
+    [ -z "$file" ] || die "$tag is published without $file: release a new version, and only push its tag"
     say "$tag is published already, and stays as it is"
 else
     check_files

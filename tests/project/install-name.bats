@@ -83,6 +83,10 @@ has_command_line() { grep -E "(^|[^-/.a-z])vlock ($(commands | paste -sd '|')|-+
     prints "$K"
 }
 
+@test "a packager's ctest passes under that name" {
+    ctest --test-dir "$BUILD" --no-tests=error --output-on-failure
+}
+
 @test "a name that cannot stand in a message is refused" {
     observe cmake -S "$TESTS/.." -B build '-DVLOCK_INSTALL_NAME=a%s'
     [ "$status" -ne 0 ]

@@ -213,6 +213,17 @@ has_changed_nothing() { not grep -v '^GET \|^HEAD \|^POST /api/graphql' github/r
     [ ! -e outputs ]
 }
 
+@test "v1 does not move to a release that was published by hand, without its files" {
+    start_github
+    tag_version 1.4.0
+    gh release create v1.4.0 --repo "$HOST/Team/Locks" --notes 'by hand'
+    for name in draft image finish; do
+        step 1 $name v1.4.0
+        says 'published without SHA256SUMS'
+    done
+    not commit_of v1
+}
+
 @test "the tag of a major version and the latest release only move forward" {
     start_github
     for version in 1.9.0 1.10.0 1.9.1; do release $version; done
