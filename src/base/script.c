@@ -126,7 +126,7 @@ static bool is_plain_path(const char *word, const char *last) {
     bool in_backquotes = false;
     int depth = 0;
 
-    for (const char *at = word; at < last; at++)
+    for (const char *at = word; *at && at < last; at++)
         if (*at == '`')
             in_backquotes = !in_backquotes;
         else if (strchr("({)}", *at))
