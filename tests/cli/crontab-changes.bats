@@ -215,10 +215,10 @@ END
     converts 0 '@daily job'
     says 'two applications' --prefix
     WITH='--prefix shop:' converts 0 '@daily job'
-    [[ $stderr != *--prefix* ]]
+    [[ $stderr != *'two applications'* ]]
     install -Dm 600 /dev/stdin .config/vlock/vlock.conf <<<'prefix = shop:'
     converts 0 '@daily job'
-    [[ $stderr != *--prefix* ]]
+    [[ $stderr != *'two applications'* ]]
 }
 
 @test "a file that clearly has users is copied and refused, until an option says what it is" {
