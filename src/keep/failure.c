@@ -57,8 +57,8 @@ void failure_tell(const struct failure *failure, const struct messages *of_run,
         message_warning(messages, "paused after this failure; a run with --during-pause has begun");
     else if (member->lock.job->unless && member->released.outcome != LOST)
         message_warning(messages,
-                        "the run has failed, so the store pauses the lock when its lease ends: to "
-                        "end that pause, run 'vlock resume %s'",
+                        "the run has failed, and the lock is paused when its lease ends, unless "
+                        "the server has lost its data: check with 'vlock status %s'",
                         name);
     else
         message_warning(messages,
