@@ -12,9 +12,9 @@
  * to the end of the lease, unless that of NAME fits already. So the end comes first, and NAME last.
  *
  * An armed grant (struct unless) in a slot that moves. Its lease is in the fence hash, and NAME
- * lasts longer than that by the length of the pause. So before a script changes NAME alone,
+ * lasts longer than that by the length of the pause. So before a script has NAME alone,
  *
- *     STAGE_ARMED     prolongs the lease in the hash, and tells that length, if the grant is armed
+ *     STAGE_ARMED     checks or prolongs the lease in the hash, and tells that length
  *
  * A probe. With --min-replicas, an acquire that preempts must stop no holder while a replica is
  * missing, because it could not get the lock then. So a script that does nothing comes first, and
@@ -28,13 +28,15 @@ static bool keeps_lease(const struct request *request) {
     return request->kind == ASK_RENEW || request->kind == ASK_RESET;
 }
 
-/* Returns true if the request is about to change the expiry of NAME alone, and the grant may be
- * armed. The process that has acquired the lock knows whether it is. */
+/* Returns true if the request is about to check or change the lease in NAME alone, and the grant
+ * may be armed. The process that has acquired the lock knows whether it is. */
 static bool may_be_armed(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
     bool has_acquired = request->id && strcmp(request->id, lock->own.id) == 0;
+    bool checks = request->kind == ASK_PEEK && request->token && !request->waiters;
 
-    return lock->ask.retry.fewer && !lock->ask.stages.knows_armed && !*lock->group.marker &&
+    return (keeps_lease(request) || checks) && lock->ask.retry.fewer &&
+           !lock->ask.stages.knows_armed && !*lock->group.marker &&
            (!has_acquired || lock->own.unless);
 }
 
@@ -60,7 +62,7 @@ void valkey_stage_choose(struct valkey_lock *lock) {
     else if (ask->stages.at == STAGE_WHOLE && ask->no_table && *lock->group.marker &&
              !ask->retry.asking)
         ask->stages.at = STAGE_SHARES;
-    else if (ask->stages.at == STAGE_WHOLE && may_be_armed(lock))
+    if (ask->stages.at == STAGE_WHOLE && may_be_armed(lock))
         ask->stages.at = STAGE_ARMED;
     if (ask->stages.at != STAGE_WHOLE)
         ask->step = STEP_STAGE;
