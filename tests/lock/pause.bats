@@ -359,18 +359,20 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
     is_so good .paused
 }
 
-@test "words that were hardly meant as names are refused, or get a warning" {
+@test "words that were hardly meant as names are refused, or get a note" {
     refused 'use --for' pause "$K" 2h
     refused 'write 5min' pause --for 5 min "$K"
     refused 'named twice' pause --for 1h "$K" "$K"
     refused 'in quotes' pause --for 1h --match a "$K"
     refused 'no NAME:' resume
     for _ in 1 2; do
-        gives 0 pause -q --for 1h "$K-*"
+        gives 0 pause --for 1h "$K-*"
         says --match
-        gives 0 resume -q "$K-*"
+        gives 0 resume "$K-*"
         says --match
     done
+    gives 0 resume -q "$K-*"
+    hides --match
 }
 
 @test "under a run with --during-pause, resume names that run, and pause waits for it" {
