@@ -29,7 +29,7 @@ static bool sets_trap(const char *text) {
 static bool is_plain_shell(int dir) {
     char **words = words_read(openat(dir, "cmdline", O_RDONLY | O_CLOEXEC));
     char **argv = words && *words ? words + (strstr(*words, "busybox") != NULL) : NULL;
-    bool is_text = false, is_shell = argv && *argv && process_is_shell(*argv);
+    bool is_text = false, is_shell = argv && *argv && process_is_shell(*argv, false);
     char **operand = is_shell ? process_shell_operand(argv, *argv, &is_text) : NULL;
     bool is_plain = operand && is_text && !sets_trap(*operand);
 

@@ -156,7 +156,7 @@ enum outcome shell_find(struct shell *shell, struct error *why) {
         return error_set(why, FAILED, EXIT_USAGE,
                          "no shell evaluates this command, so nothing is locked: in a script, "
                          "write " SCRIPT_LINE);
-    if (!process_is_shell(process->program)) /* or an emulator runs the shell */
+    if (!process_is_shell(process->program, true)) /* or an emulator runs the shell */
         return error_set(
             why, FAILED, EXIT_USAGE,
             "'%s' is no shell that can start again, so nothing is locked: " SCRIPT_USE_RUN,
