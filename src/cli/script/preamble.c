@@ -56,6 +56,7 @@ struct preamble preamble_read(const char *path) {
     enum place place = AT_COMMAND;
     struct shell_token token;
     bool follows_eval = false;
+    int depth = 0, depth_of_move = 0; /* in braces */
 
     file_read_small(path, text, sizeof text);
     preamble.has_interpreter = text_begins(text, "#!");
@@ -71,7 +72,12 @@ struct preamble preamble_read(const char *path) {
             break;
         }
         follows_eval = is_among(&token, " eval ");
-        preamble.moves += is_among(&token, " cd pushd popd ");
+        if (is_among(&token, " cd pushd popd ")) {
+            preamble.moves++;
+            depth_of_move = depth;
+        }
+        depth += is_among(&token, " { ") - is_among(&token, " } ");
+        preamble.may_repeat = preamble.may_repeat || depth < depth_of_move;
         preamble.hides_moves = preamble.hides_moves || is_among(&token, " . source do ");
         place = place_after(place, &token, length);
     }

@@ -11,6 +11,7 @@ struct preamble {
                          the directory, or give a variable another value the second time */
     unsigned moves;   /* how often cd, pushd and popd stand there */
     bool hides_moves; /* a sourced file or a loop may add to those */
+    bool may_repeat;  /* one of them is in braces that end above the line, as in a function */
 };
 
 struct preamble preamble_read(const char *path);
