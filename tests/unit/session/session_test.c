@@ -75,9 +75,9 @@ static unsigned hear(struct session *s) {
         }
         *end = '\0';
         s->output_at += (size_t)(end + 1 - line);
-        answers += s->json ? strncmp(line, "{\"id\":", 6) == 0 : *line != '!';
-        if (s->json ? *line != '{' || end[-1] != '}'
-                    : sscanf(line, "%*s %d %*s %*s %*s %n", &status, &at) != 1 || !at)
+        answers += s->set->json ? strncmp(line, "{\"id\":", 6) == 0 : *line != '!';
+        if (s->set->json ? *line != '{' || end[-1] != '}'
+                         : sscanf(line, "%*s %d %*s %*s %*s %n", &status, &at) != 1 || !at)
             wrong = "a malformed line";
     }
     return answers;
@@ -188,14 +188,13 @@ static void take(const char *data, size_t size) {
                                    .shown = "",
                                    .store_url = "",
                                    .ttl_ms = 60000,
+                                   .json = fates && strchr(fates, 'J'),
                                    .progress = true};
     struct session *s = fates ? calloc(1, sizeof *s) : NULL;
 
     if (!s)
         return;
     s->set = &set;
-    if (strchr(fates, 'J'))
-        s->json = open_memstream(&s->json_text, &s->json_length);
     if (timers_reserve(&s->timers, 1))
         serve(s, &told, end + 1, size - (size_t)(end + 1 - data));
     s->output_fd = -1;
