@@ -27,9 +27,6 @@ enum outcome acquisition_conclude(struct acquisition *acq, enum outcome outcome)
 /* acquisition_refuse(), but with END_DEADLOCK if acq->holder waits for us. */
 enum outcome acquisition_meet_holder(struct acquisition *acq, enum ending_kind kind);
 
-/* Sets and returns the ending for `outcome`. Whoever returns HELD has set it already. */
-enum ending_kind acquisition_tag(struct acquisition *acq, enum outcome outcome);
-
 /* Call it before any lock is held. HELD: a caller holds acq->lock. DONE: none does. */
 enum outcome acquisition_ask_around(struct acquisition *acq, struct error *why);
 

@@ -8,9 +8,10 @@
 
 #include "cli/plan.h"
 
-/* Completes `why`, and returns DONE, HELD, LOST, STOPPED or FAILED; PENDING for END_NONE. */
+/* Completes `why` for the `outcome` of an acquisition. Returns that outcome, but FAILED in place of
+ * SPENT and UNSURE. */
 enum outcome ending_explain(const struct acquisition *acq, const struct context *ctx,
-                            enum ending_kind kind, struct error *why);
+                            enum outcome outcome, struct error *why);
 
 /* Prints the message of `why`, unless `outcome` is DONE, and returns the exit status. */
 int ending_report(const struct acquisition *acq, const struct context *ctx, enum outcome outcome,
@@ -25,7 +26,7 @@ const char *ending_outcome(const struct acquisition *acq, enum outcome outcome, 
 /* Returns true if the store has declined the run because of a greater serial. */
 bool ending_is_outnumbered(const struct acquisition *acq);
 
-/* After END_TAKEN: if the period of --once comes from a wrong clock, warns, and takes --once out of
+/* After DONE: if the period of --once comes from a wrong clock, warns, and takes --once out of
  * the plan. Its success would hold all hosts back until that period. */
 void ending_check_period(struct acquisition *acq, const struct context *ctx);
 

@@ -188,26 +188,14 @@ static enum outcome describe_held(const struct acquisition *acq, const struct co
 }
 
 enum outcome ending_explain(const struct acquisition *acq, const struct context *ctx,
-                            enum ending_kind kind, struct error *why) {
-    switch (kind) {
-    case END_NONE:
-        return PENDING;
-    case END_TAKEN:
-        return DONE;
-    case END_BUSY:
-    case END_DEADLOCK:
-    case END_UNUSABLE:
-        return explain_open(acq, describe_held(acq, ctx, why), why);
-    case END_ALREADY_DONE:
+                            enum outcome outcome, struct error *why) {
+    if (outcome == DONE || outcome == PENDING)
+        return outcome;
+    if (outcome != HELD)
+        return explain_open(acq, outcome == SPENT || outcome == UNSURE ? FAILED : outcome, why);
+    if (acq->ending.kind == END_ALREADY_DONE)
         return describe_done(acq, why);
-    case END_SUPERSEDED:
+    if (acq->ending.kind == END_SUPERSEDED)
         return describe_superseded(acq, why);
-    case END_LOST:
-        return explain_open(acq, LOST, why);
-    case END_STOPPED:
-        return explain_open(acq, STOPPED, why);
-    case END_FAILED:
-        break;
-    }
-    return explain_open(acq, FAILED, why);
+    return explain_open(acq, describe_held(acq, ctx, why), why);
 }
