@@ -1,11 +1,59 @@
-/* internal.h - the steps of an acquisition that the files of src/acquire share. */
+/* internal.h - the steps of an acquisition that the files of src/acquire share.
+ *
+ * Calls run one way: a file calls only the files that are listed before it here, and acquisition.c
+ * is on top of them all. */
 #ifndef VLOCK_ACQUIRE_INTERNAL_H
 #define VLOCK_ACQUIRE_INTERNAL_H
 
 #include "acquire/acquisition.h"
 
+/* ---- common.c ---- */
+
 /* Makes `lock` the one that waits and messages are about. */
 void acquisition_turn_to(struct acquisition *acq, struct lock *lock);
+
+/* acquisition_refuse(), but with END_DEADLOCK if acq->holder waits for us. */
+enum outcome acquisition_meet_holder(struct acquisition *acq, enum ending_kind kind);
+
+/* ---- release.c ---- */
+
+/* Releases all locks to begin again. Returns DONE unless a lock may stay in our own way for ever,
+ * one was stopped, or a signal has come. */
+enum outcome acquisition_start_over(struct acquisition *acq, struct error *why);
+
+/* acquisition_start_over() that tells the store that no command has run, so the last result stays.
+ */
+enum outcome acquisition_give_back(struct acquisition *acq, struct error *why);
+
+/* ---- callers.c ---- */
+
+/* Call it before any lock is held. HELD: a caller holds acq->lock. DONE: none does. */
+enum outcome acquisition_ask_around(struct acquisition *acq, struct error *why);
+
+/* ---- paused.c ---- */
+
+/* Call it when acq->holder is new. Returns when to ask about it again. */
+int64_t paused_hear_holder(struct acquisition *acq);
+
+/* Call it when acq->lock was acquired. HELD: another run has done the job since a pause. */
+enum outcome paused_hear_grant(struct acquisition *acq);
+
+/* Call it for a LOCK_RELEASED during a wait. Without a confirmation the lock is to be released
+ * again. If a stop has come first, the event becomes LOCK_LOST. */
+void paused_hear_release(struct lock_event *event);
+
+/* ---- wait.c ---- */
+
+/* Begins to show the progress of a wait, and to watch for a closed output. Returns the time, for
+ * acquisition_end_wait(). */
+int64_t acquisition_begin_wait(struct acquisition *acq);
+
+/* Undoes acquisition_begin_wait(), and prints the warnings of the wait. After DONE it also records
+ * the grant in `acq`. */
+void acquisition_end_wait(struct acquisition *acq, enum outcome outcome, int64_t began_ms);
+
+/* Waits until acq->lock is ours (DONE), or until the wait has ended: then `why` has the reason. */
+enum outcome acquisition_await_lock(struct acquisition *acq, struct error *why);
 
 /* Waits for the next event of a lock, and passes it to the set. Tells the user meanwhile why the
  * store does not answer. Returns WAKE_READY or WAKE_STOP. */
@@ -18,34 +66,13 @@ int64_t acquisition_note_holder(struct acquisition *acq, const struct answer *an
 enum outcome acquisition_note_loss(struct acquisition *acq, const struct lock_event *event,
                                    struct error *why);
 
-/* Waits for acq->lock, or for requests that are sent together, and tells the user about it. */
-enum outcome acquisition_wait(struct acquisition *acq, struct error *why);
-
 /* Ends a wait that has not led to acq->lock. */
 enum outcome acquisition_conclude(struct acquisition *acq, enum outcome outcome);
-
-/* acquisition_refuse(), but with END_DEADLOCK if acq->holder waits for us. */
-enum outcome acquisition_meet_holder(struct acquisition *acq, enum ending_kind kind);
-
-/* Call it before any lock is held. HELD: a caller holds acq->lock. DONE: none does. */
-enum outcome acquisition_ask_around(struct acquisition *acq, struct error *why);
 
 /* After a wait: renews all locks but acq->lock, as the news of a loss may still be on its way. */
 enum outcome acquisition_confirm(struct acquisition *acq, struct error *why);
 
-/* Releases all locks to begin again. No command has run, so the last result stays. Returns DONE
- * unless a lock may stay in our own way for ever, one was stopped, or a signal has come. */
-enum outcome acquisition_give_back(struct acquisition *acq, struct error *why);
-
-/* Call it when acq->holder is new. Returns when to ask about it again. */
-int64_t paused_hear_holder(struct acquisition *acq);
-
-/* Call it when acq->lock was acquired. HELD: another run has done the job since a pause. */
-enum outcome paused_hear_grant(struct acquisition *acq);
-
-/* Call it for a LOCK_RELEASED during a wait. Without a confirmation the lock is to be released
- * again. If a stop has come first, the event becomes LOCK_LOST. */
-void paused_hear_release(struct lock_event *event);
+/* ---- round.c ---- */
 
 /* Requests that are under way together. */
 struct round {
@@ -65,6 +92,8 @@ void round_time_withdrawals(struct acquisition *acq, int64_t deadline_ms);
 
 /* Withdraws the remaining requests. */
 void round_end(struct acquisition *acq, struct round *round, enum outcome outcome);
+
+/* ---- slots.c and any.c ---- */
 
 /* Acquires the slots of --take. Ends with all of them (DONE), or with none. */
 enum outcome acquisition_take_slots(struct acquisition *acq, struct error *why);

@@ -11,23 +11,6 @@
 #include "lock/token.h"
 #include "proc/ancestors.h"
 
-void acquisition_turn_to(struct acquisition *acq, struct lock *lock) {
-    acq->lock = lock;
-    acq->plan.messages->name = lock->name;
-}
-
-enum outcome acquisition_refuse(struct acquisition *acq, enum ending_kind kind) {
-    acq->ending.kind = kind;
-    return HELD;
-}
-
-enum outcome acquisition_meet_holder(struct acquisition *acq, enum ending_kind kind) {
-    holder_count_down(&acq->holder);
-    return acquisition_refuse(acq, inherited_holder(acq->lock->name, acq->holder.holder)
-                                       ? END_DEADLOCK
-                                       : kind);
-}
-
 /* If the group has room for us, asks which waiter keeps us out. That must not delay the end of -w.
  */
 static bool find_first(const struct acquisition *acq, struct waiter *first) {
@@ -138,8 +121,7 @@ enum wake acquisition_next_event(struct acquisition *acq, struct lock_event *out
     return wake;
 }
 
-/* Waits until acq->lock is ours (DONE), or until the wait has ended: then `why` has the reason. */
-static enum outcome wait_until_decided(struct acquisition *acq, struct error *why) {
+enum outcome acquisition_await_lock(struct acquisition *acq, struct error *why) {
     struct lock *lock = acq->lock;
     enum outcome outcome = STOPPED;
     struct lock_event event;
@@ -194,17 +176,9 @@ static void note_delay(struct acquisition *acq) {
         acq->plan.told->delay_ms = acq->plan.job.delay_ms;
 }
 
-static enum outcome (*const waits[])(struct acquisition *,
-                                     struct error *) = {[SET_ALL] = wait_until_decided,
-                                                        [SET_SLOTS] = acquisition_take_slots,
-                                                        [SET_ANY] = acquisition_take_any};
-
-enum outcome acquisition_wait(struct acquisition *acq, struct error *why) {
+int64_t acquisition_begin_wait(struct acquisition *acq) {
     struct progress *progress = &acq->progress;
-    const struct lock *lock;
     int64_t began_ms = clock_now_ms();
-    char span[DURATION_TEXT_BYTES];
-    enum outcome outcome;
 
     if (!acq->began_ms)
         acq->began_ms = began_ms;
@@ -213,7 +187,14 @@ enum outcome acquisition_wait(struct acquisition *acq, struct error *why) {
     acq->plan.connect->away = progress_away;
     acq->plan.connect->away_arg = progress;
     loop_watch_outputs(acq->plan.loop, true);
-    outcome = waits[acq->set.kind](acq, why);
+    return began_ms;
+}
+
+void acquisition_end_wait(struct acquisition *acq, enum outcome outcome, int64_t began_ms) {
+    struct progress *progress = &acq->progress;
+    const struct lock *lock = acq->lock;
+    char span[DURATION_TEXT_BYTES];
+
     loop_watch_outputs(acq->plan.loop, false);
     acq->plan.connect->away = NULL;
     progress_end(progress, outcome == DONE ? "taken" : NULL);
@@ -227,8 +208,7 @@ enum outcome acquisition_wait(struct acquisition *acq, struct error *why) {
     acq->taken_ms = clock_now_ms();
     duration_span(span, acq->taken_ms - began_ms);
     if (outcome != DONE)
-        return outcome;
-    lock = acq->lock;
+        return;
     text_copy(acq->holder.holder, sizeof acq->holder.holder, lock->token, strlen(lock->token));
     note_delay(acq);
     warn_of_strangers(acq);
@@ -242,7 +222,6 @@ enum outcome acquisition_wait(struct acquisition *acq, struct error *why) {
         message_event(acq->plan.messages, "taken %s%s, fence %llu",
                       progress->held ? "after " : "at once", progress->held ? span : "",
                       (unsigned long long)lock->fence);
-    return DONE;
 }
 
 enum outcome acquisition_confirm(struct acquisition *acq, struct error *why) {

@@ -1,0 +1,28 @@
+/* common.c - the small steps that the other files of src/acquire build on. */
+#include "acquire/internal.h"
+#include "keep/turn.h"
+#include "lock/holder.h"
+
+void acquisition_turn_to(struct acquisition *acq, struct lock *lock) {
+    acq->lock = lock;
+    acq->plan.messages->name = lock->name;
+}
+
+enum outcome acquisition_refuse(struct acquisition *acq, enum ending_kind kind) {
+    acq->ending.kind = kind;
+    return HELD;
+}
+
+enum outcome acquisition_meet_holder(struct acquisition *acq, enum ending_kind kind) {
+    holder_count_down(&acq->holder);
+    return acquisition_refuse(acq, inherited_holder(acq->lock->name, acq->holder.holder)
+                                       ? END_DEADLOCK
+                                       : kind);
+}
+
+enum outcome acquisition_ask(struct acquisition *acq, struct request request, struct answer *out,
+                             struct error *why) {
+    int64_t by_ms = deadline_fit(acq->deadline_ms, acq->plan.connect, &request);
+
+    return turn_ask(acq->plan.at, acq->plan.loop, &request, by_ms, out, why);
+}

@@ -1,0 +1,85 @@
+/* release.c - releases the locks of an acquisition that fails, or that begins again. */
+#include "acquire/internal.h"
+#include "base/clock.h"
+#include "keep/cleanup.h"
+#include "keep/event_log.h"
+#include "keep/turn.h"
+#include "lock/history.h"
+
+/* -w bounds a release while a lock is still missing, unless the others would stay for long. */
+static int64_t release_by_ms(const struct acquisition *acq) {
+    const struct lock_terms *terms = &acq->plan.terms;
+    bool is_bound = set_next_wanted(&acq->set) && terms->ttl_ms != TTL_NONE && !terms->first_ttl_ms;
+
+    return deadline_to_undo(is_bound ? acq->deadline_ms : 0, acq->plan.connect);
+}
+
+enum outcome acquisition_release(struct acquisition *acq, enum outcome outcome,
+                                 const struct error *why) {
+    struct lock_set *set = &acq->set;
+    struct error other;
+
+    if (outcome != HELD) /* an earlier refusal is no longer the reason */
+        acq->ending.kind = END_NONE;
+    if (!set_has(set, MEMBER_HELD) && !set_has(set, MEMBER_STOPPED) &&
+        !set_has(set, MEMBER_RELEASING))
+        return outcome;
+    if (!(set_next_wanted(set) && set_end_unbegun(set, &acq->plan.job.result)) &&
+        acq->plan.program) {
+        int status = outcome == STOPPED ? interrupt_status(&acq->interrupt, acq->plan.loop)
+                     : outcome == HELD  ? EXIT_BUSY
+                                        : (int)why->status;
+
+        history_run_end(&acq->plan.job.result, log_outcome(outcome, status), status);
+    }
+    loop_take_signals(acq->plan.loop, NULL, NULL, &other); /* a second signal must not stop this */
+    loop_watch_end(acq->plan.loop, -1);
+    turn_release_set(set, acq->plan.loop, 0, release_by_ms(acq), &other);
+    for (unsigned i = 0; i < set->count; i++) {
+        const struct set_member *member = &set->members[i];
+        enum outcome released = turn_released(&member->lock, &member->released, &other);
+        struct error before = acq->ending.kept;
+
+        if (released == DONE || released == LOST || /* LOST: the lock is no longer ours */
+            set_repeats_failure(set, member))
+            continue;
+        error_set(&acq->ending.kept, outcome, before.status, "%s; and %s could not be released: %s",
+                  before.text,
+                  set->kind == SET_SLOTS ? "a slot"
+                  : set->count > 1       ? member->lock.name
+                                         : "the lock",
+                  other.text);
+    }
+    return outcome;
+}
+
+enum outcome acquisition_start_over(struct acquisition *acq, struct error *why) {
+    enum outcome outcome = turn_release_set(&acq->set, acq->plan.loop, 0, release_by_ms(acq), why);
+
+    for (unsigned i = 0; i < acq->set.count && outcome == DONE; i++) {
+        struct set_member *member = &acq->set.members[i];
+
+        if (member->lock.life.state == LIFE_RELEASED && lock_may_stay(&member->lock) &&
+            lock_ends_ms(&member->lock) == CLOCK_NEVER) {
+            member->state = MEMBER_HELD;
+            *why = member->released.why;
+            outcome = FAILED;
+        } else if (member->released.outcome == LOST &&
+                   member->released.answer.fate == FATE_STOPPED) {
+            acquisition_turn_to(acq, &member->lock);
+            outcome = turn_released(&member->lock, &member->released, why);
+        }
+    }
+    if (acq->plan.told)
+        cleanup_tell(acq->plan.told, &acq->set);
+    return acq->interrupt.signo ? error_set(why, STOPPED, EXIT_BUSY, "stopped") : outcome;
+}
+
+enum outcome acquisition_give_back(struct acquisition *acq, struct error *why) {
+    enum outcome outcome;
+
+    history_run_end(&acq->plan.job.result, "busy", -1);
+    outcome = acquisition_start_over(acq, why);
+    acq->plan.job.result = (struct run_end){.outcome = NULL};
+    return outcome;
+}
