@@ -26,9 +26,9 @@ const char *ending_outcome(const struct acquisition *acq, enum outcome outcome, 
 /* Returns true if the store has declined the run because of a greater serial. */
 bool ending_is_outnumbered(const struct acquisition *acq);
 
-/* After DONE: if the period of --once comes from a wrong clock, warns, and takes --once out of
- * the plan. Its success would hold all hosts back until that period. */
-void ending_check_period(struct acquisition *acq, const struct context *ctx);
+/* Warns that acquisition_drop_future_period() has returned `ahead_ms`, which is not 0. */
+void ending_warn_of_future_period(const struct acquisition *acq, const struct context *ctx,
+                                  int64_t ahead_ms);
 
 /* Warns if the line loses or doubles ticks. */
 void ending_check_ticks(const struct acquisition *acq, const struct context *ctx,

@@ -10,15 +10,11 @@
 #include "lock/ticks.h"
 #include "lock/token.h"
 
-void ending_check_period(struct acquisition *acq, const struct context *ctx) {
-    int64_t ahead_ms = acq->plan.job.period.begins_ms - acq->holder.since_ms;
+void ending_warn_of_future_period(const struct acquisition *acq, const struct context *ctx,
+                                  int64_t ahead_ms) {
     struct messages messages = plan_job_messages(ctx);
     char ahead[DURATION_TEXT_BYTES];
 
-    if (!acq->plan.job.period.ends_ms || !acq->holder.since_ms || ahead_ms <= JOB_AHEAD_MS)
-        return;
-    acq->plan.job.once_ms = 0;
-    acq->plan.job.period = (struct period){.ends_ms = 0};
     duration_span(ahead, ahead_ms);
     message_warning(&messages,
                     "this %s begins %s ahead of the store's clock, so a success will not count for "
