@@ -21,8 +21,7 @@ enum outcome acquisition_meet_holder(struct acquisition *acq, enum ending_kind k
  * one was stopped, or a signal has come. */
 enum outcome acquisition_start_over(struct acquisition *acq, struct error *why);
 
-/* acquisition_start_over() that tells the store that no command has run, so the last result stays.
- */
+/* Like acquisition_start_over(), but the store keeps its last result, as no command has run. */
 enum outcome acquisition_give_back(struct acquisition *acq, struct error *why);
 
 /* ---- callers.c ---- */

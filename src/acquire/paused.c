@@ -19,7 +19,7 @@ static int64_t free_others(struct acquisition *acq) {
         return CLOCK_NEVER;
     if (acq->is_paused && !set_has(&acq->set, MEMBER_RELEASING)) {
         message_event(acq->plan.messages, "releasing the other locks until the pause has ended");
-        history_run_end(result, "busy", -1); /* the last result stays */
+        history_keep_last_result(result);
         set_release(&acq->set, 0, connect_deadline_ms(acq->plan.connect));
         *result = (struct run_end){.outcome = NULL};
     }

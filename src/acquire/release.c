@@ -78,7 +78,7 @@ enum outcome acquisition_start_over(struct acquisition *acq, struct error *why) 
 enum outcome acquisition_give_back(struct acquisition *acq, struct error *why) {
     enum outcome outcome;
 
-    history_run_end(&acq->plan.job.result, "busy", -1);
+    history_keep_last_result(&acq->plan.job.result);
     outcome = acquisition_start_over(acq, why);
     acq->plan.job.result = (struct run_end){.outcome = NULL};
     return outcome;

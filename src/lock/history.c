@@ -31,6 +31,10 @@ void history_run_end(struct run_end *end, const char *outcome, int status) {
                             .ending = ending_of(outcome, status)};
 }
 
+void history_keep_last_result(struct run_end *end) {
+    history_run_end(end, "busy", -1);
+}
+
 bool history_is_success(const struct run_result *run) {
     return ending_of(run->outcome, run->status) == RUN_SUCCEEDED;
 }

@@ -14,6 +14,9 @@ enum { HISTORY_END_BYTES = RUN_OUTCOME_BYTES + 24 };
 /* Notes in *end how a run has ended, and what that means. `outcome` is a word of the log. */
 void history_run_end(struct run_end *end, const char *outcome, int status);
 
+/* Sets *end for a release that records no run: the store keeps the lock's last result. */
+void history_keep_last_result(struct run_end *end);
+
 /* Returns true if the run has ended by itself, with the status 0. */
 bool history_is_success(const struct run_result *run);
 

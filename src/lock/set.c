@@ -208,12 +208,12 @@ void set_end_lost(const struct lock_set *set, struct run_end *end, int64_t *hold
         return;
     *hold_until = 0;
     if (set_has(set, MEMBER_STOPPED) || set_has(set, MEMBER_FREE))
-        history_run_end(end, "busy", -1); /* the store keeps its last result */
+        history_keep_last_result(end);
 }
 
 bool set_end_unbegun(const struct lock_set *set, struct run_end *end) {
     if (is_pool(set))
-        history_run_end(end, "busy", -1);
+        history_keep_last_result(end);
     return is_pool(set);
 }
 
