@@ -85,7 +85,7 @@ void doctor_check_dialect(struct doctor *d) {
         return;
     if (run(d, probe, &refused, &leave) != DONE) {
         doctor_note(d, CHECK_SERVER, RESULT_SKIP, "what a script may do is not known");
-        doctor_advise(d, NULL, "mend what the other checks have found, then vlock doctor again");
+        doctor_advise(d, NULL, "correct the errors, then run vlock doctor again");
         return;
     }
     say_costs(d, refused);

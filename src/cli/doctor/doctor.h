@@ -10,6 +10,7 @@
  * RESULT_SKIP, and the report counts and names it. Whatever is not RESULT_OK has a remedy.
  *
  *     checks.h        the table of the checks
+ *     failure.c       the check and the advice for an error
  *     machine.c       this machine: program, kernel, directory
  *     reach.c         which servers keep the locks, and whether they answer
  *     sentinels.c     the Sentinels, and the primary that they name
@@ -142,7 +143,13 @@ void doctor_note(struct doctor *d, enum check check, enum result result, const c
  * doctor_advise() may replace the remedy. */
 void doctor_fail(struct doctor *d, enum check check, const struct error *why);
 
-/* Returns that remedy. */
+/* Call it when an operation on the test lock has failed in `check`. If the cause belongs to another
+ * check, such as `memory` for a full server, reports the error there once, gives `check` the
+ * `result` and `finding`, and returns true. Otherwise adds nothing and returns false. */
+bool doctor_fail_by_cause(struct doctor *d, enum check check, enum result result,
+                          const char *finding, const struct error *why);
+
+/* Returns the advice for the error `why`, which occurred in `check`. */
 const char *doctor_remedy(const struct doctor *d, enum check check, const struct error *why);
 
 /* Adds to d->last why it matters (or NULL), and what to do. */

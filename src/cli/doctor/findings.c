@@ -50,40 +50,6 @@ void doctor_note(struct doctor *d, enum check check, enum result result, const c
     va_end(args);
 }
 
-const char *doctor_remedy(const struct doctor *d, enum check check, const struct error *why) {
-    if (why->cause == CAUSE_FEW_REPLICAS) /* the advice is "retry", and the trial has */
-        return d->connect->min_replicas
-                   ? "connect its replicas again"
-                   : "connect its replicas again, or lower min-replicas-to-write";
-    if (why->cause == CAUSE_REPLICA)
-        return *d->server->name ? "vlock doctor again, once the failover is over"
-                                : "name the primary: -u URL";
-    if (why->status == EXIT_UNREACHABLE && strstr(why->text, "maxclients"))
-        return why->advice ? "set a higher maxclients in its configuration, or close idle clients"
-                           : "compare connected_clients with maxclients, and check the port";
-    if (why->advice)
-        return why->advice;
-    if (why->cause == CAUSE_TOPOLOGY)
-        return "use the URL that the message names: -u URL";
-    if (why->status == EXIT_SYSTEM && check != CHECK_CONFIG)
-        return check_rows[CHECK_KERNEL].remedy;
-    if (check_rows[check].remedy)
-        return check_rows[check].remedy;
-    if (d->url->kind == ADDRESS_LOCAL)
-        return "mend the directory, or name another one: -u local:/DIR";
-    if (why->status == EXIT_UNREACHABLE)
-        return "check the URL, the network, and that the server runs and is not overloaded";
-    if (why->status == EXIT_REFUSED)
-        return "check the user and the password";
-    return "name a server of Valkey or Redis: -u URL";
-}
-
-void doctor_fail(struct doctor *d, enum check check, const struct error *why) {
-    doctor_note(d, check, RESULT_FAIL, "%s", why->text);
-    d->last->status = why->status;
-    doctor_advise(d, NULL, "%s", doctor_remedy(d, check, why));
-}
-
 unsigned doctor_count(const struct doctor *d, enum check check, enum result least) {
     unsigned count = 0;
 
@@ -130,8 +96,9 @@ bool doctor_has_time(struct doctor *d, enum check check) {
         return true;
     doctor_note(d, check, RESULT_WARN, "not checked: there was no time left");
     d->last->late = true;
-    doctor_advise(d, "the store answers slowly", "vlock doctor again, or nearer to the store");
+    doctor_advise(d, "the store answers slowly",
+                  "run vlock doctor again, or on a host nearer to the store");
     if (doctor_count(d, CHECK_LOCK, RESULT_FAIL)) /* a trial that is refused retries to the end */
-        doctor_advise(d, NULL, "mend what lock has found, then vlock doctor again");
+        doctor_advise(d, NULL, "correct the errors, then run vlock doctor again");
     return false;
 }

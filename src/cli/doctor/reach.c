@@ -66,9 +66,10 @@ bool doctor_miss_server(struct doctor *d, enum check check, const struct error *
 
 /* Notes a failure to connect, under the check that it belongs to. */
 static bool fail(struct doctor *d, const struct error *why) {
-    enum check check = why->status == EXIT_REFUSED    ? CHECK_ACL
-                       : why->status == EXIT_PROTOCOL ? CHECK_SERVER
-                                                      : CHECK_REACH;
+    enum check check = why->cause == CAUSE_CERTIFICATE ? CHECK_TLS
+                       : why->status == EXIT_REFUSED   ? CHECK_ACL
+                       : why->status == EXIT_PROTOCOL  ? CHECK_SERVER
+                                                       : CHECK_REACH;
 
     if (!d->server->talk || !talk_has_connected(d->server->talk))
         check = d->url->tls && why->status != EXIT_UNREACHABLE && why->cause != CAUSE_TOPOLOGY

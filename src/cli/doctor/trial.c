@@ -49,8 +49,9 @@ void doctor_check_round_trip(struct doctor *d) {
                 error_set(&why, FAILED, EXIT_UNREACHABLE, LATE);
             if (why.cause == CAUSE_ACL) { /* `acl` or `lock` fails, and says more */
                 doctor_note(d, CHECK_ROUND_TRIP, RESULT_SKIP, "not permitted");
-                doctor_advise(d, NULL, "mend the user's permissions first");
-            } else {
+                doctor_advise(d, NULL, "first correct the user's permissions");
+            } else if (!doctor_fail_by_cause(d, CHECK_ROUND_TRIP, RESULT_SKIP, "not measured",
+                                             &why)) {
                 doctor_fail(d, CHECK_ROUND_TRIP, &why);
             }
             return;
@@ -183,6 +184,8 @@ static void end_client(struct doctor *d, struct client *c) {
 
 /* The trial may find a refusal that the single commands have not met. */
 static void say_failed(struct doctor *d, const struct error *why) {
+    if (doctor_fail_by_cause(d, CHECK_LOCK, RESULT_FAIL, "the test lock was refused", why))
+        return;
     doctor_fail(d, CHECK_LOCK, why);
     if (why->cause != CAUSE_ACL)
         return;
@@ -332,13 +335,23 @@ static void skip_stale(struct doctor *d, const char *found, const char *remedy) 
     doctor_advise(d, NULL, "%s", remedy);
 }
 
+/* Reports that an error has kept some or all locks from being listed. */
+static void skip_after_error(struct doctor *d, const struct error *why) {
+    if (!d->is_cluster && d->url->kind != ADDRESS_QUORUM &&
+        doctor_count(d, CHECK_LOCK, RESULT_FAIL))
+        skip_stale(d, "the locks could not be listed",
+                   "correct the errors, then run vlock doctor again");
+    else
+        skip_stale(d, why->text, doctor_remedy(d, CHECK_STALE, why));
+}
+
 static void say_unlisted(struct doctor *d, const struct error *why) {
     if (why->cause == CAUSE_ACL)
         skip_stale(d, "vlock list is not permitted",
                    d->is_cluster ? "allow the user +scan +dbsize +cluster|slots"
                                  : "allow the user +scan +dbsize");
     else
-        skip_stale(d, why->text, doctor_remedy(d, CHECK_STALE, why));
+        skip_after_error(d, why);
 }
 
 static bool is_large(struct doctor *d) {
@@ -375,7 +388,7 @@ static void look_at_all(struct doctor *d, const struct survey *survey) {
     for (unsigned i = 0; i < survey->count && stale < MOST_SAID; i++)
         look_at(d, survey->locks[i], &stale);
     if (*survey->missing.text)
-        skip_stale(d, survey->missing.text, doctor_remedy(d, CHECK_STALE, &survey->missing));
+        skip_after_error(d, &survey->missing);
     else if (unread || survey->sharded)
         skip_stale(d, unread ? "some locks cannot be read" : "some shards may not have been seen",
                    "vlock list says more");
