@@ -9,6 +9,7 @@
  * A check says RESULT_OK only of what it has seen. If the store does not tell, the check says
  * RESULT_SKIP, and the report counts and names it. Whatever is not RESULT_OK has a remedy.
  *
+ *     examine.c       the order of the checks, and the check `config`
  *     checks.h        the table of the checks
  *     failure.c       the check and the advice for an error
  *     machine.c       this machine: program, kernel, directory
@@ -39,6 +40,7 @@
 #include "proc/interrupt.h"
 #include "store/valkey/cluster.h"
 
+struct config;
 struct sentinel;
 
 #define STANDS_ALONE "name a server that stands alone as this member"
@@ -173,6 +175,11 @@ bool doctor_has_time(struct doctor *d, enum check check);
 int64_t doctor_tidy_by_ms(const struct doctor *d);
 
 /* ---- the checks ---- */
+
+/* Loads the configuration files into `config` and `options`, opens the store, and runs all checks.
+ */
+void doctor_examine(struct doctor *d, struct options *options, struct config *config,
+                    const struct child_found *found);
 
 void doctor_check_machine(struct doctor *d);   /* program, kernel */
 void doctor_check_directory(struct doctor *d); /* directory, once the store is open */
