@@ -13,7 +13,8 @@
  *     checks.h        the table of the checks
  *     failure.c       the check and the advice for an error
  *     machine.c       this machine: program, kernel, directory
- *     reach.c         which servers keep the locks, and whether they answer
+ *     topology.c      which servers keep the locks
+ *     reach.c         whether a server answers
  *     sentinels.c     the Sentinels, and the primary that they name
  *     cluster.c       the state of a cluster, and its primaries
  *     identity.c      whether the server at an announced address is the one meant
@@ -190,6 +191,16 @@ bool doctor_reach(struct doctor *d);
 
 /* Makes d->server the server that was announced as `endpoint`, without connecting. */
 void doctor_turn_to(struct doctor *d, const struct endpoint *endpoint, enum address_trust trust);
+
+/* Disconnects from d->server, and names it after `endpoint`, which is NULL for a single server. The
+ * caller sets d->server->address. */
+void doctor_reset_server(struct doctor *d, const struct endpoint *endpoint);
+
+/* Sends PING to d->server, up to `tries` times. Any reply, even an error, is DONE. */
+enum outcome doctor_ping(struct doctor *d, int tries, struct error *why);
+
+/* Reports an error of doctor_ping() under `reach`, `tls`, `acl` or `server`. Returns false. */
+bool doctor_fail_to_connect(struct doctor *d, const struct error *why);
 
 /* Has d->server answer. Returns false, with a finding, if it does not. */
 bool doctor_reach_server(struct doctor *d);

@@ -1,0 +1,142 @@
+/* topology.c - finds the servers that keep the locks, in the same way as the store: through the
+ * Sentinels, through a host of a cluster URL, or directly. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "cli/doctor/doctor.h"
+#include "cli/doctor/talk.h"
+#include "keep/turn.h"
+
+enum { STORES = 3 }; /* doctor's own, and those of the two clients of the test lock */
+
+/* Returns what keeps a host of a +cluster URL from leading to the cluster, or NULL. */
+static const char *ignorance(struct doctor *d) {
+    static const char *const words[] = {"CLUSTER", "SLOTS", NULL};
+    enum server_mode mode = talk_mode(d->server->talk);
+    struct error why;
+    char *answer;
+    bool empty;
+
+    if (mode == MODE_STANDALONE || mode == MODE_SENTINEL)
+        return "is in no cluster";
+    empty = talk_ask(d->server->talk, words, d->deadline_ms, &answer, &why) == DONE &&
+            !talk_reply(d->server->talk)->elements;
+    free(answer);
+    return empty ? "knows no node that has a slot" : NULL;
+}
+
+static void turn_to_seed(struct doctor *d, const struct endpoint *seed) {
+    doctor_reset_server(d, seed);
+    address_of_server(d->url, seed, TRUST_SERVER_OR_URL, &d->server->address);
+}
+
+/* DONE if the host knows the cluster, LOST if it answers but does not. Tries each address of its
+ * name, and warns of those that vlock passes over. */
+static enum outcome try_seed(struct doctor *d, const struct endpoint *seed, struct error *why) {
+    int64_t since_ms = clock_now_ms();
+    enum outcome outcome;
+
+    turn_to_seed(d, seed);
+    do {
+        const char *lack;
+
+        outcome = doctor_ping(d, 1, why);
+        if (outcome == DONE && (lack = ignorance(d)))
+            outcome =
+                error_set(why, LOST, EXIT_UNREACHABLE, "%s %s", d->server->address.shown, lack);
+        if (outcome == DONE || outcome == STOPPED || why->status != EXIT_UNREACHABLE)
+            return outcome;
+        doctor_note(d, CHECK_REACH, RESULT_WARN, "%s", why->text);
+        doctor_advise(d, "vlock must try another host of the URL first",
+                      "bring that node back into the cluster, or take it out of the URL");
+    } while (talk_moves_on(d->server->talk, since_ms));
+    return outcome;
+}
+
+/* Reaches the first host of a +cluster URL that knows the cluster. If none does, one that has
+ * answered shows what is wrong. The stores of the trial will wait for a frozen host as long as this
+ * has, so the checks get that time. */
+static bool reach_seed(struct doctor *d) {
+    const struct endpoint *answered = NULL;
+    int64_t begun_ms = clock_now_ms();
+    unsigned earlier = d->count;
+    struct error why = {.status = EXIT_UNREACHABLE};
+
+    for (unsigned i = 0; i < d->url->host_count; i++) {
+        enum outcome outcome = try_seed(d, &d->url->hosts[i], &why);
+
+        if (outcome == DONE && d->count > earlier)
+            d->deadline_ms += (1 + STORES) * (clock_now_ms() - begun_ms);
+        if (outcome == DONE)
+            return true;
+        if (outcome == STOPPED || why.status != EXIT_UNREACHABLE)
+            return doctor_fail_to_connect(d, &why);
+        answered = outcome == LOST ? &d->url->hosts[i] : answered;
+    }
+    if (!answered || answered == &d->url->hosts[d->url->host_count - 1])
+        d->count--; /* an error takes the place of the last warning */
+    if (!answered)
+        return doctor_fail_to_connect(d, &why);
+    turn_to_seed(d, answered);
+    return doctor_reach_server(d);
+}
+
+static bool reach_first(struct doctor *d) {
+    if (d->url->topology == ADDRESS_SENTINEL)
+        return doctor_check_sentinels(d);
+    if (d->url->topology == ADDRESS_CLUSTER)
+        return reach_seed(d);
+    doctor_reset_server(d, NULL);
+    d->server->address = *d->url;
+    memset(d->server->address.password, 0, sizeof d->server->address.password);
+    return doctor_reach_server(d);
+}
+
+/* Returns true, with a finding, if the URL is for another kind of server. The store's own refusal
+ * names the right URL. */
+static bool is_wrong_url(struct doctor *d) {
+    const struct address *url = d->url;
+    const struct request peek = {.kind = ASK_PEEK};
+    enum server_mode mode = talk_mode(d->server->talk);
+    struct answer answer;
+    struct error why;
+
+    if (mode == MODE_CLUSTER && d->member) {
+        doctor_note(d, CHECK_ROLE, RESULT_FAIL, "the server is part of a cluster");
+        d->last->status = EXIT_CONFIG;
+        doctor_advise(d, "its keys may be on another node", STANDS_ALONE);
+        return true;
+    }
+    if (mode != MODE_SENTINEL && !(mode == MODE_STANDALONE && url->topology == ADDRESS_CLUSTER) &&
+        !(mode == MODE_CLUSTER && url->db))
+        return false;
+    if (turn_ask(d->lock, &d->ctx.loop, &peek, d->deadline_ms, &answer, &why) == DONE)
+        return false;
+    doctor_fail(d, CHECK_ROLE, &why);
+    return true;
+}
+
+/* In a cluster a channel must have the hash tag of the keys, which those beside the lock show. */
+static void name_bell(struct doctor *d) {
+    char names[STORE_TRACES][STORE_TRACE_BYTES];
+    const char *tag;
+
+    store_traces(d->lock, NULL, names);
+    tag = d->is_cluster ? strchr(names[0], '{') : NULL;
+    snprintf(d->bell, sizeof d->bell, "vlock:bell:%s%.*s", d->name,
+             tag ? (int)strcspn(tag, "}") + 1 : 0, tag ? tag : "");
+}
+
+bool doctor_reach(struct doctor *d) {
+    if (!reach_first(d))
+        return false;
+    if (is_wrong_url(d)) {
+        doctor_note_reached(d);
+        return false;
+    }
+    d->is_cluster = d->url->topology == ADDRESS_CLUSTER || talk_mode(d->home.talk) == MODE_CLUSTER;
+    name_bell(d);
+    return d->is_cluster ? doctor_check_cluster(d) : doctor_note_reached(d);
+}
