@@ -1,0 +1,138 @@
+/* stale.c - lists all locks, and warns of those whose holder may be gone. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/text.h"
+#include "cli/doctor/doctor.h"
+#include "cli/doctor/talk.h"
+#include "cli/view/survey.h"
+#include "lock/holder.h"
+
+enum {
+    DAY_MS = 86400000,
+    MANY_WAITERS = 1000,
+    MOST_KEYS = 500000 /* a larger server takes longer than doctor may */
+};
+
+static bool pass_over(void *arg, const char *key, const struct error *why) {
+    doctor_meet_unknown(arg, key, why);
+    return true;
+}
+
+static bool has_time(void *arg, const struct survey *survey) {
+    (void)survey;
+    return clock_now_ms() < ((struct doctor *)arg)->deadline_ms;
+}
+
+/* The name is somebody else's text: in a command that you may copy it must mean nothing to a
+ * shell. */
+static void look_at(struct doctor *d, const struct surveyed *lock, unsigned *stale) {
+    const char *name = lock->key + strlen(d->ctx.prefix);
+    const char *word = text_is_plain(name, "._-/:@%+,=") && *name != '-' ? name : "NAME";
+    struct answer room;
+    const struct answer *answer = lock->answer ? holder_restore(lock->answer, &room) : NULL;
+    int64_t since_ms = answer ? holder_since_ms(answer) : 0;
+
+    if (answer && answer->ttl_ms == TTL_NONE && since_ms && clock_wall_ms() - since_ms > DAY_MS)
+        doctor_note(d, CHECK_STALE, RESULT_WARN,
+                    "%s has been held for more than a day, and never expires", name);
+    else if (answer && answer->queue.waiting > MANY_WAITERS)
+        doctor_note(d, CHECK_STALE, RESULT_WARN, "%u clients wait for %s", answer->queue.waiting,
+                    name);
+    else
+        return;
+    doctor_advise(d, "its holder may have gone", "vlock status %s; vlock break %s", word, word);
+    (*stale)++;
+}
+
+static void skip_stale(struct doctor *d, const char *found, const char *remedy) {
+    doctor_note(d, CHECK_STALE, RESULT_SKIP, "%s", found);
+    doctor_advise(d, NULL, "%s", remedy);
+}
+
+/* Reports that an error has kept some or all locks from being listed. */
+static void skip_after_error(struct doctor *d, const struct error *why) {
+    if (!d->is_cluster && d->url->kind != ADDRESS_QUORUM &&
+        doctor_count(d, CHECK_LOCK, RESULT_FAIL))
+        skip_stale(d, "the locks could not be listed",
+                   "correct the errors, then run vlock doctor again");
+    else
+        skip_stale(d, why->text, doctor_remedy(d, CHECK_STALE, why));
+}
+
+static void say_unlisted(struct doctor *d, const struct error *why) {
+    if (why->cause == CAUSE_ACL)
+        skip_stale(d, "vlock list is not permitted",
+                   d->is_cluster ? "allow the user +scan +dbsize +cluster|slots"
+                                 : "allow the user +scan +dbsize");
+    else
+        skip_after_error(d, why);
+}
+
+static bool is_large(struct doctor *d) {
+    static const char *const size[] = {"DBSIZE", NULL};
+    struct error why;
+    char *answer = NULL;
+    bool large = d->home.talk &&
+                 talk_ask(d->home.talk, size, d->deadline_ms, &answer, &why) == DONE &&
+                 strtoll(answer, NULL, 10) > MOST_KEYS;
+
+    free(answer);
+    return large;
+}
+
+static void say_sharded(struct doctor *d) {
+    if (doctor_count(d, CHECK_ROLE, RESULT_FAIL))
+        return;
+    doctor_retract(d, CHECK_ROLE);
+    doctor_note(d, CHECK_ROLE, RESULT_WARN, "the keys are spread over several servers");
+    doctor_advise(
+        d, "doctor has seen the settings of one at most, and list may miss locks",
+        "keep the locks on one of them: use its address, or --prefix '{locks}:' if the proxy "
+        "knows hash tags");
+}
+
+static void look_at_all(struct doctor *d, const struct survey *survey) {
+    enum { MOST_SAID = 3 };
+    unsigned stale = 0, own = 0, unread = survey->unreadable + (*survey->damaged != '\0');
+
+    for (unsigned i = 0; i < survey->count; i++) {
+        own += strcmp(survey->locks[i]->key, d->key) == 0;
+        unread += !survey->locks[i]->answer;
+    }
+    for (unsigned i = 0; i < survey->count && stale < MOST_SAID; i++)
+        look_at(d, survey->locks[i], &stale);
+    if (*survey->missing.text)
+        skip_after_error(d, &survey->missing);
+    else if (unread || survey->sharded)
+        skip_stale(d, unread ? "some locks cannot be read" : "some shards may not have been seen",
+                   "vlock list says more");
+    else if (!stale)
+        doctor_note(d, CHECK_STALE, RESULT_OK, "no lock is stale, of %u", survey->count - own);
+    doctor_check_formats(d, survey);
+}
+
+void doctor_check_stale(struct doctor *d) {
+    struct survey survey = {.store = d->store,
+                            .loop = &d->ctx.loop,
+                            .connect = d->connect,
+                            .prefix = d->ctx.prefix,
+                            .pattern = "*",
+                            .progress = has_time,
+                            .on_error = pass_over,
+                            .arg = d};
+    struct error why;
+
+    if (!doctor_has_time(d, CHECK_STALE))
+        return;
+    if (is_large(d))
+        skip_stale(d, "the server has too many keys", "vlock list --sort held");
+    else if (survey_run(&survey, &why) == DONE)
+        look_at_all(d, &survey);
+    else if (doctor_has_time(d, CHECK_STALE))
+        say_unlisted(d, &why);
+    if (survey.sharded && !d->is_cluster)
+        say_sharded(d);
+    survey_free(&survey);
+}
