@@ -6,6 +6,7 @@
 
 #include "cli/doctor/doctor.h"
 #include "cli/doctor/talk.h"
+#include "conf/login.h"
 
 #define BOOT_ID "/proc/sys/kernel/random/boot_id"
 
@@ -115,10 +116,11 @@ static int length_without_advice(const struct error *why) {
     return (int)(length - advice - strlen(": "));
 }
 
+/* A refused login keeps advice that the remedy lacks: on a user in the URL, or a password file. */
 void doctor_fail(struct doctor *d, enum check check, const struct error *why) {
     const char *remedy = doctor_remedy(d, check, why);
     bool repeats = remedy == why->advice || why->cause == CAUSE_FEW_REPLICAS ||
-                   (why->cause == CAUSE_LOGIN && !mentions(why, "URL"));
+                   (why->cause == CAUSE_LOGIN && !mentions(why, "URL") && !login_fault(d->connect));
 
     doctor_note(d, check, RESULT_FAIL, "%.*s",
                 repeats ? length_without_advice(why) : (int)strlen(why->text), why->text);
