@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "cli/doctor/doctor.h"
-#include "cli/doctor/talk.h"
+#include "cli/doctor/sync_conn.h"
 
 #define ASK_PROVIDER "ask the provider to allow that, or use Valkey or Redis"
 
@@ -56,7 +56,7 @@ static enum outcome run(struct doctor *d, const char *script, unsigned *number,
     enum outcome outcome;
 
     snprintf(database, sizeof database, "%u", d->url->db);
-    outcome = talk_ask(d->home.talk, words, d->deadline_ms, &answer, &why);
+    outcome = sync_conn_command(d->home.conn, words, d->deadline_ms, &answer, &why);
     *number = outcome == DONE ? (unsigned)strtoul(answer, NULL, 10) : 0;
     *leave = talk_leave(outcome, answer);
     free(answer);

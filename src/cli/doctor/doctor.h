@@ -68,7 +68,7 @@ struct finding {
 struct examined {
     struct address address;
     char name[ENDPOINT_TEXT_BYTES]; /* HOST:PORT in a cluster or behind Sentinels; else empty */
-    struct talk *talk;              /* the connection for plain commands, or NULL */
+    struct sync_conn *conn;         /* the connection for plain commands, or NULL */
     char *info;                     /* its answer to INFO, or NULL */
     const char *info_refusal;       /* why a field of that is missing: "is not permitted" */
     unsigned refused;               /* the features that permissions.c has found wanting */
@@ -118,7 +118,7 @@ struct doctor {
     int64_t deadline_ms;        /* no check goes on after that (CLOCK_BOOTTIME) */
     int64_t reply_timeout_ms;   /* the user's: that of `connect` may be shorter */
     int64_t restart_grace_ms;   /* the user's: that of `connect` is 0 */
-    struct examined home;       /* the server that has doctor's own lock; local: without `talk` */
+    struct examined home;       /* the server that has doctor's own lock; local: without `conn` */
     struct examined *server;    /* the one under examination: `home`, or another primary */
     const char *about;          /* for `server` of the findings that are added now, or NULL */
     bool is_cluster;            /* by its URL, or by the greeting of its server */

@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "cli/doctor/doctor.h"
-#include "cli/doctor/talk.h"
+#include "cli/doctor/sync_conn.h"
 #include "conf/login.h"
 
 #define BOOT_ID "/proc/sys/kernel/random/boot_id"
@@ -56,8 +56,8 @@ static const char *unreachable_remedy(const struct doctor *d, const struct error
     if (d->url->tls && mentions(why, "speak TLS"))
         return "check that this is the server's tls-port, and that the server is not frozen";
     /* A TLS port accepts a plain connection, and closes it without a reply. */
-    if (d->url->kind == ADDRESS_TCP && !d->url->tls && mentions(why, "TLS") && server->talk &&
-        !talk_reply(server->talk))
+    if (d->url->kind == ADDRESS_TCP && !d->url->tls && mentions(why, "TLS") && server->conn &&
+        !sync_conn_last_reply(server->conn))
         return "if this is the server's tls-port, use valkeys:// in the URL. Otherwise read the "
                "server's log";
     return "check the URL, the network, and that the server runs and is not overloaded";

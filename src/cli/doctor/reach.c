@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "base/text.h"
 #include "cli/doctor/doctor.h"
-#include "cli/doctor/talk.h"
+#include "cli/doctor/sync_conn.h"
 
 enum { TRIES = 3 };
 
@@ -14,9 +14,9 @@ bool doctor_is_loopback(const char *host) {
 }
 
 void doctor_leave(struct examined *server) {
-    talk_free(server->talk);
+    sync_conn_free(server->conn);
     free(server->info);
-    server->talk = NULL;
+    server->conn = NULL;
     server->info = NULL;
     server->refused = server->replicas = server->most_replicas = 0;
     server->knows_replicas = false;
@@ -41,13 +41,14 @@ enum outcome doctor_ping(struct doctor *d, int tries, struct error *why) {
     enum outcome outcome;
     char *answer;
 
-    if (!server->talk)
-        server->talk = talk_new(&server->address, d->connect, &d->ctx.loop);
-    if (!server->talk)
+    if (!server->conn)
+        server->conn = sync_conn_new(&server->address, d->connect, &d->ctx.loop);
+    if (!server->conn)
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
     do {
-        outcome = talk_ask(server->talk, words,
-                           clock_earlier(d->deadline_ms, clock_now_ms() + TRY_MS), &answer, why);
+        outcome =
+            sync_conn_command(server->conn, words,
+                              clock_earlier(d->deadline_ms, clock_now_ms() + TRY_MS), &answer, why);
         free(answer);
     } while (--tries > 0 && outcome == FAILED && why->status == EXIT_UNREACHABLE);
     return outcome == LOST ? DONE : outcome;
@@ -66,7 +67,7 @@ bool doctor_fail_to_connect(struct doctor *d, const struct error *why) {
                        : why->status == EXIT_PROTOCOL  ? CHECK_SERVER
                                                        : CHECK_REACH;
 
-    if (!d->server->talk || !talk_has_connected(d->server->talk))
+    if (!d->server->conn || !sync_conn_has_connected(d->server->conn))
         check = d->url->tls && why->status != EXIT_UNREACHABLE && why->cause != CAUSE_TOPOLOGY
                     ? CHECK_TLS
                     : CHECK_REACH;

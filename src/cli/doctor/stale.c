@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "base/text.h"
 #include "cli/doctor/doctor.h"
-#include "cli/doctor/talk.h"
+#include "cli/doctor/sync_conn.h"
 #include "cli/view/survey.h"
 #include "lock/holder.h"
 
@@ -74,8 +74,8 @@ static bool is_large(struct doctor *d) {
     static const char *const size[] = {"DBSIZE", NULL};
     struct error why;
     char *answer = NULL;
-    bool large = d->home.talk &&
-                 talk_ask(d->home.talk, size, d->deadline_ms, &answer, &why) == DONE &&
+    bool large = d->home.conn &&
+                 sync_conn_command(d->home.conn, size, d->deadline_ms, &answer, &why) == DONE &&
                  strtoll(answer, NULL, 10) > MOST_KEYS;
 
     free(answer);

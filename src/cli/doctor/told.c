@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "cli/doctor/talk.h"
+#include "cli/doctor/sync_conn.h"
 
 void told_read_info(struct doctor *d) {
     static const char *const info[] = {"INFO", NULL};
@@ -15,7 +15,7 @@ void told_read_info(struct doctor *d) {
 
     if (server->info)
         return;
-    outcome = talk_ask(server->talk, info, d->deadline_ms, &server->info, &why);
+    outcome = sync_conn_command(server->conn, info, d->deadline_ms, &server->info, &why);
     server->info_refusal = told_refusal(outcome, server->info);
     if (outcome != DONE) {
         free(server->info);
@@ -74,7 +74,7 @@ struct told told_setting(struct doctor *d, const char *of_info, const char *name
 
     if (of_info && told_field(d, of_info, told.value, sizeof told.value) && *told.value)
         return told;
-    outcome = talk_ask(d->server->talk, words, d->deadline_ms, &answer, &why);
+    outcome = sync_conn_command(d->server->conn, words, d->deadline_ms, &answer, &why);
     end = outcome == DONE ? strchr(answer, '\n') : NULL;
     if (!end || !text_copy(told.value, sizeof told.value, end + 1, strlen(end + 1)))
         told.refusal = told_refusal(outcome, answer);

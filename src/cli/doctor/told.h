@@ -30,7 +30,7 @@ long long told_number(const struct doctor *d, const char *name);
 /* Returns true if INFO says that the server is loading its data. */
 bool told_is_loading(const struct doctor *d);
 
-/* Returns why an answer of talk_ask() does not hold what was asked for. */
+/* Returns why an answer of sync_conn_command() does not hold what was asked for. */
 const char *told_refusal(enum outcome outcome, const char *answer);
 
 /* Takes a setting from a field of INFO if there is one. Else asks for `name` with CONFIG GET. */

@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "cli/doctor/doctor.h"
-#include "cli/doctor/talk.h"
+#include "cli/doctor/sync_conn.h"
 #include "keep/turn.h"
 
 enum { STORES = 3 }; /* doctor's own, and those of the two clients of the test lock */
@@ -14,15 +14,15 @@ enum { STORES = 3 }; /* doctor's own, and those of the two clients of the test l
 /* Returns what keeps a host of a +cluster URL from leading to the cluster, or NULL. */
 static const char *ignorance(struct doctor *d) {
     static const char *const words[] = {"CLUSTER", "SLOTS", NULL};
-    enum server_mode mode = talk_mode(d->server->talk);
+    enum server_mode mode = sync_conn_mode(d->server->conn);
     struct error why;
     char *answer;
     bool empty;
 
     if (mode == MODE_STANDALONE || mode == MODE_SENTINEL)
         return "is in no cluster";
-    empty = talk_ask(d->server->talk, words, d->deadline_ms, &answer, &why) == DONE &&
-            !talk_reply(d->server->talk)->elements;
+    empty = sync_conn_command(d->server->conn, words, d->deadline_ms, &answer, &why) == DONE &&
+            !sync_conn_last_reply(d->server->conn)->elements;
     free(answer);
     return empty ? "knows no node that has a slot" : NULL;
 }
@@ -51,7 +51,7 @@ static enum outcome try_seed(struct doctor *d, const struct endpoint *seed, stru
         doctor_note(d, CHECK_REACH, RESULT_WARN, "%s", why->text);
         doctor_advise(d, "vlock must try another host of the URL first",
                       "bring that node back into the cluster, or take it out of the URL");
-    } while (talk_moves_on(d->server->talk, since_ms));
+    } while (sync_conn_next_address(d->server->conn, since_ms));
     return outcome;
 }
 
@@ -99,7 +99,7 @@ static bool reach_first(struct doctor *d) {
 static bool is_wrong_url(struct doctor *d) {
     const struct address *url = d->url;
     const struct request peek = {.kind = ASK_PEEK};
-    enum server_mode mode = talk_mode(d->server->talk);
+    enum server_mode mode = sync_conn_mode(d->server->conn);
     struct answer answer;
     struct error why;
 
@@ -136,7 +136,8 @@ bool doctor_reach(struct doctor *d) {
         doctor_note_reached(d);
         return false;
     }
-    d->is_cluster = d->url->topology == ADDRESS_CLUSTER || talk_mode(d->home.talk) == MODE_CLUSTER;
+    d->is_cluster =
+        d->url->topology == ADDRESS_CLUSTER || sync_conn_mode(d->home.conn) == MODE_CLUSTER;
     name_bell(d);
     return d->is_cluster ? doctor_check_cluster(d) : doctor_note_reached(d);
 }

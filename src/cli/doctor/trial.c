@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "cli/doctor/doctor.h"
-#include "cli/doctor/talk.h"
+#include "cli/doctor/sync_conn.h"
 #include "keep/turn.h"
 
 #define LATE "the store did not answer in time"
@@ -152,10 +152,10 @@ void doctor_remove(struct doctor *d, const char *const keys[], int64_t deadline_
 
     for (unsigned i = 0; keys[i]; i++)
         del[1 + i] = script[4 + i] = keys[i];
-    talk_ask(d->home.talk, del, deadline_ms, &answer, &why);
+    sync_conn_command(d->home.conn, del, deadline_ms, &answer, &why);
     free(answer);
-    if (talk_mode(d->home.talk) == MODE_UNKNOWN) {
-        talk_ask(d->home.talk, script, deadline_ms, &answer, &why);
+    if (sync_conn_mode(d->home.conn) == MODE_UNKNOWN) {
+        sync_conn_command(d->home.conn, script, deadline_ms, &answer, &why);
         free(answer);
     }
 }
@@ -170,7 +170,7 @@ static void end_client(struct doctor *d, struct client *c) {
     if (c->lock.at && *c->lock.id) {
         if (c->lock.life.state != LIFE_RELEASED)
             turn_ask(c->lock.at, &d->ctx.loop, &undo, deadline_ms, &answer, NULL);
-        if (d->home.talk && store_traces(c->lock.at, c->lock.id, names))
+        if (d->home.conn && store_traces(c->lock.at, c->lock.id, names))
             doctor_remove(d, (const char *[]){names[3], NULL}, deadline_ms);
     }
     store_close(c->store);
@@ -229,7 +229,7 @@ bool doctor_check_lock(struct doctor *d) {
         say_failed(d, &why);
     end_client(d, &two);
     end_client(d, &one);
-    if (works && d->home.talk)
+    if (works && d->home.conn)
         check_other_names(d);
     return works;
 }
@@ -237,22 +237,23 @@ bool doctor_check_lock(struct doctor *d) {
 /* ---- push ---- */
 
 /* Returns true if the first conversation hears what the second one does. */
-static bool hears(struct doctor *d, struct talk *other, const char *const listen[],
+static bool hears(struct doctor *d, struct sync_conn *other, const char *const listen[],
                   const char *const look[], const char *const act[], const char *kind) {
     struct error why;
     char *answer = NULL;
-    bool done = talk_ask(d->home.talk, listen, d->deadline_ms, &answer, &why) == DONE;
+    bool done = sync_conn_command(d->home.conn, listen, d->deadline_ms, &answer, &why) == DONE;
 
     free(answer);
     if (done && look) {
-        done = talk_ask(d->home.talk, look, d->deadline_ms, &answer, &why) == DONE;
+        done = sync_conn_command(d->home.conn, look, d->deadline_ms, &answer, &why) == DONE;
         free(answer);
     }
     if (done) {
-        done = talk_ask(other, act, d->deadline_ms, &answer, &why) == DONE;
+        done = sync_conn_command(other, act, d->deadline_ms, &answer, &why) == DONE;
         free(answer);
     }
-    return done && talk_hears(d->home.talk, kind, clock_after(clock_now_ms(), PUSH_MS));
+    return done &&
+           sync_conn_wait_for_push(d->home.conn, kind, clock_after(clock_now_ms(), PUSH_MS));
 }
 
 void doctor_check_push(struct doctor *d) {
@@ -261,16 +262,16 @@ void doctor_check_push(struct doctor *d) {
                       *const track[] = {"CLIENT", "TRACKING", "ON", NULL},
                       *const look[] = {"GET", d->key, NULL}, *const set[] = {"SET", d->key, "x",
                                                                              "PX",  "1000", NULL};
-    struct talk *other = talk_new(&d->home.address, d->connect, &d->ctx.loop);
+    struct sync_conn *other = sync_conn_new(&d->home.address, d->connect, &d->ctx.loop);
     bool rings, tracks;
 
     if (!doctor_has_time(d, CHECK_PUSH) || !other) {
-        talk_free(other);
+        sync_conn_free(other);
         return;
     }
-    rings = talk_is_pushed_to(d->home.talk) && hears(d, other, listen, NULL, ring, "smessage");
-    tracks = talk_is_pushed_to(d->home.talk) && hears(d, other, track, look, set, "invalidate");
-    talk_free(other);
+    rings = sync_conn_has_resp3(d->home.conn) && hears(d, other, listen, NULL, ring, "smessage");
+    tracks = sync_conn_has_resp3(d->home.conn) && hears(d, other, track, look, set, "invalidate");
+    sync_conn_free(other);
     if (rings && tracks) {
         doctor_note(d, CHECK_PUSH, RESULT_OK, "messages and changes of keys arrive at once");
         return;
@@ -285,7 +286,7 @@ void doctor_check_push(struct doctor *d) {
         : rings ? "the first waiter polls, and a holder learns later that its lock is lost"
                 : "waiters poll, and a holder learns later that its lock is lost",
         "%s",
-        !talk_is_pushed_to(d->home.talk) ? "use a server or proxy that speaks RESP3 (HELLO 3)"
+        !sync_conn_has_resp3(d->home.conn) ? "use a server or proxy that speaks RESP3 (HELLO 3)"
         : tracks ? "use Valkey or Redis 7, and let the user run SSUBSCRIBE and SPUBLISH"
         : rings  ? "let the user run CLIENT TRACKING, and see that no proxy keeps it back"
                  : "let the user run SSUBSCRIBE, SPUBLISH and CLIENT TRACKING, past any proxy");

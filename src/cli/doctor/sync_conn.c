@@ -1,5 +1,5 @@
-/* talk.c - a conversation with a server. */
-#include "cli/doctor/talk.h"
+/* sync_conn.c - a conversation with a server. */
+#include "cli/doctor/sync_conn.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,7 +12,7 @@
 
 enum { OF_SELECT, OF_ASK }; /* the serials of the commands */
 
-struct talk {
+struct sync_conn {
     struct wire *wire;
     struct loop *loop;
     unsigned db;       /* the database, which each new connection must select */
@@ -24,57 +24,57 @@ struct talk {
     bool cut;      /* the server has closed the connection instead of answering the last command */
 };
 
-struct talk *talk_new(const struct address *address, const struct connect_options *connect,
-                      struct loop *loop) {
-    struct talk *talk = calloc(1, sizeof *talk);
+struct sync_conn *sync_conn_new(const struct address *address,
+                                const struct connect_options *connect, struct loop *loop) {
+    struct sync_conn *conn = calloc(1, sizeof *conn);
 
-    if (!talk)
+    if (!conn)
         return NULL;
-    talk->loop = loop;
-    talk->db = address->db;
-    talk->wire = wire_new(address, connect);
-    if (talk->wire)
-        return talk;
-    free(talk);
+    conn->loop = loop;
+    conn->db = address->db;
+    conn->wire = wire_new(address, connect);
+    if (conn->wire)
+        return conn;
+    free(conn);
     return NULL;
 }
 
-void talk_free(struct talk *talk) {
-    if (!talk)
+void sync_conn_free(struct sync_conn *conn) {
+    if (!conn)
         return;
-    wire_free(talk->wire);
-    freeReplyObject(talk->reply);
-    free(talk);
+    wire_free(conn->wire);
+    freeReplyObject(conn->reply);
+    free(conn);
 }
 
-bool talk_has_connected(const struct talk *talk) {
-    return talk->connected;
+bool sync_conn_has_connected(const struct sync_conn *conn) {
+    return conn->connected;
 }
 
-bool talk_moves_on(struct talk *talk, int64_t since_ms) {
-    wire_shun(talk->wire);
-    wire_drop(talk->wire);
-    return wire_has_another(talk->wire, since_ms);
+bool sync_conn_next_address(struct sync_conn *conn, int64_t since_ms) {
+    wire_shun(conn->wire);
+    wire_drop(conn->wire);
+    return wire_has_another(conn->wire, since_ms);
 }
 
-bool talk_is_pushed_to(const struct talk *talk) {
-    return wire_pushes(talk->wire);
+bool sync_conn_has_resp3(const struct sync_conn *conn) {
+    return wire_pushes(conn->wire);
 }
 
-int talk_certificate_days(const struct talk *talk) {
-    return wire_certificate_days(talk->wire);
+int sync_conn_certificate_days(const struct sync_conn *conn) {
+    return wire_certificate_days(conn->wire);
 }
 
-enum server_role talk_role(const struct talk *talk) {
-    return wire_role(talk->wire);
+enum server_role sync_conn_role(const struct sync_conn *conn) {
+    return wire_role(conn->wire);
 }
 
-enum server_mode talk_mode(const struct talk *talk) {
-    return wire_mode(talk->wire);
+enum server_mode sync_conn_mode(const struct sync_conn *conn) {
+    return wire_mode(conn->wire);
 }
 
-const redisReply *talk_reply(const struct talk *talk) {
-    return talk->reply;
+const redisReply *sync_conn_last_reply(const struct sync_conn *conn) {
+    return conn->reply;
 }
 
 /* ---- answers ---- */
@@ -123,7 +123,7 @@ static void put_one(FILE *to, const redisReply *reply) {
         fputs(reply->str ? reply->str : "", to);
 }
 
-/* Leaves out the lists in a list: see talk_reply(). */
+/* Leaves out the lists in a list: see sync_conn_last_reply(). */
 static void put(FILE *to, const redisReply *reply) {
     if (!reply->elements)
         put_one(to, reply);
@@ -148,24 +148,24 @@ static enum outcome read_answer(const redisReply *reply, char **answer, struct e
 
 /* ---- the conversation ---- */
 
-static enum wake sleep_until(struct talk *talk, int64_t deadline_ms) {
+static enum wake sleep_until(struct sync_conn *conn, int64_t deadline_ms) {
     struct sleeper sleeper;
     enum wake wake;
 
     sleeper.deadline_ms = deadline_ms;
     sleeper.count = 0;
-    wire_before_sleep(talk->wire, &sleeper);
-    wake = loop_sleep_for(talk->loop, &sleeper);
-    wire_after_sleep(talk->wire, &sleeper);
+    wire_before_sleep(conn->wire, &sleeper);
+    wake = loop_sleep_for(conn->loop, &sleeper);
+    wire_after_sleep(conn->wire, &sleeper);
     return wake;
 }
 
-static void hear_push(struct talk *talk, const redisReply *push) {
+static void hear_push(struct sync_conn *conn, const redisReply *push) {
     if (push->elements && push->element[0]->str)
-        snprintf(talk->heard, sizeof talk->heard, "%s", push->element[0]->str);
+        snprintf(conn->heard, sizeof conn->heard, "%s", push->element[0]->str);
 }
 
-static void send(struct talk *talk, const char *const words[]) {
+static void send(struct sync_conn *conn, const char *const words[]) {
     const char *argv[WIRE_WORDS];
     unsigned argc = 0;
 
@@ -173,48 +173,48 @@ static void send(struct talk *talk, const char *const words[]) {
         argv[argc] = words[argc];
         argc++;
     }
-    wire_send_words(talk->wire, (struct pending_reply){.serial = OF_ASK}, argc, argv);
+    wire_send_words(conn->wire, (struct pending_reply){.serial = OF_ASK}, argc, argv);
 }
 
 /* If that is refused, the check of the permissions says so. */
-static void select_database(struct talk *talk) {
+static void select_database(struct sync_conn *conn) {
     char number[12];
     const char *argv[] = {"SELECT", number};
 
-    snprintf(number, sizeof number, "%u", talk->db);
-    if (talk->db)
-        wire_send_words(talk->wire, (struct pending_reply){.serial = OF_SELECT}, 2, argv);
+    snprintf(number, sizeof number, "%u", conn->db);
+    if (conn->db)
+        wire_send_words(conn->wire, (struct pending_reply){.serial = OF_SELECT}, 2, argv);
 }
 
 /* Handles what has arrived. Returns PENDING as long as there is no answer. */
-static enum outcome take(struct talk *talk, const char *const words[], char **answer,
+static enum outcome take(struct sync_conn *conn, const char *const words[], char **answer,
                          struct error *why) {
     enum outcome outcome = PENDING;
     struct wire_event event;
 
-    while (outcome == PENDING && wire_next(talk->wire, &event, why)) {
+    while (outcome == PENDING && wire_next(conn->wire, &event, why)) {
         switch (event.news) {
         case WIRE_OPEN:
-            talk->connected = true;
-            talk->hello = wire_sent_hello(talk->wire);
-            talk->hangs_up = !wire_answers_unknown_commands(talk->wire);
-            select_database(talk);
-            send(talk, words);
+            conn->connected = true;
+            conn->hello = wire_sent_hello(conn->wire);
+            conn->hangs_up = !wire_answers_unknown_commands(conn->wire);
+            select_database(conn);
+            send(conn, words);
             break;
         case WIRE_PUSH:
-            hear_push(talk, event.reply);
+            hear_push(conn, event.reply);
             freeReplyObject(event.reply);
             break;
         case WIRE_REPLY:
-            freeReplyObject(talk->reply);
-            talk->reply = event.reply;
+            freeReplyObject(conn->reply);
+            conn->reply = event.reply;
             if (event.sent.serial == OF_ASK)
                 outcome = read_answer(event.reply, answer, why);
             break;
         case WIRE_ENDED:
-            talk->cut = event.outcome == UNSURE;
-            if (wire_take_new_hello(talk->wire))
-                wire_connect(talk->wire);
+            conn->cut = event.outcome == UNSURE;
+            if (wire_take_new_hello(conn->wire))
+                wire_connect(conn->wire);
             else
                 outcome = FAILED;
             break;
@@ -223,60 +223,60 @@ static enum outcome take(struct talk *talk, const char *const words[], char **an
     return outcome;
 }
 
-static enum outcome ask_once(struct talk *talk, const char *const words[], int64_t deadline_ms,
+static enum outcome ask_once(struct sync_conn *conn, const char *const words[], int64_t deadline_ms,
                              char **answer, struct error *why) {
-    bool was_open = wire_is_open(talk->wire);
+    bool was_open = wire_is_open(conn->wire);
     enum outcome outcome;
 
     *answer = NULL;
-    talk->cut = false;
-    wire_connect(talk->wire);
-    if (was_open && wire_is_open(talk->wire))
-        send(talk, words);
-    while ((outcome = take(talk, words, answer, why)) == PENDING) {
-        if (sleep_until(talk, deadline_ms) == WAKE_STOP) {
-            wire_drop(talk->wire); /* its answer may still come */
+    conn->cut = false;
+    wire_connect(conn->wire);
+    if (was_open && wire_is_open(conn->wire))
+        send(conn, words);
+    while ((outcome = take(conn, words, answer, why)) == PENDING) {
+        if (sleep_until(conn, deadline_ms) == WAKE_STOP) {
+            wire_drop(conn->wire); /* its answer may still come */
             return error_set(why, STOPPED, EXIT_UNREACHABLE, "stopped");
         }
         if (clock_now_ms() < deadline_ms)
             continue;
-        outcome = wire_is_open(talk->wire) ? error_set(why, FAILED, EXIT_UNREACHABLE,
+        outcome = wire_is_open(conn->wire) ? error_set(why, FAILED, EXIT_UNREACHABLE,
                                                        "the server did not answer in time")
-                                           : wire_late(talk->wire, why);
-        wire_shun(talk->wire);
-        wire_drop(talk->wire);
+                                           : wire_late(conn->wire, why);
+        wire_shun(conn->wire);
+        wire_drop(conn->wire);
         return outcome;
     }
-    if (outcome != FAILED && wire_refused(talk->wire)) {
-        *why = *wire_refused(talk->wire);
+    if (outcome != FAILED && wire_refused(conn->wire)) {
+        *why = *wire_refused(conn->wire);
         free(*answer);
         *answer = NULL;
-        wire_drop(talk->wire);
+        wire_drop(conn->wire);
         return FAILED;
     }
     return outcome;
 }
 
 /* A proxy may close each connection at HELLO. The wire leaves that out of the next one. */
-static enum outcome ask_greeted(struct talk *talk, const char *const words[], int64_t deadline_ms,
-                                char **answer, struct error *why) {
-    enum outcome outcome = ask_once(talk, words, deadline_ms, answer, why);
+static enum outcome ask_greeted(struct sync_conn *conn, const char *const words[],
+                                int64_t deadline_ms, char **answer, struct error *why) {
+    enum outcome outcome = ask_once(conn, words, deadline_ms, answer, why);
 
-    return outcome == FAILED && talk->cut && talk->hello
-               ? ask_once(talk, words, deadline_ms, answer, why)
+    return outcome == FAILED && conn->cut && conn->hello
+               ? ask_once(conn, words, deadline_ms, answer, why)
                : outcome;
 }
 
 /* Such a proxy also closes the connection at any other command that it does not know. PING tells
  * that from a server that has gone. */
-enum outcome talk_ask(struct talk *talk, const char *const words[], int64_t deadline_ms,
-                      char **answer, struct error *why) {
+enum outcome sync_conn_command(struct sync_conn *conn, const char *const words[],
+                               int64_t deadline_ms, char **answer, struct error *why) {
     static const char *const ping[] = {"PING", NULL};
-    enum outcome outcome = ask_greeted(talk, words, deadline_ms, answer, why);
+    enum outcome outcome = ask_greeted(conn, words, deadline_ms, answer, why);
 
-    if (outcome != FAILED || !talk->cut || !talk->reply || !talk->hangs_up)
+    if (outcome != FAILED || !conn->cut || !conn->reply || !conn->hangs_up)
         return outcome;
-    outcome = ask_greeted(talk, ping, deadline_ms, answer, why);
+    outcome = ask_greeted(conn, ping, deadline_ms, answer, why);
     if (outcome != DONE && outcome != LOST)
         return outcome;
     free(*answer);
@@ -284,21 +284,21 @@ enum outcome talk_ask(struct talk *talk, const char *const words[], int64_t dead
     return *answer ? LOST : error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
 }
 
-bool talk_hears(struct talk *talk, const char *kind, int64_t deadline_ms) {
+bool sync_conn_wait_for_push(struct sync_conn *conn, const char *kind, int64_t deadline_ms) {
     static const char *const nothing[] = {NULL};
     struct error why;
     char *answer = NULL;
 
-    while (strcmp(talk->heard, kind) != 0) {
-        if (take(talk, nothing, &answer, &why) != PENDING) {
+    while (strcmp(conn->heard, kind) != 0) {
+        if (take(conn, nothing, &answer, &why) != PENDING) {
             free(answer);
             return false;
         }
-        if (strcmp(talk->heard, kind) == 0)
+        if (strcmp(conn->heard, kind) == 0)
             break;
-        if (clock_now_ms() >= deadline_ms || sleep_until(talk, deadline_ms) == WAKE_STOP)
+        if (clock_now_ms() >= deadline_ms || sleep_until(conn, deadline_ms) == WAKE_STOP)
             return false;
     }
-    *talk->heard = '\0';
+    *conn->heard = '\0';
     return true;
 }

@@ -1,6 +1,7 @@
-/* talk.h - a conversation with a server: sends one command at a time, and waits for its answer. */
-#ifndef VLOCK_CLI_DOCTOR_TALK_H
-#define VLOCK_CLI_DOCTOR_TALK_H
+/* sync_conn.h - a conversation with a server: sends one command at a time, and waits for its
+ * answer. */
+#ifndef VLOCK_CLI_DOCTOR_SYNC_CONN_H
+#define VLOCK_CLI_DOCTOR_SYNC_CONN_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -11,19 +12,19 @@
 #include "conf/connect.h"
 #include "wire/hello.h"
 
-struct talk;
+struct sync_conn;
 
 /* Returns NULL without memory. The arguments must outlive the conversation. */
-struct talk *talk_new(const struct address *address, const struct connect_options *connect,
-                      struct loop *loop);
+struct sync_conn *sync_conn_new(const struct address *address,
+                                const struct connect_options *connect, struct loop *loop);
 
 /* Sends a command of at most 8 words, the last of which is followed by NULL, and waits for the
  * answer until `deadline_ms` (CLOCK_BOOTTIME). Connects if there is no connection. The command
  * may be sent twice.
  * DONE: *answer is the answer as text, to be freed: a number in digits, the elements of a list one
  * a line. LOST: the server refused the command, and *answer says why. FAILED: see `why`. */
-enum outcome talk_ask(struct talk *talk, const char *const words[], int64_t deadline_ms,
-                      char **answer, struct error *why);
+enum outcome sync_conn_command(struct sync_conn *conn, const char *const words[],
+                               int64_t deadline_ms, char **answer, struct error *why);
 
 /* What an answer tells of the command. */
 enum talk_leave {
@@ -33,37 +34,37 @@ enum talk_leave {
     TALK_UNTOLD     /* there was no answer, or one that vlock does not know */
 };
 
-/* Interprets what talk_ask() has returned. */
+/* Interprets what sync_conn_command() has returned. */
 enum talk_leave talk_leave(enum outcome outcome, const char *answer);
 
 /* Returns the role that the server has told in its greeting. */
-enum server_role talk_role(const struct talk *talk);
+enum server_role sync_conn_role(const struct sync_conn *conn);
 
 /* Returns what the server is, from its greeting. */
-enum server_mode talk_mode(const struct talk *talk);
+enum server_mode sync_conn_mode(const struct sync_conn *conn);
 
 /* Returns the last answer as the server has sent it, until the next question; or NULL. */
-const redisReply *talk_reply(const struct talk *talk);
+const redisReply *sync_conn_last_reply(const struct sync_conn *conn);
 
 /* Waits until the server pushes a message of this kind ("smessage", "invalidate"). Returns false if
  * none came by `deadline_ms`. */
-bool talk_hears(struct talk *talk, const char *kind, int64_t deadline_ms);
+bool sync_conn_wait_for_push(struct sync_conn *conn, const char *kind, int64_t deadline_ms);
 
 /* Closes the connection. Returns true if the server's name has an address that was not tried since
  * `since_ms`: the next command goes there. */
-bool talk_moves_on(struct talk *talk, int64_t since_ms);
+bool sync_conn_next_address(struct sync_conn *conn, int64_t since_ms);
 
 /* Returns true if there has been a connection: what failed after that, the server has refused. */
-bool talk_has_connected(const struct talk *talk);
+bool sync_conn_has_connected(const struct sync_conn *conn);
 
 /* Returns true if the server speaks RESP3, and so can push messages. */
-bool talk_is_pushed_to(const struct talk *talk);
+bool sync_conn_has_resp3(const struct sync_conn *conn);
 
 /* Returns for how many days the server's certificate is valid; -1: there is none, or it was not
  * verified. */
-int talk_certificate_days(const struct talk *talk);
+int sync_conn_certificate_days(const struct sync_conn *conn);
 
-/* `talk` may be NULL. */
-void talk_free(struct talk *talk);
+/* `conn` may be NULL. */
+void sync_conn_free(struct sync_conn *conn);
 
 #endif
