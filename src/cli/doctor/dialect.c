@@ -49,7 +49,7 @@ static const struct cost {
 
 /* Runs a script on doctor's lock. Sets *number, if the script returns one. */
 static enum outcome run(struct doctor *d, const char *script, unsigned *number,
-                        enum talk_leave *leave) {
+                        enum permission *permission) {
     char database[12], *answer;
     const char *const words[] = {"EVAL", script, "1", d->key, database, d->bell, NULL};
     struct error why;
@@ -58,7 +58,7 @@ static enum outcome run(struct doctor *d, const char *script, unsigned *number,
     snprintf(database, sizeof database, "%u", d->url->db);
     outcome = sync_conn_command(d->home.conn, words, d->deadline_ms, &answer, &why);
     *number = outcome == DONE ? (unsigned)strtoul(answer, NULL, 10) : 0;
-    *leave = talk_leave(outcome, answer);
+    *permission = permission_from_reply(outcome, answer);
     free(answer);
     return outcome;
 }
@@ -78,12 +78,12 @@ static void say_costs(struct doctor *d, unsigned refused) {
 }
 
 void doctor_check_dialect(struct doctor *d) {
-    enum talk_leave leave;
+    enum permission permission;
     unsigned refused;
 
     if (!doctor_has_time(d, CHECK_SERVER))
         return;
-    if (run(d, probe, &refused, &leave) != DONE) {
+    if (run(d, probe, &refused, &permission) != DONE) {
         doctor_note(d, CHECK_SERVER, RESULT_SKIP, "what a script may do is not known");
         doctor_advise(d, NULL, "correct the errors, then run vlock doctor again");
         return;
@@ -91,8 +91,8 @@ void doctor_check_dialect(struct doctor *d) {
     say_costs(d, refused);
     doctor_check_restart(d, !(refused & FEATURE_INFO), !(refused & START));
     /* A server that knows the first line may still refuse the script: it may be a replica. */
-    if (run(d, "#!lua flags=allow-oom\nreturn 0", &refused, &leave) == LOST &&
-        leave != TALK_PERMITTED) {
+    if (run(d, "#!lua flags=allow-oom\nreturn 0", &refused, &permission) == LOST &&
+        permission != PERMISSION_GRANTED) {
         doctor_note(d, CHECK_SERVER, RESULT_WARN, "no script may begin with '#!lua'");
         doctor_advise(d, "a server that is full may refuse to release a lock",
                       "keep the server well below its maxmemory");

@@ -221,7 +221,7 @@ bool doctor_miss_server(struct doctor *d, enum check check, const struct error *
 void doctor_remove(struct doctor *d, const char *const keys[], int64_t deadline_ms);
 
 /* Ends the conversation with `server`. */
-void doctor_leave(struct examined *server);
+void doctor_close_server(struct examined *server);
 
 bool doctor_is_same(const struct endpoint *a, const struct endpoint *b);
 
@@ -244,9 +244,9 @@ bool doctor_check_cluster(struct doctor *d);
 bool doctor_reach_node(struct doctor *d, const struct endpoint *node);
 
 /* Makes a member of the quorum the store under examination, and sets d->lock. Whatever it returns,
- * call doctor_leave_member() next. */
-enum outcome doctor_enter_member(struct doctor *d, unsigned index, struct error *why);
-void doctor_leave_member(struct doctor *d);
+ * call doctor_close_member() next. */
+enum outcome doctor_open_member(struct doctor *d, unsigned index, struct error *why);
+void doctor_close_member(struct doctor *d);
 
 /* Judges the quorum, after its members. Returns true if it can grant locks. */
 bool doctor_check_quorum(struct doctor *d);

@@ -13,7 +13,7 @@ bool doctor_is_loopback(const char *host) {
     return strcmp(host, "localhost") == 0 || text_begins(host, "127.") || strcmp(host, "::1") == 0;
 }
 
-void doctor_leave(struct examined *server) {
+void doctor_close_server(struct examined *server) {
     sync_conn_free(server->conn);
     free(server->info);
     server->conn = NULL;
@@ -23,7 +23,7 @@ void doctor_leave(struct examined *server) {
 }
 
 void doctor_reset_server(struct doctor *d, const struct endpoint *endpoint) {
-    doctor_leave(d->server);
+    doctor_close_server(d->server);
     *d->server->name = '\0';
     if (endpoint)
         address_write_endpoint(endpoint, d->server->name);

@@ -85,7 +85,7 @@ static bool is_forbidden(const char *text) {
            strstr(text, "executing the script can't");
 }
 
-enum talk_leave talk_leave(enum outcome outcome, const char *answer) {
+enum permission permission_from_reply(enum outcome outcome, const char *answer) {
     /* A server looks for these faults only after it has applied the ACL. */
     static const char later[][20] = {"READONLY",
                                      "OOM",
@@ -106,14 +106,15 @@ enum talk_leave talk_leave(enum outcome outcome, const char *answer) {
                                      "ERR WAIT cannot"};
 
     if (outcome != LOST)
-        return outcome == DONE ? TALK_PERMITTED : TALK_UNTOLD;
+        return outcome == DONE ? PERMISSION_GRANTED : PERMISSION_UNCLEAR;
     if (is_forbidden(answer) || server_error_is(answer, "NOAUTH"))
-        return TALK_FORBIDDEN;
+        return PERMISSION_DENIED;
     for (size_t i = 0; i < sizeof later / sizeof *later; i++)
         if (server_error_is(answer, later[i]))
-            return TALK_PERMITTED;
-    return strcasestr(answer, "unknown") || strcasestr(answer, "unsupported") ? TALK_UNKNOWN
-                                                                              : TALK_UNTOLD;
+            return PERMISSION_GRANTED;
+    return strcasestr(answer, "unknown") || strcasestr(answer, "unsupported")
+               ? PERMISSION_NO_COMMAND
+               : PERMISSION_UNCLEAR;
 }
 
 static void put_one(FILE *to, const redisReply *reply) {

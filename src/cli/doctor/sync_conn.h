@@ -27,15 +27,15 @@ enum outcome sync_conn_command(struct sync_conn *conn, const char *const words[]
                                int64_t deadline_ms, char **answer, struct error *why);
 
 /* What an answer tells of the command. */
-enum talk_leave {
-    TALK_PERMITTED, /* the user may run it, even if the server could not carry it out now */
-    TALK_FORBIDDEN, /* by an ACL, or for want of a login */
-    TALK_UNKNOWN,   /* the server, or a proxy, has no such command */
-    TALK_UNTOLD     /* there was no answer, or one that vlock does not know */
+enum permission {
+    PERMISSION_GRANTED,    /* the user may run it, even if the server could not carry it out now */
+    PERMISSION_DENIED,     /* by an ACL, or for want of a login */
+    PERMISSION_NO_COMMAND, /* the server, or a proxy, has no such command */
+    PERMISSION_UNCLEAR     /* there was no answer, or one that vlock does not know */
 };
 
 /* Interprets what sync_conn_command() has returned. */
-enum talk_leave talk_leave(enum outcome outcome, const char *answer);
+enum permission permission_from_reply(enum outcome outcome, const char *answer);
 
 /* Returns the role that the server has told in its greeting. */
 enum server_role sync_conn_role(const struct sync_conn *conn);

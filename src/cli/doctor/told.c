@@ -56,13 +56,13 @@ bool told_is_loading(const struct doctor *d) {
 }
 
 const char *told_refusal(enum outcome outcome, const char *answer) {
-    enum talk_leave leave = talk_leave(outcome, answer);
+    enum permission permission = permission_from_reply(outcome, answer);
 
-    return outcome == DONE           ? "does not tell"
-           : outcome != LOST         ? "was not answered"
-           : leave == TALK_FORBIDDEN ? "is not permitted"
-           : leave == TALK_UNKNOWN   ? "is not known there"
-                                     : "was refused";
+    return outcome == DONE                       ? "does not tell"
+           : outcome != LOST                     ? "was not answered"
+           : permission == PERMISSION_DENIED     ? "is not permitted"
+           : permission == PERMISSION_NO_COMMAND ? "is not known there"
+                                                 : "was refused";
 }
 
 struct told told_setting(struct doctor *d, const char *of_info, const char *name) {
