@@ -21,7 +21,7 @@
  *     shard.c         the open slots and the replicas of one primary of a cluster
  *     failover.c      whether the TTL outlasts a failover
  *     quorum.c        the members of a quorum, each of which is examined as a store of its own
- *     server.c        what a server says of itself, which told.h reads
+ *     server.c        what a server says of itself, which info.h reads
  *     replicas.c      its replicas, and --min-replicas
  *     standby.c       the replicas that may be promoted: whether vlock could use them then
  *     permissions.c   what its user may do

@@ -54,7 +54,7 @@ static bool is_repeated(struct doctor *d, const struct member *member) {
     return false;
 }
 
-static void say_untold(struct doctor *d, const struct member *member) {
+static void say_no_run_id(struct doctor *d, const struct member *member) {
     d->about = member->name;
     doctor_note(d, CHECK_QUORUM, RESULT_SKIP, "INFO tells no run_id");
     doctor_advise(d, "only the address tells this member from the others",
@@ -79,7 +79,7 @@ bool doctor_check_quorum(struct doctor *d) {
         else if (member->answers && !has_failed(d, member))
             fit++;
         if (member->answers && !*member->run_id)
-            say_untold(d, member);
+            say_no_run_id(d, member);
     }
     if (repeats)
         return false;

@@ -7,7 +7,7 @@
 
 #include "base/duration.h"
 #include "cli/doctor/doctor.h"
-#include "cli/doctor/told.h"
+#include "cli/doctor/info.h"
 #include "lock/lease.h"
 
 #define SLOW_LOAD "a slow load of a snapshot uses the grace up"
@@ -42,7 +42,7 @@ static void say_survived(struct doctor *d, int64_t ttl_ms) {
 
 /* The trial does not wait for a young server, so it does not show that other clients must. */
 static void say_young(struct doctor *d) {
-    long long up_s = told_number(d, "uptime_in_seconds");
+    long long up_s = info_number(d, "uptime_in_seconds");
     char left[DURATION_TEXT_BYTES];
 
     if (up_s < 0 || up_s >= (d->restart_grace_ms + 1999) / 1000)

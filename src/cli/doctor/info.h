@@ -1,46 +1,46 @@
-/* told.h - what the server under examination tells of itself.
+/* info.h - what the server under examination tells of itself.
  *
  * Providers and proxies leave out fields and refuse commands. What is missing is not known: it is
  * never taken for 0 or "not set". */
-#ifndef VLOCK_CLI_DOCTOR_TOLD_H
-#define VLOCK_CLI_DOCTOR_TOLD_H
+#ifndef VLOCK_CLI_DOCTOR_INFO_H
+#define VLOCK_CLI_DOCTOR_INFO_H
 
 #include <stddef.h>
 
 #include "cli/doctor/doctor.h"
 
 /* A setting of the server. */
-struct told {
+struct server_setting {
     char value[256];
     const char *refusal; /* of CONFIG GET; NULL: `value` is known */
 };
 
 /* Asks for INFO, unless d->server has answered that. */
-void told_read_info(struct doctor *d);
+void info_load(struct doctor *d);
 
 /* Copies the value of a field of INFO. Returns false, with an empty `value`, if there is none. */
-bool told_field(const struct doctor *d, const char *name, char *value, size_t size);
+bool info_field(const struct doctor *d, const char *name, char *value, size_t size);
 
 /* Returns the number in `text`; -1 if there is none. */
-long long told_as_number(const char *text);
+long long info_parse_number(const char *text);
 
 /* Returns a number of INFO; -1 if there is none. */
-long long told_number(const struct doctor *d, const char *name);
+long long info_number(const struct doctor *d, const char *name);
 
 /* Returns true if INFO says that the server is loading its data. */
-bool told_is_loading(const struct doctor *d);
+bool info_is_loading(const struct doctor *d);
 
 /* Returns why an answer of sync_conn_command() does not hold what was asked for. */
-const char *told_refusal(enum outcome outcome, const char *answer);
+const char *info_refusal_text(enum outcome outcome, const char *answer);
 
 /* Takes a setting from a field of INFO if there is one. Else asks for `name` with CONFIG GET. */
-struct told told_setting(struct doctor *d, const char *of_info, const char *name);
+struct server_setting info_get_setting(struct doctor *d, const char *info_name, const char *name);
 
 /* Notes that `check` is left out for want of the setting `name`, which should be `good`. */
-void told_skip_setting(struct doctor *d, enum check check, const char *name,
-                       const struct told *told, const char *good);
+void info_report_missing_setting(struct doctor *d, enum check check, const char *name,
+                                 const struct server_setting *setting, const char *good);
 
 /* Notes that `check` is left out for want of a field of INFO. */
-void told_skip_field(struct doctor *d, enum check check, const char *name);
+void info_report_missing_field(struct doctor *d, enum check check, const char *name);
 
 #endif
