@@ -65,14 +65,14 @@ static enum outcome run(struct doctor *d, const char *script, unsigned *number,
 
 static void say_costs(struct doctor *d, unsigned refused) {
     if (refused & FEATURE_TIME && refused & EXPIRY_TIME) {
-        doctor_note(d, CHECK_SERVER, RESULT_FAIL, "no script may run TIME or PEXPIRETIME");
+        doctor_add_finding(d, CHECK_SERVER, RESULT_FAIL, "no script may run TIME or PEXPIRETIME");
         d->last->status = EXIT_PROTOCOL;
         doctor_advise(d, "without a clock no lock can be acquired", ASK_PROVIDER);
         refused &= ~(unsigned)FEATURE_TIME;
     }
     for (const struct cost *cost = costs; cost < costs + sizeof costs / sizeof *costs; cost++)
         if (refused & cost->feature & ~d->home.refused) { /* permissions.c has named those */
-            doctor_note(d, CHECK_SERVER, cost->result, "%s", cost->found);
+            doctor_add_finding(d, CHECK_SERVER, cost->result, "%s", cost->found);
             doctor_advise(d, cost->reason, "%s", cost->result == RESULT_OK ? "" : ASK_PROVIDER);
         }
 }
@@ -84,7 +84,7 @@ void doctor_check_dialect(struct doctor *d) {
     if (!doctor_has_time(d, CHECK_SERVER))
         return;
     if (run(d, probe, &refused, &permission) != DONE) {
-        doctor_note(d, CHECK_SERVER, RESULT_SKIP, "what a script may do is not known");
+        doctor_add_finding(d, CHECK_SERVER, RESULT_SKIP, "what a script may do is not known");
         doctor_advise(d, NULL, "correct the errors, then run vlock doctor again");
         return;
     }
@@ -93,7 +93,7 @@ void doctor_check_dialect(struct doctor *d) {
     /* A server that knows the first line may still refuse the script: it may be a replica. */
     if (run(d, "#!lua flags=allow-oom\nreturn 0", &refused, &permission) == LOST &&
         permission != PERMISSION_GRANTED) {
-        doctor_note(d, CHECK_SERVER, RESULT_WARN, "no script may begin with '#!lua'");
+        doctor_add_finding(d, CHECK_SERVER, RESULT_WARN, "no script may begin with '#!lua'");
         doctor_advise(d, "a server that is full may refuse to release a lock",
                       "keep the server well below its maxmemory");
     }

@@ -2,7 +2,7 @@
  *
  * Each check adds what it has found:
  *
- *     doctor_note(d, CHECK_IDLE, RESULT_WARN, "clients are cut off after %d s", idle);
+ *     doctor_add_finding(d, CHECK_IDLE, RESULT_WARN, "clients are cut off after %d s", idle);
  *     doctor_advise(d, "waiters are idle", "CONFIG SET timeout 0");
  *     d->last->change = CHANGE_SETTING;
  *
@@ -140,8 +140,8 @@ struct doctor {
 };
 
 /* Adds a finding, which becomes d->last. */
-void doctor_note(struct doctor *d, enum check check, enum result result, const char *format, ...)
-    __attribute__((format(printf, 4, 5)));
+void doctor_add_finding(struct doctor *d, enum check check, enum result result, const char *format,
+                        ...) __attribute__((format(printf, 4, 5)));
 
 /* Adds a RESULT_FAIL with the message and the status of `why`, and a remedy that fits them.
  * doctor_advise() may replace the remedy. */
@@ -207,7 +207,7 @@ bool doctor_fail_to_connect(struct doctor *d, const struct error *why);
 bool doctor_reach_server(struct doctor *d);
 
 /* Notes that d->server answers, once it is known to be the one meant. Returns true. */
-bool doctor_note_reached(struct doctor *d);
+bool doctor_report_reached(struct doctor *d);
 
 /* These return false, with a finding, if d->server is a wrong server. */
 bool doctor_is_primary_meant(struct doctor *d, const struct sentinel *finder);

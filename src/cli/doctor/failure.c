@@ -122,8 +122,8 @@ void doctor_fail(struct doctor *d, enum check check, const struct error *why) {
     bool repeats = remedy == why->advice || why->cause == CAUSE_FEW_REPLICAS ||
                    (why->cause == CAUSE_LOGIN && !mentions(why, "URL") && !login_fault(d->connect));
 
-    doctor_note(d, check, RESULT_FAIL, "%.*s",
-                repeats ? length_without_advice(why) : (int)strlen(why->text), why->text);
+    doctor_add_finding(d, check, RESULT_FAIL, "%.*s",
+                       repeats ? length_without_advice(why) : (int)strlen(why->text), why->text);
     d->last->status = why->status;
     doctor_advise(d, NULL, "%s", remedy);
 }
@@ -161,7 +161,7 @@ bool doctor_fail_by_cause(struct doctor *d, enum check check, enum result result
         doctor_retract(d, cause);
         doctor_fail(d, cause, why);
     }
-    doctor_note(d, check, result, "%s", finding);
+    doctor_add_finding(d, check, result, "%s", finding);
     d->last->status = why->status;
     doctor_advise(d, NULL, "first correct the error of the check '%s'", check_rows[cause].name);
     return true;

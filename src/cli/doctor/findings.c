@@ -36,7 +36,8 @@ static struct finding *add_finding(struct doctor *d) {
     return &d->findings[d->count++];
 }
 
-void doctor_note(struct doctor *d, enum check check, enum result result, const char *format, ...) {
+void doctor_add_finding(struct doctor *d, enum check check, enum result result, const char *format,
+                        ...) {
     struct finding *finding = d->last = add_finding(d);
     va_list args;
 
@@ -94,7 +95,7 @@ int64_t doctor_tidy_by_ms(const struct doctor *d) {
 bool doctor_has_time(struct doctor *d, enum check check) {
     if (!d->interrupt.signo && clock_now_ms() < d->deadline_ms - LEAST_MS)
         return true;
-    doctor_note(d, check, RESULT_WARN, "not checked: there was no time left");
+    doctor_add_finding(d, check, RESULT_WARN, "not checked: there was no time left");
     d->last->late = true;
     doctor_advise(d, "the store answers slowly",
                   "run vlock doctor again, or on a host nearer to the store");

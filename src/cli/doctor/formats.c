@@ -16,11 +16,11 @@ void doctor_meet_unknown(struct doctor *d, const char *key, const struct error *
     if (why->status != EXIT_PROTOCOL)
         return;
     if (said < MOST_SAID) {
-        doctor_note(d, CHECK_FORMATS, RESULT_WARN, "%s: %s", key + strlen(d->ctx.prefix),
-                    why->text);
+        doctor_add_finding(d, CHECK_FORMATS, RESULT_WARN, "%s: %s", key + strlen(d->ctx.prefix),
+                           why->text);
         doctor_advise(d, REASON, "upgrade vlock here, or remove the data as the message says");
     } else if (said == MOST_SAID) {
-        doctor_note(d, CHECK_FORMATS, RESULT_WARN, "there are more such locks");
+        doctor_add_finding(d, CHECK_FORMATS, RESULT_WARN, "there are more such locks");
         doctor_advise(d, NULL, "vlock list names them all");
     }
 }
@@ -35,9 +35,9 @@ static void check_members(struct doctor *d, const struct surveyed *lock) {
             doctor_count(d, CHECK_FORMATS, RESULT_OK) > MOST_SAID)
             continue;
         d->about = d->members[i].name;
-        doctor_note(d, CHECK_FORMATS, RESULT_WARN,
-                    "%s: its data is damaged, or a later version of vlock wrote it",
-                    lock->key + strlen(d->ctx.prefix));
+        doctor_add_finding(d, CHECK_FORMATS, RESULT_WARN,
+                           "%s: its data is damaged, or a later version of vlock wrote it",
+                           lock->key + strlen(d->ctx.prefix));
         doctor_advise(d, "the member has no vote on that lock",
                       "upgrade vlock here, or delete the key that vlock status -v names once the "
                       "lock's TTL has passed");
@@ -54,14 +54,14 @@ void doctor_check_formats(struct doctor *d, const struct survey *survey) {
         else
             unread++;
     if (*survey->damaged) {
-        doctor_note(d, CHECK_FORMATS, RESULT_WARN,
-                    "the file '%s' is damaged, or another version of vlock wrote it",
-                    survey->damaged);
+        doctor_add_finding(d, CHECK_FORMATS, RESULT_WARN,
+                           "the file '%s' is damaged, or another version of vlock wrote it",
+                           survey->damaged);
         doctor_advise(d, REASON,
                       "upgrade vlock here, or remove the file once its lock is not in use");
     }
     /* `stale` reports the locks that were not read. */
     if (!unread && !doctor_count(d, CHECK_FORMATS, RESULT_OK))
-        doctor_note(d, CHECK_FORMATS, RESULT_OK,
-                    "this vlock understands each lock that it has found");
+        doctor_add_finding(d, CHECK_FORMATS, RESULT_OK,
+                           "this vlock understands each lock that it has found");
 }

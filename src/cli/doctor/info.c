@@ -85,12 +85,13 @@ struct server_setting info_get_setting(struct doctor *d, const char *info_name, 
 
 void info_report_missing_setting(struct doctor *d, enum check check, const char *name,
                                  const struct server_setting *setting, const char *good) {
-    doctor_note(d, check, RESULT_SKIP, "%s is not known: CONFIG GET %s", name,
-                setting->refusal ? setting->refusal : info_refusal_text(DONE, NULL));
+    doctor_add_finding(d, check, RESULT_SKIP, "%s is not known: CONFIG GET %s", name,
+                       setting->refusal ? setting->refusal : info_refusal_text(DONE, NULL));
     doctor_advise(d, NULL, "look it up in the server's configuration: it should be %s", good);
 }
 
 void info_report_missing_field(struct doctor *d, enum check check, const char *name) {
-    doctor_note(d, check, RESULT_SKIP, "%s is not known: INFO %s", name, d->server->info_refusal);
+    doctor_add_finding(d, check, RESULT_SKIP, "%s is not known: INFO %s", name,
+                       d->server->info_refusal);
     doctor_advise(d, NULL, "look it up where the server is administered");
 }

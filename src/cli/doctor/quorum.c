@@ -45,8 +45,8 @@ static bool has_failed(const struct doctor *d, const struct member *member) {
 static bool is_repeated(struct doctor *d, const struct member *member) {
     for (const struct member *earlier = d->members; *member->run_id && earlier < member; earlier++)
         if (strcmp(earlier->run_id, member->run_id) == 0) {
-            doctor_note(d, CHECK_QUORUM, RESULT_FAIL, "%s and %s are one server", earlier->name,
-                        member->name);
+            doctor_add_finding(d, CHECK_QUORUM, RESULT_FAIL, "%s and %s are one server",
+                               earlier->name, member->name);
             d->last->status = EXIT_CONFIG;
             doctor_advise(d, "it would vote twice", "name each server once");
             return true;
@@ -56,7 +56,7 @@ static bool is_repeated(struct doctor *d, const struct member *member) {
 
 static void say_no_run_id(struct doctor *d, const struct member *member) {
     d->about = member->name;
-    doctor_note(d, CHECK_QUORUM, RESULT_SKIP, "INFO tells no run_id");
+    doctor_add_finding(d, CHECK_QUORUM, RESULT_SKIP, "INFO tells no run_id");
     doctor_advise(d, "only the address tells this member from the others",
                   "allow INFO, or make sure that no other URL leads to this server");
     d->about = NULL;
@@ -85,11 +85,11 @@ bool doctor_check_quorum(struct doctor *d) {
         return false;
     if (fit >= needed)
         excuse_unreachable(d);
-    doctor_note(d, CHECK_QUORUM,
-                fit == count    ? RESULT_OK
-                : fit >= needed ? RESULT_WARN
-                                : RESULT_FAIL,
-                "%u of %u members can be used, %u are needed", fit, count, needed);
+    doctor_add_finding(d, CHECK_QUORUM,
+                       fit == count    ? RESULT_OK
+                       : fit >= needed ? RESULT_WARN
+                                       : RESULT_FAIL,
+                       "%u of %u members can be used, %u are needed", fit, count, needed);
     d->last->status = EXIT_UNREACHABLE;
     if (fit < count)
         doctor_advise(d,
@@ -118,18 +118,18 @@ static bool say_lacking(struct doctor *d, const struct repair *repair, unsigned 
     repair_name_uncovered(repair, uncovered);
     d->about = d->members[index].name;
     if (member->lacking) {
-        doctor_note(d, CHECK_REPAIR, RESULT_WARN, "lacks %s%u of %u lock%s; not covered: %s",
-                    is_whole ? "" : "at least ", member->lacking, repair->locks,
-                    repair->locks == 1 ? "" : "s", uncovered);
+        doctor_add_finding(d, CHECK_REPAIR, RESULT_WARN, "lacks %s%u of %u lock%s; not covered: %s",
+                           is_whole ? "" : "at least ", member->lacking, repair->locks,
+                           repair->locks == 1 ? "" : "s", uncovered);
         doctor_advise(d, "their state may be lost if another member loses its data",
                       "vlock repair");
     } else if (why->cause == CAUSE_ACL) {
-        doctor_note(d, CHECK_REPAIR, RESULT_SKIP, "its locks may not be listed or read");
+        doctor_add_finding(d, CHECK_REPAIR, RESULT_SKIP, "its locks may not be listed or read");
         doctor_advise(d, NULL,
                       "allow the user +scan +dbsize, and set --prefix if its keys are limited");
     } else if (repair->left_out >> index & 1) {
-        doctor_note(d, CHECK_REPAIR, RESULT_SKIP, "its locks were not compared%s%s",
-                    *why->text ? ": " : "", why->text);
+        doctor_add_finding(d, CHECK_REPAIR, RESULT_SKIP, "its locks were not compared%s%s",
+                           *why->text ? ": " : "", why->text);
         doctor_advise(d, NULL, "vlock repair, once the member works");
     }
     d->about = NULL;
@@ -162,11 +162,11 @@ void doctor_check_repair(struct doctor *d) {
         said += say_lacking(d, &repair, i, outcome == DONE);
     repair_name_uncovered(&repair, uncovered);
     if (outcome != DONE) {
-        doctor_note(d, CHECK_REPAIR, RESULT_SKIP, "not all locks were compared in time");
+        doctor_add_finding(d, CHECK_REPAIR, RESULT_SKIP, "not all locks were compared in time");
         doctor_advise(d, NULL, "vlock repair compares them all");
     } else if (said < count && repair_has_majority(&repair)) {
-        doctor_note(d, CHECK_REPAIR, RESULT_OK,
-                    "%u of %u members have every lock (%u compared); not covered: %s", count - said,
-                    count, repair.locks, uncovered);
+        doctor_add_finding(d, CHECK_REPAIR, RESULT_OK,
+                           "%u of %u members have every lock (%u compared); not covered: %s",
+                           count - said, count, repair.locks, uncovered);
     }
 }

@@ -74,8 +74,8 @@ bool doctor_fail_to_connect(struct doctor *d, const struct error *why) {
     return doctor_miss_server(d, check, why);
 }
 
-bool doctor_note_reached(struct doctor *d) {
-    doctor_note(d, CHECK_REACH, RESULT_OK, "%s answers", d->server->address.shown);
+bool doctor_report_reached(struct doctor *d) {
+    doctor_add_finding(d, CHECK_REACH, RESULT_OK, "%s answers", d->server->address.shown);
     return true;
 }
 

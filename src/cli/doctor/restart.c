@@ -33,8 +33,8 @@ static void say_survived(struct doctor *d, int64_t ttl_ms) {
              "without persistence, a crash of the server's host needs restart-grace = %s, "
              "and " SLOW_LOAD,
              needed);
-    doctor_note(d, CHECK_RESTART, RESULT_OK,
-                "running jobs keep their locks: new clients wait %s for them", grace);
+    doctor_add_finding(d, CHECK_RESTART, RESULT_OK,
+                       "running jobs keep their locks: new clients wait %s for them", grace);
     d->last->reason = d->restart_grace_ms < grace_for_crash_ms(ttl_ms)
                           ? left
                           : "that covers a crash of the server's host, but " SLOW_LOAD;
@@ -48,8 +48,8 @@ static void say_young(struct doctor *d) {
     if (up_s < 0 || up_s >= (d->restart_grace_ms + 1999) / 1000)
         return;
     duration_span(left, d->restart_grace_ms + 1000 - up_s * 1000);
-    doctor_note(d, CHECK_RESTART, RESULT_OK,
-                "the server has just started: new clients wait for up to %s", left);
+    doctor_add_finding(d, CHECK_RESTART, RESULT_OK,
+                       "the server has just started: new clients wait for up to %s", left);
 }
 
 void doctor_check_restart(struct doctor *d, bool has_run_id, bool has_start) {
@@ -58,22 +58,24 @@ void doctor_check_restart(struct doctor *d, bool has_run_id, bool has_start) {
     if (d->member)
         return;
     if (!has_run_id) {
-        doctor_note(d, CHECK_RESTART, RESULT_WARN, "running jobs cannot reclaim their locks");
+        doctor_add_finding(d, CHECK_RESTART, RESULT_WARN,
+                           "running jobs cannot reclaim their locks");
         doctor_advise(d, "a restart stops each job whose lock it loses",
                       "let scripts read run_id with INFO, or see that the server loses no write");
         return;
     }
     if (!has_start) {
-        doctor_note(d, CHECK_RESTART, RESULT_SKIP, "INFO tells no script when the server started");
+        doctor_add_finding(d, CHECK_RESTART, RESULT_SKIP,
+                           "INFO tells no script when the server started");
         doctor_advise(d, NO_WAIT, "see that the server loses no write in a restart");
         return;
     }
     if (ttl_ms == TTL_NONE) {
-        doctor_note(d, CHECK_RESTART, RESULT_OK, "only locks with a TTL are reclaimed");
+        doctor_add_finding(d, CHECK_RESTART, RESULT_OK, "only locks with a TTL are reclaimed");
         doctor_advise(d, "a restart stops a job with -t none if it loses the lock",
                       "give the job a TTL, or see that the server loses no write");
     } else if (!d->restart_grace_ms) {
-        doctor_note(d, CHECK_RESTART, RESULT_OK, "restart-grace is 0");
+        doctor_add_finding(d, CHECK_RESTART, RESULT_OK, "restart-grace is 0");
         doctor_advise(d, NO_WAIT, "remove that setting, unless the server loses no write");
     } else {
         say_survived(d, ttl_ms);

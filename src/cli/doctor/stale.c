@@ -35,11 +35,11 @@ static void look_at(struct doctor *d, const struct surveyed *lock, unsigned *sta
     int64_t since_ms = answer ? holder_since_ms(answer) : 0;
 
     if (answer && answer->ttl_ms == TTL_NONE && since_ms && clock_wall_ms() - since_ms > DAY_MS)
-        doctor_note(d, CHECK_STALE, RESULT_WARN,
-                    "%s has been held for more than a day, and never expires", name);
+        doctor_add_finding(d, CHECK_STALE, RESULT_WARN,
+                           "%s has been held for more than a day, and never expires", name);
     else if (answer && answer->queue.waiting > MANY_WAITERS)
-        doctor_note(d, CHECK_STALE, RESULT_WARN, "%u clients wait for %s", answer->queue.waiting,
-                    name);
+        doctor_add_finding(d, CHECK_STALE, RESULT_WARN, "%u clients wait for %s",
+                           answer->queue.waiting, name);
     else
         return;
     doctor_advise(d, "its holder may have gone", "vlock status %s; vlock break %s", word, word);
@@ -47,7 +47,7 @@ static void look_at(struct doctor *d, const struct surveyed *lock, unsigned *sta
 }
 
 static void skip_stale(struct doctor *d, const char *found, const char *remedy) {
-    doctor_note(d, CHECK_STALE, RESULT_SKIP, "%s", found);
+    doctor_add_finding(d, CHECK_STALE, RESULT_SKIP, "%s", found);
     doctor_advise(d, NULL, "%s", remedy);
 }
 
@@ -86,7 +86,7 @@ static void say_sharded(struct doctor *d) {
     if (doctor_count(d, CHECK_ROLE, RESULT_FAIL))
         return;
     doctor_retract(d, CHECK_ROLE);
-    doctor_note(d, CHECK_ROLE, RESULT_WARN, "the keys are spread over several servers");
+    doctor_add_finding(d, CHECK_ROLE, RESULT_WARN, "the keys are spread over several servers");
     doctor_advise(
         d, "doctor has seen the settings of one at most, and list may miss locks",
         "keep the locks on one of them: use its address, or --prefix '{locks}:' if the proxy "
@@ -109,7 +109,8 @@ static void look_at_all(struct doctor *d, const struct survey *survey) {
         skip_stale(d, unread ? "some locks cannot be read" : "some shards may not have been seen",
                    "vlock list says more");
     else if (!stale)
-        doctor_note(d, CHECK_STALE, RESULT_OK, "no lock is stale, of %u", survey->count - own);
+        doctor_add_finding(d, CHECK_STALE, RESULT_OK, "no lock is stale, of %u",
+                           survey->count - own);
     doctor_check_formats(d, survey);
 }
 

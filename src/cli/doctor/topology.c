@@ -48,7 +48,7 @@ static enum outcome try_seed(struct doctor *d, const struct endpoint *seed, stru
                 error_set(why, LOST, EXIT_UNREACHABLE, "%s %s", d->server->address.shown, lack);
         if (outcome == DONE || outcome == STOPPED || why->status != EXIT_UNREACHABLE)
             return outcome;
-        doctor_note(d, CHECK_REACH, RESULT_WARN, "%s", why->text);
+        doctor_add_finding(d, CHECK_REACH, RESULT_WARN, "%s", why->text);
         doctor_advise(d, "vlock must try another host of the URL first",
                       "bring that node back into the cluster, or take it out of the URL");
     } while (sync_conn_next_address(d->server->conn, since_ms));
@@ -104,7 +104,7 @@ static bool is_wrong_url(struct doctor *d) {
     struct error why;
 
     if (mode == MODE_CLUSTER && d->member) {
-        doctor_note(d, CHECK_ROLE, RESULT_FAIL, "the server is part of a cluster");
+        doctor_add_finding(d, CHECK_ROLE, RESULT_FAIL, "the server is part of a cluster");
         d->last->status = EXIT_CONFIG;
         doctor_advise(d, "its keys may be on another node", STANDS_ALONE);
         return true;
@@ -133,11 +133,11 @@ bool doctor_reach(struct doctor *d) {
     if (!reach_first(d))
         return false;
     if (is_wrong_url(d)) {
-        doctor_note_reached(d);
+        doctor_report_reached(d);
         return false;
     }
     d->is_cluster =
         d->url->topology == ADDRESS_CLUSTER || sync_conn_mode(d->home.conn) == MODE_CLUSTER;
     name_bell(d);
-    return d->is_cluster ? doctor_check_cluster(d) : doctor_note_reached(d);
+    return d->is_cluster ? doctor_check_cluster(d) : doctor_report_reached(d);
 }

@@ -42,7 +42,7 @@ void doctor_check_round_trip(struct doctor *d) {
             if (clock_now_ms() >= d->deadline_ms)
                 error_set(&why, FAILED, EXIT_UNREACHABLE, LATE);
             if (why.cause == CAUSE_ACL) { /* `acl` or `lock` fails, and says more */
-                doctor_note(d, CHECK_ROUND_TRIP, RESULT_SKIP, "not permitted");
+                doctor_add_finding(d, CHECK_ROUND_TRIP, RESULT_SKIP, "not permitted");
                 doctor_advise(d, NULL, "first correct the user's permissions");
             } else if (!doctor_fail_by_cause(d, CHECK_ROUND_TRIP, RESULT_SKIP, "not measured",
                                              &why)) {
@@ -56,13 +56,14 @@ void doctor_check_round_trip(struct doctor *d) {
     median_us = took_us[count / 2];
     worst_us = took_us[1 + (count - 2) * 99 / 100];
     if (worst_us <= SLOW_US && (ttl_ms == TTL_NONE || worst_us / 1000 <= ttl_ms / 20)) {
-        doctor_note(d, CHECK_ROUND_TRIP, RESULT_OK,
-                    "%.2f ms (median), %.2f ms (99 of 100); connecting %.1f ms",
-                    (double)median_us / 1000, (double)worst_us / 1000, (double)took_us[0] / 1000);
+        doctor_add_finding(d, CHECK_ROUND_TRIP, RESULT_OK,
+                           "%.2f ms (median), %.2f ms (99 of 100); connecting %.1f ms",
+                           (double)median_us / 1000, (double)worst_us / 1000,
+                           (double)took_us[0] / 1000);
         return;
     }
-    doctor_note(d, CHECK_ROUND_TRIP, RESULT_WARN, "%lld ms (99 of 100)",
-                (long long)(worst_us / 1000));
+    doctor_add_finding(d, CHECK_ROUND_TRIP, RESULT_WARN, "%lld ms (99 of 100)",
+                       (long long)(worst_us / 1000));
     doctor_advise(d, "little time is left to renew a lease", "use a longer -t, or a nearer server");
 }
 
@@ -203,7 +204,7 @@ static void check_other_names(struct doctor *d) {
                  &answer, &why) == FAILED &&
         why.cause == CAUSE_ACL) {
         doctor_retract(d, CHECK_ACL);
-        doctor_note(d, CHECK_ACL, RESULT_WARN, "the user may lock only some names");
+        doctor_add_finding(d, CHECK_ACL, RESULT_WARN, "the user may lock only some names");
         doctor_advise(
             d, "the name of doctor's lock is one of them, yours may not be",
             "give doctor the --prefix of your locks, or see PERMISSIONS in vlock-protocol(7)");
@@ -222,9 +223,9 @@ bool doctor_check_lock(struct doctor *d) {
     works = make_client(d, &one, &why) == DONE && make_client(d, &two, &why) == DONE &&
             try_lock(d, &one, &two, &took_us, &why) == DONE;
     if (works)
-        doctor_note(d, CHECK_LOCK, RESULT_OK,
-                    "acquired, extended, handed over in %.2f ms, and released",
-                    (double)took_us / 1000);
+        doctor_add_finding(d, CHECK_LOCK, RESULT_OK,
+                           "acquired, extended, handed over in %.2f ms, and released",
+                           (double)took_us / 1000);
     else
         say_failed(d, &why);
     end_client(d, &two);
@@ -273,13 +274,13 @@ void doctor_check_push(struct doctor *d) {
     tracks = sync_conn_has_resp3(d->home.conn) && hears(d, other, track, look, set, "invalidate");
     sync_conn_free(other);
     if (rings && tracks) {
-        doctor_note(d, CHECK_PUSH, RESULT_OK, "messages and changes of keys arrive at once");
+        doctor_add_finding(d, CHECK_PUSH, RESULT_OK, "messages and changes of keys arrive at once");
         return;
     }
-    doctor_note(d, CHECK_PUSH, RESULT_WARN, "%s do not arrive",
-                !rings && !tracks ? "messages and changes of keys"
-                : rings           ? "changes of keys"
-                                  : "messages");
+    doctor_add_finding(d, CHECK_PUSH, RESULT_WARN, "%s do not arrive",
+                       !rings && !tracks ? "messages and changes of keys"
+                       : rings           ? "changes of keys"
+                                         : "messages");
     doctor_advise(
         d,
         tracks  ? "waiters poll"
