@@ -63,7 +63,7 @@ static enum outcome run(struct doctor *d, const char *script, unsigned *number,
     return outcome;
 }
 
-static void say_costs(struct doctor *d, unsigned refused) {
+static void report_refused_features(struct doctor *d, unsigned refused) {
     if (refused & FEATURE_TIME && refused & EXPIRY_TIME) {
         doctor_add_finding(d, CHECK_SERVER, RESULT_FAIL, "no script may run TIME or PEXPIRETIME");
         d->last->status = EXIT_PROTOCOL;
@@ -88,7 +88,7 @@ void doctor_check_dialect(struct doctor *d) {
         doctor_advise(d, NULL, "correct the errors, then run vlock doctor again");
         return;
     }
-    say_costs(d, refused);
+    report_refused_features(d, refused);
     doctor_check_restart(d, !(refused & FEATURE_INFO), !(refused & START));
     /* A server that knows the first line may still refuse the script: it may be a replica. */
     if (run(d, "#!lua flags=allow-oom\nreturn 0", &refused, &permission) == LOST &&

@@ -54,7 +54,7 @@ static bool is_repeated(struct doctor *d, const struct member *member) {
     return false;
 }
 
-static void say_no_run_id(struct doctor *d, const struct member *member) {
+static void report_no_run_id(struct doctor *d, const struct member *member) {
     d->about = member->name;
     doctor_add_finding(d, CHECK_QUORUM, RESULT_SKIP, "INFO tells no run_id");
     doctor_advise(d, "only the address tells this member from the others",
@@ -79,7 +79,7 @@ bool doctor_check_quorum(struct doctor *d) {
         else if (member->answers && !has_failed(d, member))
             fit++;
         if (member->answers && !*member->run_id)
-            say_no_run_id(d, member);
+            report_no_run_id(d, member);
     }
     if (repeats)
         return false;
@@ -109,8 +109,8 @@ static bool has_time(void *arg, const struct repair *repair) {
 }
 
 /* Returns true unless the member has every lock. The check `formats` reports unreadable ones. */
-static bool say_lacking(struct doctor *d, const struct repair *repair, unsigned index,
-                        bool is_whole) {
+static bool report_missing_locks(struct doctor *d, const struct repair *repair, unsigned index,
+                                 bool is_whole) {
     const struct repaired_member *member = &repair->members[index];
     const struct error *why = &member->failure;
     char uncovered[UNCOVERED_BYTES];
@@ -138,7 +138,7 @@ static bool say_lacking(struct doctor *d, const struct repair *repair, unsigned 
 
 void doctor_check_repair(struct doctor *d) {
     static struct repair repair; /* large */
-    unsigned count = d->ctx.address.member_count, said = 0;
+    unsigned count = d->ctx.address.member_count, reported = 0;
     char uncovered[UNCOVERED_BYTES];
     enum outcome outcome;
     struct error why;
@@ -159,14 +159,14 @@ void doctor_check_repair(struct doctor *d) {
         return;
     }
     for (unsigned i = 0; i < count; i++)
-        said += say_lacking(d, &repair, i, outcome == DONE);
+        reported += report_missing_locks(d, &repair, i, outcome == DONE);
     repair_name_uncovered(&repair, uncovered);
     if (outcome != DONE) {
         doctor_add_finding(d, CHECK_REPAIR, RESULT_SKIP, "not all locks were compared in time");
         doctor_advise(d, NULL, "vlock repair compares them all");
-    } else if (said < count && repair_has_majority(&repair)) {
+    } else if (reported < count && repair_has_majority(&repair)) {
         doctor_add_finding(d, CHECK_REPAIR, RESULT_OK,
                            "%u of %u members have every lock (%u compared); not covered: %s",
-                           count - said, count, repair.locks, uncovered);
+                           count - reported, count, repair.locks, uncovered);
     }
 }

@@ -23,7 +23,7 @@ static int64_t grace_for_crash_ms(int64_t ttl_ms) {
     return (lease.renew_at_ms + RECONNECT_MS + 999) / 1000 * 1000;
 }
 
-static void say_survived(struct doctor *d, int64_t ttl_ms) {
+static void report_grace(struct doctor *d, int64_t ttl_ms) {
     static char left[192];
     char grace[DURATION_TEXT_BYTES], needed[DURATION_TEXT_BYTES];
 
@@ -41,7 +41,7 @@ static void say_survived(struct doctor *d, int64_t ttl_ms) {
 }
 
 /* The trial does not wait for a young server, so it does not show that other clients must. */
-static void say_young(struct doctor *d) {
+static void report_recent_start(struct doctor *d) {
     long long up_s = info_number(d, "uptime_in_seconds");
     char left[DURATION_TEXT_BYTES];
 
@@ -78,8 +78,8 @@ void doctor_check_restart(struct doctor *d, bool has_run_id, bool has_start) {
         doctor_add_finding(d, CHECK_RESTART, RESULT_OK, "restart-grace is 0");
         doctor_advise(d, NO_WAIT, "remove that setting, unless the server loses no write");
     } else {
-        say_survived(d, ttl_ms);
+        report_grace(d, ttl_ms);
     }
     if (d->restart_grace_ms)
-        say_young(d);
+        report_recent_start(d);
 }

@@ -61,7 +61,7 @@ static void skip_after_error(struct doctor *d, const struct error *why) {
         skip_stale(d, why->text, doctor_remedy(d, CHECK_STALE, why));
 }
 
-static void say_unlisted(struct doctor *d, const struct error *why) {
+static void report_list_error(struct doctor *d, const struct error *why) {
     if (why->cause == CAUSE_ACL)
         skip_stale(d, "vlock list is not permitted",
                    d->is_cluster ? "allow the user +scan +dbsize +cluster|slots"
@@ -82,7 +82,7 @@ static bool is_large(struct doctor *d) {
     return large;
 }
 
-static void say_sharded(struct doctor *d) {
+static void report_sharded_proxy(struct doctor *d) {
     if (doctor_count(d, CHECK_ROLE, RESULT_FAIL))
         return;
     doctor_retract(d, CHECK_ROLE);
@@ -94,14 +94,14 @@ static void say_sharded(struct doctor *d) {
 }
 
 static void look_at_all(struct doctor *d, const struct survey *survey) {
-    enum { MOST_SAID = 3 };
+    enum { MOST_REPORTED = 3 };
     unsigned stale = 0, own = 0, unread = survey->unreadable + (*survey->damaged != '\0');
 
     for (unsigned i = 0; i < survey->count; i++) {
         own += strcmp(survey->locks[i]->key, d->key) == 0;
         unread += !survey->locks[i]->answer;
     }
-    for (unsigned i = 0; i < survey->count && stale < MOST_SAID; i++)
+    for (unsigned i = 0; i < survey->count && stale < MOST_REPORTED; i++)
         look_at(d, survey->locks[i], &stale);
     if (*survey->missing.text)
         skip_after_error(d, &survey->missing);
@@ -132,8 +132,8 @@ void doctor_check_stale(struct doctor *d) {
     else if (survey_run(&survey, &why) == DONE)
         look_at_all(d, &survey);
     else if (doctor_has_time(d, CHECK_STALE))
-        say_unlisted(d, &why);
+        report_list_error(d, &why);
     if (survey.sharded && !d->is_cluster)
-        say_sharded(d);
+        report_sharded_proxy(d);
     survey_free(&survey);
 }

@@ -178,7 +178,7 @@ static void end_client(struct doctor *d, struct client *c) {
 }
 
 /* The trial may find a refusal that the single commands have not met. */
-static void say_failed(struct doctor *d, const struct error *why) {
+static void report_lock_error(struct doctor *d, const struct error *why) {
     if (doctor_fail_by_cause(d, CHECK_LOCK, RESULT_FAIL, "the test lock was refused", why))
         return;
     doctor_fail(d, CHECK_LOCK, why);
@@ -227,7 +227,7 @@ bool doctor_check_lock(struct doctor *d) {
                            "acquired, extended, handed over in %.2f ms, and released",
                            (double)took_us / 1000);
     else
-        say_failed(d, &why);
+        report_lock_error(d, &why);
     end_client(d, &two);
     end_client(d, &one);
     if (works && d->home.conn)
