@@ -74,7 +74,7 @@ struct examined {
     unsigned refused;               /* the features that permissions.c has found wanting */
     bool knows_replicas;            /* Sentinels or the cluster have told the next two: */
     unsigned replicas;              /* also those that are down */
-    unsigned most_replicas;         /* of any shard */
+    unsigned max_replicas;          /* of any shard */
 };
 
 enum { ID_BYTES = 64 };
@@ -163,8 +163,8 @@ void doctor_advise(struct doctor *d, const char *reason, const char *format, ...
 /* Adds to its remedy that --map-address may be the cure, if d->server was announced. */
 void doctor_advise_map(struct doctor *d);
 
-/* Returns how many findings of `check` have the result `least`, or a worse one. */
-unsigned doctor_count(const struct doctor *d, enum check check, enum result least);
+/* Returns how many findings of `check` have the result `min`, or a worse one. */
+unsigned doctor_count(const struct doctor *d, enum check check, enum result min);
 
 /* Takes back the RESULT_OK of `check`, which a later check has disproved. */
 void doctor_retract(struct doctor *d, enum check check);

@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "cli/doctor/doctor.h"
 
-enum { LEAST_MS = 1000 /* for one check */, TIDY_MS = 1000 };
+enum { MIN_CHECK_MS = 1000 /* for one check */, TIDY_MS = 1000 };
 
 const struct check_row check_rows[CHECK_COUNT] = {
 #define X(id, ...) {__VA_ARGS__},
@@ -51,11 +51,11 @@ void doctor_add_finding(struct doctor *d, enum check check, enum result result, 
     va_end(args);
 }
 
-unsigned doctor_count(const struct doctor *d, enum check check, enum result least) {
+unsigned doctor_count(const struct doctor *d, enum check check, enum result min) {
     unsigned count = 0;
 
     for (unsigned i = 0; i < d->count; i++)
-        count += d->findings[i].check == check && d->findings[i].result >= least;
+        count += d->findings[i].check == check && d->findings[i].result >= min;
     return count;
 }
 
@@ -93,7 +93,7 @@ int64_t doctor_tidy_by_ms(const struct doctor *d) {
 }
 
 bool doctor_has_time(struct doctor *d, enum check check) {
-    if (!d->interrupt.signo && clock_now_ms() < d->deadline_ms - LEAST_MS)
+    if (!d->interrupt.signo && clock_now_ms() < d->deadline_ms - MIN_CHECK_MS)
         return true;
     doctor_add_finding(d, check, RESULT_WARN, "not checked: there was no time left");
     d->last->late = true;

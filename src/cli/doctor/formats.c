@@ -8,18 +8,18 @@
 
 #define REASON "vlock cannot use that lock, and leaves its data as it is"
 
-enum { MOST_REPORTED = 5 };
+enum { MAX_REPORTED = 5 };
 
 void doctor_meet_unknown(struct doctor *d, const char *key, const struct error *why) {
     unsigned reported = doctor_count(d, CHECK_FORMATS, RESULT_OK);
 
     if (why->status != EXIT_PROTOCOL)
         return;
-    if (reported < MOST_REPORTED) {
+    if (reported < MAX_REPORTED) {
         doctor_add_finding(d, CHECK_FORMATS, RESULT_WARN, "%s: %s", key + strlen(d->ctx.prefix),
                            why->text);
         doctor_advise(d, REASON, "upgrade vlock here, or remove the data as the message says");
-    } else if (reported == MOST_REPORTED) {
+    } else if (reported == MAX_REPORTED) {
         doctor_add_finding(d, CHECK_FORMATS, RESULT_WARN, "there are more such locks");
         doctor_advise(d, NULL, "vlock list names them all");
     }
@@ -32,7 +32,7 @@ static void check_members(struct doctor *d, const struct surveyed *lock) {
 
     for (unsigned i = 0; i < members->count; i++) {
         if (!(members->unreadable >> i & 1) ||
-            doctor_count(d, CHECK_FORMATS, RESULT_OK) > MOST_REPORTED)
+            doctor_count(d, CHECK_FORMATS, RESULT_OK) > MAX_REPORTED)
             continue;
         d->about = d->members[i].name;
         doctor_add_finding(d, CHECK_FORMATS, RESULT_WARN,

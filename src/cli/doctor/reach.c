@@ -18,7 +18,7 @@ void doctor_close_server(struct examined *server) {
     free(server->info);
     server->conn = NULL;
     server->info = NULL;
-    server->refused = server->replicas = server->most_replicas = 0;
+    server->refused = server->replicas = server->max_replicas = 0;
     server->knows_replicas = false;
 }
 

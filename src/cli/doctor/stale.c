@@ -12,7 +12,7 @@
 enum {
     DAY_MS = 86400000,
     MANY_WAITERS = 1000,
-    MOST_KEYS = 500000 /* a larger server takes longer than doctor may */
+    MAX_KEYS = 500000 /* a larger server takes longer than doctor may */
 };
 
 static bool pass_over(void *arg, const char *key, const struct error *why) {
@@ -76,7 +76,7 @@ static bool is_large(struct doctor *d) {
     char *answer = NULL;
     bool large = d->home.conn &&
                  sync_conn_command(d->home.conn, size, d->deadline_ms, &answer, &why) == DONE &&
-                 strtoll(answer, NULL, 10) > MOST_KEYS;
+                 strtoll(answer, NULL, 10) > MAX_KEYS;
 
     free(answer);
     return large;
@@ -94,14 +94,14 @@ static void report_sharded_proxy(struct doctor *d) {
 }
 
 static void look_at_all(struct doctor *d, const struct survey *survey) {
-    enum { MOST_REPORTED = 3 };
+    enum { MAX_REPORTED = 3 };
     unsigned stale = 0, own = 0, unread = survey->unreadable + (*survey->damaged != '\0');
 
     for (unsigned i = 0; i < survey->count; i++) {
         own += strcmp(survey->locks[i]->key, d->key) == 0;
         unread += !survey->locks[i]->answer;
     }
-    for (unsigned i = 0; i < survey->count && stale < MOST_REPORTED; i++)
+    for (unsigned i = 0; i < survey->count && stale < MAX_REPORTED; i++)
         look_at(d, survey->locks[i], &stale);
     if (*survey->missing.text)
         skip_after_error(d, &survey->missing);
