@@ -259,7 +259,7 @@ void doctor_check_shard(struct doctor *d);    /* a part of that, in a cluster */
 void doctor_check_replicas(struct doctor *d); /* the next part */
 
 /* Copies the node id of d->server. Returns false if that does not tell. */
-bool doctor_ask_node_id(struct doctor *d, char id[ID_BYTES]);
+bool doctor_get_node_id(struct doctor *d, char id[ID_BYTES]);
 
 /* Notes a replica for doctor_check_standbys(), which is the last check and has its own time. */
 void doctor_add_standby(struct doctor *d, const struct endpoint *announced, const char *id,

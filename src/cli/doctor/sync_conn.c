@@ -10,18 +10,19 @@
 #include "wire/server_error.h"
 #include "wire/wire.h"
 
-enum { OF_SELECT, OF_ASK }; /* the serials of the commands */
+enum { SERIAL_SELECT, SERIAL_COMMAND }; /* the serials of the commands */
 
 struct sync_conn {
     struct wire *wire;
     struct loop *loop;
-    unsigned db;       /* the database, which each new connection must select */
-    char heard[32];    /* the kind of the last message that was pushed */
-    redisReply *reply; /* the last answer */
+    unsigned db;        /* the database, which each new connection must select */
+    char last_push[32]; /* the kind of the last message that was pushed */
+    redisReply *reply;  /* the last answer */
     bool connected;
-    bool hello;    /* the last connection has begun with HELLO */
-    bool hangs_up; /* it has not, because the server had closed the one before at HELLO */
-    bool cut;      /* the server has closed the connection instead of answering the last command */
+    bool sent_hello;        /* the last connection has begun with HELLO */
+    bool closes_on_unknown; /* it has not, because the server had closed the one before at HELLO */
+    bool closed_by_server;  /* the server has closed the connection instead of answering the last
+                               command */
 };
 
 struct sync_conn *sync_conn_new(const struct address *address,
@@ -117,7 +118,7 @@ enum permission permission_from_reply(enum outcome outcome, const char *answer) 
                : PERMISSION_UNCLEAR;
 }
 
-static void put_one(FILE *to, const redisReply *reply) {
+static void write_scalar(FILE *to, const redisReply *reply) {
     if (reply->type == REDIS_REPLY_INTEGER)
         fprintf(to, "%lld", reply->integer);
     else
@@ -125,12 +126,12 @@ static void put_one(FILE *to, const redisReply *reply) {
 }
 
 /* Leaves out the lists in a list: see sync_conn_last_reply(). */
-static void put(FILE *to, const redisReply *reply) {
+static void write_reply(FILE *to, const redisReply *reply) {
     if (!reply->elements)
-        put_one(to, reply);
+        write_scalar(to, reply);
     for (size_t i = 0; i < reply->elements; i++) {
         fputs(i ? "\n" : "", to);
-        put_one(to, reply->element[i]);
+        write_scalar(to, reply->element[i]);
     }
 }
 
@@ -138,7 +139,7 @@ static enum outcome read_answer(const redisReply *reply, char **answer, struct e
     struct memory_text lines;
 
     if (memory_open(&lines))
-        put(lines.to, reply);
+        write_reply(lines.to, reply);
     if (!memory_close(&lines)) {
         free(lines.text);
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
@@ -161,12 +162,12 @@ static enum wake sleep_until(struct sync_conn *conn, int64_t deadline_ms) {
     return wake;
 }
 
-static void hear_push(struct sync_conn *conn, const redisReply *push) {
+static void record_push(struct sync_conn *conn, const redisReply *push) {
     if (push->elements && push->element[0]->str)
-        snprintf(conn->heard, sizeof conn->heard, "%s", push->element[0]->str);
+        snprintf(conn->last_push, sizeof conn->last_push, "%s", push->element[0]->str);
 }
 
-static void send(struct sync_conn *conn, const char *const words[]) {
+static void send_command(struct sync_conn *conn, const char *const words[]) {
     const char *argv[WIRE_WORDS];
     unsigned argc = 0;
 
@@ -174,7 +175,7 @@ static void send(struct sync_conn *conn, const char *const words[]) {
         argv[argc] = words[argc];
         argc++;
     }
-    wire_send_words(conn->wire, (struct pending_reply){.serial = OF_ASK}, argc, argv);
+    wire_send_words(conn->wire, (struct pending_reply){.serial = SERIAL_COMMAND}, argc, argv);
 }
 
 /* If that is refused, the check of the permissions says so. */
@@ -184,12 +185,12 @@ static void select_database(struct sync_conn *conn) {
 
     snprintf(number, sizeof number, "%u", conn->db);
     if (conn->db)
-        wire_send_words(conn->wire, (struct pending_reply){.serial = OF_SELECT}, 2, argv);
+        wire_send_words(conn->wire, (struct pending_reply){.serial = SERIAL_SELECT}, 2, argv);
 }
 
 /* Handles what has arrived. Returns PENDING as long as there is no answer. */
-static enum outcome take(struct sync_conn *conn, const char *const words[], char **answer,
-                         struct error *why) {
+static enum outcome handle_events(struct sync_conn *conn, const char *const words[], char **answer,
+                                  struct error *why) {
     enum outcome outcome = PENDING;
     struct wire_event event;
 
@@ -197,23 +198,23 @@ static enum outcome take(struct sync_conn *conn, const char *const words[], char
         switch (event.news) {
         case WIRE_OPEN:
             conn->connected = true;
-            conn->hello = wire_sent_hello(conn->wire);
-            conn->hangs_up = !wire_answers_unknown_commands(conn->wire);
+            conn->sent_hello = wire_sent_hello(conn->wire);
+            conn->closes_on_unknown = !wire_answers_unknown_commands(conn->wire);
             select_database(conn);
-            send(conn, words);
+            send_command(conn, words);
             break;
         case WIRE_PUSH:
-            hear_push(conn, event.reply);
+            record_push(conn, event.reply);
             freeReplyObject(event.reply);
             break;
         case WIRE_REPLY:
             freeReplyObject(conn->reply);
             conn->reply = event.reply;
-            if (event.sent.serial == OF_ASK)
+            if (event.sent.serial == SERIAL_COMMAND)
                 outcome = read_answer(event.reply, answer, why);
             break;
         case WIRE_ENDED:
-            conn->cut = event.outcome == UNSURE;
+            conn->closed_by_server = event.outcome == UNSURE;
             if (wire_take_new_hello(conn->wire))
                 wire_connect(conn->wire);
             else
@@ -224,17 +225,17 @@ static enum outcome take(struct sync_conn *conn, const char *const words[], char
     return outcome;
 }
 
-static enum outcome ask_once(struct sync_conn *conn, const char *const words[], int64_t deadline_ms,
+static enum outcome run_once(struct sync_conn *conn, const char *const words[], int64_t deadline_ms,
                              char **answer, struct error *why) {
     bool was_open = wire_is_open(conn->wire);
     enum outcome outcome;
 
     *answer = NULL;
-    conn->cut = false;
+    conn->closed_by_server = false;
     wire_connect(conn->wire);
     if (was_open && wire_is_open(conn->wire))
-        send(conn, words);
-    while ((outcome = take(conn, words, answer, why)) == PENDING) {
+        send_command(conn, words);
+    while ((outcome = handle_events(conn, words, answer, why)) == PENDING) {
         if (sleep_until(conn, deadline_ms) == WAKE_STOP) {
             wire_drop(conn->wire); /* its answer may still come */
             return error_set(why, STOPPED, EXIT_UNREACHABLE, "stopped");
@@ -259,12 +260,12 @@ static enum outcome ask_once(struct sync_conn *conn, const char *const words[], 
 }
 
 /* A proxy may close each connection at HELLO. The wire leaves that out of the next one. */
-static enum outcome ask_greeted(struct sync_conn *conn, const char *const words[],
-                                int64_t deadline_ms, char **answer, struct error *why) {
-    enum outcome outcome = ask_once(conn, words, deadline_ms, answer, why);
+static enum outcome run_with_hello_retry(struct sync_conn *conn, const char *const words[],
+                                         int64_t deadline_ms, char **answer, struct error *why) {
+    enum outcome outcome = run_once(conn, words, deadline_ms, answer, why);
 
-    return outcome == FAILED && conn->cut && conn->hello
-               ? ask_once(conn, words, deadline_ms, answer, why)
+    return outcome == FAILED && conn->closed_by_server && conn->sent_hello
+               ? run_once(conn, words, deadline_ms, answer, why)
                : outcome;
 }
 
@@ -273,11 +274,11 @@ static enum outcome ask_greeted(struct sync_conn *conn, const char *const words[
 enum outcome sync_conn_command(struct sync_conn *conn, const char *const words[],
                                int64_t deadline_ms, char **answer, struct error *why) {
     static const char *const ping[] = {"PING", NULL};
-    enum outcome outcome = ask_greeted(conn, words, deadline_ms, answer, why);
+    enum outcome outcome = run_with_hello_retry(conn, words, deadline_ms, answer, why);
 
-    if (outcome != FAILED || !conn->cut || !conn->reply || !conn->hangs_up)
+    if (outcome != FAILED || !conn->closed_by_server || !conn->reply || !conn->closes_on_unknown)
         return outcome;
-    outcome = ask_greeted(conn, ping, deadline_ms, answer, why);
+    outcome = run_with_hello_retry(conn, ping, deadline_ms, answer, why);
     if (outcome != DONE && outcome != LOST)
         return outcome;
     free(*answer);
@@ -290,16 +291,16 @@ bool sync_conn_wait_for_push(struct sync_conn *conn, const char *kind, int64_t d
     struct error why;
     char *answer = NULL;
 
-    while (strcmp(conn->heard, kind) != 0) {
-        if (take(conn, nothing, &answer, &why) != PENDING) {
+    while (strcmp(conn->last_push, kind) != 0) {
+        if (handle_events(conn, nothing, &answer, &why) != PENDING) {
             free(answer);
             return false;
         }
-        if (strcmp(conn->heard, kind) == 0)
+        if (strcmp(conn->last_push, kind) == 0)
             break;
         if (clock_now_ms() >= deadline_ms || sleep_until(conn, deadline_ms) == WAKE_STOP)
             return false;
     }
-    *conn->heard = '\0';
+    *conn->last_push = '\0';
     return true;
 }

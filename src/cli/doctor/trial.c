@@ -238,19 +238,20 @@ bool doctor_check_lock(struct doctor *d) {
 /* ---- push ---- */
 
 /* Returns true if the first conversation hears what the second one does. */
-static bool hears(struct doctor *d, struct sync_conn *other, const char *const listen[],
-                  const char *const look[], const char *const act[], const char *kind) {
+static bool receives_push(struct doctor *d, struct sync_conn *other, const char *const subscribe[],
+                          const char *const read_key[], const char *const trigger[],
+                          const char *kind) {
     struct error why;
     char *answer = NULL;
-    bool done = sync_conn_command(d->home.conn, listen, d->deadline_ms, &answer, &why) == DONE;
+    bool done = sync_conn_command(d->home.conn, subscribe, d->deadline_ms, &answer, &why) == DONE;
 
     free(answer);
-    if (done && look) {
-        done = sync_conn_command(d->home.conn, look, d->deadline_ms, &answer, &why) == DONE;
+    if (done && read_key) {
+        done = sync_conn_command(d->home.conn, read_key, d->deadline_ms, &answer, &why) == DONE;
         free(answer);
     }
     if (done) {
-        done = sync_conn_command(other, act, d->deadline_ms, &answer, &why) == DONE;
+        done = sync_conn_command(other, trigger, d->deadline_ms, &answer, &why) == DONE;
         free(answer);
     }
     return done &&
@@ -258,37 +259,41 @@ static bool hears(struct doctor *d, struct sync_conn *other, const char *const l
 }
 
 void doctor_check_push(struct doctor *d) {
-    const char *const listen[] = {"SSUBSCRIBE", d->bell, NULL},
-                      *const ring[] = {"SPUBLISH", d->bell, "x", NULL},
+    const char *const subscribe[] = {"SSUBSCRIBE", d->bell, NULL},
+                      *const publish[] = {"SPUBLISH", d->bell, "x", NULL},
                       *const track[] = {"CLIENT", "TRACKING", "ON", NULL},
-                      *const look[] = {"GET", d->key, NULL}, *const set[] = {"SET", d->key, "x",
-                                                                             "PX",  "1000", NULL};
+                      *const read_key[] = {"GET", d->key, NULL}, *const set[] = {"SET",  d->key,
+                                                                                 "x",    "PX",
+                                                                                 "1000", NULL};
     struct sync_conn *other = sync_conn_new(&d->home.address, d->connect, &d->ctx.loop);
-    bool rings, tracks;
+    bool has_messages, has_tracking;
 
     if (!doctor_has_time(d, CHECK_PUSH) || !other) {
         sync_conn_free(other);
         return;
     }
-    rings = sync_conn_has_resp3(d->home.conn) && hears(d, other, listen, NULL, ring, "smessage");
-    tracks = sync_conn_has_resp3(d->home.conn) && hears(d, other, track, look, set, "invalidate");
+    has_messages = sync_conn_has_resp3(d->home.conn) &&
+                   receives_push(d, other, subscribe, NULL, publish, "smessage");
+    has_tracking = sync_conn_has_resp3(d->home.conn) &&
+                   receives_push(d, other, track, read_key, set, "invalidate");
     sync_conn_free(other);
-    if (rings && tracks) {
+    if (has_messages && has_tracking) {
         doctor_add_finding(d, CHECK_PUSH, RESULT_OK, "messages and changes of keys arrive at once");
         return;
     }
     doctor_add_finding(d, CHECK_PUSH, RESULT_WARN, "%s do not arrive",
-                       !rings && !tracks ? "messages and changes of keys"
-                       : rings           ? "changes of keys"
-                                         : "messages");
+                       !has_messages && !has_tracking ? "messages and changes of keys"
+                       : has_messages                 ? "changes of keys"
+                                                      : "messages");
     doctor_advise(
         d,
-        tracks  ? "waiters poll"
-        : rings ? "the first waiter polls, and a holder learns later that its lock is lost"
-                : "waiters poll, and a holder learns later that its lock is lost",
+        has_tracking   ? "waiters poll"
+        : has_messages ? "the first waiter polls, and a holder learns later that its lock is lost"
+                       : "waiters poll, and a holder learns later that its lock is lost",
         "%s",
         !sync_conn_has_resp3(d->home.conn) ? "use a server or proxy that speaks RESP3 (HELLO 3)"
-        : tracks ? "use Valkey or Redis 7, and let the user run SSUBSCRIBE and SPUBLISH"
-        : rings  ? "let the user run CLIENT TRACKING, and see that no proxy keeps it back"
-                 : "let the user run SSUBSCRIBE, SPUBLISH and CLIENT TRACKING, past any proxy");
+        : has_tracking ? "use Valkey or Redis 7, and let the user run SSUBSCRIBE and SPUBLISH"
+        : has_messages
+            ? "let the user run CLIENT TRACKING, and see that no proxy keeps it back"
+            : "let the user run SSUBSCRIBE, SPUBLISH and CLIENT TRACKING, past any proxy");
 }
