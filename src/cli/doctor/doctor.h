@@ -210,7 +210,7 @@ bool doctor_reach_server(struct doctor *d);
 bool doctor_report_reached(struct doctor *d);
 
 /* These return false, with a finding, if d->server is a wrong server. */
-bool doctor_is_primary_meant(struct doctor *d, const struct sentinel *finder);
+bool doctor_is_primary_meant(struct doctor *d, const struct sentinel *sentinel);
 bool doctor_is_node_meant(struct doctor *d, const struct endpoint *announced);
 bool doctor_is_standby_meant(struct doctor *d, const struct standby *standby);
 
