@@ -56,7 +56,7 @@ static enum outcome run(struct doctor *d, const char *script, unsigned *number,
     enum outcome outcome;
 
     snprintf(database, sizeof database, "%u", d->url->db);
-    outcome = sync_conn_command(d->home.conn, words, d->deadline_ms, &answer, &why);
+    outcome = sync_conn_command(d->lock_server.conn, words, d->deadline_ms, &answer, &why);
     *number = outcome == DONE ? (unsigned)strtoul(answer, NULL, 10) : 0;
     *permission = permission_from_reply(outcome, answer);
     free(answer);
@@ -71,7 +71,7 @@ static void report_refused_features(struct doctor *d, unsigned refused) {
         refused &= ~(unsigned)FEATURE_TIME;
     }
     for (const struct cost *cost = costs; cost < costs + sizeof costs / sizeof *costs; cost++)
-        if (refused & cost->feature & ~d->home.refused) { /* permissions.c has named those */
+        if (refused & cost->feature & ~d->lock_server.refused) { /* permissions.c has named those */
             doctor_add_finding(d, CHECK_SERVER, cost->result, "%s", cost->found);
             doctor_advise(d, cost->reason, "%s", cost->result == RESULT_OK ? "" : ASK_PROVIDER);
         }

@@ -114,20 +114,20 @@ struct doctor {
     struct store *store;
     struct member *member; /* one of `members`, or NULL */
     struct member members[ADDRESS_MEMBERS];
-    struct interrupt interrupt; /* the signal that has stopped doctor */
-    int64_t deadline_ms;        /* no check goes on after that (CLOCK_BOOTTIME) */
-    int64_t reply_timeout_ms;   /* the user's: that of `connect` may be shorter */
-    int64_t restart_grace_ms;   /* the user's: that of `connect` is 0 */
-    struct examined home;       /* the server that has doctor's own lock; local: without `conn` */
-    struct examined *server;    /* the one under examination: `home`, or another primary */
-    const char *about;          /* for `server` of the findings that are added now, or NULL */
-    bool is_cluster;            /* by its URL, or by the greeting of its server */
-    bool missed_server;         /* a primary or a member was not examined */
-    struct endpoint *others;    /* the primaries of a cluster beside `home` */
+    struct interrupt interrupt;  /* the signal that has stopped doctor */
+    int64_t deadline_ms;         /* no check goes on after that (CLOCK_BOOTTIME) */
+    int64_t reply_timeout_ms;    /* the user's: that of `connect` may be shorter */
+    int64_t restart_grace_ms;    /* the user's: that of `connect` is 0 */
+    struct examined lock_server; /* the server that has doctor's own lock; local: without `conn` */
+    struct examined *server;     /* the one under examination: `lock_server`, or another primary */
+    const char *about;           /* for `server` of the findings that are added now, or NULL */
+    bool is_cluster;             /* by its URL, or by the greeting of its server */
+    bool missed_server;          /* a primary or a member was not examined */
+    struct endpoint *others;     /* the primaries of a cluster beside `lock_server` */
     unsigned other_count;
     struct standby *standbys;
     unsigned standby_count;
-    const struct endpoint *informant; /* a Sentinel that names `home` */
+    const struct endpoint *informant; /* a Sentinel that names `lock_server` */
     struct kin kin;                   /* the nodes of that cluster */
     char name[40];                    /* of the lock that is tried, and its key */
     char key[KEY_MAX_BYTES + 1];
@@ -186,8 +186,8 @@ void doctor_examine(struct doctor *d, struct options *options, struct config *co
 void doctor_check_machine(struct doctor *d);   /* program, kernel */
 void doctor_check_directory(struct doctor *d); /* directory, once the store is open */
 
-/* Finds d->home and, in a cluster, d->others. Returns false, with a finding, if d->home cannot be
- * used at all. */
+/* Finds d->lock_server and, in a cluster, d->others. Returns false, with a finding, if
+ * d->lock_server cannot be used at all. */
 bool doctor_reach(struct doctor *d);
 
 /* Makes d->server the server that was announced as `endpoint`, without connecting. */
@@ -217,7 +217,7 @@ bool doctor_is_standby_meant(struct doctor *d, const struct standby *standby);
 /* Adds the failure that keeps d->server from being examined. Returns false. */
 bool doctor_miss_server(struct doctor *d, enum check check, const struct error *why);
 
-/* Removes keys beside doctor's lock from d->home: at most four, followed by NULL. */
+/* Removes keys beside doctor's lock from d->lock_server: at most four, followed by NULL. */
 void doctor_remove(struct doctor *d, const char *const keys[], int64_t deadline_ms);
 
 /* Ends the conversation with `server`. */
@@ -235,8 +235,8 @@ const char *doctor_sentinel_user(const struct doctor *d);
  */
 bool doctor_check_sentinels(struct doctor *d);
 
-/* Checks the cluster through the node d->home, sets d->others, and makes d->home the primary of
- * doctor's lock. Returns false, with a finding, if that cannot be used. */
+/* Checks the cluster through the node d->lock_server, sets d->others, and makes d->lock_server the
+ * primary of doctor's lock. Returns false, with a finding, if that cannot be used. */
 bool doctor_check_cluster(struct doctor *d);
 
 /* Turns to that primary of the cluster and reaches it. Returns false, with a finding, if vlock may
@@ -276,7 +276,7 @@ void doctor_check_failover(struct doctor *d, int64_t timeout_ms);
 /* Returns false if the user may not do what each lock needs: then there is nothing more to try. */
 bool doctor_check_permissions(struct doctor *d);
 
-void doctor_check_dialect(struct doctor *d); /* after the permissions, on d->home */
+void doctor_check_dialect(struct doctor *d); /* after the permissions, on d->lock_server */
 
 /* A part of that. The arguments say what INFO tells a script. */
 void doctor_check_restart(struct doctor *d, bool has_run_id, bool has_start);

@@ -24,7 +24,7 @@ enum outcome doctor_open_member(struct doctor *d, unsigned index, struct error *
 }
 
 void doctor_close_member(struct doctor *d) {
-    doctor_close_server(&d->home);
+    doctor_close_server(&d->lock_server);
     store_close(d->store);
     d->member = NULL;
     d->url = &d->ctx.address;

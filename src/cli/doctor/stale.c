@@ -74,9 +74,10 @@ static bool is_large(struct doctor *d) {
     static const char *const size[] = {"DBSIZE", NULL};
     struct error why;
     char *answer = NULL;
-    bool large = d->home.conn &&
-                 sync_conn_command(d->home.conn, size, d->deadline_ms, &answer, &why) == DONE &&
-                 strtoll(answer, NULL, 10) > MAX_KEYS;
+    bool large =
+        d->lock_server.conn &&
+        sync_conn_command(d->lock_server.conn, size, d->deadline_ms, &answer, &why) == DONE &&
+        strtoll(answer, NULL, 10) > MAX_KEYS;
 
     free(answer);
     return large;

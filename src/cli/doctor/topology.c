@@ -137,7 +137,7 @@ bool doctor_reach(struct doctor *d) {
         return false;
     }
     d->is_cluster =
-        d->url->topology == ADDRESS_CLUSTER || sync_conn_mode(d->home.conn) == MODE_CLUSTER;
+        d->url->topology == ADDRESS_CLUSTER || sync_conn_mode(d->lock_server.conn) == MODE_CLUSTER;
     name_bell(d);
     return d->is_cluster ? doctor_check_cluster(d) : doctor_report_reached(d);
 }

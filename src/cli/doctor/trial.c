@@ -153,10 +153,10 @@ void doctor_remove(struct doctor *d, const char *const keys[], int64_t deadline_
 
     for (unsigned i = 0; keys[i]; i++)
         del[1 + i] = script[4 + i] = keys[i];
-    sync_conn_command(d->home.conn, del, deadline_ms, &answer, &why);
+    sync_conn_command(d->lock_server.conn, del, deadline_ms, &answer, &why);
     free(answer);
-    if (sync_conn_mode(d->home.conn) == MODE_UNKNOWN) {
-        sync_conn_command(d->home.conn, script, deadline_ms, &answer, &why);
+    if (sync_conn_mode(d->lock_server.conn) == MODE_UNKNOWN) {
+        sync_conn_command(d->lock_server.conn, script, deadline_ms, &answer, &why);
         free(answer);
     }
 }
@@ -171,7 +171,7 @@ static void end_client(struct doctor *d, struct client *c) {
     if (c->lock.at && *c->lock.id) {
         if (c->lock.life.state != LIFE_RELEASED)
             turn_ask(c->lock.at, &d->ctx.loop, &undo, deadline_ms, &answer, NULL);
-        if (d->home.conn && store_traces(c->lock.at, c->lock.id, names))
+        if (d->lock_server.conn && store_traces(c->lock.at, c->lock.id, names))
             doctor_remove(d, (const char *[]){names[3], NULL}, deadline_ms);
     }
     store_close(c->store);
@@ -230,7 +230,7 @@ bool doctor_check_lock(struct doctor *d) {
         report_lock_error(d, &why);
     end_client(d, &two);
     end_client(d, &one);
-    if (works && d->home.conn)
+    if (works && d->lock_server.conn)
         check_other_names(d);
     return works;
 }
@@ -243,11 +243,13 @@ static bool receives_push(struct doctor *d, struct sync_conn *other, const char 
                           const char *kind) {
     struct error why;
     char *answer = NULL;
-    bool done = sync_conn_command(d->home.conn, subscribe, d->deadline_ms, &answer, &why) == DONE;
+    bool done =
+        sync_conn_command(d->lock_server.conn, subscribe, d->deadline_ms, &answer, &why) == DONE;
 
     free(answer);
     if (done && read_key) {
-        done = sync_conn_command(d->home.conn, read_key, d->deadline_ms, &answer, &why) == DONE;
+        done =
+            sync_conn_command(d->lock_server.conn, read_key, d->deadline_ms, &answer, &why) == DONE;
         free(answer);
     }
     if (done) {
@@ -255,7 +257,7 @@ static bool receives_push(struct doctor *d, struct sync_conn *other, const char 
         free(answer);
     }
     return done &&
-           sync_conn_wait_for_push(d->home.conn, kind, clock_after(clock_now_ms(), PUSH_MS));
+           sync_conn_wait_for_push(d->lock_server.conn, kind, clock_after(clock_now_ms(), PUSH_MS));
 }
 
 void doctor_check_push(struct doctor *d) {
@@ -265,16 +267,16 @@ void doctor_check_push(struct doctor *d) {
                       *const read_key[] = {"GET", d->key, NULL}, *const set[] = {"SET",  d->key,
                                                                                  "x",    "PX",
                                                                                  "1000", NULL};
-    struct sync_conn *other = sync_conn_new(&d->home.address, d->connect, &d->ctx.loop);
+    struct sync_conn *other = sync_conn_new(&d->lock_server.address, d->connect, &d->ctx.loop);
     bool has_messages, has_tracking;
 
     if (!doctor_has_time(d, CHECK_PUSH) || !other) {
         sync_conn_free(other);
         return;
     }
-    has_messages = sync_conn_has_resp3(d->home.conn) &&
+    has_messages = sync_conn_has_resp3(d->lock_server.conn) &&
                    receives_push(d, other, subscribe, NULL, publish, "smessage");
-    has_tracking = sync_conn_has_resp3(d->home.conn) &&
+    has_tracking = sync_conn_has_resp3(d->lock_server.conn) &&
                    receives_push(d, other, track, read_key, set, "invalidate");
     sync_conn_free(other);
     if (has_messages && has_tracking) {
@@ -291,7 +293,8 @@ void doctor_check_push(struct doctor *d) {
         : has_messages ? "the first waiter polls, and a holder learns later that its lock is lost"
                        : "waiters poll, and a holder learns later that its lock is lost",
         "%s",
-        !sync_conn_has_resp3(d->home.conn) ? "use a server or proxy that speaks RESP3 (HELLO 3)"
+        !sync_conn_has_resp3(d->lock_server.conn)
+            ? "use a server or proxy that speaks RESP3 (HELLO 3)"
         : has_tracking ? "use Valkey or Redis 7, and let the user run SSUBSCRIBE and SPUBLISH"
         : has_messages
             ? "let the user run CLIENT TRACKING, and see that no proxy keeps it back"
