@@ -210,9 +210,9 @@ bool doctor_reach_server(struct doctor *d);
 bool doctor_report_reached(struct doctor *d);
 
 /* These return false, with a finding, if d->server is a wrong server. */
-bool doctor_is_primary_meant(struct doctor *d, const struct sentinel *sentinel);
-bool doctor_is_node_meant(struct doctor *d, const struct endpoint *announced);
-bool doctor_is_standby_meant(struct doctor *d, const struct standby *standby);
+bool doctor_is_expected_primary(struct doctor *d, const struct sentinel *sentinel);
+bool doctor_is_expected_node(struct doctor *d, const struct endpoint *announced);
+bool doctor_is_expected_standby(struct doctor *d, const struct standby *standby);
 
 /* Adds the failure that keeps d->server from being examined. Returns false. */
 bool doctor_miss_server(struct doctor *d, enum check check, const struct error *why);
