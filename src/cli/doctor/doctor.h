@@ -191,7 +191,8 @@ void doctor_check_directory(struct doctor *d); /* directory, once the store is o
 bool doctor_reach(struct doctor *d);
 
 /* Makes d->server the server that was announced as `endpoint`, without connecting. */
-void doctor_turn_to(struct doctor *d, const struct endpoint *endpoint, enum address_trust trust);
+void doctor_select_server(struct doctor *d, const struct endpoint *endpoint,
+                          enum address_trust trust);
 
 /* Disconnects from d->server, and names it after `endpoint`, which is NULL for a single server. The
  * caller sets d->server->address. */

@@ -30,7 +30,8 @@ void doctor_reset_server(struct doctor *d, const struct endpoint *endpoint) {
     d->about = d->server->name;
 }
 
-void doctor_turn_to(struct doctor *d, const struct endpoint *endpoint, enum address_trust trust) {
+void doctor_select_server(struct doctor *d, const struct endpoint *endpoint,
+                          enum address_trust trust) {
     doctor_reset_server(d, endpoint);
     address_of_announced(d->url, d->connect->map, endpoint, trust, &d->server->address);
 }

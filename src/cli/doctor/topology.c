@@ -27,7 +27,7 @@ static const char *ignorance(struct doctor *d) {
     return empty ? "knows no node that has a slot" : NULL;
 }
 
-static void turn_to_seed(struct doctor *d, const struct endpoint *seed) {
+static void select_seed(struct doctor *d, const struct endpoint *seed) {
     doctor_reset_server(d, seed);
     address_of_server(d->url, seed, TRUST_SERVER_OR_URL, &d->server->address);
 }
@@ -38,7 +38,7 @@ static enum outcome try_seed(struct doctor *d, const struct endpoint *seed, stru
     int64_t since_ms = clock_now_ms();
     enum outcome outcome;
 
-    turn_to_seed(d, seed);
+    select_seed(d, seed);
     do {
         const char *lack;
 
@@ -79,7 +79,7 @@ static bool reach_seed(struct doctor *d) {
         d->count--; /* an error takes the place of the last warning */
     if (!answered)
         return doctor_fail_to_connect(d, &why);
-    turn_to_seed(d, answered);
+    select_seed(d, answered);
     return doctor_reach_server(d);
 }
 
