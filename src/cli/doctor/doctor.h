@@ -174,7 +174,7 @@ bool doctor_has_time(struct doctor *d, enum check check);
 
 /* Returns until when a request may take that removes what a check has left (CLOCK_BOOTTIME): a
  * second from now, but all of them together have only one second after the last check. */
-int64_t doctor_tidy_by_ms(const struct doctor *d);
+int64_t doctor_cleanup_deadline_ms(const struct doctor *d);
 
 /* ---- the checks ---- */
 

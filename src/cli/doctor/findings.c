@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "cli/doctor/doctor.h"
 
-enum { MIN_CHECK_MS = 1000 /* for one check */, TIDY_MS = 1000 };
+enum { MIN_CHECK_MS = 1000 /* for one check */, CLEANUP_MS = 1000 };
 
 const struct check_row check_rows[CHECK_COUNT] = {
 #define X(id, ...) {__VA_ARGS__},
@@ -88,8 +88,8 @@ void doctor_advise_map(struct doctor *d) {
     doctor_advise(d, d->last->reason, "%s", remedy.text);
 }
 
-int64_t doctor_tidy_by_ms(const struct doctor *d) {
-    return clock_after(clock_earlier(clock_now_ms(), d->deadline_ms), TIDY_MS);
+int64_t doctor_cleanup_deadline_ms(const struct doctor *d) {
+    return clock_after(clock_earlier(clock_now_ms(), d->deadline_ms), CLEANUP_MS);
 }
 
 bool doctor_has_time(struct doctor *d, enum check check) {

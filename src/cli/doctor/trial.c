@@ -118,7 +118,7 @@ static enum outcome extend(struct doctor *d, struct client *c, struct error *why
 static enum outcome release(struct doctor *d, struct client *c, struct error *why) {
     bool on_purpose;
 
-    return turn_release(&c->lock, &d->ctx.loop, 0, doctor_tidy_by_ms(d), &on_purpose, why);
+    return turn_release(&c->lock, &d->ctx.loop, 0, doctor_cleanup_deadline_ms(d), &on_purpose, why);
 }
 
 /* Acquires, extends, hands over to another client, and releases. *took_us: the hand-over. */
@@ -165,7 +165,7 @@ void doctor_remove(struct doctor *d, const char *const keys[], int64_t deadline_
 static void end_client(struct doctor *d, struct client *c) {
     const struct request undo = {.kind = ASK_WITHDRAW, .token = c->token, .id = c->lock.id};
     char names[STORE_TRACES][STORE_TRACE_BYTES];
-    int64_t deadline_ms = doctor_tidy_by_ms(d);
+    int64_t deadline_ms = doctor_cleanup_deadline_ms(d);
     struct answer answer;
 
     if (c->lock.at && *c->lock.id) {
