@@ -27,7 +27,7 @@
  *     permissions.c   what its user may do
  *     dialect.c       what it lets a script do
  *     restart.c       whether running jobs keep their locks when it restarts
- *     trial.c         a lock of doctor's own, round trips, pushed messages
+ *     test_lock.c         a lock of doctor's own, round trips, pushed messages
  *     stale.c         locks whose holder may be gone
  *     formats.c       data that this vlock does not understand */
 #ifndef VLOCK_CLI_DOCTOR_DOCTOR_H
