@@ -41,9 +41,9 @@ static const struct cost {
      "the connection selects it, which costs it up to two more round trips"},
     {FEATURE_INFO, RESULT_WARN, "INFO tells no script the server's run_id",
      "after a restart a waiter may get a lock that the server has lost while it is held"},
-    {FEATURE_RING, RESULT_WARN, "no script may run SPUBLISH",
+    {FEATURE_SPUBLISH, RESULT_WARN, "no script may run SPUBLISH",
      "a release hands no lock off: waiters learn later that it is their turn"},
-    {FEATURE_LISTENERS, RESULT_WARN, "no script may run PUBSUB SHARDNUMSUB",
+    {FEATURE_NUMSUB, RESULT_WARN, "no script may run PUBSUB SHARDNUMSUB",
      "each waiter that was killed delays the next one by up to 2 s"},
 };
 

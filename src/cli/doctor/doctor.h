@@ -58,14 +58,14 @@ struct finding {
     enum result result;
     enum exit_status status; /* RESULT_FAIL */
     enum change change;
-    bool late;                        /* RESULT_WARN: there was no time for the check */
+    bool out_of_time;                 /* RESULT_WARN: there was no time for the check */
     const char *reason;               /* why that matters; NULL: `found` says it */
     char server[ENDPOINT_TEXT_BYTES]; /* the primary or member; empty: the whole store */
     char found[1024], remedy[1024];
 };
 
 /* A server that keeps locks. */
-struct examined {
+struct checked_server {
     struct address address;
     char name[ENDPOINT_TEXT_BYTES]; /* HOST:PORT in a cluster or behind Sentinels; else empty */
     struct sync_conn *conn;         /* the connection for plain commands, or NULL */
@@ -97,14 +97,14 @@ struct member {
 enum feature {
     FEATURE_TIME = 1,
     FEATURE_INFO = 2,
-    FEATURE_RING = 4,      /* SPUBLISH */
-    FEATURE_LISTENERS = 8, /* PUBSUB SHARDNUMSUB */
+    FEATURE_SPUBLISH = 4, /* SPUBLISH */
+    FEATURE_NUMSUB = 8,   /* PUBSUB SHARDNUMSUB */
     FEATURE_SELECT = 16
 };
 
 enum {
-    FEW_FINDINGS = 80, /* enough for one server */
-    TRY_MS = 1200      /* for a connection and its first answer */
+    INITIAL_FINDINGS = 80, /* enough for one server */
+    TRY_MS = 1200          /* for a connection and its first answer */
 };
 
 struct doctor {
@@ -114,29 +114,31 @@ struct doctor {
     struct store *store;
     struct member *member; /* one of `members`, or NULL */
     struct member members[ADDRESS_MEMBERS];
-    struct interrupt interrupt;  /* the signal that has stopped doctor */
-    int64_t deadline_ms;         /* no check goes on after that (CLOCK_BOOTTIME) */
-    int64_t reply_timeout_ms;    /* the user's: that of `connect` may be shorter */
-    int64_t restart_grace_ms;    /* the user's: that of `connect` is 0 */
-    struct examined lock_server; /* the server that has doctor's own lock; local: without `conn` */
-    struct examined *server;     /* the one under examination: `lock_server`, or another primary */
-    const char *about;           /* for `server` of the findings that are added now, or NULL */
-    bool is_cluster;             /* by its URL, or by the greeting of its server */
-    bool missed_server;          /* a primary or a member was not examined */
-    struct endpoint *others;     /* the primaries of a cluster beside `lock_server` */
+    struct interrupt interrupt; /* the signal that has stopped doctor */
+    int64_t deadline_ms;        /* no check goes on after that (CLOCK_BOOTTIME) */
+    int64_t reply_timeout_ms;   /* the user's: that of `connect` may be shorter */
+    int64_t restart_grace_ms;   /* the user's: that of `connect` is 0 */
+    struct checked_server
+        lock_server; /* the server that has doctor's own lock; local: without `conn` */
+    struct checked_server
+        *server;         /* the one under examination: `lock_server`, or another primary */
+    const char *subject; /* for `server` of the findings that are added now, or NULL */
+    bool is_cluster;     /* by its URL, or by the greeting of its server */
+    bool missed_server;  /* a primary or a member was not examined */
+    struct endpoint *other_primaries; /* the primaries of a cluster beside `lock_server` */
     unsigned other_count;
     struct standby *standbys;
     unsigned standby_count;
-    const struct endpoint *informant; /* a Sentinel that names `lock_server` */
-    struct kin kin;                   /* the nodes of that cluster */
-    char name[40];                    /* of the lock that is tried, and its key */
+    const struct endpoint *chosen_sentinel; /* a Sentinel that names `lock_server` */
+    struct kin node_ids;                    /* the nodes of that cluster */
+    char name[40];                          /* of the lock that is tried, and its key */
     char key[KEY_MAX_BYTES + 1];
     struct store_lock *lock;      /* the object for that lock */
     char bell[STORE_TRACE_BYTES]; /* a channel of doctor's own, in the slot of `key` */
-    unsigned count, room;
-    struct finding *findings; /* `few`, until there are more */
+    unsigned count, capacity;
+    struct finding *findings; /* `first_findings`, until there are more */
     struct finding *last;     /* the one just added; not valid once findings are taken back */
-    struct finding few[FEW_FINDINGS];
+    struct finding first_findings[INITIAL_FINDINGS];
 };
 
 /* Adds a finding, which becomes d->last. */
@@ -186,7 +188,7 @@ void doctor_examine(struct doctor *d, struct options *options, struct config *co
 void doctor_check_machine(struct doctor *d);   /* program, kernel */
 void doctor_check_directory(struct doctor *d); /* directory, once the store is open */
 
-/* Finds d->lock_server and, in a cluster, d->others. Returns false, with a finding, if
+/* Finds d->lock_server and, in a cluster, d->other_primaries. Returns false, with a finding, if
  * d->lock_server cannot be used at all. */
 bool doctor_reach(struct doctor *d);
 
@@ -222,7 +224,7 @@ bool doctor_miss_server(struct doctor *d, enum check check, const struct error *
 void doctor_remove(struct doctor *d, const char *const keys[], int64_t deadline_ms);
 
 /* Ends the conversation with `server`. */
-void doctor_close_server(struct examined *server);
+void doctor_close_server(struct checked_server *server);
 
 bool doctor_is_same(const struct endpoint *a, const struct endpoint *b);
 
@@ -236,8 +238,9 @@ const char *doctor_sentinel_user(const struct doctor *d);
  */
 bool doctor_check_sentinels(struct doctor *d);
 
-/* Checks the cluster through the node d->lock_server, sets d->others, and makes d->lock_server the
- * primary of doctor's lock. Returns false, with a finding, if that cannot be used. */
+/* Checks the cluster through the node d->lock_server, sets d->other_primaries, and makes
+ * d->lock_server the primary of doctor's lock. Returns false, with a finding, if that cannot be
+ * used. */
 bool doctor_check_cluster(struct doctor *d);
 
 /* Turns to that primary of the cluster and reaches it. Returns false, with a finding, if vlock may

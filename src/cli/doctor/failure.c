@@ -48,7 +48,7 @@ static const char *tls_remedy(const struct error *why) {
 }
 
 static const char *unreachable_remedy(const struct doctor *d, const struct error *why) {
-    const struct examined *server = d->server;
+    const struct checked_server *server = d->server;
 
     if (d->url->kind == ADDRESS_UNIX && access(d->url->path, W_OK) != 0 && errno == EACCES)
         return "give this user access to the socket: see unixsocketperm in the server's "

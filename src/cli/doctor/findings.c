@@ -20,19 +20,19 @@ static struct finding *add_finding(struct doctor *d) {
     struct finding *more;
     unsigned at = d->count;
 
-    if (d->count < d->room)
+    if (d->count < d->capacity)
         return &d->findings[d->count++];
-    more = calloc(2 * (size_t)d->room, sizeof *more);
+    more = calloc(2 * (size_t)d->capacity, sizeof *more);
     if (!more) {
         while (--at > 0 && d->findings[at].result == RESULT_FAIL)
             ;
         return &d->findings[at];
     }
     memcpy(more, d->findings, d->count * sizeof *more);
-    if (d->findings != d->few)
+    if (d->findings != d->first_findings)
         free(d->findings);
     d->findings = more;
-    d->room *= 2;
+    d->capacity *= 2;
     return &d->findings[d->count++];
 }
 
@@ -43,9 +43,9 @@ void doctor_add_finding(struct doctor *d, enum check check, enum result result, 
 
     *finding = (struct finding){.check = check, .result = result};
     snprintf(finding->server, sizeof finding->server, "%s",
-             d->member  ? d->member->name
-             : d->about ? d->about
-                        : "");
+             d->member    ? d->member->name
+             : d->subject ? d->subject
+                          : "");
     va_start(args, format);
     vsnprintf(finding->found, sizeof finding->found, format, args);
     va_end(args);
@@ -96,7 +96,7 @@ bool doctor_has_time(struct doctor *d, enum check check) {
     if (!d->interrupt.signo && clock_now_ms() < d->deadline_ms - MIN_CHECK_MS)
         return true;
     doctor_add_finding(d, check, RESULT_WARN, "not checked: there was no time left");
-    d->last->late = true;
+    d->last->out_of_time = true;
     doctor_advise(d, "the store answers slowly",
                   "run vlock doctor again, or on a host nearer to the store");
     if (doctor_count(d, CHECK_LOCK, RESULT_FAIL)) /* a trial that is refused retries to the end */

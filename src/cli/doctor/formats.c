@@ -34,14 +34,14 @@ static void check_members(struct doctor *d, const struct surveyed *lock) {
         if (!(members->unreadable >> i & 1) ||
             doctor_count(d, CHECK_FORMATS, RESULT_OK) > MAX_REPORTED)
             continue;
-        d->about = d->members[i].name;
+        d->subject = d->members[i].name;
         doctor_add_finding(d, CHECK_FORMATS, RESULT_WARN,
                            "%s: its data is damaged, or a later version of vlock wrote it",
                            lock->key + strlen(d->ctx.prefix));
         doctor_advise(d, "the member has no vote on that lock",
                       "upgrade vlock here, or delete the key that vlock status -v names once the "
                       "lock's TTL has passed");
-        d->about = NULL;
+        d->subject = NULL;
     }
 }
 

@@ -9,7 +9,7 @@
 
 void info_load(struct doctor *d) {
     static const char *const info[] = {"INFO", NULL};
-    struct examined *server = d->server;
+    struct checked_server *server = d->server;
     struct error why;
     enum outcome outcome;
 

@@ -55,11 +55,11 @@ static bool is_repeated(struct doctor *d, const struct member *member) {
 }
 
 static void report_no_run_id(struct doctor *d, const struct member *member) {
-    d->about = member->name;
+    d->subject = member->name;
     doctor_add_finding(d, CHECK_QUORUM, RESULT_SKIP, "INFO tells no run_id");
     doctor_advise(d, "only the address tells this member from the others",
                   "allow INFO, or make sure that no other URL leads to this server");
-    d->about = NULL;
+    d->subject = NULL;
 }
 
 /* A quorum is there to do without some members. */
@@ -116,7 +116,7 @@ static bool report_missing_locks(struct doctor *d, const struct repair *repair, 
     char uncovered[UNCOVERED_BYTES];
 
     repair_name_uncovered(repair, uncovered);
-    d->about = d->members[index].name;
+    d->subject = d->members[index].name;
     if (member->lacking) {
         doctor_add_finding(d, CHECK_REPAIR, RESULT_WARN, "lacks %s%u of %u lock%s; not covered: %s",
                            is_whole ? "" : "at least ", member->lacking, repair->locks,
@@ -132,7 +132,7 @@ static bool report_missing_locks(struct doctor *d, const struct repair *repair, 
                            *why->text ? ": " : "", why->text);
         doctor_advise(d, NULL, "vlock repair, once the member works");
     }
-    d->about = NULL;
+    d->subject = NULL;
     return member->lacking || member->unreadable.count || repair->left_out >> index & 1;
 }
 

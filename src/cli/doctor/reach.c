@@ -13,7 +13,7 @@ bool doctor_is_loopback(const char *host) {
     return strcmp(host, "localhost") == 0 || text_begins(host, "127.") || strcmp(host, "::1") == 0;
 }
 
-void doctor_close_server(struct examined *server) {
+void doctor_close_server(struct checked_server *server) {
     sync_conn_free(server->conn);
     free(server->info);
     server->conn = NULL;
@@ -27,7 +27,7 @@ void doctor_reset_server(struct doctor *d, const struct endpoint *endpoint) {
     *d->server->name = '\0';
     if (endpoint)
         address_write_endpoint(endpoint, d->server->name);
-    d->about = d->server->name;
+    d->subject = d->server->name;
 }
 
 void doctor_select_server(struct doctor *d, const struct endpoint *endpoint,
@@ -38,7 +38,7 @@ void doctor_select_server(struct doctor *d, const struct endpoint *endpoint,
 
 enum outcome doctor_ping(struct doctor *d, int tries, struct error *why) {
     static const char *const words[] = {"PING", NULL};
-    struct examined *server = d->server;
+    struct checked_server *server = d->server;
     enum outcome outcome;
     char *answer;
 
