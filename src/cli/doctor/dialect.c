@@ -48,8 +48,8 @@ static const struct cost {
 };
 
 /* Runs a script on doctor's lock. Sets *number, if the script returns one. */
-static enum outcome run(struct doctor *d, const char *script, unsigned *number,
-                        enum permission *permission) {
+static enum outcome run_script(struct doctor *d, const char *script, unsigned *number,
+                               enum permission *permission) {
     char database[12], *answer;
     const char *const words[] = {"EVAL", script, "1", d->key, database, d->bell, NULL};
     struct error why;
@@ -83,7 +83,7 @@ void doctor_check_dialect(struct doctor *d) {
 
     if (!doctor_has_time(d, CHECK_SERVER))
         return;
-    if (run(d, probe, &refused, &permission) != DONE) {
+    if (run_script(d, probe, &refused, &permission) != DONE) {
         doctor_add_finding(d, CHECK_SERVER, RESULT_SKIP, "what a script may do is not known");
         doctor_advise(d, NULL, "correct the errors, then run vlock doctor again");
         return;
@@ -91,7 +91,7 @@ void doctor_check_dialect(struct doctor *d) {
     report_refused_features(d, refused);
     doctor_check_restart(d, !(refused & FEATURE_INFO), !(refused & START));
     /* A server that knows the first line may still refuse the script: it may be a replica. */
-    if (run(d, "#!lua flags=allow-oom\nreturn 0", &refused, &permission) == LOST &&
+    if (run_script(d, "#!lua flags=allow-oom\nreturn 0", &refused, &permission) == LOST &&
         permission != PERMISSION_GRANTED) {
         doctor_add_finding(d, CHECK_SERVER, RESULT_WARN, "no script may begin with '#!lua'");
         doctor_advise(d, "a server that is full may refuse to release a lock",

@@ -169,7 +169,7 @@ void doctor_advise_map(struct doctor *d);
 unsigned doctor_count(const struct doctor *d, enum check check, enum result min);
 
 /* Takes back the RESULT_OK of `check`, which a later check has disproved. */
-void doctor_retract(struct doctor *d, enum check check);
+void doctor_retract_ok(struct doctor *d, enum check check);
 
 /* Returns true if there is time for another check. If not, notes that `check` is left out. */
 bool doctor_has_time(struct doctor *d, enum check check);
@@ -190,7 +190,7 @@ void doctor_check_directory(struct doctor *d); /* directory, once the store is o
 
 /* Finds d->lock_server and, in a cluster, d->other_primaries. Returns false, with a finding, if
  * d->lock_server cannot be used at all. */
-bool doctor_reach(struct doctor *d);
+bool doctor_find_servers(struct doctor *d);
 
 /* Makes d->server the server that was announced as `endpoint`, without connecting. */
 void doctor_select_server(struct doctor *d, const struct endpoint *endpoint,
@@ -218,15 +218,15 @@ bool doctor_is_expected_node(struct doctor *d, const struct endpoint *announced)
 bool doctor_is_expected_standby(struct doctor *d, const struct standby *standby);
 
 /* Adds the failure that keeps d->server from being examined. Returns false. */
-bool doctor_miss_server(struct doctor *d, enum check check, const struct error *why);
+bool doctor_fail_server(struct doctor *d, enum check check, const struct error *why);
 
 /* Removes keys beside doctor's lock from d->lock_server: at most four, followed by NULL. */
-void doctor_remove(struct doctor *d, const char *const keys[], int64_t deadline_ms);
+void doctor_delete_keys(struct doctor *d, const char *const keys[], int64_t deadline_ms);
 
 /* Ends the conversation with `server`. */
 void doctor_close_server(struct checked_server *server);
 
-bool doctor_is_same(const struct endpoint *a, const struct endpoint *b);
+bool doctor_is_same_endpoint(const struct endpoint *a, const struct endpoint *b);
 
 /* Returns true if connections to `host` stay on this machine. */
 bool doctor_is_loopback(const char *host);
@@ -293,7 +293,7 @@ void doctor_check_stale(struct doctor *d);
 
 /* For the survey of `stale`: adds a finding if `why` says that the data of the lock `key` is not
  * understood. */
-void doctor_meet_unknown(struct doctor *d, const char *key, const struct error *why);
+void doctor_report_unknown_format(struct doctor *d, const char *key, const struct error *why);
 
 /* Call it after that survey, if it was DONE. */
 void doctor_check_formats(struct doctor *d, const struct survey *survey);

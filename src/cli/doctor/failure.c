@@ -158,7 +158,7 @@ bool doctor_fail_by_cause(struct doctor *d, enum check check, enum result result
     if (cause == CHECK_COUNT)
         return false;
     if (!has_error(d, cause)) {
-        doctor_retract(d, cause);
+        doctor_retract_ok(d, cause);
         doctor_fail(d, cause, why);
     }
     doctor_add_finding(d, check, result, "%s", finding);

@@ -59,7 +59,7 @@ unsigned doctor_count(const struct doctor *d, enum check check, enum result min)
     return count;
 }
 
-void doctor_retract(struct doctor *d, enum check check) {
+void doctor_retract_ok(struct doctor *d, enum check check) {
     unsigned kept = 0;
 
     for (unsigned i = 0; i < d->count; i++)

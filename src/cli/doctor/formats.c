@@ -10,7 +10,7 @@
 
 enum { MAX_REPORTED = 5 };
 
-void doctor_meet_unknown(struct doctor *d, const char *key, const struct error *why) {
+void doctor_report_unknown_format(struct doctor *d, const char *key, const struct error *why) {
     unsigned reported = doctor_count(d, CHECK_FORMATS, RESULT_OK);
 
     if (why->status != EXIT_PROTOCOL)

@@ -63,42 +63,42 @@ static void report_no_run_id(struct doctor *d, const struct member *member) {
 }
 
 /* A quorum is there to do without some members. */
-static void excuse_unreachable(struct doctor *d) {
+static void downgrade_unreachable(struct doctor *d) {
     for (struct finding *f = d->findings; f < d->findings + d->count; f++)
         if (f->result == RESULT_FAIL && f->status == EXIT_UNREACHABLE && *f->server)
             f->result = RESULT_WARN;
 }
 
 bool doctor_check_quorum(struct doctor *d) {
-    unsigned count = d->ctx.address.member_count, needed = count / 2 + 1, fit = 0;
+    unsigned count = d->ctx.address.member_count, needed = count / 2 + 1, usable = 0;
     bool repeats = false;
 
     for (const struct member *member = d->members; member < d->members + count; member++) {
         if (is_repeated(d, member))
             repeats = true;
         else if (member->answers && !has_failed(d, member))
-            fit++;
+            usable++;
         if (member->answers && !*member->run_id)
             report_no_run_id(d, member);
     }
     if (repeats)
         return false;
-    if (fit >= needed)
-        excuse_unreachable(d);
+    if (usable >= needed)
+        downgrade_unreachable(d);
     doctor_add_finding(d, CHECK_QUORUM,
-                       fit == count    ? RESULT_OK
-                       : fit >= needed ? RESULT_WARN
-                                       : RESULT_FAIL,
-                       "%u of %u members can be used, %u are needed", fit, count, needed);
+                       usable == count    ? RESULT_OK
+                       : usable >= needed ? RESULT_WARN
+                                          : RESULT_FAIL,
+                       "%u of %u members can be used, %u are needed", usable, count, needed);
     d->last->status = EXIT_UNREACHABLE;
-    if (fit < count)
+    if (usable < count)
         doctor_advise(d,
-                      fit < needed    ? "no lock is granted or renewed"
-                      : fit == needed ? "the loss of another one stops all locking"
-                                      : NULL,
+                      usable < needed    ? "no lock is granted or renewed"
+                      : usable == needed ? "the loss of another one stops all locking"
+                                         : NULL,
                       "bring the failed members back. If one has lost its data, leave it stopped "
                       "for the longest TTL, and run vlock repair before and after you start it");
-    return fit >= needed;
+    return usable >= needed;
 }
 
 /* ---- the locks that members lack ---- */
@@ -110,7 +110,7 @@ static bool has_time(void *arg, const struct repair *repair) {
 
 /* Returns true unless the member has every lock. The check `formats` reports unreadable ones. */
 static bool report_missing_locks(struct doctor *d, const struct repair *repair, unsigned index,
-                                 bool is_whole) {
+                                 bool is_complete) {
     const struct repaired_member *member = &repair->members[index];
     const struct error *why = &member->failure;
     char uncovered[UNCOVERED_BYTES];
@@ -119,7 +119,7 @@ static bool report_missing_locks(struct doctor *d, const struct repair *repair, 
     d->subject = d->members[index].name;
     if (member->lacking) {
         doctor_add_finding(d, CHECK_REPAIR, RESULT_WARN, "lacks %s%u of %u lock%s; not covered: %s",
-                           is_whole ? "" : "at least ", member->lacking, repair->locks,
+                           is_complete ? "" : "at least ", member->lacking, repair->locks,
                            repair->locks == 1 ? "" : "s", uncovered);
         doctor_advise(d, "their state may be lost if another member loses its data",
                       "vlock repair");

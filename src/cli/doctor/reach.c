@@ -55,7 +55,7 @@ enum outcome doctor_ping(struct doctor *d, int tries, struct error *why) {
     return outcome == LOST ? DONE : outcome;
 }
 
-bool doctor_miss_server(struct doctor *d, enum check check, const struct error *why) {
+bool doctor_fail_server(struct doctor *d, enum check check, const struct error *why) {
     doctor_fail(d, check, why);
     doctor_advise_map(d);
     d->missed_server = true;
@@ -72,7 +72,7 @@ bool doctor_fail_to_connect(struct doctor *d, const struct error *why) {
         check = d->url->tls && why->status != EXIT_UNREACHABLE && why->cause != CAUSE_TOPOLOGY
                     ? CHECK_TLS
                     : CHECK_REACH;
-    return doctor_miss_server(d, check, why);
+    return doctor_fail_server(d, check, why);
 }
 
 bool doctor_report_reached(struct doctor *d) {

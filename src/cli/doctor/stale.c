@@ -15,8 +15,8 @@ enum {
     MAX_KEYS = 500000 /* a larger server takes longer than doctor may */
 };
 
-static bool pass_over(void *arg, const char *key, const struct error *why) {
-    doctor_meet_unknown(arg, key, why);
+static bool on_lock_error(void *arg, const char *key, const struct error *why) {
+    doctor_report_unknown_format(arg, key, why);
     return true;
 }
 
@@ -27,7 +27,7 @@ static bool has_time(void *arg, const struct survey *survey) {
 
 /* The name is somebody else's text: in a command that you may copy it must mean nothing to a
  * shell. */
-static void look_at(struct doctor *d, const struct surveyed *lock, unsigned *stale) {
+static void check_one_lock(struct doctor *d, const struct surveyed *lock, unsigned *stale) {
     const char *name = lock->key + strlen(d->ctx.prefix);
     const char *word = text_is_plain(name, "._-/:@%+,=") && *name != '-' ? name : "NAME";
     struct answer room;
@@ -86,7 +86,7 @@ static bool is_large(struct doctor *d) {
 static void report_sharded_proxy(struct doctor *d) {
     if (doctor_count(d, CHECK_ROLE, RESULT_FAIL))
         return;
-    doctor_retract(d, CHECK_ROLE);
+    doctor_retract_ok(d, CHECK_ROLE);
     doctor_add_finding(d, CHECK_ROLE, RESULT_WARN, "the keys are spread over several servers");
     doctor_advise(
         d, "doctor has seen the settings of one at most, and list may miss locks",
@@ -94,7 +94,7 @@ static void report_sharded_proxy(struct doctor *d) {
         "knows hash tags");
 }
 
-static void look_at_all(struct doctor *d, const struct survey *survey) {
+static void check_all_locks(struct doctor *d, const struct survey *survey) {
     enum { MAX_REPORTED = 3 };
     unsigned stale = 0, own = 0, unread = survey->unreadable + (*survey->damaged != '\0');
 
@@ -103,7 +103,7 @@ static void look_at_all(struct doctor *d, const struct survey *survey) {
         unread += !survey->locks[i]->answer;
     }
     for (unsigned i = 0; i < survey->count && stale < MAX_REPORTED; i++)
-        look_at(d, survey->locks[i], &stale);
+        check_one_lock(d, survey->locks[i], &stale);
     if (*survey->missing.text)
         skip_after_error(d, &survey->missing);
     else if (unread || survey->sharded)
@@ -122,7 +122,7 @@ void doctor_check_stale(struct doctor *d) {
                             .prefix = d->ctx.prefix,
                             .pattern = "*",
                             .progress = has_time,
-                            .on_error = pass_over,
+                            .on_error = on_lock_error,
                             .arg = d};
     struct error why;
 
@@ -131,7 +131,7 @@ void doctor_check_stale(struct doctor *d) {
     if (is_large(d))
         skip_stale(d, "the server has too many keys", "vlock list --sort held");
     else if (survey_run(&survey, &why) == DONE)
-        look_at_all(d, &survey);
+        check_all_locks(d, &survey);
     else if (doctor_has_time(d, CHECK_STALE))
         report_list_error(d, &why);
     if (survey.sharded && !d->is_cluster)

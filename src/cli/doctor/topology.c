@@ -12,7 +12,7 @@
 enum { STORES = 3 }; /* doctor's own, and those of the two clients of the test lock */
 
 /* Returns what keeps a host of a +cluster URL from leading to the cluster, or NULL. */
-static const char *ignorance(struct doctor *d) {
+static const char *why_not_a_seed(struct doctor *d) {
     static const char *const words[] = {"CLUSTER", "SLOTS", NULL};
     enum server_mode mode = sync_conn_mode(d->server->conn);
     struct error why;
@@ -40,12 +40,12 @@ static enum outcome try_seed(struct doctor *d, const struct endpoint *seed, stru
 
     select_seed(d, seed);
     do {
-        const char *lack;
+        const char *reason;
 
         outcome = doctor_ping(d, 1, why);
-        if (outcome == DONE && (lack = ignorance(d)))
+        if (outcome == DONE && (reason = why_not_a_seed(d)))
             outcome =
-                error_set(why, LOST, EXIT_UNREACHABLE, "%s %s", d->server->address.shown, lack);
+                error_set(why, LOST, EXIT_UNREACHABLE, "%s %s", d->server->address.shown, reason);
         if (outcome == DONE || outcome == STOPPED || why->status != EXIT_UNREACHABLE)
             return outcome;
         doctor_add_finding(d, CHECK_REACH, RESULT_WARN, "%s", why->text);
@@ -119,7 +119,7 @@ static bool is_wrong_url(struct doctor *d) {
 }
 
 /* In a cluster a channel must have the hash tag of the keys, which those beside the lock show. */
-static void name_bell(struct doctor *d) {
+static void set_bell_name(struct doctor *d) {
     char names[STORE_TRACES][STORE_TRACE_BYTES];
     const char *tag;
 
@@ -129,7 +129,7 @@ static void name_bell(struct doctor *d) {
              tag ? (int)strcspn(tag, "}") + 1 : 0, tag ? tag : "");
 }
 
-bool doctor_reach(struct doctor *d) {
+bool doctor_find_servers(struct doctor *d) {
     if (!reach_first(d))
         return false;
     if (is_wrong_url(d)) {
@@ -138,6 +138,6 @@ bool doctor_reach(struct doctor *d) {
     }
     d->is_cluster =
         d->url->topology == ADDRESS_CLUSTER || sync_conn_mode(d->lock_server.conn) == MODE_CLUSTER;
-    name_bell(d);
+    set_bell_name(d);
     return d->is_cluster ? doctor_check_cluster(d) : doctor_report_reached(d);
 }
