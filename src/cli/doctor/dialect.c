@@ -1,6 +1,6 @@
-/* dialect.c - checks what a server lets a script do, and says what it costs that vlock does
- * without the rest. Hosted servers allow commands outside a script that they refuse inside, so
- * permissions.c cannot see this. Its findings belong to the check `server`. */
+/* dialect.c - checks which commands a script may run, and reports what vlock loses without each.
+ * Hosted servers refuse some commands only inside a script, which permissions.c cannot see. The
+ * findings belong to the check `server`. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,8 +10,8 @@
 
 #define ASK_PROVIDER "ask the provider to allow that, or use Valkey or Redis"
 
-/* Tries what the scripts of the store try, and returns the sum of the features that are refused:
- * the numbers are those of enum feature. KEYS: doctor's lock. ARGV: the database, the bell. */
+/* Tries the optional commands of vlock's scripts, and returns the refused ones as a bit mask of
+ * enum feature. KEYS: the test lock. ARGV: the database, the channel. */
 static const char probe[] =
     "local function refusal(...) local reply = redis.pcall(...)"
     "  return type(reply) == 'table' and reply.err end "
@@ -27,7 +27,8 @@ static const char probe[] =
     "  (refusal('SPUBLISH', ARGV[2], 'x') and 4 or 0) + (count and 8 or 0) + (select and 16 or 0) +"
     "  (refusal('PEXPIRETIME', KEYS[1]) and 32 or 0)";
 
-/* In that sum: PEXPIRETIME, which stands in for TIME, and a usable run id and uptime in INFO. */
+/* Two more bits of that mask: PEXPIRETIME (the fallback for TIME) is refused, and INFO lacks the
+ * run id or the uptime. */
 enum { EXPIRY_TIME = 32, START = 64 };
 
 static const struct cost {
@@ -71,7 +72,7 @@ static void report_refused_features(struct doctor *d, unsigned refused) {
         refused &= ~(unsigned)FEATURE_TIME;
     }
     for (const struct cost *cost = costs; cost < costs + sizeof costs / sizeof *costs; cost++)
-        if (refused & cost->feature & ~d->lock_server.refused) { /* permissions.c has named those */
+        if (refused & cost->feature & ~d->lock_server.refused) { /* `acl` has reported the others */
             doctor_add_finding(d, CHECK_SERVER, cost->result, "%s", cost->found);
             doctor_advise(d, cost->reason, "%s", cost->result == RESULT_OK ? "" : ASK_PROVIDER);
         }
@@ -90,7 +91,8 @@ void doctor_check_dialect(struct doctor *d) {
     }
     report_refused_features(d, refused);
     doctor_check_restart(d, !(refused & FEATURE_INFO), !(refused & START));
-    /* A server that knows the first line may still refuse the script: it may be a replica. */
+    /* A server that supports "#!lua" may refuse the script for another reason, for example as a
+     * replica. */
     if (run_script(d, "#!lua flags=allow-oom\nreturn 0", &refused, &permission) == LOST &&
         permission != PERMISSION_GRANTED) {
         doctor_add_finding(d, CHECK_SERVER, RESULT_WARN, "no script may begin with '#!lua'");

@@ -1,4 +1,4 @@
-/* doctor.h - what `vlock doctor` finds out, and how it says that.
+/* doctor.h - the state and the checks of `vlock doctor`.
  *
  * Each check adds what it has found:
  *
@@ -6,30 +6,34 @@
  *     doctor_advise(d, "waiters are idle", "CONFIG SET timeout 0");
  *     d->last->change = CHANGE_SETTING;
  *
- * A check says RESULT_OK only of what it has seen. If the store does not tell, the check says
- * RESULT_SKIP, and the report counts and names it. Whatever is not RESULT_OK has a remedy.
+ * A check reports RESULT_OK only for what it has verified. If the store withholds the information,
+ * the result is RESULT_SKIP. Every result other than RESULT_OK needs a remedy.
+ *
+ * Calls run one way: a file calls only files that are listed after it.
  *
  *     examine.c       the order of the checks, and the check `config`
- *     checks.h        the table of the checks
- *     failure.c       the check and the advice for an error
  *     machine.c       this machine: program, kernel, directory
  *     topology.c      which servers keep the locks
- *     reach.c         whether a server answers
- *     sentinels.c     the Sentinels, and the primary that they name
  *     cluster.c       the state of a cluster, and its primaries
- *     identity.c      whether the server at an announced address is the one meant
+ *     standby.c       whether vlock could use each replica after its promotion
+ *     sentinels.c     the Sentinels, and the primary that they name
+ *     identity.c      whether an announced address leads to the expected server
+ *     quorum.c        a quorum as a whole; each member is checked as a separate store
+ *     server.c        a server's version, role and settings
  *     shard.c         the open slots and the replicas of one primary of a cluster
- *     failover.c      whether the TTL outlasts a failover
- *     quorum.c        the members of a quorum, each of which is examined as a store of its own
- *     server.c        what a server says of itself, which info.h reads
- *     replicas.c      its replicas, and --min-replicas
- *     standby.c       the replicas that may be promoted: whether vlock could use them then
- *     permissions.c   what its user may do
- *     dialect.c       what it lets a script do
- *     restart.c       whether running jobs keep their locks when it restarts
- *     test_lock.c         a lock of doctor's own, round trips, pushed messages
+ *     replicas.c      a primary's replicas, and --min-replicas
+ *     permissions.c   what the user may do
+ *     dialect.c       what a script may do
+ *     restart.c       whether running jobs keep their locks when the server restarts
+ *     test_lock.c     the test lock, round trips, pushed messages
  *     stale.c         locks whose holder may be gone
- *     formats.c       data that this vlock does not understand */
+ *     formats.c       data that this vlock cannot read
+ *     failover.c      whether the TTL outlasts a failover
+ *     reach.c         whether a server answers
+ *     info.c          reads INFO and CONFIG GET
+ *     failure.c       chooses the check and the advice for an error
+ *     findings.c      the list of findings; checks.h has the table of the checks
+ *     sync_conn.c     a blocking connection */
 #ifndef VLOCK_CLI_DOCTOR_DOCTOR_H
 #define VLOCK_CLI_DOCTOR_DOCTOR_H
 
@@ -49,17 +53,17 @@ struct sentinel;
 
 enum result { RESULT_OK, RESULT_SKIP, RESULT_WARN, RESULT_FAIL };
 
-/* What a remedy changes, if it begins with CONFIG SET or ACL SETUSER. The report adds how to save
- * the change, and which other servers need it. */
+/* What a remedy changes, if it begins with CONFIG SET or ACL SETUSER. The report then adds the
+ * command that saves the change, and says which other servers need it. */
 enum change { CHANGE_NONE, CHANGE_SETTING, CHANGE_USER, CHANGE_SENTINEL_USER };
 
 struct finding {
     enum check check;
     enum result result;
-    enum exit_status status; /* RESULT_FAIL */
+    enum exit_status status; /* the exit status for a RESULT_FAIL */
     enum change change;
     bool out_of_time;                 /* RESULT_WARN: there was no time for the check */
-    const char *reason;               /* why that matters; NULL: `found` says it */
+    const char *reason;               /* why the finding matters, or NULL */
     char server[ENDPOINT_TEXT_BYTES]; /* the primary or member; empty: the whole store */
     char found[1024], remedy[1024];
 };
@@ -70,11 +74,11 @@ struct checked_server {
     char name[ENDPOINT_TEXT_BYTES]; /* HOST:PORT in a cluster or behind Sentinels; else empty */
     struct sync_conn *conn;         /* the connection for plain commands, or NULL */
     char *info;                     /* its answer to INFO, or NULL */
-    const char *info_refusal;       /* why a field of that is missing: "is not permitted" */
-    unsigned refused;               /* the features that permissions.c has found wanting */
-    bool knows_replicas;            /* Sentinels or the cluster have told the next two: */
-    unsigned replicas;              /* also those that are down */
-    unsigned max_replicas;          /* of any shard */
+    const char *info_refusal;       /* why INFO lacks a field: "is not permitted" */
+    unsigned refused;               /* enum feature: what the user may not do */
+    bool knows_replicas;            /* Sentinels or the cluster gave the next two fields */
+    unsigned replicas;              /* including those that are down */
+    unsigned max_replicas;          /* the highest number in any shard */
 };
 
 enum { ID_BYTES = 64 };
@@ -86,19 +90,19 @@ struct standby {
     char id[ID_BYTES]; /* its node id, or the run id that a Sentinel gives; empty: not known */
 };
 
-/* What is kept of a member of a quorum. */
+/* The results for one member of a quorum. */
 struct member {
     char name[ENDPOINT_TEXT_BYTES]; /* HOST:PORT, or the path of its socket */
     char run_id[64];                /* empty: not known */
     bool answers;
 };
 
-/* What vlock can do without. */
+/* Optional features of a server. vlock works without them. */
 enum feature {
     FEATURE_TIME = 1,
     FEATURE_INFO = 2,
-    FEATURE_SPUBLISH = 4, /* SPUBLISH */
-    FEATURE_NUMSUB = 8,   /* PUBSUB SHARDNUMSUB */
+    FEATURE_SPUBLISH = 4,
+    FEATURE_NUMSUB = 8, /* PUBSUB SHARDNUMSUB */
     FEATURE_SELECT = 16
 };
 
@@ -114,30 +118,28 @@ struct doctor {
     struct store *store;
     struct member *member; /* one of `members`, or NULL */
     struct member members[ADDRESS_MEMBERS];
-    struct interrupt interrupt; /* the signal that has stopped doctor */
-    int64_t deadline_ms;        /* no check goes on after that (CLOCK_BOOTTIME) */
-    int64_t reply_timeout_ms;   /* the user's: that of `connect` may be shorter */
-    int64_t restart_grace_ms;   /* the user's: that of `connect` is 0 */
-    struct checked_server
-        lock_server; /* the server that has doctor's own lock; local: without `conn` */
-    struct checked_server
-        *server;         /* the one under examination: `lock_server`, or another primary */
-    const char *subject; /* for `server` of the findings that are added now, or NULL */
-    bool is_cluster;     /* by its URL, or by the greeting of its server */
-    bool missed_server;  /* a primary or a member was not examined */
-    struct endpoint *other_primaries; /* the primaries of a cluster beside `lock_server` */
+    struct interrupt interrupt;        /* the signal that has stopped doctor */
+    int64_t deadline_ms;               /* all checks end by then (CLOCK_BOOTTIME) */
+    int64_t reply_timeout_ms;          /* as configured; doctor may shorten it in `connect` */
+    int64_t restart_grace_ms;          /* as configured; doctor sets it to 0 in `connect` */
+    struct checked_server lock_server; /* has the test lock; no `conn` for a directory */
+    struct checked_server *server;     /* `lock_server`, another primary, or a replica */
+    const char *subject;               /* the server that new findings name, or NULL */
+    bool is_cluster;                   /* by its URL, or by the greeting of its server */
+    bool missed_server;                /* a primary or a member was not examined */
+    struct endpoint *other_primaries;  /* of a cluster, without `lock_server` */
     unsigned other_count;
     struct standby *standbys;
     unsigned standby_count;
     const struct endpoint *chosen_sentinel; /* a Sentinel that names `lock_server` */
-    struct kin node_ids;                    /* the nodes of that cluster */
-    char name[40];                          /* of the lock that is tried, and its key */
+    struct kin node_ids;                    /* of the cluster */
+    char name[40];                          /* of the test lock */
     char key[KEY_MAX_BYTES + 1];
-    struct store_lock *lock;      /* the object for that lock */
+    struct store_lock *lock;      /* the test lock */
     char bell[STORE_TRACE_BYTES]; /* a channel of doctor's own, in the slot of `key` */
     unsigned count, capacity;
-    struct finding *findings; /* `first_findings`, until there are more */
-    struct finding *last;     /* the one just added; not valid once findings are taken back */
+    struct finding *findings; /* `first_findings`, until that is full */
+    struct finding *last;     /* the newest; invalid once findings are removed */
     struct finding first_findings[INITIAL_FINDINGS];
 };
 
@@ -158,30 +160,32 @@ bool doctor_fail_by_cause(struct doctor *d, enum check check, enum result result
 /* Returns the advice for the error `why`, which occurred in `check`. */
 const char *doctor_remedy(const struct doctor *d, enum check check, const struct error *why);
 
-/* Adds to d->last why it matters (or NULL), and what to do. */
+/* Sets the reason (which may be NULL) and the remedy of d->last. */
 void doctor_advise(struct doctor *d, const char *reason, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* Adds to its remedy that --map-address may be the cure, if d->server was announced. */
+/* Appends advice on --map-address to the remedy of d->last, if a Sentinel or a cluster announced
+ * the address of d->server. */
 void doctor_advise_map(struct doctor *d);
 
 /* Returns how many findings of `check` have the result `min`, or a worse one. */
 unsigned doctor_count(const struct doctor *d, enum check check, enum result min);
 
-/* Takes back the RESULT_OK of `check`, which a later check has disproved. */
+/* Removes the RESULT_OK findings of `check`, because a later check has disproved them. In a quorum,
+ * this affects only the current member. */
 void doctor_retract_ok(struct doctor *d, enum check check);
 
-/* Returns true if there is time for another check. If not, notes that `check` is left out. */
+/* Returns true if there is time for another check. If not, adds a warning that `check` was not
+ * made. */
 bool doctor_has_time(struct doctor *d, enum check check);
 
-/* Returns until when a request may take that removes what a check has left (CLOCK_BOOTTIME): a
- * second from now, but all of them together have only one second after the last check. */
+/* Returns the deadline (CLOCK_BOOTTIME) for a request that deletes doctor's keys: one second from
+ * now, but at most one second after d->deadline_ms. */
 int64_t doctor_cleanup_deadline_ms(const struct doctor *d);
 
 /* ---- the checks ---- */
 
-/* Loads the configuration files into `config` and `options`, opens the store, and runs all checks.
- */
+/* Loads the configuration into `config` and `options`, opens the store, and runs all checks. */
 void doctor_examine(struct doctor *d, struct options *options, struct config *config,
                     const struct child_found *found);
 
@@ -192,7 +196,7 @@ void doctor_check_directory(struct doctor *d); /* directory, once the store is o
  * d->lock_server cannot be used at all. */
 bool doctor_find_servers(struct doctor *d);
 
-/* Makes d->server the server that was announced as `endpoint`, without connecting. */
+/* Points d->server at the server that was announced as `endpoint`. Does not connect. */
 void doctor_select_server(struct doctor *d, const struct endpoint *endpoint,
                           enum address_trust trust);
 
@@ -206,13 +210,14 @@ enum outcome doctor_ping(struct doctor *d, int tries, struct error *why);
 /* Reports an error of doctor_ping() under `reach`, `tls`, `acl` or `server`. Returns false. */
 bool doctor_fail_to_connect(struct doctor *d, const struct error *why);
 
-/* Has d->server answer. Returns false, with a finding, if it does not. */
+/* Connects to d->server and sends PING. Returns false, with a finding, if there is no reply. */
 bool doctor_reach_server(struct doctor *d);
 
-/* Notes that d->server answers, once it is known to be the one meant. Returns true. */
+/* Reports that d->server answers. Call it after its identity is checked. Returns true. */
 bool doctor_report_reached(struct doctor *d);
 
-/* These return false, with a finding, if d->server is a wrong server. */
+/* These return false, with a finding, if d->server is not the server that the Sentinels or the
+ * cluster announced at its address. */
 bool doctor_is_expected_primary(struct doctor *d, const struct sentinel *sentinel);
 bool doctor_is_expected_node(struct doctor *d, const struct endpoint *announced);
 bool doctor_is_expected_standby(struct doctor *d, const struct standby *standby);
@@ -220,10 +225,10 @@ bool doctor_is_expected_standby(struct doctor *d, const struct standby *standby)
 /* Adds the failure that keeps d->server from being examined. Returns false. */
 bool doctor_fail_server(struct doctor *d, enum check check, const struct error *why);
 
-/* Removes keys beside doctor's lock from d->lock_server: at most four, followed by NULL. */
+/* Deletes `keys` on d->lock_server. The array has at most four keys, followed by NULL. */
 void doctor_delete_keys(struct doctor *d, const char *const keys[], int64_t deadline_ms);
 
-/* Ends the conversation with `server`. */
+/* Disconnects from `server`, and forgets what was learned about it. */
 void doctor_close_server(struct checked_server *server);
 
 bool doctor_is_same_endpoint(const struct endpoint *a, const struct endpoint *b);
@@ -238,64 +243,68 @@ const char *doctor_sentinel_user(const struct doctor *d);
  */
 bool doctor_check_sentinels(struct doctor *d);
 
-/* Checks the cluster through the node d->lock_server, sets d->other_primaries, and makes
- * d->lock_server the primary of doctor's lock. Returns false, with a finding, if that cannot be
- * used. */
+/* Checks the cluster through the node d->lock_server, and sets d->other_primaries. Then points
+ * d->lock_server at the primary that has the slot of the test lock. Returns false, with a finding,
+ * if that primary cannot be used. */
 bool doctor_check_cluster(struct doctor *d);
 
-/* Turns to that primary of the cluster and reaches it. Returns false, with a finding, if vlock may
- * not follow it or it does not answer. */
+/* Points d->server at `node`, connects, and checks its identity. Returns false, with a finding, if
+ * vlock may not connect to that address, or the expected node does not answer there. */
 bool doctor_reach_node(struct doctor *d, const struct endpoint *node);
 
-/* Makes a member of the quorum the store under examination, and sets d->lock. Whatever it returns,
- * call doctor_close_member() next. */
+/* Makes the member `index` the store under examination, and sets d->lock. Call
+ * doctor_close_member() afterwards, even after a failure. */
 enum outcome doctor_open_member(struct doctor *d, unsigned index, struct error *why);
 void doctor_close_member(struct doctor *d);
 
-/* Judges the quorum, after its members. Returns true if it can grant locks. */
+/* Checks the quorum as a whole, after its members were checked. Returns true if it can grant
+ * locks. */
 bool doctor_check_quorum(struct doctor *d);
 
 /* Counts the locks that each member lacks. */
 void doctor_check_repair(struct doctor *d);
 
 void doctor_check_server(struct doctor *d);
-void doctor_check_shard(struct doctor *d);    /* a part of that, in a cluster */
-void doctor_check_replicas(struct doctor *d); /* the next part */
+void doctor_check_shard(struct doctor *d);    /* called by doctor_check_server() in a cluster */
+void doctor_check_replicas(struct doctor *d); /* called by doctor_check_server() */
 
-/* Copies the node id of d->server. Returns false if that does not tell. */
+/* Copies the cluster node id of d->server. Returns false if CLUSTER NODES does not give it. */
 bool doctor_get_node_id(struct doctor *d, char id[ID_BYTES]);
 
-/* Notes a replica for doctor_check_standbys(), which is the last check and has its own time. */
+/* Remembers a replica for doctor_check_standbys(), which runs last and has its own time limit. */
 void doctor_add_standby(struct doctor *d, const struct endpoint *announced, const char *id,
                         bool hidden);
 void doctor_check_standbys(struct doctor *d);
 
-/* Returns the TTL that the user's locks have; TTL_NONE also for a bad one. */
+/* Returns the configured TTL, or TTL_NONE if it is invalid. */
 int64_t doctor_ttl_ms(const struct doctor *d);
 
-/* Compares that TTL with a failover. `timeout_ms` is the cluster's cluster-node-timeout or the
- * Sentinels' down-after-milliseconds; less than 1: not known. */
+/* Checks that the configured TTL outlasts a failover. `timeout_ms` is the cluster's
+ * cluster-node-timeout or the Sentinels' down-after-milliseconds, or less than 1 if it is
+ * unknown. */
 void doctor_check_failover(struct doctor *d, int64_t timeout_ms);
 
-/* Returns false if the user may not do what each lock needs: then there is nothing more to try. */
+/* Returns false if the user lacks a permission that every lock needs. The test lock cannot work
+ * then. */
 bool doctor_check_permissions(struct doctor *d);
 
 void doctor_check_dialect(struct doctor *d); /* after the permissions, on d->lock_server */
 
-/* A part of that. The arguments say what INFO tells a script. */
+/* Called by doctor_check_dialect(). The arguments say whether a script can read the server's run_id
+ * and its uptime from INFO. */
 void doctor_check_restart(struct doctor *d, bool has_run_id, bool has_start);
 
 void doctor_check_push(struct doctor *d);
 void doctor_check_round_trip(struct doctor *d);
-/* Returns true if the trial went well. */
+/* Acquires, extends, hands off and releases the test lock. Returns true if all of that worked. */
 bool doctor_check_lock(struct doctor *d);
 void doctor_check_stale(struct doctor *d);
 
-/* For the survey of `stale`: adds a finding if `why` says that the data of the lock `key` is not
- * understood. */
+/* Adds a warning if `why` says that the data of the lock `key` has an unknown format. The check
+ * `stale` calls this for each lock that it cannot read. */
 void doctor_report_unknown_format(struct doctor *d, const char *key, const struct error *why);
 
-/* Call it after that survey, if it was DONE. */
+/* Completes the check `formats`. Call it after the check `stale` has listed the locks. */
 void doctor_check_formats(struct doctor *d, const struct survey *survey);
 
 #endif

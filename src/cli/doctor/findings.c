@@ -15,7 +15,8 @@ const struct check_row check_rows[CHECK_COUNT] = {
 #undef X
 };
 
-/* Without memory the new finding takes the place of the last one that is no error. */
+/* Returns the slot for a new finding. If there is no memory, reuses the slot of the last finding
+ * that is not an error. */
 static struct finding *add_finding(struct doctor *d) {
     struct finding *more;
     unsigned at = d->count;
@@ -99,7 +100,8 @@ bool doctor_has_time(struct doctor *d, enum check check) {
     d->last->out_of_time = true;
     doctor_advise(d, "the store answers slowly",
                   "run vlock doctor again, or on a host nearer to the store");
-    if (doctor_count(d, CHECK_LOCK, RESULT_FAIL)) /* a trial that is refused retries to the end */
+    if (doctor_count(d, CHECK_LOCK,
+                     RESULT_FAIL)) /* a refused test lock retries until the deadline */
         doctor_advise(d, NULL, "correct the errors, then run vlock doctor again");
     return false;
 }

@@ -1,6 +1,6 @@
-/* formats.c - names what the store holds and this vlock does not understand. The stores refuse such
- * a lock with status 76, and their message names the file or the key. These functions take part in
- * the survey of the check `stale`: a second survey would take as long again. */
+/* formats.c - reports locks whose data this vlock cannot read. The stores refuse such a lock with
+ * status 76, and their message names the file or the key. This check uses the list of locks from
+ * the check `stale`, because a second scan would double the time. */
 #include <string.h>
 
 #include "cli/doctor/doctor.h"
@@ -25,7 +25,8 @@ void doctor_report_unknown_format(struct doctor *d, const char *key, const struc
     }
 }
 
-/* A quorum does without a member that cannot read a lock, so only its answers tell of that. */
+/* Reports the members that cannot read `lock`. A quorum tolerates such a member, so there is no
+ * error, only a bit in `members->unreadable`. */
 static void check_members(struct doctor *d, const struct surveyed *lock) {
     struct answer room;
     const struct members *members = &holder_restore(lock->answer, &room)->members;

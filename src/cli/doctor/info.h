@@ -1,7 +1,7 @@
-/* info.h - what the server under examination tells of itself.
+/* info.h - reads INFO and CONFIG GET of the server under examination.
  *
- * Providers and proxies leave out fields and refuse commands. What is missing is not known: it is
- * never taken for 0 or "not set". */
+ * Providers and proxies leave out fields and refuse commands. A missing value counts as unknown,
+ * never as 0 or "not set". */
 #ifndef VLOCK_CLI_DOCTOR_INFO_H
 #define VLOCK_CLI_DOCTOR_INFO_H
 
@@ -12,10 +12,10 @@
 /* A setting of the server. */
 struct server_setting {
     char value[256];
-    const char *refusal; /* of CONFIG GET; NULL: `value` is known */
+    const char *refusal; /* why CONFIG GET failed; NULL if `value` is known */
 };
 
-/* Asks for INFO, unless d->server has answered that. */
+/* Sends INFO to d->server and keeps the reply. Does nothing if there is one already. */
 void info_load(struct doctor *d);
 
 /* Copies the value of a field of INFO. Returns false, with an empty `value`, if there is none. */
@@ -30,17 +30,19 @@ long long info_number(const struct doctor *d, const char *name);
 /* Returns true if INFO says that the server is loading its data. */
 bool info_is_loading(const struct doctor *d);
 
-/* Returns why an answer of sync_conn_command() does not hold what was asked for. */
+/* Returns the words for why a reply lacks the wanted value, such as "is not permitted". */
 const char *info_refusal_text(enum outcome outcome, const char *answer);
 
-/* Takes a setting from a field of INFO if there is one. Else asks for `name` with CONFIG GET. */
+/* Returns a setting from the INFO field `info_name`, which may be NULL. If there is no such field,
+ * reads the setting `name` with CONFIG GET. */
 struct server_setting info_get_setting(struct doctor *d, const char *info_name, const char *name);
 
-/* Notes that `check` is left out for want of the setting `name`, which should be `good`. */
+/* Reports `check` as skipped because the setting `name` is unknown. `good` is the recommended
+ * value. */
 void info_report_missing_setting(struct doctor *d, enum check check, const char *name,
                                  const struct server_setting *setting, const char *good);
 
-/* Notes that `check` is left out for want of a field of INFO. */
+/* Reports `check` as skipped because INFO lacks the field `name`. */
 void info_report_missing_field(struct doctor *d, enum check check, const char *name);
 
 #endif

@@ -1,5 +1,5 @@
-/* quorum.c - checks what the members of a quorum are together: enough, each another server, and
- * none without a lock that the others have. */
+/* quorum.c - checks a quorum as a whole: a majority is usable, no two members are the same server,
+ * and no member lacks a lock that the others have. */
 #include <stdio.h>
 #include <string.h>
 
@@ -62,7 +62,7 @@ static void report_no_run_id(struct doctor *d, const struct member *member) {
     d->subject = NULL;
 }
 
-/* A quorum is there to do without some members. */
+/* Turns the errors of unreachable members into warnings, because the quorum tolerates them. */
 static void downgrade_unreachable(struct doctor *d) {
     for (struct finding *f = d->findings; f < d->findings + d->count; f++)
         if (f->result == RESULT_FAIL && f->status == EXIT_UNREACHABLE && *f->server)
@@ -108,7 +108,8 @@ static bool has_time(void *arg, const struct repair *repair) {
     return clock_now_ms() < ((struct doctor *)arg)->deadline_ms;
 }
 
-/* Returns true unless the member has every lock. The check `formats` reports unreadable ones. */
+/* Reports the locks that a member lacks. Returns false only if the member is known to have every
+ * lock. The check `formats` reports unreadable locks. */
 static bool report_missing_locks(struct doctor *d, const struct repair *repair, unsigned index,
                                  bool is_complete) {
     const struct repaired_member *member = &repair->members[index];

@@ -1,8 +1,9 @@
-/* restart.c - says whether running jobs keep their locks when the server restarts without its data,
- * and what that does not cover. store/valkey/reclaim.c has the mechanism.
+/* restart.c - reports whether running jobs keep their locks when the server restarts without its
+ * data. store/valkey/reclaim.c has the mechanism.
  *
- * Scripts rely on doctor's exit status. So this check warns only of a missing run id, of which
- * `acl` or `server` warns anyway. What the user has chosen passes, with a note. */
+ * Scripts rely on doctor's exit status, so this check must not add a new reason for status 1. It
+ * warns only of a missing run id, of which `acl` or `server` warns anyway. A setting that the user
+ * has chosen passes, with a note. */
 #include <stdio.h>
 
 #include "base/duration.h"
@@ -15,7 +16,8 @@
 
 enum { RECONNECT_MS = 5000 };
 
-/* A host that crashes closes no connection, so a holder notices that only at its next renewal. */
+/* Returns the restart grace that covers a crash of the server's host. Such a crash closes no
+ * connection, so a holder notices it only at its next renewal. */
 static int64_t grace_for_crash_ms(int64_t ttl_ms) {
     struct lease lease = {0};
 
@@ -40,7 +42,8 @@ static void report_grace(struct doctor *d, int64_t ttl_ms) {
                           : "that covers a crash of the server's host, but " SLOW_LOAD;
 }
 
-/* The trial does not wait for a young server, so it does not show that other clients must. */
+/* Reports that the server is still in its restart grace. The test lock skips the grace, so it does
+ * not show that other clients have to wait. */
 static void report_recent_start(struct doctor *d) {
     long long up_s = info_number(d, "uptime_in_seconds");
     char left[DURATION_TEXT_BYTES];

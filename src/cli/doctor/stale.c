@@ -12,7 +12,7 @@
 enum {
     DAY_MS = 86400000,
     MANY_WAITERS = 1000,
-    MAX_KEYS = 500000 /* a larger server takes longer than doctor may */
+    MAX_KEYS = 500000 /* a scan of more keys would exceed the time limit */
 };
 
 static bool on_lock_error(void *arg, const char *key, const struct error *why) {
@@ -25,8 +25,8 @@ static bool has_time(void *arg, const struct survey *survey) {
     return clock_now_ms() < ((struct doctor *)arg)->deadline_ms;
 }
 
-/* The name is somebody else's text: in a command that you may copy it must mean nothing to a
- * shell. */
+/* Warns if `lock` is stale, and counts it in *stale. Another client chose the name, so the advised
+ * command contains it only if it is safe to paste into a shell. */
 static void check_one_lock(struct doctor *d, const struct surveyed *lock, unsigned *stale) {
     const char *name = lock->key + strlen(d->ctx.prefix);
     const char *word = text_is_plain(name, "._-/:@%+,=") && *name != '-' ? name : "NAME";

@@ -1,4 +1,4 @@
-/* sync_conn.c - a conversation with a server. */
+/* sync_conn.c - a blocking connection to a server. */
 #include "cli/doctor/sync_conn.h"
 
 #include <stdio.h>
@@ -20,7 +20,7 @@ struct sync_conn {
     redisReply *reply;  /* the last answer */
     bool connected;
     bool sent_hello;        /* the last connection has begun with HELLO */
-    bool closes_on_unknown; /* it has not, because the server had closed the one before at HELLO */
+    bool closes_on_unknown; /* HELLO was left out, because the server had disconnected at it */
     bool closed_by_server;  /* the server has closed the connection instead of answering the last
                                command */
 };
@@ -87,7 +87,7 @@ static bool is_forbidden(const char *text) {
 }
 
 enum permission permission_from_reply(enum outcome outcome, const char *answer) {
-    /* A server looks for these faults only after it has applied the ACL. */
+    /* A server returns these errors only after its ACL check, so they prove the permission. */
     static const char later[][20] = {"READONLY",
                                      "OOM",
                                      "MISCONF",
@@ -125,7 +125,7 @@ static void write_scalar(FILE *to, const redisReply *reply) {
         fputs(reply->str ? reply->str : "", to);
 }
 
-/* Leaves out the lists in a list: see sync_conn_last_reply(). */
+/* Writes one element per line. Nested arrays are left out: use sync_conn_last_reply() for them. */
 static void write_reply(FILE *to, const redisReply *reply) {
     if (!reply->elements)
         write_scalar(to, reply);
@@ -148,7 +148,7 @@ static enum outcome read_answer(const redisReply *reply, char **answer, struct e
     return reply->type == REDIS_REPLY_ERROR ? LOST : DONE;
 }
 
-/* ---- the conversation ---- */
+/* ---- commands ---- */
 
 static enum wake sleep_until(struct sync_conn *conn, int64_t deadline_ms) {
     struct sleeper sleeper;
@@ -178,7 +178,7 @@ static void send_command(struct sync_conn *conn, const char *const words[]) {
     wire_send_words(conn->wire, (struct pending_reply){.serial = SERIAL_COMMAND}, argc, argv);
 }
 
-/* If that is refused, the check of the permissions says so. */
+/* Sends SELECT, and ignores its reply. The check `acl` reports a refusal. */
 static void select_database(struct sync_conn *conn) {
     char number[12];
     const char *argv[] = {"SELECT", number};
@@ -259,7 +259,8 @@ static enum outcome run_once(struct sync_conn *conn, const char *const words[], 
     return outcome;
 }
 
-/* A proxy may close each connection at HELLO. The wire leaves that out of the next one. */
+/* Retries once if the connection was closed after HELLO, as some proxies do. The wire then leaves
+ * HELLO out. */
 static enum outcome run_with_hello_retry(struct sync_conn *conn, const char *const words[],
                                          int64_t deadline_ms, char **answer, struct error *why) {
     enum outcome outcome = run_once(conn, words, deadline_ms, answer, why);
@@ -269,8 +270,8 @@ static enum outcome run_with_hello_retry(struct sync_conn *conn, const char *con
                : outcome;
 }
 
-/* Such a proxy also closes the connection at any other command that it does not know. PING tells
- * that from a server that has gone. */
+/* A proxy that disconnects at HELLO also disconnects at any other unknown command. If PING then
+ * gets a reply, the server is still there, and the command is reported as unknown. */
 enum outcome sync_conn_command(struct sync_conn *conn, const char *const words[],
                                int64_t deadline_ms, char **answer, struct error *why) {
     static const char *const ping[] = {"PING", NULL};

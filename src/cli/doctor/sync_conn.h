@@ -1,5 +1,4 @@
-/* sync_conn.h - a conversation with a server: sends one command at a time, and waits for its
- * answer. */
+/* sync_conn.h - a blocking connection: sends one command at a time, and waits for its reply. */
 #ifndef VLOCK_CLI_DOCTOR_SYNC_CONN_H
 #define VLOCK_CLI_DOCTOR_SYNC_CONN_H
 
@@ -14,7 +13,7 @@
 
 struct sync_conn;
 
-/* Returns NULL without memory. The arguments must outlive the conversation. */
+/* Returns NULL if there is no memory. The arguments must outlive the connection. */
 struct sync_conn *sync_conn_new(const struct address *address,
                                 const struct connect_options *connect, struct loop *loop);
 
@@ -26,10 +25,10 @@ struct sync_conn *sync_conn_new(const struct address *address,
 enum outcome sync_conn_command(struct sync_conn *conn, const char *const words[],
                                int64_t deadline_ms, char **answer, struct error *why);
 
-/* What an answer tells of the command. */
+/* What a reply shows about the user's permission to run the command. */
 enum permission {
     PERMISSION_GRANTED,    /* the user may run it, even if the server could not carry it out now */
-    PERMISSION_DENIED,     /* by an ACL, or for want of a login */
+    PERMISSION_DENIED,     /* by an ACL, or because the client has not logged in */
     PERMISSION_NO_COMMAND, /* the server, or a proxy, has no such command */
     PERMISSION_UNCLEAR     /* there was no answer, or one that vlock does not know */
 };
@@ -37,13 +36,13 @@ enum permission {
 /* Interprets what sync_conn_command() has returned. */
 enum permission permission_from_reply(enum outcome outcome, const char *answer);
 
-/* Returns the role that the server has told in its greeting. */
+/* Returns the role that the server gave in its reply to HELLO. */
 enum server_role sync_conn_role(const struct sync_conn *conn);
 
-/* Returns what the server is, from its greeting. */
+/* Returns the mode that the server gave in its reply to HELLO: standalone, cluster or Sentinel. */
 enum server_mode sync_conn_mode(const struct sync_conn *conn);
 
-/* Returns the last answer as the server has sent it, until the next question; or NULL. */
+/* Returns the last reply, or NULL. It is valid until the next command. */
 const redisReply *sync_conn_last_reply(const struct sync_conn *conn);
 
 /* Waits until the server pushes a message of this kind ("smessage", "invalidate"). Returns false if
@@ -54,7 +53,8 @@ bool sync_conn_wait_for_push(struct sync_conn *conn, const char *kind, int64_t d
  * `since_ms`: the next command goes there. */
 bool sync_conn_next_address(struct sync_conn *conn, int64_t since_ms);
 
-/* Returns true if there has been a connection: what failed after that, the server has refused. */
+/* Returns true if a connection was ever established, even if the server then refused or closed
+ * it. */
 bool sync_conn_has_connected(const struct sync_conn *conn);
 
 /* Returns true if the server speaks RESP3, and so can push messages. */

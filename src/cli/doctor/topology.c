@@ -11,7 +11,8 @@
 
 enum { STORES = 3 }; /* doctor's own, and those of the two clients of the test lock */
 
-/* Returns what keeps a host of a +cluster URL from leading to the cluster, or NULL. */
+/* Returns why d->server, a host of a +cluster URL, cannot be used to find the cluster; or NULL if
+ * it can. */
 static const char *why_not_a_seed(struct doctor *d) {
     static const char *const words[] = {"CLUSTER", "SLOTS", NULL};
     enum server_mode mode = sync_conn_mode(d->server->conn);
@@ -32,8 +33,8 @@ static void select_seed(struct doctor *d, const struct endpoint *seed) {
     address_of_server(d->url, seed, TRUST_SERVER_OR_URL, &d->server->address);
 }
 
-/* DONE if the host knows the cluster, LOST if it answers but does not. Tries each address of its
- * name, and warns of those that vlock passes over. */
+/* Returns DONE if the host `seed` knows the cluster, and LOST if it answers but does not. Tries
+ * each address of the host's name, and warns of each address that vlock has to skip. */
 static enum outcome try_seed(struct doctor *d, const struct endpoint *seed, struct error *why) {
     int64_t since_ms = clock_now_ms();
     enum outcome outcome;
@@ -55,9 +56,9 @@ static enum outcome try_seed(struct doctor *d, const struct endpoint *seed, stru
     return outcome;
 }
 
-/* Reaches the first host of a +cluster URL that knows the cluster. If none does, one that has
- * answered shows what is wrong. The stores of the trial will wait for a frozen host as long as this
- * has, so the checks get that time. */
+/* Connects to the first host of a +cluster URL that knows the cluster. If none does, connects to
+ * one that has answered, so that the checks can show what is wrong with it. Each store that doctor
+ * opens will wait for the same frozen hosts, so the deadline is extended by that time. */
 static bool reach_seed(struct doctor *d) {
     const struct endpoint *answered = NULL;
     int64_t begun_ms = clock_now_ms();
@@ -94,8 +95,8 @@ static bool reach_first(struct doctor *d) {
     return doctor_reach_server(d);
 }
 
-/* Returns true, with a finding, if the URL is for another kind of server. The store's own refusal
- * names the right URL. */
+/* Returns true, with a finding, if the URL is for another kind of server. The finding is the
+ * store's own error, because that names the right URL. */
 static bool is_wrong_url(struct doctor *d) {
     const struct address *url = d->url;
     const struct request peek = {.kind = ASK_PEEK};
@@ -118,7 +119,8 @@ static bool is_wrong_url(struct doctor *d) {
     return true;
 }
 
-/* In a cluster a channel must have the hash tag of the keys, which those beside the lock show. */
+/* Sets d->bell. In a cluster, the channel must have the same hash tag as the keys of the test
+ * lock. */
 static void set_bell_name(struct doctor *d) {
     char names[STORE_TRACES][STORE_TRACE_BYTES];
     const char *tag;
