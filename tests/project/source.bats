@@ -27,7 +27,7 @@ does_main_job() {
     rm -rf build "$1"
     observe usr/bin/vlock version -v
     [ "${lines[0]}" = "$("$VLOCK_BIN" --version)" ]
-    [ "${lines[1]}" = "source   $COMMIT, 2027-01-02" ]
+    [ "${lines[1]}" = "source   $COMMIT, 2026-01-02" ]
     start_server valkey
     for url in "valkey://127.0.0.1:$PORT" "local:$PWD/locks"; do
         observe usr/bin/vlock -u "$url" run "$K" -- env -i usr/bin/vlock -u "$url" run -n "$K" -- true
