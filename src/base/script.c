@@ -111,8 +111,6 @@ static char *const *skip_own_words(const struct starter *starter, char *const *w
     }
     if (*words && starter->runs == RUNS_AFTER_OPERAND)
         words++;
-    while (*words && starter->runs == RUNS_AFTER_SETTINGS && strchr(*words, '='))
-        words++;
     return *words ? words : NULL;
 }
 
@@ -137,29 +135,62 @@ static bool is_plain_path(const char *word, const char *last) {
     return !depth && !in_backquotes && !last[script_plain_length(last)];
 }
 
-/* Appends `word` to the directory in `path`, as cd(1) would. Expands a ~ or a variable that begins
- * the word. */
-static void enter(char path[PATH_MAX], const char *word) {
-    size_t length = strchr("~$", *word) ? strcspn(word, "/") : 0, used;
+/* What the earlier words of a line have prepared for a command. */
+struct setting {
+    char directory[PATH_MAX];
+    char variables[COMMAND_BYTES]; /* each NAME=VALUE ends with a NUL; the last one counts */
+    size_t used;
+    bool has_value; /* an assignment has passed, so the next word may be the rest of its value */
+};
+
+/* Appends `word` to `text`, with a ~ or a variable at its beginning expanded. */
+static void expand(const struct setting *in, char *text, size_t size, const char *word) {
+    size_t length = strchr("~$", *word) ? strcspn(word, "/") : 0, used = strlen(text);
     const char *name = *word == '~' ? "HOME" : word + strspn(word, "${"), *value = NULL;
     char variable[OPTION_BYTES];
 
-    if (length && text_copy(variable, sizeof variable, name, strcspn(name, "}/")))
+    if (length && text_copy(variable, sizeof variable, name, strcspn(name, "}/"))) {
         value = getenv(variable);
-    used = *(value ? value : word) == '/' ? 0 : strlen(path);
-    snprintf(path + used, PATH_MAX - used, "/%s%s", value ? value : "",
-             word + (value ? length : 0));
+        for (const char *at = in->variables; at < in->variables + in->used; at += strlen(at) + 1)
+            if (text_begins(at, variable) && at[strlen(variable)] == '=')
+                value = at + strlen(variable) + 1;
+    }
+    snprintf(text + used, size - used, "%s%s", value ? value : "", word + (value ? length : 0));
 }
 
-/* Returns true if `word` leads to a file from `directory`, or else through PATH. */
-static bool is_file(const char *directory, const char *word) {
-    const char *list = strchr(word, '/') ? NULL : getenv("PATH");
+/* Appends `word` to the directory in `path`, as cd(1) would. */
+static void enter(const struct setting *in, char path[PATH_MAX], const char *word) {
+    char expanded[PATH_MAX] = "";
+    size_t used;
+
+    expand(in, expanded, sizeof expanded, word);
+    used = *expanded == '/' ? 0 : strlen(path);
+    snprintf(path + used, PATH_MAX - used, "/%.*s", PATH_MAX - 2, expanded);
+}
+
+/* Takes note of `word` if it is an assignment. */
+static void assign(struct setting *in, const char *word) {
+    int length = (int)strcspn(word, "=");
+    char entry[COMMAND_BYTES];
+
+    if (!word[length])
+        return;
+    in->has_value = in->has_value || !text_begins(word, "PATH=");
+    snprintf(entry, sizeof entry, "%.*s=", length, word);
+    expand(in, entry, sizeof entry, word + length + 1);
+    if (text_copy(in->variables + in->used, sizeof in->variables - in->used, entry, strlen(entry)))
+        in->used += strlen(entry) + 1;
+}
+
+/* Returns true if `word` leads to a file from the directory, or else through PATH. */
+static bool is_file(const struct setting *in, const char *word) {
+    const char *list = strchr(word, '/') ? NULL : getenv("PATH"), *directory = in->directory;
     char path[PATH_MAX];
     struct stat status;
 
     for (size_t length = strlen(directory);; list += length + (list[length] == ':')) {
         snprintf(path, sizeof path, "%.*s", (int)length, directory);
-        enter(path, word);
+        enter(in, path, word);
         if (stat(path, &status) == 0 && S_ISREG(status.st_mode))
             return true;
         if (!list || !*list)
@@ -169,36 +200,43 @@ static bool is_file(const char *directory, const char *word) {
     }
 }
 
-/* Writes the name of the file `word`, for a command that starts in `directory`. Returns false, with
- * `name` unchanged, if the word may be something else, or is only known after an expansion. */
-static bool take_name(const char *directory, const char *word, char name[SHELL_NAME_BYTES]) {
-    const char *slash = strrchr(word, '/'), *last = slash ? slash + 1 : word;
+/* Writes the name of the file `word`. Returns false, with `name` unchanged, if the word may be
+ * something else, or is only known after an expansion. */
+static bool take_name(struct setting *in, const char *word, char name[SHELL_NAME_BYTES]) {
+    const char *last = text_basename(word);
+    char begin[sizeof "$("] = "";
+    bool may_be_value;
 
+    expand(in, begin, sizeof begin, word); /* nobody can look for $(dirname $0)/job */
+    may_be_value = in->has_value && *begin != '`' && strcmp(begin, "$(") != 0;
+    in->has_value = false;
     return *last && strlen(last) < SHELL_NAME_BYTES &&
-           (is_plain_path(word, last) || is_file(directory, word)) &&
+           ((!may_be_value && is_plain_path(word, last)) || is_file(in, word)) &&
            text_copy(name, SHELL_NAME_BYTES, last, strlen(last));
 }
 
 /* Writes the name of the script, or of the last program that is known. Returns true if the command
  * may only prepare for another: inline code, or a program such as sleep. */
-static bool follow(const char *directory, char *const *words, char name[SHELL_NAME_BYTES]) {
+static bool follow(struct setting *in, char *const *words, char name[SHELL_NAME_BYTES]) {
     const struct starter *starter;
 
     *name = '\0';
-    while (words && *words && take_name(directory, *words, name)) {
+    while (words && *words && take_name(in, *words, name)) {
         starter = starter_of(name);
         if (!starter)
             return has(" date echo exit false mkdir printf sleep test true ", name, strlen(name),
                        "");
         words = skip_own_words(starter, words + 1);
         if (starter->runs == RUNS_SCRIPT)
-            return !words || !take_name(directory, *words, name);
+            return !words || !take_name(in, *words, name);
+        while (words && *words && starter->runs == RUNS_AFTER_SETTINGS && strchr(*words, '='))
+            assign(in, *words++);
     }
     return false;
 }
 
 bool script_of_words(char *const argv[], char name[SHELL_NAME_BYTES]) {
-    follow(".", argv, name);
+    follow(&(struct setting){.directory = "."}, argv, name);
     return *name;
 }
 
@@ -234,37 +272,42 @@ static bool split(const char *at, struct command *command) {
     return *token.at != '(';
 }
 
-/* Writes and returns the directory to which the commands of `text` before `end` have changed. */
-static const char *directory_at(const char *text, const char *end, char directory[PATH_MAX]) {
+/* Writes and returns what the words of `text` before `end` have prepared. */
+static struct setting *setting_at(const char *text, const char *end, struct setting *in) {
     struct shell_token token;
     struct command command;
 
-    text_copy(directory, PATH_MAX, ".", 1);
+    *in = (struct setting){.directory = "."};
     while (shell_next(&text, &token) && token.at < end)
-        if (strcmp(token.name, "cd") == 0 && split(text, &command) && *command.words)
-            enter(directory, *command.words);
-    return directory;
+        if (strcmp(token.name, "cd") == 0 && split(text, &command) && *command.words) {
+            enter(in, in->directory, *command.words);
+        } else if (token.kind == SHELL_WORD && memchr(token.at, '=', (size_t)(text - token.at))) {
+            split(token.at, &command);
+            assign(in, *command.words ? *command.words : "=");
+        }
+    return in;
 }
 
 bool program_of_words(char *const argv[], char name[SHELL_NAME_BYTES]) {
     *name = '\0';
-    return *argv && take_name(".", *argv, name);
+    return *argv && take_name(&(struct setting){.directory = "."}, *argv, name);
 }
 
 bool program_of_text(const char *text, char name[SHELL_NAME_BYTES]) {
     const char *begin = shell_next_command(&(const char *){text});
-    char directory[PATH_MAX];
+    struct setting in;
     struct command command;
 
     if (!begin)
         return shell_program(text, name); /* cd, test and the like */
     split(begin, &command);
     *name = '\0';
-    return *command.words && take_name(directory_at(text, begin, directory), *command.words, name);
+    return *command.words && take_name(setting_at(text, begin, &in), *command.words, name);
 }
 
 bool script_of_text(const char *text, char name[SHELL_NAME_BYTES]) {
-    char found[SHELL_NAME_BYTES], directory[PATH_MAX];
+    char found[SHELL_NAME_BYTES];
+    struct setting in;
     struct command command;
     bool goes_on = true;
 
@@ -273,7 +316,7 @@ bool script_of_text(const char *text, char name[SHELL_NAME_BYTES]) {
         bool prepares;
 
         goes_on = split(begin, &command);
-        prepares = follow(directory_at(text, begin, directory), command.words, found);
+        prepares = follow(setting_at(text, begin, &in), command.words, found);
         if (*found && (!prepares || !*name))
             text_copy(name, SHELL_NAME_BYTES, found, strlen(found));
         goes_on = goes_on && prepares;

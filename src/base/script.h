@@ -9,8 +9,10 @@
  *
  * The word in the place of a program may be a secret, too, after a mistake: an assignment, an
  * option, a URL, or a whole command line. So a word that does not have the form of a plain path
- * gives a name only if there is such a file.
+ * gives a name only if there is such a file. So does a program after an assignment, as it may be
+ * the rest of a value that lacks its quotes.
  *
+ *     env PGPASSWORD=two words pg_dump                               env
  *     nice PGPASSWORD=a/b pg_dump                                    nice
  *     'mysqldump -pSECRET shop > /backup/shop.sql'                   (none)
  *     '/opt/my tools/back up'                                        back up, if it exists

@@ -48,6 +48,14 @@ MISTAKES=(PGPASSWORD=secret PGPASSWORD=a/secret 'dump -psecret shop' 'dump -psec
     done
 }
 
+@test "the rest of a value that lacks its quotes is not taken for the program" {
+    export SHELL=/bin/sh
+    for gap in ' ' '&' ';' '|'; do records sh sh -c "PGPASSWORD=a${gap}secret true"; done
+    for value in a ''; do records env env -- env PGPASSWORD=$value secret true; done
+    records true true -c 'PGPASSWORD=secret true'
+    records true env -- env PGPASSWORD=secret true
+}
+
 @test "a real program keeps its name, whatever characters its path has" {
     mkdir 'my tools' a=b
     for program in 'my tools/job' 'my tools/back up' a=b/job a=b/x:y 'a=b/job (2)'; do
@@ -62,5 +70,7 @@ MISTAKES=(PGPASSWORD=secret PGPASSWORD=a/secret 'dump -psecret shop' 'dump -psec
     records job job -c 'cd "my tools" && cd .. && "my tools/job" secret'
     HOME=$PWD records 'back up' 'back up' -c 'cd ~/"my tools" && "./back up" secret'
     TOP=$PWD records job job -c '"${TOP}/my tools/job" secret'
+    records job job -c 'D=$PWD; "$D/my tools/job" secret'
+    records 'back up' 'back up' -c 'D="$PWD/my tools"; cd "$D" && A=secret "./back up"'
     records missing missing -- ./missing secret
 }

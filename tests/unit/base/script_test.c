@@ -1,7 +1,10 @@
 /* script_test.c - the script of a command, and never an argument or inline code. */
 #include "base/script.h"
 
+#include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "check.h"
 
@@ -38,6 +41,10 @@ static const struct row commands[] = {
     {"bash +o secret job", "bash"},
     {"env -S secret secret", "env"},
     {"env A=secret", "env"},
+    {"env A=a secret job", "env"},
+    {"sudo A= ./secret job", "sudo"},
+    {"env PATH=/opt/bin elsewhere secret", "elsewhere"},
+    {"env A=secret sh missing.sh", "missing.sh"},
     {"flock lock -c secret", "flock"},
     {"sudo -p secret job", "sudo"},
     {"sudo -u", "sudo"},
@@ -68,6 +75,15 @@ static const struct row texts[] = {
     {"echo a=(a secret)", "echo"},
     {"sleep 1; $PROGRAM secret", "sleep"},
     {"cd secret", "cd"},
+    {"A=a secret job", ""},
+    {"A=a&secret job", ""},
+    {"A=a|b/secret job", ""},
+    {"A=a;$b/secret job", ""},
+    {"export A=a b;secret", ""},
+    {"A=a;true;secret", "true"},
+    {"D=$(dirname $0); \"$D/elsewhere\" secret", "elsewhere"},
+    {"D=/bin; \"$D/sh a/secret\"", ""},
+    {"D=/none; D=/bin; E=${D}/.; $E/sh -c secret", "sh"},
     {"$PROGRAM secret", ""},
     {"'A=a/secret' job", ""},
     {"a-b=a/secret job", ""},
@@ -104,9 +120,22 @@ static void try_words(const struct row *row) {
     check(script_of_words(words, name) && strcmp(name, row->script) == 0, "so have its words");
 }
 
+static const char *const names[] = {"job", "nice", "php", "sh", "true"};
+
+/* After an assignment, only a program that exists has a name. */
+static void install_programs(char *directory) {
+    if (!mkdtemp(directory) || chdir(directory) != 0)
+        abort();
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        close(creat(names[i], 0700));
+    setenv("PATH", directory, 1);
+}
+
 int main(void) {
     char name[SHELL_NAME_BYTES], text[10000] = "php job.php";
+    char directory[] = "/tmp/vlock-script-XXXXXX";
 
+    install_programs(directory);
     for (size_t i = 0; i < sizeof commands / sizeof *commands; i++) {
         try_text(&commands[i]);
         try_words(&commands[i]);
@@ -118,5 +147,8 @@ int main(void) {
     check(script_of_text(text, name) && strcmp(name, "job.php") == 0, "many words do no harm");
     memset(text + 4, 'a', sizeof text - 5);
     check(script_of_text(text, name) && strcmp(name, "php") == 0, "nor does a long word");
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        unlink(names[i]);
+    rmdir(directory);
     return check_done();
 }
