@@ -34,17 +34,22 @@ static bool take_entry(void *arg, const char *line) {
     return !*user->name;
 }
 
-/* Keeps the name, as the note and the log both need it: to read the file twice would cost a run
- * with --log 2 %. */
+/* The note and the log both need the name: to read the file twice would cost a run with --log 2 %.
+ */
+static struct user kept = {.uid = (uid_t)-1};
+
+bool user_name_was_read(void) {
+    return kept.uid == geteuid();
+}
+
 bool user_name(char *text, size_t size) {
-    static struct user user;
     const uid_t uid = geteuid();
 
-    if (!*user.name || user.uid != uid) {
-        user = (struct user){.uid = uid};
-        file_read_lines(AT_FDCWD, "/etc/passwd", take_entry, &user);
+    if (!*kept.name || kept.uid != uid) {
+        kept = (struct user){.uid = uid};
+        file_read_lines(AT_FDCWD, "/etc/passwd", take_entry, &kept);
     }
-    if (*user.name && text_copy(text, size, user.name, strlen(user.name)))
+    if (*kept.name && text_copy(text, size, kept.name, strlen(kept.name)))
         return true;
     snprintf(text, size, "uid %lu", (unsigned long)uid);
     return false;

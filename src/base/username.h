@@ -17,6 +17,9 @@ enum { USERNAME_BYTES = 64 };
  * load none. */
 bool user_name(char *text, size_t size);
 
+/* Returns true if user_name() has read the file already. */
+bool user_name_was_read(void);
+
 /* Returns true if /etc/passwd has a user of this name. */
 bool user_exists(const char *name);
 
