@@ -224,8 +224,7 @@ static bool follow(struct setting *in, char *const *words, char name[SHELL_NAME_
     while (words && *words && take_name(in, *words, name)) {
         starter = starter_of(name);
         if (!starter)
-            return has(" date echo exit false mkdir printf sleep test true ", name, strlen(name),
-                       "");
+            return text_is_among(name, "date echo exit false mkdir printf sleep test true");
         words = skip_own_words(starter, words + 1);
         if (starter->runs == RUNS_SCRIPT)
             return !words || !take_name(in, *words, name);

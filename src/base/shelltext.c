@@ -114,17 +114,10 @@ bool shell_next(const char **at, struct shell_token *token) {
     return end && *from;
 }
 
-/* `list` has a blank before and behind each word. A word with a path or with quotes is no word of
- * the shell's own. */
+/* A word with a path or with quotes is no word of the shell's own. */
 static bool is_among(const struct shell_token *word, const char *list) {
-    size_t length = strlen(word->name);
-
-    if (!length || !text_begins(word->at, word->name) || word->at[length] == '/')
-        return false;
-    for (const char *at = list; (at = strstr(at + 1, word->name)) != NULL;)
-        if (at[-1] == ' ' && at[length] == ' ')
-            return true;
-    return false;
+    return text_begins(word->at, word->name) && word->at[strlen(word->name)] != '/' &&
+           text_is_among(word->name, list);
 }
 
 static bool is_assignment(const char *at) {

@@ -321,6 +321,15 @@ const char *text_basename(const char *path) {
     return slash ? slash + 1 : path;
 }
 
+bool text_is_among(const char *name, const char *list) {
+    size_t length = strlen(name);
+
+    for (const char *at = list; length && (at = strstr(at, name)) != NULL; at++)
+        if ((at == list || at[-1] == ' ') && (!at[length] || at[length] == ' '))
+            return !strchr(name, ' ');
+    return false;
+}
+
 bool text_begins(const char *s, const char *prefix) {
     if (!s)
         return false;

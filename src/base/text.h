@@ -85,6 +85,9 @@ uint64_t text_hash(const char *bytes, size_t length);
 /* Returns true if `s` begins with `prefix`; false if `s` is NULL. */
 bool text_begins(const char *s, const char *prefix);
 
+/* Returns true if `name` is one of the words of `list`, which has a space between them. */
+bool text_is_among(const char *name, const char *list);
+
 /* Returns what follows the last slash of `path`, or all of it. */
 const char *text_basename(const char *path);
 

@@ -6,9 +6,6 @@
 
 enum { CRONTAB_OUTLINE_BYTES = 160, CRONTAB_CHORE_BYTES = 32 };
 
-/* Returns true if `name` is one of the words of `list`, which has a space between them. */
-bool crontab_is_among(const char *name, const char *list);
-
 /* Returns true for a program that starts one of its arguments, as nice does. */
 bool crontab_is_starter(const char *name);
 

@@ -47,8 +47,8 @@ static bool is_in_path(const char *name, const char *folders) {
 }
 
 static bool is_usual_program(const char *name) {
-    return crontab_runs_others(name) || crontab_is_among(name, SHELL_WORDS) ||
-           crontab_is_among(name, TOOLS);
+    return crontab_runs_others(name) || text_is_among(name, SHELL_WORDS) ||
+           text_is_among(name, TOOLS);
 }
 
 static bool is_program(const char *name) {
@@ -69,8 +69,8 @@ static bool begins_command(const char *word, const char *rest) {
         return *rest == '-';
     return crontab_is_script(word) || (capitals && word[capitals] == '=') ||
            crontab_runs_others(word) ||
-           crontab_is_among(word, ". bundle command curl docker echo exec export find mysqldump "
-                                  "pg_dump psql rake rm rsync source umask wget");
+           text_is_among(word, ". bundle command curl docker echo exec export find mysqldump "
+                               "pg_dump psql rake rm rsync source umask wget");
 }
 
 /* For a word that begins_command(): returns true if a program may well take it, as in `backup
@@ -82,7 +82,7 @@ static bool may_be_argument(const char *word, const char *rest) {
         return word[strlen(word) - 1] == '/';
     return crontab_is_script(word) ||
            (!strchr("-/", *rest) &&
-            crontab_is_among(word, "command docker exec export find rm rsync service source"));
+            text_is_among(word, "command docker exec export find rm rsync service source"));
 }
 
 static bool is_in_home(const char *path, const char *user) {
@@ -96,7 +96,7 @@ static bool is_in_home(const char *path, const char *user) {
 static bool is_shell_syntax(const char *word, const char *rest) {
     return *word == '(' || strcmp(word, "{") == 0 || strcmp(word, "[") == 0 ||
            strcmp(word, "[[") == 0 || (strcmp(word, "cd") == 0 && strpbrk(rest, ";&|")) ||
-           (crontab_is_among(word, "for if") && strchr(rest, ';'));
+           (text_is_among(word, "for if") && strchr(rest, ';'));
 }
 
 enum crontab_first_word crontab_first_word(const char *words) {
@@ -110,17 +110,17 @@ enum crontab_first_word crontab_first_word(const char *words) {
         !first[strspn(first, "ABCDEFGHIJKLMNOPQRSTUVWXYZ-")] ||
         /* as MON-FRI in a sixth field */ !text_is_plain(first, "._-") || crontab_is_script(first))
         return CRONTAB_IS_COMMAND;
-    if (crontab_is_among(first, "nobody root www-data"))
+    if (text_is_among(first, "nobody root www-data"))
         return CRONTAB_IS_USER;
     if (!*next || strchr("-<>|&;#", *next) || isdigit((unsigned char)*next) ||
-        crontab_is_among(first, SHELL_WORDS " time"))
+        text_is_among(first, SHELL_WORDS " time"))
         return CRONTAB_IS_COMMAND;
-    if (is_shell_syntax(next, rest) || crontab_is_among(first, SURE_ACCOUNTS))
+    if (is_shell_syntax(next, rest) || text_is_among(first, SURE_ACCOUNTS))
         return CRONTAB_IS_USER;
-    is_account = crontab_is_among(first, USUAL_ACCOUNTS) || user_exists(first);
+    is_account = text_is_among(first, USUAL_ACCOUNTS) || user_exists(first);
     if (is_usual_program(first)) /* `node app.js`, but also the user of node's images */
-        return is_account && (crontab_runs_others(next) ||
-                              crontab_is_among(basename(next), "node nodejs"))
+        return is_account &&
+                       (crontab_runs_others(next) || text_is_among(basename(next), "node nodejs"))
                    ? CRONTAB_IS_USER
                    : CRONTAB_IS_COMMAND;
     if (is_program(first))
@@ -133,7 +133,7 @@ enum crontab_first_word crontab_first_word(const char *words) {
 }
 
 bool crontab_is_no_user(const char *word) {
-    return *word && strcmp(word, "test") != 0 && crontab_is_among(word, SHELL_WORDS);
+    return *word && strcmp(word, "test") != 0 && text_is_among(word, SHELL_WORDS);
 }
 
 bool crontab_names_user_column(const char *comment) {

@@ -1,7 +1,6 @@
 /* preamble.c - reads the words of a script up to its line. */
 #include "cli/script/preamble.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "base/file.h"
@@ -13,12 +12,8 @@ enum { TEXT_BYTES = 65536 };
 /* Where a word stands in its command. */
 enum place { AT_COMMAND, IN_SET, AT_OPTION_NAME, IN_EXPORT, IN_TEXT, AT_CODE, UNSAFE };
 
-/* `list` has a space before and after each word. */
 static bool is_among(const struct shell_token *token, const char *list) {
-    char word[SHELL_NAME_BYTES + 2];
-
-    snprintf(word, sizeof word, " %s ", token->name);
-    return text_begins(token->at, token->name) && strstr(list, word);
+    return text_begins(token->at, token->name) && text_is_among(token->name, list);
 }
 
 /* Returns true for X=VALUE, unless VALUE may use X. */
