@@ -196,11 +196,11 @@ static enum outcome unknown_ca(const struct tls_refusal *r, struct error *why) {
     if (r->connect->cacert)
         return error_set(why, FAILED, EXIT_REFUSED,
                          CANNOT_VERIFY "'%s' does not hold the certificate of its CA '%s': name "
-                                       "that with --cacert",
+                                       "that CA's certificate file with --cacert",
                          r->shown, r->server, r->connect->cacert, name);
     return error_set(why, FAILED, EXIT_REFUSED,
                      CANNOT_VERIFY "this machine does not know the CA '%s' of its certificate: "
-                                   "name that CA's with --cacert",
+                                   "name that CA's certificate file with --cacert",
                      r->shown, r->server, name);
 }
 
