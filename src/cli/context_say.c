@@ -21,6 +21,11 @@ enum outcome context_explain_held(const struct context *ctx, int64_t wait_ms,
                                   struct error *why) {
     char span[DURATION_TEXT_BYTES];
 
+    if (pause_read(held->holder, NULL) == PAUSE_FAILURE && store_can(ctx->store, STORE_CAN_STOP))
+        return error_set(why, HELD, EXIT_BUSY,
+                         "%s: repair or roll back with 'vlock run --during-pause', then end the "
+                         "pause with 'vlock resume'",
+                         holder);
     if (pause_read(held->holder, NULL))
         return error_set(why, HELD, EXIT_BUSY, "%s: 'vlock resume' ends a pause", holder);
     if (ctx->options->value[OPT_CONFLICT])
@@ -117,7 +122,14 @@ static bool find_token_hint(const struct context *ctx, char hint[HINT_BYTES]) {
     const char *name = inherited_all()->name;
     const char *stray = NULL;
     struct token_holder holder;
+    struct tokenfile file;
 
+    if (ctx->token_from && tokenfile_peek(ctx->token, NULL, &file) &&
+        token_read(file.token, &holder)) {
+        snprintf(hint, HINT_BYTES, "%s names a token file, so use --token-file instead",
+                 ctx->token_from);
+        return true;
+    }
     if (*ctx->token)
         stray = stray_bytes(ctx->token);
     else if (name && inherited_all()->token && strcmp(name, ctx->name) != 0)
@@ -161,7 +173,7 @@ void context_say(const struct context *ctx, enum outcome outcome, const struct e
 
     if ((outcome == LOST && find_token_hint(ctx, hint)) ||
         (outcome == FAILED && find_password_hint(ctx, why, hint))) {
-        error_set(&whole, outcome, why->status, "%s: %s", why->text, hint);
+        error_set(&whole, outcome, why->status, "%s; %s", why->text, hint);
         message_error(&ctx->messages, &whole);
     } else {
         message_error(&ctx->messages, why);

@@ -43,16 +43,19 @@ void failure_tell(const struct failure *failure, const struct messages *of_run,
     const char *name = member->lock.name;
     const char *risk = holder_pause_risk(&member->released.answer);
     struct messages named = *of_run, *messages = &named;
-    char text[HOLDER_BYTES];
+    char text[HOLDER_BYTES], first[HOLDER_BYTES] = "";
 
     if (!failure->is_due)
         return;
     named.name = name;
     if (!text_is_plain(name, "._-/:@+,") || *name == '-') /* a shell would need more */
         name = "NAME";
+    if (store_can(member->lock.at->store, STORE_CAN_STOP))
+        snprintf(first, sizeof first,
+                 "repair or roll back with 'vlock run --during-pause %s -- CMD'; ", name);
     if (is_paused(member) && holder_paused(text, &member->released.answer, false))
-        message_warning(messages, "%s: to end the pause, run 'vlock resume %s'%s%s", text, name,
-                        risk ? "; " : "", risk ? risk : "");
+        message_warning(messages, "%s: %sto end the pause, run 'vlock resume %s'%s%s", text, first,
+                        name, risk ? "; " : "", risk ? risk : "");
     else if (member->released.outcome == DONE && member->released.answer.pause_ms)
         message_warning(messages, "paused after this failure; a run with --during-pause has begun");
     else if (member->lock.job->unless && member->released.outcome != LOST)
