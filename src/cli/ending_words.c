@@ -9,10 +9,18 @@
 #include "conf/conflicts.h"
 #include "lock/token.h"
 
-#define NO_UPGRADE "this command or its shell has a share of that lock, which cannot be upgraded: "
+#define NO_UPGRADE "this command or its shell has a share of that lock, which cannot be upgraded; "
 
 static bool wants_slot(const struct lock *lock) {
     return lock->limit && lock->limit != LIMIT_NONE;
+}
+
+/* A step asks for more than the share or slot that its caller has. */
+static const char *advise_step(char text[static NESTED_BYTES], unsigned limit) {
+    if (limit == LIMIT_NONE)
+        return NO_UPGRADE "give this command -s, too";
+    snprintf(text, NESTED_BYTES, NO_UPGRADE "give this command --slots %u, too", limit);
+    return text;
 }
 
 /* Writes the holder phrase into `why`, and the reason if waiting would never end. */
@@ -25,12 +33,14 @@ static void describe_holder(const struct acquisition *acq, const struct context 
         inherited_deadlock(acq->lock->name, acq->holder.holder, can_reenter, !acq->plan.program);
     bool has_share =
         holder_is_group(&acq->holder) && strcmp(acq->holder.holder, acq->lock->token) == 0;
-    char holder[HOLDER_BYTES];
+    char holder[HOLDER_BYTES], advice[NESTED_BYTES];
     bool is_covered = lock_is_covered(acq->lock, &acq->holder);
     bool wants_second =
         reason && wants_slot(acq->lock) && is_covered && acq->plan.kind != SET_SLOTS;
 
-    if (reason && !is_covered)
+    if (reason && !is_covered && ctx->options->value[OPT_REENTER])
+        reason = advise_step(advice, acq->holder.share_limit);
+    else if (reason && !is_covered)
         reason = acq->lock->limit > 1 ? NO_UPGRADE "take the outer lock with the same --slots"
                                       : NO_UPGRADE "take the outer lock without -s or --slots";
     else if (wants_second && !acq->holder.slot)
@@ -113,6 +123,9 @@ static enum outcome advise(const struct acquisition *acq, const struct context *
     if (holder_is_blocked(&acq->holder, acq->lock->limit) && !acq->holder.grace.is_of_start)
         return error_set(why, HELD, EXIT_BUSY, "%s: if that holder has ended, see 'vlock break'",
                          before.text);
+    if (acquisition_advise_owned(acq, advice) &&
+        (plan_wait_ms(ctx) || strcmp(acq->holder.holder, acq->lock->token) == 0))
+        return error_set(why, HELD, EXIT_BUSY, "%s; %s", before.text, advice);
     context_explain_held(ctx, plan_wait_ms(ctx), &acq->holder, before.text, why);
     before = *why;
     if (plan_wait_ms(ctx) && acquisition_advise_nested(acq, advice))

@@ -220,10 +220,11 @@ bool inherited_is_run(const char *name, const char *holder) {
     return found && found->source == FROM_RUN;
 }
 
-#define INSIDE "this command runs inside that lock, waiting would deadlock: "
-#define SHELL_HOLDS(by) \
-    "this shell holds that lock (" by "), waiting would deadlock: release it first"
-#define OR_REENTER(text) (can_reenter ? text ", or use --reenter" : (text))
+#define INSIDE          "this command runs inside that lock, waiting would deadlock: "
+#define SHELL_HOLDS(by) "this shell holds that lock (" by "), so waiting would deadlock; "
+#define SHELL_ADVICE(by)                                         \
+    (can_reenter ? SHELL_HOLDS(by) "add --owned to run under it" \
+                 : SHELL_HOLDS(by) "release it first")
 
 const char *inherited_deadlock(const char *name, const char *holder, bool can_reenter,
                                bool is_acquire) {
@@ -232,9 +233,9 @@ const char *inherited_deadlock(const char *name, const char *holder, bool can_re
     if (!found)
         return NULL;
     if (found->source == FROM_VARIABLE)
-        return OR_REENTER(SHELL_HOLDS("VLOCK_TOKEN"));
+        return SHELL_ADVICE("VLOCK_TOKEN");
     if (found->source < FROM_RUN)
-        return OR_REENTER(SHELL_HOLDS("VLOCK_TOKEN_FILE"));
+        return SHELL_ADVICE("VLOCK_TOKEN_FILE");
     if (can_reenter && (found->source != FROM_RUN || strcmp(found->lock.name, name) == 0))
         return INSIDE "use --reenter";
     return is_acquire ? INSIDE
