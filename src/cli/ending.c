@@ -146,7 +146,7 @@ int ending_report(const struct acquisition *acq, const struct context *ctx, enum
     if (is_left_out(acq, outcome, status) && is_output_emptied(acq, ctx))
         warn_of_emptied(ctx);
     if (outcome == HELD && acq->ending.kind == END_ALREADY_DONE)
-        message_event(&ctx->messages, "%s", why->text);
+        (isatty(STDERR_FILENO) ? message_note : message_event)(&ctx->messages, "%s", why->text);
     else if (outcome == HELD && acq->ending.kind == END_SUPERSEDED)
         say_superseded(acq, ctx, status, why);
     else if (outcome == HELD)

@@ -3,6 +3,7 @@
 #include "cli/ending.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/clock.h"
 #include "base/duration.h"
@@ -24,17 +25,23 @@ void ending_warn_of_future_period(const struct acquisition *acq, const struct co
 
 static void warn_of_clash(const struct acquisition *acq, const struct messages *messages,
                           bool held_back) {
-    const char *last = acq->past.success.when;
+    const char *last = acq->past.success.when, *when = acq->plan.job.when;
+    const char *start = held_back ? "not run: " : "";
 
-    message_warning(
-        messages,
-        "%s--once '%s' has other periods than the last success, which had %s%s%s: if these are two "
-        "jobs, give each its own NAME, and add -l LOCK to keep them apart; if hosts are in two "
-        "zones, begin the schedule with CRON_TZ=ZONE; if the job now ticks less often or later, "
-        "run 'vlock forget NAME' and then \"vlock run --once '%s' NAME -- true\", so that list "
-        "--late follows; a faster schedule needs no such step",
-        held_back ? "not run: " : "", acq->plan.job.when, *last ? "--once '" : "",
-        *last ? last : "--once hour, day, week or month", *last ? "'" : "", acq->plan.job.when);
+    if (strcmp(last, when) == 0)
+        message_warning(
+            messages,
+            "%s--once '%s' has other periods than at the last success, probably "
+            "because that ran in another time zone: begin the schedule with CRON_TZ=ZONE",
+            start, when);
+    else
+        message_warning(
+            messages,
+            "%s--once '%s' has other periods than the last success, which had --once %s%s%s. Two "
+            "jobs need two NAMEs; if this one now runs less often or later, run 'vlock forget "
+            "NAME' and then \"vlock run --once '%s' NAME -- true\"",
+            start, when, *last ? "'" : "", *last ? last : "hour, day, week or month",
+            *last ? "'" : "", when);
 }
 
 static const char *advice_for_lost_tick(const struct when *when) {

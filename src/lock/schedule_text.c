@@ -198,6 +198,10 @@ enum outcome schedule_refuse_timer(const char *text, struct error *why) {
         {"minutely", "* * * * *"},       {"hourly", "@hourly"},   {"daily", "@daily"},
         {"weekly", "0 0 * * mon"},       {"monthly", "@monthly"}, {"quarterly", "0 0 1 */3 *"},
         {"semiannually", "0 0 1 */6 *"}, {"yearly", "@yearly"},   {"annually", "@yearly"}};
+    static const char *const periods[][2] = {{"hourly", "hour"},
+                                             {"daily", "day"},
+                                             {"weekly", "week"},
+                                             {"monthly", "month"}};
     const char *value = text + (text_begins(text, TIMER_KEY) ? strlen(TIMER_KEY) : 0);
     char advice[80] = "'30 2 1 * *' for *-*-01 02:30";
     bool is_one = value != text;
@@ -213,6 +217,12 @@ enum outcome schedule_refuse_timer(const char *text, struct error *why) {
         }
     if (!is_one)
         return DONE;
+    for (size_t i = 0; i < sizeof periods / sizeof *periods; i++)
+        if (strcmp(text, periods[i][0]) == 0)
+            return error_set(
+                why, FAILED, EXIT_USAGE,
+                "bad value '%s' in --once: write '%s', or a crontab's schedule, as in %s", text,
+                periods[i][1], advice);
     return error_set(why, FAILED, EXIT_USAGE,
                      "'%s' in --once looks like a value of systemd's " TIMER_KEY
                      ": write the same times as in a crontab, as in %s",
