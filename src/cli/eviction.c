@@ -208,8 +208,9 @@ enum outcome eviction_confirm(struct eviction *e, struct error *why) {
     if (e->fence || e->ctx.options->value[OPT_YES])
         return DONE;
     if (!question_is_possible(&e->ctx))
-        return error_set(why, FAILED, EXIT_USAGE, "%s: there is no terminal to ask on: use %s (%s)",
-                         e->shown, has_fence ? "--yes, or --fence with that number" : "--yes",
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "%s: without a terminal, add %s to %s it. Then %s", e->shown,
+                         has_fence ? "--yes (or --fence with that number)" : "--yes", e->verb,
                          risk);
     message_warning(&e->ctx.messages, "%s", e->shown);
     message_warning(&e->ctx.messages, "if you %s it, %s", e->verb, risk);

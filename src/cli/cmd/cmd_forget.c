@@ -39,7 +39,7 @@ static enum outcome confirm(struct forgetting *f, struct error *why) {
     tell(f, warn_of);
     if (!question_is_possible(&f->ctx))
         return error_set(why, FAILED, EXIT_USAGE,
-                         "there is no terminal to ask on: to forget this, use --yes (" RISK ")");
+                         "there is no terminal to ask on: to forget this, use --yes. Then " RISK);
     message_warning(&f->ctx.messages, "if you forget this, " RISK);
     return question_ask(&f->ctx, &f->interrupt, "forget it?", "nothing was forgotten", why);
 }
