@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # vlock crontab: marks, the way back, a second conversion, users, zones, and what the report points out.
 # shellcheck disable=SC2016 # for the shell of a job
-# bats file_tags=quick
+# bats file_tags=cpu
 
 load ../lib/helpers
 

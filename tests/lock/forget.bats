@@ -1,7 +1,6 @@
 #!/usr/bin/env bats
 # vlock forget: what a store knows of a lock's runs goes, and nothing else.
 # also on: valkey! quorum! cluster sentinel dragonfly
-# bats file_tags=quick
 
 load ../lib/helpers
 

@@ -1,7 +1,6 @@
 #!/usr/bin/env bats
 # vlock history: which events a lock keeps, and how they are shown. oracle.bats has random orders.
 # also on: valkey cluster sentinel old-redis dragonfly
-# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues
@@ -106,7 +105,6 @@ has_no_key() { [ "$(cli exists "$K")" = 0 ]; }
     events_are run:next died:{d,"$long",a} acquire:b
 }
 
-# bats test_tags=slow
 @test "of more than 20 dead sharers, the last 20 are shown" {
     share {1..23}
     lapse {1..23}
@@ -115,7 +113,7 @@ has_no_key() { [ "$(cli exists "$K")" = 0 ]; }
     tells '[.events[].event] == ["run"] + [range(19) | "died"]'
 }
 
-# bats test_tags=slow,same,server
+# bats test_tags=same,server
 @test "a sharer's death is kept however many finished shares outlast it" {
     [ "$STORE" = valkey ] || skip "a directory keeps the table of a group"
     gives 0 run --shared --hold-for 30m "$K" -- true
@@ -128,7 +126,6 @@ has_no_key() { [ "$(cli exists "$K")" = 0 ]; }
     tells '[.events[] | select(.event == "died").note] == ["b", "a"] and ([.events[].unseen] | add == 0)'
 }
 
-# bats test_tags=slow
 @test "a share that 1.2.0 has released is no death" {
     use_release "$PAUSING"
     share a b
@@ -166,7 +163,6 @@ has_no_key() { [ "$(cli exists "$K")" = 0 ]; }
     events_are run:job
 }
 
-# bats test_tags=slow
 @test "a session and 1.2.0 leave no event, and their grants are counted" {
     use_release "$PAUSING"
     gives 0 run --note before "$K" -- true

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # Random steps through store.h on the real stores, each compared with an oracle (tools/oracle.py).
 # A failure prints its requests. ORACLE_SEED chooses other steps.
-# bats file_tags=quick
+# bats file_tags=cpu
 
 load ../lib/helpers
 
@@ -23,6 +23,7 @@ on_both_stores() {
 # happened WHAT...: the steps have had each of these several times.
 happened() { jq -e '[.[$ARGS.positional[]] >= 5] | all' local.json --args "$@"; }
 
+# bats test_tags=quick
 @test "random steps with mixed limits: none is broken, no waiter overtaken or left waiting" {
     on_both_stores "$(rounds 4000 50000)"
     happened shares 'plain grants' 'lost replies' withdraw death expiry foreign break \

@@ -2,7 +2,6 @@
 # When a job is due, as list --late, status, JSON and the metrics tell it.
 # also on: valkey! cluster sentinel quorum
 # shellcheck disable=SC2016 # for jq, and the shell inside
-# bats file_tags=quick
 
 load ../lib/helpers
 

@@ -1,7 +1,6 @@
 #!/usr/bin/env bats
 # vlock pause and resume: nobody gets the lock, nobody loses it, and the history stays as it is.
 # also on: valkey cluster sentinel old-redis dragonfly quorum
-# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues
@@ -23,6 +22,7 @@ pause_later() {
     PAUSER=$!
 }
 
+# bats test_tags=quick
 @test "a pause keeps everybody out, and says by whom, why and until when" {
     gives 0 run "$K" -- true
     gives 0 pause --for 8h --note 'disk "swap"' --log log "$K"
@@ -64,6 +64,7 @@ pause_later() {
     served_are B C
 }
 
+# bats test_tags=quick
 @test "a pause waits for the holder, and goes ahead of the waiters" {
     enter H "$K"
     arrive A "$K"

@@ -8,7 +8,6 @@ load ../lib/transcripts
 
 setup_file() { start_store valkey; }
 
-# bats test_tags=quick
 @test "the README's first screen shows a real wait, and has the commands to install and test" {
     # The deploy ends when the second run has said that it waits.
     printf '#!/bin/sh\nuntil [ -s err ]; do sleep 0.05; done\n' | install /dev/stdin deploy.sh
@@ -20,7 +19,6 @@ setup_file() { start_store valkey; }
     has screen '    sh tests/run.sh'
 }
 
-# bats test_tags=quick
 @test "the README's steps share a lock by a file and by a variable" {
     transcript README.md 'Share a lock between steps' | TMPDIR=$PWD replay
     gives 1 locked deploy

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # How the source looks, beyond what the linters see (../lint.sh).
-# bats file_tags=once,quick
+# bats file_tags=once
 
 setup() {
     cd "$BATS_TEST_DIRNAME/../.." || return

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The tool that compares the docs' transcripts with real output (../lib/transcripts.bash).
-# bats file_tags=once,quick
+# bats file_tags=once
 
 load ../lib/helpers
 load ../lib/transcripts

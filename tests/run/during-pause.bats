@@ -2,7 +2,6 @@
 # run --during-pause: it is alone, and the pause is back afterwards, however it ends.
 # also on: valkey cluster sentinel old-redis dragonfly
 # shellcheck disable=SC2016 # of the shell inside
-# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

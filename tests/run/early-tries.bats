@@ -1,6 +1,5 @@
 #!/usr/bin/env bats
 # The warning that --once has left out a scheduled run, for a word and a schedule. periods.bats has that for a DUR.
-# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/clock

@@ -1,6 +1,5 @@
 #!/usr/bin/env bats
 # run --hide-store: the command gets the variables of the lock, and the caller's settings.
-# bats file_tags=quick
 
 load ../lib/helpers
 

@@ -2,7 +2,6 @@
 # The newest run wins: --serial, the order of starts, and what a run owes to a holder that it stops.
 # also on: valkey! cluster sentinel dragonfly
 # shellcheck disable=SC2016 # for the shell inside
-# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

@@ -2,7 +2,6 @@
 # What vlock records of a command is the name of a program or a script, even after a mistake.
 # also on: valkey
 # shellcheck disable=SC2016 # of the shell inside
-# bats file_tags=quick
 
 load ../lib/helpers
 

@@ -2,7 +2,7 @@
 # vlock run --wait-children: the lock is held until all that CMD has started has ended by itself.
 # also on: valkey
 # shellcheck disable=SC2016 # for the shells inside
-# bats file_tags=same,quick
+# bats file_tags=same
 
 load ../lib/helpers
 load ../lib/queues

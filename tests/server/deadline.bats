@@ -1,6 +1,5 @@
 #!/usr/bin/env bats
 # -w counts for every request of a command: it outlasts an outage, and ends before the timeouts.
-# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

@@ -2,7 +2,6 @@
 # Logins: long passwords, passwords that expire, the URLs of redis-py, and who gets which login.
 # (Logins that are refused: refusals.bats.)
 # shellcheck disable=SC2016 # the commands of `run` expand their own variables
-# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/trees

@@ -2,7 +2,6 @@
 # A server loses a pause: a waiter that has seen it puts it back, and no pause that has ended.
 # also on: redis
 # shellcheck disable=SC2086 # $form has words
-# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

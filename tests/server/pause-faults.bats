@@ -1,6 +1,5 @@
 #!/usr/bin/env bats
 # pause, resume and release --pause, when a reply is late or lost, or the lock changes between two requests.
-# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

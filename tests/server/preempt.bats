@@ -1,6 +1,5 @@
 #!/usr/bin/env bats
 # --preempt and --latest on a server that is far, whose clock is set back, or that lacks a replica.
-# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues

@@ -1,6 +1,5 @@
 #!/usr/bin/env bats
 # On a quorum the client, not a script, checks that a break meets the grant that the user was shown.
-# bats file_tags=quick
 
 load ../lib/helpers
 
