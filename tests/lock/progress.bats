@@ -37,7 +37,11 @@ says_lines() {
 raw() { grep -qaPz -- "$1" "$TTY/screen"; }
 
 # hold: $K is taken, for long, by a process of its own.
-hold() { take -t 1h --note why --keep-alive=$$ "$K"; }
+hold() { # for another process than this shell, whose own runs would get further advice
+    sleep 600 >/dev/null 2>&1 3>&- &
+    HOLDER_PID=$!
+    take -t 1h --note why --keep-alive=$HOLDER_PID "$K"
+}
 
 @test "a wait of under a second says nothing" {
     local begun rounds=0
@@ -61,7 +65,7 @@ hold() { take -t 1h --note why --keep-alive=$$ "$K"; }
     give_back
     ends 0 "${WAITER[A]}"
     says_lines err.A \
-        "vlock: $K: waiting, 2nd of 2: held by $(uname -n) pid $$ for [0-9.]+m?s \(why\), (59m[0-9]+s|1h) left" \
+        "vlock: $K: waiting, 2nd of 2: held by $(uname -n) pid $HOLDER_PID for [0-9.]+m?s \(why\), (59m[0-9]+s|1h) left" \
         "vlock: $K: taken after ([0-9.]+m)?[0-9.]+s"
     [ ! -s err.quiet ]
 }
