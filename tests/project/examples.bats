@@ -50,7 +50,7 @@ SH
 # $commands, that of its dump in $dump, and that of its alert in $alert. The store is named as its comment says.
 read_crontab() {
     example cron/vlock | sed "s|/backup|$PWD|" >./crontab
-    sed -n 's/^#     //p' ./crontab | install -Dm 600 /dev/stdin .config/vlock/vlock.conf
+    sed -n 's/^#     //p' ./crontab | install -m 600 /dev/stdin vlock.conf
     python - crontab >words <<'PY'
 import pwd, sys, crontab
 table = crontab.CronTab(tabfile=sys.argv[1], user=False)
