@@ -5,6 +5,13 @@ recipe() {
     sed -sn "/^## $1\$/,/^## /{/^\`\`\`console/,/^\`\`\`\$/d; /^\`\`\`/,/^\`\`\`\$/{/^\`\`\`/d; p}}" "$TESTS"/../docs/*.md | grep .
 }
 
+# without_login [OPTION...] [FILE...]: a sed that moves a recipe for CI to the suite's store, which has no TLS, user or
+# prefix. ../project/task-guides.bats runs the logins as they stand.
+without_login() {
+    sed -E -e "s|valkeys://locks.example|$STORE_URL|" \
+        -e '/^ *(export )?(user|prefix|VLOCK_(USER|PREFIX|CACERT|PASSWORD_FILE))[:=]/d' "$@"
+}
+
 # read_yaml FILTER: applies a filter of jq to the YAML on stdin.
 read_yaml() {
     find_python

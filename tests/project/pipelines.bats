@@ -421,8 +421,8 @@ refuses() {
 pipeline_script() {
     local pipeline=$1 name=$2 variables=()
     if [ ! -e pipeline.yml ]; then
-        recipe 'One lock over several GitLab jobs' | cat "$TESTS/../packaging/gitlab/vlock.yml" - |
-            sed "s|valkeys://locks.example|$STORE_URL|" >pipeline.yml
+        recipe 'One lock over several GitLab jobs' | without_login |
+            cat "$TESTS/../packaging/gitlab/vlock.yml" - >pipeline.yml
         mkdir bin
         ln -s "$VLOCK_BIN" bin/vlock
         witness bin/make

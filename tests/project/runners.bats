@@ -44,7 +44,9 @@ with() {
 }
 
 commit() {
-    find project -name '*.yml' -exec sed -i "s|valkeys://locks.example|$STORE_URL|" {} +
+    local files
+    mapfile -t files < <(find project -name '*.yml' ! -name vlock.yml)
+    without_login -i "${files[@]}"
     git -C project add -A
     git -C project -c user.name=test -c user.email=test@example.invalid commit -q --allow-empty -m test
     : >log
