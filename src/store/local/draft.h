@@ -1,10 +1,12 @@
-/* draft.h - a file of the locks' directory gets its name only when it is complete.
+/* draft.h - creates a file in the lock directory atomically: its name appears only when its
+ * contents are complete.
  *
- * The file is written and synced without a name (O_TMPFILE), then linked. Where the file system has
- * no such thing, it gets a temporary name, and is renamed if its own name is not taken yet. (It is
- * not linked and unlinked: a kill in between would leave a file with two names.) A kill leaves no
- * file, or a '.new-...' that means nothing and is removed one day (reclaim.c). If two processes
- * make a file at the same time, the second one throws its own away and opens the other. */
+ * The file is written and synced without a name (O_TMPFILE), and then linked. If the file system
+ * lacks O_TMPFILE, the file gets a temporary name, and is renamed unless the final name already
+ * exists. (Link plus unlink is not used, because a kill in between would leave a file with two
+ * names.) A kill leaves either no file, or a stale '.new-...' that reclaim.c deletes later. If two
+ * processes create the same file at once, the second one discards its copy and opens the first
+ * one's. */
 #ifndef VLOCK_STORE_LOCAL_DRAFT_H
 #define VLOCK_STORE_LOCAL_DRAFT_H
 
@@ -17,8 +19,9 @@
 /* Writes the contents of the file. Returns false with errno. */
 typedef bool draft_fill(int fd, const void *arg);
 
-/* Makes the file `name` in `dir`, with the group and mode of the directory. Returns 0 or errno.
- * After 0 look the name up again: another process may have made the file, or removed the draft. */
+/* Creates the file `name` in `dir`, with the directory's group and mode. Returns 0 or errno. After
+ * 0, open the file by name and be prepared to retry: another process may have created it first, or
+ * may have deleted our temporary file. */
 int draft_make(const struct directory *dir, const char *name, draft_fill *fill, const void *arg);
 
 #endif

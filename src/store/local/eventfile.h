@@ -1,13 +1,13 @@
-/* eventfile.h - the file with the events of a lock (store/events.h).
+/* eventfile.h - the file that stores the events of a lock for `vlock history` (store/events.h).
  *
- * Its name is `.events-` and that of the lock's file, whose flock guards it. An older vlock leaves
- * it alone. It is text, which NUL bytes may follow:
+ * Its name is `.events-` followed by the name of the lock file, and the lock file's flock protects
+ * it. Older vlock versions ignore it. It contains text, possibly followed by NUL bytes:
  *
  *     CHECKSUM SEEN DROPPED    in hex, 16 digits each; the checksum is of the rest of the text
  *     a line for each event, the newest first
  *
- * One write replaces the text, and nothing is synced. A file that is torn or damaged tells nothing,
- * and the next event begins it again. */
+ * A single write replaces the text, and nothing is synced. A torn or damaged file is read as empty,
+ * and the next event starts it again. */
 #ifndef VLOCK_STORE_LOCAL_EVENTFILE_H
 #define VLOCK_STORE_LOCAL_EVENTFILE_H
 
@@ -22,27 +22,29 @@ enum {
 };
 
 struct eventfile {
-    int fd; /* -1: none that we may use */
+    int fd; /* -1: there is no usable file */
     bool damaged;
-    uint64_t seen;    /* how many grants have an event, were unused, or are told as unseen */
+    /* number of grants that have an event, were unused, or were counted as unseen */
+    uint64_t seen;
     uint64_t dropped; /* as in struct events */
     unsigned count;
     const char *lines[EVENTS_KEPT + 2]; /* each ends with a newline */
     char text[EVENTFILE_BYTES];         /* as it was read */
 };
 
-/* Reads the events of the lock whose file is `name`. `access` is O_RDONLY or O_RDWR. With O_CREAT a
- * missing file is made, unless room is scarce. The caller closes out->fd. */
+/* Opens and parses the event file that belongs to the lock file `name`. `access` is O_RDONLY or
+ * O_RDWR. With O_CREAT a missing file is created, unless disk space is low. The caller closes
+ * out->fd. */
 void eventfile_open(const struct directory *dir, const char *name, int access,
                     struct eventfile *out);
 
-/* Without room for the new text, the file keeps the old one. */
+/* Writes file->lines to the file. If that fails, as on a full disk, restores the old text. */
 void eventfile_write(const struct eventfile *file);
 
-/* Removes the file, or empties it if it is another user's. */
+/* Unlinks the event file, or truncates it if we may not unlink it (it is another user's). */
 void eventfile_remove(const struct directory *dir, const char *name);
 
-/* Returns when the file was last written (wall clock); 0: there is none. */
+/* Returns the event file's modification time (wall clock), or 0 if it does not exist. */
 int64_t eventfile_written_ms(const struct directory *dir, const char *name);
 
 #endif

@@ -1,14 +1,14 @@
-/* filewatch.h - hearing at once that something was done to a file: inotify(7).
+/* filewatch.h - reports changes to lock files immediately, using inotify(7).
  *
- * A store object has one inotify descriptor, whatever the number of its locks: a process can sleep
- * for a few descriptors only, and the kernel gives each user a few. It holds one watch for each
- * file, which several locks may share, and one for the directory of the files, of which only its
- * own name matters.
+ * A store object uses one inotify descriptor for all of its locks, because our event loop polls
+ * only a few descriptors, and the kernel limits the inotify instances of each user. There is one
+ * watch for each file, which several locks may share. One more watch reports when the lock
+ * directory itself is renamed or deleted.
  *
- * A watch is on the file itself, whatever its name leads to by now.
+ * A watch follows the inode, even if the file's name now refers to another file.
  *
- * The kernel tells that a descriptor was closed a moment before the locks are gone that were held
- * through that descriptor. A waiter for such a lock must look more than once. */
+ * The kernel reports that a descriptor was closed shortly before it releases the byte-range locks
+ * of that descriptor. So a waiter for such a lock must check more than once after the event. */
 #ifndef VLOCK_STORE_LOCAL_FILEWATCH_H
 #define VLOCK_STORE_LOCAL_FILEWATCH_H
 
@@ -18,16 +18,16 @@
 #include "store/local/directory.h"
 #include "store/local/lockfile.h"
 
-/* Watches are numbers from 1 on; 0: none. */
+/* Watch descriptors start at 1; 0 means no watch. */
 struct filewatch {
     int fd;        /* -1: not open yet */
     int directory; /* the watch on the directory */
-    dev_t device;  /* which directory that is */
+    dev_t device;  /* device and inode of the watched directory */
     ino_t inode;
-    struct table files; /* the struct watched_file, by their watches */
+    struct table files; /* of struct watched_file, keyed by watch descriptor */
 };
 
-/* One lock's interest in its file. */
+/* The inotify watch of one lock on its file. */
 struct watched_file {
     struct table_entry entry;
     int watch;
@@ -38,24 +38,26 @@ struct watched_file {
 enum filewatch_event {
     FILEWATCH_WRITTEN, /* the file was changed */
     FILEWATCH_CLOSED,  /* a process that had it open for reading has closed it */
-    FILEWATCH_MOVED    /* its name, or the directory's, or what it leads to, has changed */
+    /* the file or the directory was renamed or deleted, or attributes changed */
+    FILEWATCH_MOVED
 };
 
-/* Watches the file that `file` stands for, and nothing else for `watched`. Returns false with errno
- * if the kernel gives us no watch. */
+/* Starts watching the lock file `file`, and removes any earlier watch of `watched` on another file.
+ * Returns false with errno if inotify refuses. */
 bool filewatch_add(struct filewatch *watch, struct watched_file *watched, struct lockfile *file,
                    const struct directory *dir);
 
 void filewatch_remove(struct filewatch *watch, struct watched_file *watched);
 
-/* Is called for each event, and each `watched` that it concerns; NULL: it concerns all. */
+/* Called for each event, once for every `watched` on that file. If `watched` is NULL, the event
+ * applies to all files. */
 typedef void filewatch_seen(void *arg, struct watched_file *watched, enum filewatch_event event);
 
-/* Reads what happened since the last time, or the first part of it. */
+/* Reads one buffer of pending inotify events, and calls `handler` for each. */
 void filewatch_look(struct filewatch *watch, filewatch_seen *seen, void *arg);
 
-/* Ends all watches of this process: one that it was forked from goes on watching. Every struct
- * watched_file must be all zero before it is used again. */
+/* Closes the inotify descriptor in this process; after a fork, the parent's watches continue. Every
+ * struct watched_file must be zeroed before it is used again. */
 void filewatch_close(struct filewatch *watch);
 
 #endif

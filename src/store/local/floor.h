@@ -1,27 +1,30 @@
-/* floor.h - the fences of files that are gone: `.fence`, one file of each directory of locks.
+/* floor.h - the floor: an upper bound for the fences of deleted lock files, and so a lower bound
+ * for those of new ones. Each lock directory stores it in the file `.fence`.
  *
- * A lock's last fence stands in its file. Before that file is removed, the floor is raised to this
- * fence at least, and a new file's first fence is above the floor. So fences grow also when the
- * wall clock, which they follow, was set back meanwhile. There is one floor for all names: it only
- * has to be high enough.
+ * A lock's last fence is stored in its lock file. Before that file is deleted, the floor is raised
+ * to at least this fence, and the first fence of a new file is above the floor. Fences normally
+ * follow the wall clock; the floor keeps them increasing even if the clock was set back. One floor
+ * serves all locks, because it only has to be high enough.
  *
- * The floor also counts the files that were made since the last look at all of them. The next look
- * is due when there are FLOOR_MADE_MOST of them, or as many as the last look had to leave. So
- * unused files stay few, and each look is paid for by as many new files.
+ * `.fence` also counts the lock files created since the last garbage collection (reclaim.c). The
+ * next collection is due when that count reaches both FLOOR_MADE_MOST and the number of files that
+ * the last collection kept. So unused files stay few, and the cost of a collection is spread over
+ * as many new files as it has to scan.
  *
- * Only a process that removes files must have the floor flocked, and it can wait, or do without: a
- * process that was stopped with the flock, or keeps it on purpose, stops the removing and nothing
- * else. Others read without it if need be. The checksum tells them that a write is under way.
+ * Only a process that deletes files needs the flock on `.fence`, and that process can wait or skip
+ * the deletion. So a process that is stopped while holding the flock, or holds it on purpose,
+ * blocks only garbage collection. Other processes read without the flock if necessary, and detect a
+ * concurrent write by the checksum.
  *
- * All users may read the floor. Those that could write to the directory when the floor was made may
- * write it, too, and its name may lead to anything. It is written only after it was read and found
- * valid. If it is damaged or another kind of file, it is left alone, nothing is removed as long as
- * it is there, and fences follow the clock alone. A floor above FLOOR_MAX counts as FLOOR_MAX: no
- * clock says more before the year 2255, programs that read JSON keep it exact, and it leaves room
- * for all the fences to come.
+ * All users may read `.fence`. Users who could write to the directory when it was created may also
+ * write it, and its name may refer to any kind of file. So we write it only after reading it and
+ * finding it valid. If it is damaged or not a regular file, we leave it alone, delete no lock
+ * files, and take fences from the clock alone. A floor above FLOOR_MAX is read as FLOOR_MAX: clocks
+ * stay below that until the year 2255, JSON parsers keep it exact, and it leaves room for all
+ * future fences.
  *
- * A floor that another version has written (intact.h) may be above the clock. It is left alone,
- * too, and no lock gets its first fence as long as it is there. */
+ * A valid `.fence` in the format of another vlock version (intact.h) may be ahead of the clock. We
+ * leave it alone, too, and refuse to give a new lock its first fence while it exists. */
 #ifndef VLOCK_STORE_LOCAL_FLOOR_H
 #define VLOCK_STORE_LOCAL_FLOOR_H
 
@@ -37,34 +40,34 @@ enum { FLOOR_MADE_MOST = 16 };
 #define FLOOR_MAX  ((uint64_t)1 << 53)
 
 struct floor {
-    int fd;         /* -1: not open; flocked */
-    uint64_t fence; /* no fence that was forgotten is above it */
-    uint32_t made;  /* how many files were made since the last look */
-    uint32_t kept;  /* how many files the last look had to leave */
+    int fd;         /* open and flocked, or -1 */
+    uint64_t fence; /* no deleted lock file had a higher fence */
+    uint32_t made;  /* lock files created since the last garbage collection */
+    uint32_t kept;  /* files that the last garbage collection kept */
 };
 
 enum floor_state {
     FLOOR_ENTERED,
     FLOOR_BUSY,      /* another process has it flocked */
-    FLOOR_REFUSED,   /* it cannot be opened or made just now */
-    FLOOR_UNRELIABLE /* it is damaged, not ours to write, or not vlock's */
+    FLOOR_REFUSED,   /* opening, creating or flocking it failed, perhaps temporarily */
+    FLOOR_UNRELIABLE /* it is damaged, not writable by us, or not a file of vlock */
 };
 
-/* Counts a new file, if we may write the floor. Sets *fence to the floor, which the file's first
- * fence must exceed; 0: not known. Sets *due if it is time to remove unused files. FAILED/71 if
- * the system has no descriptor or no memory left: the floor may be known again in a moment.
- * FAILED/76 if another version has written the floor. */
+/* Reads the floor into *fence (0 if unknown); the first fence of a new lock file must exceed it.
+ * Also counts the new file, if we may write `.fence`, and sets *due if garbage collection is due.
+ * Returns FAILED/71 if the system is out of descriptors or memory, because a retry may find the
+ * floor, and FAILED/76 if another vlock version wrote `.fence`. */
 enum outcome floor_of_new_file(const struct directory *dir, uint64_t *fence, bool *due,
                                struct error *why);
 
-/* Opens, or makes, and flocks the file. */
+/* Opens or creates `.fence`, flocks it without blocking, and reads it into *floor. */
 enum floor_state floor_enter(struct floor *floor, const struct directory *dir);
 
-/* Raises the floor to `fence` at least, and syncs it. Returns false with errno: then the file with
- * that fence must stay. */
+/* Raises the floor to at least `fence`, and syncs it. Returns false with errno on failure; the
+ * caller must then not delete the lock file that has this fence. */
 bool floor_raise(struct floor *floor, uint64_t fence);
 
-/* Notes that all files were looked at, and that `kept` of them are left. */
+/* Records that a garbage collection has finished and has left `kept` files. */
 void floor_note_look(struct floor *floor, uint32_t kept);
 
 /* Releases the flock, and closes the file. */

@@ -1,18 +1,19 @@
-/* intact.h - tells what another vlock has written from what a kill or a disk has damaged.
+/* intact.h - distinguishes data of another vlock version from data that a kill or a disk has
+ * damaged.
  *
- * A slot of a record, an entry of a queue and `.fence` all have a checksum (text_hash()), and
- * behind it the bytes that it is the sum of. If vlock cannot read one of them, the checksum
- * decides. If it is wrong, the write was torn, and its writer never relied on it. If it is right,
- * the writer does rely on it. vlock then refuses what depends on the data, and leaves the data as
- * it is. */
+ * A record slot, a queue entry and `.fence` each contain a checksum (text_hash()), followed by the
+ * bytes that it covers. If vlock cannot parse one of them, the checksum decides. A wrong checksum
+ * means a torn write, which its writer never relied on. A correct checksum means that the writer
+ * does rely on the data. vlock then leaves the data unchanged, and refuses requests that depend on
+ * it. */
 #ifndef VLOCK_STORE_LOCAL_INTACT_H
 #define VLOCK_STORE_LOCAL_INTACT_H
 
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Returns true if `bytes` begin with the checksum of what follows, for any length that ends within
- * `size`: an unknown layout does not tell its length. */
+/* Returns true if `bytes` starts with the checksum of the next N bytes, for any N that fits in
+ * `size`. All lengths are tried, because the length of an unknown format is not known. */
 bool intact_at_any_length(const char *bytes, size_t size);
 
 #endif

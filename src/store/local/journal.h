@@ -1,21 +1,23 @@
-/* journal.h - what the file of a lock knows about runs: the last result, why runs did not run, and
- * which run is the newest.
+/* journal.h - the job state in a lock file: the last result, why runs were skipped or declined, and
+ * which --latest run is the newest.
  *
- * The journal stands in a slot of the record (record.h), behind the longest record. One write
- * changes both, so a result is recorded in the step that releases the lock. It needs no room that
- * the file does not have. It has two parts, and 0.2.0 knows only the front:
+ * The job state is stored in each record slot (record.h), after the space for the longest record.
+ * One write changes both, so a result is recorded atomically with the release of the lock, and
+ * needs no extra disk space. It has two parts; vlock 0.2.0 knows only the front:
  *
  *     front   head; numbers, outcome, id; the names (store.h) of the result and the latest waiter
  *     back    four more names; head; numbers. It ends where the slot ends
  *     head    checksum (of the rest of its part), magic, the sequence number of its record
  *
- * Numbers have a fixed size and native byte order, and the lengths of the names are among them. If
- * the names do not fit, those that are not the result's lose the end of their notes.
+ * A name is a token whose random part is zeroed (a redacted token). Numbers have a fixed size and
+ * native byte order, and include the lengths of the names. If the names do not fit, their notes are
+ * truncated, except in the two names of the result.
  *
- * An older vlock leaves what it does not know of a slot as it is. So of each part the valid one
- * with the higher sequence number counts, in whichever slot it is. The back repeats some numbers of
- * the front, to tell what 0.2.0 has outdated since. Who holds the lock never depends on the
- * journal. A part that is damaged or not understood is as good as none. */
+ * An older vlock does not overwrite the bytes of a slot that it does not know. So for each part we
+ * use the valid copy with the higher sequence number, from either slot. The back repeats some
+ * numbers of the front, so that we can detect which of its fields are stale after a write by 0.2.0.
+ * Who holds the lock never depends on the job state. A part that is damaged or in an unknown format
+ * is treated as absent. */
 #ifndef VLOCK_STORE_LOCAL_JOURNAL_H
 #define VLOCK_STORE_LOCAL_JOURNAL_H
 
@@ -28,43 +30,51 @@
 
 enum { JOURNAL_BYTES = 1736, JOURNAL_BELLS = 4 };
 
-/* A run with `latest`. */
+/* A run with --latest: its rank (start time and serial), and its redacted token. */
 struct ranked {
     struct rank rank; /* start_us 0: not known */
     char name[TOKEN_MAX_BYTES + 1];
 };
 
 struct journal {
-    bool exists;              /* else all is zero, and nothing is written */
-    struct history history;   /* but for `stale`, and for what the ledger has (ledger.h) */
-    uint64_t accounted;       /* so many of the record's `grants` leave the history fresh */
-    uint64_t skipper;         /* text_hash() of the id of the last skip */
-    uint64_t preempt_fence;   /* of the last grant to a run that preempts */
-    uint64_t preempted_fence; /* of the last grant that such a run has stopped */
-    uint64_t stopped_id;      /* text_hash() of the id of the last grant that was stopped, ... */
-    uint64_t stopped_fence;   /* ... and its fence */
-    uint64_t reported_fence;  /* of a grant whose result was forgotten */
-    uint64_t lapsed_fence;    /* of a grant whose death was forgotten */
-    char latest_id[REQUEST_ID_BYTES + 1]; /* of the last waiter with `latest` to take the place */
-    struct ranked waiter, granted;        /* that waiter; the last such run to get the lock */
-    char bells[JOURNAL_BELLS][DOORBELL_NAME_BYTES + 1]; /* of such waiters, superseded or not */
+    bool exists; /* if false, all fields are zero, and nothing is written */
+    /* without `stale`, and without the fields that come from the once file (ledger.h) */
+    struct history history;
+    /* how many of record->grants are covered by a result or were unused (results.c) */
+    uint64_t accounted;
+    /* text_hash() of the request id of the last skip, so that it counts once */
+    uint64_t skipper;
+    uint64_t preempt_fence;   /* of the last grant to a run with --preempt */
+    uint64_t preempted_fence; /* of the last grant that a run with --preempt has stopped */
+    uint64_t stopped_id;      /* text_hash() of the request id of the last stopped grant */
+    uint64_t stopped_fence;   /* of the last stopped grant */
+    /* of a grant that counts as having a result, although none is stored */
+    uint64_t reported_fence;
+    /* of an expired grant that ASK_FORGET has excluded from being reported as `died` */
+    uint64_t lapsed_fence;
+    char latest_id[REQUEST_ID_BYTES + 1]; /* request id of the newest --latest waiter */
+    /* that waiter, and the last --latest run that got the lock */
+    struct ranked waiter, granted;
+    /* bell names of --latest waiters, including superseded ones */
+    char bells[JOURNAL_BELLS][DOORBELL_NAME_BYTES + 1];
 };
 
-/* Writes the name (store.h) of `token`, which may be NULL. */
+/* Copies `token` to `name` with its random part replaced by zeros, so that it is safe to store and
+ * show. `name` is empty if `token` is NULL or not in vlock's own format. */
 void journal_name(const char *token, char name[TOKEN_MAX_BYTES + 1]);
 
-/* Notes that the grant of `token` has ended with its lease or its process. */
+/* Records that the holder with `token`, granted at `since_ms`, ended without releasing the lock. */
 void journal_note_death(struct journal *journal, const char *token, int64_t since_ms);
 void journal_forget_death(struct journal *journal);
 
-/* Returns when the last event was that the journal tells of (wall clock); 0: there is none. */
+/* Returns the wall-clock time of the newest result, skip or death in the job state, or 0. */
 int64_t journal_last_ms(const struct journal *journal);
 
-/* Writes the journal of the record with this sequence number. */
+/* Serializes the job state into `to`, tagged with the sequence number of its record. */
 void journal_encode(char to[JOURNAL_BYTES], const struct journal *journal, uint64_t sequence);
 
-/* Reads the journal that counts for the record with this sequence number, from those of the two
- * slots, into *out, which is all zero. */
+/* Decodes the job state into *out, which must be zeroed. `both` has the job state bytes of the two
+ * slots. Uses the newest valid copy that is not newer than the record's `sequence`. */
 void journal_decode(const char *const both[2], uint64_t sequence, struct journal *out);
 
 #endif

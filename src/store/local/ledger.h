@@ -1,21 +1,23 @@
-/* ledger.h - what must outlast the file of a lock: the successes of --once, and the serial.
+/* ledger.h - the once file: the last success for --once, and the serial, which must outlive the
+ * lock file.
  *
- * Any vlock may remove the lock's file when the lock is free. So a lock with either has a second
- * file, `.once-` and a hash of the key. If another key has that name, a second hash is added. The
- * ledger also has a copy of the journal, with which a new file of the lock begins.
+ * Any vlock may delete a lock file while the lock is free. So a lock with a success or a serial has
+ * a second file, named `.once-` plus a hash of the key. If another key already uses that name, a
+ * second hash is appended. The once file also has a copy of the job state (journal.h), from which a
+ * new lock file is initialized.
  *
  *     front   checksum (of the rest), magic, when the last success began, until when the file is
  *             to stay (wall clock, fixed size, native byte order), the key's length; the key
- *     back    checksum (of the rest), magic, numbers, the journal
+ *     back    checksum (of the rest), magic, numbers, the job state
  *     plan    checksum (of the rest), magic, when the success began that it is about, numbers, WHEN
  *
- * 0.3.0 leaves the plan as it is. 0.2.0 reads and overwrites only the front, and removes the file
- * after the time that the front names. Earlier releases leave a name alone if it begins with a dot.
+ * vlock 0.3.0 does not touch the plan. 0.2.0 reads and overwrites only the front, and deletes the
+ * file after the time stored there. Earlier releases ignore all names that begin with a dot.
  *
- * The lock's flock puts the readers and writers of one key in order. The file has a flock of its
- * own, which is taken to write or remove it. So nothing is written to a file that is being removed.
- * A file that is damaged tells nothing, and a writer replaces it. Only a new file is synced, so a
- * power failure may take the last change with it. */
+ * The flock on the lock file serializes the readers and writers of one key. Writing or deleting the
+ * once file also takes a flock on the once file itself, so nothing is written to a file that is
+ * being deleted. A damaged file is read as absent, and the next writer replaces it. Only a new file
+ * is synced, so a power failure may lose the last change. */
 #ifndef VLOCK_STORE_LOCAL_LEDGER_H
 #define VLOCK_STORE_LOCAL_LEDGER_H
 
@@ -29,8 +31,8 @@
 #define LEDGER_BEGINS ".once-"
 
 struct ledger {
-    bool exists;     /* else all is zero */
-    int64_t used_ms; /* when the lock was last used, as far as the ledger knows (wall clock) */
+    bool exists;     /* if false, all fields are zero */
+    int64_t used_ms; /* the last recorded use of the lock (wall clock) */
     struct success success;
     bool has_serial;
     uint64_t serial;
@@ -38,31 +40,33 @@ struct ledger {
     char journal[JOURNAL_BYTES];
 };
 
-/* FAILED/77 or FAILED/71 if there is a file that cannot be read. `why` may be NULL. */
+/* Reads the once file of `key`; *out is zeroed if there is none. Returns FAILED/77 or FAILED/71 if
+ * the file exists but cannot be read. `why` may be NULL. */
 enum outcome ledger_read(const struct directory *dir, const char *key, struct ledger *out,
                          struct error *why);
 
-/* Writes the ledger of the lock that has this record, with a copy of its journal. Makes no new file
- * where the disk is nearly full: the locks need that room. Returns false with errno. */
+/* Writes the once file of record->key, including a copy of the record's job state. Does not create
+ * a file on a nearly full disk, because lock files need that space. Returns false with errno. */
 bool ledger_write(const struct directory *dir, const struct record *record, struct ledger *ledger);
 
-/* Gives the copy of the journal to a record that has none and was never granted. */
+/* Copies the saved job state into a new record, which has no job state and no grant yet. */
 void ledger_restore(const struct ledger *ledger, struct record *record);
 
-/* Removes the ledger of `key`, if there is one. Returns false with errno. */
+/* Deletes the once file of `key`, if it exists. Returns false with errno. */
 bool ledger_forget(const struct directory *dir, const char *key);
 
-/* Reads the file `name`, and tells its key. Returns false if it is no ledger. */
+/* Reads the once file with the file name `name`, and copies its key to `key`. Returns false if it
+ * is not a valid once file. */
 bool ledger_read_file(const struct directory *dir, const char *name, char key[KEY_MAX_BYTES + 1],
                       struct ledger *out);
 
-/* Returns true if a run may still be declined because of the ledger: it has a success that holds
- * back a run like itself, or a serial of the last JOB_KEPT_MS. Also returns true until JOB_KEPT_MS
- * after a success was due, so that `list --late` sees the job. */
+/* Returns true if the once file must be kept because it can still decline a run: its --once
+ * interval has not ended, or it has a serial and was used within JOB_KEPT_MS. Also returns true
+ * until JOB_KEPT_MS after a success was due, so that `list --late` sees the job. */
 bool ledger_binds(const struct ledger *ledger, int64_t now_ms);
 
-/* Removes the file `name`, unless it was written since it had this `used_ms` (0: it was no ledger).
- * Returns true if it is gone. */
+/* Deletes the once file `name` if its `used_ms` still has this value, which is 0 for an invalid
+ * file. Returns true if the file was deleted. */
 bool ledger_remove(const struct directory *dir, const char *name, int64_t used_ms);
 
 #endif

@@ -1,45 +1,47 @@
-/* lockfile.h - the file of one lock, from outside: its name, how it is made, who may look into it.
+/* lockfile.h - naming, creating, opening and flocking the file of one lock. For its contents, see
+ * record.h.
  *
- * Names. The key is percent-encoded, so that no name is '.', has a slash or begins with a dot. A
- * name that would be too long is '=' and a hash. The record has the key itself, and the caller
- * compares it: a collision (or a file system that does not tell 'a' from 'A') is an error, never
- * another lock.
+ * Names. The file name is the percent-encoded key, so it never contains a slash or begins with a
+ * dot. If that would be too long, the name is '=' followed by a hash. The record contains the full
+ * key, and the caller compares it. So a hash collision, or a case-insensitive file system, causes
+ * an error, and two keys never share a lock.
  *
- * Making. A file gets its name only when it is complete (draft.h).
+ * Creation. A file gets its name only when its contents are complete (draft.h).
  *
- * Removing. An unused file is removed one day (reclaim.c), by a process that has it flocked and has
- * seen that its name leads to it. Another process may have opened the file before that. When that
- * process gets the flock, or is refused it, it looks up the name, finds that it leads elsewhere,
- * and opens or makes the file again. Nothing that it read before counts.
+ * Deletion. Garbage collection (reclaim.c) deletes an unused file while holding its flock, after
+ * checking that the name still refers to that file. Another process may already have the file open.
+ * So after each attempt to flock, successful or not, a process looks up the name again. If it
+ * refers to another file or to none, the process discards what it has read, and opens or creates
+ * the file again.
  *
- * Opening never makes, follows or waits: no O_CREAT (fs.protected_regular would refuse it for
- * another user's file in a sticky directory), no symbolic links, no FIFO that blocks.
+ * Opening. We never use O_CREAT, which fs.protected_regular would refuse for another user's file in
+ * a sticky directory. We never follow a symbolic link, and never block on a FIFO.
  *
- * Second names. A user that may write to a shared directory can give a file there a second name, or
- * put another file of ours under a lock's name (a hard link). Names are not counted, because one of
- * them would shut everybody out. Instead, nothing is written to a file and its mode is not changed
- * before it was read and holds a valid record of this very key, and it stays flocked meanwhile. A
- * file that does hold such a record belongs to a lock of the same key in another directory. Then
- * the two directories share one lock, which excludes more than it needs to, and never less.
+ * Hard links. A user who may write to a shared directory can add a hard link to a lock file, or
+ * link another file of ours under a lock's name. We do not check the link count, because one extra
+ * link would then lock everybody out. Instead, we change a file's contents or mode only after
+ * reading a valid record with our key from it, and hold its flock in between. A linked file with
+ * such a record belongs to a lock with the same key in another directory. The two directories then
+ * share one lock, which excludes more than necessary, but never less.
  *
- * Losing. A holder has lost its lock if the lock's name, or the path of the directory, is absent or
- * leads elsewhere: other processes make, or have made, another lock there. A name that cannot be
- * looked up (the directory was closed to the holder) says nothing by itself. Then the open file
- * serves on, and the byte below stays locked, unless the kernel says that the file or the directory
- * has moved (directory.h).
+ * Loss. A holder has lost its lock if the file's name or the directory's path is missing or refers
+ * to something else, because other processes will create a new lock there. A lookup that fails for
+ * another reason, such as permissions, proves nothing. The holder then keeps using the open file
+ * and its liveness lock, unless /proc shows that the file or the directory has moved (directory.h).
  *
- * Looking. lockfile_enter() takes flock(2), which the kernel takes back from a process that dies.
- * Each process holds it for some microseconds, but a stopped one holds it for ever. So
- * lockfile_enter() does not wait for it. The caller tries again, until its deadline.
+ * Flock. lockfile_enter() takes flock(2), which the kernel releases when a process dies. A process
+ * normally holds it for microseconds, but a stopped process holds it indefinitely. So we never
+ * block on the flock; the caller retries until its deadline.
  *
- * Living. lockfile_show_life() locks one byte beyond the data, at an offset that belongs to one
- * fence, and keeps it locked through a descriptor of its own. That is another open file description
- * than the one that is flocked: a process that shares it (FRONT of a `run`, a keeper) must keep the
- * byte locked when we die, and must not keep the flock. It is a read lock, so that all who have the
- * token can show that they live; a process that looks tests for a write lock. There is a byte for
- * each fence, because a holder that gave the lock away (a release by its own command, a break) may
- * live on while the next one holds it. A sharer locks two bytes: that of its own fence, and that of
- * its group's. An older vlock looks at the second, so it waits for as long as any sharer lives. */
+ * Liveness. A holder proves that it is alive with a liveness lock: a byte-range lock on one byte
+ * past the record, at an offset derived from its fence. The liveness lock uses a separate open file
+ * description, because a process that shares it (FRONT of a `run`, a keeper) must keep the byte
+ * locked when we die, but must not keep the flock. It is a read lock, so that every process with
+ * the token can take it; other processes test whether a write lock would conflict. Each fence has
+ * its own byte, because a former holder (after a break, or a release by its own command) may still
+ * be alive while the next one holds the lock. The holder of a share locks two bytes, for its own
+ * fence and for the group's. An older vlock tests only the group's byte, so it waits while any
+ * member of the group is alive. */
 #ifndef VLOCK_STORE_LOCAL_LOCKFILE_H
 #define VLOCK_STORE_LOCAL_LOCKFILE_H
 
@@ -52,7 +54,7 @@
 
 enum { LOCKFILE_NAME_BYTES = 144 }; /* with the NUL: fits every file system, eCryptfs too */
 
-/* Why something failed that may succeed later. */
+/* The reason for a failure that a retry may overcome. */
 enum lockfile_obstacle {
     LOCKFILE_NO_OBSTACLE,
     LOCKFILE_FLOCKED, /* by another process */
@@ -61,72 +63,81 @@ enum lockfile_obstacle {
 
 struct lockfile {
     int fd;         /* -1: not open */
-    bool read_only; /* our rights are good for ASK_PEEK alone */
+    bool read_only; /* opened without write permission, which suffices only for ASK_PEEK */
     enum lockfile_obstacle obstacle;
     dev_t device;         /* of the file that was open last */
-    ino_t inode;          /* 0: none was */
-    int living;           /* the descriptor that locks the byte of a fence, or -1 */
-    uint64_t fence_shown; /* that fence */
-    uint64_t lock_shown;  /* the record's fence then, whose byte is locked, too */
-    const char *key;      /* the caller's */
+    ino_t inode;          /* 0: no file has been opened yet */
+    int living;           /* the descriptor that holds the liveness lock, or -1 */
+    uint64_t fence_shown; /* the fence whose byte is locked */
+    uint64_t lock_shown;  /* the record's fence at that time; its byte is locked, too */
+    const char *key;      /* owned by the caller */
     char name[LOCKFILE_NAME_BYTES];
 };
 
 enum lockfile_need {
-    LOCKFILE_LOOK,   /* reading will do; a file that is missing is no error */
-    LOCKFILE_CHANGE, /* a file that is missing is no error */
-    LOCKFILE_MAKE    /* a file that is missing is made */
+    LOCKFILE_LOOK,   /* read access suffices; a missing file is no error */
+    LOCKFILE_CHANGE, /* needs write access; a missing file is no error */
+    LOCKFILE_MAKE    /* needs write access; a missing file is created */
 };
 
-/* Names the file of `key`, which must outlive it. Opens nothing. */
+/* Initializes *file and computes the file name for `key`, which must outlive *file. Opens
+ * nothing. */
 void lockfile_init(struct lockfile *file, const char *key);
 
-/* Opens the file if it is not open yet or was replaced, and flocks it. DONE with file->fd < 0:
- * there is none (and `need` is not LOCKFILE_MAKE). A directory that was removed or renamed is
- * opened, or made, again. `tries`: how often this was tried in vain.
- * FAILED/69 with LOCKFILE_FLOCKED: another process has it; try again after lockfile_pause_ms().
- * FAILED/77 closed to us; FAILED/73 cannot be made, with LOCKFILE_FULL if there is no room;
- * FAILED/71 no regular file, and the like. If file->living was open before and is not after, the
- * file that it belonged to is gone, whatever the outcome. */
+/* Opens the lock file, unless it is open and still has its name, and flocks it without blocking.
+ * Returns DONE with file->fd < 0 if the file does not exist and `need` is not LOCKFILE_MAKE.
+ * Reopens or recreates the directory if it was removed or renamed. `tries` is the number of earlier
+ * failed attempts. Errors:
+ *
+ *   FAILED/69  another process has the flock (LOCKFILE_FLOCKED); retry after lockfile_pause_ms()
+ *   FAILED/77  permission denied
+ *   FAILED/73  the file cannot be created; with LOCKFILE_FULL if the disk is full
+ *   FAILED/71  not a regular file, or another system error
+ *
+ * If the call closes file->liveness_fd, the file that it belonged to is gone, whatever the
+ * outcome. */
 enum outcome lockfile_enter(struct lockfile *file, struct directory *dir, enum lockfile_need need,
                             unsigned tries, struct error *why);
 
-/* How long to wait after so many tries. */
+/* Returns the delay before the next flock attempt, after `tries` failed attempts. */
 int64_t lockfile_pause_ms(unsigned tries);
 
 /* Releases the flock. */
 void lockfile_leave(const struct lockfile *file);
 
-/* A descriptor to read the file through, which is opened if there is none; -1 if that fails. What
- * is read without the flock may be just being written: see record_read(). */
+/* Returns a descriptor for reading the lock file, and opens the file if necessary. Returns -1 on
+ * failure. A read without the flock may overlap a write: see record_read(). */
 int lockfile_readable(struct lockfile *file, const struct directory *dir);
 
 /* Returns true if the name, or the directory's path, does not lead to the file any more. */
 bool lockfile_is_gone(const struct lockfile *file, const struct directory *dir);
 
-/* From now on, until lockfile_hide_life() or the end of all processes that share the descriptor
- * file->living, this shows that the holder with `fence` lives, and so the one that the record has
- * under `lock_fence`: the same, or its group. Returns false if the kernel has no lock or no
- * descriptor for us. lockfile_hide_life() ends it for all of them, lockfile_close() for this
- * process alone. */
+/* Takes the liveness lock for the holder's `fence`, and for `lock_fence`, which is the record's
+ * fence. The two differ only for a share of a group. Returns false if no descriptor or byte-range
+ * lock is available.
+ *
+ * The liveness lock lasts until every process that shares file->liveness_fd has closed it.
+ * lockfile_close() closes only our descriptor; lockfile_hide_life() unlocks for all these
+ * processes. */
 bool lockfile_show_life(struct lockfile *file, const struct directory *dir, uint64_t fence,
                         uint64_t lock_fence);
 void lockfile_hide_life(struct lockfile *file);
 
-/* Returns true if this process shows now that the holder with `fence` lives. */
+/* Returns true if this process holds the liveness lock for `fence`. */
 bool lockfile_shows_life(const struct lockfile *file, uint64_t fence);
 
-/* Returns true if any process (ours, too) shows that the holder with `fence` lives. */
+/* Returns true if any process, including ours, holds the liveness lock for `fence`, or if the test
+ * fails. */
 bool lockfile_sees_life(const struct lockfile *file, uint64_t fence);
 
-/* Returns true if any process shows, or may show, that a holder with whatever fence lives. That
- * holder may have lost the lock without knowing it yet. */
+/* Returns true if any process holds a liveness lock on the file, for any fence, or if the test
+ * fails. That process may have lost the lock without knowing it yet. */
 bool lockfile_sees_any_life(int fd);
 
-/* Closes the file, but goes on showing that the holder lives. */
+/* Closes file->fd, but keeps the liveness lock. */
 void lockfile_close_data(struct lockfile *file);
 
-/* Closes all; the file can be entered again. */
+/* Closes both descriptors. lockfile_enter() can open the file again. */
 void lockfile_close(struct lockfile *file);
 
 #endif
