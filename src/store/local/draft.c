@@ -1,4 +1,4 @@
-/* draft.c - writing a file first, and naming it then. */
+/* draft.c - writes a new file completely, and only then gives it its name. */
 #include "store/local/draft.h"
 
 #include <errno.h>
@@ -13,7 +13,8 @@
 
 enum { TEMPORARY_BYTES = 32 };
 
-/* A file without a name, or, where there is no such thing, with a temporary one. */
+/* Opens an unnamed file (O_TMPFILE). If the file system lacks that, creates a file with a random
+ * name, and stores the name in `temporary`. */
 static int open_draft(int dir, char temporary[TEMPORARY_BYTES]) {
     uint64_t random = 0;
     int fd = openat(dir, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
@@ -27,7 +28,8 @@ static int open_draft(int dir, char temporary[TEMPORARY_BYTES]) {
     return openat(dir, temporary, O_CREAT | O_EXCL | O_NOFOLLOW | O_RDWR | O_CLOEXEC, 0600);
 }
 
-/* Returns true if the name leads to the file now, or to that of another process. */
+/* Gives the finished file its final name. Also returns true if another process created that name
+ * first, or deleted our temporary file; the caller looks the name up again. */
 static bool publish(int dir, int fd, const char *temporary, const char *name) {
     char path[FILE_FD_PATH_BYTES];
     int result;
@@ -48,11 +50,11 @@ int draft_make(const struct directory *dir, const char *name, draft_fill *fill, 
     if (fd < 0)
         return errno;
     directory_adopt(dir, fd);
-    /* Synced this once: see record.h. */
+    /* Sync before linking, so that a crash cannot leave an empty file: see record.h. */
     if (!fill(fd, arg) || fdatasync(fd) != 0 || !publish(dir->fd, fd, temporary, name))
         reason = errno;
     if (*temporary)
-        unlinkat(dir->fd, temporary, 0); /* only there after a failure */
+        unlinkat(dir->fd, temporary, 0); /* it still exists only after a failure */
     close(fd);
     return reason;
 }

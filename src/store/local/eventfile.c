@@ -36,7 +36,8 @@ static bool decode(struct eventfile *file) {
     return true;
 }
 
-/* The name may be a second one of any file (lockfile.h). */
+/* Returns true if `path` refers to `fd` and the file has no other hard link. Another user could
+ * have linked an unrelated file under this name (lockfile.h), which we must not truncate. */
 static bool is_only_name(const struct directory *dir, const char *path, int fd) {
     struct stat named, opened;
 

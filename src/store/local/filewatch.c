@@ -14,7 +14,8 @@ enum {
     CHANGES = NAMES | IN_MODIFY | IN_CLOSE_NOWRITE | IN_ATTRIB
 };
 
-/* The same watch for the same file, however often it is asked for. */
+/* Adds an inotify watch on the open file `fd`. For a file that is already watched, the kernel
+ * returns the existing watch descriptor. */
 static int add_watch(const struct filewatch *watch, int fd, uint32_t mask) {
     char path[FILE_FD_PATH_BYTES];
 
@@ -22,7 +23,8 @@ static int add_watch(const struct filewatch *watch, int fd, uint32_t mask) {
     return inotify_add_watch(watch->fd, path, mask);
 }
 
-/* A directory that we may not read cannot be watched. The files in it can. */
+/* Watches the directory for a rename or deletion. This fails without read permission, which we
+ * ignore, because the files in it can still be watched. */
 static void watch_directory(struct filewatch *watch, const struct directory *dir) {
     if (watch->device == dir->device && watch->inode == dir->inode)
         return;
@@ -58,7 +60,8 @@ bool filewatch_add(struct filewatch *watch, struct watched_file *watched, struct
     return true;
 }
 
-/* The kernel gives the number of a removed watch to no other one for a long time. */
+/* Removes the inotify watch when its last user is gone. A stale watch descriptor is harmless,
+ * because the kernel does not reuse the number for a long time. */
 void filewatch_remove(struct filewatch *watch, struct watched_file *watched) {
     if (!watched->watch)
         return;
@@ -74,8 +77,9 @@ static enum filewatch_event kind_of(uint32_t mask) {
     return mask & IN_CLOSE_NOWRITE ? FILEWATCH_CLOSED : FILEWATCH_MOVED;
 }
 
-/* Tells of an event. The kernel ends the watch on a file that is gone (IN_IGNORED). It loses events
- * when there are too many (IN_Q_OVERFLOW, of no watch). */
+/* Passes one inotify event to `handler`, once for each lock that watches the file. An event on the
+ * directory, or a queue overflow (wd < 0), is reported for all files. IN_IGNORED means that the
+ * kernel has removed the watch. */
 static void tell(struct filewatch *watch, const struct inotify_event *event, filewatch_seen *seen,
                  void *arg) {
     struct table_entry *entry, *next;

@@ -1,4 +1,4 @@
-/* hostclock.c - which clock the kernel shows us. */
+/* hostclock.c - finds the clock offset of our time namespace. */
 #include "store/local/hostclock.h"
 
 #include <errno.h>
@@ -9,19 +9,19 @@
 
 enum { LINK_BYTES = 32, LINE_BYTES = 128 };
 
-/* The first time namespace: its number is part of the kernel's interface (PROC_TIME_INIT_INO). */
+/* The initial time namespace. Its inode number is fixed by the kernel ABI (PROC_TIME_INIT_INO). */
 static const char first[] = "time:[4026531834]";
 
 static const int64_t second_ns = 1000000000, ms_ns = 1000000;
 
-/* Which namespace the link at `path` leads to; empty if the kernel does not say. */
+/* Reads the namespace link at `path` into `text`, which is empty on failure. */
 static void read_link(const char *path, char text[LINK_BYTES]) {
     ssize_t length = readlink(path, text, LINK_BYTES - 1);
 
     text[length > 0 ? length : 0] = '\0';
 }
 
-/* 0, or the reason why the offset is not known. */
+/* Reads the CLOCK_BOOTTIME offset from /proc. Returns 0 or errno. */
 static int read_offset(int64_t *offset_ns) {
     FILE *offsets = fopen("/proc/self/timens_offsets", "re");
     char line[LINE_BYTES];

@@ -1,4 +1,4 @@
-/* journal.c - the bytes of a journal. */
+/* journal.c - encodes and decodes the job state. */
 #include "store/local/journal.h"
 
 #include <string.h>
@@ -49,7 +49,8 @@ struct front {
 
 struct back {
     struct head head;
-    uint64_t fence, skips, latest_id; /* as in the front; of the id its text_hash() */
+    /* Copies of the front's fields; `latest_id` is a text_hash(). */
+    uint64_t fence, skips, latest_id;
     int64_t held_back_ms, superseded_ms, died_since_ms;
     uint64_t preempted_fence, reported_fence, lapsed_fence;
     int64_t waiter_us, granted_us;
@@ -105,9 +106,10 @@ int64_t journal_last_ms(const struct journal *journal) {
 
 /* ---- writing ---- */
 
-/* Returns the length of `name` without the last character of its note; 0 if it has none. */
+/* Returns the length of `name` without the last character of its note, which is percent-encoded
+ * UTF-8. Returns 0 if the note is empty. */
 static uint16_t shorter(const char *name, uint16_t length) {
-    bool goes_on; /* the byte that was taken away is not the first of its character */
+    bool goes_on; /* the removed byte was a UTF-8 continuation byte */
 
     do {
         bool is_escape = length > 3 && name[length - 3] == '%';
@@ -182,7 +184,8 @@ static struct back back_of(const struct journal *journal, uint64_t sequence) {
     return back;
 }
 
-/* `names` bytes of names stand behind a front, and before a back. */
+/* Returns the checksum of the front part. `names` is the total length of its names, which follow
+ * the struct. In the back part, the names precede the struct. */
 static uint64_t sum_of_front(const char *bytes, size_t names) {
     return text_hash(bytes + CHECKSUM_BYTES, sizeof(struct front) + names - CHECKSUM_BYTES);
 }
@@ -217,7 +220,7 @@ void journal_encode(char to[JOURNAL_BYTES], const struct journal *journal, uint6
 
 /* ---- reading ---- */
 
-/* Returns the sum of the lengths, or more than a journal has if one is too great. */
+/* Returns the sum of the lengths. The sum is at least JOURNAL_BYTES if one length is invalid. */
 static size_t total_of(const uint16_t lengths[], unsigned count) {
     size_t total = 0;
 
@@ -226,7 +229,8 @@ static size_t total_of(const uint16_t lengths[], unsigned count) {
     return total;
 }
 
-/* Any user that may write the file may have written it, and `status` prints the outcome. */
+/* Validates every field, because any user with write access may have written it, and `vlock status`
+ * prints the outcome. */
 static bool front_is_valid(const struct front *front, const char *bytes) {
     size_t length = strnlen(front->outcome, sizeof front->outcome);
     size_t names = total_of(front->lengths, FRONT_NAMES);
@@ -275,7 +279,8 @@ static bool back_is_valid(const struct back *back, const char *bytes) {
            names <= NAMES_BYTES && back->head.checksum == sum_of_back(bytes, names);
 }
 
-/* Call it after read_front(). The name of a bell becomes part of a file's name. */
+/* Decodes the back part; call it after read_front(). Bell names are validated, because they become
+ * part of a file name. */
 static bool read_back(const char *bytes, struct journal *out) {
     char *const names[NAMES] = NAMES_OF(out);
     struct history *history = &out->history;
@@ -311,7 +316,8 @@ static bool read_back(const char *bytes, struct journal *out) {
     return true;
 }
 
-/* Reads the newer valid one of the two parts whose heads are `at` this place. */
+/* Calls `read_part` for the part at offset `at` in the newer of the two slots, and falls back to
+ * the older one if that fails. Skips a part that is newer than `sequence`. */
 static bool read_newer(const char *const both[2], size_t at, uint64_t sequence,
                        bool (*read_part)(const char *, struct journal *), struct journal *out) {
     struct head heads[2];

@@ -1,4 +1,4 @@
-/* ledger.c - reading, writing and removing ledgers. */
+/* ledger.c - reads, writes and deletes once files. */
 #include "store/local/ledger.h"
 
 #include <errno.h>
@@ -19,7 +19,8 @@
 static const uint64_t front_magic = 0x3165636e6f6c76, back_magic = 0x3265636e6f6c76,
                       plan_magic = 0x3365636e6f6c76;
 
-/* To 0.2.0 a file without a success is damaged, but one this far ahead holds no run back. */
+/* Stored as the time of the success if there is none. vlock 0.2.0 would treat 0 as a damaged file,
+ * while a time this far in the future declines no run. */
 #define NO_SUCCESS INT64_MAX
 
 enum { NAME_BYTES = 40, NAMES = 2, WRITE_TRIES = 16, CHECKSUM_BYTES = 8 };
@@ -133,11 +134,12 @@ static void decode(const struct stored *stored, struct ledger *out) {
     }
     out->exists = true;
     if (front->began_ms == NO_SUCCESS || front->began_ms == out->success.began_ms) {
-        if (out->used_ms) /* or it was forgotten */
+        if (out->used_ms) /* 0 after ASK_FORGET, and then the plan is obsolete */
             decode_plan(&stored->plan, &out->success);
         return;
     }
-    /* 0.2.0 has written the front, whose second time is then the end of its DUR. */
+    /* Front and back disagree, so vlock 0.2.0 has rewritten the front. It stores the end of the
+     * --once interval in stays_until_ms. */
     out->used_ms = out->success.began_ms = front->began_ms;
     out->success.until_ms = front->stays_until_ms > 0 ? front->stays_until_ms : 0;
     out->success.had_period = false;
@@ -157,12 +159,13 @@ static void name_of(const char *key, unsigned number, char name[NAME_BYTES]) {
              (unsigned long long)text_hash(salted, strlen(salted)));
 }
 
-/* Anybody may have put something else under the name. */
+/* Opens `name` without following a link or blocking, because another user may have put any kind of
+ * file there. */
 static int open_file(const struct directory *dir, const char *name, int access) {
     return openat(dir->fd, name, access | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
 }
 
-/* Returns true if the file is a ledger. */
+/* Reads the file into *out. Returns true if its front part is valid. */
 static bool read_from(int fd, struct stored *out) {
     const struct front *front = &out->front;
 
@@ -177,8 +180,9 @@ static bool is_of(const struct stored *stored, const char *key) {
            memcmp(key, stored->front.key, strlen(key)) == 0;
 }
 
-/* Finds the ledger of `key`, and writes its name. Returns 0; ENOENT with a name that no other key
- * has; EEXIST if there is no such name; or why the file `name` cannot be read. */
+/* Looks for the once file of `key` under its two possible names. Returns 0 if found, with `name`
+ * and *out set. Returns ENOENT if not, with an available name in `name`, or EEXIST if other keys
+ * use both names. Any other errno means that the file `name` cannot be opened. */
 static int find(const struct directory *dir, const char *key, char name[NAME_BYTES],
                 struct stored *out) {
     unsigned vacant = NAMES;
@@ -234,14 +238,14 @@ bool ledger_read_file(const struct directory *dir, const char *name, char key[KE
     return valid;
 }
 
-/* A draft_fill. */
+/* Writes a struct stored at offset 0. Also serves as a draft_fill callback. */
 static bool write_to(int fd, const void *stored) {
     return file_write_at(fd, stored, sizeof(struct stored), 0);
 }
 
-/* Writes `stored`. If that has no time to stay, removes the file instead, where that is allowed.
- * Returns 0 or errno; EAGAIN: try again. Writes to no file that is not known to be this key's: the
- * name may be a second one of any file (lockfile.h). */
+/* Makes one attempt to write `stored` to the once file of `key`. If stays_until_ms is 0, unlinks
+ * the file instead, where permitted. Returns 0 or errno; EAGAIN means retry. Overwrites a file only
+ * after reading this key from it, because the name may be a hard link to any file (lockfile.h). */
 static int put_once(const struct directory *dir, const char *key, const struct stored *stored) {
     bool removes = stored->front.stays_until_ms == 0;
     char name[NAME_BYTES];

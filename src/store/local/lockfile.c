@@ -1,4 +1,4 @@
-/* lockfile.c - one file of the local store: found by its name, flocked, and checked. */
+/* lockfile.c - opens, flocks and checks lock files, and manages their liveness locks. */
 #include "store/local/lockfile.h"
 
 #include <errno.h>
@@ -21,10 +21,12 @@
 enum {
     BY_NAME =
         O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC, /* it may be a link, FIFO or terminal */
-    OPEN_TRIES = 100, /* each lost to a process that removed or made the file at that moment */
+    /* A retry is needed if another process deletes or creates the file meanwhile. */
+    OPEN_TRIES = 100,
     YIELDS = 16,
     STEP_MAX_MS = 16,
-    FEW_DESCRIPTORS = 16, /* every process may have so many */
+    /* Descriptors below this number are always assumed to be available. */
+    FEW_DESCRIPTORS = 16,
     SPARE_DESCRIPTORS = 32
 };
 
@@ -32,7 +34,8 @@ void lockfile_init(struct lockfile *file, const char *key) {
     char encoded[LOCKFILE_NAME_BYTES - 2];
 
     *file = (struct lockfile){.fd = -1, .living = -1, .key = key};
-    /* Two long names of one hash are an error for the second one, no more. */
+    /* If two long keys have the same hash, the second one gets an error; they never share a
+     * lock. */
     if (!text_percent_encode(encoded, sizeof encoded, key, "-_."))
         snprintf(file->name, sizeof file->name, "=%016llx",
                  (unsigned long long)text_hash(key, strlen(key)));
@@ -42,7 +45,7 @@ void lockfile_init(struct lockfile *file, const char *key) {
         snprintf(file->name, sizeof file->name, "%s", encoded);
 }
 
-/* A draft_fill. */
+/* A draft_fill callback: writes the record of a free lock. */
 static bool fill(int fd, const void *key) {
     return record_create(fd, key);
 }
@@ -51,7 +54,7 @@ static enum outcome make(struct lockfile *file, const struct directory *dir, str
     int reason = draft_make(dir, file->name, fill, file->key);
 
     if (reason == 0 || (reason == ENOENT && directory_is_gone(dir)))
-        return DONE; /* the caller looks again, in either case */
+        return DONE; /* in both cases the caller looks the name up again */
     if (reason == ENOSPC || reason == EDQUOT)
         file->obstacle = LOCKFILE_FULL;
     return error_set(why, FAILED,
@@ -95,7 +98,7 @@ static bool is_same(const struct lockfile *file, const struct stat *status) {
     return status->st_dev == file->device && status->st_ino == file->inode;
 }
 
-/* Looks at what was opened under the lock's name. */
+/* Checks the type and owner of the file that was just opened, and saves its device and inode. */
 static enum outcome check_file(struct lockfile *file, const struct directory *dir,
                                struct error *why) {
     struct stat status;
@@ -104,7 +107,7 @@ static enum outcome check_file(struct lockfile *file, const struct directory *di
         return error_set(why, FAILED, EXIT_SYSTEM, "cannot examine '%s/%s': %s", dir->path,
                          file->name, strerror(errno));
     if (!is_same(file, &status))
-        lockfile_hide_life(file); /* the byte was another file's */
+        lockfile_hide_life(file); /* the liveness lock was on a different file */
     file->device = status.st_dev;
     file->inode = status.st_ino;
     if (!S_ISREG(status.st_mode))
@@ -117,10 +120,11 @@ static enum outcome check_file(struct lockfile *file, const struct directory *di
     return DONE;
 }
 
-/* What the lock's name leads to. */
+/* What the lock's file name refers to now. */
 enum standing { STANDS, GONE, UNREACHABLE };
 
-/* Where the file that was open last stands; errno is left for UNREACHABLE. */
+/* Checks whether the name still refers to the file that was opened last. UNREACHABLE means that the
+ * lookup failed, with the reason in errno. */
 static enum standing look_up(const struct lockfile *file, const struct directory *dir) {
     int fd = file->fd >= 0 ? file->fd : file->living, reason;
     struct stat status;
@@ -139,7 +143,8 @@ bool lockfile_is_gone(const struct lockfile *file, const struct directory *dir) 
     return look_up(file, dir) == GONE || directory_is_gone(dir);
 }
 
-/* If the name cannot be opened (for `reason`), opens the file through file->living. */
+/* Reopens the lock file through /proc and file->liveness_fd, after opening it by name has failed
+ * with errno `reason`. */
 static enum outcome open_living(struct lockfile *file, const struct directory *dir, int reason,
                                 struct error *why) {
     char path[FILE_FD_PATH_BYTES];
@@ -153,7 +158,7 @@ static enum outcome open_living(struct lockfile *file, const struct directory *d
     return file->fd >= 0 ? DONE : explain_open(file, dir, errno, why);
 }
 
-/* Opens what stands under the lock's name; DONE with file->fd < 0 if nothing does. */
+/* Opens the lock file by name. Returns DONE with file->fd < 0 if it does not exist. */
 static enum outcome open_existing(struct lockfile *file, const struct directory *dir,
                                   enum lockfile_need need, struct error *why) {
     enum outcome outcome;
@@ -178,7 +183,8 @@ static enum outcome open_existing(struct lockfile *file, const struct directory 
     return outcome;
 }
 
-/* Opens the directory that the path leads to now: other processes have their locks there. */
+/* Replaces *dir with the directory that its path leads to now, because other processes keep their
+ * locks there. */
 static enum outcome reopen_directory(struct directory *dir, struct error *why) {
     struct directory again;
     enum outcome outcome = directory_open(dir->own ? "" : dir->path, &again, why);
@@ -191,9 +197,9 @@ static enum outcome reopen_directory(struct directory *dir, struct error *why) {
     return DONE;
 }
 
-/* flock(2) cannot be asked to wait until a deadline. The first time it is tried some more times
- * after letting others run: the process that has it needs microseconds, and on a busy machine the
- * processor to spend them on. */
+/* Takes the flock without blocking, because flock(2) has no timeout. On the `first` attempt,
+ * retries up to YIELDS times after sched_yield(): the other process needs only microseconds, but on
+ * a busy machine it must first get the CPU. */
 static enum outcome take_flock(struct lockfile *file, const struct directory *dir, bool first,
                                struct error *why) {
     for (int yields = first ? YIELDS : 0; flock(file->fd, LOCK_EX | LOCK_NB) != 0; yields--) {
@@ -212,15 +218,15 @@ static enum outcome take_flock(struct lockfile *file, const struct directory *di
     return DONE;
 }
 
-/* The steps grow, and differ from one process to the next, so that many do not come back all at the
- * same moment. */
+/* The delay grows with `tries`, and has jitter, so that many processes do not retry at the same
+ * moment. */
 int64_t lockfile_pause_ms(unsigned tries) {
     return 1 + clock_wall_us() % (tries < STEP_MAX_MS ? tries + 1 : STEP_MAX_MS);
 }
 
-/* Flocks the open file. If it was removed or replaced before that, closes it: no other process
- * would see what we write there. Looks for that also if the flock is refused, as the process that
- * has it may keep it for ever. */
+/* Flocks the open file, and then checks that it still has its name. If not, closes it and returns
+ * DONE, because no other process would see our writes. The check is also made if the flock is busy,
+ * because its owner may never release it. */
 static enum outcome flock_and_check(struct lockfile *file, const struct directory *dir,
                                     enum lockfile_need need, bool first, struct error *why) {
     enum outcome outcome = take_flock(file, dir, first, why);
@@ -237,12 +243,13 @@ static enum outcome flock_and_check(struct lockfile *file, const struct director
     }
     if (outcome != DONE || need != LOCKFILE_MAKE)
         return outcome;
-    /* A new holder must be where everybody looks. */
+    /* Refuse an acquire: we cannot verify that this is the file that other processes use. */
     lockfile_leave(file);
     return explain_open(file, dir, errno, why);
 }
 
-/* An acquire that cannot write the whole record could not be released again. */
+/* Fails if RLIMIT_FSIZE is too small for both record slots. Otherwise we might acquire a lock and
+ * then be unable to release it. */
 static enum outcome check_limit(struct error *why) {
     struct rlimit size;
 
@@ -320,7 +327,8 @@ bool lockfile_shows_life(const struct lockfile *file, uint64_t fence) {
     return file->living >= 0 && (file->fence_shown == fence || file->lock_shown == fence);
 }
 
-/* Returns false for the last descriptors of this process: its next requests need them. */
+/* Returns false if `fd` is so close to RLIMIT_NOFILE that keeping it open would leave too few
+ * descriptors for later requests. */
 static bool is_to_spare(int fd) {
     struct rlimit most;
     rlim_t spare = SPARE_DESCRIPTORS;
@@ -334,8 +342,8 @@ static bool is_to_spare(int fd) {
     return (rlim_t)fd + spare < most.rlim_cur;
 }
 
-/* Returns another open file description of the open file, or -1. Tries the name first: the way
- * through /proc costs a run 2 %. */
+/* Opens the lock file again, as a separate open file description. Returns -1 on failure. Tries the
+ * name first, because opening through /proc makes a run 2 % slower. */
 static int open_again(const struct lockfile *file, const struct directory *dir) {
     int fd = openat(dir->fd, file->name, O_RDONLY | BY_NAME);
     char path[FILE_FD_PATH_BYTES];
@@ -384,7 +392,8 @@ bool lockfile_sees_any_life(int fd) {
     return fcntl(fd, F_OFD_GETLK, &any) != 0 || any.l_type != F_UNLCK;
 }
 
-/* Unlocked, not only closed: another process may keep it open. */
+/* Unlocks explicitly before closing, because another process may share the open file
+ * description. */
 void lockfile_hide_life(struct lockfile *file) {
     struct flock all = {.l_type = F_UNLCK, .l_whence = SEEK_SET, .l_start = RECORD_BYTES};
 
@@ -395,7 +404,7 @@ void lockfile_hide_life(struct lockfile *file) {
     file->living = -1;
 }
 
-/* What another process shares goes on showing that the holder lives. */
+/* Does not unlock, so the liveness lock stays while another process shares the descriptor. */
 void lockfile_close(struct lockfile *file) {
     if (file->living >= 0)
         close(file->living);
