@@ -1,8 +1,9 @@
-/* list.c - names the locks that have a file in the directory.
+/* list.c - lists the locks that have a file in the directory.
  *
- * The name of a file says which lock it is for (lockfile_init()). If that is a hash, because the
- * key is long, the record says it. Whether the lock is held, and whether the file is damaged, an
- * ASK_PEEK tells. A lock whose file was removed may still have a ledger. */
+ * The key of a lock is decoded from its file name (lockfile_init()). If the name is a hash, because
+ * the key is long, the key is read from the record. The caller uses ASK_PEEK to learn whether a
+ * lock is held or its file is damaged. A lock whose file was deleted is still listed if it has a
+ * once file. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -13,15 +14,16 @@
 #include "base/text.h"
 #include "store/local/internal.h"
 
-/* What a file whose name is a hash says. */
+/* The result of reading the key from a file whose name is a hash. */
 enum naming {
     NAMED,
-    UNNAMED, /* it is gone, or the lock of this name was reclaimed (reclaim.c): there is no lock */
-    HIDDEN,  /* it cannot be opened: another user's */
+    UNNAMED, /* garbage collection has deleted or emptied the file (reclaim.c) */
+    HIDDEN,  /* the file cannot be opened, usually because it is another user's */
     DAMAGED  /* or another version of vlock wrote it */
 };
 
-/* A file that is just being written seems damaged, so looks again. */
+/* Reads the key from the record in the file `name`. Retries a few times, because without the flock
+ * a concurrent write can make the file seem damaged. */
 static enum naming read_key(const struct directory *dir, const char *name,
                             char key[KEY_MAX_BYTES + 1]) {
     enum { TRIES = 10 };
@@ -43,8 +45,9 @@ static enum naming read_key(const struct directory *dir, const char *name,
                : DAMAGED;
 }
 
-/* Finds the key that the file `name` belongs to. Notes in `listing` if that is not possible. vlock
- * makes no names that cannot be decoded: such a file is not for a lock. */
+/* Determines the key of the lock file `name`. Returns false if it cannot, and reports an unreadable
+ * or damaged file in `listing`. A name that cannot be decoded is ignored, because vlock creates no
+ * such names. */
 static bool find_key(const struct directory *dir, const char *name, struct listing *listing,
                      char key[KEY_MAX_BYTES + 1]) {
     if (*name != '=')
@@ -64,7 +67,7 @@ static bool find_key(const struct directory *dir, const char *name, struct listi
     return false;
 }
 
-/* Names the lock of the ledger `name`, unless the lock has a file. */
+/* Reports the key of the once file `name`, unless that lock also has a lock file. */
 static void name_ledger(const struct directory *dir, const char *name, struct listing *listing) {
     char key[KEY_MAX_BYTES + 1];
     struct ledger ledger;
@@ -100,7 +103,7 @@ enum outcome local_list(const struct local_store *store, struct listing *listing
         if (text_begins(name, LEDGER_BEGINS))
             name_ledger(&store->dir, name, listing);
         if (*name == '.' || (entry->d_type != DT_REG && entry->d_type != DT_UNKNOWN))
-            continue; /* not a lock's */
+            continue; /* not a lock file */
         listing->keys++;
         if (find_key(&store->dir, name, listing, key) && text_begins(key, listing->begins))
             listing->found(listing->arg, key);

@@ -40,10 +40,10 @@ void local_wake_by(struct local_lock *lock, int64_t at_ms) {
         local_wake_at(lock, at_ms);
 }
 
-/* One file stays open although nothing needs it: the lock that was used last is mostly the one that
- * is used next. So a single lock is opened once, and any number of them take one descriptor. A file
- * that was opened for reading alone stays open while we watch it: its closing would be an event
- * that wakes us. */
+/* The most recently used lock file stays open, because it is usually the next one used. So a single
+ * lock is opened only once, and any number of locks need one descriptor. A watched file that was
+ * opened read-only also stays open, because closing it would cause an inotify event that wakes
+ * us. */
 void local_open_only(struct local_lock *lock) {
     struct local_store *store = local_store_of(lock);
     struct local_lock *before = store->open;

@@ -1,36 +1,38 @@
-/* reclaim.c - removing unused files, so that the directory stays small.
+/* reclaim.c - garbage collection: deletes unused files, so that the lock directory stays small.
  *
- * When a lock is released its file stays: making it anew for the next holder would take longer than
- * changing it, on a disk a hundred times longer. All files are looked at together, by a process
- * that has just made some more of them (floor.h says when), or that has no room for another.
+ * A lock file stays after a release, because creating it again for the next holder is slower than
+ * updating it, on a disk by a factor of a hundred. Instead, the whole directory is scanned by a
+ * process that has just created a file (floor.h says how often), or that finds the disk full.
  *
  * A directory keeps a reserve of unused files, so that their jobs can start on a full disk: as many
- * as fit into an eighth of the file system, and at most SPARED_MOST. Beyond that, and where room is
- * scarce, a release also tries to remove its own file. Other users share that room in /run/lock,
- * and cannot remove our files when they need it.
+ * as fit into an eighth of the file system, and at most MAX_RETAINED_FILES. If there are more and
+ * disk space is low, a release also tries to delete its own file. Other users share the space in
+ * /run/lock, and cannot delete our files when they need it.
  *
- * A file is unused if its lock is free, has no living waiter, and no former holder or superseded
- * waiter may still look at it. A lease that has expired keeps its file in use for JOB_KEPT_MS, as
- * its holder may come back (`reacquire --recover`), unless there is no room otherwise. That is not
- * so for a marker, a claim, or a grant that has its result. A process that may not remove another
- * user's file makes it a hole instead (record.h).
+ * A file is unused if its lock is free, it has no live waiter, and no former holder or superseded
+ * waiter may still read it. An expired lease keeps its file in use for JOB_KEPT_MS, because the
+ * holder may come back (`reacquire --recover`), unless the disk is full. This does not apply to a
+ * marker, an unconfirmed hand-off, or a grant that has a result. A process that may not unlink
+ * another user's file punches a hole in it instead (record.h).
  *
- * A file also has the history of its lock (journal.h). So the reserve consists of the newest files
- * with an event of the last JOB_KEPT_MS. Unless room is scarce, ledgers that bind no more
- * (ledger.h) are kept by the same rule, and counted apart. The events (eventfile.h) go with the
- * lock's file. A file that has only those, as after `acquire`, ranks behind all with a journal.
+ * A lock file also contains the job state (journal.h). So the reserve consists of the newest files
+ * with an event within JOB_KEPT_MS. Unless space is low, once files that are no longer needed
+ * (ledger.h) are kept by the same rule, and counted separately. An event file (eventfile.h) is
+ * deleted with its lock file. A lock with events but no job state, as after `vlock acquire`, has a
+ * lower priority than all locks with job state. A lock file is deleted in this order:
  *
- *     the ledger gets the journal     if the lock has a ledger
- *     the floor is raised (floor.h)   a kill after that has done no harm: fences grow somewhat more
- *     the name is removed             under the file's flock, after it was seen to lead to the file
+ *     1. If the lock has a once file, the job state is copied there.
+ *     2. The floor is raised (floor.h). A kill after this only makes later fences higher.
+ *     3. The name is unlinked, under the file's flock, after checking that it refers to the file.
  *
- * Another process may have the file open, or wait for its flock. It finds that the name leads there
- * no more and goes where the name leads (lockfile.h). A process that looks up the name finds
- * nothing, which is a free lock. A process that makes the file anew reads the floor after that,
- * when it has the new file flocked. A file that is flocked at the moment is in use.
+ * Another process may have the file open, or be waiting for its flock. It then finds that the name
+ * no longer refers to that file, and opens the name again (lockfile.h). A missing file means a free
+ * lock. A process that creates the file again reads the floor afterwards, while it holds the new
+ * file's flock. A file that is currently flocked counts as in use.
  *
- * Dead bells go with the files, and so do the drafts of processes that were killed while they made
- * a file. Both must be OLD_S old: a new bell may not be open yet, a new draft not be written. */
+ * The scan also deletes FIFOs without a reader, and temporary files of killed processes. Both must
+ * be MIN_AGE_S old, because a new FIFO may not be open yet, and a new temporary file may still be
+ * in use. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -50,7 +52,8 @@
 
 enum { OLD_S = 60, SPARED_MOST = 1000 };
 
-/* Opens the file of a lock and flocks it; -1 if it is none, or in use. */
+/* Opens and flocks the lock file `name`. Returns -1 if it is not a regular file that we may use, or
+ * if another process has the flock. */
 static int open_idle(const struct directory *dir, const char *name) {
     const int flags = O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC;
     int fd = openat(dir->fd, name, O_RDWR | flags);
@@ -65,20 +68,20 @@ static int open_idle(const struct directory *dir, const char *name) {
     return -1;
 }
 
-/* A file that stays if there is room for it. */
+/* An unused file that is kept if the reserve has room for it. */
 struct spared_file {
-    int64_t at_ms; /* of its last event, less JOB_KEPT_MS if it ranks behind */
+    int64_t at_ms; /* time of its last event; minus JOB_KEPT_MS for low priority */
     char name[LOCKFILE_NAME_BYTES];
 };
 
-/* Those of one kind that have stayed so far. */
+/* The candidates for the reserve, either lock files or once files. The newest `max` are kept. */
 struct spared {
     unsigned most;
     struct spared_file *files;
     size_t count, room;
 };
 
-/* One pass, over the directory or over one file. */
+/* The state of one garbage collection, of the directory or of a single file. */
 struct reclaiming {
     struct local_store *store;
     bool expired; /* see local_reclaim() */
@@ -86,7 +89,8 @@ struct reclaiming {
     struct spared locks, ledgers;
 };
 
-/* Returns true if the file stays for now, and notes that. */
+/* Adds the file to the candidates for the reserve if `at_ms` is within JOB_KEPT_MS. Returns true if
+ * it was added, and must not be deleted yet. */
 static bool spare(struct spared *spared, const char *name, int64_t at_ms, bool behind) {
     if (!spared->most || at_ms < clock_wall_ms() - JOB_KEPT_MS)
         return false;
@@ -103,8 +107,8 @@ static bool spare(struct spared *spared, const char *name, int64_t at_ms, bool b
     return text_copy(spared->files[spared->count++].name, LOCKFILE_NAME_BYTES, name, strlen(name));
 }
 
-/* Returns true if the lease, which has ended, did so before JOB_KEPT_MS. After a reboot only the
- * last write tells that. */
+/* Returns true if the lease expired more than JOB_KEPT_MS ago. After a reboot the stored expiry is
+ * meaningless, so the file's modification time is used. */
 static bool is_long_over(const struct reclaiming *r, int fd, const struct record *record,
                          int64_t host_ms) {
     struct stat status;
@@ -125,8 +129,10 @@ static bool is_free(const struct reclaiming *r, int fd, const struct record *rec
             local_grant_is_reported(record) || is_long_over(r, fd, record, host_ms));
 }
 
-/* A waiter that was killed stays in the queue until the lock is next used. One whose claim has
- * expired, or that was superseded, is not in the queue. */
+/* Returns true if a waiter may still need the file. Checks the FIFO of each queued waiter, because
+ * killed waiters stay in the queue until the lock is next used. Also checks the FIFOs of --latest
+ * waiters in the job state, because these leave the queue when they are superseded or their
+ * hand-off expires. */
 static bool is_waited_for(const struct directory *dir, int fd, const struct record *record) {
     const struct record_queue *queue = &record->queue;
     struct queue_entry entry;
@@ -147,7 +153,8 @@ static bool is_waited_for(const struct directory *dir, int fd, const struct reco
     return false;
 }
 
-/* Returns true if the record is that of a lock with this file's name, and it is unused. */
+/* Reads the record, and returns true if the lock is free, has no live waiter or former holder, and
+ * its key matches the file name. */
 static bool is_unused(const struct reclaiming *r, int fd, const char *name, struct record *record) {
     struct lockfile file;
 
@@ -158,7 +165,8 @@ static bool is_unused(const struct reclaiming *r, int fd, const char *name, stru
     return strcmp(file.name, name) == 0;
 }
 
-/* Brings the journal of an unused file up to date, in memory. */
+/* Records the deaths of expired holders in the job state, in memory only, before the file is
+ * deleted. */
 static void close_journal(int fd, struct record *record) {
     if (shares_are_named(record))
         local_group_mourn_all(fd, record);
@@ -167,7 +175,8 @@ static void close_journal(int fd, struct record *record) {
     record->grants -= local_grant_is_unconfirmed(record);
 }
 
-/* Returns true if the unused file stays for its history. Otherwise a ledger gets that. */
+/* Returns true if the unused file is kept for now, because it has recent results or events.
+ * Otherwise copies its job state to the lock's once file, if there is one, and returns false. */
 static bool stays(struct reclaiming *r, int fd, struct record *record, const char *name) {
     const struct directory *dir = &r->store->dir;
     struct ledger ledger;
@@ -187,7 +196,8 @@ static bool stays(struct reclaiming *r, int fd, struct record *record, const cha
     return false;
 }
 
-/* Returns true if the file is gone, or as good as that. */
+/* Deletes the open and flocked lock file if it is unused. Returns true if it was unlinked, or
+ * emptied by punching a hole. */
 static bool reclaim_open(struct reclaiming *r, int fd, const char *name) {
     int directory = r->store->dir.fd;
     bool is_hole = record_is_reclaimed(fd, name);
@@ -200,7 +210,7 @@ static bool reclaim_open(struct reclaiming *r, int fd, const char *name) {
     return unlinkat(directory, name, 0) == 0 || (!is_hole && record_reclaim(fd, name));
 }
 
-/* The same for a file that is not open yet. */
+/* Opens the lock file `name`, and deletes it if it is unused. Returns true if it is gone. */
 static bool reclaim(struct reclaiming *r, const char *name) {
     int fd = open_idle(&r->store->dir, name);
     bool gone = fd >= 0 && reclaim_open(r, fd, name);
@@ -220,8 +230,8 @@ static bool is_old(const struct directory *dir, const char *name) {
     return age_s > OLD_S || age_s < -OLD_S; /* the clock may have been set */
 }
 
-/* Removes the file if it is a dead bell, an old draft, or the events of no lock. Returns false if
- * its name is that of a lock's file. */
+/* Deletes `name` if it is an old FIFO without a reader, an old temporary file, or an event file
+ * without a lock file. Returns false if `name` is a lock file, which the caller handles. */
 static bool reclaim_other(const struct directory *dir, const char *name) {
     if (text_begins(name, DOORBELL_BEGINS)) {
         const char *bell = name + strlen(DOORBELL_BEGINS);
@@ -241,7 +251,7 @@ static bool reclaim_other(const struct directory *dir, const char *name) {
     return *name == '.';
 }
 
-/* Returns when the lock `key` was last used, as far as its file tells; 0: it has none. */
+/* Returns the modification time of the lock file of `key`, or 0 if there is no such file. */
 static int64_t last_use_ms(const struct directory *dir, const char *key) {
     struct lockfile file;
     struct stat status;
@@ -252,7 +262,8 @@ static int64_t last_use_ms(const struct directory *dir, const char *key) {
     return clock_earlier(status.st_mtime, clock_wall_ms() / 1000) * 1000;
 }
 
-/* Returns true if the ledger is gone. As on a server, each use of the lock keeps it. */
+/* Deletes the once file `name` if it is no longer needed, and returns true if it did. As on a
+ * server, every use of the lock extends the file's lifetime. */
 static bool reclaim_ledger(struct reclaiming *r, const char *name) {
     const struct directory *dir = &r->store->dir;
     char key[KEY_MAX_BYTES + 1];
@@ -276,7 +287,8 @@ static int newer_first(const void *a, const void *b) {
     return one > other ? -1 : one < other;
 }
 
-/* Removes the files that have stayed, but for the newest. Returns how many. */
+/* Deletes all candidates for the reserve except the newest retained->max. Returns the number of
+ * deleted files. */
 static uint32_t reclaim_spared(struct reclaiming *r, struct spared *spared,
                                bool (*remove_one)(struct reclaiming *, const char *name)) {
     size_t most = spared->most;
@@ -291,7 +303,8 @@ static uint32_t reclaim_spared(struct reclaiming *r, struct spared *spared,
     return gone;
 }
 
-/* Removes all unused files. Returns how many files of locks and ledgers are left. */
+/* Deletes all unused files in the directory. Returns the number of remaining lock files and once
+ * files. */
 static uint32_t reclaim_all(struct reclaiming *r, DIR *list) {
     const struct directory *dir = &r->store->dir;
     const struct dirent *entry;
@@ -365,6 +378,7 @@ void local_reclaim_one(struct local_lock *lock) {
     if (floor_enter(&r.floor, &r.store->dir) != FLOOR_ENTERED)
         return;
     if (reclaim(&r, lock->file.name))
-        lockfile_close(&lock->file); /* an open file would keep its room */
+        /* An unlinked file keeps its disk space while it is open. */
+        lockfile_close(&lock->file);
     floor_leave(&r.floor);
 }

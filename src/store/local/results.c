@@ -1,13 +1,14 @@
-/* results.c - the history of a lock: results, skips and deaths.
+/* results.c - records the results, skips and deaths of runs in the job state.
  *
- * Stale. The record counts all grants, also those of an older vlock. The journal counts those that
- * are accounted for: every grant that had ended when the last result was recorded, and each later
- * one that was passed on unused. If more grants are left over than there are holders without a
- * result, one of them has ended without a result.
+ * The last result is stale if a later grant ended without recording one. To detect that, the record
+ * counts all grants, including those by an older vlock. The job state counts the grants that are
+ * accounted for: those that had ended when the last result was recorded, and later ones under which
+ * no command ran. If the difference exceeds the number of current holders without a result, the
+ * last result is stale.
  *
- * Died. A lease that has ended leaves its token in the record, and its holder may still recover it.
- * So the journal gets the death only with the next grant (grant.c). It gets that of a sharer when
- * the row is dropped (group.c). */
+ * An expired lease leaves its token in the record, and its holder may still recover the lock. So a
+ * death is recorded only at the next grant (grant.c). The death of a share's holder is recorded
+ * when its row is dropped (group.c). */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -21,7 +22,8 @@ struct journal *local_journal(struct local_step *step) {
     return &step->record.journal;
 }
 
-/* Where the disk is full, other ledgers may have had their time. */
+/* If the disk is full, runs a garbage collection, which may delete expired once files, and
+ * retries. */
 bool local_keep_ledger(const struct local_step *step, struct ledger *ledger) {
     const struct directory *dir = &step->store->dir;
 
@@ -43,7 +45,8 @@ static void account_for_all(struct local_step *step) {
     local_journal(step)->accounted = grants > open ? grants - open : 0;
 }
 
-/* Records the result of the asker's share, or else of the plain lock's grant. */
+/* Records the result of the requester's share or, without a share, of the exclusive lock's
+ * grant. */
 static void report(struct local_step *step, const char *outcome, int status, const char *by) {
     const struct record *record = &step->record;
     struct journal *journal = local_journal(step);
@@ -98,7 +101,7 @@ void local_result_own(struct local_step *step) {
         return;
     began_ms = job_began_ms(&step->request->job, history->last.started_ms,
                             history->last.started_ms + history->last.duration_ms);
-    /* A success that lies ahead was noted by a clock that was wrong. */
+    /* Also replace a stored success that lies in the future, because the clock was wrong then. */
     if (history->success_ms < began_ms || history->success_ms > clock_wall_ms())
         history->success_ms = began_ms;
     if (step->request->job.once_ms)
@@ -123,7 +126,7 @@ void local_result_skipped(struct local_step *step) {
     const char *holder = step->held && !step->ours ? step->record.token : NULL;
     struct journal *journal;
 
-    /* Without a sequence number there is no record to write: no file, or a hole. */
+    /* Sequence 0 means that the file is missing or emptied, so there is no record to update. */
     if (!request->job.skips || !step->record.sequence || step->record.journal.skipper == skipper)
         return;
     journal = local_journal(step);
@@ -133,7 +136,7 @@ void local_result_skipped(struct local_step *step) {
     journal_name(step->group ? step->group->rows[0].token : holder, journal->history.behind);
 }
 
-/* A ledger that cannot be read must not hide who holds the lock. */
+/* Ignores errors in reading the once file, so that the answer still reports who holds the lock. */
 void local_result_tell(const struct local_step *step, struct history *out) {
     const struct record *record = &step->record;
     struct journal journal = record->journal;
@@ -154,7 +157,7 @@ void local_result_tell(const struct local_step *step, struct history *out) {
     out->serial = ledger.serial;
 }
 
-/* The ledger goes first: a new file of the lock would begin with its copy of the journal. */
+/* Deletes the once file first. Otherwise a new lock file could restore the job state from it. */
 enum outcome local_result_forget(struct local_step *step) {
     const struct directory *dir = &step->store->dir;
     struct record *record = &step->record;
@@ -165,7 +168,7 @@ enum outcome local_result_forget(struct local_step *step) {
         return error_set(step->why, FAILED, errno == EACCES ? EXIT_REFUSED : EXIT_CANNOT_WRITE,
                          "cannot remove the last success from '%s': %s", dir->path,
                          strerror(errno));
-    if (!record->sequence) { /* no file, or a hole */
+    if (!record->sequence) { /* the file is missing or emptied */
         eventfile_remove(dir, step->file->name);
         return DONE;
     }
@@ -174,11 +177,13 @@ enum outcome local_result_forget(struct local_step *step) {
         journal->reported_fence = record->fence;
     if (!step->held)
         journal->lapsed_fence = record->fence;
-    local_stop_whose(step, nothing.last.who); /* that is a holder, which stays */
+    /* Keep the name of a holder that is being stopped. */
+    local_stop_whose(step, nothing.last.who);
     nothing.last.fence = *nothing.last.who ? record->fence : 0;
     journal->history = nothing;
     journal->granted = (struct ranked){0};
     account_for_all(step);
-    step->changed = step->regrouped = true; /* or a row that has ended would die again */
+    /* Rewrite the table, or its ended shares would be reported as deaths again. */
+    step->changed = step->regrouped = true;
     return DONE;
 }

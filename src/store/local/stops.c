@@ -1,6 +1,8 @@
-/* stops.c - the marker of a stop, in place of the token of the plain lock or of a share.
+/* stops.c - `vlock stop` replaces the holder's token, in the record or in a share, with a stop
+ * marker.
  *
- * The fence, the id and `alive` stay, so the marker lasts as the token would have. */
+ * The fence, the request id and `alive` are unchanged, so the marker holds the lock as long as the
+ * token would have. */
 #include <stdio.h>
 #include <string.h>
 
@@ -9,14 +11,15 @@
 
 enum { MARKER_BYTES = 64 };
 
-/* The marker has the form of a server's. Only this store compares it with a token, so it needs no
- * SHA1. */
+/* Builds the stop marker for `token`. It has the same format as on a server, but uses text_hash()
+ * instead of SHA1, because only this store compares it with a token. */
 static void marker_of(const char *token, uint64_t fence, char marker[MARKER_BYTES]) {
     snprintf(marker, MARKER_BYTES, STORE_STOP_MARKER "%016llx%024llx",
              (unsigned long long)text_hash(token, strlen(token)), (unsigned long long)fence);
 }
 
-/* Returns true if `holder`, which has this fence and id, is the marker of the asker's stop. */
+/* Returns true if `holder` is the stop marker that replaced the requester's token. `fence` and `id`
+ * are those of the holder's grant. */
 static bool is_own_marker(const struct local_step *step, const char *holder, uint64_t fence,
                           const char *id) {
     const struct request *request = step->request;
@@ -78,7 +81,8 @@ void local_stop(struct local_step *step, const char *by) {
     step->changed = step->regrouped = true;
 }
 
-/* The stop is the last result for as long as the marker of the plain lock lasts. */
+/* Takes the name from the last result: while the stop marker holds the exclusive lock, the last
+ * result is that of the stopped run. */
 void local_stop_whose(const struct local_step *step, char name[TOKEN_MAX_BYTES + 1]) {
     const struct record *record = &step->record;
     const struct run_result *last = &record->journal.history.last;
@@ -90,7 +94,8 @@ void local_stop_whose(const struct local_step *step, char name[TOKEN_MAX_BYTES +
 void local_stop_answer(const struct local_step *step, struct answer *out) {
     const struct run_result *last = &step->record.journal.history.last;
 
-    /* After the stop of a share that was only kept, `holder` is another share. */
+    /* If ASK_STOP has ended a share at once (one kept only by --hold-for), `holder` is a different
+     * share, so ignore its marker. */
     out->stopping = text_begins(out->holder, STORE_STOP_MARKER) &&
                     !(step->request->kind == ASK_STOP && step->group && !step->share);
     if (!step->stopped_fence || out->fate)

@@ -1,29 +1,31 @@
-/* wait.c - when a waiter asks again.
+/* wait.c - decides when a waiter retries its request.
  *
- * A waiter in the queue asks again when
+ * A queued waiter retries in these cases:
  *
- *   its bell says 'granted'     at once: it must confirm that the lock is its own
- *   its bell says 'first'       LAZY_MS later, unless it was 'granted' before that. In a fast queue
- *                               every waiter is first for less than that, and need not look
- *   its bell says 'near'        at once, to learn when the holder's lease ends
- *   the lease must have ended   the first three, one after the other, RANK_MS apart: the first may
- *                               be stopped
- *   the lease has ended, but    the first watches the file: a holder that shows its life to the
- *   the holder lives            kernel keeps the lock until its descriptor is closed
- *   none of these               after SLOW_MS, the first after SLOW_FIRST_MS, the next ones sooner,
- *                               SLOW_STEP_MS for each place: the file may have been removed or
- *                               replaced, the first may be stopped, or a ring was lost
+ *   DOORBELL_GRANTED arrives    at once, to confirm the hand-off
+ *   DOORBELL_FIRST arrives      LAZY_MS later, unless the lock is granted before that. In a fast
+ *                               queue each waiter is first for less than that, and saves a request
+ *   DOORBELL_NEAR arrives       at once, to learn when the holder's lease ends
+ *   the lease expires           the first three waiters retry RANK_MS apart, because the first may
+ *                               be suspended
+ *   the lease has expired, but  the first waiter watches the file, because a holder with a liveness
+ *   the holder is alive         lock keeps the lock until its descriptor is closed
+ *   nothing happens             after SLOW_MS; the first waiter after SLOW_FIRST_MS, and those near
+ *                               the front after SLOW_STEP_MS for each waiter ahead. The file may
+ *                               have been deleted or replaced, the first waiter may be suspended,
+ *                               or a message may have been lost
  *
- * Behind a group, the lease is the one that ends next, and any sharer may be the holder that lives.
+ * For a group, the lease is the one that expires next, and the live holder may be any of its
+ * members.
  *
- * An ASK_PEEK that waits watches the file, and the lease. It looks at a file that is written to
- * every LAZY_MS at most.
+ * A waiting ASK_PEEK watches the file and the lease. It rereads a frequently written file at most
+ * every LAZY_MS.
  *
- * Not every first waiter watches the file: that would cost each hand-off two system calls. A waiter
- * that can have no bell, or no watch, looks again and again.
+ * Otherwise the first waiter does not watch the file, because that would add two system calls to
+ * each hand-off. A waiter that cannot get a bell or a needed watch polls.
  *
- * A process may wait for thousands of locks. It then looks at each of them less often: EACH_MS for
- * each lock of the store. Ten thousand waiters take 4 % of a processor that way. */
+ * A process may wait for thousands of locks. It then retries each of them less often: the interval
+ * is at least EACH_MS times the number of locks. Ten thousand waiters use 4 % of a CPU that way. */
 #include <errno.h>
 #include <string.h>
 
@@ -67,7 +69,7 @@ void local_wait_begin(struct local_lock *lock, const struct request *request) {
     table_add(&local_store_of(lock)->waiters, &wait->entry);
 }
 
-/* Returns true if the request has to do with the wait. */
+/* Returns true if the request continues or withdraws the lock's current wait. */
 static bool is_of_wait(const struct local_step *step) {
     const struct local_wait *wait = &step->lock->wait;
     const struct request *request = step->request;
@@ -78,12 +80,14 @@ static bool is_of_wait(const struct local_step *step) {
            strcmp(wait->id, request->id) == 0;
 }
 
-/* Returns true if only the watched file tells when to look. */
+/* Returns true if the waiter depends on inotify to wake it: it is an ASK_PEEK, or it is first in
+ * the queue and the holder is alive past its lease. */
 static bool needs_watch(const struct local_wait *wait) {
     return wait->looks_on || (wait->overdue && wait->place == 0);
 }
 
-/* Watches the file. If the watch is new, earlier events were missed: ask once more. */
+/* Watches the lock file. If the watch is new, schedules an immediate retry, because earlier events
+ * were missed. */
 static void watch(const struct local_step *step) {
     struct local_lock *lock = step->lock;
     int before = lock->watched.watch;
@@ -92,7 +96,8 @@ static void watch(const struct local_step *step) {
         lock->wait.look_ms = step->now_ms;
 }
 
-/* As local_group_next_end(), for any lock. */
+/* Returns when the lease (in a group, the next one) expires, or CLOCK_NEVER. Sets *overdue if a
+ * holder is alive past its lease. */
 static int64_t next_end(const struct local_step *step, bool *overdue) {
     int64_t end_ms = step->held && step->record.expires_ms ? step->record.expires_ms : CLOCK_NEVER;
 
@@ -129,12 +134,12 @@ void local_wait_answered(const struct local_step *step, enum outcome outcome) {
         wait->look_ms = step->now_ms + LAZY_MS;
 }
 
-/* Returns true if no ring and no event would wake the waiter. */
+/* Returns true if no bell message or inotify event would wake the waiter. */
 static bool polls(const struct local_lock *lock) {
     return needs_watch(&lock->wait) ? !lock->watched.watch : lock->wait.place < 0;
 }
 
-/* How long to listen before the next look. */
+/* Returns how long to wait for a notification before retrying anyway. */
 static int64_t pause_ms(const struct local_lock *lock) {
     int64_t place = lock->wait.place;
 
@@ -145,7 +150,7 @@ static int64_t pause_ms(const struct local_lock *lock) {
     return waiting_slow_ms(place);
 }
 
-/* Returns when to ask again if there is no ring and no event. */
+/* Returns the time of the next retry, if no notification arrives first. */
 static int64_t look_at(const struct local_lock *lock) {
     const struct local_wait *wait = &lock->wait;
     int64_t span_ms = pause_ms(lock),
@@ -169,7 +174,8 @@ void local_wait_listen(struct local_lock *lock) {
     wait->pause_ms = clock_earlier(wait->pause_ms * 2, POLL_MOST_MS);
 }
 
-/* Has the waiter ask again at `at_ms`, or once it listens. */
+/* Makes the waiter retry no later than `at_ms`. If it is not waiting yet, this takes effect when it
+ * starts to. */
 static void look_by(struct local_lock *lock, int64_t at_ms) {
     lock->wait.look_ms = clock_earlier(lock->wait.look_ms, at_ms);
     if (lock->stage == LOCAL_WAITS)
@@ -196,7 +202,8 @@ static void hear_all(struct local_lock *lock) {
         hear_ring(lock, DOORBELL_GRANTED);
 }
 
-/* A doorbell_heard. A ring for a waiter that is unknown here has no effect: see handoff.c. */
+/* A doorbell_heard callback: wakes the waiter with this id, or all waiters if `id` is NULL. A
+ * message for an unknown id is ignored: see handoff.c. */
 static void find_and_hear(void *arg, enum doorbell_call call, const char *id) {
     struct local_store *store = arg;
     struct table_entry *entry;
@@ -230,7 +237,8 @@ void local_wait_see(struct local_lock *lock, enum filewatch_event event) {
         wait->echo_ms = 1;
         look_by(lock, now_ms);
         break;
-    case FILEWATCH_MOVED: /* perhaps for good, and then another file may have its number */
+    /* The file may be deleted and its inode number reused, so drop the watch. */
+    case FILEWATCH_MOVED:
         filewatch_remove(&local_store_of(lock)->watch, &lock->watched);
         look_by(lock, now_ms);
         break;

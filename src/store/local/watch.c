@@ -1,17 +1,18 @@
-/* watch.c - a holder sees at once that its lock is not what it was.
+/* watch.c - lets a holder detect at once that its lock was lost or changed.
  *
- * The kernel tells when the lock's file is written to or loses its name, and when the directory
- * loses its own (filewatch.h). Each time the holder reads the record: does it still say our token,
- * our fence, and no earlier end? That is cheap, and needs no flock: a record that is just being
- * written is not valid yet, and its event comes when it is. What waiters write (the queue), and
- * what we write ourselves, is no reason to ask. The holder also reads the record when it begins to
- * listen, as soon as the file is watched, so that no change is missed.
+ * inotify reports when the lock file is written, renamed or deleted, and when the directory is
+ * renamed or deleted (filewatch.h). The holder then reads the record, and checks that it still has
+ * our token, our fence, and no earlier expiry. That is cheap and needs no flock: a half-written
+ * record fails its checksum, and another event follows when the write is complete. Changes to the
+ * queue and our own writes pass the check, and cause no request. The holder also reads the record
+ * right after adding the watch, so that no change is missed.
  *
- * A sharer reads only the record, too. It looks for its group's marker in place of its token, and
- * asks when a process has ended or shortened the share of another (`cuts` in shares.h).
+ * The holder of a share also reads only the record. It compares the group marker instead of its
+ * token, and sends a request when a process has ended or shortened another's share (`cuts` in
+ * shares.h).
  *
- * Where nothing can be watched (inotify is limited for each user) the record is read now and then.
- * A directory above that was renamed is not watched: the next renewal finds that. */
+ * If no watch can be added (inotify has per-user limits), the record is polled every POLL_MS. A
+ * rename of an ancestor directory causes no event; the next renewal detects it. */
 #include <string.h>
 
 #include "base/clock.h"
@@ -19,18 +20,19 @@
 #include "store/local/internal.h"
 
 enum {
-    LOOK_MS = 5, /* between two looks, however often the file is written to */
+    LOOK_MS = 5, /* minimum time between two reads of the record */
     POLL_MS = 1000
 };
 
-/* A descriptor to read the lock's file through, or -1. */
+/* Returns a descriptor for reading the lock file, or -1. */
 static int readable(struct local_lock *lock) {
     if (lock->file.fd < 0 && lock->file.living < 0)
         local_open_only(lock);
     return lockfile_readable(&lock->file, &local_store_of(lock)->dir);
 }
 
-/* A holder that does not listen yet looks when it begins to. */
+/* Schedules a check of the record for a holder, and passes the event to wait.c otherwise. A holder
+ * that is not watching yet misses nothing, because it checks when it starts to watch. */
 static void see(struct local_lock *lock, enum filewatch_event event) {
     if (lock->stage != LOCAL_HOLDS)
         local_wait_see(lock, event);
@@ -43,7 +45,7 @@ static void see_moved(struct local_lock *lock) {
         see(lock, FILEWATCH_MOVED);
 }
 
-/* A filewatch_seen. */
+/* A filewatch_seen callback: passes the event to its lock, or to all locks if `watched` is NULL. */
 static void find_and_see(void *arg, struct watched_file *watched, enum filewatch_event event) {
     if (watched)
         see(LOCAL_LOCK_OF(watched, watched), event);
@@ -69,8 +71,9 @@ void local_watch_answered(const struct local_step *step, enum outcome outcome) {
     hold->cuts = step->group->cuts;
 }
 
-/* Of a lock that is not ours there is nothing to hear. The events until now, of our own writes too,
- * are read first, as the record is looked at anyway. */
+/* Starts watching the lock file; does nothing more if we do not hold the lock. Pending inotify
+ * events, including those from our own writes, are drained first, because the record is checked
+ * right afterwards anyway. */
 void local_watch_listen(struct local_lock *lock, const struct request *request) {
     lock->stage = LOCAL_HOLDS;
     if (!lock->hold.fence) {
@@ -86,7 +89,8 @@ void local_watch_listen(struct local_lock *lock, const struct request *request) 
     local_wake_at(lock, clock_now_ms());
 }
 
-/* Returns true if the lease is what it was. */
+/* Returns true if the file still has our grant, with the same fence and token, and no earlier
+ * expiry. */
 static bool is_unchanged(struct local_lock *lock) {
     const struct local_hold *hold = &lock->hold;
     struct record record;
