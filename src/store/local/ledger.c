@@ -61,12 +61,12 @@ _Static_assert(sizeof(struct stored) <= 4096, "one page, which a kill does not t
 
 /* ---- bytes ---- */
 
-static uint64_t sum_of(const void *part, size_t size) {
+static uint64_t checksum_of(const void *part, size_t size) {
     return text_hash((const char *)part + CHECKSUM_BYTES, size - CHECKSUM_BYTES);
 }
 
-static uint64_t sum_of_front(const struct front *front) {
-    return sum_of(front, offsetof(struct front, key) + (size_t)front->key_bytes);
+static uint64_t front_checksum(const struct front *front) {
+    return checksum_of(front, offsetof(struct front, key) + (size_t)front->key_bytes);
 }
 
 static void encode_plan(const struct success *success, struct plan *out) {
@@ -75,11 +75,11 @@ static void encode_plan(const struct success *success, struct plan *out) {
                          .from_ms = success->from_ms,
                          .due_ms = success->due_ms};
     memcpy(out->when, success->when, strlen(success->when));
-    out->checksum = sum_of(out, sizeof *out);
+    out->checksum = checksum_of(out, sizeof *out);
 }
 
 static void decode_plan(const struct plan *plan, struct success *out) {
-    if (plan->magic != plan_magic || plan->checksum != sum_of(plan, sizeof *plan) ||
+    if (plan->magic != plan_magic || plan->checksum != checksum_of(plan, sizeof *plan) ||
         plan->began_ms != out->began_ms || plan->from_ms < 0 || plan->due_ms < 0)
         return;
     out->from_ms = plan->from_ms;
@@ -87,9 +87,9 @@ static void decode_plan(const struct plan *plan, struct success *out) {
     text_copy(out->when, sizeof out->when, plan->when, strnlen(plan->when, sizeof plan->when));
 }
 
-static void encode(const char *key, const struct ledger *ledger, struct stored *out) {
-    const struct success *success = &ledger->success;
-    int64_t last_ms = ledger->used_ms > success->due_ms ? ledger->used_ms : success->due_ms;
+static void encode_file(const char *key, const struct once_file *once_file, struct stored *out) {
+    const struct success *success = &once_file->success;
+    int64_t last_ms = once_file->used_ms > success->due_ms ? once_file->used_ms : success->due_ms;
     int64_t kept_ms = last_ms ? clock_after(last_ms, JOB_KEPT_MS) : 0;
 
     *out = (struct stored){.front = {.magic = front_magic,
@@ -98,38 +98,38 @@ static void encode(const char *key, const struct ledger *ledger, struct stored *
                                          success->until_ms > kept_ms ? success->until_ms : kept_ms,
                                      .key_bytes = strlen(key)},
                            .back = {.magic = back_magic,
-                                    .used_ms = ledger->used_ms,
+                                    .used_ms = once_file->used_ms,
                                     .began_ms = success->began_ms,
                                     .until_ms = success->until_ms,
                                     .period_ms = success->period_ms,
                                     .date = success->date,
                                     .flags = (success->had_period ? HAD_PERIOD : 0) |
-                                             (ledger->has_serial ? HAS_SERIAL : 0),
-                                    .serial = ledger->serial,
-                                    .grants = ledger->grants}};
+                                             (once_file->has_serial ? HAS_SERIAL : 0),
+                                    .serial = once_file->serial,
+                                    .grants = once_file->grants}};
     memcpy(out->front.key, key, strlen(key));
-    memcpy(out->back.journal, ledger->journal, JOURNAL_BYTES);
-    out->front.checksum = sum_of_front(&out->front);
-    out->back.checksum = sum_of(&out->back, sizeof out->back);
+    memcpy(out->back.journal, once_file->journal, JOURNAL_BYTES);
+    out->front.checksum = front_checksum(&out->front);
+    out->back.checksum = checksum_of(&out->back, sizeof out->back);
     encode_plan(success, &out->plan);
 }
 
-static void decode(const struct stored *stored, struct ledger *out) {
+static void decode_file(const struct stored *stored, struct once_file *out) {
     const struct front *front = &stored->front;
     const struct back *back = &stored->back;
 
-    *out = (struct ledger){0};
-    if (back->magic == back_magic && back->checksum == sum_of(back, sizeof *back) &&
+    *out = (struct once_file){0};
+    if (back->magic == back_magic && back->checksum == checksum_of(back, sizeof *back) &&
         back->used_ms >= 0 && back->began_ms >= 0 && back->until_ms >= 0 && back->period_ms >= 0) {
-        *out = (struct ledger){.used_ms = back->used_ms,
-                               .success = {.began_ms = back->began_ms,
-                                           .until_ms = back->until_ms,
-                                           .had_period = back->flags & HAD_PERIOD,
-                                           .period_ms = back->period_ms,
-                                           .date = back->date},
-                               .has_serial = back->flags & HAS_SERIAL,
-                               .serial = back->serial,
-                               .grants = back->grants};
+        *out = (struct once_file){.used_ms = back->used_ms,
+                                  .success = {.began_ms = back->began_ms,
+                                              .until_ms = back->until_ms,
+                                              .had_period = back->flags & HAD_PERIOD,
+                                              .period_ms = back->period_ms,
+                                              .date = back->date},
+                                  .has_serial = back->flags & HAS_SERIAL,
+                                  .serial = back->serial,
+                                  .grants = back->grants};
         memcpy(out->journal, back->journal, JOURNAL_BYTES);
     }
     out->exists = true;
@@ -147,9 +147,9 @@ static void decode(const struct stored *stored, struct ledger *out) {
 
 /* ---- files ---- */
 
-static void name_of(const char *key, unsigned number, char name[NAME_BYTES]) {
+static void format_file_name(const char *key, unsigned number, char name[NAME_BYTES]) {
     char salted[KEY_MAX_BYTES + 2];
-    int length = snprintf(name, NAME_BYTES, LEDGER_BEGINS "%016llx",
+    int length = snprintf(name, NAME_BYTES, ONCE_FILE_PREFIX "%016llx",
                           (unsigned long long)text_hash(key, strlen(key)));
 
     if (number == 0)
@@ -166,16 +166,16 @@ static int open_file(const struct directory *dir, const char *name, int access) 
 }
 
 /* Reads the file into *out. Returns true if its front part is valid. */
-static bool read_from(int fd, struct stored *out) {
+static bool read_stored(int fd, struct stored *out) {
     const struct front *front = &out->front;
 
     *out = (struct stored){0};
     return pread(fd, out, sizeof *out, 0) >= 0 && front->magic == front_magic &&
            front->began_ms > 0 && front->key_bytes <= KEY_MAX_BYTES &&
-           front->checksum == sum_of_front(front);
+           front->checksum == front_checksum(front);
 }
 
-static bool is_of(const struct stored *stored, const char *key) {
+static bool belongs_to_key(const struct stored *stored, const char *key) {
     return strlen(key) == stored->front.key_bytes &&
            memcmp(key, stored->front.key, strlen(key)) == 0;
 }
@@ -183,39 +183,39 @@ static bool is_of(const struct stored *stored, const char *key) {
 /* Looks for the once file of `key` under its two possible names. Returns 0 if found, with `name`
  * and *out set. Returns ENOENT if not, with an available name in `name`, or EEXIST if other keys
  * use both names. Any other errno means that the file `name` cannot be opened. */
-static int find(const struct directory *dir, const char *key, char name[NAME_BYTES],
-                struct stored *out) {
+static int find_file_of_key(const struct directory *dir, const char *key, char name[NAME_BYTES],
+                            struct stored *out) {
     unsigned vacant = NAMES;
 
     for (unsigned number = 0; number < NAMES; number++) {
         bool valid;
         int fd;
 
-        name_of(key, number, name);
+        format_file_name(key, number, name);
         fd = open_file(dir, name, O_RDONLY);
         if (fd < 0 && errno != ENOENT && errno != ELOOP && errno != ENXIO)
             return errno;
-        valid = fd >= 0 && read_from(fd, out);
+        valid = fd >= 0 && read_stored(fd, out);
         if (fd >= 0)
             close(fd);
-        if (valid && is_of(out, key))
+        if (valid && belongs_to_key(out, key))
             return 0;
         if (!valid && vacant == NAMES)
             vacant = number;
     }
-    name_of(key, vacant, name);
+    format_file_name(key, vacant, name);
     return vacant == NAMES ? EEXIST : ENOENT;
 }
 
-enum outcome ledger_read(const struct directory *dir, const char *key, struct ledger *out,
-                         struct error *why) {
+enum outcome once_file_read(const struct directory *dir, const char *key, struct once_file *out,
+                            struct error *why) {
     char name[NAME_BYTES];
     struct stored stored = {0};
-    int reason = find(dir, key, name, &stored);
+    int reason = find_file_of_key(dir, key, name, &stored);
 
-    *out = (struct ledger){0};
+    *out = (struct once_file){0};
     if (reason == 0)
-        decode(&stored, out);
+        decode_file(&stored, out);
     else if (reason != ENOENT && reason != EEXIST)
         return error_set(why, FAILED, reason == EACCES ? EXIT_REFUSED : EXIT_SYSTEM,
                          "cannot read the last success in '%s/%s': %s", dir->path, name,
@@ -223,34 +223,35 @@ enum outcome ledger_read(const struct directory *dir, const char *key, struct le
     return DONE;
 }
 
-bool ledger_read_file(const struct directory *dir, const char *name, char key[KEY_MAX_BYTES + 1],
-                      struct ledger *out) {
+bool once_file_read_by_name(const struct directory *dir, const char *name,
+                            char key[KEY_MAX_BYTES + 1], struct once_file *out) {
     int fd = open_file(dir, name, O_RDONLY);
     struct stored stored;
     bool valid =
-        fd >= 0 && read_from(fd, &stored) &&
+        fd >= 0 && read_stored(fd, &stored) &&
         text_copy(key, KEY_MAX_BYTES + 1, stored.front.key, (size_t)stored.front.key_bytes);
 
     if (fd >= 0)
         close(fd);
     if (valid)
-        decode(&stored, out);
+        decode_file(&stored, out);
     return valid;
 }
 
 /* Writes a struct stored at offset 0. Also serves as a draft_fill callback. */
-static bool write_to(int fd, const void *stored) {
+static bool write_stored(int fd, const void *stored) {
     return file_write_at(fd, stored, sizeof(struct stored), 0);
 }
 
 /* Makes one attempt to write `stored` to the once file of `key`. If stays_until_ms is 0, unlinks
  * the file instead, where permitted. Returns 0 or errno; EAGAIN means retry. Overwrites a file only
  * after reading this key from it, because the name may be a hard link to any file (lockfile.h). */
-static int put_once(const struct directory *dir, const char *key, const struct stored *stored) {
+static int try_write_or_remove(const struct directory *dir, const char *key,
+                               const struct stored *stored) {
     bool removes = stored->front.stays_until_ms == 0;
     char name[NAME_BYTES];
     struct stored before;
-    int fd, reason = find(dir, key, name, &before);
+    int fd, reason = find_file_of_key(dir, key, name, &before);
 
     if (removes && (reason == ENOENT || reason == EEXIST))
         return 0;
@@ -258,71 +259,77 @@ static int put_once(const struct directory *dir, const char *key, const struct s
         return reason;
     fd = open_file(dir, name, O_RDWR);
     if (fd < 0 && errno == ENOENT && !removes) {
-        reason = directory_is_nearly_full(dir) ? ENOSPC : draft_make(dir, name, write_to, stored);
-        return reason ? reason : find(dir, key, name, &before) ? EAGAIN : 0;
+        reason =
+            directory_is_nearly_full(dir) ? ENOSPC : draft_make(dir, name, write_stored, stored);
+        return reason ? reason : find_file_of_key(dir, key, name, &before) ? EAGAIN : 0;
     }
     if (fd < 0)
         return errno == ENOENT ? EAGAIN : errno;
     if (flock(fd, LOCK_EX | LOCK_NB) != 0 || !file_is_at(dir->fd, name, fd))
         reason = EAGAIN;
-    else if (!read_from(fd, &before))
+    else if (!read_stored(fd, &before))
         reason = unlinkat(dir->fd, name, 0) == 0 ? EAGAIN : errno;
-    else if (is_of(&before, key))
-        reason = (removes && unlinkat(dir->fd, name, 0) == 0) || write_to(fd, stored) ? 0 : errno;
+    else if (belongs_to_key(&before, key))
+        reason =
+            (removes && unlinkat(dir->fd, name, 0) == 0) || write_stored(fd, stored) ? 0 : errno;
     else
         reason = EAGAIN;
     close(fd);
     return reason;
 }
 
-static bool put(const struct directory *dir, const char *key, const struct ledger *ledger) {
+static bool write_or_remove(const struct directory *dir, const char *key,
+                            const struct once_file *once_file) {
     struct stored stored;
     int reason;
 
-    encode(key, ledger, &stored);
-    reason = put_once(dir, key, &stored);
+    encode_file(key, once_file, &stored);
+    reason = try_write_or_remove(dir, key, &stored);
     for (int tries = 1; reason == EAGAIN && tries < WRITE_TRIES; tries++) {
         sched_yield();
-        reason = put_once(dir, key, &stored);
+        reason = try_write_or_remove(dir, key, &stored);
     }
     errno = reason;
     return reason == 0;
 }
 
-bool ledger_write(const struct directory *dir, const struct record *record, struct ledger *ledger) {
-    ledger->grants = record->grants;
-    journal_encode(ledger->journal, &record->journal, 0);
-    return put(dir, record->key, ledger);
+bool once_file_write(const struct directory *dir, const struct record *record,
+                     struct once_file *once_file) {
+    once_file->grants = record->grants;
+    journal_encode(once_file->journal, &record->journal, 0);
+    return write_or_remove(dir, record->key, once_file);
 }
 
-bool ledger_forget(const struct directory *dir, const char *key) {
-    return put(dir, key, &(struct ledger){0});
+bool once_file_remove_by_key(const struct directory *dir, const char *key) {
+    return write_or_remove(dir, key, &(struct once_file){0});
 }
 
-void ledger_restore(const struct ledger *ledger, struct record *record) {
-    journal_decode((const char *const[]){ledger->journal, ledger->journal}, 0, &record->journal);
+void once_file_restore_job_state(const struct once_file *once_file, struct record *record) {
+    journal_decode((const char *const[]){once_file->journal, once_file->journal}, 0,
+                   &record->journal);
     if (record->journal.exists)
-        record->grants = ledger->grants;
+        record->grants = once_file->grants;
 }
 
-bool ledger_binds(const struct ledger *ledger, int64_t now_ms) {
-    return ledger->success.until_ms > now_ms || ledger->success.due_ms > now_ms - JOB_KEPT_MS ||
-           (ledger->has_serial && ledger->used_ms > now_ms - JOB_KEPT_MS);
+bool once_file_is_needed(const struct once_file *once_file, int64_t now_ms) {
+    return once_file->success.until_ms > now_ms ||
+           once_file->success.due_ms > now_ms - JOB_KEPT_MS ||
+           (once_file->has_serial && once_file->used_ms > now_ms - JOB_KEPT_MS);
 }
 
-static int64_t used_ms_of(int fd) {
+static int64_t read_used_ms(int fd) {
     struct stored stored;
-    struct ledger ledger;
+    struct once_file once_file;
 
-    if (!read_from(fd, &stored))
+    if (!read_stored(fd, &stored))
         return 0;
-    decode(&stored, &ledger);
-    return ledger.used_ms;
+    decode_file(&stored, &once_file);
+    return once_file.used_ms;
 }
 
-bool ledger_remove(const struct directory *dir, const char *name, int64_t used_ms) {
+bool once_file_remove_if_unchanged(const struct directory *dir, const char *name, int64_t used_ms) {
     int fd = open_file(dir, name, O_RDONLY);
-    bool gone = fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) == 0 && used_ms_of(fd) == used_ms &&
+    bool gone = fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) == 0 && read_used_ms(fd) == used_ms &&
                 file_is_at(dir->fd, name, fd) && unlinkat(dir->fd, name, 0) == 0;
 
     if (fd >= 0)

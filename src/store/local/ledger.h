@@ -28,9 +28,9 @@
 #include "store/local/directory.h"
 #include "store/local/record.h"
 
-#define LEDGER_BEGINS ".once-"
+#define ONCE_FILE_PREFIX ".once-"
 
-struct ledger {
+struct once_file {
     bool exists;     /* if false, all fields are zero */
     int64_t used_ms; /* the last recorded use of the lock (wall clock) */
     struct success success;
@@ -42,31 +42,32 @@ struct ledger {
 
 /* Reads the once file of `key`; *out is zeroed if there is none. Returns FAILED/77 or FAILED/71 if
  * the file exists but cannot be read. `why` may be NULL. */
-enum outcome ledger_read(const struct directory *dir, const char *key, struct ledger *out,
-                         struct error *why);
+enum outcome once_file_read(const struct directory *dir, const char *key, struct once_file *out,
+                            struct error *why);
 
 /* Writes the once file of record->key, including a copy of the record's job state. Does not create
  * a file on a nearly full disk, because lock files need that space. Returns false with errno. */
-bool ledger_write(const struct directory *dir, const struct record *record, struct ledger *ledger);
+bool once_file_write(const struct directory *dir, const struct record *record,
+                     struct once_file *once_file);
 
 /* Copies the saved job state into a new record, which has no job state and no grant yet. */
-void ledger_restore(const struct ledger *ledger, struct record *record);
+void once_file_restore_job_state(const struct once_file *once_file, struct record *record);
 
 /* Deletes the once file of `key`, if it exists. Returns false with errno. */
-bool ledger_forget(const struct directory *dir, const char *key);
+bool once_file_remove_by_key(const struct directory *dir, const char *key);
 
 /* Reads the once file with the file name `name`, and copies its key to `key`. Returns false if it
  * is not a valid once file. */
-bool ledger_read_file(const struct directory *dir, const char *name, char key[KEY_MAX_BYTES + 1],
-                      struct ledger *out);
+bool once_file_read_by_name(const struct directory *dir, const char *name,
+                            char key[KEY_MAX_BYTES + 1], struct once_file *out);
 
 /* Returns true if the once file must be kept because it can still decline a run: its --once
  * interval has not ended, or it has a serial and was used within JOB_KEPT_MS. Also returns true
  * until JOB_KEPT_MS after a success was due, so that `list --late` sees the job. */
-bool ledger_binds(const struct ledger *ledger, int64_t now_ms);
+bool once_file_is_needed(const struct once_file *once_file, int64_t now_ms);
 
 /* Deletes the once file `name` if its `used_ms` still has this value, which is 0 for an invalid
  * file. Returns true if the file was deleted. */
-bool ledger_remove(const struct directory *dir, const char *name, int64_t used_ms);
+bool once_file_remove_if_unchanged(const struct directory *dir, const char *name, int64_t used_ms);
 
 #endif

@@ -68,12 +68,12 @@ static bool find_key(const struct directory *dir, const char *name, struct listi
 }
 
 /* Reports the key of the once file `name`, unless that lock also has a lock file. */
-static void name_ledger(const struct directory *dir, const char *name, struct listing *listing) {
+static void list_once_file(const struct directory *dir, const char *name, struct listing *listing) {
     char key[KEY_MAX_BYTES + 1];
-    struct ledger ledger;
+    struct once_file once_file;
     struct lockfile file;
 
-    if (!ledger_read_file(dir, name, key, &ledger) || !ledger.used_ms || !*key ||
+    if (!once_file_read_by_name(dir, name, key, &once_file) || !once_file.used_ms || !*key ||
         !text_begins(key, listing->begins))
         return;
     lockfile_init(&file, key);
@@ -100,8 +100,8 @@ enum outcome local_list(const struct local_store *store, struct listing *listing
         const char *name = entry->d_name;
         char key[KEY_MAX_BYTES + 1];
 
-        if (text_begins(name, LEDGER_BEGINS))
-            name_ledger(&store->dir, name, listing);
+        if (text_begins(name, ONCE_FILE_PREFIX))
+            list_once_file(&store->dir, name, listing);
         if (*name == '.' || (entry->d_type != DT_REG && entry->d_type != DT_UNKNOWN))
             continue; /* not a lock file */
         listing->keys++;

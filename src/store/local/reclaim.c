@@ -86,7 +86,7 @@ struct reclaiming {
     struct local_store *store;
     bool expired; /* see local_reclaim() */
     struct floor floor;
-    struct spared locks, ledgers;
+    struct spared locks, once_files;
 };
 
 /* Adds the file to the candidates for the reserve if `at_ms` is within JOB_KEPT_MS. Returns true if
@@ -179,7 +179,7 @@ static void close_journal(int fd, struct record *record) {
  * Otherwise copies its job state to the lock's once file, if there is one, and returns false. */
 static bool stays(struct reclaiming *r, int fd, struct record *record, const char *name) {
     const struct directory *dir = &r->store->dir;
-    struct ledger ledger;
+    struct once_file once_file;
     int64_t at_ms;
 
     close_journal(fd, record);
@@ -187,12 +187,12 @@ static bool stays(struct reclaiming *r, int fd, struct record *record, const cha
     if (spare(&r->locks, name, at_ms, false) ||
         spare(&r->locks, name, eventfile_written_ms(dir, name), true))
         return true;
-    if (!record->journal.exists || ledger_read(dir, record->key, &ledger, NULL) != DONE ||
-        !ledger.used_ms)
+    if (!record->journal.exists || once_file_read(dir, record->key, &once_file, NULL) != DONE ||
+        !once_file.used_ms)
         return false;
-    if (ledger.used_ms < at_ms)
-        ledger.used_ms = at_ms;
-    (void)ledger_write(dir, record, &ledger);
+    if (once_file.used_ms < at_ms)
+        once_file.used_ms = at_ms;
+    (void)once_file_write(dir, record, &once_file);
     return false;
 }
 
@@ -264,20 +264,21 @@ static int64_t last_use_ms(const struct directory *dir, const char *key) {
 
 /* Deletes the once file `name` if it is no longer needed, and returns true if it did. As on a
  * server, every use of the lock extends the file's lifetime. */
-static bool reclaim_ledger(struct reclaiming *r, const char *name) {
+static bool gc_once_file(struct reclaiming *r, const char *name) {
     const struct directory *dir = &r->store->dir;
     char key[KEY_MAX_BYTES + 1];
-    struct ledger ledger;
+    struct once_file once_file;
     int64_t written_ms, used_ms;
 
-    if (!ledger_read_file(dir, name, key, &ledger) || !ledger.used_ms)
-        return ledger_remove(dir, name, 0);
-    written_ms = ledger.used_ms;
+    if (!once_file_read_by_name(dir, name, key, &once_file) || !once_file.used_ms)
+        return once_file_remove_if_unchanged(dir, name, 0);
+    written_ms = once_file.used_ms;
     used_ms = last_use_ms(dir, key);
-    if (ledger.used_ms < used_ms)
-        ledger.used_ms = used_ms;
-    return !ledger_binds(&ledger, clock_wall_ms()) &&
-           !spare(&r->ledgers, name, ledger.used_ms, false) && ledger_remove(dir, name, written_ms);
+    if (once_file.used_ms < used_ms)
+        once_file.used_ms = used_ms;
+    return !once_file_is_needed(&once_file, clock_wall_ms()) &&
+           !spare(&r->once_files, name, once_file.used_ms, false) &&
+           once_file_remove_if_unchanged(dir, name, written_ms);
 }
 
 static int newer_first(const void *a, const void *b) {
@@ -311,15 +312,15 @@ static uint32_t reclaim_all(struct reclaiming *r, DIR *list) {
     uint32_t kept = 0;
 
     r->locks.most = directory_files_to_spare(dir, SPARED_MOST);
-    r->ledgers.most = r->expired || directory_room_is_scarce(dir) ? 0 : r->locks.most;
+    r->once_files.most = r->expired || directory_room_is_scarce(dir) ? 0 : r->locks.most;
     while ((entry = readdir(list))) {
-        if (text_begins(entry->d_name, LEDGER_BEGINS))
-            kept += !reclaim_ledger(r, entry->d_name);
+        if (text_begins(entry->d_name, ONCE_FILE_PREFIX))
+            kept += !gc_once_file(r, entry->d_name);
         else if (!reclaim_other(dir, entry->d_name))
             kept += !reclaim(r, entry->d_name);
     }
     kept -= reclaim_spared(r, &r->locks, reclaim);
-    return kept - reclaim_spared(r, &r->ledgers, reclaim_ledger);
+    return kept - reclaim_spared(r, &r->once_files, gc_once_file);
 }
 
 static DIR *open_list(const struct directory *dir) {

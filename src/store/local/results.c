@@ -24,15 +24,15 @@ struct journal *local_journal(struct local_step *step) {
 
 /* If the disk is full, runs a garbage collection, which may delete expired once files, and
  * retries. */
-bool local_keep_ledger(const struct local_step *step, struct ledger *ledger) {
+bool local_save_once_file(const struct local_step *step, struct once_file *once_file) {
     const struct directory *dir = &step->store->dir;
 
-    ledger->used_ms = clock_wall_ms();
-    if (ledger_write(dir, &step->record, ledger))
+    once_file->used_ms = clock_wall_ms();
+    if (once_file_write(dir, &step->record, once_file))
         return true;
     return (errno == ENOSPC || errno == EDQUOT) &&
            local_reclaim(step->store, false) == RECLAIM_DONE &&
-           ledger_write(dir, &step->record, ledger);
+           once_file_write(dir, &step->record, once_file);
 }
 
 bool local_result_is_in(const struct local_step *step) {
@@ -70,12 +70,12 @@ static void report(struct local_step *step, const char *outcome, int status, con
 }
 
 static bool keep_success(const struct local_step *step, int64_t began_ms) {
-    struct ledger ledger;
+    struct once_file once_file;
 
-    if (ledger_read(&step->store->dir, step->file->key, &ledger, NULL) != DONE)
+    if (once_file_read(&step->store->dir, step->file->key, &once_file, NULL) != DONE)
         return false;
-    success_add(&ledger.success, &step->request->job, began_ms);
-    return local_keep_ledger(step, &ledger);
+    success_add(&once_file.success, &step->request->job, began_ms);
+    return local_save_once_file(step, &once_file);
 }
 
 void local_result_own(struct local_step *step) {
@@ -140,21 +140,21 @@ void local_result_skipped(struct local_step *step) {
 void local_result_tell(const struct local_step *step, struct history *out) {
     const struct record *record = &step->record;
     struct journal journal = record->journal;
-    struct ledger ledger;
+    struct once_file once_file;
 
     if (!step->held && local_grant_was_deserted(record))
         journal_note_death(&journal, record->token, record->since_ms);
     *out = journal.history;
     out->stale = record->grants > journal.accounted + local_grant_count_open(step) +
                                       (!step->held && local_grant_is_unconfirmed(record));
-    (void)ledger_read(&step->store->dir, step->file->key, &ledger, NULL);
-    if (out->success_ms == 0 ||
-        (ledger.success.began_ms > out->success_ms && ledger.success.began_ms <= clock_wall_ms()))
-        out->success_ms = ledger.success.began_ms;
-    out->once_until_ms = ledger.success.until_ms;
-    history_take_plan(out, &ledger.success);
-    out->has_serial = ledger.has_serial;
-    out->serial = ledger.serial;
+    (void)once_file_read(&step->store->dir, step->file->key, &once_file, NULL);
+    if (out->success_ms == 0 || (once_file.success.began_ms > out->success_ms &&
+                                 once_file.success.began_ms <= clock_wall_ms()))
+        out->success_ms = once_file.success.began_ms;
+    out->once_until_ms = once_file.success.until_ms;
+    history_take_plan(out, &once_file.success);
+    out->has_serial = once_file.has_serial;
+    out->serial = once_file.serial;
 }
 
 /* Deletes the once file first. Otherwise a new lock file could restore the job state from it. */
@@ -164,7 +164,7 @@ enum outcome local_result_forget(struct local_step *step) {
     struct history nothing = {0};
     struct journal *journal;
 
-    if (!ledger_forget(dir, step->file->key))
+    if (!once_file_remove_by_key(dir, step->file->key))
         return error_set(step->why, FAILED, errno == EACCES ? EXIT_REFUSED : EXIT_CANNOT_WRITE,
                          "cannot remove the last success from '%s': %s", dir->path,
                          strerror(errno));

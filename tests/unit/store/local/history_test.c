@@ -80,16 +80,16 @@ int fstatfs(int fd, struct statfs *room) {
 }
 
 /* Makes the ledger as old as if the lock was last used so many days ago. */
-static bool age_ledger(const char *key, int64_t days) {
+static bool age_once_file(const char *key, int64_t days) {
     struct record record = {0};
-    struct ledger ledger;
+    struct once_file once_file;
 
     snprintf(record.key, sizeof record.key, "%s", key);
-    if (ledger_read(dir_of(one), key, &ledger, NULL) != DONE || !ledger.exists)
+    if (once_file_read(dir_of(one), key, &once_file, NULL) != DONE || !once_file.exists)
         return false;
-    ledger.used_ms = clock_wall_ms() - days * DAY_MS;
-    ledger.success.until_ms = ledger.success.began_ms ? ledger.used_ms : 0;
-    return ledger_write(dir_of(one), &record, &ledger);
+    once_file.used_ms = clock_wall_ms() - days * DAY_MS;
+    once_file.success.until_ms = once_file.success.began_ms ? once_file.used_ms : 0;
+    return once_file_write(dir_of(one), &record, &once_file);
 }
 
 static void note_key(void *count, const char *key) {
@@ -129,22 +129,22 @@ static void test_history_outlasts_file(void) {
           "a new file goes on with it");
     check(ask("k", ASK_RELEASE, 0, (struct job){0}) == DONE && loses_file("k") &&
               ask("k", ASK_FORGET, 0, (struct job){0}) == DONE && look("k") && !history.has_run &&
-              !history.success_ms && count_files(LEDGER_BEGINS "*") == 0 && !is_listed(),
+              !history.success_ms && count_files(ONCE_FILE_PREFIX "*") == 0 && !is_listed(),
           "forget needs no file of the lock, and leaves none");
 }
 
 static void test_kept_time(void) {
-    check(run("k", once) && run("s", with_serial(7)) && age_ledger("k", 40) &&
-              age_ledger("s", 40) && reclaim_by(one, CLOCK_NEVER) &&
-              count_files(LEDGER_BEGINS "*") == 2,
+    check(run("k", once) && run("s", with_serial(7)) && age_once_file("k", 40) &&
+              age_once_file("s", 40) && reclaim_by(one, CLOCK_NEVER) &&
+              count_files(ONCE_FILE_PREFIX "*") == 2,
           "a success and a serial stay while their locks are in use");
-    check(loses_file("k") && loses_file("s") && age_ledger("k", 35) && age_ledger("s", 35) &&
-              reclaim_by(one, CLOCK_NEVER) && count_files(LEDGER_BEGINS "*") == 2 &&
+    check(loses_file("k") && loses_file("s") && age_once_file("k", 35) && age_once_file("s", 35) &&
+              reclaim_by(one, CLOCK_NEVER) && count_files(ONCE_FILE_PREFIX "*") == 2 &&
               is_declined("s", with_serial(6), DECLINED_SUPERSEDED) &&
               one->answer.declined.serial == 7,
           "and 35 days after that");
-    check(loses_file("s") && age_ledger("k", 37) && age_ledger("s", 37) &&
-              reclaim_by(one, CLOCK_NEVER) && count_files(LEDGER_BEGINS "*") == 0,
+    check(loses_file("s") && age_once_file("k", 37) && age_once_file("s", 37) &&
+              reclaim_by(one, CLOCK_NEVER) && count_files(ONCE_FILE_PREFIX "*") == 0,
           "but not 37");
 }
 
@@ -155,11 +155,12 @@ static void test_kept_after_due(void) {
     job.scheduled = true;
     job.period = (struct period){.begins_ms = now_ms - (int64_t)65 * DAY_MS, .is_hour = true};
     job.period.ends_ms = now_ms - (int64_t)35 * DAY_MS;
-    check(run("k", job) && loses_file("k") && age_ledger("k", 65) && reclaim_by(one, CLOCK_NEVER) &&
-              look("k") && history.due_ms == job.period.ends_ms && is_listed(),
+    check(run("k", job) && loses_file("k") && age_once_file("k", 65) &&
+              reclaim_by(one, CLOCK_NEVER) && look("k") && history.due_ms == job.period.ends_ms &&
+              is_listed(),
           "a job stays 35 days after it was due, however long its lock was not used");
     job.period.ends_ms = now_ms - (int64_t)37 * DAY_MS;
-    check(run("gone", job) && loses_file("gone") && age_ledger("gone", 65) &&
+    check(run("gone", job) && loses_file("gone") && age_once_file("gone", 65) &&
               reclaim_by(one, CLOCK_NEVER) && look("gone") && !history.due_ms,
           "but not 37");
 }

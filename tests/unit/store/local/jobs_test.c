@@ -94,7 +94,7 @@ static size_t successes(char path[400]) {
     glob_t found = {0};
     size_t count;
 
-    snprintf(path, 400, "%s/" LEDGER_BEGINS "*", directory);
+    snprintf(path, 400, "%s/" ONCE_FILE_PREFIX "*", directory);
     count = glob(path, 0, NULL, &found) == 0 ? found.gl_pathc : 0;
     if (count)
         snprintf(path, 400, "%s", found.gl_pathv[0]);
@@ -126,9 +126,9 @@ static void test_once_file(void) {
     struct directory *dir = &((struct local_store *)one->store)->dir;
     char path[400], other[400], text[8];
     int64_t ahead_ms = clock_wall_ms() + 2 * DAY_MS;
-    struct ledger ahead = {.used_ms = ahead_ms, .success.began_ms = ahead_ms};
+    struct once_file ahead = {.used_ms = ahead_ms, .success.began_ms = ahead_ms};
 
-    check(ledger_write(dir, &(struct record){.key = "k"}, &ahead) &&
+    check(once_file_write(dir, &(struct record){.key = "k"}, &ahead) &&
               ask_once(one, 1, DAY_MS) == DONE,
           "a success in the far future does not count");
     snprintf(other, sizeof other, "%s/.other", directory);
