@@ -50,11 +50,11 @@
 #include "store/local/floor.h"
 #include "store/local/internal.h"
 
-enum { OLD_S = 60, SPARED_MOST = 1000 };
+enum { MIN_AGE_S = 60, MAX_RETAINED_FILES = 1000 };
 
 /* Opens and flocks the lock file `name`. Returns -1 if it is not a regular file that we may use, or
  * if another process has the flock. */
-static int open_idle(const struct directory *dir, const char *name) {
+static int open_and_flock(const struct directory *dir, const char *name) {
     const int flags = O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC;
     int fd = openat(dir->fd, name, O_RDWR | flags);
     struct stat ours;
@@ -69,71 +69,73 @@ static int open_idle(const struct directory *dir, const char *name) {
 }
 
 /* An unused file that is kept if the reserve has room for it. */
-struct spared_file {
+struct retained_file {
     int64_t at_ms; /* time of its last event; minus JOB_KEPT_MS for low priority */
     char name[LOCKFILE_NAME_BYTES];
 };
 
 /* The candidates for the reserve, either lock files or once files. The newest `max` are kept. */
-struct spared {
-    unsigned most;
-    struct spared_file *files;
-    size_t count, room;
+struct retained_list {
+    unsigned max;
+    struct retained_file *files;
+    size_t count, capacity;
 };
 
 /* The state of one garbage collection, of the directory or of a single file. */
-struct reclaiming {
+struct gc_pass {
     struct local_store *store;
-    bool expired; /* see local_reclaim() */
+    bool expired; /* see local_gc_directory() */
     struct floor floor;
-    struct spared locks, once_files;
+    struct retained_list locks, once_files;
 };
 
 /* Adds the file to the candidates for the reserve if `at_ms` is within JOB_KEPT_MS. Returns true if
  * it was added, and must not be deleted yet. */
-static bool spare(struct spared *spared, const char *name, int64_t at_ms, bool behind) {
-    if (!spared->most || at_ms < clock_wall_ms() - JOB_KEPT_MS)
+static bool retain_if_recent(struct retained_list *retained, const char *name, int64_t at_ms,
+                             bool low_priority) {
+    if (!retained->max || at_ms < clock_wall_ms() - JOB_KEPT_MS)
         return false;
-    if (spared->count == spared->room) {
-        size_t room = 2 * spared->room + spared->most;
-        struct spared_file *more = realloc(spared->files, room * sizeof *more);
+    if (retained->count == retained->capacity) {
+        size_t capacity = 2 * retained->capacity + retained->max;
+        struct retained_file *more = realloc(retained->files, capacity * sizeof *more);
 
         if (!more)
             return false;
-        spared->files = more;
-        spared->room = room;
+        retained->files = more;
+        retained->capacity = capacity;
     }
-    spared->files[spared->count].at_ms = behind ? at_ms - JOB_KEPT_MS : at_ms;
-    return text_copy(spared->files[spared->count++].name, LOCKFILE_NAME_BYTES, name, strlen(name));
+    retained->files[retained->count].at_ms = low_priority ? at_ms - JOB_KEPT_MS : at_ms;
+    return text_copy(retained->files[retained->count++].name, LOCKFILE_NAME_BYTES, name,
+                     strlen(name));
 }
 
 /* Returns true if the lease expired more than JOB_KEPT_MS ago. After a reboot the stored expiry is
  * meaningless, so the file's modification time is used. */
-static bool is_long_over(const struct reclaiming *r, int fd, const struct record *record,
-                         int64_t host_ms) {
+static bool expired_long_ago(const struct gc_pass *gc, int fd, const struct record *record,
+                             int64_t host_ms) {
     struct stat status;
 
-    if (strcmp(record->place.boot, r->store->here.boot) == 0)
+    if (strcmp(record->place.boot, gc->store->here.boot) == 0)
         return record->expires_ms < host_ms - JOB_KEPT_MS;
     return fstat(fd, &status) == 0 && status.st_mtime < (clock_wall_ms() - JOB_KEPT_MS) / 1000;
 }
 
-static bool is_free(const struct reclaiming *r, int fd, const struct record *record) {
+static bool is_lock_free(const struct gc_pass *gc, int fd, const struct record *record) {
     int64_t now_ms, host_ms;
 
     if (!*record->token)
         return true;
-    hostclock_read(&r->store->clock, &now_ms, &host_ms);
-    return local_lease_has_ended(r->store, record, record->expires_ms, host_ms) &&
-           (r->expired || store_is_marker(record->token) || record->claims > 0 ||
-            local_grant_is_reported(record) || is_long_over(r, fd, record, host_ms));
+    hostclock_read(&gc->store->clock, &now_ms, &host_ms);
+    return local_lease_has_ended(gc->store, record, record->expires_ms, host_ms) &&
+           (gc->expired || store_is_marker(record->token) || record->claims > 0 ||
+            local_grant_is_reported(record) || expired_long_ago(gc, fd, record, host_ms));
 }
 
 /* Returns true if a waiter may still need the file. Checks the FIFO of each queued waiter, because
  * killed waiters stay in the queue until the lock is next used. Also checks the FIFOs of --latest
  * waiters in the job state, because these leave the queue when they are superseded or their
  * hand-off expires. */
-static bool is_waited_for(const struct directory *dir, int fd, const struct record *record) {
+static bool has_live_waiter(const struct directory *dir, int fd, const struct record *record) {
     const struct record_queue *queue = &record->queue;
     struct queue_entry entry;
 
@@ -155,11 +157,12 @@ static bool is_waited_for(const struct directory *dir, int fd, const struct reco
 
 /* Reads the record, and returns true if the lock is free, has no live waiter or former holder, and
  * its key matches the file name. */
-static bool is_unused(const struct reclaiming *r, int fd, const char *name, struct record *record) {
+static bool is_file_unused(const struct gc_pass *gc, int fd, const char *name,
+                           struct record *record) {
     struct lockfile file;
 
-    if (record_read(fd, record) != RECORD_GOOD || !is_free(r, fd, record) ||
-        is_waited_for(&r->store->dir, fd, record) || lockfile_sees_any_life(fd))
+    if (record_read(fd, record) != RECORD_GOOD || !is_lock_free(gc, fd, record) ||
+        has_live_waiter(&gc->store->dir, fd, record) || lockfile_sees_any_life(fd))
         return false;
     lockfile_init(&file, record->key);
     return strcmp(file.name, name) == 0;
@@ -167,7 +170,7 @@ static bool is_unused(const struct reclaiming *r, int fd, const char *name, stru
 
 /* Records the deaths of expired holders in the job state, in memory only, before the file is
  * deleted. */
-static void close_journal(int fd, struct record *record) {
+static void finalize_job_state(int fd, struct record *record) {
     if (shares_are_named(record))
         local_group_mourn_all(fd, record);
     else if (local_grant_was_deserted(record))
@@ -177,15 +180,16 @@ static void close_journal(int fd, struct record *record) {
 
 /* Returns true if the unused file is kept for now, because it has recent results or events.
  * Otherwise copies its job state to the lock's once file, if there is one, and returns false. */
-static bool stays(struct reclaiming *r, int fd, struct record *record, const char *name) {
-    const struct directory *dir = &r->store->dir;
+static bool retain_or_save_job_state(struct gc_pass *gc, int fd, struct record *record,
+                                     const char *name) {
+    const struct directory *dir = &gc->store->dir;
     struct once_file once_file;
     int64_t at_ms;
 
-    close_journal(fd, record);
+    finalize_job_state(fd, record);
     at_ms = journal_last_ms(&record->journal);
-    if (spare(&r->locks, name, at_ms, false) ||
-        spare(&r->locks, name, eventfile_written_ms(dir, name), true))
+    if (retain_if_recent(&gc->locks, name, at_ms, false) ||
+        retain_if_recent(&gc->locks, name, eventfile_written_ms(dir, name), true))
         return true;
     if (!record->journal.exists || once_file_read(dir, record->key, &once_file, NULL) != DONE ||
         !once_file.used_ms)
@@ -198,49 +202,50 @@ static bool stays(struct reclaiming *r, int fd, struct record *record, const cha
 
 /* Deletes the open and flocked lock file if it is unused. Returns true if it was unlinked, or
  * emptied by punching a hole. */
-static bool reclaim_open(struct reclaiming *r, int fd, const char *name) {
-    int directory = r->store->dir.fd;
+static bool gc_flocked_file(struct gc_pass *gc, int fd, const char *name) {
+    int directory = gc->store->dir.fd;
     bool is_hole = record_is_reclaimed(fd, name);
     struct record record;
 
-    if (!is_hole && (!is_unused(r, fd, name, &record) || stays(r, fd, &record, name) ||
-                     !floor_raise(&r->floor, shares_last_fence(&record))))
+    if (!is_hole && (!is_file_unused(gc, fd, name, &record) ||
+                     retain_or_save_job_state(gc, fd, &record, name) ||
+                     !floor_raise(&gc->floor, shares_last_fence(&record))))
         return false;
-    eventfile_remove(&r->store->dir, name);
+    eventfile_remove(&gc->store->dir, name);
     return unlinkat(directory, name, 0) == 0 || (!is_hole && record_reclaim(fd, name));
 }
 
 /* Opens the lock file `name`, and deletes it if it is unused. Returns true if it is gone. */
-static bool reclaim(struct reclaiming *r, const char *name) {
-    int fd = open_idle(&r->store->dir, name);
-    bool gone = fd >= 0 && reclaim_open(r, fd, name);
+static bool gc_lock_file(struct gc_pass *gc, const char *name) {
+    int fd = open_and_flock(&gc->store->dir, name);
+    bool gone = fd >= 0 && gc_flocked_file(gc, fd, name);
 
     if (fd >= 0)
         close(fd);
     return gone;
 }
 
-static bool is_old(const struct directory *dir, const char *name) {
+static bool is_file_old(const struct directory *dir, const char *name) {
     struct stat status;
     int64_t age_s;
 
     if (fstatat(dir->fd, name, &status, AT_SYMLINK_NOFOLLOW) != 0)
         return false;
     age_s = clock_wall_ms() / 1000 - status.st_mtime;
-    return age_s > OLD_S || age_s < -OLD_S; /* the clock may have been set */
+    return age_s > MIN_AGE_S || age_s < -MIN_AGE_S; /* the clock may have been set */
 }
 
 /* Deletes `name` if it is an old FIFO without a reader, an old temporary file, or an event file
  * without a lock file. Returns false if `name` is a lock file, which the caller handles. */
-static bool reclaim_other(const struct directory *dir, const char *name) {
+static bool gc_auxiliary_file(const struct directory *dir, const char *name) {
     if (text_begins(name, DOORBELL_BEGINS)) {
         const char *bell = name + strlen(DOORBELL_BEGINS);
 
-        if (is_old(dir, name) && doorbell_look(dir, bell) == DOORBELL_DEAD)
+        if (is_file_old(dir, name) && doorbell_look(dir, bell) == DOORBELL_DEAD)
             doorbell_remove(dir, bell);
         return true;
     }
-    if (text_begins(name, DRAFT_BEGINS) && is_old(dir, name))
+    if (text_begins(name, DRAFT_BEGINS) && is_file_old(dir, name))
         unlinkat(dir->fd, name, 0);
     if (text_begins(name, EVENTFILE_BEGINS)) {
         const char *of = name + strlen(EVENTFILE_BEGINS);
@@ -264,8 +269,8 @@ static int64_t last_use_ms(const struct directory *dir, const char *key) {
 
 /* Deletes the once file `name` if it is no longer needed, and returns true if it did. As on a
  * server, every use of the lock extends the file's lifetime. */
-static bool gc_once_file(struct reclaiming *r, const char *name) {
-    const struct directory *dir = &r->store->dir;
+static bool gc_once_file(struct gc_pass *gc, const char *name) {
+    const struct directory *dir = &gc->store->dir;
     char key[KEY_MAX_BYTES + 1];
     struct once_file once_file;
     int64_t written_ms, used_ms;
@@ -277,53 +282,53 @@ static bool gc_once_file(struct reclaiming *r, const char *name) {
     if (once_file.used_ms < used_ms)
         once_file.used_ms = used_ms;
     return !once_file_is_needed(&once_file, clock_wall_ms()) &&
-           !spare(&r->once_files, name, once_file.used_ms, false) &&
+           !retain_if_recent(&gc->once_files, name, once_file.used_ms, false) &&
            once_file_remove_if_unchanged(dir, name, written_ms);
 }
 
-static int newer_first(const void *a, const void *b) {
-    int64_t one = ((const struct spared_file *)a)->at_ms;
-    int64_t other = ((const struct spared_file *)b)->at_ms;
+static int compare_newest_first(const void *a, const void *b) {
+    int64_t one = ((const struct retained_file *)a)->at_ms;
+    int64_t other = ((const struct retained_file *)b)->at_ms;
 
     return one > other ? -1 : one < other;
 }
 
 /* Deletes all candidates for the reserve except the newest retained->max. Returns the number of
  * deleted files. */
-static uint32_t reclaim_spared(struct reclaiming *r, struct spared *spared,
-                               bool (*remove_one)(struct reclaiming *, const char *name)) {
-    size_t most = spared->most;
+static uint32_t gc_excess_retained(struct gc_pass *gc, struct retained_list *retained,
+                                   bool (*remove_one)(struct gc_pass *, const char *name)) {
+    size_t max = retained->max;
     uint32_t gone = 0;
 
-    spared->most = 0;
-    if (spared->count > most)
-        qsort(spared->files, spared->count, sizeof *spared->files, newer_first);
-    for (size_t i = most; i < spared->count; i++)
-        gone += remove_one(r, spared->files[i].name);
-    free(spared->files);
+    retained->max = 0;
+    if (retained->count > max)
+        qsort(retained->files, retained->count, sizeof *retained->files, compare_newest_first);
+    for (size_t i = max; i < retained->count; i++)
+        gone += remove_one(gc, retained->files[i].name);
+    free(retained->files);
     return gone;
 }
 
 /* Deletes all unused files in the directory. Returns the number of remaining lock files and once
  * files. */
-static uint32_t reclaim_all(struct reclaiming *r, DIR *list) {
-    const struct directory *dir = &r->store->dir;
+static uint32_t gc_all_files(struct gc_pass *gc, DIR *list) {
+    const struct directory *dir = &gc->store->dir;
     const struct dirent *entry;
     uint32_t kept = 0;
 
-    r->locks.most = directory_files_to_spare(dir, SPARED_MOST);
-    r->once_files.most = r->expired || directory_room_is_scarce(dir) ? 0 : r->locks.most;
+    gc->locks.max = directory_files_to_spare(dir, MAX_RETAINED_FILES);
+    gc->once_files.max = gc->expired || directory_room_is_scarce(dir) ? 0 : gc->locks.max;
     while ((entry = readdir(list))) {
         if (text_begins(entry->d_name, ONCE_FILE_PREFIX))
-            kept += !gc_once_file(r, entry->d_name);
-        else if (!reclaim_other(dir, entry->d_name))
-            kept += !reclaim(r, entry->d_name);
+            kept += !gc_once_file(gc, entry->d_name);
+        else if (!gc_auxiliary_file(dir, entry->d_name))
+            kept += !gc_lock_file(gc, entry->d_name);
     }
-    kept -= reclaim_spared(r, &r->locks, reclaim);
-    return kept - reclaim_spared(r, &r->once_files, gc_once_file);
+    kept -= gc_excess_retained(gc, &gc->locks, gc_lock_file);
+    return kept - gc_excess_retained(gc, &gc->once_files, gc_once_file);
 }
 
-static DIR *open_list(const struct directory *dir) {
+static DIR *open_dir_stream(const struct directory *dir) {
     int fd = openat(dir->fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     DIR *list = fd < 0 ? NULL : fdopendir(fd);
 
@@ -332,54 +337,54 @@ static DIR *open_list(const struct directory *dir) {
     return list;
 }
 
-enum local_reclaimed local_reclaim(struct local_store *store, bool expired) {
-    struct reclaiming r = {.store = store, .expired = expired};
+enum local_gc_result local_gc_directory(struct local_store *store, bool expired) {
+    struct gc_pass gc = {.store = store, .expired = expired};
     DIR *list;
 
-    switch (floor_enter(&r.floor, &store->dir)) {
+    switch (floor_enter(&gc.floor, &store->dir)) {
     case FLOOR_ENTERED:
         break;
     case FLOOR_BUSY:
-        return RECLAIM_BUSY;
+        return GC_BUSY;
     case FLOOR_UNRELIABLE:
         connect_log(store->connect,
                     "'%s/" FLOOR_NAME
                     "' is damaged, not writable, or not a file of vlock: files of "
                     "unused locks are not removed",
                     store->dir.path);
-        return RECLAIM_REFUSED;
+        return GC_REFUSED;
     case FLOOR_REFUSED:
-        return RECLAIM_REFUSED;
+        return GC_REFUSED;
     }
-    list = open_list(&store->dir);
-    floor_note_look(&r.floor, list ? reclaim_all(&r, list) : r.floor.kept);
-    floor_leave(&r.floor);
+    list = open_dir_stream(&store->dir);
+    floor_note_look(&gc.floor, list ? gc_all_files(&gc, list) : gc.floor.kept);
+    floor_leave(&gc.floor);
     if (!list)
-        return RECLAIM_REFUSED;
+        return GC_REFUSED;
     closedir(list);
-    return RECLAIM_DONE;
+    return GC_DONE;
 }
 
-bool local_exceeds_reserve(const struct directory *dir) {
-    unsigned most = directory_files_to_spare(dir, SPARED_MOST), count = 0;
+bool local_has_too_many_files(const struct directory *dir) {
+    unsigned max = directory_files_to_spare(dir, MAX_RETAINED_FILES), count = 0;
     const struct dirent *entry;
-    DIR *list = open_list(dir);
+    DIR *list = open_dir_stream(dir);
 
     if (!list)
         return true;
-    while (count <= most && (entry = readdir(list)))
+    while (count <= max && (entry = readdir(list)))
         count += *entry->d_name != '.';
     closedir(list);
-    return count > most;
+    return count > max;
 }
 
-void local_reclaim_one(struct local_lock *lock) {
-    struct reclaiming r = {.store = local_store_of(lock)};
+void local_gc_lock_file(struct local_lock *lock) {
+    struct gc_pass gc = {.store = local_store_of(lock)};
 
-    if (floor_enter(&r.floor, &r.store->dir) != FLOOR_ENTERED)
+    if (floor_enter(&gc.floor, &gc.store->dir) != FLOOR_ENTERED)
         return;
-    if (reclaim(&r, lock->file.name))
+    if (gc_lock_file(&gc, lock->file.name))
         /* An unlinked file keeps its disk space while it is open. */
         lockfile_close(&lock->file);
-    floor_leave(&r.floor);
+    floor_leave(&gc.floor);
 }

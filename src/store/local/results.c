@@ -31,7 +31,7 @@ bool local_save_once_file(const struct local_step *step, struct once_file *once_
     if (once_file_write(dir, &step->record, once_file))
         return true;
     return (errno == ENOSPC || errno == EDQUOT) &&
-           local_reclaim(step->store, false) == RECLAIM_DONE &&
+           local_gc_directory(step->store, false) == GC_DONE &&
            once_file_write(dir, &step->record, once_file);
 }
 

@@ -81,12 +81,12 @@ static inline void drop_dead(struct local *local) {
 
 /* Removes unused files, and waits for another process that does so. */
 static inline bool reclaim_by(struct local *local, int64_t deadline_ms) {
-    enum local_reclaimed reclaimed;
+    enum local_gc_result reclaimed;
 
-    while ((reclaimed = local_reclaim((struct local_store *)local->store, false)) == RECLAIM_BUSY &&
+    while ((reclaimed = local_gc_directory((struct local_store *)local->store, false)) == GC_BUSY &&
            clock_now_ms() < deadline_ms)
         usleep(500);
-    return reclaimed == RECLAIM_DONE;
+    return reclaimed == GC_DONE;
 }
 
 static inline enum outcome release(struct local *local, const char *key, int number) {

@@ -64,7 +64,7 @@ static size_t count_files(const char *pattern) {
 
 /* Does what a release does where room is scarce. Returns true if the lock's file is gone. */
 static bool loses_file(const char *key) {
-    local_reclaim_one((struct local_lock *)local_lock(one, key));
+    local_gc_lock_file((struct local_lock *)local_lock(one, key));
     return count_files(key) == 0;
 }
 
@@ -116,7 +116,7 @@ static void test_history_outlasts_file(void) {
     check(look("k") && history.died && history.stale && history.held_back_ms, "that was a death");
     before = history;
     is_tiny = true;
-    check(local_reclaim((struct local_store *)one->store, true) == RECLAIM_DONE &&
+    check(local_gc_directory((struct local_store *)one->store, true) == GC_DONE &&
               count_files("k") == 0 && look("k") && history.last.status == 3 &&
               history.last.started_ms == before.last.started_ms &&
               history.success_ms == before.success_ms && history.died && history.stale &&
