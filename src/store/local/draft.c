@@ -15,7 +15,7 @@ enum { TEMPORARY_BYTES = 32 };
 
 /* Opens an unnamed file (O_TMPFILE). If the file system lacks that, creates a file with a random
  * name, and stores the name in `temporary`. */
-static int open_draft(int dir, char temporary[TEMPORARY_BYTES]) {
+static int open_temp_file(int dir, char temporary[TEMPORARY_BYTES]) {
     uint64_t random = 0;
     int fd = openat(dir, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
 
@@ -24,13 +24,13 @@ static int open_draft(int dir, char temporary[TEMPORARY_BYTES]) {
         return fd;
     if (getrandom(&random, sizeof random, 0) < 0)
         return -1;
-    snprintf(temporary, TEMPORARY_BYTES, DRAFT_BEGINS "%016llx", (unsigned long long)random);
+    snprintf(temporary, TEMPORARY_BYTES, TEMP_FILE_PREFIX "%016llx", (unsigned long long)random);
     return openat(dir, temporary, O_CREAT | O_EXCL | O_NOFOLLOW | O_RDWR | O_CLOEXEC, 0600);
 }
 
 /* Gives the finished file its final name. Also returns true if another process created that name
  * first, or deleted our temporary file; the caller looks the name up again. */
-static bool publish(int dir, int fd, const char *temporary, const char *name) {
+static bool link_into_place(int dir, int fd, const char *temporary, const char *name) {
     char path[FILE_FD_PATH_BYTES];
     int result;
 
@@ -42,16 +42,17 @@ static bool publish(int dir, int fd, const char *temporary, const char *name) {
     return result == 0 || errno == EEXIST || (*temporary && errno == ENOENT);
 }
 
-int draft_make(const struct directory *dir, const char *name, draft_fill *fill, const void *arg) {
+int atomic_create_file(const struct directory *dir, const char *name, atomic_fill_fn *fill,
+                       const void *arg) {
     char temporary[TEMPORARY_BYTES];
-    int fd = open_draft(dir->fd, temporary);
+    int fd = open_temp_file(dir->fd, temporary);
     int reason = 0;
 
     if (fd < 0)
         return errno;
     directory_adopt(dir, fd);
     /* Sync before linking, so that a crash cannot leave an empty file: see record.h. */
-    if (!fill(fd, arg) || fdatasync(fd) != 0 || !publish(dir->fd, fd, temporary, name))
+    if (!fill(fd, arg) || fdatasync(fd) != 0 || !link_into_place(dir->fd, fd, temporary, name))
         reason = errno;
     if (*temporary)
         unlinkat(dir->fd, temporary, 0); /* it still exists only after a failure */

@@ -238,7 +238,7 @@ bool once_file_read_by_name(const struct directory *dir, const char *name,
     return valid;
 }
 
-/* Writes a struct stored at offset 0. Also serves as a draft_fill callback. */
+/* Writes a struct stored at offset 0. Also serves as a atomic_fill_fn callback. */
 static bool write_stored(int fd, const void *stored) {
     return file_write_at(fd, stored, sizeof(struct stored), 0);
 }
@@ -259,8 +259,9 @@ static int try_write_or_remove(const struct directory *dir, const char *key,
         return reason;
     fd = open_file(dir, name, O_RDWR);
     if (fd < 0 && errno == ENOENT && !removes) {
-        reason =
-            directory_is_nearly_full(dir) ? ENOSPC : draft_make(dir, name, write_stored, stored);
+        reason = directory_is_nearly_full(dir)
+                     ? ENOSPC
+                     : atomic_create_file(dir, name, write_stored, stored);
         return reason ? reason : find_file_of_key(dir, key, name, &before) ? EAGAIN : 0;
     }
     if (fd < 0)

@@ -45,13 +45,13 @@ void lockfile_init(struct lockfile *file, const char *key) {
         snprintf(file->name, sizeof file->name, "%s", encoded);
 }
 
-/* A draft_fill callback: writes the record of a free lock. */
+/* A atomic_fill_fn callback: writes the record of a free lock. */
 static bool fill(int fd, const void *key) {
     return record_create(fd, key);
 }
 
 static enum outcome make(struct lockfile *file, const struct directory *dir, struct error *why) {
-    int reason = draft_make(dir, file->name, fill, file->key);
+    int reason = atomic_create_file(dir, file->name, fill, file->key);
 
     if (reason == 0 || (reason == ENOENT && directory_is_gone(dir)))
         return DONE; /* in both cases the caller looks the name up again */

@@ -245,7 +245,7 @@ static bool gc_auxiliary_file(const struct directory *dir, const char *name) {
             doorbell_remove(dir, bell);
         return true;
     }
-    if (text_begins(name, DRAFT_BEGINS) && is_file_old(dir, name))
+    if (text_begins(name, TEMP_FILE_PREFIX) && is_file_old(dir, name))
         unlinkat(dir->fd, name, 0);
     if (text_begins(name, EVENTFILE_BEGINS)) {
         const char *of = name + strlen(EVENTFILE_BEGINS);
