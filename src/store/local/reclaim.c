@@ -142,14 +142,14 @@ static bool has_live_waiter(const struct directory *dir, int fd, const struct re
     for (unsigned i = 0; i < JOURNAL_BELLS; i++) {
         const char *bell = record->journal.bells[i];
 
-        if (*bell && doorbell_look(dir, bell) != DOORBELL_DEAD)
+        if (*bell && doorbell_probe(dir, bell) != DOORBELL_DEAD)
             return true;
     }
     for (uint64_t at = queue->first; at < queue->next; at++) {
         enum queue_state state = queue_read(fd, queue, at, &entry);
 
         if (state == QUEUE_UNKNOWN ||
-            (state == QUEUE_WAITS && doorbell_look(dir, entry.bell) != DOORBELL_DEAD))
+            (state == QUEUE_WAITS && doorbell_probe(dir, entry.bell) != DOORBELL_DEAD))
             return true;
     }
     return false;
@@ -238,10 +238,10 @@ static bool is_file_old(const struct directory *dir, const char *name) {
 /* Deletes `name` if it is an old FIFO without a reader, an old temporary file, or an event file
  * without a lock file. Returns false if `name` is a lock file, which the caller handles. */
 static bool gc_auxiliary_file(const struct directory *dir, const char *name) {
-    if (text_begins(name, DOORBELL_BEGINS)) {
-        const char *bell = name + strlen(DOORBELL_BEGINS);
+    if (text_begins(name, DOORBELL_PREFIX)) {
+        const char *bell = name + strlen(DOORBELL_PREFIX);
 
-        if (is_file_old(dir, name) && doorbell_look(dir, bell) == DOORBELL_DEAD)
+        if (is_file_old(dir, name) && doorbell_probe(dir, bell) == DOORBELL_DEAD)
             doorbell_remove(dir, bell);
         return true;
     }

@@ -47,7 +47,7 @@ void local_wait_end(struct local_lock *lock) {
     if (*wait->id) {
         table_remove(&store->waiters, &wait->entry);
         if (store->waiters.count == 0)
-            doorbell_take_down(&store->bell, &store->dir);
+            doorbell_destroy(&store->bell, &store->dir);
     }
     filewatch_remove(&store->watch, &lock->watched);
     *wait = (struct local_wait){0};
@@ -182,10 +182,10 @@ static void look_by(struct local_lock *lock, int64_t at_ms) {
         local_wake_by(lock, at_ms);
 }
 
-static void hear_ring(struct local_lock *lock, enum doorbell_call call) {
+static void hear_ring(struct local_lock *lock, enum doorbell_message message) {
     int64_t now_ms = clock_now_ms();
 
-    switch (call) {
+    switch (message) {
     case DOORBELL_GRANTED:
     case DOORBELL_NEAR:
         look_by(lock, now_ms);
@@ -202,9 +202,9 @@ static void hear_all(struct local_lock *lock) {
         hear_ring(lock, DOORBELL_GRANTED);
 }
 
-/* A doorbell_heard callback: wakes the waiter with this id, or all waiters if `id` is NULL. A
+/* A doorbell_handler callback: wakes the waiter with this id, or all waiters if `id` is NULL. A
  * message for an unknown id is ignored: see handoff.c. */
-static void find_and_hear(void *arg, enum doorbell_call call, const char *id) {
+static void find_and_hear(void *arg, enum doorbell_message message, const char *id) {
     struct local_store *store = arg;
     struct table_entry *entry;
 
@@ -217,12 +217,12 @@ static void find_and_hear(void *arg, enum doorbell_call call, const char *id) {
         struct local_lock *lock = LOCAL_LOCK_OF(entry, wait.entry);
 
         if (strcmp(lock->wait.id, id) == 0)
-            hear_ring(lock, call);
+            hear_ring(lock, message);
     }
 }
 
 void local_wait_hear(struct local_store *store) {
-    doorbell_listen(&store->bell, find_and_hear, store);
+    doorbell_read_messages(&store->bell, find_and_hear, store);
 }
 
 void local_wait_see(struct local_lock *lock, enum filewatch_event event) {
