@@ -50,7 +50,7 @@ int atomic_create_file(const struct directory *dir, const char *name, atomic_fil
 
     if (fd < 0)
         return errno;
-    directory_adopt(dir, fd);
+    directory_apply_permissions(dir, fd);
     /* Sync before linking, so that a crash cannot leave an empty file: see record.h. */
     if (!fill(fd, arg) || fdatasync(fd) != 0 || !link_into_place(dir->fd, fd, temporary, name))
         reason = errno;

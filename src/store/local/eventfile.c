@@ -17,12 +17,12 @@
 
 enum { SEEN_AT = 17, LINES_AT = 3 * SEEN_AT };
 
-static const char *path_of(const char *name, char path[NAME_MAX + 1]) {
-    snprintf(path, NAME_MAX + 1, EVENTFILE_BEGINS "%s", name);
+static const char *format_file_name(const char *name, char path[NAME_MAX + 1]) {
+    snprintf(path, NAME_MAX + 1, EVENTFILE_PREFIX "%s", name);
     return path;
 }
 
-static bool decode(struct eventfile *file) {
+static bool parse_text(struct eventfile *file) {
     size_t length = strlen(file->text);
     char *at;
 
@@ -38,7 +38,7 @@ static bool decode(struct eventfile *file) {
 
 /* Returns true if `path` refers to `fd` and the file has no other hard link. Another user could
  * have linked an unrelated file under this name (lockfile.h), which we must not truncate. */
-static bool is_only_name(const struct directory *dir, const char *path, int fd) {
+static bool has_single_link(const struct directory *dir, const char *path, int fd) {
     struct stat named, opened;
 
     return fstatat(dir->fd, path, &named, AT_SYMLINK_NOFOLLOW) == 0 && named.st_nlink == 1 &&
@@ -49,21 +49,21 @@ void eventfile_open(const struct directory *dir, const char *name, int access,
                     struct eventfile *out) {
     const int flags = (access & O_ACCMODE) | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC;
     char path[NAME_MAX + 1];
-    int fd = openat(dir->fd, path_of(name, path), flags);
+    int fd = openat(dir->fd, format_file_name(name, path), flags);
     ssize_t length = fd < 0 ? -1 : pread(fd, out->text, sizeof out->text - 1, 0);
 
     out->text[length < 0 ? 0 : length] = '\0';
     out->seen = out->dropped = out->count = 0;
-    out->damaged = fd < 0 ? errno != ENOENT : length != 0 && !decode(out);
+    out->damaged = fd < 0 ? errno != ENOENT : length != 0 && !parse_text(out);
     if (out->damaged)
         *out->text = '\0';
-    if (fd >= 0 && !*out->text && !(is_only_name(dir, path, fd) && ftruncate(fd, 0) == 0)) {
+    if (fd >= 0 && !*out->text && !(has_single_link(dir, path, fd) && ftruncate(fd, 0) == 0)) {
         close(fd);
         fd = -1;
-    } else if (fd < 0 && access & O_CREAT && !directory_room_is_scarce(dir)) {
+    } else if (fd < 0 && access & O_CREAT && !directory_is_low_on_space(dir)) {
         fd = openat(dir->fd, path, flags | O_CREAT | O_EXCL, 0600);
         if (fd >= 0)
-            directory_adopt(dir, fd);
+            directory_apply_permissions(dir, fd);
     }
     out->fd = fd;
 }
@@ -94,7 +94,7 @@ void eventfile_remove(const struct directory *dir, const char *name) {
     char path[NAME_MAX + 1];
     struct eventfile file;
 
-    if (unlinkat(dir->fd, path_of(name, path), 0) == 0 || errno == ENOENT)
+    if (unlinkat(dir->fd, format_file_name(name, path), 0) == 0 || errno == ENOENT)
         return;
     eventfile_open(dir, name, O_RDWR, &file);
     if (file.fd < 0)
@@ -103,11 +103,11 @@ void eventfile_remove(const struct directory *dir, const char *name) {
     close(file.fd);
 }
 
-int64_t eventfile_written_ms(const struct directory *dir, const char *name) {
+int64_t eventfile_mtime_ms(const struct directory *dir, const char *name) {
     char path[NAME_MAX + 1];
     struct stat status;
 
-    if (fstatat(dir->fd, path_of(name, path), &status, AT_SYMLINK_NOFOLLOW) != 0)
+    if (fstatat(dir->fd, format_file_name(name, path), &status, AT_SYMLINK_NOFOLLOW) != 0)
         return 0;
     return clock_earlier(status.st_mtime, clock_wall_ms() / 1000) * 1000;
 }

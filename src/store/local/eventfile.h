@@ -14,7 +14,7 @@
 #include "store/events.h"
 #include "store/local/directory.h"
 
-#define EVENTFILE_BEGINS ".events-"
+#define EVENTFILE_PREFIX ".events-"
 
 enum {
     EVENT_LINE_BYTES = TOKEN_MAX_BYTES + EVENT_USER_BYTES + 128,
@@ -45,6 +45,6 @@ void eventfile_write(const struct eventfile *file);
 void eventfile_remove(const struct directory *dir, const char *name);
 
 /* Returns the event file's modification time (wall clock), or 0 if it does not exist. */
-int64_t eventfile_written_ms(const struct directory *dir, const char *name);
+int64_t eventfile_mtime_ms(const struct directory *dir, const char *name);
 
 #endif

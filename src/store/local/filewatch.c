@@ -39,7 +39,7 @@ static void watch_directory(struct filewatch *watch, const struct directory *dir
 
 bool filewatch_add(struct filewatch *watch, struct watched_file *watched, struct lockfile *file,
                    const struct directory *dir) {
-    int fd = lockfile_readable(file, dir), number;
+    int fd = lockfile_fd_for_reading(file, dir), number;
 
     if (watched->watch && watched->device == file->device && watched->inode == file->inode)
         return true;
@@ -71,7 +71,7 @@ void filewatch_remove(struct filewatch *watch, struct watched_file *watched) {
     watched->watch = 0;
 }
 
-static enum filewatch_event kind_of(uint32_t mask) {
+static enum filewatch_event event_from_mask(uint32_t mask) {
     if (mask & IN_MODIFY)
         return FILEWATCH_WRITTEN;
     return mask & IN_CLOSE_NOWRITE ? FILEWATCH_CLOSED : FILEWATCH_MOVED;
@@ -80,8 +80,8 @@ static enum filewatch_event kind_of(uint32_t mask) {
 /* Passes one inotify event to `handler`, once for each lock that watches the file. An event on the
  * directory, or a queue overflow (wd < 0), is reported for all files. IN_IGNORED means that the
  * kernel has removed the watch. */
-static void tell(struct filewatch *watch, const struct inotify_event *event, filewatch_seen *seen,
-                 void *arg) {
+static void dispatch_event(struct filewatch *watch, const struct inotify_event *event,
+                           filewatch_handler *handler, void *arg) {
     struct table_entry *entry, *next;
 
     if (event->wd < 0 || event->wd == watch->directory) {
@@ -89,7 +89,7 @@ static void tell(struct filewatch *watch, const struct inotify_event *event, fil
             watch->directory = 0;
             watch->inode = 0;
         }
-        seen(arg, NULL, FILEWATCH_MOVED);
+        handler(arg, NULL, FILEWATCH_MOVED);
         return;
     }
     for (entry = table_first(&watch->files, (uint64_t)event->wd); entry; entry = next) {
@@ -100,11 +100,11 @@ static void tell(struct filewatch *watch, const struct inotify_event *event, fil
             table_remove(&watch->files, entry);
             watched->watch = 0;
         }
-        seen(arg, watched, kind_of(event->mask));
+        handler(arg, watched, event_from_mask(event->mask));
     }
 }
 
-void filewatch_look(struct filewatch *watch, filewatch_seen *seen, void *arg) {
+void filewatch_read_events(struct filewatch *watch, filewatch_handler *handler, void *arg) {
     char bytes[EVENTS_BYTES];
     ssize_t length = watch->fd < 0 ? 0 : read(watch->fd, bytes, sizeof bytes);
 
@@ -112,7 +112,7 @@ void filewatch_look(struct filewatch *watch, filewatch_seen *seen, void *arg) {
         struct inotify_event event;
 
         memcpy(&event, bytes + at, sizeof event);
-        tell(watch, &event, seen, arg);
+        dispatch_event(watch, &event, handler, arg);
         at += (ssize_t)(sizeof event + event.len);
     }
 }

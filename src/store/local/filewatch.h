@@ -51,10 +51,10 @@ void filewatch_remove(struct filewatch *watch, struct watched_file *watched);
 
 /* Called for each event, once for every `watched` on that file. If `watched` is NULL, the event
  * applies to all files. */
-typedef void filewatch_seen(void *arg, struct watched_file *watched, enum filewatch_event event);
+typedef void filewatch_handler(void *arg, struct watched_file *watched, enum filewatch_event event);
 
 /* Reads one buffer of pending inotify events, and calls `handler` for each. */
-void filewatch_look(struct filewatch *watch, filewatch_seen *seen, void *arg);
+void filewatch_read_events(struct filewatch *watch, filewatch_handler *handler, void *arg);
 
 /* Closes the inotify descriptor in this process; after a fork, the parent's watches continue. Every
  * struct watched_file must be zeroed before it is used again. */

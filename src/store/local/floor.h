@@ -7,9 +7,9 @@
  * serves all locks, because it only has to be high enough.
  *
  * `.fence` also counts the lock files created since the last garbage collection (reclaim.c). The
- * next collection is due when that count reaches both FLOOR_MADE_MOST and the number of files that
- * the last collection kept. So unused files stay few, and the cost of a collection is spread over
- * as many new files as it has to scan.
+ * next collection is due when that count reaches both FLOOR_GC_THRESHOLD and the number of files
+ * that the last collection kept. So unused files stay few, and the cost of a collection is spread
+ * over as many new files as it has to scan.
  *
  * Only a process that deletes files needs the flock on `.fence`, and that process can wait or skip
  * the deletion. So a process that is stopped while holding the flock, or holds it on purpose,
@@ -34,7 +34,7 @@
 #include "base/outcome.h"
 #include "store/local/directory.h"
 
-enum { FLOOR_MADE_MOST = 16 };
+enum { FLOOR_GC_THRESHOLD = 16 };
 
 #define FLOOR_NAME ".fence"
 #define FLOOR_MAX  ((uint64_t)1 << 53)
@@ -47,7 +47,7 @@ struct floor {
 };
 
 enum floor_state {
-    FLOOR_ENTERED,
+    FLOOR_FLOCKED,
     FLOOR_BUSY,      /* another process has it flocked */
     FLOOR_REFUSED,   /* opening, creating or flocking it failed, perhaps temporarily */
     FLOOR_UNRELIABLE /* it is damaged, not writable by us, or not a file of vlock */
@@ -57,20 +57,20 @@ enum floor_state {
  * Also counts the new file, if we may write `.fence`, and sets *due if garbage collection is due.
  * Returns FAILED/71 if the system is out of descriptors or memory, because a retry may find the
  * floor, and FAILED/76 if another vlock version wrote `.fence`. */
-enum outcome floor_of_new_file(const struct directory *dir, uint64_t *fence, bool *due,
-                               struct error *why);
+enum outcome floor_read_for_new_file(const struct directory *dir, uint64_t *fence, bool *due,
+                                     struct error *why);
 
 /* Opens or creates `.fence`, flocks it without blocking, and reads it into *floor. */
-enum floor_state floor_enter(struct floor *floor, const struct directory *dir);
+enum floor_state floor_open_and_flock(struct floor *floor, const struct directory *dir);
 
 /* Raises the floor to at least `fence`, and syncs it. Returns false with errno on failure; the
  * caller must then not delete the lock file that has this fence. */
 bool floor_raise(struct floor *floor, uint64_t fence);
 
 /* Records that a garbage collection has finished and has left `kept` files. */
-void floor_note_look(struct floor *floor, uint32_t kept);
+void floor_record_gc(struct floor *floor, uint32_t kept);
 
 /* Releases the flock, and closes the file. */
-void floor_leave(struct floor *floor);
+void floor_close(struct floor *floor);
 
 #endif

@@ -10,7 +10,7 @@
 enum { LINK_BYTES = 32, LINE_BYTES = 128 };
 
 /* The initial time namespace. Its inode number is fixed by the kernel ABI (PROC_TIME_INIT_INO). */
-static const char first[] = "time:[4026531834]";
+static const char initial_namespace[] = "time:[4026531834]";
 
 static const int64_t second_ns = 1000000000, ms_ns = 1000000;
 
@@ -64,7 +64,7 @@ enum outcome hostclock_init(struct hostclock *clock, struct error *why) {
 
     *clock = (struct hostclock){0};
     read_link("/proc/self/ns/time_for_children", children);
-    return strcmp(children, first) == 0 ? DONE : find_offset(clock, children, why);
+    return strcmp(children, initial_namespace) == 0 ? DONE : find_offset(clock, children, why);
 }
 
 static int64_t floor_ms(int64_t ns) {

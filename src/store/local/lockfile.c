@@ -24,7 +24,7 @@ enum {
     /* A retry is needed if another process deletes or creates the file meanwhile. */
     OPEN_TRIES = 100,
     YIELDS = 16,
-    STEP_MAX_MS = 16,
+    MAX_BACKOFF_MS = 16,
     /* Descriptors below this number are always assumed to be available. */
     FEW_DESCRIPTORS = 16,
     SPARE_DESCRIPTORS = 32
@@ -46,12 +46,13 @@ void lockfile_init(struct lockfile *file, const char *key) {
 }
 
 /* A atomic_fill_fn callback: writes the record of a free lock. */
-static bool fill(int fd, const void *key) {
+static bool write_initial_record(int fd, const void *key) {
     return record_create(fd, key);
 }
 
-static enum outcome make(struct lockfile *file, const struct directory *dir, struct error *why) {
-    int reason = atomic_create_file(dir, file->name, fill, file->key);
+static enum outcome create_file(struct lockfile *file, const struct directory *dir,
+                                struct error *why) {
+    int reason = atomic_create_file(dir, file->name, write_initial_record, file->key);
 
     if (reason == 0 || (reason == ENOENT && directory_is_gone(dir)))
         return DONE; /* in both cases the caller looks the name up again */
@@ -66,8 +67,8 @@ static enum outcome make(struct lockfile *file, const struct directory *dir, str
                          : "name another directory (-u local:/dir), or a server");
 }
 
-static enum outcome explain_open(const struct lockfile *file, const struct directory *dir,
-                                 int reason, struct error *why) {
+static enum outcome open_error(const struct lockfile *file, const struct directory *dir, int reason,
+                               struct error *why) {
     if (reason == EACCES || reason == EPERM)
         return error_because(
             why, CAUSE_STRANGER,
@@ -94,7 +95,7 @@ void lockfile_close_data(struct lockfile *file) {
     file->read_only = false;
 }
 
-static bool is_same(const struct lockfile *file, const struct stat *status) {
+static bool is_same_inode(const struct lockfile *file, const struct stat *status) {
     return status->st_dev == file->device && status->st_ino == file->inode;
 }
 
@@ -106,12 +107,12 @@ static enum outcome check_file(struct lockfile *file, const struct directory *di
     if (fstat(file->fd, &status) != 0)
         return error_set(why, FAILED, EXIT_SYSTEM, "cannot examine '%s/%s': %s", dir->path,
                          file->name, strerror(errno));
-    if (!is_same(file, &status))
+    if (!is_same_inode(file, &status))
         lockfile_hide_life(file); /* the liveness lock was on a different file */
     file->device = status.st_dev;
     file->inode = status.st_ino;
     if (!S_ISREG(status.st_mode))
-        return explain_open(file, dir, EISDIR, why);
+        return open_error(file, dir, EISDIR, why);
     if (dir->own && status.st_uid != geteuid())
         return error_because(why, CAUSE_STRANGER,
                              error_set(why, FAILED, EXIT_REFUSED,
@@ -121,16 +122,16 @@ static enum outcome check_file(struct lockfile *file, const struct directory *di
 }
 
 /* What the lock's file name refers to now. */
-enum standing { STANDS, GONE, UNREACHABLE };
+enum name_state { SAME_FILE, GONE, UNREACHABLE };
 
 /* Checks whether the name still refers to the file that was opened last. UNREACHABLE means that the
  * lookup failed, with the reason in errno. */
-static enum standing look_up(const struct lockfile *file, const struct directory *dir) {
+static enum name_state check_name(const struct lockfile *file, const struct directory *dir) {
     int fd = file->fd >= 0 ? file->fd : file->living, reason;
     struct stat status;
 
     if (fstatat(dir->fd, file->name, &status, AT_SYMLINK_NOFOLLOW) == 0)
-        return is_same(file, &status) ? STANDS : GONE;
+        return is_same_inode(file, &status) ? SAME_FILE : GONE;
     reason = errno;
     if (reason == ENOENT || (fstat(fd, &status) == 0 && status.st_nlink == 0) ||
         directory_file_has_moved(dir, file->name, fd))
@@ -140,32 +141,32 @@ static enum standing look_up(const struct lockfile *file, const struct directory
 }
 
 bool lockfile_is_gone(const struct lockfile *file, const struct directory *dir) {
-    return look_up(file, dir) == GONE || directory_is_gone(dir);
+    return check_name(file, dir) == GONE || directory_is_gone(dir);
 }
 
 /* Reopens the lock file through /proc and file->liveness_fd, after opening it by name has failed
  * with errno `reason`. */
-static enum outcome open_living(struct lockfile *file, const struct directory *dir, int reason,
-                                struct error *why) {
+static enum outcome reopen_via_liveness_fd(struct lockfile *file, const struct directory *dir,
+                                           int reason, struct error *why) {
     char path[FILE_FD_PATH_BYTES];
 
-    if (look_up(file, dir) == GONE) {
+    if (check_name(file, dir) == GONE) {
         lockfile_hide_life(file);
-        return explain_open(file, dir, reason, why);
+        return open_error(file, dir, reason, why);
     }
     file_fd_path(path, file->living);
     file->fd = open(path, O_RDWR | O_NOCTTY | O_CLOEXEC);
-    return file->fd >= 0 ? DONE : explain_open(file, dir, errno, why);
+    return file->fd >= 0 ? DONE : open_error(file, dir, errno, why);
 }
 
 /* Opens the lock file by name. Returns DONE with file->fd < 0 if it does not exist. */
 static enum outcome open_existing(struct lockfile *file, const struct directory *dir,
-                                  enum lockfile_need need, struct error *why) {
+                                  enum lockfile_access need, struct error *why) {
     enum outcome outcome;
 
     file->read_only = false;
     file->fd = openat(dir->fd, file->name, O_RDWR | BY_NAME);
-    if (file->fd < 0 && need == LOCKFILE_LOOK && (errno == EACCES || errno == EROFS)) {
+    if (file->fd < 0 && need == LOCKFILE_READ && (errno == EACCES || errno == EROFS)) {
         file->fd = openat(dir->fd, file->name, O_RDONLY | BY_NAME);
         file->read_only = true;
     }
@@ -173,10 +174,10 @@ static enum outcome open_existing(struct lockfile *file, const struct directory 
         lockfile_hide_life(file);
         return DONE;
     }
-    if (file->fd < 0 && file->living >= 0 && need != LOCKFILE_MAKE)
-        return open_living(file, dir, errno, why);
+    if (file->fd < 0 && file->living >= 0 && need != LOCKFILE_CREATE)
+        return reopen_via_liveness_fd(file, dir, errno, why);
     if (file->fd < 0)
-        return explain_open(file, dir, errno, why);
+        return open_error(file, dir, errno, why);
     outcome = check_file(file, dir, why);
     if (outcome != DONE)
         lockfile_close_data(file);
@@ -220,19 +221,19 @@ static enum outcome take_flock(struct lockfile *file, const struct directory *di
 
 /* The delay grows with `tries`, and has jitter, so that many processes do not retry at the same
  * moment. */
-int64_t lockfile_pause_ms(unsigned tries) {
-    return 1 + clock_wall_us() % (tries < STEP_MAX_MS ? tries + 1 : STEP_MAX_MS);
+int64_t lockfile_backoff_ms(unsigned tries) {
+    return 1 + clock_wall_us() % (tries < MAX_BACKOFF_MS ? tries + 1 : MAX_BACKOFF_MS);
 }
 
 /* Flocks the open file, and then checks that it still has its name. If not, closes it and returns
  * DONE, because no other process would see our writes. The check is also made if the flock is busy,
  * because its owner may never release it. */
 static enum outcome flock_and_check(struct lockfile *file, const struct directory *dir,
-                                    enum lockfile_need need, bool first, struct error *why) {
+                                    enum lockfile_access need, bool first, struct error *why) {
     enum outcome outcome = take_flock(file, dir, first, why);
 
-    switch (look_up(file, dir)) {
-    case STANDS:
+    switch (check_name(file, dir)) {
+    case SAME_FILE:
         return outcome;
     case GONE:
         lockfile_close(file);
@@ -241,16 +242,16 @@ static enum outcome flock_and_check(struct lockfile *file, const struct director
     case UNREACHABLE:
         break;
     }
-    if (outcome != DONE || need != LOCKFILE_MAKE)
+    if (outcome != DONE || need != LOCKFILE_CREATE)
         return outcome;
     /* Refuse an acquire: we cannot verify that this is the file that other processes use. */
-    lockfile_leave(file);
-    return explain_open(file, dir, errno, why);
+    lockfile_unflock(file);
+    return open_error(file, dir, errno, why);
 }
 
 /* Fails if RLIMIT_FSIZE is too small for both record slots. Otherwise we might acquire a lock and
  * then be unable to release it. */
-static enum outcome check_limit(struct error *why) {
+static enum outcome check_file_size_limit(struct error *why) {
     struct rlimit size;
 
     if (getrlimit(RLIMIT_FSIZE, &size) != 0 || size.rlim_cur >= RECORD_BYTES)
@@ -262,22 +263,22 @@ static enum outcome check_limit(struct error *why) {
         RECORD_BYTES / 1024);
 }
 
-enum outcome lockfile_enter(struct lockfile *file, struct directory *dir, enum lockfile_need need,
-                            unsigned tries, struct error *why) {
-    enum outcome outcome = need == LOCKFILE_MAKE ? check_limit(why) : DONE;
-    bool astray = dir->used && directory_is_gone(dir);
+enum outcome lockfile_open_and_flock(struct lockfile *file, struct directory *dir,
+                                     enum lockfile_access need, unsigned tries, struct error *why) {
+    enum outcome outcome = need == LOCKFILE_CREATE ? check_file_size_limit(why) : DONE;
+    bool dir_is_gone = dir->used && directory_is_gone(dir);
 
     dir->used = true;
     file->obstacle = LOCKFILE_NO_OBSTACLE;
-    if (file->read_only && need != LOCKFILE_LOOK)
+    if (file->read_only && need != LOCKFILE_READ)
         lockfile_close_data(file);
     for (int opened = 0; outcome == DONE && opened < OPEN_TRIES; opened++) {
-        if (astray) {
+        if (dir_is_gone) {
             lockfile_close(file);
-            if (need != LOCKFILE_MAKE && access(dir->path, F_OK) != 0)
+            if (need != LOCKFILE_CREATE && access(dir->path, F_OK) != 0)
                 return DONE;
             outcome = reopen_directory(dir, why);
-            astray = false;
+            dir_is_gone = false;
             continue;
         }
         if (file->fd < 0)
@@ -289,9 +290,9 @@ enum outcome lockfile_enter(struct lockfile *file, struct directory *dir, enum l
             if (outcome != DONE || file->fd >= 0)
                 return outcome;
         } else if (directory_is_gone(dir)) {
-            astray = true;
-        } else if (need == LOCKFILE_MAKE) {
-            outcome = make(file, dir, why);
+            dir_is_gone = true;
+        } else if (need == LOCKFILE_CREATE) {
+            outcome = create_file(file, dir, why);
         } else {
             return DONE;
         }
@@ -303,20 +304,20 @@ enum outcome lockfile_enter(struct lockfile *file, struct directory *dir, enum l
                      dir->path, file->name);
 }
 
-void lockfile_leave(const struct lockfile *file) {
+void lockfile_unflock(const struct lockfile *file) {
     if (file->fd >= 0)
         flock(file->fd, LOCK_UN);
 }
 
-int lockfile_readable(struct lockfile *file, const struct directory *dir) {
+int lockfile_fd_for_reading(struct lockfile *file, const struct directory *dir) {
     if (file->fd < 0 && file->living >= 0)
         return file->living;
     if (file->fd < 0)
-        (void)open_existing(file, dir, LOCKFILE_LOOK, NULL);
+        (void)open_existing(file, dir, LOCKFILE_READ, NULL);
     return file->fd;
 }
 
-static struct flock byte_of(uint64_t fence, short type) {
+static struct flock liveness_byte(uint64_t fence, short type) {
     return (struct flock){.l_type = type,
                           .l_whence = SEEK_SET,
                           .l_start = (off_t)(RECORD_BYTES + fence),
@@ -329,27 +330,27 @@ bool lockfile_shows_life(const struct lockfile *file, uint64_t fence) {
 
 /* Returns false if `fd` is so close to RLIMIT_NOFILE that keeping it open would leave too few
  * descriptors for later requests. */
-static bool is_to_spare(int fd) {
-    struct rlimit most;
+static bool leaves_enough_fds(int fd) {
+    struct rlimit limit;
     rlim_t spare = SPARE_DESCRIPTORS;
 
     if (fd < FEW_DESCRIPTORS)
         return true;
-    if (getrlimit(RLIMIT_NOFILE, &most) != 0)
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
         return false;
-    if (spare > most.rlim_cur / 4)
-        spare = most.rlim_cur / 4;
-    return (rlim_t)fd + spare < most.rlim_cur;
+    if (spare > limit.rlim_cur / 4)
+        spare = limit.rlim_cur / 4;
+    return (rlim_t)fd + spare < limit.rlim_cur;
 }
 
 /* Opens the lock file again, as a separate open file description. Returns -1 on failure. Tries the
  * name first, because opening through /proc makes a run 2 % slower. */
-static int open_again(const struct lockfile *file, const struct directory *dir) {
+static int open_new_description(const struct lockfile *file, const struct directory *dir) {
     int fd = openat(dir->fd, file->name, O_RDONLY | BY_NAME);
     char path[FILE_FD_PATH_BYTES];
     struct stat status;
 
-    if (fd >= 0 && fstat(fd, &status) == 0 && is_same(file, &status))
+    if (fd >= 0 && fstat(fd, &status) == 0 && is_same_inode(file, &status))
         return fd;
     if (fd >= 0)
         close(fd);
@@ -358,7 +359,7 @@ static int open_again(const struct lockfile *file, const struct directory *dir) 
 }
 
 static bool lock_byte(int fd, uint64_t fence) {
-    struct flock byte = byte_of(fence, F_RDLCK);
+    struct flock byte = liveness_byte(fence, F_RDLCK);
 
     return fcntl(fd, F_OFD_SETLK, &byte) == 0;
 }
@@ -368,12 +369,12 @@ bool lockfile_show_life(struct lockfile *file, const struct directory *dir, uint
     if (lockfile_shows_life(file, fence))
         return true;
     lockfile_hide_life(file);
-    file->living = open_again(file, dir);
+    file->living = open_new_description(file, dir);
     if (file->living < 0)
         return false;
     file->fence_shown = fence;
     file->lock_shown = lock_fence;
-    if (is_to_spare(file->living) && lock_byte(file->living, fence) &&
+    if (leaves_enough_fds(file->living) && lock_byte(file->living, fence) &&
         (lock_fence == fence || lock_byte(file->living, lock_fence)))
         return true;
     lockfile_hide_life(file);
@@ -381,7 +382,7 @@ bool lockfile_show_life(struct lockfile *file, const struct directory *dir, uint
 }
 
 bool lockfile_sees_life(const struct lockfile *file, uint64_t fence) {
-    struct flock byte = byte_of(fence, F_WRLCK);
+    struct flock byte = liveness_byte(fence, F_WRLCK);
 
     return fcntl(file->fd, F_OFD_GETLK, &byte) != 0 || byte.l_type != F_UNLCK;
 }

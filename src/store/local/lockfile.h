@@ -29,9 +29,9 @@
  * another reason, such as permissions, proves nothing. The holder then keeps using the open file
  * and its liveness lock, unless /proc shows that the file or the directory has moved (directory.h).
  *
- * Flock. lockfile_enter() takes flock(2), which the kernel releases when a process dies. A process
- * normally holds it for microseconds, but a stopped process holds it indefinitely. So we never
- * block on the flock; the caller retries until its deadline.
+ * Flock. lockfile_open_and_flock() takes flock(2), which the kernel releases when a process dies. A
+ * process normally holds it for microseconds, but a stopped process holds it indefinitely. So we
+ * never block on the flock; the caller retries until its deadline.
  *
  * Liveness. A holder proves that it is alive with a liveness lock: a byte-range lock on one byte
  * past the record, at an offset derived from its fence. The liveness lock uses a separate open file
@@ -74,10 +74,10 @@ struct lockfile {
     char name[LOCKFILE_NAME_BYTES];
 };
 
-enum lockfile_need {
-    LOCKFILE_LOOK,   /* read access suffices; a missing file is no error */
-    LOCKFILE_CHANGE, /* needs write access; a missing file is no error */
-    LOCKFILE_MAKE    /* needs write access; a missing file is created */
+enum lockfile_access {
+    LOCKFILE_READ,  /* read access suffices; a missing file is no error */
+    LOCKFILE_WRITE, /* needs write access; a missing file is no error */
+    LOCKFILE_CREATE /* needs write access; a missing file is created */
 };
 
 /* Initializes *file and computes the file name for `key`, which must outlive *file. Opens
@@ -85,29 +85,29 @@ enum lockfile_need {
 void lockfile_init(struct lockfile *file, const char *key);
 
 /* Opens the lock file, unless it is open and still has its name, and flocks it without blocking.
- * Returns DONE with file->fd < 0 if the file does not exist and `need` is not LOCKFILE_MAKE.
+ * Returns DONE with file->fd < 0 if the file does not exist and `need` is not LOCKFILE_CREATE.
  * Reopens or recreates the directory if it was removed or renamed. `tries` is the number of earlier
  * failed attempts. Errors:
  *
- *   FAILED/69  another process has the flock (LOCKFILE_FLOCKED); retry after lockfile_pause_ms()
+ *   FAILED/69  another process has the flock (LOCKFILE_FLOCKED); retry after lockfile_backoff_ms()
  *   FAILED/77  permission denied
  *   FAILED/73  the file cannot be created; with LOCKFILE_FULL if the disk is full
  *   FAILED/71  not a regular file, or another system error
  *
  * If the call closes file->liveness_fd, the file that it belonged to is gone, whatever the
  * outcome. */
-enum outcome lockfile_enter(struct lockfile *file, struct directory *dir, enum lockfile_need need,
-                            unsigned tries, struct error *why);
+enum outcome lockfile_open_and_flock(struct lockfile *file, struct directory *dir,
+                                     enum lockfile_access need, unsigned tries, struct error *why);
 
 /* Returns the delay before the next flock attempt, after `tries` failed attempts. */
-int64_t lockfile_pause_ms(unsigned tries);
+int64_t lockfile_backoff_ms(unsigned tries);
 
 /* Releases the flock. */
-void lockfile_leave(const struct lockfile *file);
+void lockfile_unflock(const struct lockfile *file);
 
 /* Returns a descriptor for reading the lock file, and opens the file if necessary. Returns -1 on
  * failure. A read without the flock may overlap a write: see record_read(). */
-int lockfile_readable(struct lockfile *file, const struct directory *dir);
+int lockfile_fd_for_reading(struct lockfile *file, const struct directory *dir);
 
 /* Returns true if the name, or the directory's path, does not lead to the file any more. */
 bool lockfile_is_gone(const struct lockfile *file, const struct directory *dir);
@@ -137,7 +137,7 @@ bool lockfile_sees_any_life(int fd);
 /* Closes file->fd, but keeps the liveness lock. */
 void lockfile_close_data(struct lockfile *file);
 
-/* Closes both descriptors. lockfile_enter() can open the file again. */
+/* Closes both descriptors. lockfile_open_and_flock() can open the file again. */
 void lockfile_close(struct lockfile *file);
 
 #endif

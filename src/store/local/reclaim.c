@@ -189,7 +189,7 @@ static bool retain_or_save_job_state(struct gc_pass *gc, int fd, struct record *
     finalize_job_state(fd, record);
     at_ms = journal_last_ms(&record->journal);
     if (retain_if_recent(&gc->locks, name, at_ms, false) ||
-        retain_if_recent(&gc->locks, name, eventfile_written_ms(dir, name), true))
+        retain_if_recent(&gc->locks, name, eventfile_mtime_ms(dir, name), true))
         return true;
     if (!record->journal.exists || once_file_read(dir, record->key, &once_file, NULL) != DONE ||
         !once_file.used_ms)
@@ -247,8 +247,8 @@ static bool gc_auxiliary_file(const struct directory *dir, const char *name) {
     }
     if (text_begins(name, TEMP_FILE_PREFIX) && is_file_old(dir, name))
         unlinkat(dir->fd, name, 0);
-    if (text_begins(name, EVENTFILE_BEGINS)) {
-        const char *of = name + strlen(EVENTFILE_BEGINS);
+    if (text_begins(name, EVENTFILE_PREFIX)) {
+        const char *of = name + strlen(EVENTFILE_PREFIX);
 
         if (fstatat(dir->fd, of, &(struct stat){0}, 0) != 0 && errno == ENOENT)
             eventfile_remove(dir, of);
@@ -316,8 +316,8 @@ static uint32_t gc_all_files(struct gc_pass *gc, DIR *list) {
     const struct dirent *entry;
     uint32_t kept = 0;
 
-    gc->locks.max = directory_files_to_spare(dir, MAX_RETAINED_FILES);
-    gc->once_files.max = gc->expired || directory_room_is_scarce(dir) ? 0 : gc->locks.max;
+    gc->locks.max = directory_max_retained_files(dir, MAX_RETAINED_FILES);
+    gc->once_files.max = gc->expired || directory_is_low_on_space(dir) ? 0 : gc->locks.max;
     while ((entry = readdir(list))) {
         if (text_begins(entry->d_name, ONCE_FILE_PREFIX))
             kept += !gc_once_file(gc, entry->d_name);
@@ -341,8 +341,8 @@ enum local_gc_result local_gc_directory(struct local_store *store, bool expired)
     struct gc_pass gc = {.store = store, .expired = expired};
     DIR *list;
 
-    switch (floor_enter(&gc.floor, &store->dir)) {
-    case FLOOR_ENTERED:
+    switch (floor_open_and_flock(&gc.floor, &store->dir)) {
+    case FLOOR_FLOCKED:
         break;
     case FLOOR_BUSY:
         return GC_BUSY;
@@ -357,8 +357,8 @@ enum local_gc_result local_gc_directory(struct local_store *store, bool expired)
         return GC_REFUSED;
     }
     list = open_dir_stream(&store->dir);
-    floor_note_look(&gc.floor, list ? gc_all_files(&gc, list) : gc.floor.kept);
-    floor_leave(&gc.floor);
+    floor_record_gc(&gc.floor, list ? gc_all_files(&gc, list) : gc.floor.kept);
+    floor_close(&gc.floor);
     if (!list)
         return GC_REFUSED;
     closedir(list);
@@ -366,7 +366,7 @@ enum local_gc_result local_gc_directory(struct local_store *store, bool expired)
 }
 
 bool local_has_too_many_files(const struct directory *dir) {
-    unsigned max = directory_files_to_spare(dir, MAX_RETAINED_FILES), count = 0;
+    unsigned max = directory_max_retained_files(dir, MAX_RETAINED_FILES), count = 0;
     const struct dirent *entry;
     DIR *list = open_dir_stream(dir);
 
@@ -381,10 +381,10 @@ bool local_has_too_many_files(const struct directory *dir) {
 void local_gc_lock_file(struct local_lock *lock) {
     struct gc_pass gc = {.store = local_store_of(lock)};
 
-    if (floor_enter(&gc.floor, &gc.store->dir) != FLOOR_ENTERED)
+    if (floor_open_and_flock(&gc.floor, &gc.store->dir) != FLOOR_FLOCKED)
         return;
     if (gc_lock_file(&gc, lock->file.name))
         /* An unlinked file keeps its disk space while it is open. */
         lockfile_close(&lock->file);
-    floor_leave(&gc.floor);
+    floor_close(&gc.floor);
 }

@@ -28,7 +28,7 @@ enum {
 static int readable(struct local_lock *lock) {
     if (lock->file.fd < 0 && lock->file.living < 0)
         local_open_only(lock);
-    return lockfile_readable(&lock->file, &local_store_of(lock)->dir);
+    return lockfile_fd_for_reading(&lock->file, &local_store_of(lock)->dir);
 }
 
 /* Schedules a check of the record for a holder, and passes the event to wait.c otherwise. A holder
@@ -45,7 +45,8 @@ static void see_moved(struct local_lock *lock) {
         see(lock, FILEWATCH_MOVED);
 }
 
-/* A filewatch_seen callback: passes the event to its lock, or to all locks if `watched` is NULL. */
+/* A filewatch_handler callback: passes the event to its lock, or to all locks if `watched` is NULL.
+ */
 static void find_and_see(void *arg, struct watched_file *watched, enum filewatch_event event) {
     if (watched)
         see(LOCAL_LOCK_OF(watched, watched), event);
@@ -54,7 +55,7 @@ static void find_and_see(void *arg, struct watched_file *watched, enum filewatch
 }
 
 void local_watch_look(struct local_store *store) {
-    filewatch_look(&store->watch, find_and_see, store);
+    filewatch_read_events(&store->watch, find_and_see, store);
 }
 
 void local_watch_answered(const struct local_step *step, enum outcome outcome) {
@@ -82,7 +83,7 @@ void local_watch_listen(struct local_lock *lock, const struct request *request) 
     }
     if (!lock->hold.shares)
         lock->hold.token_hash = text_hash(request->token, strlen(request->token));
-    directory_note_place(&local_store_of(lock)->dir);
+    directory_save_real_path(&local_store_of(lock)->dir);
     local_watch_look(local_store_of(lock));
     if (readable(lock) >= 0)
         local_watch_file(lock);

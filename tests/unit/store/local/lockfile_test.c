@@ -16,7 +16,7 @@ static void test_replaced(struct directory *dir, mode_t type, const char *what) 
     struct lockfile file;
 
     lockfile_init(&file, "x");
-    if (lockfile_enter(&file, dir, LOCKFILE_MAKE, 0, NULL) != DONE ||
+    if (lockfile_open_and_flock(&file, dir, LOCKFILE_CREATE, 0, NULL) != DONE ||
         renameat(dir->fd, "x", dir->fd, "moved") != 0 ||
         (type && mknodat(dir->fd, "x", type | 0600, 0) != 0))
         exit(2);
