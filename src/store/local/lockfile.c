@@ -33,7 +33,7 @@ enum {
 void lockfile_init(struct lockfile *file, const char *key) {
     char encoded[LOCKFILE_NAME_BYTES - 2];
 
-    *file = (struct lockfile){.fd = -1, .living = -1, .key = key};
+    *file = (struct lockfile){.fd = -1, .liveness_fd = -1, .key = key};
     /* If two long keys have the same hash, the second one gets an error; they never share a
      * lock. */
     if (!text_percent_encode(encoded, sizeof encoded, key, "-_."))
@@ -108,7 +108,7 @@ static enum outcome check_file(struct lockfile *file, const struct directory *di
         return error_set(why, FAILED, EXIT_SYSTEM, "cannot examine '%s/%s': %s", dir->path,
                          file->name, strerror(errno));
     if (!is_same_inode(file, &status))
-        lockfile_hide_life(file); /* the liveness lock was on a different file */
+        lockfile_unlock_liveness(file); /* the liveness lock was on a different file */
     file->device = status.st_dev;
     file->inode = status.st_ino;
     if (!S_ISREG(status.st_mode))
@@ -127,7 +127,7 @@ enum name_state { SAME_FILE, GONE, UNREACHABLE };
 /* Checks whether the name still refers to the file that was opened last. UNREACHABLE means that the
  * lookup failed, with the reason in errno. */
 static enum name_state check_name(const struct lockfile *file, const struct directory *dir) {
-    int fd = file->fd >= 0 ? file->fd : file->living, reason;
+    int fd = file->fd >= 0 ? file->fd : file->liveness_fd, reason;
     struct stat status;
 
     if (fstatat(dir->fd, file->name, &status, AT_SYMLINK_NOFOLLOW) == 0)
@@ -151,10 +151,10 @@ static enum outcome reopen_via_liveness_fd(struct lockfile *file, const struct d
     char path[FILE_FD_PATH_BYTES];
 
     if (check_name(file, dir) == GONE) {
-        lockfile_hide_life(file);
+        lockfile_unlock_liveness(file);
         return open_error(file, dir, reason, why);
     }
-    file_fd_path(path, file->living);
+    file_fd_path(path, file->liveness_fd);
     file->fd = open(path, O_RDWR | O_NOCTTY | O_CLOEXEC);
     return file->fd >= 0 ? DONE : open_error(file, dir, errno, why);
 }
@@ -171,10 +171,10 @@ static enum outcome open_existing(struct lockfile *file, const struct directory 
         file->read_only = true;
     }
     if (file->fd < 0 && errno == ENOENT) {
-        lockfile_hide_life(file);
+        lockfile_unlock_liveness(file);
         return DONE;
     }
-    if (file->fd < 0 && file->living >= 0 && need != LOCKFILE_CREATE)
+    if (file->fd < 0 && file->liveness_fd >= 0 && need != LOCKFILE_CREATE)
         return reopen_via_liveness_fd(file, dir, errno, why);
     if (file->fd < 0)
         return open_error(file, dir, errno, why);
@@ -310,8 +310,8 @@ void lockfile_unflock(const struct lockfile *file) {
 }
 
 int lockfile_fd_for_reading(struct lockfile *file, const struct directory *dir) {
-    if (file->fd < 0 && file->living >= 0)
-        return file->living;
+    if (file->fd < 0 && file->liveness_fd >= 0)
+        return file->liveness_fd;
     if (file->fd < 0)
         (void)open_existing(file, dir, LOCKFILE_READ, NULL);
     return file->fd;
@@ -324,8 +324,9 @@ static struct flock liveness_byte(uint64_t fence, short type) {
                           .l_len = 1};
 }
 
-bool lockfile_shows_life(const struct lockfile *file, uint64_t fence) {
-    return file->living >= 0 && (file->fence_shown == fence || file->lock_shown == fence);
+bool lockfile_holds_liveness(const struct lockfile *file, uint64_t fence) {
+    return file->liveness_fd >= 0 &&
+           (file->liveness_fence == fence || file->liveness_record_fence == fence);
 }
 
 /* Returns false if `fd` is so close to RLIMIT_NOFILE that keeping it open would leave too few
@@ -364,30 +365,30 @@ static bool lock_byte(int fd, uint64_t fence) {
     return fcntl(fd, F_OFD_SETLK, &byte) == 0;
 }
 
-bool lockfile_show_life(struct lockfile *file, const struct directory *dir, uint64_t fence,
-                        uint64_t lock_fence) {
-    if (lockfile_shows_life(file, fence))
+bool lockfile_lock_liveness(struct lockfile *file, const struct directory *dir, uint64_t fence,
+                            uint64_t lock_fence) {
+    if (lockfile_holds_liveness(file, fence))
         return true;
-    lockfile_hide_life(file);
-    file->living = open_new_description(file, dir);
-    if (file->living < 0)
+    lockfile_unlock_liveness(file);
+    file->liveness_fd = open_new_description(file, dir);
+    if (file->liveness_fd < 0)
         return false;
-    file->fence_shown = fence;
-    file->lock_shown = lock_fence;
-    if (leaves_enough_fds(file->living) && lock_byte(file->living, fence) &&
-        (lock_fence == fence || lock_byte(file->living, lock_fence)))
+    file->liveness_fence = fence;
+    file->liveness_record_fence = lock_fence;
+    if (leaves_enough_fds(file->liveness_fd) && lock_byte(file->liveness_fd, fence) &&
+        (lock_fence == fence || lock_byte(file->liveness_fd, lock_fence)))
         return true;
-    lockfile_hide_life(file);
+    lockfile_unlock_liveness(file);
     return false;
 }
 
-bool lockfile_sees_life(const struct lockfile *file, uint64_t fence) {
+bool lockfile_is_holder_alive(const struct lockfile *file, uint64_t fence) {
     struct flock byte = liveness_byte(fence, F_WRLCK);
 
     return fcntl(file->fd, F_OFD_GETLK, &byte) != 0 || byte.l_type != F_UNLCK;
 }
 
-bool lockfile_sees_any_life(int fd) {
+bool lockfile_is_any_holder_alive(int fd) {
     struct flock any = {.l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = RECORD_BYTES};
 
     return fcntl(fd, F_OFD_GETLK, &any) != 0 || any.l_type != F_UNLCK;
@@ -395,20 +396,20 @@ bool lockfile_sees_any_life(int fd) {
 
 /* Unlocks explicitly before closing, because another process may share the open file
  * description. */
-void lockfile_hide_life(struct lockfile *file) {
+void lockfile_unlock_liveness(struct lockfile *file) {
     struct flock all = {.l_type = F_UNLCK, .l_whence = SEEK_SET, .l_start = RECORD_BYTES};
 
-    if (file->living < 0)
+    if (file->liveness_fd < 0)
         return;
-    fcntl(file->living, F_OFD_SETLK, &all);
-    close(file->living);
-    file->living = -1;
+    fcntl(file->liveness_fd, F_OFD_SETLK, &all);
+    close(file->liveness_fd);
+    file->liveness_fd = -1;
 }
 
 /* Does not unlock, so the liveness lock stays while another process shares the descriptor. */
 void lockfile_close(struct lockfile *file) {
-    if (file->living >= 0)
-        close(file->living);
-    file->living = -1;
+    if (file->liveness_fd >= 0)
+        close(file->liveness_fd);
+    file->liveness_fd = -1;
     lockfile_close_data(file);
 }

@@ -65,12 +65,12 @@ struct lockfile {
     int fd;         /* -1: not open */
     bool read_only; /* opened without write permission, which suffices only for ASK_PEEK */
     enum lockfile_obstacle obstacle;
-    dev_t device;         /* of the file that was open last */
-    ino_t inode;          /* 0: no file has been opened yet */
-    int living;           /* the descriptor that holds the liveness lock, or -1 */
-    uint64_t fence_shown; /* the fence whose byte is locked */
-    uint64_t lock_shown;  /* the record's fence at that time; its byte is locked, too */
-    const char *key;      /* owned by the caller */
+    dev_t device;                   /* of the file that was open last */
+    ino_t inode;                    /* 0: no file has been opened yet */
+    int liveness_fd;                /* the descriptor that holds the liveness lock, or -1 */
+    uint64_t liveness_fence;        /* the fence whose byte is locked */
+    uint64_t liveness_record_fence; /* the record's fence at that time; its byte is locked, too */
+    const char *key;                /* owned by the caller */
     char name[LOCKFILE_NAME_BYTES];
 };
 
@@ -117,22 +117,22 @@ bool lockfile_is_gone(const struct lockfile *file, const struct directory *dir);
  * lock is available.
  *
  * The liveness lock lasts until every process that shares file->liveness_fd has closed it.
- * lockfile_close() closes only our descriptor; lockfile_hide_life() unlocks for all these
+ * lockfile_close() closes only our descriptor; lockfile_unlock_liveness() unlocks for all these
  * processes. */
-bool lockfile_show_life(struct lockfile *file, const struct directory *dir, uint64_t fence,
-                        uint64_t lock_fence);
-void lockfile_hide_life(struct lockfile *file);
+bool lockfile_lock_liveness(struct lockfile *file, const struct directory *dir, uint64_t fence,
+                            uint64_t lock_fence);
+void lockfile_unlock_liveness(struct lockfile *file);
 
 /* Returns true if this process holds the liveness lock for `fence`. */
-bool lockfile_shows_life(const struct lockfile *file, uint64_t fence);
+bool lockfile_holds_liveness(const struct lockfile *file, uint64_t fence);
 
 /* Returns true if any process, including ours, holds the liveness lock for `fence`, or if the test
  * fails. */
-bool lockfile_sees_life(const struct lockfile *file, uint64_t fence);
+bool lockfile_is_holder_alive(const struct lockfile *file, uint64_t fence);
 
 /* Returns true if any process holds a liveness lock on the file, for any fence, or if the test
  * fails. That process may have lost the lock without knowing it yet. */
-bool lockfile_sees_any_life(int fd);
+bool lockfile_is_any_holder_alive(int fd);
 
 /* Closes file->fd, but keeps the liveness lock. */
 void lockfile_close_data(struct lockfile *file);

@@ -162,7 +162,7 @@ static bool is_file_unused(const struct gc_pass *gc, int fd, const char *name,
     struct lockfile file;
 
     if (record_read(fd, record) != RECORD_GOOD || !is_lock_free(gc, fd, record) ||
-        has_live_waiter(&gc->store->dir, fd, record) || lockfile_sees_any_life(fd))
+        has_live_waiter(&gc->store->dir, fd, record) || lockfile_is_any_holder_alive(fd))
         return false;
     lockfile_init(&file, record->key);
     return strcmp(file.name, name) == 0;

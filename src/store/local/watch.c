@@ -26,7 +26,7 @@ enum {
 
 /* Returns a descriptor for reading the lock file, or -1. */
 static int readable(struct local_lock *lock) {
-    if (lock->file.fd < 0 && lock->file.living < 0)
+    if (lock->file.fd < 0 && lock->file.liveness_fd < 0)
         local_open_only(lock);
     return lockfile_fd_for_reading(&lock->file, &local_store_of(lock)->dir);
 }

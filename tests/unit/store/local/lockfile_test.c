@@ -20,8 +20,9 @@ static void test_replaced(struct directory *dir, mode_t type, const char *what) 
         renameat(dir->fd, "x", dir->fd, "moved") != 0 ||
         (type && mknodat(dir->fd, "x", type | 0600, 0) != 0))
         exit(2);
-    check(!lockfile_sees_life(&file, FENCE) && lockfile_show_life(&file, dir, FENCE, FENCE) &&
-              lockfile_sees_life(&file, FENCE),
+    check(!lockfile_is_holder_alive(&file, FENCE) &&
+              lockfile_lock_liveness(&file, dir, FENCE, FENCE) &&
+              lockfile_is_holder_alive(&file, FENCE),
           "life is shown on the open file if its name leads to %s", what);
     lockfile_close(&file);
     unlinkat(dir->fd, "x", 0);

@@ -288,7 +288,7 @@ static void test_few_descriptors(void) {
     check(all_are(&local, all, MANY, DONE),
           "a process holds more locks than it has descriptors to show its life with");
     for (int i = 0; i < MANY; i++)
-        living += ((struct local_lock *)all[i].lock)->file.living >= 0;
+        living += ((struct local_lock *)all[i].lock)->file.liveness_fd >= 0;
     check(living > MANY / 2 && living < MANY, "it shows it for %d of %d", living, MANY);
     setrlimit(RLIMIT_NOFILE, &found);
     local_close(&local);
