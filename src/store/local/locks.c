@@ -8,11 +8,11 @@ struct local_store *local_store_of(const struct local_lock *lock) {
     return (struct local_store *)lock->base.store;
 }
 
-bool local_is_asker(const struct local_step *step, const char *id) {
+bool local_request_has_id(const struct local_step *step, const char *id) {
     return step->request->id && strcmp(step->request->id, id) == 0;
 }
 
-enum outcome local_explain_write(const struct local_step *step) {
+enum outcome local_write_error(const struct local_step *step) {
     bool limited = errno == EFBIG && step->group;
 
     if (errno == ENOSPC || errno == EDQUOT)
@@ -22,11 +22,11 @@ enum outcome local_explain_write(const struct local_step *step) {
                      limited ? ": raise ulimit -f to 49 MiB, which a shared lock needs" : "");
 }
 
-void local_for_each(struct local_store *store, void (*act)(struct local_lock *lock)) {
+void local_for_each_lock(struct local_store *store, void (*act)(struct local_lock *lock)) {
     struct local_link *next;
 
-    for (struct local_link *at = store->locks.after; at != &store->locks; at = next) {
-        next = at->after;
+    for (struct local_link *at = store->locks.next; at != &store->locks; at = next) {
+        next = at->next;
         act(LOCAL_LOCK_OF(at, of_store));
     }
 }
@@ -44,7 +44,7 @@ void local_wake_by(struct local_lock *lock, int64_t at_ms) {
  * lock is opened only once, and any number of locks need one descriptor. A watched file that was
  * opened read-only also stays open, because closing it would cause an inotify event that wakes
  * us. */
-void local_open_only(struct local_lock *lock) {
+void local_switch_open_file(struct local_lock *lock) {
     struct local_store *store = local_store_of(lock);
     struct local_lock *before = store->open;
 

@@ -29,7 +29,7 @@ static bool is_own_marker(const struct local_step *step, const char *holder, uin
     char marker[MARKER_BYTES];
 
     if (!request->token || !text_begins(holder, STORE_STOP_MARKER) ||
-        (has_acquire_id && !local_is_asker(step, id)))
+        (has_acquire_id && !local_request_has_id(step, id)))
         return false;
     marker_of(request->token, fence, marker);
     return strcmp(marker, holder) == 0;

@@ -55,14 +55,14 @@ void local_wait_end(struct local_lock *lock) {
 
 void local_wait_begin(struct local_lock *lock, const struct request *request) {
     struct local_wait *wait = &lock->wait;
-    bool looks_on = request->kind == ASK_PEEK;
+    bool is_peek = request->kind == ASK_PEEK;
 
-    if (looks_on ? wait->looks_on : strcmp(wait->id, request->id) == 0)
+    if (is_peek ? wait->is_peek : strcmp(wait->id, request->id) == 0)
         return;
     local_wait_end(lock);
-    wait->looks_on = looks_on;
-    wait->pause_ms = POLL_FIRST_MS;
-    if (looks_on)
+    wait->is_peek = is_peek;
+    wait->backoff_ms = POLL_FIRST_MS;
+    if (is_peek)
         return;
     text_copy(wait->id, sizeof wait->id, request->id, strlen(request->id));
     wait->entry.hash = text_hash(wait->id, strlen(wait->id));
@@ -70,7 +70,7 @@ void local_wait_begin(struct local_lock *lock, const struct request *request) {
 }
 
 /* Returns true if the request continues or withdraws the lock's current wait. */
-static bool is_of_wait(const struct local_step *step) {
+static bool belongs_to_wait(const struct local_step *step) {
     const struct local_wait *wait = &step->lock->wait;
     const struct request *request = step->request;
 
@@ -83,22 +83,22 @@ static bool is_of_wait(const struct local_step *step) {
 /* Returns true if the waiter depends on inotify to wake it: it is an ASK_PEEK, or it is first in
  * the queue and the holder is alive past its lease. */
 static bool needs_watch(const struct local_wait *wait) {
-    return wait->looks_on || (wait->overdue && wait->place == 0);
+    return wait->is_peek || (wait->overdue && wait->waiters_ahead == 0);
 }
 
 /* Watches the lock file. If the watch is new, schedules an immediate retry, because earlier events
  * were missed. */
-static void watch(const struct local_step *step) {
+static void start_file_watch(const struct local_step *step) {
     struct local_lock *lock = step->lock;
     int before = lock->watched.watch;
 
     if (step->file->fd >= 0 && local_watch_file(lock) && lock->watched.watch != before)
-        lock->wait.look_ms = step->now_ms;
+        lock->wait.retry_at_ms = step->now_ms;
 }
 
 /* Returns when the lease (in a group, the next one) expires, or CLOCK_NEVER. Sets *overdue if a
  * holder is alive past its lease. */
-static int64_t next_end(const struct local_step *step, bool *overdue) {
+static int64_t next_lease_end(const struct local_step *step, bool *overdue) {
     int64_t end_ms = step->held && step->record.expires_ms ? step->record.expires_ms : CLOCK_NEVER;
 
     if (step->group)
@@ -107,109 +107,110 @@ static int64_t next_end(const struct local_step *step, bool *overdue) {
     return *overdue ? CLOCK_NEVER : end_ms;
 }
 
-void local_wait_answered(const struct local_step *step, enum outcome outcome) {
+void local_wait_on_answer(const struct local_step *step, enum outcome outcome) {
     struct local_lock *lock = step->lock;
     struct local_wait *wait = &lock->wait;
     int64_t end_ms;
 
-    if (!is_of_wait(step) || outcome == FAILED)
+    if (!belongs_to_wait(step) || outcome == FAILED)
         return;
     if (step->request->kind != ASK_PEEK && (outcome != HELD || step->declined)) {
         local_wait_end(lock);
         return;
     }
-    wait->place = wait->looks_on ? 0 : step->place;
-    wait->known_ms = step->now_ms;
-    end_ms = next_end(step, &wait->overdue);
+    wait->waiters_ahead = wait->is_peek ? 0 : step->waiters_ahead;
+    wait->answered_ms = step->now_ms;
+    end_ms = next_lease_end(step, &wait->overdue);
     wait->ends_ms =
         end_ms == CLOCK_NEVER ? end_ms : clock_after(step->now_ms, end_ms - step->host_ms);
-    wait->told_first = false;
-    wait->look_ms = CLOCK_NEVER;
-    wait->echo_ms = wait->overdue && wait->echo_ms <= SLOW_FIRST_MS ? wait->echo_ms * 2 : 0;
+    wait->notified_first = false;
+    wait->retry_at_ms = CLOCK_NEVER;
+    wait->recheck_ms =
+        wait->overdue && wait->recheck_ms <= SLOW_FIRST_MS ? wait->recheck_ms * 2 : 0;
     if (needs_watch(wait))
-        watch(step);
+        start_file_watch(step);
     else
         filewatch_remove(&step->store->watch, &lock->watched);
     if (step->kept)
-        wait->look_ms = step->now_ms + LAZY_MS;
+        wait->retry_at_ms = step->now_ms + LAZY_MS;
 }
 
 /* Returns true if no bell message or inotify event would wake the waiter. */
-static bool polls(const struct local_lock *lock) {
-    return needs_watch(&lock->wait) ? !lock->watched.watch : lock->wait.place < 0;
+static bool must_poll(const struct local_lock *lock) {
+    return needs_watch(&lock->wait) ? !lock->watched.watch : lock->wait.waiters_ahead < 0;
 }
 
 /* Returns how long to wait for a notification before retrying anyway. */
-static int64_t pause_ms(const struct local_lock *lock) {
-    int64_t place = lock->wait.place;
+static int64_t retry_interval_ms(const struct local_lock *lock) {
+    int64_t waiters_ahead = lock->wait.waiters_ahead;
 
-    if (polls(lock))
-        return lock->wait.pause_ms;
-    if (place == 0)
+    if (must_poll(lock))
+        return lock->wait.backoff_ms;
+    if (waiters_ahead == 0)
         return SLOW_FIRST_MS;
-    return waiting_slow_ms(place);
+    return waiting_slow_ms(waiters_ahead);
 }
 
 /* Returns the time of the next retry, if no notification arrives first. */
-static int64_t look_at(const struct local_lock *lock) {
+static int64_t next_retry_time(const struct local_lock *lock) {
     const struct local_wait *wait = &lock->wait;
-    int64_t span_ms = pause_ms(lock),
-            least_ms = (int64_t)local_store_of(lock)->base.count * EACH_MS;
+    int64_t span_ms = retry_interval_ms(lock),
+            min_ms = (int64_t)local_store_of(lock)->base.count * EACH_MS;
     int64_t at_ms =
-        clock_after(wait->known_ms, clock_spread_ms(span_ms > least_ms ? span_ms : least_ms));
+        clock_after(wait->answered_ms, clock_spread_ms(span_ms > min_ms ? span_ms : min_ms));
 
-    at_ms = clock_earlier(at_ms, wait->look_ms);
-    if (wait->place >= 0 && wait->place < RANKS)
-        at_ms = clock_earlier(at_ms, clock_after(wait->ends_ms, wait->place * RANK_MS));
-    if (wait->echo_ms)
-        at_ms = clock_earlier(at_ms, clock_after(wait->known_ms, wait->echo_ms));
+    at_ms = clock_earlier(at_ms, wait->retry_at_ms);
+    if (wait->waiters_ahead >= 0 && wait->waiters_ahead < RANKS)
+        at_ms = clock_earlier(at_ms, clock_after(wait->ends_ms, wait->waiters_ahead * RANK_MS));
+    if (wait->recheck_ms)
+        at_ms = clock_earlier(at_ms, clock_after(wait->answered_ms, wait->recheck_ms));
     return at_ms;
 }
 
-void local_wait_listen(struct local_lock *lock) {
+void local_wait_schedule_retry(struct local_lock *lock) {
     struct local_wait *wait = &lock->wait;
 
     lock->stage = LOCAL_WAITS;
-    local_wake_at(lock, look_at(lock));
-    wait->pause_ms = clock_earlier(wait->pause_ms * 2, POLL_MOST_MS);
+    local_wake_at(lock, next_retry_time(lock));
+    wait->backoff_ms = clock_earlier(wait->backoff_ms * 2, POLL_MOST_MS);
 }
 
 /* Makes the waiter retry no later than `at_ms`. If it is not waiting yet, this takes effect when it
  * starts to. */
-static void look_by(struct local_lock *lock, int64_t at_ms) {
-    lock->wait.look_ms = clock_earlier(lock->wait.look_ms, at_ms);
+static void schedule_retry_by(struct local_lock *lock, int64_t at_ms) {
+    lock->wait.retry_at_ms = clock_earlier(lock->wait.retry_at_ms, at_ms);
     if (lock->stage == LOCAL_WAITS)
         local_wake_by(lock, at_ms);
 }
 
-static void hear_ring(struct local_lock *lock, enum doorbell_message message) {
+static void on_bell_message(struct local_lock *lock, enum doorbell_message message) {
     int64_t now_ms = clock_now_ms();
 
     switch (message) {
     case DOORBELL_GRANTED:
     case DOORBELL_NEAR:
-        look_by(lock, now_ms);
+        schedule_retry_by(lock, now_ms);
         break;
     case DOORBELL_FIRST:
-        lock->wait.told_first = true;
-        look_by(lock, now_ms + LAZY_MS);
+        lock->wait.notified_first = true;
+        schedule_retry_by(lock, now_ms + LAZY_MS);
         break;
     }
 }
 
-static void hear_all(struct local_lock *lock) {
+static void wake_if_waiting(struct local_lock *lock) {
     if (*lock->wait.id)
-        hear_ring(lock, DOORBELL_GRANTED);
+        on_bell_message(lock, DOORBELL_GRANTED);
 }
 
 /* A doorbell_handler callback: wakes the waiter with this id, or all waiters if `id` is NULL. A
  * message for an unknown id is ignored: see handoff.c. */
-static void find_and_hear(void *arg, enum doorbell_message message, const char *id) {
+static void dispatch_bell_message(void *arg, enum doorbell_message message, const char *id) {
     struct local_store *store = arg;
     struct table_entry *entry;
 
     if (!id) {
-        local_for_each(store, hear_all);
+        local_for_each_lock(store, wake_if_waiting);
         return;
     }
     entry = table_first(&store->waiters, text_hash(id, strlen(id)));
@@ -217,30 +218,30 @@ static void find_and_hear(void *arg, enum doorbell_message message, const char *
         struct local_lock *lock = LOCAL_LOCK_OF(entry, wait.entry);
 
         if (strcmp(lock->wait.id, id) == 0)
-            hear_ring(lock, message);
+            on_bell_message(lock, message);
     }
 }
 
-void local_wait_hear(struct local_store *store) {
-    doorbell_read_messages(&store->bell, find_and_hear, store);
+void local_wait_read_bell(struct local_store *store) {
+    doorbell_read_messages(&store->bell, dispatch_bell_message, store);
 }
 
-void local_wait_see(struct local_lock *lock, enum filewatch_event event) {
+void local_wait_on_file_event(struct local_lock *lock, enum filewatch_event event) {
     struct local_wait *wait = &lock->wait;
     int64_t now_ms = clock_now_ms();
 
     switch (event) {
     case FILEWATCH_WRITTEN:
-        look_by(lock, wait->known_ms <= now_ms - LAZY_MS ? now_ms : now_ms + LAZY_MS);
+        schedule_retry_by(lock, wait->answered_ms <= now_ms - LAZY_MS ? now_ms : now_ms + LAZY_MS);
         break;
     case FILEWATCH_CLOSED:
-        wait->echo_ms = 1;
-        look_by(lock, now_ms);
+        wait->recheck_ms = 1;
+        schedule_retry_by(lock, now_ms);
         break;
     /* The file may be deleted and its inode number reused, so drop the watch. */
     case FILEWATCH_MOVED:
         filewatch_remove(&local_store_of(lock)->watch, &lock->watched);
-        look_by(lock, now_ms);
+        schedule_retry_by(lock, now_ms);
         break;
     }
 }

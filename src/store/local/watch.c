@@ -20,45 +20,46 @@
 #include "store/local/internal.h"
 
 enum {
-    LOOK_MS = 5, /* minimum time between two reads of the record */
+    MIN_CHECK_INTERVAL_MS = 5, /* minimum time between two reads of the record */
     POLL_MS = 1000
 };
 
 /* Returns a descriptor for reading the lock file, or -1. */
-static int readable(struct local_lock *lock) {
+static int fd_for_reading(struct local_lock *lock) {
     if (lock->file.fd < 0 && lock->file.liveness_fd < 0)
-        local_open_only(lock);
+        local_switch_open_file(lock);
     return lockfile_fd_for_reading(&lock->file, &local_store_of(lock)->dir);
 }
 
 /* Schedules a check of the record for a holder, and passes the event to wait.c otherwise. A holder
  * that is not watching yet misses nothing, because it checks when it starts to watch. */
-static void see(struct local_lock *lock, enum filewatch_event event) {
+static void on_file_event(struct local_lock *lock, enum filewatch_event event) {
     if (lock->stage != LOCAL_HOLDS)
-        local_wait_see(lock, event);
+        local_wait_on_file_event(lock, event);
     else if (event != FILEWATCH_CLOSED)
-        local_wake_by(lock, clock_after(lock->hold.looked_ms, LOOK_MS));
+        local_wake_by(lock, clock_after(lock->hold.checked_ms, MIN_CHECK_INTERVAL_MS));
 }
 
-static void see_moved(struct local_lock *lock) {
+static void on_directory_event(struct local_lock *lock) {
     if (lock->watched.watch)
-        see(lock, FILEWATCH_MOVED);
+        on_file_event(lock, FILEWATCH_MOVED);
 }
 
 /* A filewatch_handler callback: passes the event to its lock, or to all locks if `watched` is NULL.
  */
-static void find_and_see(void *arg, struct watched_file *watched, enum filewatch_event event) {
+static void dispatch_file_event(void *arg, struct watched_file *watched,
+                                enum filewatch_event event) {
     if (watched)
-        see(LOCAL_LOCK_OF(watched, watched), event);
+        on_file_event(LOCAL_LOCK_OF(watched, watched), event);
     else
-        local_for_each(arg, see_moved);
+        local_for_each_lock(arg, on_directory_event);
 }
 
-void local_watch_look(struct local_store *store) {
-    filewatch_read_events(&store->watch, find_and_see, store);
+void local_watch_read_events(struct local_store *store) {
+    filewatch_read_events(&store->watch, dispatch_file_event, store);
 }
 
-void local_watch_answered(const struct local_step *step, enum outcome outcome) {
+void local_watch_on_answer(const struct local_step *step, enum outcome outcome) {
     const struct record *record = &step->record;
     struct local_hold *hold = &step->lock->hold;
     int64_t expires_ms = local_expiry_of(step);
@@ -75,7 +76,7 @@ void local_watch_answered(const struct local_step *step, enum outcome outcome) {
 /* Starts watching the lock file; does nothing more if we do not hold the lock. Pending inotify
  * events, including those from our own writes, are drained first, because the record is checked
  * right afterwards anyway. */
-void local_watch_listen(struct local_lock *lock, const struct request *request) {
+void local_watch_start(struct local_lock *lock, const struct request *request) {
     lock->stage = LOCAL_HOLDS;
     if (!lock->hold.fence) {
         local_wake_at(lock, CLOCK_NEVER);
@@ -84,18 +85,18 @@ void local_watch_listen(struct local_lock *lock, const struct request *request) 
     if (!lock->hold.shares)
         lock->hold.token_hash = text_hash(request->token, strlen(request->token));
     directory_save_real_path(&local_store_of(lock)->dir);
-    local_watch_look(local_store_of(lock));
-    if (readable(lock) >= 0)
+    local_watch_read_events(local_store_of(lock));
+    if (fd_for_reading(lock) >= 0)
         local_watch_file(lock);
     local_wake_at(lock, clock_now_ms());
 }
 
 /* Returns true if the file still has our grant, with the same fence and token, and no earlier
  * expiry. */
-static bool is_unchanged(struct local_lock *lock) {
+static bool is_grant_unchanged(struct local_lock *lock) {
     const struct local_hold *hold = &lock->hold;
     struct record record;
-    int fd = readable(lock);
+    int fd = fd_for_reading(lock);
 
     if (fd < 0 || lockfile_is_gone(&lock->file, &local_store_of(lock)->dir) ||
         record_read(fd, &record) != RECORD_GOOD)
@@ -106,13 +107,13 @@ static bool is_unchanged(struct local_lock *lock) {
            text_hash(record.token, strlen(record.token)) == hold->token_hash;
 }
 
-bool local_watch_check(struct local_lock *lock) {
+bool local_watch_may_be_lost(struct local_lock *lock) {
     struct local_hold *hold = &lock->hold;
 
-    hold->looked_ms = clock_now_ms();
-    if (!is_unchanged(lock))
+    hold->checked_ms = clock_now_ms();
+    if (!is_grant_unchanged(lock))
         return true;
     if (!lock->watched.watch)
-        local_wake_at(lock, clock_after(hold->looked_ms, POLL_MS));
+        local_wake_at(lock, clock_after(hold->checked_ms, POLL_MS));
     return false;
 }

@@ -61,7 +61,7 @@ static inline bool wakes(struct local *local, const char *key, int number) {
 
 /* The same, but the waiter does not look now and then: something must happen. */
 static inline bool is_woken(struct local *local, const char *key, int number) {
-    wait_of(local, key)->known_ms = CLOCK_NEVER;
+    wait_of(local, key)->answered_ms = CLOCK_NEVER;
     return wakes(local, key, number);
 }
 

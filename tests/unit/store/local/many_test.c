@@ -16,7 +16,7 @@ static void listen_only(struct member *member) {
     struct local_wait *wait = &((struct local_lock *)member->lock)->wait;
 
     store_drop(member->lock);
-    wait->known_ms = wait->look_ms = CLOCK_NEVER;
+    wait->answered_ms = wait->retry_at_ms = CLOCK_NEVER;
     store_listen(member->lock, &member->request);
 }
 

@@ -28,7 +28,7 @@ static void play_begin(struct play *play) {
 
 /* As record_write() after each step. */
 static void commit(struct play *play) {
-    queue_settle(&play->queue);
+    queue_normalize(&play->queue);
     play->queue.kept_from = play->queue.first;
 }
 
@@ -132,8 +132,8 @@ static void test_leaving(void) {
     wrong += !queue_leave(play.fd, &play.queue, at[6]);
     check(wrong == 0 && play.queue.gone == 1 && play.queue.next == 5,
           "a waiter that leaves the end leaves nothing, one that leaves the middle a gap");
-    check(queue_before(play.fd, &play.queue, at[5]) == 3 &&
-              queue_before(play.fd, &play.queue, at[1]) == 0,
+    check(queue_count_before(play.fd, &play.queue, at[5]) == 3 &&
+              queue_count_before(play.fd, &play.queue, at[1]) == 0,
           "a gap is nobody before us");
     check(queue_find(play.fd, &play.queue, "00000000000000000000000000000005", &at[1]) &&
               at[1] == at[5] &&
@@ -305,14 +305,16 @@ static void test_long_queue(void) {
     for (uint64_t at = 1; at < MANY; at += 3)
         wrong += !queue_leave(play.fd, &play.queue, at);
     for (uint64_t at = 0; at < MANY; at++)
-        wrong += queue_seek(play.fd, &play.queue, TICKET + 2 * (int64_t)at, at * 7 % 1000) != at;
+        wrong +=
+            queue_find_ticket(play.fd, &play.queue, TICKET + 2 * (int64_t)at, at * 7 % 1000) != at;
     check(wrong == 0, "a ticket leads to its entry, whatever the guess");
-    check(queue_seek(play.fd, &play.queue, TICKET + 1, 77) == 77, "an unknown one leads nowhere");
-    check(queue_before(play.fd, &play.queue, 3) == 2 &&
-              queue_before(play.fd, &play.queue, 125) == 83 &&
-              queue_before(play.fd, &play.queue, MANY - 1) == 599,
+    check(queue_find_ticket(play.fd, &play.queue, TICKET + 1, 77) == 77,
+          "an unknown one leads nowhere");
+    check(queue_count_before(play.fd, &play.queue, 3) == 2 &&
+              queue_count_before(play.fd, &play.queue, 125) == 83 &&
+              queue_count_before(play.fd, &play.queue, MANY - 1) == 599,
           "near both ends the place is counted");
-    check(queue_before(play.fd, &play.queue, 450) == 300, "in between it is estimated");
+    check(queue_count_before(play.fd, &play.queue, 450) == 300, "in between it is estimated");
     close(play.fd);
 }
 

@@ -153,7 +153,7 @@ static int look_on(struct local *local, const char *key, bool told) {
     while (local_send(local, key, request, 0) == DONE && local->answer.ttl_ms != 0 &&
            clock_now_ms() < until_ms) {
         if (told)
-            wait_of(local, key)->known_ms = CLOCK_NEVER;
+            wait_of(local, key)->answered_ms = CLOCK_NEVER;
         else if (write(looked[1], "", 1) != 1)
             return 0;
         if (local_listen(local, key, &request, until_ms, &notified) != DONE)
