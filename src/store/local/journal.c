@@ -12,7 +12,7 @@
 static const uint64_t front_magic = 0x316e726a6b6c76, back_magic = 0x326e726a6b6c76;
 
 enum { RANDOM_DIGITS = 32, CHECKSUM_BYTES = 8 };
-enum { WHO, BY, WAITER, GRANTED, BEHIND, SUPERSEDER, DEAD, NAMES, FRONT_NAMES = GRANTED };
+enum { WHO, BY, WAITER, GRANTED, BLOCKED_BY, SUPERSEDER, DEAD, NAMES, FRONT_NAMES = GRANTED };
 enum { DIED = 1, WAITER_HAS_SERIAL = 2, GRANTED_HAS_SERIAL = 4 };
 
 #define NAMES_OF(journal)                                                                      \
@@ -108,7 +108,7 @@ int64_t journal_last_ms(const struct journal *journal) {
 
 /* Returns the length of `name` without the last character of its note, which is percent-encoded
  * UTF-8. Returns 0 if the note is empty. */
-static uint16_t shorter(const char *name, uint16_t length) {
+static uint16_t drop_last_note_char(const char *name, uint16_t length) {
     bool goes_on; /* the removed byte was a UTF-8 continuation byte */
 
     do {
@@ -122,7 +122,7 @@ static uint16_t shorter(const char *name, uint16_t length) {
     return length;
 }
 
-static void fit(const char *const names[NAMES], uint16_t lengths[NAMES]) {
+static void truncate_names_to_fit(const char *const names[NAMES], uint16_t lengths[NAMES]) {
     size_t used = 0;
 
     for (unsigned i = 0; i < NAMES; i++)
@@ -133,11 +133,11 @@ static void fit(const char *const names[NAMES], uint16_t lengths[NAMES]) {
         for (unsigned i = WAITER; i < NAMES; i++)
             longest = lengths[i] > lengths[longest] ? i : longest;
         used -= lengths[longest];
-        used += lengths[longest] = shorter(names[longest], lengths[longest]);
+        used += lengths[longest] = drop_last_note_char(names[longest], lengths[longest]);
     }
 }
 
-static struct front front_of(const struct journal *journal, uint64_t sequence) {
+static struct front build_front(const struct journal *journal, uint64_t sequence) {
     const struct history *history = &journal->history;
     struct front front = {.head = {.magic = front_magic, .sequence = sequence},
                           .accounted = journal->accounted,
@@ -158,7 +158,7 @@ static struct front front_of(const struct journal *journal, uint64_t sequence) {
     return front;
 }
 
-static struct back back_of(const struct journal *journal, uint64_t sequence) {
+static struct back build_back(const struct journal *journal, uint64_t sequence) {
     const struct history *history = &journal->history;
     const struct rank *waiter = &journal->waiter.rank, *granted = &journal->granted.rank;
     struct back back = {.head = {.magic = back_magic, .sequence = sequence},
@@ -186,23 +186,23 @@ static struct back back_of(const struct journal *journal, uint64_t sequence) {
 
 /* Returns the checksum of the front part. `names` is the total length of its names, which follow
  * the struct. In the back part, the names precede the struct. */
-static uint64_t sum_of_front(const char *bytes, size_t names) {
+static uint64_t front_checksum(const char *bytes, size_t names) {
     return text_hash(bytes + CHECKSUM_BYTES, sizeof(struct front) + names - CHECKSUM_BYTES);
 }
 
-static uint64_t sum_of_back(const char *bytes, size_t names) {
+static uint64_t back_checksum(const char *bytes, size_t names) {
     return text_hash(bytes + BACK_AT + CHECKSUM_BYTES, sizeof(struct back) - CHECKSUM_BYTES) ^
            text_hash(bytes + BACK_AT - names, names);
 }
 
 void journal_encode(char to[JOURNAL_BYTES], const struct journal *journal, uint64_t sequence) {
     const char *const names[NAMES] = NAMES_OF(journal);
-    struct front front = front_of(journal, sequence);
-    struct back back = back_of(journal, sequence);
+    struct front front = build_front(journal, sequence);
+    struct back back = build_back(journal, sequence);
     size_t in_front = 0, in_back = 0;
     uint16_t lengths[NAMES];
 
-    fit(names, lengths);
+    truncate_names_to_fit(names, lengths);
     memcpy(front.lengths, lengths, sizeof front.lengths);
     memcpy(back.lengths, lengths + FRONT_NAMES, sizeof back.lengths);
     memset(to, 0, JOURNAL_BYTES);
@@ -212,8 +212,8 @@ void journal_encode(char to[JOURNAL_BYTES], const struct journal *journal, uint6
         memcpy(to + sizeof front + in_front, names[i], lengths[i]);
     for (unsigned i = FRONT_NAMES; i < NAMES; in_back += lengths[i++])
         memcpy(to + BACK_AT - in_back - lengths[i], names[i], lengths[i]);
-    front.head.checksum = sum_of_front(to, in_front);
-    back.head.checksum = sum_of_back(to, in_back);
+    front.head.checksum = front_checksum(to, in_front);
+    back.head.checksum = back_checksum(to, in_back);
     memcpy(to, &front.head.checksum, CHECKSUM_BYTES);
     memcpy(to + BACK_AT, &back.head.checksum, CHECKSUM_BYTES);
 }
@@ -221,7 +221,7 @@ void journal_encode(char to[JOURNAL_BYTES], const struct journal *journal, uint6
 /* ---- reading ---- */
 
 /* Returns the sum of the lengths. The sum is at least JOURNAL_BYTES if one length is invalid. */
-static size_t total_of(const uint16_t lengths[], unsigned count) {
+static size_t sum_lengths(const uint16_t lengths[], unsigned count) {
     size_t total = 0;
 
     for (unsigned i = 0; i < count; i++)
@@ -233,13 +233,13 @@ static size_t total_of(const uint16_t lengths[], unsigned count) {
  * prints the outcome. */
 static bool front_is_valid(const struct front *front, const char *bytes) {
     size_t length = strnlen(front->outcome, sizeof front->outcome);
-    size_t names = total_of(front->lengths, FRONT_NAMES);
+    size_t names = sum_lengths(front->lengths, FRONT_NAMES);
 
     return front->head.magic == front_magic && length < sizeof front->outcome &&
            strspn(front->outcome, "abcdefghijklmnopqrstuvwxyz-") == length && front->status >= -1 &&
            front->status <= UINT8_MAX && front->started_ms >= 0 && front->duration_ms >= 0 &&
            front->success_ms >= 0 && front->skip_ms >= 0 && names < JOURNAL_BYTES &&
-           front->head.checksum == sum_of_front(bytes, names);
+           front->head.checksum == front_checksum(bytes, names);
 }
 
 static bool read_front(const char *bytes, struct journal *out) {
@@ -272,11 +272,11 @@ static bool read_front(const char *bytes, struct journal *out) {
 }
 
 static bool back_is_valid(const struct back *back, const char *bytes) {
-    size_t names = total_of(back->lengths, NAMES - FRONT_NAMES);
+    size_t names = sum_lengths(back->lengths, NAMES - FRONT_NAMES);
 
     return back->head.magic == back_magic && back->held_back_ms >= 0 && back->superseded_ms >= 0 &&
            back->died_since_ms >= 0 && back->waiter_us >= 0 && back->granted_us >= 0 &&
-           names <= NAMES_BYTES && back->head.checksum == sum_of_back(bytes, names);
+           names <= NAMES_BYTES && back->head.checksum == back_checksum(bytes, names);
 }
 
 /* Decodes the back part; call it after read_front(). Bell names are validated, because they become
@@ -318,8 +318,9 @@ static bool read_back(const char *bytes, struct journal *out) {
 
 /* Calls `read_part` for the part at offset `at` in the newer of the two slots, and falls back to
  * the older one if that fails. Skips a part that is newer than `sequence`. */
-static bool read_newer(const char *const both[2], size_t at, uint64_t sequence,
-                       bool (*read_part)(const char *, struct journal *), struct journal *out) {
+static bool read_newer_part(const char *const both[2], size_t at, uint64_t sequence,
+                            bool (*read_part)(const char *, struct journal *),
+                            struct journal *out) {
     struct head heads[2];
     bool newer;
 
@@ -331,7 +332,7 @@ static bool read_newer(const char *const both[2], size_t at, uint64_t sequence,
 }
 
 void journal_decode(const char *const both[2], uint64_t sequence, struct journal *out) {
-    out->exists = read_newer(both, 0, sequence, read_front, out);
+    out->exists = read_newer_part(both, 0, sequence, read_front, out);
     if (out->exists)
-        read_newer(both, BACK_AT, sequence, read_back, out);
+        read_newer_part(both, BACK_AT, sequence, read_back, out);
 }

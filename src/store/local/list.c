@@ -15,33 +15,33 @@
 #include "store/local/internal.h"
 
 /* The result of reading the key from a file whose name is a hash. */
-enum naming {
-    NAMED,
-    UNNAMED, /* garbage collection has deleted or emptied the file (reclaim.c) */
-    HIDDEN,  /* the file cannot be opened, usually because it is another user's */
-    DAMAGED  /* or another version of vlock wrote it */
+enum key_state {
+    KEY_FOUND,
+    NO_LOCK,    /* garbage collection has deleted or emptied the file (reclaim.c) */
+    UNREADABLE, /* the file cannot be opened, usually because it is another user's */
+    DAMAGED     /* or another version of vlock wrote it */
 };
 
 /* Reads the key from the record in the file `name`. Retries a few times, because without the flock
  * a concurrent write can make the file seem damaged. */
-static enum naming read_key(const struct directory *dir, const char *name,
-                            char key[KEY_MAX_BYTES + 1]) {
+static enum key_state read_key(const struct directory *dir, const char *name,
+                               char key[KEY_MAX_BYTES + 1]) {
     enum { TRIES = 10 };
     int fd = openat(dir->fd, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
     enum record_state state = RECORD_DAMAGED;
     struct record record;
-    bool reclaimed;
+    bool is_punched;
 
     if (fd < 0)
-        return errno == ENOENT ? UNNAMED : HIDDEN;
+        return errno == ENOENT ? NO_LOCK : UNREADABLE;
     for (int i = 0; state == RECORD_DAMAGED && i < TRIES; i++)
         state = record_read(fd, &record);
-    reclaimed = state == RECORD_DAMAGED && record_is_reclaimed(fd, name);
+    is_punched = state == RECORD_DAMAGED && record_is_reclaimed(fd, name);
     close(fd);
-    if (reclaimed)
-        return UNNAMED;
+    if (is_punched)
+        return NO_LOCK;
     return state == RECORD_GOOD && text_copy(key, KEY_MAX_BYTES + 1, record.key, strlen(record.key))
-               ? NAMED
+               ? KEY_FOUND
                : DAMAGED;
 }
 
@@ -53,11 +53,11 @@ static bool find_key(const struct directory *dir, const char *name, struct listi
     if (*name != '=')
         return text_percent_decode(key, KEY_MAX_BYTES + 1, name, strlen(name));
     switch (read_key(dir, name, key)) {
-    case NAMED:
+    case KEY_FOUND:
         return true;
-    case UNNAMED:
+    case NO_LOCK:
         return false;
-    case HIDDEN:
+    case UNREADABLE:
         listing->unreadable++;
         return false;
     case DAMAGED:
@@ -81,8 +81,8 @@ static void list_once_file(const struct directory *dir, const char *name, struct
         listing->found(listing->arg, key);
 }
 
-enum outcome local_list(const struct local_store *store, struct listing *listing,
-                        struct error *why) {
+enum outcome local_list_locks(const struct local_store *store, struct listing *listing,
+                              struct error *why) {
     int fd = openat(store->dir.fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     DIR *list = fd < 0 ? NULL : fdopendir(fd);
     const struct dirent *entry;

@@ -128,7 +128,7 @@ static bool is_lock_free(const struct gc_pass *gc, int fd, const struct record *
     hostclock_read(&gc->store->clock, &now_ms, &host_ms);
     return local_lease_has_ended(gc->store, record, record->expires_ms, host_ms) &&
            (gc->expired || store_is_marker(record->token) || record->claims > 0 ||
-            local_grant_is_reported(record) || expired_long_ago(gc, fd, record, host_ms));
+            local_grant_has_result(record) || expired_long_ago(gc, fd, record, host_ms));
 }
 
 /* Returns true if a waiter may still need the file. Checks the FIFO of each queued waiter, because
@@ -172,7 +172,7 @@ static bool is_file_unused(const struct gc_pass *gc, int fd, const char *name,
  * deleted. */
 static void finalize_job_state(int fd, struct record *record) {
     if (shares_are_named(record))
-        local_group_mourn_all(fd, record);
+        local_group_record_deaths(fd, record);
     else if (local_grant_was_deserted(record))
         journal_note_death(&record->journal, record->token, record->since_ms);
     record->grants -= local_grant_is_unconfirmed(record);

@@ -18,7 +18,7 @@
 #include "store/local/internal.h"
 
 struct journal *local_journal(struct local_step *step) {
-    step->noted = step->record.journal.exists = true;
+    step->job_state_changed = step->record.journal.exists = true;
     return &step->record.journal;
 }
 
@@ -35,11 +35,11 @@ bool local_save_once_file(const struct local_step *step, struct once_file *once_
            once_file_write(dir, &step->record, once_file);
 }
 
-bool local_result_is_in(const struct local_step *step) {
-    return step->share ? step->share->reported : local_grant_is_reported(&step->record);
+bool local_result_is_recorded(const struct local_step *step) {
+    return step->share ? step->share->reported : local_grant_has_result(&step->record);
 }
 
-static void account_for_all(struct local_step *step) {
+static void account_for_ended_grants(struct local_step *step) {
     uint64_t open = local_grant_count_open(step), grants = step->record.grants;
 
     local_journal(step)->accounted = grants > open ? grants - open : 0;
@@ -47,7 +47,8 @@ static void account_for_all(struct local_step *step) {
 
 /* Records the result of the requester's share or, without a share, of the exclusive lock's
  * grant. */
-static void report(struct local_step *step, const char *outcome, int status, const char *by) {
+static void record_result(struct local_step *step, const char *outcome, int status,
+                          const char *by) {
     const struct record *record = &step->record;
     struct journal *journal = local_journal(step);
     struct run_result *last = &journal->history.last;
@@ -66,10 +67,10 @@ static void report(struct local_step *step, const char *outcome, int status, con
     journal_forget_death(journal);
     if (step->share)
         step->share->reported = step->changed = step->regrouped = true;
-    account_for_all(step);
+    account_for_ended_grants(step);
 }
 
-static bool keep_success(const struct local_step *step, int64_t began_ms) {
+static bool save_success(const struct local_step *step, int64_t began_ms) {
     struct once_file once_file;
 
     if (once_file_read(&step->store->dir, step->file->key, &once_file, NULL) != DONE)
@@ -78,14 +79,14 @@ static bool keep_success(const struct local_step *step, int64_t began_ms) {
     return local_save_once_file(step, &once_file);
 }
 
-void local_result_own(struct local_step *step) {
+void local_result_record(struct local_step *step) {
     const struct run_end *end = &step->request->job.result;
     struct history *history = &step->record.journal.history;
     int64_t began_ms;
 
     if (step->request->kind == ASK_RELEASE && history->died)
         journal_forget_death(local_journal(step));
-    if (local_result_is_in(step))
+    if (local_result_is_recorded(step))
         return;
     if (!end->outcome) {
         if (step->request->kind == ASK_RELEASE || step->request->job.pause)
@@ -93,10 +94,10 @@ void local_result_own(struct local_step *step) {
         return;
     }
     if (end->ending == RUN_NOT_BEGUN) {
-        local_result_unused(step);
+        local_result_count_unused(step);
         return;
     }
-    report(step, end->outcome, end->status, NULL);
+    record_result(step, end->outcome, end->status, NULL);
     if (end->ending != RUN_SUCCEEDED)
         return;
     began_ms = job_began_ms(&step->request->job, history->last.started_ms,
@@ -105,22 +106,22 @@ void local_result_own(struct local_step *step) {
     if (history->success_ms < began_ms || history->success_ms > clock_wall_ms())
         history->success_ms = began_ms;
     if (step->request->job.once_ms)
-        step->unrecorded = !keep_success(step, began_ms);
+        step->unrecorded = !save_success(step, began_ms);
 }
 
-void local_result_lost(struct local_step *step, const char *by) {
-    if (by && !local_result_is_in(step) &&
+void local_result_record_lost(struct local_step *step, const char *by) {
+    if (by && !local_result_is_recorded(step) &&
         !store_is_marker(step->share ? step->share->token : step->record.token))
-        report(step, "lost", -1, by);
+        record_result(step, "lost", -1, by);
 }
 
-void local_result_unused(struct local_step *step) {
-    step->ended += !local_result_is_in(step);
-    if (!local_result_is_in(step) && step->record.journal.accounted < step->record.grants)
+void local_result_count_unused(struct local_step *step) {
+    step->ended += !local_result_is_recorded(step);
+    if (!local_result_is_recorded(step) && step->record.journal.accounted < step->record.grants)
         local_journal(step)->accounted++;
 }
 
-void local_result_skipped(struct local_step *step) {
+void local_result_count_skip(struct local_step *step) {
     const struct request *request = step->request;
     uint64_t skipper = text_hash(request->id, strlen(request->id));
     const char *holder = step->held && !step->ours ? step->record.token : NULL;
@@ -137,7 +138,7 @@ void local_result_skipped(struct local_step *step) {
 }
 
 /* Ignores errors in reading the once file, so that the answer still reports who holds the lock. */
-void local_result_tell(const struct local_step *step, struct history *out) {
+void local_result_fill_answer(const struct local_step *step, struct history *out) {
     const struct record *record = &step->record;
     struct journal journal = record->journal;
     struct once_file once_file;
@@ -173,16 +174,16 @@ enum outcome local_result_forget(struct local_step *step) {
         return DONE;
     }
     journal = local_journal(step);
-    if (local_grant_is_reported(record))
+    if (local_grant_has_result(record))
         journal->reported_fence = record->fence;
     if (!step->held)
         journal->lapsed_fence = record->fence;
     /* Keep the name of a holder that is being stopped. */
-    local_stop_whose(step, nothing.last.who);
+    local_stop_holder_name(step, nothing.last.who);
     nothing.last.fence = *nothing.last.who ? record->fence : 0;
     journal->history = nothing;
     journal->granted = (struct ranked){0};
-    account_for_all(step);
+    account_for_ended_grants(step);
     /* Rewrite the table, or its ended shares would be reported as deaths again. */
     step->changed = step->regrouped = true;
     return DONE;

@@ -13,7 +13,7 @@ enum { MARKER_BYTES = 64 };
 
 /* Builds the stop marker for `token`. It has the same format as on a server, but uses text_hash()
  * instead of SHA1, because only this store compares it with a token. */
-static void marker_of(const char *token, uint64_t fence, char marker[MARKER_BYTES]) {
+static void format_stop_marker(const char *token, uint64_t fence, char marker[MARKER_BYTES]) {
     snprintf(marker, MARKER_BYTES, STORE_STOP_MARKER "%016llx%024llx",
              (unsigned long long)text_hash(token, strlen(token)), (unsigned long long)fence);
 }
@@ -31,11 +31,11 @@ static bool is_own_marker(const struct local_step *step, const char *holder, uin
     if (!request->token || !text_begins(holder, STORE_STOP_MARKER) ||
         (has_acquire_id && !local_request_has_id(step, id)))
         return false;
-    marker_of(request->token, fence, marker);
+    format_stop_marker(request->token, fence, marker);
     return strcmp(marker, holder) == 0;
 }
 
-bool local_stop_find(struct local_step *step) {
+bool local_stop_find_marker(struct local_step *step) {
     const struct record *record = &step->record;
 
     if (!step->group)
@@ -52,7 +52,7 @@ bool local_stop_find(struct local_step *step) {
     return false;
 }
 
-void local_stop_tell(struct local_step *step, bool lasts) {
+void local_stop_set_stopped_fence(struct local_step *step, bool lasts) {
     const struct journal *journal = &step->record.journal;
     const char *id = step->request->id;
 
@@ -62,7 +62,7 @@ void local_stop_tell(struct local_step *step, bool lasts) {
         step->stopped_fence = journal->stopped_fence;
 }
 
-void local_stop(struct local_step *step, const char *by) {
+void local_stop_holder(struct local_step *step, const char *by) {
     struct share *share = step->share;
     char *token = share ? share->token : step->record.token, marker[MARKER_BYTES];
     const char *id = share ? share->id : step->record.grant_id;
@@ -70,12 +70,12 @@ void local_stop(struct local_step *step, const char *by) {
 
     journal_name(token, name);
     if (share)
-        shares_keep_name(step->file->fd, step->group, share, name);
-    local_result_lost(step, by);
+        shares_save_holder_name(step->file->fd, step->group, share, name);
+    local_result_record_lost(step, by);
     local_event_deed(step);
     local_journal(step)->stopped_id = text_hash(id, strlen(id));
     step->record.journal.stopped_fence = local_fence_of(step);
-    marker_of(token, local_fence_of(step), marker);
+    format_stop_marker(token, local_fence_of(step), marker);
     memcpy(token, marker, sizeof marker);
     step->ours = false;
     step->changed = step->regrouped = true;
@@ -83,7 +83,7 @@ void local_stop(struct local_step *step, const char *by) {
 
 /* Takes the name from the last result: while the stop marker holds the exclusive lock, the last
  * result is that of the stopped run. */
-void local_stop_whose(const struct local_step *step, char name[TOKEN_MAX_BYTES + 1]) {
+void local_stop_holder_name(const struct local_step *step, char name[TOKEN_MAX_BYTES + 1]) {
     const struct record *record = &step->record;
     const struct run_result *last = &record->journal.history.last;
     bool is_named = text_begins(record->token, STORE_STOP_MARKER) && last->fence == record->fence;
@@ -91,7 +91,7 @@ void local_stop_whose(const struct local_step *step, char name[TOKEN_MAX_BYTES +
     stpcpy(name, step->held && is_named ? last->who : "");
 }
 
-void local_stop_answer(const struct local_step *step, struct answer *out) {
+void local_stop_fill_answer(const struct local_step *step, struct answer *out) {
     const struct run_result *last = &step->record.journal.history.last;
 
     /* If ASK_STOP has ended a share at once (one kept only by --hold-for), `holder` is a different

@@ -102,8 +102,8 @@ static int64_t next_lease_end(const struct local_step *step, bool *overdue) {
     int64_t end_ms = step->held && step->record.expires_ms ? step->record.expires_ms : CLOCK_NEVER;
 
     if (step->group)
-        return local_group_next_end(step, overdue);
-    *overdue = step->lives && end_ms <= step->host_ms;
+        return local_group_next_expiry(step, overdue);
+    *overdue = step->holder_alive && end_ms <= step->host_ms;
     return *overdue ? CLOCK_NEVER : end_ms;
 }
 
@@ -131,7 +131,7 @@ void local_wait_on_answer(const struct local_step *step, enum outcome outcome) {
         start_file_watch(step);
     else
         filewatch_remove(&step->store->watch, &lock->watched);
-    if (step->kept)
+    if (step->reserved)
         wait->retry_at_ms = step->now_ms + LAZY_MS;
 }
 

@@ -188,9 +188,9 @@ static void test_places(void) {
 static void test_most(void) {
     int count = 0;
 
-    while (count <= SHARES_MOST && share(one, count, SLOTS_MAX) == DONE)
+    while (count <= SHARES_MAX && share(one, count, SLOTS_MAX) == DONE)
         count++;
-    check(count == SHARES_MOST && queue_for(&all[1], count, LIMIT_NONE) == HELD &&
+    check(count == SHARES_MAX && queue_for(&all[1], count, LIMIT_NONE) == HELD &&
               release(one, "k", 7) == DONE && queue_for(&all[1], count, LIMIT_NONE) == DONE,
           "a group has 1,024 shares, and a further client waits for one");
 }
