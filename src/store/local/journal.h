@@ -38,7 +38,7 @@ struct ranked {
 
 struct journal {
     bool exists; /* if false, all fields are zero, and nothing is written */
-    /* without `stale`, and without the fields that come from the once file (ledger.h) */
+    /* without `stale`, and without the fields that come from the once file (once_file.h) */
     struct history history;
     /* how many of record->grants are covered by a result or were unused (results.c) */
     uint64_t accounted;

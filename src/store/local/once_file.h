@@ -1,4 +1,4 @@
-/* ledger.h - the once file: the last success for --once, and the serial, which must outlive the
+/* once_file.h - the once file: the last success for --once, and the serial, which must outlive the
  * lock file.
  *
  * Any vlock may delete a lock file while the lock is free. So a lock with a success or a serial has
@@ -18,8 +18,8 @@
  * once file also takes a flock on the once file itself, so nothing is written to a file that is
  * being deleted. A damaged file is read as absent, and the next writer replaces it. Only a new file
  * is synced, so a power failure may lose the last change. */
-#ifndef VLOCK_STORE_LOCAL_LEDGER_H
-#define VLOCK_STORE_LOCAL_LEDGER_H
+#ifndef VLOCK_STORE_LOCAL_ONCE_FILE_H
+#define VLOCK_STORE_LOCAL_ONCE_FILE_H
 
 #include <stdbool.h>
 #include <stdint.h>
