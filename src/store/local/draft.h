@@ -4,7 +4,7 @@
  * The file is written and synced without a name (O_TMPFILE), and then linked. If the file system
  * lacks O_TMPFILE, the file gets a temporary name, and is renamed unless the final name already
  * exists. (Link plus unlink is not used, because a kill in between would leave a file with two
- * names.) A kill leaves either no file, or a stale '.new-...' that reclaim.c deletes later. If two
+ * names.) A kill leaves either no file, or a stale '.new-...' that gc.c deletes later. If two
  * processes create the same file at once, the second one discards its copy and opens the first
  * one's. */
 #ifndef VLOCK_STORE_LOCAL_DRAFT_H

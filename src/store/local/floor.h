@@ -6,7 +6,7 @@
  * follow the wall clock; the floor keeps them increasing even if the clock was set back. One floor
  * serves all locks, because it only has to be high enough.
  *
- * `.fence` also counts the lock files created since the last garbage collection (reclaim.c). The
+ * `.fence` also counts the lock files created since the last garbage collection (gc.c). The
  * next collection is due when that count reaches both FLOOR_GC_THRESHOLD and the number of files
  * that the last collection kept. So unused files stay few, and the cost of a collection is spread
  * over as many new files as it has to scan.

@@ -17,7 +17,7 @@
 /* The result of reading the key from a file whose name is a hash. */
 enum key_state {
     KEY_FOUND,
-    NO_LOCK,    /* garbage collection has deleted or emptied the file (reclaim.c) */
+    NO_LOCK,    /* garbage collection has deleted or emptied the file (gc.c) */
     UNREADABLE, /* the file cannot be opened, usually because it is another user's */
     DAMAGED     /* or another version of vlock wrote it */
 };

@@ -8,7 +8,7 @@
  *
  * Creation. A file gets its name only when its contents are complete (draft.h).
  *
- * Deletion. Garbage collection (reclaim.c) deletes an unused file while holding its flock, after
+ * Deletion. Garbage collection (gc.c) deletes an unused file while holding its flock, after
  * checking that the name still refers to that file. Another process may already have the file open.
  * So after each attempt to flock, successful or not, a process looks up the name again. If it
  * refers to another file or to none, the process discards what it has read, and opens or creates
