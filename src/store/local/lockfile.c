@@ -15,7 +15,7 @@
 #include "base/file.h"
 #include "base/limits.h"
 #include "base/text.h"
-#include "store/local/draft.h"
+#include "store/local/atomic_create.h"
 #include "store/local/record.h"
 
 enum {

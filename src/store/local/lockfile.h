@@ -6,7 +6,7 @@
  * key, and the caller compares it. So a hash collision, or a case-insensitive file system, causes
  * an error, and two keys never share a lock.
  *
- * Creation. A file gets its name only when its contents are complete (draft.h).
+ * Creation. A file gets its name only when its contents are complete (atomic_create.h).
  *
  * Deletion. Garbage collection (gc.c) deletes an unused file while holding its flock, after
  * checking that the name still refers to that file. Another process may already have the file open.

@@ -1,4 +1,4 @@
-/* draft.h - creates a file in the lock directory atomically: its name appears only when its
+/* atomic_create.h - creates a file in the lock directory atomically: its name appears only when its
  * contents are complete.
  *
  * The file is written and synced without a name (O_TMPFILE), and then linked. If the file system
@@ -7,8 +7,8 @@
  * names.) A kill leaves either no file, or a stale '.new-...' that gc.c deletes later. If two
  * processes create the same file at once, the second one discards its copy and opens the first
  * one's. */
-#ifndef VLOCK_STORE_LOCAL_DRAFT_H
-#define VLOCK_STORE_LOCAL_DRAFT_H
+#ifndef VLOCK_STORE_LOCAL_ATOMIC_CREATE_H
+#define VLOCK_STORE_LOCAL_ATOMIC_CREATE_H
 
 #include <stdbool.h>
 

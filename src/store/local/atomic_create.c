@@ -1,5 +1,5 @@
-/* draft.c - writes a new file completely, and only then gives it its name. */
-#include "store/local/draft.h"
+/* atomic_create.c - writes a new file completely, and only then gives it its name. */
+#include "store/local/atomic_create.h"
 
 #include <errno.h>
 #include <fcntl.h>
