@@ -45,8 +45,7 @@ static void on_directory_event(struct local_lock *lock) {
         on_file_event(lock, FILEWATCH_MOVED);
 }
 
-/* A filewatch_handler callback: passes the event to its lock, or to all locks if `watched` is NULL.
- */
+/* A filewatch_handler: passes the event to its lock, or to all locks if `watched` is NULL. */
 static void dispatch_file_event(void *arg, struct watched_file *watched,
                                 enum filewatch_event event) {
     if (watched)

@@ -79,7 +79,7 @@ int fstatfs(int fd, struct statfs *room) {
     return result;
 }
 
-/* Makes the ledger as old as if the lock was last used so many days ago. */
+/* Makes the once file as old as if the lock was last used so many days ago. */
 static bool age_once_file(const char *key, int64_t days) {
     struct record record = {0};
     struct once_file once_file;
