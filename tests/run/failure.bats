@@ -1,7 +1,6 @@
 #!/usr/bin/env bats
 # run --pause-on-failure: which ends of a run leave a pause, and that no waiter slips in.
 # also on: valkey cluster sentinel old-redis quorum
-# bats file_tags=quick
 
 load ../lib/helpers
 load ../lib/queues
