@@ -97,9 +97,8 @@ static void test_refused(void) {
         "--kill-after 1ms", 5,
         "--kill-after 1ms does not fit into a lease of 5ms: leave it out, or use at least -t 1s");
     refused("--hold-for 5m --reenter", 60000,
-            "--hold-for and --reenter do not go together: --reenter uses a lock that another "
-            "command keeps: "
-            "use one of them");
+            "--hold-for and --reenter do not go together: --hold-for needs a lock that this run "
+            "acquires itself: use one of them");
     refused("--hold-for 5m", TTL_NONE,
             "--hold-for with a lock that never expires: the lock would never be released: set a "
             "TTL with -t");
