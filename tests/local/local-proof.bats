@@ -27,7 +27,6 @@ as_another=(setpriv --reuid 54378 --regid 54378 --clear-groups)
 
 needs_another() {
     [ "$(id -u)" = 0 ] || skip 'needs root'
-    "${as_another[@]}" "$VLOCK_BIN" --version >/dev/null || skip 'vlock is not open to all'
     chmod 755 above
     chmod 1777 above/d
     chmod 777 .

@@ -74,7 +74,6 @@ has_ear() { EAR=$(pgrep -P "$FRONT" -x lock-ear); }
     [ "$(id -u)" = 0 ] || skip 'only root can become another user'
     local user=(setpriv --reuid 54377 --regid 54377 --clear-groups)
     SHARED=$(mktemp -d) && chmod 1777 "$SHARED" && cd "$SHARED"
-    "${user[@]}" "$VLOCK_BIN" --version || skip 'vlock is not open to all'
     write_probe
     mkdir -m 1777 shared
     export VLOCK_URL=local:$SHARED/shared

@@ -70,7 +70,6 @@ SH
 
 @test "where /proc hides others, and where it shows processes alone: all is stopped, by name" {
     need_namespaces
-    setpriv --reuid 65534 --clear-groups "$VLOCK_BIN" --version || skip 'vlock is not open to all'
     for option in hidepid=1 hidepid=2 subset=pid; do
         unshare --mount mount -t proc -o "$option" none /proc || continue # an old kernel
         # shellcheck disable=SC2016

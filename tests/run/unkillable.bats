@@ -12,7 +12,6 @@ setup_file() { start_store valkey; }
     install -m 4755 "$(command -v setpriv)" rooted
     chmod 777 .
     "${nobody[@]}" ./rooted --reuid 0 true || skip 'no setuid programs here'
-    "${nobody[@]}" "$VLOCK_BIN" --version || skip 'vlock is not open to all'
     # shellcheck disable=SC2016 # of the shell inside
     background "${nobody[@]}" "$VLOCK_BIN" run -t 1h "$K" -- sh -c '
         ./rooted --reuid 0 sh -c "echo \$\$; exec sleep 600" &
