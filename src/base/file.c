@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,6 +12,8 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
+
+#include "base/text.h"
 
 #ifndef MFD_NOEXEC_SEAL
 #define MFD_NOEXEC_SEAL 0x0008U /* Linux 6.3 */
@@ -212,4 +215,19 @@ void file_close_others(const int *mine, unsigned count) {
             return;
         from = next + 1;
     }
+}
+
+/* vlock reads the descriptor itself and does not open its path again. So it can also be a socket,
+ * or a file that only the caller may open. */
+int file_descriptor_of(const char *path) {
+    static const char *const folders[] = {"/dev/fd/", "/proc/self/fd/"};
+    unsigned long long number;
+
+    if (strcmp(path, "-") == 0 || strcmp(path, "/dev/stdin") == 0)
+        return STDIN_FILENO;
+    for (size_t i = 0; i < sizeof folders / sizeof *folders; i++)
+        if (text_begins(path, folders[i]) &&
+            text_number(path + strlen(folders[i]), INT_MAX, &number))
+            return (int)number;
+    return -1;
 }

@@ -72,4 +72,8 @@ const char *file_list_next(struct file_list *list);
 /* Closes all descriptors but 0 to 2 and the `count` in `mine`. */
 void file_close_others(const int *mine, unsigned count);
 
+/* Returns the number of the descriptor that `path` stands for: "-", /dev/stdin, /dev/fd/N. Returns
+ * -1 if `path` names a file. */
+int file_descriptor_of(const char *path);
+
 #endif

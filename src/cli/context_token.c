@@ -8,6 +8,7 @@
 
 #include "acquire/acquisition.h"
 #include "base/clock.h"
+#include "base/file.h"
 #include "base/text.h"
 #include "cli/context_internal.h"
 #include "conf/settings.h"
@@ -79,7 +80,7 @@ static enum outcome check_doubtful_file(struct context *ctx, const char *path, s
 }
 
 enum outcome context_read_file(struct context *ctx, const char *path, struct error *why) {
-    int fd = tokenfile_descriptor(path);
+    int fd = file_descriptor_of(path);
     enum outcome outcome = fd >= 0 ? read_descriptor(ctx, fd, path, why)
                                    : open_token_file(ctx, path, &ctx->file, &ctx->hold, why);
 

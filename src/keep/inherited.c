@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "base/duration.h"
+#include "base/file.h"
 #include "base/text.h"
 #include "lock/token.h"
 
@@ -93,7 +94,7 @@ static void add_file(struct inherited *entry, const char *path, const char *repl
     if (*entry->lock.token && !(is_read && strcmp(file.token, entry->lock.token) == 0))
         return;
     entry->path = keep(path);
-    entry->is_missing = !is_read && tokenfile_descriptor(path) < 0 &&
+    entry->is_missing = !is_read && file_descriptor_of(path) < 0 &&
                         lstat(path, &(struct stat){0}) != 0 && errno != EACCES;
     if (is_read && file.bare)
         memcpy(entry->lock.token, file.token, sizeof file.token);
@@ -187,7 +188,7 @@ enum outcome inherited_add_option(const struct tokenfile *lock, const char *path
     struct inherited *entry = add(FROM_OPTION, "", "");
 
     entry->lock = *lock;
-    entry->path = path && tokenfile_descriptor(path) < 0 ? path : NULL;
+    entry->path = path && file_descriptor_of(path) < 0 ? path : NULL;
     return lacks_memory ? error_set(why, FAILED, EXIT_SYSTEM, "out of memory") : DONE;
 }
 
