@@ -1,7 +1,7 @@
 /* common.c - the small steps that the other files of src/acquire build on. */
 #include "acquire/internal.h"
-#include "keep/turn.h"
 #include "lock/holder.h"
+#include "lock/turn.h"
 
 void acquisition_turn_to(struct acquisition *acq, struct lock *lock) {
     acq->lock = lock;

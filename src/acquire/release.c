@@ -2,9 +2,9 @@
 #include "acquire/internal.h"
 #include "base/clock.h"
 #include "keep/cleanup.h"
-#include "keep/event_log.h"
-#include "keep/turn.h"
+#include "lock/event_log.h"
 #include "lock/history.h"
+#include "lock/turn.h"
 
 /* -w bounds a release while a lock is still missing, unless the others would stay for long. */
 static int64_t release_by_ms(const struct acquisition *acq) {

@@ -6,9 +6,9 @@
 #include "base/duration.h"
 #include "base/text.h"
 #include "keep/cleanup.h"
-#include "keep/turn.h"
 #include "lock/holder.h"
 #include "lock/token.h"
+#include "lock/turn.h"
 #include "proc/ancestors.h"
 
 /* If the group has room for us, asks which waiter keeps us out. That must not delay the end of -w.

@@ -9,7 +9,7 @@
 #include "cli/question.h"
 #include "cli/view/survey.h"
 #include "conf/plural.h"
-#include "keep/turn.h"
+#include "lock/turn.h"
 
 enum {
     AT_ONCE = 64,    /* targets under way, besides those that wait */

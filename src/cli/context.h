@@ -22,8 +22,8 @@
 #include "conf/connect.h"
 #include "conf/login.h"
 #include "conf/settings.h"
-#include "keep/event_log.h"
 #include "keep/inherited.h"
+#include "lock/event_log.h"
 #include "lock/holder.h"
 #include "proc/child.h"
 #include "store/store.h"
@@ -97,7 +97,7 @@ enum outcome context_token_file_busy(struct context *ctx, int64_t deadline_ms, s
 enum outcome context_store(struct context *ctx, struct error *why);
 
 /* Sends one request for the lock and waits for its answer, no longer than the timeouts say: see
- * turn_ask() in keep/turn.h. FAILED/77: the token of another user's file
+ * turn_ask() in lock/turn.h. FAILED/77: the token of another user's file
  * does not hold the lock, and no store was named. */
 enum outcome context_ask(struct context *ctx, const struct request *request, struct answer *out,
                          struct error *why);

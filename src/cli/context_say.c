@@ -8,11 +8,11 @@
 #include "cli/context_internal.h"
 #include "conf/settings.h"
 #include "conf/stray.h"
-#include "keep/turn.h"
 #include "lock/holder.h"
 #include "lock/pause.h"
 #include "lock/report.h"
 #include "lock/token.h"
+#include "lock/turn.h"
 
 enum { HINT_BYTES = 512 };
 

@@ -13,8 +13,8 @@
 #include "cli/context_internal.h"
 #include "conf/settings.h"
 #include "conf/stray.h"
-#include "keep/turn.h"
 #include "lock/token.h"
+#include "lock/turn.h"
 #include "proc/ancestors.h"
 
 /* Reads a token file from the descriptor that `path` stands for. */

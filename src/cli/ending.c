@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/text.h"
-#include "keep/event_log.h"
+#include "lock/event_log.h"
 #include "lock/holder.h"
 #include "lock/pause.h"
 

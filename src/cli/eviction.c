@@ -10,10 +10,10 @@
 #include "base/text.h"
 #include "cli/question.h"
 #include "cli/reason.h"
-#include "keep/turn.h"
 #include "lock/note.h"
 #include "lock/pause.h"
 #include "lock/report.h"
+#include "lock/turn.h"
 
 static enum outcome read_options(struct eviction *e, struct error *why) {
     const char *text = e->ctx.options->value[OPT_FENCE];

@@ -10,8 +10,8 @@
 #include "base/duration.h"
 #include "base/exits.h"
 #include "keep/success.h"
-#include "keep/turn.h"
 #include "lock/history.h"
+#include "lock/turn.h"
 
 void cleanup_say_kept(const struct messages *of_run, const struct lock *lock, const char *reason) {
     struct messages named = *of_run, *messages = &named;

@@ -38,8 +38,8 @@
 
 #include "base/outcome.h"
 #include "conf/options.h"
-#include "keep/event_log.h"
 #include "keep/keeper_log.h"
+#include "lock/event_log.h"
 #include "lock/lock.h"
 #include "proc/title.h"
 

@@ -3,8 +3,8 @@
 
 #include "base/clock.h"
 #include "base/duration.h"
-#include "keep/turn.h"
 #include "lock/history.h"
+#include "lock/turn.h"
 
 enum {
     MOST_MS = 60000,

@@ -26,7 +26,7 @@
 #include "base/loop.h"
 #include "base/message.h"
 #include "conf/connect.h"
-#include "keep/event_log.h"
+#include "lock/event_log.h"
 #include "store/store.h"
 
 /* The number grows when a program that knows the old answers would misread the new ones. */

@@ -1,7 +1,7 @@
 #!/bin/sh
 # includes.sh: in src/ includes point one way. A file includes its own folder and those to its left:
 set -eu
-folders='base proc conf wire store lock tokenfile keep acquire session cli'
+folders='base proc conf wire store lock tokenfile inherit supervise keeper acquire session cli'
 # Beside that: an internal.h is for its own folder; a folder of store for itself and store.c, and
 # store/valkey also for doctor, which finds the servers as the store does;
 # store/quorum/repair.h for cli; the

@@ -48,6 +48,6 @@ nothing() {
     tsort "$BATS_TEST_TMPDIR/calls" >/dev/null
 }
 
-@test "nothing blocks but the loop, and what calls it in keep and cli" {
+@test "nothing blocks but the loop, and its callers in the upper layers" {
     python3 tests/project/sleeps.py
 }

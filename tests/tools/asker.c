@@ -14,8 +14,8 @@
 #include "base/clock.h"
 #include "conf/address.h"
 #include "conf/connect.h"
-#include "keep/turn.h"
 #include "lock/history.h"
+#include "lock/turn.h"
 #include "store/events.h"
 
 enum { CLIENTS = 32, PATIENCE_MS = 120000, LINE_BYTES = 1024 };

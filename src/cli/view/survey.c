@@ -9,9 +9,9 @@
 
 #include "base/clock.h"
 #include "base/text.h"
-#include "keep/turn.h"
 #include "lock/history.h"
 #include "lock/report.h"
+#include "lock/turn.h"
 
 enum {
     QUESTIONS = 64,  /* under way at a time */

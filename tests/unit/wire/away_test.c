@@ -13,7 +13,7 @@
 #include "check.h"
 #include "conf/address.h"
 #include "conf/connect.h"
-#include "keep/turn.h"
+#include "lock/turn.h"
 #include "store/store.h"
 
 static struct address address;

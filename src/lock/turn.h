@@ -8,8 +8,8 @@
  *         }
  *
  * All instants are CLOCK_BOOTTIME milliseconds. */
-#ifndef VLOCK_KEEP_TURN_H
-#define VLOCK_KEEP_TURN_H
+#ifndef VLOCK_LOCK_TURN_H
+#define VLOCK_LOCK_TURN_H
 
 #include <stdbool.h>
 #include <stdint.h>

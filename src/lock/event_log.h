@@ -11,8 +11,8 @@
  * If the path names a descriptor of the caller ("-", /dev/stderr, /dev/fd/3), vlock writes to that
  * descriptor and does not open the path. A socket cannot be opened, nor can another user's pipe;
  * and in a file the caller's next write would overwrite the line. */
-#ifndef VLOCK_KEEP_EVENT_LOG_H
-#define VLOCK_KEEP_EVENT_LOG_H
+#ifndef VLOCK_LOCK_EVENT_LOG_H
+#define VLOCK_LOCK_EVENT_LOG_H
 
 #include <stdbool.h>
 #include <stdint.h>

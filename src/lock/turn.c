@@ -1,5 +1,5 @@
 /* turn.c - sleeps for a store and the loop together. */
-#include "keep/turn.h"
+#include "lock/turn.h"
 
 #include "base/clock.h"
 #include "lock/holder.h"
