@@ -1,10 +1,10 @@
 /* release.c - releases the locks of an acquisition that fails, or that begins again. */
 #include "acquire/internal.h"
 #include "base/clock.h"
-#include "keep/cleanup.h"
 #include "lock/event_log.h"
 #include "lock/history.h"
 #include "lock/turn.h"
+#include "supervise/cleanup.h"
 
 /* -w bounds a release while a lock is still missing, unless the others would stay for long. */
 static int64_t release_by_ms(const struct acquisition *acq) {

@@ -5,11 +5,11 @@
 #include "base/clock.h"
 #include "base/duration.h"
 #include "base/text.h"
-#include "keep/cleanup.h"
 #include "lock/holder.h"
 #include "lock/token.h"
 #include "lock/turn.h"
 #include "proc/ancestors.h"
+#include "supervise/cleanup.h"
 
 /* If the group has room for us, asks which waiter keeps us out. That must not delay the end of -w.
  */

@@ -22,7 +22,7 @@
 #include "conf/connect.h"
 #include "conf/login.h"
 #include "conf/settings.h"
-#include "keep/inherited.h"
+#include "inherit/inherited.h"
 #include "lock/event_log.h"
 #include "lock/holder.h"
 #include "proc/child.h"

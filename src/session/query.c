@@ -8,7 +8,7 @@
 
 #include "base/clock.h"
 #include "base/text.h"
-#include "keep/inherited.h"
+#include "inherit/inherited.h"
 #include "lock/holder.h"
 #include "lock/life.h"
 #include "lock/report.h"

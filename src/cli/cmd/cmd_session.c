@@ -7,7 +7,7 @@
 #include "cli/command.h"
 #include "cli/context.h"
 #include "conf/settings.h"
-#include "keep/keeper.h"
+#include "keeper/keeper.h"
 #include "proc/interrupt.h"
 #include "session/session.h"
 

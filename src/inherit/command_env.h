@@ -1,0 +1,25 @@
+/* command_env.h - the environment of a command that runs under a lock: the variables of
+ * inherited.h, and the settings of the store, wherever they come from, so that a vlock in the
+ * command finds the same lock. */
+#ifndef VLOCK_INHERIT_COMMAND_ENV_H
+#define VLOCK_INHERIT_COMMAND_ENV_H
+
+#include "conf/settings.h"
+#include "inherit/inherited.h"
+#include "lock/set.h"
+
+struct command_env {
+    const struct options *options;
+    const struct url_scope *scope; /* of the store */
+    const char *prefix;
+    const char *url;              /* the store, if only a token file names it; else NULL */
+    const struct lock_set *locks; /* which are held; VLOCK_NAME is that of set_lead() */
+    const struct inherited *run;  /* the run around us that they belong to, or NULL */
+    const char *lent_slots;       /* VLOCK_SLOT, unless it is empty */
+    bool is_unheld;               /* --overlap */
+};
+
+/* Sets all of it in this process. Returns FAILED/71. */
+enum outcome command_env_write(const struct command_env *env, struct error *why);
+
+#endif

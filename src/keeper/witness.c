@@ -1,0 +1,77 @@
+/* witness.c - starts the witness, and is it. */
+#include "keeper/witness.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "supervise/cleanup.h"
+
+#define WITNESS_NAME "lock-witness"
+
+enum { IDS_BYTES = SET_MEMBERS_MAX * (REQUEST_ID_BYTES + 1) };
+
+/* Keeps stdout and stderr. So whoever reads them goes on only once the lock is free. */
+_Noreturn static void watch(int socket, const struct lock_set *locks, const struct keeper *keeper,
+                            const struct messages *messages) {
+    struct pollfd end = {.fd = socket, .events = POLLIN};
+    struct loop *loop = keeper->loop;
+    struct error why;
+
+    setsid(); /* a kill of the group is for acquire */
+    title_set(keeper->title, WITNESS_NAME, WITNESS_NAME);
+    close(keeper->near); /* acquire and the keeper must see each other's end */
+    close(keeper->far);
+    loop_forked(loop);
+    loop_watch_end(loop, -1);
+    loop_take_signals(loop, NULL, NULL, &why);
+    while (loop_wait(loop, &end, 1, CLOCK_NEVER) != WAKE_READY)
+        continue;
+    for (unsigned i = 0; i < locks->count; i++) {
+        const struct lock *lock = &locks->members[i].lock;
+
+        if (cleanup_withdraw(lock, lock->id_copy, loop, connect_deadline_ms(keeper->connect),
+                             &why) != DONE)
+            cleanup_say_open(messages, lock, &why);
+    }
+    _exit(EXIT_DONE);
+}
+
+void witness_start(struct witness *witness, struct lock_set *locks, const struct keeper *keeper,
+                   const struct messages *messages) {
+    char *id = mmap(NULL, IDS_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    int ends[2];
+    pid_t pid;
+
+    if (id == MAP_FAILED || socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0)
+        return;
+    for (size_t i = 0; i < locks->count; i++)
+        locks->members[i].lock.id_copy = id + i * (REQUEST_ID_BYTES + 1);
+    pid = fork();
+    if (pid == 0) {
+        close(ends[0]);
+        watch(ends[1], locks, keeper, messages);
+    }
+    close(ends[1]);
+    if (pid < 0)
+        close(ends[0]);
+    else
+        *witness = (struct witness){.pid = pid, .socket = ends[0], .id = id};
+}
+
+/* If the kernel refuses the kill, the witness ends with the socket, and finds no id. */
+void witness_end(struct witness *witness) {
+    if (!witness->pid)
+        return;
+    memset(witness->id, 0, IDS_BYTES);
+    if (kill(witness->pid, SIGKILL) == 0)
+        while (waitpid(witness->pid, NULL, 0) < 0 && errno == EINTR)
+            continue;
+    close(witness->socket);
+    witness->pid = 0;
+}

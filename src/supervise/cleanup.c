@@ -1,0 +1,336 @@
+/* cleanup.c - kills the command and releases the lock after GUARD was killed, and waits for the
+ * hook. */
+#include "supervise/cleanup.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <sys/wait.h>
+
+#include "base/clock.h"
+#include "base/duration.h"
+#include "base/exits.h"
+#include "lock/history.h"
+#include "lock/turn.h"
+#include "supervise/success.h"
+
+void cleanup_say_kept(const struct messages *of_run, const struct lock *lock, const char *reason) {
+    struct messages named = *of_run, *messages = &named;
+    const struct lease *lease = &lock->life.lease;
+    int64_t now_ms = clock_now_ms();
+    const char *then = lock->job && lock->job->unless
+                           ? ", and may then be paused (--pause-unless-done): see 'vlock status'"
+                           : "";
+    char left[DURATION_TEXT_BYTES];
+
+    named.name = lock->name;
+    if (lock->ttl_ms == TTL_NONE) {
+        message_warning(messages, "%s: the lock never expires: use vlock break", reason);
+        return;
+    }
+    if (lease->ends_ms == CLOCK_NEVER) { /* the lease ends only after we do */
+        duration_span(left, lock->ttl_ms);
+        message_warning(messages, "%s: the lock lapses within %s%s", reason, left, then);
+        return;
+    }
+    duration_span(left, lease->ends_ms > now_ms ? lease->ends_ms - now_ms : 0);
+    message_warning(messages, "%s: the lock lapses in %s%s", reason, left, then);
+}
+
+void cleanup_say_open(const struct messages *of_run, const struct lock *lock,
+                      const struct error *why) {
+    struct messages named = *of_run;
+
+    named.name = lock->name;
+    message_warning(
+        &named,
+        "the request for the lock could not be withdrawn: %s: if it was acquired after all, %s",
+        why->text,
+        lock->ttl_ms == TTL_NONE ? "it may never expire: see 'vlock status', and 'vlock break'"
+        : lock->job && lock->job->unless ? "it becomes a pause when it expires: see 'vlock status'"
+                                         : "it expires by itself");
+}
+
+enum outcome cleanup_withdraw(const struct lock *lock, const char *id, struct loop *loop,
+                              int64_t deadline_ms, struct error *why) {
+    enum { PAUSE_MS = 250 };
+    const struct request request = {.kind = ASK_WITHDRAW,
+                                    .token = lock->token,
+                                    .id = id,
+                                    .ttl_ms = lock->ttl_ms,
+                                    .limit = lock->limit};
+    struct answer answer;
+
+    if (strlen(id) != REQUEST_ID_BYTES)
+        return DONE;
+    while (turn_ask(lock->at, loop, &request, deadline_ms, &answer, why) != DONE) {
+        if (lock->ttl_ms != TTL_NONE || why->status != EXIT_UNREACHABLE ||
+            clock_now_ms() + PAUSE_MS >= deadline_ms)
+            return FAILED;
+        loop_sleep(loop, clock_now_ms() + PAUSE_MS);
+    }
+    return DONE;
+}
+
+static bool has_withdrawal(const struct lock_set *locks) {
+    for (unsigned i = 0; i < locks->all_count; i++)
+        if (locks->all[i].lock.life.state == LIFE_WITHDRAWING)
+            return true;
+    return false;
+}
+
+void cleanup_spares(struct lock_set *locks, struct loop *loop,
+                    const struct connect_options *connect, const struct messages *messages) {
+    int64_t deadline_ms = connect_deadline_ms(connect);
+    struct lock_event event;
+    struct error why = {.text = "no answer"};
+
+    if (locks->all_count >
+        locks->count) /* else the run has got none, and has waited for each answer */
+        set_withdraw_again(locks);
+    while (locks->all_count > locks->count && has_withdrawal(locks) &&
+           turn_next(locks->all->lock.at->store, loop, deadline_ms, &event) == WAKE_READY) {
+        set_hear(locks, &event);
+        if (event.news == LOCK_WITHDRAWN && event.by.outcome != DONE)
+            why = event.by.why;
+    }
+    for (unsigned i = 0; i < locks->all_count; i++) {
+        const struct lock *lock = &locks->all[i].lock;
+
+        if (set_is_spare(locks, &locks->all[i]) &&
+            (lock_may_stay(lock) || lock->life.state == LIFE_WITHDRAWING)) {
+            cleanup_say_open(messages, lock, &why);
+            if (lock->ttl_ms != TTL_NONE) /* the others expire, too */
+                return;
+        }
+    }
+}
+
+void cleanup_prepare(struct guard_told *told, struct lock_set *locks) {
+    for (unsigned i = 0; i < locks->all_count; i++)
+        locks->all[i].lock.id_copy = told->grants[i].id;
+}
+
+void cleanup_tell(struct guard_told *told, const struct lock_set *locks) {
+    for (unsigned i = 0; i < locks->all_count; i++) {
+        const struct set_member *member = &locks->all[i];
+        struct guard_grant *grant = &told->grants[i];
+        bool was_armed = grant->armed;
+
+        if (member->state != MEMBER_FREE && !was_armed)
+            grant->fence = member->lock.fence;
+        grant->armed = member->state != MEMBER_FREE && !member->lock.adopted;
+        if (was_armed && !grant->armed)
+            *grant->id = '\0';
+    }
+}
+
+/* Takes over the grants that GUARD had. FRONT knows nothing of their leases. A request needs the id
+ * if another process may have our token, and to learn that the command has released a lock. */
+static void inherit(const struct cleanup *cleanup, const struct guard_told *told) {
+    for (unsigned i = 0; i < cleanup->locks->all_count; i++) {
+        struct set_member *member = &cleanup->locks->all[i];
+        struct lock *lock = &member->lock;
+
+        lock->fence = told->grants[i].fence;
+        if (!told->grants[i].armed)
+            continue;
+        member->state = MEMBER_HELD;
+        set_choose(cleanup->locks, member);
+        lock->at->store->proven = true;
+        lease_given(&lock->life.lease, lock->ttl_ms, clock_now_ms(), TTL_NONE, false);
+        if (!cleanup->ours || cleanup->locks->count > 1)
+            memcpy(lock->id, told->grants[i].id, sizeof lock->id);
+    }
+}
+
+/* Returns true if FRONT may keep the lock for the rest of --hold-for. That request has no id, so if
+ * another process may have our token, only the fence shows that the lock is still that of GUARD. */
+static bool is_left(const struct cleanup *cleanup, struct set_member *member, int64_t deadline_ms) {
+    struct request request = {.kind = ASK_PEEK, .token = member->lock.token};
+    struct store_event *peek = &member->released;
+
+    if (cleanup->ours)
+        return true;
+    peek->outcome =
+        turn_ask(member->lock.at, cleanup->loop, &request, deadline_ms, &peek->answer, &peek->why);
+    if (peek->outcome == DONE)
+        return peek->answer.fence == member->lock.fence;
+    return peek->outcome == LOST && (peek->answer.stopping || member->lock.limit > 1);
+}
+
+/* Undoes the acquires that GUARD had under way. */
+static void withdraw(const struct cleanup *cleanup, const struct guard_told *told) {
+    int64_t deadline_ms = connect_deadline_ms(cleanup->connect);
+
+    for (unsigned i = 0; i < cleanup->locks->all_count; i++) {
+        struct set_member *member = &cleanup->locks->all[i];
+
+        if (!told->grants[i].armed)
+            member->released.outcome =
+                cleanup_withdraw(&member->lock, told->grants[i].id, cleanup->loop, deadline_ms,
+                                 &member->released.why);
+    }
+}
+
+/* Releases the locks, or keeps them until `hold_until`. */
+static void release(const struct cleanup *cleanup, const struct guard_told *told,
+                    int64_t hold_until) {
+    struct lock_set *locks = cleanup->locks;
+    int64_t left_ms = hold_until > clock_now_ms() ? hold_until - clock_now_ms() : 0;
+    int64_t deadline_ms = connect_deadline_ms(cleanup->connect);
+    struct error why;
+
+    loop_take_signals(cleanup->loop, NULL, NULL, &why); /* no signal stops this */
+    for (unsigned i = 0; i < locks->count && left_ms; i++)
+        if (locks->members[i].state == MEMBER_HELD &&
+            !is_left(cleanup, &locks->members[i], deadline_ms))
+            locks->members[i].state = MEMBER_FREE;
+    if (job_leaves_behind(cleanup->job, left_ms)) /* GUARD was due before its lease would end */
+        success_record(locks, cleanup->loop, NULL, cleanup->messages, left_ms,
+                       success_deadline_ms(told->due_ms));
+    else
+        turn_release_set(locks, cleanup->loop, left_ms, deadline_ms, &why);
+    withdraw(cleanup, told);
+}
+
+/* Notes how the run has ended: as the command did if it had ended, whatever became of GUARD. */
+static void settle_end(struct run_end *end, const struct guard_told *told) {
+    if (told->over || (told->known && !told->overdue))
+        history_run_end(end, told->outcome, told->status);
+    else if (told->overdue)
+        history_run_end(end, "lost", EXIT_NOT_OWNED);
+    else
+        history_run_end(end, "stopped", EXIT_SIGNAL_BASE + told->killed_by);
+}
+
+/* Says what became of GUARD and of the command. */
+static void say_killed(const struct cleanup *cleanup, const struct guard_told *told, bool dead) {
+    enum { SHORT_TTL_MS = 100 }; /* even an idle machine can miss such a deadline */
+    const struct messages *messages = cleanup->messages;
+    int64_t ttl_ms = cleanup->locks->members->lock.ttl_ms;
+    const char *left =
+        dead ? "the whole command was stopped" : "part of the command could not be killed";
+
+    if (dead && tree_has_mark(cleanup->tree))
+        left = "all that could be found of the command was stopped";
+    if (told->overdue)
+        message_warning(
+            messages,
+            "lock-guard missed its deadline and was killed (was it stopped, or the machine "
+            "busy?): %s%s",
+            left, ttl_ms != TTL_NONE && ttl_ms < SHORT_TTL_MS ? ": use a longer -t" : "");
+    else
+        message_warning(messages, "lock-guard was killed (signal %d): %s", told->killed_by, left);
+}
+
+/* Warns of a lock that GUARD had, if FRONT could not release it. FRONT does not know its lease. */
+static void say_left(const struct cleanup *cleanup, const struct guard_told *told,
+                     struct set_member *member, bool dead) {
+    const struct store_event *released = &member->released;
+    char kept[sizeof released->why.text + 32] = "not released";
+    bool held_for = told->hold_until > clock_after(clock_now_ms(), member->lock.ttl_ms);
+
+    if (dead && (released->outcome == DONE || released->outcome == LOST))
+        return;
+    if (dead)
+        snprintf(kept, sizeof kept, "not released: %s", released->why.text);
+    member->lock.life.lease.ends_ms = held_for ? told->hold_until : CLOCK_NEVER;
+    cleanup_say_kept(cleanup->messages, &member->lock, kept);
+}
+
+/* Decides the result, and has the releases record it. Returns the lock whose loss has decided it,
+ * with the reason in *why; or NULL. Once the run is `over`, GUARD has decided, and a lock that is
+ * gone may be one that GUARD has released. */
+static const struct lock *settle_and_release(const struct cleanup *cleanup,
+                                             const struct guard_told *told, int64_t hold_until,
+                                             struct error *why) {
+    struct run_end *recorded = &cleanup->job->result, end;
+    const struct lock *lost = NULL;
+
+    if (told->known && !told->over)
+        lost = turn_check_set(cleanup->locks, cleanup->loop, connect_deadline_ms(cleanup->connect),
+                              why);
+    if (lost)
+        history_run_end(recorded, "lost", EXIT_NOT_OWNED);
+    end = *recorded;
+    if (lost)
+        set_end_lost(cleanup->locks, recorded, &hold_until);
+    if (!told->running && !told->over)
+        set_end_unbegun(cleanup->locks, recorded);
+    release(cleanup, told, hold_until);
+    *recorded = end;
+    return lost;
+}
+
+void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told *told) {
+    struct messages of_lost = *cleanup->messages;
+    const struct lock *lost = NULL;
+    int64_t hold_until = told->hold_until;
+    bool dead = told->over;
+    struct error why;
+
+    settle_end(&cleanup->job->result, told);
+    cleanup->job->delay_ms = told->delay_ms;
+    if (told->beside)
+        tree_spare(cleanup->tree, told->beside);
+    if (!told->over) {
+        tree_end_unkillable(cleanup->tree, GUARD_NAME, told->due_ms);
+        tree_kill_but(cleanup->tree, GUARD_NAME, told->due_ms);
+        dead = tree_kill(cleanup->tree, clock_after(clock_now_ms(), KILLED_WITHIN_MS));
+    }
+    inherit(cleanup, told);
+    if (told->running)
+        failure_prepare(cleanup->failure, cleanup->job, &cleanup->locks->members->lock,
+                        &hold_until);
+    if (dead || cleanup->job->pause)
+        lost = settle_and_release(cleanup, told, hold_until, &why);
+    /* Only now: stderr may be a pipe that nobody reads. */
+    say_killed(cleanup, told, dead);
+    if (lost) {
+        of_lost.name = lost->name;
+        message_error(&of_lost, &why);
+    }
+    for (unsigned i = 0; i < cleanup->locks->all_count; i++) {
+        struct set_member *member = &cleanup->locks->all[i];
+
+        if (told->grants[i].armed)
+            say_left(cleanup, told, member, dead || cleanup->job->pause);
+        else if (member->released.outcome == FAILED)
+            cleanup_say_open(cleanup->messages, &member->lock, &member->released.why);
+    }
+    failure_tell(cleanup->failure, cleanup->messages, cleanup->locks->members);
+    if (job_is_done_once(cleanup->job))
+        success_check(cleanup->messages, dead ? &set_job(cleanup->locks)->released
+                                              : &(struct store_event){.outcome = FAILED});
+}
+
+/* A loop_on_signal. Sets *arg if the signal asks vlock to end. */
+static bool ends_wait(void *arg, const struct signalfd_siginfo *info) {
+    bool *impatient = arg;
+
+    *impatient = *impatient || guard_asks_to_end((int)info->ssi_signo);
+    return true;
+}
+
+void cleanup_await_hook(const struct guard_told *told, struct loop *loop,
+                        const struct messages *messages) {
+    enum { HOOK_MS = 10000 };
+    bool impatient = told->impatient;
+    int64_t deadline_ms;
+
+    if (!told->beside)
+        return;
+    deadline_ms = clock_now_ms() + HOOK_MS;
+    loop_take_signals(loop, ends_wait, &impatient, NULL);
+    while (!impatient && waitpid(told->beside, NULL, WNOHANG) == 0) {
+        if (clock_now_ms() >= deadline_ms) {
+            message_warning(messages,
+                            "the --on-lost command is still running after %ds: vlock ends without "
+                            "it",
+                            HOOK_MS / 1000);
+            break;
+        }
+        loop_sleep(loop, deadline_ms);
+    }
+    loop_take_signals(loop, NULL, NULL, NULL);
+}

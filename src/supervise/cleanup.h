@@ -1,0 +1,61 @@
+/* cleanup.h - what FRONT does after GUARD (guard.h) has ended or was killed, and what it must know
+ * for that. */
+#ifndef VLOCK_SUPERVISE_CLEANUP_H
+#define VLOCK_SUPERVISE_CLEANUP_H
+
+#include <stdbool.h>
+
+#include "base/loop.h"
+#include "base/message.h"
+#include "conf/connect.h"
+#include "lock/set.h"
+#include "proc/guard.h"
+#include "proc/tree.h"
+#include "supervise/failure.h"
+
+struct cleanup {
+    const struct messages *messages;
+    const struct connect_options *connect;
+    struct loop *loop;
+    struct lock_set *locks; /* FRONT's own: never asked for, and the store has no connection */
+    struct job *job;        /* of these locks: their releases record its result */
+    struct failure *failure;
+    bool ours;         /* no other client has this token */
+    struct tree *tree; /* the processes that FRONT has inherited from GUARD; from a tree_init()
+                          before GUARD was made */
+};
+
+/* In GUARD, before the first request: has FRONT learn the id of each acquire before it is sent. */
+void cleanup_prepare(struct guard_told *told, struct lock_set *locks);
+
+/* In GUARD: tells FRONT which locks it has. Call it whenever it has got or given up one. */
+void cleanup_tell(struct guard_told *told, const struct lock_set *locks);
+
+/* In FRONT: kills what is left of the command, and releases the locks, or leaves them for the rest
+ * of --hold-for, or pauses them. Sets the result of cleanup->job. */
+void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told *told);
+
+/* In FRONT, once the locks are released: waits for the command of --on-lost=exec, if there is one,
+ * for at most 10 s or until a signal. A service manager kills all that outlives vlock. */
+void cleanup_await_hook(const struct guard_told *told, struct loop *loop,
+                        const struct messages *messages);
+
+/* Undoes the acquire with this `id`, which a process that is dead may have sent for `lock`. Returns
+ * DONE, also if `id` is not whole: nothing was sent with it then. For a lock without expiry, tries
+ * until `deadline_ms`. */
+enum outcome cleanup_withdraw(const struct lock *lock, const char *id, struct loop *loop,
+                              int64_t deadline_ms, struct error *why);
+
+/* Call it before the process ends or forks. Waits for the withdrawals of the spares of --any, and
+ * warns if one has failed. */
+void cleanup_spares(struct lock_set *locks, struct loop *loop,
+                    const struct connect_options *connect, const struct messages *messages);
+
+/* Warns that this has failed because of `why`. */
+void cleanup_say_open(const struct messages *of_run, const struct lock *lock,
+                      const struct error *why);
+
+/* Warns that the lock was not released because of `reason`, and when it expires. */
+void cleanup_say_kept(const struct messages *of_run, const struct lock *lock, const char *reason);
+
+#endif

@@ -1,0 +1,71 @@
+/* failure.c - makes the pause after a failed run, and tells the user of it. */
+#include "supervise/failure.h"
+
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "base/text.h"
+#include "lock/history.h"
+#include "lock/holder.h"
+#include "lock/pause.h"
+
+void failure_prepare(struct failure *failure, struct job *job, const struct lock *lock,
+                     int64_t *hold_until) {
+    char end[HISTORY_END_BYTES], reason[HISTORY_END_BYTES + NOTE_MAX_BYTES + 8];
+    struct run_result run = {.status = job->result.status};
+    struct token_holder holder = {.pid = 0};
+
+    failure->is_due = failure->pause_ms && job->result.ending == RUN_FAILED;
+    if (!failure->is_due)
+        return;
+    snprintf(run.outcome, sizeof run.outcome, "%s", job->result.outcome);
+    history_end(end, &run);
+    token_read(lock->token, &holder);
+    snprintf(reason, sizeof reason, "%s%s%s", end, *holder.note ? " of " : "", holder.note);
+    if (pause_make(failure->token, PAUSE_FAILURE, reason, NULL) != DONE)
+        return;
+    job->pause = failure->token;
+    *hold_until = clock_after(clock_now_ms(), failure->pause_ms);
+}
+
+/* The answer is LOST if GUARD has made the pause before it was killed, or the store has made it. */
+static bool is_paused(const struct set_member *member) {
+    const struct store_event *by = &member->released;
+
+    return member->lock.life.state == LIFE_RELEASED && pause_read(by->answer.holder, NULL) &&
+           (by->outcome == DONE ||
+            (by->outcome == LOST &&
+             (by->answer.fence == member->lock.fence || pause_is_unfinished(by->answer.holder))));
+}
+
+void failure_tell(const struct failure *failure, const struct messages *of_run,
+                  const struct set_member *member) {
+    const char *name = member->lock.name;
+    const char *risk = holder_pause_risk(&member->released.answer);
+    struct messages named = *of_run, *messages = &named;
+    char text[HOLDER_BYTES], first[HOLDER_BYTES] = "";
+
+    if (!failure->is_due)
+        return;
+    named.name = name;
+    if (!text_is_plain(name, "._-/:@+,") || *name == '-') /* a shell would need more */
+        name = "NAME";
+    if (store_can(member->lock.at->store, STORE_CAN_STOP))
+        snprintf(first, sizeof first,
+                 "repair or roll back with 'vlock run --during-pause %s -- CMD'; ", name);
+    if (is_paused(member) && holder_paused(text, &member->released.answer, false))
+        message_warning(messages, "%s: %sto end the pause, run 'vlock resume %s'%s%s", text, first,
+                        name, risk ? "; " : "", risk ? risk : "");
+    else if (member->released.outcome == DONE && member->released.answer.pause_ms)
+        message_warning(messages, "paused after this failure; a run with --during-pause has begun");
+    else if (member->lock.job->unless && member->released.outcome != LOST)
+        message_warning(messages,
+                        "the run has failed, and the lock is paused when its lease ends, unless "
+                        "the server has lost its data: check with 'vlock status %s'",
+                        name);
+    else
+        message_warning(messages,
+                        "the run has failed, but the lock %s paused: to keep others out, run "
+                        "'vlock pause --for DUR %s'",
+                        member->released.outcome == UNSURE ? "may not be" : "is not", name);
+}
