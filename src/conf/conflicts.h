@@ -1,7 +1,8 @@
 /* conflicts.h - options that exclude each other.
  *
- * Each pair of options does what both say, is refused here, or gets a warning (cli/pairs.h). A pair
- * that a release has accepted is never refused. tests/run/pairs.bats has a verdict on every pair.
+ * Each pair of options does what both say, is refused here, or gets a warning
+ * (cli/acquire/option_deps.h). A pair that a release has accepted is never refused.
+ * tests/run/pairs.bats has a verdict on every pair.
  */
 #ifndef VLOCK_CONF_CONFLICTS_H
 #define VLOCK_CONF_CONFLICTS_H

@@ -1,6 +1,6 @@
 /* token_output_test.c - how a token is handed over: what is written, where, and all of it or
  * nothing. */
-#include "cli/token_output.h"
+#include "cli/acquire/token_output.h"
 
 #include <fcntl.h>
 #include <signal.h>

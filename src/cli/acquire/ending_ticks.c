@@ -1,6 +1,6 @@
 /* ending_ticks.c - warns a run with --once or --hold-for that its line loses or doubles ticks
  * (lock/ticks.h), or that a clock is wrong. */
-#include "cli/ending.h"
+#include "cli/acquire/ending.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* plan.h - turns the options of acquire, run and pause into a plan (acquire/acquisition.h). */
-#ifndef VLOCK_CLI_PLAN_H
-#define VLOCK_CLI_PLAN_H
+#ifndef VLOCK_CLI_ACQUIRE_PLAN_H
+#define VLOCK_CLI_ACQUIRE_PLAN_H
 
 #include "acquire/acquisition.h"
 #include "base/shelltext.h"

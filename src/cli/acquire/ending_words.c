@@ -5,7 +5,7 @@
 
 #include "base/clock.h"
 #include "base/duration.h"
-#include "cli/ending.h"
+#include "cli/acquire/ending.h"
 #include "conf/conflicts.h"
 #include "lock/token.h"
 

@@ -3,10 +3,10 @@
  *     outcome = ending_explain(acq, ctx, acquisition_acquire(acq, why), why);
  *     ... further steps, which may fail ...
  *     status = ending_report(acq, ctx, outcome, why); */
-#ifndef VLOCK_CLI_ENDING_H
-#define VLOCK_CLI_ENDING_H
+#ifndef VLOCK_CLI_ACQUIRE_ENDING_H
+#define VLOCK_CLI_ACQUIRE_ENDING_H
 
-#include "cli/plan.h"
+#include "cli/acquire/plan.h"
 
 /* Completes `why` for the `outcome` of an acquisition. Returns that outcome, but FAILED in place of
  * SPENT and UNSURE. */

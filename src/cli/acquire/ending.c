@@ -1,5 +1,5 @@
 /* ending.c - the status of an acquisition, its line of the log, and how loudly its end is told. */
-#include "cli/ending.h"
+#include "cli/acquire/ending.h"
 
 #include <fcntl.h>
 #include <limits.h>
