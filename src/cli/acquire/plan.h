@@ -4,7 +4,7 @@
 
 #include "acquire/acquisition.h"
 #include "base/shelltext.h"
-#include "cli/context.h"
+#include "cli/context/context.h"
 
 /* Reads the options, and makes the token for plan->pid. The caller may then add to `terms` and
  * `job`. Returns FAILED/64 or 78 for a bad value, FAILED/71 if the kernel gives no random bits. */

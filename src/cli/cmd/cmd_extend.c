@@ -2,7 +2,7 @@
 #include "base/clock.h"
 #include "base/duration.h"
 #include "cli/command.h"
-#include "cli/context.h"
+#include "cli/context/context.h"
 #include "lock/holder.h"
 #include "lock/token.h"
 

@@ -4,7 +4,7 @@
 
 #include "base/text.h"
 #include "cli/command.h"
-#include "cli/question.h"
+#include "cli/operator/question.h"
 #include "lock/history.h"
 #include "store/events.h"
 

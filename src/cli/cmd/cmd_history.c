@@ -1,6 +1,6 @@
 /* cmd_history.c - vlock history: the last events of a lock. */
 #include "cli/command.h"
-#include "cli/context.h"
+#include "cli/context/context.h"
 #include "cli/print.h"
 #include "cli/view/timeline.h"
 #include "lock/report.h"

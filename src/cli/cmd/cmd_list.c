@@ -10,7 +10,7 @@
 #include "base/terminal.h"
 #include "base/text.h"
 #include "cli/command.h"
-#include "cli/context.h"
+#include "cli/context/context.h"
 #include "cli/print.h"
 #include "cli/view/list.h"
 #include "lock/history.h"

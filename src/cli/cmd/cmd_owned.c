@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "cli/command.h"
-#include "cli/context.h"
+#include "cli/context/context.h"
 
 /* LOST: the token does not hold the lock, or there is no token. */
 static enum outcome look(struct context *ctx, struct error *why) {

@@ -5,7 +5,7 @@
 
 #include "base/output.h"
 #include "cli/command.h"
-#include "cli/context.h"
+#include "cli/context/context.h"
 #include "conf/settings.h"
 #include "keeper/keeper.h"
 #include "proc/interrupt.h"

@@ -40,7 +40,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "cli/context.h"
+#include "cli/context/context.h"
 #include "cli/doctor/checks.h"
 #include "cli/view/survey.h"
 #include "proc/interrupt.h"

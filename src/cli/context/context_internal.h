@@ -3,10 +3,10 @@
  *     context.c        finds the lock and the store
  *     context_token.c  finds the token, and presents it to the store
  *     context_say.c    prints the messages at the end */
-#ifndef VLOCK_CLI_CONTEXT_INTERNAL_H
-#define VLOCK_CLI_CONTEXT_INTERNAL_H
+#ifndef VLOCK_CLI_CONTEXT_CONTEXT_INTERNAL_H
+#define VLOCK_CLI_CONTEXT_CONTEXT_INTERNAL_H
 
-#include "cli/context.h"
+#include "cli/context/context.h"
 
 /* Joins prefix and NAME, once the prefix is known. Returns FAILED with `status` for a bad key. */
 enum outcome context_make_key(struct context *ctx, const char *prefix, enum exit_status status,

@@ -4,12 +4,12 @@
  *         ... fail, and name --yes
  *     ... warn of what will happen
  *     outcome = question_ask(ctx, &interrupt, "break it?", "the lock was not broken", why); */
-#ifndef VLOCK_CLI_QUESTION_H
-#define VLOCK_CLI_QUESTION_H
+#ifndef VLOCK_CLI_OPERATOR_QUESTION_H
+#define VLOCK_CLI_OPERATOR_QUESTION_H
 
 #include <stdbool.h>
 
-#include "cli/context.h"
+#include "cli/context/context.h"
 #include "proc/interrupt.h"
 
 /* Returns true if a person at a terminal can read the question and answer it. */

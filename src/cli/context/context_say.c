@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/duration.h"
-#include "cli/context_internal.h"
+#include "cli/context/context_internal.h"
 #include "conf/settings.h"
 #include "conf/stray.h"
 #include "lock/holder.h"

@@ -3,11 +3,11 @@
  * The command describes what happens to one lock, its target, as a chain of steps. Each step begins
  * a request and names the step that hears of it, or ends the target. During a step, the name, key
  * and messages of the context are those of its target. A failure does not stop other targets. */
-#ifndef VLOCK_CLI_BATCH_H
-#define VLOCK_CLI_BATCH_H
+#ifndef VLOCK_CLI_OPERATOR_BATCH_H
+#define VLOCK_CLI_OPERATOR_BATCH_H
 
 #include "acquire/progress.h"
-#include "cli/context.h"
+#include "cli/context/context.h"
 #include "lock/lock.h"
 #include "proc/interrupt.h"
 

@@ -1,12 +1,12 @@
 /* batch.c - finds the locks that a command is about, and runs their steps. */
-#include "cli/batch.h"
+#include "cli/operator/batch.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
-#include "cli/question.h"
+#include "cli/operator/question.h"
 #include "cli/view/survey.h"
 #include "conf/plural.h"
 #include "lock/turn.h"

@@ -1,5 +1,5 @@
 /* question.c - asks on the terminal, and reads the answer. */
-#include "cli/question.h"
+#include "cli/operator/question.h"
 
 #include <errno.h>
 #include <poll.h>

@@ -9,12 +9,12 @@
  * Only the holder that was shown loses the lock: the store compares the holder's token, and its
  * fence if it has one, in the same step. A client that has acquired the lock in between keeps it
  * (79). In the same way, `break` ends only the grace period that was shown. */
-#ifndef VLOCK_CLI_EVICTION_H
-#define VLOCK_CLI_EVICTION_H
+#ifndef VLOCK_CLI_OPERATOR_EVICTION_H
+#define VLOCK_CLI_OPERATOR_EVICTION_H
 
 #include <stdint.h>
 
-#include "cli/context.h"
+#include "cli/context/context.h"
 #include "lock/holder.h"
 #include "proc/interrupt.h"
 

@@ -1,11 +1,11 @@
 /* reason.h - the --note with which an operator gives the reason for a pause, resume, stop or break.
  */
-#ifndef VLOCK_CLI_REASON_H
-#define VLOCK_CLI_REASON_H
+#ifndef VLOCK_CLI_OPERATOR_REASON_H
+#define VLOCK_CLI_OPERATOR_REASON_H
 
 #include <string.h>
 
-#include "cli/context.h"
+#include "cli/context/context.h"
 
 /* Warns if --note is longer than the `room` bytes that are kept of it. A note from the environment
  * or from a file is meant for all commands, also those of cron, so it gets no warning. */

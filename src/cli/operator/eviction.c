@@ -1,5 +1,5 @@
 /* eviction.c - chooses a holder, asks the operator, and has the store take the lock away. */
-#include "cli/eviction.h"
+#include "cli/operator/eviction.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,8 +8,8 @@
 
 #include "acquire/deadline.h"
 #include "base/text.h"
-#include "cli/question.h"
-#include "cli/reason.h"
+#include "cli/operator/question.h"
+#include "cli/operator/reason.h"
 #include "lock/note.h"
 #include "lock/pause.h"
 #include "lock/report.h"
