@@ -8,17 +8,17 @@ struct local_store *local_store_of(const struct local_lock *lock) {
     return (struct local_store *)lock->base.store;
 }
 
-bool local_request_has_id(const struct local_step *step, const char *id) {
-    return step->request->id && strcmp(step->request->id, id) == 0;
+bool local_request_has_id(const struct local_txn *txn, const char *id) {
+    return txn->request->id && strcmp(txn->request->id, id) == 0;
 }
 
-enum outcome local_write_error(const struct local_step *step) {
-    bool limited = errno == EFBIG && step->group;
+enum outcome local_write_error(const struct local_txn *txn) {
+    bool limited = errno == EFBIG && txn->group;
 
     if (errno == ENOSPC || errno == EDQUOT)
-        step->file->obstacle = LOCKFILE_FULL;
-    return error_set(step->why, FAILED, EXIT_CANNOT_WRITE, "cannot write '%s/%s': %s%s",
-                     step->store->dir.path, step->file->name, strerror(errno),
+        txn->file->obstacle = LOCKFILE_FULL;
+    return error_set(txn->why, FAILED, EXIT_CANNOT_WRITE, "cannot write '%s/%s': %s%s",
+                     txn->store->dir.path, txn->file->name, strerror(errno),
                      limited ? ": raise ulimit -f to 49 MiB, which a shared lock needs" : "");
 }
 

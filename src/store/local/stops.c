@@ -20,86 +20,86 @@ static void format_stop_marker(const char *token, uint64_t fence, char marker[MA
 
 /* Returns true if `holder` is the stop marker that replaced the requester's token. `fence` and `id`
  * are those of the holder's grant. */
-static bool is_own_marker(const struct local_step *step, const char *holder, uint64_t fence,
+static bool is_own_marker(const struct local_txn *txn, const char *holder, uint64_t fence,
                           const char *id) {
-    const struct request *request = step->request;
+    const struct request *request = txn->request;
     bool has_acquire_id =
         request->id && (request->kind == ASK_ACQUIRE || request->kind == ASK_WITHDRAW ||
                         request->kind == ASK_RENEW || request->kind == ASK_RELEASE);
     char marker[MARKER_BYTES];
 
     if (!request->token || !text_begins(holder, STORE_STOP_MARKER) ||
-        (has_acquire_id && !local_request_has_id(step, id)))
+        (has_acquire_id && !local_request_has_id(txn, id)))
         return false;
     format_stop_marker(request->token, fence, marker);
     return strcmp(marker, holder) == 0;
 }
 
-bool local_stop_find_marker(struct local_step *step) {
-    const struct record *record = &step->record;
+bool local_stop_find_marker(struct local_txn *txn) {
+    const struct record *record = &txn->record;
 
-    if (!step->group)
-        return step->held && is_own_marker(step, record->token, record->fence, record->grant_id);
-    for (unsigned i = 0; i < step->group->count; i++) {
-        struct share *row = &step->group->rows[i];
+    if (!txn->group)
+        return txn->held && is_own_marker(txn, record->token, record->fence, record->grant_id);
+    for (unsigned i = 0; i < txn->group->count; i++) {
+        struct share *row = &txn->group->rows[i];
 
-        if (is_own_marker(step, row->token, row->fence, row->id)) {
-            step->share = row;
-            step->ours = false;
+        if (is_own_marker(txn, row->token, row->fence, row->id)) {
+            txn->share = row;
+            txn->ours = false;
             return true;
         }
     }
     return false;
 }
 
-void local_stop_set_stopped_fence(struct local_step *step, bool lasts) {
-    const struct journal *journal = &step->record.journal;
-    const char *id = step->request->id;
+void local_stop_set_stopped_fence(struct local_txn *txn, bool lasts) {
+    const struct journal *journal = &txn->record.journal;
+    const char *id = txn->request->id;
 
     if (lasts)
-        step->stopped_fence = local_fence_of(step);
+        txn->stopped_fence = local_fence_of(txn);
     else if (id && journal->stopped_id == text_hash(id, strlen(id)))
-        step->stopped_fence = journal->stopped_fence;
+        txn->stopped_fence = journal->stopped_fence;
 }
 
-void local_stop_holder(struct local_step *step, const char *by) {
-    struct share *share = step->share;
-    char *token = share ? share->token : step->record.token, marker[MARKER_BYTES];
-    const char *id = share ? share->id : step->record.grant_id;
+void local_stop_holder(struct local_txn *txn, const char *by) {
+    struct share *share = txn->share;
+    char *token = share ? share->token : txn->record.token, marker[MARKER_BYTES];
+    const char *id = share ? share->id : txn->record.grant_id;
     char name[TOKEN_MAX_BYTES + 1];
 
     journal_name(token, name);
     if (share)
-        shares_save_holder_name(step->file->fd, step->group, share, name);
-    local_result_record_lost(step, by);
-    local_event_deed(step);
-    local_journal(step)->stopped_id = text_hash(id, strlen(id));
-    step->record.journal.stopped_fence = local_fence_of(step);
-    format_stop_marker(token, local_fence_of(step), marker);
+        shares_save_holder_name(txn->file->fd, txn->group, share, name);
+    local_result_record_lost(txn, by);
+    local_event_deed(txn);
+    local_journal(txn)->stopped_id = text_hash(id, strlen(id));
+    txn->record.journal.stopped_fence = local_fence_of(txn);
+    format_stop_marker(token, local_fence_of(txn), marker);
     memcpy(token, marker, sizeof marker);
-    step->ours = false;
-    step->changed = step->regrouped = true;
+    txn->ours = false;
+    txn->changed = txn->regrouped = true;
 }
 
 /* Takes the name from the last result: while the stop marker holds the exclusive lock, the last
  * result is that of the stopped run. */
-void local_stop_holder_name(const struct local_step *step, char name[TOKEN_MAX_BYTES + 1]) {
-    const struct record *record = &step->record;
+void local_stop_holder_name(const struct local_txn *txn, char name[TOKEN_MAX_BYTES + 1]) {
+    const struct record *record = &txn->record;
     const struct run_result *last = &record->journal.history.last;
     bool is_named = text_begins(record->token, STORE_STOP_MARKER) && last->fence == record->fence;
 
-    stpcpy(name, step->held && is_named ? last->who : "");
+    stpcpy(name, txn->held && is_named ? last->who : "");
 }
 
-void local_stop_fill_answer(const struct local_step *step, struct answer *out) {
-    const struct run_result *last = &step->record.journal.history.last;
+void local_stop_fill_answer(const struct local_txn *txn, struct answer *out) {
+    const struct run_result *last = &txn->record.journal.history.last;
 
     /* If ASK_STOP has ended a share at once (one kept only by --hold-for), `holder` is a different
      * share, so ignore its marker. */
     out->stopping = text_begins(out->holder, STORE_STOP_MARKER) &&
-                    !(step->request->kind == ASK_STOP && step->group && !step->share);
-    if (!step->stopped_fence || out->fate)
+                    !(txn->request->kind == ASK_STOP && txn->group && !txn->share);
+    if (!txn->stopped_fence || out->fate)
         return;
     out->fate = FATE_STOPPED;
-    stpcpy(out->holder, last->fence == step->stopped_fence ? last->by : "");
+    stpcpy(out->holder, last->fence == txn->stopped_fence ? last->by : "");
 }

@@ -70,9 +70,9 @@ void local_wait_begin(struct local_lock *lock, const struct request *request) {
 }
 
 /* Returns true if the request continues or withdraws the lock's current wait. */
-static bool belongs_to_wait(const struct local_step *step) {
-    const struct local_wait *wait = &step->lock->wait;
-    const struct request *request = step->request;
+static bool belongs_to_wait(const struct local_txn *txn) {
+    const struct local_wait *wait = &txn->lock->wait;
+    const struct request *request = txn->request;
 
     if (request->kind == ASK_PEEK)
         return request->waits;
@@ -88,51 +88,51 @@ static bool needs_watch(const struct local_wait *wait) {
 
 /* Watches the lock file. If the watch is new, schedules an immediate retry, because earlier events
  * were missed. */
-static void start_file_watch(const struct local_step *step) {
-    struct local_lock *lock = step->lock;
+static void start_file_watch(const struct local_txn *txn) {
+    struct local_lock *lock = txn->lock;
     int before = lock->watched.watch;
 
-    if (step->file->fd >= 0 && local_watch_file(lock) && lock->watched.watch != before)
-        lock->wait.retry_at_ms = step->now_ms;
+    if (txn->file->fd >= 0 && local_watch_file(lock) && lock->watched.watch != before)
+        lock->wait.retry_at_ms = txn->now_ms;
 }
 
 /* Returns when the lease (in a group, the next one) expires, or CLOCK_NEVER. Sets *overdue if a
  * holder is alive past its lease. */
-static int64_t next_lease_end(const struct local_step *step, bool *overdue) {
-    int64_t end_ms = step->held && step->record.expires_ms ? step->record.expires_ms : CLOCK_NEVER;
+static int64_t next_lease_end(const struct local_txn *txn, bool *overdue) {
+    int64_t end_ms = txn->held && txn->record.expires_ms ? txn->record.expires_ms : CLOCK_NEVER;
 
-    if (step->group)
-        return local_group_next_expiry(step, overdue);
-    *overdue = step->holder_alive && end_ms <= step->host_ms;
+    if (txn->group)
+        return local_group_next_expiry(txn, overdue);
+    *overdue = txn->holder_alive && end_ms <= txn->host_ms;
     return *overdue ? CLOCK_NEVER : end_ms;
 }
 
-void local_wait_on_answer(const struct local_step *step, enum outcome outcome) {
-    struct local_lock *lock = step->lock;
+void local_wait_on_answer(const struct local_txn *txn, enum outcome outcome) {
+    struct local_lock *lock = txn->lock;
     struct local_wait *wait = &lock->wait;
     int64_t end_ms;
 
-    if (!belongs_to_wait(step) || outcome == FAILED)
+    if (!belongs_to_wait(txn) || outcome == FAILED)
         return;
-    if (step->request->kind != ASK_PEEK && (outcome != HELD || step->declined)) {
+    if (txn->request->kind != ASK_PEEK && (outcome != HELD || txn->declined)) {
         local_wait_end(lock);
         return;
     }
-    wait->waiters_ahead = wait->is_peek ? 0 : step->waiters_ahead;
-    wait->answered_ms = step->now_ms;
-    end_ms = next_lease_end(step, &wait->overdue);
+    wait->waiters_ahead = wait->is_peek ? 0 : txn->waiters_ahead;
+    wait->answered_ms = txn->now_ms;
+    end_ms = next_lease_end(txn, &wait->overdue);
     wait->ends_ms =
-        end_ms == CLOCK_NEVER ? end_ms : clock_after(step->now_ms, end_ms - step->host_ms);
+        end_ms == CLOCK_NEVER ? end_ms : clock_after(txn->now_ms, end_ms - txn->host_ms);
     wait->notified_first = false;
     wait->retry_at_ms = CLOCK_NEVER;
     wait->recheck_ms =
         wait->overdue && wait->recheck_ms <= SLOW_FIRST_MS ? wait->recheck_ms * 2 : 0;
     if (needs_watch(wait))
-        start_file_watch(step);
+        start_file_watch(txn);
     else
-        filewatch_remove(&step->store->watch, &lock->watched);
-    if (step->reserved)
-        wait->retry_at_ms = step->now_ms + LAZY_MS;
+        filewatch_remove(&txn->store->watch, &lock->watched);
+    if (txn->reserved)
+        wait->retry_at_ms = txn->now_ms + LAZY_MS;
 }
 
 /* Returns true if no bell message or inotify event would wake the waiter. */

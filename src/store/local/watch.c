@@ -58,18 +58,18 @@ void local_watch_read_events(struct local_store *store) {
     filewatch_read_events(&store->watch, dispatch_file_event, store);
 }
 
-void local_watch_on_answer(const struct local_step *step, enum outcome outcome) {
-    const struct record *record = &step->record;
-    struct local_hold *hold = &step->lock->hold;
-    int64_t expires_ms = local_expiry_of(step);
+void local_watch_on_answer(const struct local_txn *txn, enum outcome outcome) {
+    const struct record *record = &txn->record;
+    struct local_hold *hold = &txn->lock->hold;
+    int64_t expires_ms = local_expiry_of(txn);
 
     *hold = (struct local_hold){.fence = outcome == DONE ? record->fence : 0,
                                 .ends_ms = expires_ms ? expires_ms : CLOCK_NEVER};
-    if (!step->share)
+    if (!txn->share)
         return;
     hold->shares = true;
     hold->token_hash = text_hash(record->token, strlen(record->token));
-    hold->cuts = step->group->cuts;
+    hold->cuts = txn->group->cuts;
 }
 
 /* Starts watching the lock file; does nothing more if we do not hold the lock. Pending inotify
