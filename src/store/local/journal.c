@@ -15,11 +15,11 @@ enum { RANDOM_DIGITS = 32, CHECKSUM_BYTES = 8 };
 enum { WHO, BY, WAITER, GRANTED, BLOCKED_BY, SUPERSEDER, DEAD, NAMES, FRONT_NAMES = GRANTED };
 enum { DIED = 1, WAITER_HAS_SERIAL = 2, GRANTED_HAS_SERIAL = 4 };
 
-#define NAMES_OF(journal)                                                                      \
+#define NAMES_OF(job_state)                                                                    \
     {                                                                                          \
-        (journal)->history.last.who, (journal)->history.last.by, (journal)->waiter.name,       \
-            (journal)->granted.name, (journal)->history.behind, (journal)->history.superseder, \
-            (journal)->history.dead                                                            \
+        (job_state)->history.last.who, (job_state)->history.last.by, (job_state)->waiter.name, \
+            (job_state)->granted.name, (job_state)->history.behind,                            \
+            (job_state)->history.superseder, (job_state)->history.dead                         \
     }
 
 struct head {
@@ -37,7 +37,7 @@ struct front {
     int64_t success_ms;
     int64_t skip_ms;
     uint64_t skips;
-    uint64_t skipper;
+    uint64_t last_skip_hash;
     uint64_t preempt_fence;
     uint64_t stopped_id;
     uint64_t stopped_fence;
@@ -57,20 +57,20 @@ struct back {
     uint64_t waiter_serial, granted_serial;
     uint64_t flags;
     uint16_t lengths[NAMES - FRONT_NAMES];
-    char bells[JOURNAL_BELLS][DOORBELL_NAME_BYTES];
+    char bells[JOB_STATE_BELLS][DOORBELL_NAME_BYTES];
 };
 
 enum {
-    BACK_AT = JOURNAL_BYTES - sizeof(struct back),
+    BACK_AT = JOB_STATE_BYTES - sizeof(struct back),
     NAMES_BYTES = BACK_AT - sizeof(struct front)
 };
 
 _Static_assert(sizeof(struct front) == 176 && sizeof(struct back) == 208, "there is no padding");
-_Static_assert(sizeof(struct front) + (size_t)FRONT_NAMES * TOKEN_MAX_BYTES <= JOURNAL_BYTES,
+_Static_assert(sizeof(struct front) + (size_t)FRONT_NAMES * TOKEN_MAX_BYTES <= JOB_STATE_BYTES,
                "the longest names of 0.2.0 fit");
 _Static_assert(2 * TOKEN_MAX_BYTES <= NAMES_BYTES, "the names of a result fit");
 
-void journal_name(const char *token, char name[TOKEN_MAX_BYTES + 1]) {
+void job_state_redact_token(const char *token, char name[TOKEN_MAX_BYTES + 1]) {
     const size_t at = strlen(OWN_FORM);
 
     *name = '\0';
@@ -81,22 +81,22 @@ void journal_name(const char *token, char name[TOKEN_MAX_BYTES + 1]) {
         memset(name + at, '0', RANDOM_DIGITS);
 }
 
-void journal_note_death(struct journal *journal, const char *token, int64_t since_ms) {
-    journal->exists = journal->history.died = true;
-    journal->history.died_since_ms = since_ms > 0 ? since_ms : 0;
-    journal_name(token, journal->history.dead);
+void job_state_record_death(struct job_state *job_state, const char *token, int64_t since_ms) {
+    job_state->exists = job_state->history.died = true;
+    job_state->history.died_since_ms = since_ms > 0 ? since_ms : 0;
+    job_state_redact_token(token, job_state->history.dead);
 }
 
-void journal_forget_death(struct journal *journal) {
-    journal->history.died = false;
-    journal->history.died_since_ms = 0;
-    journal->history.dead[0] = '\0';
+void job_state_clear_death(struct job_state *job_state) {
+    job_state->history.died = false;
+    job_state->history.died_since_ms = 0;
+    job_state->history.dead[0] = '\0';
 }
 
-int64_t journal_last_ms(const struct journal *journal) {
-    const struct history *history = &journal->history;
+int64_t job_state_last_event_ms(const struct job_state *job_state) {
+    const struct history *history = &job_state->history;
     const int64_t times[] = {history->skip_ms, history->held_back_ms, history->superseded_ms,
-                             history->died_since_ms, journal->granted.rank.start_us / 1000};
+                             history->died_since_ms, job_state->granted.rank.start_us / 1000};
     int64_t last_ms = clock_after(history->last.started_ms, history->last.duration_ms);
 
     for (size_t i = 0; i < sizeof times / sizeof *times; i++)
@@ -137,40 +137,40 @@ static void truncate_names_to_fit(const char *const names[NAMES], uint16_t lengt
     }
 }
 
-static struct front build_front(const struct journal *journal, uint64_t sequence) {
-    const struct history *history = &journal->history;
+static struct front build_front(const struct job_state *job_state, uint64_t sequence) {
+    const struct history *history = &job_state->history;
     struct front front = {.head = {.magic = front_magic, .sequence = sequence},
-                          .accounted = journal->accounted,
+                          .accounted = job_state->accounted,
                           .started_ms = history->last.started_ms,
                           .duration_ms = history->last.duration_ms,
                           .fence = history->last.fence,
                           .success_ms = history->success_ms,
                           .skip_ms = history->skip_ms,
                           .skips = history->skips,
-                          .skipper = journal->skipper,
-                          .preempt_fence = journal->preempt_fence,
-                          .stopped_id = journal->stopped_id,
-                          .stopped_fence = journal->stopped_fence,
+                          .last_skip_hash = job_state->last_skip_hash,
+                          .preempt_fence = job_state->preempt_fence,
+                          .stopped_id = job_state->stopped_id,
+                          .stopped_fence = job_state->stopped_fence,
                           .status = (int16_t)history->last.status};
 
     memcpy(front.outcome, history->last.outcome, strlen(history->last.outcome));
-    memcpy(front.latest_id, journal->latest_id, strlen(journal->latest_id));
+    memcpy(front.latest_id, job_state->latest_id, strlen(job_state->latest_id));
     return front;
 }
 
-static struct back build_back(const struct journal *journal, uint64_t sequence) {
-    const struct history *history = &journal->history;
-    const struct rank *waiter = &journal->waiter.rank, *granted = &journal->granted.rank;
+static struct back build_back(const struct job_state *job_state, uint64_t sequence) {
+    const struct history *history = &job_state->history;
+    const struct rank *waiter = &job_state->waiter.rank, *granted = &job_state->granted.rank;
     struct back back = {.head = {.magic = back_magic, .sequence = sequence},
                         .fence = history->last.fence,
                         .skips = history->skips,
-                        .latest_id = text_hash(journal->latest_id, strlen(journal->latest_id)),
+                        .latest_id = text_hash(job_state->latest_id, strlen(job_state->latest_id)),
                         .held_back_ms = history->held_back_ms,
                         .superseded_ms = history->superseded_ms,
                         .died_since_ms = history->died_since_ms,
-                        .preempted_fence = journal->preempted_fence,
-                        .reported_fence = journal->reported_fence,
-                        .lapsed_fence = journal->lapsed_fence,
+                        .preempted_fence = job_state->preempted_fence,
+                        .reported_fence = job_state->reported_fence,
+                        .lapsed_fence = job_state->lapsed_fence,
                         .waiter_us = waiter->start_us,
                         .granted_us = granted->start_us,
                         .waiter_serial = waiter->serial,
@@ -179,8 +179,8 @@ static struct back build_back(const struct journal *journal, uint64_t sequence) 
                                  (waiter->has_serial ? WAITER_HAS_SERIAL : 0) |
                                  (granted->has_serial ? GRANTED_HAS_SERIAL : 0)};
 
-    for (unsigned i = 0; i < JOURNAL_BELLS; i++)
-        memcpy(back.bells[i], journal->bells[i], strlen(journal->bells[i]));
+    for (unsigned i = 0; i < JOB_STATE_BELLS; i++)
+        memcpy(back.bells[i], job_state->bells[i], strlen(job_state->bells[i]));
     return back;
 }
 
@@ -195,17 +195,18 @@ static uint64_t back_checksum(const char *bytes, size_t names) {
            text_hash(bytes + BACK_AT - names, names);
 }
 
-void journal_encode(char to[JOURNAL_BYTES], const struct journal *journal, uint64_t sequence) {
-    const char *const names[NAMES] = NAMES_OF(journal);
-    struct front front = build_front(journal, sequence);
-    struct back back = build_back(journal, sequence);
+void job_state_encode(char to[JOB_STATE_BYTES], const struct job_state *job_state,
+                      uint64_t sequence) {
+    const char *const names[NAMES] = NAMES_OF(job_state);
+    struct front front = build_front(job_state, sequence);
+    struct back back = build_back(job_state, sequence);
     size_t in_front = 0, in_back = 0;
     uint16_t lengths[NAMES];
 
     truncate_names_to_fit(names, lengths);
     memcpy(front.lengths, lengths, sizeof front.lengths);
     memcpy(back.lengths, lengths + FRONT_NAMES, sizeof back.lengths);
-    memset(to, 0, JOURNAL_BYTES);
+    memset(to, 0, JOB_STATE_BYTES);
     memcpy(to, &front, sizeof front);
     memcpy(to + BACK_AT, &back, sizeof back);
     for (unsigned i = 0; i < FRONT_NAMES; in_front += lengths[i++])
@@ -220,12 +221,12 @@ void journal_encode(char to[JOURNAL_BYTES], const struct journal *journal, uint6
 
 /* ---- reading ---- */
 
-/* Returns the sum of the lengths. The sum is at least JOURNAL_BYTES if one length is invalid. */
+/* Returns the sum of the lengths. The sum is at least JOB_STATE_BYTES if one length is invalid. */
 static size_t sum_lengths(const uint16_t lengths[], unsigned count) {
     size_t total = 0;
 
     for (unsigned i = 0; i < count; i++)
-        total += lengths[i] > TOKEN_MAX_BYTES ? JOURNAL_BYTES : lengths[i];
+        total += lengths[i] > TOKEN_MAX_BYTES ? JOB_STATE_BYTES : lengths[i];
     return total;
 }
 
@@ -238,11 +239,11 @@ static bool front_is_valid(const struct front *front, const char *bytes) {
     return front->head.magic == front_magic && length < sizeof front->outcome &&
            strspn(front->outcome, "abcdefghijklmnopqrstuvwxyz-") == length && front->status >= -1 &&
            front->status <= UINT8_MAX && front->started_ms >= 0 && front->duration_ms >= 0 &&
-           front->success_ms >= 0 && front->skip_ms >= 0 && names < JOURNAL_BYTES &&
+           front->success_ms >= 0 && front->skip_ms >= 0 && names < JOB_STATE_BYTES &&
            front->head.checksum == front_checksum(bytes, names);
 }
 
-static bool read_front(const char *bytes, struct journal *out) {
+static bool read_front(const char *bytes, struct job_state *out) {
     char *const names[NAMES] = NAMES_OF(out);
     struct history *history = &out->history;
     struct front front;
@@ -259,7 +260,7 @@ static bool read_front(const char *bytes, struct journal *out) {
     history->skip_ms = front.skip_ms;
     history->skips = front.skips;
     out->accounted = front.accounted;
-    out->skipper = front.skipper;
+    out->last_skip_hash = front.last_skip_hash;
     out->preempt_fence = front.preempt_fence;
     out->stopped_id = front.stopped_id;
     out->stopped_fence = front.stopped_fence;
@@ -281,7 +282,7 @@ static bool back_is_valid(const struct back *back, const char *bytes) {
 
 /* Decodes the back part; call it after read_front(). Bell names are validated, because they become
  * part of a file name. */
-static bool read_back(const char *bytes, struct journal *out) {
+static bool read_back(const char *bytes, struct job_state *out) {
     char *const names[NAMES] = NAMES_OF(out);
     struct history *history = &out->history;
     struct back back;
@@ -298,7 +299,7 @@ static bool read_back(const char *bytes, struct journal *out) {
     out->lapsed_fence = back.lapsed_fence;
     out->granted.rank =
         (struct rank){back.granted_us, back.flags & GRANTED_HAS_SERIAL, back.granted_serial};
-    for (unsigned i = 0; i < JOURNAL_BELLS; i++) {
+    for (unsigned i = 0; i < JOB_STATE_BELLS; i++) {
         memcpy(out->bells[i], back.bells[i], DOORBELL_NAME_BYTES);
         if (strspn(out->bells[i], "0123456789abcdef") != DOORBELL_NAME_BYTES)
             out->bells[i][0] = '\0';
@@ -312,15 +313,15 @@ static bool read_back(const char *bytes, struct journal *out) {
     if (back.skips != history->skips)
         history->behind[0] = '\0';
     if (back.fence != history->last.fence)
-        journal_forget_death(out);
+        job_state_clear_death(out);
     return true;
 }
 
 /* Calls `read_part` for the part at offset `at` in the newer of the two slots, and falls back to
  * the older one if that fails. Skips a part that is newer than `sequence`. */
 static bool read_newer_part(const char *const both[2], size_t at, uint64_t sequence,
-                            bool (*read_part)(const char *, struct journal *),
-                            struct journal *out) {
+                            bool (*read_part)(const char *, struct job_state *),
+                            struct job_state *out) {
     struct head heads[2];
     bool newer;
 
@@ -331,7 +332,7 @@ static bool read_newer_part(const char *const both[2], size_t at, uint64_t seque
            (heads[!newer].sequence <= sequence && read_part(both[!newer], out));
 }
 
-void journal_decode(const char *const both[2], uint64_t sequence, struct journal *out) {
+void job_state_decode(const char *const both[2], uint64_t sequence, struct job_state *out) {
     out->exists = read_newer_part(both, 0, sequence, read_front, out);
     if (out->exists)
         read_newer_part(both, BACK_AT, sequence, read_back, out);

@@ -28,7 +28,7 @@
 #include "store/local/doorbell.h"
 #include "store/store.h"
 
-enum { JOURNAL_BYTES = 1736, JOURNAL_BELLS = 4 };
+enum { JOB_STATE_BYTES = 1736, JOB_STATE_BELLS = 4 };
 
 /* A run with --latest: its rank (start time and serial), and its redacted token. */
 struct ranked {
@@ -36,14 +36,14 @@ struct ranked {
     char name[TOKEN_MAX_BYTES + 1];
 };
 
-struct journal {
+struct job_state {
     bool exists; /* if false, all fields are zero, and nothing is written */
     /* without `stale`, and without the fields that come from the once file (once_file.h) */
     struct history history;
     /* how many of record->grants are covered by a result or were unused (results.c) */
     uint64_t accounted;
     /* text_hash() of the request id of the last skip, so that it counts once */
-    uint64_t skipper;
+    uint64_t last_skip_hash;
     uint64_t preempt_fence;   /* of the last grant to a run with --preempt */
     uint64_t preempted_fence; /* of the last grant that a run with --preempt has stopped */
     uint64_t stopped_id;      /* text_hash() of the request id of the last stopped grant */
@@ -56,25 +56,26 @@ struct journal {
     /* that waiter, and the last --latest run that got the lock */
     struct ranked waiter, granted;
     /* bell names of --latest waiters, including superseded ones */
-    char bells[JOURNAL_BELLS][DOORBELL_NAME_BYTES + 1];
+    char bells[JOB_STATE_BELLS][DOORBELL_NAME_BYTES + 1];
 };
 
 /* Copies `token` to `name` with its random part replaced by zeros, so that it is safe to store and
  * show. `name` is empty if `token` is NULL or not in vlock's own format. */
-void journal_name(const char *token, char name[TOKEN_MAX_BYTES + 1]);
+void job_state_redact_token(const char *token, char name[TOKEN_MAX_BYTES + 1]);
 
 /* Records that the holder with `token`, granted at `since_ms`, ended without releasing the lock. */
-void journal_note_death(struct journal *journal, const char *token, int64_t since_ms);
-void journal_forget_death(struct journal *journal);
+void job_state_record_death(struct job_state *job_state, const char *token, int64_t since_ms);
+void job_state_clear_death(struct job_state *job_state);
 
 /* Returns the wall-clock time of the newest result, skip or death in the job state, or 0. */
-int64_t journal_last_ms(const struct journal *journal);
+int64_t job_state_last_event_ms(const struct job_state *job_state);
 
 /* Serializes the job state into `to`, tagged with the sequence number of its record. */
-void journal_encode(char to[JOURNAL_BYTES], const struct journal *journal, uint64_t sequence);
+void job_state_encode(char to[JOB_STATE_BYTES], const struct job_state *job_state,
+                      uint64_t sequence);
 
 /* Decodes the job state into *out, which must be zeroed. `both` has the job state bytes of the two
  * slots. Uses the newest valid copy that is not newer than the record's `sequence`. */
-void journal_decode(const char *const both[2], uint64_t sequence, struct journal *out);
+void job_state_decode(const char *const both[2], uint64_t sequence, struct job_state *out);
 
 #endif

@@ -37,7 +37,7 @@ struct once_file {
     bool has_serial;
     uint64_t serial;
     uint64_t grants; /* as in struct record */
-    char journal[JOURNAL_BYTES];
+    char job_state[JOB_STATE_BYTES];
 };
 
 /* Reads the once file of `key`; *out is zeroed if there is none. Returns FAILED/77 or FAILED/71 if

@@ -17,9 +17,9 @@
 #include "base/text.h"
 #include "store/local/internal.h"
 
-struct journal *local_journal(struct local_txn *txn) {
-    txn->job_state_changed = txn->record.journal.exists = true;
-    return &txn->record.journal;
+struct job_state *local_edit_job_state(struct local_txn *txn) {
+    txn->job_state_changed = txn->record.job_state.exists = true;
+    return &txn->record.job_state;
 }
 
 /* If the disk is full, runs a garbage collection, which may delete expired once files, and
@@ -42,15 +42,15 @@ bool local_result_is_recorded(const struct local_txn *txn) {
 static void account_for_ended_grants(struct local_txn *txn) {
     uint64_t open = local_grant_count_open(txn), grants = txn->record.grants;
 
-    local_journal(txn)->accounted = grants > open ? grants - open : 0;
+    local_edit_job_state(txn)->accounted = grants > open ? grants - open : 0;
 }
 
 /* Records the result of the requester's share or, without a share, of the exclusive lock's
  * grant. */
 static void record_result(struct local_txn *txn, const char *outcome, int status, const char *by) {
     const struct record *record = &txn->record;
-    struct journal *journal = local_journal(txn);
-    struct run_result *last = &journal->history.last;
+    struct job_state *job_state = local_edit_job_state(txn);
+    struct run_result *last = &job_state->history.last;
     int64_t now_ms = clock_wall_ms(),
             since_ms = txn->share ? txn->share->since_ms : record->since_ms;
 
@@ -59,11 +59,11 @@ static void record_result(struct local_txn *txn, const char *outcome, int status
     last->started_ms = since_ms < 0 ? 0 : clock_earlier(since_ms, now_ms);
     last->duration_ms = now_ms - last->started_ms;
     last->fence = local_fence_of(txn);
-    journal_name(txn->share ? txn->share->token : record->token, last->who);
-    journal_name(by, last->by);
-    journal->history.has_run = true;
+    job_state_redact_token(txn->share ? txn->share->token : record->token, last->who);
+    job_state_redact_token(by, last->by);
+    job_state->history.has_run = true;
     local_event(txn, EVENT_RUN, last->who, last->fence);
-    journal_forget_death(journal);
+    job_state_clear_death(job_state);
     if (txn->share)
         txn->share->reported = txn->changed = txn->regrouped = true;
     account_for_ended_grants(txn);
@@ -80,11 +80,11 @@ static bool save_success(const struct local_txn *txn, int64_t began_ms) {
 
 void local_result_record(struct local_txn *txn) {
     const struct run_end *end = &txn->request->job.result;
-    struct history *history = &txn->record.journal.history;
+    struct history *history = &txn->record.job_state.history;
     int64_t began_ms;
 
     if (txn->request->kind == ASK_RELEASE && history->died)
-        journal_forget_death(local_journal(txn));
+        job_state_clear_death(local_edit_job_state(txn));
     if (local_result_is_recorded(txn))
         return;
     if (!end->outcome) {
@@ -116,36 +116,38 @@ void local_result_record_lost(struct local_txn *txn, const char *by) {
 
 void local_result_count_unused(struct local_txn *txn) {
     txn->ended += !local_result_is_recorded(txn);
-    if (!local_result_is_recorded(txn) && txn->record.journal.accounted < txn->record.grants)
-        local_journal(txn)->accounted++;
+    if (!local_result_is_recorded(txn) && txn->record.job_state.accounted < txn->record.grants)
+        local_edit_job_state(txn)->accounted++;
 }
 
 void local_result_count_skip(struct local_txn *txn) {
     const struct request *request = txn->request;
-    uint64_t skipper = text_hash(request->id, strlen(request->id));
+    uint64_t last_skip_hash = text_hash(request->id, strlen(request->id));
     const char *holder = txn->held && !txn->ours ? txn->record.token : NULL;
-    struct journal *journal;
+    struct job_state *job_state;
 
     /* Sequence 0 means that the file is missing or emptied, so there is no record to update. */
-    if (!request->job.skips || !txn->record.sequence || txn->record.journal.skipper == skipper)
+    if (!request->job.skips || !txn->record.sequence ||
+        txn->record.job_state.last_skip_hash == last_skip_hash)
         return;
-    journal = local_journal(txn);
-    journal->skipper = skipper;
-    journal->history.skips++;
-    journal->history.skip_ms = clock_wall_ms();
-    journal_name(txn->group ? txn->group->rows[0].token : holder, journal->history.behind);
+    job_state = local_edit_job_state(txn);
+    job_state->last_skip_hash = last_skip_hash;
+    job_state->history.skips++;
+    job_state->history.skip_ms = clock_wall_ms();
+    job_state_redact_token(txn->group ? txn->group->rows[0].token : holder,
+                           job_state->history.behind);
 }
 
 /* Ignores errors in reading the once file, so that the answer still reports who holds the lock. */
 void local_result_fill_answer(const struct local_txn *txn, struct history *out) {
     const struct record *record = &txn->record;
-    struct journal journal = record->journal;
+    struct job_state job_state = record->job_state;
     struct once_file once_file;
 
     if (!txn->held && local_grant_was_deserted(record))
-        journal_note_death(&journal, record->token, record->since_ms);
-    *out = journal.history;
-    out->stale = record->grants > journal.accounted + local_grant_count_open(txn) +
+        job_state_record_death(&job_state, record->token, record->since_ms);
+    *out = job_state.history;
+    out->stale = record->grants > job_state.accounted + local_grant_count_open(txn) +
                                       (!txn->held && local_grant_is_unconfirmed(record));
     (void)once_file_read(&txn->store->dir, txn->file->key, &once_file, NULL);
     if (out->success_ms == 0 || (once_file.success.began_ms > out->success_ms &&
@@ -162,7 +164,7 @@ enum outcome local_result_forget(struct local_txn *txn) {
     const struct directory *dir = &txn->store->dir;
     struct record *record = &txn->record;
     struct history nothing = {0};
-    struct journal *journal;
+    struct job_state *job_state;
 
     if (!once_file_remove_by_key(dir, txn->file->key))
         return error_set(txn->why, FAILED, errno == EACCES ? EXIT_REFUSED : EXIT_CANNOT_WRITE,
@@ -172,16 +174,16 @@ enum outcome local_result_forget(struct local_txn *txn) {
         eventfile_remove(dir, txn->file->name);
         return DONE;
     }
-    journal = local_journal(txn);
+    job_state = local_edit_job_state(txn);
     if (local_grant_has_result(record))
-        journal->reported_fence = record->fence;
+        job_state->reported_fence = record->fence;
     if (!txn->held)
-        journal->lapsed_fence = record->fence;
+        job_state->lapsed_fence = record->fence;
     /* Keep the name of a holder that is being stopped. */
     local_stop_holder_name(txn, nothing.last.who);
     nothing.last.fence = *nothing.last.who ? record->fence : 0;
-    journal->history = nothing;
-    journal->granted = (struct ranked){0};
+    job_state->history = nothing;
+    job_state->granted = (struct ranked){0};
     account_for_ended_grants(txn);
     /* Rewrite the table, or its ended shares would be reported as deaths again. */
     txn->changed = txn->regrouped = true;

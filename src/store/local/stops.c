@@ -53,13 +53,13 @@ bool local_stop_find_marker(struct local_txn *txn) {
 }
 
 void local_stop_set_stopped_fence(struct local_txn *txn, bool lasts) {
-    const struct journal *journal = &txn->record.journal;
+    const struct job_state *job_state = &txn->record.job_state;
     const char *id = txn->request->id;
 
     if (lasts)
         txn->stopped_fence = local_fence_of(txn);
-    else if (id && journal->stopped_id == text_hash(id, strlen(id)))
-        txn->stopped_fence = journal->stopped_fence;
+    else if (id && job_state->stopped_id == text_hash(id, strlen(id)))
+        txn->stopped_fence = job_state->stopped_fence;
 }
 
 void local_stop_holder(struct local_txn *txn, const char *by) {
@@ -68,13 +68,13 @@ void local_stop_holder(struct local_txn *txn, const char *by) {
     const char *id = share ? share->id : txn->record.grant_id;
     char name[TOKEN_MAX_BYTES + 1];
 
-    journal_name(token, name);
+    job_state_redact_token(token, name);
     if (share)
         shares_save_holder_name(txn->file->fd, txn->group, share, name);
     local_result_record_lost(txn, by);
     local_event_deed(txn);
-    local_journal(txn)->stopped_id = text_hash(id, strlen(id));
-    txn->record.journal.stopped_fence = local_fence_of(txn);
+    local_edit_job_state(txn)->stopped_id = text_hash(id, strlen(id));
+    txn->record.job_state.stopped_fence = local_fence_of(txn);
     format_stop_marker(token, local_fence_of(txn), marker);
     memcpy(token, marker, sizeof marker);
     txn->ours = false;
@@ -85,14 +85,14 @@ void local_stop_holder(struct local_txn *txn, const char *by) {
  * result is that of the stopped run. */
 void local_stop_holder_name(const struct local_txn *txn, char name[TOKEN_MAX_BYTES + 1]) {
     const struct record *record = &txn->record;
-    const struct run_result *last = &record->journal.history.last;
+    const struct run_result *last = &record->job_state.history.last;
     bool is_named = text_begins(record->token, STORE_STOP_MARKER) && last->fence == record->fence;
 
     stpcpy(name, txn->held && is_named ? last->who : "");
 }
 
 void local_stop_fill_answer(const struct local_txn *txn, struct answer *out) {
-    const struct run_result *last = &txn->record.journal.history.last;
+    const struct run_result *last = &txn->record.job_state.history.last;
 
     /* If ASK_STOP has ended a share at once (one kept only by --hold-for), `holder` is a different
      * share, so ignore its marker. */

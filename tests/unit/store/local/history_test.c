@@ -255,20 +255,21 @@ static bool is_cut_from(const char *name, const char *whole) {
 }
 
 static void test_long_names(void) {
-    struct journal journal = {.history = {.has_run = true, .last.outcome = "done", .died = true}};
-    struct journal read = {0};
-    char name[TOKEN_MAX_BYTES + 1] = BLANK ":1:2:host:", bytes[JOURNAL_BYTES];
-    char *const names[] = {journal.history.last.who, journal.history.last.by,
-                           journal.history.behind,   journal.history.superseder,
-                           journal.history.dead,     journal.waiter.name,
-                           journal.granted.name};
+    struct job_state job_state = {
+        .history = {.has_run = true, .last.outcome = "done", .died = true}};
+    struct job_state read = {0};
+    char name[TOKEN_MAX_BYTES + 1] = BLANK ":1:2:host:", bytes[JOB_STATE_BYTES];
+    char *const names[] = {job_state.history.last.who, job_state.history.last.by,
+                           job_state.history.behind,   job_state.history.superseder,
+                           job_state.history.dead,     job_state.waiter.name,
+                           job_state.granted.name};
 
     for (size_t used = strlen(name); used + 6 < sizeof name; used += 6)
         memcpy(name + used, "%C3%A4", sizeof "%C3%A4");
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         memcpy(names[i], name, sizeof name);
-    journal_encode(bytes, &journal, 1);
-    journal_decode((const char *const[]){bytes, bytes}, 1, &read);
+    job_state_encode(bytes, &job_state, 1);
+    job_state_decode((const char *const[]){bytes, bytes}, 1, &read);
     check(strcmp(read.history.last.who, name) == 0 && strcmp(read.history.last.by, name) == 0 &&
               is_cut_from(read.history.behind, name) && is_cut_from(read.history.dead, name) &&
               is_cut_from(read.history.superseder, name) && is_cut_from(read.granted.name, name),

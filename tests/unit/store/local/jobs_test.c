@@ -53,7 +53,8 @@ static void test_damage(void) {
     int fd = open_lock_file();
 
     well = well && pread(fd, bytes, sizeof bytes, 0) == (ssize_t)sizeof bytes;
-    for (off_t at = SLOT_BYTES - JOURNAL_BYTES; well && at < SLOT_BYTES - JOURNAL_BYTES + 200; at++)
+    for (off_t at = SLOT_BYTES - JOB_STATE_BYTES; well && at < SLOT_BYTES - JOB_STATE_BYTES + 200;
+         at++)
         well = file_write_at(fd, "\xff", 1, at) && file_write_at(fd, "\xff", 1, SLOT_BYTES + at) &&
                holds(one, 1) && look("k") && (!history.has_run || history.last.status == 0) &&
                file_write_at(fd, bytes, sizeof bytes, 0);
