@@ -8,7 +8,7 @@
 
 static const uint64_t fnv_prime = 0x100000001b3;
 
-bool intact_at_any_length(const char *bytes, size_t size) {
+bool intact_checksum_matches(const char *bytes, size_t size) {
     uint64_t stored, sum = text_hash("", 0);
 
     if (size < sizeof stored)

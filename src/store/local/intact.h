@@ -14,6 +14,6 @@
 
 /* Returns true if `bytes` starts with the checksum of the next N bytes, for any N that fits in
  * `size`. All lengths are tried, because the length of an unknown format is not known. */
-bool intact_at_any_length(const char *bytes, size_t size);
+bool intact_checksum_matches(const char *bytes, size_t size);
 
 #endif

@@ -36,7 +36,7 @@ static enum key_state read_key(const struct directory *dir, const char *name,
         return errno == ENOENT ? NO_LOCK : UNREADABLE;
     for (int i = 0; state == RECORD_DAMAGED && i < TRIES; i++)
         state = record_read(fd, &record);
-    is_punched = state == RECORD_DAMAGED && record_is_reclaimed(fd, name);
+    is_punched = state == RECORD_DAMAGED && record_is_punched(fd, name);
     close(fd);
     if (is_punched)
         return NO_LOCK;

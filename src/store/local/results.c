@@ -40,7 +40,7 @@ bool local_result_is_recorded(const struct local_txn *txn) {
 }
 
 static void account_for_ended_grants(struct local_txn *txn) {
-    uint64_t open = local_grant_count_open(txn), grants = txn->record.grants;
+    uint64_t open = local_count_grants_without_result(txn), grants = txn->record.grants;
 
     local_edit_job_state(txn)->accounted = grants > open ? grants - open : 0;
 }
@@ -62,10 +62,10 @@ static void record_result(struct local_txn *txn, const char *outcome, int status
     job_state_redact_token(txn->share ? txn->share->token : record->token, last->who);
     job_state_redact_token(by, last->by);
     job_state->history.has_run = true;
-    local_event(txn, EVENT_RUN, last->who, last->fence);
+    local_event_add(txn, EVENT_RUN, last->who, last->fence);
     job_state_clear_death(job_state);
     if (txn->share)
-        txn->share->reported = txn->changed = txn->regrouped = true;
+        txn->share->reported = txn->changed = txn->group_changed = true;
     account_for_ended_grants(txn);
 }
 
@@ -89,7 +89,7 @@ void local_result_record(struct local_txn *txn) {
         return;
     if (!end->outcome) {
         if (txn->request->kind == ASK_RELEASE || txn->request->job.pause)
-            local_event(txn, EVENT_ACQUIRE, txn->request->token, local_fence_of(txn));
+            local_event_add(txn, EVENT_ACQUIRE, txn->request->token, local_fence_of(txn));
         return;
     }
     if (end->ending == RUN_NOT_BEGUN) {
@@ -144,10 +144,10 @@ void local_result_fill_answer(const struct local_txn *txn, struct history *out) 
     struct job_state job_state = record->job_state;
     struct once_file once_file;
 
-    if (!txn->held && local_grant_was_deserted(record))
+    if (!txn->held && local_grant_expired_unreleased(record))
         job_state_record_death(&job_state, record->token, record->since_ms);
     *out = job_state.history;
-    out->stale = record->grants > job_state.accounted + local_grant_count_open(txn) +
+    out->stale = record->grants > job_state.accounted + local_count_grants_without_result(txn) +
                                       (!txn->held && local_grant_is_unconfirmed(record));
     (void)once_file_read(&txn->store->dir, txn->file->key, &once_file, NULL);
     if (out->success_ms == 0 || (once_file.success.began_ms > out->success_ms &&
@@ -186,6 +186,6 @@ enum outcome local_result_forget(struct local_txn *txn) {
     job_state->granted = (struct ranked){0};
     account_for_ended_grants(txn);
     /* Rewrite the table, or its ended shares would be reported as deaths again. */
-    txn->changed = txn->regrouped = true;
+    txn->changed = txn->group_changed = true;
     return DONE;
 }

@@ -72,13 +72,13 @@ void local_stop_holder(struct local_txn *txn, const char *by) {
     if (share)
         shares_save_holder_name(txn->file->fd, txn->group, share, name);
     local_result_record_lost(txn, by);
-    local_event_deed(txn);
+    local_event_add_admin(txn);
     local_edit_job_state(txn)->stopped_id = text_hash(id, strlen(id));
     txn->record.job_state.stopped_fence = local_fence_of(txn);
     format_stop_marker(token, local_fence_of(txn), marker);
     memcpy(token, marker, sizeof marker);
     txn->ours = false;
-    txn->changed = txn->regrouped = true;
+    txn->changed = txn->group_changed = true;
 }
 
 /* Takes the name from the last result: while the stop marker holds the exclusive lock, the last

@@ -154,9 +154,9 @@ static void move_record(bool to_machine) {
     int fd = open_lock_file();
 
     if (to_machine)
-        snprintf(record.place.machine, sizeof record.place.machine, "host:elsewhere");
+        snprintf(record.host.machine, sizeof record.host.machine, "host:elsewhere");
     else
-        memset(record.place.boot, '0', RECORD_BOOT_BYTES);
+        memset(record.host.boot, '0', RECORD_BOOT_BYTES);
     if (!record_write(fd, &record))
         exit(2);
     close(fd);

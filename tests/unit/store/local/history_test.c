@@ -200,7 +200,7 @@ static void test_useless_files(void) {
     lapse(directory, "k");
     check(!loses_file("k"), "a lease that can be recovered does");
     record = record_of(directory, "k");
-    record.place.boot[0] = record.place.boot[0] == '0' ? '1' : '0';
+    record.host.boot[0] = record.host.boot[0] == '0' ? '1' : '0';
     fd = open_lock_file();
     check(record_write(fd, &record) && !loses_file("k"), "also after a reboot");
     check(futimens(fd, (struct timespec[]){{.tv_nsec = UTIME_OMIT},

@@ -114,11 +114,11 @@ static void rewrite(const char *key, void (*change)(struct record *)) {
 }
 
 static void from_earlier_boot(struct record *record) {
-    memset(record->place.boot, '0', RECORD_BOOT_BYTES);
+    memset(record->host.boot, '0', RECORD_BOOT_BYTES);
 }
 
 static void from_elsewhere(struct record *record) {
-    snprintf(record->place.machine, sizeof record->place.machine, "host:elsewhere");
+    snprintf(record->host.machine, sizeof record->host.machine, "host:elsewhere");
 }
 
 static void of_another_name(struct record *record) {

@@ -60,8 +60,8 @@ static void test_round_trip(void) {
           "both slots are allocated");
     fill(record.key, sizeof record.key, 'k');
     fill(record.token, sizeof record.token, '\xff');
-    fill(record.place.machine, sizeof record.place.machine, 'm');
-    fill(record.place.boot, sizeof record.place.boot, 'b');
+    fill(record.host.machine, sizeof record.host.machine, 'm');
+    fill(record.host.boot, sizeof record.host.boot, 'b');
     fill(record.freed, sizeof record.freed, 'f');
     memcpy(record.grant_id, id, sizeof id);
     memcpy(record.extend_id, id, sizeof id);
@@ -87,8 +87,8 @@ static void test_round_trip(void) {
               again.queue.gone == 16384 && again.queue.last_ticket == RECORD_TICKET_MAX - 1 &&
               strcmp(again.bell, record.bell) == 0 && strcmp(again.key, record.key) == 0 &&
               strcmp(again.token, record.token) == 0 && strcmp(again.freed, record.freed) == 0 &&
-              strcmp(again.place.machine, record.place.machine) == 0 &&
-              strcmp(again.place.boot, record.place.boot) == 0 && strcmp(again.grant_id, id) == 0 &&
+              strcmp(again.host.machine, record.host.machine) == 0 &&
+              strcmp(again.host.boot, record.host.boot) == 0 && strcmp(again.grant_id, id) == 0 &&
               strcmp(again.extend_id, id) == 0,
           "and read back as it was");
     close(fd);
@@ -228,8 +228,8 @@ static void test_forged_lengths(void) {
         if (record_read(fd, &record) != RECORD_GOOD)
             continue;
         believed++;
-        record_was_freed(&record, id);
-        record_note_freed(&record, id);
+        record_has_freed_id(&record, id);
+        record_add_freed_id(&record, id);
         record_write(fd, &record);
     }
     check(believed > 0 && believed < times, "forged lengths lead nowhere");
@@ -323,23 +323,23 @@ static void test_freed_ids(void) {
 
     for (int i = 0; i < RECORD_FREED_IDS + 3; i++) {
         snprintf(one, sizeof one, "%032d", i);
-        record_note_freed(&record, one);
+        record_add_freed_id(&record, one);
     }
-    check(record_was_freed(&record, one), "the newest freed grant is remembered");
+    check(record_has_freed_id(&record, one), "the newest freed grant is remembered");
     snprintf(one, sizeof one, "%032d", 3);
-    check(record_was_freed(&record, one), "so is the oldest that there is room for");
+    check(record_has_freed_id(&record, one), "so is the oldest that there is room for");
     snprintf(one, sizeof one, "%032d", 2);
-    check(!record_was_freed(&record, one), "and the one before it is forgotten");
-    check(!record_was_freed(&record, "") && !record_was_freed(&record, "00"),
+    check(!record_has_freed_id(&record, one), "and the one before it is forgotten");
+    check(!record_has_freed_id(&record, "") && !record_has_freed_id(&record, "00"),
           "what is no id was never freed");
 }
 
-/* What record_here() says of the machine when /etc/machine-id is what was put there. */
+/* What record_get_current_host() says of the machine when /etc/machine-id is what was put there. */
 static bool machine_is(const char *expected) {
-    struct record_place here;
+    struct record_host here;
     struct error why;
 
-    if (record_here(&here, &why) == DONE)
+    if (record_get_current_host(&here, &why) == DONE)
         return expected && text_begins(here.machine, expected);
     return !expected && why.status == EXIT_SYSTEM && strstr(why.text, "/etc/machine-id");
 }
