@@ -3,8 +3,8 @@
  *
  * Any vlock may delete a lock file while the lock is free. So a lock with a success or a serial has
  * a second file, named `.once-` plus a hash of the key. If another key already uses that name, a
- * second hash is appended. The once file also has a copy of the job state (journal.h), from which a
- * new lock file is initialized.
+ * second hash is appended. The once file also has a copy of the job state (job_state.h), from which
+ * a new lock file is initialized.
  *
  *     front   checksum (of the rest), magic, when the last success began, until when the file is
  *             to stay (wall clock, fixed size, native byte order), the key's length; the key

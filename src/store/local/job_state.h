@@ -1,5 +1,5 @@
-/* journal.h - the job state in a lock file: the last result, why runs were skipped or declined, and
- * which --latest run is the newest.
+/* job_state.h - the job state in a lock file: the last result, why runs were skipped or declined,
+ * and which --latest run is the newest.
  *
  * The job state is stored in each record slot (record.h), after the space for the longest record.
  * One write changes both, so a result is recorded atomically with the release of the lock, and
@@ -18,8 +18,8 @@
  * numbers of the front, so that we can detect which of its fields are stale after a write by 0.2.0.
  * Who holds the lock never depends on the job state. A part that is damaged or in an unknown format
  * is treated as absent. */
-#ifndef VLOCK_STORE_LOCAL_JOURNAL_H
-#define VLOCK_STORE_LOCAL_JOURNAL_H
+#ifndef VLOCK_STORE_LOCAL_JOB_STATE_H
+#define VLOCK_STORE_LOCAL_JOB_STATE_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,5 +1,5 @@
-/* journal.c - encodes and decodes the job state. */
-#include "store/local/journal.h"
+/* job_state.c - encodes and decodes the job state. */
+#include "store/local/job_state.h"
 
 #include <string.h>
 
