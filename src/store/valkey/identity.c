@@ -52,9 +52,9 @@ static void conclude(struct node *node, bool accepted) {
     if (!wrong && finder)
         sentinel_note_used(finder, proof->server.history);
     for (struct valkey_lock *lock = node->locks; lock; lock = lock->next) {
-        if (lock->ask.state == QUEUED && wire_is_open(node->wire))
+        if (lock->inflight.state == QUEUED && wire_is_open(node->wire))
             valkey_send(lock);
-        else if (lock->ask.state == PAUSED && !wrong && finder)
+        else if (lock->inflight.state == PAUSED && !wrong && finder)
             valkey_wake_at(lock, 0);
     }
 }
@@ -161,7 +161,7 @@ static bool shows_token(const struct request *request) {
  * count. After a grant there is nothing left to tell. */
 static bool tells_of_holder(const struct valkey_lock *lock) {
     return lock->node->on.proof.likely && lock->request.kind == ASK_ACQUIRE &&
-           lock->request.waits && *lock->wait.ticket && lock->ask.undo != ASK_RELEASE;
+           lock->request.waits && *lock->wait.ticket && lock->inflight.undo != ASK_RELEASE;
 }
 
 /* To undo an acquire would cost a waiter its place, and does not bring back whom it has stopped or
@@ -202,7 +202,7 @@ bool valkey_identity_voids(const struct valkey_lock *lock, bool yes) {
     if (!shows_token(&lock->request))
         return true;                  /* any server could have given this answer */
     if (yes && lock->own.is_unproven) /* a reclaim has told it the token, so no lease may count */
-        return lock->ask.step != STEP_RECLAIM && lock->request.kind != ASK_RELEASE;
+        return lock->inflight.purpose != PURPOSE_RECLAIM && lock->request.kind != ASK_RELEASE;
     if (yes)
         return false; /* only the holder's own server knows the token */
     /* The Sentinels doubt a primary that was restarted. If it has lost the lock, the holder must
@@ -231,7 +231,8 @@ static bool may_outlast(const struct valkey_lock *lock) {
         return true; /* the URL has worked before */
     if (is_announced(lock->node) && lock->request.patient)
         return true; /* the caller can wait for the cluster */
-    return lock->ask.guessed && valkey_route_has_another(lock); /* it was only asked for the way */
+    return lock->inflight.guessed &&
+           valkey_route_has_another(lock); /* it was only asked for the way */
 }
 
 enum attempt_end valkey_identity_refuse(struct valkey_lock *lock, struct error *why) {

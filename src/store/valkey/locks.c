@@ -56,7 +56,7 @@ void valkey_set_id(struct valkey_lock *lock, const char *id) {
 void valkey_lock_drop(struct store_lock *base) {
     struct valkey_lock *lock = (struct valkey_lock *)base;
 
-    lock->ask.state = IDLE;
+    lock->inflight.state = IDLE;
     lock->listens = TO_NOTHING;
     valkey_of(lock)->troubled -= lock->troubled;
     lock->troubled = false;

@@ -60,7 +60,7 @@ static void name_keys(struct shards *shards, struct listing *listing) {
 bool valkey_shards_wanted(const struct valkey_lock *lock) {
     const struct listing *listing = lock->request.listing;
 
-    return lock->request.kind == ASK_LIST && listing->shard && !lock->ask.shards_asked &&
+    return lock->request.kind == ASK_LIST && listing->shard && !lock->inflight.shards_asked &&
            valkey_of(lock)->route.follows && !cluster_has_hash_tag(listing->begins);
 }
 
@@ -70,7 +70,7 @@ bool valkey_shards_read(struct valkey_lock *lock, const redisReply *reply) {
                 cluster_read_slots(reply, lock->node->server.host, note_primary, shards) &&
                 shards->count;
 
-    lock->ask.shards_asked = true;
+    lock->inflight.shards_asked = true;
     if (read) {
         valkey_route_hear_map(lock->node, reply);
         name_keys(shards, lock->request.listing);

@@ -35,8 +35,8 @@ static bool may_be_armed(const struct valkey_lock *lock) {
     bool has_acquired = request->id && strcmp(request->id, lock->own.id) == 0;
     bool checks = request->kind == ASK_PEEK && request->token && !request->waiters;
 
-    return (keeps_lease(request) || checks) && lock->ask.retry.fewer &&
-           !lock->ask.stages.knows_armed && !*lock->group.marker &&
+    return (keeps_lease(request) || checks) && lock->inflight.retry.fewer &&
+           !lock->inflight.stages.knows_armed && !*lock->group.marker &&
            (!has_acquired || lock->own.unless);
 }
 
@@ -44,37 +44,37 @@ static bool may_be_armed(const struct valkey_lock *lock) {
  * to connect anew. */
 static bool needs_probe(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
-    const struct stages *stages = &lock->ask.stages;
+    const struct stages *stages = &lock->inflight.stages;
 
     return request->kind == ASK_ACQUIRE && request->job.preempts && request->waits &&
            valkey_of(lock)->connect->min_replicas && !*lock->wait.ticket &&
            (stages->probed_on != lock->node->on.number ||
-            stages->probed_ms < lock->ask.retry.resume_ms);
+            stages->probed_ms < lock->inflight.retry.resume_ms);
 }
 
 void valkey_stage_choose(struct valkey_lock *lock) {
-    struct ask *ask = &lock->ask;
+    struct inflight *inflight = &lock->inflight;
 
-    if (ask->step != STEP_REQUEST)
+    if (inflight->purpose != PURPOSE_REQUEST)
         return;
     if (!keeps_lease(&lock->request))
-        ask->stages.at = needs_probe(lock) ? STAGE_PROBE : STAGE_WHOLE;
-    else if (ask->stages.at == STAGE_WHOLE && ask->no_table && *lock->group.marker &&
-             !ask->retry.asking)
-        ask->stages.at = STAGE_SHARES;
-    if (ask->stages.at == STAGE_WHOLE && may_be_armed(lock))
-        ask->stages.at = STAGE_ARMED;
-    if (ask->stages.at != STAGE_WHOLE)
-        ask->step = STEP_STAGE;
+        inflight->stages.at = needs_probe(lock) ? STAGE_PROBE : STAGE_WHOLE;
+    else if (inflight->stages.at == STAGE_WHOLE && inflight->no_table && *lock->group.marker &&
+             !inflight->retry.asking)
+        inflight->stages.at = STAGE_SHARES;
+    if (inflight->stages.at == STAGE_WHOLE && may_be_armed(lock))
+        inflight->stages.at = STAGE_ARMED;
+    if (inflight->stages.at != STAGE_WHOLE)
+        inflight->purpose = PURPOSE_STAGE;
 }
 
 bool valkey_stage_meets_group(const struct valkey_lock *lock) {
-    return keeps_lease(&lock->request) && lock->ask.stages.at == STAGE_WHOLE &&
-           lock->ask.keys == 1 && *lock->group.marker;
+    return keeps_lease(&lock->request) && lock->inflight.stages.at == STAGE_WHOLE &&
+           lock->inflight.keys == 1 && *lock->group.marker;
 }
 
 static void note_share(struct valkey_lock *lock, const struct answer *answer) {
-    struct stages *stages = &lock->ask.stages;
+    struct stages *stages = &lock->inflight.stages;
 
     stages->group = lock->group;
     stages->fence = answer->fence;
@@ -86,7 +86,7 @@ static void note_share(struct valkey_lock *lock, const struct answer *answer) {
 }
 
 static void complete(struct valkey_lock *lock, struct answer *answer) {
-    const struct stages *stages = &lock->ask.stages;
+    const struct stages *stages = &lock->inflight.stages;
 
     lock->group = stages->group;
     lock->group.unchanged = false;
@@ -104,11 +104,11 @@ static void complete(struct valkey_lock *lock, struct answer *answer) {
 
 /* Returns true if another stage follows the one that was answered DONE. */
 static bool advance(struct valkey_lock *lock, struct answer *answer) {
-    struct stages *stages = &lock->ask.stages;
+    struct stages *stages = &lock->inflight.stages;
 
     switch (stages->at) {
     case STAGE_WHOLE:
-        if (stages->armed_ms && lock->ask.keys == 1) /* the lease counts from STAGE_ARMED */
+        if (stages->armed_ms && lock->inflight.keys == 1) /* the lease counts from STAGE_ARMED */
             answer->asked_ms = stages->asked_ms;
         break;
     case STAGE_ARMED:
@@ -139,14 +139,15 @@ static bool advance(struct valkey_lock *lock, struct answer *answer) {
 }
 
 bool valkey_stage_follows(struct valkey_lock *lock, struct store_event *out) {
-    struct ask *ask = &lock->ask;
-    bool is_unarmed = ask->stages.at == STAGE_ARMED && out->outcome == LOST && !*out->answer.holder;
+    struct inflight *inflight = &lock->inflight;
+    bool is_unarmed =
+        inflight->stages.at == STAGE_ARMED && out->outcome == LOST && !*out->answer.holder;
 
     if (out->outcome == LOST && valkey_stage_meets_group(lock))
-        ask->stages.at = STAGE_SHARES;
+        inflight->stages.at = STAGE_SHARES;
     else if ((out->outcome != DONE && !is_unarmed) || !advance(lock, &out->answer))
         return false;
-    ask->retry.asking = false; /* the next key may still be at the source */
-    ask->retry.hops = 0;
+    inflight->retry.asking = false; /* the next key may still be at the source */
+    inflight->retry.hops = 0;
     return true;
 }
