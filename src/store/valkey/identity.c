@@ -24,7 +24,7 @@ void valkey_identity_ask(struct node *node) {
     if (!route->finder && route->kin.told && !route->kin.count)
         return; /* the trusted node has refused, so there is nothing to compare with */
     connect_log(node->store->connect, "> %s", route->finder ? "INFO" : "CLUSTER SLOTS");
-    valkey_send_aside(node, NULL, ASIDE_PROOF, route->finder ? 1 : 2, words);
+    valkey_send_aux(node, NULL, AUX_PROOF, route->finder ? 1 : 2, words);
     node->on.proof.state = PROOF_ASKED;
 }
 

@@ -67,9 +67,9 @@ void valkey_node_free(struct node *node) {
 
 /* ---- its connection ---- */
 
-void valkey_send_aside(struct node *node, struct valkey_lock *lock, enum aside aside, unsigned argc,
-                       const char **argv) {
-    if (wire_send_words(node->wire, (struct pending_reply){.owner = lock, .serial = aside}, argc,
+void valkey_send_aux(struct node *node, struct valkey_lock *lock, enum aux_command aux,
+                     unsigned argc, const char **argv) {
+    if (wire_send_words(node->wire, (struct pending_reply){.owner = lock, .serial = aux}, argc,
                         argv) &&
         lock)
         lock->unanswered++;
@@ -79,14 +79,14 @@ bool valkey_in_database(const struct node *node) {
     return node->on.selected || !node->store->address->db;
 }
 
-void valkey_select(struct node *node, struct valkey_lock *lock, enum aside aside) {
+void valkey_select(struct node *node, struct valkey_lock *lock, enum aux_command aux) {
     char number[16];
     const char *select[] = {"SELECT", number};
 
     if (valkey_in_database(node))
         return;
     snprintf(number, sizeof number, "%u", node->store->address->db);
-    valkey_send_aside(node, lock, aside, 2, select);
+    valkey_send_aux(node, lock, aux, 2, select);
 }
 
 void valkey_end_connection(struct node *node, bool unsure, bool anew) {

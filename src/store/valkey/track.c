@@ -8,16 +8,16 @@ enum { RETRY_MS = 1000 };
 /* With OPTIN the server tracks the keys that the command after CACHING YES reads. That command is
  * no script, as a script reads other keys, too. It is PTTL and not GET, as the value may be large.
  * The server tracks keys by name, in all databases. */
-void valkey_track(struct valkey_lock *lock, enum aside aside) {
+void valkey_track(struct valkey_lock *lock, enum aux_command aux) {
     struct node *node = lock->node;
     const char *on[] = {"CLIENT", "TRACKING", "ON", "OPTIN", "NOLOOP"};
     const char *caching[] = {"CLIENT", "CACHING", "YES"}, *read[] = {"PTTL", lock->base.key};
 
     connect_log(node->store->connect, "> CLIENT CACHING YES, PTTL %s", lock->base.key);
     if (!node->on.tracking)
-        valkey_send_aside(node, lock, aside, 5, on);
-    valkey_send_aside(node, lock, aside, 3, caching);
-    valkey_send_aside(node, lock, aside, 2, read);
+        valkey_send_aux(node, lock, aux, 5, on);
+    valkey_send_aux(node, lock, aux, 3, caching);
+    valkey_send_aux(node, lock, aux, 2, read);
     node->on.tracking = true;
     lock->wait.tracked_on = node->on.number;
     valkey_watch_key(lock, true);
