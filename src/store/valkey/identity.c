@@ -17,14 +17,14 @@ static bool is_announced(const struct node *node) {
 
 void valkey_identity_ask(struct node *node) {
     const struct route *route = &node->store->route;
-    const char *words[] = {route->finder ? "INFO" : "CLUSTER", "SLOTS"};
+    const char *words[] = {route->sentinel ? "INFO" : "CLUSTER", "SLOTS"};
 
     if (!is_announced(node))
         return; /* the user has named it */
-    if (!route->finder && route->kin.told && !route->kin.count)
+    if (!route->sentinel && route->kin.told && !route->kin.count)
         return; /* the trusted node has refused, so there is nothing to compare with */
-    connect_log(node->store->connect, "> %s", route->finder ? "INFO" : "CLUSTER SLOTS");
-    valkey_send_aux(node, NULL, AUX_PROOF, route->finder ? 1 : 2, words);
+    connect_log(node->store->connect, "> %s", route->sentinel ? "INFO" : "CLUSTER SLOTS");
+    valkey_send_aux(node, NULL, AUX_PROOF, route->sentinel ? 1 : 2, words);
     node->on.proof.state = PROOF_ASKED;
 }
 
@@ -37,7 +37,7 @@ bool valkey_identity_awaits_map(const struct node *node) {
 
 /* Records the verdict, and has the requests go on that have waited for it. */
 static void conclude(struct node *node, bool accepted) {
-    struct sentinel *finder = node->store->route.finder;
+    struct sentinel *sentinel = node->store->route.sentinel;
     struct proof *proof = &node->on.proof;
     bool wrong;
 
@@ -49,12 +49,12 @@ static void conclude(struct node *node, bool accepted) {
                     node->address->shown);
     if (!wrong || !node->doubted_ms)
         node->doubted_ms = wrong ? proof->failed_ms : 0;
-    if (!wrong && finder)
-        sentinel_note_used(finder, proof->server.history);
+    if (!wrong && sentinel)
+        sentinel_note_used(sentinel, proof->server.history);
     for (struct valkey_lock *lock = node->locks; lock; lock = lock->next) {
         if (lock->inflight.state == QUEUED && wire_is_open(node->wire))
             valkey_send(lock);
-        else if (lock->inflight.state == PAUSED && !wrong && finder)
+        else if (lock->inflight.state == PAUSED && !wrong && sentinel)
             valkey_wake_at(lock, 0);
     }
 }
@@ -70,7 +70,7 @@ static void warn_unchecked(struct node *node, const redisReply *reply) {
         return;
     v->warned = true;
     error_set(&v->store.unchecked, FAILED, EXIT_REFUSED,
-              v->route.finder
+              v->route.sentinel
                   ? "%s refuses INFO, so vlock cannot check that it is the primary that "
                     "the Sentinels monitor: allow the user +info on every server"
                   : "%s refuses CLUSTER SLOTS, so vlock cannot check that it is a node "
@@ -79,7 +79,7 @@ static void warn_unchecked(struct node *node, const redisReply *reply) {
 }
 
 static void hear_primary(struct node *node, const redisReply *info) {
-    struct service_facts service = sentinel_facts(node->store->route.finder);
+    struct service_facts service = sentinel_facts(node->store->route.sentinel);
     struct proof *proof = &node->on.proof;
     enum identity identity;
     bool restarted;
@@ -112,10 +112,10 @@ void valkey_identity_hear(struct node *node, const redisReply *reply) {
 
     if (reply->type == REDIS_REPLY_ERROR && server_error_passes(reply->str) &&
         !wire_refused(node->wire)) {
-        server_error_set(&why, node->address->shown, route->finder ? "INFO" : "CLUSTER",
+        server_error_set(&why, node->address->shown, route->sentinel ? "INFO" : "CLUSTER",
                          reply->str);
         valkey_leave(node, &why);
-    } else if (route->finder) {
+    } else if (route->sentinel) {
         hear_primary(node, reply);
     } else if (route->kin.told || route->kin.count) {
         hear_node(node, reply);
@@ -131,7 +131,7 @@ void valkey_identity_review(struct node *node) {
 
     if (node->on.proof.state != PROOF_FAILED)
         return;
-    service = sentinel_facts(node->store->route.finder);
+    service = sentinel_facts(node->store->route.sentinel);
     if (identity_is_proven(identity_judge(&node->on.proof.server, &service)))
         conclude(node, true);
 }
@@ -141,7 +141,7 @@ void valkey_identity_review(struct node *node) {
 static bool is_outside_cluster(const struct node *node) {
     enum server_mode mode = wire_mode(node->wire);
 
-    return !node->store->route.finder && (mode == MODE_STANDALONE || mode == MODE_SENTINEL) &&
+    return !node->store->route.sentinel && (mode == MODE_STANDALONE || mode == MODE_SENTINEL) &&
            (is_announced(node) || node->store->address->topology == ADDRESS_CLUSTER);
 }
 
@@ -198,7 +198,7 @@ bool valkey_identity_voids(const struct valkey_lock *lock, bool yes) {
     if (!valkey_is_wrong_server(lock->node))
         return false;
     if (lock->request.kind == ASK_WITHDRAW)
-        return !v->route.finder; /* in a cluster, another node may have the acquire */
+        return !v->route.sentinel; /* in a cluster, another node may have the acquire */
     if (!shows_token(&lock->request))
         return true;                  /* any server could have given this answer */
     if (yes && lock->own.is_unproven) /* a reclaim has told it the token, so no lease may count */
@@ -207,20 +207,20 @@ bool valkey_identity_voids(const struct valkey_lock *lock, bool yes) {
         return false; /* only the holder's own server knows the token */
     /* The Sentinels doubt a primary that was restarted. If it has lost the lock, the holder must
      * not go on until they know better. So its NO counts for a client that was served before. */
-    return !(v->route.finder && v->served);
+    return !(v->route.sentinel && v->served);
 }
 
 /* ---- a wrong server ---- */
 
 static enum attempt_end refuse_primary(struct node *node, struct error *why) {
-    struct sentinel *finder = node->store->route.finder;
+    struct sentinel *sentinel = node->store->route.sentinel;
     const char *run = node->on.proof.server.run;
 
     error_set(why, FAILED, EXIT_UNREACHABLE,
               "%s is not the server that the Sentinels monitor: %s%.8s", node->address->shown,
               *run ? "they do not give its run id " : "its INFO has no run id", run);
     address_advise_map(node->address, why);
-    sentinel_refresh(finder);
+    sentinel_refresh(sentinel);
     return ATTEMPT_NOT_SENT;
 }
 
@@ -239,7 +239,7 @@ enum attempt_end valkey_identity_refuse(struct valkey_lock *lock, struct error *
     struct node *node = lock->node;
     struct valkey *v = node->store;
 
-    if (v->route.finder)
+    if (v->route.sentinel)
         return refuse_primary(node, why);
     node->failed_ms = clock_now_ms();
     valkey_route_forget(node);
@@ -267,7 +267,8 @@ void valkey_identity_leave(struct node *node) {
         return;
     if (node->on.sent != node->on.answered)
         return; /* a grant may still have to be undone there */
-    if (node->store->route.finder && clock_now_ms() < node->on.proof.failed_ms + SENTINEL_STALE_MS)
+    if (node->store->route.sentinel &&
+        clock_now_ms() < node->on.proof.failed_ms + SENTINEL_STALE_MS)
         return; /* the proof may still come, and holders use this connection meanwhile */
     error_set(&why, FAILED, EXIT_UNREACHABLE, "%s is not the server meant", node->address->shown);
     address_advise_map(node->address, &why);
