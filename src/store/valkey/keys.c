@@ -11,7 +11,7 @@
 #include "store/valkey/internal.h"
 
 /* Chooses the form of the names. `job` and `{job}` differ in it, so that they share no key. */
-static void find_form(struct companions *of, const char *key) {
+static void find_form(struct key_naming *of, const char *key) {
     if (cluster_has_hash_tag(key)) {
         of->form = FORM_TAGGED;
     } else if (!strchr(key, '}')) {
@@ -23,7 +23,7 @@ static void find_form(struct companions *of, const char *key) {
 }
 
 /* Does not use snprintf(), which is slow: this runs between one holder and the next. */
-static void name_one(char name[NAME_BYTES], const struct companions *of, const char *key,
+static void name_one(char name[NAME_BYTES], const struct key_naming *of, const char *key,
                      const char *what, const char *more) {
     char *at = name;
 
@@ -38,7 +38,7 @@ static void name_one(char name[NAME_BYTES], const struct companions *of, const c
 
 void valkey_name_keys(struct valkey_lock *lock, struct keys *keys, const char *id) {
     const char *key = lock->base.key;
-    struct companions *of = &lock->companions;
+    struct key_naming *of = &lock->naming;
 
     if (of->form == FORM_UNKNOWN)
         find_form(of, key);

@@ -57,7 +57,7 @@ void valkey_lock_drop(struct store_lock *base) {
     struct valkey_lock *lock = (struct valkey_lock *)base;
 
     lock->inflight.state = IDLE;
-    lock->listens = TO_NOTHING;
+    lock->listens = LISTEN_NONE;
     valkey_of(lock)->troubled -= lock->troubled;
     lock->troubled = false;
     valkey_barrier_leave(lock);

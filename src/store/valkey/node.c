@@ -97,7 +97,7 @@ void valkey_end_connection(struct node *node, bool unsure, bool anew) {
     node->ended.next = node->locks;
     if (!node->on.answered || node->on.silent)
         node->failed_ms = clock_now_ms();
-    node->on = (struct on_connection){.number = 0};
+    node->on = (struct connection_state){.number = 0};
     valkey_route_forget(node);
 }
 
