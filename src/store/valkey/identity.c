@@ -54,7 +54,7 @@ static void conclude(struct node *node, bool accepted) {
     for (struct valkey_lock *lock = node->locks; lock; lock = lock->next) {
         if (lock->inflight.state == QUEUED && wire_is_open(node->wire))
             valkey_send(lock);
-        else if (lock->inflight.state == PAUSED && !wrong && sentinel)
+        else if (lock->inflight.state == BACKING_OFF && !wrong && sentinel)
             valkey_wake_at(lock, 0);
     }
 }

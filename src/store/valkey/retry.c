@@ -20,7 +20,7 @@ enum {
  * withdrawal is sent there first, behind the acquire, and has half of its time for that. */
 void retry_begin(struct retry *retry, int64_t budget_ms, int64_t now_ms) {
     retry->first_ms = now_ms;
-    retry->pause_ms = PAUSE_FIRST_MS;
+    retry->backoff_ms = PAUSE_FIRST_MS;
     retry->give_up_ms = retry->deadline_ms;
     if (retry->kind == RETRY_WITHDRAWAL && !retry->last_try)
         retry->give_up_ms = now_ms + (retry->deadline_ms - now_ms) / 2;
@@ -106,21 +106,21 @@ static bool goes_another_way(struct retry *retry, const struct attempt *attempt,
 }
 
 /* Pauses. The last attempt begins just before `end_ms`, or at `last_ms` if that comes earlier. */
-static enum retry_action pause_for(struct retry *retry, int64_t pause_ms, int64_t end_ms,
-                                   int64_t last_ms, int64_t now_ms) {
+static enum retry_action back_off(struct retry *retry, int64_t backoff_ms, int64_t end_ms,
+                                  int64_t last_ms, int64_t now_ms) {
     if (now_ms >= end_ms - LAST_TRY_MS)
         return give_up(retry);
-    retry->resume_ms = clock_earlier(now_ms + pause_ms, end_ms - LAST_TRY_MS);
+    retry->resume_ms = clock_earlier(now_ms + backoff_ms, end_ms - LAST_TRY_MS);
     if (last_ms > now_ms)
         retry->resume_ms = clock_earlier(retry->resume_ms, last_ms);
-    retry->pause_ms = clock_earlier(retry->pause_ms * 2, PAUSE_MOST_MS);
+    retry->backoff_ms = clock_earlier(retry->backoff_ms * 2, PAUSE_MOST_MS);
     retry->hops = 0;
     retry->asking = false;
-    return RETRY_PAUSE;
+    return RETRY_BACKOFF;
 }
 
 static int64_t spread_ms(const struct retry *retry, const struct attempt *attempt) {
-    return (retry->pause_ms * attempt->spread + 999) / 1000;
+    return (retry->backoff_ms * attempt->spread + 999) / 1000;
 }
 
 /* The mark of a withdrawal refuses the acquire in whatever order the two arrive. So if the first
@@ -137,20 +137,20 @@ static enum retry_action withdraw_again(struct retry *retry, const struct attemp
     if (attempt->owed && !redirected && retry->hops < RETRY_HOPS) {
         retry->give_up_ms = now_ms + (retry->deadline_ms - now_ms) / 2;
         retry->hops++;
-        return attempt->end == ATTEMPT_SILENT ? RETRY_ANEW : RETRY_NOW;
+        return attempt->end == ATTEMPT_SILENT ? RETRY_RECONNECT : RETRY_NOW;
     }
     if (first && !redirected) {
         if (attempt->end == ATTEMPT_SILENT && attempt->heard) /* the server answers in turn */
-            return RETRY_LINGER;
+            return RETRY_KEEP_WAITING;
         retry->hops++;
-        return RETRY_ANEW;
+        return RETRY_RECONNECT;
     }
     if (goes_another_way(retry, attempt, now_ms) && retry->hops < RETRY_HOPS &&
         (redirected || now_ms < retry->deadline_ms)) {
         retry->hops++;
-        return attempt->end == ATTEMPT_SILENT ? RETRY_ANEW : RETRY_NOW;
+        return attempt->end == ATTEMPT_SILENT ? RETRY_RECONNECT : RETRY_NOW;
     }
-    return redirected ? pause_for(retry, spread_ms(retry, attempt), retry->deadline_ms, 0, now_ms)
+    return redirected ? back_off(retry, spread_ms(retry, attempt), retry->deadline_ms, 0, now_ms)
                       : give_up(retry);
 }
 
@@ -160,11 +160,11 @@ static enum retry_action log_in_again(struct retry *retry, const struct attempt 
     int64_t span_ms = retry->patient                 ? LOGIN_MS
                       : retry->kind == RETRY_RELEASE ? LOGIN_RELEASE_MS
                                                      : 0;
-    int64_t pause_ms = retry->kind == RETRY_REQUEST ? LOGIN_PAUSE_MS : spread_ms(retry, attempt);
+    int64_t backoff_ms = retry->kind == RETRY_REQUEST ? LOGIN_PAUSE_MS : spread_ms(retry, attempt);
 
     if (now_ms >= retry->login_ms + span_ms)
         return give_up(retry);
-    return pause_for(retry, pause_ms, retry->give_up_ms, 0, now_ms);
+    return back_off(retry, backoff_ms, retry->give_up_ms, 0, now_ms);
 }
 
 /* Returns true if a request that is not patient has been tried enough. If the address closes every
@@ -201,10 +201,10 @@ enum retry_action retry_next(struct retry *retry, const struct attempt *attempt,
     another_way = goes_another_way(retry, attempt, now_ms);
     if (another_way && retry->hops < RETRY_HOPS && now_ms < retry->give_up_ms) {
         retry->hops++;
-        return attempt->end == ATTEMPT_SILENT ? RETRY_ANEW : RETRY_NOW;
+        return attempt->end == ATTEMPT_SILENT ? RETRY_RECONNECT : RETRY_NOW;
     }
     if (!another_way && has_had_enough(retry, attempt, now_ms))
         return give_up(retry);
-    return pause_for(retry, spread_ms(retry, attempt), retry->give_up_ms,
-                     clock_after(retry->first_ms, attempt->awaits_ms), now_ms);
+    return back_off(retry, spread_ms(retry, attempt), retry->give_up_ms,
+                    clock_after(retry->first_ms, attempt->awaits_ms), now_ms);
 }

@@ -39,7 +39,7 @@ struct play {
 };
 
 static uint64_t broken_by[RULES], played; /* the first seed that breaks each rule */
-static unsigned actions[RETRY_LINGER + 1];
+static unsigned actions[RETRY_KEEP_WAITING + 1];
 
 static void expect(enum rule rule, bool holds) {
     if (!holds && !broken_by[rule])
@@ -103,12 +103,12 @@ static bool step(struct play *play) {
         check_end(play, attempt.end, action);
         return false;
     }
-    expect(ASKING, retry->asking == (attempt.end == ATTEMPT_ASK && action != RETRY_PAUSE));
+    expect(ASKING, retry->asking == (attempt.end == ATTEMPT_ASK && action != RETRY_BACKOFF));
     expect(FEWER,
            !retry->fewer || (play->split && play->now_ms - START_MS >= retry->fewer_after_ms));
-    play->in_a_row = action == RETRY_PAUSE ? 0 : play->in_a_row + (action != RETRY_LINGER);
+    play->in_a_row = action == RETRY_BACKOFF ? 0 : play->in_a_row + (action != RETRY_KEEP_WAITING);
     expect(HOPS, play->in_a_row <= RETRY_HOPS);
-    if (action == RETRY_PAUSE) {
+    if (action == RETRY_BACKOFF) {
         expect(PAUSES, retry->resume_ms > play->now_ms);
         play->now_ms = retry->resume_ms;
         expect(PAUSES, ++play->pauses <= 10 + (play->now_ms - START_MS) / 125);
@@ -141,7 +141,7 @@ static void test_orders(void) {
     for (unsigned rule = 0; rule < RULES; rule++)
         if (!check(!broken_by[rule], "%s", rules[rule]))
             printf("# seed %llu\n", (unsigned long long)broken_by[rule]);
-    for (unsigned action = 0; action <= RETRY_LINGER; action++)
+    for (unsigned action = 0; action <= RETRY_KEEP_WAITING; action++)
         all_actions = all_actions && actions[action];
     check(all_actions, "these orders have led to every action");
 }
@@ -166,7 +166,7 @@ static struct lasted repeat_for(struct retry retry, enum attempt_end end, int64_
     retry_begin(&retry, BUDGET_MS, START_MS);
     do {
         action = retry_next(&retry, &attempt, START_MS + lasted.ms);
-        if (action == RETRY_PAUSE)
+        if (action == RETRY_BACKOFF)
             lasted.ms = retry.resume_ms - START_MS;
     } while (++lasted.attempts < 1000 && action != RETRY_FAIL && action != RETRY_UNSURE);
     return lasted;
@@ -228,7 +228,7 @@ static void test_late_withdrawal(void) {
     struct retry retry = {.kind = RETRY_WITHDRAWAL, .deadline_ms = START_MS + 25};
 
     retry_begin(&retry, BUDGET_MS, START_MS);
-    check(retry_next(&retry, &silent, START_MS + 20) == RETRY_ANEW &&
+    check(retry_next(&retry, &silent, START_MS + 20) == RETRY_RECONNECT &&
               retry_next(&retry, &moved, START_MS + 30) == RETRY_NOW,
           "a withdrawal follows MOVED even past its deadline");
 }
@@ -243,7 +243,7 @@ static enum retry_action heard_out(int64_t sent_ms, enum attempt_end end) {
 }
 
 static void test_hearing_out(void) {
-    check(heard_out(99, ATTEMPT_CUT) == RETRY_PAUSE,
+    check(heard_out(99, ATTEMPT_CUT) == RETRY_BACKOFF,
           "a request whose effect must be known is sent again after its deadline");
     check(heard_out(99, ATTEMPT_PUT_OFF) == RETRY_FAIL, "but not if it has had none");
     check(heard_out(100, ATTEMPT_CUT) == RETRY_UNSURE, "and a late attempt adds no time");
