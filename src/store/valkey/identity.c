@@ -78,7 +78,7 @@ static void warn_unchecked(struct node *node, const redisReply *reply) {
               node->address->shown);
 }
 
-static void hear_primary(struct node *node, const redisReply *info) {
+static void on_info_reply(struct node *node, const redisReply *info) {
     struct service_facts service = sentinel_facts(node->store->route.sentinel);
     struct proof *proof = &node->on.proof;
     enum identity identity;
@@ -95,7 +95,7 @@ static void hear_primary(struct node *node, const redisReply *info) {
     conclude(node, !identity_is_refused(identity));
 }
 
-static void hear_node(struct node *node, const redisReply *slots) {
+static void on_cluster_slots_reply(struct node *node, const redisReply *slots) {
     struct kin *kin = &node->store->route.kin;
     enum kinship kinship = cluster_is_kin(kin, slots);
 
@@ -106,7 +106,7 @@ static void hear_node(struct node *node, const redisReply *slots) {
 
 /* Only a refusal for good excuses a server. One that is busy with a script answers neither
  * question, but may answer the request behind it. */
-void valkey_identity_hear(struct node *node, const redisReply *reply) {
+void valkey_identity_on_reply(struct node *node, const redisReply *reply) {
     struct route *route = &node->store->route;
     struct error why;
 
@@ -116,9 +116,9 @@ void valkey_identity_hear(struct node *node, const redisReply *reply) {
                          reply->str);
         valkey_leave(node, &why);
     } else if (route->sentinel) {
-        hear_primary(node, reply);
+        on_info_reply(node, reply);
     } else if (route->kin.told || route->kin.count) {
-        hear_node(node, reply);
+        on_cluster_slots_reply(node, reply);
     } else {
         error_set(&why, FAILED, EXIT_UNREACHABLE, "no node has told whether %s is of the cluster",
                   node->address->shown);

@@ -43,7 +43,7 @@ struct proof {
 
 /* Sends the question on a new connection, if its address was announced; handles the reply. */
 void valkey_identity_ask(struct node *node);
-void valkey_identity_hear(struct node *node, const redisReply *reply);
+void valkey_identity_on_reply(struct node *node, const redisReply *reply);
 
 /* Returns true while the replies of the node must stay unread: the map that they are compared with
  * is on its way from another node. */

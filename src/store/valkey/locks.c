@@ -64,7 +64,7 @@ void valkey_lock_drop(struct store_lock *base) {
     valkey_wake_at(lock, CLOCK_NEVER);
 }
 
-/* Unanswered commands point to the lock: see valkey_command_over(). */
+/* Unanswered commands point to the lock: see valkey_on_command_done(). */
 void valkey_lock_free(struct store_lock *base) {
     struct valkey_lock *lock = (struct valkey_lock *)base;
 

@@ -26,7 +26,7 @@ void valkey_join(struct valkey_lock *lock, struct node *node) {
 
 /* ---- the node ---- */
 
-void valkey_command_over(const struct pending_reply *sent) {
+void valkey_on_command_done(const struct pending_reply *sent) {
     struct valkey_lock *lock = sent->owner;
 
     if (lock && --lock->unanswered == 0 && lock->freed)
@@ -48,7 +48,7 @@ bool valkey_node_prepare(struct node *node, bool is_url) {
     node->wire = wire_new(node->address, v->connect);
     if (!node->wire)
         return false;
-    wire_on_unanswered(node->wire, valkey_command_over);
+    wire_on_unanswered(node->wire, valkey_on_command_done);
     node->next = v->nodes;
     v->nodes = node;
     return true;
@@ -110,7 +110,7 @@ void valkey_leave(struct node *node, const struct error *why) {
     valkey_end_connection(node, true, false);
 }
 
-int64_t valkey_heard_ms(const struct node *node) {
+int64_t valkey_last_activity_ms(const struct node *node) {
     int64_t heard_ms = wire_heard_ms(node->wire);
 
     return node->on.barrier.until_ms > heard_ms ? node->on.barrier.until_ms : heard_ms;

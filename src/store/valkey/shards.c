@@ -72,7 +72,7 @@ bool valkey_shards_read(struct valkey_lock *lock, const redisReply *reply) {
 
     lock->inflight.shards_asked = true;
     if (read) {
-        valkey_route_hear_map(lock->node, reply);
+        valkey_route_on_slot_map(lock->node, reply);
         name_keys(shards, lock->request.listing);
     }
     free(shards);
