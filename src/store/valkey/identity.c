@@ -15,7 +15,7 @@ static bool is_announced(const struct node *node) {
 
 /* ---- the question ---- */
 
-void valkey_identity_ask(struct node *node) {
+void valkey_identity_query(struct node *node) {
     const struct route *route = &node->store->route;
     const char *words[] = {route->sentinel ? "INFO" : "CLUSTER", "SLOTS"};
 
@@ -53,7 +53,7 @@ static void conclude(struct node *node, bool accepted) {
         sentinel_note_used(sentinel, proof->server.history);
     for (struct valkey_lock *lock = node->locks; lock; lock = lock->next) {
         if (lock->inflight.state == QUEUED && wire_is_open(node->wire))
-            valkey_send(lock);
+            valkey_send_request(lock);
         else if (lock->inflight.state == BACKING_OFF && !wrong && sentinel)
             valkey_wake_at(lock, 0);
     }
@@ -114,7 +114,7 @@ void valkey_identity_on_reply(struct node *node, const redisReply *reply) {
         !wire_refused(node->wire)) {
         server_error_set(&why, node->address->shown, route->sentinel ? "INFO" : "CLUSTER",
                          reply->str);
-        valkey_leave(node, &why);
+        valkey_disconnect(node, &why);
     } else if (route->sentinel) {
         on_info_reply(node, reply);
     } else if (route->kin.told || route->kin.count) {
@@ -122,11 +122,11 @@ void valkey_identity_on_reply(struct node *node, const redisReply *reply) {
     } else {
         error_set(&why, FAILED, EXIT_UNREACHABLE, "no node has told whether %s is of the cluster",
                   node->address->shown);
-        valkey_leave(node, &why);
+        valkey_disconnect(node, &why);
     }
 }
 
-void valkey_identity_review(struct node *node) {
+void valkey_identity_recheck(struct node *node) {
     struct service_facts service;
 
     if (node->on.proof.state != PROOF_FAILED)
@@ -174,7 +174,7 @@ static bool is_easy_to_undo(const struct valkey_lock *lock) {
            !request->job.preempts;
 }
 
-bool valkey_identity_admits(const struct valkey_lock *lock) {
+bool valkey_identity_allows_request(const struct valkey_lock *lock) {
     const struct node *node = lock->node;
     const struct request *request = &lock->request;
 
@@ -185,14 +185,14 @@ bool valkey_identity_admits(const struct valkey_lock *lock) {
     if (node->on.proof.state == PROOF_ACCEPTED)
         return true;
     /* The proof is on its way, and arrives before the answer. */
-    if (valkey_presents_pause(lock))
+    if (valkey_sends_seen_pause(lock))
         return false;
     if (store_only_reads(request->kind))
         return true;
     return is_easy_to_undo(lock) && !node->doubted_ms;
 }
 
-bool valkey_identity_voids(const struct valkey_lock *lock, bool yes) {
+bool valkey_identity_rejects_reply(const struct valkey_lock *lock, bool yes) {
     const struct valkey *v = valkey_of(lock);
 
     if (!valkey_is_wrong_server(lock->node))
@@ -232,17 +232,17 @@ static bool may_outlast(const struct valkey_lock *lock) {
     if (is_announced(lock->node) && lock->request.patient)
         return true; /* the caller can wait for the cluster */
     return lock->inflight.guessed &&
-           valkey_route_has_another(lock); /* it was only asked for the way */
+           valkey_route_has_alternative(lock); /* it was only asked for the way */
 }
 
-enum attempt_end valkey_identity_refuse(struct valkey_lock *lock, struct error *why) {
+enum attempt_end valkey_identity_fail_attempt(struct valkey_lock *lock, struct error *why) {
     struct node *node = lock->node;
     struct valkey *v = node->store;
 
     if (v->route.sentinel)
         return refuse_primary(node, why);
     node->failed_ms = clock_now_ms();
-    valkey_route_forget(node);
+    valkey_route_forget_slots(node);
     if (is_announced(node)) {
         error_set(why, FAILED, EXIT_CONFIG, "%s is %s", node->address->shown,
                   is_outside_cluster(node) ? "a server that is in no cluster"
@@ -251,7 +251,7 @@ enum attempt_end valkey_identity_refuse(struct valkey_lock *lock, struct error *
         why->cause = CAUSE_TOPOLOGY;
         v->route.kin.told = false; /* our own map may be the outdated one */
     } else {
-        valkey_refusal(node, why);
+        valkey_connection_is_unusable(node, why);
     }
     if (!may_outlast(lock))
         return ATTEMPT_REJECTED;
@@ -260,7 +260,7 @@ enum attempt_end valkey_identity_refuse(struct valkey_lock *lock, struct error *
     return ATTEMPT_NOT_SENT;
 }
 
-void valkey_identity_leave(struct node *node) {
+void valkey_disconnect_if_wrong_server(struct node *node) {
     struct error why;
 
     if (!valkey_is_wrong_server(node))
@@ -272,5 +272,5 @@ void valkey_identity_leave(struct node *node) {
         return; /* the proof may still come, and holders use this connection meanwhile */
     error_set(&why, FAILED, EXIT_UNREACHABLE, "%s is not the server meant", node->address->shown);
     address_advise_map(node->address, &why);
-    valkey_leave(node, &why);
+    valkey_disconnect(node, &why);
 }

@@ -42,7 +42,7 @@ struct proof {
 };
 
 /* Sends the question on a new connection, if its address was announced; handles the reply. */
-void valkey_identity_ask(struct node *node);
+void valkey_identity_query(struct node *node);
 void valkey_identity_on_reply(struct node *node, const redisReply *reply);
 
 /* Returns true while the replies of the node must stay unread: the map that they are compared with
@@ -50,23 +50,23 @@ void valkey_identity_on_reply(struct node *node, const redisReply *reply);
 bool valkey_identity_awaits_map(const struct node *node);
 
 /* Call it when the Sentinels may have said more. */
-void valkey_identity_review(struct node *node);
+void valkey_identity_recheck(struct node *node);
 
 /* Returns true if the server of the present connection is not known to be the one meant, although
  * it has answered. */
 bool valkey_is_wrong_server(const struct node *node);
 
 /* Returns true if the request may be sent to its node now. */
-bool valkey_identity_admits(const struct valkey_lock *lock);
+bool valkey_identity_allows_request(const struct valkey_lock *lock);
 
 /* Returns true if the reply to the request does not count. `yes`: that is its verdict. */
-bool valkey_identity_voids(const struct valkey_lock *lock, bool yes);
+bool valkey_identity_rejects_reply(const struct valkey_lock *lock, bool yes);
 
 /* Explains in `why` that the lock's node is a wrong server, and returns how the attempt ends. */
-enum attempt_end valkey_identity_refuse(struct valkey_lock *lock, struct error *why);
+enum attempt_end valkey_identity_fail_attempt(struct valkey_lock *lock, struct error *why);
 
 /* Call it before an attempt: leaves a wrong server if a new connection may lead to the right one.
  */
-void valkey_identity_leave(struct node *node);
+void valkey_disconnect_if_wrong_server(struct node *node);
 
 #endif

@@ -17,7 +17,7 @@ struct store_lock *valkey_lock_new(struct store *store, const char *key) {
 
     if (!lock)
         return NULL;
-    valkey_join(lock, v->route.all[0]);
+    valkey_node_add_lock(lock, v->route.all[0]);
     lock->slot = cluster_slot(key);
     lock->timer.owner = lock->by_key.owner = lock->by_id.owner = lock;
     lock->by_watched_key.owner = lock->by_slot.owner = lock;
@@ -60,7 +60,7 @@ void valkey_lock_drop(struct store_lock *base) {
     lock->listens = LISTEN_NONE;
     valkey_of(lock)->troubled -= lock->troubled;
     lock->troubled = false;
-    valkey_barrier_leave(lock);
+    valkey_barrier_drop_answer(lock);
     valkey_wake_at(lock, CLOCK_NEVER);
 }
 
@@ -72,7 +72,7 @@ void valkey_lock_free(struct store_lock *base) {
     valkey_set_id(lock, "");
     valkey_watch_key(lock, false);
     table_remove(&valkey_of(lock)->by_key, &lock->by_key);
-    valkey_part(lock);
+    valkey_node_remove_lock(lock);
     valkey_forget_pause(lock);
     free(lock->own.unless);
     lock->own.unless = NULL;

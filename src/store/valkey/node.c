@@ -7,7 +7,7 @@
 
 /* ---- the locks of a node ---- */
 
-void valkey_part(struct valkey_lock *lock) {
+void valkey_node_remove_lock(struct valkey_lock *lock) {
     struct node *node = lock->node;
 
     if (node->ended.next == lock)
@@ -16,7 +16,7 @@ void valkey_part(struct valkey_lock *lock) {
     *(lock->before ? &lock->before->next : &node->locks) = lock->next;
 }
 
-void valkey_join(struct valkey_lock *lock, struct node *node) {
+void valkey_node_add_lock(struct valkey_lock *lock, struct node *node) {
     lock->node = node;
     lock->before = node->last;
     lock->next = NULL;
@@ -79,7 +79,7 @@ bool valkey_in_database(const struct node *node) {
     return node->on.selected || !node->store->address->db;
 }
 
-void valkey_select(struct node *node, struct valkey_lock *lock, enum aux_command aux) {
+void valkey_select_database(struct node *node, struct valkey_lock *lock, enum aux_command aux) {
     char number[16];
     const char *select[] = {"SELECT", number};
 
@@ -98,10 +98,10 @@ void valkey_end_connection(struct node *node, bool unsure, bool anew) {
     if (!node->on.answered || node->on.silent)
         node->failed_ms = clock_now_ms();
     node->on = (struct connection_state){.number = 0};
-    valkey_route_forget(node);
+    valkey_route_forget_slots(node);
 }
 
-void valkey_leave(struct node *node, const struct error *why) {
+void valkey_disconnect(struct node *node, const struct error *why) {
     if (node->on.silent || why->cause == CAUSE_REPLICA || valkey_is_wrong_server(node))
         wire_shun(node->wire);
     node->ended.why = *why;

@@ -28,12 +28,12 @@ void retry_begin(struct retry *retry, int64_t budget_ms, int64_t now_ms) {
         retry->give_up_ms = clock_earlier(retry->deadline_ms, clock_after(now_ms, budget_ms));
 }
 
-void retry_leave_time(struct retry *retry, int64_t now_ms) {
+void retry_ensure_withdrawal_time(struct retry *retry, int64_t now_ms) {
     if (retry->kind == RETRY_WITHDRAWAL && retry->give_up_ms < now_ms + RETRY_LAST_WORD_MS)
         retry->give_up_ms = now_ms + RETRY_LAST_WORD_MS;
 }
 
-void retry_hear_out(struct retry *retry, int64_t span_ms, int64_t now_ms) {
+void retry_extend_for_reply(struct retry *retry, int64_t span_ms, int64_t now_ms) {
     int64_t until_ms = clock_after(now_ms, span_ms);
 
     if (now_ms >= retry->deadline_ms || until_ms <= retry->deadline_ms)
@@ -42,7 +42,7 @@ void retry_hear_out(struct retry *retry, int64_t span_ms, int64_t now_ms) {
     retry->give_up_ms = until_ms;
 }
 
-void retry_prolong(struct retry *retry, int64_t until_ms) {
+void retry_extend_until(struct retry *retry, int64_t until_ms) {
     if (retry->give_up_ms >= until_ms)
         return;
     retry->give_up_ms = until_ms;
@@ -56,7 +56,7 @@ static enum retry_action give_up(const struct retry *retry) {
 /* Notes what the attempt means for all later ones. */
 static void note(struct retry *retry, const struct attempt *attempt, int64_t now_ms) {
     enum attempt_end end = attempt->end;
-    bool put_off = end == ATTEMPT_PUT_OFF || end == ATTEMPT_SPLIT ||
+    bool put_off = end == ATTEMPT_UNAVAILABLE || end == ATTEMPT_SPLIT ||
                    (retry->kind == RETRY_RELEASE && attempt->served);
 
     retry->again = retry->again || retry_may_have_run(end) || attempt->half_done;
@@ -67,12 +67,12 @@ static void note(struct retry *retry, const struct attempt *attempt, int64_t now
     retry->demoted = retry->demoted || end == ATTEMPT_DEMOTED;
     retry->lost += retry_may_have_run(end);
     retry->unacked += end == ATTEMPT_UNACKED;
-    if (put_off && !retry->put_off_ms)
-        retry->put_off_ms = now_ms;
+    if (put_off && !retry->unavailable_ms)
+        retry->unavailable_ms = now_ms;
     if (end == ATTEMPT_LOGIN && !retry->login_ms)
         retry->login_ms = now_ms;
     if (end == ATTEMPT_MOVED) /* the slot has arrived */
-        retry->fewer = false;
+        retry->fewer_keys = false;
     retry->asking = end == ATTEMPT_ASK;
 }
 
@@ -99,9 +99,9 @@ static void outlast(struct retry *retry, const struct attempt *attempt, int64_t 
 static bool goes_another_way(struct retry *retry, const struct attempt *attempt, int64_t now_ms) {
     if (attempt->end != ATTEMPT_SPLIT)
         return attempt->end == ATTEMPT_MOVED || attempt->end == ATTEMPT_ASK || attempt->other_way;
-    if (retry->fewer || now_ms < clock_after(retry->first_ms, retry->fewer_after_ms))
+    if (retry->fewer_keys || now_ms < clock_after(retry->first_ms, retry->fewer_after_ms))
         return false;
-    retry->fewer = true;
+    retry->fewer_keys = true;
     return true;
 }
 
@@ -137,10 +137,10 @@ static enum retry_action withdraw_again(struct retry *retry, const struct attemp
     if (attempt->owed && !redirected && retry->hops < RETRY_HOPS) {
         retry->give_up_ms = now_ms + (retry->deadline_ms - now_ms) / 2;
         retry->hops++;
-        return attempt->end == ATTEMPT_SILENT ? RETRY_RECONNECT : RETRY_NOW;
+        return attempt->end == ATTEMPT_TIMED_OUT ? RETRY_RECONNECT : RETRY_NOW;
     }
     if (first && !redirected) {
-        if (attempt->end == ATTEMPT_SILENT && attempt->heard) /* the server answers in turn */
+        if (attempt->end == ATTEMPT_TIMED_OUT && attempt->heard) /* the server answers in turn */
             return RETRY_KEEP_WAITING;
         retry->hops++;
         return RETRY_RECONNECT;
@@ -148,7 +148,7 @@ static enum retry_action withdraw_again(struct retry *retry, const struct attemp
     if (goes_another_way(retry, attempt, now_ms) && retry->hops < RETRY_HOPS &&
         (redirected || now_ms < retry->deadline_ms)) {
         retry->hops++;
-        return attempt->end == ATTEMPT_SILENT ? RETRY_RECONNECT : RETRY_NOW;
+        return attempt->end == ATTEMPT_TIMED_OUT ? RETRY_RECONNECT : RETRY_NOW;
     }
     return redirected ? back_off(retry, spread_ms(retry, attempt), retry->deadline_ms, 0, now_ms)
                       : give_up(retry);
@@ -171,14 +171,14 @@ static enum retry_action log_in_again(struct retry *retry, const struct attempt 
  * connection without sending a byte, it is no server of ours: a few attempts show that. */
 static bool has_had_enough(const struct retry *retry, const struct attempt *attempt,
                            int64_t now_ms) {
-    bool silent = attempt->end == ATTEMPT_SILENT;
+    bool silent = attempt->end == ATTEMPT_TIMED_OUT;
 
     if (retry->patient || retry->demoted ||
         (!silent && now_ms < clock_after(retry->first_ms, attempt->awaits_ms)))
         return false;
-    if (retry->kind == RETRY_RELEASE && retry->put_off_ms && !retry->again)
-        return now_ms >= retry->put_off_ms + PUT_OFF_MS;
-    if (attempt->end == ATTEMPT_SPLIT && now_ms < retry->put_off_ms + SPLIT_MS)
+    if (retry->kind == RETRY_RELEASE && retry->unavailable_ms && !retry->again)
+        return now_ms >= retry->unavailable_ms + PUT_OFF_MS;
+    if (attempt->end == ATTEMPT_SPLIT && now_ms < retry->unavailable_ms + SPLIT_MS)
         return false;
     return !retry->again || silent || retry->unacked >= UNACKED_TRIES ||
            (attempt->mute && retry->lost >= MUTE_TRIES);
@@ -201,7 +201,7 @@ enum retry_action retry_next(struct retry *retry, const struct attempt *attempt,
     another_way = goes_another_way(retry, attempt, now_ms);
     if (another_way && retry->hops < RETRY_HOPS && now_ms < retry->give_up_ms) {
         retry->hops++;
-        return attempt->end == ATTEMPT_SILENT ? RETRY_RECONNECT : RETRY_NOW;
+        return attempt->end == ATTEMPT_TIMED_OUT ? RETRY_RECONNECT : RETRY_NOW;
     }
     if (!another_way && has_had_enough(retry, attempt, now_ms))
         return give_up(retry);

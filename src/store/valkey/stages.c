@@ -35,7 +35,7 @@ static bool may_be_armed(const struct valkey_lock *lock) {
     bool has_acquired = request->id && strcmp(request->id, lock->own.id) == 0;
     bool checks = request->kind == ASK_PEEK && request->token && !request->waiters;
 
-    return (keeps_lease(request) || checks) && lock->inflight.retry.fewer &&
+    return (keeps_lease(request) || checks) && lock->inflight.retry.fewer_keys &&
            !lock->inflight.stages.knows_armed && !*lock->group.marker &&
            (!has_acquired || lock->own.unless);
 }
@@ -138,7 +138,7 @@ static bool advance(struct valkey_lock *lock, struct answer *answer) {
     return false;
 }
 
-bool valkey_stage_follows(struct valkey_lock *lock, struct store_event *out) {
+bool valkey_stage_advance(struct valkey_lock *lock, struct store_event *out) {
     struct inflight *inflight = &lock->inflight;
     bool is_unarmed =
         inflight->stages.at == STAGE_ARMED && out->outcome == LOST && !*out->answer.holder;

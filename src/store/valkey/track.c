@@ -8,7 +8,7 @@ enum { RETRY_MS = 1000 };
 /* With OPTIN the server tracks the keys that the command after CACHING YES reads. That command is
  * no script, as a script reads other keys, too. It is PTTL and not GET, as the value may be large.
  * The server tracks keys by name, in all databases. */
-void valkey_track(struct valkey_lock *lock, enum aux_command aux) {
+void valkey_track_key(struct valkey_lock *lock, enum aux_command aux) {
     struct node *node = lock->node;
     const char *on[] = {"CLIENT", "TRACKING", "ON", "OPTIN", "NOLOOP"};
     const char *caching[] = {"CLIENT", "CACHING", "YES"}, *read[] = {"PTTL", lock->base.key};

@@ -54,15 +54,16 @@ static bool is_one_of(enum attempt_end end, enum attempt_end a, enum attempt_end
 static struct attempt make_attempt(struct play *play) {
     enum attempt_end end =
         below(16) ? play->usual[below(2)] : (enum attempt_end)below(ATTEMPT_ENDS);
-    int64_t takes_ms = end == ATTEMPT_SILENT ? REPLY_MS : below(4) ? 0 : below(50);
-    bool no_reply = is_one_of(end, ATTEMPT_NOT_SENT, ATTEMPT_CUT) || end == ATTEMPT_SILENT;
+    int64_t takes_ms = end == ATTEMPT_TIMED_OUT ? REPLY_MS : below(4) ? 0 : below(50);
+    bool no_reply =
+        is_one_of(end, ATTEMPT_NOT_SENT, ATTEMPT_DISCONNECTED) || end == ATTEMPT_TIMED_OUT;
     bool half_done = !below(50);
 
-    retry_leave_time(&play->retry, play->now_ms);
+    retry_ensure_withdrawal_time(&play->retry, play->now_ms);
     if (play->now_ms < play->retry.give_up_ms)
         play->now_ms = clock_earlier(play->now_ms + takes_ms, play->retry.give_up_ms);
     play->may_have_run = play->may_have_run || half_done ||
-                         is_one_of(end, ATTEMPT_CUT, ATTEMPT_SILENT) ||
+                         is_one_of(end, ATTEMPT_DISCONNECTED, ATTEMPT_TIMED_OUT) ||
                          is_one_of(end, ATTEMPT_UNACKED, ATTEMPT_GARBLED);
     play->split = play->split || end == ATTEMPT_SPLIT;
     return (struct attempt){.end = end,
@@ -105,7 +106,7 @@ static bool step(struct play *play) {
     }
     expect(ASKING, retry->asking == (attempt.end == ATTEMPT_ASK && action != RETRY_BACKOFF));
     expect(FEWER,
-           !retry->fewer || (play->split && play->now_ms - START_MS >= retry->fewer_after_ms));
+           !retry->fewer_keys || (play->split && play->now_ms - START_MS >= retry->fewer_after_ms));
     play->in_a_row = action == RETRY_BACKOFF ? 0 : play->in_a_row + (action != RETRY_KEEP_WAITING);
     expect(HOPS, play->in_a_row <= RETRY_HOPS);
     if (action == RETRY_BACKOFF) {
@@ -185,19 +186,19 @@ static void test_spans(void) {
 
     check(repeat(RETRY_REQUEST, false, ATTEMPT_NOT_SENT).attempts == 1,
           "without patience, a server that is away fails the request at once");
-    check(lasts_about(repeat(RETRY_REQUEST, false, ATTEMPT_CUT), BUDGET_MS),
+    check(lasts_about(repeat(RETRY_REQUEST, false, ATTEMPT_DISCONNECTED), BUDGET_MS),
           "a lost reply is asked for again for the time of a connection and a reply");
     check(lasts_about(repeat(RETRY_REQUEST, false, ATTEMPT_MOVED), BUDGET_MS),
           "so are nodes that name each other");
     check(lasts_about(repeat(RETRY_REQUEST, false, ATTEMPT_DEMOTED), BUDGET_MS),
           "so is a primary that was demoted");
-    check(lasts_about(repeat(RETRY_RELEASE, false, ATTEMPT_PUT_OFF), 2000),
+    check(lasts_about(repeat(RETRY_RELEASE, false, ATTEMPT_UNAVAILABLE), 2000),
           "a release that is put off has 2 s");
     check(lasts_about(repeat(RETRY_REQUEST, false, ATTEMPT_SPLIT), 500),
           "a request waits 0.5 s for a slot that moves");
     check(repeat(RETRY_REQUEST, false, ATTEMPT_UNACKED).attempts == 2,
           "the replicas are asked twice");
-    check(repeat(RETRY_WITHDRAWAL, false, ATTEMPT_CUT).attempts == 2,
+    check(repeat(RETRY_WITHDRAWAL, false, ATTEMPT_DISCONNECTED).attempts == 2,
           "a withdrawal tries a second connection");
     check(waiter.ms == 30000 && waiter.attempts == 31,
           "a waiter tries an expired login each second for 30 s");
@@ -206,8 +207,9 @@ static void test_spans(void) {
 }
 
 static void test_outlasting(void) {
-    static const enum attempt_end of_election[] = {ATTEMPT_NOT_SENT, ATTEMPT_PUT_OFF,
-                                                   ATTEMPT_DEMOTED, ATTEMPT_CUT, ATTEMPT_SILENT};
+    static const enum attempt_end of_election[] = {ATTEMPT_NOT_SENT, ATTEMPT_UNAVAILABLE,
+                                                   ATTEMPT_DEMOTED, ATTEMPT_DISCONNECTED,
+                                                   ATTEMPT_TIMED_OUT};
     const struct retry waits = {.outlasts = true}, does_not = {.outlasts = false};
     bool all = true;
 
@@ -224,7 +226,7 @@ static void test_outlasting(void) {
 }
 
 static void test_late_withdrawal(void) {
-    const struct attempt silent = {.end = ATTEMPT_SILENT}, moved = {.end = ATTEMPT_MOVED};
+    const struct attempt silent = {.end = ATTEMPT_TIMED_OUT}, moved = {.end = ATTEMPT_MOVED};
     struct retry retry = {.kind = RETRY_WITHDRAWAL, .deadline_ms = START_MS + 25};
 
     retry_begin(&retry, BUDGET_MS, START_MS);
@@ -238,15 +240,15 @@ static enum retry_action heard_out(int64_t sent_ms, enum attempt_end end) {
     struct retry retry = {.patient = true, .deadline_ms = START_MS + 100};
 
     retry_begin(&retry, BUDGET_MS, START_MS);
-    retry_hear_out(&retry, 1000, START_MS + sent_ms);
+    retry_extend_for_reply(&retry, 1000, START_MS + sent_ms);
     return retry_next(&retry, &(struct attempt){.end = end}, START_MS + 200);
 }
 
 static void test_hearing_out(void) {
-    check(heard_out(99, ATTEMPT_CUT) == RETRY_BACKOFF,
+    check(heard_out(99, ATTEMPT_DISCONNECTED) == RETRY_BACKOFF,
           "a request whose effect must be known is sent again after its deadline");
-    check(heard_out(99, ATTEMPT_PUT_OFF) == RETRY_FAIL, "but not if it has had none");
-    check(heard_out(100, ATTEMPT_CUT) == RETRY_UNSURE, "and a late attempt adds no time");
+    check(heard_out(99, ATTEMPT_UNAVAILABLE) == RETRY_FAIL, "but not if it has had none");
+    check(heard_out(100, ATTEMPT_DISCONNECTED) == RETRY_UNSURE, "and a late attempt adds no time");
 }
 
 int main(void) {
