@@ -54,7 +54,7 @@ static enum retry_action give_up(const struct retry *retry) {
 }
 
 /* Notes what the attempt means for all later ones. */
-static void note(struct retry *retry, const struct attempt *attempt, int64_t now_ms) {
+static void record_attempt(struct retry *retry, const struct attempt *attempt, int64_t now_ms) {
     enum attempt_end end = attempt->end;
     bool put_off = end == ATTEMPT_UNAVAILABLE || end == ATTEMPT_SPLIT ||
                    (retry->kind == RETRY_RELEASE && attempt->served);
@@ -78,7 +78,8 @@ static void note(struct retry *retry, const struct attempt *attempt, int64_t now
 
 /* Makes the request patient once the store turns out to be there. An election has an end: a primary
  * that only this host cannot reach is never replaced. A missing replica is no election. */
-static void outlast(struct retry *retry, const struct attempt *attempt, int64_t now_ms) {
+static void extend_for_failover(struct retry *retry, const struct attempt *attempt,
+                                int64_t now_ms) {
     enum attempt_end end = attempt->end;
     int64_t until_ms = retry->deadline_ms;
 
@@ -96,7 +97,7 @@ static void outlast(struct retry *retry, const struct attempt *attempt, int64_t 
 }
 
 /* Returns true if the next attempt will differ from this one, so that no pause is needed. */
-static bool goes_another_way(struct retry *retry, const struct attempt *attempt, int64_t now_ms) {
+static bool try_another_way(struct retry *retry, const struct attempt *attempt, int64_t now_ms) {
     if (attempt->end != ATTEMPT_SPLIT)
         return attempt->end == ATTEMPT_MOVED || attempt->end == ATTEMPT_ASK || attempt->other_way;
     if (retry->fewer_keys || now_ms < clock_after(retry->first_ms, retry->fewer_after_ms))
@@ -119,15 +120,15 @@ static enum retry_action back_off(struct retry *retry, int64_t backoff_ms, int64
     return RETRY_BACKOFF;
 }
 
-static int64_t spread_ms(const struct retry *retry, const struct attempt *attempt) {
+static int64_t jittered_backoff_ms(const struct retry *retry, const struct attempt *attempt) {
     return (retry->backoff_ms * attempt->spread + 999) / 1000;
 }
 
 /* The mark of a withdrawal refuses the acquire in whatever order the two arrive. So if the first
  * connection fails, a second one can be tried. A redirection is followed even past the deadline:
  * the lock would otherwise stay held for its TTL. */
-static enum retry_action withdraw_again(struct retry *retry, const struct attempt *attempt,
-                                        int64_t now_ms) {
+static enum retry_action retry_withdrawal(struct retry *retry, const struct attempt *attempt,
+                                          int64_t now_ms) {
     bool first = !retry->last_try, redirected = attempt->end == ATTEMPT_MOVED ||
                                                 attempt->end == ATTEMPT_ASK ||
                                                 attempt->end == ATTEMPT_SPLIT;
@@ -145,22 +146,24 @@ static enum retry_action withdraw_again(struct retry *retry, const struct attemp
         retry->hops++;
         return RETRY_RECONNECT;
     }
-    if (goes_another_way(retry, attempt, now_ms) && retry->hops < RETRY_HOPS &&
+    if (try_another_way(retry, attempt, now_ms) && retry->hops < RETRY_HOPS &&
         (redirected || now_ms < retry->deadline_ms)) {
         retry->hops++;
         return attempt->end == ATTEMPT_TIMED_OUT ? RETRY_RECONNECT : RETRY_NOW;
     }
-    return redirected ? back_off(retry, spread_ms(retry, attempt), retry->deadline_ms, 0, now_ms)
-                      : give_up(retry);
+    return redirected
+               ? back_off(retry, jittered_backoff_ms(retry, attempt), retry->deadline_ms, 0, now_ms)
+               : give_up(retry);
 }
 
 /* The file may be a little late. A lease or a finished command cannot spare whole seconds. */
-static enum retry_action log_in_again(struct retry *retry, const struct attempt *attempt,
-                                      int64_t now_ms) {
+static enum retry_action retry_login(struct retry *retry, const struct attempt *attempt,
+                                     int64_t now_ms) {
     int64_t span_ms = retry->patient                 ? LOGIN_MS
                       : retry->kind == RETRY_RELEASE ? LOGIN_RELEASE_MS
                                                      : 0;
-    int64_t backoff_ms = retry->kind == RETRY_REQUEST ? LOGIN_PAUSE_MS : spread_ms(retry, attempt);
+    int64_t backoff_ms =
+        retry->kind == RETRY_REQUEST ? LOGIN_PAUSE_MS : jittered_backoff_ms(retry, attempt);
 
     if (now_ms >= retry->login_ms + span_ms)
         return give_up(retry);
@@ -169,8 +172,8 @@ static enum retry_action log_in_again(struct retry *retry, const struct attempt 
 
 /* Returns true if a request that is not patient has been tried enough. If the address closes every
  * connection without sending a byte, it is no server of ours: a few attempts show that. */
-static bool has_had_enough(const struct retry *retry, const struct attempt *attempt,
-                           int64_t now_ms) {
+static bool retries_exhausted(const struct retry *retry, const struct attempt *attempt,
+                              int64_t now_ms) {
     bool silent = attempt->end == ATTEMPT_TIMED_OUT;
 
     if (retry->patient || retry->demoted ||
@@ -189,22 +192,22 @@ enum retry_action retry_next(struct retry *retry, const struct attempt *attempt,
 
     if (attempt->end == ATTEMPT_ANSWERED)
         return RETRY_ANSWER;
-    note(retry, attempt, now_ms);
+    record_attempt(retry, attempt, now_ms);
     if (retry->kind == RETRY_WITHDRAWAL)
-        return withdraw_again(retry, attempt, now_ms);
+        return retry_withdrawal(retry, attempt, now_ms);
     if (attempt->end == ATTEMPT_REJECTED || attempt->end == ATTEMPT_GARBLED)
         return give_up(retry);
     if (attempt->end == ATTEMPT_LOGIN)
-        return log_in_again(retry, attempt, now_ms);
+        return retry_login(retry, attempt, now_ms);
     if (retry->outlasts)
-        outlast(retry, attempt, now_ms);
-    another_way = goes_another_way(retry, attempt, now_ms);
+        extend_for_failover(retry, attempt, now_ms);
+    another_way = try_another_way(retry, attempt, now_ms);
     if (another_way && retry->hops < RETRY_HOPS && now_ms < retry->give_up_ms) {
         retry->hops++;
         return attempt->end == ATTEMPT_TIMED_OUT ? RETRY_RECONNECT : RETRY_NOW;
     }
-    if (!another_way && has_had_enough(retry, attempt, now_ms))
+    if (!another_way && retries_exhausted(retry, attempt, now_ms))
         return give_up(retry);
-    return back_off(retry, spread_ms(retry, attempt), retry->give_up_ms,
+    return back_off(retry, jittered_backoff_ms(retry, attempt), retry->give_up_ms,
                     clock_after(retry->first_ms, attempt->awaits_ms), now_ms);
 }

@@ -24,7 +24,7 @@
 #include "base/clock.h"
 #include "store/valkey/internal.h"
 
-static bool keeps_lease(const struct request *request) {
+static bool is_renew_or_reset(const struct request *request) {
     return request->kind == ASK_RENEW || request->kind == ASK_RESET;
 }
 
@@ -35,7 +35,7 @@ static bool may_be_armed(const struct valkey_lock *lock) {
     bool has_acquired = request->id && strcmp(request->id, lock->own.id) == 0;
     bool checks = request->kind == ASK_PEEK && request->token && !request->waiters;
 
-    return (keeps_lease(request) || checks) && lock->inflight.retry.fewer_keys &&
+    return (is_renew_or_reset(request) || checks) && lock->inflight.retry.fewer_keys &&
            !lock->inflight.stages.knows_armed && !*lock->group.marker &&
            (!has_acquired || lock->own.unless);
 }
@@ -57,7 +57,7 @@ void valkey_stage_choose(struct valkey_lock *lock) {
 
     if (inflight->purpose != PURPOSE_REQUEST)
         return;
-    if (!keeps_lease(&lock->request))
+    if (!is_renew_or_reset(&lock->request))
         inflight->stages.at = needs_probe(lock) ? STAGE_PROBE : STAGE_WHOLE;
     else if (inflight->stages.at == STAGE_WHOLE && inflight->no_table && *lock->group.marker &&
              !inflight->retry.asking)
@@ -69,11 +69,11 @@ void valkey_stage_choose(struct valkey_lock *lock) {
 }
 
 bool valkey_stage_meets_group(const struct valkey_lock *lock) {
-    return keeps_lease(&lock->request) && lock->inflight.stages.at == STAGE_WHOLE &&
+    return is_renew_or_reset(&lock->request) && lock->inflight.stages.at == STAGE_WHOLE &&
            lock->inflight.keys == 1 && *lock->group.marker;
 }
 
-static void note_share(struct valkey_lock *lock, const struct answer *answer) {
+static void record_share(struct valkey_lock *lock, const struct answer *answer) {
     struct stages *stages = &lock->inflight.stages;
 
     stages->group = lock->group;
@@ -85,7 +85,7 @@ static void note_share(struct valkey_lock *lock, const struct answer *answer) {
     stages->slot = answer->slot;
 }
 
-static void complete(struct valkey_lock *lock, struct answer *answer) {
+static void complete_answer(struct valkey_lock *lock, struct answer *answer) {
     const struct stages *stages = &lock->inflight.stages;
 
     lock->group = stages->group;
@@ -103,7 +103,7 @@ static void complete(struct valkey_lock *lock, struct answer *answer) {
 }
 
 /* Returns true if another stage follows the one that was answered DONE. */
-static bool advance(struct valkey_lock *lock, struct answer *answer) {
+static bool advance_stage(struct valkey_lock *lock, struct answer *answer) {
     struct stages *stages = &lock->inflight.stages;
 
     switch (stages->at) {
@@ -128,11 +128,11 @@ static bool advance(struct valkey_lock *lock, struct answer *answer) {
         stages->at = STAGE_SHARERS;
         return true;
     case STAGE_SHARERS:
-        note_share(lock, answer);
+        record_share(lock, answer);
         stages->at = STAGE_MARKER;
         return true;
     case STAGE_MARKER:
-        complete(lock, answer);
+        complete_answer(lock, answer);
         break;
     }
     return false;
@@ -145,7 +145,7 @@ bool valkey_stage_advance(struct valkey_lock *lock, struct store_event *out) {
 
     if (out->outcome == LOST && valkey_stage_meets_group(lock))
         inflight->stages.at = STAGE_SHARES;
-    else if ((out->outcome != DONE && !is_unarmed) || !advance(lock, &out->answer))
+    else if ((out->outcome != DONE && !is_unarmed) || !advance_stage(lock, &out->answer))
         return false;
     inflight->retry.asking = false; /* the next key may still be at the source */
     inflight->retry.hops = 0;
