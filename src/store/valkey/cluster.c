@@ -14,7 +14,7 @@ enum { MOST_PORT = 65535 };
 /* ---- slots ---- */
 
 /* CRC16/XMODEM, as in the cluster specification, a byte at a time. */
-static unsigned crc_of(const char *bytes, size_t length) {
+static unsigned crc16(const char *bytes, size_t length) {
     unsigned crc = 0;
 
     for (size_t i = 0; i < length; i++) {
@@ -36,7 +36,7 @@ unsigned cluster_slot(const char *key) {
     bool tagged = cluster_has_hash_tag(key);
     const char *from = tagged ? strchr(key, '{') + 1 : key;
 
-    return crc_of(from, tagged ? strcspn(from, "}") : strlen(from)) % CLUSTER_SLOTS;
+    return crc16(from, tagged ? strcspn(from, "}") : strlen(from)) % CLUSTER_SLOTS;
 }
 
 /* Goes through the numbers only once, and only as far as needed: every slot has one below
@@ -48,7 +48,7 @@ unsigned cluster_slot_tag(unsigned slot) {
     while (!after[slot]) {
         char digits[TEXT_DECIMAL_BYTES];
         size_t length = text_decimal(digits, tried++);
-        unsigned found = crc_of(digits, length) % CLUSTER_SLOTS;
+        unsigned found = crc16(digits, length) % CLUSTER_SLOTS;
 
         if (!after[found])
             after[found] = tried;
@@ -58,8 +58,8 @@ unsigned cluster_slot_tag(unsigned slot) {
 
 /* ---- what nodes say ---- */
 
-static bool name_server(const char *host, size_t length, unsigned long long port,
-                        const char *asked_host, struct endpoint *out) {
+static bool make_endpoint(const char *host, size_t length, unsigned long long port,
+                          const char *asked_host, struct endpoint *out) {
     static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
                                   "0123456789.-_:%";
 
@@ -82,7 +82,7 @@ bool cluster_read_redirect(const char *error, const char *asked_host, struct end
     unsigned long long port;
 
     return colon && text_number(colon + 1, MOST_PORT, &port) &&
-           name_server(blank + 1, (size_t)(colon - blank - 1), port, asked_host, out);
+           make_endpoint(blank + 1, (size_t)(colon - blank - 1), port, asked_host, out);
 }
 
 /* A range is [FIRST, LAST, PRIMARY, REPLICA...], and a node [HOST, PORT, ...]. */
@@ -120,8 +120,9 @@ bool cluster_read_slots(const redisReply *reply, const char *asked_host,
                                        .primary = j == 2,
                                        .id = id && id->type == REDIS_REPLY_STRING ? id->str : ""};
 
-            range.named = name_server(has_host ? host->str : "", has_host ? host->len : 0,
-                                      (unsigned long long)port->integer, asked_host, &range.server);
+            range.named =
+                make_endpoint(has_host ? host->str : "", has_host ? host->len : 0,
+                              (unsigned long long)port->integer, asked_host, &range.server);
             found(arg, &range);
         }
     }

@@ -36,7 +36,7 @@ bool valkey_identity_awaits_map(const struct node *node) {
 }
 
 /* Records the verdict, and has the requests go on that have waited for it. */
-static void conclude(struct node *node, bool accepted) {
+static void record_identity_result(struct node *node, bool accepted) {
     struct sentinel *sentinel = node->store->route.sentinel;
     struct proof *proof = &node->on.proof;
     bool wrong;
@@ -92,7 +92,7 @@ static void on_info_reply(struct node *node, const redisReply *info) {
     proof->likely = restarted || identity == IDENTITY_PROMOTED;
     if (identity == IDENTITY_NO_INFO)
         warn_unchecked(node, info);
-    conclude(node, !identity_is_refused(identity));
+    record_identity_result(node, !identity_is_refused(identity));
 }
 
 static void on_cluster_slots_reply(struct node *node, const redisReply *slots) {
@@ -101,7 +101,7 @@ static void on_cluster_slots_reply(struct node *node, const redisReply *slots) {
 
     if (kinship == KIN_UNKNOWN && kin->count && slots->type == REDIS_REPLY_ERROR)
         warn_unchecked(node, slots);
-    conclude(node, kinship != KIN_NO);
+    record_identity_result(node, kinship != KIN_NO);
 }
 
 /* Only a refusal for good excuses a server. One that is busy with a script answers neither
@@ -133,7 +133,7 @@ void valkey_identity_recheck(struct node *node) {
         return;
     service = sentinel_facts(node->store->route.sentinel);
     if (identity_is_proven(identity_judge(&node->on.proof.server, &service)))
-        conclude(node, true);
+        record_identity_result(node, true);
 }
 
 /* ---- what counts ---- */
@@ -150,7 +150,7 @@ bool valkey_is_wrong_server(const struct node *node) {
 }
 
 /* Returns true if only the holder's own server can answer the request with YES. */
-static bool shows_token(const struct request *request) {
+static bool needs_holder_token(const struct request *request) {
     enum request_kind kind = request->kind;
 
     return kind == ASK_RENEW || kind == ASK_RELEASE || kind == ASK_EXTEND || kind == ASK_RESET;
@@ -159,7 +159,7 @@ static bool shows_token(const struct request *request) {
 /* Only a waiter can tell a primary that it has lost the holder, and it must do so before the
  * Sentinels know that primary: else it would race with all who have come since. The answer does not
  * count. After a grant there is nothing left to tell. */
-static bool tells_of_holder(const struct valkey_lock *lock) {
+static bool may_report_lost_holder(const struct valkey_lock *lock) {
     return lock->node->on.proof.likely && lock->request.kind == ASK_ACQUIRE &&
            lock->request.waits && *lock->wait.ticket && lock->inflight.undo != ASK_RELEASE;
 }
@@ -178,10 +178,10 @@ bool valkey_identity_allows_request(const struct valkey_lock *lock) {
     const struct node *node = lock->node;
     const struct request *request = &lock->request;
 
-    if (shows_token(request) || request->kind == ASK_WITHDRAW)
+    if (needs_holder_token(request) || request->kind == ASK_WITHDRAW)
         return true; /* it changes only what is ours */
     if (valkey_is_wrong_server(node))
-        return tells_of_holder(lock);
+        return may_report_lost_holder(lock);
     if (node->on.proof.state == PROOF_ACCEPTED)
         return true;
     /* The proof is on its way, and arrives before the answer. */
@@ -199,7 +199,7 @@ bool valkey_identity_rejects_reply(const struct valkey_lock *lock, bool yes) {
         return false;
     if (lock->request.kind == ASK_WITHDRAW)
         return !v->route.sentinel; /* in a cluster, another node may have the acquire */
-    if (!shows_token(&lock->request))
+    if (!needs_holder_token(&lock->request))
         return true;                  /* any server could have given this answer */
     if (yes && lock->own.is_unproven) /* a reclaim has told it the token, so no lease may count */
         return lock->inflight.purpose != PURPOSE_RECLAIM && lock->request.kind != ASK_RELEASE;
@@ -212,7 +212,7 @@ bool valkey_identity_rejects_reply(const struct valkey_lock *lock, bool yes) {
 
 /* ---- a wrong server ---- */
 
-static enum attempt_end refuse_primary(struct node *node, struct error *why) {
+static enum attempt_end reject_unproven_primary(struct node *node, struct error *why) {
     struct sentinel *sentinel = node->store->route.sentinel;
     const char *run = node->on.proof.server.run;
 
@@ -226,7 +226,7 @@ static enum attempt_end refuse_primary(struct node *node, struct error *why) {
 
 /* An address may lead to a wrong server for a moment only, until the cluster has replaced the node.
  * Returns true if the request takes that server for a dead node, instead of failing for good. */
-static bool may_outlast(const struct valkey_lock *lock) {
+static bool may_retry_wrong_server(const struct valkey_lock *lock) {
     if (valkey_of(lock)->served)
         return true; /* the URL has worked before */
     if (is_announced(lock->node) && lock->request.patient)
@@ -240,7 +240,7 @@ enum attempt_end valkey_identity_fail_attempt(struct valkey_lock *lock, struct e
     struct valkey *v = node->store;
 
     if (v->route.sentinel)
-        return refuse_primary(node, why);
+        return reject_unproven_primary(node, why);
     node->failed_ms = clock_now_ms();
     valkey_route_forget_slots(node);
     if (is_announced(node)) {
@@ -253,7 +253,7 @@ enum attempt_end valkey_identity_fail_attempt(struct valkey_lock *lock, struct e
     } else {
         valkey_connection_is_unusable(node, why);
     }
-    if (!may_outlast(lock))
+    if (!may_retry_wrong_server(lock))
         return ATTEMPT_REJECTED;
     why->status = EXIT_UNREACHABLE;
     why->cause = CAUSE_AWAY;

@@ -10,14 +10,14 @@
 /* ---- INFO ---- */
 
 /* Returns the value behind `head`, which goes on beyond its line; or "". */
-static const char *value_in(const char *info, const char *head) {
+static const char *find_info_value(const char *info, const char *head) {
     const char *at = strstr(info, head);
 
     return at ? at + strlen(head) : "";
 }
 
 static bool has_value(const char *info, const char *head, const char *wanted) {
-    const char *value = value_in(info, head);
+    const char *value = find_info_value(info, head);
 
     return strcspn(value, "\r\n") == strlen(wanted) &&
            strncasecmp(value, wanted, strlen(wanted)) == 0;
@@ -37,13 +37,13 @@ struct server_facts identity_read_info(const char *info) {
 
     if (!info)
         return server;
-    up = value_in(info, "\nuptime_in_seconds:");
+    up = find_info_value(info, "\nuptime_in_seconds:");
     if (*up)
         server.up_s = strtoll(up, NULL, 10);
     server.is_primary = has_value(info, "\nrole:", "master");
-    copy_id(server.run, value_in(info, "\nrun_id:"));
-    copy_id(server.history, value_in(info, "\nmaster_replid:"));
-    copy_id(server.former, value_in(info, "\nmaster_replid2:"));
+    copy_id(server.run, find_info_value(info, "\nrun_id:"));
+    copy_id(server.history, find_info_value(info, "\nmaster_replid:"));
+    copy_id(server.former, find_info_value(info, "\nmaster_replid2:"));
     return server;
 }
 
@@ -54,7 +54,7 @@ bool identity_read_follower(const char *info, const struct endpoint *primary,
         !has_value(info, "\nmaster_port:", primary->port) ||
         !has_value(info, "\nmaster_link_status:", "up"))
         return false;
-    copy_id(history, value_in(info, "\nmaster_replid:"));
+    copy_id(history, find_info_value(info, "\nmaster_replid:"));
     return true;
 }
 
@@ -65,56 +65,56 @@ static bool is_same_id(const char *one, const char *other) {
 }
 
 /* What the Sentinels say about one server. Those that name another address say nothing about it. */
-struct testimony {
+struct report_summary {
     bool has_field; /* a Sentinel has a field for the run id, even if that is empty */
     bool gives_run; /* one gives a run id for this address, ... */
     bool same_run;  /* ... and it is the server's */
     bool followed;
 };
 
-static struct testimony hear(const struct server_facts *server,
-                             const struct service_facts *service) {
-    struct testimony said = {.has_field = false};
+static struct report_summary summarize_reports(const struct server_facts *server,
+                                               const struct service_facts *service) {
+    struct report_summary summary = {.has_field = false};
 
     for (unsigned i = 0; i < service->count; i++) {
         const struct sentinel_report *report = &service->reports[i];
 
-        said.has_field = said.has_field || report->tells_run;
+        summary.has_field = summary.has_field || report->tells_run;
         if (!sentinel_same_primary(report, service->named))
             continue;
-        said.gives_run = said.gives_run || *report->run;
-        said.same_run = said.same_run || is_same_id(server->run, report->run);
-        said.followed = said.followed || is_same_id(server->history, report->followed);
+        summary.gives_run = summary.gives_run || *report->run;
+        summary.same_run = summary.same_run || is_same_id(server->run, report->run);
+        summary.followed = summary.followed || is_same_id(server->history, report->followed);
     }
-    return said;
+    return summary;
 }
 
 /* The second case is a new connection to an heir that was accepted before. */
-static bool continues_history(const struct server_facts *server,
-                              const struct service_facts *service) {
+static bool continues_replication_id(const struct server_facts *server,
+                                     const struct service_facts *service) {
     return is_same_id(server->former, service->used_history) ||
            (service->same_address && is_same_id(server->history, service->used_history));
 }
 
 enum identity identity_judge(const struct server_facts *server,
                              const struct service_facts *service) {
-    struct testimony said = hear(server, service);
+    struct report_summary summary = summarize_reports(server, service);
     bool after_failover = service->named->epoch && !service->named->down;
 
-    if (!said.has_field)
+    if (!summary.has_field)
         return IDENTITY_NO_RUN_IDS;
     if (!server->answered)
         return IDENTITY_NO_INFO;
-    if (said.same_run)
+    if (summary.same_run)
         return IDENTITY_RUN_ID;
-    if (said.followed && server->is_primary) /* each replica has that id, too */
+    if (summary.followed && server->is_primary) /* each replica has that id, too */
         return IDENTITY_FOLLOWED;
-    if (said.gives_run)
+    if (summary.gives_run)
         return IDENTITY_WRONG;
     if (!*server->run)
         return IDENTITY_NO_RUN_IDS;
     if (!after_failover || !*server->former)
         return IDENTITY_WRONG;
-    return server->is_primary && continues_history(server, service) ? IDENTITY_HEIR
-                                                                    : IDENTITY_PROMOTED;
+    return server->is_primary && continues_replication_id(server, service) ? IDENTITY_HEIR
+                                                                           : IDENTITY_PROMOTED;
 }

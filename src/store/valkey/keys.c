@@ -11,7 +11,7 @@
 #include "store/valkey/internal.h"
 
 /* Chooses the form of the names. `job` and `{job}` differ in it, so that they share no key. */
-static void find_form(struct key_naming *of, const char *key) {
+static void choose_key_form(struct key_naming *of, const char *key) {
     if (cluster_has_hash_tag(key)) {
         of->form = FORM_TAGGED;
     } else if (!strchr(key, '}')) {
@@ -23,8 +23,8 @@ static void find_form(struct key_naming *of, const char *key) {
 }
 
 /* Does not use snprintf(), which is slow: this runs between one holder and the next. */
-static void name_one(char name[NAME_BYTES], const struct key_naming *of, const char *key,
-                     const char *what, const char *more) {
+static void write_key_name(char name[NAME_BYTES], const struct key_naming *of, const char *key,
+                           const char *what, const char *more) {
     char *at = name;
 
     if (of->form == FORM_SLOT)
@@ -41,11 +41,11 @@ void valkey_name_keys(struct valkey_lock *lock, struct keys *keys, const char *i
     struct key_naming *of = &lock->naming;
 
     if (of->form == FORM_UNKNOWN)
-        find_form(of, key);
-    name_one(keys->fence, of, key, "fence", "");
-    name_one(keys->mark, of, key, "gone:", id ? id : "");
-    name_one(keys->queue, of, key, "queue", "");
-    name_one(keys->waiters, of, key, "waiters", "");
-    name_one(keys->shares, of, key, "shares", "");
-    name_one(keys->sharers, of, key, "sharers", "");
+        choose_key_form(of, key);
+    write_key_name(keys->fence, of, key, "fence", "");
+    write_key_name(keys->mark, of, key, "gone:", id ? id : "");
+    write_key_name(keys->queue, of, key, "queue", "");
+    write_key_name(keys->waiters, of, key, "waiters", "");
+    write_key_name(keys->shares, of, key, "shares", "");
+    write_key_name(keys->sharers, of, key, "sharers", "");
 }

@@ -13,72 +13,74 @@ bool sentinel_same_primary(const struct sentinel_report *a, const struct sentine
            strcmp(a->primary.port, b->primary.port) == 0;
 }
 
-static bool is_sure(const struct sentinel_report *report) {
+static bool reports_healthy_primary(const struct sentinel_report *report) {
     return report->state == SENTINEL_ANSWERED && !report->failing_over && !report->down;
 }
 
-static bool yields(const struct sentinel_report *report, const struct sentinel_report *reports,
-                   unsigned count) {
+static bool is_outvoted(const struct sentinel_report *report, const struct sentinel_report *reports,
+                        unsigned count) {
     for (unsigned i = 0; report->down && i < count; i++) {
         unsigned votes = 0;
 
         for (unsigned j = 0; j < count; j++)
-            votes += is_sure(&reports[j]) && sentinel_same_primary(&reports[j], &reports[i]);
+            votes += reports_healthy_primary(&reports[j]) &&
+                     sentinel_same_primary(&reports[j], &reports[i]);
         if (votes > count / 2 && !sentinel_same_primary(report, &reports[i]))
             return true;
     }
     return false;
 }
 
-static bool counts(const struct sentinel_report *report, const struct sentinel_report *reports,
-                   unsigned count, int64_t now_ms) {
+static bool report_counts(const struct sentinel_report *report,
+                          const struct sentinel_report *reports, unsigned count, int64_t now_ms) {
     return (report->state == SENTINEL_ANSWERED ||
             (report->heard_ms && now_ms - report->heard_ms < SENTINEL_MEMORY_MS)) &&
-           !yields(report, reports, count);
+           !is_outvoted(report, reports, count);
 }
 
 /* A leader that is still busy with the other replicas supports the primary that it has promoted. */
-static bool supports(const struct sentinel_report *report, const struct sentinel_report *named) {
+static bool supports_primary(const struct sentinel_report *report,
+                             const struct sentinel_report *named) {
     if (report->state != SENTINEL_ANSWERED)
         return false;
     return (report->epoch < named->epoch && !named->down) ||
            sentinel_same_primary(report, named) != report->failing_over;
 }
 
-static unsigned support_for(const struct sentinel_report *named,
-                            const struct sentinel_report *reports, unsigned count) {
+static unsigned count_supporters(const struct sentinel_report *named,
+                                 const struct sentinel_report *reports, unsigned count) {
     unsigned support = 0;
 
     for (unsigned i = 0; i < count; i++)
-        support += supports(&reports[i], named);
+        support += supports_primary(&reports[i], named);
     return support;
 }
 
 struct sentinel_choice sentinel_choose(const struct sentinel_report *reports, unsigned count,
                                        int64_t now_ms) {
     struct sentinel_choice choice = {.newest = -1};
-    unsigned most = 0;
+    unsigned max_support = 0;
     uint64_t epoch = 0;
     bool failing_over = false;
 
     for (unsigned i = 0; i < count; i++) {
         choice.answered += reports[i].state == SENTINEL_ANSWERED;
-        if (counts(&reports[i], reports, count, now_ms) && reports[i].epoch > epoch)
+        if (report_counts(&reports[i], reports, count, now_ms) && reports[i].epoch > epoch)
             epoch = reports[i].epoch;
     }
     for (unsigned i = 0; i < count; i++) {
-        unsigned support = support_for(&reports[i], reports, count);
+        unsigned support = count_supporters(&reports[i], reports, count);
 
-        if (!counts(&reports[i], reports, count, now_ms) || reports[i].epoch != epoch)
+        if (!report_counts(&reports[i], reports, count, now_ms) || reports[i].epoch != epoch)
             continue;
         if (reports[i].failing_over) {
             failing_over = true;
-        } else if (choice.newest < 0 || support > most) {
+        } else if (choice.newest < 0 || support > max_support) {
             choice.newest = (int)i;
-            most = support;
+            max_support = support;
         }
     }
-    if (most >= sentinel_majority(count))
+    if (max_support >= sentinel_majority(count))
         choice.verdict = SENTINELS_AGREE;
     else if (choice.answered < sentinel_majority(count))
         choice.verdict = SENTINELS_TOO_FEW;

@@ -16,7 +16,7 @@ struct shards {
     unsigned count;
 };
 
-static void note_primary(void *arg, const struct slot_range *range) {
+static void record_primary(void *arg, const struct slot_range *range) {
     struct shards *shards = arg;
     char server[ENDPOINT_TEXT_BYTES];
     unsigned number = 1;
@@ -37,7 +37,7 @@ static void note_primary(void *arg, const struct slot_range *range) {
         shards->of_slot[slot] = (uint16_t)number;
 }
 
-static void name_keys(struct shards *shards, struct listing *listing) {
+static void report_key_per_primary(struct shards *shards, struct listing *listing) {
     char key[KEY_MAX_BYTES + 1];
     size_t length = strnlen(listing->begins, sizeof key - sizeof "{109758}");
     unsigned left = shards->count;
@@ -67,13 +67,13 @@ bool valkey_shards_wanted(const struct valkey_lock *lock) {
 bool valkey_shards_read(struct valkey_lock *lock, const redisReply *reply) {
     struct shards *shards = calloc(1, sizeof *shards);
     bool read = shards &&
-                cluster_read_slots(reply, lock->node->server.host, note_primary, shards) &&
+                cluster_read_slots(reply, lock->node->server.host, record_primary, shards) &&
                 shards->count;
 
     lock->inflight.shards_asked = true;
     if (read) {
         valkey_route_on_slot_map(lock->node, reply);
-        name_keys(shards, lock->request.listing);
+        report_key_per_primary(shards, lock->request.listing);
     }
     free(shards);
     return read;
