@@ -1,4 +1,4 @@
-/* job.c - the rules of job.h. */
+/* job.c - the rules for --once and --latest that all stores share: see job.h. */
 #include "store/job.h"
 
 #include <string.h>
@@ -7,8 +7,8 @@
 #include "base/text.h"
 #include "store/store.h"
 
-/* What lies too far ahead was recorded while the store's own clock was wrong. It must not make the
- * job wait until that day. */
+/* Returns true if `success` has a plausible period. A period too far in the future was recorded
+ * while the store's clock was wrong, and must not block the job until that day. */
 static bool has_period(const struct success *success, int64_t now_ms) {
     return success->period_ms && success->period_ms - JOB_AHEAD_MS <= now_ms;
 }

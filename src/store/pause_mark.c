@@ -1,4 +1,4 @@
-/* pause_mark.c - knows the token of a pause, and writes and reads its mark. */
+/* pause_mark.c - recognizes the token of a pause, and writes and reads the mark in it. */
 #include "store/pause_mark.h"
 
 #include <stdio.h>

@@ -1,21 +1,24 @@
-/* pause_mark.h - what the token of a pause (lock/pause.h) says beyond its note.
+/* pause_mark.h - encodes two extra facts in the token of a pause (lock/pause.h): whether --match
+ * created the pause, and how much of it overlaps a --hold-for.
  *
- * The RANDOM of a marked token is 8 random digits, "9a05ed000", a digit that is 1 after --match,
- * and 14 digits: 0 without a hold, else 1 more than the ms by which the pause outlasts the hold.
- * This is a stored format, which pauses.lua knows, too. */
+ * The RANDOM part of a marked token consists of 8 random digits, "9a05ed000", one digit that is 1
+ * for --match, and 14 hex digits. These are 0 without a --hold-for, and otherwise 1 plus the
+ * milliseconds by which the pause outlasts the --hold-for. This is a stored format, which
+ * pauses.lua also reads.
+ */
 #ifndef VLOCK_STORE_PAUSE_MARK_H
 #define VLOCK_STORE_PAUSE_MARK_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Notes in the token of a pause that will last for `ttl_ms`: whether --match makes it, and for how
- * much of that time --hold-for keeps the lock anyway. */
+/* Marks the token of a pause that will last for `ttl_ms`. `is_matched`: --match creates the pause.
+ * `hold_ms`: how much of that time --hold-for would keep the lock anyway. */
 void pause_mark(char *token, bool is_matched, int64_t ttl_ms, int64_t hold_ms);
 
 bool pause_is_matched(const char *token);
 
-/* Returns what is left of that hold when `ttl_ms` are left of the pause; 0 if nothing is. */
+/* Returns the remaining --hold-for time of a pause that has `ttl_ms` left; 0 if none remains. */
 int64_t pause_hold_ms(const char *token, int64_t ttl_ms);
 
 #endif

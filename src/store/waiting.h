@@ -1,5 +1,5 @@
-/* waiting.h - the times that the waiters of all stores keep. The wait.c of each store says what
- * they are for. */
+/* waiting.h - the retry intervals that the waiters of all stores share. The wait.c of each store
+ * explains how it uses them. */
 #ifndef VLOCK_STORE_WAITING_H
 #define VLOCK_STORE_WAITING_H
 
@@ -8,28 +8,28 @@
 #include "base/clock.h"
 
 enum {
-    /* A waiter that was told that it is the first asks this much later, unless it is handed the
-     * lock before. In a fast queue each waiter is first for less than that. */
+    /* A waiter that is notified that it is now first in the queue delays its next request by this
+     * time, as the lock may be handed off to it sooner. In a fast queue it usually is. */
     LAZY_MS = 5,
 
-    /* The first RANKS waiters ask when the holder's lease has ended, this far apart: the first may
-     * be stopped or gone. */
+    /* The first RANKS waiters retry when the holder's lease expires, RANK_MS apart, because the
+     * first waiter may be suspended or dead. */
     RANKS = 3,
     RANK_MS = 20,
 
-    /* If nothing tells a waiter to ask again, it does so after SLOW_MS: no message that was lost
-     * may make it wait for ever. Near the front it asks sooner, after SLOW_STEP_MS for each
-     * place. */
+    /* A waiter that gets no notification retries after SLOW_MS, so that a lost message cannot block
+     * it for ever. Near the front of the queue it retries sooner: after SLOW_STEP_MS for each
+     * position. */
     SLOW_MS = 30000,
     SLOW_STEP_MS = 1500,
 
-    /* Between two requests of a waiter that polls. The first pause is the store's own; each one is
-     * twice as long as the one before, up to this. */
+    /* The longest interval between two requests of a polling waiter. Each store chooses the first
+     * interval, and doubles it up to this limit. */
     POLL_MOST_MS = 200
 };
 
-/* Returns after how long the waiter at `place` asks again if nothing tells it to. The first (0),
- * and one without a place (-1), have the longest time. */
+/* Returns how long the waiter at queue position `place` waits for a notification before it retries
+ * anyway. The first waiter (0), and one without a position (-1), wait the longest. */
 static inline int64_t waiting_slow_ms(int64_t place) {
     return place > 0 ? clock_earlier((place + 1) * SLOW_STEP_MS, SLOW_MS) : SLOW_MS;
 }
