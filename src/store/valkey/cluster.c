@@ -1,4 +1,4 @@
-/* cluster.c - the facts of cluster.h. */
+/* cluster.c - slot hashing, parsing of cluster replies, and redirection policy: see cluster.h. */
 #include "store/valkey/cluster.h"
 
 #include <stdint.h>
@@ -39,8 +39,8 @@ unsigned cluster_slot(const char *key) {
     return crc16(from, tagged ? strcspn(from, "}") : strlen(from)) % CLUSTER_SLOTS;
 }
 
-/* Goes through the numbers only once, and only as far as needed: every slot has one below
- * 109,758. */
+/* Searches the numbers in order and caches the first one for every slot, so each number is hashed
+ * only once. Every slot has a tag below 109,758. */
 unsigned cluster_slot_tag(unsigned slot) {
     static uint32_t after[CLUSTER_SLOTS]; /* the tag plus one; 0: not found yet */
     static uint32_t tried;
@@ -56,7 +56,7 @@ unsigned cluster_slot_tag(unsigned slot) {
     return after[slot] - 1;
 }
 
-/* ---- what nodes say ---- */
+/* ---- parsing redirections and CLUSTER SLOTS ---- */
 
 static bool make_endpoint(const char *host, size_t length, unsigned long long port,
                           const char *asked_host, struct endpoint *out) {
@@ -85,7 +85,8 @@ bool cluster_read_redirect(const char *error, const char *asked_host, struct end
            make_endpoint(blank + 1, (size_t)(colon - blank - 1), port, asked_host, out);
 }
 
-/* A range is [FIRST, LAST, PRIMARY, REPLICA...], and a node [HOST, PORT, ...]. */
+/* Returns true if `range` has the form [FIRST, LAST, PRIMARY, REPLICA...], where each node is
+ * [HOST, PORT, ...]. */
 static bool is_range(const redisReply *range) {
     redisReply **part = range->element;
 
@@ -114,7 +115,7 @@ bool cluster_read_slots(const redisReply *reply, const char *asked_host,
         for (size_t j = 2; j < reply->element[i]->elements; j++) {
             const redisReply *host = part[j]->element[0], *port = part[j]->element[1];
             const redisReply *id = part[j]->elements > 2 ? part[j]->element[2] : NULL;
-            bool has_host = host->type == REDIS_REPLY_STRING; /* else nil: the host asked */
+            bool has_host = host->type == REDIS_REPLY_STRING; /* nil means `asked_host` */
             struct slot_range range = {.first = (unsigned)part[0]->integer,
                                        .last = (unsigned)part[1]->integer,
                                        .primary = j == 2,
@@ -131,8 +132,9 @@ bool cluster_read_slots(const redisReply *reply, const char *asked_host,
 
 /* ---- which nodes belong together ---- */
 
-/* Calls `found` with the hash of each node id in the map, until it returns true. Returns KIN_YES
- * then, and KIN_UNKNOWN if the reply is no map, or has ranges but no ids. */
+/* Calls `found` with the hash of each node id in a reply to CLUSTER SLOTS. Returns MATCH_YES as
+ * soon as `found` returns true, MATCH_UNKNOWN if the reply is malformed or has ranges without ids,
+ * and otherwise MATCH_NO. */
 static enum kinship find_id(const redisReply *reply, bool (*found)(struct kin *kin, uint64_t id),
                             struct kin *kin) {
     bool has_ids = false;
@@ -185,7 +187,7 @@ enum kinship cluster_is_kin(struct kin *kin, const redisReply *reply) {
     return kin->count ? find_id(reply, has_id, kin) : KIN_UNKNOWN;
 }
 
-/* ---- where vlock may go ---- */
+/* ---- which nodes vlock may connect to ---- */
 
 void cluster_write_url(const struct address *url, const char *suffix,
                        char text[CLUSTER_URL_BYTES]) {
@@ -199,7 +201,7 @@ void cluster_write_url(const struct address *url, const char *suffix,
     snprintf(text, CLUSTER_URL_BYTES, "valkey%s%s://%s", url->tls ? "s" : "", suffix, server);
 }
 
-/* The "user" of redis://SECRET@host may be a password. */
+/* Returns true if connecting may send a password. The "user" of redis://SECRET@host may be one. */
 static bool has_password(const struct address *url, const struct connect_options *connect) {
     return (connect->password && *connect->password) || url->user_alone;
 }

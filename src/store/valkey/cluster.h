@@ -1,15 +1,16 @@
-/* cluster.h - the facts of a cluster: slots, what its nodes say about them, and where vlock may go.
- * No I/O. route.c acts on these facts, and doctor checks them.
+/* cluster.h - helpers for a cluster: computes slots, parses redirections and CLUSTER SLOTS, and
+ * decides which nodes vlock may connect to. No I/O. Used by route.c and by doctor.
  *
- * A cluster names its nodes itself, so the user has not chosen them. With +cluster the user agrees
- * to all of them. A plain URL follows the cluster, too, because hosted services hand out such
- * URLs. But then a password goes only
+ * A cluster announces its own nodes, so the user has not chosen them. With +cluster the user agrees
+ * to all of them. A plain URL also follows redirections, because hosted services hand out such
+ * URLs. But then a password is sent only
  *
  * - to the URL's own host, compared as text, at any port;
  * - to the TO of --map-address;
  * - over TLS, to a node whose verified certificate is for the URL's host, or for --sni.
  *
- * Without a password, a plain URL leads to every node. A unix socket leads to no other node. */
+ * Without a password, a plain URL may lead to any node. A unix socket never leads to another node.
+ */
 #ifndef VLOCK_STORE_VALKEY_CLUSTER_H
 #define VLOCK_STORE_VALKEY_CLUSTER_H
 
@@ -30,21 +31,21 @@ bool cluster_has_hash_tag(const char *key);
 /* Returns the slot of the key. */
 unsigned cluster_slot(const char *key);
 
-/* Returns the smallest number whose digits are in `slot`. All calls of a process together take
- * about 2 ms. */
+/* Returns the smallest number whose decimal digits hash to `slot`, for use as a hash tag. All calls
+ * of a process together take about 2 ms. */
 unsigned cluster_slot_tag(unsigned slot);
 
 /* Reads the node from the error reply "MOVED SLOT HOST:PORT" or "ASK SLOT HOST:PORT". An empty HOST
  * stands for `asked_host`. Returns false if the reply names no node, as in "?:6379". */
 bool cluster_read_redirect(const char *error, const char *asked_host, struct endpoint *out);
 
-/* A node that has some slots, or is a replica of one that has. */
+/* A range of slots, and one node that serves it as primary or replica. */
 struct slot_range {
     unsigned first, last;
     bool primary;
-    bool named; /* false: the cluster does not know `server`, or does not tell */
+    bool named; /* false: the reply has no usable address, so `server` is not valid */
     struct endpoint server;
-    const char *id; /* of the node, in the reply; "": it is not told */
+    const char *id; /* the node id, which points into the reply; "": the reply has none */
 };
 
 /* Calls `found` for each node of each range in the reply to CLUSTER SLOTS that `asked_host` has
@@ -52,34 +53,35 @@ struct slot_range {
 bool cluster_read_slots(const redisReply *reply, const char *asked_host,
                         void (*found)(void *arg, const struct slot_range *range), void *arg);
 
-/* Whether a server is the one meant. */
+/* The result of checking whether a server belongs to the expected cluster. */
 enum kinship { KIN_UNKNOWN, KIN_YES, KIN_NO };
 
 enum { KIN_IDS = 64 };
 
-/* Nodes of one cluster, by the hashes of their ids: all of them, or those of the first slots. */
+/* The hashed node ids of one cluster: the first MAX_NODE_IDS that CLUSTER SLOTS lists. */
 struct kin {
-    bool told; /* a trusted node has answered CLUSTER SLOTS, if only with a refusal */
+    bool told; /* a trusted node has replied to CLUSTER SLOTS, even if with an error */
     unsigned count;
     uint64_t ids[KIN_IDS];
 };
 
-/* Takes the ids from a trusted node's reply to CLUSTER SLOTS, if that names any node. */
+/* Stores the node ids from a trusted node's reply to CLUSTER SLOTS. Keeps the old ids if the reply
+ * lists no nodes. */
 void cluster_note_kin(struct kin *kin, const redisReply *reply);
 
 /* Returns whether another server's reply to CLUSTER SLOTS names one of these nodes. */
 enum kinship cluster_is_kin(struct kin *kin, const redisReply *reply);
 
-/* DONE if the store `url` may connect to the node that is announced as `server`; *trust is then for
- * address_of_announced(). Otherwise FAILED/78. */
+/* Returns DONE if the store at `url` may connect to the node that is announced as `server`, and
+ * sets *trust for address_of_announced(). Otherwise FAILED/78. */
 enum outcome cluster_may_follow(const struct address *url, const struct connect_options *connect,
                                 const struct endpoint *server, enum address_trust *trust,
                                 struct error *why);
 
 enum { CLUSTER_URL_BYTES = ENDPOINT_TEXT_BYTES + 32 };
 
-/* Writes the URL that the user should have given: the server of `url`, with `suffix` ("+cluster",
- * "+sentinel" or "") behind the scheme. For a unix socket it has HOST:PORT. */
+/* Writes a corrected URL for an error message: the server of `url`, with `suffix` ("+cluster",
+ * "+sentinel" or "") after the scheme. A unix socket is replaced by the placeholder HOST:PORT. */
 void cluster_write_url(const struct address *url, const char *suffix, char text[CLUSTER_URL_BYTES]);
 
 #endif

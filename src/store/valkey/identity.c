@@ -1,4 +1,4 @@
-/* identity.c - asks a server who it is, and decides what follows: see identity.h. */
+/* identity.c - verifies the identity of a server, and handles a wrong one: see identity.h. */
 #include "store/valkey/identity.h"
 
 #include "base/clock.h"
@@ -6,21 +6,21 @@
 #include "store/valkey/sentinel.h"
 #include "wire/server_error.h"
 
-/* The Sentinels would know a primary that has run for so long. */
+/* After this uptime, the Sentinels would have learnt the run id of a restarted primary. */
 enum { RESTARTED_S = SENTINEL_STALE_MS * 2 / 1000 };
 
 static bool is_announced(const struct node *node) {
     return *node->announced.host;
 }
 
-/* ---- the question ---- */
+/* ---- the identity query ---- */
 
 void valkey_identity_query(struct node *node) {
     const struct route *route = &node->store->route;
     const char *words[] = {route->sentinel ? "INFO" : "CLUSTER", "SLOTS"};
 
     if (!is_announced(node))
-        return; /* the user has named it */
+        return; /* the address is from the URL, so it is trusted */
     if (!route->sentinel && route->kin.told && !route->kin.count)
         return; /* the trusted node has refused, so there is nothing to compare with */
     connect_log(node->store->connect, "> %s", route->sentinel ? "INFO" : "CLUSTER SLOTS");
@@ -35,7 +35,7 @@ bool valkey_identity_awaits_map(const struct node *node) {
            wire_is_open(node->wire);
 }
 
-/* Records the verdict, and has the requests go on that have waited for it. */
+/* Records the result of the identity check, and resumes the requests that waited for it. */
 static void record_identity_result(struct node *node, bool accepted) {
     struct sentinel *sentinel = node->store->route.sentinel;
     struct proof *proof = &node->on.proof;
@@ -59,8 +59,9 @@ static void record_identity_result(struct node *node, bool accepted) {
     }
 }
 
-/* The server has turned off the check that is meant to find it out, so the user must know. One that
- * wants a login refuses every command, which has a message of its own. */
+/* Warns the user, once, that the server refuses the command that checks its identity. Does not warn
+ * if the server requires credentials: it then refuses every command, which is reported
+ * separately. */
 static void warn_unchecked(struct node *node, const redisReply *reply) {
     struct valkey *v = node->store;
     bool wants_login = wire_refused(node->wire) || (reply->type == REDIS_REPLY_ERROR &&
@@ -104,8 +105,9 @@ static void on_cluster_slots_reply(struct node *node, const redisReply *slots) {
     record_identity_result(node, kinship != KIN_NO);
 }
 
-/* Only a refusal for good excuses a server. One that is busy with a script answers neither
- * question, but may answer the request behind it. */
+/* Handles the reply to INFO or CLUSTER SLOTS. Only a permanent refusal lets a server skip the
+ * check. A transient error closes the connection: a server that is busy with a script refuses the
+ * check, but might still run the request that follows. */
 void valkey_identity_on_reply(struct node *node, const redisReply *reply) {
     struct route *route = &node->store->route;
     struct error why;
@@ -136,7 +138,7 @@ void valkey_identity_recheck(struct node *node) {
         record_identity_result(node, true);
 }
 
-/* ---- what counts ---- */
+/* ---- which requests and replies are allowed ---- */
 
 static bool is_outside_cluster(const struct node *node) {
     enum server_mode mode = wire_mode(node->wire);
@@ -156,16 +158,17 @@ static bool needs_holder_token(const struct request *request) {
     return kind == ASK_RENEW || kind == ASK_RELEASE || kind == ASK_EXTEND || kind == ASK_RESET;
 }
 
-/* Only a waiter can tell a primary that it has lost the holder, and it must do so before the
- * Sentinels know that primary: else it would race with all who have come since. The answer does not
- * count. After a grant there is nothing left to tell. */
+/* Returns true if a waiter may send its acquire to a probable but unverified primary. Only a waiter
+ * can tell that primary that it has lost the holder. It must do so before the Sentinels verify the
+ * primary, or it would race with all newer clients. The answer is not used. After a grant, there is
+ * nothing left to report. */
 static bool may_report_lost_holder(const struct valkey_lock *lock) {
     return lock->node->on.proof.likely && lock->request.kind == ASK_ACQUIRE &&
            lock->request.waits && *lock->wait.ticket && lock->inflight.undo != ASK_RELEASE;
 }
 
-/* To undo an acquire would cost a waiter its place, and does not bring back whom it has stopped or
- * superseded. */
+/* Returns true for an acquire that can be undone without harm. Undoing would cost a queued waiter
+ * its position, and cannot bring back a run that the acquire has stopped or superseded. */
 static bool is_easy_to_undo(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
     bool has_place = request->waits && *lock->wait.ticket;
@@ -184,7 +187,7 @@ bool valkey_identity_allows_request(const struct valkey_lock *lock) {
         return may_report_lost_holder(lock);
     if (node->on.proof.state == PROOF_ACCEPTED)
         return true;
-    /* The proof is on its way, and arrives before the answer. */
+    /* The identity check is pending. Its reply arrives before the reply to this request. */
     if (valkey_sends_seen_pause(lock))
         return false;
     if (store_only_reads(request->kind))
@@ -200,13 +203,15 @@ bool valkey_identity_rejects_reply(const struct valkey_lock *lock, bool yes) {
     if (lock->request.kind == ASK_WITHDRAW)
         return !v->route.sentinel; /* in a cluster, another node may have the acquire */
     if (!needs_holder_token(&lock->request))
-        return true;                  /* any server could have given this answer */
-    if (yes && lock->own.is_unproven) /* a reclaim has told it the token, so no lease may count */
+        return true; /* any server could have given this answer */
+    /* A reclaim gave this server the token, so its YES must not extend the lease. */
+    if (yes && lock->own.is_unproven)
         return lock->inflight.purpose != PURPOSE_RECLAIM && lock->request.kind != ASK_RELEASE;
     if (yes)
         return false; /* only the holder's own server knows the token */
-    /* The Sentinels doubt a primary that was restarted. If it has lost the lock, the holder must
-     * not go on until they know better. So its NO counts for a client that was served before. */
+    /* The Sentinels cannot verify a restarted primary at once. If that primary has lost the lock,
+     * the holder must not keep running until they can. So a client that was served before accepts
+     * the NO. */
     return !(v->route.sentinel && v->served);
 }
 
@@ -224,15 +229,15 @@ static enum attempt_end reject_unproven_primary(struct node *node, struct error 
     return ATTEMPT_NOT_SENT;
 }
 
-/* An address may lead to a wrong server for a moment only, until the cluster has replaced the node.
- * Returns true if the request takes that server for a dead node, instead of failing for good. */
+/* Returns true if the request should treat a wrong server like a dead node and retry, instead of
+ * failing. An address may lead to a wrong server only briefly, until the cluster has replaced the
+ * node. */
 static bool may_retry_wrong_server(const struct valkey_lock *lock) {
     if (valkey_of(lock)->served)
         return true; /* the URL has worked before */
     if (is_announced(lock->node) && lock->request.patient)
         return true; /* the caller can wait for the cluster */
-    return lock->inflight.guessed &&
-           valkey_route_has_alternative(lock); /* it was only asked for the way */
+    return lock->inflight.guessed && valkey_route_has_alternative(lock); /* only a fallback node */
 }
 
 enum attempt_end valkey_identity_fail_attempt(struct valkey_lock *lock, struct error *why) {
@@ -249,7 +254,7 @@ enum attempt_end valkey_identity_fail_attempt(struct valkey_lock *lock, struct e
                                            : "not a node of this cluster");
         address_advise_map(node->address, why);
         why->cause = CAUSE_TOPOLOGY;
-        v->route.kin.told = false; /* our own map may be the outdated one */
+        v->route.kin.told = false; /* our own list of node ids may be outdated */
     } else {
         valkey_connection_is_unusable(node, why);
     }
@@ -269,7 +274,7 @@ void valkey_disconnect_if_wrong_server(struct node *node) {
         return; /* a grant may still have to be undone there */
     if (node->store->route.sentinel &&
         clock_now_ms() < node->on.proof.failed_ms + SENTINEL_STALE_MS)
-        return; /* the proof may still come, and holders use this connection meanwhile */
+        return; /* the Sentinels may still verify it, and holders use this connection meanwhile */
     error_set(&why, FAILED, EXIT_UNREACHABLE, "%s is not the server meant", node->address->shown);
     address_advise_map(node->address, &why);
     valkey_disconnect(node, &why);

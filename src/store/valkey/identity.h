@@ -1,19 +1,22 @@
-/* identity.h - finds out whether a server that was announced is the one meant.
+/* identity.h - checks that an address announced by a Sentinel or a cluster node leads to the
+ * intended server.
  *
- * Behind a tunnel, a mapped port or a reused address, a wrong server may answer where a Sentinel or
- * a node points. Its locks exclude nobody. So each connection to an announced address begins with a
- * question, in the same write as its first request:
+ * With a tunnel, a mapped port or a reused address, a wrong server may answer at that address. A
+ * lock on that server would exclude nobody. So each connection to an announced address begins with
+ * an identity query, in the same write as its first request:
  *
- *     behind Sentinels   INFO           see identity_rule.h
- *     in a cluster       CLUSTER SLOTS  it must share a node id with the map of a trusted node
+ *     with Sentinels   INFO           see identity_rule.h
+ *     in a cluster     CLUSTER SLOTS  it must share a node id with the reply of a trusted node
  *
- * The hosts of the URL are trusted, and so is a node that has passed. If a server refuses the
- * question, vlock cannot check. It goes on, and has a warning for the user. The real primary, too,
- * counts as a wrong server for as long as its proof is missing.
+ * The hosts of the URL are trusted, and so is a node that has passed the check. If a server refuses
+ * the query, vlock cannot check it, and continues with a warning. Even the real primary counts as a
+ * wrong server until its identity is proven.
  *
- * A wrong server's answer does not count, and its grant is undone. Only a request that is easy to
- * undo is sent before the proof. A YES to a token needs no proof: no other server knows the token,
- * unless the holder has reclaimed its lock there (reclaim.c). */
+ * A wrong server's answer is discarded, and its grant is undone. Only a request that is easy to
+ * undo is sent before the check has finished. A YES to a request with the holder's token needs no
+ * check, because no other server knows the token, unless the holder has reclaimed its lock there
+ * (reclaim.c).
+ */
 #ifndef VLOCK_STORE_VALKEY_IDENTITY_H
 #define VLOCK_STORE_VALKEY_IDENTITY_H
 
@@ -29,44 +32,46 @@
 struct node;
 struct valkey_lock;
 
-/* What is known about the server of one connection. */
+/* The state of the identity check on one connection. */
 struct proof {
     enum {
-        PROOF_ACCEPTED, /* it is the one meant, or that cannot be checked */
+        PROOF_ACCEPTED, /* it is the intended server, or that cannot be checked */
         PROOF_ASKED,
-        PROOF_FAILED /* behind Sentinels: until they have a proof */
+        PROOF_FAILED /* with Sentinels, only until they confirm the server */
     } state;
     int64_t failed_ms;
-    struct server_facts server; /* behind Sentinels */
+    struct server_facts server; /* with Sentinels: the server's reply to INFO */
     bool likely;                /* it looks like the primary after a restart or a failover */
 };
 
-/* Sends the question on a new connection, if its address was announced; handles the reply. */
+/* The first function sends the identity query on a new connection, if its address was announced.
+ * The second handles the reply. */
 void valkey_identity_query(struct node *node);
 void valkey_identity_on_reply(struct node *node, const redisReply *reply);
 
-/* Returns true while the replies of the node must stay unread: the map that they are compared with
- * is on its way from another node. */
+/* Returns true while the node's replies must stay unread, because the node ids to compare with have
+ * not arrived from a trusted node yet. */
 bool valkey_identity_awaits_map(const struct node *node);
 
-/* Call it when the Sentinels may have said more. */
+/* Repeats a failed identity check with the Sentinels' latest reports. */
 void valkey_identity_recheck(struct node *node);
 
-/* Returns true if the server of the present connection is not known to be the one meant, although
- * it has answered. */
+/* Returns true if the server on the current connection has failed the identity check, or has turned
+ * out not to be a cluster node although it should be one. */
 bool valkey_is_wrong_server(const struct node *node);
 
 /* Returns true if the request may be sent to its node now. */
 bool valkey_identity_allows_request(const struct valkey_lock *lock);
 
-/* Returns true if the reply to the request does not count. `yes`: that is its verdict. */
+/* Returns true if the reply to the request must be discarded because it comes from a wrong server.
+ * `yes`: the reply's verdict is YES. */
 bool valkey_identity_rejects_reply(const struct valkey_lock *lock, bool yes);
 
 /* Explains in `why` that the lock's node is a wrong server, and returns how the attempt ends. */
 enum attempt_end valkey_identity_fail_attempt(struct valkey_lock *lock, struct error *why);
 
-/* Call it before an attempt: leaves a wrong server if a new connection may lead to the right one.
- */
+/* Call it before an attempt. Disconnects from a wrong server if a new connection may lead to the
+ * right one. */
 void valkey_disconnect_if_wrong_server(struct node *node);
 
 #endif

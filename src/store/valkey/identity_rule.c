@@ -1,4 +1,4 @@
-/* identity_rule.c - the rule of identity_rule.h. */
+/* identity_rule.c - decides whether a server is the Sentinels' primary: see identity_rule.h. */
 #include "store/valkey/identity_rule.h"
 
 #include <stdlib.h>
@@ -9,7 +9,8 @@
 
 /* ---- INFO ---- */
 
-/* Returns the value behind `head`, which goes on beyond its line; or "". */
+/* Returns a pointer to the text after `head` in `info`, which is not terminated at the end of the
+ * line; "" if `head` is missing. */
 static const char *find_info_value(const char *info, const char *head) {
     const char *at = strstr(info, head);
 
@@ -23,7 +24,7 @@ static bool has_value(const char *info, const char *head, const char *wanted) {
            strncasecmp(value, wanted, strlen(wanted)) == 0;
 }
 
-/* A server writes zeros for an id that it does not have. */
+/* Copies an id from INFO. An id of all zeros means that the server has none, and becomes "". */
 static void copy_id(char id[SENTINEL_RUN_BYTES], const char *value) {
     size_t length = strcspn(value, "\r\n");
 
@@ -47,7 +48,8 @@ struct server_facts identity_read_info(const char *info) {
     return server;
 }
 
-/* While the link is down, a replica still has the replication id of its previous primary. */
+/* Requires the link to be up: while it is down, a replica still shows the replication id of its
+ * previous primary. */
 bool identity_read_follower(const char *info, const struct endpoint *primary,
                             char history[SENTINEL_RUN_BYTES]) {
     if (!has_value(info, "\nmaster_host:", primary->host) ||
@@ -64,11 +66,12 @@ static bool is_same_id(const char *one, const char *other) {
     return *one && strcmp(one, other) == 0;
 }
 
-/* What the Sentinels say about one server. Those that name another address say nothing about it. */
+/* A summary of the Sentinels' reports about one server. Reports that name another address count
+ * only for `has_field`. */
 struct report_summary {
     bool has_field; /* a Sentinel has a field for the run id, even if that is empty */
-    bool gives_run; /* one gives a run id for this address, ... */
-    bool same_run;  /* ... and it is the server's */
+    bool gives_run; /* a Sentinel reports a run id for this address */
+    bool same_run;  /* a reported run id equals the server's */
     bool followed;
 };
 
@@ -89,7 +92,9 @@ static struct report_summary summarize_reports(const struct server_facts *server
     return summary;
 }
 
-/* The second case is a new connection to an heir that was accepted before. */
+/* Returns true if the server was promoted from a replica of the primary that this client used last,
+ * or is that same primary at the same address. The second case is a new connection to a promoted
+ * replica that was accepted before. */
 static bool continues_replication_id(const struct server_facts *server,
                                      const struct service_facts *service) {
     return is_same_id(server->former, service->used_history) ||
@@ -107,7 +112,7 @@ enum identity identity_judge(const struct server_facts *server,
         return IDENTITY_NO_INFO;
     if (summary.same_run)
         return IDENTITY_RUN_ID;
-    if (summary.followed && server->is_primary) /* each replica has that id, too */
+    if (summary.followed && server->is_primary) /* replicas have the same id, so check the role */
         return IDENTITY_FOLLOWED;
     if (summary.gives_run)
         return IDENTITY_WRONG;

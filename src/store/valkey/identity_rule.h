@@ -20,27 +20,28 @@ struct server_facts {
     int64_t up_s; /* -1: not known */
     char run[SENTINEL_RUN_BYTES];
     char history[SENTINEL_RUN_BYTES]; /* its replication id */
-    char former[SENTINEL_RUN_BYTES];  /* the one that it had before it was promoted */
+    char former[SENTINEL_RUN_BYTES];  /* its replication id before it was promoted */
 };
 
 /* What this client knows of the service. */
 struct service_facts {
     const struct sentinel_report *reports; /* of all Sentinels of the URL */
     unsigned count;
-    const struct sentinel_report *named; /* the one that has led to the server */
-    const char *used_history; /* the replication id of the primary that it used last, or "" */
-    bool same_address;        /* `named` has the address of that primary */
+    const struct sentinel_report *named; /* the report that named this server */
+    /* The replication id of the primary that this client used last, or "". */
+    const char *used_history;
+    bool same_address; /* `named` has the address of that primary */
 };
 
 enum identity {
-    /* It is the primary: */
+    /* The server is proven to be the primary: */
     IDENTITY_RUN_ID,   /* a Sentinel gives its run id */
     IDENTITY_FOLLOWED, /* a Sentinel has seen a replica follow its replication id at that address */
     IDENTITY_HEIR,     /* it was promoted from a replica of the primary that this client has used */
-    /* That cannot be checked, and the server is used: */
+    /* The server cannot be checked, and is used anyway: */
     IDENTITY_NO_INFO,    /* it refuses INFO */
     IDENTITY_NO_RUN_IDS, /* these Sentinels, or these servers, know no run ids at all */
-    /* It gets no lock, unless the Sentinels learn more: */
+    /* The server is not used for locks, unless the Sentinels confirm it later: */
     IDENTITY_PROMOTED, /* it is a promoted replica, but perhaps one of another service */
     IDENTITY_WRONG     /* it is another server, or the primary just after a restart */
 };

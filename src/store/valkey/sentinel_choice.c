@@ -1,9 +1,10 @@
-/* sentinel_choice.c - the rules of sentinel_choice.h. */
+/* sentinel_choice.c - chooses the primary from the Sentinels' reports: see sentinel_choice.h. */
 #include "store/valkey/sentinel_choice.h"
 
 #include <string.h>
 
-/* Two Sentinels have no majority that survives a death, so there one must do. */
+/* With two Sentinels, one is enough, because a true majority would not survive the loss of
+ * either. */
 unsigned sentinel_majority(unsigned count) {
     return count == 2 ? 1 : count / 2 + 1;
 }
@@ -38,7 +39,9 @@ static bool report_counts(const struct sentinel_report *report,
            !is_outvoted(report, reports, count);
 }
 
-/* A leader that is still busy with the other replicas supports the primary that it has promoted. */
+/* Returns true if `report` counts as a vote for the primary in `named`. A Sentinel that is failing
+ * over votes for any address but its old one: a leader that is still reconfiguring the other
+ * replicas thus supports the primary that it has promoted. */
 static bool supports_primary(const struct sentinel_report *report,
                              const struct sentinel_report *named) {
     if (report->state != SENTINEL_ANSWERED)

@@ -1,17 +1,18 @@
-/* sentinel_choice.h - chooses the primary from what the Sentinels say. No I/O and no clock.
+/* sentinel_choice.h - chooses the primary from the Sentinels' reports. No I/O and no clock.
  *
  * Each failover raises the epoch of a service, so the address with the highest epoch is the newest.
- * It is chosen once a majority of the listed Sentinels supports it (of two Sentinels, one). So a
- * client on the small side of a partition gets no primary. A Sentinel supports the address if it
- * names it, or if it has not yet heard of that epoch.
+ * That address is chosen once a majority of the listed Sentinels supports it (one is enough if
+ * there are two). So a client on the minority side of a partition gets no primary. A Sentinel
+ * supports the address if it names the address, or if it has not yet seen that epoch.
  *
- * A Sentinel that is failing over names no primary: the leader shows the new epoch beside the old
- * address. Its epoch counts all the same. If nobody has an address for that epoch yet, all the
- * others name a deposed primary, and nothing is chosen.
+ * A Sentinel that is failing over names no primary, because the leader reports the new epoch
+ * together with the old address. Its epoch still counts. If no Sentinel has an address for that
+ * epoch yet, all other reports name a replaced primary, and nothing is chosen.
  *
  * A Sentinel may be left over from an earlier setup, with a high epoch and a dead address. So a
- * primary that its own Sentinel marks as down has no support from lower epochs. It yields if more
- * than half of the listed Sentinels name one other primary that is up. */
+ * primary that its own Sentinel marks as down gets no support from lower epochs. That report is
+ * ignored if more than half of the listed Sentinels name one other primary that is up.
+ */
 #ifndef VLOCK_STORE_VALKEY_SENTINEL_CHOICE_H
 #define VLOCK_STORE_VALKEY_SENTINEL_CHOICE_H
 
@@ -21,8 +22,8 @@
 #include "conf/address.h"
 
 enum sentinel_state {
-    SENTINEL_ASKED,    /* it has not answered the latest question yet */
-    SENTINEL_ANSWERED, /* it has, and is still connected */
+    SENTINEL_ASKED,    /* it has not answered the latest query yet */
+    SENTINEL_ANSWERED, /* it has answered, and is still connected */
     SENTINEL_FAILED    /* it cannot be reached, is silent, or refuses */
 };
 
@@ -31,7 +32,8 @@ enum { SENTINEL_RUN_BYTES = 41 };
 /* What one Sentinel says about the service. */
 struct sentinel_report {
     enum sentinel_state state;
-    int64_t heard_ms;  /* when it said what follows, perhaps to an earlier question; 0: never */
+    /* When the fields below were received, perhaps for an earlier query; 0: never. */
+    int64_t heard_ms;
     bool failing_over; /* it is replacing `primary`, or agrees that it must be replaced */
     bool down;         /* it marks `primary` as down */
     bool doubts;       /* it cannot reach `primary` just now, or is replacing it */
@@ -46,10 +48,10 @@ struct sentinel_report {
     unsigned sentinels;    /* how many Sentinels it knows, itself included */
 };
 
-/* For so long an earlier answer still counts, though not towards the majority. The only Sentinel
- * that knew of a failover may die, and the others must not lead back to the old primary before
- * they have caught up. The time is limited because epochs begin anew when a service is set up
- * again. */
+/* For this long, an earlier report still counts for finding the newest epoch, though not towards
+ * the majority. The only Sentinel that knew of a failover may die, and the others must not send us
+ * back to the old primary before they have caught up. The time is limited because epochs are reset
+ * when a service is set up again. */
 enum { SENTINEL_MEMORY_MS = 10000 };
 
 enum sentinel_verdict {

@@ -1,4 +1,5 @@
-/* shards.c - tells a listing under which keys it reaches each primary of a cluster. */
+/* shards.c - finds a key that is routed to each primary of a cluster, so that a listing can scan
+ * all primaries. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -6,13 +7,13 @@
 #include "base/text.h"
 #include "store/valkey/internal.h"
 
-/* Every slot has a tag below this. A beginning with a brace in it spreads the keys at random, and
- * may miss a primary that has only a slot or two. */
+/* Every slot has a numeric hash tag below this. If the key prefix contains a brace, the tags map to
+ * slots at random, and the search may miss a primary that has only one or two slots. */
 enum { MOST_TAG = 109758 };
 
 struct shards {
-    uint16_t of_slot[CLUSTER_SLOTS];   /* which primary has the slot, from 1; 0: none */
-    uint64_t names[CLUSTER_SLOTS + 1]; /* of each primary, hashed; 0 once it has a key */
+    uint16_t of_slot[CLUSTER_SLOTS];   /* for each slot, its primary's number from 1; 0: none */
+    uint64_t names[CLUSTER_SLOTS + 1]; /* each primary's hashed address; 0 once it has a key */
     unsigned count;
 };
 
