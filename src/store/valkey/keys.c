@@ -10,7 +10,8 @@
 
 #include "store/valkey/internal.h"
 
-/* Chooses the form of the names. `job` and `{job}` differ in it, so that they share no key. */
+/* Chooses the form of the auxiliary key names. The locks `job` and `{job}` get different forms, so
+ * that they share no key. */
 static void choose_key_form(struct key_naming *of, const char *key) {
     if (cluster_has_hash_tag(key)) {
         of->form = FORM_TAGGED;
@@ -22,7 +23,7 @@ static void choose_key_form(struct key_naming *of, const char *key) {
     }
 }
 
-/* Does not use snprintf(), which is slow: this runs between one holder and the next. */
+/* Builds one key name. Avoids the slow snprintf(), because this runs during every hand-off. */
 static void write_key_name(char name[NAME_BYTES], const struct key_naming *of, const char *key,
                            const char *what, const char *more) {
     char *at = name;

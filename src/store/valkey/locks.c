@@ -64,7 +64,8 @@ void valkey_lock_drop(struct store_lock *base) {
     valkey_wake_at(lock, CLOCK_NEVER);
 }
 
-/* Unanswered commands point to the lock: see valkey_on_command_done(). */
+/* If replies are pending, their commands still point to the lock, so valkey_on_command_done() frees
+ * it later. */
 void valkey_lock_free(struct store_lock *base) {
     struct valkey_lock *lock = (struct valkey_lock *)base;
 

@@ -1,14 +1,14 @@
-/* retry.c - the decisions of retry.h. */
+/* retry.c - decides whether and when a request is retried: see retry.h. */
 #include "store/valkey/retry.h"
 
 #include "base/clock.h"
 
 enum {
-    PAUSE_FIRST_MS = 5,  /* between two attempts, doubled each time, ... */
-    PAUSE_MOST_MS = 250, /* ... up to this */
-    LAST_TRY_MS = 10,    /* the time before the deadline when the last attempt begins */
-    PUT_OFF_MS = 2000,   /* for a release that a known server does not take for now */
-    SPLIT_MS = 500,      /* most slots have moved by then */
+    PAUSE_FIRST_MS = 5,  /* the first backoff between two attempts; it doubles each time */
+    PAUSE_MOST_MS = 250, /* the longest backoff */
+    LAST_TRY_MS = 10,    /* the last attempt begins this long before the deadline */
+    PUT_OFF_MS = 2000,   /* how long a release is retried while a known server is unavailable */
+    SPLIT_MS = 500,      /* how long to retry during a slot migration; most have ended by then */
     MUTE_TRIES = 4,      /* attempts at an address that has never sent a byte */
     UNACKED_TRIES = 2,
     LOGIN_PAUSE_MS = 1000,
@@ -16,8 +16,8 @@ enum {
     LOGIN_RELEASE_MS = 3000
 };
 
-/* A withdrawal follows an acquire that was not answered, so its connection may be dead. The
- * withdrawal is sent there first, behind the acquire, and has half of its time for that. */
+/* A withdrawal follows an unanswered acquire, so its connection may be dead. It is still sent there
+ * first, after the acquire, but that attempt gets only half of the time. */
 void retry_begin(struct retry *retry, int64_t budget_ms, int64_t now_ms) {
     retry->first_ms = now_ms;
     retry->backoff_ms = PAUSE_FIRST_MS;
@@ -53,7 +53,7 @@ static enum retry_action give_up(const struct retry *retry) {
     return retry->again ? RETRY_UNSURE : RETRY_FAIL;
 }
 
-/* Notes what the attempt means for all later ones. */
+/* Updates the retry state with the result of an attempt. */
 static void record_attempt(struct retry *retry, const struct attempt *attempt, int64_t now_ms) {
     enum attempt_end end = attempt->end;
     bool put_off = end == ATTEMPT_UNAVAILABLE || end == ATTEMPT_SPLIT ||
@@ -71,13 +71,14 @@ static void record_attempt(struct retry *retry, const struct attempt *attempt, i
         retry->unavailable_ms = now_ms;
     if (end == ATTEMPT_LOGIN && !retry->login_ms)
         retry->login_ms = now_ms;
-    if (end == ATTEMPT_MOVED) /* the slot has arrived */
+    if (end == ATTEMPT_MOVED) /* the slot migration has finished */
         retry->fewer_keys = false;
     retry->asking = end == ATTEMPT_ASK;
 }
 
-/* Makes the request patient once the store turns out to be there. An election has an end: a primary
- * that only this host cannot reach is never replaced. A missing replica is no election. */
+/* Makes a waiter's request patient during a slot migration or a possible failover. The wait for a
+ * failover is limited, because a primary that only this host cannot reach is never replaced.
+ * Missing replicas do not indicate a failover. */
 static void extend_for_failover(struct retry *retry, const struct attempt *attempt,
                                 int64_t now_ms) {
     enum attempt_end end = attempt->end;
@@ -96,7 +97,8 @@ static void extend_for_failover(struct retry *retry, const struct attempt *attem
         retry->give_up_ms = until_ms;
 }
 
-/* Returns true if the next attempt will differ from this one, so that no pause is needed. */
+/* Returns true if the next attempt will differ from this one, so that no backoff is needed. During
+ * a slot migration, switches to fewer keys once that is allowed. */
 static bool try_another_way(struct retry *retry, const struct attempt *attempt, int64_t now_ms) {
     if (attempt->end != ATTEMPT_SPLIT)
         return attempt->end == ATTEMPT_MOVED || attempt->end == ATTEMPT_ASK || attempt->other_way;
@@ -106,7 +108,8 @@ static bool try_another_way(struct retry *retry, const struct attempt *attempt, 
     return true;
 }
 
-/* Pauses. The last attempt begins just before `end_ms`, or at `last_ms` if that comes earlier. */
+/* Schedules the next attempt after `backoff_ms`, but no later than just before `end_ms`, or than
+ * `last_ms` if that is still ahead. Gives up if no time is left. */
 static enum retry_action back_off(struct retry *retry, int64_t backoff_ms, int64_t end_ms,
                                   int64_t last_ms, int64_t now_ms) {
     if (now_ms >= end_ms - LAST_TRY_MS)
@@ -124,9 +127,9 @@ static int64_t jittered_backoff_ms(const struct retry *retry, const struct attem
     return (retry->backoff_ms * attempt->spread + 999) / 1000;
 }
 
-/* The mark of a withdrawal refuses the acquire in whatever order the two arrive. So if the first
- * connection fails, a second one can be tried. A redirection is followed even past the deadline:
- * the lock would otherwise stay held for its TTL. */
+/* Decides how to retry a withdrawal. Its tombstone blocks the acquire in whichever order the two
+ * arrive, so a second connection can be tried if the first fails. A redirection is followed even
+ * past the deadline, because the lock would otherwise stay held for its TTL. */
 static enum retry_action retry_withdrawal(struct retry *retry, const struct attempt *attempt,
                                           int64_t now_ms) {
     bool first = !retry->last_try, redirected = attempt->end == ATTEMPT_MOVED ||
@@ -141,7 +144,7 @@ static enum retry_action retry_withdrawal(struct retry *retry, const struct atte
         return attempt->end == ATTEMPT_TIMED_OUT ? RETRY_RECONNECT : RETRY_NOW;
     }
     if (first && !redirected) {
-        if (attempt->end == ATTEMPT_TIMED_OUT && attempt->heard) /* the server answers in turn */
+        if (attempt->end == ATTEMPT_TIMED_OUT && attempt->heard) /* the server is only slow */
             return RETRY_KEEP_WAITING;
         retry->hops++;
         return RETRY_RECONNECT;
@@ -156,7 +159,8 @@ static enum retry_action retry_withdrawal(struct retry *retry, const struct atte
                : give_up(retry);
 }
 
-/* The file may be a little late. A lease or a finished command cannot spare whole seconds. */
+/* Retries after refused credentials, because the file with the new ones may be updated a little
+ * late. Renewals and releases use the short backoff, as they cannot wait for whole seconds. */
 static enum retry_action retry_login(struct retry *retry, const struct attempt *attempt,
                                      int64_t now_ms) {
     int64_t span_ms = retry->patient                 ? LOGIN_MS
@@ -170,8 +174,8 @@ static enum retry_action retry_login(struct retry *retry, const struct attempt *
     return back_off(retry, backoff_ms, retry->give_up_ms, 0, now_ms);
 }
 
-/* Returns true if a request that is not patient has been tried enough. If the address closes every
- * connection without sending a byte, it is no server of ours: a few attempts show that. */
+/* Returns true if a request that is not patient should give up. An address that closes every
+ * connection without sending a byte is not a usable server, so it gets only a few attempts. */
 static bool retries_exhausted(const struct retry *retry, const struct attempt *attempt,
                               int64_t now_ms) {
     bool silent = attempt->end == ATTEMPT_TIMED_OUT;

@@ -1,24 +1,29 @@
-/* stages.c - a request that takes several scripts. Each is a stage, which has its own attempts and,
- * with --min-replicas, its own barrier. Only the last stage answers the request.
+/* stages.c - runs a request that needs several scripts. Each script is a stage, with its own
+ * attempts and, with --min-replicas, its own barrier. Only the last stage answers the request.
+ * There are three such cases.
  *
- * A share in a slot that moves. Its lease is in three keys, and a script runs only if all keys that
- * it declares are on one node. So scripts/prolong.lua renews one key at a time:
+ * Renewing a share during a slot migration. Its lease is stored in three keys, and a script runs
+ * only if all keys that it declares are on one node. So scripts/prolong.lua renews one key at a
+ * time:
  *
- *     STAGE_SHARES    the end of the lease. The lease counts from this stage
- *     STAGE_SHARERS   the row of the share, which names the marker of its group
+ *     STAGE_SHARES    the lease's end time. The lease is counted from this stage
+ *     STAGE_SHARERS   the share's row, which names the marker of its group
  *     STAGE_MARKER    NAME, which must still hold that marker
  *
- * A twin may run between two stages, once the keys are together again. It fits all three expiries
- * to the end of the lease, unless that of NAME fits already. So the end comes first, and NAME last.
+ * A group script may run between two stages, once the keys are on one node again. It adjusts all
+ * three expiries to the lease's end time, unless the expiry of NAME matches already. So the end
+ * time is written first, and NAME last.
  *
- * An armed grant (struct unless) in a slot that moves. Its lease is in the fence hash, and NAME
- * lasts longer than that by the length of the pause. So before a script has NAME alone,
+ * An armed grant (struct armed_pause) during a slot migration. Its lease is stored in the fence
+ * hash, and NAME outlasts the lease by the length of the pause. So one stage precedes a script that
+ * declares only NAME:
  *
- *     STAGE_ARMED     checks or prolongs the lease in the hash, and tells that length
+ *     STAGE_ARMED     checks or extends the lease in the hash, and returns the pause's length
  *
- * A probe. With --min-replicas, an acquire that preempts must stop no holder while a replica is
- * missing, because it could not get the lock then. So a script that does nothing comes first, and
- * the replicas must acknowledge its barrier. */
+ * A preempting acquire with --min-replicas. It must not stop a holder while a replica is missing,
+ * because it could not get the lock afterwards. So a script that does nothing (STAGE_PROBE) comes
+ * first, and the replicas must acknowledge its barrier.
+ */
 #include <string.h>
 
 #include "base/clock.h"
@@ -28,8 +33,9 @@ static bool is_renew_or_reset(const struct request *request) {
     return request->kind == ASK_RENEW || request->kind == ASK_RESET;
 }
 
-/* Returns true if the request is about to check or change the lease in NAME alone, and the grant
- * may be armed. The process that has acquired the lock knows whether it is. */
+/* Returns true if STAGE_ARMED is needed: the request is about to check or change the lease with
+ * only the key NAME, and the grant may be armed. Only the process that acquired the lock knows for
+ * sure whether it is. */
 static bool may_be_armed(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
     bool has_acquired = request->id && strcmp(request->id, lock->own.id) == 0;
@@ -40,8 +46,8 @@ static bool may_be_armed(const struct valkey_lock *lock) {
            (!has_acquired || lock->own.unless);
 }
 
-/* Only an acquire without a ticket stops a holder. A probe counts until the request has to pause or
- * to connect anew. */
+/* Returns true if STAGE_PROBE is needed. Only a preempting acquire that is not queued yet can stop
+ * a holder. A probe stays valid until the request backs off or reconnects. */
 static bool needs_probe(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
     const struct stages *stages = &lock->inflight.stages;
@@ -147,7 +153,7 @@ bool valkey_stage_advance(struct valkey_lock *lock, struct store_event *out) {
         inflight->stages.at = STAGE_SHARES;
     else if ((out->outcome != DONE && !is_unarmed) || !advance_stage(lock, &out->answer))
         return false;
-    inflight->retry.asking = false; /* the next key may still be at the source */
+    inflight->retry.asking = false; /* the next key may still be on the source node */
     inflight->retry.hops = 0;
     return true;
 }

@@ -1,13 +1,13 @@
-/* track.c - has the server push the next change of a key, for a waiter or a holder. */
+/* track.c - asks the server to push the next change of a key, for a waiter or a holder. */
 #include "base/clock.h"
 #include "store/valkey/internal.h"
 #include "wire/server_error.h"
 
 enum { RETRY_MS = 1000 };
 
-/* With OPTIN the server tracks the keys that the command after CACHING YES reads. That command is
- * no script, as a script reads other keys, too. It is PTTL and not GET, as the value may be large.
- * The server tracks keys by name, in all databases. */
+/* With OPTIN, the server tracks the keys that the command after CACHING YES reads. That command is
+ * not our script, which reads other keys too. It is PTTL rather than GET, because the value may be
+ * large. The server tracks keys by name, in all databases. */
 void valkey_track_key(struct valkey_lock *lock, enum aux_command aux) {
     struct node *node = lock->node;
     const char *on[] = {"CLIENT", "TRACKING", "ON", "OPTIN", "NOLOOP"};
