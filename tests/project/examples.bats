@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # The examples in packaging/ work as they stand: the programs that read such files find no fault in
 # them, and their command lines run.
-# bats file_tags=once,quick
+# bats file_tags=once
 
 load ../lib/helpers
 load ../lib/recipes

@@ -2,7 +2,7 @@
 # A step runs under the lock of its token, or not at all: run --owned and run --token-file.
 # also on: valkey cluster sentinel quorum!
 # shellcheck disable=SC2016,SC2030,SC2031 # of the shell inside; each test has its own variables
-# bats file_tags=quick
+# bats file_tags=quick,both
 
 load ../lib/helpers
 load ../lib/trees
