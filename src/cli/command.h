@@ -13,12 +13,12 @@
 
 struct command {
     const char *name;
-    unsigned bit;         /* FOR_... */
-    const char *usage;    /* what follows its name: "[OPTION...] NAME DUR" */
-    unsigned least, most; /* how many operands it takes */
-    const char *summary;  /* one line, for completions and as the first sentence of its help */
-    const char *text;     /* the other sentences of its help, wrapped when they are printed */
-    const char *example;  /* a command line */
+    unsigned bit;                        /* FOR_... */
+    const char *usage;                   /* what follows its name: "[OPTION...] NAME DUR" */
+    unsigned min_operands, max_operands; /* how many operands it takes */
+    const char *summary; /* one line, for completions and as the first sentence of its help */
+    const char *text;    /* the other sentences of its help, wrapped when they are printed */
+    const char *example; /* a command line */
     int (*run)(const struct options *options, const struct child_found *found);
 };
 
