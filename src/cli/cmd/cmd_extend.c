@@ -20,7 +20,7 @@ static enum outcome ask_to_extend(struct context *ctx, int64_t ms, struct error 
 
     if (token_make_id(id, why) != DONE)
         return FAILED;
-    outcome = context_ask(ctx, &request, &answer, why);
+    outcome = context_request(ctx, &request, &answer, why);
     if (outcome == DONE) {
         holder_left(left, answer.ttl_ms);
         message_event(&ctx->messages, "extended, %s", left);

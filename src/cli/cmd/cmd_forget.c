@@ -48,7 +48,7 @@ static enum outcome forget(struct forgetting *f, struct error *why) {
     const struct request peek = {.kind = ASK_PEEK, .history = &f->history, .events = &f->events};
     const struct request request = {.kind = ASK_FORGET};
     bool confirmed = f->ctx.options->value[OPT_YES] != NULL;
-    enum outcome outcome = context_ask(&f->ctx, &peek, &f->answer, why);
+    enum outcome outcome = context_request(&f->ctx, &peek, &f->answer, why);
     struct answer now;
 
     if (outcome != DONE)
@@ -63,7 +63,7 @@ static enum outcome forget(struct forgetting *f, struct error *why) {
     if (!confirmed)
         outcome = confirm(f, why);
     if (outcome == DONE)
-        outcome = context_ask(&f->ctx, &request, &now, why);
+        outcome = context_request(&f->ctx, &request, &now, why);
     if (outcome == DONE && confirmed)
         tell(f, note_gone);
     else if (outcome == DONE)

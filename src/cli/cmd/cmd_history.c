@@ -12,7 +12,7 @@ static enum outcome show(struct context *ctx, struct error *why) {
     const struct request peek = {.kind = ASK_PEEK, .history = &history, .events = &events};
     struct answer answer;
     struct print print;
-    enum outcome outcome = context_ask(ctx, &peek, &answer, why);
+    enum outcome outcome = context_request(ctx, &peek, &answer, why);
 
     if (outcome != DONE)
         return outcome;

@@ -14,7 +14,7 @@ static enum outcome look(struct context *ctx, struct error *why) {
         return outcome;
     if (context_store(ctx, why) != DONE)
         return FAILED;
-    return context_ask(ctx, &request, &answer, why);
+    return context_request(ctx, &request, &answer, why);
 }
 
 /* Returns true if VLOCK_TOKEN_FILE is only left over from a caller: it is for another lock, or a
@@ -38,7 +38,7 @@ int cmd_owned(const struct options *options, const struct child_found *found) {
     if (outcome == DONE)
         outcome = look(&ctx, &why);
     if (outcome == LOST) {
-        context_note_token(&ctx);
+        context_print_token_hint(&ctx);
         context_close(&ctx);
         return EXIT_NO;
     }

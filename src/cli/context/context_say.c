@@ -45,7 +45,7 @@ enum outcome context_explain_held(const struct context *ctx, int64_t wait_ms,
 }
 
 /* Returns true if the last result is that our token's grant was stopped or broken. */
-static bool was_taken(const struct context *ctx, const struct history *history) {
+static bool was_stopped_or_broken(const struct context *ctx, const struct history *history) {
     struct token_holder own, last;
 
     return history->has_run && *history->last.by && token_read(ctx->token, &own) &&
@@ -65,7 +65,7 @@ void context_describe_loss(struct context *ctx, const struct answer *lost,
     if (lost->fate || ctx->options->value[OPT_IF_HELD] ||
         turn_ask(ctx->at, &ctx->loop, &peek, connect_deadline_ms(&ctx->connect), &now, &why) !=
             DONE ||
-        !was_taken(ctx, &history))
+        !was_stopped_or_broken(ctx, &history))
         return;
     length = (size_t)(stpcpy(text, "'vlock stop' or 'vlock break' has taken the lock, by ") - text);
     holder_name(text + length, HOLDER_BYTES - length, history.last.by);
@@ -95,7 +95,7 @@ int context_end_held(const struct context *ctx, int status, const struct answer 
 
 /* Returns true if the token was made on another machine, but the lock was looked for on this
  * one. */
-static bool is_elsewhere(const struct context *ctx, struct token_holder *holder) {
+static bool is_token_from_other_host(const struct context *ctx, struct token_holder *holder) {
     char here[TOKEN_HOST_BYTES];
 
     token_host(here);
@@ -134,7 +134,7 @@ static bool find_token_hint(const struct context *ctx, char hint[HINT_BYTES]) {
         stray = stray_bytes(ctx->token);
     else if (name && inherited_all()->token && strcmp(name, ctx->name) != 0)
         stray = stray_bytes(name);
-    if (!stray && !is_elsewhere(ctx, &holder))
+    if (!stray && !is_token_from_other_host(ctx, &holder))
         return find_file_hint(ctx, hint);
     if (!stray)
         snprintf(hint, HINT_BYTES, "the token was made on %s: use it there", holder.host);
@@ -147,7 +147,7 @@ static bool find_token_hint(const struct context *ctx, char hint[HINT_BYTES]) {
     return true;
 }
 
-bool context_doubts_token(const struct context *ctx) {
+bool context_token_is_suspect(const struct context *ctx) {
     char hint[HINT_BYTES];
 
     return ctx->file.doubt || find_token_hint(ctx, hint);
@@ -180,7 +180,7 @@ void context_say(const struct context *ctx, enum outcome outcome, const struct e
     }
 }
 
-void context_note_token(const struct context *ctx) {
+void context_print_token_hint(const struct context *ctx) {
     char hint[HINT_BYTES];
 
     if (find_token_hint(ctx, hint))
