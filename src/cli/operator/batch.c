@@ -12,12 +12,13 @@
 #include "lock/turn.h"
 
 enum {
-    AT_ONCE = 64,    /* targets under way, besides those that wait */
-    FOLLOW_MS = 500, /* a store that has just answered gets this long, also at the end of -w */
-    STOPPING_MS = 2000
+    MAX_ACTIVE = 64, /* targets under way, besides those that wait */
+    MIN_REPLY_WAIT_MS =
+        500, /* a store that has just answered gets this long, also at the end of -w */
+    STOP_GRACE_MS = 2000
 };
 
-static void note_status(struct batch *b, int status, const struct error *why) {
+static void record_status(struct batch *b, int status, const struct error *why) {
     if (why)
         context_say(&b->ctx, FAILED, why);
     if (status && (!b->status || b->status == EXIT_BUSY))
@@ -53,11 +54,11 @@ enum outcome batch_open(struct batch *b, const struct options *options,
                          "each NAME as a word of its own, or use --match PATTERN",
                          name, kind);
     }
-    batch_turn_to(b, NULL);
+    batch_select(b, NULL);
     return DONE;
 }
 
-static enum outcome search(struct batch *b, struct survey *survey, struct error *why) {
+static enum outcome scan_for_matches(struct batch *b, struct survey *survey, struct error *why) {
     enum outcome outcome = survey_run(survey, why);
     struct error gap = survey->missing, whole;
 
@@ -72,7 +73,7 @@ static enum outcome search(struct batch *b, struct survey *survey, struct error 
     if (*gap.text) {
         error_set(&whole, FAILED, gap.status, "--match may miss locks: %s: see 'vlock list -a'",
                   gap.text);
-        note_status(b, (int)gap.status, &whole);
+        record_status(b, (int)gap.status, &whole);
     } else if (!survey->count) {
         return error_set(why, FAILED, EXIT_CONFIG,
                          "no lock matches '%s' on %s: 'vlock list -a' shows the names", b->pattern,
@@ -81,7 +82,7 @@ static enum outcome search(struct batch *b, struct survey *survey, struct error 
     return DONE;
 }
 
-static enum outcome add(struct batch *b, size_t size, const char *name, struct error *why) {
+static enum outcome add_target(struct batch *b, size_t size, const char *name, struct error *why) {
     size_t length = strlen(b->ctx.prefix) + strlen(name);
     struct target *t;
 
@@ -97,11 +98,11 @@ static enum outcome add(struct batch *b, size_t size, const char *name, struct e
     return DONE;
 }
 
-static int compare(const void *a, const void *b) {
+static int compare_targets(const void *a, const void *b) {
     return strcmp((*(struct target *const *)a)->key, (*(struct target *const *)b)->key);
 }
 
-enum outcome batch_find(struct batch *b, size_t size, struct error *why) {
+enum outcome batch_find_targets(struct batch *b, size_t size, struct error *why) {
     struct context *ctx = &b->ctx;
     unsigned named = ctx->options->operand_count;
     enum outcome outcome = context_store(ctx, why);
@@ -116,20 +117,20 @@ enum outcome batch_find(struct batch *b, size_t size, struct error *why) {
     if (outcome == DONE)
         outcome = loop_take_signals(&ctx->loop, interrupt_on_signal, &b->interrupt, why);
     if (outcome == DONE && b->pattern) {
-        outcome = search(b, &survey, why);
-        b->heard_ms = clock_now_ms();
+        outcome = scan_for_matches(b, &survey, why);
+        b->last_reply_ms = clock_now_ms();
     }
     b->targets = calloc(named + survey.count + 1, sizeof(struct target *));
     for (unsigned i = 0; i < named + survey.count && outcome == DONE; i++)
-        outcome =
-            add(b, size,
-                named ? ctx->options->operands[i] : survey.locks[i]->key + strlen(ctx->prefix),
-                why);
+        outcome = add_target(b, size,
+                             named ? ctx->options->operands[i]
+                                   : survey.locks[i]->key + strlen(ctx->prefix),
+                             why);
     survey_free(&survey);
     if (b->count)
-        qsort(b->targets, b->count, sizeof(struct target *), compare);
+        qsort(b->targets, b->count, sizeof(struct target *), compare_targets);
     for (unsigned i = 1; i < b->count && outcome == DONE; i++)
-        if (compare(b->targets + i - 1, b->targets + i) == 0)
+        if (compare_targets(b->targets + i - 1, b->targets + i) == 0)
             return error_set(why, FAILED, EXIT_USAGE, "the lock '%s' is named twice: name it once",
                              b->targets[i]->key + strlen(ctx->prefix));
     return outcome;
@@ -137,7 +138,7 @@ enum outcome batch_find(struct batch *b, size_t size, struct error *why) {
 
 /* ---- steps ---- */
 
-void batch_turn_to(struct batch *b, const struct target *t) {
+void batch_select(struct batch *b, const struct target *t) {
     struct context *ctx = &b->ctx;
 
     ctx->messages.name = b->is_plural ? NULL : ctx->options->operands[0];
@@ -147,11 +148,11 @@ void batch_turn_to(struct batch *b, const struct target *t) {
     stpcpy(ctx->key, t->key);
 }
 
-void batch_ask(struct batch *b, struct target *t, struct request request, batch_step *next) {
+void batch_send(struct batch *b, struct target *t, struct request request, batch_step *next) {
     int64_t by_ms = has_deadline(b) ? b->deadline_ms : connect_deadline_ms(&b->ctx.connect);
 
-    if (has_deadline(b) && by_ms < b->heard_ms + FOLLOW_MS)
-        by_ms = b->heard_ms + FOLLOW_MS;
+    if (has_deadline(b) && by_ms < b->last_reply_ms + MIN_REPLY_WAIT_MS)
+        by_ms = b->last_reply_ms + MIN_REPLY_WAIT_MS;
     request.patient = has_deadline(b);
     request.will_wait = b->deadline_ms != 0;
     t->step = next;
@@ -160,7 +161,7 @@ void batch_ask(struct batch *b, struct target *t, struct request request, batch_
     store_begin(t->lock.at, &request, by_ms + LIFE_GRACE_MS);
 }
 
-void batch_wait(struct batch *b, struct target *t, bool waits) {
+void batch_set_waiting(struct batch *b, struct target *t, bool waits) {
     b->waiting = b->waiting - t->waits + waits;
     t->waits = waits;
 }
@@ -172,36 +173,36 @@ void batch_defer(struct batch *b, struct target *t) {
     t->lock = (struct lock){.at = NULL};
 }
 
-void batch_end(struct batch *b, struct target *t, int status, const struct error *why) {
-    note_status(b, status, why);
+void batch_end_target(struct batch *b, struct target *t, int status, const struct error *why) {
+    record_status(b, status, why);
     batch_defer(b, t);
     t->has_ended = true;
 }
 
-static void begin(struct batch *b, struct target *t, batch_step *first) {
+static void start_target(struct batch *b, struct target *t, batch_step *first) {
     static const struct error no_memory = {.status = EXIT_SYSTEM, .text = "out of memory"};
 
     if (t->has_ended)
         return;
-    batch_turn_to(b, t);
+    batch_select(b, t);
     b->open++;
     t->step = first;
     t->lock.at = store_lock_new(b->ctx.store, t->key, &t->lock);
     if (t->lock.at)
         first(b, t, NULL);
     else
-        batch_end(b, t, EXIT_SYSTEM, &no_memory);
+        batch_end_target(b, t, EXIT_SYSTEM, &no_memory);
 }
 
-static void hear(struct batch *b, const struct lock_event *event) {
+static void dispatch_event(struct batch *b, const struct lock_event *event) {
     struct target *t = (struct target *)event->lock;
 
     if (event->by.news == STORE_ANSWERED && event->by.outcome != FAILED &&
         event->by.outcome != UNSURE)
-        b->heard_ms = clock_now_ms();
+        b->last_reply_ms = clock_now_ms();
     if (event->news != LOCK_WAITS || !t->waits) /* the step may print */
         live_line_erase(&b->progress.live);
-    batch_turn_to(b, t);
+    batch_select(b, t);
     t->step(b, t, event);
 }
 
@@ -212,18 +213,18 @@ void batch_run(struct batch *b, batch_step *first) {
     for (unsigned next = 0;;) {
         enum wake wake;
 
-        while (next < b->count && b->open - b->waiting < AT_ONCE && !b->is_stopped)
-            begin(b, b->targets[next++], first);
-        batch_turn_to(b, NULL);
+        while (next < b->count && b->open - b->waiting < MAX_ACTIVE && !b->is_stopped)
+            start_target(b, b->targets[next++], first);
+        batch_select(b, NULL);
         loop_watch_outputs(&b->ctx.loop, b->waiting && !b->is_stopped);
         wake = b->open ? turn_next(b->ctx.store, &b->ctx.loop, until_ms, &event) : WAKE_DEADLINE;
         if (wake == WAKE_DEADLINE)
             return;
         if (wake == WAKE_READY) {
-            hear(b, &event);
+            dispatch_event(b, &event);
         } else if (!b->is_stopped) {
             b->is_stopped = true;
-            until_ms = clock_now_ms() + STOPPING_MS;
+            until_ms = clock_now_ms() + STOP_GRACE_MS;
             for (unsigned i = 0; i < next; i++)
                 if (lock_is_wanted(&b->targets[i]->lock))
                     lock_cancel(&b->targets[i]->lock);

@@ -22,7 +22,7 @@ struct target {
     struct lock lock;
     char *key;
     batch_step *step; /* NULL: it is not under way */
-    bool waits;       /* see batch_wait() */
+    bool waits;       /* see batch_set_waiting() */
     bool has_ended;
 };
 
@@ -34,7 +34,7 @@ struct batch {
     bool is_plural;           /* there is a pattern, or more than one NAME */
     bool is_stopped;          /* by a signal, or the like */
     int64_t deadline_ms;      /* of -w, as for lock_acquire(); the command sets it */
-    int64_t heard_ms;         /* the last answer of the store */
+    int64_t last_reply_ms;    /* the last answer of the store */
     struct target **targets;  /* in the order of their names */
     unsigned count, open, waiting;
     int status; /* of the first failure; any other goes before EXIT_BUSY */
@@ -46,27 +46,28 @@ enum outcome batch_open(struct batch *batch, const struct options *options,
 
 /* Opens the store, takes the signals, and makes a target of `size` bytes for each lock. A list that
  * is incomplete is reported and sets `status`, but is DONE. FAILED/78: no lock matches. STOPPED. */
-enum outcome batch_find(struct batch *batch, size_t size, struct error *why);
+enum outcome batch_find_targets(struct batch *batch, size_t size, struct error *why);
 
 /* Takes each target that has not ended from `first` to its last step. After a signal it begins no
  * more, cancels the waits, and gives the requests that are under way a moment. */
 void batch_run(struct batch *batch, batch_step *first);
 
 /* Makes the context that of `target`; NULL: that of the whole command. */
-void batch_turn_to(struct batch *batch, const struct target *target);
+void batch_select(struct batch *batch, const struct target *target);
 
 /* Sends a request, within -w. target->lock forgets any grant. */
-void batch_ask(struct batch *batch, struct target *target, struct request request,
-               batch_step *next);
+void batch_send(struct batch *batch, struct target *target, struct request request,
+                batch_step *next);
 
 /* Says whether the target waits for a holder. Any number of them may do that at a time. */
-void batch_wait(struct batch *batch, struct target *target, bool waits);
+void batch_set_waiting(struct batch *batch, struct target *target, bool waits);
 
 /* Leaves the target to the next batch_run(). */
 void batch_defer(struct batch *batch, struct target *target);
 
 /* Ends the target. Prints `why` unless that is NULL. */
-void batch_end(struct batch *batch, struct target *target, int status, const struct error *why);
+void batch_end_target(struct batch *batch, struct target *target, int status,
+                      const struct error *why);
 
 /* Ends the command, as question_end() does. After DONE it returns `status`. */
 int batch_close(struct batch *batch, enum outcome outcome, const struct error *why);
