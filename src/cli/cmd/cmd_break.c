@@ -4,48 +4,48 @@
 #include "cli/operator/eviction.h"
 #include "cli/operator/question.h"
 
-static void tell(const struct eviction *e, const struct answer *now) {
-    const struct messages *messages = &e->ctx.messages;
+static void print_broken(const struct revocation *rev, const struct answer *now) {
+    const struct messages *messages = &rev->ctx.messages;
     char grace[HOLDER_WHO_BYTES];
 
-    if (!e->spares)
-        message_note(messages, "broken: it was %s", e->shown);
-    if (!e->spares && e->seen.armed_ms)
+    if (!rev->grace_only)
+        message_note(messages, "broken: it was %s", rev->description);
+    if (!rev->grace_only && rev->seen.armed_ms)
         message_warning(messages, "this has dropped the pause of --pause-unless-done, so the next "
                                   "job may start: to keep it out, run 'vlock pause'");
-    if (e->seen.grace.is_of_start) /* no break ends that */
+    if (rev->seen.grace.is_of_start) /* no break ends that */
         return;
     if (now->grace.left_ms)
         message_note(messages, "still blocked by %s: 'vlock break' without --fence ends that",
                      holder_grace(grace, now, false));
-    else if (e->seen.grace.left_ms)
+    else if (rev->seen.grace.left_ms)
         message_warning(messages,
                         "the grace period has ended: the earlier holder may still be running");
 }
 
-static enum outcome break_lock(struct eviction *e, struct error *why) {
-    enum outcome outcome = eviction_choose(e, why);
+static enum outcome break_lock(struct revocation *rev, struct error *why) {
+    enum outcome outcome = revocation_choose_holder(rev, why);
     struct answer now;
 
-    if (outcome != DONE || (e->seen.ttl_ms == 0 && !e->spares))
+    if (outcome != DONE || (rev->seen.ttl_ms == 0 && !rev->grace_only))
         return outcome;
-    outcome = eviction_confirm(e, why);
+    outcome = revocation_confirm(rev, why);
     if (outcome == DONE)
-        outcome = eviction_send(e, &now, why);
+        outcome = revocation_execute(rev, &now, why);
     if (outcome == DONE)
-        tell(e, &now);
+        print_broken(rev, &now);
     return outcome;
 }
 
 int cmd_break(const struct options *options, const struct child_found *found) {
-    struct eviction e = {.kind = ASK_BREAK,
-                         .verb = "break",
-                         .done = "broken",
-                         .risk = "the old command may still run when the next one starts"};
+    struct revocation rev = {.kind = ASK_BREAK,
+                             .verb = "break",
+                             .done = "broken",
+                             .risk = "the old command may still run when the next one starts"};
     struct error why = {0};
-    enum outcome outcome = eviction_open(&e, options, found, &why);
+    enum outcome outcome = revocation_open(&rev, options, found, &why);
 
     if (outcome == DONE)
-        outcome = break_lock(&e, &why);
-    return question_end(&e.ctx, &e.interrupt, outcome, &why);
+        outcome = break_lock(&rev, &why);
+    return question_end_command(&rev.ctx, &rev.interrupt, outcome, &why);
 }

@@ -80,5 +80,5 @@ int cmd_forget(const struct options *options, const struct child_found *found) {
         outcome = context_store(&f.ctx, &why);
     if (outcome == DONE)
         outcome = forget(&f, &why);
-    return question_end(&f.ctx, &f.interrupt, outcome, &why);
+    return question_end_command(&f.ctx, &f.interrupt, outcome, &why);
 }

@@ -233,7 +233,7 @@ void batch_run(struct batch *b, batch_step *first) {
 }
 
 int batch_close(struct batch *b, enum outcome outcome, const struct error *why) {
-    int status = question_end(&b->ctx, &b->interrupt, outcome, why);
+    int status = question_end_command(&b->ctx, &b->interrupt, outcome, why);
 
     for (unsigned i = 0; i < b->count; i++)
         free(b->targets[i]);

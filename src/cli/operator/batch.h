@@ -69,7 +69,7 @@ void batch_defer(struct batch *batch, struct target *target);
 void batch_end_target(struct batch *batch, struct target *target, int status,
                       const struct error *why);
 
-/* Ends the command, as question_end() does. After DONE it returns `status`. */
+/* Ends the command, as question_end_command() does. After DONE it returns `status`. */
 int batch_close(struct batch *batch, enum outcome outcome, const struct error *why);
 
 #endif

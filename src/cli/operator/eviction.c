@@ -15,59 +15,61 @@
 #include "lock/report.h"
 #include "lock/turn.h"
 
-static enum outcome read_options(struct eviction *e, struct error *why) {
-    const char *text = e->ctx.options->value[OPT_FENCE];
-    const char *note = settings_value(e->ctx.options, OPT_NOTE);
+static enum outcome read_fence_and_note(struct revocation *rev, struct error *why) {
+    const char *text = rev->ctx.options->value[OPT_FENCE];
+    const char *note = settings_value(rev->ctx.options, OPT_NOTE);
     unsigned long long fence = 0;
     char made[NOTE_MAX_BYTES + 1];
 
     if (text && (!text_number(text, UINT64_MAX, &fence) || fence == 0))
         return error_set(why, FAILED, EXIT_USAGE,
                          "bad fence '%s': use the number that 'vlock status' shows", text);
-    e->fence = fence;
-    e->has_note = note != NULL;
-    reason_warn_if_cut(&e->ctx, NOTE_MAX_BYTES);
+    rev->fence = fence;
+    rev->has_note = note != NULL;
+    reason_warn_if_truncated(&rev->ctx, NOTE_MAX_BYTES);
     if (!note)
-        note_make(made, e->verb, getpid());
-    return token_make(e->by, getpid(), note ? note_fit(made, note) : made, why);
+        note_make(made, rev->verb, getpid());
+    return token_make(rev->by, getpid(), note ? note_fit(made, note) : made, why);
 }
 
-enum outcome eviction_open(struct eviction *e, const struct options *options,
-                           const struct child_found *found, struct error *why) {
-    if (context_open(&e->ctx, options, found, false, why) != DONE || read_options(e, why) != DONE)
+enum outcome revocation_open(struct revocation *rev, const struct options *options,
+                             const struct child_found *found, struct error *why) {
+    if (context_open(&rev->ctx, options, found, false, why) != DONE ||
+        read_fence_and_note(rev, why) != DONE)
         return FAILED;
-    return context_store(&e->ctx, why);
+    return context_store(&rev->ctx, why);
 }
 
-enum outcome eviction_ask(struct eviction *e, struct request request, struct answer *out,
-                          struct error *why) {
-    int64_t by_ms = deadline_fit(e->deadline_ms, &e->ctx.connect, &request);
-    int64_t least_ms = deadline_to_undo(e->deadline_ms, &e->ctx.connect);
+enum outcome revocation_request(struct revocation *rev, struct request request, struct answer *out,
+                                struct error *why) {
+    int64_t by_ms = deadline_fit(rev->deadline_ms, &rev->ctx.connect, &request);
+    int64_t min_deadline_ms = deadline_to_undo(rev->deadline_ms, &rev->ctx.connect);
 
-    return turn_ask(e->ctx.at, &e->ctx.loop, &request, by_ms > least_ms ? by_ms : least_ms, out,
-                    why);
+    return turn_ask(rev->ctx.at, &rev->ctx.loop, &request,
+                    by_ms > min_deadline_ms ? by_ms : min_deadline_ms, out, why);
 }
 
 /* ---- the holder ---- */
 
-static void show(struct eviction *e) {
+static void describe_holder(struct revocation *rev) {
     char grace[HOLDER_WHO_BYTES];
     size_t length;
 
-    holder_describe(e->shown, HOLDER_BYTES, &e->seen);
-    length = strlen(e->shown);
-    if (e->seen.ttl_ms && e->seen.fenced && !holder_is_group(&e->seen))
-        snprintf(e->shown + length, sizeof e->shown - length, ", fence %llu",
-                 (unsigned long long)e->seen.fence);
-    length = strlen(e->shown);
-    if (e->seen.ttl_ms && e->seen.grace.left_ms)
-        snprintf(e->shown + length, sizeof e->shown - length, ", and blocked by %s",
-                 holder_grace(grace, &e->seen, false));
+    holder_describe(rev->description, HOLDER_BYTES, &rev->seen);
+    length = strlen(rev->description);
+    if (rev->seen.ttl_ms && rev->seen.fenced && !holder_is_group(&rev->seen))
+        snprintf(rev->description + length, sizeof rev->description - length, ", fence %llu",
+                 (unsigned long long)rev->seen.fence);
+    length = strlen(rev->description);
+    if (rev->seen.ttl_ms && rev->seen.grace.left_ms)
+        snprintf(rev->description + length, sizeof rev->description - length, ", and blocked by %s",
+                 holder_grace(grace, &rev->seen, false));
 }
 
 /* Returns true if the command is to end a grace period. --fence names one holder, and no more. */
-static bool ends_grace(const struct eviction *e) {
-    return e->kind == ASK_BREAK && !e->fence && e->seen.grace.left_ms && !e->seen.grace.is_of_start;
+static bool ends_grace(const struct revocation *rev) {
+    return rev->kind == ASK_BREAK && !rev->fence && rev->seen.grace.left_ms &&
+           !rev->seen.grace.is_of_start;
 }
 
 /* The tokens of a run's slots differ only in their random part. */
@@ -82,7 +84,8 @@ static bool is_same_run(const struct holding *a, const struct holding *b) {
 
 /* If all `count` holders are slots of one run, chooses one and notes the rest. The one is being
  * stopped already, or else has the run's VLOCK_FENCE. */
-static bool choose_run(struct eviction *e, const struct holding *holders, unsigned count) {
+static bool choose_slot_of_run(struct revocation *rev, const struct holding *holders,
+                               unsigned count) {
     const struct holding *chosen = &holders[count - 1];
     size_t length;
 
@@ -94,46 +97,46 @@ static bool choose_run(struct eviction *e, const struct holding *holders, unsign
     }
     for (unsigned i = 0; i < count; i++)
         if (&holders[i] != chosen)
-            e->rest[e->rest_count++] = holders[i];
-    holder_of_share(&e->seen, chosen);
-    show(e);
-    length = strlen(e->shown);
-    snprintf(e->shown + length, sizeof e->shown - length, ", with %u slots", count);
+            rev->other_slots[rev->other_slot_count++] = holders[i];
+    holder_of_share(&rev->seen, chosen);
+    describe_holder(rev);
+    length = strlen(rev->description);
+    snprintf(rev->description + length, sizeof rev->description - length, ", with %u slots", count);
     return true;
 }
 
 /* e->seen is a group: replaces it by the share that is meant. */
-static enum outcome choose_share(struct eviction *e, const struct holding *holders,
+static enum outcome choose_share(struct revocation *rev, const struct holding *holders,
                                  struct error *why) {
-    unsigned count = report_holders(&e->seen, holders), all = e->seen.holding;
+    unsigned count = report_holders(&rev->seen, holders), all = rev->seen.holding;
     char text[HOLDER_BYTES], who[HOLDER_BYTES];
 
-    if (e->kind == ASK_STOP && !e->fence && all > 1 && count == all &&
-        choose_run(e, holders, count))
+    if (rev->kind == ASK_STOP && !rev->fence && all > 1 && count == all &&
+        choose_slot_of_run(rev, holders, count))
         return DONE;
     for (unsigned i = 0; i < count; i++) {
-        if (e->fence ? holders[i].fence != e->fence : all > 1)
+        if (rev->fence ? holders[i].fence != rev->fence : all > 1)
             continue;
-        holder_of_share(&e->seen, &holders[i]);
-        show(e);
+        holder_of_share(&rev->seen, &holders[i]);
+        describe_holder(rev);
         return DONE;
     }
-    if (e->fence)
+    if (rev->fence)
         return error_set(why, LOST, EXIT_NOT_OWNED,
-                         "%s: none of %s has the fence %llu: the lock was not %s", e->shown,
+                         "%s: none of %s has the fence %llu: the lock was not %s", rev->description,
                          count < all ? "those that 'vlock status' shows" : "them",
-                         (unsigned long long)e->fence, e->done);
+                         (unsigned long long)rev->fence, rev->done);
     for (unsigned i = 0; i < count; i++) {
         holder_describe_share(text, sizeof text, &holders[i]);
         holder_name(who, sizeof who, holders[i].whose);
-        message_note(&e->ctx.messages, "held by %s%s%s", text,
+        message_note(&rev->ctx.messages, "held by %s%s%s", text,
                      *holders[i].whose ? "; its process: " : "", *holders[i].whose ? who : "");
     }
     return error_set(why, FAILED, EXIT_USAGE,
                      "%u hold the lock together: choose one of them with --fence N", all);
 }
 
-static enum outcome ask_holder(struct eviction *e, struct error *why) {
+static enum outcome query_holder(struct revocation *rev, struct error *why) {
     struct request request = {.kind = ASK_PEEK,
                               .seals = true,
                               .holders = calloc(REPORT_LISTED, sizeof(struct holding)),
@@ -142,49 +145,52 @@ static enum outcome ask_holder(struct eviction *e, struct error *why) {
 
     if (!request.holders)
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
-    outcome = eviction_ask(e, request, &e->seen, why);
+    outcome = revocation_request(rev, request, &rev->seen, why);
     if (outcome == DONE)
-        show(e);
-    e->spares = outcome == DONE && ends_grace(e) && (!e->seen.ttl_ms || e->seen.holding > 1);
-    if (outcome == DONE && holder_is_group(&e->seen) && !e->spares)
-        outcome = choose_share(e, request.holders, why);
+        describe_holder(rev);
+    rev->grace_only =
+        outcome == DONE && ends_grace(rev) && (!rev->seen.ttl_ms || rev->seen.holding > 1);
+    if (outcome == DONE && holder_is_group(&rev->seen) && !rev->grace_only)
+        outcome = choose_share(rev, request.holders, why);
     free(request.holders);
     return outcome;
 }
 
-enum outcome eviction_choose(struct eviction *e, struct error *why) {
-    enum outcome outcome = ask_holder(e, why);
+enum outcome revocation_choose_holder(struct revocation *rev, struct error *why) {
+    enum outcome outcome = query_holder(rev, why);
 
-    if (outcome != DONE || e->spares)
+    if (outcome != DONE || rev->grace_only)
         return outcome;
-    if (e->seen.ttl_ms == 0) {
-        message_note(&e->ctx.messages, "%s: there is nothing to %s%s", e->shown, e->verb,
-                     e->seen.grace.left_ms && !e->seen.grace.is_of_start
+    if (rev->seen.ttl_ms == 0) {
+        message_note(&rev->ctx.messages, "%s: there is nothing to %s%s", rev->description,
+                     rev->verb,
+                     rev->seen.grace.left_ms && !rev->seen.grace.is_of_start
                          ? "; 'vlock break' without --fence ends the grace period"
                          : "");
         return DONE;
     }
-    if (e->kind == ASK_STOP && pause_read(e->seen.holder, NULL)) {
-        message_note(&e->ctx.messages, "%s: there is nothing to stop; 'vlock resume' ends a pause",
-                     e->shown);
-        e->seen.ttl_ms = 0;
+    if (rev->kind == ASK_STOP && pause_read(rev->seen.holder, NULL)) {
+        message_note(&rev->ctx.messages,
+                     "%s: there is nothing to stop; 'vlock resume' ends a pause", rev->description);
+        rev->seen.ttl_ms = 0;
         return DONE;
     }
     /* Its client cannot release the marker of a stop, which would then stay for ever. */
-    if (e->kind == ASK_STOP && holder_is_foreign(&e->seen) && e->seen.ttl_ms == TTL_NONE)
+    if (rev->kind == ASK_STOP && holder_is_foreign(&rev->seen) && rev->seen.ttl_ms == TTL_NONE)
         return error_set(why, FAILED, EXIT_USAGE,
                          "%s: nothing would ever end a stop of this holder: end its program, and "
                          "then use 'vlock break --foreign'",
-                         e->shown);
-    if (holder_is_foreign(&e->seen) && !e->ctx.options->value[OPT_FOREIGN])
-        return error_set(why, FAILED, EXIT_USAGE, "%s: %s: to %s its lock, use --foreign", e->shown,
-                         store_is_marker(e->seen.holder) ? "the holders are not known"
-                                                         : "the holder is not vlock",
-                         e->verb);
-    if (e->fence && holder_fence(&e->seen) != e->fence)
+                         rev->description);
+    if (holder_is_foreign(&rev->seen) && !rev->ctx.options->value[OPT_FOREIGN])
+        return error_set(why, FAILED, EXIT_USAGE, "%s: %s: to %s its lock, use --foreign",
+                         rev->description,
+                         store_is_marker(rev->seen.holder) ? "the holders are not known"
+                                                           : "the holder is not vlock",
+                         rev->verb);
+    if (rev->fence && holder_fence(&rev->seen) != rev->fence)
         return error_set(why, LOST, EXIT_NOT_OWNED,
-                         "%s: its fence is not %llu: the lock was not %s", e->shown,
-                         (unsigned long long)e->fence, e->done);
+                         "%s: its fence is not %llu: the lock was not %s", rev->description,
+                         (unsigned long long)rev->fence, rev->done);
     return DONE;
 }
 
@@ -192,75 +198,78 @@ enum outcome eviction_choose(struct eviction *e, struct error *why) {
 
 #define GRACE_ENDS "the grace period ends, although the earlier holder may still be running"
 
-static const char *risk_of(const struct eviction *e) {
-    if (pause_read(e->seen.holder, NULL) && !ends_grace(e))
+static const char *describe_risk(const struct revocation *rev) {
+    if (pause_read(rev->seen.holder, NULL) && !ends_grace(rev))
         return "the pause ends, as with 'vlock resume'";
-    if (e->spares)
-        return e->seen.ttl_ms ? GRACE_ENDS "; the holders that are shown go on" : GRACE_ENDS;
-    return ends_grace(e) ? "the holder that is shown loses it, and " GRACE_ENDS : e->risk;
+    if (rev->grace_only)
+        return rev->seen.ttl_ms ? GRACE_ENDS "; the holders that are shown go on" : GRACE_ENDS;
+    return ends_grace(rev) ? "the holder that is shown loses it, and " GRACE_ENDS : rev->risk;
 }
 
-enum outcome eviction_confirm(struct eviction *e, struct error *why) {
-    const char *risk = risk_of(e);
-    bool has_fence = e->seen.fenced && !ends_grace(e);
+enum outcome revocation_confirm(struct revocation *rev, struct error *why) {
+    const char *risk = describe_risk(rev);
+    bool has_fence = rev->seen.fenced && !ends_grace(rev);
     char question[32], otherwise[48];
 
-    if (e->fence || e->ctx.options->value[OPT_YES])
+    if (rev->fence || rev->ctx.options->value[OPT_YES])
         return DONE;
-    if (!question_is_possible(&e->ctx))
+    if (!question_is_possible(&rev->ctx))
         return error_set(why, FAILED, EXIT_USAGE,
-                         "%s: without a terminal, add %s to %s it. Then %s", e->shown,
-                         has_fence ? "--yes (or --fence with that number)" : "--yes", e->verb,
+                         "%s: without a terminal, add %s to %s it. Then %s", rev->description,
+                         has_fence ? "--yes (or --fence with that number)" : "--yes", rev->verb,
                          risk);
-    message_warning(&e->ctx.messages, "%s", e->shown);
-    message_warning(&e->ctx.messages, "if you %s it, %s", e->verb, risk);
-    if (e->kind == ASK_BREAK && e->seen.armed_ms)
-        message_warning(&e->ctx.messages, "a break also drops the pause of --pause-unless-done: to "
-                                          "keep that, wait for the lease to end");
-    snprintf(question, sizeof question, "%s it?", e->verb);
-    snprintf(otherwise, sizeof otherwise, "the lock was not %s", e->done);
-    return question_ask(&e->ctx, &e->interrupt, question, otherwise, why);
+    message_warning(&rev->ctx.messages, "%s", rev->description);
+    message_warning(&rev->ctx.messages, "if you %s it, %s", rev->verb, risk);
+    if (rev->kind == ASK_BREAK && rev->seen.armed_ms)
+        message_warning(&rev->ctx.messages,
+                        "a break also drops the pause of --pause-unless-done: to "
+                        "keep that, wait for the lease to end");
+    snprintf(question, sizeof question, "%s it?", rev->verb);
+    snprintf(otherwise, sizeof otherwise, "the lock was not %s", rev->done);
+    return question_ask(&rev->ctx, &rev->interrupt, question, otherwise, why);
 }
 
 /* ---- the request ---- */
 
-static void log_end(const struct eviction *e, int status) {
-    struct log_entry entry = {.event = e->verb,
-                              .token = e->has_note ? e->by : NULL,
+static void log_result(const struct revocation *rev, int status) {
+    struct log_entry entry = {.event = rev->verb,
+                              .token = rev->has_note ? rev->by : NULL,
                               .status = status,
                               .wait_ms = -1,
                               .hold_ms = -1,
-                              .fence = e->spares ? 0 : holder_fence(&e->seen)};
+                              .fence = rev->grace_only ? 0 : holder_fence(&rev->seen)};
 
-    context_log(&e->ctx, &entry);
+    context_log(&rev->ctx, &entry);
 }
 
-enum outcome eviction_send(struct eviction *e, struct answer *now, struct error *why) {
-    struct request request = {.kind = e->kind,
-                              .by = pause_read(e->seen.holder, NULL) ? NULL : e->by,
-                              .author = e->by,
-                              .token = e->spares ? NULL : e->seen.holder,
-                              .fence = holder_fence(&e->seen),
-                              .grace_ends_ms = ends_grace(e) ? e->seen.grace.ends_ms : 0};
-    enum outcome outcome = eviction_ask(e, request, now, why);
+enum outcome revocation_execute(struct revocation *rev, struct answer *now, struct error *why) {
+    struct request request = {.kind = rev->kind,
+                              .by = pause_read(rev->seen.holder, NULL) ? NULL : rev->by,
+                              .author = rev->by,
+                              .token = rev->grace_only ? NULL : rev->seen.holder,
+                              .fence = holder_fence(&rev->seen),
+                              .grace_ends_ms = ends_grace(rev) ? rev->seen.grace.ends_ms : 0};
+    enum outcome outcome = revocation_request(rev, request, now, why);
     char holder[HOLDER_BYTES];
 
-    if (e->spares && outcome == DONE && now->grace.left_ms) /* the request was sent twice */
+    if (rev->grace_only && outcome == DONE && now->grace.left_ms) /* the request was sent twice */
         outcome = LOST;
-    log_end(e, outcome == DONE ? EXIT_DONE : outcome == LOST ? EXIT_NOT_OWNED : (int)why->status);
+    log_result(rev, outcome == DONE   ? EXIT_DONE
+                    : outcome == LOST ? EXIT_NOT_OWNED
+                                      : (int)why->status);
     if (outcome != LOST)
         return outcome;
-    if (e->spares)
+    if (rev->grace_only)
         return error_set(why, LOST, EXIT_NOT_OWNED,
                          "a waiter has come back and lengthened the grace period: the lock was not "
                          "broken: run 'vlock break' again");
-    if (now->ttl_ms && now->fenced == e->seen.fenced && now->fence == e->seen.fence &&
-        strcmp(now->holder, e->seen.holder) == 0)
+    if (now->ttl_ms && now->fenced == rev->seen.fenced && now->fence == rev->seen.fence &&
+        strcmp(now->holder, rev->seen.holder) == 0)
         return error_set(why, LOST, EXIT_NOT_OWNED,
                          "%s: vlock cannot compare its value, which is too long or has a NUL: "
                          "delete the key on the server",
-                         e->shown);
+                         rev->description);
     holder_describe(holder, sizeof holder, now);
     return error_set(why, LOST, EXIT_NOT_OWNED,
-                     "the holder has changed: the lock was not %s: now %s", e->done, holder);
+                     "the holder has changed: the lock was not %s: now %s", rev->done, holder);
 }

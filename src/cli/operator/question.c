@@ -53,8 +53,8 @@ enum outcome question_ask(struct context *ctx, struct interrupt *interrupt, cons
     return read_answer(&ctx->loop, otherwise, why);
 }
 
-int question_end(struct context *ctx, struct interrupt *interrupt, enum outcome outcome,
-                 const struct error *why) {
+int question_end_command(struct context *ctx, struct interrupt *interrupt, enum outcome outcome,
+                         const struct error *why) {
     int status;
 
     if (outcome != STOPPED)

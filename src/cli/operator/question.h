@@ -21,7 +21,7 @@ enum outcome question_ask(struct context *ctx, struct interrupt *interrupt, cons
                           const char *otherwise, struct error *why);
 
 /* Does what context_end() does. After STOPPED the process dies of the signal instead. */
-int question_end(struct context *ctx, struct interrupt *interrupt, enum outcome outcome,
-                 const struct error *why);
+int question_end_command(struct context *ctx, struct interrupt *interrupt, enum outcome outcome,
+                         const struct error *why);
 
 #endif

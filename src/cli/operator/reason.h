@@ -9,7 +9,7 @@
 
 /* Warns if --note is longer than the `room` bytes that are kept of it. A note from the environment
  * or from a file is meant for all commands, also those of cron, so it gets no warning. */
-static inline void reason_warn_if_cut(const struct context *ctx, size_t room) {
+static inline void reason_warn_if_truncated(const struct context *ctx, size_t room) {
     const char *note = ctx->options->value[OPT_NOTE];
 
     if (note && strlen(note) > room)
