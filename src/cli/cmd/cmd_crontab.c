@@ -19,7 +19,7 @@
 #include "conf/conflicts.h"
 
 /* The file may be a link to another folder, and its folder may be that of an image. */
-static bool is_of_system(const char *file) {
+static bool is_system_crontab(const char *file) {
     char copy[PATH_MAX], folder[PATH_MAX];
     const char *slash = strrchr(file, '/'), *last;
 
@@ -57,8 +57,8 @@ static enum outcome read_input(const char *file, const struct child_found *found
 }
 
 /* Prints `heading` and the reports with this fate, if there are any. Returns true then. */
-static bool list(const struct messages *messages, const struct crontab_report *reports,
-                 enum crontab_fate fate, const char *heading) {
+static bool print_job_group(const struct messages *messages, const struct crontab_report *reports,
+                            enum crontab_fate fate, const char *heading) {
     bool any = false;
 
     for (const struct crontab_report *at = reports; at->line; at++)
@@ -74,7 +74,8 @@ static bool list(const struct messages *messages, const struct crontab_report *r
     return any;
 }
 
-static void tell_terms(const struct messages *messages, const struct crontab_setup *setup) {
+static void print_conversion_caveats(const struct messages *messages,
+                                     const struct crontab_setup *setup) {
     message_note(messages, "if each host needs a job, write '" CRONTAB_EACH_HOST
                            "' above it, and convert again");
     message_note(messages, "nothing starts without the store, which is %s%s", setup->shown,
@@ -85,10 +86,10 @@ static void tell_terms(const struct messages *messages, const struct crontab_set
                                "job: give each application its own --prefix");
 }
 
-static void tell_changes(const struct messages *messages, const struct crontab_setup *setup,
-                         const struct crontab_report *reports) {
-    bool locks =
-        list(messages, reports, CRONTAB_CONVERTED, "these jobs will run on one host only:");
+static void print_changes(const struct messages *messages, const struct crontab_setup *setup,
+                          const struct crontab_report *reports) {
+    bool locks = print_job_group(messages, reports, CRONTAB_CONVERTED,
+                                 "these jobs will run on one host only:");
     bool overlaps, updates, restores;
 
     if (locks) {
@@ -96,20 +97,23 @@ static void tell_changes(const struct messages *messages, const struct crontab_s
         message_note(messages, "a tick is skipped while the last run lasts: if runs are meant to "
                                "overlap, write '" CRONTAB_OVERLAP "' above the job");
     }
-    overlaps = list(messages, reports, CRONTAB_OVERLAPS,
-                    "these jobs will run once for each tick, on one host, and their runs may "
-                    "overlap:");
+    overlaps =
+        print_job_group(messages, reports, CRONTAB_OVERLAPS,
+                        "these jobs will run once for each tick, on one host, and their runs may "
+                        "overlap:");
     if (locks || overlaps)
-        tell_terms(messages, setup);
-    updates = list(messages, reports, CRONTAB_UPDATED, "these jobs are brought up to date:");
-    restores = list(messages, reports, CRONTAB_RESTORED, "these jobs have their original line:");
+        print_conversion_caveats(messages, setup);
+    updates =
+        print_job_group(messages, reports, CRONTAB_UPDATED, "these jobs are brought up to date:");
+    restores = print_job_group(messages, reports, CRONTAB_RESTORED,
+                               "these jobs have their original line:");
     if (restores)
         message_note(messages, "the store still expects their runs: once no host has the converted "
                                "lines, use 'vlock forget' for each that 'vlock list --runs' shows");
     if (!locks && !overlaps && !updates && !restores)
         message_note(messages, "no job was %s", setup->terms.undoes ? "restored" : "converted");
-    list(messages, reports, CRONTAB_LEFT, "these jobs stay as they are:");
-    list(messages, reports, CRONTAB_REFUSED, "these jobs cannot be converted:");
+    print_job_group(messages, reports, CRONTAB_LEFT, "these jobs stay as they are:");
+    print_job_group(messages, reports, CRONTAB_REFUSED, "these jobs cannot be converted:");
 }
 
 /* The daemon of a container has the same TZ, and does not pass it on. */
@@ -137,7 +141,8 @@ static void warn_of_store(const struct messages *messages, const struct crontab_
                         reports->line);
 }
 
-static void warn_of_moves(const struct messages *messages, const struct crontab_report *reports) {
+static void warn_of_moved_locks(const struct messages *messages,
+                                const struct crontab_report *reports) {
     unsigned first = 0, count = 0;
 
     for (const struct crontab_report *at = reports; at->line; at++)
@@ -153,7 +158,8 @@ static void warn_of_moves(const struct messages *messages, const struct crontab_
 }
 
 /* Returns the exit status. */
-static int tell_faults(const struct messages *messages, const struct crontab_report *reports) {
+static int print_line_errors(const struct messages *messages,
+                             const struct crontab_report *reports) {
     struct error why = {0};
 
     for (const struct crontab_report *at = reports; at->line; at++)
@@ -170,9 +176,9 @@ static int tell_faults(const struct messages *messages, const struct crontab_rep
 }
 
 /* Prints all of the result, or nothing. */
-static enum outcome convert(const char *file, const struct crontab_terms *terms,
-                            const struct child_found *found, struct crontab_report **reports,
-                            struct error *why) {
+static enum outcome convert_and_print(const char *file, const struct crontab_terms *terms,
+                                      const struct child_found *found,
+                                      struct crontab_report **reports, struct error *why) {
     char *text = malloc(CRONTAB_MAX_BYTES + 1);
     enum outcome outcome;
     struct print print;
@@ -192,8 +198,9 @@ static enum outcome convert(const char *file, const struct crontab_terms *terms,
 }
 
 /* Fills *setup from the command line and the configuration. */
-static enum outcome prepare(struct crontab_setup *setup, const struct options *options,
-                            const char *file, const struct messages *messages, struct error *why) {
+static enum outcome read_setup(struct crontab_setup *setup, const struct options *options,
+                               const char *file, const struct messages *messages,
+                               struct error *why) {
     struct crontab_terms *terms = &setup->terms;
 
     if (file && text_is_url(file) && access(file, F_OK) != 0) /* it may hold a password */
@@ -202,7 +209,8 @@ static enum outcome prepare(struct crontab_setup *setup, const struct options *o
         crontab_zone_read(options->value[OPT_ZONE], &terms->zone, why) != DONE)
         return FAILED;
     terms->no_system = options->value[OPT_NO_SYSTEM] != NULL;
-    terms->system = options->value[OPT_SYSTEM] || (file && !terms->no_system && is_of_system(file));
+    terms->system =
+        options->value[OPT_SYSTEM] || (file && !terms->no_system && is_system_crontab(file));
     terms->undoes = options->value[OPT_UNDO] != NULL;
     return terms->undoes ? DONE : crontab_setup_find(setup, options, messages, why);
 }
@@ -217,14 +225,14 @@ int cmd_crontab(const struct options *options, const struct child_found *found) 
     enum outcome outcome;
     int status;
 
-    outcome = prepare(&setup, options, file, &messages, &why);
+    outcome = read_setup(&setup, options, file, &messages, &why);
     if (outcome == DONE) {
         messages.name = file;
-        outcome = convert(file, &setup.terms, found, &reports, &why);
+        outcome = convert_and_print(file, &setup.terms, found, &reports, &why);
     }
     if (outcome == DONE && reports) {
         messages.name = NULL;
-        tell_changes(&messages, &setup, reports);
+        print_changes(&messages, &setup, reports);
         if (!setup.terms.undoes && (options->value[OPT_URL] || options->value[OPT_PREFIX]))
             message_note(&messages,
                          "other locks that a job takes itself get neither -u nor "
@@ -232,8 +240,8 @@ int cmd_crontab(const struct options *options, const struct child_found *found) 
         warn_of_zone(&messages, &setup.terms, reports);
         messages.name = file;
         warn_of_store(&messages, reports);
-        warn_of_moves(&messages, reports);
-        status = tell_faults(&messages, reports);
+        warn_of_moved_locks(&messages, reports);
+        status = print_line_errors(&messages, reports);
     } else {
         message_error(&messages, &why);
         status = (int)why.status;

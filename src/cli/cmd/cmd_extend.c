@@ -6,7 +6,7 @@
 #include "lock/holder.h"
 #include "lock/token.h"
 
-static enum outcome ask_to_extend(struct context *ctx, int64_t ms, struct error *why) {
+static enum outcome send_extend(struct context *ctx, int64_t ms, struct error *why) {
     char id[REQUEST_ID_BYTES + 1], holder[HOLDER_BYTES], left[HOLDER_WHEN_BYTES];
     /* Inside `vlock run` the lease must not get shorter: run trusts what the store told it. */
     enum request_kind set = inherited_is_run(ctx->name, ctx->token) ? ASK_RENEW : ASK_RESET;
@@ -31,7 +31,7 @@ static enum outcome ask_to_extend(struct context *ctx, int64_t ms, struct error 
     return error_set(why, LOST, EXIT_NOT_OWNED, "not owned, nothing extended: %s", holder);
 }
 
-static enum outcome extend(struct context *ctx, struct error *why) {
+static enum outcome extend_lease(struct context *ctx, struct error *why) {
     const char *given = ctx->options->operands[1];
     enum outcome outcome;
     int64_t ms = -1;
@@ -44,7 +44,7 @@ static enum outcome extend(struct context *ctx, struct error *why) {
         return outcome;
     if (context_store(ctx, why) != DONE)
         return FAILED;
-    return ask_to_extend(ctx, ms, why);
+    return send_extend(ctx, ms, why);
 }
 
 int cmd_extend(const struct options *options, const struct child_found *found) {
@@ -53,6 +53,6 @@ int cmd_extend(const struct options *options, const struct child_found *found) {
     enum outcome outcome = context_open(&ctx, options, found, false, &why);
 
     if (outcome == DONE)
-        outcome = extend(&ctx, &why);
+        outcome = extend_lease(&ctx, &why);
     return context_end(&ctx, outcome, &why);
 }

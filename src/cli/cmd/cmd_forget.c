@@ -10,7 +10,7 @@
 
 #define RISK "the next run with --once is not held back, and any --serial is accepted"
 
-struct forgetting {
+struct forget_command {
     struct context ctx;
     struct interrupt interrupt;
     struct answer answer;
@@ -18,25 +18,25 @@ struct forgetting {
     struct events events;
 };
 
-static void warn_of(void *arg, const char *label, const char *text) {
+static void warn_history_line(void *arg, const char *label, const char *text) {
     message_warning(arg, "%s: %s", label, text);
 }
 
-static void note_gone(void *arg, const char *label, const char *text) {
+static void print_forgotten_line(void *arg, const char *label, const char *text) {
     bool is_state = text_begins(text, "is "); /* as in "is done until", which is over now */
 
     message_note(arg, "forgotten: %s: %s%s", label, is_state ? "was " : "",
                  text + (is_state ? strlen("is ") : 0));
 }
 
-static void tell(struct forgetting *f, history_line *line) {
+static void print_history(struct forget_command *f, history_line *line) {
     history_tell(&f->history, f->answer.holding > 0, isatty(STDERR_FILENO), line, &f->ctx.messages);
     if (f->events.count)
         line(&f->ctx.messages, "history", "the events that 'vlock history' shows");
 }
 
-static enum outcome confirm(struct forgetting *f, struct error *why) {
-    tell(f, warn_of);
+static enum outcome confirm_forget(struct forget_command *f, struct error *why) {
+    print_history(f, warn_history_line);
     if (!question_is_possible(&f->ctx))
         return error_set(why, FAILED, EXIT_USAGE,
                          "there is no terminal to ask on: to forget this, use --yes. Then " RISK);
@@ -44,7 +44,7 @@ static enum outcome confirm(struct forgetting *f, struct error *why) {
     return question_ask(&f->ctx, &f->interrupt, "forget it?", "nothing was forgotten", why);
 }
 
-static enum outcome forget(struct forgetting *f, struct error *why) {
+static enum outcome forget_history(struct forget_command *f, struct error *why) {
     const struct request peek = {.kind = ASK_PEEK, .history = &f->history, .events = &f->events};
     const struct request request = {.kind = ASK_FORGET};
     bool confirmed = f->ctx.options->value[OPT_YES] != NULL;
@@ -61,24 +61,24 @@ static enum outcome forget(struct forgetting *f, struct error *why) {
         return DONE;
     }
     if (!confirmed)
-        outcome = confirm(f, why);
+        outcome = confirm_forget(f, why);
     if (outcome == DONE)
         outcome = context_request(&f->ctx, &request, &now, why);
     if (outcome == DONE && confirmed)
-        tell(f, note_gone);
+        print_history(f, print_forgotten_line);
     else if (outcome == DONE)
         message_note(&f->ctx.messages, "forgotten");
     return outcome;
 }
 
 int cmd_forget(const struct options *options, const struct child_found *found) {
-    struct forgetting f = {.history.has_run = false};
+    struct forget_command f = {.history.has_run = false};
     struct error why = {0};
     enum outcome outcome = context_open(&f.ctx, options, found, false, &why);
 
     if (outcome == DONE)
         outcome = context_store(&f.ctx, &why);
     if (outcome == DONE)
-        outcome = forget(&f, &why);
+        outcome = forget_history(&f, &why);
     return question_end_command(&f.ctx, &f.interrupt, outcome, &why);
 }

@@ -5,7 +5,7 @@
 #include "cli/view/timeline.h"
 #include "lock/report.h"
 
-static enum outcome show(struct context *ctx, struct error *why) {
+static enum outcome show_history(struct context *ctx, struct error *why) {
     static struct events events;
     static struct timeline timeline;
     struct history history;
@@ -45,6 +45,6 @@ int cmd_history(const struct options *options, const struct child_found *found) 
     if (outcome == DONE)
         outcome = context_store(&ctx, &why);
     if (outcome == DONE)
-        outcome = show(&ctx, &why);
+        outcome = show_history(&ctx, &why);
     return context_end(&ctx, outcome, &why);
 }

@@ -17,7 +17,7 @@
 #include "lock/holder.h"
 #include "proc/interrupt.h"
 
-struct finding {
+struct list_command {
     struct context ctx;
     struct survey survey;
     struct interrupt interrupt;
@@ -27,7 +27,7 @@ struct finding {
     unsigned unnamed; /* locks whose names the format cannot hold */
     int status;       /* of the last lock that is damaged, or the like */
     struct {
-        bool is_asked;
+        bool enabled;
         int64_t grace_ms; /* its DUR */
         unsigned jobs;    /* how many locks have a `due` */
     } late;               /* --late */
@@ -36,7 +36,7 @@ struct finding {
 /* ---- the survey ---- */
 
 /* Writes a number of keys for people: 640, 3.2M. */
-static void write_count(char *text, size_t size, uint64_t count) {
+static void format_count(char *text, size_t size, uint64_t count) {
     if (count < 10000)
         snprintf(text, size, "%u", (unsigned)count);
     else if (count < 1000000)
@@ -46,7 +46,7 @@ static void write_count(char *text, size_t size, uint64_t count) {
 }
 
 static bool show_progress(void *arg, const struct survey *survey) {
-    struct finding *f = arg;
+    struct list_command *f = arg;
     char text[160], scanned[24], keys[24];
 
     if (f->ctx.messages.quiet || !live_line_is_possible(&f->ctx.messages))
@@ -56,8 +56,8 @@ static bool show_progress(void *arg, const struct survey *survey) {
         live_line_show(&f->line, &f->ctx.messages, text);
         return true;
     }
-    write_count(scanned, sizeof scanned, survey->scanned);
-    write_count(keys, sizeof keys, survey->keys);
+    format_count(scanned, sizeof scanned, survey->scanned);
+    format_count(keys, sizeof keys, survey->keys);
     snprintf(text, sizeof text, "scanned %s of %s keys, %u locks", scanned, keys, survey->count);
     live_line_show(&f->line, &f->ctx.messages, text);
     return true;
@@ -65,8 +65,8 @@ static bool show_progress(void *arg, const struct survey *survey) {
 
 /* A file or key that holds no lock does not hide the others. If a server refuses a question for
  * another reason, it would refuse all of them. */
-static bool note_error(void *arg, const char *key, const struct error *why) {
-    struct finding *f = arg;
+static bool on_lock_error(void *arg, const char *key, const struct error *why) {
+    struct list_command *f = arg;
     struct messages messages = f->ctx.messages;
 
     if (f->ctx.address.kind != ADDRESS_LOCAL && why->cause != CAUSE_DAMAGE)
@@ -112,7 +112,7 @@ static const struct {
     ranking *rank;
 } orders[] = {{"name", by_name}, {"held", by_held}, {"left", by_left}, {"waiting", by_waiting}};
 
-static int compare(const void *a, const void *b) {
+static int compare_locks(const void *a, const void *b) {
     const struct surveyed *first = *(struct surveyed *const *)a;
     const struct surveyed *second = *(struct surveyed *const *)b;
 
@@ -121,7 +121,7 @@ static int compare(const void *a, const void *b) {
     return strcmp(first->key, second->key);
 }
 
-static bool is_wanted(const struct finding *f, const struct answer *answer) {
+static bool is_wanted(const struct list_command *f, const struct answer *answer) {
     /* A free lock may have waiters that could not be read. But a name alone cannot be marked. */
     if (answer->doubt == DOUBT_PARTIAL && !f->ctx.options->value[OPT_PLAIN_NAMES])
         return true;
@@ -131,7 +131,7 @@ static bool is_wanted(const struct finding *f, const struct answer *answer) {
 }
 
 /* Returns true if the lock is a job that is late. Counts the jobs that could be. */
-static bool judge(struct finding *f, const struct surveyed *lock, int64_t now_ms) {
+static bool check_job_late(struct list_command *f, const struct surveyed *lock, int64_t now_ms) {
     struct history history;
     int64_t due_ms = history_restore(lock->history, &history)->due_ms;
 
@@ -140,7 +140,7 @@ static bool judge(struct finding *f, const struct surveyed *lock, int64_t now_ms
 }
 
 /* Takes out the locks that are not to be printed, and sorts the others. */
-static void arrange(struct finding *f, ranking *rank) {
+static void filter_and_sort(struct list_command *f, ranking *rank) {
     struct survey *survey = &f->survey;
     int64_t now_ms = clock_wall_ms();
     unsigned kept = 0;
@@ -151,7 +151,8 @@ static void arrange(struct finding *f, ranking *rank) {
 
         if (lock->answer)
             f->partial += holder_restore(lock->answer, &answer)->doubt == DOUBT_PARTIAL;
-        if (lock->answer && (f->late.is_asked ? judge(f, lock, now_ms) : is_wanted(f, &answer))) {
+        if (lock->answer &&
+            (f->late.enabled ? check_job_late(f, lock, now_ms) : is_wanted(f, &answer))) {
             lock->rank = rank(&answer);
             survey->locks[kept++] = lock;
         } else {
@@ -160,16 +161,16 @@ static void arrange(struct finding *f, ranking *rank) {
     }
     survey->count = kept;
     if (kept)
-        qsort(survey->locks, kept, sizeof(struct surveyed *), compare);
+        qsort(survey->locks, kept, sizeof(struct surveyed *), compare_locks);
 }
 
-static bool is_complete(const struct finding *f, enum outcome found) {
+static bool is_complete(const struct list_command *f, enum outcome found) {
     return found == DONE && !f->status && !f->hidden && !f->partial && !f->survey.unreadable &&
            !*f->survey.damaged && !f->survey.sharded && !*f->survey.missing.text;
 }
 
 /* Silence would say that all jobs are on time, also after a typing error or a loss of data. */
-static enum outcome refuse_no_jobs(const struct finding *f, struct error *why) {
+static enum outcome explain_no_scheduled_jobs(const struct list_command *f, struct error *why) {
     const char *prefix = f->ctx.prefix;
 
     return error_set(
@@ -182,7 +183,7 @@ static enum outcome refuse_no_jobs(const struct finding *f, struct error *why) {
 }
 
 /* On a server, only --foreign finds the lock of another client. */
-static void tell_none(const struct finding *f, bool runs) {
+static void print_no_locks(const struct list_command *f, bool runs) {
     bool has_seen_all = f->ctx.address.kind == ADDRESS_LOCAL || f->survey.strings;
 
     message_note(&f->ctx.messages, "no lock%s%s is %s on %s%s", has_seen_all ? "" : " of vlock",
@@ -191,19 +192,19 @@ static void tell_none(const struct finding *f, bool runs) {
                  has_seen_all || runs ? "" : ": --foreign PATTERN finds those of other clients");
 }
 
-static enum outcome print(struct finding *f, enum outcome found, const struct child_found *process,
-                          struct error *why) {
+static enum outcome print_list(struct list_command *f, enum outcome found,
+                               const struct child_found *process, struct error *why) {
     const struct options *options = f->ctx.options;
     const struct list list = {.survey = &f->survey,
                               .store = f->ctx.address.shown,
-                              .runs = options->value[OPT_RUNS] || f->late.is_asked,
-                              .late = f->late.is_asked,
+                              .runs = options->value[OPT_RUNS] || f->late.enabled,
+                              .late = f->late.enabled,
                               .partial = f->partial > 0,
                               .complete = is_complete(f, found)};
     struct print print;
 
     if (list.late && list.complete && !f->late.jobs)
-        return refuse_no_jobs(f, why);
+        return explain_no_scheduled_jobs(f, why);
     print_begin(&print);
     if (!print.to)
         return print_end(&print, process, why);
@@ -216,12 +217,12 @@ static enum outcome print(struct finding *f, enum outcome found, const struct ch
     else if (f->survey.count)
         list_table(print.to, &list);
     else if (list.complete && !list.late && isatty(STDERR_FILENO))
-        tell_none(f, list.runs);
+        print_no_locks(f, list.runs);
     return print_end(&print, process, why);
 }
 
 /* Says what the list lacks. */
-static void tell_members(struct finding *f) {
+static void warn_of_members(struct list_command *f) {
     const struct members *members = &f->survey.members;
 
     for (unsigned i = 0; i < members->count; i++) {
@@ -241,13 +242,13 @@ static void tell_members(struct finding *f) {
     }
 }
 
-static void fail(struct finding *f, const struct error *why) {
+static void record_failure(struct list_command *f, const struct error *why) {
     message_error(&f->ctx.messages, why);
     f->status = (int)why->status;
 }
 
 /* A plain list is of use without these locks. */
-static void tell_unread(struct finding *f) {
+static void warn_of_unread_locks(struct list_command *f) {
     if (f->hidden)
         message_note(&f->ctx.messages, "%u lock%s of other users %s not shown", f->hidden,
                      f->hidden == 1 ? "" : "s", f->hidden == 1 ? "is" : "are");
@@ -256,12 +257,12 @@ static void tell_unread(struct finding *f) {
             &f->ctx.messages,
             "%u lock%s could be read only in part, because the cluster is moving %s: retry soon",
             f->partial, f->partial == 1 ? "" : "s", f->partial == 1 ? "its slot" : "their slots");
-    tell_members(f);
+    warn_of_members(f);
 }
 
 /* For --late, each of them may be a job that is late. A majority of a quorum knows all jobs, so a
  * member that is away is no reason for a mail. */
-static void fail_unread(struct finding *f) {
+static void fail_for_unread_locks(struct list_command *f) {
     struct error why;
 
     if (f->hidden) {
@@ -269,33 +270,33 @@ static void fail_unread(struct finding *f) {
                   "--late cannot read %u lock%s of other users: run it as a user who can%s",
                   f->hidden, f->hidden == 1 ? "" : "s",
                   f->survey.unreadable ? "" : ", or give a PATTERN for your own jobs");
-        fail(f, &why);
+        record_failure(f, &why);
     }
     if (f->partial) {
         error_set(&why, FAILED, EXIT_UNREACHABLE,
                   "--late cannot read %u lock%s, because the cluster is moving %s: retry soon",
                   f->partial, f->partial == 1 ? "" : "s",
                   f->partial == 1 ? "its slot" : "their slots");
-        fail(f, &why);
+        record_failure(f, &why);
     }
     if (f->ctx.messages.verbose)
-        tell_members(f);
+        warn_of_members(f);
 }
 
-static void tell_gaps(struct finding *f) {
+static void report_omissions(struct list_command *f) {
     struct error why;
 
     f->hidden += f->survey.unreadable;
-    if (f->late.is_asked)
-        fail_unread(f);
+    if (f->late.enabled)
+        fail_for_unread_locks(f);
     else
-        tell_unread(f);
+        warn_of_unread_locks(f);
     if (*f->survey.damaged) {
         error_set(&why, FAILED, EXIT_PROTOCOL,
                   "the file '%s' does not tell for which lock it is: it is damaged, or another "
                   "version of vlock wrote it: remove it once no command runs under that lock",
                   f->survey.damaged);
-        fail(f, &why);
+        record_failure(f, &why);
     }
     if (f->unnamed)
         message_note(&f->ctx.messages,
@@ -305,7 +306,7 @@ static void tell_gaps(struct finding *f) {
     if (*f->survey.missing.text) {
         error_set(&why, FAILED, f->survey.missing.status, "the list may lack locks: %s",
                   f->survey.missing.text);
-        fail(f, &why);
+        record_failure(f, &why);
     }
     if (f->survey.sharded) {
         error_set(&why, FAILED, EXIT_CONFIG,
@@ -313,13 +314,14 @@ static void tell_gaps(struct finding *f) {
                   "cluster, or a proxy for shards): for a cluster, use a valkey+cluster:// URL and "
                   "allow +cluster|slots; otherwise list each server by its own address",
                   f->ctx.address.shown);
-        fail(f, &why);
+        record_failure(f, &why);
     }
 }
 
 /* ---- the command ---- */
 
-static enum outcome check(const struct options *options, ranking **order, struct error *why) {
+static enum outcome check_options(const struct options *options, ranking **order,
+                                  struct error *why) {
     const char *sort = options->value[OPT_SORT] ? options->value[OPT_SORT] : "name";
     int formats = (options->value[OPT_JSON] != NULL) + (options->value[OPT_PLAIN_NAMES] != NULL) +
                   (options->value[OPT_OPENMETRICS] != NULL);
@@ -345,26 +347,26 @@ static enum outcome check(const struct options *options, ranking **order, struct
     return DONE;
 }
 
-static enum outcome read_late(struct finding *f, struct error *why) {
+static enum outcome read_late_option(struct list_command *f, struct error *why) {
     const char *const *given = f->ctx.options->value;
 
-    f->late.is_asked = given[OPT_LATE] != NULL;
-    if (f->late.is_asked && !duration_parse(given[OPT_LATE], &f->late.grace_ms))
+    f->late.enabled = given[OPT_LATE] != NULL;
+    if (f->late.enabled && !duration_parse(given[OPT_LATE], &f->late.grace_ms))
         return error_set(
             why, FAILED, EXIT_USAGE, "bad value '%s' in --late: %s", given[OPT_LATE],
             duration_advice(
                 given[OPT_LATE], true,
                 "use a DUR that is long enough for the slowest job to succeed, as in 5h"));
-    if (f->late.is_asked && given[OPT_OPENMETRICS])
+    if (f->late.enabled && given[OPT_OPENMETRICS])
         return error_set(why, FAILED, EXIT_USAGE,
                          "--late does not work with --openmetrics: use --runs, and alert on "
                          "vlock_due_timestamp_seconds");
     return DONE;
 }
 
-static enum outcome find(struct finding *f, struct error *why) {
+static enum outcome scan_locks(struct list_command *f, struct error *why) {
     const struct options *options = f->ctx.options;
-    bool tells_runs = f->late.is_asked || options->value[OPT_RUNS] || options->value[OPT_JSON] ||
+    bool needs_runs = f->late.enabled || options->value[OPT_RUNS] || options->value[OPT_JSON] ||
                       options->value[OPT_OPENMETRICS];
     enum outcome outcome;
 
@@ -374,9 +376,9 @@ static enum outcome find(struct finding *f, struct error *why) {
                                 .prefix = f->ctx.prefix,
                                 .pattern = options->operand_count ? options->operands[0] : "*",
                                 .strings = options->value[OPT_FOREIGN] != NULL,
-                                .histories = tells_runs,
+                                .histories = needs_runs,
                                 .progress = show_progress,
-                                .on_error = note_error,
+                                .on_error = on_lock_error,
                                 .arg = f};
     outcome = loop_take_signals(&f->ctx.loop, interrupt_on_signal, &f->interrupt, why);
     if (outcome != DONE)
@@ -392,23 +394,23 @@ static enum outcome find(struct finding *f, struct error *why) {
 
 /* What was found is printed, even if the search was stopped. */
 int cmd_list(const struct options *options, const struct child_found *found) {
-    struct finding f = {.status = EXIT_DONE};
+    struct list_command f = {.status = EXIT_DONE};
     struct error why = {0};
     ranking *order = NULL;
     enum outcome outcome, searched;
     int status;
 
     if (context_open_for_all(&f.ctx, options, found, &why) != DONE ||
-        check(options, &order, &why) != DONE || read_late(&f, &why) != DONE ||
+        check_options(options, &order, &why) != DONE || read_late_option(&f, &why) != DONE ||
         context_store(&f.ctx, &why) != DONE)
         return context_end(&f.ctx, FAILED, &why);
-    searched = outcome = find(&f, &why);
+    searched = outcome = scan_locks(&f, &why);
     if (searched != FAILED) {
-        arrange(&f, order);
-        outcome = print(&f, searched, found, &why);
+        filter_and_sort(&f, order);
+        outcome = print_list(&f, searched, found, &why);
     }
-    tell_gaps(&f);
-    if (f.late.is_asked && f.survey.count && !f.status)
+    report_omissions(&f);
+    if (f.late.enabled && f.survey.count && !f.status)
         f.status = EXIT_NO;
     survey_free(&f.survey);
     if (outcome == DONE && searched == STOPPED) {

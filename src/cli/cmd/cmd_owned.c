@@ -5,7 +5,7 @@
 #include "cli/context/context.h"
 
 /* LOST: the token does not hold the lock, or there is no token. */
-static enum outcome look(struct context *ctx, struct error *why) {
+static enum outcome query_ownership(struct context *ctx, struct error *why) {
     struct request request = {.kind = ASK_PEEK, .token = ctx->token};
     struct answer answer;
     enum outcome outcome = context_token(ctx, TO_LOOK, why);
@@ -36,7 +36,7 @@ int cmd_owned(const struct options *options, const struct child_found *found) {
     enum outcome outcome = context_open(&ctx, options, found, false, &why);
 
     if (outcome == DONE)
-        outcome = look(&ctx, &why);
+        outcome = query_ownership(&ctx, &why);
     if (outcome == LOST) {
         context_print_token_hint(&ctx);
         context_close(&ctx);

@@ -12,7 +12,7 @@
 #include "session/session.h"
 
 /* A message_carry: no message may delay a renewal. */
-static bool write_at_once(const void *by, const char *bytes, size_t length, bool needed) {
+static bool write_without_blocking(const void *by, const char *bytes, size_t length, bool needed) {
     (void)by;
     (void)needed;
     output_error(bytes, length, 0);
@@ -56,7 +56,7 @@ int cmd_session(const struct options *options, const struct child_found *found) 
         read_settings(&settings, &ctx, &why) != DONE || context_store(&ctx, &why) != DONE)
         return context_end(&ctx, FAILED, &why);
     ctx.messages.json = false; /* the answers are JSON: the sentences are for people */
-    ctx.messages.carry = write_at_once;
+    ctx.messages.carry = write_without_blocking;
     settings.store = ctx.store;
     settings.files = options->files;
     settings.loop = &ctx.loop;
