@@ -1,8 +1,8 @@
 /* cmd_break.c - vlock break: an operator frees a lock, or ends one share of it or its grace
  * period, at once. */
 #include "cli/command.h"
-#include "cli/operator/eviction.h"
 #include "cli/operator/question.h"
+#include "cli/operator/revocation.h"
 
 static void print_broken(const struct revocation *rev, const struct answer *now) {
     const struct messages *messages = &rev->ctx.messages;

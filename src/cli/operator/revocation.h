@@ -1,4 +1,5 @@
-/* eviction.h - an operator takes a lock from its holder: what `vlock break` and `vlock stop` share.
+/* revocation.h - an operator takes a lock from its holder: what `vlock break` and `vlock stop`
+ * share.
  *
  *     revocation_open()       reads the options, and opens the store
  *     revocation_choose_holder()     finds the holder, and checks that the options permit it
@@ -9,8 +10,8 @@
  * Only the holder that was shown loses the lock: the store compares the holder's token, and its
  * fence if it has one, in the same step. A client that has acquired the lock in between keeps it
  * (79). In the same way, `break` ends only the grace period that was shown. */
-#ifndef VLOCK_CLI_OPERATOR_EVICTION_H
-#define VLOCK_CLI_OPERATOR_EVICTION_H
+#ifndef VLOCK_CLI_OPERATOR_REVOCATION_H
+#define VLOCK_CLI_OPERATOR_REVOCATION_H
 
 #include <stdint.h>
 
