@@ -25,7 +25,7 @@ struct command {
 extern const struct command command_rows[];
 extern const unsigned command_count;
 
-/* The subjects besides the commands that `vlock help` explains. */
+/* The topics of `vlock help` that are not commands. */
 enum help_topic { TOPIC_EXIT, TOPIC_STORE, TOPIC_FORMATS, TOPICS };
 
 extern const char *const help_topics[TOPICS];
@@ -33,10 +33,12 @@ extern const char *const help_topics[TOPICS];
 /* Returns the command called `name`, or NULL. */
 const struct command *command_find(const char *name);
 
-/* Returns FAILED/64: there is no command `name`. The message suggests what was probably meant. */
+/* Sets `why` to an "unknown command" error that suggests what the user probably meant. Always
+ * returns FAILED/64. */
 enum outcome command_unknown(const char *name, struct error *why);
 
-/* For `vlock` alone: prints the beginning of the overview on stderr. Returns the exit status. */
+/* Prints the overview of commands on stderr, when vlock is run without arguments. Returns the exit
+ * status. */
 int help_introduce(void);
 
 int cmd_acquire(const struct options *options, const struct child_found *found);

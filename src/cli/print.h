@@ -1,13 +1,14 @@
-/* print.h - an answer of many lines on stdout: all of it, or an error.
+/* print.h - collects a command's output in memory, then writes all of it to stdout or reports an
+ * error.
  *
  *     struct print print;
  *     print_begin(&print);
- *     fputs("...", print.to);      (print.to is NULL if there is no memory: print_end() tells)
+ *     fputs("...", print.to);      (print.to is NULL if out of memory; print_end() reports that)
  *     print_end(&print, found, &why)
  *
- * If the reader of stdout has gone (`vlock help | head -1`), vlock dies of SIGPIPE without a word,
- * as cat(1) and head(1) do. If vlock was started with SIGPIPE ignored, it prints an error, as they
- * do, and exits with 73. */
+ * If stdout is a pipe that its reader has closed (`vlock help | head -1`), vlock silently dies of
+ * SIGPIPE, as cat(1) does. If vlock was started with SIGPIPE ignored, it prints an error and exits
+ * with 73 instead. */
 #ifndef VLOCK_CLI_PRINT_H
 #define VLOCK_CLI_PRINT_H
 
@@ -28,8 +29,8 @@ void print_begin(struct print *print);
  * has no reader; FAILED/71 if there is no memory. */
 enum outcome print_end(struct print *print, const struct child_found *found, struct error *why);
 
-/* Writes the answer of an `acquire --format shell` that failed with the exit status `status`: the
- * eval around it fails, too. */
+/* Prints the shell code `(exit STATUS)` for a failed `acquire --format shell`, so that the caller's
+ * `eval` fails with the same status. */
 void print_shell_failure(int status);
 
 #endif
