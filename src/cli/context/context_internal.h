@@ -1,8 +1,8 @@
-/* context_internal.h - for the files of context alone:
+/* context_internal.h - private declarations of the files in this folder:
  *
- *     context.c        finds the lock and the store
- *     context_token.c  finds the token, and presents it to the store
- *     context_say.c    prints the messages at the end */
+ *     context.c           finds the lock and the store
+ *     context_token.c     finds the token, and sends requests with it
+ *     context_messages.c  prints a command's final messages */
 #ifndef VLOCK_CLI_CONTEXT_CONTEXT_INTERNAL_H
 #define VLOCK_CLI_CONTEXT_CONTEXT_INTERNAL_H
 

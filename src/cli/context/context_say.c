@@ -1,5 +1,5 @@
-/* context_say.c - what a command says at its end: who holds the lock, or what went wrong and what
- * may be wrong with the token or the password. */
+/* context_say.c - a command's final messages: who holds the lock, or the error, with hints about a
+ * mangled token or password. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,7 +31,7 @@ enum outcome context_explain_held(const struct context *ctx, int64_t wait_ms,
     if (ctx->options->value[OPT_CONFLICT])
         return error_set(why, HELD, EXIT_BUSY, "%s", holder);
     duration_format(span, wait_ms);
-    if (held->ttl_ms == TTL_NONE) /* no wait is sure to end */
+    if (held->ttl_ms == TTL_NONE) /* the lock never expires, so waiting may not help */
         return error_set(why, HELD, EXIT_BUSY,
                          "%s: %s%s%sif that holder has ended, see 'vlock break'", holder,
                          wait_ms ? "gave up after " : "", wait_ms ? span : "", wait_ms ? ": " : "");
@@ -44,7 +44,8 @@ enum outcome context_explain_held(const struct context *ctx, int64_t wait_ms,
     return error_set(why, HELD, EXIT_BUSY, "%s: use -w DUR to wait", holder);
 }
 
-/* Returns true if the last result is that our token's grant was stopped or broken. */
+/* Returns true if the lock's last result shows that `vlock stop` or `vlock break` took the lock
+ * from our token. */
 static bool was_stopped_or_broken(const struct context *ctx, const struct history *history) {
     struct token_holder own, last;
 
@@ -84,7 +85,8 @@ int context_end_held(const struct context *ctx, int status, const struct answer 
                      const struct error *why) {
     if (!ctx->messages.quiet && status != 0)
         context_say_held(ctx, status, holder, why);
-    /* Otherwise a job of cron would never run again, and nobody would hear of it. */
+    /* Warn even with -E 0: this key never expires, so a cron job would silently be skipped
+     * forever. */
     if (status == 0 && holder->ttl_ms == TTL_NONE && holder_is_foreign(holder))
         message_warning(&ctx->messages,
                         "%s: the key may be an application's data, and the lock may never be "
@@ -93,17 +95,17 @@ int context_end_held(const struct context *ctx, int status, const struct answer 
     return status;
 }
 
-/* Returns true if the token was made on another machine, but the lock was looked for on this
- * one. */
+/* Returns true if the store is local to this machine, but the token was created on another host. */
 static bool is_token_from_other_host(const struct context *ctx, struct token_holder *holder) {
     char here[TOKEN_HOST_BYTES];
 
     token_host(here);
     return ctx->address.kind == ADDRESS_LOCAL && token_read(ctx->token, holder) &&
-           holder->made_ms && strcmp(holder->host, here) != 0; /* that of a CI run has no time */
+           holder->made_ms && strcmp(holder->host, here) != 0; /* a CI run's token has no time */
 }
 
-/* Writes what is odd about the token file: its prefix, or its name if it was not found. */
+/* Writes a hint if there are stray bytes in the token file's key prefix or, if no token was read,
+ * in the file's path. Returns false if there are none. */
 static bool find_file_hint(const struct context *ctx, char hint[HINT_BYTES]) {
     const char *path = settings_value(ctx->options, OPT_TOKEN_FILE);
     const char *stray = *ctx->token ? stray_bytes(ctx->file.prefix)
@@ -116,8 +118,9 @@ static bool find_file_hint(const struct context *ctx, char hint[HINT_BYTES]) {
     return stray != NULL;
 }
 
-/* Writes what is odd about the token that was used, or about VLOCK_NAME if that is why none was.
- * Returns false if nothing is odd. */
+/* Writes a hint about why the token may have been rejected: it is really a file's path, has stray
+ * bytes, or was created on another host. If no token was found, checks VLOCK_NAME for stray bytes.
+ * Returns false if there is no hint. */
 static bool find_token_hint(const struct context *ctx, char hint[HINT_BYTES]) {
     const char *name = inherited_all()->name;
     const char *stray = NULL;
@@ -153,7 +156,8 @@ bool context_token_is_suspect(const struct context *ctx) {
     return ctx->file.doubt || find_token_hint(ctx, hint);
 }
 
-/* Does the same for the password, if the store refused the login. */
+/* Writes a hint if the store refused the login and the password has stray bytes. Returns false if
+ * there is no hint. */
 static bool find_password_hint(const struct context *ctx, const struct error *why,
                                char hint[HINT_BYTES]) {
     bool refused = why->cause == CAUSE_LOGIN;
