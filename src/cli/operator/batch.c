@@ -12,12 +12,16 @@
 #include "lock/turn.h"
 
 enum {
-    MAX_ACTIVE = 64, /* targets under way, besides those that wait */
+    /* Maximum number of targets in progress, not counting those that wait for a holder. */
+    MAX_ACTIVE = 64,
     MIN_REPLY_WAIT_MS =
-        500, /* a store that has just answered gets this long, also at the end of -w */
+        /* Allow this long after the store's last reply, even if -w has expired. */
+    500,
     STOP_GRACE_MS = 2000
 };
 
+/* Prints `why` unless it is NULL, and records `status` as the command's exit status. The first
+ * failure wins, but any other failure replaces EXIT_BUSY. */
 static void record_status(struct batch *b, int status, const struct error *why) {
     if (why)
         context_say(&b->ctx, FAILED, why);
@@ -29,7 +33,7 @@ static bool has_deadline(const struct batch *b) {
     return b->deadline_ms && b->deadline_ms != CLOCK_NEVER;
 }
 
-/* ---- which locks ---- */
+/* ---- finding the locks ---- */
 
 enum outcome batch_open(struct batch *b, const struct options *options,
                         const struct child_found *found, struct error *why) {
@@ -58,6 +62,8 @@ enum outcome batch_open(struct batch *b, const struct options *options,
     return DONE;
 }
 
+/* Scans the store for the locks that match --match. An incomplete scan is reported and sets the
+ * exit status, but still returns DONE. */
 static enum outcome scan_for_matches(struct batch *b, struct survey *survey, struct error *why) {
     enum outcome outcome = survey_run(survey, why);
     struct error gap = survey->missing, whole;
@@ -200,7 +206,8 @@ static void dispatch_event(struct batch *b, const struct lock_event *event) {
     if (event->by.news == STORE_ANSWERED && event->by.outcome != FAILED &&
         event->by.outcome != UNSURE)
         b->last_reply_ms = clock_now_ms();
-    if (event->news != LOCK_WAITS || !t->waits) /* the step may print */
+    /* Erase the progress line, because the step may print a message. */
+    if (event->news != LOCK_WAITS || !t->waits)
         live_line_erase(&b->progress.live);
     batch_select(b, t);
     t->step(b, t, event);

@@ -1,8 +1,9 @@
-/* batch.h - the locks of a command that takes several NAMEs or --match, worked on side by side.
+/* batch.h - runs a command on several locks concurrently (several NAMEs, or --match).
  *
- * The command describes what happens to one lock, its target, as a chain of steps. Each step begins
- * a request and names the step that hears of it, or ends the target. During a step, the name, key
- * and messages of the context are those of its target. A failure does not stop other targets. */
+ * Each lock is a target, and the command handles it in a chain of callbacks called steps. A step
+ * either sends a request and names the step that handles the reply, or ends the target. During a
+ * step, the context's name, key and messages refer to that step's target. A failure of one target
+ * does not stop the others. */
 #ifndef VLOCK_CLI_OPERATOR_BATCH_H
 #define VLOCK_CLI_OPERATOR_BATCH_H
 
@@ -17,11 +18,11 @@ struct target;
 /* `event` is NULL for the first step. */
 typedef void batch_step(struct batch *batch, struct target *target, const struct lock_event *event);
 
-/* The command's own struct for a lock begins with this one. */
+/* The state of one lock. A command embeds this as the first member of its own per-lock struct. */
 struct target {
     struct lock lock;
     char *key;
-    batch_step *step; /* NULL: it is not under way */
+    batch_step *step; /* handles the next event; NULL if the target is not in progress */
     bool waits;       /* see batch_set_waiting() */
     bool has_ended;
 };
@@ -29,47 +30,53 @@ struct target {
 struct batch {
     struct context ctx;
     struct interrupt interrupt;
-    struct progress progress; /* the command begins and ends it */
+    struct progress progress; /* the command calls progress_begin() and progress_end() */
     const char *pattern;      /* of --match, or NULL */
     bool is_plural;           /* there is a pattern, or more than one NAME */
-    bool is_stopped;          /* by a signal, or the like */
+    bool is_stopped;          /* the command was interrupted, as by a signal */
     int64_t deadline_ms;      /* of -w, as for lock_acquire(); the command sets it */
-    int64_t last_reply_ms;    /* the last answer of the store */
+    int64_t last_reply_ms;    /* when the store last replied */
     struct target **targets;  /* in the order of their names */
     unsigned count, open, waiting;
-    int status; /* of the first failure; any other goes before EXIT_BUSY */
+    int status; /* exit status of the first failure; any other failure replaces EXIT_BUSY */
 };
 
 /* Begins the command, as context_open() does. *batch must be all zero. */
 enum outcome batch_open(struct batch *batch, const struct options *options,
                         const struct child_found *found, struct error *why);
 
-/* Opens the store, takes the signals, and makes a target of `size` bytes for each lock. A list that
- * is incomplete is reported and sets `status`, but is DONE. FAILED/78: no lock matches. STOPPED. */
+/* Opens the store, installs the signal handling, and allocates a target of `size` bytes for each
+ * lock. If the scan for --match may have missed locks, reports that and sets `status`, but returns
+ * DONE. Returns FAILED/78 if no lock matches, and STOPPED if interrupted. */
 enum outcome batch_find_targets(struct batch *batch, size_t size, struct error *why);
 
-/* Takes each target that has not ended from `first` to its last step. After a signal it begins no
- * more, cancels the waits, and gives the requests that are under way a moment. */
+/* Runs the steps of every target that has not ended, starting with `first`. After a signal it
+ * starts no more targets, cancels the waits for locks, and gives pending requests a short time to
+ * finish. */
 void batch_run(struct batch *batch, batch_step *first);
 
-/* Makes the context that of `target`; NULL: that of the whole command. */
+/* Points the context's name, key and messages at `target`. With NULL, messages refer to the command
+ * as a whole. */
 void batch_select(struct batch *batch, const struct target *target);
 
-/* Sends a request, within -w. target->lock forgets any grant. */
+/* Sends a request for the target, limited by the deadline of -w. `next` handles the reply. Resets
+ * target->lock, which discards its record of any grant. */
 void batch_send(struct batch *batch, struct target *target, struct request request,
                 batch_step *next);
 
-/* Says whether the target waits for a holder. Any number of them may do that at a time. */
+/* Records whether the target is waiting for the lock's holder. Waiting targets do not count towards
+ * the limit on targets in progress. */
 void batch_set_waiting(struct batch *batch, struct target *target, bool waits);
 
-/* Leaves the target to the next batch_run(). */
+/* Stops work on the target without ending it, so that the next batch_run() starts it again. */
 void batch_defer(struct batch *batch, struct target *target);
 
 /* Ends the target. Prints `why` unless that is NULL. */
 void batch_end_target(struct batch *batch, struct target *target, int status,
                       const struct error *why);
 
-/* Ends the command, as question_end_command() does. After DONE it returns `status`. */
+/* Ends the command with question_end_command(), and frees the targets. Returns the exit status,
+ * which is batch->status if `outcome` is DONE. */
 int batch_close(struct batch *batch, enum outcome outcome, const struct error *why);
 
 #endif

@@ -16,7 +16,8 @@ bool question_is_possible(const struct context *ctx) {
     return isatty(STDIN_FILENO) && isatty(STDERR_FILENO) && !ctx->messages.json;
 }
 
-/* A line without an end is no yes. */
+/* Reads a line from stdin, and returns DONE if it is "y" or "yes". Input that ends without a
+ * newline counts as "no". */
 static enum outcome read_answer(struct loop *loop, const char *otherwise, struct error *why) {
     struct pollfd in = {.fd = STDIN_FILENO, .events = POLLIN};
     char line[LINE_BYTES] = "", *end;

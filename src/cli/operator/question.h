@@ -15,12 +15,14 @@
 /* Returns true if a person at a terminal can read the question and answer it. */
 bool question_is_possible(const struct context *ctx);
 
-/* Returns DONE for y and yes. Any other answer is HELD/75, with `otherwise` in the message.
- * STOPPED: a signal has come, which *interrupt tells. */
+/* Asks `question` on the terminal. Returns DONE for "y" or "yes". Any other answer gives HELD/75,
+ * with `otherwise` in the message. Returns STOPPED if a signal arrives, and records the signal in
+ * *interrupt. */
 enum outcome question_ask(struct context *ctx, struct interrupt *interrupt, const char *question,
                           const char *otherwise, struct error *why);
 
-/* Does what context_end() does. After STOPPED the process dies of the signal instead. */
+/* Ends the command like context_end(). If `outcome` is STOPPED, kills the process with the signal
+ * that interrupted it instead. */
 int question_end_command(struct context *ctx, struct interrupt *interrupt, enum outcome outcome,
                          const struct error *why);
 

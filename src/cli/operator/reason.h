@@ -7,8 +7,8 @@
 
 #include "cli/context/context.h"
 
-/* Warns if --note is longer than the `room` bytes that are kept of it. A note from the environment
- * or from a file is meant for all commands, also those of cron, so it gets no warning. */
+/* Warns if --note is longer than `room` bytes and will be truncated. A note from the environment or
+ * a configuration file gets no warning, because it applies to all commands, including cron jobs. */
 static inline void reason_warn_if_truncated(const struct context *ctx, size_t room) {
     const char *note = ctx->options->value[OPT_NOTE];
 

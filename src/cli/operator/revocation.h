@@ -1,15 +1,16 @@
-/* revocation.h - an operator takes a lock from its holder: what `vlock break` and `vlock stop`
+/* revocation.h - takes a lock away from its holder: the code that `vlock break` and `vlock stop`
  * share.
  *
- *     revocation_open()       reads the options, and opens the store
- *     revocation_choose_holder()     finds the holder, and checks that the options permit it
- *     revocation_confirm()    shows the holder and asks, unless an option has answered
- *     revocation_execute()       has the store do it
+ *     revocation_open()           reads the options, and opens the store
+ *     revocation_choose_holder()  finds the holder, and checks that the options allow the action
+ *     revocation_confirm()        asks the user to confirm, unless --yes or --fence was given
+ *     revocation_execute()        sends the break or stop request
  *     question_end_command()
  *
- * Only the holder that was shown loses the lock: the store compares the holder's token, and its
- * fence if it has one, in the same step. A client that has acquired the lock in between keeps it
- * (79). In the same way, `break` ends only the grace period that was shown. */
+ * Only the holder that the user was shown can lose the lock: the store atomically compares that
+ * holder's token, and its fence if it has one. If another client has acquired the lock in the
+ * meantime, it keeps the lock, and vlock exits with 79. Likewise, `break` ends only the grace
+ * period that was shown. */
 #ifndef VLOCK_CLI_OPERATOR_REVOCATION_H
 #define VLOCK_CLI_OPERATOR_REVOCATION_H
 
@@ -20,44 +21,50 @@
 #include "proc/interrupt.h"
 
 struct revocation {
-    /* set by the caller; all else is zero */
+    /* The caller sets these four members, and zeroes all others. */
     enum request_kind kind; /* ASK_BREAK or ASK_STOP */
     const char *verb;       /* "break" */
     const char *done;       /* "broken" */
-    const char *risk;       /* what may happen then, by revocation_confirm() */
+    const char *risk;       /* the consequence that revocation_confirm() warns of */
 
     struct context ctx;
     int64_t deadline_ms; /* `stop`: see acquire/deadline.h */
     struct interrupt interrupt;
     uint64_t fence;               /* --fence; 0: not given */
-    char by[TOKEN_MAX_BYTES + 1]; /* names this process, with the note */
-    bool has_note;                /* the user has chosen that note */
+    char by[TOKEN_MAX_BYTES + 1]; /* a token that identifies this process, with the note */
+    bool has_note;                /* the note is the user's, not a generated one */
     struct answer seen;           /* the holder that was chosen; ttl_ms 0: the lock is free */
-    char description[HOLDER_BYTES + 128]; /* the same in words */
+    char description[HOLDER_BYTES + 128]; /* `seen` as text for messages */
     struct holding
         other_slots[RUN_LOCKS_MAX]; /* `stop`: the other slots of that holder's run (--take) */
     unsigned other_slot_count;
-    bool may_be_lost; /* `stop`: the server may have lost a marker */
+    bool may_be_lost; /* `stop`: a restart or a failover may have lost the stop marker */
     bool
-        grace_only; /* `break` ends only a grace period: the lock is free, or has several holders */
+        /* `break` ends only a grace period and removes no holder, because the lock is free or has
+         * several holders. */
+        grace_only;
 };
 
 enum outcome revocation_open(struct revocation *rev, const struct options *options,
                              const struct child_found *found, struct error *why);
 
-/* Sends a request under the deadline. However short that is, the store gets time to answer. */
+/* Sends a request and waits for the answer until rev->deadline_ms. The store gets a minimum time to
+ * answer even if that deadline is very near or has passed. */
 enum outcome revocation_request(struct revocation *rev, struct request request, struct answer *out,
                                 struct error *why);
 
-/* DONE also if there is nothing to do, which it tells the user. FAILED/64: the holder needs
- * --foreign, or several hold the lock and --fence is missing. For `stop`, the slots of one run are
- * one holder. LOST/79: no holder has that fence. */
+/* Queries the lock, and puts the holder to act on in rev->seen. If there is nothing to break or
+ * stop, tells the user and returns DONE. Returns FAILED/64 if the holder needs --foreign, or if
+ * there are several holders and --fence is missing; for `stop`, all slots of one run count as one
+ * holder. Returns LOST/79 if no holder has the fence of --fence. */
 enum outcome revocation_choose_holder(struct revocation *rev, struct error *why);
 
-/* HELD/75: the user has not said yes. FAILED/64: there is no terminal to ask on. STOPPED. */
+/* Shows the holder and asks for confirmation, unless --yes or --fence was given. Returns HELD/75 if
+ * the user declines, FAILED/64 if there is no terminal, and STOPPED after a signal. */
 enum outcome revocation_confirm(struct revocation *rev, struct error *why);
 
-/* Writes the store's answer to *now, and a line to the log. LOST/79: the holder has changed. */
+/* Sends the break or stop request, stores the answer in *now, and writes a line to the event log.
+ * Returns LOST/79 if the lock has changed since it was queried. */
 enum outcome revocation_execute(struct revocation *rev, struct answer *now, struct error *why);
 
 #endif
