@@ -1,5 +1,5 @@
-/* cmd_break.c - vlock break: an operator frees a lock, or ends one share of it or its grace
- * period, at once. */
+/* cmd_break.c - vlock break: immediately frees a lock, removes one of its several holders, or ends
+ * its grace period. */
 #include "cli/command.h"
 #include "cli/operator/question.h"
 #include "cli/operator/revocation.h"
@@ -13,7 +13,7 @@ static void print_broken(const struct revocation *rev, const struct answer *now)
     if (!rev->grace_only && rev->seen.armed_ms)
         message_warning(messages, "this has dropped the pause of --pause-unless-done, so the next "
                                   "job may start: to keep it out, run 'vlock pause'");
-    if (rev->seen.grace.is_of_start) /* no break ends that */
+    if (rev->seen.grace.is_of_start) /* `break` cannot end the grace period after a server start */
         return;
     if (now->grace.left_ms)
         message_note(messages, "still blocked by %s: 'vlock break' without --fence ends that",

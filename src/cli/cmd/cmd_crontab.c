@@ -18,7 +18,9 @@
 #include "cli/print.h"
 #include "conf/conflicts.h"
 
-/* The file may be a link to another folder, and its folder may be that of an image. */
+/* Returns true if `file` is /etc/crontab or is in /etc/cron.d. Resolves only the directory, because
+ * the file itself may be a symbolic link to somewhere else. Compares only the end of the path, so
+ * that the /etc of a mounted image counts too. */
 static bool is_system_crontab(const char *file) {
     char copy[PATH_MAX], folder[PATH_MAX];
     const char *slash = strrchr(file, '/'), *last;
@@ -31,7 +33,8 @@ static bool is_system_crontab(const char *file) {
     return last - folder >= 4 && strcmp(last - 4, "/etc/cron.d") == 0;
 }
 
-/* Reads `file`, or stdin if that is NULL, but stops one byte behind the limit. */
+/* Reads `file`, or stdin if `file` is NULL. Reads at most one byte more than CRONTAB_MAX_BYTES, so
+ * that input that is too large can be detected. */
 static enum outcome read_input(const char *file, const struct child_found *found, char *text,
                                size_t *length, struct error *why) {
     int fd = file ? open(file, O_RDONLY | O_CLOEXEC | O_NOCTTY) : STDIN_FILENO, error = errno;
@@ -56,7 +59,8 @@ static enum outcome read_input(const char *file, const struct child_found *found
     return DONE;
 }
 
-/* Prints `heading` and the reports with this fate, if there are any. Returns true then. */
+/* Prints `heading` and the jobs whose conversion had the given result. Returns false, and prints
+ * nothing, if there are no such jobs. */
 static bool print_job_group(const struct messages *messages, const struct crontab_report *reports,
                             enum crontab_fate fate, const char *heading) {
     bool any = false;
@@ -65,7 +69,7 @@ static bool print_job_group(const struct messages *messages, const struct cronta
         if (at->fate == fate) {
             if (!any)
                 message_note(messages, "%s", heading);
-            if (fate == CRONTAB_REFUSED) /* an error says why */
+            if (fate == CRONTAB_REFUSED) /* print_line_errors() gives the reason */
                 message_note(messages, "  line %u: %s", at->line, at->outline);
             else
                 message_note(messages, "  line %u: %s (%s)", at->line, at->outline, at->text);
@@ -116,7 +120,8 @@ static void print_changes(const struct messages *messages, const struct crontab_
     print_job_group(messages, reports, CRONTAB_REFUSED, "these jobs cannot be converted:");
 }
 
-/* The daemon of a container has the same TZ, and does not pass it on. */
+/* Warns if TZ is set here and a converted job has no explicit time zone. In a container, the cron
+ * daemon has the same TZ as we do, but does not pass it to its jobs. */
 static void warn_of_zone(const struct messages *messages, const struct crontab_terms *terms,
                          const struct crontab_report *reports) {
     const char *zone = getenv("TZ");
@@ -130,7 +135,9 @@ static void warn_of_zone(const struct messages *messages, const struct crontab_t
                         terms->zone.follows ? "CRON_TZ," : "", zone);
 }
 
-/* A line keeps them: with others, its job would not be the one that the other hosts run. */
+/* Warns if an already converted line has different store options than this command. The line keeps
+ * its old options, because otherwise it would no longer share a lock with the same job on other
+ * hosts. */
 static void warn_of_store(const struct messages *messages, const struct crontab_report *reports) {
     while (reports->line && !reports->lacks_store)
         reports++;
@@ -157,7 +164,7 @@ static void warn_of_moved_locks(const struct messages *messages,
             first, count > 1 ? " and others" : "");
 }
 
-/* Returns the exit status. */
+/* Prints the warnings and errors for individual lines. Returns the exit status. */
 static int print_line_errors(const struct messages *messages,
                              const struct crontab_report *reports) {
     struct error why = {0};
@@ -175,7 +182,8 @@ static int print_line_errors(const struct messages *messages,
     return (int)why.status;
 }
 
-/* Prints all of the result, or nothing. */
+/* Reads and converts the crontab. Prints the whole converted crontab, or nothing if there is an
+ * error. */
 static enum outcome convert_and_print(const char *file, const struct crontab_terms *terms,
                                       const struct child_found *found,
                                       struct crontab_report **reports, struct error *why) {
@@ -203,7 +211,8 @@ static enum outcome read_setup(struct crontab_setup *setup, const struct options
                                struct error *why) {
     struct crontab_terms *terms = &setup->terms;
 
-    if (file && text_is_url(file) && access(file, F_OK) != 0) /* it may hold a password */
+    /* Do not print a URL given as FILE: it may contain a password. */
+    if (file && text_is_url(file) && access(file, F_OK) != 0)
         return error_set(why, FAILED, EXIT_USAGE, "a URL is not a FILE: write -u before it");
     if (conflicts_check(options, why) != DONE ||
         crontab_zone_read(options->value[OPT_ZONE], &terms->zone, why) != DONE)

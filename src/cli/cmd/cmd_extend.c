@@ -1,4 +1,4 @@
-/* cmd_extend.c - vlock extend: adds to the time that is left of a lease, or replaces it. */
+/* cmd_extend.c - vlock extend: adds to a lease's remaining time, or replaces that time. */
 #include "base/clock.h"
 #include "base/duration.h"
 #include "cli/command.h"
@@ -8,12 +8,14 @@
 
 static enum outcome send_extend(struct context *ctx, int64_t ms, struct error *why) {
     char id[REQUEST_ID_BYTES + 1], holder[HOLDER_BYTES], left[HOLDER_WHEN_BYTES];
-    /* Inside `vlock run` the lease must not get shorter: run trusts what the store told it. */
+    /* Inside `vlock run`, never shorten the lease: the run relies on the expiry that the store last
+     * reported to it. */
     enum request_kind set = inherited_is_run(ctx->name, ctx->token) ? ASK_RENEW : ASK_RESET;
     enum request_kind kind = ctx->options->value[OPT_REPLACE] ? set : ASK_EXTEND;
     struct request request = {.kind = kind,
                               .token = ctx->token,
-                              .id = kind == ASK_RENEW ? NULL : id, /* only run knows its own id */
+                              /* A renewal has no request ID here: only the run knows its own ID. */
+                              .id = kind == ASK_RENEW ? NULL : id,
                               .ttl_ms = ms};
     struct answer answer;
     enum outcome outcome;

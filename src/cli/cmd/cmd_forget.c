@@ -1,4 +1,4 @@
-/* cmd_forget.c - vlock forget: an operator removes what a store knows of the runs under a lock. */
+/* cmd_forget.c - vlock forget: deletes a lock's job history from the store. */
 #include <string.h>
 #include <unistd.h>
 
@@ -23,7 +23,8 @@ static void warn_history_line(void *arg, const char *label, const char *text) {
 }
 
 static void print_forgotten_line(void *arg, const char *label, const char *text) {
-    bool is_state = text_begins(text, "is "); /* as in "is done until", which is over now */
+    /* Put a state such as "is done until ..." into the past tense. */
+    bool is_state = text_begins(text, "is ");
 
     message_note(arg, "forgotten: %s: %s%s", label, is_state ? "was " : "",
                  text + (is_state ? strlen("is ") : 0));

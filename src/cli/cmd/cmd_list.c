@@ -25,17 +25,17 @@ struct list_command {
     unsigned hidden;  /* locks of other users that cannot be read */
     unsigned partial; /* locks that could be read only in part */
     unsigned unnamed; /* locks whose names the format cannot hold */
-    int status;       /* of the last lock that is damaged, or the like */
+    int status;       /* exit status of the last failure, such as a damaged lock */
     struct {
         bool enabled;
-        int64_t grace_ms; /* its DUR */
-        unsigned jobs;    /* how many locks have a `due` */
+        int64_t grace_ms; /* the DUR of --late */
+        unsigned jobs;    /* how many locks have a due time */
     } late;               /* --late */
 };
 
-/* ---- the survey ---- */
+/* ---- scanning ---- */
 
-/* Writes a number of keys for people: 640, 3.2M. */
+/* Formats a number of keys in short form: 640, 12k, 3.2M. */
 static void format_count(char *text, size_t size, uint64_t count) {
     if (count < 10000)
         snprintf(text, size, "%u", (unsigned)count);
@@ -63,8 +63,9 @@ static bool show_progress(void *arg, const struct survey *survey) {
     return true;
 }
 
-/* A file or key that holds no lock does not hide the others. If a server refuses a question for
- * another reason, it would refuse all of them. */
+/* Handles an error for one lock during the scan. Returns true to continue, so that a damaged key or
+ * an unreadable file does not hide the other locks. Returns false for any other error from a
+ * server, because all further requests would fail the same way. */
 static bool on_lock_error(void *arg, const char *key, const struct error *why) {
     struct list_command *f = arg;
     struct messages messages = f->ctx.messages;
@@ -84,7 +85,7 @@ static bool on_lock_error(void *arg, const char *key, const struct error *why) {
 
 /* ---- what is printed ---- */
 
-/* The orders of --sort. The lock with the smaller rank is first; then the names decide. */
+/* Computes a lock's sort key for --sort. Smaller values come first, and ties are sorted by name. */
 typedef int64_t ranking(const struct answer *answer);
 
 static int64_t by_name(const struct answer *answer) {
@@ -92,7 +93,7 @@ static int64_t by_name(const struct answer *answer) {
     return 0;
 }
 
-/* The longest first; what is not held is last. */
+/* Sorts the lock that has been held longest first, and free locks last. */
 static int64_t by_held(const struct answer *answer) {
     int64_t since_ms = holder_since_ms(answer);
 
@@ -122,7 +123,8 @@ static int compare_locks(const void *a, const void *b) {
 }
 
 static bool is_wanted(const struct list_command *f, const struct answer *answer) {
-    /* A free lock may have waiters that could not be read. But a name alone cannot be marked. */
+    /* List a partly read lock even if it looks free, because it may have waiters that we could not
+     * read. Not with --names, whose output cannot mark a lock as partly read. */
     if (answer->doubt == DOUBT_PARTIAL && !f->ctx.options->value[OPT_PLAIN_NAMES])
         return true;
     return answer->ttl_ms || answer->queue.waiting || answer->members.strangers ||
@@ -130,7 +132,8 @@ static bool is_wanted(const struct list_command *f, const struct answer *answer)
            f->ctx.options->value[OPT_RUNS];
 }
 
-/* Returns true if the lock is a job that is late. Counts the jobs that could be. */
+/* Returns true if the lock's job is overdue by more than the DUR of --late. Also counts the locks
+ * that have a due time in f->late.jobs. */
 static bool check_job_late(struct list_command *f, const struct surveyed *lock, int64_t now_ms) {
     struct history history;
     int64_t due_ms = history_restore(lock->history, &history)->due_ms;
@@ -169,7 +172,8 @@ static bool is_complete(const struct list_command *f, enum outcome found) {
            !*f->survey.damaged && !f->survey.sharded && !*f->survey.missing.text;
 }
 
-/* Silence would say that all jobs are on time, also after a typing error or a loss of data. */
+/* Returns the error for a --late that found no scheduled job. Empty output would suggest that all
+ * jobs are on time, even after a typo in the pattern or a loss of data. */
 static enum outcome explain_no_scheduled_jobs(const struct list_command *f, struct error *why) {
     const char *prefix = f->ctx.prefix;
 
@@ -182,7 +186,8 @@ static enum outcome explain_no_scheduled_jobs(const struct list_command *f, stru
         *prefix ? "')" : "");
 }
 
-/* On a server, only --foreign finds the lock of another client. */
+/* Tells the user that no lock was found. On a server, also mentions --foreign, without which other
+ * clients' locks are not listed. */
 static void print_no_locks(const struct list_command *f, bool runs) {
     bool has_seen_all = f->ctx.address.kind == ADDRESS_LOCAL || f->survey.strings;
 
@@ -221,7 +226,8 @@ static enum outcome print_list(struct list_command *f, enum outcome found,
     return print_end(&print, process, why);
 }
 
-/* Says what the list lacks. */
+/* Warns of each quorum member that did not answer, cannot read a lock, or has a foreign client's
+ * key. */
 static void warn_of_members(struct list_command *f) {
     const struct members *members = &f->survey.members;
 
@@ -247,7 +253,8 @@ static void record_failure(struct list_command *f, const struct error *why) {
     f->status = (int)why->status;
 }
 
-/* A plain list is of use without these locks. */
+/* Reports the locks that could not be read, without changing the exit status. Without --late, an
+ * incomplete list is still useful. */
 static void warn_of_unread_locks(struct list_command *f) {
     if (f->hidden)
         message_note(&f->ctx.messages, "%u lock%s of other users %s not shown", f->hidden,
@@ -260,8 +267,9 @@ static void warn_of_unread_locks(struct list_command *f) {
     warn_of_members(f);
 }
 
-/* For --late, each of them may be a job that is late. A majority of a quorum knows all jobs, so a
- * member that is away is no reason for a mail. */
+/* With --late, reports unreadable locks as errors, because any of them could be an overdue job.
+ * Problems of single quorum members are printed only with -v: a majority knows all jobs, so one
+ * unreachable member should not make cron send mail. */
 static void fail_for_unread_locks(struct list_command *f) {
     struct error why;
 
@@ -388,11 +396,12 @@ static enum outcome scan_locks(struct list_command *f, struct error *why) {
     loop_watch_outputs(&f->ctx.loop, false);
     live_line_erase(&f->line);
     sigprocmask(SIG_SETMASK, &f->ctx.loop.mask_found,
-                NULL); /* nothing is held: a signal may end us */
+                /* we hold no lock, so signals may kill us again */
+                NULL);
     return outcome;
 }
 
-/* What was found is printed, even if the search was stopped. */
+/* Prints the locks found so far even if a signal interrupts the scan. */
 int cmd_list(const struct options *options, const struct child_found *found) {
     struct list_command f = {.status = EXIT_DONE};
     struct error why = {0};

@@ -1,10 +1,10 @@
-/* cmd_owned.c - vlock owned: tells whether our token holds the lock. */
+/* cmd_owned.c - vlock owned: exits 0 if our token holds the lock, and 1 if not. */
 #include <string.h>
 
 #include "cli/command.h"
 #include "cli/context/context.h"
 
-/* LOST: the token does not hold the lock, or there is no token. */
+/* Returns DONE if our token holds the lock, and LOST if it does not or there is no token. */
 static enum outcome query_ownership(struct context *ctx, struct error *why) {
     struct request request = {.kind = ASK_PEEK, .token = ctx->token};
     struct answer answer;
@@ -17,8 +17,9 @@ static enum outcome query_ownership(struct context *ctx, struct error *why) {
     return context_request(ctx, &request, &answer, why);
 }
 
-/* Returns true if VLOCK_TOKEN_FILE is only left over from a caller: it is for another lock, or a
- * release has removed it. A relative path may be missing because of a cd. */
+/* Returns true if the error `why` only comes from a VLOCK_TOKEN_FILE left over from a caller: the
+ * file is for another lock, or a release has removed it. A missing file counts only if its path is
+ * absolute, because a relative path may just be wrong after a `cd`. */
 static bool is_callers_file(const struct context *ctx, const struct error *why) {
     const char *path = inherited_all()->path;
 
@@ -42,7 +43,8 @@ int cmd_owned(const struct options *options, const struct child_found *found) {
         context_close(&ctx);
         return EXIT_NO;
     }
-    if (outcome == FAILED && is_callers_file(&ctx, &why)) { /* a plain no, with its own status */
+    /* This just means "not owned": keep the exit status, but print the error only with -v. */
+    if (outcome == FAILED && is_callers_file(&ctx, &why)) {
         message_event(&ctx.messages, "%s", why.text);
         context_close(&ctx);
         return (int)why.status;

@@ -1,4 +1,4 @@
-/* cmd_session.c - vlock session: reads the settings, and serves the program
+/* cmd_session.c - vlock session: reads the settings, and then serves lock requests from stdin
  * (session/session.h). */
 #include <string.h>
 #include <unistd.h>
@@ -11,7 +11,8 @@
 #include "proc/interrupt.h"
 #include "session/session.h"
 
-/* A message_carry: no message may delay a renewal. */
+/* The session's callback for writing messages. It never waits for stderr, because a blocked write
+ * would delay the renewal of leases. */
 static bool write_without_blocking(const void *by, const char *bytes, size_t length, bool needed) {
     (void)by;
     (void)needed;
@@ -33,7 +34,8 @@ static enum outcome read_settings(struct session_settings *out, struct context *
                      &out->ttl_ms, &(bool){false}, why) != DONE ||
         settings_duration(options, OPT_GRACE, &out->grace_ms, why) != DONE)
         return FAILED;
-    /* Each request reads these. A bad one is better told now. */
+    /* Every request reads these settings again. Check them now, so that a bad value is reported at
+     * startup. */
     if (settings_wait(options, &wait_ms, why) != DONE || inherited_check(why) != DONE)
         return FAILED;
     if (alive && keeper_watch(&ctx->loop, alive, &process, &(int){-1}, why) != DONE)
@@ -55,7 +57,7 @@ int cmd_session(const struct options *options, const struct child_found *found) 
     if (context_open_for_all(&ctx, options, found, &why) != DONE ||
         read_settings(&settings, &ctx, &why) != DONE || context_store(&ctx, &why) != DONE)
         return context_end(&ctx, FAILED, &why);
-    ctx.messages.json = false; /* the answers are JSON: the sentences are for people */
+    ctx.messages.json = false; /* --json applies to the answers; stderr stays plain text */
     ctx.messages.carry = write_without_blocking;
     settings.store = ctx.store;
     settings.files = options->files;

@@ -1,5 +1,5 @@
-/* cmd_version.c - vlock version, --version: prints which vlock this is, and with -v what it was
- * built from and what it loads, for a report of a fault. */
+/* cmd_version.c - vlock version, --version: prints the version. With -v, also prints the commit and
+ * the library versions, for bug reports. */
 #include <stdio.h>
 #ifdef __GLIBC__
 #include <gnu/libc-version.h>
@@ -22,7 +22,7 @@ static void put_libc(FILE *to) {
 #endif
 }
 
-/* Tells which OpenSSL a connection with TLS would use. */
+/* Prints which OpenSSL library a TLS connection would use. */
 static void put_tls(FILE *to) {
     char library[TLS_LIBRARY_BYTES];
 
