@@ -9,9 +9,9 @@ int64_t deadline_after(int64_t wait_ms) {
 }
 
 bool deadline_can_wait(int64_t deadline_ms) {
-    enum { LEAST_WAIT_MS = 50 };
+    enum { MIN_WAIT_MS = 50 };
 
-    return deadline_ms > clock_now_ms() + LEAST_WAIT_MS;
+    return deadline_ms > clock_now_ms() + MIN_WAIT_MS;
 }
 
 int64_t deadline_fit(int64_t deadline_ms, const struct connect_options *connect,
@@ -23,8 +23,8 @@ int64_t deadline_fit(int64_t deadline_ms, const struct connect_options *connect,
 }
 
 int64_t deadline_to_undo(int64_t deadline_ms, const struct connect_options *connect) {
-    int64_t late_ms = clock_now_ms() + DEADLINE_LATE_MS, most_ms = connect_deadline_ms(connect);
+    int64_t late_ms = clock_now_ms() + DEADLINE_LATE_MS, max_ms = connect_deadline_ms(connect);
 
-    return deadline_ms ? clock_earlier(deadline_ms > late_ms ? deadline_ms : late_ms, most_ms)
-                       : most_ms;
+    return deadline_ms ? clock_earlier(deadline_ms > late_ms ? deadline_ms : late_ms, max_ms)
+                       : max_ms;
 }

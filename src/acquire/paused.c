@@ -6,12 +6,12 @@
 #include "lock/history.h"
 #include "lock/pause.h"
 
-static bool shows_pause(const struct answer *answer) {
+static bool answer_has_pause(const struct answer *answer) {
     return pause_read(answer->holder, NULL) || answer->pause_ms;
 }
 
 /* A run with -l releases its other locks, and keeps its place at this one. */
-static int64_t free_others(struct acquisition *acq) {
+static int64_t release_others_if_paused(struct acquisition *acq) {
     struct run_end *result = &acq->plan.job.result;
 
     if (acq->set.kind != SET_ALL ||
@@ -28,7 +28,7 @@ static int64_t free_others(struct acquisition *acq) {
 
 /* A run with --once moves on with the periods of a pause. So all runs that it has collected are in
  * one period, and the store lets one succeed. Returns when the next tick is. */
-static int64_t follow_ticks(struct acquisition *acq) {
+static int64_t advance_period_if_paused(struct acquisition *acq) {
     struct plan *plan = &acq->plan;
     int64_t wall_ms = clock_wall_ms();
     struct period period;
@@ -47,10 +47,10 @@ static int64_t follow_ticks(struct acquisition *acq) {
 }
 
 int64_t paused_hear_holder(struct acquisition *acq) {
-    acq->is_paused = shows_pause(&acq->holder);
+    acq->is_paused = answer_has_pause(&acq->holder);
     if (acq->is_paused && !acq->paused_ms)
         acq->paused_ms = acq->holder.asked_ms;
-    return clock_earlier(follow_ticks(acq), free_others(acq));
+    return clock_earlier(advance_period_if_paused(acq), release_others_if_paused(acq));
 }
 
 /* The store has granted the lock for an earlier period, so no later one has a success. A DUR has no
@@ -62,7 +62,7 @@ enum outcome paused_hear_grant(struct acquisition *acq) {
         job->began_ms + (past->success.began_ms - past->began_ms); /* by our clock */
 
     if (acq->is_paused)
-        follow_ticks(acq);
+        advance_period_if_paused(acq);
     acq->is_paused = false;
     if (!acq->paused_ms || !job->once_ms || job->period.ends_ms || acq->lock->beside_job ||
         !past->began_ms || success_ms < acq->paused_ms || success_ms > clock_now_ms())

@@ -7,7 +7,7 @@
 #include "supervise/cleanup.h"
 
 /* -w bounds a release while a lock is still missing, unless the others would stay for long. */
-static int64_t release_by_ms(const struct acquisition *acq) {
+static int64_t release_deadline_ms(const struct acquisition *acq) {
     const struct lock_terms *terms = &acq->plan.terms;
     bool is_bound = set_next_wanted(&acq->set) && terms->ttl_ms != TTL_NONE && !terms->first_ttl_ms;
 
@@ -34,7 +34,7 @@ enum outcome acquisition_release(struct acquisition *acq, enum outcome outcome,
     }
     loop_take_signals(acq->plan.loop, NULL, NULL, &other); /* a second signal must not stop this */
     loop_watch_end(acq->plan.loop, -1);
-    turn_release_set(set, acq->plan.loop, 0, release_by_ms(acq), &other);
+    turn_release_set(set, acq->plan.loop, 0, release_deadline_ms(acq), &other);
     for (unsigned i = 0; i < set->count; i++) {
         const struct set_member *member = &set->members[i];
         enum outcome released = turn_released(&member->lock, &member->released, &other);
@@ -54,7 +54,8 @@ enum outcome acquisition_release(struct acquisition *acq, enum outcome outcome,
 }
 
 enum outcome acquisition_start_over(struct acquisition *acq, struct error *why) {
-    enum outcome outcome = turn_release_set(&acq->set, acq->plan.loop, 0, release_by_ms(acq), why);
+    enum outcome outcome =
+        turn_release_set(&acq->set, acq->plan.loop, 0, release_deadline_ms(acq), why);
 
     for (unsigned i = 0; i < acq->set.count && outcome == DONE; i++) {
         struct set_member *member = &acq->set.members[i];

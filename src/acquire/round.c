@@ -3,7 +3,7 @@
 #include "acquire/internal.h"
 #include "base/clock.h"
 
-static bool is_under_way(const struct lock_set *set) {
+static bool has_pending_requests(const struct lock_set *set) {
     for (unsigned i = 0; i < set->count; i++)
         if (lock_is_wanted(&set->members[i].lock) ||
             set->members[i].lock.life.state == LIFE_WITHDRAWING)
@@ -53,7 +53,7 @@ void round_play(struct acquisition *acq, struct round *round, struct error *why)
         if (lock_acquire(lock, round->waits ? acq->deadline_ms : 0, why) != DONE)
             round_end(acq, round, FAILED);
     }
-    while (is_under_way(&acq->set))
+    while (has_pending_requests(&acq->set))
         if (acquisition_next_event(acq, &event) == WAKE_READY)
             round->hear(acq, round, &event, why);
         else

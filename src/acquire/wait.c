@@ -13,10 +13,10 @@
 
 /* If the group has room for us, asks which waiter keeps us out. That must not delay the end of -w.
  */
-static bool find_first(const struct acquisition *acq, struct waiter *first) {
-    enum { FREELY_MS = 1000 };
+static bool find_blocking_waiter(const struct acquisition *acq, struct waiter *first) {
+    enum { NO_WAIT_TIMEOUT_MS = 1000 };
     struct request request = {.kind = ASK_PEEK, .waiters = first, .room = 1};
-    int64_t by_ms = clock_now_ms() + (acq->deadline_ms ? LIFE_GRACE_MS : FREELY_MS);
+    int64_t by_ms = clock_now_ms() + (acq->deadline_ms ? LIFE_GRACE_MS : NO_WAIT_TIMEOUT_MS);
     struct answer answer;
 
     return acq->set.count == 1 && holder_has_room(&acq->holder, acq->lock->limit) &&
@@ -37,13 +37,13 @@ enum outcome acquisition_conclude(struct acquisition *acq, enum outcome outcome)
     acq->ending.open = lock_may_stay(lock) && (lock->life.joins || outcome != HELD);
     if (outcome != HELD && !(outcome == UNSURE && lock_was_busy(lock)))
         return outcome == UNSURE ? FAILED : outcome;
-    if (!find_first(acq, &acq->ending.first))
+    if (!find_blocking_waiter(acq, &acq->ending.first))
         *acq->ending.first.token = '\0';
     return acquisition_meet_holder(acq, END_BUSY);
 }
 
 /* Without its caller's variables, a script would wait for itself, or be skipped each time. */
-static void warn_of_caller(struct acquisition *acq, const char *token) {
+static void warn_if_ancestor_holds(struct acquisition *acq, const char *token) {
     char here[TOKEN_HOST_BYTES];
     struct token_holder holder;
 
@@ -62,28 +62,28 @@ static void warn_of_caller(struct acquisition *acq, const char *token) {
 int64_t acquisition_note_holder(struct acquisition *acq, const struct answer *answer) {
     struct progress *progress = &acq->progress;
     char advice[NESTED_BYTES];
-    bool told = progress->told;
-    int64_t look_ms;
+    bool had_printed = progress->told;
+    int64_t poll_ms;
 
     if (!acq->waited && acq->deadline_ms && acq->plan.token_given &&
         strcmp(answer->holder, acq->plan.token) == 0)
         message_note(acq->plan.messages, SAME_TOKEN ": waiting until that is released, or expires");
     acq->holder = *answer;
     acq->waited = true;
-    warn_of_caller(acq, answer->holder);
+    warn_if_ancestor_holds(acq, answer->holder);
     if (!acq->place && answer->queue.place >= 0)
         acq->place = (unsigned)answer->queue.place + 1;
     set_watch(&acq->set);
-    look_ms = clock_earlier(progress_held(progress, answer), paused_hear_holder(acq));
-    if (!told && progress->told && acquisition_advise_nested(acq, advice)) {
+    poll_ms = clock_earlier(progress_held(progress, answer), paused_hear_holder(acq));
+    if (!had_printed && progress->told && acquisition_advise_nested(acq, advice)) {
         live_line_erase(&progress->live);
         message_progress(progress->messages, "%s", advice);
     }
-    return look_ms;
+    return poll_ms;
 }
 
 /* Passes the event to the set, and tells FRONT what we have. */
-static void hear(struct acquisition *acq, struct lock_event *event) {
+static void apply_lock_event(struct acquisition *acq, struct lock_event *event) {
     set_hear(&acq->set, event);
     if (event->news == LOCK_RELEASED)
         paused_hear_release(event);
@@ -117,7 +117,7 @@ enum wake acquisition_next_event(struct acquisition *acq, struct lock_event *out
         wake = turn_next(acq->plan.at->store, acq->plan.loop, until_ms, out);
     } while (wake == WAKE_DEADLINE);
     if (wake == WAKE_READY)
-        hear(acq, out);
+        apply_lock_event(acq, out);
     return wake;
 }
 
@@ -157,7 +157,7 @@ enum outcome acquisition_await_lock(struct acquisition *acq, struct error *why) 
 }
 
 /* A client of one member alone excludes nobody, but may well believe that it does. */
-static void warn_of_strangers(const struct acquisition *acq) {
+static void warn_of_foreign_keys(const struct acquisition *acq) {
     for (unsigned i = 0; acq->holder.members.strangers >> i; i++)
         if (acq->holder.members.strangers >> i & 1)
             message_warning(
@@ -168,7 +168,7 @@ static void warn_of_strangers(const struct acquisition *acq) {
 }
 
 /* Notes how long the job has waited for its other locks. */
-static void note_delay(struct acquisition *acq) {
+static void record_job_delay(struct acquisition *acq) {
     if (!acq->lock->beside_job)
         acq->job_taken_ms = acq->taken_ms;
     acq->plan.job.delay_ms = acq->job_taken_ms ? acq->taken_ms - acq->job_taken_ms : 0;
@@ -203,15 +203,16 @@ void acquisition_end_wait(struct acquisition *acq, enum outcome outcome, int64_t
         *acq->plan.at->store->unchecked.text = '\0';
     }
     for (unsigned i = 0; acq->ending.kind == END_BUSY && i < acq->set.count; i++)
-        warn_of_caller(acq, acq->set.kind == SET_ANY ? acq->set.members[i].seen.answer.holder
-                                                     : acq->holder.holder);
+        warn_if_ancestor_holds(acq, acq->set.kind == SET_ANY
+                                        ? acq->set.members[i].seen.answer.holder
+                                        : acq->holder.holder);
     acq->taken_ms = clock_now_ms();
     duration_span(span, acq->taken_ms - began_ms);
     if (outcome != DONE)
         return;
     text_copy(acq->holder.holder, sizeof acq->holder.holder, lock->token, strlen(lock->token));
-    note_delay(acq);
-    warn_of_strangers(acq);
+    record_job_delay(acq);
+    warn_of_foreign_keys(acq);
     if (acq->holder.result.unrecorded && acq->plan.job.has_serial)
         message_warning(acq->plan.messages,
                         "the store could not keep the serial, so an older build may "
@@ -226,24 +227,24 @@ void acquisition_end_wait(struct acquisition *acq, enum outcome outcome, int64_t
 
 enum outcome acquisition_confirm(struct acquisition *acq, struct error *why) {
     int64_t since_ms = clock_now_ms();
-    uint64_t open = ((uint64_t)1 << acq->set.count) - 1;
+    uint64_t unconfirmed = ((uint64_t)1 << acq->set.count) - 1;
     struct lock_event event;
 
     for (unsigned i = 0; i < acq->set.count; i++)
         if (&acq->set.members[i].lock == acq->lock) /* it has just been acquired */
-            open &= ~((uint64_t)1 << i);
+            unconfirmed &= ~((uint64_t)1 << i);
         else
             lock_renew_by(&acq->set.members[i].lock, 0);
-    while (open) {
+    while (unconfirmed) {
         if (turn_next(acq->plan.at->store, acq->plan.loop, CLOCK_NEVER, &event) == WAKE_STOP)
             return error_set(why, STOPPED, EXIT_BUSY, "stopped");
-        hear(acq, &event);
+        apply_lock_event(acq, &event);
         if (event.news == LOCK_LOST)
             return acquisition_note_loss(acq, &event, why);
         if (event.news == LOCK_RENEWED && event.by.answer.asked_ms < since_ms)
             lock_renew_by(event.lock, 0);
         else /* if the renewal has failed, the lease still counts */
-            open &= ~((uint64_t)1 << ((struct set_member *)event.lock - acq->set.members));
+            unconfirmed &= ~((uint64_t)1 << ((struct set_member *)event.lock - acq->set.members));
     }
     return DONE;
 }
