@@ -3,7 +3,7 @@
 #include "lock/holder.h"
 #include "lock/turn.h"
 
-void acquisition_turn_to(struct acquisition *acq, struct lock *lock) {
+void acquisition_select_lock(struct acquisition *acq, struct lock *lock) {
     acq->lock = lock;
     acq->plan.messages->name = lock->name;
 }
@@ -13,15 +13,15 @@ enum outcome acquisition_refuse(struct acquisition *acq, enum ending_kind kind) 
     return HELD;
 }
 
-enum outcome acquisition_meet_holder(struct acquisition *acq, enum ending_kind kind) {
+enum outcome acquisition_refuse_or_deadlock(struct acquisition *acq, enum ending_kind kind) {
     holder_count_down(&acq->holder);
     return acquisition_refuse(acq, inherited_holder(acq->lock->name, acq->holder.holder)
                                        ? END_DEADLOCK
                                        : kind);
 }
 
-enum outcome acquisition_ask(struct acquisition *acq, struct request request, struct answer *out,
-                             struct error *why) {
+enum outcome acquisition_send_request(struct acquisition *acq, struct request request,
+                                      struct answer *out, struct error *why) {
     int64_t by_ms = deadline_fit(acq->deadline_ms, acq->plan.connect, &request);
 
     return turn_ask(acq->plan.at, acq->plan.loop, &request, by_ms, out, why);

@@ -10,36 +10,37 @@
 /* ---- common.c ---- */
 
 /* Makes `lock` the one that waits and messages are about. */
-void acquisition_turn_to(struct acquisition *acq, struct lock *lock);
+void acquisition_select_lock(struct acquisition *acq, struct lock *lock);
 
 /* acquisition_refuse(), but with END_DEADLOCK if acq->holder waits for us. */
-enum outcome acquisition_meet_holder(struct acquisition *acq, enum ending_kind kind);
+enum outcome acquisition_refuse_or_deadlock(struct acquisition *acq, enum ending_kind kind);
 
 /* ---- release.c ---- */
 
 /* Releases all locks to begin again. Returns DONE unless a lock may stay in our own way for ever,
  * one was stopped, or a signal has come. */
-enum outcome acquisition_start_over(struct acquisition *acq, struct error *why);
+enum outcome acquisition_release_for_retry(struct acquisition *acq, struct error *why);
 
-/* Like acquisition_start_over(), but the store keeps its last result, as no command has run. */
-enum outcome acquisition_give_back(struct acquisition *acq, struct error *why);
+/* Like acquisition_release_for_retry(), but the store keeps its last result, as no command has run.
+ */
+enum outcome acquisition_release_unused(struct acquisition *acq, struct error *why);
 
 /* ---- callers.c ---- */
 
 /* Call it before any lock is held. HELD: a caller holds acq->lock. DONE: none does. */
-enum outcome acquisition_ask_around(struct acquisition *acq, struct error *why);
+enum outcome acquisition_refuse_if_caller_holds(struct acquisition *acq, struct error *why);
 
 /* ---- paused.c ---- */
 
 /* Call it when acq->holder is new. Returns when to ask about it again. */
-int64_t paused_hear_holder(struct acquisition *acq);
+int64_t paused_on_holder(struct acquisition *acq);
 
 /* Call it when acq->lock was acquired. HELD: another run has done the job since a pause. */
-enum outcome paused_hear_grant(struct acquisition *acq);
+enum outcome paused_on_grant(struct acquisition *acq);
 
 /* Call it for a LOCK_RELEASED during a wait. Without a confirmation the lock is to be released
  * again. If a stop has come first, the event becomes LOCK_LOST. */
-void paused_hear_release(struct lock_event *event);
+void paused_on_release(struct lock_event *event);
 
 /* ---- wait.c ---- */
 
@@ -59,35 +60,35 @@ enum outcome acquisition_await_lock(struct acquisition *acq, struct error *why);
 enum wake acquisition_next_event(struct acquisition *acq, struct lock_event *out);
 
 /* Notes and shows the present holder. Returns when to ask about it again. */
-int64_t acquisition_note_holder(struct acquisition *acq, const struct answer *answer);
+int64_t acquisition_record_holder(struct acquisition *acq, const struct answer *answer);
 
 /* Returns LOST/79: a lock is lost before we have all of them. */
-enum outcome acquisition_note_loss(struct acquisition *acq, const struct lock_event *event,
-                                   struct error *why);
+enum outcome acquisition_record_loss(struct acquisition *acq, const struct lock_event *event,
+                                     struct error *why);
 
 /* Ends a wait that has not led to acq->lock. */
-enum outcome acquisition_conclude(struct acquisition *acq, enum outcome outcome);
+enum outcome acquisition_classify_failure(struct acquisition *acq, enum outcome outcome);
 
 /* After a wait: renews all locks but acq->lock, as the news of a loss may still be on its way. */
-enum outcome acquisition_confirm(struct acquisition *acq, struct error *why);
+enum outcome acquisition_confirm_held(struct acquisition *acq, struct error *why);
 
 /* ---- round.c ---- */
 
 /* Requests that are under way together. */
 struct round {
     /* Gets each event. It may call round_end(). */
-    void (*hear)(struct acquisition *acq, struct round *round, const struct lock_event *event,
-                 struct error *why);
+    void (*on_event)(struct acquisition *acq, struct round *round, const struct lock_event *event,
+                     struct error *why);
     struct lock *only;    /* the one lock to ask for; NULL: all of the set */
     bool waits, patient;  /* see deadline_can_wait(), and struct lock */
     enum outcome outcome; /* that of round_end(); PENDING: each request has ended by itself */
 };
 
 /* Sends the requests, and waits until each member of the set has been granted or has ended. */
-void round_play(struct acquisition *acq, struct round *round, struct error *why);
+void round_run(struct acquisition *acq, struct round *round, struct error *why);
 
 /* Gives the withdrawals that begin next the time of deadline_to_undo(). */
-void round_time_withdrawals(struct acquisition *acq, int64_t deadline_ms);
+void round_set_withdraw_timeout(struct acquisition *acq, int64_t deadline_ms);
 
 /* Withdraws the remaining requests. */
 void round_end(struct acquisition *acq, struct round *round, enum outcome outcome);
@@ -95,9 +96,9 @@ void round_end(struct acquisition *acq, struct round *round, enum outcome outcom
 /* ---- slots.c and any.c ---- */
 
 /* Acquires the slots of --take. Ends with all of them (DONE), or with none. */
-enum outcome acquisition_take_slots(struct acquisition *acq, struct error *why);
+enum outcome acquisition_acquire_slots(struct acquisition *acq, struct error *why);
 
 /* Acquires one of the locks of --any. After DONE the set has only that one. */
-enum outcome acquisition_take_any(struct acquisition *acq, struct error *why);
+enum outcome acquisition_acquire_any(struct acquisition *acq, struct error *why);
 
 #endif

@@ -46,7 +46,7 @@ static int64_t advance_period_if_paused(struct acquisition *acq) {
     return clock_now_ms() + period.ends_ms - wall_ms + 1;
 }
 
-int64_t paused_hear_holder(struct acquisition *acq) {
+int64_t paused_on_holder(struct acquisition *acq) {
     acq->is_paused = answer_has_pause(&acq->holder);
     if (acq->is_paused && !acq->paused_ms)
         acq->paused_ms = acq->holder.asked_ms;
@@ -55,7 +55,7 @@ int64_t paused_hear_holder(struct acquisition *acq) {
 
 /* The store has granted the lock for an earlier period, so no later one has a success. A DUR has no
  * periods, and may be over again when the first run after the pause ends. */
-enum outcome paused_hear_grant(struct acquisition *acq) {
+enum outcome paused_on_grant(struct acquisition *acq) {
     const struct job *job = &acq->plan.job;
     const struct past *past = &acq->past;
     int64_t success_ms =
@@ -72,7 +72,7 @@ enum outcome paused_hear_grant(struct acquisition *acq) {
     return acquisition_refuse(acq, END_ALREADY_DONE);
 }
 
-void paused_hear_release(struct lock_event *event) {
+void paused_on_release(struct lock_event *event) {
     if (lock_may_stay(event->lock))
         ((struct set_member *)event->lock)->state = MEMBER_HELD;
     else if (event->by.outcome == LOST && event->by.answer.fate == FATE_STOPPED)

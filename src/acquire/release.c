@@ -53,7 +53,7 @@ enum outcome acquisition_release(struct acquisition *acq, enum outcome outcome,
     return outcome;
 }
 
-enum outcome acquisition_start_over(struct acquisition *acq, struct error *why) {
+enum outcome acquisition_release_for_retry(struct acquisition *acq, struct error *why) {
     enum outcome outcome =
         turn_release_set(&acq->set, acq->plan.loop, 0, release_deadline_ms(acq), why);
 
@@ -67,7 +67,7 @@ enum outcome acquisition_start_over(struct acquisition *acq, struct error *why) 
             outcome = FAILED;
         } else if (member->released.outcome == LOST &&
                    member->released.answer.fate == FATE_STOPPED) {
-            acquisition_turn_to(acq, &member->lock);
+            acquisition_select_lock(acq, &member->lock);
             outcome = turn_released(&member->lock, &member->released, why);
         }
     }
@@ -76,11 +76,11 @@ enum outcome acquisition_start_over(struct acquisition *acq, struct error *why) 
     return acq->interrupt.signo ? error_set(why, STOPPED, EXIT_BUSY, "stopped") : outcome;
 }
 
-enum outcome acquisition_give_back(struct acquisition *acq, struct error *why) {
+enum outcome acquisition_release_unused(struct acquisition *acq, struct error *why) {
     enum outcome outcome;
 
     history_keep_last_result(&acq->plan.job.result);
-    outcome = acquisition_start_over(acq, why);
+    outcome = acquisition_release_for_retry(acq, why);
     acq->plan.job.result = (struct run_end){.outcome = NULL};
     return outcome;
 }

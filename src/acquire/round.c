@@ -12,7 +12,7 @@ static bool has_pending_requests(const struct lock_set *set) {
 }
 
 /* To ask again, or to count its skip, the run must know that its requests are gone. */
-void round_time_withdrawals(struct acquisition *acq, int64_t deadline_ms) {
+void round_set_withdraw_timeout(struct acquisition *acq, int64_t deadline_ms) {
     int64_t by_ms =
         deadline_to_undo(acq->plan.terms.ttl_ms == TTL_NONE ? 0 : deadline_ms, acq->plan.connect);
 
@@ -22,7 +22,7 @@ void round_time_withdrawals(struct acquisition *acq, int64_t deadline_ms) {
 
 void round_end(struct acquisition *acq, struct round *round, enum outcome outcome) {
     round->outcome = outcome;
-    round_time_withdrawals(acq, acq->deadline_ms);
+    round_set_withdraw_timeout(acq, acq->deadline_ms);
     if (outcome == STOPPED) /* a lost reader must not stop the withdrawals */
         loop_watch_outputs(acq->plan.loop, false);
     for (unsigned i = 0; i < acq->set.count && (round->waits || outcome != HELD); i++) {
@@ -35,15 +35,15 @@ void round_end(struct acquisition *acq, struct round *round, enum outcome outcom
     }
 }
 
-void round_play(struct acquisition *acq, struct round *round, struct error *why) {
+void round_run(struct acquisition *acq, struct round *round, struct error *why) {
     struct lock_event event;
 
     acq->lost = NULL;
     round->outcome = PENDING;
     /* A request withdraws by itself only when no time is left. */
-    round_time_withdrawals(acq, acq->deadline_ms == CLOCK_NEVER
-                                    ? CLOCK_NEVER
-                                    : clock_earlier(acq->deadline_ms, clock_now_ms()));
+    round_set_withdraw_timeout(acq, acq->deadline_ms == CLOCK_NEVER
+                                        ? CLOCK_NEVER
+                                        : clock_earlier(acq->deadline_ms, clock_now_ms()));
     for (unsigned i = 0; i < acq->set.count && round->outcome == PENDING; i++) {
         struct lock *lock = &acq->set.members[i].lock;
 
@@ -55,7 +55,7 @@ void round_play(struct acquisition *acq, struct round *round, struct error *why)
     }
     while (has_pending_requests(&acq->set))
         if (acquisition_next_event(acq, &event) == WAKE_READY)
-            round->hear(acq, round, &event, why);
+            round->on_event(acq, round, &event, why);
         else
             round_end(acq, round, error_set(why, STOPPED, EXIT_BUSY, "stopped"));
 }

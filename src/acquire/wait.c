@@ -25,7 +25,7 @@ static bool find_blocking_waiter(const struct acquisition *acq, struct waiter *f
            answer.queue.waiting > 0;
 }
 
-enum outcome acquisition_conclude(struct acquisition *acq, enum outcome outcome) {
+enum outcome acquisition_classify_failure(struct acquisition *acq, enum outcome outcome) {
     const struct lock *lock = acq->lock;
     enum declined declined = acq->holder.declined.why;
 
@@ -37,9 +37,9 @@ enum outcome acquisition_conclude(struct acquisition *acq, enum outcome outcome)
     acq->ending.open = lock_may_stay(lock) && (lock->life.joins || outcome != HELD);
     if (outcome != HELD && !(outcome == UNSURE && lock_was_busy(lock)))
         return outcome == UNSURE ? FAILED : outcome;
-    if (!find_blocking_waiter(acq, &acq->ending.first))
-        *acq->ending.first.token = '\0';
-    return acquisition_meet_holder(acq, END_BUSY);
+    if (!find_blocking_waiter(acq, &acq->ending.first_waiter))
+        *acq->ending.first_waiter.token = '\0';
+    return acquisition_refuse_or_deadlock(acq, END_BUSY);
 }
 
 /* Without its caller's variables, a script would wait for itself, or be skipped each time. */
@@ -48,10 +48,11 @@ static void warn_if_ancestor_holds(struct acquisition *acq, const char *token) {
     struct token_holder holder;
 
     token_host(here);
-    if (!acq->plan.minds_caller || !token_read(token, &holder) || strcmp(holder.host, here) != 0 ||
-        holder.pid == acq->plan.pid || !ancestors_has((pid_t)holder_pid(&holder)))
+    if (!acq->plan.warns_if_ancestor_holds || !token_read(token, &holder) ||
+        strcmp(holder.host, here) != 0 || holder.pid == acq->plan.pid ||
+        !ancestors_has((pid_t)holder_pid(&holder)))
         return;
-    acq->plan.minds_caller = false;
+    acq->plan.warns_if_ancestor_holds = false;
     live_line_erase(&acq->progress.live);
     message_warning(acq->plan.messages,
                     "this script's own caller (pid %ld) holds the lock, and has not passed its "
@@ -59,9 +60,9 @@ static void warn_if_ancestor_holds(struct acquisition *acq, const char *token) {
                     holder.pid);
 }
 
-int64_t acquisition_note_holder(struct acquisition *acq, const struct answer *answer) {
+int64_t acquisition_record_holder(struct acquisition *acq, const struct answer *answer) {
     struct progress *progress = &acq->progress;
-    char advice[NESTED_BYTES];
+    char advice[ADVICE_TEXT_BYTES];
     bool had_printed = progress->told;
     int64_t poll_ms;
 
@@ -71,10 +72,10 @@ int64_t acquisition_note_holder(struct acquisition *acq, const struct answer *an
     acq->holder = *answer;
     acq->waited = true;
     warn_if_ancestor_holds(acq, answer->holder);
-    if (!acq->place && answer->queue.place >= 0)
-        acq->place = (unsigned)answer->queue.place + 1;
+    if (!acq->first_position && answer->queue.place >= 0)
+        acq->first_position = (unsigned)answer->queue.place + 1;
     set_watch(&acq->set);
-    poll_ms = clock_earlier(progress_held(progress, answer), paused_hear_holder(acq));
+    poll_ms = clock_earlier(progress_held(progress, answer), paused_on_holder(acq));
     if (!had_printed && progress->told && acquisition_advise_nested(acq, advice)) {
         live_line_erase(&progress->live);
         message_progress(progress->messages, "%s", advice);
@@ -86,7 +87,7 @@ int64_t acquisition_note_holder(struct acquisition *acq, const struct answer *an
 static void apply_lock_event(struct acquisition *acq, struct lock_event *event) {
     set_hear(&acq->set, event);
     if (event->news == LOCK_RELEASED)
-        paused_hear_release(event);
+        paused_on_release(event);
     acq->stopped =
         acq->stopped || (event->news == LOCK_LOST && event->by.news == STORE_ANSWERED &&
                          event->by.outcome == LOST && event->by.answer.fate == FATE_STOPPED);
@@ -94,8 +95,8 @@ static void apply_lock_event(struct acquisition *acq, struct lock_event *event) 
         cleanup_tell(acq->plan.told, &acq->set);
 }
 
-enum outcome acquisition_note_loss(struct acquisition *acq, const struct lock_event *event,
-                                   struct error *why) {
+enum outcome acquisition_record_loss(struct acquisition *acq, const struct lock_event *event,
+                                     struct error *why) {
     char holder[HOLDER_BYTES] = "the lease was not renewed in time";
 
     if (event->by.news == STORE_ANSWERED && event->by.outcome == LOST)
@@ -112,7 +113,7 @@ enum wake acquisition_next_event(struct acquisition *acq, struct lock_event *out
     do {
         const char *reason = last->cause == CAUSE_FEW_REPLICAS ? "" : last->text;
         int64_t until_ms =
-            acq->deadline_ms ? progress_put_off(&acq->progress, reason) : CLOCK_NEVER;
+            acq->deadline_ms ? progress_report_delay(&acq->progress, reason) : CLOCK_NEVER;
 
         wake = turn_next(acq->plan.at->store, acq->plan.loop, until_ms, out);
     } while (wake == WAKE_DEADLINE);
@@ -133,17 +134,17 @@ enum outcome acquisition_await_lock(struct acquisition *acq, struct error *why) 
         if ((stops || event.news == LOCK_LOST) &&
             (lock->life.state != LIFE_WITHDRAWING || lock->life.anew)) {
             outcome = stops ? error_set(why, STOPPED, EXIT_BUSY, "stopped")
-                            : acquisition_note_loss(acq, &event, why);
+                            : acquisition_record_loss(acq, &event, why);
             loop_watch_outputs(acq->plan.loop,
                                false); /* a lost reader must not stop the withdrawal */
             lock_cancel(lock);
         }
         if (is_own && event.news == LOCK_ACQUIRED) {
             acq->holder = event.by.answer;
-            return paused_hear_grant(acq);
+            return paused_on_grant(acq);
         }
         if (is_own && event.news == LOCK_WAITS)
-            lock_look_at(lock, acquisition_note_holder(acq, &event.by.answer));
+            lock_look_at(lock, acquisition_record_holder(acq, &event.by.answer));
         if (is_own && event.news == LOCK_GIVES_UP) {
             outcome = event.by.outcome;
             if (outcome == HELD && event.by.news == STORE_ANSWERED)
@@ -153,7 +154,7 @@ enum outcome acquisition_await_lock(struct acquisition *acq, struct error *why) 
             loop_watch_outputs(acq->plan.loop, false);
         }
     }
-    return acquisition_conclude(acq, outcome);
+    return acquisition_classify_failure(acq, outcome);
 }
 
 /* A client of one member alone excludes nobody, but may well believe that it does. */
@@ -170,8 +171,8 @@ static void warn_of_foreign_keys(const struct acquisition *acq) {
 /* Notes how long the job has waited for its other locks. */
 static void record_job_delay(struct acquisition *acq) {
     if (!acq->lock->beside_job)
-        acq->job_taken_ms = acq->taken_ms;
-    acq->plan.job.delay_ms = acq->job_taken_ms ? acq->taken_ms - acq->job_taken_ms : 0;
+        acq->job_acquired_ms = acq->taken_ms;
+    acq->plan.job.delay_ms = acq->job_acquired_ms ? acq->taken_ms - acq->job_acquired_ms : 0;
     if (acq->plan.told)
         acq->plan.told->delay_ms = acq->plan.job.delay_ms;
 }
@@ -225,7 +226,7 @@ void acquisition_end_wait(struct acquisition *acq, enum outcome outcome, int64_t
                       (unsigned long long)lock->fence);
 }
 
-enum outcome acquisition_confirm(struct acquisition *acq, struct error *why) {
+enum outcome acquisition_confirm_held(struct acquisition *acq, struct error *why) {
     int64_t since_ms = clock_now_ms();
     uint64_t unconfirmed = ((uint64_t)1 << acq->set.count) - 1;
     struct lock_event event;
@@ -240,7 +241,7 @@ enum outcome acquisition_confirm(struct acquisition *acq, struct error *why) {
             return error_set(why, STOPPED, EXIT_BUSY, "stopped");
         apply_lock_event(acq, &event);
         if (event.news == LOCK_LOST)
-            return acquisition_note_loss(acq, &event, why);
+            return acquisition_record_loss(acq, &event, why);
         if (event.news == LOCK_RENEWED && event.by.answer.asked_ms < since_ms)
             lock_renew_by(event.lock, 0);
         else /* if the renewal has failed, the lease still counts */

@@ -36,7 +36,7 @@ void ending_log(const struct acquisition *acq, const struct lock *lock, struct l
 
     log_entry_of_lock(entry, lock);
     entry->wait_ms = acq->began_ms ? acq->taken_ms - acq->began_ms : -1;
-    entry->place = acq->place;
+    entry->place = acq->first_position;
     entry->held_by =
         is_busy && (lock == acq->lock || set_names(&acq->set) == 1) ? &acq->holder : NULL;
     entry->serial = acq->plan.job.has_serial ? &acq->plan.job.serial : NULL;

@@ -26,7 +26,7 @@ const char *ending_outcome(const struct acquisition *acq, enum outcome outcome, 
 /* Returns true if the store has declined the run because of a greater serial. */
 bool ending_is_outnumbered(const struct acquisition *acq);
 
-/* Warns that acquisition_drop_future_period() has returned `ahead_ms`, which is not 0. */
+/* Warns that acquisition_drop_once_if_clock_ahead() has returned `ahead_ms`, which is not 0. */
 void ending_warn_of_future_period(const struct acquisition *acq, const struct context *ctx,
                                   int64_t ahead_ms);
 

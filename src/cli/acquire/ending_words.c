@@ -16,24 +16,24 @@ static bool wants_slot(const struct lock *lock) {
 }
 
 /* A step asks for more than the share or slot that its caller has. */
-static const char *advise_step(char text[static NESTED_BYTES], unsigned limit) {
+static const char *advise_step(char text[static ADVICE_TEXT_BYTES], unsigned limit) {
     if (limit == LIMIT_NONE)
         return NO_UPGRADE "give this command -s, too";
-    snprintf(text, NESTED_BYTES, NO_UPGRADE "give this command --slots %u, too", limit);
+    snprintf(text, ADVICE_TEXT_BYTES, NO_UPGRADE "give this command --slots %u, too", limit);
     return text;
 }
 
 /* Writes the holder phrase into `why`, and the reason if waiting would never end. */
 static void describe_holder(const struct acquisition *acq, const struct context *ctx,
                             struct error *why) {
-    const struct waiter *first = *acq->ending.first.token ? &acq->ending.first : NULL;
+    const struct waiter *first = *acq->ending.first_waiter.token ? &acq->ending.first_waiter : NULL;
     bool can_reenter =
         acq->plan.program && !ctx->options->is_script && conflicts_allow(ctx->options, OPT_REENTER);
     const char *reason =
         inherited_deadlock(acq->lock->name, acq->holder.holder, can_reenter, !acq->plan.program);
     bool has_share =
         holder_is_group(&acq->holder) && strcmp(acq->holder.holder, acq->lock->token) == 0;
-    char holder[HOLDER_BYTES], advice[NESTED_BYTES];
+    char holder[HOLDER_BYTES], advice[ADVICE_TEXT_BYTES];
     bool is_covered = lock_is_covered(acq->lock, &acq->holder);
     bool wants_second =
         reason && wants_slot(acq->lock) && is_covered && acq->plan.kind != SET_SLOTS;
@@ -50,7 +50,7 @@ static void describe_holder(const struct acquisition *acq, const struct context 
         reason =
             "a script reenters the locks of -l only if runs around it hold them all: name all in "
             "the caller's line";
-    else if (reason && acq->progress.was_away && acq->plan.program)
+    else if (reason && acq->progress.was_unreachable && acq->plan.program)
         reason = "a caller holds that lock, which 'vlock owned' could not tell while the store was "
                  "away: use 'vlock script -w DUR', or 'run --reenter -w DUR'";
     if (!reason && has_share)
@@ -118,7 +118,7 @@ static enum outcome explain_open(const struct acquisition *acq, enum outcome out
 static enum outcome advise(const struct acquisition *acq, const struct context *ctx,
                            struct error *why) {
     struct error before = *why;
-    char advice[NESTED_BYTES];
+    char advice[ADVICE_TEXT_BYTES];
 
     if (holder_is_blocked(&acq->holder, acq->lock->limit) && !acq->holder.grace.is_of_start)
         return error_set(why, HELD, EXIT_BUSY, "%s: if that holder has ended, see 'vlock break'",
@@ -187,13 +187,13 @@ static enum outcome describe_superseded(const struct acquisition *acq, struct er
 
 static enum outcome describe_held(const struct acquisition *acq, const struct context *ctx,
                                   struct error *why) {
-    if (acq->ending.lent)
+    if (acq->ending.caller_slots)
         return error_set(
             why, HELD, EXIT_BUSY,
             "this command or its shell has only %u of the %u slots, and waiting for more "
             "could deadlock: call it under 'vlock run --slots %u --take %u'",
-            acq->ending.lent, acq->plan.count, acq->plan.terms.limit, acq->plan.count);
-    if (acq->ending.of_set)
+            acq->ending.caller_slots, acq->plan.count, acq->plan.terms.limit, acq->plan.count);
+    if (acq->ending.is_about_set)
         describe_set(acq, why);
     else
         describe_holder(acq, ctx, why);
