@@ -13,8 +13,8 @@
 #include "lock/holder.h"
 #include "lock/pause.h"
 
-static int status_of(const struct acquisition *acq, const struct context *ctx, enum outcome outcome,
-                     const struct error *why) {
+static int exit_status_of(const struct acquisition *acq, const struct context *ctx,
+                          enum outcome outcome, const struct error *why) {
     int status = outcome == DONE ? EXIT_DONE : (int)why->status;
 
     if (outcome == STOPPED)
@@ -40,11 +40,11 @@ void ending_log(const struct acquisition *acq, const struct lock *lock, struct l
     entry->held_by =
         is_busy && (lock == acq->lock || set_names(&acq->set) == 1) ? &acq->holder : NULL;
     entry->serial = acq->plan.job.has_serial ? &acq->plan.job.serial : NULL;
-    entry->greater_serial = ending_is_outnumbered(acq) ? &acq->holder.declined.serial : NULL;
+    entry->greater_serial = ending_has_lower_serial(acq) ? &acq->holder.declined.serial : NULL;
 }
 
-static void say_superseded(const struct acquisition *acq, const struct context *ctx, int status,
-                           const struct error *why) {
+static void print_superseded(const struct acquisition *acq, const struct context *ctx, int status,
+                             const struct error *why) {
     char members[128] = ",\"superseded\":true";
 
     if (ctx->messages.quiet || status == 0) {
@@ -52,7 +52,7 @@ static void say_superseded(const struct acquisition *acq, const struct context *
                                                                      why->text);
         return;
     }
-    if (ending_is_outnumbered(acq))
+    if (ending_has_lower_serial(acq))
         snprintf(members, sizeof members,
                  ",\"superseded\":true,\"serial\":%llu,\"greater_serial\":%llu",
                  (unsigned long long)acq->plan.job.serial,
@@ -62,8 +62,8 @@ static void say_superseded(const struct acquisition *acq, const struct context *
 
 /* systemd opens the file of StandardOutput=file: as `>` does, but does not empty it. Emptying would
  * have set the file's time. */
-static bool is_log_of_unit(const struct acquisition *acq, const struct context *ctx,
-                           const struct stat *output) {
+static bool is_systemd_log_file(const struct acquisition *acq, const struct context *ctx,
+                                const struct stat *output) {
     const char *started = getenv("SYSTEMD_EXEC_PID");
     unsigned long long pid;
 
@@ -74,12 +74,12 @@ static bool is_log_of_unit(const struct acquisition *acq, const struct context *
 /* Returns true if standard output looks as `>FILE` leaves it. The size tells nothing, because the
  * holder may have written to the file since. Debian's cron gives each job an empty file without a
  * name, and a file that is standard error, too, is a log. */
-static bool is_output_emptied(const struct acquisition *acq, const struct context *ctx) {
+static bool is_stdout_truncated(const struct acquisition *acq, const struct context *ctx) {
     struct stat output, errors;
 
     if (fstat(STDOUT_FILENO, &output) != 0 || !S_ISREG(output.st_mode) || !output.st_nlink ||
         (fcntl(STDOUT_FILENO, F_GETFL) & (O_ACCMODE | O_APPEND)) != O_WRONLY ||
-        lseek(STDOUT_FILENO, 0, SEEK_CUR) != 0 || is_log_of_unit(acq, ctx, &output))
+        lseek(STDOUT_FILENO, 0, SEEK_CUR) != 0 || is_systemd_log_file(acq, ctx, &output))
         return false;
     return fstat(STDERR_FILENO, &errors) != 0 || errors.st_dev != output.st_dev ||
            errors.st_ino != output.st_ino;
@@ -88,7 +88,7 @@ static bool is_output_emptied(const struct acquisition *acq, const struct contex
 /* Returns true if a run has not come to its command: it was skipped, or the store, a loss or a
  * signal has ended its wait. A command that cannot start would empty its file without vlock, too.
  */
-static bool is_left_out(const struct acquisition *acq, enum outcome outcome, int status) {
+static bool ended_before_command(const struct acquisition *acq, enum outcome outcome, int status) {
     bool cannot_start =
         outcome == FAILED && (status == EXIT_NOT_FOUND || status == EXIT_CANNOT_EXECUTE);
 
@@ -97,7 +97,7 @@ static bool is_left_out(const struct acquisition *acq, enum outcome outcome, int
 
 /* The shell opens the file before vlock starts, so a run that is left out destroys the output of
  * the one that does the job, or has done it. */
-static void warn_of_emptied(const struct context *ctx) {
+static void warn_of_truncated_stdout(const struct context *ctx) {
     struct messages messages = plan_job_messages(ctx);
     char path[PATH_MAX] = "";
     bool is_known = readlink("/proc/self/fd/1", path, sizeof path - 1) > 0;
@@ -109,26 +109,26 @@ static void warn_of_emptied(const struct context *ctx) {
 }
 
 /* In a grace period a release wakes nobody, so the holder that a waiter last saw may have left. */
-static bool has_met_grace(const struct acquisition *acq, const struct context *ctx) {
+static bool was_blocked_by_grace(const struct acquisition *acq, const struct context *ctx) {
     return plan_wait_ms(ctx) ? acq->holder.grace.left_ms != 0
                              : holder_is_blocked(&acq->holder, acq->lock->limit);
 }
 
-static void say_held(const struct acquisition *acq, const struct context *ctx, int status,
-                     const struct error *why) {
+static void print_lock_busy(const struct acquisition *acq, const struct context *ctx, int status,
+                            const struct error *why) {
     const struct answer *holder = &acq->holder;
-    bool is_hushed = ctx->messages.quiet || status == 0;
+    bool is_silent = ctx->messages.quiet || status == 0;
 
     /* -n keeps it from joining the queue, and only a waiter stops a holder. */
     if (acq->ending.kind != END_DEADLOCK && acq->plan.job.preempts && !plan_wait_ms(ctx) &&
         status != 0)
         message_note(&ctx->messages, "--preempt has no effect on the holder without a wait: %s",
                      ctx->options->value[OPT_NONBLOCK] ? "leave out -n" : "use -w DUR");
-    if (is_hushed && acq->plan.job.once_ms && acq->set.count > 1)
+    if (is_silent && acq->plan.job.once_ms && acq->set.count > 1)
         message_warning(&ctx->messages, "%s was not run: %s", set_job(&acq->set)->lock.name,
                         why->text);
-    else if (is_hushed && /* nobody has chosen this skip */
-             (has_met_grace(acq, ctx) || pause_read(holder->holder, NULL) == PAUSE_FAILURE))
+    else if (is_silent && /* nobody has chosen this skip */
+             (was_blocked_by_grace(acq, ctx) || pause_read(holder->holder, NULL) == PAUSE_FAILURE))
         message_warning(&ctx->messages, "%s", why->text);
     else if (acq->ending.kind == END_DEADLOCK || *acq->ending.kept.text)
         context_say_held(ctx, status, holder, why);
@@ -138,19 +138,19 @@ static void say_held(const struct acquisition *acq, const struct context *ctx, i
 
 int ending_report(const struct acquisition *acq, const struct context *ctx, enum outcome outcome,
                   struct error *why) {
-    int status = status_of(acq, ctx, outcome, why);
+    int status = exit_status_of(acq, ctx, outcome, why);
     const struct error before = *why;
 
     if (*acq->ending.kept.text)
         error_set(why, outcome, before.status, "%s%s", before.text, acq->ending.kept.text);
-    if (is_left_out(acq, outcome, status) && is_output_emptied(acq, ctx))
-        warn_of_emptied(ctx);
+    if (ended_before_command(acq, outcome, status) && is_stdout_truncated(acq, ctx))
+        warn_of_truncated_stdout(ctx);
     if (outcome == HELD && acq->ending.kind == END_ALREADY_DONE)
         (isatty(STDERR_FILENO) ? message_note : message_event)(&ctx->messages, "%s", why->text);
     else if (outcome == HELD && acq->ending.kind == END_SUPERSEDED)
-        say_superseded(acq, ctx, status, why);
+        print_superseded(acq, ctx, status, why);
     else if (outcome == HELD)
-        say_held(acq, ctx, status, why);
+        print_lock_busy(acq, ctx, status, why);
     else if (outcome != DONE && (outcome != STOPPED || *acq->ending.kept.text))
         context_say(ctx, outcome, why);
     return status;

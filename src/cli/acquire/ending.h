@@ -24,7 +24,7 @@ void ending_log(const struct acquisition *acq, const struct lock *lock, struct l
 const char *ending_outcome(const struct acquisition *acq, enum outcome outcome, int status);
 
 /* Returns true if the store has declined the run because of a greater serial. */
-bool ending_is_outnumbered(const struct acquisition *acq);
+bool ending_has_lower_serial(const struct acquisition *acq);
 
 /* Warns that acquisition_drop_once_if_clock_ahead() has returned `ahead_ms`, which is not 0. */
 void ending_warn_of_future_period(const struct acquisition *acq, const struct context *ctx,

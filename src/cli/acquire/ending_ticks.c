@@ -23,8 +23,8 @@ void ending_warn_of_future_period(const struct acquisition *acq, const struct co
                     acq->plan.when.kind == WHEN_WORD ? acq->plan.job.when : "period", ahead);
 }
 
-static void warn_of_clash(const struct acquisition *acq, const struct messages *messages,
-                          bool held_back) {
+static void warn_of_schedule_mismatch(const struct acquisition *acq,
+                                      const struct messages *messages, bool held_back) {
     const char *last = acq->past.success.when, *when = acq->plan.job.when;
     const char *start = held_back ? "not run: " : "";
 
@@ -44,7 +44,7 @@ static void warn_of_clash(const struct acquisition *acq, const struct messages *
             *last ? "'" : "", when);
 }
 
-static const char *advice_for_lost_tick(const struct when *when) {
+static const char *advice_for_missed_tick(const struct when *when) {
     const char *cron_zone = getenv("CRON_TZ");
 
     if (when->kind == WHEN_DURATION)
@@ -65,7 +65,8 @@ static const char *advice_for_lost_tick(const struct when *when) {
 }
 
 /* The last success has held this run back. */
-static void check_held_back(const struct acquisition *acq, const struct messages *messages) {
+static void warn_if_once_skipped_tick(const struct acquisition *acq,
+                                      const struct messages *messages) {
     int64_t now_ms = clock_wall_ms(), ahead_ms = acq->holder.since_ms - now_ms;
     int64_t idle_ms = ticks_lost_after_ms(&acq->past, acq->holder.since_ms,
                                           when_interval_ms(&acq->plan.when, now_ms));
@@ -78,13 +79,13 @@ static void check_held_back(const struct acquisition *acq, const struct messages
                         "clock of this host, or of the store",
                         span);
     } else if (ticks_clash(&acq->plan.when, acq->plan.job.when, &acq->past.success, true)) {
-        warn_of_clash(acq, messages, true);
+        warn_of_schedule_mismatch(acq, messages, true);
     } else if (idle_ms) {
         duration_span(span, idle_ms);
         message_warning(messages,
                         "not run: it came too early for --once '%s', although it is the first try "
                         "in %s: %s%s",
-                        acq->plan.job.when, span, advice_for_lost_tick(&acq->plan.when),
+                        acq->plan.job.when, span, advice_for_missed_tick(&acq->plan.when),
                         acq->plan.when.kind == WHEN_DURATION
                             ? ""
                             : "; nothing is wrong if a timer with Persistent=true or "
@@ -94,7 +95,8 @@ static void check_held_back(const struct acquisition *acq, const struct messages
 
 /* The lock is busy. A hold is the lease of a holder that has finished, or one that is still the
  * first of --hold-for, as that of a holder that was killed is. */
-static void check_hold(const struct acquisition *acq, const struct messages *messages) {
+static void warn_if_hold_for_skipped_tick(const struct acquisition *acq,
+                                          const struct messages *messages) {
     enum { SLACK_MS = 1000 };
     const struct answer *held = &acq->holder;
     int64_t hold_ms = acq->plan.terms.first_ttl_ms, began_ms, idle_ms;
@@ -125,11 +127,11 @@ void ending_check_ticks(const struct acquisition *acq, const struct context *ctx
     struct messages messages = plan_job_messages(ctx);
 
     if (outcome == HELD && acq->holder.declined.why == DECLINED_DONE)
-        check_held_back(acq, &messages);
+        warn_if_once_skipped_tick(acq, &messages);
     else if (acq->plan.job.once_ms &&
              ticks_clash(&acq->plan.when, acq->plan.job.when, &acq->past.success, false))
-        warn_of_clash(acq, &messages, false);
+        warn_of_schedule_mismatch(acq, &messages, false);
     else if (outcome == HELD && acq->plan.terms.first_ttl_ms && !acq->holder.declined.why &&
              acq->ending.kind != END_DEADLOCK)
-        check_hold(acq, &ctx->messages);
+        warn_if_hold_for_skipped_tick(acq, &ctx->messages);
 }

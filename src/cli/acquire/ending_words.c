@@ -16,7 +16,7 @@ static bool wants_slot(const struct lock *lock) {
 }
 
 /* A step asks for more than the share or slot that its caller has. */
-static const char *advise_step(char text[static ADVICE_TEXT_BYTES], unsigned limit) {
+static const char *advise_matching_limit(char text[static ADVICE_TEXT_BYTES], unsigned limit) {
     if (limit == LIMIT_NONE)
         return NO_UPGRADE "give this command -s, too";
     snprintf(text, ADVICE_TEXT_BYTES, NO_UPGRADE "give this command --slots %u, too", limit);
@@ -39,7 +39,7 @@ static void describe_holder(const struct acquisition *acq, const struct context 
         reason && wants_slot(acq->lock) && is_covered && acq->plan.kind != SET_SLOTS;
 
     if (reason && !is_covered && ctx->options->value[OPT_REENTER])
-        reason = advise_step(advice, acq->holder.share_limit);
+        reason = advise_matching_limit(advice, acq->holder.share_limit);
     else if (reason && !is_covered)
         reason = acq->lock->limit > 1 ? NO_UPGRADE "take the outer lock with the same --slots"
                                       : NO_UPGRADE "take the outer lock without -s or --slots";
@@ -75,7 +75,7 @@ static void describe_holder(const struct acquisition *acq, const struct context 
         error_set(why, HELD, EXIT_BUSY, "%s%s%s", holder, reason ? ": " : "", reason ? reason : "");
 }
 
-static void describe_set(const struct acquisition *acq, struct error *why) {
+static void describe_busy_set(const struct acquisition *acq, struct error *why) {
     char text[sizeof why->text];
 
     if (acq->set.kind == SET_ANY) {
@@ -96,8 +96,8 @@ static void describe_set(const struct acquisition *acq, struct error *why) {
 
 /* Adds to `why` if the acquire could not be withdrawn. A wait ends on time, so the answer to its
  * withdrawal is always missing if the server is far away. */
-static enum outcome explain_open(const struct acquisition *acq, enum outcome outcome,
-                                 struct error *why) {
+static enum outcome append_unconfirmed_acquire(const struct acquisition *acq, enum outcome outcome,
+                                               struct error *why) {
     const struct lock *lock = acq->lock;
     const struct error before = *why;
     char ttl[DURATION_TEXT_BYTES] = "";
@@ -115,8 +115,8 @@ static enum outcome explain_open(const struct acquisition *acq, enum outcome out
 }
 
 /* Adds to `why` what the user can do about a lock that is held. */
-static enum outcome advise(const struct acquisition *acq, const struct context *ctx,
-                           struct error *why) {
+static enum outcome append_busy_advice(const struct acquisition *acq, const struct context *ctx,
+                                       struct error *why) {
     struct error before = *why;
     char advice[ADVICE_TEXT_BYTES];
 
@@ -133,7 +133,7 @@ static enum outcome advise(const struct acquisition *acq, const struct context *
     return HELD;
 }
 
-static enum outcome describe_done(const struct acquisition *acq, struct error *why) {
+static enum outcome describe_already_done(const struct acquisition *acq, struct error *why) {
     int64_t until_ms = acq->plan.job.period.ends_ms;
     char when[HOLDER_WHEN_BYTES], until[HOLDER_WHEN_BYTES] = "";
     struct tm local;
@@ -149,7 +149,7 @@ static enum outcome describe_done(const struct acquisition *acq, struct error *w
                      "already done by the run of %s: --once holds it back until %s", when, until);
 }
 
-bool ending_is_outnumbered(const struct acquisition *acq) {
+bool ending_has_lower_serial(const struct acquisition *acq) {
     const struct answer *answer = &acq->holder;
 
     return answer->declined.why == DECLINED_SUPERSEDED && answer->declined.has_serial &&
@@ -167,7 +167,7 @@ static enum outcome describe_superseded(const struct acquisition *acq, struct er
         holder_who(who, answer->holder, true);
     if (*named.note)
         snprintf(note, sizeof note, " (%s)", named.note);
-    if (ending_is_outnumbered(acq))
+    if (ending_has_lower_serial(acq))
         return error_set(why, HELD, EXIT_BUSY,
                          "superseded by %s%s: its serial is %llu, and this one %llu: to roll back, "
                          "give a greater --serial; if the build counter was "
@@ -185,8 +185,8 @@ static enum outcome describe_superseded(const struct acquisition *acq, struct er
                      who, note);
 }
 
-static enum outcome describe_held(const struct acquisition *acq, const struct context *ctx,
-                                  struct error *why) {
+static enum outcome describe_refusal(const struct acquisition *acq, const struct context *ctx,
+                                     struct error *why) {
     if (acq->ending.caller_slots)
         return error_set(
             why, HELD, EXIT_BUSY,
@@ -194,10 +194,10 @@ static enum outcome describe_held(const struct acquisition *acq, const struct co
             "could deadlock: call it under 'vlock run --slots %u --take %u'",
             acq->ending.caller_slots, acq->plan.count, acq->plan.terms.limit, acq->plan.count);
     if (acq->ending.is_about_set)
-        describe_set(acq, why);
+        describe_busy_set(acq, why);
     else
         describe_holder(acq, ctx, why);
-    return acq->ending.kind == END_BUSY ? advise(acq, ctx, why) : HELD;
+    return acq->ending.kind == END_BUSY ? append_busy_advice(acq, ctx, why) : HELD;
 }
 
 enum outcome ending_explain(const struct acquisition *acq, const struct context *ctx,
@@ -205,10 +205,12 @@ enum outcome ending_explain(const struct acquisition *acq, const struct context 
     if (outcome == DONE || outcome == PENDING)
         return outcome;
     if (outcome != HELD)
-        return explain_open(acq, outcome == SPENT || outcome == UNSURE ? FAILED : outcome, why);
+        return append_unconfirmed_acquire(acq,
+                                          outcome == SPENT || outcome == UNSURE ? FAILED : outcome,
+                                          why);
     if (acq->ending.kind == END_ALREADY_DONE)
-        return describe_done(acq, why);
+        return describe_already_done(acq, why);
     if (acq->ending.kind == END_SUPERSEDED)
         return describe_superseded(acq, why);
-    return explain_open(acq, describe_held(acq, ctx, why), why);
+    return append_unconfirmed_acquire(acq, describe_refusal(acq, ctx, why), why);
 }

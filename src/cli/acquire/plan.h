@@ -24,6 +24,7 @@ int64_t plan_wait_ms(const struct context *ctx);
 struct messages plan_job_messages(const struct context *ctx);
 
 /* Sleeps if the run has started just before its period. Returns DONE or STOPPED. */
-enum outcome plan_await_period(const struct plan *plan, struct context *ctx, struct error *why);
+enum outcome plan_sleep_until_period(const struct plan *plan, struct context *ctx,
+                                     struct error *why);
 
 #endif
