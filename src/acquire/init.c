@@ -1,4 +1,4 @@
-/* bind.c - makes the locks of a plan. */
+/* init.c - makes the locks of a plan. */
 #include <stdio.h>
 #include <stdlib.h>
 
