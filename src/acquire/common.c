@@ -1,4 +1,4 @@
-/* common.c - the small steps that the other files of src/acquire build on. */
+/* common.c - small helpers that the other files of src/acquire share. */
 #include "acquire/internal.h"
 #include "lock/holder.h"
 #include "lock/turn.h"

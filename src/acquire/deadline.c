@@ -1,4 +1,4 @@
-/* deadline.c - the rules of deadline.h. */
+/* deadline.c - computes the deadlines of requests from -w. See deadline.h. */
 #include "acquire/deadline.h"
 
 #include "base/clock.h"

@@ -1,27 +1,33 @@
-/* deadline.h - what -w means for each request of a command, not only for those that wait.
+/* deadline.h - applies the time limit of -w to every request of a command, including requests that
+ * do not wait for a lock.
  *
- * A deadline is an instant (CLOCK_BOOTTIME ms), 0 for -n, or CLOCK_NEVER. With an instant, a
- * request outlasts an unreachable store until then, and no longer. Otherwise the timeouts count. */
+ * A deadline is a timestamp (CLOCK_BOOTTIME ms), 0 for -n, or CLOCK_NEVER. With a timestamp, a
+ * request to an unreachable store is retried until that time, and no longer. With 0 or CLOCK_NEVER,
+ * the connect and reply timeouts apply. */
 #ifndef VLOCK_ACQUIRE_DEADLINE_H
 #define VLOCK_ACQUIRE_DEADLINE_H
 
 #include "conf/connect.h"
 #include "store/store.h"
 
-/* What must be asked or undone although the time is up gets this long. */
+/* The time allowed for a request that must still be sent, or undone, when the deadline is near or
+ * has passed. */
 enum { DEADLINE_LATE_MS = 2000 };
 
-/* Returns the deadline for the `wait_ms` of settings_wait(), from now. */
+/* Returns the deadline that is `wait_ms` (from settings_wait()) from now, or 0 if `wait_ms` is
+ * 0. */
 int64_t deadline_after(int64_t wait_ms);
 
-/* Returns false if so little time is left that a command only tries. */
+/* Returns true if enough time is left to wait for a lock. Otherwise the command tries only once. */
 bool deadline_can_wait(int64_t deadline_ms);
 
-/* Sets the patience of `request`, and returns when it must have ended. */
+/* Sets request->will_wait and request->patient (retry an unreachable store) to match the command's
+ * deadline. Returns the time by which the request must finish. */
 int64_t deadline_fit(int64_t deadline_ms, const struct connect_options *connect,
                      struct request *request);
 
-/* Returns when a request must have ended that undoes an earlier one. */
+/* Returns the deadline for a request that undoes an earlier one, such as a release or a withdrawal.
+ * The request gets at least DEADLINE_LATE_MS, unless the connection's timeouts end sooner. */
 int64_t deadline_to_undo(int64_t deadline_ms, const struct connect_options *connect);
 
 #endif

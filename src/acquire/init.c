@@ -1,4 +1,4 @@
-/* init.c - makes the locks of a plan. */
+/* init.c - allocates and initializes a struct lock for each lock or slot of a plan. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -9,7 +9,7 @@ static bool is_held_by_caller(const char *name, const char *holder) {
     return inherited_holder(name, holder) != NULL;
 }
 
-/* FAILED/64 if the store cannot do what was asked for. */
+/* Returns FAILED/64 if the plan needs a feature that the store lacks. */
 static enum outcome check_store_features(const struct acquisition *acq, const struct store *store,
                                          struct error *why) {
     const struct {
@@ -33,11 +33,13 @@ static enum outcome check_store_features(const struct acquisition *acq, const st
     return DONE;
 }
 
-/* What each lock or slot but the first needs. */
+/* Storage for the key and token of each lock or slot after the first. */
 struct extra_lock {
     char key[KEY_MAX_BYTES + 1], token[TOKEN_MAX_BYTES + 1];
 };
 
+/* Initializes member `i` (at least 1) of the set. A slot of --take has the name of the first lock
+ * but its own token. A lock of -l or --any has its own name but the same token. */
 static enum outcome init_extra_lock(struct acquisition *acq, unsigned i, struct error *why) {
     struct extra_lock *extra = &acq->extra[i - 1];
     bool is_slot = acq->set.kind == SET_SLOTS;

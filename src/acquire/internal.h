@@ -1,7 +1,7 @@
-/* internal.h - the steps of an acquisition that the files of src/acquire share.
+/* internal.h - the functions that the files of src/acquire share.
  *
- * Calls run one way: a file calls only the files that are listed before it here, and acquisition.c
- * is on top of them all. */
+ * Calls go in one direction: each file calls only the files listed before it here, and
+ * acquisition.c may call all of them. */
 #ifndef VLOCK_ACQUIRE_INTERNAL_H
 #define VLOCK_ACQUIRE_INTERNAL_H
 
@@ -9,96 +9,108 @@
 
 /* ---- common.c ---- */
 
-/* Makes `lock` the one that waits and messages are about. */
+/* Makes `lock` the current lock (acq->lock), whose name then appears in messages. */
 void acquisition_select_lock(struct acquisition *acq, struct lock *lock);
 
-/* acquisition_refuse(), but with END_DEADLOCK if acq->holder waits for us. */
+/* Records a refusal and returns HELD. The reason is REFUSAL_DEADLOCK if the holder in acq->holder
+ * is a caller that waits for this process, and `kind` otherwise. */
 enum outcome acquisition_refuse_or_deadlock(struct acquisition *acq, enum ending_kind kind);
 
 /* ---- release.c ---- */
 
-/* Releases all locks to begin again. Returns DONE unless a lock may stay in our own way for ever,
- * one was stopped, or a signal has come. */
+/* Releases all locks, so that the acquisition can start again. Returns DONE unless a retry is
+ * impossible: the release of a lock without expiry was not confirmed (it could block us forever), a
+ * lock was revoked by `vlock stop`, or a signal has arrived. */
 enum outcome acquisition_release_for_retry(struct acquisition *acq, struct error *why);
 
-/* Like acquisition_release_for_retry(), but the store keeps its last result, as no command has run.
- */
+/* Like acquisition_release_for_retry(), but has the store keep the lock's last recorded result,
+ * because no command has run. */
 enum outcome acquisition_release_unused(struct acquisition *acq, struct error *why);
 
 /* ---- callers.c ---- */
 
-/* Call it before any lock is held. HELD: a caller holds acq->lock. DONE: none does. */
+/* Checks whether a caller holds acq->lock. Returns HELD if one does, and DONE if none does. Call it
+ * before any lock is acquired. */
 enum outcome acquisition_refuse_if_caller_holds(struct acquisition *acq, struct error *why);
 
 /* ---- paused.c ---- */
 
-/* Call it when acq->holder is new. Returns when to ask about it again. */
+/* Handles a new answer in acq->holder, which may show that the lock is paused. Returns when to poll
+ * the lock again. */
 int64_t paused_on_holder(struct acquisition *acq);
 
-/* Call it when acq->lock was acquired. HELD: another run has done the job since a pause. */
+/* Call it when acq->lock has been acquired. Returns DONE, or HELD if we waited through a pause and
+ * another run has completed the --once job since then. */
 enum outcome paused_on_grant(struct acquisition *acq);
 
-/* Call it for a LOCK_RELEASED during a wait. Without a confirmation the lock is to be released
- * again. If a stop has come first, the event becomes LOCK_LOST. */
+/* Handles the LOCK_RELEASED event of a lock that we released while waiting for a paused one. If the
+ * store has not confirmed the release, marks the lock as held, so that the release is repeated. If
+ * `vlock stop` revoked the lock first, changes the event to LOCK_LOST. */
 void paused_on_release(struct lock_event *event);
 
 /* ---- wait.c ---- */
 
-/* Begins to show the progress of a wait, and to watch for a closed output. Returns the time, for
- * acquisition_end_wait(). */
+/* Starts the progress display, and makes a closed stdout or stderr pipe interrupt the wait. Returns
+ * the current time, to be passed to acquisition_end_wait(). */
 int64_t acquisition_begin_wait(struct acquisition *acq);
 
 /* Undoes acquisition_begin_wait(), and prints the warnings of the wait. After DONE it also records
  * the grant in `acq`. */
 void acquisition_end_wait(struct acquisition *acq, enum outcome outcome, int64_t began_ms);
 
-/* Waits until acq->lock is ours (DONE), or until the wait has ended: then `why` has the reason. */
+/* Waits for the pending request for acq->lock. Returns DONE if the lock was acquired, HELD with the
+ * reason in acq->result, or another outcome with the reason in `why`. */
 enum outcome acquisition_await_lock(struct acquisition *acq, struct error *why);
 
-/* Waits for the next event of a lock, and passes it to the set. Tells the user meanwhile why the
- * store does not answer. Returns WAKE_READY or WAKE_STOP. */
+/* Waits for the next event of any lock, and updates acq->set with it. If the store does not answer,
+ * prints the reason meanwhile. Returns WAKE_READY or WAKE_STOP. */
 enum wake acquisition_next_event(struct acquisition *acq, struct lock_event *out);
 
-/* Notes and shows the present holder. Returns when to ask about it again. */
+/* Stores `answer`, which says who holds the lock, in acq->holder, and updates the progress display.
+ * Returns when to poll the lock again. */
 int64_t acquisition_record_holder(struct acquisition *acq, const struct answer *answer);
 
-/* Returns LOST/79: a lock is lost before we have all of them. */
+/* Records that the lock of `event` was lost before we had acquired all the others. Returns
+ * LOST/79. */
 enum outcome acquisition_record_loss(struct acquisition *acq, const struct lock_event *event,
                                      struct error *why);
 
-/* Ends a wait that has not led to acq->lock. */
+/* Fills in acq->result after a wait for acq->lock has failed with `outcome`. Returns the outcome to
+ * report. */
 enum outcome acquisition_classify_failure(struct acquisition *acq, enum outcome outcome);
 
-/* After a wait: renews all locks but acq->lock, as the news of a loss may still be on its way. */
+/* Checks after a wait that we still hold the locks acquired earlier, by renewing all but acq->lock.
+ * The notification that one was lost might not have arrived yet. */
 enum outcome acquisition_confirm_held(struct acquisition *acq, struct error *why);
 
 /* ---- round.c ---- */
 
-/* Requests that are under way together. */
+/* A batch of acquire requests that are in flight at the same time. */
 struct round {
-    /* Gets each event. It may call round_end(). */
+    /* Called for each lock event. It may call round_end(). */
     void (*on_event)(struct acquisition *acq, struct round *round, const struct lock_event *event,
                      struct error *why);
-    struct lock *only;    /* the one lock to ask for; NULL: all of the set */
-    bool waits, patient;  /* see deadline_can_wait(), and struct lock */
-    enum outcome outcome; /* that of round_end(); PENDING: each request has ended by itself */
+    struct lock *only;    /* the only lock to request; NULL: all locks of the set */
+    bool waits, patient;  /* wait for busy locks; retry an unreachable store */
+    enum outcome outcome; /* as passed to round_end(); PENDING: the round was not cut short */
 };
 
-/* Sends the requests, and waits until each member of the set has been granted or has ended. */
+/* Sends the acquire requests, and waits until each has been granted, refused or withdrawn. */
 void round_run(struct acquisition *acq, struct round *round, struct error *why);
 
-/* Gives the withdrawals that begin next the time of deadline_to_undo(). */
+/* Sets how long future withdrawals of acquire requests may take, from deadline_for_undo(). */
 void round_set_withdraw_timeout(struct acquisition *acq, int64_t deadline_ms);
 
-/* Withdraws the remaining requests. */
+/* Ends the round with `outcome`, and withdraws the requests that are still pending. After HELD in a
+ * round that does not wait, they are left to finish by themselves. */
 void round_end(struct acquisition *acq, struct round *round, enum outcome outcome);
 
 /* ---- slots.c and any.c ---- */
 
-/* Acquires the slots of --take. Ends with all of them (DONE), or with none. */
+/* Acquires the slots of --take. Returns holding either all of them (DONE) or none. */
 enum outcome acquisition_acquire_slots(struct acquisition *acq, struct error *why);
 
-/* Acquires one of the locks of --any. After DONE the set has only that one. */
+/* Acquires one of the locks of --any. After DONE, acq->set contains only that lock. */
 enum outcome acquisition_acquire_any(struct acquisition *acq, struct error *why);
 
 #endif

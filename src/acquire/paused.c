@@ -1,6 +1,7 @@
-/* paused.c - what a wait does about a pause, which may last for days.
+/* paused.c - handles waiting for a paused lock (`vlock pause`), which may take days.
  *
- * No store tells a waiter that the holder has become a pause, so a waiter that cares asks. */
+ * The stores do not notify waiters when a lock becomes paused, so a waiter that needs to know
+ * polls. */
 #include "acquire/internal.h"
 #include "base/clock.h"
 #include "lock/history.h"
@@ -10,7 +11,9 @@ static bool answer_has_pause(const struct answer *answer) {
     return pause_read(answer->holder, NULL) || answer->pause_ms;
 }
 
-/* A run with -l releases its other locks, and keeps its place at this one. */
+/* For a run with -l: releases the locks that we already hold if the current one is paused, so that
+ * they are not blocked for the whole pause. We stay in the queue of the paused lock. Returns when
+ * to poll again. */
 static int64_t release_others_if_paused(struct acquisition *acq) {
     struct run_end *result = &acq->plan.job.result;
 
@@ -26,8 +29,9 @@ static int64_t release_others_if_paused(struct acquisition *acq) {
     return clock_now_ms() + LIFE_FRESH_MS;
 }
 
-/* A run with --once moves on with the periods of a pause. So all runs that it has collected are in
- * one period, and the store lets one succeed. Returns when the next tick is. */
+/* For a run with --once: while the lock is paused, moves the run into the current period. All runs
+ * that queue up during the pause thus end up in one period, and the store lets only one of them
+ * succeed. Returns when to poll again, which is at the start of the next period. */
 static int64_t advance_period_if_paused(struct acquisition *acq) {
     struct plan *plan = &acq->plan;
     int64_t wall_ms = clock_wall_ms();
@@ -53,13 +57,16 @@ int64_t paused_on_holder(struct acquisition *acq) {
     return clock_earlier(advance_period_if_paused(acq), release_others_if_paused(acq));
 }
 
-/* The store has granted the lock for an earlier period, so no later one has a success. A DUR has no
- * periods, and may be over again when the first run after the pause ends. */
+/* With periods, we can advance to the current one without asking the store again: it has granted
+ * the lock for an earlier period, so no later period has a success.
+ * `--once DUR` has no periods, and DUR may already have elapsed when the first run after the pause
+ * ends. The store would then let the next queued run through as well. So we refuse here if a
+ * successful run has begun since we first saw the pause. */
 enum outcome paused_on_grant(struct acquisition *acq) {
     const struct job *job = &acq->plan.job;
     const struct past *past = &acq->past;
     int64_t success_ms =
-        job->began_ms + (past->success.began_ms - past->began_ms); /* by our clock */
+        job->began_ms + (past->success.began_ms - past->began_ms); /* converted to our clock */
 
     if (acq->is_paused)
         advance_period_if_paused(acq);

@@ -1,4 +1,4 @@
-/* release.c - releases the locks of an acquisition that fails, or that begins again. */
+/* release.c - releases the locks of an acquisition that has failed or must start again. */
 #include "acquire/internal.h"
 #include "base/clock.h"
 #include "lock/event_log.h"
@@ -6,7 +6,9 @@
 #include "lock/turn.h"
 #include "supervise/cleanup.h"
 
-/* -w bounds a release while a lock is still missing, unless the others would stay for long. */
+/* Returns the deadline for releasing the locks. If not all locks were acquired, -w also limits the
+ * release. But with -t none or --hold-for, an unreleased lock would stay for a long time, so the
+ * release gets the full timeouts. */
 static int64_t release_deadline_ms(const struct acquisition *acq) {
     const struct lock_terms *terms = &acq->plan.terms;
     bool is_bound = set_next_wanted(&acq->set) && terms->ttl_ms != TTL_NONE && !terms->first_ttl_ms;
@@ -32,7 +34,8 @@ enum outcome acquisition_release(struct acquisition *acq, enum outcome outcome,
 
         history_run_end(&acq->plan.job.result, log_outcome(outcome, status), status);
     }
-    loop_take_signals(acq->plan.loop, NULL, NULL, &other); /* a second signal must not stop this */
+    loop_take_signals(acq->plan.loop, NULL, NULL,
+                      &other); /* another signal must not abort the release */
     loop_watch_end(acq->plan.loop, -1);
     turn_release_set(set, acq->plan.loop, 0, release_deadline_ms(acq), &other);
     for (unsigned i = 0; i < set->count; i++) {

@@ -1,5 +1,5 @@
-/* round.c - sends several requests of a run at once, and withdraws those that remain.
- * slots.c and any.c say what each answer means. */
+/* round.c - sends several acquire requests at once, and withdraws those that are no longer needed.
+ * Callbacks in slots.c and any.c handle the answers. */
 #include "acquire/internal.h"
 #include "base/clock.h"
 
@@ -11,7 +11,8 @@ static bool has_pending_requests(const struct lock_set *set) {
     return false;
 }
 
-/* To ask again, or to count its skip, the run must know that its requests are gone. */
+/* Withdrawals need time for an answer: before the run retries or records a skip, it must know that
+ * the store has removed its requests. */
 void round_set_withdraw_timeout(struct acquisition *acq, int64_t deadline_ms) {
     int64_t by_ms =
         deadline_to_undo(acq->plan.terms.ttl_ms == TTL_NONE ? 0 : deadline_ms, acq->plan.connect);
@@ -23,7 +24,7 @@ void round_set_withdraw_timeout(struct acquisition *acq, int64_t deadline_ms) {
 void round_end(struct acquisition *acq, struct round *round, enum outcome outcome) {
     round->outcome = outcome;
     round_set_withdraw_timeout(acq, acq->deadline_ms);
-    if (outcome == STOPPED) /* a lost reader must not stop the withdrawals */
+    if (outcome == STOPPED) /* a closed pipe must not abort the withdrawals */
         loop_watch_outputs(acq->plan.loop, false);
     for (unsigned i = 0; i < acq->set.count && (round->waits || outcome != HELD); i++) {
         struct lock *lock = &acq->set.members[i].lock;
@@ -40,7 +41,8 @@ void round_run(struct acquisition *acq, struct round *round, struct error *why) 
 
     acq->lost = NULL;
     round->outcome = PENDING;
-    /* A request withdraws by itself only when no time is left. */
+    /* Unless round_end() is called, a request is withdrawn only at the deadline. So compute the
+     * timeout of the withdrawal as if no time were left. */
     round_set_withdraw_timeout(acq, acq->deadline_ms == CLOCK_NEVER
                                         ? CLOCK_NEVER
                                         : clock_earlier(acq->deadline_ms, clock_now_ms()));

@@ -1,4 +1,4 @@
-/* wait.c - waits for requests that are under way, and tells the user how that goes. */
+/* wait.c - waits for acquire requests that are in flight, and prints progress and warnings. */
 #include <string.h>
 
 #include "acquire/internal.h"
@@ -11,8 +11,9 @@
 #include "proc/ancestors.h"
 #include "supervise/cleanup.h"
 
-/* If the group has room for us, asks which waiter keeps us out. That must not delay the end of -w.
- */
+/* If a shared lock or semaphore refused us although it had room, fetches the first waiter of the
+ * queue into *first, for the message. Returns true if there is one. The request has a short
+ * timeout, so that it does not delay the end of -w. */
 static bool find_blocking_waiter(const struct acquisition *acq, struct waiter *first) {
     enum { NO_WAIT_TIMEOUT_MS = 1000 };
     struct request request = {.kind = ASK_PEEK, .waiters = first, .room = 1};
@@ -32,7 +33,8 @@ enum outcome acquisition_classify_failure(struct acquisition *acq, enum outcome 
     if (outcome == HELD && declined)
         return acquisition_refuse(acq,
                                   declined == DECLINED_DONE ? END_ALREADY_DONE : END_SUPERSEDED);
-    if (acq->lost && lock->ttl_ms != TTL_NONE) /* the ending is about that lock; this one expires */
+    /* If another lock was lost, report that loss. A grant of this lock would expire by itself. */
+    if (acq->lost && lock->ttl_ms != TTL_NONE)
         return outcome;
     acq->ending.open = lock_may_stay(lock) && (lock->life.joins || outcome != HELD);
     if (outcome != HELD && !(outcome == UNSURE && lock_was_busy(lock)))
@@ -42,7 +44,9 @@ enum outcome acquisition_classify_failure(struct acquisition *acq, enum outcome 
     return acquisition_refuse_or_deadlock(acq, END_BUSY);
 }
 
-/* Without its caller's variables, a script would wait for itself, or be skipped each time. */
+/* Warns once if `token`, the holder's, belongs to an ancestor of a `vlock script`. The script has
+ * then not inherited its caller's VLOCK_* variables (sudo removes them), and would wait for its own
+ * caller or be skipped every time. */
 static void warn_if_ancestor_holds(struct acquisition *acq, const char *token) {
     char here[TOKEN_HOST_BYTES];
     struct token_holder holder;
@@ -83,7 +87,8 @@ int64_t acquisition_record_holder(struct acquisition *acq, const struct answer *
     return poll_ms;
 }
 
-/* Passes the event to the set, and tells FRONT what we have. */
+/* Updates the set with `event`, records a `vlock stop`, and informs FRONT of the locks that we now
+ * hold. */
 static void apply_lock_event(struct acquisition *acq, struct lock_event *event) {
     set_hear(&acq->set, event);
     if (event->news == LOCK_RELEASED)
@@ -105,7 +110,8 @@ enum outcome acquisition_record_loss(struct acquisition *acq, const struct lock_
     return error_set(why, LOST, EXIT_NOT_OWNED, "lost before the command could start: %s", holder);
 }
 
-/* A missing replica soon ends a wait that has no end of its own, with the same words. */
+/* An error about too few replicas is not printed as progress: it soon ends a wait that has no
+ * deadline, and the same text would be printed twice. */
 enum wake acquisition_next_event(struct acquisition *acq, struct lock_event *out) {
     const struct error *last = &acq->plan.at->store->last_error;
     enum wake wake;
@@ -136,7 +142,7 @@ enum outcome acquisition_await_lock(struct acquisition *acq, struct error *why) 
             outcome = stops ? error_set(why, STOPPED, EXIT_BUSY, "stopped")
                             : acquisition_record_loss(acq, &event, why);
             loop_watch_outputs(acq->plan.loop,
-                               false); /* a lost reader must not stop the withdrawal */
+                               false); /* a closed pipe must not abort the withdrawal */
             lock_cancel(lock);
         }
         if (is_own && event.news == LOCK_ACQUIRED) {
@@ -157,7 +163,8 @@ enum outcome acquisition_await_lock(struct acquisition *acq, struct error *why) 
     return acquisition_classify_failure(acq, outcome);
 }
 
-/* A client of one member alone excludes nobody, but may well believe that it does. */
+/* On a quorum, warns about each server on which another client has set the lock's key directly. A
+ * client that locks only one server excludes nobody, but may believe that it does. */
 static void warn_of_foreign_keys(const struct acquisition *acq) {
     for (unsigned i = 0; acq->holder.members.strangers >> i; i++)
         if (acq->holder.members.strangers >> i & 1)
@@ -168,7 +175,8 @@ static void warn_of_foreign_keys(const struct acquisition *acq) {
                 acq->plan.address->members[i].shown);
 }
 
-/* Notes how long the job has waited for its other locks. */
+/* Records how long the run has waited for its other locks since it acquired the job's own lock. The
+ * store adds this delay to the start time of a --once success. */
 static void record_job_delay(struct acquisition *acq) {
     if (!acq->lock->beside_job)
         acq->job_acquired_ms = acq->taken_ms;
@@ -218,7 +226,7 @@ void acquisition_end_wait(struct acquisition *acq, enum outcome outcome, int64_t
         message_warning(acq->plan.messages,
                         "the store could not keep the serial, so an older build may "
                         "run after this one: see 'vlock doctor'");
-    if (progress->told) /* progress_end() has said how long it took */
+    if (progress->told) /* progress_end() has printed the duration */
         message_event(acq->plan.messages, "fence %llu", (unsigned long long)lock->fence);
     else
         message_event(acq->plan.messages, "taken %s%s, fence %llu",
@@ -232,7 +240,7 @@ enum outcome acquisition_confirm_held(struct acquisition *acq, struct error *why
     struct lock_event event;
 
     for (unsigned i = 0; i < acq->set.count; i++)
-        if (&acq->set.members[i].lock == acq->lock) /* it has just been acquired */
+        if (&acq->set.members[i].lock == acq->lock) /* just acquired: no need to check */
             unconfirmed &= ~((uint64_t)1 << i);
         else
             lock_renew_by(&acq->set.members[i].lock, 0);
@@ -244,7 +252,7 @@ enum outcome acquisition_confirm_held(struct acquisition *acq, struct error *why
             return acquisition_record_loss(acq, &event, why);
         if (event.news == LOCK_RENEWED && event.by.answer.asked_ms < since_ms)
             lock_renew_by(event.lock, 0);
-        else /* if the renewal has failed, the lease still counts */
+        else /* renewed, or the renewal failed and we rely on the remaining lease */
             unconfirmed &= ~((uint64_t)1 << ((struct set_member *)event.lock - acq->set.members));
     }
     return DONE;
