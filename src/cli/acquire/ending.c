@@ -1,4 +1,5 @@
-/* ending.c - the status of an acquisition, its line of the log, and how loudly its end is told. */
+/* ending.c - chooses the exit status and the log entry of an acquisition, and whether its message
+ * is printed as an error, as a warning, or only with -v. */
 #include "cli/acquire/ending.h"
 
 #include <fcntl.h>
@@ -60,8 +61,9 @@ static void print_superseded(const struct acquisition *acq, const struct context
     message_error_with(&ctx->messages, why, status, members);
 }
 
-/* systemd opens the file of StandardOutput=file: as `>` does, but does not empty it. Emptying would
- * have set the file's time. */
+/* Returns true if stdout (`output`) seems to be the log file of a systemd unit. For
+ * StandardOutput=file:, systemd opens the file as `>` does, but without truncating it. Truncation
+ * would have updated the mtime, so an older mtime identifies this case. */
 static bool is_systemd_log_file(const struct acquisition *acq, const struct context *ctx,
                                 const struct stat *output) {
     const char *started = getenv("SYSTEMD_EXEC_PID");
@@ -71,9 +73,10 @@ static bool is_systemd_log_file(const struct acquisition *acq, const struct cont
            output->st_mtime < ctx->found->began_wall_ms / 1000 - 1;
 }
 
-/* Returns true if standard output looks as `>FILE` leaves it. The size tells nothing, because the
- * holder may have written to the file since. Debian's cron gives each job an empty file without a
- * name, and a file that is standard error, too, is a log. */
+/* Returns true if stdout looks like a file that the shell has just truncated with `>FILE`. The size
+ * proves nothing, because the lock's holder may have written to the file since. Two cases are
+ * excluded: an unlinked file, which Debian's cron gives to each job, and a file that is also
+ * stderr, which is a log. */
 static bool is_stdout_truncated(const struct acquisition *acq, const struct context *ctx) {
     struct stat output, errors;
 
@@ -85,9 +88,9 @@ static bool is_stdout_truncated(const struct acquisition *acq, const struct cont
            errors.st_ino != output.st_ino;
 }
 
-/* Returns true if a run has not come to its command: it was skipped, or the store, a loss or a
- * signal has ended its wait. A command that cannot start would empty its file without vlock, too.
- */
+/* Returns true if `vlock run` ends without having tried its command: the run was skipped, or a
+ * store error, a lost lock or a signal ended the wait. A command that cannot be executed does not
+ * count, because `>` would truncate its output file without vlock, too. */
 static bool ended_before_command(const struct acquisition *acq, enum outcome outcome, int status) {
     bool cannot_start =
         outcome == FAILED && (status == EXIT_NOT_FOUND || status == EXIT_CANNOT_EXECUTE);
@@ -95,8 +98,8 @@ static bool ended_before_command(const struct acquisition *acq, enum outcome out
     return acq->plan.program && outcome != DONE && !cannot_start;
 }
 
-/* The shell opens the file before vlock starts, so a run that is left out destroys the output of
- * the one that does the job, or has done it. */
+/* Warns that `>FILE` may have destroyed data. The shell truncates the file before vlock starts, so
+ * even a skipped run erases the output of the run that is doing the job, or has done it. */
 static void warn_of_truncated_stdout(const struct context *ctx) {
     struct messages messages = plan_job_messages(ctx);
     char path[PATH_MAX] = "";
@@ -108,18 +111,23 @@ static void warn_of_truncated_stdout(const struct context *ctx) {
                     is_known ? path : "the file that is standard output");
 }
 
-/* In a grace period a release wakes nobody, so the holder that a waiter last saw may have left. */
+/* Returns true if a grace period, in which the store grants the lock to nobody, has kept us out.
+ * After a wait, any remaining grace period counts: a release during it wakes no waiter, so the
+ * holder that we last saw may be gone. */
 static bool was_blocked_by_grace(const struct acquisition *acq, const struct context *ctx) {
     return plan_wait_ms(ctx) ? acq->holder.grace.left_ms != 0
                              : holder_is_blocked(&acq->holder, acq->lock->limit);
 }
 
+/* Prints the message for a busy lock. -q and -E 0 normally suppress it, but a skip that the user
+ * cannot have intended still gets a warning. */
 static void print_lock_busy(const struct acquisition *acq, const struct context *ctx, int status,
                             const struct error *why) {
     const struct answer *holder = &acq->holder;
     bool is_silent = ctx->messages.quiet || status == 0;
 
-    /* -n keeps it from joining the queue, and only a waiter stops a holder. */
+    /* Only a client in the queue can preempt the holder, and a run that does not wait never joins
+     * the queue. */
     if (acq->ending.kind != END_DEADLOCK && acq->plan.job.preempts && !plan_wait_ms(ctx) &&
         status != 0)
         message_note(&ctx->messages, "--preempt has no effect on the holder without a wait: %s",
@@ -127,7 +135,7 @@ static void print_lock_busy(const struct acquisition *acq, const struct context 
     if (is_silent && acq->plan.job.once_ms && acq->set.count > 1)
         message_warning(&ctx->messages, "%s was not run: %s", set_job(&acq->set)->lock.name,
                         why->text);
-    else if (is_silent && /* nobody has chosen this skip */
+    else if (is_silent && /* an unintended skip */
              (was_blocked_by_grace(acq, ctx) || pause_read(holder->holder, NULL) == PAUSE_FAILURE))
         message_warning(&ctx->messages, "%s", why->text);
     else if (acq->ending.kind == END_DEADLOCK || *acq->ending.kept.text)

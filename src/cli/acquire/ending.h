@@ -1,15 +1,16 @@
-/* ending.h - puts the ending of an acquisition into words, a status and a line of the log.
+/* ending.h - turns the result of an acquisition into a message, an exit status and an entry for
+ * --log.
  *
- *     outcome = ending_explain(acq, ctx, acquisition_acquire(acq, why), why);
+ *     outcome = acquire_result_explain(acq, ctx, acquisition_acquire(acq, why), why);
  *     ... further steps, which may fail ...
- *     status = ending_report(acq, ctx, outcome, why); */
+ *     status = acquire_result_report(acq, ctx, outcome, why); */
 #ifndef VLOCK_CLI_ACQUIRE_ENDING_H
 #define VLOCK_CLI_ACQUIRE_ENDING_H
 
 #include "cli/acquire/plan.h"
 
-/* Completes `why` for the `outcome` of an acquisition. Returns that outcome, but FAILED in place of
- * SPENT and UNSURE. */
+/* Writes or completes the message in `why` for the `outcome` of an acquisition. Returns `outcome`,
+ * except that SPENT and UNSURE become FAILED. */
 enum outcome ending_explain(const struct acquisition *acq, const struct context *ctx,
                             enum outcome outcome, struct error *why);
 
@@ -17,20 +18,24 @@ enum outcome ending_explain(const struct acquisition *acq, const struct context 
 int ending_report(const struct acquisition *acq, const struct context *ctx, enum outcome outcome,
                   struct error *why);
 
-/* Writes how it went into a line of the log (event_log.h) for one of the locks. */
+/* Fills in the --log entry (event_log.h) for `lock`, one of the acquisition's locks: the time
+ * waited, the queue position, the holder that blocked us, and the serials. */
 void ending_log(const struct acquisition *acq, const struct lock *lock, struct log_entry *entry);
 
-/* log_outcome(), or "already-done" or "superseded". */
+/* Returns the word that --log records as the outcome: "already-done", "superseded", or the result
+ * of log_outcome(). */
 const char *ending_outcome(const struct acquisition *acq, enum outcome outcome, int status);
 
-/* Returns true if the store has declined the run because of a greater serial. */
+/* Returns true if the store has declined the run because another run has a greater --serial. */
 bool ending_has_lower_serial(const struct acquisition *acq);
 
-/* Warns that acquisition_drop_once_if_clock_ahead() has returned `ahead_ms`, which is not 0. */
+/* Warns that --once is ignored because its period begins `ahead_ms` ahead of the store's clock.
+ * `ahead_ms` is a nonzero result of acquisition_drop_once_if_clock_ahead(). */
 void ending_warn_of_future_period(const struct acquisition *acq, const struct context *ctx,
                                   int64_t ahead_ms);
 
-/* Warns if the line loses or doubles ticks. */
+/* Warns if --once or --hold-for does not seem to match the job's schedule, so that scheduled runs
+ * are skipped or run twice. */
 void ending_check_ticks(const struct acquisition *acq, const struct context *ctx,
                         enum outcome outcome);
 

@@ -1,5 +1,6 @@
-/* ending_ticks.c - warns a run with --once or --hold-for that its line loses or doubles ticks
- * (lock/ticks.h), or that a clock is wrong. */
+/* ending_ticks.c - warns if --once or --hold-for does not match the job's schedule, or if a clock
+ * is wrong. A "tick" is one scheduled start of the job, which such a mismatch skips or runs twice.
+ * The rules are in lock/ticks.h. */
 #include "cli/acquire/ending.h"
 
 #include <stdlib.h>
@@ -64,7 +65,9 @@ static const char *advice_for_missed_tick(const struct when *when) {
            "begin them with CRON_TZ=ZONE";
 }
 
-/* The last success has held this run back. */
+/* Called when --once has skipped this run because of an earlier success. Warns if the skip looks
+ * like a mistake: a clock is wrong, that success had another schedule, or this run was meant as the
+ * next scheduled one. */
 static void warn_if_once_skipped_tick(const struct acquisition *acq,
                                       const struct messages *messages) {
     int64_t now_ms = clock_wall_ms(), ahead_ms = acq->holder.since_ms - now_ms;
@@ -93,8 +96,10 @@ static void warn_if_once_skipped_tick(const struct acquisition *acq,
     }
 }
 
-/* The lock is busy. A hold is the lease of a holder that has finished, or one that is still the
- * first of --hold-for, as that of a holder that was killed is. */
+/* Called when a run with --hold-for finds the lock busy. Warns if only the --hold-for of an earlier
+ * run keeps the lock, although this run was meant as the next scheduled one. That applies if the
+ * holder's command has finished, or if its lease is still the initial one of --hold-for, as happens
+ * when the holder was killed. */
 static void warn_if_hold_for_skipped_tick(const struct acquisition *acq,
                                           const struct messages *messages) {
     enum { SLACK_MS = 1000 };

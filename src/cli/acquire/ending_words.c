@@ -1,4 +1,5 @@
-/* ending_words.c - says why an acquisition has not led to its locks, and what to do. */
+/* ending_words.c - writes the message that explains why the locks were not acquired, and what the
+ * user can do. */
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -15,7 +16,8 @@ static bool wants_slot(const struct lock *lock) {
     return lock->limit && lock->limit != LIMIT_NONE;
 }
 
-/* A step asks for more than the share or slot that its caller has. */
+/* Returns advice for a --reenter command that wants more exclusive access than its caller has.
+ * `limit` is the caller's maximum number of holders. */
 static const char *advise_matching_limit(char text[static ADVICE_TEXT_BYTES], unsigned limit) {
     if (limit == LIMIT_NONE)
         return NO_UPGRADE "give this command -s, too";
@@ -23,7 +25,8 @@ static const char *advise_matching_limit(char text[static ADVICE_TEXT_BYTES], un
     return text;
 }
 
-/* Writes the holder phrase into `why`, and the reason if waiting would never end. */
+/* Writes into `why` who holds the lock. If waiting could never succeed, as when our own caller is
+ * the holder, adds the reason and advice. */
 static void describe_holder(const struct acquisition *acq, const struct context *ctx,
                             struct error *why) {
     const struct waiter *first = *acq->ending.first_waiter.token ? &acq->ending.first_waiter : NULL;
@@ -94,8 +97,9 @@ static void describe_busy_set(const struct acquisition *acq, struct error *why) 
               acq->holder.queue.waiting ? "; an earlier waiter goes first" : "");
 }
 
-/* Adds to `why` if the acquire could not be withdrawn. A wait ends on time, so the answer to its
- * withdrawal is always missing if the server is far away. */
+/* If our acquire request could not be withdrawn, appends to `why` that the lock may have been
+ * granted after all. This is normal with a distant server: vlock ends a wait on time, before the
+ * answer to the withdrawal can arrive. */
 static enum outcome append_unconfirmed_acquire(const struct acquisition *acq, enum outcome outcome,
                                                struct error *why) {
     const struct lock *lock = acq->lock;
@@ -114,7 +118,7 @@ static enum outcome append_unconfirmed_acquire(const struct acquisition *acq, en
                      ttl);
 }
 
-/* Adds to `why` what the user can do about a lock that is held. */
+/* Appends to `why` what the user can do about a busy lock. */
 static enum outcome append_busy_advice(const struct acquisition *acq, const struct context *ctx,
                                        struct error *why) {
     struct error before = *why;
@@ -175,7 +179,7 @@ static enum outcome describe_superseded(const struct acquisition *acq, struct er
                          who, note, (unsigned long long)answer->declined.serial,
                          (unsigned long long)acq->plan.job.serial);
     if (answer->declined.has_serial &&
-        acq->plan.job.has_serial) /* a later waiter has the place by now */
+        acq->plan.job.has_serial) /* a later waiter has that run's position by now */
         return error_set(
             why, HELD, EXIT_BUSY,
             "superseded by a newer run, which has given up since: start this one again");

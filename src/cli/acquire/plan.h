@@ -6,24 +6,29 @@
 #include "base/shelltext.h"
 #include "cli/context/context.h"
 
-/* Reads the options, and makes the token for plan->pid. The caller may then add to `terms` and
- * `job`. Returns FAILED/64 or 78 for a bad value, FAILED/71 if the kernel gives no random bits. */
+/* Fills in *plan from the options, and puts the token for plan->pid into ctx->token. The caller may
+ * then adjust plan->terms and plan->job. Returns FAILED/64 or 78 for a bad value, and FAILED/71 if
+ * the kernel provides no random bytes. */
 enum outcome plan_read(struct plan *plan, struct context *ctx, struct error *why);
 
-/* Once the store is open: completes the plan, and calls acquisition_bind(). */
+/* Copies the store, the event loop and other handles from `ctx` into the plan, and calls
+ * acquisition_init_locks(). The store must be open. */
 enum outcome plan_bind(struct acquisition *acq, struct context *ctx, struct error *why);
 
-/* Returns the first program of a run's command, for plan->program; empty if it has no name that may
- * be recorded (base/script.h). `name` is room for the result. */
+/* Returns the name of the first program in a run's command, for plan->program. The result is empty
+ * if no name is safe to record (base/script.h). `name` is a buffer for the result. */
 const char *plan_program(const struct options *options, char name[SHELL_NAME_BYTES]);
 
-/* Returns the time of -w, which plan_read() has checked. */
+/* Returns how long to wait for the lock (-w), or 0 for -n. plan_read() has already validated the
+ * value. */
 int64_t plan_wait_ms(const struct context *ctx);
 
-/* Returns the messages for what concerns --once: with -l they name the operand, the job. */
+/* Returns a copy of ctx->messages for messages about --once. With -l, the copy names the job's own
+ * lock (the NAME operand) instead of the current lock. */
 struct messages plan_job_messages(const struct context *ctx);
 
-/* Sleeps if the run has started just before its period. Returns DONE or STOPPED. */
+/* If the run has started just before its --once period, sleeps until the period begins. Returns
+ * DONE, or STOPPED after a signal. */
 enum outcome plan_sleep_until_period(const struct plan *plan, struct context *ctx,
                                      struct error *why);
 
