@@ -14,53 +14,53 @@
 #include "lock/turn.h"
 
 enum {
-    QUESTIONS = 64,  /* under way at a time */
-    ROUTES = 64,     /* a shard with a tenth of the keys is missed once in 850 times */
-    LEAST_KEYS = 25, /* in one step */
-    MOST_KEYS = 800, /* the reader takes no longer arrays: wire/reader.c */
-    US_A_KEY = 4,    /* of a step, the way there and back included */
+    MAX_PEEKS = 64,       /* under way at a time */
+    PROBE_KEYS = 64,      /* a shard with a tenth of the keys is missed once in 850 times */
+    MIN_BATCH_KEYS = 25,  /* in one step */
+    MAX_BATCH_KEYS = 800, /* the reader takes no longer arrays: wire/reader.c */
+    US_PER_KEY = 4,       /* of a step, the way there and back included */
     PROGRESS_MS = 1000,
     PATTERN_BYTES = 2 * KEY_MAX_BYTES + NAME_MAX_BYTES + 2
 };
 
 /* A question about one lock. */
-struct question {
-    struct store_lock *at; /* NULL: none is under way */
-    struct surveyed *about;
+struct peek_request {
+    struct store_lock *store_lock; /* NULL: none is under way */
+    struct surveyed *lock_found;
     struct holding *holders; /* only when a group is asked about for the second time */
     struct history history;
 };
 
 /* The search of the server that `key` leads to. */
-struct route {
-    struct search *search;
-    struct route *next;
-    struct store_lock *at; /* NULL: it has not begun */
+struct shard_scan {
+    struct scan_state *state;
+    struct shard_scan *next;
+    struct store_lock *store_lock; /* NULL: it has not begun */
     struct listing listing;
     int64_t begun_us, best_us; /* the step under way, and the shortest one so far */
     uint64_t scanned;
     bool is_first;
-    bool leads; /* it has reached its server before all other routes, and so goes on */
+    bool is_scanner; /* it has reached its server before all other routes, and so goes on */
     char key[KEY_MAX_BYTES + 1];
 };
 
-struct search {
+struct scan_state {
     struct survey *survey;
     struct table found;
-    struct route *first, *last;
-    bool mapped; /* the routes behind the first are those to the primaries of a cluster */
-    struct question questions[QUESTIONS];
-    unsigned asked, open; /* locks that were asked about; questions under way */
-    unsigned searches;    /* routes with a step under way */
-    int64_t tell_ms;      /* when the next progress is due */
-    unsigned room;        /* of survey->locks */
+    struct shard_scan *first, *last;
+    bool has_cluster_map; /* the routes behind the first are those to the primaries of a cluster */
+    struct peek_request peeks[MAX_PEEKS];
+    unsigned peeked, pending_peeks; /* locks that were asked about; questions under way */
+    unsigned pending_batches;       /* routes with a step under way */
+    int64_t next_progress_ms;       /* when the next progress is due */
+    unsigned capacity;              /* of survey->locks */
     bool no_memory;
     char begins[KEY_MAX_BYTES + 1], strings[PATTERN_BYTES];
 };
 
 /* ---- what is found ---- */
 
-static bool is_known(const struct search *s, const char *key, uint64_t hash) {
+static bool is_already_found(const struct scan_state *s, const char *key, uint64_t hash) {
     struct table_entry *entry = table_first(&s->found, hash);
 
     for (; entry; entry = table_next(entry))
@@ -70,37 +70,38 @@ static bool is_known(const struct search *s, const char *key, uint64_t hash) {
 }
 
 /* Makes room for one more lock. */
-static bool make_room(struct search *s) {
+static bool grow_locks(struct scan_state *s) {
     struct survey *survey = s->survey;
     struct surveyed **larger;
 
-    if (survey->count < s->room)
+    if (survey->count < s->capacity)
         return true;
-    s->room = s->room ? 2 * s->room : QUESTIONS;
-    larger = realloc(survey->locks, s->room * sizeof(struct surveyed *));
+    s->capacity = s->capacity ? 2 * s->capacity : MAX_PEEKS;
+    larger = realloc(survey->locks, s->capacity * sizeof(struct surveyed *));
     if (larger)
         survey->locks = larger;
     return larger != NULL;
 }
 
 /* The `found` of struct listing. */
-static void found(void *arg, const char *key) {
-    const struct route *route = arg;
-    struct search *s = route->search;
+static void on_key_found(void *arg, const char *key) {
+    const struct shard_scan *shard = arg;
+    struct scan_state *s = shard->state;
     struct survey *survey = s->survey;
     uint64_t hash = text_hash(key, strlen(key));
     struct surveyed *lock;
 
     if (s->no_memory || !text_begins(key, survey->prefix) || !key[strlen(survey->prefix)] ||
-        fnmatch(survey->pattern, key + strlen(survey->prefix), 0) != 0 || is_known(s, key, hash))
+        fnmatch(survey->pattern, key + strlen(survey->prefix), 0) != 0 ||
+        is_already_found(s, key, hash))
         return;
-    lock = make_room(s) ? calloc(1, sizeof *lock + strlen(key) + 1) : NULL;
+    lock = grow_locks(s) ? calloc(1, sizeof *lock + strlen(key) + 1) : NULL;
     if (!lock) {
         s->no_memory = true;
         return;
     }
     memcpy(lock->key, key, strlen(key));
-    lock->string = route->listing.strings != NULL;
+    lock->string = shard->listing.strings != NULL;
     lock->by_key = (struct table_entry){.owner = lock, .hash = hash};
     table_add(&s->found, &lock->by_key);
     survey->locks[survey->count++] = lock;
@@ -108,63 +109,65 @@ static void found(void *arg, const char *key) {
 
 /* ---- steps of the search ---- */
 
-static void begin_step(struct route *route) {
-    const struct survey *survey = route->search->survey;
+static void request_batch(struct shard_scan *shard) {
+    const struct survey *survey = shard->state->survey;
     const struct request request = {.kind = ASK_LIST,
-                                    .listing = &route->listing,
+                                    .listing = &shard->listing,
                                     .patient = survey->deadline_ms != 0};
 
-    route->begun_us = clock_now_us();
-    route->search->searches++;
-    store_begin(route->at, &request,
+    shard->begun_us = clock_now_us();
+    shard->state->pending_batches++;
+    store_begin(shard->store_lock, &request,
                 request.patient ? survey->deadline_ms : connect_deadline_ms(survey->connect));
 }
 
 /* Adds a route, which does not begin yet. Returns NULL without memory. */
-static struct route *add_route(struct search *s, const char *key, unsigned most) {
-    struct route *route = calloc(1, sizeof *route);
+static struct shard_scan *add_shard_scan(struct scan_state *s, const char *key, unsigned max_keys) {
+    struct shard_scan *shard = calloc(1, sizeof *shard);
 
-    s->no_memory = s->no_memory || !route;
-    if (!route)
+    s->no_memory = s->no_memory || !shard;
+    if (!shard)
         return NULL;
-    text_copy(route->key, sizeof route->key, key, strlen(key));
-    route->search = s;
-    route->is_first = !s->first;
-    route->listing =
-        (struct listing){.begins = s->begins, .most = most, .found = found, .arg = route};
-    *(s->last ? &s->last->next : &s->first) = route;
-    s->last = route;
-    return route;
+    text_copy(shard->key, sizeof shard->key, key, strlen(key));
+    shard->state = s;
+    shard->is_first = !s->first;
+    shard->listing = (struct listing){.begins = s->begins,
+                                      .most = max_keys,
+                                      .found = on_key_found,
+                                      .arg = shard};
+    *(s->last ? &s->last->next : &s->first) = shard;
+    s->last = shard;
+    return shard;
 }
 
 /* The `shard` of struct listing. */
-static void found_shard(void *arg, const char *key) {
-    struct search *s = ((struct route *)arg)->search;
+static void on_primary_found(void *arg, const char *key) {
+    struct scan_state *s = ((struct shard_scan *)arg)->state;
 
-    s->mapped = true;
-    add_route(s, key, LEAST_KEYS);
+    s->has_cluster_map = true;
+    add_shard_scan(s, key, MIN_BATCH_KEYS);
 }
 
 /* Makes up a key that the user may read: see ASK_LIST. The number comes before the word, because
  * some hash functions spread keys badly that differ only at their end. */
-static void guess_route(struct search *s, unsigned number) {
+static void add_probe_scan(struct scan_state *s, unsigned number) {
     char own[24] = "vlock-list", key[KEY_MAX_BYTES + 1];
-    struct route *route;
+    struct shard_scan *shard;
 
     if (number)
         snprintf(own, sizeof own, "%u-vlock-list", number);
     snprintf(key, sizeof key, "%.*s%s", (int)(KEY_MAX_BYTES - strlen(own)), s->begins, own);
-    route = add_route(s, key, number ? 1 : LEAST_KEYS);
-    if (route && !number)
-        route->listing.shard = found_shard;
+    shard = add_shard_scan(s, key, number ? 1 : MIN_BATCH_KEYS);
+    if (shard && !number)
+        shard->listing.shard = on_primary_found;
 }
 
-/* Begins `route` and all behind it. */
-static void begin_routes(struct search *s, struct route *route) {
-    for (; route && !s->no_memory; route = route->next) {
-        route->at = store_lock_new(s->survey->store, route->key, route);
-        if (route->at)
-            begin_step(route);
+/* Begins `shard` and all behind it. */
+static void start_shard_scans(struct scan_state *s, struct shard_scan *shard) {
+    for (; shard && !s->no_memory; shard = shard->next) {
+        shard->store_lock = store_lock_new(s->survey->store, shard->key, shard);
+        if (shard->store_lock)
+            request_batch(shard);
         else
             s->no_memory = true;
     }
@@ -174,78 +177,80 @@ static void begin_routes(struct search *s, struct route *route) {
  * there and back takes. A server needs about 1 us for a key, so it is busy with us for a quarter of
  * the time: while vlock lists a million keys, the p99 of its other clients hardly more than
  * doubles. */
-static void adapt(struct route *route) {
-    int64_t took_us = clock_now_us() - route->begun_us;
-    unsigned most;
+static void adapt_batch_size(struct shard_scan *shard) {
+    int64_t took_us = clock_now_us() - shard->begun_us;
+    unsigned max_keys;
 
-    if (route->best_us == 0 || took_us < route->best_us)
-        route->best_us = took_us;
-    most = route->best_us < MOST_KEYS * US_A_KEY ? (unsigned)route->best_us / US_A_KEY : MOST_KEYS;
-    route->listing.most = most > LEAST_KEYS ? most : LEAST_KEYS;
+    if (shard->best_us == 0 || took_us < shard->best_us)
+        shard->best_us = took_us;
+    max_keys = shard->best_us < MAX_BATCH_KEYS * US_PER_KEY ? (unsigned)shard->best_us / US_PER_KEY
+                                                            : MAX_BATCH_KEYS;
+    shard->listing.most = max_keys > MIN_BATCH_KEYS ? max_keys : MIN_BATCH_KEYS;
 }
 
 /* Takes the first step of a route. Returns false if another route searches its server already. */
-static bool take_lead(struct search *s, struct route *route) {
-    for (const struct route *other = s->first; other; other = other->next) {
-        if (!other->leads || other->listing.server != route->listing.server)
+static bool claim_server(struct scan_state *s, struct shard_scan *shard) {
+    for (const struct shard_scan *other = s->first; other; other = other->next) {
+        if (!other->is_scanner || other->listing.server != shard->listing.server)
             continue;
-        if (s->mapped) /* so the slot of one of them has moved, and its primary is left out */
+        if (s->has_cluster_map) /* so the slot of one of them has moved, and its primary is left out
+                                 */
             error_set(&s->survey->missing, FAILED, EXIT_UNREACHABLE,
                       "slots of the cluster moved during the scan: retry");
         return false;
     }
-    route->leads = true;
-    if (route->listing.moves_away)
+    shard->is_scanner = true;
+    if (shard->listing.moves_away)
         error_set(
             &s->survey->missing, FAILED, EXIT_UNREACHABLE,
             "a slot is moving to a node that has no slot yet, and cannot be searched: retry soon");
-    if (!s->mapped && (!route->is_first || route->listing.is_shard))
+    if (!s->has_cluster_map && (!shard->is_first || shard->listing.is_shard))
         s->survey->sharded = true;
-    if (!route->is_first)
+    if (!shard->is_first)
         return true;
-    route->listing.shard = NULL;
-    for (unsigned i = 1; route->listing.server && i < ROUTES; i++)
-        guess_route(s, i);
-    begin_routes(s, route->next);
+    shard->listing.shard = NULL;
+    for (unsigned i = 1; shard->listing.server && i < PROBE_KEYS; i++)
+        add_probe_scan(s, i);
+    start_shard_scans(s, shard->next);
     return true;
 }
 
-static void add_up(struct search *s) {
+static void update_totals(struct scan_state *s) {
     struct survey *survey = s->survey;
 
     survey->keys = survey->scanned = 0;
-    for (const struct route *route = s->first; route; route = route->next) {
-        survey->keys += route->leads ? route->listing.keys : 0;
-        survey->scanned += route->scanned;
-        if (route->is_first) {
-            survey->unreadable = route->listing.unreadable;
-            memcpy(survey->damaged, route->listing.damaged, sizeof survey->damaged);
+    for (const struct shard_scan *shard = s->first; shard; shard = shard->next) {
+        survey->keys += shard->is_scanner ? shard->listing.keys : 0;
+        survey->scanned += shard->scanned;
+        if (shard->is_first) {
+            survey->unreadable = shard->listing.unreadable;
+            memcpy(survey->damaged, shard->listing.damaged, sizeof survey->damaged);
         }
     }
 }
 
-static void step_done(struct search *s, struct route *route) {
-    struct listing *listing = &route->listing;
-    uint64_t scanned = route->scanned + listing->most;
+static void continue_shard_scan(struct scan_state *s, struct shard_scan *shard) {
+    struct listing *listing = &shard->listing;
+    uint64_t scanned = shard->scanned + listing->most;
 
-    if (route->leads) /* the first step takes longer, as it connects */
-        adapt(route);
-    else if (!take_lead(s, route))
+    if (shard->is_scanner) /* the first step takes longer, as it connects */
+        adapt_batch_size(shard);
+    else if (!claim_server(s, shard))
         return;
-    route->scanned = listing->next && scanned < listing->keys ? scanned : listing->keys;
+    shard->scanned = listing->next && scanned < listing->keys ? scanned : listing->keys;
     if (listing->next) {
-        begin_step(route);
+        request_batch(shard);
     } else if (s->survey->strings && !listing->strings) {
         listing->strings = s->strings; /* once more, for those */
-        route->scanned = 0;
-        begin_step(route);
+        shard->scanned = 0;
+        request_batch(shard);
     }
-    add_up(s);
+    update_totals(s);
 }
 
 /* Returns true if the error concerns one primary of a cluster alone, and notes it. */
-static bool misses_primary(struct search *s, const struct error *why) {
-    if (!s->mapped || (why->cause != CAUSE_AWAY && why->cause != CAUSE_TOPOLOGY))
+static bool record_missing_primary(struct scan_state *s, const struct error *why) {
+    if (!s->has_cluster_map || (why->cause != CAUSE_AWAY && why->cause != CAUSE_TOPOLOGY))
         return false;
     if (!*s->survey->missing.text)
         s->survey->missing = *why;
@@ -254,113 +259,117 @@ static bool misses_primary(struct search *s, const struct error *why) {
 
 /* Returns false if the survey must end. A node of a cluster refuses the keys of other nodes if the
  * URL may not lead there. */
-static bool stepped(struct search *s, struct route *route, const struct store_event *event) {
-    s->searches--;
-    if (event->outcome == DONE && route->is_first && s->mapped) {
-        s->survey->sharded = route->listing.is_shard;
-        begin_routes(s, route->next);
+static bool on_batch_reply(struct scan_state *s, struct shard_scan *shard,
+                           const struct store_event *event) {
+    s->pending_batches--;
+    if (event->outcome == DONE && shard->is_first && s->has_cluster_map) {
+        s->survey->sharded = shard->listing.is_shard;
+        start_shard_scans(s, shard->next);
     } else if (event->outcome == DONE) {
-        step_done(s, route);
-    } else if (!s->mapped && !route->is_first && event->why.cause == CAUSE_TOPOLOGY) {
+        continue_shard_scan(s, shard);
+    } else if (!s->has_cluster_map && !shard->is_first && event->why.cause == CAUSE_TOPOLOGY) {
         s->survey->sharded = true;
     } else {
-        return misses_primary(s, &event->why);
+        return record_missing_primary(s, &event->why);
     }
     return true;
 }
 
 /* ---- questions ---- */
 
-static void ask(struct search *s, struct question *question, struct surveyed *about) {
+static void send_peek(struct scan_state *s, struct peek_request *peek,
+                      struct surveyed *lock_found) {
     static struct waiter none;
     const struct request request = {.kind = ASK_PEEK,
                                     .waiters = &none,
-                                    .holders = question->holders,
-                                    .holders_room = question->holders ? REPORT_LISTED : 0,
-                                    .history = s->survey->histories ? &question->history : NULL};
+                                    .holders = peek->holders,
+                                    .holders_room = peek->holders ? REPORT_LISTED : 0,
+                                    .history = s->survey->histories ? &peek->history : NULL};
 
-    question->about = about;
-    question->at = store_lock_new(s->survey->store, about->key, question);
-    if (!question->at) {
+    peek->lock_found = lock_found;
+    peek->store_lock = store_lock_new(s->survey->store, lock_found->key, peek);
+    if (!peek->store_lock) {
         s->no_memory = true;
         return;
     }
-    s->open++;
-    store_begin(question->at, &request, connect_deadline_ms(s->survey->connect));
+    s->pending_peeks++;
+    store_begin(peek->store_lock, &request, connect_deadline_ms(s->survey->connect));
 }
 
-static void ask_more(struct search *s) {
+static void send_more_peeks(struct scan_state *s) {
     if (s->survey->only_names)
-        s->asked = s->survey->count;
-    for (unsigned i = 0; i < QUESTIONS && s->asked < s->survey->count && !s->no_memory; i++)
-        if (!s->questions[i].at)
-            ask(s, &s->questions[i], s->survey->locks[s->asked++]);
+        s->peeked = s->survey->count;
+    for (unsigned i = 0; i < MAX_PEEKS && s->peeked < s->survey->count && !s->no_memory; i++)
+        if (!s->peeks[i].store_lock)
+            send_peek(s, &s->peeks[i], s->survey->locks[s->peeked++]);
 }
 
-static void end_question(struct question *question) {
-    store_lock_free(question->at);
-    question->at = NULL;
-    free(question->holders);
-    question->holders = NULL;
+static void free_peek(struct peek_request *peek) {
+    store_lock_free(peek->store_lock);
+    peek->store_lock = NULL;
+    free(peek->holders);
+    peek->holders = NULL;
 }
 
 /* Returns false if the survey must end. */
-static bool answered(struct search *s, struct question *question, const struct store_event *event) {
-    struct surveyed *about = question->about;
-    bool has_holders = question->holders != NULL;
+static bool on_peek_reply(struct scan_state *s, struct peek_request *peek,
+                          const struct store_event *event) {
+    struct surveyed *lock_found = peek->lock_found;
+    bool has_holders = peek->holders != NULL;
     unsigned stopping =
-        has_holders ? report_stopping(&event->answer, question->holders) : event->answer.stopping;
+        has_holders ? report_stopping(&event->answer, peek->holders) : event->answer.stopping;
 
-    end_question(question);
-    s->open--;
+    free_peek(peek);
+    s->pending_peeks--;
     if (event->outcome != DONE)
-        return misses_primary(s, &event->why) ||
-               s->survey->on_error(s->survey->arg, about->key, &event->why);
+        return record_missing_primary(s, &event->why) ||
+               s->survey->on_error(s->survey->arg, lock_found->key, &event->why);
     if (!has_holders && event->answer.holding > 1) { /* any of them may be a stop's marker */
-        question->holders = calloc(REPORT_LISTED, sizeof *question->holders);
-        s->no_memory = s->no_memory || !question->holders;
-        if (question->holders)
-            ask(s, question, about);
+        peek->holders = calloc(REPORT_LISTED, sizeof *peek->holders);
+        s->no_memory = s->no_memory || !peek->holders;
+        if (peek->holders)
+            send_peek(s, peek, lock_found);
         return true;
     }
-    about->stopping = stopping;
-    about->answer = holder_copy(&event->answer);
-    about->string = about->string && !event->answer.fence; /* it was acquired meanwhile */
+    lock_found->stopping = stopping;
+    lock_found->answer = holder_copy(&event->answer);
+    lock_found->string = lock_found->string && !event->answer.fence; /* it was acquired meanwhile */
     if (s->survey->histories)
-        about->history = history_copy(&question->history);
-    s->no_memory = s->no_memory || !about->answer || (s->survey->histories && !about->history);
+        lock_found->history = history_copy(&peek->history);
+    s->no_memory =
+        s->no_memory || !lock_found->answer || (s->survey->histories && !lock_found->history);
     return true;
 }
 
 /* ---- the survey ---- */
 
-static bool is_route(const struct search *s, const struct store_lock *at) {
-    for (const struct route *route = s->first; route; route = route->next)
-        if (route->at == at)
+static bool is_shard_scan(const struct scan_state *s, const struct store_lock *at) {
+    for (const struct shard_scan *shard = s->first; shard; shard = shard->next)
+        if (shard->store_lock == at)
             return true;
     return false;
 }
 
-static void note_members(struct members *all, const struct members *told) {
-    all->count = told->count;
-    all->silent |= told->silent & ~told->unreadable;
-    all->unreadable |= told->unreadable;
-    all->strangers |= told->strangers;
+static void merge_members(struct members *all, const struct members *reply) {
+    all->count = reply->count;
+    all->silent |= reply->silent & ~reply->unreadable;
+    all->unreadable |= reply->unreadable;
+    all->strangers |= reply->strangers;
 }
 
 /* Handles all events that there are. */
-static enum outcome hear_answers(struct search *s, struct error *why) {
+static enum outcome handle_replies(struct scan_state *s, struct error *why) {
     struct store_event event = {0};
 
     while (store_next(s->survey->store, &event)) {
         if (event.news != STORE_ANSWERED)
             continue;
-        if (is_route(s, event.lock) ? !stepped(s, event.lock->owner, &event)
-                                    : !answered(s, event.lock->owner, &event))
+        if (is_shard_scan(s, event.lock) ? !on_batch_reply(s, event.lock->owner, &event)
+                                         : !on_peek_reply(s, event.lock->owner, &event))
             return error_because(why, event.why.cause,
                                  error_set(why, FAILED, event.why.status, "%s", event.why.text));
         if (event.outcome == DONE)
-            note_members(&s->survey->members, &event.answer.members);
+            merge_members(&s->survey->members, &event.answer.members);
         if (s->no_memory)
             return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
         event = (struct store_event){0};
@@ -368,33 +377,33 @@ static enum outcome hear_answers(struct search *s, struct error *why) {
     return DONE;
 }
 
-static enum outcome search_all(struct search *s, struct error *why) {
+static enum outcome run_scan_loop(struct scan_state *s, struct error *why) {
     struct survey *survey = s->survey;
 
-    guess_route(s, 0);
-    begin_routes(s, s->first);
-    while (s->no_memory || s->searches || s->open || s->asked < survey->count) {
+    add_probe_scan(s, 0);
+    start_shard_scans(s, s->first);
+    while (s->no_memory || s->pending_batches || s->pending_peeks || s->peeked < survey->count) {
         int64_t now_ms = clock_now_ms();
 
-        if (hear_answers(s, why) != DONE)
+        if (handle_replies(s, why) != DONE)
             return FAILED;
-        ask_more(s);
+        send_more_peeks(s);
         if (s->no_memory)
             return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
-        if (now_ms >= s->tell_ms) {
-            s->tell_ms = now_ms + PROGRESS_MS;
+        if (now_ms >= s->next_progress_ms) {
+            s->next_progress_ms = now_ms + PROGRESS_MS;
             if (!survey->only_names && !survey->progress(survey->arg, survey))
                 return error_set(why, STOPPED, EXIT_UNREACHABLE, "stopped");
         }
-        if ((s->searches || s->open) &&
-            turn_sleep(survey->store, survey->loop, s->tell_ms) == WAKE_STOP)
+        if ((s->pending_batches || s->pending_peeks) &&
+            turn_sleep(survey->store, survey->loop, s->next_progress_ms) == WAKE_STOP)
             return STOPPED;
     }
     return DONE;
 }
 
 /* Copies the prefix and the part of the pattern in which each character stands for itself. */
-static void find_beginning(struct search *s) {
+static void build_key_prefix(struct scan_state *s) {
     const char *pattern = s->survey->pattern;
     char *to = stpcpy(s->begins, s->survey->prefix);
     size_t plain = strcspn(pattern, "*?[\\"), room = (size_t)(s->begins + KEY_MAX_BYTES - to);
@@ -405,7 +414,7 @@ static void find_beginning(struct search *s) {
 /* Writes the prefix, in which a special character stands for itself, and the beginning of the
  * pattern: SCAN and fnmatch(3) read brackets differently, so fnmatch() alone decides about
  * those. */
-static void write_pattern(struct search *s) {
+static void build_scan_pattern(struct scan_state *s) {
     char *to = s->strings;
     size_t plain;
 
@@ -420,22 +429,22 @@ static void write_pattern(struct search *s) {
 }
 
 enum outcome survey_run(struct survey *survey, struct error *why) {
-    struct search *s = calloc(1, sizeof *s);
+    struct scan_state *s = calloc(1, sizeof *s);
     enum outcome outcome;
 
     if (!s)
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
     s->survey = survey;
-    s->tell_ms = clock_now_ms() + PROGRESS_MS;
-    find_beginning(s);
-    write_pattern(s);
-    outcome = search_all(s, why);
-    for (unsigned i = 0; i < QUESTIONS; i++)
-        end_question(&s->questions[i]);
-    for (struct route *route = s->first, *next; route; route = next) {
-        next = route->next;
-        store_lock_free(route->at);
-        free(route);
+    s->next_progress_ms = clock_now_ms() + PROGRESS_MS;
+    build_key_prefix(s);
+    build_scan_pattern(s);
+    outcome = run_scan_loop(s, why);
+    for (unsigned i = 0; i < MAX_PEEKS; i++)
+        free_peek(&s->peeks[i]);
+    for (struct shard_scan *shard = s->first, *next; shard; shard = next) {
+        next = shard->next;
+        store_lock_free(shard->store_lock);
+        free(shard);
     }
     table_free(&s->found);
     free(s);
