@@ -9,16 +9,16 @@
 struct glyph {
     const char *bytes;
     unsigned length, columns;
-    bool tells; /* it tells the text from another one */
+    bool is_distinctive; /* it tells the text from another one */
     bool is_kept;
 };
 
 struct abridgement {
     struct glyph all[ABRIDGE_BYTES];
-    unsigned count, room;
+    unsigned count, max_columns;
 };
 
-static void split(struct abridgement *a, const char *text) {
+static void split_into_glyphs(struct abridgement *a, const char *text) {
     for (a->count = 0; *text && a->count < ABRIDGE_BYTES; a->count++) {
         size_t length = text_utf8_length((const unsigned char *)text);
         struct glyph *glyph = &a->all[a->count];
@@ -31,16 +31,16 @@ static void split(struct abridgement *a, const char *text) {
     }
 }
 
-static void mark_difference(struct abridgement *a, const char *other) {
+static void flag_first_difference(struct abridgement *a, const char *other) {
     unsigned at = 0;
 
     while (at + 1 < a->count && strncmp(a->all[at].bytes, other, a->all[at].length) == 0)
         other += a->all[at++].length;
-    a->all[at].tells = true;
+    a->all[at].is_distinctive = true;
 }
 
 /* Returns the columns of what is kept, with a mark for each gap. Writes it unless `to` is NULL. */
-static unsigned put(FILE *to, const struct abridgement *a) {
+static unsigned print_kept_glyphs(FILE *to, const struct abridgement *a) {
     unsigned mark_columns, used = 0;
     const char *mark = text_cut_mark(&mark_columns);
 
@@ -59,47 +59,48 @@ static unsigned put(FILE *to, const struct abridgement *a) {
 }
 
 /* Returns false if there is no room for this character. */
-static bool keep(struct abridgement *a, unsigned at) {
+static bool try_keep_glyph(struct abridgement *a, unsigned at) {
     if (!a->all[at].is_kept) {
         a->all[at].is_kept = true;
-        a->all[at].is_kept = put(NULL, a) <= a->room;
+        a->all[at].is_kept = print_kept_glyphs(NULL, a) <= a->max_columns;
     }
     return a->all[at].is_kept;
 }
 
-static bool is_of_word(const struct glyph *glyph) {
+static bool is_word_glyph(const struct glyph *glyph) {
     return glyph->length > 1 || isalnum((unsigned char)*glyph->bytes);
 }
 
 static void keep_word(struct abridgement *a, unsigned at) {
-    for (unsigned i = at + 1; i < a->count && is_of_word(&a->all[i]) && keep(a, i); i++)
+    for (unsigned i = at + 1; i < a->count && is_word_glyph(&a->all[i]) && try_keep_glyph(a, i);
+         i++)
         continue;
-    for (unsigned i = at; i > 0 && is_of_word(&a->all[i - 1]) && keep(a, i - 1); i--)
+    for (unsigned i = at; i > 0 && is_word_glyph(&a->all[i - 1]) && try_keep_glyph(a, i - 1); i--)
         continue;
 }
 
-unsigned abridge_put(FILE *to, const char *text, unsigned columns, const char *const others[],
-                     unsigned count) {
-    struct abridgement a = {.room = columns};
+unsigned abridge_print(FILE *to, const char *text, unsigned columns, const char *const others[],
+                       unsigned count) {
+    struct abridgement a = {.max_columns = columns};
     unsigned used;
 
     if (!text[text_fit(text, columns, &used)]) {
         fputs(text, to);
         return used;
     }
-    split(&a, text);
-    a.all[a.count - 1].tells = strstr(text, "://") != NULL;
+    split_into_glyphs(&a, text);
+    a.all[a.count - 1].is_distinctive = strstr(text, "://") != NULL;
     for (unsigned i = 0; i < count; i++)
         if (strcmp(text, others[i]) != 0)
-            mark_difference(&a, others[i]);
+            flag_first_difference(&a, others[i]);
     /* A late difference is the one to a similar text, so it matters most. */
     for (unsigned i = a.count; i-- > 0;)
-        if (a.all[i].tells)
-            keep(&a, i);
+        if (a.all[i].is_distinctive)
+            try_keep_glyph(&a, i);
     for (unsigned i = a.count; i-- > 0;)
-        if (a.all[i].tells && a.all[i].is_kept)
+        if (a.all[i].is_distinctive && a.all[i].is_kept)
             keep_word(&a, i);
-    for (unsigned i = 0; i < a.count && keep(&a, i); i++)
+    for (unsigned i = 0; i < a.count && try_keep_glyph(&a, i); i++)
         continue;
-    return put(to, &a);
+    return print_kept_glyphs(to, &a);
 }

@@ -12,7 +12,7 @@ enum { ABRIDGE_BYTES = 1024 }; /* of a text, with its NUL */
 /* Writes at most `columns` columns of `text`, which is safe to show, and returns how many it has
  * written. It keeps first the words in which `text` begins to differ from each of the `others`, and
  * the last word of a URL. The beginning of the text gets the remaining room. */
-unsigned abridge_put(FILE *to, const char *text, unsigned columns, const char *const others[],
-                     unsigned count);
+unsigned abridge_print(FILE *to, const char *text, unsigned columns, const char *const others[],
+                       unsigned count);
 
 #endif

@@ -36,12 +36,12 @@ enum row_form {
 /* All texts are safe to show. */
 struct row {
     char cell[COLUMNS][CELL_BYTES];
-    char remark[CELL_BYTES]; /* vlock's own words, which are never left out; or empty */
-    size_t numbers;          /* how many bytes at the end of HOLDER are never cut */
-    const char *colour;      /* of the whole row, or NULL */
-    enum column red;         /* the cell that needs attention, or COLUMNS */
-    enum row_form form;      /* set by the caller, */
-    int64_t now_ms;          /* as is the wall clock */
+    char remark[CELL_BYTES];    /* vlock's own words, which are never left out; or empty */
+    size_t holder_suffix_bytes; /* how many bytes at the end of HOLDER are never cut */
+    const char *colour;         /* of the whole row, or NULL */
+    enum column red_column;     /* the cell that needs attention, or COLUMNS */
+    enum row_form form;         /* set by the caller, */
+    int64_t now_ms;             /* as is the wall clock */
 };
 
 /* Fills in the cells of the table that `list` asks for. */

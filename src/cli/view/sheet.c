@@ -14,9 +14,9 @@
 #include "base/workflow.h"
 
 enum {
-    PATIENCE_MS = 1000, /* for a terminal that was stopped (Ctrl-S) */
-    LEAST_INDENT = 2,   /* of a long word */
-    LEAST_ROOM = 16     /* beside the lead. A terminal with less wraps the lines itself */
+    WRITE_TIMEOUT_MS = 1000, /* for a terminal that was stopped (Ctrl-S) */
+    MIN_INDENT = 2,          /* of a long word */
+    MIN_TEXT_COLUMNS = 16    /* beside the lead. A terminal with less wraps the lines itself */
 };
 
 struct sheet sheet_for(FILE *to) {
@@ -25,61 +25,67 @@ struct sheet sheet_for(FILE *to) {
 }
 
 /* How firmly a blank holds two words together. */
-enum bond { BOND_NONE, BOND_PHRASE /* pid 7, (a note) */, BOND_TIME /* 02:00:01 CET */, BONDS };
+enum break_cost {
+    COST_NONE,
+    COST_PHRASE /* pid 7, (a note) */,
+    COST_TIME /* 02:00:01 CET */,
+    COSTS
+};
 
-static enum bond bond_at(const char *text, size_t at) {
+static enum break_cost break_cost_at(const char *text, size_t at) {
     unsigned char next = (unsigned char)text[at + 1];
     size_t word = at;
     const char *opening = memrchr(text, '(', at), *closing = memrchr(text, ')', at);
-    enum bond least = opening && (!closing || closing < opening) ? BOND_PHRASE : BOND_NONE;
+    enum break_cost base_cost =
+        opening && (!closing || closing < opening) ? COST_PHRASE : COST_NONE;
 
     if (strchr(",;:.)", text[at - 1]) || next == '(')
-        return least;
+        return base_cost;
     while (word && text[word - 1] != ' ' && text[word - 1] != '(')
         word--;
     if (isdigit((unsigned char)text[word]))
-        return islower(next) ? BOND_PHRASE : BOND_TIME;
-    return isdigit(next) ? BOND_PHRASE : least;
+        return islower(next) ? COST_PHRASE : COST_TIME;
+    return isdigit(next) ? COST_PHRASE : base_cost;
 }
 
 /* Returns how many bytes of `text` are whole words that fit into `room` columns; 0: none are. */
-static size_t fit_words(const char *text, unsigned room) {
+static size_t find_line_break(const char *text, unsigned room) {
     unsigned used;
-    size_t most = text_fit(text, room, &used);
+    size_t max_bytes = text_fit(text, room, &used);
 
-    if (!text[most])
-        return most;
-    for (enum bond bond = BOND_NONE; bond < BONDS; bond++)
-        for (size_t at = most; at > 0; at--)
-            if (text[at] == ' ' && text[at - 1] != ' ' && bond_at(text, at) == bond)
+    if (!text[max_bytes])
+        return max_bytes;
+    for (enum break_cost cost = COST_NONE; cost < COSTS; cost++)
+        for (size_t at = max_bytes; at > 0; at--)
+            if (text[at] == ' ' && text[at - 1] != ' ' && break_cost_at(text, at) == cost)
                 return at;
     return 0;
 }
 
 /* Does the same for a part of a word, which ends with a separator if it can. */
-static size_t fit_part(const char *text, unsigned room) {
+static size_t find_break_in_word(const char *text, unsigned room) {
     unsigned used;
-    size_t most = text_fit(text, room, &used);
+    size_t max_bytes = text_fit(text, room, &used);
 
-    for (size_t at = most; at > most / 2; at--)
+    for (size_t at = max_bytes; at > max_bytes / 2; at--)
         if (strchr("/-_,?&@", text[at - 1]) ||
             (text[at - 1] == '.' && isalpha((unsigned char)text[at])))
             return at;
-    return most;
+    return max_bytes;
 }
 
 /* Returns the columns of the first word of `text`. */
-static unsigned word_columns(char *text) {
-    char *end = text + strcspn(text, " "), behind = *end;
+static unsigned first_word_width(char *text) {
+    char *end = text + strcspn(text, " "), saved = *end;
     unsigned used;
 
     *end = '\0';
     text_fit(text, UINT32_MAX, &used);
-    *end = behind;
+    *end = saved;
     return used;
 }
 
-static void put_wrapped(const struct sheet *sheet, const char *lead, char *text) {
+static void print_wrapped(const struct sheet *sheet, const char *lead, char *text) {
     const unsigned indent = (unsigned)strlen(lead);
     bool is_rest = false; /* of a word that was broken */
 
@@ -92,17 +98,17 @@ static void put_wrapped(const struct sheet *sheet, const char *lead, char *text)
         size_t length;
 
         text += mark ? mark + 1 - text : 0;
-        word = word_columns(text);
-        if (!is_rest && word > columns - indent && word <= columns - LEAST_INDENT) {
+        word = first_word_width(text);
+        if (!is_rest && word > columns - indent && word <= columns - MIN_INDENT) {
             if (lead[strspn(lead, " ")])
                 fprintf(sheet->to, "%s\n", lead);
             lead = "";
             at = columns - word;
         }
-        length = fit_words(text, columns - at);
+        length = find_line_break(text, columns - at);
         is_rest = length == 0;
         if (is_rest)
-            length = fit_part(text, columns - at);
+            length = find_break_in_word(text, columns - at);
         fprintf(sheet->to, "%-*s%s%.*s\n", (int)at, lead, escape, (int)length, text);
         text += length + strspn(text + length, " ");
     }
@@ -124,8 +130,8 @@ void sheet_put(const struct sheet *sheet, const char *lead, const char *format, 
     }
     if (!safe)
         (void)getc(sheet->to); /* a read sets the error of a stream that is open for writing */
-    else if (sheet->columns >= strlen(lead) + LEAST_ROOM)
-        put_wrapped(sheet, lead, safe);
+    else if (sheet->columns >= strlen(lead) + MIN_TEXT_COLUMNS)
+        print_wrapped(sheet, lead, safe);
     else
         fprintf(sheet->to, "%s%s\n", lead, safe);
     free(safe);
@@ -141,14 +147,14 @@ static bool wrap_message(const void *by, const char *bytes, size_t length, bool 
 
     (void)by;
     (void)needed;
-    if (text && sheet.columns >= strlen(lead) + LEAST_ROOM)
+    if (text && sheet.columns >= strlen(lead) + MIN_TEXT_COLUMNS)
         sheet.to = memory_open(&lines);
     if (sheet.to)
-        put_wrapped(&sheet, lead, text);
+        print_wrapped(&sheet, lead, text);
     is_whole = memory_close(&lines);
     if (is_whole) {
         lines.text[lines.length - 1] = bytes[length - 1];
-        output_error(lines.text, lines.length, PATIENCE_MS);
+        output_error(lines.text, lines.length, WRITE_TIMEOUT_MS);
     }
     free(lines.text);
     free(text);
