@@ -20,16 +20,16 @@
 
 #define FILE_NAME "vlock-script-1" /* with the number of the format */
 
-enum { LIFE_MS = 60000, LOOK_MS = 100, STACK_BYTES = 65536 };
+enum { MAX_WAIT_MS = 60000, POLL_MS = 100, STACK_BYTES = 65536 };
 
-static void put_list(FILE *to, char *const *words) {
+static void write_string_list(FILE *to, char *const *words) {
     fprintf(to, "%u%c", words_count(words), '\0');
     for (; *words; words++)
         fwrite(*words, strlen(*words) + 1, 1, to);
 }
 
 /* Returns false with errno if the parcel has not become our standard input. */
-static bool pack(const struct parcel *parcel) {
+static bool write_state_to_memfd(const struct parcel *parcel) {
     int fd = file_in_memory(FILE_NAME);
     FILE *to = fd < 0 || dup2(fd, STDIN_FILENO) < 0 ? NULL : fdopen(fd, "w");
     bool done;
@@ -37,22 +37,22 @@ static bool pack(const struct parcel *parcel) {
     if (!to)
         return false;
     fwrite(&parcel->shell.process, sizeof parcel->shell.process, 1, to);
-    put_list(to, parcel->shell.argv);
-    put_list(to, parcel->shell.env);
-    put_list(to, parcel->argv);
-    put_list(to, parcel->env);
+    write_string_list(to, parcel->shell.argv);
+    write_string_list(to, parcel->shell.env);
+    write_string_list(to, parcel->argv);
+    write_string_list(to, parcel->env);
     done = !ferror(to);
     return fclose(to) == 0 && done;
 }
 
-static int wait_for_shell(void *arg) {
+static int wait_for_shell_exit(void *arg) {
     const pid_t *shell = arg;
 
     close(STDOUT_FILENO); /* the shell reads until nobody has this open */
     close(STDERR_FILENO);
     file_close_others(NULL, 0);
-    for (int waited_ms = 0; waited_ms < LIFE_MS && kill(*shell, 0) == 0; waited_ms += LOOK_MS)
-        poll(NULL, 0, LOOK_MS);
+    for (int waited_ms = 0; waited_ms < MAX_WAIT_MS && kill(*shell, 0) == 0; waited_ms += POLL_MS)
+        poll(NULL, 0, POLL_MS);
     return 0;
 }
 
@@ -64,10 +64,10 @@ enum outcome courier_send(const struct parcel *parcel, pid_t *courier, struct er
     pid_t pid = -1;
 
     shell = parcel->shell.process.pid;
-    if (pack(parcel)) {
-        pid = clone(wait_for_shell, stack + sizeof stack, CLONE_PARENT | SIGCHLD, &shell);
+    if (write_state_to_memfd(parcel)) {
+        pid = clone(wait_for_shell_exit, stack + sizeof stack, CLONE_PARENT | SIGCHLD, &shell);
         if (pid < 0 && (pid = fork()) == 0)
-            _exit(wait_for_shell(&shell));
+            _exit(wait_for_shell_exit(&shell));
     }
     if (pid < 0)
         return error_set(why, FAILED, EXIT_SYSTEM,
@@ -78,7 +78,7 @@ enum outcome courier_send(const struct parcel *parcel, pid_t *courier, struct er
 }
 
 /* The length of each list becomes the NULL of the list before it. */
-static bool take_list(char ***at, char ***list) {
+static bool parse_string_list(char ***at, char ***list) {
     unsigned long long count;
 
     if (!**at || !text_number(**at, words_count(*at + 1), &count))
@@ -89,14 +89,15 @@ static bool take_list(char ***at, char ***list) {
     return true;
 }
 
-static bool unpack(int fd, struct parcel *parcel) {
+static bool read_state(int fd, struct parcel *parcel) {
     static char **words; /* last as long as argv */
     struct shell *shell = &parcel->shell;
     bool whole = read(fd, &shell->process, sizeof shell->process) == (ssize_t)sizeof shell->process;
     char **at = words = words_read(fd);
 
-    return whole && words && take_list(&at, &shell->argv) && take_list(&at, &shell->env) &&
-           take_list(&at, &parcel->argv) && take_list(&at, &parcel->env);
+    return whole && words && parse_string_list(&at, &shell->argv) &&
+           parse_string_list(&at, &shell->env) && parse_string_list(&at, &parcel->argv) &&
+           parse_string_list(&at, &parcel->env);
 }
 
 enum outcome courier_receive(pid_t courier, struct parcel *parcel, struct error *why) {
@@ -105,7 +106,7 @@ enum outcome courier_receive(pid_t courier, struct parcel *parcel, struct error 
 
     if (readlink(process_path(path, courier, "fd/0"), name, sizeof name - 1) < 0 ||
         !strstr(name, "memfd:" FILE_NAME) || (fd = open(path, O_RDONLY | O_CLOEXEC)) < 0 ||
-        !unpack(fd, parcel))
+        !read_state(fd, parcel))
         return error_set(why, FAILED, EXIT_SYSTEM,
                          "the output of 'vlock script' works only once, at once, and for the same "
                          "user: write " SCRIPT_LINE ", or " SCRIPT_USE_RUN);

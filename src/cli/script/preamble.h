@@ -7,11 +7,11 @@
 
 struct preamble {
     bool has_interpreter; /* the file begins with #! */
-    bool is_inert;    /* the line was found, with nothing above it that can change the arguments or
-                         the directory, or give a variable another value the second time */
-    unsigned moves;   /* how often cd, pushd and popd stand there */
-    bool hides_moves; /* a sourced file or a loop may add to those */
-    bool may_repeat;  /* one of them is in braces that end above the line, as in a function */
+    bool is_repeatable;   /* the line was found, with nothing above it that can change the arguments
+                        or   the directory, or give a variable another value the second time */
+    unsigned cd_count;    /* how often cd, pushd and popd stand there */
+    bool may_hide_cd;     /* a sourced file or a loop may add to those */
+    bool may_repeat_cd;   /* one of them is in braces that end above the line, as in a function */
 };
 
 struct preamble preamble_read(const char *path);

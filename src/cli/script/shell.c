@@ -27,7 +27,7 @@ enum {
 };
 
 /* What a process does with our standard output. */
-enum use { USE_UNKNOWN, USE_NONE, USE_WRITES, USE_READS };
+enum stdout_use { USE_UNKNOWN, USE_NONE, USE_WRITES, USE_READS };
 
 /* A link in /proc has the mode in which its file is open. Some sandboxes show all bits. */
 static bool is_read_end(int directory, const char *name, long fd) {
@@ -39,7 +39,7 @@ static bool is_read_end(int directory, const char *name, long fd) {
 
 /* gVisor shows no flags of a process. But each exec chooses new random addresses, so only a fork
  * has the auxiliary vector of its parent. */
-static bool is_copy_on_gvisor(const struct shell_process *process) {
+static bool is_fork_on_gvisor(const struct shell_process *process) {
     char own[AUXV_BYTES], parents[AUXV_BYTES];
     ssize_t length = process_read(process->pid, "auxv", own, sizeof own);
 
@@ -48,7 +48,8 @@ static bool is_copy_on_gvisor(const struct shell_process *process) {
 }
 
 /* Fills in all of *process but its program. Both ends of a pipe have the same inode. */
-static enum use look_at(pid_t pid, const struct stat *output, struct shell_process *process) {
+static enum stdout_use inspect_process(pid_t pid, const struct stat *output,
+                                       struct shell_process *process) {
     struct file_list list = {.directory = -1};
     bool reads = false, writes = false, is_listed;
     char text[STAT_BYTES];
@@ -62,8 +63,8 @@ static enum use look_at(pid_t pid, const struct stat *output, struct shell_proce
     process->pid = pid;
     process->is_settled = *procfile_stat(text, STAT_STATE) == 'S';
     process->parent = (pid_t)strtol(procfile_stat(text, STAT_PARENT), NULL, 10);
-    process->is_copy = strtoul(procfile_stat(text, STAT_FLAGS), NULL, 10) & FORKED_WITHOUT_EXEC ||
-                       (kernel_is_gvisor() && is_copy_on_gvisor(process));
+    process->is_fork = strtoul(procfile_stat(text, STAT_FLAGS), NULL, 10) & FORKED_WITHOUT_EXEC ||
+                       (kernel_is_gvisor() && is_fork_on_gvisor(process));
     while ((name = file_list_next(&list)) != NULL) {
         long fd = strtol(name, NULL, 10);
 
@@ -87,23 +88,23 @@ static enum use look_at(pid_t pid, const struct stat *output, struct shell_proce
     if (!is_listed)
         return USE_UNKNOWN;
     if (reads &&
-        !(writes && process->is_copy && process->is_settled)) /* mksh's forks keep both ends */
+        !(writes && process->is_fork && process->is_settled)) /* mksh's forks keep both ends */
         return USE_READS;
     return writes ? USE_WRITES : USE_NONE;
 }
 
 /* A shell also has a pipe open while it sets up a pipeline. Only a reader sleeps with it, and has
  * given its other end away. */
-static enum use look_when_settled(pid_t pid, const struct stat *output,
-                                  struct shell_process *process) {
-    enum use use = look_at(pid, output, process);
+static enum stdout_use inspect_when_settled(pid_t pid, const struct stat *output,
+                                            struct shell_process *process) {
+    enum stdout_use use = inspect_process(pid, output, process);
 
     for (int ms = 0; use == USE_READS && !process->is_settled && ms < SETTLE_MS; ms++) {
         if (ms == 0)
             sched_yield();
         else
             poll(NULL, 0, 1);
-        use = look_at(pid, output, process);
+        use = inspect_process(pid, output, process);
     }
     return use;
 }
@@ -115,29 +116,29 @@ static bool may_be_captured(const struct stat *output) {
 
 /* Follows the parents that share our output up to the one that reads it. If none does, the shell is
  * the last of them. */
-static enum use find_reader(struct shell *shell) {
+static enum stdout_use find_stdout_reader(struct shell *shell) {
     struct shell_process *process = &shell->process, parent;
     char path[PROCESS_PATH_BYTES];
     struct stat output;
-    enum use use;
+    enum stdout_use use;
 
     if (fstat(STDOUT_FILENO, &output) != 0 || !may_be_captured(&output))
         return USE_NONE;
-    use = look_when_settled(getppid(), &output, process);
+    use = inspect_when_settled(getppid(), &output, process);
     shell->is_indirect = use == USE_NONE; /* a filter: follow its output */
     if (shell->is_indirect && stat(process_path(path, process->pid, "fd/1"), &output) == 0 &&
         may_be_captured(&output))
         use = USE_WRITES;
     for (; use == USE_WRITES; *process = parent) {
-        use = look_when_settled(process->parent, &output, &parent);
+        use = inspect_when_settled(process->parent, &output, &parent);
         if (use == USE_NONE || use == USE_UNKNOWN)
             return USE_WRITES;
-        shell->is_indirect = shell->is_indirect || !process->is_copy;
+        shell->is_indirect = shell->is_indirect || !process->is_fork;
     }
     return use;
 }
 
-static enum outcome hidden(struct error *why) {
+static enum outcome error_shell_not_visible(struct error *why) {
     return error_set(why, FAILED, EXIT_SYSTEM,
                      "cannot see the script's shell in /proc: %s: " SCRIPT_USE_RUN,
                      strerror(errno));
@@ -146,10 +147,10 @@ static enum outcome hidden(struct error *why) {
 enum outcome shell_find(struct shell *shell, struct error *why) {
     static char **argv, **env;
     struct shell_process *process = &shell->process;
-    enum use use = find_reader(shell);
+    enum stdout_use use = find_stdout_reader(shell);
 
     if (use == USE_UNKNOWN || (use != USE_NONE && !process_program(process->pid, process->program)))
-        return hidden(why);
+        return error_shell_not_visible(why);
     /* ksh93 does not fork for $(...): it redirects its own output. */
     if (use == USE_NONE ||
         (use == USE_WRITES && !text_begins(text_basename(process->program), "ksh")))
@@ -166,9 +167,9 @@ enum outcome shell_find(struct shell *shell, struct error *why) {
     shell->argv = argv = words_read(process_open(process->pid, "cmdline"));
     shell->env = env = words_read(process_open(process->pid, "environ"));
     if (!argv || !*argv || !env)
-        return hidden(why);
+        return error_shell_not_visible(why);
     if (*env && !**env) /* ksh93 has overwritten both lists */
-        process->is_copy = true;
+        process->is_fork = true;
     return DONE;
 }
 
@@ -185,11 +186,11 @@ bool shell_captures_us(void) {
 bool shell_reads_input(const struct shell *shell) {
     bool is_text;
 
-    return !shell->process.is_copy &&
+    return !shell->process.is_fork &&
            !process_shell_operand(shell->argv, shell->process.program, &is_text);
 }
 
-bool shell_has_file(const struct shell *shell, const char *path) {
+bool shell_has_file_open(const struct shell *shell, const char *path) {
     const struct shell_process *process = &shell->process;
     struct stat file;
 

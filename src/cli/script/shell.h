@@ -16,7 +16,7 @@ struct shell_process {
     bool is_settled; /* it is not setting up a pipe */
     /* Its arguments and variables in /proc are not its own. It is a subshell, or a copy of bash or
      * ksh that runs a script without a #! line. */
-    bool is_copy;
+    bool is_fork;
     unsigned file_count;
     struct {
         dev_t device;
@@ -42,6 +42,6 @@ bool shell_captures_us(void);
 bool shell_reads_input(const struct shell *shell);
 
 /* Returns true if the shell had the file open that `path` names. */
-bool shell_has_file(const struct shell *shell, const char *path);
+bool shell_has_file_open(const struct shell *shell, const char *path);
 
 #endif
