@@ -21,39 +21,40 @@ static const char *behind(const char *comment, const char *wanted, const char *g
 }
 
 /* `words` follow "vlock:". Only their letters count, up to where a reason may begin. */
-static bool is_nearly_mark(const char *words) {
-    static const char *const marks[] = {"eachhost", "everyhost", "allhosts", "perhost", "overlap"};
+static bool is_misspelt_directive(const char *words) {
+    static const char *const directives[] = {"eachhost", "everyhost", "allhosts", "perhost",
+                                             "overlap"};
     char letters[16] = "";
     struct nearest nearest = {.typed = letters};
 
     for (; !strchr(",.:;(=", *words) && nearest.length < sizeof letters - 1; words++)
         if (isalpha((unsigned char)*words))
             letters[nearest.length++] = (char)tolower((unsigned char)*words);
-    for (size_t i = 0; i < sizeof marks / sizeof *marks; i++)
-        nearest_try(&nearest, marks[i]);
+    for (size_t i = 0; i < sizeof directives / sizeof *directives; i++)
+        nearest_try(&nearest, directives[i]);
     return nearest.best != NULL;
 }
 
-unsigned crontab_mark_of(const char *comment) {
+unsigned crontab_parse_directive(const char *comment) {
     const char *rest = behind(comment, CRONTAB_OVERLAP, GAPS);
 
     if (behind(comment, CRONTAB_EACH_HOST, GAPS))
-        return MARK_EACH_HOST;
+        return DIRECTIVE_EACH_HOST;
     if (rest && strchr(CRONTAB_BLANKS ",.:;", *rest))
-        return MARK_OVERLAP;
+        return DIRECTIVE_OVERLAP;
     /* A mark that was copied from a web page may have a no-break space. */
     rest = behind(comment, "# vlock:", GAPS "\xc2\xa0");
     if (!rest)
         return 0;
-    return is_nearly_mark(rest) ? MARK_MISSPELT : MARK_UNKNOWN;
+    return is_misspelt_directive(rest) ? DIRECTIVE_MISSPELT : DIRECTIVE_UNKNOWN;
 }
 
-unsigned crontab_marks_in(const char *line) {
-    unsigned marks = 0;
+unsigned crontab_find_directives(const char *line) {
+    unsigned directives = 0;
 
     for (const char *hash = strchr(line, '#'); hash; hash = strchr(hash + 1, '#'))
-        marks |= crontab_mark_of(hash);
-    return marks;
+        directives |= crontab_parse_directive(hash);
+    return directives;
 }
 
 /* Also for a schedule that --once refuses: such a job is likely to have a mark. */

@@ -7,19 +7,19 @@
 #define CRONTAB_EACH_HOST "# vlock: each host"
 #define CRONTAB_OVERLAP   "# vlock: overlap"
 
-enum crontab_mark {
-    MARK_EACH_HOST = 1,
-    MARK_OVERLAP = 2,
-    MARK_MISSPELT = 4, /* it is nearly one of these */
-    MARK_UNKNOWN = 8   /* it begins with "vlock:", and is none of the others */
+enum crontab_directive {
+    DIRECTIVE_EACH_HOST = 1,
+    DIRECTIVE_OVERLAP = 2,
+    DIRECTIVE_MISSPELT = 4, /* it is nearly one of these */
+    DIRECTIVE_UNKNOWN = 8   /* it begins with "vlock:", and is none of the others */
 };
 
 /* Returns the mark that `comment` is, from its '#' on; or 0. Case and blanks do not count, and a
  * reason may follow. */
-unsigned crontab_mark_of(const char *comment);
+unsigned crontab_parse_directive(const char *comment);
 
 /* Returns the marks at the end of a job's line, as bits. */
-unsigned crontab_marks_in(const char *line);
+unsigned crontab_find_directives(const char *line);
 
 /* Returns true if `comment` is a job that is commented out. The marks above it are its own. */
 bool crontab_is_disabled_job(const char *comment);
