@@ -4,13 +4,13 @@
 
 #include <stdbool.h>
 
-enum { CRONTAB_OUTLINE_BYTES = 160, CRONTAB_CHORE_BYTES = 32 };
+enum { CRONTAB_OUTLINE_BYTES = 160, CRONTAB_TASK_BYTES = 32 };
 
 /* Returns true for a program that starts one of its arguments, as nice does. */
-bool crontab_is_starter(const char *name);
+bool crontab_is_wrapper(const char *name);
 
 /* Returns true for such a program, and for an interpreter. */
-bool crontab_runs_others(const char *name);
+bool crontab_is_wrapper_or_interpreter(const char *name);
 
 /* Returns true if `path` ends as the name of a script does. */
 bool crontab_is_script(const char *path);
@@ -20,7 +20,7 @@ bool crontab_is_script(const char *path);
 bool crontab_is_scheduler(const char *command);
 
 /* Returns true if `command` usually looks after its own host, and writes what does so. */
-bool crontab_find_chore(const char *command, char chore[CRONTAB_CHORE_BYTES]);
+bool crontab_find_host_task(const char *command, char task[CRONTAB_TASK_BYTES]);
 
 /* Writes enough of `command` to recognise it: programs, scripts, paths and plain words. Reports end
  * up in logs, so "..." stands for what often holds a password: options and their values, variables,

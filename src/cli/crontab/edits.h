@@ -18,7 +18,7 @@ struct crontab_edits {
     bool runs_outside;   /* a host that skips the job runs a program, or empties a file */
 };
 
-/* Returns false if `whole` does not have the parts above. With `system`, it has a USER. */
-bool crontab_edits_read(const char *whole, bool system, struct crontab_edits *edits);
+/* Returns false if `raw_line` does not have the parts above. With `system`, it has a USER. */
+bool crontab_edits_read(const char *raw_line, bool system, struct crontab_edits *edits);
 
 #endif

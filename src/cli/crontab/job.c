@@ -16,23 +16,23 @@ const char *crontab_next_word(const char *at) {
     return at + strspn(at, CRONTAB_BLANKS);
 }
 
-static int count_fields(const char *line) {
+static int schedule_field_count(const char *line) {
     return *line == '@' ? 1 : FIELDS;
 }
 
-const char *crontab_job_words(const char *line) {
+const char *crontab_skip_schedule(const char *line) {
     line += strspn(line, CRONTAB_BLANKS);
-    for (int words = count_fields(line); words > 0; words--)
+    for (int words = schedule_field_count(line); words > 0; words--)
         line = crontab_next_word(line);
     return line;
 }
 
-bool crontab_job_when(const char *line, char when[CRONTAB_LINE_MAX + 1]) {
+bool crontab_copy_schedule(const char *line, char when[CRONTAB_LINE_MAX + 1]) {
     const char *at = line + strspn(line, CRONTAB_BLANKS);
-    int missing = count_fields(at);
+    int missing = schedule_field_count(at);
     char *end = when;
 
-    if (crontab_job_words(at) - at > CRONTAB_LINE_MAX)
+    if (crontab_skip_schedule(at) - at > CRONTAB_LINE_MAX)
         at = "";
     for (; missing > 0 && *at; missing--, at = crontab_next_word(at)) {
         end = stpcpy(end, end > when ? " " : "");
@@ -52,7 +52,7 @@ bool crontab_has_every_day(const struct schedule *schedule) {
 /* ---- what it calls ---- */
 
 /* Returns true if `text` has `program` as a word, alone or in a folder of programs. */
-static bool mentions(const char *text, const char *program) {
+static bool mentions_program(const char *text, const char *program) {
     for (const char *at = text; (at = strstr(at, program)) != NULL; at++) {
         bool begins = at == text || strchr(" \t'\";&|(", at[-1]) ||
                       (at - text >= 4 && text_begins(at - 4, "bin/"));
@@ -63,7 +63,7 @@ static bool mentions(const char *text, const char *program) {
     return false;
 }
 
-static bool calls(const char *command, const char *program) {
+static bool calls_program(const char *command, const char *program) {
     char name[SHELL_NAME_BYTES];
     bool starts = false;
 
@@ -71,13 +71,13 @@ static bool calls(const char *command, const char *program) {
         if (shell_next_program(&at, name)) {
             if (strcmp(name, program) == 0)
                 return true;
-            starts = starts || crontab_is_starter(name);
+            starts = starts || crontab_is_wrapper(name);
         }
-    return starts && mentions(command, program);
+    return starts && mentions_program(command, program);
 }
 
 /* Returns true for `ANYTHING vlock [OPTION...] run`, whatever starts it. */
-static bool has_run(const char *command, const char *vlock) {
+static bool has_vlock_run(const char *command, const char *vlock) {
     struct shell_token token;
     bool after_vlock = false, after_option = false;
 
@@ -92,24 +92,24 @@ static bool has_run(const char *command, const char *vlock) {
     return false;
 }
 
-const char *crontab_job_calls(const char *command, const char *own) {
+const char *crontab_find_exempt_program(const char *command, const char *own) {
     const char *const names[] = {"vlock", "valkey-lock", own};
 
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-        if (calls(command, names[i]) || has_run(command, names[i]))
+        if (calls_program(command, names[i]) || has_vlock_run(command, names[i]))
             return "vlock";
-    if (calls(command, "run-parts"))
+    if (calls_program(command, "run-parts"))
         return "run-parts";
-    return calls(command, "anacron") ? "anacron" : NULL;
+    return calls_program(command, "anacron") ? "anacron" : NULL;
 }
 
 /* ---- its parts ---- */
 
-static enum outcome refuse(struct error *why, const char *reason) {
+static enum outcome refuse_job(struct error *why, const char *reason) {
     return error_set(why, FAILED, EXIT_DATA, "%s", reason);
 }
 
-enum outcome crontab_job_too_long(struct error *why) {
+enum outcome crontab_error_too_long(struct error *why) {
     return error_set(
         why, FAILED, EXIT_DATA,
         "it would have more than %d bytes, which is too long for cron: " CRONTAB_USE_SCRIPT,
@@ -118,7 +118,7 @@ enum outcome crontab_job_too_long(struct error *why) {
 
 /* Returns true if the word at `at`, behind five fields, is a day of the week or a year. The first
  * field is the seconds then, as for supercronic and Quartz, or the last one the year. */
-static bool is_further_field(const char *at, bool system) {
+static bool is_extra_schedule_field(const char *at, bool system) {
     size_t length = strcspn(at, CRONTAB_BLANKS);
     char text[JOB_WHEN_BYTES];
     struct schedule schedule;
@@ -137,17 +137,19 @@ static bool is_further_field(const char *at, bool system) {
  * like fields: a short schedule ends with a part of the command. */
 static enum outcome read_schedule(const char **at, bool system, struct crontab_job *job,
                                   struct error *why) {
-    bool is_whole = crontab_job_when(*at, job->when);
+    bool is_whole = crontab_copy_schedule(*at, job->when);
 
-    *at = crontab_job_words(*at);
+    *at = crontab_skip_schedule(*at);
     if (stray_unseen(job->when))
         return error_set(why, FAILED, EXIT_DATA, "its schedule %s", stray_unseen(job->when));
     if (!is_whole || !text_is_plain(job->when, " *?,-/@#~"))
-        return refuse(why, "it does not begin with a schedule: write five fields, or a name such "
-                           "as @daily, and the command on the same line");
-    if (is_further_field(*at, system))
-        return refuse(why, "its schedule has a sixth or a seventh field: remove the seconds and "
-                           "the year");
+        return refuse_job(why,
+                          "it does not begin with a schedule: write five fields, or a name such "
+                          "as @daily, and the command on the same line");
+    if (is_extra_schedule_field(*at, system))
+        return refuse_job(why,
+                          "its schedule has a sixth or a seventh field: remove the seconds and "
+                          "the year");
     if (strlen(job->when) >= JOB_WHEN_BYTES)
         return error_set(why, FAILED, EXIT_DATA,
                          "its schedule has more than %d bytes: write its lists as ranges or steps",
@@ -168,11 +170,11 @@ static enum outcome read_user(const char **at, bool system, struct crontab_job *
     *at = crontab_next_word(*at);
     return text_is_plain(job->user, "._-@$:\\")
                ? DONE
-               : refuse(why, "no user follows its schedule: add one, or use --no-system");
+               : refuse_job(why, "no user follows its schedule: add one, or use --no-system");
 }
 
 /* Writes the command as Debian's cron gives it to the shell. Returns false if that cuts it. */
-static bool unescape(char *to, const char *from) {
+static bool unescape_like_cron(char *to, const char *from) {
     for (; *from && *from != '%'; from++) {
         from += *from == '\\' && (from[1] == '%' || from[1] == '\\');
         *to++ = *from;
@@ -182,7 +184,7 @@ static bool unescape(char *to, const char *from) {
 }
 
 /* Returns true if a shell, too, ends the command at its first '#', or if there is none. */
-static bool ends_at_hash(const char *command) {
+static bool first_hash_starts_comment(const char *command) {
     const char *hash = strchr(command, '#'), *at = command;
     struct shell_token token;
 
@@ -198,33 +200,34 @@ static bool ends_at_hash(const char *command) {
 static enum outcome read_command(const char *at, struct crontab_job *job, struct error *why) {
     size_t length = strcspn(at, "#");
 
-    if (!unescape(job->command, at))
-        return refuse(
+    if (!unescape_like_cron(job->command, at))
+        return refuse_job(
             why,
             "it has a % without a backslash, where most crons end the command: " CRONTAB_USE_SCRIPT
             ", where a % needs no backslash");
-    if (!ends_at_hash(at) || !ends_at_hash(job->command))
-        return refuse(why, "it has a # that begins no comment, where BusyBox's cron ends the "
-                           "command: " CRONTAB_USE_SCRIPT);
+    if (!first_hash_starts_comment(at) || !first_hash_starts_comment(job->command))
+        return refuse_job(why, "it has a # that begins no comment, where BusyBox's cron ends the "
+                               "command: " CRONTAB_USE_SCRIPT);
     job->command_at = at;
     while (length && strchr(CRONTAB_BLANKS, at[length - 1]))
         length--;
     text_copy(job->command, sizeof job->command, at, length);
     if (!length)
-        return refuse(why, "it has no command: add one, or remove the line");
+        return refuse_job(why, "it has no command: add one, or remove the line");
     if (*at == '-')
-        return refuse(why, "its command begins with '-', which cronie takes for an option: remove "
-                           "the option");
+        return refuse_job(why,
+                          "its command begins with '-', which cronie takes for an option: remove "
+                          "the option");
     if (at[length - 1] == '\\')
-        return refuse(why, "its command ends with a backslash, which crons read differently: "
-                           "write it on one line, or " CRONTAB_USE_SCRIPT);
+        return refuse_job(why, "its command ends with a backslash, which crons read differently: "
+                               "write it on one line, or " CRONTAB_USE_SCRIPT);
     return DONE;
 }
 
 enum outcome crontab_job_read(const char *line, bool system, struct crontab_job *job,
                               struct error *why) {
     if (strlen(line) > CRONTAB_LINE_MAX)
-        return crontab_job_too_long(why);
+        return crontab_error_too_long(why);
     if (read_schedule(&line, system, job, why) != DONE ||
         read_user(&line, system, job, why) != DONE)
         return FAILED;

@@ -34,18 +34,18 @@ struct crontab_job {
 const char *crontab_next_word(const char *at);
 
 /* Returns what follows the schedule of `line`. */
-const char *crontab_job_words(const char *line);
+const char *crontab_skip_schedule(const char *line);
 
 /* Writes the schedule of `line`, with one space between its fields. Returns false if the line ends
  * before that does, or is too long. */
-bool crontab_job_when(const char *line, char when[CRONTAB_LINE_MAX + 1]);
+bool crontab_copy_schedule(const char *line, char when[CRONTAB_LINE_MAX + 1]);
 
 /* Returns true if the two day fields leave out no day. */
 bool crontab_has_every_day(const struct schedule *schedule);
 
 /* Returns the program for whose sake a job stays as it is: "vlock", "run-parts" or "anacron". NULL
  * if `command` calls none of them. `own` is a further name of vlock. */
-const char *crontab_job_calls(const char *command, const char *own);
+const char *crontab_find_exempt_program(const char *command, const char *own);
 
 /* Reads the job of `line`, which begins with no blank. With `system`, a user follows the schedule.
  * FAILED/65 if the job cannot be converted safely. The message shows nothing of the command. */
@@ -53,6 +53,6 @@ enum outcome crontab_job_read(const char *line, bool system, struct crontab_job 
                               struct error *why);
 
 /* Always FAILED/65: the line is too long, or would be. */
-enum outcome crontab_job_too_long(struct error *why);
+enum outcome crontab_error_too_long(struct error *why);
 
 #endif

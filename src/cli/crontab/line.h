@@ -36,41 +36,42 @@ struct crontab_line {
     char command[CRONTAB_LINE_MAX + 1]; /* empty without `tail` */
 };
 
-/* Writes the converted form of `whole`, the line from which `job` was read. */
-void crontab_line_write(FILE *to, const char *whole, const struct crontab_job *job,
+/* Writes the converted form of `raw_line`, the line from which `job` was read. */
+void crontab_line_write(FILE *to, const char *raw_line, const struct crontab_job *job,
                         const struct crontab_terms *terms, enum crontab_form form, const char *once,
                         const char *name);
 
-/* Returns true if the job of `whole` is a converted one, with or without a user. */
-bool crontab_line_read(const char *whole, struct crontab_line *line);
+/* Returns true if the job of `raw_line` is a converted one, with or without a user. */
+bool crontab_line_read(const char *raw_line, struct crontab_line *line);
 
 /* For a line that this does not read: returns true if it was converted, and has been edited since.
  * Only `once` and `hides_store` are filled in. */
-bool crontab_line_read_edited(const char *whole, struct crontab_line *line);
+bool crontab_line_read_edited(const char *raw_line, struct crontab_line *line);
 
-/* Returns true if `whole` has the options that some release wrote, whatever surrounds them. */
-bool crontab_line_seems_converted(const char *whole);
+/* Returns true if `raw_line` has the options that some release wrote, whatever surrounds them. */
+bool crontab_line_seems_converted(const char *raw_line);
 
 enum crontab_timing {
     CRONTAB_SAME_TICKS,
-    CRONTAB_MAY_BE_TRIES, /* the fields tick more often, or the two cannot be compared */
+    CRONTAB_MAY_BE_RETRIES, /* the fields tick more often, or the two cannot be compared */
     CRONTAB_OTHER_TICKS
 };
 
-/* Compares the time fields of `whole` with its --once, apart from the zone. */
-enum crontab_timing crontab_line_timing(const char *whole, const struct crontab_line *line);
+/* Compares the time fields of `raw_line` with its --once, apart from the zone. */
+enum crontab_timing crontab_line_compare_schedules(const char *raw_line,
+                                                   const struct crontab_line *line);
 
 /* Returns true if the line has `store`, the options of struct crontab_terms. */
-bool crontab_line_has_store(const struct crontab_line *line, const char *store);
+bool crontab_line_has_store_options(const struct crontab_line *line, const char *store);
 
 /* Returns the schedule in line->once, behind its zone if it has one. */
-const char *crontab_line_schedule(const struct crontab_line *line);
+const char *crontab_line_once_schedule(const struct crontab_line *line);
 
-/* Writes `whole` with another form, another value of --once, and --hide-store. */
-void crontab_line_rewrite(FILE *to, const char *whole, const struct crontab_line *line,
+/* Writes `raw_line` with another form, another value of --once, and --hide-store. */
+void crontab_line_rewrite(FILE *to, const char *raw_line, const struct crontab_line *line,
                           enum crontab_form form, const char *once);
 
-/* Writes the original of `whole`, which has a `tail`. */
-void crontab_line_undo(FILE *to, const char *whole, const struct crontab_line *line);
+/* Writes the original of `raw_line`, which has a `tail`. */
+void crontab_line_write_original(FILE *to, const char *raw_line, const struct crontab_line *line);
 
 #endif

@@ -11,7 +11,7 @@
 #define GAPS "#" CRONTAB_BLANKS
 
 /* Returns what follows `wanted` in `comment`, or NULL. The bytes of `gaps` do not count. */
-static const char *behind(const char *comment, const char *wanted, const char *gaps) {
+static const char *skip_fuzzy_prefix(const char *comment, const char *wanted, const char *gaps) {
     for (; *wanted; wanted++) {
         comment += strspn(comment, gaps);
         if (*wanted != '#' && *wanted != ' ' && tolower((unsigned char)*comment++) != *wanted)
@@ -36,14 +36,14 @@ static bool is_misspelt_directive(const char *words) {
 }
 
 unsigned crontab_parse_directive(const char *comment) {
-    const char *rest = behind(comment, CRONTAB_OVERLAP, GAPS);
+    const char *rest = skip_fuzzy_prefix(comment, CRONTAB_OVERLAP, GAPS);
 
-    if (behind(comment, CRONTAB_EACH_HOST, GAPS))
+    if (skip_fuzzy_prefix(comment, CRONTAB_EACH_HOST, GAPS))
         return DIRECTIVE_EACH_HOST;
     if (rest && strchr(CRONTAB_BLANKS ",.:;", *rest))
         return DIRECTIVE_OVERLAP;
     /* A mark that was copied from a web page may have a no-break space. */
-    rest = behind(comment, "# vlock:", GAPS "\xc2\xa0");
+    rest = skip_fuzzy_prefix(comment, "# vlock:", GAPS "\xc2\xa0");
     if (!rest)
         return 0;
     return is_misspelt_directive(rest) ? DIRECTIVE_MISSPELT : DIRECTIVE_UNKNOWN;
@@ -63,8 +63,8 @@ bool crontab_is_disabled_job(const char *comment) {
     char when[CRONTAB_LINE_MAX + 1];
     struct schedule schedule;
 
-    if (!crontab_job_when(at, when) ||
-        !strpbrk(crontab_job_words(at), "/$abcdefghijklmnopqrstuvwxyz"))
+    if (!crontab_copy_schedule(at, when) ||
+        !strpbrk(crontab_skip_schedule(at), "/$abcdefghijklmnopqrstuvwxyz"))
         return false;
     if (*at == '@')
         return text_begins(at, "@reboot") || text_begins(at, "@every") ||

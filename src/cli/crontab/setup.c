@@ -16,40 +16,41 @@
 #include "conf/settings.h"
 
 /* The caller's options and variables, as far as a job gets them. */
-struct view {
+struct job_settings {
     struct options options;
     struct config config;
     const char *dropped[OPTIONS]; /* the values of the variables that it does not get */
     char own_file[PATH_MAX];      /* the user's file below XDG_CONFIG_HOME */
 };
 
-static bool is_of_store(enum option option) {
+static bool is_store_option(enum option option) {
     return option_rows[option].commands & OF_STORE;
 }
 
 /* Crons cut a line at % and #, and Debian's drops backslashes. */
-static bool fits_crontab(const char *word) {
+static bool is_safe_in_crontab(const char *word) {
     return !strpbrk(word, "%#\\") && !text_has_control(word);
 }
 
 /* Returns true for a path that means something else in each process. */
-static bool is_of_process(const char *path) {
+static bool is_per_process_path(const char *path) {
     return text_begins(path, "/dev/fd/") || text_begins(path, "/dev/std") ||
            text_begins(path, "/proc/");
 }
 
 /* Keeps the path by which vlock was called: a link there stays when an upgrade moves its target. */
-static enum outcome find_vlock(struct crontab_setup *setup, struct error *why) {
+static enum outcome find_vlock_path(struct crontab_setup *setup, struct error *why) {
     /* NOLINTNEXTLINE(performance-no-int-to-ptr): the kernel passes the address as a number */
     const char *called = (const char *)getauxval(AT_EXECFN);
-    bool lasts = called && *called == '/' && !strstr(called, "./") && !is_of_process(called);
+    bool is_stable =
+        called && *called == '/' && !strstr(called, "./") && !is_per_process_path(called);
 
-    setup->vlock = lasts ? strdup(called) : realpath(called ? called : "/proc/self/exe", NULL);
+    setup->vlock = is_stable ? strdup(called) : realpath(called ? called : "/proc/self/exe", NULL);
     if (!setup->vlock)
         return error_set(why, FAILED, EXIT_SYSTEM,
                          "cannot find vlock's own path: %s: call it by its absolute path",
                          strerror(errno));
-    if (!fits_crontab(setup->vlock))
+    if (!is_safe_in_crontab(setup->vlock))
         return error_set(why, FAILED, EXIT_CONFIG,
                          "vlock's path '%s' has a %%, a #, a backslash or a control character, "
                          "which crons misread: install it elsewhere",
@@ -58,30 +59,31 @@ static enum outcome find_vlock(struct crontab_setup *setup, struct error *why) {
 }
 
 /* Makes options of the variables that choose a file or a profile, and removes all others. */
-static void drop_variables(struct view *view) {
+static void drop_variables(struct job_settings *job) {
     const char *base = secure_getenv("XDG_CONFIG_HOME"), *home = getenv("HOME");
-    const char **value = view->options.value;
+    const char **value = job->options.value;
 
-    value[OPT_CONFIG] = settings_value(&view->options, OPT_CONFIG);
-    value[OPT_PROFILE] = settings_value(&view->options, OPT_PROFILE);
+    value[OPT_CONFIG] = settings_value(&job->options, OPT_CONFIG);
+    value[OPT_PROFILE] = settings_value(&job->options, OPT_PROFILE);
     if (base && *base == '/' && !value[OPT_CONFIG] && !value[OPT_URL] &&
         !(home && text_begins(base, home) && strcmp(base + strlen(home), "/.config") == 0)) {
-        snprintf(view->own_file, sizeof view->own_file, "%s/vlock/vlock.conf", base);
-        value[OPT_CONFIG] = access(view->own_file, F_OK) == 0 ? view->own_file : NULL;
+        snprintf(job->own_file, sizeof job->own_file, "%s/vlock/vlock.conf", base);
+        value[OPT_CONFIG] = access(job->own_file, F_OK) == 0 ? job->own_file : NULL;
     }
     unsetenv("XDG_CONFIG_HOME");
     for (enum option option = 0; option < OPTIONS; option++)
         if (option_rows[option].variable) {
-            view->dropped[option] = getenv(option_rows[option].variable);
+            job->dropped[option] = getenv(option_rows[option].variable);
             unsetenv(option_rows[option].variable);
         }
 }
 
-static void warn_of_dropped(const struct view *view, const struct messages *messages) {
+static void warn_of_dropped_variables(const struct job_settings *job,
+                                      const struct messages *messages) {
     for (enum option option = 0; option < OPTIONS; option++) {
-        const char *dropped = view->dropped[option], *kept = settings_value(&view->options, option);
+        const char *dropped = job->dropped[option], *kept = settings_value(&job->options, option);
 
-        if (is_of_store(option) && dropped && !view->options.value[option] &&
+        if (is_store_option(option) && dropped && !job->options.value[option] &&
             !(kept && strcmp(kept, dropped) == 0))
             message_warning(messages,
                             "%s is set here, but not for the jobs: if they need it, use --%s%s or "
@@ -92,22 +94,22 @@ static void warn_of_dropped(const struct view *view, const struct messages *mess
 }
 
 /* In redis://SECRET@host the "user" is a password, unless there is another. */
-static bool shows_password(const struct view *view, const struct address *address) {
-    struct url_scope scope = settings_scope(&view->options, LEVEL_OPTION, address);
+static bool url_may_have_password(const struct job_settings *job, const struct address *address) {
+    struct url_scope scope = settings_scope(&job->options, LEVEL_OPTION, address);
     bool user_alone = address->user_alone;
 
     for (unsigned i = 0; i < address->member_count; i++)
         user_alone = user_alone || address->members[i].user_alone;
     return address_has_password(address) ||
-           (user_alone && !settings_find_in(&view->options, OPT_PASSWORD, &scope).value &&
-            !settings_find_in(&view->options, OPT_PASSWORD_FILE, &scope).value);
+           (user_alone && !settings_find_in(&job->options, OPT_PASSWORD, &scope).value &&
+            !settings_find_in(&job->options, OPT_PASSWORD_FILE, &scope).value);
 }
 
-static enum outcome find_store(struct crontab_setup *setup, const struct view *view,
+static enum outcome find_store(struct crontab_setup *setup, const struct job_settings *job,
                                struct error *why) {
-    struct setting url = settings_find(&view->options, OPT_URL);
-    unsigned own = view->options.value[OPT_CONFIG] == view->own_file ? CONFIG_OPTION : CONFIG_USER;
-    const char *prefix = settings_value(&view->options, OPT_PREFIX);
+    struct setting url = settings_find(&job->options, OPT_URL);
+    unsigned own = job->options.value[OPT_CONFIG] == job->own_file ? CONFIG_OPTION : CONFIG_USER;
+    const char *prefix = settings_value(&job->options, OPT_PREFIX);
     struct address address;
     enum outcome outcome;
 
@@ -119,8 +121,8 @@ static enum outcome find_store(struct crontab_setup *setup, const struct view *v
     if (settings_check(OPT_URL, &url, why) != DONE ||
         address_parse(url.value, &address, why) != DONE)
         return FAILED;
-    outcome = settings_min_replicas(&view->options, &address, &(unsigned){0}, why);
-    if (!url.file && shows_password(view, &address))
+    outcome = settings_min_replicas(&job->options, &address, &(unsigned){0}, why);
+    if (!url.file && url_may_have_password(job, &address))
         outcome = error_set(why, FAILED, EXIT_CONFIG,
                             "the URL of -u has a password, or a user that may be one, and cron "
                             "logs and mails each line: use --user and --password-file, or a "
@@ -129,7 +131,7 @@ static enum outcome find_store(struct crontab_setup *setup, const struct view *v
     setup->has_prefix = prefix && *prefix;
     setup->is_local = address.kind == ADDRESS_LOCAL;
     address_wipe(&address);
-    if (url.file && url.file == view->config.files[own]) {
+    if (url.file && url.file == job->config.files[own]) {
         user_name(setup->owner, sizeof setup->owner);
         setup->terms.owner = setup->owner;
         setup->terms.home = getenv("HOME");
@@ -138,7 +140,8 @@ static enum outcome find_store(struct crontab_setup *setup, const struct view *v
 }
 
 /* The message does not repeat the value: a mistyped URL may hold a password. */
-static enum outcome put_option(FILE *to, enum option option, const char *value, struct error *why) {
+static enum outcome write_option(FILE *to, enum option option, const char *value,
+                                 struct error *why) {
     const struct option_row *row = &option_rows[option];
     struct setting setting = {.value = value, .level = LEVEL_OPTION};
     char source[SETTING_SOURCE_BYTES], *path = NULL;
@@ -152,12 +155,12 @@ static enum outcome put_option(FILE *to, enum option option, const char *value, 
         return FAILED;
     if (options_takes_path(row))
         value = path = file_absolute(value, "");
-    if (!value || (path && is_of_process(path))) {
+    if (!value || (path && is_per_process_path(path))) {
         outcome = error_set(why, FAILED, EXIT_CONFIG,
                             "the jobs would not find the file of %s: name a regular file by its "
                             "absolute path",
                             source);
-    } else if (!fits_crontab(value)) {
+    } else if (!is_safe_in_crontab(value)) {
         outcome = error_set(why, FAILED, EXIT_CONFIG,
                             "the value of %s has a %%, a #, a backslash or a control character, "
                             "which crons misread: write it into " CONFIG_OF_SYSTEM " instead",
@@ -170,15 +173,15 @@ static enum outcome put_option(FILE *to, enum option option, const char *value, 
     return outcome;
 }
 
-static enum outcome make_options(struct crontab_setup *setup, const struct options *options,
-                                 struct error *why) {
+static enum outcome build_store_options(struct crontab_setup *setup, const struct options *options,
+                                        struct error *why) {
     enum outcome outcome = DONE;
     struct memory_text words;
     FILE *to = memory_open(&words);
 
     for (enum option option = 0; to && option < OPTIONS && outcome == DONE; option++)
-        if (is_of_store(option) && options->value[option])
-            outcome = put_option(to, option, options->value[option], why);
+        if (is_store_option(option) && options->value[option])
+            outcome = write_option(to, option, options->value[option], why);
     if (!memory_close(&words))
         outcome = error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
     setup->store = words.text;
@@ -187,16 +190,17 @@ static enum outcome make_options(struct crontab_setup *setup, const struct optio
 
 enum outcome crontab_setup_find(struct crontab_setup *setup, const struct options *given,
                                 const struct messages *messages, struct error *why) {
-    struct view view = {.options = *given};
+    struct job_settings job = {.options = *given};
     bool done;
 
-    drop_variables(&view);
-    done = config_load(&view.config, &view.options, why) == DONE &&
-           find_store(setup, &view, why) == DONE &&
-           make_options(setup, &view.options, why) == DONE && find_vlock(setup, why) == DONE;
+    drop_variables(&job);
+    done = config_load(&job.config, &job.options, why) == DONE &&
+           find_store(setup, &job, why) == DONE &&
+           build_store_options(setup, &job.options, why) == DONE &&
+           find_vlock_path(setup, why) == DONE;
     if (done)
-        warn_of_dropped(&view, messages);
-    config_free(&view.config);
+        warn_of_dropped_variables(&job, messages);
+    config_free(&job.config);
     setup->terms.vlock = setup->vlock;
     setup->terms.store = setup->store;
     return done ? DONE : FAILED;

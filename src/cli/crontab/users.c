@@ -15,7 +15,7 @@
 #include "cli/crontab/job.h"
 
 /* A crontab is often converted on another machine than the one that runs it. */
-#define USUAL_ACCOUNTS                                                                           \
+#define COMMON_ACCOUNTS                                                                          \
     "admin apache app deploy deployer django forge git http jenkins mastodon munin mysql nginx " \
     "node odoo pi rails redis tomcat vagrant web webapp www"
 /* No job calls a program of such a name with an operand. */
@@ -27,9 +27,9 @@
     "runitor rvm tar touch wget with-contenv xvfb-run"
 
 static bool is_executable(const char *path) {
-    struct stat facts;
+    struct stat file;
 
-    return stat(path, &facts) == 0 && S_ISREG(facts.st_mode) && facts.st_mode & S_IXUSR;
+    return stat(path, &file) == 0 && S_ISREG(file.st_mode) && file.st_mode & S_IXUSR;
 }
 
 static bool is_in_path(const char *name, const char *folders) {
@@ -46,18 +46,18 @@ static bool is_in_path(const char *name, const char *folders) {
     return false;
 }
 
-static bool is_usual_program(const char *name) {
-    return crontab_runs_others(name) || text_is_among(name, SHELL_WORDS) ||
+static bool is_common_program(const char *name) {
+    return crontab_is_wrapper_or_interpreter(name) || text_is_among(name, SHELL_WORDS) ||
            text_is_among(name, TOOLS);
 }
 
 static bool is_program(const char *name) {
-    return is_usual_program(name) || is_in_path(name, getenv("PATH")) ||
+    return is_common_program(name) || is_in_path(name, getenv("PATH")) ||
            is_in_path(name, "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
 }
 
 /* Returns true if `word` is much more likely the beginning of a command than an argument. */
-static bool begins_command(const char *word, const char *rest) {
+static bool looks_like_command(const char *word, const char *rest) {
     size_t capitals = strspn(word, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_0123456789");
 
     if (strchr(word, '/'))
@@ -68,12 +68,12 @@ static bool begins_command(const char *word, const char *rest) {
     if (strcmp(word, "test") == 0)
         return *rest == '-';
     return crontab_is_script(word) || (capitals && word[capitals] == '=') ||
-           crontab_runs_others(word) ||
+           crontab_is_wrapper_or_interpreter(word) ||
            text_is_among(word, ". bundle command curl docker echo exec export find mysqldump "
                                "pg_dump psql rake rm rsync source umask wget");
 }
 
-/* For a word that begins_command(): returns true if a program may well take it, as in `backup
+/* For a word that looks_like_command(): returns true if a program may well take it, as in `backup
  * docker volumes`, `backup /usr/bin/` or `deploy app.py`. */
 static bool may_be_argument(const char *word, const char *rest) {
     if (strchr(word, '='))
@@ -99,7 +99,7 @@ static bool is_shell_syntax(const char *word, const char *rest) {
            (text_is_among(word, "for if") && strchr(rest, ';'));
 }
 
-enum crontab_first_word crontab_first_word(const char *words) {
+enum crontab_first_word crontab_classify_first_word(const char *words) {
     const char *second = crontab_next_word(words), *rest = crontab_next_word(second);
     char first[USERNAME_BYTES], next[CRONTAB_LINE_MAX + 1];
     bool is_account;
@@ -117,26 +117,27 @@ enum crontab_first_word crontab_first_word(const char *words) {
         return CRONTAB_IS_COMMAND;
     if (is_shell_syntax(next, rest) || text_is_among(first, SURE_ACCOUNTS))
         return CRONTAB_IS_USER;
-    is_account = text_is_among(first, USUAL_ACCOUNTS) || user_exists(first);
-    if (is_usual_program(first)) /* `node app.js`, but also the user of node's images */
-        return is_account &&
-                       (crontab_runs_others(next) || text_is_among(basename(next), "node nodejs"))
+    is_account = text_is_among(first, COMMON_ACCOUNTS) || user_exists(first);
+    if (is_common_program(first)) /* `node app.js`, but also the user of node's images */
+        return is_account && (crontab_is_wrapper_or_interpreter(next) ||
+                              text_is_among(basename(next), "node nodejs"))
                    ? CRONTAB_IS_USER
                    : CRONTAB_IS_COMMAND;
     if (is_program(first))
-        return is_account && begins_command(next, rest) ? CRONTAB_MAY_BE_USER : CRONTAB_IS_COMMAND;
-    if (begins_command(next, rest))
+        return is_account && looks_like_command(next, rest) ? CRONTAB_MAY_BE_USER
+                                                            : CRONTAB_IS_COMMAND;
+    if (looks_like_command(next, rest))
         return (is_account && !may_be_argument(next, rest)) || is_in_home(next, first)
                    ? CRONTAB_IS_USER
                    : CRONTAB_MAY_BE_USER;
     return is_account || strchr("/~$.", *next) ? CRONTAB_MAY_BE_USER : CRONTAB_IS_COMMAND;
 }
 
-bool crontab_is_no_user(const char *word) {
+bool crontab_is_shell_word(const char *word) {
     return *word && strcmp(word, "test") != 0 && text_is_among(word, SHELL_WORDS);
 }
 
-bool crontab_names_user_column(const char *comment) {
+bool crontab_comment_has_user_column(const char *comment) {
     for (const char *at = comment; *at; at = crontab_next_word(at)) {
         const char *user = at + (*at == '<');
 

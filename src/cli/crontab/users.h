@@ -16,12 +16,12 @@ enum crontab_first_word {
 };
 
 /* `words` is what follows the schedule of a job. */
-enum crontab_first_word crontab_first_word(const char *words);
+enum crontab_first_word crontab_classify_first_word(const char *words);
 
 /* Returns true for a comment that names the columns, with a user among them. */
-bool crontab_names_user_column(const char *comment);
+bool crontab_comment_has_user_column(const char *comment);
 
 /* Returns true if `word`, which stands in the place of a user, begins a command instead. */
-bool crontab_is_no_user(const char *word);
+bool crontab_is_shell_word(const char *word);
 
 #endif

@@ -10,7 +10,7 @@
 #define FOLLOW "CRON_TZ"
 
 /* The C library takes an unknown name for UTC, and any text with a digit for a rule. */
-static bool is_known(const char *name) {
+static bool is_known_zone(const char *name) {
     struct when when = {.kind = WHEN_SCHEDULE};
 
     return *name && text_is_plain(name, "+,-./:<>_") && !text_begins(name, FOLLOW) &&
@@ -24,7 +24,7 @@ enum outcome crontab_zone_read(const char *value, struct crontab_zone *zone, str
         read = (struct crontab_zone){.follows = true};
     else if (text_begins(value, FOLLOW ","))
         read = (struct crontab_zone){.follows = true, .name = value + strlen(FOLLOW ",")};
-    if (read.name && !is_known(read.name))
+    if (read.name && !is_known_zone(read.name))
         return error_set(why, FAILED, EXIT_USAGE,
                          "this machine does not know the zone '%s' of --zone: give a name such as "
                          "Europe/Berlin, or install tzdata",
@@ -34,7 +34,7 @@ enum outcome crontab_zone_read(const char *value, struct crontab_zone *zone, str
 }
 
 /* Today's zones differ by multiples of 15 minutes, as Asia/Kathmandu does. */
-static bool is_same_everywhere(const char *when) {
+static bool is_zone_independent(const char *when) {
     const uint64_t all_minutes = ((uint64_t)1 << 60) - 1;
     struct schedule schedule;
     uint64_t minutes;
@@ -47,14 +47,14 @@ static bool is_same_everywhere(const char *when) {
            crontab_has_every_day(&schedule);
 }
 
-enum outcome crontab_zone_once(const struct crontab_zone *zone,
-                               const struct crontab_zone_lines *lines, const char *when,
-                               char once[JOB_WHEN_BYTES], struct error *why) {
+enum outcome crontab_format_once(const struct crontab_zone *zone,
+                                 const struct crontab_zone_lines *lines, const char *when,
+                                 char once[JOB_WHEN_BYTES], struct error *why) {
     bool follows = zone->follows && lines->cron_tz_line;
     unsigned line = lines->cron_tz_line ? lines->cron_tz_line : lines->tz_line;
     const char *name = follows ? lines->cron_tz : zone->name;
 
-    if (name && (!follows || is_known(name))) {
+    if (name && (!follows || is_known_zone(name))) {
         if (snprintf(once, JOB_WHEN_BYTES, "CRON_TZ=%s %s", name, when) < JOB_WHEN_BYTES)
             return DONE;
         return error_set(why, FAILED, EXIT_DATA,
@@ -62,7 +62,7 @@ enum outcome crontab_zone_once(const struct crontab_zone *zone,
                          "ranges or steps",
                          JOB_WHEN_BYTES - 1);
     }
-    if (!line || is_same_everywhere(when)) {
+    if (!line || is_zone_independent(when)) {
         snprintf(once, JOB_WHEN_BYTES, "%s", when);
         return DONE;
     }

@@ -36,8 +36,8 @@ enum outcome crontab_zone_read(const char *value, struct crontab_zone *zone, str
 
 /* Writes the value of --once for the valid schedule `when`. FAILED/65 if the job needs a zone, and
  * that is not known. */
-enum outcome crontab_zone_once(const struct crontab_zone *zone,
-                               const struct crontab_zone_lines *lines, const char *when,
-                               char once[JOB_WHEN_BYTES], struct error *why);
+enum outcome crontab_format_once(const struct crontab_zone *zone,
+                                 const struct crontab_zone_lines *lines, const char *when,
+                                 char once[JOB_WHEN_BYTES], struct error *why);
 
 #endif
