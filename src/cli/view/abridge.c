@@ -1,4 +1,4 @@
-/* abridge.c - chooses the characters of a text that stay. */
+/* abridge.c - chooses which characters of a long text to keep. */
 #include "cli/view/abridge.h"
 
 #include <ctype.h>
@@ -9,7 +9,7 @@
 struct glyph {
     const char *bytes;
     unsigned length, columns;
-    bool is_distinctive; /* it tells the text from another one */
+    bool is_distinctive; /* this character distinguishes the text from another text */
     bool is_kept;
 };
 
@@ -39,7 +39,8 @@ static void flag_first_difference(struct abridgement *a, const char *other) {
     a->all[at].is_distinctive = true;
 }
 
-/* Returns the columns of what is kept, with a mark for each gap. Writes it unless `to` is NULL. */
+/* Prints the kept characters, with an ellipsis for each gap, and returns their display width. If
+ * `to` is NULL, only measures. */
 static unsigned print_kept_glyphs(FILE *to, const struct abridgement *a) {
     unsigned mark_columns, used = 0;
     const char *mark = text_cut_mark(&mark_columns);
@@ -58,7 +59,7 @@ static unsigned print_kept_glyphs(FILE *to, const struct abridgement *a) {
     return used;
 }
 
-/* Returns false if there is no room for this character. */
+/* Keeps the character at index `at` if the result still fits. Returns true if it is kept. */
 static bool try_keep_glyph(struct abridgement *a, unsigned at) {
     if (!a->all[at].is_kept) {
         a->all[at].is_kept = true;
@@ -93,7 +94,8 @@ unsigned abridge_print(FILE *to, const char *text, unsigned columns, const char 
     for (unsigned i = 0; i < count; i++)
         if (strcmp(text, others[i]) != 0)
             flag_first_difference(&a, others[i]);
-    /* A late difference is the one to a similar text, so it matters most. */
+    /* Keep the differences from right to left: a late one distinguishes the text from a very
+     * similar text, so it matters most. */
     for (unsigned i = a.count; i-- > 0;)
         if (a.all[i].is_distinctive)
             try_keep_glyph(&a, i);

@@ -1,4 +1,4 @@
-/* abridge.h - shortens a cell of a table, but keeps what tells it from the other rows.
+/* abridge.h - shortens a table cell, but keeps the part that differs from the other rows.
  *
  *     https://ci.example/shop/runs/4711   becomes   https://ci…4711
  *     worker-eu-west-17.example.com       becomes   worker-eu…17…   beside worker-eu-west-23 */
@@ -7,11 +7,12 @@
 
 #include <stdio.h>
 
-enum { ABRIDGE_BYTES = 1024 }; /* of a text, with its NUL */
+enum { ABRIDGE_BYTES = 1024 }; /* maximum size of a text, including its NUL */
 
-/* Writes at most `columns` columns of `text`, which is safe to show, and returns how many it has
- * written. It keeps first the words in which `text` begins to differ from each of the `others`, and
- * the last word of a URL. The beginning of the text gets the remaining room. */
+/* Prints `text`, shortened to at most `columns` columns, and returns the width printed. `text` must
+ * already be safe for a terminal. Priority goes to the words at which `text` first differs from
+ * each of the `count` texts in `others`, and to the last word of a URL. The remaining room is
+ * filled from the start of the text. */
 unsigned abridge_print(FILE *to, const char *text, unsigned columns, const char *const others[],
                        unsigned count);
 

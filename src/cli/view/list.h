@@ -9,26 +9,26 @@
 
 struct list {
     const struct survey *survey; /* sorted, and without the locks that are not to be printed */
-    const char *store;           /* its address, as it may be shown */
+    const char *store;           /* the store's address, in a form that is safe to print */
     bool runs;                   /* --runs, or --late */
     bool late;                   /* --late */
-    bool partial;                /* an answer was: see struct answer */
-    bool complete;               /* the survey has seen all locks */
+    bool partial;                /* some lock could be read only in part: see struct answer */
+    bool complete;               /* the scan has seen all locks */
 };
 
-/* Prints a table for people. On a terminal it is as wide as that. */
+/* Prints a table for people. On a terminal, fits the table to the terminal's width. */
 void list_table(FILE *to, const struct list *list);
 
-/* --json */
+/* Prints the output of --json. */
 void list_json(FILE *to, const struct list *list);
 
-/* --names: one a line. A name with a control character is left out: it could break the line.
- * Returns how many are left out. */
+/* Prints the output of --names, one name per line. Omits names with a control character, which
+ * could break the line. Returns the number of names omitted. */
 unsigned list_names(FILE *to, const struct list *list);
 
-/* --openmetrics: also without such names, and without those that are not UTF-8. If they were
- * escaped, two locks could get the same label, and the reader would refuse all metrics. Returns how
- * many are left out. */
+/* Prints the output of --openmetrics. Omits locks whose name has a control character or is not
+ * UTF-8: escaping could give two locks the same label, and the collector would then reject all
+ * metrics. Returns the number of locks omitted. */
 unsigned list_metrics(FILE *to, const struct list *list);
 
 #endif

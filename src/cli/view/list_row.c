@@ -11,12 +11,12 @@
 #include "lock/pause.h"
 #include "lock/token.h"
 
-/* The text may come from another machine. */
+/* Sets a cell to `text` with unprintable characters escaped, as it may come from another host. */
 static void set_cell(struct row *row, enum column column, const char *text) {
     text_printable(row->cell[column], CELL_BYTES, text);
 }
 
-/* Puts a remark in place of the note. */
+/* Clears the NOTE cell, and sets the row's remark. */
 static void replace_note_with_remark(struct row *row, const char *remark) {
     *row->cell[NOTE] = '\0';
     snprintf(row->remark, sizeof row->remark, "%s", remark);
@@ -29,7 +29,8 @@ static void set_duration_cell(struct row *row, enum column column, bool is_known
         set_cell(row, column, "-");
 }
 
-/* Writes how long ago `wall_ms` was; 0: never. The brief form has whole numbers and one unit. */
+/* Sets a cell to the time since `wall_ms`, or to "-" if that is 0. ROW_BRIEF shows only the largest
+ * unit, as in "3h ago". */
 static void set_age_cell(struct row *row, enum column column, int64_t wall_ms) {
     int64_t age_ms = row->now_ms - wall_ms;
     bool brief = row->form == ROW_BRIEF;
@@ -59,7 +60,7 @@ static void add_stopping_remark(struct row *row, const struct answer *answer, un
 
     if (!stopping || answer->holding <= 1)
         return;
-    if (answer->stopping) /* "(being stopped)" would speak of the whole group */
+    if (answer->stopping) /* drop "(being stopped)", which would seem to mean all holders */
         *row->remark = '\0';
     snprintf(text, sizeof text, "(%u of %u being stopped)", stopping, answer->holding);
     append_remark(row, text);
@@ -74,7 +75,8 @@ static void add_grace_remark(struct row *row, const struct answer *answer) {
                  kept ? " " : "", holder_grace(text, answer, false));
 }
 
-/* The remark has all that the note of a pause has. */
+/* If the lock is paused, appends a remark that describes the pause. Clears NOTE unless
+ * `keeps_note`, because the remark already includes the pause's note. */
 static void add_pause_remark(struct row *row, const struct answer *answer, bool keeps_note) {
     char text[HOLDER_BYTES], display[HOLDER_BYTES];
 
@@ -120,7 +122,7 @@ static void fill_holder_cells(struct row *row, const struct answer *answer, bool
     if (answer->ttl_ms == TTL_NONE) {
         set_cell(row, LEFT, "never");
         row->red_column = LEFT;
-    } else if (answer->lives) { /* no time would be true */
+    } else if (answer->lives) { /* held while its process lives, so the TTL would mislead */
         set_cell(row, LEFT, holder_is_overdue(answer) || !has_stop ? "overdue" : "-");
         row->red_column = LEFT;
     }
@@ -151,7 +153,7 @@ static void fill_holder_row(struct row *row, const struct answer *answer,
 
 /* ---- the last run ---- */
 
-/* Writes HOST and NOTE of the process that has this token or name. */
+/* Sets HOST and NOTE from `name`, which is a process's token or holder name. */
 static void set_host_and_note(struct row *row, const char *name) {
     struct token_holder holder = {.host = "-"};
 
@@ -187,7 +189,7 @@ static void set_result_cell(struct row *row, const struct history *history) {
     }
     history_end(end, run);
     comma = strchr(end, ',');
-    if (row->form == ROW_BRIEF && comma) /* the outcome says more than the status */
+    if (row->form == ROW_BRIEF && comma) /* keep the outcome, and drop the exit status */
         *comma = '\0';
     snprintf(row->cell[RESULT], CELL_BYTES, "%s%s", end,
              history->stale && row->form != ROW_BRIEF ? " (stale)" : "");
@@ -202,7 +204,7 @@ static void fill_last_run_cells(struct row *row, const struct history *history) 
     struct token_holder author;
 
     set_host_and_note(row, history->has_run ? run->who : "");
-    if (history->has_run && token_read(run->by, &author)) /* its note tells why */
+    if (history->has_run && token_read(run->by, &author)) /* `by` ended the run: show its reason */
         set_cell(row, NOTE, author.note);
     set_age_cell(row, STARTED, history->has_run ? run->started_ms : 0);
     set_duration_cell(row, TOOK, history->has_run, run->duration_ms);
@@ -224,7 +226,8 @@ static void fill_dead_holder_cells(struct row *row, const struct history *histor
     row->red_column = RESULT;
 }
 
-/* HOST becomes that of the holder, which must not get the blame for another host's result. */
+/* Shows the current holder in HOST and NOTE. If the last run failed on another host, a remark names
+ * that host, so that the failure is not attributed to the current holder. */
 static void show_current_holder(struct row *row, const struct answer *answer,
                                 const struct history *history) {
     const char *last = history->died ? history->dead : history->last.who;
@@ -256,7 +259,8 @@ static void fill_runs_row(struct row *row, const struct answer *answer, const st
     set_age_cell(row, DUE, history.due_ms);
     if (history.died)
         fill_dead_holder_cells(row, &history);
-    /* If the stop is the last run, the row names that holder already, and tells why. */
+    /* Show the current holder, unless the last result is the stop of that same holder: the row then
+     * already has its host and the reason for the stop. */
     if (answer->ttl_ms && !paused && row->form != ROW_PLAIN &&
         !(answer->stopping && history.has_run && history.last.fence == answer->fence))
         show_current_holder(row, answer, &history);

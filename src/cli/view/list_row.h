@@ -1,4 +1,4 @@
-/* list_row.h - what the table of `vlock list` says of one lock. */
+/* list_row.h - one row of the table of `vlock list`, which describes one lock. */
 #ifndef VLOCK_CLI_VIEW_LIST_ROW_H
 #define VLOCK_CLI_VIEW_LIST_ROW_H
 
@@ -33,18 +33,18 @@ enum row_form {
     ROW_BRIEF /* for a terminal that has no room for the full form */
 };
 
-/* All texts are safe to show. */
+/* All strings are already escaped for a terminal. */
 struct row {
     char cell[COLUMNS][CELL_BYTES];
-    char remark[CELL_BYTES];    /* vlock's own words, which are never left out; or empty */
-    size_t holder_suffix_bytes; /* how many bytes at the end of HOLDER are never cut */
+    char remark[CELL_BYTES];    /* vlock's explanation, which is always printed; or empty */
+    size_t holder_suffix_bytes; /* length of HOLDER's ":PID +N" suffix, which truncation keeps */
     const char *colour;         /* of the whole row, or NULL */
-    enum column red_column;     /* the cell that needs attention, or COLUMNS */
-    enum row_form form;         /* set by the caller, */
-    int64_t now_ms;             /* as is the wall clock */
+    enum column red_column;     /* the cell to print in red; COLUMNS: none */
+    enum row_form form;         /* set by the caller */
+    int64_t now_ms;             /* the wall time, set by the caller */
 };
 
-/* Fills in the cells of the table that `list` asks for. */
+/* Fills in the row for `lock`: its last run if list->runs is set, otherwise its holder. */
 void row_fill(struct row *row, const struct list *list, const struct surveyed *lock);
 
 #endif

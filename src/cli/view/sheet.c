@@ -14,9 +14,9 @@
 #include "base/workflow.h"
 
 enum {
-    WRITE_TIMEOUT_MS = 1000, /* for a terminal that was stopped (Ctrl-S) */
-    MIN_INDENT = 2,          /* of a long word */
-    MIN_TEXT_COLUMNS = 16    /* beside the lead. A terminal with less wraps the lines itself */
+    WRITE_TIMEOUT_MS = 1000, /* a terminal that was stopped with Ctrl-S blocks writes */
+    MIN_INDENT = 2,          /* of a long word that is shifted left to fit on one line */
+    MIN_TEXT_COLUMNS = 16    /* needed after `lead`; with fewer, the terminal does the wrapping */
 };
 
 struct sheet sheet_for(FILE *to) {
@@ -24,7 +24,7 @@ struct sheet sheet_for(FILE *to) {
                           .columns = isatty(STDOUT_FILENO) ? terminal_columns(STDOUT_FILENO) : 0};
 }
 
-/* How firmly a blank holds two words together. */
+/* How undesirable a line break at a space is. The comments show spaces with that cost. */
 enum break_cost {
     COST_NONE,
     COST_PHRASE /* pid 7, (a note) */,
@@ -48,7 +48,8 @@ static enum break_cost break_cost_at(const char *text, size_t at) {
     return isdigit(next) ? COST_PHRASE : base_cost;
 }
 
-/* Returns how many bytes of `text` are whole words that fit into `room` columns; 0: none are. */
+/* Returns how many bytes of `text` to print on a line of `room` columns: all if they fit, otherwise
+ * up to the last space with the lowest break cost. Returns 0 if not even one word fits. */
 static size_t find_line_break(const char *text, unsigned room) {
     unsigned used;
     size_t max_bytes = text_fit(text, room, &used);
@@ -62,7 +63,8 @@ static size_t find_line_break(const char *text, unsigned room) {
     return 0;
 }
 
-/* Does the same for a part of a word, which ends with a separator if it can. */
+/* Returns how many bytes of an overlong word to print on a line of `room` columns. Prefers to break
+ * after a separator such as '/' in the second half of the line. */
 static size_t find_break_in_word(const char *text, unsigned room) {
     unsigned used;
     size_t max_bytes = text_fit(text, room, &used);
@@ -87,12 +89,13 @@ static unsigned first_word_width(char *text) {
 
 static void print_wrapped(const struct sheet *sheet, const char *lead, char *text) {
     const unsigned indent = (unsigned)strlen(lead);
-    bool is_rest = false; /* of a word that was broken */
+    bool is_rest = false; /* `text` starts in the middle of a word that was broken */
 
     if (!*text)
         fprintf(sheet->to, "%s\n", lead);
     for (; *text; lead = "") {
-        /* A wrap must not bring a workflow command to the beginning of a line. */
+        /* Escape text that a CI runner would execute as a workflow command at the start of a
+         * line. */
         const char *mark = workflow_line_mark(text), *escape = mark ? "\\x3a" : "";
         unsigned columns = sheet->columns - (unsigned)strlen(escape), at = indent, word;
         size_t length;
@@ -129,7 +132,7 @@ void sheet_put(const struct sheet *sheet, const char *lead, const char *format, 
         free(text);
     }
     if (!safe)
-        (void)getc(sheet->to); /* a read sets the error of a stream that is open for writing */
+        (void)getc(sheet->to); /* out of memory: reading a write-only stream sets its error flag */
     else if (sheet->columns >= strlen(lead) + MIN_TEXT_COLUMNS)
         print_wrapped(sheet, lead, safe);
     else
@@ -137,7 +140,9 @@ void sheet_put(const struct sheet *sheet, const char *lead, const char *format, 
     free(safe);
 }
 
-/* A message_carry. It keeps the last byte of the line: a question ends with a blank. */
+/* The `carry` callback of struct messages: writes a message to stderr, wrapped. Returns false if it
+ * wrote nothing. Preserves the last byte, because a prompt ends with a space instead of a
+ * newline. */
 static bool wrap_message(const void *by, const char *bytes, size_t length, bool needed) {
     static const char lead[] = "vlock: ";
     struct sheet sheet = {.columns = terminal_columns(STDERR_FILENO)};

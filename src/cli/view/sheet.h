@@ -1,6 +1,6 @@
-/* sheet.h - lines for people on stdout, which fit if that is a terminal.
+/* sheet.h - prints text for people, wrapped to the terminal's width if stdout is a terminal.
  *
- * Elsewhere each line stays one line, however long it is: scripts read those. */
+ * In a pipe or a file, lines are never wrapped, because scripts read them. */
 #ifndef VLOCK_CLI_VIEW_SHEET_H
 #define VLOCK_CLI_VIEW_SHEET_H
 
@@ -10,20 +10,22 @@
 
 struct sheet {
     FILE *to;
-    unsigned columns; /* of the terminal; 0: stdout is none */
+    unsigned columns; /* the terminal's width; 0: stdout is not a terminal */
 };
 
-/* `to` collects what goes to stdout. */
+/* Returns the settings for wrapping to the width of stdout. The text is written to `to`, a stream
+ * whose content the caller sends to stdout. */
 struct sheet sheet_for(FILE *to);
 
-/* Writes `lead`, which is ASCII, and then the text, made safe to show. On a terminal the text wraps
- * between words, and further lines begin below its beginning. A number stays with the words beside
- * it, as in "pid 7" or in a date with its time. A longer word, such as a URL, begins further to the
- * left, and is broken only if it is as wide as the terminal. */
+/* Prints `lead`, which must be ASCII, and then the formatted text with unprintable characters
+ * escaped. On a terminal the text wraps between words, and continuation lines are indented by the
+ * width of `lead`. A number stays with the words next to it, as in "pid 7" or a date and its time.
+ * A word too long for the indented line, such as a URL, is shifted left, and is broken only if it
+ * is about as wide as the terminal. */
 void sheet_put(const struct sheet *sheet, const char *lead, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* Has the messages wrap in the same way, if stderr is a terminal. */
+/* Enables word wrapping for `messages` if stderr is a terminal and they are not JSON. */
 void sheet_wrap_messages(struct messages *messages);
 
 #endif

@@ -1,4 +1,4 @@
-/* survey.c - searches the store step by step, and asks about what it has found. */
+/* survey.c - scans the store in batches, and sends a peek request for each lock found. */
 #include "cli/view/survey.h"
 
 #include <fnmatch.h>
@@ -14,33 +14,37 @@
 #include "lock/turn.h"
 
 enum {
-    MAX_PEEKS = 64,       /* under way at a time */
-    PROBE_KEYS = 64,      /* a shard with a tenth of the keys is missed once in 850 times */
-    MIN_BATCH_KEYS = 25,  /* in one step */
-    MAX_BATCH_KEYS = 800, /* the reader takes no longer arrays: wire/reader.c */
-    US_PER_KEY = 4,       /* of a step, the way there and back included */
+    MAX_PEEKS = 64, /* peek requests in flight at a time */
+    /* Keys used to discover the shards behind a proxy. A shard that has a tenth of all keys is
+     * missed in one of 850 scans. */
+    PROBE_KEYS = 64,
+    MIN_BATCH_KEYS = 25,  /* minimum number of keys that one batch examines */
+    MAX_BATCH_KEYS = 800, /* wire/reader.c accepts no longer arrays */
+    US_PER_KEY = 4,       /* batch time per key, including the network round trip */
     PROGRESS_MS = 1000,
     PATTERN_BYTES = 2 * KEY_MAX_BYTES + NAME_MAX_BYTES + 2
 };
 
-/* A question about one lock. */
+/* A request that reads the state of one lock. */
 struct peek_request {
-    struct store_lock *store_lock; /* NULL: none is under way */
+    struct store_lock *store_lock; /* NULL: this entry is unused */
     struct surveyed *lock_found;
-    struct holding *holders; /* only when a group is asked about for the second time */
+    struct holding *holders; /* set only for the second peek, which lists a group's holders */
     struct history history;
 };
 
-/* The search of the server that `key` leads to. */
+/* The scan of the server to which `key` is routed. */
 struct shard_scan {
     struct scan_state *state;
     struct shard_scan *next;
-    struct store_lock *store_lock; /* NULL: it has not begun */
+    struct store_lock *store_lock; /* NULL: the scan has not started */
     struct listing listing;
-    int64_t begun_us, best_us; /* the step under way, and the shortest one so far */
+    int64_t begun_us, best_us; /* start of the current batch; shortest batch time so far */
     uint64_t scanned;
     bool is_first;
-    bool is_scanner; /* it has reached its server before all other routes, and so goes on */
+    /* This scan was the first to reach its server, so it continues. Later scans of the same server
+     * stop after one batch. */
+    bool is_scanner;
     char key[KEY_MAX_BYTES + 1];
 };
 
@@ -48,17 +52,18 @@ struct scan_state {
     struct survey *survey;
     struct table found;
     struct shard_scan *first, *last;
-    bool has_cluster_map; /* the routes behind the first are those to the primaries of a cluster */
+    /* The cluster has listed its primaries: each scan after `first` goes to one. */
+    bool has_cluster_map;
     struct peek_request peeks[MAX_PEEKS];
-    unsigned peeked, pending_peeks; /* locks that were asked about; questions under way */
-    unsigned pending_batches;       /* routes with a step under way */
-    int64_t next_progress_ms;       /* when the next progress is due */
-    unsigned capacity;              /* of survey->locks */
+    unsigned peeked, pending_peeks; /* locks for which a peek was sent; peeks in flight */
+    unsigned pending_batches;       /* shard scans with a batch in flight */
+    int64_t next_progress_ms;       /* when to call the `progress` callback next */
+    unsigned capacity;              /* allocated entries of the `locks` array */
     bool no_memory;
     char begins[KEY_MAX_BYTES + 1], strings[PATTERN_BYTES];
 };
 
-/* ---- what is found ---- */
+/* ---- collecting locks ---- */
 
 static bool is_already_found(const struct scan_state *s, const char *key, uint64_t hash) {
     struct table_entry *entry = table_first(&s->found, hash);
@@ -69,7 +74,7 @@ static bool is_already_found(const struct scan_state *s, const char *key, uint64
     return false;
 }
 
-/* Makes room for one more lock. */
+/* Grows the `locks` array if it is full. Returns false if out of memory. */
 static bool grow_locks(struct scan_state *s) {
     struct survey *survey = s->survey;
     struct surveyed **larger;
@@ -83,7 +88,8 @@ static bool grow_locks(struct scan_state *s) {
     return larger != NULL;
 }
 
-/* The `found` of struct listing. */
+/* The `found` callback of struct listing: adds `key` to the result if it matches the pattern and is
+ * not there yet. */
 static void on_key_found(void *arg, const char *key) {
     const struct shard_scan *shard = arg;
     struct scan_state *s = shard->state;
@@ -107,7 +113,7 @@ static void on_key_found(void *arg, const char *key) {
     survey->locks[survey->count++] = lock;
 }
 
-/* ---- steps of the search ---- */
+/* ---- scanning in batches ---- */
 
 static void request_batch(struct shard_scan *shard) {
     const struct survey *survey = shard->state->survey;
@@ -121,7 +127,7 @@ static void request_batch(struct shard_scan *shard) {
                 request.patient ? survey->deadline_ms : connect_deadline_ms(survey->connect));
 }
 
-/* Adds a route, which does not begin yet. Returns NULL without memory. */
+/* Appends a shard scan to the list without starting it. Returns NULL if out of memory. */
 static struct shard_scan *add_shard_scan(struct scan_state *s, const char *key, unsigned max_keys) {
     struct shard_scan *shard = calloc(1, sizeof *shard);
 
@@ -140,7 +146,7 @@ static struct shard_scan *add_shard_scan(struct scan_state *s, const char *key, 
     return shard;
 }
 
-/* The `shard` of struct listing. */
+/* The `shard` callback of struct listing: adds a scan for one primary of the cluster. */
 static void on_primary_found(void *arg, const char *key) {
     struct scan_state *s = ((struct shard_scan *)arg)->state;
 
@@ -148,8 +154,10 @@ static void on_primary_found(void *arg, const char *key) {
     add_shard_scan(s, key, MIN_BATCH_KEYS);
 }
 
-/* Makes up a key that the user may read: see ASK_LIST. The number comes before the word, because
- * some hash functions spread keys badly that differ only at their end. */
+/* Adds a scan that is routed by a made-up key; different values of `number` may reach different
+ * shards of a proxy. The key begins with the scanned prefix, so that the user's ACL allows it. The
+ * number comes before the fixed suffix, because some hash functions distribute keys badly if they
+ * differ only at the end. */
 static void add_probe_scan(struct scan_state *s, unsigned number) {
     char own[24] = "vlock-list", key[KEY_MAX_BYTES + 1];
     struct shard_scan *shard;
@@ -162,7 +170,7 @@ static void add_probe_scan(struct scan_state *s, unsigned number) {
         shard->listing.shard = on_primary_found;
 }
 
-/* Begins `shard` and all behind it. */
+/* Starts the scan `shard` and all scans after it in the list. */
 static void start_shard_scans(struct scan_state *s, struct shard_scan *shard) {
     for (; shard && !s->no_memory; shard = shard->next) {
         shard->store_lock = store_lock_new(s->survey->store, shard->key, shard);
@@ -173,10 +181,10 @@ static void start_shard_scans(struct scan_state *s, struct shard_scan *shard) {
     }
 }
 
-/* Chooses how many keys the next step looks at. The shortest step so far tells how long the way
- * there and back takes. A server needs about 1 us for a key, so it is busy with us for a quarter of
- * the time: while vlock lists a million keys, the p99 of its other clients hardly more than
- * doubles. */
+/* Sets the size of the next batch in proportion to the round-trip time, which is estimated by the
+ * fastest batch so far. A server needs about 1 us per key, so the scan keeps it busy for a quarter
+ * of the time. While vlock lists a million keys, the p99 latency of other clients then hardly more
+ * than doubles. */
 static void adapt_batch_size(struct shard_scan *shard) {
     int64_t took_us = clock_now_us() - shard->begun_us;
     unsigned max_keys;
@@ -188,13 +196,15 @@ static void adapt_batch_size(struct shard_scan *shard) {
     shard->listing.most = max_keys > MIN_BATCH_KEYS ? max_keys : MIN_BATCH_KEYS;
 }
 
-/* Takes the first step of a route. Returns false if another route searches its server already. */
+/* Handles the reply to the first batch of `shard`, and makes it the scan responsible for the server
+ * that replied. Returns false if another scan already covers that server. The very first scan also
+ * starts the probes for other shards. */
 static bool claim_server(struct scan_state *s, struct shard_scan *shard) {
     for (const struct shard_scan *other = s->first; other; other = other->next) {
         if (!other->is_scanner || other->listing.server != shard->listing.server)
             continue;
-        if (s->has_cluster_map) /* so the slot of one of them has moved, and its primary is left out
-                                 */
+        /* Two scans reached one primary: a slot has moved, so a primary is missed. */
+        if (s->has_cluster_map)
             error_set(&s->survey->missing, FAILED, EXIT_UNREACHABLE,
                       "slots of the cluster moved during the scan: retry");
         return false;
@@ -233,7 +243,7 @@ static void continue_shard_scan(struct scan_state *s, struct shard_scan *shard) 
     struct listing *listing = &shard->listing;
     uint64_t scanned = shard->scanned + listing->most;
 
-    if (shard->is_scanner) /* the first step takes longer, as it connects */
+    if (shard->is_scanner) /* do not time the first batch, which includes connecting */
         adapt_batch_size(shard);
     else if (!claim_server(s, shard))
         return;
@@ -241,14 +251,15 @@ static void continue_shard_scan(struct scan_state *s, struct shard_scan *shard) 
     if (listing->next) {
         request_batch(shard);
     } else if (s->survey->strings && !listing->strings) {
-        listing->strings = s->strings; /* once more, for those */
+        listing->strings = s->strings; /* scan again, this time for string keys */
         shard->scanned = 0;
         request_batch(shard);
     }
     update_totals(s);
 }
 
-/* Returns true if the error concerns one primary of a cluster alone, and notes it. */
+/* If the error affects only one primary of a cluster, records it in `missing` and returns true: the
+ * other primaries can still be scanned. */
 static bool record_missing_primary(struct scan_state *s, const struct error *why) {
     if (!s->has_cluster_map || (why->cause != CAUSE_AWAY && why->cause != CAUSE_TOPOLOGY))
         return false;
@@ -257,8 +268,9 @@ static bool record_missing_primary(struct scan_state *s, const struct error *why
     return true;
 }
 
-/* Returns false if the survey must end. A node of a cluster refuses the keys of other nodes if the
- * URL may not lead there. */
+/* Handles the reply to one batch. Returns false if the whole scan must fail. A probe that gets
+ * CAUSE_TOPOLOGY only shows that the store is sharded: a cluster node refuses the keys of other
+ * nodes, and the URL may not allow us to follow it there. */
 static bool on_batch_reply(struct scan_state *s, struct shard_scan *shard,
                            const struct store_event *event) {
     s->pending_batches--;
@@ -275,7 +287,7 @@ static bool on_batch_reply(struct scan_state *s, struct shard_scan *shard,
     return true;
 }
 
-/* ---- questions ---- */
+/* ---- peek requests ---- */
 
 static void send_peek(struct scan_state *s, struct peek_request *peek,
                       struct surveyed *lock_found) {
@@ -311,7 +323,8 @@ static void free_peek(struct peek_request *peek) {
     peek->holders = NULL;
 }
 
-/* Returns false if the survey must end. */
+/* Stores the reply to a peek in its lock. For a group with several holders, first sends a second
+ * peek that lists them. Returns false if the whole scan must fail. */
 static bool on_peek_reply(struct scan_state *s, struct peek_request *peek,
                           const struct store_event *event) {
     struct surveyed *lock_found = peek->lock_found;
@@ -324,7 +337,7 @@ static bool on_peek_reply(struct scan_state *s, struct peek_request *peek,
     if (event->outcome != DONE)
         return record_missing_primary(s, &event->why) ||
                s->survey->on_error(s->survey->arg, lock_found->key, &event->why);
-    if (!has_holders && event->answer.holding > 1) { /* any of them may be a stop's marker */
+    if (!has_holders && event->answer.holding > 1) { /* any holder may be a stop marker */
         peek->holders = calloc(REPORT_LISTED, sizeof *peek->holders);
         s->no_memory = s->no_memory || !peek->holders;
         if (peek->holders)
@@ -333,7 +346,8 @@ static bool on_peek_reply(struct scan_state *s, struct peek_request *peek,
     }
     lock_found->stopping = stopping;
     lock_found->answer = holder_copy(&event->answer);
-    lock_found->string = lock_found->string && !event->answer.fence; /* it was acquired meanwhile */
+    /* A fence shows that a vlock has acquired the key since the scan, so it is a lock. */
+    lock_found->string = lock_found->string && !event->answer.fence;
     if (s->survey->histories)
         lock_found->history = history_copy(&peek->history);
     s->no_memory =
@@ -341,7 +355,7 @@ static bool on_peek_reply(struct scan_state *s, struct peek_request *peek,
     return true;
 }
 
-/* ---- the survey ---- */
+/* ---- the main loop ---- */
 
 static bool is_shard_scan(const struct scan_state *s, const struct store_lock *at) {
     for (const struct shard_scan *shard = s->first; shard; shard = shard->next)
@@ -357,7 +371,7 @@ static void merge_members(struct members *all, const struct members *reply) {
     all->strangers |= reply->strangers;
 }
 
-/* Handles all events that there are. */
+/* Handles all replies that the store has received so far. */
 static enum outcome handle_replies(struct scan_state *s, struct error *why) {
     struct store_event event = {0};
 
@@ -402,7 +416,8 @@ static enum outcome run_scan_loop(struct scan_state *s, struct error *why) {
     return DONE;
 }
 
-/* Copies the prefix and the part of the pattern in which each character stands for itself. */
+/* Sets s->begins to the text with which every matching key starts: the prefix, followed by the
+ * pattern up to its first special character. */
 static void build_key_prefix(struct scan_state *s) {
     const char *pattern = s->survey->pattern;
     char *to = stpcpy(s->begins, s->survey->prefix);
@@ -411,9 +426,9 @@ static void build_key_prefix(struct scan_state *s) {
     memcpy(to, pattern, plain < room ? plain : room);
 }
 
-/* Writes the prefix, in which a special character stands for itself, and the beginning of the
- * pattern: SCAN and fnmatch(3) read brackets differently, so fnmatch() alone decides about
- * those. */
+/* Sets s->strings to the pattern for SCAN MATCH: the escaped prefix, then the user's pattern. From
+ * the first bracket or backslash on, the user's pattern is replaced by `*`. SCAN and fnmatch(3)
+ * interpret brackets differently, so only fnmatch() checks that part. */
 static void build_scan_pattern(struct scan_state *s) {
     char *to = s->strings;
     size_t plain;

@@ -1,20 +1,20 @@
-/* survey.h - finds all locks of a store, and asks about each of them.
+/* survey.h - finds all locks of a store, and reads the state of each.
  *
- *     struct survey survey = {.store = ..., .pattern = "deploy*", ...};
- *     outcome = survey_run(&survey, &why);
- *     ... survey.locks[0] to survey.locks[survey.count - 1] ...
- *     survey_free(&survey);
+ *     struct lock_scan scan = {.store = ..., .pattern = "deploy*", ...};
+ *     outcome = lock_scan_run(&scan, &why);
+ *     ... scan.locks[0] to scan.locks[scan.count - 1] ...
+ *     lock_scan_free(&scan);
  *
- * A server has no list of its locks, so all its keys are looked at, in steps that take the server
- * less than a millisecond. One step is under way at a time, together with the questions about the
- * locks that were found.
+ * A server keeps no list of its locks, so all its keys are scanned, in batches that take the server
+ * less than a millisecond. Each server has one batch in flight at a time, alongside the peek
+ * requests for the locks already found.
  *
- * A cluster names its primaries, and each of them is searched. If one cannot be, the others still
- * are, and the result says what is `missing`.
+ * A cluster lists its primaries, and each primary is scanned. If one fails, the others are still
+ * scanned, and `missing` holds the error.
  *
- * One address may also lead to several servers: a proxy sends each request to the shard of its key,
- * and need not say so. So the first step is repeated under many keys, and each server that answers
- * is searched. That proves no list of shards complete, so the result then says `sharded`. */
+ * One address may also hide several servers: a proxy routes each request to a shard by its key, and
+ * need not reveal that. So the first batch is repeated with many different keys, and each distinct
+ * server that replies is scanned. This may still miss a shard, so `sharded` is then set. */
 #ifndef VLOCK_CLI_VIEW_SURVEY_H
 #define VLOCK_CLI_VIEW_SURVEY_H
 
@@ -30,11 +30,11 @@
 
 struct surveyed {
     struct table_entry by_key;
-    struct packed *answer;  /* NULL: the store was not asked in time, or refused */
-    struct packed *history; /* NULL: it was not asked for */
-    int64_t rank;           /* for the caller, to sort by */
+    struct packed *answer;  /* the lock's state; NULL: the peek failed, or was not done in time */
+    struct packed *history; /* the last result; NULL: not requested */
+    int64_t rank;           /* a sort key that the caller may set */
     unsigned stopping;      /* how many of its holders are being stopped */
-    bool string;            /* found by `strings` alone: it may be no lock at all */
+    bool string;            /* found only by the scan for string keys, so it may not be a lock */
     char key[];
 };
 
@@ -43,30 +43,30 @@ struct survey {
     struct store *store;
     struct loop *loop;
     const struct connect_options *connect;
-    const char *prefix;  /* of every NAME */
+    const char *prefix;  /* the key prefix that precedes every lock name */
     const char *pattern; /* NAME must match it: see fnmatch(3) */
-    bool strings;        /* find all strings that match, too: another client's lock is one */
-    bool histories;      /* ask for the last run of each lock, too */
-    bool only_names;     /* ask about no lock, and call neither of the functions below */
-    int64_t deadline_ms; /* if not 0: search until then at most, also through an outage */
-    /* Called once a second. Returns false to end the survey. */
+    bool strings;    /* also find all matching string keys, as other clients' locks are strings */
+    bool histories;  /* also read the last result of each lock */
+    bool only_names; /* only collect keys: send no peeks, and call neither callback */
+    int64_t deadline_ms; /* if not 0: retry through an outage, but only until this time */
+    /* Called once a second. Returns false to stop the scan. */
     bool (*progress)(void *arg, const struct survey *survey);
-    /* Called if the store cannot tell about a lock. Returns false to end the survey. */
+    /* Called if the state of a lock cannot be read. Returns false to stop the scan. */
     bool (*on_error)(void *arg, const char *key, const struct error *why);
     void *arg;
     /* the result */
     struct surveyed **locks;
     unsigned count;
-    uint64_t scanned, keys; /* keys that were looked at, and all that there are; 0: not known */
-    bool sharded;           /* the keys are spread over servers, and some may not have been seen */
-    struct error missing;   /* why a primary of the cluster was not searched; or empty */
-    struct members members; /* of a quorum: all that any answer has said of them */
-    unsigned unreadable;    /* see struct listing, as for the next one */
+    uint64_t scanned, keys; /* keys examined so far, and total number of keys; 0: unknown */
+    bool sharded;           /* the store has several shards, and some may have been missed */
+    struct error missing;   /* why a cluster primary was not scanned; empty if all were */
+    struct members members; /* quorum only: the status of the members, merged from all replies */
+    unsigned unreadable;    /* `unreadable` and `damaged` are copied from struct listing */
     char damaged[256];
 };
 
-/* Fills in the result, also if it ends early: DONE; STOPPED: the loop had to stop, or `progress`
- * said so; FAILED: see `why`. */
+/* Runs the scan and fills in the result, even if the scan ends early. Returns DONE; STOPPED if the
+ * event loop had to stop or `progress` returned false; or FAILED, with the reason in `why`. */
 enum outcome survey_run(struct survey *survey, struct error *why);
 
 /* Frees a lock that the caller has taken out of `locks`. */

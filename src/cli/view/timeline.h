@@ -13,8 +13,9 @@ struct timeline {
     struct event all[EVENTS_KEPT + 1];
 };
 
-/* Adds to `events` what only the lock's record tells: the deaths that no request has noted yet,
- * and the last run if there is no event at all, as on a quorum. */
+/* Fills *out with the stored `events`, plus the events that can only be derived from the lock's
+ * state: deaths that the store has not recorded yet, and the last run if there are no stored
+ * events, as on a quorum. */
 void timeline_make(struct timeline *out, const struct events *events, const struct history *history,
                    const struct answer *now);
 
