@@ -1,5 +1,7 @@
-/* courier.c - the courier's standard input is a struct shell_process and four lists. Each list is
- * its length and its words. */
+/* courier.c - saves the state in a memfd, which is the standard input of the helper process.
+ *
+ * The file holds a struct shell_process and four string lists. Each list is its length in decimal,
+ * followed by its strings, all terminated by NUL. */
 #include "cli/script/courier.h"
 
 #include <errno.h>
@@ -18,7 +20,7 @@
 #include "cli/script/script.h"
 #include "proc/process.h"
 
-#define FILE_NAME "vlock-script-1" /* with the number of the format */
+#define FILE_NAME "vlock-script-1" /* the number is the version of the format */
 
 enum { MAX_WAIT_MS = 60000, POLL_MS = 100, STACK_BYTES = 65536 };
 
@@ -28,7 +30,8 @@ static void write_string_list(FILE *to, char *const *words) {
         fwrite(*words, strlen(*words) + 1, 1, to);
 }
 
-/* Returns false with errno if the parcel has not become our standard input. */
+/* Writes the state to a new memfd, which replaces our standard input. Returns false and sets errno
+ * on failure. */
 static bool write_state_to_memfd(const struct parcel *parcel) {
     int fd = file_in_memory(FILE_NAME);
     FILE *to = fd < 0 || dup2(fd, STDIN_FILENO) < 0 ? NULL : fdopen(fd, "w");
@@ -48,7 +51,7 @@ static bool write_state_to_memfd(const struct parcel *parcel) {
 static int wait_for_shell_exit(void *arg) {
     const pid_t *shell = arg;
 
-    close(STDOUT_FILENO); /* the shell reads until nobody has this open */
+    close(STDOUT_FILENO); /* the shell's $(...) waits until all writers have closed it */
     close(STDERR_FILENO);
     file_close_others(NULL, 0);
     for (int waited_ms = 0; waited_ms < MAX_WAIT_MS && kill(*shell, 0) == 0; waited_ms += POLL_MS)
@@ -56,8 +59,9 @@ static int wait_for_shell_exit(void *arg) {
     return 0;
 }
 
-/* As a child of the shell, the courier is reaped by its receiver: process 1 of a container may not
- * do that. QEMU in user mode refuses such a clone(). */
+/* CLONE_PARENT makes the helper a child of the shell, so that the vlock which replaces the shell
+ * can reap it. An orphan might stay a zombie, as PID 1 of a container may not reap it. QEMU in user
+ * mode refuses this clone(), so fall back to fork(). */
 enum outcome courier_send(const struct parcel *parcel, pid_t *courier, struct error *why) {
     static _Alignas(64) char stack[STACK_BYTES];
     static pid_t shell;
@@ -77,7 +81,8 @@ enum outcome courier_send(const struct parcel *parcel, pid_t *courier, struct er
     return DONE;
 }
 
-/* The length of each list becomes the NULL of the list before it. */
+/* Sets *list to the string list at *at, and advances *at past it. Overwrites the entry with the
+ * list's length by NULL, which terminates the previous list. */
 static bool parse_string_list(char ***at, char ***list) {
     unsigned long long count;
 
@@ -90,7 +95,7 @@ static bool parse_string_list(char ***at, char ***list) {
 }
 
 static bool read_state(int fd, struct parcel *parcel) {
-    static char **words; /* last as long as argv */
+    static char **words; /* never freed: becomes our argv and environment */
     struct shell *shell = &parcel->shell;
     bool whole = read(fd, &shell->process, sizeof shell->process) == (ssize_t)sizeof shell->process;
     char **at = words = words_read(fd);

@@ -1,10 +1,10 @@
-/* courier.h - carries what the line has seen to the vlock that replaces the shell.
+/* courier.h - passes state from the vlock in the eval line to the vlock that replaces the shell.
  *
- * The exec wipes what /proc knows of the shell. The printed code cannot carry it, because options
- * and variables hold passwords, which `set -x` and ps would show. A temporary file would need a
- * writable directory, and could be left behind. So a process holds a file in memory open until that
- * has been read through /proc. If nobody reads it, the process ends with the shell, or after a
- * minute. */
+ * The exec erases the shell's arguments and environment from /proc, so they must be saved first.
+ * The printed shell code cannot carry them: options and variables may hold passwords, which `set
+ * -x` and ps would show. A temporary file would need a writable directory, and could be left
+ * behind. So a helper process keeps a memfd open until the second vlock has read it through /proc.
+ * If nobody reads it, the helper exits when the shell does, or after a minute. */
 #ifndef VLOCK_CLI_SCRIPT_COURIER_H
 #define VLOCK_CLI_SCRIPT_COURIER_H
 
@@ -15,13 +15,15 @@
 
 struct parcel {
     struct shell shell;
-    char **argv, **env; /* of the vlock in the line */
+    char **argv, **env; /* those of the vlock in the eval line */
 };
 
-/* Starts a courier. FAILED/71: the system refuses. */
+/* Starts a helper process that keeps the state, and returns its PID in the second parameter.
+ * FAILED/71 if a system call fails. */
 enum outcome courier_send(const struct parcel *parcel, pid_t *courier, struct error *why);
 
-/* Takes the parcel, and ends the courier. Call it once. FAILED/71: that process is no courier. */
+/* Reads the state from the helper process with the given PID, and kills that process. Call it only
+ * once. FAILED/71 if the process is not such a helper. */
 enum outcome courier_receive(pid_t courier, struct parcel *parcel, struct error *why);
 
 #endif

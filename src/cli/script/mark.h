@@ -1,12 +1,14 @@
-/* mark.h - the variable that tells the second pass of a script which locks it runs under.
+/* mark.h - VLOCK_SCRIPT, the variable that tells a restarted script which locks it holds.
  *
  *     VLOCK_SCRIPT=LIMIT:TAKE:DIRECTORY:LOCK:LOCK...:/PARENT/PID
  *
- * DIRECTORY and each LOCK are hashes. The mark counts only for the shell with that PID and parent.
- * The line unsets the variable, so a program that the shell executes later does not inherit it.
- * /proc still shows it to a second line, and also if the script has cleared its environment.
+ * DIRECTORY and each LOCK are hashes. The variable is valid only for the shell with that PID and
+ * parent. The eval line unsets it, so that programs which the shell executes later do not inherit
+ * it. A second eval line can still read it from /proc/PID/environ, and so can the first if the
+ * script has cleared its environment.
  *
- * A script may wait while vlock is upgraded, so a later vlock must understand this form. */
+ * vlock may be upgraded while a script waits for its lock, so later versions must understand this
+ * format. */
 #ifndef VLOCK_CLI_SCRIPT_MARK_H
 #define VLOCK_CLI_SCRIPT_MARK_H
 
@@ -20,15 +22,18 @@
 
 enum { MARK_BYTES = 24 * (RUN_LOCKS_MAX + 6) };
 
-/* Writes the variable for a child of this process, up to the PID, for which it leaves room. With
- * `pins_directory`, the script must reach its line in the current directory. */
+/* Writes the environment entry for a child of this process into `entry`. The child's PID is left
+ * out, with room to append it. With `pins_directory`, the restarted script must be in our current
+ * directory when it reaches the eval line. */
 enum outcome mark_write(char entry[MARK_BYTES], const struct options *options, bool pins_directory,
                         struct error *why);
 
-/* Returns the mark of this very shell, or NULL. */
+/* Returns the value of VLOCK_SCRIPT in the shell's initial environment if it names that shell's PID
+ * and parent. Otherwise returns NULL. */
 const char *mark_find(const struct shell *shell);
 
-/* FAILED/64 unless `mark` covers all that `options` ask for. */
+/* Checks that the value of VLOCK_SCRIPT covers all locks that `options` request, and that the
+ * script is in the pinned directory, if any. FAILED/64 if not. */
 enum outcome mark_check(const char *mark, const struct options *options, struct error *why);
 
 #endif

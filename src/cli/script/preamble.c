@@ -1,4 +1,4 @@
-/* preamble.c - reads the words of a script up to its line. */
+/* preamble.c - scans the text of a script up to its eval line. */
 #include "cli/script/preamble.h"
 
 #include <string.h>
@@ -9,7 +9,8 @@
 
 enum { TEXT_BYTES = 65536 };
 
-/* Where a word stands in its command. */
+/* Where the parser is within a command. UNSAFE is final: the script has something that may not be
+ * safe to run twice. */
 enum parse_state {
     AT_COMMAND,
     IN_SET,
@@ -24,7 +25,8 @@ static bool is_word_in_list(const struct shell_token *token, const char *list) {
     return text_begins(token->at, token->name) && text_is_among(token->name, list);
 }
 
-/* Returns true for X=VALUE, unless VALUE may use X. */
+/* Returns true if `word` is an assignment X=VALUE that gives the same result when repeated: it is
+ * not X+=VALUE, and VALUE does not seem to use $X. */
 static bool is_idempotent_assignment(const char *word, size_t length) {
     const char *equals = memchr(word, '=', length);
     size_t name = equals ? (size_t)(equals - word) : 0;
@@ -60,7 +62,7 @@ struct preamble preamble_read(const char *path) {
     enum parse_state state = AT_COMMAND;
     struct shell_token token;
     bool follows_eval = false;
-    int depth = 0, depth_of_cd = 0; /* in braces */
+    int depth = 0, depth_of_cd = 0; /* nesting depth of { }: now, and at the last cd */
 
     file_read_small(path, text, sizeof text);
     preamble.has_interpreter = text_begins(text, "#!");

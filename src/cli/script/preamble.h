@@ -1,5 +1,5 @@
-/* preamble.h - what the text of a script has above its line. It decides only what /proc and the
- * shell cannot tell. */
+/* preamble.h - analyses the part of a script above its eval line. The result is used only for what
+ * cannot be learned from /proc or from the shell. */
 #ifndef VLOCK_CLI_SCRIPT_PREAMBLE_H
 #define VLOCK_CLI_SCRIPT_PREAMBLE_H
 
@@ -7,11 +7,14 @@
 
 struct preamble {
     bool has_interpreter; /* the file begins with #! */
-    bool is_repeatable;   /* the line was found, with nothing above it that can change the arguments
-                        or   the directory, or give a variable another value the second time */
-    unsigned cd_count;    /* how often cd, pushd and popd stand there */
-    bool may_hide_cd;     /* a sourced file or a loop may add to those */
-    bool may_repeat_cd;   /* one of them is in braces that end above the line, as in a function */
+    /* The eval line was found, and nothing above it can change the arguments or the directory, or
+     * give a variable a different value when it runs again. */
+    bool is_repeatable;
+    unsigned cd_count; /* number of cd, pushd and popd commands above the eval line */
+    bool may_hide_cd;  /* a sourced file or a loop may change the directory more often */
+    /* A cd is in braces that close above the eval line, as in a function, so it may run several
+     * times. */
+    bool may_repeat_cd;
 };
 
 struct preamble preamble_read(const char *path);

@@ -1,18 +1,19 @@
-/* script.h - vlock script: one line that starts its own script again, under a lock.
+/* script.h - `vlock script`: one line in a shell script that restarts the script under a lock.
  *
  *     eval "$(vlock script NAME) exit 1"
  *
- * vlock runs three times:
+ * This is called the eval line. vlock runs three times:
  *
- *   1. In the line, on the first pass. It looks at the shell in /proc (shell.h), leaves what it
- *      has seen with a courier (courier.h), and prints `exec vlock script --resume ...`.
- *   2. In place of the shell. It works out how the script was started (restart.h), and becomes a
- *      `vlock run` of that command line. The new shell gets a mark (mark.h).
- *   3. In the line, on the second pass. It finds the mark, and lets the shell go on.
+ *   1. In the eval line, on the script's first pass. vlock inspects the shell through /proc
+ *      (shell.h), saves the result (courier.h), and prints `exec vlock script --resume ...`.
+ *   2. In place of the shell, after that exec. vlock works out how the script was started
+ *      (restart.h), and runs that command line as `vlock run` would. The new shell gets the
+ *      variable VLOCK_SCRIPT (mark.h).
+ *   3. In the eval line, on the second pass. vlock finds VLOCK_SCRIPT, and lets the shell continue.
  *
- * Only the third prints code after which the shell goes on. A marked shell is never started again,
- * so the line cannot loop. The code has no word of the user's, and ends with `#`: the `exit 1`
- * counts only if vlock has printed nothing. */
+ * Only step 3 prints code that lets the script continue. A shell that has its own VLOCK_SCRIPT is
+ * never restarted, so the eval line cannot loop. The printed code contains no user input. It ends
+ * with `#`, which comments out the `exit 1`, so that runs only if vlock has printed nothing. */
 #ifndef VLOCK_CLI_SCRIPT_SCRIPT_H
 #define VLOCK_CLI_SCRIPT_SCRIPT_H
 
@@ -25,19 +26,20 @@
 #define SCRIPT_NO_DIRECTORY \
     "cannot tell in which directory the script began: put the line above cd, or " SCRIPT_USE_RUN
 
-/* If *argv is that of step 2, replaces it and the environment with those of step 1. FAILED/71: they
- * cannot be fetched. */
+/* If *argv is the `script --resume` command line of step 2, replaces *argv and the environment with
+ * those saved in step 1. Otherwise does nothing. FAILED/71 if they cannot be loaded. */
 enum outcome script_resume(char ***argv, struct error *why);
 
-/* Returns true in step 2. */
+/* Returns true if this process has replaced the script's shell (step 2 above). */
 bool script_is_resumed(void);
 
-/* In steps 1 and 3: prints code that ends the script with `status`, or returns an interactive shell
- * to its prompt. Call it before the message, which 2>&1 then makes a part of the comment. */
+/* Prints shell code that exits the script with `status`, or returns an interactive shell to its
+ * prompt. Does nothing in step 2. Call it before printing the error message: with 2>&1, the message
+ * then follows the final `#`, and is not executed. */
 void script_print_failure(int status);
 
-/* Before help or the version is printed: if a shell may evaluate that text, gives the shell a
- * failure instead, and sends the text to standard error. */
+/* Call before printing help or the version. If a shell may be about to eval our output, prints code
+ * that fails instead, and redirects stdout to stderr for the text. */
 void script_divert_text(bool has_name);
 
 #endif

@@ -26,10 +26,11 @@ enum {
     PIPELINE_MS = 100
 };
 
-/* What a process does with our standard output. */
+/* Whether a process has our stdout open, and whether it reads or writes it. */
 enum stdout_use { USE_UNKNOWN, USE_NONE, USE_WRITES, USE_READS };
 
-/* A link in /proc has the mode in which its file is open. Some sandboxes show all bits. */
+/* Returns true if `fd` is the read end of a pipe, judging by the permission bits of its link in
+ * /proc/PID/fd. Some sandboxes set all bits: then any descriptor above stderr counts. */
 static bool is_read_end(int directory, const char *name, long fd) {
     struct stat link;
 
@@ -37,8 +38,9 @@ static bool is_read_end(int directory, const char *name, long fd) {
            (!(link.st_mode & S_IWUSR) || fd > STDERR_FILENO);
 }
 
-/* gVisor shows no flags of a process. But each exec chooses new random addresses, so only a fork
- * has the auxiliary vector of its parent. */
+/* Returns true if the process has forked without an exec. gVisor does not report the process flags,
+ * so compare auxiliary vectors: each exec randomizes the addresses in the vector, so only a plain
+ * fork has the same vector as its parent. */
 static bool is_fork_on_gvisor(const struct shell_process *process) {
     char own[AUXV_BYTES], parents[AUXV_BYTES];
     ssize_t length = process_read(process->pid, "auxv", own, sizeof own);
@@ -47,7 +49,8 @@ static bool is_fork_on_gvisor(const struct shell_process *process) {
            memcmp(own, parents, (size_t)length) == 0;
 }
 
-/* Fills in all of *process but its program. Both ends of a pipe have the same inode. */
+/* Fills in *process from /proc, except for `program`, and returns how process `pid` uses the file
+ * `output`. Descriptors are matched by inode, which both ends of a pipe share. */
 static enum stdout_use inspect_process(pid_t pid, const struct stat *output,
                                        struct shell_process *process) {
     struct file_list list = {.directory = -1};
@@ -93,8 +96,9 @@ static enum stdout_use inspect_process(pid_t pid, const struct stat *output,
     return writes ? USE_WRITES : USE_NONE;
 }
 
-/* A shell also has a pipe open while it sets up a pipeline. Only a reader sleeps with it, and has
- * given its other end away. */
+/* Calls inspect_process(), and repeats that for up to SETTLE_MS while the process seems to read
+ * `output` but has not settled. A shell also holds the read end briefly while it sets up a
+ * pipeline. Only a real reader sleeps with the read end open and the write end closed. */
 static enum stdout_use inspect_when_settled(pid_t pid, const struct stat *output,
                                             struct shell_process *process) {
     enum stdout_use use = inspect_process(pid, output, process);
@@ -109,13 +113,15 @@ static enum stdout_use inspect_when_settled(pid_t pid, const struct stat *output
     return use;
 }
 
-/* $(...) is a pipe or, in ksh93, a file without a name. */
+/* Returns true if `output` may belong to a $(...), which is a pipe or, in ksh93, an unlinked
+ * file. */
 static bool may_be_captured(const struct stat *output) {
     return !S_ISCHR(output->st_mode) && !(S_ISREG(output->st_mode) && output->st_nlink);
 }
 
-/* Follows the parents that share our output up to the one that reads it. If none does, the shell is
- * the last of them. */
+/* Walks up the ancestors that write to our stdout until it finds the one that reads it, and stores
+ * that process in shell->process. If no ancestor reads it, stores the last writer, and returns
+ * USE_WRITES. */
 static enum stdout_use find_stdout_reader(struct shell *shell) {
     struct shell_process *process = &shell->process, parent;
     char path[PROCESS_PATH_BYTES];
@@ -125,7 +131,7 @@ static enum stdout_use find_stdout_reader(struct shell *shell) {
     if (fstat(STDOUT_FILENO, &output) != 0 || !may_be_captured(&output))
         return USE_NONE;
     use = inspect_when_settled(getppid(), &output, process);
-    shell->is_indirect = use == USE_NONE; /* a filter: follow its output */
+    shell->is_indirect = use == USE_NONE; /* the parent may be a filter: follow its stdout */
     if (shell->is_indirect && stat(process_path(path, process->pid, "fd/1"), &output) == 0 &&
         may_be_captured(&output))
         use = USE_WRITES;
@@ -157,7 +163,7 @@ enum outcome shell_find(struct shell *shell, struct error *why) {
         return error_set(why, FAILED, EXIT_USAGE,
                          "no shell evaluates this command, so nothing is locked: in a script, "
                          "write " SCRIPT_LINE);
-    if (!process_is_shell(process->program, true)) /* or an emulator runs the shell */
+    if (!process_is_shell(process->program, true)) /* also refuses a shell run by an emulator */
         return error_set(
             why, FAILED, EXIT_USAGE,
             "'%s' is no shell that can start again, so nothing is locked: " SCRIPT_USE_RUN,
@@ -168,12 +174,13 @@ enum outcome shell_find(struct shell *shell, struct error *why) {
     shell->env = env = words_read(process_open(process->pid, "environ"));
     if (!argv || !*argv || !env)
         return error_shell_not_visible(why);
-    if (*env && !**env) /* ksh93 has overwritten both lists */
+    if (*env && !**env) /* ksh93 has overwritten its cmdline and environ */
         process->is_fork = true;
     return DONE;
 }
 
-/* zsh sleeps for a moment while it sets up a pipeline, so this looks twice. */
+/* Checks twice, PIPELINE_MS apart: zsh sleeps briefly while it sets up a pipeline, and then looks
+ * like the reader of our output. */
 bool shell_captures_us(void) {
     struct shell shell = {0};
 

@@ -8,14 +8,15 @@
 
 #include "base/outcome.h"
 
-enum { SHELL_FILES = 1024 }; /* a web server may pass on all of its logs */
+enum { SHELL_FILES = 1024 }; /* a shell may inherit all the log files of a web server */
 
-/* Has no pointer, so that it can be copied to another process. */
+/* Contains no pointers, so that it can be copied to another process. */
 struct shell_process {
     pid_t pid, parent;
-    bool is_settled; /* it is not setting up a pipe */
-    /* Its arguments and variables in /proc are not its own. It is a subshell, or a copy of bash or
-     * ksh that runs a script without a #! line. */
+    bool is_settled; /* it is asleep, and is not in the middle of setting up a pipe */
+    /* The process has forked without an exec, so /proc shows its parent's arguments and
+     * environment. It is a subshell, or a fork of bash or ksh that runs a script without a #!
+     * line. */
     bool is_fork;
     unsigned file_count;
     struct {
@@ -27,12 +28,13 @@ struct shell_process {
 
 struct shell {
     struct shell_process process;
-    char **argv, **env; /* what it was started with */
-    bool is_indirect;   /* a program such as timeout(1) or tee(1) stands between it and us */
+    char **argv, **env; /* the shell's initial arguments and environment */
+    bool is_indirect;   /* a program such as timeout(1) or tee(1) is between the shell and us */
 };
 
-/* Finds the shell whose $(...) we run in, also behind a wrapper such as timeout(1). FAILED/64:
- * there is none; /71: /proc does not show it. The lists last until the next call. */
+/* Finds the shell whose $(...) we run in, even through a wrapper such as timeout(1). FAILED/64 if
+ * there is no such shell; FAILED/71 if it is not visible in /proc. shell->argv and shell->env stay
+ * valid until the next call. */
 enum outcome shell_find(struct shell *shell, struct error *why);
 
 /* Returns true if we run in $(...), with no other program in between. */
