@@ -1,4 +1,4 @@
-/* command.h - what a job's command is about: for the report, and for the form of its line. */
+/* command.h - classifies a job's command, for the report and to choose how to convert its line. */
 #ifndef VLOCK_CLI_CRONTAB_COMMAND_H
 #define VLOCK_CLI_CRONTAB_COMMAND_H
 
@@ -9,22 +9,23 @@ enum { CRONTAB_OUTLINE_BYTES = 160, CRONTAB_TASK_BYTES = 32 };
 /* Returns true for a program that starts one of its arguments, as nice does. */
 bool crontab_is_wrapper(const char *name);
 
-/* Returns true for such a program, and for an interpreter. */
+/* Returns true for a wrapper such as nice, and for an interpreter such as python. */
 bool crontab_is_wrapper_or_interpreter(const char *name);
 
-/* Returns true if `path` ends as the name of a script does. */
+/* Returns true if `path` has the extension of a script, such as .sh or .py. */
 bool crontab_is_script(const char *path);
 
-/* Returns true if `command` is the scheduler of a framework. That starts what is due in this very
- * minute, so a skipped run is never made up for. */
+/* Returns true if `command` is a framework's scheduler, such as `artisan schedule:run`. A scheduler
+ * starts only the tasks due in the current minute, so a skipped run loses those tasks. */
 bool crontab_is_scheduler(const char *command);
 
-/* Returns true if `command` usually looks after its own host, and writes what does so. */
+/* Returns true if `command` looks like maintenance that every host needs, such as logrotate. Then
+ * writes a name for that maintenance to `task`. */
 bool crontab_find_host_task(const char *command, char task[CRONTAB_TASK_BYTES]);
 
-/* Writes enough of `command` to recognise it: programs, scripts, paths and plain words. Reports end
- * up in logs, so "..." stands for what often holds a password: options and their values, variables,
- * quoted text, and most of a URL. */
+/* Writes a summary of `command` that is enough to recognise it: programs, scripts, paths and plain
+ * words. Reports end up in logs, so "..." replaces the parts that often hold a password: options
+ * and their values, variables, quoted text, and most of a URL. */
 void crontab_outline(const char *command, char outline[CRONTAB_OUTLINE_BYTES]);
 
 #endif

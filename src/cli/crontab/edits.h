@@ -1,8 +1,8 @@
-/* edits.h - what a converted line does after a user has copied it, or has added to it.
+/* edits.h - analyses a converted line that a user may have copied or extended by hand.
  *
- *     SCHEDULE [USER] BEFORE VLOCK run OPTIONS --once WHEN NAME -c COMMAND BEHIND
+ *     SCHEDULE [USER] BEFORE VLOCK run OPTIONS --once WHEN NAME -c COMMAND AFTER
  *
- * Cron's shell runs BEFORE and BEHIND on each host, because a skipped run exits with 0. */
+ * Cron's shell runs BEFORE and AFTER on every host, because a skipped run exits with 0. */
 #ifndef VLOCK_CLI_CRONTAB_EDITS_H
 #define VLOCK_CLI_CRONTAB_EDITS_H
 
@@ -11,14 +11,15 @@
 
 struct crontab_edits {
     /* Hashes, to compare two lines. */
-    uint64_t lock;       /* NAME, and the options that say where it is */
+    uint64_t lock;       /* NAME, and the options that select its store and prefix */
     uint64_t once;       /* WHEN */
-    uint64_t work;       /* USER, BEFORE, COMMAND and BEHIND */
+    uint64_t work;       /* USER, BEFORE, COMMAND and AFTER */
     bool is_conditional; /* BEFORE has a command, which may keep vlock from starting */
-    bool runs_outside;   /* a host that skips the job runs a program, or empties a file */
+    bool runs_outside;   /* a host that skips the job still runs a program or truncates a file */
 };
 
-/* Returns false if `raw_line` does not have the parts above. With `system`, it has a USER. */
+/* Fills *edits from `raw_line`. Returns false if the line does not have the format above. With
+ * `system`, the line has a USER field. */
 bool crontab_edits_read(const char *raw_line, bool system, struct crontab_edits *edits);
 
 #endif

@@ -1,4 +1,5 @@
-/* job.c - splits a job's line, finds the programs that it calls, and refuses what is not safe. */
+/* job.c - parses a job's line, finds the programs it calls, and refuses what is unsafe to
+ * convert. */
 #include "cli/crontab/job.h"
 
 #include <ctype.h>
@@ -49,9 +50,9 @@ bool crontab_has_every_day(const struct schedule *schedule) {
     return schedule->needs_both_days ? all_days && all_weekdays : all_days || all_weekdays;
 }
 
-/* ---- what it calls ---- */
+/* ---- the programs that a job calls ---- */
 
-/* Returns true if `text` has `program` as a word, alone or in a folder of programs. */
+/* Returns true if `text` contains `program` as a whole word, either bare or after "bin/". */
 static bool mentions_program(const char *text, const char *program) {
     for (const char *at = text; (at = strstr(at, program)) != NULL; at++) {
         bool begins = at == text || strchr(" \t'\";&|(", at[-1]) ||
@@ -76,7 +77,8 @@ static bool calls_program(const char *command, const char *program) {
     return starts && mentions_program(command, program);
 }
 
-/* Returns true for `ANYTHING vlock [OPTION...] run`, whatever starts it. */
+/* Returns true if `command` contains `vlock [OPTION...] run` anywhere, even as the arguments of an
+ * unknown wrapper. */
 static bool has_vlock_run(const char *command, const char *vlock) {
     struct shell_token token;
     bool after_vlock = false, after_option = false;
@@ -103,7 +105,7 @@ const char *crontab_find_exempt_program(const char *command, const char *own) {
     return calls_program(command, "anacron") ? "anacron" : NULL;
 }
 
-/* ---- its parts ---- */
+/* ---- parsing a job ---- */
 
 static enum outcome refuse_job(struct error *why, const char *reason) {
     return error_set(why, FAILED, EXIT_DATA, "%s", reason);
@@ -116,8 +118,9 @@ enum outcome crontab_error_too_long(struct error *why) {
         CRONTAB_LINE_MAX);
 }
 
-/* Returns true if the word at `at`, behind five fields, is a day of the week or a year. The first
- * field is the seconds then, as for supercronic and Quartz, or the last one the year. */
+/* Returns true if the word at `at`, which follows five time fields, looks like a day of the week or
+ * a year. The schedule then starts with a seconds field, as in supercronic and Quartz, or ends with
+ * a year. */
 static bool is_extra_schedule_field(const char *at, bool system) {
     size_t length = strcspn(at, CRONTAB_BLANKS);
     char text[JOB_WHEN_BYTES];
@@ -133,8 +136,9 @@ static bool is_extra_schedule_field(const char *at, bool system) {
             schedule_parse(text, &schedule, NULL) == DONE);
 }
 
-/* Moves *at behind the schedule. The parser's message repeats a field, so it only gets what looks
- * like fields: a short schedule ends with a part of the command. */
+/* Parses the schedule, and advances *at past it. Only text that looks like time fields is passed to
+ * schedule_parse(), whose error message quotes a field: if fields are missing, that could reveal
+ * part of the command. */
 static enum outcome read_schedule(const char **at, bool system, struct crontab_job *job,
                                   struct error *why) {
     bool is_whole = crontab_copy_schedule(*at, job->when);
@@ -160,7 +164,7 @@ static enum outcome read_schedule(const char **at, bool system, struct crontab_j
     return FAILED;
 }
 
-/* Moves *at behind the user, if the form has one. */
+/* With `system`, copies the user name to job->user, and advances *at past it. */
 static enum outcome read_user(const char **at, bool system, struct crontab_job *job,
                               struct error *why) {
     *job->user = '\0';
@@ -173,7 +177,8 @@ static enum outcome read_user(const char **at, bool system, struct crontab_job *
                : refuse_job(why, "no user follows its schedule: add one, or use --no-system");
 }
 
-/* Writes the command as Debian's cron gives it to the shell. Returns false if that cuts it. */
+/* Copies the command, removing backslashes as Debian's cron does before it calls the shell. Returns
+ * false if cron would cut the command at an unescaped %. */
 static bool unescape_like_cron(char *to, const char *from) {
     for (; *from && *from != '%'; from++) {
         from += *from == '\\' && (from[1] == '%' || from[1] == '\\');
@@ -183,7 +188,8 @@ static bool unescape_like_cron(char *to, const char *from) {
     return !*from;
 }
 
-/* Returns true if a shell, too, ends the command at its first '#', or if there is none. */
+/* Returns true if `command` has no '#', or if a shell reads the first one as the start of a
+ * comment. Only then do the shell and BusyBox's cron agree on where the command ends. */
 static bool first_hash_starts_comment(const char *command) {
     const char *hash = strchr(command, '#'), *at = command;
     struct shell_token token;

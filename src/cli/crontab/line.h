@@ -1,13 +1,14 @@
-/* line.h - a converted line: writes it, recognises it, and gives its original back.
+/* line.h - writes a converted crontab line, parses it, and restores its original.
  *
  *     LEAD VLOCK run -n -E 0 FORM --hide-store [STORE] --once 'WHEN' NAME -c 'COMMAND'TAIL
  *
- * LEAD and TAIL are all bytes of the original before and behind COMMAND, so the line alone is
- * enough for the way back. If a comment touches the command, as in `job;#why`, a ';' precedes it:
- * it would be a part of the quoted word otherwise.
+ * LEAD and TAIL are the exact bytes of the original line before and after COMMAND, so the original
+ * can be restored from the converted line alone. If a comment directly follows the command, as in
+ * `job;#why`, a ';' is inserted before TAIL. The '#' would otherwise be part of the quoted word.
  *
- * A line without STORE needs --hide-store, too. The run would turn the settings of vlock.conf into
- * variables, which override a --config, a VLOCK_PROFILE or a token file in the job. */
+ * --hide-store is needed even without STORE options. Without it, `vlock run` would export the
+ * settings of vlock.conf as variables, which would override a --config, a VLOCK_PROFILE or a token
+ * file in the job. */
 #ifndef VLOCK_CLI_CRONTAB_LINE_H
 #define VLOCK_CLI_CRONTAB_LINE_H
 
@@ -19,21 +20,22 @@
 #include "cli/crontab/job.h"
 
 enum crontab_form {
-    CRONTAB_FORM_LOCKS,    /* the job holds its lock */
-    CRONTAB_FORM_OVERLAPS, /* it only claims its tick */
+    CRONTAB_FORM_LOCKS,    /* the job holds its lock while it runs */
+    CRONTAB_FORM_OVERLAPS, /* --overlap: the job claims its period, and runs without the lock */
     CRONTAB_FORM_OLD       /* as 1.1.0 wrote it: `vlock stop` does not end the job */
 };
 
-/* The pointers are into the line. A user may have added options, and edited NAME and COMMAND. */
+/* A parsed converted line. The pointers point into its text. A user may have added options, and
+ * edited NAME and COMMAND. */
 struct crontab_line {
-    const char *call; /* VLOCK */
+    const char *call; /* the start of VLOCK */
     const char *form_at, *form_end;
     const char *once_at, *once_end; /* 'WHEN' */
-    const char *tail;               /* NULL if the line does not end as above any more */
+    const char *tail; /* TAIL; NULL if an edit has changed the form of the line's end */
     enum crontab_form form;
-    bool hides_store; /* no line of 1.1.0 or 1.2.0 does */
+    bool hides_store; /* it has --hide-store, which 1.1.0 and 1.2.0 did not write */
     char once[CRONTAB_LINE_MAX + 1];
-    char command[CRONTAB_LINE_MAX + 1]; /* empty without `tail` */
+    char command[CRONTAB_LINE_MAX + 1]; /* empty if `tail` is NULL */
 };
 
 /* Writes the converted form of `raw_line`, the line from which `job` was read. */
@@ -41,37 +43,41 @@ void crontab_line_write(FILE *to, const char *raw_line, const struct crontab_job
                         const struct crontab_terms *terms, enum crontab_form form, const char *once,
                         const char *name);
 
-/* Returns true if the job of `raw_line` is a converted one, with or without a user. */
+/* Parses `raw_line`, with or without a user field, into *line. Returns false if it is not a
+ * converted line. */
 bool crontab_line_read(const char *raw_line, struct crontab_line *line);
 
-/* For a line that this does not read: returns true if it was converted, and has been edited since.
- * Only `once` and `hides_store` are filled in. */
+/* Fallback for a line that crontab_line_read() rejects: returns true if the line was converted and
+ * then edited by hand. Fills in only `once` and `hides_store`. */
 bool crontab_line_read_edited(const char *raw_line, struct crontab_line *line);
 
-/* Returns true if `raw_line` has the options that some release wrote, whatever surrounds them. */
+/* Returns true if `raw_line` contains the options that any release of `vlock crontab` has written,
+ * whatever text surrounds them. */
 bool crontab_line_seems_converted(const char *raw_line);
 
 enum crontab_timing {
     CRONTAB_SAME_TICKS,
-    CRONTAB_MAY_BE_RETRIES, /* the fields tick more often, or the two cannot be compared */
+    /* The time fields fire more often than --once, or cannot be compared with it. */
+    CRONTAB_MAY_BE_RETRIES,
     CRONTAB_OTHER_TICKS
 };
 
-/* Compares the time fields of `raw_line` with its --once, apart from the zone. */
+/* Compares the time fields of `raw_line` with the schedule in its --once, ignoring the zone. */
 enum crontab_timing crontab_line_compare_schedules(const char *raw_line,
                                                    const struct crontab_line *line);
 
-/* Returns true if the line has `store`, the options of struct crontab_terms. */
+/* Returns true if the line contains `store`, the store options from struct crontab_params. */
 bool crontab_line_has_store_options(const struct crontab_line *line, const char *store);
 
-/* Returns the schedule in line->once, behind its zone if it has one. */
+/* Returns the schedule in line->once, skipping a leading CRON_TZ= or TZ=. */
 const char *crontab_line_once_schedule(const struct crontab_line *line);
 
-/* Writes `raw_line` with another form, another value of --once, and --hide-store. */
+/* Writes `raw_line` with the given `form` and value of --once, and adds --hide-store if it is
+ * missing. */
 void crontab_line_rewrite(FILE *to, const char *raw_line, const struct crontab_line *line,
                           enum crontab_form form, const char *once);
 
-/* Writes the original of `raw_line`, which has a `tail`. */
+/* Writes the line as it was before the conversion. line->tail must not be NULL. */
 void crontab_line_write_original(FILE *to, const char *raw_line, const struct crontab_line *line);
 
 #endif

@@ -1,4 +1,4 @@
-/* marks.c - recognises a mark. */
+/* marks.c - recognises the `# vlock:` directives in comments. */
 #include "cli/crontab/marks.h"
 
 #include <ctype.h>
@@ -10,7 +10,8 @@
 
 #define GAPS "#" CRONTAB_BLANKS
 
-/* Returns what follows `wanted` in `comment`, or NULL. The bytes of `gaps` do not count. */
+/* If `comment` begins with `wanted`, returns the text after it, and otherwise NULL. Ignores case,
+ * and skips any bytes of `gaps` in `comment`. */
 static const char *skip_fuzzy_prefix(const char *comment, const char *wanted, const char *gaps) {
     for (; *wanted; wanted++) {
         comment += strspn(comment, gaps);
@@ -20,7 +21,8 @@ static const char *skip_fuzzy_prefix(const char *comment, const char *wanted, co
     return comment;
 }
 
-/* `words` follow "vlock:". Only their letters count, up to where a reason may begin. */
+/* Returns true if `words`, the text after "vlock:", resembles a known directive. Compares only the
+ * letters, up to the first punctuation that could introduce an explanation. */
 static bool is_misspelt_directive(const char *words) {
     static const char *const directives[] = {"eachhost", "everyhost", "allhosts", "perhost",
                                              "overlap"};
@@ -42,7 +44,7 @@ unsigned crontab_parse_directive(const char *comment) {
         return DIRECTIVE_EACH_HOST;
     if (rest && strchr(CRONTAB_BLANKS ",.:;", *rest))
         return DIRECTIVE_OVERLAP;
-    /* A mark that was copied from a web page may have a no-break space. */
+    /* A directive that was copied from a web page may contain a no-break space. */
     rest = skip_fuzzy_prefix(comment, "# vlock:", GAPS "\xc2\xa0");
     if (!rest)
         return 0;
@@ -57,7 +59,7 @@ unsigned crontab_find_directives(const char *line) {
     return directives;
 }
 
-/* Also for a schedule that --once refuses: such a job is likely to have a mark. */
+/* Also accepts schedules that --once rejects, because such jobs are likely to have a directive. */
 bool crontab_is_disabled_job(const char *comment) {
     const char *at = comment + strspn(comment, GAPS);
     char when[CRONTAB_LINE_MAX + 1];

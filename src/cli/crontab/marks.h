@@ -1,4 +1,5 @@
-/* marks.h - the comments with which a user tells the conversion how to treat a job. */
+/* marks.h - directives: comments with which a user controls how a job is converted.
+ * vlock-crontab(1) and the messages call them marks. */
 #ifndef VLOCK_CLI_CRONTAB_MARKS_H
 #define VLOCK_CLI_CRONTAB_MARKS_H
 
@@ -10,18 +11,19 @@
 enum crontab_directive {
     DIRECTIVE_EACH_HOST = 1,
     DIRECTIVE_OVERLAP = 2,
-    DIRECTIVE_MISSPELT = 4, /* it is nearly one of these */
+    DIRECTIVE_MISSPELT = 4, /* it resembles one of the two directives above */
     DIRECTIVE_UNKNOWN = 8   /* it begins with "vlock:", and is none of the others */
 };
 
-/* Returns the mark that `comment` is, from its '#' on; or 0. Case and blanks do not count, and a
- * reason may follow. */
+/* Returns the DIRECTIVE_* value of `comment`, which starts at its '#', or 0 for an ordinary
+ * comment. Case and blanks are ignored, and an explanation may follow the directive. */
 unsigned crontab_parse_directive(const char *comment);
 
-/* Returns the marks at the end of a job's line, as bits. */
+/* Returns the DIRECTIVE_* bits of all trailing comments on a job's line. */
 unsigned crontab_find_directives(const char *line);
 
-/* Returns true if `comment` is a job that is commented out. The marks above it are its own. */
+/* Returns true if `comment` is a commented-out job. Directives above it belong to that job, and not
+ * to the next active one. */
 bool crontab_is_disabled_job(const char *comment);
 
 #endif

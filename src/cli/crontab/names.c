@@ -1,4 +1,4 @@
-/* names.c - makes PROGRAM-HASH, and numbers the jobs that share it. */
+/* names.c - builds lock names of the form PROGRAM-HASH, and numbers jobs that get the same name. */
 #include "cli/crontab/names.h"
 
 #include <ctype.h>
@@ -22,7 +22,7 @@ static struct crontab_stem *find_stem(struct crontab_names *names, const char *n
     return &names->stems[names->count++];
 }
 
-/* The name stands before -c. */
+/* The lock name of a converted line is the word before -c. */
 void crontab_name_reserve(struct crontab_names *names, const char *line) {
     const char *end = *line == '#' ? NULL : strstr(line, " -c "), *name = end, *stem_end = NULL;
     unsigned long number;

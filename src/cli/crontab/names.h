@@ -1,7 +1,8 @@
-/* names.h - the names of the jobs of one crontab.
+/* names.h - the lock names for the jobs of one crontab.
  *
- * A name depends on the job's schedule, user and command, and on the equal jobs before it. Each
- * release must make the same names: hosts with two names for a job would both run it. */
+ * A name depends on the job's schedule, user and command, and on the number of identical jobs above
+ * it. Every release must generate the same names: two hosts with different names for one job would
+ * both run it. */
 #ifndef VLOCK_CLI_CRONTAB_NAMES_H
 #define VLOCK_CLI_CRONTAB_NAMES_H
 
@@ -12,22 +13,23 @@
 
 enum { CRONTAB_NAME_BYTES = 80 };
 
-/* The names PROGRAM-HASH, PROGRAM-HASH-2 and so on are in use, up to this number. */
+/* Records that the names PROGRAM-HASH, PROGRAM-HASH-2 and so on, up to `number`, are in use. */
 struct crontab_stem {
     uint64_t key; /* text_hash() of PROGRAM-HASH */
     unsigned long number;
 };
 
 struct crontab_names {
-    struct crontab_stem *stems; /* the caller's, with room for one for each call below */
+    /* Allocated by the caller, with one entry for each call of a function below. */
+    struct crontab_stem *stems;
     size_t count;
 };
 
-/* If `line` was converted earlier, keeps a new job from getting its name: the two would count as
- * one. */
+/* If `line` was converted earlier, reserves its lock name. A new job with the same name would be
+ * treated as the same job. */
 void crontab_name_reserve(struct crontab_names *names, const char *line);
 
-/* Writes the job's name as a word for the shell. */
+/* Generates an unused lock name for `job`, and writes it to `name` as a shell word. */
 void crontab_name_make(struct crontab_names *names, const struct crontab_job *job,
                        char name[CRONTAB_NAME_BYTES]);
 

@@ -1,4 +1,5 @@
-/* setup.c - reads the settings as a job of cron will, and makes the options for its line. */
+/* setup.c - resolves the settings as a cron job will see them, and builds the job's store
+ * options. */
 #include "cli/crontab/setup.h"
 
 #include <errno.h>
@@ -15,11 +16,11 @@
 #include "conf/config.h"
 #include "conf/settings.h"
 
-/* The caller's options and variables, as far as a job gets them. */
+/* The caller's settings, reduced to those that a cron job will also have. */
 struct job_settings {
     struct options options;
     struct config config;
-    const char *dropped[OPTIONS]; /* the values of the variables that it does not get */
+    const char *dropped[OPTIONS]; /* values of the environment variables that a job will lack */
     char own_file[PATH_MAX];      /* the user's file below XDG_CONFIG_HOME */
 };
 
@@ -32,13 +33,14 @@ static bool is_safe_in_crontab(const char *word) {
     return !strpbrk(word, "%#\\") && !text_has_control(word);
 }
 
-/* Returns true for a path that means something else in each process. */
+/* Returns true for a path such as /dev/stdin, which names a different file in each process. */
 static bool is_per_process_path(const char *path) {
     return text_begins(path, "/dev/fd/") || text_begins(path, "/dev/std") ||
            text_begins(path, "/proc/");
 }
 
-/* Keeps the path by which vlock was called: a link there stays when an upgrade moves its target. */
+/* Sets setup->vlock to vlock's absolute path. Prefers the path by which vlock was called to the
+ * resolved path, because a symlink stays valid when an upgrade moves its target. */
 static enum outcome find_vlock_path(struct crontab_setup *setup, struct error *why) {
     /* NOLINTNEXTLINE(performance-no-int-to-ptr): the kernel passes the address as a number */
     const char *called = (const char *)getauxval(AT_EXECFN);
@@ -58,7 +60,8 @@ static enum outcome find_vlock_path(struct crontab_setup *setup, struct error *w
     return DONE;
 }
 
-/* Makes options of the variables that choose a file or a profile, and removes all others. */
+/* Removes the variables of vlock's settings from the environment, as a cron job will not have them.
+ * Variables that select a configuration file or a profile are first turned into options. */
 static void drop_variables(struct job_settings *job) {
     const char *base = secure_getenv("XDG_CONFIG_HOME"), *home = getenv("HOME");
     const char **value = job->options.value;
@@ -93,7 +96,8 @@ static void warn_of_dropped_variables(const struct job_settings *job,
     }
 }
 
-/* In redis://SECRET@host the "user" is a password, unless there is another. */
+/* Returns true if the URL contains a password. In redis://SECRET@host, the apparent user name
+ * counts as a password unless one is configured separately. */
 static bool url_may_have_password(const struct job_settings *job, const struct address *address) {
     struct url_scope scope = settings_scope(&job->options, LEVEL_OPTION, address);
     bool user_alone = address->user_alone;
@@ -139,7 +143,8 @@ static enum outcome find_store(struct crontab_setup *setup, const struct job_set
     return outcome;
 }
 
-/* The message does not repeat the value: a mistyped URL may hold a password. */
+/* Writes one option and its value for the job's line, with a path made absolute. The errors set
+ * here do not quote the value, because a mistyped URL may contain a password. */
 static enum outcome write_option(FILE *to, enum option option, const char *value,
                                  struct error *why) {
     const struct option_row *row = &option_rows[option];

@@ -1,8 +1,9 @@
-/* setup.h - how a job of cron finds vlock and its store.
+/* setup.h - determines how a cron job will find vlock and its store.
  *
- * A job has a short PATH, another directory, and none of the caller's variables. BusyBox's cron
- * does not even pass on those of the crontab. A job that finds no store uses local:, so each host
- * would run it. Hence the store must be in a configuration file or on the job's line. */
+ * A job has a short PATH, a different working directory, and none of the caller's environment
+ * variables. BusyBox's cron does not even pass on the variables set in the crontab. A job without a
+ * configured store uses local:, so every host would run it. The store must therefore be named in a
+ * configuration file or on the job's line. */
 #ifndef VLOCK_CLI_CRONTAB_SETUP_H
 #define VLOCK_CLI_CRONTAB_SETUP_H
 
@@ -15,15 +16,16 @@
 #include "conf/options.h"
 
 struct crontab_setup {
-    struct crontab_terms terms;    /* the caller adds those that are not about the store */
-    char shown[ADDRESS_URL_BYTES]; /* the store, for people */
+    struct crontab_terms terms;    /* the caller sets the fields that are not about the store */
+    char shown[ADDRESS_URL_BYTES]; /* the store's address, for messages */
     bool is_local, has_prefix;
     char *vlock, *store, owner[USERNAME_BYTES]; /* private */
 };
 
-/* Fills *setup, which is all zero, and contacts no store. Removes the variables of the settings
- * from the environment, and warns of those that the jobs will miss. FAILED/78 if no store is
- * named, or if an option cannot stand in a crontab. FAILED/64 for a bad option. */
+/* Fills *setup, which must be zeroed, without contacting the store. Removes the variables of
+ * vlock's settings from the environment, and warns about those that the jobs will lack. FAILED/78
+ * if no store is configured, or if an option cannot be written in a crontab. FAILED/64 for an
+ * invalid option. */
 enum outcome crontab_setup_find(struct crontab_setup *setup, const struct options *given,
                                 const struct messages *messages, struct error *why);
 

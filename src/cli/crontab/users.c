@@ -1,4 +1,4 @@
-/* users.c - weighs what speaks for a user, and what for a command. */
+/* users.c - heuristics that distinguish a user name from the first word of a command. */
 #include "cli/crontab/users.h"
 
 #include <ctype.h>
@@ -14,11 +14,12 @@
 #include "cli/crontab/command.h"
 #include "cli/crontab/job.h"
 
-/* A crontab is often converted on another machine than the one that runs it. */
+/* Common account names. The local accounts are not enough, because a crontab is often converted on
+ * a different machine than the one that runs it. */
 #define COMMON_ACCOUNTS                                                                          \
     "admin apache app deploy deployer django forge git http jenkins mastodon munin mysql nginx " \
     "node odoo pi rails redis tomcat vagrant web webapp www"
-/* No job calls a program of such a name with an operand. */
+/* Names that always mean a user if an operand follows: no job calls such a program that way. */
 #define SURE_ACCOUNTS "azureuser centos debian ec2-user postgres ubuntu"
 #define SHELL_WORDS \
     "case cd command echo eval exec export for if printf set source test ulimit umask until while"
@@ -73,8 +74,8 @@ static bool looks_like_command(const char *word, const char *rest) {
                                "pg_dump psql rake rm rsync source umask wget");
 }
 
-/* For a word that looks_like_command(): returns true if a program may well take it, as in `backup
- * docker volumes`, `backup /usr/bin/` or `deploy app.py`. */
+/* For a word that looks_like_command() accepts: returns true if it is also a plausible argument, as
+ * in `backup docker volumes`, `backup /usr/bin/` or `deploy app.py`. */
 static bool may_be_argument(const char *word, const char *rest) {
     if (strchr(word, '='))
         return strchr("-<>|&;#", *rest) != NULL;
@@ -107,8 +108,8 @@ enum crontab_first_word crontab_classify_first_word(const char *words) {
     if (!text_copy(first, sizeof first, words, strcspn(words, CRONTAB_BLANKS)) ||
         !text_copy(next, sizeof next, second, strcspn(second, CRONTAB_BLANKS)) ||
         !(isalpha((unsigned char)*first) || *first == '_') ||
-        !first[strspn(first, "ABCDEFGHIJKLMNOPQRSTUVWXYZ-")] ||
-        /* as MON-FRI in a sixth field */ !text_is_plain(first, "._-") || crontab_is_script(first))
+        !first[strspn(first, "ABCDEFGHIJKLMNOPQRSTUVWXYZ-")] /* a sixth field, as MON-FRI */ ||
+        !text_is_plain(first, "._-") || crontab_is_script(first))
         return CRONTAB_IS_COMMAND;
     if (text_is_among(first, "nobody root www-data"))
         return CRONTAB_IS_USER;
@@ -118,7 +119,7 @@ enum crontab_first_word crontab_classify_first_word(const char *words) {
     if (is_shell_syntax(next, rest) || text_is_among(first, SURE_ACCOUNTS))
         return CRONTAB_IS_USER;
     is_account = text_is_among(first, COMMON_ACCOUNTS) || user_exists(first);
-    if (is_common_program(first)) /* `node app.js`, but also the user of node's images */
+    if (is_common_program(first)) /* `node` is a program, but also the user in Node.js images */
         return is_account && (crontab_is_wrapper_or_interpreter(next) ||
                               text_is_among(basename(next), "node nodejs"))
                    ? CRONTAB_IS_USER

@@ -1,4 +1,4 @@
-/* zone.c - checks a zone, and chooses the one for a job. */
+/* zone.c - validates time zones, and chooses the zone for a job. */
 #include "cli/crontab/zone.h"
 
 #include <stdio.h>
@@ -9,7 +9,8 @@
 
 #define FOLLOW "CRON_TZ"
 
-/* The C library takes an unknown name for UTC, and any text with a digit for a rule. */
+/* Returns true if this machine knows the time zone `name`. The C library reports no error: it
+ * treats an unknown name as UTC, and any text with a digit as a POSIX TZ rule. */
 static bool is_known_zone(const char *name) {
     struct when when = {.kind = WHEN_SCHEDULE};
 
@@ -33,7 +34,9 @@ enum outcome crontab_zone_read(const char *value, struct crontab_zone *zone, str
     return DONE;
 }
 
-/* Today's zones differ by multiples of 15 minutes, as Asia/Kathmandu does. */
+/* Returns true if the schedule `when` fires at the same instants in every time zone. All current
+ * zones differ by multiples of 15 minutes (Asia/Kathmandu is +5:45), so the schedule must repeat
+ * every 15 minutes. */
 static bool is_zone_independent(const char *when) {
     const uint64_t all_minutes = ((uint64_t)1 << 60) - 1;
     struct schedule schedule;

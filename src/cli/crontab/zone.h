@@ -1,14 +1,14 @@
-/* zone.h - the time zone in which --once reads a job's schedule.
+/* zone.h - the time zone in which --once interprets a job's schedule.
  *
- * It must be the zone in which cron reads it, and no line of a crontab says which that is:
+ * It must be the zone that cron uses, and the crontab alone does not determine that:
  *
  *   - Debian's cron and cronie schedule by the TZ of the daemon, and do not pass it to the job.
  *   - cronie also obeys CRON_TZ= lines. Debian's and BusyBox's do not.
- *   - supercronic applies the last CRON_TZ= line to all jobs, also to those above it.
+ *   - supercronic applies the last CRON_TZ= line to all jobs, including those above it.
  *   - Only systemd-cron obeys a TZ= line.
  *
- * A job gets the variables of both lines, and `vlock run` would follow them. So the user names the
- * zone with --zone, or a job behind such a line is refused. */
+ * A job inherits both TZ and CRON_TZ from such lines, and `vlock run` would obey them even if cron
+ * does not. So a job after such a line is refused unless the user names the zone with --zone. */
 #ifndef VLOCK_CLI_CRONTAB_ZONE_H
 #define VLOCK_CLI_CRONTAB_ZONE_H
 
@@ -20,11 +20,11 @@
 
 /* --zone ZONE, --zone CRON_TZ or --zone CRON_TZ,ZONE */
 struct crontab_zone {
-    bool follows;     /* a CRON_TZ= line names the zone of the jobs behind it */
+    bool follows;     /* a CRON_TZ= line sets the zone of the jobs after it */
     const char *name; /* the zone of all other jobs, or NULL */
 };
 
-/* What the lines before a job have set. A line number is 0 if its variable is not set. */
+/* The TZ= and CRON_TZ= lines in effect for a job. A line number is 0 if the variable is not set. */
 struct crontab_zone_lines {
     unsigned tz_line, cron_tz_line;
     char cron_tz[CRONTAB_LINE_MAX + 1];
@@ -34,8 +34,9 @@ struct crontab_zone_lines {
  * this machine does not know. */
 enum outcome crontab_zone_read(const char *value, struct crontab_zone *zone, struct error *why);
 
-/* Writes the value of --once for the valid schedule `when`. FAILED/65 if the job needs a zone, and
- * that is not known. */
+/* Writes the value of --once for the valid schedule `when`, preceded by CRON_TZ=ZONE if the job's
+ * zone is known. FAILED/65 if the job needs a zone and none is known, or if the value is too
+ * long. */
 enum outcome crontab_format_once(const struct crontab_zone *zone,
                                  const struct crontab_zone_lines *lines, const char *when,
                                  char once[JOB_WHEN_BYTES], struct error *why);
