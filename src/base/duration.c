@@ -69,21 +69,21 @@ static size_t count_digits(const char *text) {
     return count;
 }
 
-static bool is_word(const char *word, const char *text, size_t length) {
+static bool equals_word(const char *word, const char *text, size_t length) {
     return word && strlen(word) == length && memcmp(word, text, length) == 0;
 }
 
-static bool names_unit(const struct unit *unit, const char *text, size_t length) {
+static bool matches_unit(const struct unit *unit, const char *text, size_t length) {
     for (size_t i = 0; i < sizeof unit->spellings / sizeof *unit->spellings; i++)
-        if (is_word(unit->spellings[i], text, length))
+        if (equals_word(unit->spellings[i], text, length))
             return true;
-    return is_word(unit->name, text, length);
+    return equals_word(unit->name, text, length);
 }
 
 /* Returns the index of the unit named at `text`, looking only at units[first] and smaller ones;
  * UNITS if there is none. */
 static unsigned find_unit(const char *text, size_t length, unsigned first) {
-    while (first < UNITS && !names_unit(&units[first], text, length))
+    while (first < UNITS && !matches_unit(&units[first], text, length))
         first++;
     return first;
 }
@@ -91,7 +91,7 @@ static unsigned find_unit(const char *text, size_t length, unsigned first) {
 /* Reads one number and its unit at *text, moves *text behind them, and adds them to *ms. *next is
  * the index of the largest unit that may still follow: at first any unit, then only units smaller
  * than the last one. */
-static bool read_part(const char **text, unsigned *next, int64_t *ms) {
+static bool parse_number_and_unit(const char **text, unsigned *next, int64_t *ms) {
     const char *whole = *text, *fraction, *name;
     size_t whole_count = count_digits(whole), fraction_count = 0, length;
     unsigned unit;
@@ -124,7 +124,7 @@ bool duration_parse(const char *text, int64_t *ms) {
     unsigned next = 0;
 
     do {
-        if (!read_part(&text, &next, &sum))
+        if (!parse_number_and_unit(&text, &next, &sum))
             return false;
     } while (*text);
     *ms = sum;
@@ -132,7 +132,7 @@ bool duration_parse(const char *text, int64_t *ms) {
 }
 
 const char *duration_advice(const char *text, bool may_be_zero, const char *form) {
-    char small[DURATION_TEXT_BYTES];
+    char zeroed[DURATION_TEXT_BYTES];
     size_t used = 0;
     int64_t ms;
 
@@ -140,11 +140,11 @@ const char *duration_advice(const char *text, bool may_be_zero, const char *form
         return may_be_zero ? "it must not be negative: use 0 to 104249991d"
                            : "it must be more than 0: use 1ms to 104249991d";
     /* With every number made 0, only a wrong form is left to refuse. */
-    for (text += *text == '-'; *text && used + 1 < sizeof small; text++)
+    for (text += *text == '-'; *text && used + 1 < sizeof zeroed; text++)
         if (!is_digit(*text) || !is_digit(text[1]))
-            small[used++] = is_digit(*text) ? '0' : *text;
-    small[used] = '\0';
-    if (*text || !duration_parse(small, &ms))
+            zeroed[used++] = is_digit(*text) ? '0' : *text;
+    zeroed[used] = '\0';
+    if (*text || !duration_parse(zeroed, &ms))
         return form;
     return may_be_zero ? "it must be whole milliseconds, from 0 to 104249991d"
                        : "it must be whole milliseconds, from 1ms to 104249991d";

@@ -36,44 +36,44 @@ ssize_t file_read_small(const char *path, char *text, size_t size) {
 }
 
 /* Joins the pieces of a file to lines. */
-struct joiner {
+struct line_buffer {
     char line[FILE_LINE_BYTES];
     size_t used;
 };
 
-/* Returns false if take() needs no more. */
-static bool take_piece(struct joiner *joiner, const char *piece, size_t length,
-                       file_take_line *take, void *arg) {
+/* Returns false if on_line() needs no more. */
+static bool feed_chunk(struct line_buffer *buffer, const char *chunk, size_t length,
+                       file_take_line *on_line, void *arg) {
     for (;;) {
-        const char *end = memchr(piece, '\n', length);
-        size_t part = end ? (size_t)(end - piece) : length;
-        size_t room = sizeof joiner->line - 1 - joiner->used, kept = part < room ? part : room;
+        const char *end = memchr(chunk, '\n', length);
+        size_t part = end ? (size_t)(end - chunk) : length;
+        size_t room = sizeof buffer->line - 1 - buffer->used, kept = part < room ? part : room;
 
-        memcpy(joiner->line + joiner->used, piece, kept);
-        joiner->used += kept;
-        joiner->line[joiner->used] = '\0';
+        memcpy(buffer->line + buffer->used, chunk, kept);
+        buffer->used += kept;
+        buffer->line[buffer->used] = '\0';
         if (!end)
             return true;
-        joiner->used = 0;
-        if (!take(arg, joiner->line))
+        buffer->used = 0;
+        if (!on_line(arg, buffer->line))
             return false;
-        piece += part + 1;
+        chunk += part + 1;
         length -= part + 1;
     }
 }
 
-bool file_read_lines(int directory, const char *path, file_take_line *take, void *arg) {
+bool file_read_lines(int directory, const char *path, file_take_line *on_line, void *arg) {
     int fd = openat(directory, path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY), error;
-    struct joiner joiner = {.used = 0};
+    struct line_buffer buffer = {.used = 0};
     ssize_t length = -1;
-    char piece[FILE_LINE_BYTES];
+    char chunk[FILE_LINE_BYTES];
 
-    while (fd >= 0 && (length = read(fd, piece, sizeof piece)) > 0 &&
-           take_piece(&joiner, piece, (size_t)length, take, arg))
+    while (fd >= 0 && (length = read(fd, chunk, sizeof chunk)) > 0 &&
+           feed_chunk(&buffer, chunk, (size_t)length, on_line, arg))
         ;
     error = errno;
-    if (length == 0 && joiner.used)
-        take(arg, joiner.line);
+    if (length == 0 && buffer.used)
+        on_line(arg, buffer.line);
     if (fd >= 0)
         close(fd);
     errno = error;
@@ -139,7 +139,7 @@ bool file_is_at(int directory, const char *path, int fd) {
 }
 
 /* An entry of getdents64(2), in the kernel's own form: not every C library declares it. */
-struct entry {
+struct kernel_dirent {
     uint64_t inode;
     int64_t offset;
     unsigned short length;
@@ -148,7 +148,7 @@ struct entry {
 };
 
 const char *file_list_next(struct file_list *list) {
-    const struct entry *entry;
+    const struct kernel_dirent *entry;
 
     if (list->at >= list->length) {
         errno = 0;
@@ -163,16 +163,16 @@ const char *file_list_next(struct file_list *list) {
     return entry->name;
 }
 
-static bool is_mine(int fd, const int *mine, unsigned count) {
+static bool must_keep_fd(int fd, const int *keep, unsigned count) {
     for (unsigned i = 0; i < count; i++)
-        if (mine[i] == fd)
+        if (keep[i] == fd)
             return true;
     return fd < 3;
 }
 
 /* Returns false if there is no close_range(2): Linux before 5.9 lacks it, and so do the headers of
  * glibc 2.31. */
-static bool close_between(unsigned first, unsigned last) {
+static bool try_close_range(unsigned first, unsigned last) {
 #ifdef SYS_close_range
     return syscall(SYS_close_range, first, last, 0U) == 0;
 #else
@@ -183,7 +183,7 @@ static bool close_between(unsigned first, unsigned last) {
 }
 
 /* For a system without close_range(2). */
-static void close_listed(const int *mine, unsigned count) {
+static void close_fds_listed_in_proc(const int *keep, unsigned count) {
     struct file_list list = {.directory = open("/proc/self/fd", O_RDONLY | O_CLOEXEC)};
     const char *name;
 
@@ -192,23 +192,23 @@ static void close_listed(const int *mine, unsigned count) {
     while ((name = file_list_next(&list)) != NULL) {
         int fd = (int)strtol(name, NULL, 10);
 
-        if (!is_mine(fd, mine, count) && fd != list.directory)
+        if (!must_keep_fd(fd, keep, count) && fd != list.directory)
             close(fd);
     }
     close(list.directory);
 }
 
-void file_close_others(const int *mine, unsigned count) {
+void file_close_others(const int *keep, unsigned count) {
     unsigned from = 3;
 
     for (;;) {
         unsigned next = ~0U;
 
         for (unsigned i = 0; i < count; i++)
-            if (mine[i] >= (int)from && (unsigned)mine[i] < next)
-                next = (unsigned)mine[i];
-        if (next > from && !close_between(from, next - 1)) {
-            close_listed(mine, count);
+            if (keep[i] >= (int)from && (unsigned)keep[i] < next)
+                next = (unsigned)keep[i];
+        if (next > from && !try_close_range(from, next - 1)) {
+            close_fds_listed_in_proc(keep, count);
             return;
         }
         if (next == ~0U)

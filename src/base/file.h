@@ -26,10 +26,10 @@ enum { FILE_LINE_BYTES = 1024 }; /* with the NUL */
 /* Takes a line, without its end. Returns false if it needs no more. */
 typedef bool file_take_line(void *arg, const char *line);
 
-/* Gives `take` the lines of the file at `path`, which begins at the descriptor `directory`. A line
- * is cut to FILE_LINE_BYTES, and the last one need not have an end. Returns false with errno if the
- * file cannot be read. */
-bool file_read_lines(int directory, const char *path, file_take_line *take, void *arg);
+/* Gives `on_line` the lines of the file at `path`, which begins at the descriptor `directory`. A
+ * line is cut to FILE_LINE_BYTES, and the last one need not have an end. Returns false with errno
+ * if the file cannot be read. */
+bool file_read_lines(int directory, const char *path, file_take_line *on_line, void *arg);
 
 /* Returns `path`, made absolute if it is not, with `suffix` behind it, to be freed. NULL with errno
  * if there is no current directory, or no memory. */
@@ -69,8 +69,8 @@ struct file_list {
  * the end with errno 0, or with errno if the directory cannot be listed. */
 const char *file_list_next(struct file_list *list);
 
-/* Closes all descriptors but 0 to 2 and the `count` in `mine`. */
-void file_close_others(const int *mine, unsigned count);
+/* Closes all descriptors but 0 to 2 and the `count` in `keep`. */
+void file_close_others(const int *keep, unsigned count);
 
 /* Returns the number of the descriptor that `path` stands for: "-", /dev/stdin, /dev/fd/N. Returns
  * -1 if `path` names a file. */

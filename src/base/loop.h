@@ -53,8 +53,8 @@ struct sleeper {
  * is no room, the sleep is short instead, and the owner looks at the descriptor by itself. */
 unsigned sleeper_add(struct sleeper *sleeper, int fd, short events);
 
-/* What poll(2) said of the descriptor at `place`; 0: nothing. */
-short sleeper_revents(const struct sleeper *sleeper, unsigned place);
+/* What poll(2) said of the descriptor at `index`; 0: nothing. */
+short sleeper_revents(const struct sleeper *sleeper, unsigned index);
 
 /* Makes the sleep end at `at_ms` at the latest. */
 void sleeper_until(struct sleeper *sleeper, int64_t at_ms);
@@ -68,12 +68,12 @@ struct loop {
     sigset_t mask_found; /* the signal mask before loop_take_signals() */
     loop_on_signal *on_signal;
     void *arg;
-    bool signalled;     /* a signal has arrived, other than CHLD, WINCH, CONT and URG */
-    bool watch_outputs; /* end the wait when stdout or stderr has lost its reader */
-    bool output_gone;   /* stdout or stderr lost its reader, which ended a wait */
-    int watched;        /* the descriptor of loop_watch_end() or loop_poll_end(), or -1 */
-    bool watched_gone;  /* the watched process has ended, which ended a wait */
-    int64_t look_at_ms; /* after loop_poll_end(): when to read `watched` next; else CLOCK_NEVER */
+    bool signalled;       /* a signal has arrived, other than CHLD, WINCH, CONT and URG */
+    bool watch_outputs;   /* end the wait when stdout or stderr has lost its reader */
+    bool output_gone;     /* stdout or stderr lost its reader, which ended a wait */
+    int watched;          /* the descriptor of loop_watch_end() or loop_poll_end(), or -1 */
+    bool watched_gone;    /* the watched process has ended, which ended a wait */
+    int64_t next_poll_ms; /* after loop_poll_end(): when to read `watched` next; else CLOCK_NEVER */
 };
 
 /* Prepares a loop that takes no signals. It opens descriptors only when it needs them. */
@@ -124,7 +124,7 @@ enum wake loop_sleep(struct loop *loop, int64_t deadline_ms);
  * failure: ETIMEDOUT at the deadline, EINTR if the wait ended with WAKE_STOP. */
 ssize_t loop_read(struct loop *loop, int fd, char *to, size_t size, int64_t deadline_ms);
 
-/* Returns true if `fd` can be written to within `patience_ms`. Signals wait until then. */
-bool loop_writable(int fd, int patience_ms);
+/* Returns true if `fd` can be written to within `timeout_ms`. Signals wait until then. */
+bool loop_writable(int fd, int timeout_ms);
 
 #endif

@@ -12,8 +12,8 @@ struct memory_text {
     FILE *to;   /* NULL if there is no memory: memory_close() tells */
     char *text; /* after memory_close(), with a NUL at its end. The caller frees it in any case */
     size_t length;
-    size_t room; /* private, as is the rest */
-    bool is_cut;
+    size_t capacity; /* private, as is the rest */
+    bool is_truncated;
 };
 
 /* Returns memory->to. *memory must not move until it is closed. */

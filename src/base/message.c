@@ -12,7 +12,7 @@
 #include "base/text.h"
 
 enum {
-    PATIENCE_MS = 1000,
+    WRITE_TIMEOUT_MS = 1000,
     LINE_BYTES = 4096 /* PIPE_BUF, see output_error(); half of it is enough for any NAME */
 };
 
@@ -22,30 +22,31 @@ struct line {
     const struct error *why;
     const char *members;
     int status;
-    char end;   /* what the line ends with; 0: a line feed */
-    bool spare; /* it may be dropped if there is little room */
+    char end;       /* what the line ends with; 0: a line feed */
+    bool droppable; /* it may be dropped if there is little room */
 };
 
 /* Appends `text` to the line, in a form that is safe to show. */
-static size_t add_text(char line[LINE_BYTES], size_t used, const char *text) {
+static size_t append_printable(char line[LINE_BYTES], size_t used, const char *text) {
     return used + text_printable(line + used, LINE_BYTES - used, text);
 }
 
-static size_t compose(const struct messages *messages, char whole[LINE_BYTES], const char *text) {
-    size_t length = add_text(whole, 0, "vlock: ");
+static size_t format_text_line(const struct messages *messages, char whole[LINE_BYTES],
+                               const char *text) {
+    size_t length = append_printable(whole, 0, "vlock: ");
 
     if (messages->name) {
-        length = add_text(whole, length, messages->name);
-        length = add_text(whole, length, ": ");
+        length = append_printable(whole, length, messages->name);
+        length = append_printable(whole, length, ": ");
     }
-    return add_text(whole, length, text);
+    return append_printable(whole, length, text);
 }
 
 /* {"level":"error","name":"deploy","status":75,"error":"busy","message":"held by ..."}: if that
  * would be too long, the members are left out, or the text is cut. */
-static size_t compose_json(const struct messages *messages, char whole[LINE_BYTES],
-                           const struct line *line) {
-    enum { LEAST_TEXT_BYTES = 256 };
+static size_t format_json_line(const struct messages *messages, char whole[LINE_BYTES],
+                               const struct line *line) {
+    enum { MIN_TEXT_BYTES = 256 };
     const char *members = line->members ? line->members : "";
     char name[6 * NAME_MAX_BYTES + JSON_LEAST_BYTES], status[64] = "";
     size_t room, length;
@@ -57,7 +58,7 @@ static size_t compose_json(const struct messages *messages, char whole[LINE_BYTE
     length =
         (size_t)snprintf(whole, LINE_BYTES,
                          "{\"level\":\"%s\",\"name\":%s%s,\"message\":", line->level, name, status);
-    if (length + LEAST_TEXT_BYTES + strlen(members) + sizeof "}" > LINE_BYTES)
+    if (length + MIN_TEXT_BYTES + strlen(members) + sizeof "}" > LINE_BYTES)
         members = "";
     room = LINE_BYTES - length - strlen(members) - sizeof "}";
     length += json_write(whole + length, room, line->text);
@@ -66,34 +67,37 @@ static size_t compose_json(const struct messages *messages, char whole[LINE_BYTE
 
 /* Writes each line with one write, so that lines of several vlocks do not mix. If the write fails,
  * there is nobody to tell. */
-static void put(const struct messages *messages, const struct line *line) {
+static void print_line(const struct messages *messages, const struct line *line) {
     char whole[LINE_BYTES];
-    size_t length =
-        messages->json ? compose_json(messages, whole, line) : compose(messages, whole, line->text);
+    size_t length = messages->json ? format_json_line(messages, whole, line)
+                                   : format_text_line(messages, whole, line->text);
 
     text_hide_tokens(whole); /* a user may have written one in the wrong place */
     whole[length++] = line->end ? line->end : '\n'; /* replaces the NUL */
     if (!messages->carry)
-        output_error(whole, length, PATIENCE_MS);
-    else if (!messages->carry(messages->by, whole, length, !line->spare))
+        output_error(whole, length, WRITE_TIMEOUT_MS);
+    else if (!messages->carry(messages->by, whole, length, !line->droppable))
         output_error(whole, length, 0);
 }
 
-__attribute__((format(printf, 3, 0))) static void formatted(const struct messages *messages,
-                                                            struct line line, const char *format,
-                                                            va_list args) {
+__attribute__((format(printf, 3, 0))) static void print_formatted(const struct messages *messages,
+                                                                  struct line line,
+                                                                  const char *format,
+                                                                  va_list args) {
     char text[2048];
 
     vsnprintf(text, sizeof text, format, args);
     line.text = text;
-    put(messages, &line);
+    print_line(messages, &line);
 }
 
 void message_error_with(const struct messages *messages, const struct error *why, int status,
                         const char *members) {
-    put(messages,
-        &(struct line){
-            .level = "error", .text = why->text, .why = why, .status = status, .members = members});
+    print_line(messages, &(struct line){.level = "error",
+                                        .text = why->text,
+                                        .why = why,
+                                        .status = status,
+                                        .members = members});
 }
 
 void message_error(const struct messages *messages, const struct error *why) {
@@ -106,7 +110,7 @@ void message_note(const struct messages *messages, const char *format, ...) {
     if (messages->quiet)
         return;
     va_start(args, format);
-    formatted(messages, (struct line){.level = "note"}, format, args);
+    print_formatted(messages, (struct line){.level = "note"}, format, args);
     va_end(args);
 }
 
@@ -116,7 +120,7 @@ void message_progress(const struct messages *messages, const char *format, ...) 
     if (messages->quiet)
         return;
     va_start(args, format);
-    formatted(messages, (struct line){.level = "progress"}, format, args);
+    print_formatted(messages, (struct line){.level = "progress"}, format, args);
     va_end(args);
 }
 
@@ -124,12 +128,12 @@ void message_warning(const struct messages *messages, const char *format, ...) {
     va_list args;
 
     va_start(args, format);
-    formatted(messages, (struct line){.level = "note"}, format, args);
+    print_formatted(messages, (struct line){.level = "note"}, format, args);
     va_end(args);
 }
 
 void message_question(const struct messages *messages, const char *text) {
-    put(messages, &(struct line){.level = "note", .text = text, .end = ' '});
+    print_line(messages, &(struct line){.level = "note", .text = text, .end = ' '});
 }
 
 void message_event(const struct messages *messages, const char *format, ...) {
@@ -138,7 +142,7 @@ void message_event(const struct messages *messages, const char *format, ...) {
     if (!messages->verbose)
         return;
     va_start(args, format);
-    formatted(messages, (struct line){.level = "note", .spare = true}, format, args);
+    print_formatted(messages, (struct line){.level = "note", .droppable = true}, format, args);
     va_end(args);
 }
 
@@ -150,7 +154,7 @@ void message_wire(void *messages, const char *text) {
     const struct messages *to = messages;
 
     if (to->verbose > 1)
-        put(to, &(struct line){.level = "wire", .text = text, .spare = true});
+        print_line(to, &(struct line){.level = "wire", .text = text, .droppable = true});
 }
 
 unsigned message_compose(const struct messages *messages, char *line, size_t size, const char *text,
@@ -160,7 +164,7 @@ unsigned message_compose(const struct messages *messages, char *line, size_t siz
     unsigned used, dots = 0;
     size_t length;
 
-    compose(messages, whole, text);
+    format_text_line(messages, whole, text);
     length = text_fit(whole, columns, &used);
     while (length + DOTS >= size) /* too many bytes for so few columns */
         length = text_fit(whole, --columns, &used);

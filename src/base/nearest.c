@@ -4,16 +4,16 @@
 #include <stdbool.h>
 #include <string.h>
 
-enum { MOST_BYTES = 31, FARTHEST = 2 };
+enum { MAX_WORD_BYTES = 31, MAX_DISTANCE = 2 };
 
-static unsigned least(unsigned a, unsigned b) {
+static unsigned min_unsigned(unsigned a, unsigned b) {
     return a < b ? a : b;
 }
 
 /* Returns the optimal string alignment distance, which changes no letter twice. row[i][j] is the
  * distance between the first i bytes of `a` and the first j bytes of `b`. */
-static unsigned distance(const char *a, size_t a_length, const char *b, size_t b_length) {
-    unsigned row[MOST_BYTES + 1][MOST_BYTES + 1];
+static unsigned edit_distance(const char *a, size_t a_length, const char *b, size_t b_length) {
+    unsigned row[MAX_WORD_BYTES + 1][MAX_WORD_BYTES + 1];
 
     for (size_t i = 0; i <= a_length; i++)
         for (size_t j = 0; j <= b_length; j++) {
@@ -21,16 +21,17 @@ static unsigned distance(const char *a, size_t a_length, const char *b, size_t b
                 row[i][j] = (unsigned)(i + j);
                 continue;
             }
-            row[i][j] = least(least(row[i - 1][j], row[i][j - 1]) + 1,
-                              row[i - 1][j - 1] + (a[i - 1] != b[j - 1]));
+            row[i][j] = min_unsigned(min_unsigned(row[i - 1][j], row[i][j - 1]) + 1,
+                                     row[i - 1][j - 1] + (a[i - 1] != b[j - 1]));
             if (i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1])
-                row[i][j] = least(row[i][j], row[i - 2][j - 2] + 1);
+                row[i][j] = min_unsigned(row[i][j], row[i - 2][j - 2] + 1);
         }
     return row[a_length][b_length];
 }
 
 /* Returns true if `longer` is `word` with a prefix that negates it. */
-static bool negates(const char *longer, size_t longer_length, const char *word, size_t length) {
+static bool is_negation_of(const char *longer, size_t longer_length, const char *word,
+                           size_t length) {
     static const char *const prefixes[] = {"no", "no-", "non", "un", "in"};
 
     for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++) {
@@ -44,7 +45,7 @@ static bool negates(const char *longer, size_t longer_length, const char *word, 
 }
 
 /* Returns true for a pair such as min-runtime and max-runtime. */
-static bool swaps_bound(const char *typed, const char *candidate) {
+static bool is_min_max_pair(const char *typed, const char *candidate) {
     return (strncmp(typed, "min-", 4) == 0 && strncmp(candidate, "max-", 4) == 0) ||
            (strncmp(typed, "max-", 4) == 0 && strncmp(candidate, "min-", 4) == 0);
 }
@@ -53,13 +54,13 @@ void nearest_try(struct nearest *nearest, const char *candidate) {
     size_t length = strlen(candidate);
     unsigned found;
 
-    if (nearest->length > MOST_BYTES || length > MOST_BYTES ||
-        swaps_bound(nearest->typed, candidate) ||
-        negates(nearest->typed, nearest->length, candidate, length) ||
-        negates(candidate, length, nearest->typed, nearest->length))
+    if (nearest->length > MAX_WORD_BYTES || length > MAX_WORD_BYTES ||
+        is_min_max_pair(nearest->typed, candidate) ||
+        is_negation_of(nearest->typed, nearest->length, candidate, length) ||
+        is_negation_of(candidate, length, nearest->typed, nearest->length))
         return;
-    found = distance(nearest->typed, nearest->length, candidate, length);
-    if (found > FARTHEST || 2 * (size_t)found >= nearest->length ||
+    found = edit_distance(nearest->typed, nearest->length, candidate, length);
+    if (found > MAX_DISTANCE || 2 * (size_t)found >= nearest->length ||
         (nearest->best && found >= nearest->distance))
         return;
     nearest->best = candidate;

@@ -54,11 +54,11 @@ ssize_t output_some(int fd, const char *bytes, size_t length) {
 }
 
 /* Writes to a pipe, a terminal or a socket, which may take the bytes in pieces. */
-static bool put_stream(int fd, const char *bytes, size_t length, int patience_ms) {
+static bool write_stream(int fd, const char *bytes, size_t length, int timeout_ms) {
     ssize_t written = 0;
 
     for (; length; bytes += written, length -= (size_t)written) {
-        written = loop_writable(fd, patience_ms) ? output_some(fd, bytes, length) : 0;
+        written = loop_writable(fd, timeout_ms) ? output_some(fd, bytes, length) : 0;
         if (written == 0)
             errno = EAGAIN;
         if (written <= 0)
@@ -67,36 +67,36 @@ static bool put_stream(int fd, const char *bytes, size_t length, int patience_ms
     return true;
 }
 
-static bool put(int fd, const char *bytes, size_t length, int patience_ms) {
+static bool write_with_timeout(int fd, const char *bytes, size_t length, int timeout_ms) {
     struct stat status;
     int again, reason;
-    bool went;
+    bool ok;
 
     if (fstat(fd, &status) != 0 || /* the message may be about that refusal */
         (!S_ISSOCK(status.st_mode) && !S_ISFIFO(status.st_mode) && !S_ISCHR(status.st_mode)))
         return output_all(fd, bytes, length);
     again = output_open_again(fd);
-    went = put_stream(again, bytes, length, patience_ms);
+    ok = write_stream(again, bytes, length, timeout_ms);
     reason = errno;
     if (again != fd)
         close(again);
     errno = reason;
-    return went;
+    return ok;
 }
 
-bool output_line(int fd, const char *bytes, size_t length, int patience_ms) {
+bool output_line(int fd, const char *bytes, size_t length, int timeout_ms) {
     sigset_t ttou, before;
-    bool went;
+    bool ok;
 
     /* If the terminal has tostop set, SIGTTOU would stop a background job. */
     sigemptyset(&ttou);
     sigaddset(&ttou, SIGTTOU);
     sigprocmask(SIG_BLOCK, &ttou, &before);
-    went = put(fd, bytes, length, patience_ms);
+    ok = write_with_timeout(fd, bytes, length, timeout_ms);
     sigprocmask(SIG_SETMASK, &before, NULL);
-    return went;
+    return ok;
 }
 
-bool output_error(const char *bytes, size_t length, int patience_ms) {
-    return output_line(STDERR_FILENO, bytes, length, patience_ms);
+bool output_error(const char *bytes, size_t length, int timeout_ms) {
+    return output_line(STDERR_FILENO, bytes, length, timeout_ms);
 }

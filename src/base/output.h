@@ -20,12 +20,12 @@ int output_open_again(int fd);
 ssize_t output_some(int fd, const char *bytes, size_t length);
 
 /* Writes `length` bytes to `fd`, which other processes share. If that is a pipe, terminal or socket
- * that nobody reads, waits at most `patience_ms`, then drops the bytes and returns false with
+ * that nobody reads, waits at most `timeout_ms`, then drops the bytes and returns false with
  * errno. A pipe takes all of PIPE_BUF bytes or none. A file on a disk that hangs still blocks
  * vlock. The terminal does not stop a background job for this write, even if it has tostop set. */
-bool output_line(int fd, const char *bytes, size_t length, int patience_ms);
+bool output_line(int fd, const char *bytes, size_t length, int timeout_ms);
 
 /* Does the same for stderr. */
-bool output_error(const char *bytes, size_t length, int patience_ms);
+bool output_error(const char *bytes, size_t length, int timeout_ms);
 
 #endif

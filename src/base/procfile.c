@@ -16,7 +16,7 @@ const char *procfile_stat(const char *text, enum stat_field field) {
 
 /* The state is that of the main thread, which may end before the others. It counts among the
  * threads until it is reaped. From then on Linux fails the read, and gVisor shows the state X. */
-static bool looks_ended(int stat) {
+static bool stat_shows_exit(int stat) {
     char text[1024] = "", state;
     long threads;
 
@@ -32,8 +32,8 @@ static bool looks_ended(int stat) {
 /* If another thread executes a program, a single look may catch the main thread that it replaces.
  */
 bool procfile_has_ended(int stat) {
-    for (int looks = 0; looks < 2; looks++)
-        if (!looks_ended(stat))
+    for (int reads = 0; reads < 2; reads++)
+        if (!stat_shows_exit(stat))
             return false;
     return true;
 }

@@ -9,7 +9,7 @@ enum { NOREPLACE = 1 }; /* RENAME_NOREPLACE of linux/fs.h */
 
 /* In the root file system of gVisor, the rename fails with EEXIST for good if `to` was once
  * removed. link(2) works there, and never replaces a file either. */
-static int relink(int directory, const char *from, const char *to) {
+static int rename_by_link(int directory, const char *from, const char *to) {
     if (linkat(directory, from, directory, to, 0) != 0) {
         errno = EEXIST;
         return -1;
@@ -22,7 +22,7 @@ int rename_new(int directory, const char *from, const char *to) {
     if (syscall(SYS_renameat2, directory, from, directory, to, NOREPLACE) == 0)
         return 0;
     if (errno == EEXIST)
-        return relink(directory, from, to);
+        return rename_by_link(directory, from, to);
     if (errno == EPERM) { /* only a filter of system calls also says that of no file at all */
         syscall(SYS_renameat2, directory, "", directory, "", NOREPLACE);
         errno = errno == EPERM ? ENOSYS : EPERM;

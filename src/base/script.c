@@ -20,11 +20,11 @@ enum runs {
 
 /* Each list has a space before and behind each word. An option that takes a value ends with '='.
  * Leave out an option that takes code, or whose value is optional. */
-static const struct starter {
+static const struct launcher {
     const char *names;
     enum runs runs;
     const char *options;
-} starters[] = {
+} launchers[] = {
     {" ash bash dash ksh mksh sh zsh ", RUNS_SCRIPT, " -a -e -f -l -o= -u -v -x --login "},
     {" java ", RUNS_SCRIPT, " -D= -X= -classpath= -cp= -jar -server "},
     {" node nodejs ", RUNS_SCRIPT, " -r= --env-file= --max-old-space-size= --require= "},
@@ -55,7 +55,7 @@ static const struct starter {
 };
 
 /* Returns true if `list` has the first `length` bytes of `word`, with `end` behind them. */
-static bool has(const char *list, const char *word, size_t length, const char *end) {
+static bool list_has_word(const char *list, const char *word, size_t length, const char *end) {
     char wanted[OPTION_BYTES];
 
     return length && length < sizeof wanted - sizeof " = " && !memchr(word, ' ', length) &&
@@ -64,31 +64,31 @@ static bool has(const char *list, const char *word, size_t length, const char *e
 }
 
 /* A version at the end of the name does not count, as in python3.11. */
-static const struct starter *starter_of(const char *name) {
+static const struct launcher *find_launcher(const char *name) {
     size_t length = strlen(name);
 
     while (length && strchr("0123456789.", name[length - 1]))
         length--;
-    for (size_t i = 0; i < sizeof starters / sizeof *starters; i++)
-        if (has(starters[i].names, name, length, ""))
-            return &starters[i];
+    for (size_t i = 0; i < sizeof launchers / sizeof *launchers; i++)
+        if (list_has_word(launchers[i].names, name, length, ""))
+            return &launchers[i];
     return NULL;
 }
 
 /* Returns how many words the option `word` takes up, 1 or 2; 0 if it is not known. */
-static int words_of_option(const char *options, const char *word) {
+static int count_option_words(const char *options, const char *word) {
     size_t length = strcspn(word, "=");
 
-    if (has(options, word, length, "="))
+    if (list_has_word(options, word, length, "="))
         return word[length] ? 1 : 2;
-    if (has(options, word, length, ""))
+    if (list_has_word(options, word, length, ""))
         return word[length] ? 0 : 1;
     for (const char *at = word + 1; *at; at++) {
         const char letter[] = {'-', *at};
 
-        if (has(options, letter, sizeof letter, "="))
+        if (list_has_word(options, letter, sizeof letter, "="))
             return at[1] ? 1 : 2;
-        if (!has(options, letter, sizeof letter, ""))
+        if (!list_has_word(options, letter, sizeof letter, ""))
             return 0;
     }
     return word[1] ? 1 : 0;
@@ -96,20 +96,20 @@ static int words_of_option(const char *options, const char *word) {
 
 /* Returns where the command or the script begins among the `words` that follow a starter; NULL if
  * that is not known. */
-static char *const *skip_own_words(const struct starter *starter, char *const *words) {
+static char *const *skip_launcher_args(const struct launcher *launcher, char *const *words) {
     while (*words && **words == '-') {
         int count;
 
-        if (strcmp(*words, "--") == 0 && starter->runs != RUNS_SCRIPT) { /* php -- ARGUMENT */
+        if (strcmp(*words, "--") == 0 && launcher->runs != RUNS_SCRIPT) { /* php -- ARGUMENT */
             words++;
             break;
         }
-        count = words_of_option(starter->options, *words);
+        count = count_option_words(launcher->options, *words);
         if (!count || !words[count - 1])
             return NULL;
         words += count;
     }
-    if (*words && starter->runs == RUNS_AFTER_OPERAND)
+    if (*words && launcher->runs == RUNS_AFTER_OPERAND)
         words++;
     return *words ? words : NULL;
 }
@@ -136,7 +136,7 @@ static bool is_plain_path(const char *word, const char *last) {
 }
 
 /* What the earlier words of a line have prepared for a command. */
-struct setting {
+struct shell_state {
     char directory[PATH_MAX];
     char variables[COMMAND_BYTES]; /* each NAME=VALUE ends with a NUL; the last one counts */
     size_t used;
@@ -144,7 +144,8 @@ struct setting {
 };
 
 /* Appends `word` to `text`, with a ~ or a variable at its beginning expanded. */
-static void expand(const struct setting *in, char *text, size_t size, const char *word) {
+static void append_expanded(const struct shell_state *in, char *text, size_t size,
+                            const char *word) {
     size_t length = strchr("~$", *word) ? strcspn(word, "/") : 0, used = strlen(text);
     const char *name = *word == '~' ? "HOME" : word + strspn(word, "${"), *value = NULL;
     char variable[OPTION_BYTES];
@@ -159,17 +160,17 @@ static void expand(const struct setting *in, char *text, size_t size, const char
 }
 
 /* Appends `word` to the directory in `path`, as cd(1) would. */
-static void enter(const struct setting *in, char path[PATH_MAX], const char *word) {
+static void append_path(const struct shell_state *in, char path[PATH_MAX], const char *word) {
     char expanded[PATH_MAX] = "";
     size_t used;
 
-    expand(in, expanded, sizeof expanded, word);
+    append_expanded(in, expanded, sizeof expanded, word);
     used = *expanded == '/' ? 0 : strlen(path);
     snprintf(path + used, PATH_MAX - used, "/%.*s", PATH_MAX - 2, expanded);
 }
 
 /* Takes note of `word` if it is an assignment. */
-static void assign(struct setting *in, const char *word) {
+static void record_assignment(struct shell_state *in, const char *word) {
     int length = (int)strcspn(word, "=");
     char entry[COMMAND_BYTES];
 
@@ -177,20 +178,20 @@ static void assign(struct setting *in, const char *word) {
         return;
     in->has_value = in->has_value || !text_begins(word, "PATH=");
     snprintf(entry, sizeof entry, "%.*s=", length, word);
-    expand(in, entry, sizeof entry, word + length + 1);
+    append_expanded(in, entry, sizeof entry, word + length + 1);
     if (text_copy(in->variables + in->used, sizeof in->variables - in->used, entry, strlen(entry)))
         in->used += strlen(entry) + 1;
 }
 
 /* Returns true if `word` leads to a file from the directory, or else through PATH. */
-static bool is_file(const struct setting *in, const char *word) {
+static bool file_exists(const struct shell_state *in, const char *word) {
     const char *list = strchr(word, '/') ? NULL : getenv("PATH"), *directory = in->directory;
     char path[PATH_MAX];
     struct stat status;
 
     for (size_t length = strlen(directory);; list += length + (list[length] == ':')) {
         snprintf(path, sizeof path, "%.*s", (int)length, directory);
-        enter(in, path, word);
+        append_path(in, path, word);
         if (stat(path, &status) == 0 && S_ISREG(status.st_mode))
             return true;
         if (!list || !*list)
@@ -202,40 +203,42 @@ static bool is_file(const struct setting *in, const char *word) {
 
 /* Writes the name of the file `word`. Returns false, with `name` unchanged, if the word may be
  * something else, or is only known after an expansion. */
-static bool take_name(struct setting *in, const char *word, char name[SHELL_NAME_BYTES]) {
+static bool extract_program_name(struct shell_state *in, const char *word,
+                                 char name[SHELL_NAME_BYTES]) {
     const char *last = text_basename(word);
     char begin[sizeof "$("] = "";
     bool may_be_value;
 
-    expand(in, begin, sizeof begin, word); /* nobody can look for $(dirname $0)/job */
+    append_expanded(in, begin, sizeof begin, word); /* nobody can look for $(dirname $0)/job */
     may_be_value = in->has_value && *begin != '`' && strcmp(begin, "$(") != 0;
     in->has_value = false;
     return *last && strlen(last) < SHELL_NAME_BYTES &&
-           ((!may_be_value && is_plain_path(word, last)) || is_file(in, word)) &&
+           ((!may_be_value && is_plain_path(word, last)) || file_exists(in, word)) &&
            text_copy(name, SHELL_NAME_BYTES, last, strlen(last));
 }
 
 /* Writes the name of the script, or of the last program that is known. Returns true if the command
  * may only prepare for another: inline code, or a program such as sleep. */
-static bool follow(struct setting *in, char *const *words, char name[SHELL_NAME_BYTES]) {
-    const struct starter *starter;
+static bool unwrap_command(struct shell_state *in, char *const *words,
+                           char name[SHELL_NAME_BYTES]) {
+    const struct launcher *launcher;
 
     *name = '\0';
-    while (words && *words && take_name(in, *words, name)) {
-        starter = starter_of(name);
-        if (!starter)
+    while (words && *words && extract_program_name(in, *words, name)) {
+        launcher = find_launcher(name);
+        if (!launcher)
             return text_is_among(name, "date echo exit false mkdir printf sleep test true");
-        words = skip_own_words(starter, words + 1);
-        if (starter->runs == RUNS_SCRIPT)
-            return !words || !take_name(in, *words, name);
-        while (words && *words && starter->runs == RUNS_AFTER_SETTINGS && strchr(*words, '='))
-            assign(in, *words++);
+        words = skip_launcher_args(launcher, words + 1);
+        if (launcher->runs == RUNS_SCRIPT)
+            return !words || !extract_program_name(in, *words, name);
+        while (words && *words && launcher->runs == RUNS_AFTER_SETTINGS && strchr(*words, '='))
+            record_assignment(in, *words++);
     }
     return false;
 }
 
 bool script_of_words(char *const argv[], char name[SHELL_NAME_BYTES]) {
-    follow(&(struct setting){.directory = "."}, argv, name);
+    unwrap_command(&(struct shell_state){.directory = "."}, argv, name);
     return *name;
 }
 
@@ -247,7 +250,7 @@ struct command {
 
 /* Splits the command at `at` into words, without quotes and backslashes. Expansions stay as they
  * are written. Returns false if what follows may only look like commands. */
-static bool split(const char *at, struct command *command) {
+static bool split_command(const char *at, struct command *command) {
     struct shell_token token;
     size_t count = 0, used = 0;
 
@@ -272,41 +275,43 @@ static bool split(const char *at, struct command *command) {
 }
 
 /* Writes and returns what the words of `text` before `end` have prepared. */
-static struct setting *setting_at(const char *text, const char *end, struct setting *in) {
+static struct shell_state *shell_state_before(const char *text, const char *end,
+                                              struct shell_state *in) {
     struct shell_token token;
     struct command command;
 
-    *in = (struct setting){.directory = "."};
+    *in = (struct shell_state){.directory = "."};
     while (shell_next(&text, &token) && token.at < end)
-        if (strcmp(token.name, "cd") == 0 && split(text, &command) && *command.words) {
-            enter(in, in->directory, *command.words);
+        if (strcmp(token.name, "cd") == 0 && split_command(text, &command) && *command.words) {
+            append_path(in, in->directory, *command.words);
         } else if (token.kind == SHELL_WORD && memchr(token.at, '=', (size_t)(text - token.at))) {
-            split(token.at, &command);
-            assign(in, *command.words ? *command.words : "=");
+            split_command(token.at, &command);
+            record_assignment(in, *command.words ? *command.words : "=");
         }
     return in;
 }
 
 bool program_of_words(char *const argv[], char name[SHELL_NAME_BYTES]) {
     *name = '\0';
-    return *argv && take_name(&(struct setting){.directory = "."}, *argv, name);
+    return *argv && extract_program_name(&(struct shell_state){.directory = "."}, *argv, name);
 }
 
 bool program_of_text(const char *text, char name[SHELL_NAME_BYTES]) {
     const char *begin = shell_next_command(&(const char *){text});
-    struct setting in;
+    struct shell_state in;
     struct command command;
 
     if (!begin)
         return shell_program(text, name); /* cd, test and the like */
-    split(begin, &command);
+    split_command(begin, &command);
     *name = '\0';
-    return *command.words && take_name(setting_at(text, begin, &in), *command.words, name);
+    return *command.words &&
+           extract_program_name(shell_state_before(text, begin, &in), *command.words, name);
 }
 
 bool script_of_text(const char *text, char name[SHELL_NAME_BYTES]) {
     char found[SHELL_NAME_BYTES];
-    struct setting in;
+    struct shell_state in;
     struct command command;
     bool goes_on = true;
 
@@ -314,8 +319,8 @@ bool script_of_text(const char *text, char name[SHELL_NAME_BYTES]) {
     for (const char *at = text, *begin; goes_on && (begin = shell_next_command(&at)) != NULL;) {
         bool prepares;
 
-        goes_on = split(begin, &command);
-        prepares = follow(setting_at(text, begin, &in), command.words, found);
+        goes_on = split_command(begin, &command);
+        prepares = unwrap_command(shell_state_before(text, begin, &in), command.words, found);
         if (*found && (!prepares || !*name))
             text_copy(name, SHELL_NAME_BYTES, found, strlen(found));
         goes_on = goes_on && prepares;

@@ -13,7 +13,7 @@ enum { NESTING_MAX = 32 };
 
 /* Returns the byte that closes the quote or the substitution at `at`; 0 if none begins there.
  * `inside` closes what surrounds it. */
-static char closer_of(const char *at, char inside) {
+static char closing_delimiter(const char *at, char inside) {
     if (inside == '\'' || inside == '`')
         return '\0';
     if (*at == '$' && (at[1] == '(' || at[1] == '{'))
@@ -35,7 +35,7 @@ static bool is_quote(char closer) {
     return closer == '"' || closer == '\'';
 }
 
-static void add_byte(struct word *word, char *name, char byte) {
+static void append_name_byte(struct word *word, char *name, char byte) {
     if (word->substitutions)
         return;
     if (byte == '/')
@@ -45,7 +45,7 @@ static void add_byte(struct word *word, char *name, char byte) {
 }
 
 /* Returns true for $'...\'...', which bash and dash end at different places. */
-static bool is_disputed(const char *at) {
+static bool is_ambiguous_quote(const char *at) {
     const char *end = text_begins(at, "$'") ? strchr(at + 2, '\'') : NULL;
 
     return end && end[-1] == '\\';
@@ -56,9 +56,9 @@ static const char *read_word(const char *at, char name[SHELL_NAME_BYTES]) {
     struct word word = {.depth = 0};
 
     for (; *at && (word.depth || !strchr(" \t<>" SEPARATORS, *at)); at++) {
-        char inside = word.closers[word.depth], closer = closer_of(at, inside);
+        char inside = word.closers[word.depth], closer = closing_delimiter(at, inside);
 
-        if (!is_quote(inside) && is_disputed(at))
+        if (!is_quote(inside) && is_ambiguous_quote(at))
             return NULL;
         if (inside != '\'' && (*at == '$' || *at == '`'))
             word.length = SHELL_NAME_BYTES;
@@ -71,9 +71,9 @@ static const char *read_word(const char *at, char name[SHELL_NAME_BYTES]) {
             word.substitutions += !is_quote(closer);
             at += *at == '$';
         } else if (*at != '\\' || inside == '\'' || !at[1]) {
-            add_byte(&word, name, *at);
+            append_name_byte(&word, name, *at);
         } else if (*++at != '\n') {
-            add_byte(&word, name, *at);
+            append_name_byte(&word, name, *at);
         }
     }
     name[word.length < SHELL_NAME_BYTES ? word.length : 0] = '\0';
@@ -115,7 +115,7 @@ bool shell_next(const char **at, struct shell_token *token) {
 }
 
 /* A word with a path or with quotes is no word of the shell's own. */
-static bool is_among(const struct shell_token *word, const char *list) {
+static bool is_shell_word_in(const struct shell_token *word, const char *list) {
     return text_begins(word->at, word->name) && word->at[strlen(word->name)] != '/' &&
            text_is_among(word->name, list);
 }
@@ -128,7 +128,7 @@ static bool is_assignment(const char *at) {
 
 /* Returns true if what follows may look like a command without being one: the lines of a here
  * document, the elements of an array, or arithmetic. */
-static bool hides_commands(const char *text, const struct shell_token *token) {
+static bool starts_non_command_text(const char *text, const struct shell_token *token) {
     if (token->kind == SHELL_REDIRECTION)
         return text_begins(token->at + strspn(token->at, DIGITS), "<<");
     return *token->at == '(' && token->at > text && strchr("=(", token->at[-1]);
@@ -152,25 +152,25 @@ static const char *find_program(const char **at, char name[SHELL_NAME_BYTES]) {
     static const char preparing[] = " . : [ [[ alias cd command declare eval export for local "
                                     "pushd read readonly set shopt source test trap ulimit umask "
                                     "unset ";
-    enum { AT_COMMAND, IN_ARGUMENTS, IN_BRACKETS } place = AT_COMMAND;
+    enum { AT_COMMAND, IN_ARGUMENTS, IN_BRACKETS } position = AT_COMMAND;
     struct shell_token token;
 
     *name = '\0';
-    while (shell_next(at, &token) && !hides_commands(text, &token)) {
-        if (place == IN_BRACKETS) {
-            place = text_begins(token.at, "]]") ? IN_ARGUMENTS : IN_BRACKETS;
+    while (shell_next(at, &token) && !starts_non_command_text(text, &token)) {
+        if (position == IN_BRACKETS) {
+            position = text_begins(token.at, "]]") ? IN_ARGUMENTS : IN_BRACKETS;
         } else if (token.kind == SHELL_SEPARATOR) {
-            place = AT_COMMAND;
-        } else if (token.kind != SHELL_WORD || place == IN_ARGUMENTS || is_assignment(token.at) ||
-                   is_among(&token, before_command)) {
+            position = AT_COMMAND;
+        } else if (token.kind != SHELL_WORD || position == IN_ARGUMENTS ||
+                   is_assignment(token.at) || is_shell_word_in(&token, before_command)) {
             continue;
-        } else if (is_among(&token, preparing)) {
-            place = strcmp(token.name, "[[") == 0 ? IN_BRACKETS : IN_ARGUMENTS;
+        } else if (is_shell_word_in(&token, preparing)) {
+            position = strcmp(token.name, "[[") == 0 ? IN_BRACKETS : IN_ARGUMENTS;
             if (!*name)
                 text_copy(name, SHELL_NAME_BYTES, token.name, strlen(token.name));
         } else {
             bool known = *token.name != '-' && !strpbrk(token.name, "={") &&
-                         !is_among(&token, " case function select ");
+                         !is_shell_word_in(&token, " case function select ");
 
             text_copy(name, SHELL_NAME_BYTES, token.name, known ? strlen(token.name) : 0);
             begin = *name ? token.at : NULL;

@@ -9,15 +9,15 @@
 #include <stdint.h>
 
 struct table_entry {
-    void *owner;   /* the struct that the entry is a member of, for the caller */
-    uint64_t hash; /* text_hash() of the text */
-    struct table_entry *next, *before; /* in its bucket */
+    void *owner;                     /* the struct that the entry is a member of, for the caller */
+    uint64_t hash;                   /* text_hash() of the text */
+    struct table_entry *next, *prev; /* in its bucket */
 };
 
 struct table {
     struct table_entry **buckets; /* NULL: `only` is the one bucket */
     struct table_entry *only;
-    unsigned count, room; /* room: the number of buckets, a power of two */
+    unsigned count, bucket_count; /* room: the number of buckets, a power of two */
 };
 
 /* Adds an entry whose `hash` is set. Cannot fail: without memory for more buckets, the chains get

@@ -10,19 +10,19 @@
 #include "base/output.h"
 
 enum {
-    USUAL_COLUMNS = 80,
+    DEFAULT_COLUMNS = 80,
     LIVE_BYTES = 1024,
-    PATIENCE_MS = 100 /* for a terminal that was stopped (Ctrl-S) */
+    WRITE_TIMEOUT_MS = 100 /* for a terminal that was stopped (Ctrl-S) */
 };
 
 unsigned terminal_columns(int fd) {
     struct winsize size;
 
-    return ioctl(fd, TIOCGWINSZ, &size) == 0 && size.ws_col ? size.ws_col : USUAL_COLUMNS;
+    return ioctl(fd, TIOCGWINSZ, &size) == 0 && size.ws_col ? size.ws_col : DEFAULT_COLUMNS;
 }
 
 /* Returns true if the terminal understands control sequences. */
-static bool is_able(int fd) {
+static bool supports_escapes(int fd) {
     const char *term = getenv("TERM");
 
     return isatty(fd) && term && *term && strcmp(term, "dumb") != 0;
@@ -31,7 +31,7 @@ static bool is_able(int fd) {
 bool terminal_has_colours(int fd) {
     const char *refused = getenv("NO_COLOR"); /* no-color.org */
 
-    return is_able(fd) && !(refused && *refused);
+    return supports_escapes(fd) && !(refused && *refused);
 }
 
 bool terminal_is_anothers(void) {
@@ -42,13 +42,13 @@ bool terminal_is_anothers(void) {
 
 /* A background job must not write over its shell's prompt. */
 bool live_line_is_possible(const struct messages *messages) {
-    return !messages->verbose && !messages->json && is_able(STDERR_FILENO) &&
+    return !messages->verbose && !messages->json && supports_escapes(STDERR_FILENO) &&
            tcgetpgrp(STDERR_FILENO) == getpgrp();
 }
 
 /* Writes the codes that move the cursor back to the beginning of the live line and clear the
  * terminal from there. If the terminal has become narrower, the line takes several rows. */
-static size_t begin_anew(const struct live_line *line, char *to, size_t size) {
+static size_t format_erase_sequence(const struct live_line *line, char *to, size_t size) {
     unsigned width = terminal_columns(STDERR_FILENO);
     unsigned rows = line->columns ? (line->columns - 1) / width : 0;
 
@@ -64,12 +64,12 @@ void live_line_erase(struct live_line *line) {
         return;
     line->shown = false;
     if (tcgetpgrp(STDERR_FILENO) == getpgrp())
-        output_error(bytes, begin_anew(line, bytes, sizeof bytes), PATIENCE_MS);
+        output_error(bytes, format_erase_sequence(line, bytes, sizeof bytes), WRITE_TIMEOUT_MS);
 }
 
 bool live_line_show(struct live_line *line, const struct messages *messages, const char *text) {
     char bytes[LIVE_BYTES];
-    size_t length = line->shown ? begin_anew(line, bytes, sizeof bytes) : 0;
+    size_t length = line->shown ? format_erase_sequence(line, bytes, sizeof bytes) : 0;
     /* Leave the last column free: a terminal may go on to the next row there. */
     unsigned columns = message_compose(messages, bytes + length, sizeof bytes - length, text,
                                        terminal_columns(STDERR_FILENO) - 1);

@@ -70,7 +70,7 @@ uint32_t text_code_point(const unsigned char *s, size_t length) {
 /* Returns true if a terminal does not show the character as a glyph of its own. Beyond ASCII these
  * are the C1 controls, the line and paragraph separators, the controls for annotations and
  * hieroglyphs, and every Default_Ignorable_Code_Point in Unicode's DerivedCoreProperties.txt. */
-static bool is_hidden(uint32_t point) {
+static bool is_invisible(uint32_t point) {
     static const struct {
         uint32_t first, last;
     } ranges[] = {
@@ -93,7 +93,7 @@ bool text_hides(const char *text) {
     for (const unsigned char *s = (const unsigned char *)text; *s;) {
         size_t length = text_utf8_length(s);
 
-        if (length ? is_hidden(text_code_point(s, length)) : *s >= 0x80 && *s <= 0x9f)
+        if (length ? is_invisible(text_code_point(s, length)) : *s >= 0x80 && *s <= 0x9f)
             return true;
         s += length ? length : 1;
     }
@@ -112,8 +112,8 @@ size_t text_escape(char *to, size_t size, const char *from, bool utf8) {
         bool plain = length == 1 || (length > 1 && utf8);
         size_t bytes = plain ? length : 1; /* how many bytes to write in the same form */
 
-        plain = plain && !is_hidden(text_code_point(s, length)) && (const char *)s != line_mark &&
-                !workflow_is_mark((const char *)s);
+        plain = plain && !is_invisible(text_code_point(s, length)) &&
+                (const char *)s != line_mark && !workflow_is_mark((const char *)s);
         if ((plain ? bytes : 4 * bytes) > size - 1 - used)
             break;
         for (; bytes > 0; bytes--, s++) {
@@ -158,7 +158,7 @@ const char *text_cut_mark(unsigned *columns) {
 
 /* wcwidth() needs a locale, which may not be installed. In doubt this counts too many columns, so
  * that a line still fits. */
-static unsigned columns_of(uint32_t point) {
+static unsigned display_width(uint32_t point) {
     static const struct {
         uint32_t first, last;
         unsigned columns;
@@ -185,7 +185,7 @@ size_t text_fit(const char *text, unsigned columns, unsigned *used) {
     while (text[at]) {
         const unsigned char *next = (const unsigned char *)text + at;
         size_t length = text_utf8_length(next);
-        unsigned width = length ? columns_of(text_code_point(next, length)) : 1;
+        unsigned width = length ? display_width(text_code_point(next, length)) : 1;
 
         if (*used + width > columns)
             break;
@@ -237,7 +237,7 @@ bool text_percent_encode(char *to, size_t size, const char *from, const char *ke
 
 /* Returns the byte that is encoded at `from`, and in *width the length of its encoding. Returns 0
  * for a broken escape and for a NUL, plain or escaped, which no string can hold. */
-static unsigned char decode_one(const char *from, size_t length, size_t *width) {
+static unsigned char percent_decode_byte(const char *from, size_t length, size_t *width) {
     int high, low;
 
     *width = 1;
@@ -257,7 +257,7 @@ bool text_percent_decode(char *to, size_t size, const char *from, size_t length)
     if (size == 0)
         return false;
     for (size_t at = 0; at < length; at += width) {
-        unsigned char c = decode_one(from + at, length - at, &width);
+        unsigned char c = percent_decode_byte(from + at, length - at, &width);
 
         if (c == '\0' || used + 1 >= size) {
             to[0] = '\0';
@@ -280,7 +280,7 @@ bool text_copy(char *to, size_t size, const char *from, size_t length) {
     return fits;
 }
 
-bool text_number(const char *digits, unsigned long long most, unsigned long long *value) {
+bool text_number(const char *digits, unsigned long long max, unsigned long long *value) {
     unsigned long long sum = 0;
 
     if (!digits || !*digits)
@@ -288,7 +288,7 @@ bool text_number(const char *digits, unsigned long long most, unsigned long long
     for (; *digits; digits++) {
         unsigned long long digit = (unsigned long long)(*digits - '0');
 
-        if (!is_digit((unsigned char)*digits) || digit > most || sum > (most - digit) / 10)
+        if (!is_digit((unsigned char)*digits) || digit > max || sum > (max - digit) / 10)
             return false;
         sum = sum * 10 + digit;
     }
@@ -345,21 +345,21 @@ bool text_is_url(const char *s) {
 }
 
 void text_hide_tokens(char *text) {
-    enum { DIGITS = 32, SHOWN = 8 };
+    enum { DIGITS = 32, VISIBLE = 8 };
 
     for (char *at = strstr(text, "vl1:"); at; at = strstr(at, "vl1:")) {
         at += strlen("vl1:");
         if (strspn(at, "0123456789abcdef") >= DIGITS)
-            memset(at + SHOWN, '*', DIGITS - SHOWN);
+            memset(at + VISIBLE, '*', DIGITS - VISIBLE);
     }
 }
 
 void text_redact(char *text, const char *secret) {
-    enum { LEAST = 6, BEGINNING = 16 };
-    size_t least = strnlen(secret, BEGINNING);
+    enum { MIN_BYTES = 6, PREFIX_BYTES = 16 };
+    size_t prefix_length = strnlen(secret, PREFIX_BYTES);
     char *at = text;
 
-    while (least >= LEAST && (at = memmem(at, strlen(at), secret, least)))
+    while (prefix_length >= MIN_BYTES && (at = memmem(at, strlen(at), secret, prefix_length)))
         for (const char *next = secret; *next && *at == *next; next++)
             *at++ = '*';
 }

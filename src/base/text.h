@@ -69,9 +69,9 @@ bool text_percent_decode(char *to, size_t size, const char *from, size_t length)
  * not fit into `size` bytes. */
 bool text_copy(char *to, size_t size, const char *from, size_t length);
 
-/* Parses an unsigned decimal number of at most `most`, without a sign, a blank or anything behind
+/* Parses an unsigned decimal number of at most `max`, without a sign, a blank or anything behind
  * it. Returns false and leaves *value unchanged on anything else, NULL included. */
-bool text_number(const char *digits, unsigned long long most, unsigned long long *value);
+bool text_number(const char *digits, unsigned long long max, unsigned long long *value);
 
 enum { TEXT_DECIMAL_BYTES = 21 }; /* 2^64 has 20 digits */
 

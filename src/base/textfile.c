@@ -11,7 +11,7 @@ enum { NOT_UTF16 = -1 };
 /* Returns where the high byte of a unit of UTF-16 is, 0 or 1; or NOT_UTF16. Bytes without a NUL are
  * never taken for UTF-16: a random password may begin like a byte order mark. Without a mark, the
  * first character and most others must be below U+0100. */
-static int find_high_byte(const unsigned char *bytes, size_t length) {
+static int detect_utf16_byte_order(const unsigned char *bytes, size_t length) {
     size_t small[2] = {0, 0};
 
     if (length < 2 || !memchr(bytes, 0, length))
@@ -26,7 +26,7 @@ static int find_high_byte(const unsigned char *bytes, size_t length) {
     return NOT_UTF16;
 }
 
-static size_t put_utf8(char *to, uint32_t point) {
+static size_t encode_utf8(char *to, uint32_t point) {
     static const unsigned char first_bits[] = {0, 0, 0xc0, 0xe0, 0xf0};
     size_t length = point < 0x80 ? 1 : point < 0x800 ? 2 : point < 0x10000 ? 3 : 4;
 
@@ -36,28 +36,28 @@ static size_t put_utf8(char *to, uint32_t point) {
     return length;
 }
 
-static uint32_t unit_at(const unsigned char *bytes, int high) {
+static uint32_t read_utf16_unit(const unsigned char *bytes, int high) {
     return (uint32_t)bytes[high] << 8 | bytes[!high];
 }
 
-static size_t from_utf16(char *to, const unsigned char *from, size_t length, int high) {
+static size_t utf16_to_utf8(char *to, const unsigned char *from, size_t length, int high) {
     size_t used = 0;
 
     for (size_t at = 0; at < length; at += 2) {
-        uint32_t point = at + 1 < length ? unit_at(from + at, high) : 0;
-        uint32_t next = at + 3 < length ? unit_at(from + at + 2, high) : 0;
+        uint32_t point = at + 1 < length ? read_utf16_unit(from + at, high) : 0;
+        uint32_t next = at + 3 < length ? read_utf16_unit(from + at + 2, high) : 0;
 
         if ((point & 0xfc00) == 0xd800 && (next & 0xfc00) == 0xdc00) {
             point = 0x10000 + ((point & 0x3ff) << 10 | (next & 0x3ff));
             at += 2;
         }
-        used += put_utf8(to + used, point >= 0xd800 && point <= 0xdfff ? 0 : point);
+        used += encode_utf8(to + used, point >= 0xd800 && point <= 0xdfff ? 0 : point);
     }
     return used;
 }
 
 /* Works in place. A file that was converted twice ends its lines with CR CR LF. */
-static size_t unify_lines(char *text, size_t length) {
+static size_t normalize_lines(char *text, size_t length) {
     size_t used = 0, at = 0;
 
     while (at < length) {
@@ -75,14 +75,14 @@ static size_t unify_lines(char *text, size_t length) {
 }
 
 size_t textfile_decode(char *to, const char *from, size_t length) {
-    int high = find_high_byte((const unsigned char *)from, length);
+    int high = detect_utf16_byte_order((const unsigned char *)from, length);
 
     if (high == NOT_UTF16)
         memcpy(to, from, length);
     else
-        length = from_utf16(to, (const unsigned char *)from, length, high);
+        length = utf16_to_utf8(to, (const unsigned char *)from, length, high);
     to[length] = '\0';
-    return unify_lines(to, length);
+    return normalize_lines(to, length);
 }
 
 char *textfile_line(char **at) {

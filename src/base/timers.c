@@ -21,55 +21,55 @@ bool timers_reserve(struct timers *timers, unsigned count) {
     return true;
 }
 
-static void put(struct timers *timers, unsigned place, struct timer *timer) {
-    timers->heap[place] = timer;
-    timer->place = place;
+static void store_in_heap(struct timers *timers, unsigned index, struct timer *timer) {
+    timers->heap[index] = timer;
+    timer->heap_index = index;
 }
 
-/* Moves later timers down from `place` towards the end, until `timer` fits. Returns its new
+/* Moves later timers down from `index` towards the end, until `timer` fits. Returns its new
  * place. */
-static unsigned rise(struct timers *timers, unsigned place, const struct timer *timer) {
-    for (; place > 1 && timer->at_ms < timers->heap[place / 2]->at_ms; place /= 2)
-        put(timers, place, timers->heap[place / 2]);
-    return place;
+static unsigned sift_up(struct timers *timers, unsigned index, const struct timer *timer) {
+    for (; index > 1 && timer->at_ms < timers->heap[index / 2]->at_ms; index /= 2)
+        store_in_heap(timers, index, timers->heap[index / 2]);
+    return index;
 }
 
-static unsigned sink(struct timers *timers, unsigned place, const struct timer *timer) {
+static unsigned sift_down(struct timers *timers, unsigned index, const struct timer *timer) {
     for (;;) {
-        unsigned next = 2 * place;
+        unsigned next = 2 * index;
 
         if (next < timers->count && timers->heap[next + 1]->at_ms < timers->heap[next]->at_ms)
             next++;
         if (next > timers->count || timer->at_ms <= timers->heap[next]->at_ms)
-            return place;
-        put(timers, place, timers->heap[next]);
-        place = next;
+            return index;
+        store_in_heap(timers, index, timers->heap[next]);
+        index = next;
     }
 }
 
-static void settle(struct timers *timers, unsigned place, struct timer *timer) {
-    put(timers, sink(timers, rise(timers, place, timer), timer), timer);
+static void place_in_heap(struct timers *timers, unsigned index, struct timer *timer) {
+    store_in_heap(timers, sift_down(timers, sift_up(timers, index, timer), timer), timer);
 }
 
-static void take_out(struct timers *timers, struct timer *timer) {
-    unsigned place = timer->place;
+static void remove_from_heap(struct timers *timers, struct timer *timer) {
+    unsigned index = timer->heap_index;
     struct timer *last = timers->heap[timers->count--];
 
-    timer->place = 0;
+    timer->heap_index = 0;
     if (last != timer)
-        settle(timers, place, last);
+        place_in_heap(timers, index, last);
 }
 
 void timers_set(struct timers *timers, struct timer *timer, int64_t at_ms) {
-    if (timer->place && at_ms == timer->at_ms)
+    if (timer->heap_index && at_ms == timer->at_ms)
         return;
     timer->at_ms = at_ms;
     if (at_ms == CLOCK_NEVER) {
-        if (timer->place)
-            take_out(timers, timer);
+        if (timer->heap_index)
+            remove_from_heap(timers, timer);
         return;
     }
-    settle(timers, timer->place ? timer->place : ++timers->count, timer);
+    place_in_heap(timers, timer->heap_index ? timer->heap_index : ++timers->count, timer);
 }
 
 int64_t timers_next_ms(const struct timers *timers) {
@@ -81,7 +81,7 @@ struct timer *timers_take_due(struct timers *timers, int64_t now_ms) {
 
     if (!first || first->at_ms > now_ms)
         return NULL;
-    take_out(timers, first);
+    remove_from_heap(timers, first);
     return first;
 }
 

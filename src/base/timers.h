@@ -11,7 +11,7 @@
 struct timer {
     void *owner; /* the struct that the timer is a member of, for the caller */
     int64_t at_ms;
-    unsigned place; /* index in the heap, from 1; 0: the timer is not set */
+    unsigned heap_index; /* index in the heap, from 1; 0: the timer is not set */
 };
 
 struct timers {

@@ -19,7 +19,7 @@ struct user {
 
 /* A file_take_line: copies the name if `line`, NAME:PASSWORD:UID:..., is that of the user. A line
  * that begins with a sign is an entry for NIS. */
-static bool take_entry(void *arg, const char *line) {
+static bool match_passwd_uid(void *arg, const char *line) {
     struct user *user = arg;
     const char *password = strchr(line, ':');
     const char *uid = password ? strchr(password + 1, ':') : NULL;
@@ -36,20 +36,20 @@ static bool take_entry(void *arg, const char *line) {
 
 /* The note and the log both need the name: to read the file twice would cost a run with --log 2 %.
  */
-static struct user kept = {.uid = (uid_t)-1};
+static struct user cached = {.uid = (uid_t)-1};
 
 bool user_name_was_read(void) {
-    return kept.uid == geteuid();
+    return cached.uid == geteuid();
 }
 
 bool user_name(char *text, size_t size) {
     const uid_t uid = geteuid();
 
-    if (!*kept.name || kept.uid != uid) {
-        kept = (struct user){.uid = uid};
-        file_read_lines(AT_FDCWD, "/etc/passwd", take_entry, &kept);
+    if (!*cached.name || cached.uid != uid) {
+        cached = (struct user){.uid = uid};
+        file_read_lines(AT_FDCWD, "/etc/passwd", match_passwd_uid, &cached);
     }
-    if (*kept.name && text_copy(text, size, kept.name, strlen(kept.name)))
+    if (*cached.name && text_copy(text, size, cached.name, strlen(cached.name)))
         return true;
     snprintf(text, size, "uid %lu", (unsigned long)uid);
     return false;
@@ -61,7 +61,7 @@ struct search {
 };
 
 /* A file_take_line. */
-static bool compare_entry(void *arg, const char *line) {
+static bool match_passwd_name(void *arg, const char *line) {
     struct search *search = arg;
 
     search->is_found = text_begins(line, search->name) && line[strlen(search->name)] == ':';
@@ -71,6 +71,6 @@ static bool compare_entry(void *arg, const char *line) {
 bool user_exists(const char *name) {
     struct search search = {.name = name};
 
-    file_read_lines(AT_FDCWD, "/etc/passwd", compare_entry, &search);
+    file_read_lines(AT_FDCWD, "/etc/passwd", match_passwd_name, &search);
     return search.is_found;
 }

@@ -8,7 +8,7 @@
 enum { FIRST_BYTES = 8192 };
 
 /* The last word need not have its NUL. */
-static char **split(const char *bytes, size_t length) {
+static char **split_at_nuls(const char *bytes, size_t length) {
     size_t count = 0;
     char **words, *copy;
 
@@ -42,7 +42,7 @@ char **words_read(int fd) {
         if (got <= 0)
             break;
     }
-    words = got == 0 ? split(bytes, length) : NULL;
+    words = got == 0 ? split_at_nuls(bytes, length) : NULL;
     free(bytes);
     close(fd);
     return words;

@@ -15,7 +15,7 @@ static int take(struct timers *timers, int64_t now_ms, int *taken) {
     int wrong = 0;
 
     for (*taken = 0; (timer = timers_take_due(timers, now_ms)); ++*taken) {
-        wrong += timer->at_ms > now_ms || timer->at_ms < last_ms || timer->place != 0;
+        wrong += timer->at_ms > now_ms || timer->at_ms < last_ms || timer->heap_index != 0;
         last_ms = timer->at_ms;
     }
     return wrong + (timers_next_ms(timers) <= now_ms);
@@ -61,12 +61,12 @@ static void test_many(void) {
         timers_set(&timers, &all[random() % MANY],
                    random() % 8 ? now_ms + random() % SPAN_MS : CLOCK_NEVER);
         for (int i = 0; i < MANY; i++)
-            if (all[i].place)
+            if (all[i].heap_index)
                 first_ms = clock_earlier(first_ms, all[i].at_ms);
         wrong += timers_next_ms(&timers) != first_ms;
         now_ms += random() % 8;
         for (int i = 0; i < MANY; i++)
-            due += all[i].place && all[i].at_ms <= now_ms;
+            due += all[i].heap_index && all[i].at_ms <= now_ms;
         wrong += take(&timers, now_ms, &taken) + (taken != due);
     }
     check(wrong == 0, "of many timers, set and moved at random, each comes at its time");
