@@ -16,7 +16,7 @@ enum { HELLO_WORDS = 7, HELLO_COMMANDS = 2 };
 struct hello_command {
     const char *words[HELLO_WORDS];
     unsigned count;
-    const char *shown; /* the command for the log, without user and password */
+    const char *log_text; /* the command for the log, without user and password */
 };
 
 /* Writes the commands of the greeting into `out`. Returns their number, 0 to HELLO_COMMANDS.

@@ -12,7 +12,7 @@ enum { DER_INTEGER = 0x02, DER_IDENTIFIER = 0x06, DER_SEQUENCE = 0x30, PKCS12_VE
 
 /* Every binary format is a SEQUENCE of ASN.1. Its first member tells which one it is. Returns NULL
  * for anything else. */
-static const char *explain_binary(const unsigned char *bytes, size_t length) {
+static const char *explain_binary_format(const unsigned char *bytes, size_t length) {
     const unsigned char *first;
 
     if (length < 16 || bytes[0] != DER_SEQUENCE || bytes[1] > 0x84)
@@ -35,14 +35,14 @@ static const char *explain_binary(const unsigned char *bytes, size_t length) {
            "-out NEW)";
 }
 
-static bool is_begin(const char *line) {
+static bool is_begin_line(const char *line) {
     const char *end = text_begins(line, DASHES "BEGIN ") ? strstr(line + 1, DASHES) : NULL;
 
     return end && !end[strlen(DASHES)];
 }
 
 /* Appends `line` at `to`, and returns the new end. Counts the blocks that begin. */
-static char *put_line(char *to, const char *line, unsigned *blocks) {
+static char *append_line(char *to, const char *line, unsigned *blocks) {
     const char *end = text_begins(line, DASHES "END ") ? strstr(line + 1, DASHES) : NULL;
     const char *next = end ? strstr(end + strlen(DASHES), DASHES "BEGIN ") : NULL;
 
@@ -50,7 +50,7 @@ static char *put_line(char *to, const char *line, unsigned *blocks) {
         to = stpcpy(mempcpy(to, line, (size_t)(end - line)), DASHES "\n");
         line = next;
     }
-    *blocks += is_begin(line);
+    *blocks += is_begin_line(line);
     /* The headers of an encrypted key end with an empty line. */
     return stpcpy(stpcpy(to, line), text_begins(line, "DEK-Info:") ? "\n\n" : "\n");
 }
@@ -64,13 +64,13 @@ size_t pem_tidy(char *to, const char *from, size_t length, const char **fault) {
     *end = '\0';
     while ((line = textfile_line(&text)) != NULL)
         if (*(line = textfile_trim(line)))
-            end = put_line(end, line, &blocks);
+            end = append_line(end, line, &blocks);
     if (blocks)
         *fault = is_text ? NULL : "it has a NUL byte: save it as UTF-8 text";
     else if (marked)
         *fault = "its PEM has no line that is only -----BEGIN ...-----: restore its line breaks, "
                  "without quotes around them";
     else
-        *fault = explain_binary((const unsigned char *)from, length);
+        *fault = explain_binary_format((const unsigned char *)from, length);
     return (size_t)(end - to);
 }

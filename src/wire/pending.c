@@ -3,22 +3,22 @@
 
 #include <stdlib.h>
 
-static struct pending_reply *all(struct pending *pending) {
+static struct pending_reply *ring_entries(struct pending *pending) {
     return pending->more ? pending->more : pending->few;
 }
 
-static unsigned room(const struct pending *pending) {
+static unsigned ring_capacity(const struct pending *pending) {
     return pending->more ? pending->room : PENDING_FEW;
 }
 
-static bool grow(struct pending *pending) {
-    unsigned before = room(pending);
+static bool grow_ring(struct pending *pending) {
+    unsigned before = ring_capacity(pending);
     struct pending_reply *more = malloc(2 * before * sizeof *more);
 
     if (!more)
         return false;
     for (unsigned i = 0; i < pending->count; i++)
-        more[i] = all(pending)[(pending->first + i) % before];
+        more[i] = ring_entries(pending)[(pending->first + i) % before];
     free(pending->more);
     pending->more = more;
     pending->room = 2 * before;
@@ -27,17 +27,17 @@ static bool grow(struct pending *pending) {
 }
 
 bool pending_add(struct pending *pending, const struct pending_reply *sent) {
-    if (pending->count == room(pending) && !grow(pending))
+    if (pending->count == ring_capacity(pending) && !grow_ring(pending))
         return false;
-    all(pending)[(pending->first + pending->count++) % room(pending)] = *sent;
+    ring_entries(pending)[(pending->first + pending->count++) % ring_capacity(pending)] = *sent;
     return true;
 }
 
 bool pending_take(struct pending *pending, struct pending_reply *out) {
     if (!pending->count)
         return false;
-    *out = all(pending)[pending->first];
-    pending->first = (pending->first + 1) % room(pending);
+    *out = ring_entries(pending)[pending->first];
+    pending->first = (pending->first + 1) % ring_capacity(pending);
     pending->count--;
     return true;
 }

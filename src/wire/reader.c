@@ -4,10 +4,10 @@
 #include <stdlib.h>
 
 enum {
-    MOST_BYTES = 5 << 18, /* of one reply: room for 1000 holders and 1000 waiters */
-    MOST_ELEMENTS = 1024,
-    MOST_DEPTH = 8,
-    WIDER = 16 /* the map of a cluster may have a range for each of 16,384 slots */
+    MAX_REPLY_BYTES = 5 << 18, /* of one reply: room for 1000 holders and 1000 waiters */
+    MAX_ELEMENTS = 1024,
+    MAX_DEPTH = 8,
+    LARGE_FACTOR = 16 /* the map of a cluster may have a range for each of 16,384 slots */
 };
 
 static void *make_array(const redisReadTask *task, size_t elements) {
@@ -16,7 +16,7 @@ static void *make_array(const redisReadTask *task, size_t elements) {
 
     for (const redisReadTask *up = task; up; up = up->parent)
         depth++;
-    return depth > MOST_DEPTH ? NULL : reader->make_array(task, elements);
+    return depth > MAX_DEPTH ? NULL : reader->make_array(task, elements);
 }
 
 bool reader_begin(struct reader *reader) {
@@ -28,18 +28,19 @@ bool reader_begin(struct reader *reader) {
     reader->functions.createArray = make_array;
     reader->reader->fn = &reader->functions;
     reader->reader->privdata = reader;
-    reader->reader->maxelements = MOST_ELEMENTS;
+    reader->reader->maxelements = MAX_ELEMENTS;
     return true;
 }
 
 void reader_widen(struct reader *reader, bool wide) {
     reader->wide = wide;
-    reader->reader->maxelements = wide ? WIDER * MOST_ELEMENTS : MOST_ELEMENTS;
+    reader->reader->maxelements = wide ? LARGE_FACTOR * MAX_ELEMENTS : MAX_ELEMENTS;
 }
 
 bool reader_feed(struct reader *reader, const char *bytes, size_t length) {
     reader->bytes += length;
-    return reader->bytes <= (size_t)(reader->wide ? WIDER * MOST_BYTES : MOST_BYTES) &&
+    return reader->bytes <=
+               (size_t)(reader->wide ? LARGE_FACTOR * MAX_REPLY_BYTES : MAX_REPLY_BYTES) &&
            redisReaderFeed(reader->reader, bytes, length) == REDIS_OK;
 }
 

@@ -8,13 +8,13 @@
 
 enum {
     HEAD_BYTES = TEXT_DECIMAL_BYTES + 2, /* "$" or "*", a number, CR LF */
-    FIRST_ROOM = 2048,
-    MOST_ROOM = 1 << 18 /* is kept for the next commands */
+    INITIAL_CAPACITY = 2048,
+    MAX_KEPT_CAPACITY = 1 << 18 /* is kept for the next commands */
 };
 
 /* Removes what was sent, once that is at least half: so each byte is moved at most once for each
  * byte sent. Wipes the old place. */
-static void drop_sent(struct sendbuf *sendbuf) {
+static void discard_sent_bytes(struct sendbuf *sendbuf) {
     size_t left = sendbuf->length - sendbuf->at;
 
     if (sendbuf->at < left || !sendbuf->at)
@@ -26,12 +26,12 @@ static void drop_sent(struct sendbuf *sendbuf) {
 }
 
 /* Makes room for `more` bytes. If the content moves, wipes its old place. */
-static bool reserve(struct sendbuf *sendbuf, size_t more) {
-    size_t room = sendbuf->room ? sendbuf->room : FIRST_ROOM;
+static bool reserve_space(struct sendbuf *sendbuf, size_t more) {
+    size_t room = sendbuf->room ? sendbuf->room : INITIAL_CAPACITY;
     char *larger;
 
     if (sendbuf->room - sendbuf->length < more)
-        drop_sent(sendbuf);
+        discard_sent_bytes(sendbuf);
     if (sendbuf->room - sendbuf->length >= more)
         return true;
     while (room - sendbuf->length < more)
@@ -54,7 +54,7 @@ static void add_bytes(struct sendbuf *sendbuf, const char *bytes, size_t length)
     sendbuf->length += length;
 }
 
-static void add_head(struct sendbuf *sendbuf, char kind, size_t number) {
+static void add_resp_header(struct sendbuf *sendbuf, char kind, size_t number) {
     char digits[TEXT_DECIMAL_BYTES];
     size_t count = text_decimal(digits, number);
 
@@ -68,11 +68,11 @@ bool sendbuf_add(struct sendbuf *sendbuf, unsigned argc, const char **argv, cons
 
     for (unsigned i = 0; i < argc; i++)
         more += HEAD_BYTES + lengths[i] + 2;
-    if (!reserve(sendbuf, more))
+    if (!reserve_space(sendbuf, more))
         return false;
-    add_head(sendbuf, '*', argc);
+    add_resp_header(sendbuf, '*', argc);
     for (unsigned i = 0; i < argc; i++) {
-        add_head(sendbuf, '$', lengths[i]);
+        add_resp_header(sendbuf, '$', lengths[i]);
         add_bytes(sendbuf, argv[i], lengths[i]);
         add_bytes(sendbuf, "\r\n", 2);
     }
@@ -87,7 +87,7 @@ void sendbuf_sent(struct sendbuf *sendbuf, size_t count) {
     sendbuf->at += count;
     if (sendbuf->at < sendbuf->length)
         return;
-    if (sendbuf->room > MOST_ROOM)
+    if (sendbuf->room > MAX_KEPT_CAPACITY)
         sendbuf_free(sendbuf);
     else
         sendbuf_clear(sendbuf);

@@ -17,18 +17,18 @@ struct shun {
     struct {
         uint64_t address; /* hashed */
         int64_t at_ms;
-    } last[SHUN_MOST]; /* the latest first */
-    uint64_t present;  /* the address of the connection; 0: none, or it was shunned */
-    unsigned alike;    /* how many addresses of its family the name has. Those of the other family
-                          are mostly the same servers */
+    } last[SHUN_MOST];     /* the latest first */
+    uint64_t current;      /* the address of the connection; 0: none, or it was shunned */
+    unsigned family_count; /* how many addresses of its family the name has. Those of the other
+                       family are mostly the same servers */
 };
 
 /* Returns the place of an address in the order of trying: 0 if it was not shunned, up to SHUN_MOST
  * for the one that was shunned last. */
 unsigned shun_rank(const struct shun *shun, const struct addrinfo *address);
 
-/* Notes that there is a connection to `present`, which is one of `all`; or NULL if none is. */
-void shun_connected(struct shun *shun, const struct addrinfo *all, const struct addrinfo *present);
+/* Notes that there is a connection to `current`, which is one of `all`; or NULL if none is. */
+void shun_connected(struct shun *shun, const struct addrinfo *all, const struct addrinfo *current);
 
 /* Shuns the address of the connection. */
 void shun_present(struct shun *shun, int64_t now_ms);

@@ -12,7 +12,7 @@
 #include "base/output.h"
 #include "wire/pem.h"
 
-enum { MOST_BYTES = 4 << 20, CHUNK_BYTES = 4096 };
+enum { MAX_FILE_BYTES = 4 << 20, CHUNK_BYTES = 4096 };
 
 void tls_file_init(struct tls_file *file, const char *what) {
     *file = (struct tls_file){.what = what, .from = -1, .copy = -1};
@@ -51,36 +51,36 @@ static void replace_copy(struct tls_file *file, const char *text, size_t length)
 
 /* Looks at the `length` bytes of the file, which `fd` has open. Sets file->fault, and makes a tidy
  * copy if that differs from the file. */
-static void tidy(struct tls_file *file, int fd, size_t length) {
-    size_t size = length + PEM_TIDY_BYTES(length), tidy_length;
+static void normalize_content(struct tls_file *file, int fd, size_t length) {
+    size_t size = length + PEM_TIDY_BYTES(length), text_length;
     char *bytes = malloc(size), *text;
 
     if (!bytes)
         return;
     text = bytes + length;
     if (pread(fd, bytes, length, 0) == (ssize_t)length) {
-        tidy_length = pem_tidy(text, bytes, length, &file->fault);
-        if (!file->fault && (tidy_length != length || memcmp(text, bytes, length) != 0))
-            replace_copy(file, text, tidy_length);
+        text_length = pem_tidy(text, bytes, length, &file->fault);
+        if (!file->fault && (text_length != length || memcmp(text, bytes, length) != 0))
+            replace_copy(file, text, text_length);
     }
     explicit_bzero(bytes, size);
     free(bytes);
 }
 
 /* If something is wrong with the file, OpenSSL will say so. */
-static void tidy_regular(struct tls_file *file) {
+static void normalize_regular_file(struct tls_file *file) {
     int fd = open(file->path, O_RDONLY | O_NONBLOCK | O_CLOEXEC | O_NOCTTY);
     struct stat found;
 
     if (fd < 0)
         return;
-    if (fstat(fd, &found) == 0 && found.st_size <= MOST_BYTES)
-        tidy(file, fd, (size_t)found.st_size);
+    if (fstat(fd, &found) == 0 && found.st_size <= MAX_FILE_BYTES)
+        normalize_content(file, fd, (size_t)found.st_size);
     close(fd);
 }
 
-static const struct tls_file *find_same(const struct tls_file *file, const struct tls_file *others,
-                                        size_t count) {
+static const struct tls_file *find_same_file(const struct tls_file *file,
+                                             const struct tls_file *others, size_t count) {
     for (size_t i = 0; i < count; i++)
         if (others[i].path && (others[i].from >= 0 || others[i].length > 0) &&
             others[i].device == file->device && others[i].inode == file->inode)
@@ -94,13 +94,13 @@ enum outcome tls_file_open(struct tls_file *file, const char *path, const struct
 
     file->path = path;
     if (stat(path, &found) != 0 || S_ISREG(found.st_mode)) {
-        tidy_regular(file);
+        normalize_regular_file(file);
         return DONE;
     }
     file->fifo = S_ISFIFO(found.st_mode);
     file->device = found.st_dev;
     file->inode = found.st_ino;
-    file->same = find_same(file, others, count);
+    file->same = find_same_file(file, others, count);
     if (file->same)
         return DONE;
     file->from = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC | O_NOCTTY);
@@ -108,7 +108,7 @@ enum outcome tls_file_open(struct tls_file *file, const char *path, const struct
 }
 
 /* Appends to the copy. Returns false with errno if that failed. */
-static bool keep(struct tls_file *file, const char *bytes, size_t size) {
+static bool append_to_copy(struct tls_file *file, const char *bytes, size_t size) {
     if (file->copy < 0)
         file->copy = file_in_memory("tls");
     if (file->copy < 0 || !output_all(file->copy, bytes, size))
@@ -118,13 +118,13 @@ static bool keep(struct tls_file *file, const char *bytes, size_t size) {
 }
 
 /* Completes the copy, once the file has been read to its end. */
-static enum outcome finish(struct tls_file *file, struct error *why) {
+static enum outcome finish_copy(struct tls_file *file, struct error *why) {
     if (file->length == 0)
         return tls_file_refuse(file, "it is empty", why);
     close(file->from);
     file->from = -1;
     file_fd_path(file->name, file->copy);
-    tidy(file, file->copy, file->length);
+    normalize_content(file, file->copy, file->length);
     return DONE;
 }
 
@@ -132,13 +132,13 @@ enum outcome tls_file_read(struct tls_file *file, short revents, struct error *w
     while (file->from >= 0) {
         char bytes[CHUNK_BYTES];
         ssize_t got = read(file->from, bytes, sizeof bytes);
-        bool kept = got <= 0 || keep(file, bytes, (size_t)got);
+        bool kept = got <= 0 || append_to_copy(file, bytes, (size_t)got);
 
         explicit_bzero(bytes, sizeof bytes);
         if (!kept)
             return error_set(why, FAILED, EXIT_SYSTEM, "cannot keep the %s in memory: %s",
                              file->what, strerror(errno));
-        if (file->length > MOST_BYTES)
+        if (file->length > MAX_FILE_BYTES)
             return tls_file_refuse(file, "it is longer than 4 MiB", why);
         if (got < 0 && (errno == EAGAIN || errno == EWOULDBLOCK))
             return PENDING;
@@ -147,7 +147,7 @@ enum outcome tls_file_read(struct tls_file *file, short revents, struct error *w
         if (got == 0 && file->fifo && file->length == 0 && !(revents & POLLHUP))
             return PENDING; /* no writer has opened it yet */
         if (got == 0)
-            return finish(file, why);
+            return finish_copy(file, why);
     }
     return DONE;
 }

@@ -11,7 +11,7 @@ enum { NAME_BYTES = 128, NAMES_BYTES = 256, DAY_BYTES = 16 };
 
 /* Returns a certificate of the chain that the server sent, as far as OpenSSL could follow it; or
  * NULL. The one at 0 is the server's own. */
-static X509 *certificate(const struct openssl *o, SSL *session, int at) {
+static X509 *chain_certificate(const struct openssl *o, SSL *session, int at) {
     const OPENSSL_STACK *chain = (const OPENSSL_STACK *)o->SSL_get0_verified_chain(session);
 
     return chain && at < o->OPENSSL_sk_num(chain) ? o->OPENSSL_sk_value(chain, at) : NULL;
@@ -20,7 +20,8 @@ static X509 *certificate(const struct openssl *o, SSL *session, int at) {
 /* OpenSSL 1.1.1 takes no name that is const, and OpenSSL 4 gives no other. */
 typedef __typeof__(X509_get_subject_name(NULL)) name_of_openssl;
 
-static void common_name(const struct openssl *o, name_of_openssl name, char text[NAME_BYTES]) {
+static void format_common_name(const struct openssl *o, name_of_openssl name,
+                               char text[NAME_BYTES]) {
     int at = name ? o->X509_NAME_get_index_by_NID(name, NID_commonName, -1) : -1;
     const ASN1_STRING *value =
         at < 0 ? NULL : o->X509_NAME_ENTRY_get_data(o->X509_NAME_get_entry(name, at));
@@ -34,12 +35,12 @@ static void common_name(const struct openssl *o, name_of_openssl name, char text
 
 /* Writes the name of the CA that issued the last certificate: this machine does not know that
  * CA. */
-static void issuer_of_last(const struct openssl *o, SSL *session, char text[NAME_BYTES]) {
+static void format_last_issuer(const struct openssl *o, SSL *session, char text[NAME_BYTES]) {
     X509 *one = NULL;
 
-    for (int i = 0; certificate(o, session, i); i++)
-        one = certificate(o, session, i);
-    common_name(o, one ? o->X509_get_issuer_name(one) : NULL, text);
+    for (int i = 0; chain_certificate(o, session, i); i++)
+        one = chain_certificate(o, session, i);
+    format_common_name(o, one ? o->X509_get_issuer_name(one) : NULL, text);
 }
 
 static void add_name(char text[NAMES_BYTES], const char *kind, const char *name, size_t length) {
@@ -51,7 +52,7 @@ static void add_name(char text[NAMES_BYTES], const char *kind, const char *name,
 }
 
 /* Writes the names that the server's certificate is for: "DNS:a, IP:1.2.3.4", or nothing. */
-static void names_of(const struct openssl *o, X509 *one, char text[NAMES_BYTES]) {
+static void format_alt_names(const struct openssl *o, X509 *one, char text[NAMES_BYTES]) {
     GENERAL_NAMES *names = one ? o->X509_get_ext_d2i(one, NID_subject_alt_name, NULL, NULL) : NULL;
     const OPENSSL_STACK *all = (const OPENSSL_STACK *)names;
     char address[64];
@@ -76,7 +77,7 @@ static void names_of(const struct openssl *o, X509 *one, char text[NAMES_BYTES])
         o->GENERAL_NAMES_free(names);
 }
 
-static void day(const struct openssl *o, const ASN1_TIME *time, char text[DAY_BYTES]) {
+static void format_date(const struct openssl *o, const ASN1_TIME *time, char text[DAY_BYTES]) {
     struct tm tm;
 
     if (!time || o->ASN1_TIME_to_tm(time, &tm) != 1 || !strftime(text, DAY_BYTES, "%Y-%m-%d", &tm))
@@ -84,43 +85,44 @@ static void day(const struct openssl *o, const ASN1_TIME *time, char text[DAY_BY
 }
 
 /* Returns the seconds since 1970, or -1. */
-static int64_t seconds_of(const struct openssl *o, const ASN1_TIME *time) {
+static int64_t asn1_time_to_unix(const struct openssl *o, const ASN1_TIME *time) {
     struct tm tm;
 
     return o->ASN1_TIME_to_tm(time, &tm) == 1 ? timegm(&tm) : -1;
 }
 
 int64_t tls_certificate_ends_s(const struct openssl *o, SSL *session) {
-    X509 *own = certificate(o, session, 0);
+    X509 *own = chain_certificate(o, session, 0);
 
-    return own ? seconds_of(o, o->X509_get0_notAfter(own)) : -1;
+    return own ? asn1_time_to_unix(o, o->X509_get0_notAfter(own)) : -1;
 }
 
 /* Begins all messages below: "cannot verify STORE as 'NAME': ". */
 #define CANNOT_VERIFY "cannot verify %s as '%s': "
 
-static enum outcome wrong_time(const struct tls_refusal *r, bool expired, struct error *why) {
+static enum outcome explain_validity_period(const struct tls_refusal *r, bool expired,
+                                            struct error *why) {
     const struct openssl *o = r->ssl;
     X509 *one = NULL;
     char name[NAME_BYTES], text[DAY_BYTES];
     bool its_own = true;
 
     /* Find the certificate with the wrong time: the server's own, or that of a CA above it. */
-    for (int i = 0; (one = certificate(o, r->session, i)); i++) {
+    for (int i = 0; (one = chain_certificate(o, r->session, i)); i++) {
         its_own = i == 0;
-        if (expired ? seconds_of(o, o->X509_get0_notAfter(one)) <= time(NULL)
-                    : seconds_of(o, o->X509_get0_notBefore(one)) > time(NULL))
+        if (expired ? asn1_time_to_unix(o, o->X509_get0_notAfter(one)) <= time(NULL)
+                    : asn1_time_to_unix(o, o->X509_get0_notBefore(one)) > time(NULL))
             break;
     }
     if (!one)
-        one = certificate(o, r->session, 0);
-    common_name(o, one ? o->X509_get_subject_name(one) : NULL, name);
+        one = chain_certificate(o, r->session, 0);
+    format_common_name(o, one ? o->X509_get_subject_name(one) : NULL, name);
     if (one)
-        day(o, expired ? o->X509_get0_notAfter(one) : o->X509_get0_notBefore(one), text);
+        format_date(o, expired ? o->X509_get0_notAfter(one) : o->X509_get0_notBefore(one), text);
     else
-        day(o, NULL, text);
+        format_date(o, NULL, text);
     return error_set(why, FAILED, EXIT_REFUSED,
-                     CANNOT_VERIFY "%s%s%s %s %s: %scorrect this machine's clock", r->shown,
+                     CANNOT_VERIFY "%s%s%s %s %s: %scorrect this machine's clock", r->display_url,
                      r->server, its_own ? "its certificate" : "the certificate of its CA '",
                      its_own ? "" : name, its_own ? "" : "'",
                      expired ? "expired on" : "is not valid before", text,
@@ -130,14 +132,14 @@ static enum outcome wrong_time(const struct tls_refusal *r, bool expired, struct
 }
 
 /* FAILED/78: the user has named one node, and this one is not known to belong to it. */
-static enum outcome not_followed(const struct tls_refusal *r, struct error *why) {
+static enum outcome explain_untrusted_node(const struct tls_refusal *r, struct error *why) {
     char place[ENDPOINT_TEXT_BYTES];
 
     address_write_endpoint(&r->address->hosts[0], place);
     error_set(why, FAILED, EXIT_CONFIG,
               "the certificate of %s is not for '%s', so that node gets no login: to follow "
               "every node of the cluster, use valkeys+cluster://%s",
-              r->shown, r->server, place);
+              r->display_url, r->server, place);
     return error_because(why, CAUSE_TOPOLOGY, FAILED);
 }
 
@@ -145,7 +147,7 @@ enum { ADVICE_BYTES = ENDPOINT_TEXT_BYTES + 160 };
 
 /* Returns how the user can make vlock verify another name. --sni counts for every server of a
  * store, so it is no cure where each has a name of its own. */
-static const char *how_to_rename(const struct tls_refusal *r, char text[ADVICE_BYTES]) {
+static const char *name_mismatch_advice(const struct tls_refusal *r, char text[ADVICE_BYTES]) {
     const struct address *address = r->address;
 
     if (address->topology == ADDRESS_ONE && !address->is_member && !*address->announced)
@@ -164,80 +166,81 @@ static const char *how_to_rename(const struct tls_refusal *r, char text[ADVICE_B
     return text;
 }
 
-static enum outcome wrong_name(const struct tls_refusal *r, const char *reason, struct error *why) {
+static enum outcome explain_name_mismatch(const struct tls_refusal *r, const char *reason,
+                                          struct error *why) {
     char names[NAMES_BYTES], advice[ADVICE_BYTES];
 
     if (r->address->trust == TRUST_URL)
-        return not_followed(r, why);
-    names_of(r->ssl, certificate(r->ssl, r->session, 0), names);
+        return explain_untrusted_node(r, why);
+    format_alt_names(r->ssl, chain_certificate(r->ssl, r->session, 0), names);
     if (!*names)
         return error_set(why, FAILED, EXIT_REFUSED,
                          CANNOT_VERIFY "%s: its certificate names no host: issue one with that "
                                        "name as subjectAltName",
-                         r->shown, r->server, reason);
+                         r->display_url, r->server, reason);
     return error_set(why, FAILED, EXIT_REFUSED,
-                     CANNOT_VERIFY "%s: its certificate has the subjectAltName %s: %s", r->shown,
-                     r->server, reason, names, how_to_rename(r, advice));
+                     CANNOT_VERIFY "%s: its certificate has the subjectAltName %s: %s",
+                     r->display_url, r->server, reason, names, name_mismatch_advice(r, advice));
 }
 
-static enum outcome self_signed(const struct tls_refusal *r, struct error *why) {
+static enum outcome explain_self_signed(const struct tls_refusal *r, struct error *why) {
     const char *cacert = r->connect->cacert;
 
     return error_set(why, FAILED, EXIT_REFUSED,
                      CANNOT_VERIFY "its certificate is self-signed%s%s%s: name it with --cacert",
-                     r->shown, r->server, cacert ? " and not that of '" : "", cacert ? cacert : "",
-                     cacert ? "'" : "");
+                     r->display_url, r->server, cacert ? " and not that of '" : "",
+                     cacert ? cacert : "", cacert ? "'" : "");
 }
 
-static enum outcome unknown_ca(const struct tls_refusal *r, struct error *why) {
+static enum outcome explain_unknown_ca(const struct tls_refusal *r, struct error *why) {
     char name[NAME_BYTES];
 
-    issuer_of_last(r->ssl, r->session, name);
+    format_last_issuer(r->ssl, r->session, name);
     if (r->connect->cacert)
         return error_set(why, FAILED, EXIT_REFUSED,
                          CANNOT_VERIFY "'%s' does not hold the certificate of its CA '%s': name "
                                        "that CA's certificate file with --cacert",
-                         r->shown, r->server, r->connect->cacert, name);
+                         r->display_url, r->server, r->connect->cacert, name);
     return error_set(why, FAILED, EXIT_REFUSED,
                      CANNOT_VERIFY "this machine does not know the CA '%s' of its certificate: "
                                    "name that CA's certificate file with --cacert",
-                     r->shown, r->server, name);
+                     r->display_url, r->server, name);
 }
 
-static enum outcome not_verified(const struct tls_refusal *r, struct error *why) {
+static enum outcome explain_verify_error(const struct tls_refusal *r, struct error *why) {
     long verified = r->ssl->SSL_get_verify_result(r->session);
     const char *reason = r->ssl->X509_verify_cert_error_string(verified);
 
     switch (verified) {
     case X509_V_ERR_HOSTNAME_MISMATCH:
     case X509_V_ERR_IP_ADDRESS_MISMATCH:
-        return wrong_name(r, reason, why);
+        return explain_name_mismatch(r, reason, why);
     case X509_V_ERR_CERT_HAS_EXPIRED:
-        return wrong_time(r, true, why);
+        return explain_validity_period(r, true, why);
     case X509_V_ERR_CERT_NOT_YET_VALID:
-        return wrong_time(r, false, why);
+        return explain_validity_period(r, false, why);
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
-        return self_signed(r, why);
+        return explain_self_signed(r, why);
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
     case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
     case X509_V_ERR_CERT_SIGNATURE_FAILURE:
     case X509_V_ERR_CERT_UNTRUSTED:
-        return unknown_ca(r, why);
+        return explain_unknown_ca(r, why);
     case X509_V_ERR_INVALID_PURPOSE:
         return error_set(why, FAILED, EXIT_REFUSED,
                          CANNOT_VERIFY "its certificate is not for servers: issue one whose "
                                        "extendedKeyUsage has serverAuth",
-                         r->shown, r->server);
+                         r->display_url, r->server);
     default:
         return error_set(why, FAILED, EXIT_REFUSED, CANNOT_VERIFY "%s: replace its certificate",
-                         r->shown, r->server, reason);
+                         r->display_url, r->server, reason);
     }
 }
 
 /* Returns what to do if the server refused us (its alert), or we refused its version of TLS. */
-static const char *advice(const struct tls_refusal *r, int reason) {
+static const char *alert_advice(const struct tls_refusal *r, int reason) {
     bool cert = r->connect->cert;
 
     switch (reason) {
@@ -270,10 +273,11 @@ enum outcome tls_refused(const struct tls_refusal *r, unsigned long error, struc
     int reason = ERR_GET_REASON(error);
 
     if (reason == SSL_R_CERTIFICATE_VERIFY_FAILED)
-        return not_verified(r, why);
+        return explain_verify_error(r, why);
     if (reason == SSL_R_WRONG_VERSION_NUMBER || reason == SSL_R_PACKET_LENGTH_TOO_LONG)
         return error_set(why, FAILED, EXIT_PROTOCOL,
-                         "%s does not speak TLS: use valkey:// for a plain connection", r->shown);
-    return error_set(why, FAILED, EXIT_REFUSED, "TLS with %s failed: %s: %s", r->shown,
-                     text ? text : "no reason given", advice(r, reason));
+                         "%s does not speak TLS: use valkey:// for a plain connection",
+                         r->display_url);
+    return error_set(why, FAILED, EXIT_REFUSED, "TLS with %s failed: %s: %s", r->display_url,
+                     text ? text : "no reason given", alert_advice(r, reason));
 }
