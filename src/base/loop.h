@@ -40,12 +40,12 @@ typedef bool loop_on_signal(void *arg, const struct signalfd_siginfo *info);
 /* What the next sleep waits for. Before each sleep, every part of vlock that waits for something
  * adds its descriptors and its deadline. After the sleep it looks at the `revents` of its
  * descriptors. */
-enum { SLEEPER_FDS = 256 }; /* a cluster takes one for each primary that is in use */
+enum { POLLSET_MAX_FDS = 256 }; /* a cluster takes one for each primary that is in use */
 
 struct sleeper {
     int64_t deadline_ms; /* when the sleep ends at the latest, or CLOCK_NEVER */
     unsigned count;
-    struct pollfd fds[SLEEPER_FDS]; /* the first `count` are in use */
+    struct pollfd fds[POLLSET_MAX_FDS]; /* the first `count` are in use */
 };
 
 /* Adds a descriptor with its `events` for poll(2). Returns its place, for sleeper_revents(). An fd
@@ -110,8 +110,8 @@ void loop_poll_end(struct loop *loop, int stat);
 void loop_forked(struct loop *loop);
 
 /* Sleeps until one of the `count` descriptors in `fds` is ready, the deadline has come, or a signal
- * ends the wait. `count` is at most SLEEPER_FDS; an fd < 0 is skipped. If a signal and a descriptor
- * come together, the signal wins. */
+ * ends the wait. `count` is at most POLLSET_MAX_FDS; an fd < 0 is skipped. If a signal and a
+ * descriptor come together, the signal wins. */
 enum wake loop_wait(struct loop *loop, struct pollfd *fds, unsigned count, int64_t deadline_ms);
 
 /* loop_wait() for the descriptors and the deadline in `sleeper`. Sets their `revents`. */
