@@ -48,7 +48,7 @@ static size_t format_json_line(const struct messages *messages, char whole[LINE_
                                const struct line *line) {
     enum { MIN_TEXT_BYTES = 256 };
     const char *members = line->members ? line->members : "";
-    char name[6 * NAME_MAX_BYTES + JSON_LEAST_BYTES], status[64] = "";
+    char name[6 * NAME_MAX_BYTES + JSON_MIN_BYTES], status[64] = "";
     size_t room, length;
 
     json_write(name, sizeof name, messages->name);
@@ -157,8 +157,8 @@ void message_wire(void *messages, const char *text) {
         print_line(to, &(struct line){.level = "wire", .text = text, .droppable = true});
 }
 
-unsigned message_compose(const struct messages *messages, char *line, size_t size, const char *text,
-                         unsigned columns) {
+unsigned message_format_to_width(const struct messages *messages, char *line, size_t size,
+                                 const char *text, unsigned columns) {
     enum { DOTS = 3 }; /* show that the line was cut */
     char whole[LINE_BYTES];
     unsigned used, dots = 0;

@@ -66,7 +66,7 @@ void message_wire(void *messages, const char *text);
 
 /* Writes the line that `text` would become, prefix included, into `line` (`size` bytes), cut to
  * `columns` columns of a terminal. Returns the number of columns that it takes. */
-unsigned message_compose(const struct messages *messages, char *line, size_t size, const char *text,
-                         unsigned columns);
+unsigned message_format_to_width(const struct messages *messages, char *line, size_t size,
+                                 const char *text, unsigned columns);
 
 #endif

@@ -71,8 +71,8 @@ bool live_line_show(struct live_line *line, const struct messages *messages, con
     char bytes[LIVE_BYTES];
     size_t length = line->shown ? format_erase_sequence(line, bytes, sizeof bytes) : 0;
     /* Leave the last column free: a terminal may go on to the next row there. */
-    unsigned columns = message_compose(messages, bytes + length, sizeof bytes - length, text,
-                                       terminal_columns(STDERR_FILENO) - 1);
+    unsigned columns = message_format_to_width(messages, bytes + length, sizeof bytes - length,
+                                               text, terminal_columns(STDERR_FILENO) - 1);
 
     if (!output_error(bytes, strlen(bytes), 0))
         return false;

@@ -113,7 +113,7 @@ size_t text_escape(char *to, size_t size, const char *from, bool utf8) {
         size_t bytes = plain ? length : 1; /* how many bytes to write in the same form */
 
         plain = plain && !is_invisible(text_code_point(s, length)) &&
-                (const char *)s != line_mark && !workflow_is_mark((const char *)s);
+                (const char *)s != line_mark && !workflow_is_marker((const char *)s);
         if ((plain ? bytes : 4 * bytes) > size - 1 - used)
             break;
         for (; bytes > 0; bytes--, s++) {

@@ -6,7 +6,7 @@
 
 #include "base/text.h"
 
-bool workflow_is_mark(const char *s) {
+bool workflow_is_marker(const char *s) {
     if (s[0] != '#' || s[1] != '#')
         return false;
     for (s += 2; (*s >= 'a' && *s <= 'z') || (*s >= 'A' && *s <= 'Z');)

@@ -10,7 +10,7 @@
 
 /* Returns true if `s` begins with a mark that counts anywhere in a line: "##[" (GitHub), or "##",
  * letters and "[" (Azure's "##vso["). */
-bool workflow_is_mark(const char *s);
+bool workflow_is_marker(const char *s);
 
 /* Returns the "::" that `line` begins with, behind any white space; NULL if there is none. */
 const char *workflow_line_mark(const char *line);
