@@ -9,35 +9,36 @@ static uint64_t hash_address(const struct addrinfo *address) {
     return text_hash((const char *)address->ai_addr, address->ai_addrlen) | 1;
 }
 
-unsigned shun_rank(const struct shun *shun, const struct addrinfo *address) {
+unsigned addr_penalty_rank(const struct addr_penalty *penalty, const struct addrinfo *address) {
     uint64_t hash = hash_address(address);
 
-    for (unsigned i = 0; i < SHUN_MOST; i++)
-        if (shun->last[i].address == hash)
-            return SHUN_MOST - i;
+    for (unsigned i = 0; i < ADDR_PENALTY_MAX; i++)
+        if (penalty->last[i].address == hash)
+            return ADDR_PENALTY_MAX - i;
     return 0;
 }
 
-void shun_connected(struct shun *shun, const struct addrinfo *all, const struct addrinfo *current) {
-    shun->current = current ? hash_address(current) : 0;
-    shun->family_count = 0;
-    for (; current && all && shun->family_count < SHUN_MOST; all = all->ai_next)
-        shun->family_count += all->ai_family == current->ai_family;
+void addr_penalty_set_current(struct addr_penalty *penalty, const struct addrinfo *all,
+                              const struct addrinfo *current) {
+    penalty->current = current ? hash_address(current) : 0;
+    penalty->family_count = 0;
+    for (; current && all && penalty->family_count < ADDR_PENALTY_MAX; all = all->ai_next)
+        penalty->family_count += all->ai_family == current->ai_family;
 }
 
-void shun_present(struct shun *shun, int64_t now_ms) {
-    if (!shun->current)
+void addr_penalty_add_current(struct addr_penalty *penalty, int64_t now_ms) {
+    if (!penalty->current)
         return;
-    memmove(shun->last + 1, shun->last, sizeof shun->last - sizeof *shun->last);
-    shun->last[0].address = shun->current;
-    shun->last[0].at_ms = now_ms;
-    shun->current = 0;
+    memmove(penalty->last + 1, penalty->last, sizeof penalty->last - sizeof *penalty->last);
+    penalty->last[0].address = penalty->current;
+    penalty->last[0].at_ms = now_ms;
+    penalty->current = 0;
 }
 
-bool shun_has_another(const struct shun *shun, int64_t since_ms) {
-    unsigned tried = shun->current != 0;
+bool addr_penalty_has_untried(const struct addr_penalty *penalty, int64_t since_ms) {
+    unsigned tried = penalty->current != 0;
 
-    for (unsigned i = 0; i < SHUN_MOST; i++)
-        tried += shun->last[i].address && shun->last[i].at_ms >= since_ms;
-    return shun->family_count > 1 && tried < shun->family_count;
+    for (unsigned i = 0; i < ADDR_PENALTY_MAX; i++)
+        tried += penalty->last[i].address && penalty->last[i].at_ms >= since_ms;
+    return penalty->family_count > 1 && tried < penalty->family_count;
 }

@@ -10,30 +10,31 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { SHUN_MOST = 8 };
+enum { ADDR_PENALTY_MAX = 8 };
 
 /* All zero: nothing is known. */
-struct shun {
+struct addr_penalty {
     struct {
         uint64_t address; /* hashed */
         int64_t at_ms;
-    } last[SHUN_MOST];     /* the latest first */
-    uint64_t current;      /* the address of the connection; 0: none, or it was shunned */
-    unsigned family_count; /* how many addresses of its family the name has. Those of the other
-                       family are mostly the same servers */
+    } last[ADDR_PENALTY_MAX]; /* the latest first */
+    uint64_t current;         /* the address of the connection; 0: none, or it was shunned */
+    unsigned family_count;    /* how many addresses of its family the name has. Those of the other
+                          family are mostly the same servers */
 };
 
-/* Returns the place of an address in the order of trying: 0 if it was not shunned, up to SHUN_MOST
- * for the one that was shunned last. */
-unsigned shun_rank(const struct shun *shun, const struct addrinfo *address);
+/* Returns the place of an address in the order of trying: 0 if it was not shunned, up to
+ * ADDR_PENALTY_MAX for the one that was shunned last. */
+unsigned addr_penalty_rank(const struct addr_penalty *penalty, const struct addrinfo *address);
 
 /* Notes that there is a connection to `current`, which is one of `all`; or NULL if none is. */
-void shun_connected(struct shun *shun, const struct addrinfo *all, const struct addrinfo *current);
+void addr_penalty_set_current(struct addr_penalty *penalty, const struct addrinfo *all,
+                              const struct addrinfo *current);
 
 /* Shuns the address of the connection. */
-void shun_present(struct shun *shun, int64_t now_ms);
+void addr_penalty_add_current(struct addr_penalty *penalty, int64_t now_ms);
 
 /* Returns true if the name has more addresses than were tried since `since_ms`. */
-bool shun_has_another(const struct shun *shun, int64_t since_ms);
+bool addr_penalty_has_untried(const struct addr_penalty *penalty, int64_t since_ms);
 
 #endif
