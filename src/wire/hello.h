@@ -21,8 +21,8 @@ struct hello_command {
 
 /* Writes the commands of the greeting into `out`. Returns their number, 0 to HELLO_COMMANDS.
  * `without_hello`: the server does not know HELLO. */
-unsigned hello_commands(const struct connect_options *connect, bool without_hello,
-                        struct hello_command out[HELLO_COMMANDS]);
+unsigned hello_build_commands(const struct connect_options *connect, bool without_hello,
+                              struct hello_command out[HELLO_COMMANDS]);
 
 /* Returns true if there is a user or a password to log in with. */
 bool hello_logs_in(const struct connect_options *connect);
@@ -35,7 +35,7 @@ enum hello_answer {
 };
 
 /* Interprets the reply to a command of the greeting. `command` is its first word. */
-enum hello_answer hello_read(const char *command, const redisReply *reply);
+enum hello_answer hello_classify_reply(const char *command, const redisReply *reply);
 
 /* Whether the server says that it accepts writes. */
 enum server_role { ROLE_UNKNOWN, ROLE_PRIMARY, ROLE_REPLICA };
@@ -51,11 +51,12 @@ enum server_mode hello_mode(const redisReply *reply);
 
 /* Writes into `why` why the server at `address` refused `command` of the greeting; `error` is its
  * error reply. Always FAILED, with the status that server_error_set() chooses. */
-enum outcome hello_refused(const struct address *address, const struct connect_options *connect,
-                           const char *command, const char *error, struct error *why);
+enum outcome hello_explain_refusal(const struct address *address,
+                                   const struct connect_options *connect, const char *command,
+                                   const char *error, struct error *why);
 
 /* Returns true if the push `reply` answers `command`. In RESP3 a push is the answer to SUBSCRIBE
  * and SSUBSCRIBE. */
-bool hello_is_answer(const char *command, const redisReply *reply);
+bool hello_is_subscribe_reply(const char *command, const redisReply *reply);
 
 #endif

@@ -55,7 +55,7 @@ static char *append_line(char *to, const char *line, unsigned *blocks) {
     return stpcpy(stpcpy(to, line), text_begins(line, "DEK-Info:") ? "\n\n" : "\n");
 }
 
-size_t pem_tidy(char *to, const char *from, size_t length, const char **fault) {
+size_t pem_normalize(char *to, const char *from, size_t length, const char **fault) {
     char *text = to + 2 * TEXTFILE_BYTES(length), *end = to, *line;
     size_t whole = textfile_decode(text, from, length);
     bool is_text = strlen(text) == whole, marked = strstr(text, DASHES "BEGIN ");

@@ -33,7 +33,7 @@ bool pending_add(struct pending *pending, const struct pending_reply *sent) {
     return true;
 }
 
-bool pending_take(struct pending *pending, struct pending_reply *out) {
+bool pending_pop(struct pending *pending, struct pending_reply *out) {
     if (!pending->count)
         return false;
     *out = ring_entries(pending)[pending->first];
@@ -42,7 +42,7 @@ bool pending_take(struct pending *pending, struct pending_reply *out) {
     return true;
 }
 
-const char *pending_command(const struct pending *pending) {
+const char *pending_peek_command(const struct pending *pending) {
     if (!pending->count)
         return NULL;
     return pending->more ? pending->more[pending->first].command

@@ -1,7 +1,7 @@
 /* pending.h - the commands that the server has not answered yet, in the order of their replies.
  *
  * Each command is answered once, in order. A push answers SUBSCRIBE and SSUBSCRIBE if they succeed
- * (hello_is_answer()), an error reply if they fail. All other pushes answer no command. */
+ * (hello_is_subscribe_reply()), an error reply if they fail. All other pushes answer no command. */
 #ifndef VLOCK_WIRE_PENDING_H
 #define VLOCK_WIRE_PENDING_H
 
@@ -28,10 +28,10 @@ bool pending_add(struct pending *pending, const struct pending_reply *sent);
 
 /* Removes the command that is answered next, and copies it to *out. Returns false if there is
  * none. */
-bool pending_take(struct pending *pending, struct pending_reply *out);
+bool pending_pop(struct pending *pending, struct pending_reply *out);
 
 /* Returns the first word of the command that is answered next; NULL: there is none. */
-const char *pending_command(const struct pending *pending);
+const char *pending_peek_command(const struct pending *pending);
 
 /* Removes all commands, and frees the memory. */
 void pending_clear(struct pending *pending);

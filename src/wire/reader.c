@@ -32,7 +32,7 @@ bool reader_begin(struct reader *reader) {
     return true;
 }
 
-void reader_widen(struct reader *reader, bool wide) {
+void reader_allow_large(struct reader *reader, bool wide) {
     reader->wide = wide;
     reader->reader->maxelements = wide ? LARGE_FACTOR * MAX_ELEMENTS : MAX_ELEMENTS;
 }

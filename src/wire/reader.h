@@ -13,14 +13,14 @@ struct reader {
     redisReplyObjectFunctions functions; /* hiredis' own, but with a limit on the depth of arrays */
     void *(*make_array)(const redisReadTask *, size_t);
     size_t bytes; /* of the reply that is arriving */
-    bool wide;    /* see reader_widen() */
+    bool wide;    /* see reader_allow_large() */
 };
 
 /* Returns false without memory. `reader` must not move before reader_end(). */
 bool reader_begin(struct reader *reader);
 
 /* Sets whether the next reply may be as large as the map of a cluster. */
-void reader_widen(struct reader *reader, bool wide);
+void reader_allow_large(struct reader *reader, bool wide);
 
 /* Adds `length` bytes from the server. Returns false if a reply is too long, or without memory. */
 bool reader_feed(struct reader *reader, const char *bytes, size_t length);

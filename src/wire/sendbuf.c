@@ -79,11 +79,11 @@ bool sendbuf_add(struct sendbuf *sendbuf, unsigned argc, const char **argv, cons
     return true;
 }
 
-bool sendbuf_empty(const struct sendbuf *sendbuf) {
+bool sendbuf_is_empty(const struct sendbuf *sendbuf) {
     return sendbuf->at == sendbuf->length;
 }
 
-void sendbuf_sent(struct sendbuf *sendbuf, size_t count) {
+void sendbuf_mark_sent(struct sendbuf *sendbuf, size_t count) {
     sendbuf->at += count;
     if (sendbuf->at < sendbuf->length)
         return;

@@ -18,10 +18,10 @@ struct sendbuf {
 bool sendbuf_add(struct sendbuf *sendbuf, unsigned argc, const char **argv, const size_t *lengths);
 
 /* Returns true if there is nothing left to send. */
-bool sendbuf_empty(const struct sendbuf *sendbuf);
+bool sendbuf_is_empty(const struct sendbuf *sendbuf);
 
 /* Marks the next `count` bytes as sent. */
-void sendbuf_sent(struct sendbuf *sendbuf, size_t count);
+void sendbuf_mark_sent(struct sendbuf *sendbuf, size_t count);
 
 /* Drops and wipes everything that is left. */
 void sendbuf_clear(struct sendbuf *sendbuf);

@@ -54,7 +54,7 @@ enum outcome tls_open(int fd, const struct address *address, const struct connec
 enum outcome tls_handshake(struct tls *tls, struct error *why);
 
 /* Work like read() and send(): return the number of bytes, 0 at the end, or -1 with errno. EAGAIN:
- * sleep for tls_events(). EPROTO: tls_complain() has the message. */
+ * sleep for tls_events(). EPROTO: tls_explain_error() has the message. */
 ssize_t tls_read(struct tls *tls, void *bytes, size_t size);
 ssize_t tls_write(struct tls *tls, const void *bytes, size_t size);
 
@@ -65,11 +65,11 @@ short tls_events(const struct tls *tls);
 int tls_certificate_days(const struct tls *tls);
 
 /* Returns true if there are decrypted bytes to read. poll() does not know about them. */
-bool tls_has_bytes(const struct tls *tls);
+bool tls_has_buffered_bytes(const struct tls *tls);
 
 /* Writes into `why` what went wrong in the last call that failed with EPROTO. Always FAILED/76,
  * /77 or /78. */
-enum outcome tls_complain(const struct tls *tls, struct error *why);
+enum outcome tls_explain_error(const struct tls *tls, struct error *why);
 
 /* Frees `tls`, which may be NULL. The socket stays open. */
 void tls_close(struct tls *tls);

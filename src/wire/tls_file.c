@@ -18,16 +18,16 @@ void tls_file_init(struct tls_file *file, const char *what) {
     *file = (struct tls_file){.what = what, .from = -1, .copy = -1};
 }
 
-enum outcome tls_file_refuse(const struct tls_file *file, const char *reason, struct error *why) {
+enum outcome tls_file_error(const struct tls_file *file, const char *reason, struct error *why) {
     return error_set(why, FAILED, EXIT_CONFIG, "cannot use the %s '%s': %s", file->what, file->path,
                      reason);
 }
 
-enum outcome tls_file_refuse_content(const struct tls_file *file, const char *reason,
-                                     struct error *why) {
+enum outcome tls_file_content_error(const struct tls_file *file, const char *reason,
+                                    struct error *why) {
     const char *fault = (file->same ? file->same : file)->fault;
 
-    return tls_file_refuse(file, fault ? fault : reason, why);
+    return tls_file_error(file, fault ? fault : reason, why);
 }
 
 /* Makes `text` the copy. If the system has no anonymous files or no /proc, nothing changes: OpenSSL
@@ -52,14 +52,14 @@ static void replace_copy(struct tls_file *file, const char *text, size_t length)
 /* Looks at the `length` bytes of the file, which `fd` has open. Sets file->fault, and makes a tidy
  * copy if that differs from the file. */
 static void normalize_content(struct tls_file *file, int fd, size_t length) {
-    size_t size = length + PEM_TIDY_BYTES(length), text_length;
+    size_t size = length + PEM_NORMALIZE_BYTES(length), text_length;
     char *bytes = malloc(size), *text;
 
     if (!bytes)
         return;
     text = bytes + length;
     if (pread(fd, bytes, length, 0) == (ssize_t)length) {
-        text_length = pem_tidy(text, bytes, length, &file->fault);
+        text_length = pem_normalize(text, bytes, length, &file->fault);
         if (!file->fault && (text_length != length || memcmp(text, bytes, length) != 0))
             replace_copy(file, text, text_length);
     }
@@ -104,7 +104,7 @@ enum outcome tls_file_open(struct tls_file *file, const char *path, const struct
     if (file->same)
         return DONE;
     file->from = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC | O_NOCTTY);
-    return file->from >= 0 ? DONE : tls_file_refuse(file, strerror(errno), why);
+    return file->from >= 0 ? DONE : tls_file_error(file, strerror(errno), why);
 }
 
 /* Appends to the copy. Returns false with errno if that failed. */
@@ -120,7 +120,7 @@ static bool append_to_copy(struct tls_file *file, const char *bytes, size_t size
 /* Completes the copy, once the file has been read to its end. */
 static enum outcome finish_copy(struct tls_file *file, struct error *why) {
     if (file->length == 0)
-        return tls_file_refuse(file, "it is empty", why);
+        return tls_file_error(file, "it is empty", why);
     close(file->from);
     file->from = -1;
     file_fd_path(file->name, file->copy);
@@ -139,11 +139,11 @@ enum outcome tls_file_read(struct tls_file *file, short revents, struct error *w
             return error_set(why, FAILED, EXIT_SYSTEM, "cannot keep the %s in memory: %s",
                              file->what, strerror(errno));
         if (file->length > MAX_FILE_BYTES)
-            return tls_file_refuse(file, "it is longer than 4 MiB", why);
+            return tls_file_error(file, "it is longer than 4 MiB", why);
         if (got < 0 && (errno == EAGAIN || errno == EWOULDBLOCK))
             return PENDING;
         if (got < 0 && errno != EINTR)
-            return tls_file_refuse(file, strerror(errno), why);
+            return tls_file_error(file, strerror(errno), why);
         if (got == 0 && file->fifo && file->length == 0 && !(revents & POLLHUP))
             return PENDING; /* no writer has opened it yet */
         if (got == 0)

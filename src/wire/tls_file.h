@@ -47,12 +47,12 @@ enum outcome tls_file_read(struct tls_file *file, short revents, struct error *w
 const char *tls_file_name(const struct tls_file *file);
 
 /* Always FAILED/78: "cannot use the key 'F': REASON". */
-enum outcome tls_file_refuse(const struct tls_file *file, const char *reason, struct error *why);
+enum outcome tls_file_error(const struct tls_file *file, const char *reason, struct error *why);
 
-/* tls_file_refuse() for a file that OpenSSL does not accept. If vlock knows why the file is no PEM,
+/* tls_file_error() for a file that OpenSSL does not accept. If vlock knows why the file is no PEM,
  * says that instead of `reason`. */
-enum outcome tls_file_refuse_content(const struct tls_file *file, const char *reason,
-                                     struct error *why);
+enum outcome tls_file_content_error(const struct tls_file *file, const char *reason,
+                                    struct error *why);
 
 /* Closes the file and its copy. May be called again. */
 void tls_file_close(struct tls_file *file);

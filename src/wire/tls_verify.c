@@ -91,7 +91,7 @@ static int64_t asn1_time_to_unix(const struct openssl *o, const ASN1_TIME *time)
     return o->ASN1_TIME_to_tm(time, &tm) == 1 ? timegm(&tm) : -1;
 }
 
-int64_t tls_certificate_ends_s(const struct openssl *o, SSL *session) {
+int64_t tls_certificate_expiry_s(const struct openssl *o, SSL *session) {
     X509 *own = chain_certificate(o, session, 0);
 
     return own ? asn1_time_to_unix(o, o->X509_get0_notAfter(own)) : -1;
@@ -268,7 +268,8 @@ static const char *alert_advice(const struct tls_refusal *r, int reason) {
     }
 }
 
-enum outcome tls_refused(const struct tls_refusal *r, unsigned long error, struct error *why) {
+enum outcome tls_explain_failure(const struct tls_refusal *r, unsigned long error,
+                                 struct error *why) {
     const char *text = error ? r->ssl->ERR_reason_error_string(error) : NULL;
     int reason = ERR_GET_REASON(error);
 

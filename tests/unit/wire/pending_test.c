@@ -17,8 +17,8 @@ static bool answers(struct pending *pending, const char *command, const void *ow
                     unsigned serial) {
     struct pending_reply sent;
 
-    return pending_command(pending) && strcmp(pending_command(pending), command) == 0 &&
-           pending_take(pending, &sent) && strcmp(sent.command, command) == 0 &&
+    return pending_peek_command(pending) && strcmp(pending_peek_command(pending), command) == 0 &&
+           pending_pop(pending, &sent) && strcmp(sent.command, command) == 0 &&
            sent.owner == owner && sent.serial == serial;
 }
 
@@ -26,13 +26,13 @@ static void test_order(void) {
     struct pending pending = {.count = 0};
     struct pending_reply ignored;
 
-    check(!pending_command(&pending) && !pending_take(&pending, &ignored),
+    check(!pending_peek_command(&pending) && !pending_pop(&pending, &ignored),
           "nothing was sent, so nothing is answered");
     send(&pending, "HELLO", NULL, 0);
     send(&pending, "EVALSHA", &one, 7);
     send(&pending, "GET", &other, 1);
     check(answers(&pending, "HELLO", NULL, 0) && answers(&pending, "EVALSHA", &one, 7) &&
-              answers(&pending, "GET", &other, 1) && !pending_command(&pending),
+              answers(&pending, "GET", &other, 1) && !pending_peek_command(&pending),
           "replies belong to the commands in their order");
     pending_clear(&pending);
 }
@@ -55,7 +55,7 @@ static void test_many(void) {
     check(well, "%u commands are answered in their order", put);
     send(&pending, "GET", &one, 1);
     pending_clear(&pending);
-    check(!pending_command(&pending), "a connection that has ended answers nothing");
+    check(!pending_peek_command(&pending), "a connection that has ended answers nothing");
 }
 
 int main(void) {

@@ -20,17 +20,17 @@ static bool add(struct sendbuf *sendbuf, const char *first, const char *second) 
 static void test_form(void) {
     struct sendbuf sendbuf = {0};
 
-    check(sendbuf_empty(&sendbuf), "a new sendbuf is empty");
+    check(sendbuf_is_empty(&sendbuf), "a new sendbuf is empty");
     check(add(&sendbuf, "GET", "") && holds(&sendbuf, "*2\r\n$3\r\nGET\r\n$0\r\n\r\n"),
           "a command is an array of strings, empty ones too");
     check(add(&sendbuf, "A", "0123456789ab") &&
               holds(&sendbuf,
                     "*2\r\n$3\r\nGET\r\n$0\r\n\r\n*2\r\n$1\r\nA\r\n$12\r\n0123456789ab\r\n"),
           "the next one stands behind it");
-    sendbuf_sent(&sendbuf, strlen("*2\r\n$3\r\nGET\r\n$0\r\n\r\n"));
+    sendbuf_mark_sent(&sendbuf, strlen("*2\r\n$3\r\nGET\r\n$0\r\n\r\n"));
     check(holds(&sendbuf, "*2\r\n$1\r\nA\r\n$12\r\n0123456789ab\r\n"), "what was sent is gone");
-    sendbuf_sent(&sendbuf, sendbuf.length - sendbuf.at);
-    check(sendbuf_empty(&sendbuf), "when all was sent it is empty");
+    sendbuf_mark_sent(&sendbuf, sendbuf.length - sendbuf.at);
+    check(sendbuf_is_empty(&sendbuf), "when all was sent it is empty");
     sendbuf_free(&sendbuf);
 }
 
@@ -45,7 +45,7 @@ static void test_stream(void) {
 
         if (!add(&sendbuf, "A", "stream"))
             break;
-        sendbuf_sent(&sendbuf, before);
+        sendbuf_mark_sent(&sendbuf, before);
         most = sendbuf.room > most ? sendbuf.room : most;
     }
     check(holds(&sendbuf, "*2\r\n$1\r\nA\r\n$6\r\nstream\r\n"), "what waits is whole");
@@ -70,16 +70,16 @@ static void test_growth(void) {
     check(memcmp(sendbuf.bytes + sendbuf.length - 4, "xx\r\n", 4) == 0 &&
               memmem(sendbuf.bytes, sendbuf.length, "secret-password", 15) != NULL,
           "both are whole");
-    sendbuf_sent(&sendbuf, sendbuf.length);
+    sendbuf_mark_sent(&sendbuf, sendbuf.length);
     memset(large, 0, sizeof large);
     check(wiped(&sendbuf, "secret-password") && wiped(&sendbuf, "xxxx"),
           "what was sent does not stay in memory");
     check(add(&sendbuf, "AUTH", "secret-password"), "it can be used again");
     sendbuf_clear(&sendbuf);
-    check(sendbuf_empty(&sendbuf) && wiped(&sendbuf, "secret-password"),
+    check(sendbuf_is_empty(&sendbuf) && wiped(&sendbuf, "secret-password"),
           "nor does what was dropped unsent");
     sendbuf_free(&sendbuf);
-    check(!sendbuf.bytes && sendbuf_empty(&sendbuf), "freed, it is as new");
+    check(!sendbuf.bytes && sendbuf_is_empty(&sendbuf), "freed, it is as new");
 }
 
 int main(void) {
