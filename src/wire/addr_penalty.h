@@ -1,10 +1,11 @@
-/* shun.h - remembers which addresses of a name have accepted a connection, and were of no use.
+/* addr_penalty.h - remembers which addresses of a name have accepted a connection, and were of no
+ * use.
  *
  * One name may lead to several Sentinels or nodes. One that is frozen or empty still accepts
  * connections, so the first address that accepts would be the same each time. An address that was
  * shunned is tried behind the others, but never left out. No I/O and no clock. */
-#ifndef VLOCK_WIRE_SHUN_H
-#define VLOCK_WIRE_SHUN_H
+#ifndef VLOCK_WIRE_ADDR_PENALTY_H
+#define VLOCK_WIRE_ADDR_PENALTY_H
 
 #include <netdb.h>
 #include <stdbool.h>

@@ -1,5 +1,5 @@
-/* shun.c - the list of shun.h. */
-#include "wire/shun.h"
+/* addr_penalty.c - the list of addr_penalty.h. */
+#include "wire/addr_penalty.h"
 
 #include <string.h>
 
