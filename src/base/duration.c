@@ -10,7 +10,7 @@ struct unit {
     const char *spellings[4]; /* other names that people type */
 };
 
-/* From large to small: the order in which a compound names them. */
+/* Sorted from large to small, the order that a compound duration such as 1h30m must follow. */
 static const struct unit units[] = {
     {"w", 604800000, {"wk", "wks", "week", "weeks"}},
     {"d", 86400000, {"day", "days"}},
@@ -19,7 +19,8 @@ static const struct unit units[] = {
     {"s", 1000, {"sec", "secs", "second", "seconds"}},
     {"ms", 1, {"msec", "msecs"}},
 };
-/* Weeks are never written: an older vlock may read the text, in VLOCK_TTL or a token file. */
+/* Formatting starts at DAYS and never writes weeks: an older vlock, which has no such unit, may
+ * read the text from VLOCK_TTL or a token file. */
 enum { UNITS = sizeof units / sizeof *units, DAYS = 1, SECONDS = 4 };
 
 static bool is_digit(char c) {
@@ -39,9 +40,9 @@ static bool add_whole(const char *digits, size_t count, int64_t unit_ms, int64_t
            !__builtin_add_overflow(*ms, number, ms);
 }
 
-/* Adds the fraction written in `count` digits behind the point, times `unit_ms`, to *ms. Exactly:
- * in floating point 1.1s would be one millisecond short, and a lease must last as long as the user
- * asked for. */
+/* Adds the fraction written in `count` digits after the decimal point, times `unit_ms`, to *ms.
+ * Uses integers: in floating point 1.1s would be one millisecond short, and a lease must last as
+ * long as the user asked for. */
 static bool add_fraction(const char *digits, size_t count, int64_t unit_ms, int64_t *ms) {
     int64_t number = 0, scale = 1;
 
@@ -88,9 +89,9 @@ static unsigned find_unit(const char *text, size_t length, unsigned first) {
     return first;
 }
 
-/* Reads one number and its unit at *text, moves *text behind them, and adds them to *ms. *next is
- * the index of the largest unit that may still follow: at first any unit, then only units smaller
- * than the last one. */
+/* Reads one number and its unit at *text, advances *text past them, and adds them to *ms. *next
+ * is the index of the largest unit that may still follow: at first any unit, then only units
+ * smaller than the last one. */
 static bool parse_number_and_unit(const char **text, unsigned *next, int64_t *ms) {
     const char *whole = *text, *fraction, *name;
     size_t whole_count = count_digits(whole), fraction_count = 0, length;
@@ -100,14 +101,14 @@ static bool parse_number_and_unit(const char **text, unsigned *next, int64_t *ms
     fraction = whole + whole_count;
     if (*fraction == '.') {
         fraction_count = count_digits(++fraction);
-        /* ".5" is a number. "." and "1." look like a number that has lost digits. */
+        /* Accept ".5". Reject "." and "1.", where digits seem to be missing. */
         if (fraction_count == 0)
             return false;
     }
     if (whole_count + fraction_count == 0)
         return false;
     name = fraction + fraction_count;
-    is_bare = *next == 0 && !*name; /* only a number that stands alone needs no unit */
+    is_bare = *next == 0 && !*name; /* a lone number means seconds */
     name += *name == ' ';
     length = strcspn(name, "0123456789. ");
     unit = is_bare ? SECONDS : find_unit(name, length, *next);
@@ -139,7 +140,8 @@ const char *duration_advice(const char *text, bool may_be_zero, const char *form
     if (duration_parse(text + (*text == '-'), &ms))
         return may_be_zero ? "it must not be negative: use 0 to 104249991d"
                            : "it must be more than 0: use 1ms to 104249991d";
-    /* With every number made 0, only a wrong form is left to refuse. */
+    /* Replace every number with 0 and parse again. If that succeeds, the syntax was right and a
+     * value was too large or too precise. */
     for (text += *text == '-'; *text && used + 1 < sizeof zeroed; text++)
         if (!is_digit(*text) || !is_digit(text[1]))
             zeroed[used++] = is_digit(*text) ? '0' : *text;

@@ -1,10 +1,10 @@
 /* duration.h - reads and writes DUR, a duration as people write it.
  *
- * A DUR is a number with an optional unit, or a compound: 500ms, 1.5s, .5s, 90, 1h30m, 2d, 1w.
- * A unit may be spelt out, as in 5min, 1hr and 2days, and have a blank on either side: 1 h 30 min.
- * Without a unit the number means seconds. In a compound every part has a unit, each unit occurs at
- * most once, and larger units come first. The precision is one millisecond: a finer value is an
- * error and is not rounded. */
+ * A DUR is a number with an optional unit, or a compound: 500ms, 1.5s, .5s, 90, 1h30m, 2d, 1w. A
+ * unit may be spelt out, as in 5min, 1hr and 2days, and have a space on either side: 1 h 30 min.
+ * Without a unit the number means seconds. In a compound every part has a unit, each unit occurs
+ * at most once, and larger units come first. The precision is one millisecond: a finer value is
+ * an error and is not rounded. */
 #ifndef VLOCK_BASE_DURATION_H
 #define VLOCK_BASE_DURATION_H
 
@@ -16,17 +16,18 @@
 
 enum { DURATION_TEXT_BYTES = 48 };
 
-/* The longest duration: every TTL is a DUR. */
+/* The longest duration. It equals the longest TTL, so that every TTL can be written as a DUR. */
 #define DURATION_MAX_MS TTL_MAX_MS
 
-/* Parses all of `text` into *ms, from 0 to DURATION_MAX_MS. Returns false and leaves *ms unchanged
- * if `text` is not a DUR: it is empty, has a sign, a blank at an end, an exponent, nan, hex or
- * trailing characters, is over 2^53 ms, or is finer than 1 ms. Zero is a DUR, as in "-w 0": a
- * caller that needs at least 1 ms must check for it. */
+/* Parses all of `text` into *ms, from 0 to DURATION_MAX_MS. Returns false and leaves *ms
+ * unchanged if `text` is not a DUR: it is empty, has a sign, a leading or trailing space, an
+ * exponent, nan, hex or trailing characters, is over 2^53 ms, or is finer than 1 ms. Zero is a
+ * DUR, as in "-w 0": a caller that needs at least 1 ms must check for it. */
 bool duration_parse(const char *text, int64_t *ms);
 
-/* Returns what to do about a `text` that duration_parse() refuses, or that is 0 where that is not
- * allowed: the range for one that has the form of a DUR, else `form`. */
+/* Returns the advice for an error message about `text`, which duration_parse() has rejected, or
+ * which is 0 where 0 is not allowed. If the syntax is right, the advice names the valid range.
+ * Otherwise returns `form`, the caller's description of the syntax. */
 #define DURATION_FORM "use a number with ms, s, m, h or d, as in 1.5s or 1h30m"
 const char *duration_advice(const char *text, bool may_be_zero, const char *form);
 

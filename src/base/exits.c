@@ -1,4 +1,4 @@
-/* exits.c - the words for exit statuses. */
+/* exits.c - the machine-readable names of the exit statuses. */
 #include "base/exits.h"
 
 const char *exit_word(enum exit_status status) {

@@ -47,7 +47,7 @@ enum exit_status {
         EXIT_SIGNAL_BASE = 128 /* + N: signal N ended the command, or the wait */
 };
 
-/* Returns the word that programs read for a status, as in "busy"; "error" if it has none. */
+/* Returns the machine-readable name of a status, such as "busy", or "error" if it has no name. */
 const char *exit_word(enum exit_status status);
 
 #endif

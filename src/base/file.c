@@ -1,4 +1,5 @@
-/* file.c - one system call where stdio and directory streams take several. */
+/* file.c - file helpers that use system calls directly, because stdio and readdir() need more
+ * calls. */
 #include "base/file.h"
 
 #include <errno.h>
@@ -35,13 +36,14 @@ ssize_t file_read_small(const char *path, char *text, size_t size) {
     return file_read_small_at(AT_FDCWD, path, text, size);
 }
 
-/* Joins the pieces of a file to lines. */
+/* Collects one line from the chunks that read() returns. */
 struct line_buffer {
     char line[FILE_LINE_BYTES];
     size_t used;
 };
 
-/* Returns false if on_line() needs no more. */
+/* Appends a chunk to the buffer, and calls `on_line` for each complete line. Returns false if
+ * `on_line` wants to stop. */
 static bool feed_chunk(struct line_buffer *buffer, const char *chunk, size_t length,
                        file_take_line *on_line, void *arg) {
     for (;;) {
@@ -105,7 +107,7 @@ bool file_write_at(int fd, const void *bytes, size_t length, off_t offset) {
 
     do
         written = pwrite(fd, bytes, length, offset);
-    while (written < 0 && errno == EINTR); /* by a file system in user space */
+    while (written < 0 && errno == EINTR); /* possible on FUSE */
     if (written >= 0 && (size_t)written < length)
         errno = ENOSPC;
     return written >= 0 && (size_t)written == length;
@@ -123,9 +125,9 @@ bool file_append(int fd, const void *bytes, size_t length) {
         return written >= 0;
     end = lseek(fd, 0, SEEK_CUR);
     if (end >= written && fstat(fd, &status) == 0 && S_ISREG(status.st_mode) &&
-        status.st_size == end) /* else another process has written behind the part */
+        status.st_size == end) /* else another process has appended since */
         (void)!ftruncate(fd, end - written);
-    errno = ENOSPC; /* the kernel would tell the reason only for the rest */
+    errno = ENOSPC; /* only a second write would give the real errno */
     return false;
 }
 
@@ -138,7 +140,7 @@ bool file_is_at(int directory, const char *path, int fd) {
     return ours.st_dev == there.st_dev && ours.st_ino == there.st_ino;
 }
 
-/* An entry of getdents64(2), in the kernel's own form: not every C library declares it. */
+/* A directory entry as getdents64(2) returns it. Not every C library declares this struct. */
 struct kernel_dirent {
     uint64_t inode;
     int64_t offset;
@@ -170,8 +172,8 @@ static bool must_keep_fd(int fd, const int *keep, unsigned count) {
     return fd < 3;
 }
 
-/* Returns false if there is no close_range(2): Linux before 5.9 lacks it, and so do the headers of
- * glibc 2.31. */
+/* Closes the descriptors from `first` to `last`. Returns false if close_range(2) is not available:
+ * Linux before 5.9 lacks it, and so do the headers of glibc 2.31. */
 static bool try_close_range(unsigned first, unsigned last) {
 #ifdef SYS_close_range
     return syscall(SYS_close_range, first, last, 0U) == 0;
@@ -182,7 +184,8 @@ static bool try_close_range(unsigned first, unsigned last) {
 #endif
 }
 
-/* For a system without close_range(2). */
+/* Fallback without close_range(2): closes each descriptor in /proc/self/fd that is not to be
+ * kept. */
 static void close_fds_listed_in_proc(const int *keep, unsigned count) {
     struct file_list list = {.directory = open("/proc/self/fd", O_RDONLY | O_CLOEXEC)};
     const char *name;
@@ -217,8 +220,8 @@ void file_close_others(const int *keep, unsigned count) {
     }
 }
 
-/* vlock reads the descriptor itself and does not open its path again. So it can also be a socket,
- * or a file that only the caller may open. */
+/* Callers read the inherited descriptor instead of reopening the path. That also works for a
+ * socket, and for a file that only vlock's parent has permission to open. */
 int file_descriptor_of(const char *path) {
     static const char *const folders[] = {"/dev/fd/", "/proc/self/fd/"};
     unsigned long long number;

@@ -18,50 +18,52 @@
  * cannot be read. If the file is a pipe, does not wait for a writer. */
 ssize_t file_read_small(const char *path, char *text, size_t size);
 
-/* file_read_small() for a `path` that begins at `directory`, a descriptor. */
+/* Like file_read_small(), but a relative `path` starts at the descriptor `directory`, as in
+ * openat(2). */
 ssize_t file_read_small_at(int directory, const char *path, char *text, size_t size);
 
 enum { FILE_LINE_BYTES = 1024 }; /* with the NUL */
 
-/* Takes a line, without its end. Returns false if it needs no more. */
+/* Callback that receives one line, without its newline. Returns false to stop reading. */
 typedef bool file_take_line(void *arg, const char *line);
 
-/* Gives `on_line` the lines of the file at `path`, which begins at the descriptor `directory`. A
- * line is cut to FILE_LINE_BYTES, and the last one need not have an end. Returns false with errno
- * if the file cannot be read. */
+/* Calls `on_line` for each line of the file at `path`, which is relative to the descriptor
+ * `directory`. Lines are truncated to FILE_LINE_BYTES, and the last one may lack its newline.
+ * Returns false with errno if the file cannot be read. */
 bool file_read_lines(int directory, const char *path, file_take_line *on_line, void *arg);
 
-/* Returns `path`, made absolute if it is not, with `suffix` behind it, to be freed. NULL with errno
- * if there is no current directory, or no memory. */
+/* Returns `path` as an absolute path with `suffix` appended. The caller frees the result. Returns
+ * NULL with errno if there is no current directory, or no memory. */
 char *file_absolute(const char *path, const char *suffix);
 
-/* Opens a new file that only descriptors lead to. /proc shows `name`. Returns -1 with errno if the
- * system refuses. */
+/* Creates an anonymous file in memory with memfd_create(2), and returns its descriptor, or -1 with
+ * errno. `name` only labels the file in /proc. */
 int file_in_memory(const char *name);
 
 enum { FILE_FD_PATH_BYTES = 32 };
 
-/* Writes a path that leads to the file behind `fd`, also if the file has no name. Needs /proc. */
+/* Writes "/proc/self/fd/N" for `fd`. That path opens the file even if the file has no name. */
 void file_fd_path(char path[FILE_FD_PATH_BYTES], int fd);
 
-/* Writes `length` bytes at `offset`, with one pwrite(2): a second one would raise SIGXFSZ if the
- * first has met RLIMIT_FSIZE. Returns false with errno if not all were written; ENOSPC: a part. */
+/* Writes `length` bytes at `offset` with a single pwrite(2). A short write is not continued: at
+ * RLIMIT_FSIZE a second call would raise SIGXFSZ. Returns false with errno on failure; a short
+ * write gives ENOSPC. */
 bool file_write_at(int fd, const void *bytes, size_t length, off_t offset);
 
-/* Appends the bytes with one write(2), so that those of other processes do not come in between. If
- * the disk has room for a part of them only, takes that back: the next line would be joined to it.
- * Returns false with errno if they were not written. */
+/* Appends the bytes with a single write(2), so that they do not interleave with the writes of other
+ * processes. After a short write (a full disk), truncates the partial line away, because the next
+ * line would be joined to it. Returns false with errno on failure. */
 bool file_append(int fd, const void *bytes, size_t length);
 
-/* Returns true if `path`, looked up from `directory`, leads to the file that `fd` has open, and not
- * through a symbolic link. Else errno is 0 if another file is there, and ENOENT if there is none;
- * after any other error nothing is known. */
+/* Returns true if `path`, relative to `directory`, is the file that `fd` has open. Does not follow
+ * a final symbolic link. After false, errno is 0 if another file is at `path`, and ENOENT if no
+ * file is there. Any other errno means that the answer is unknown. */
 bool file_is_at(int directory, const char *path, int fd);
 
-/* A directory that is being listed, from where its descriptor stands. */
+/* An iterator over a directory. It starts at the current offset of the descriptor `directory`. */
 struct file_list {
     int directory;
-    long at, length; /* private, as is the rest */
+    long at, length; /* private, like `entries` */
     _Alignas(8) char entries[4096];
 };
 
@@ -69,7 +71,7 @@ struct file_list {
  * the end with errno 0, or with errno if the directory cannot be listed. */
 const char *file_list_next(struct file_list *list);
 
-/* Closes all descriptors but 0 to 2 and the `count` in `keep`. */
+/* Closes all descriptors except 0, 1, 2 and the `count` descriptors in `keep`. */
 void file_close_others(const int *keep, unsigned count);
 
 /* Returns the number of the descriptor that `path` stands for: "-", /dev/stdin, /dev/fd/N. Returns

@@ -1,5 +1,5 @@
-/* limits.h - the longest name, token, note and time to live, and the most slots. They are the same
- * for every kind of store. */
+/* limits.h - the maximum sizes of names, tokens and notes, the maximum TTL, and the maximum number
+ * of semaphore slots. They are the same for every kind of store. */
 #ifndef VLOCK_BASE_LIMITS_H
 #define VLOCK_BASE_LIMITS_H
 
@@ -9,18 +9,21 @@
 enum {
     NAME_MAX_BYTES = 512,  /* NAME, without the prefix */
     KEY_MAX_BYTES = 1024,  /* the prefix and NAME */
-    TOKEN_MAX_BYTES = 512, /* the value of the key */
-    NOTE_MAX_BYTES = 128,  /* in a token */
+    TOKEN_MAX_BYTES = 512, /* the token is the value of the lock's key */
+    NOTE_MAX_BYTES = 128,  /* the text of --note, which is part of the token */
     REQUEST_ID_BYTES = 32  /* hex digits of 128 random bits */
 };
 
-/* A limit says how many may hold a lock together: 1 to SLOTS_MAX, or LIMIT_NONE for any number. */
+/* A lock's limit is the number of clients that may hold it at once: 1 to SLOTS_MAX, or LIMIT_NONE
+ * for any number. */
 enum { SLOTS_MAX = 65535 };
 #define LIMIT_NONE UINT_MAX
 
-/* The time to live of a lock that never expires, in requests and answers. 0 never means that. */
+/* The TTL of a lock that never expires, in requests and replies. A TTL of 0 never means "no
+ * expiry". */
 #define TTL_NONE INT64_MAX
-/* The longest time to live, 2^53 ms: a Lua number counts exactly up to there. */
+/* The maximum TTL, 2^53 ms: Lua numbers are doubles, which hold integers exactly up to that
+ * value. */
 #define TTL_MAX_MS ((int64_t)1 << 53)
 
 #endif

@@ -14,7 +14,7 @@ bool localfs_is_in_memory(uint32_t type) {
 }
 
 /* The statfs(2) types of file systems that keep their files, and the flocks on them, in this
- * kernel. Read-only ones are included for the sake of the message: the user then reads that the
+ * kernel. Read-only types are included so that the user gets the more accurate error that the
  * directory cannot be written. The numbers come from linux/magic.h or from the file system's own
  * source, as the installed headers may lack some of them. */
 static bool type_is_local(uint32_t type) {
@@ -49,9 +49,10 @@ static bool type_is_local(uint32_t type) {
     return localfs_is_in_memory(type);
 }
 
-/* FUSE has one type for everything from a network to a disk. Only two kinds are known to stay on
- * this machine: fuseblk (ntfs-3g and the like) and fuse-overlayfs, the root of rootless containers
- * on older kernels. The kind is only listed in the mount table, by device number. */
+/* Returns true if the FUSE mount with this device number is local. All FUSE file systems share one
+ * statfs(2) type, so this reads the subtype from the mount table. Only two subtypes are known to be
+ * local: fuseblk (ntfs-3g and the like) and fuse-overlayfs, the root of rootless containers on
+ * older kernels. */
 static bool fuse_is_local(dev_t device) {
     FILE *mounts = fopen("/proc/self/mountinfo", "re");
     char line[4096];

@@ -1,7 +1,8 @@
 /* localfs.h - whether a file system is local to this machine.
  *
- * Only there does a flock(2) exclude every other process. Elsewhere the flock may be known to this
- * machine alone, while another machine opens the same file. */
+ * Only on a local file system does flock(2) exclude every other process. On a network file
+ * system the flock may be known to this machine alone, while another machine opens the same
+ * file. */
 #ifndef VLOCK_BASE_LOCALFS_H
 #define VLOCK_BASE_LOCALFS_H
 

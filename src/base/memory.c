@@ -1,4 +1,4 @@
-/* memory.c - the stream of memory.h. */
+/* memory.c - a stdio stream that writes into a growing buffer, built on fopencookie(3). */
 #include "base/memory.h"
 
 #include <stdlib.h>

@@ -1,7 +1,8 @@
-/* memory.h - a stream that collects a text in memory: all of it, or an error.
+/* memory.h - a stdio stream that collects text in memory, and reports an error if any of it is
+ * lost.
  *
- * Use it in place of open_memstream(3). If that cannot grow, glibc drops bytes and reports nothing.
- */
+ * Use it instead of open_memstream(3), where glibc silently drops bytes if the buffer cannot
+ * grow. */
 #ifndef VLOCK_BASE_MEMORY_H
 #define VLOCK_BASE_MEMORY_H
 
@@ -9,17 +10,17 @@
 #include <stdio.h>
 
 struct memory_text {
-    FILE *to;   /* NULL if there is no memory: memory_close() tells */
-    char *text; /* after memory_close(), with a NUL at its end. The caller frees it in any case */
+    FILE *to;   /* NULL if out of memory; memory_close() then returns false */
+    char *text; /* NUL-terminated after memory_close(); the caller always frees it */
     size_t length;
-    size_t capacity; /* private, as is the rest */
+    size_t capacity; /* private, like `is_truncated` */
     bool is_truncated;
 };
 
-/* Returns memory->to. *memory must not move until it is closed. */
+/* Opens the stream and returns it (memory->to). *memory must not move until memory_close(). */
 FILE *memory_open(struct memory_text *memory);
 
-/* Returns false if the text is not complete, or if the stream has an error. */
+/* Closes the stream. Returns false if the text is incomplete, or if the stream had an error. */
 bool memory_close(struct memory_text *memory);
 
 #endif

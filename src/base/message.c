@@ -22,8 +22,8 @@ struct line {
     const struct error *why;
     const char *members;
     int status;
-    char end;       /* what the line ends with; 0: a line feed */
-    bool droppable; /* it may be dropped if there is little room */
+    char end;       /* the line's last byte; 0 means a newline */
+    bool droppable; /* may be dropped if the forwarding buffer is nearly full */
 };
 
 /* Appends `text` to the line, in a form that is safe to show. */
@@ -42,8 +42,9 @@ static size_t format_text_line(const struct messages *messages, char whole[LINE_
     return append_printable(whole, length, text);
 }
 
-/* {"level":"error","name":"deploy","status":75,"error":"busy","message":"held by ..."}: if that
- * would be too long, the members are left out, or the text is cut. */
+/* Formats the line as JSON: {"level":"error","name":"deploy","status":75,"error":"busy",
+ * "message":"held by ..."}. If the line would be too long, omits line->members or truncates the
+ * text. */
 static size_t format_json_line(const struct messages *messages, char whole[LINE_BYTES],
                                const struct line *line) {
     enum { MIN_TEXT_BYTES = 256 };
@@ -65,14 +66,14 @@ static size_t format_json_line(const struct messages *messages, char whole[LINE_
     return (size_t)(stpcpy(stpcpy(whole + length, members), "}") - whole);
 }
 
-/* Writes each line with one write, so that lines of several vlocks do not mix. If the write fails,
- * there is nobody to tell. */
+/* Formats a line and prints it with a single write, so that the lines of several vlock processes do
+ * not interleave. A failed write is ignored: there is nowhere to report it. */
 static void print_line(const struct messages *messages, const struct line *line) {
     char whole[LINE_BYTES];
     size_t length = messages->json ? format_json_line(messages, whole, line)
                                    : format_text_line(messages, whole, line->text);
 
-    text_hide_tokens(whole); /* a user may have written one in the wrong place */
+    text_hide_tokens(whole); /* a user may have passed a token as another argument */
     whole[length++] = line->end ? line->end : '\n'; /* replaces the NUL */
     if (!messages->carry)
         output_error(whole, length, WRITE_TIMEOUT_MS);
@@ -166,7 +167,7 @@ unsigned message_format_to_width(const struct messages *messages, char *line, si
 
     format_text_line(messages, whole, text);
     length = text_fit(whole, columns, &used);
-    while (length + DOTS >= size) /* too many bytes for so few columns */
+    while (length + DOTS >= size) /* the text fits the columns, but not the buffer */
         length = text_fit(whole, --columns, &used);
     if (whole[length] && columns > DOTS) {
         dots = DOTS;

@@ -1,14 +1,14 @@
-/* message.h - what vlock tells the user: on stderr, a line for each message.
+/* message.h - prints messages for the user on stderr, one line each.
  *
  *     vlock: NAME: what happened: what to do
  *
- * text_printable() makes each line safe to show: nothing in it can control the terminal or hide on
- * it.
+ * text_printable() makes each line safe to show: nothing in it can control the terminal or be
+ * invisible.
  *
  * If nobody reads stderr (a full pipe, a terminal stopped with Ctrl-S), vlock waits only briefly
- * and then drops the line. While a command depends on its lease, nothing may delay the process that
- * renews the lease, not even a log file on a disk that hangs. `carry` then hands the lines to
- * another process, which writes them. */
+ * and then drops the line. While a command depends on its lease, nothing may delay the process
+ * that renews the lease, not even a log file on a disk that hangs. The callback `forward` then
+ * passes the lines to another process, which writes them. */
 #ifndef VLOCK_BASE_MESSAGE_H
 #define VLOCK_BASE_MESSAGE_H
 
@@ -17,10 +17,10 @@
 
 #include "base/outcome.h"
 
-/* Hands a line of `length` bytes to the process that writes the lines, without waiting. `by` is the
- * field of struct messages. If room is short, lines that are not `needed` are dropped first.
- * Returns false if there is no such process any more: the caller then writes the line itself, if
- * that is possible at once. */
+/* Passes a line of `length` bytes to the process that writes to stderr, without blocking. `arg` is
+ * messages->forward_arg. If the buffer is nearly full, lines that are not `needed` are dropped
+ * first. Returns false if that process is gone: the caller then writes the line itself, unless the
+ * write would block. */
 typedef bool message_carry(const void *by, const char *bytes, size_t length, bool needed);
 
 struct messages {
@@ -28,15 +28,15 @@ struct messages {
     bool quiet;           /* -q: errors and warnings only */
     int verbose;          /* 1: -v, events too; 2: -vv, the traffic with the server too */
     bool json;            /* --json: each line is a JSON object, see vlock-output(7) */
-    message_carry *carry; /* has another process write the lines; NULL: write them here */
+    message_carry *carry; /* passes lines to a writer process; NULL: write directly */
     const void *by;
 };
 
-/* Prints an error, always. */
+/* Prints an error, even with -q. */
 void message_error(const struct messages *messages, const struct error *why);
 
-/* Does the same if vlock exits with another `status` than that of `why`, and with further members
- * for --json, as in ",\"fence\":7". */
+/* Like message_error(), but for --json reports `status` as the exit status instead of why->status,
+ * and appends the JSON `members`, such as ",\"fence\":7". */
 void message_error_with(const struct messages *messages, const struct error *why, int status,
                         const char *members);
 
@@ -44,7 +44,7 @@ void message_error_with(const struct messages *messages, const struct error *why
 void message_note(const struct messages *messages, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Does the same for the progress of a wait: --json tells the two apart. */
+/* Prints the progress of a wait. Like message_note(), but its level in --json is "progress". */
 void message_progress(const struct messages *messages, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
@@ -52,20 +52,21 @@ void message_progress(const struct messages *messages, const char *format, ...)
 void message_warning(const struct messages *messages, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Prints a question. The cursor stays behind it for the answer. */
+/* Prints a question without a newline, so that the user answers on the same line. */
 void message_question(const struct messages *messages, const char *text);
 
 /* Prints what vlock is doing, for a user who wants to follow it (-v). */
 void message_event(const struct messages *messages, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* The callbacks of struct connect_options: message_event() with a finished text (-v), and a line
- * about the traffic with the server (-vv). `messages` is a struct messages. */
+/* Callbacks for struct connect_options. message_store_event() prints `text` with -v, and
+ * message_wire() prints a line of the protocol trace with -vv. `messages` is a struct messages. */
 void message_store_event(void *messages, const char *text);
 void message_wire(void *messages, const char *text);
 
-/* Writes the line that `text` would become, prefix included, into `line` (`size` bytes), cut to
- * `columns` columns of a terminal. Returns the number of columns that it takes. */
+/* Formats `text` as a message, with the "vlock: NAME: " prefix, into `line` (`size` bytes).
+ * Truncates it to `columns` terminal columns, and returns the number of columns that it
+ * occupies. */
 unsigned message_format_to_width(const struct messages *messages, char *line, size_t size,
                                  const char *text, unsigned columns);
 

@@ -1,4 +1,4 @@
-/* nearest.c - the distance between two words, and the closest of several candidates. */
+/* nearest.c - finds the candidate with the smallest edit distance to a mistyped word. */
 #include "base/nearest.h"
 
 #include <stdbool.h>
@@ -10,8 +10,9 @@ static unsigned min_unsigned(unsigned a, unsigned b) {
     return a < b ? a : b;
 }
 
-/* Returns the optimal string alignment distance, which changes no letter twice. row[i][j] is the
- * distance between the first i bytes of `a` and the first j bytes of `b`. */
+/* Returns the optimal string alignment distance, an edit distance in which no letter is edited
+ * twice. row[i][j] is the distance between the first i bytes of `a` and the first j bytes of
+ * `b`. */
 static unsigned edit_distance(const char *a, size_t a_length, const char *b, size_t b_length) {
     unsigned row[MAX_WORD_BYTES + 1][MAX_WORD_BYTES + 1];
 

@@ -4,9 +4,9 @@
  *     for each candidate: nearest_try(&nearest, candidate);
  *     nearest.best: "acquire", or NULL
  *
- * A candidate is close if its Damerau-Levenshtein distance (letters missing, added or changed, or
- * two neighbours swapped) is at most 2, and less than half the length of the typed word: a short
- * word is close to every other short word. */
+ * A candidate is close if its Damerau-Levenshtein distance (letters missing, added or changed,
+ * or two adjacent letters swapped) is at most 2, and less than half the length of the typed
+ * word: a short word is close to every other short word. */
 #ifndef VLOCK_BASE_NEAREST_H
 #define VLOCK_BASE_NEAREST_H
 
@@ -14,8 +14,8 @@
 
 struct nearest {
     const char *typed;
-    size_t length;     /* of the typed word; `typed` may continue behind it */
-    const char *best;  /* the closest candidate, of equally close ones the first; or NULL */
+    size_t length;     /* of the typed word; `typed` need not end there */
+    const char *best;  /* the closest candidate (the first in a tie), or NULL */
     unsigned distance; /* from `typed` to `best` */
 };
 

@@ -1,11 +1,13 @@
 /* outcome.h - how an operation ended, and the message for the user.
  *
- * src/base is for what knows nothing of locks, servers and commands: clock, text, durations,
- * messages, the loop. Every other folder may use it; it uses none of them.
+ * src/base holds utilities that know nothing of locks, servers and commands: clocks, text,
+ * durations, messages and the event loop. Every other folder may use src/base, which depends on no
+ * other folder.
  *
- * A lock has more answers than yes and error. So every operation that can fail returns an `enum
- * outcome`, and writes the message for the user into the caller's `struct error`. It does not print
- * the message: only src/keep, src/cli and main.c do that. A failing path is one line:
+ * A lock operation has more results than success and failure. So every operation that can fail
+ * returns an `enum outcome`, and writes the message for the user into the caller's `struct error`.
+ * It does not print the message: only the upper layers do that, such as src/cli and src/supervise.
+ * A failing path is one line:
  *
  *     return error_set(why, UNSURE, EXIT_UNREACHABLE, "no answer from %s", address);
  *
@@ -19,26 +21,27 @@ enum outcome {
     DONE,    /* done, or true: the store has confirmed it */
     HELD,    /* another client holds the lock */
     LOST,    /* our token does not hold the lock, or no longer */
-    SPENT,   /* this request was withdrawn before: ask with a new id */
+    SPENT,   /* this request id was already withdrawn: retry with a new id */
     UNSURE,  /* the request was sent but not answered: it may have been carried out */
-    STOPPED, /* the caller was told to stop waiting: a signal, or the like */
-    PENDING, /* not finished yet: go on after the next sleep */
+    STOPPED, /* the wait was interrupted, for example by a signal */
+    PENDING, /* not finished yet: call again after the next poll */
     FAILED   /* it did not happen; why->status says what kind of failure */
 };
 
-/* What lies behind an error, for a caller that acts on it. The text is for people alone. */
+/* The cause of an error, for callers that handle causes differently. Never parse the message
+ * text. */
 enum error_cause {
     CAUSE_OTHER,
-    CAUSE_AWAY,         /* the store is out of reach for now: the default for EXIT_UNREACHABLE */
+    CAUSE_AWAY,         /* the store is unreachable now; default for EXIT_UNREACHABLE */
     CAUSE_CERTIFICATE,  /* TLS was not set up, because one side does not trust the other */
-    CAUSE_NONSENSE,     /* the server breaks the protocol */
+    CAUSE_NONSENSE,     /* the server violates the protocol */
     CAUSE_LOGIN,        /* the server wants another user or password, or none */
     CAUSE_ACL,          /* the user may not run a command, or touch a key or channel */
     CAUSE_DATABASE,     /* the server has no such database, or the user may not select it */
     CAUSE_REPLICA,      /* the server is not the primary */
     CAUSE_FEW_REPLICAS, /* too few replicas are connected, or have acknowledged */
     CAUSE_FULL,         /* the server refuses writes for now: it has no memory, or cannot save */
-    CAUSE_TOPOLOGY,     /* the URL is for another kind of server, or may not lead to that node */
+    CAUSE_TOPOLOGY,     /* the URL is for another kind of server, or forbids that node */
     CAUSE_STRANGER,     /* the file of this one lock belongs to another user */
     CAUSE_DAMAGE        /* the keys of this one lock hold something that vlock cannot read */
 };
@@ -46,7 +49,7 @@ enum error_cause {
 struct error {
     enum exit_status status; /* the exit status of vlock if no caller handles the error */
     enum error_cause cause;
-    const char *advice; /* the "what to do" of a server's error, a constant; or NULL */
+    const char *advice; /* a static "what to do" text for a server's error, or NULL */
     char text[1024];    /* "what happened: what to do", without NAME and full stop */
 };
 

@@ -47,7 +47,8 @@ ssize_t output_some(int fd, const char *bytes, size_t length) {
     } else {
         if (!S_ISREG(status.st_mode) && !loop_writable(fd, 0))
             return 0;
-        /* A pipe that can be written to takes PIPE_BUF bytes, also if it was not opened again. */
+        /* Write at most PIPE_BUF bytes: a writable pipe accepts that many without blocking, even if
+         * it could not be reopened with O_NONBLOCK. */
         written = write(fd, bytes, length < PIPE_BUF ? length : PIPE_BUF);
     }
     return written < 0 && (errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR) ? 0 : written;
@@ -72,7 +73,7 @@ static bool write_with_timeout(int fd, const char *bytes, size_t length, int tim
     int again, reason;
     bool ok;
 
-    if (fstat(fd, &status) != 0 || /* the message may be about that refusal */
+    if (fstat(fd, &status) != 0 || /* still write: the message may report this very failure */
         (!S_ISSOCK(status.st_mode) && !S_ISFIFO(status.st_mode) && !S_ISCHR(status.st_mode)))
         return output_all(fd, bytes, length);
     again = output_open_again(fd);
@@ -88,7 +89,8 @@ bool output_line(int fd, const char *bytes, size_t length, int timeout_ms) {
     sigset_t ttou, before;
     bool ok;
 
-    /* If the terminal has tostop set, SIGTTOU would stop a background job. */
+    /* Block SIGTTOU during the write. If the terminal has TOSTOP set, that signal would stop a
+     * background job. */
     sigemptyset(&ttou);
     sigaddset(&ttou, SIGTTOU);
     sigprocmask(SIG_BLOCK, &ttou, &before);

@@ -9,23 +9,24 @@
 /* Writes all `length` bytes to `fd`. Returns false with errno if that failed. */
 bool output_all(int fd, const char *bytes, size_t length);
 
-/* For output_some(): opens the pipe or terminal behind `fd` again, because other processes share
- * `fd` itself, and must not find it non-blocking. Returns `fd` if that is not possible or not
- * needed. */
+/* Reopens the pipe or terminal of `fd` with O_NONBLOCK, and returns the new descriptor for
+ * output_write_some(). Setting the flag on `fd` itself would affect the other processes that share
+ * it. Returns `fd` if reopening is impossible or unnecessary. */
 int output_open_again(int fd);
 
-/* Writes what `fd`, from output_open_again(), takes at once. Returns the number of bytes, perhaps
- * 0; -1 with errno if the reader is gone or the write failed. A file on a disk that hangs still
- * blocks. */
+/* Writes as many bytes as `fd` accepts without blocking. `fd` comes from
+ * output_reopen_nonblocking(). Returns the number of bytes, perhaps 0, or -1 with errno if the
+ * reader is gone or the write failed. A file on a hung disk still blocks. */
 ssize_t output_some(int fd, const char *bytes, size_t length);
 
-/* Writes `length` bytes to `fd`, which other processes share. If that is a pipe, terminal or socket
- * that nobody reads, waits at most `timeout_ms`, then drops the bytes and returns false with
- * errno. A pipe takes all of PIPE_BUF bytes or none. A file on a disk that hangs still blocks
- * vlock. The terminal does not stop a background job for this write, even if it has tostop set. */
+/* Writes `length` bytes to `fd`, which other processes share. If that is a pipe, terminal or
+ * socket that nobody reads, waits at most `timeout_ms`, then drops the bytes and returns false
+ * with errno. Up to PIPE_BUF bytes are written to a pipe atomically. A file on a disk that hangs
+ * still blocks vlock. The terminal does not stop a background job for this write, even if it has
+ * tostop set. */
 bool output_line(int fd, const char *bytes, size_t length, int timeout_ms);
 
-/* Does the same for stderr. */
+/* Calls output_line() for stderr. */
 bool output_error(const char *bytes, size_t length, int timeout_ms);
 
 #endif

@@ -1,5 +1,6 @@
-/* packed.h - a copy of a struct without the unused room of its strings, for a caller that keeps
- * thousands. It has a type of its own, so that nobody takes it for the struct. */
+/* packed.h - a compact copy of a struct that omits the unused bytes of its char arrays. It saves
+ * memory for a caller that keeps thousands of such structs. The copy has an opaque type, so that it
+ * cannot be used as the struct by mistake. */
 #ifndef VLOCK_BASE_PACKED_H
 #define VLOCK_BASE_PACKED_H
 
@@ -7,21 +8,21 @@
 
 struct packed;
 
-/* What a struct looks like. */
+/* The layout of a struct: its size, and where its char arrays are. */
 struct shape {
     size_t bytes;
     struct {
-        size_t at, room; /* room 0: there are no more */
-    } strings[8];        /* the arrays of char that are worth shortening, in their order */
+        size_t at, room; /* offset and size; a size of 0 ends the list */
+    } strings[8];        /* the char arrays to compact, by ascending offset */
 };
 
 #define SHAPE_STRING(type, member) \
     { offsetof(type, member), sizeof((type *)NULL)->member }
 
-/* Returns a copy of `whole`, which the caller frees; NULL without memory. */
+/* Returns a packed copy of the struct `whole`, which the caller frees. NULL if out of memory. */
 struct packed *packed_new(const struct shape *shape, const void *whole);
 
-/* Writes the struct that was copied to `whole`, and returns `whole`. */
+/* Restores the struct from `packed` into `whole`, and returns `whole`. */
 void *packed_open(const struct shape *shape, const struct packed *packed, void *whole);
 
 #endif

@@ -14,8 +14,10 @@ const char *procfile_stat(const char *text, enum stat_field field) {
     return at ? at + 1 : NULL;
 }
 
-/* The state is that of the main thread, which may end before the others. It counts among the
- * threads until it is reaped. From then on Linux fails the read, and gVisor shows the state X. */
+/* Reads /proc/PID/stat once, and returns true if it shows that all threads have exited. The state
+ * field describes only the main thread, which may exit before the others, and which counts as a
+ * thread until it is reaped. After the process is reaped, Linux fails the read with ESRCH, and
+ * gVisor shows state X. */
 static bool stat_shows_exit(int stat) {
     char text[1024] = "", state;
     long threads;
@@ -29,8 +31,8 @@ static bool stat_shows_exit(int stat) {
     return (state == 'Z' && threads == 1) || (state == 'X' && threads == 0);
 }
 
-/* If another thread executes a program, a single look may catch the main thread that it replaces.
- */
+/* Reads twice. While another thread calls execve(), a single read may see the old main thread as a
+ * zombie although the process lives on. */
 bool procfile_has_ended(int stat) {
     for (int reads = 0; reads < 2; reads++)
         if (!stat_shows_exit(stat))

@@ -7,8 +7,8 @@
 
 enum { NOREPLACE = 1 }; /* RENAME_NOREPLACE of linux/fs.h */
 
-/* In the root file system of gVisor, the rename fails with EEXIST for good if `to` was once
- * removed. link(2) works there, and never replaces a file either. */
+/* Renames with link(2) and unlink(2), which never replace a file either. This works around gVisor:
+ * in its root file system, renameat2() keeps failing with EEXIST if `to` was ever removed. */
 static int rename_by_link(int directory, const char *from, const char *to) {
     if (linkat(directory, from, directory, to, 0) != 0) {
         errno = EEXIST;
@@ -23,7 +23,7 @@ int rename_new(int directory, const char *from, const char *to) {
         return 0;
     if (errno == EEXIST)
         return rename_by_link(directory, from, to);
-    if (errno == EPERM) { /* only a filter of system calls also says that of no file at all */
+    if (errno == EPERM) { /* seccomp? Only a filter returns EPERM for empty paths too */
         syscall(SYS_renameat2, directory, "", directory, "", NOREPLACE);
         errno = errno == EPERM ? ENOSYS : EPERM;
     }

@@ -1,4 +1,4 @@
-/* script.c - knows the usual wrappers and interpreters, and which of their words is the script. */
+/* script.c - finds the program that a command runs, by skipping known wrappers and interpreters. */
 #include "base/script.h"
 
 #include <limits.h>
@@ -13,13 +13,14 @@ enum { WORDS_MAX = 64, COMMAND_BYTES = 4096, OPTION_BYTES = 40 };
 
 enum runs {
     RUNS_SCRIPT,        /* an interpreter: its first operand is the script */
-    RUNS_COMMAND,       /* a wrapper: its operands are a command, */
-    RUNS_AFTER_OPERAND, /* ... after one of its own, */
-    RUNS_AFTER_SETTINGS /* ... or after any VARIABLE=VALUE */
+    RUNS_COMMAND,       /* a wrapper: its operands are a command */
+    RUNS_AFTER_OPERAND, /* a wrapper: one operand of its own, then the command */
+    RUNS_AFTER_SETTINGS /* a wrapper: any VARIABLE=VALUE words, then the command */
 };
 
-/* Each list has a space before and behind each word. An option that takes a value ends with '='.
- * Leave out an option that takes code, or whose value is optional. */
+/* The known launchers: wrappers and interpreters. In each list, every word has a space before and
+ * after it. An option that takes a value ends with '='. Do not list options that take inline code,
+ * or whose value is optional. */
 static const struct launcher {
     const char *names;
     enum runs runs;
@@ -54,7 +55,8 @@ static const struct launcher {
     {" sudo ", RUNS_AFTER_SETTINGS, " -E -H -g= -i -n -u= --group= --set-home --user= "},
 };
 
-/* Returns true if `list` has the first `length` bytes of `word`, with `end` behind them. */
+/* Returns true if `list` contains the first `length` bytes of `word` followed by the suffix
+ * `end`. */
 static bool list_has_word(const char *list, const char *word, size_t length, const char *end) {
     char wanted[OPTION_BYTES];
 
@@ -63,7 +65,7 @@ static bool list_has_word(const char *list, const char *word, size_t length, con
            strstr(list, wanted);
 }
 
-/* A version at the end of the name does not count, as in python3.11. */
+/* Returns the launcher called `name`, or NULL. Ignores a version suffix, as in python3.11. */
 static const struct launcher *find_launcher(const char *name) {
     size_t length = strlen(name);
 
@@ -94,8 +96,8 @@ static int count_option_words(const char *options, const char *word) {
     return word[1] ? 1 : 0;
 }
 
-/* Returns where the command or the script begins among the `words` that follow a starter; NULL if
- * that is not known. */
+/* Skips a launcher's own options and operands in `words`, the words after its name. Returns where
+ * the command or the script begins, or NULL if that is unknown. */
 static char *const *skip_launcher_args(const struct launcher *launcher, char *const *words) {
     while (*words && **words == '-') {
         int count;
@@ -135,12 +137,12 @@ static bool is_plain_path(const char *word, const char *last) {
     return !depth && !in_backquotes && !last[script_plain_length(last)];
 }
 
-/* What the earlier words of a line have prepared for a command. */
+/* The working directory and the variables that the earlier words of a shell line have set. */
 struct shell_state {
     char directory[PATH_MAX];
     char variables[COMMAND_BYTES]; /* each NAME=VALUE ends with a NUL; the last one counts */
     size_t used;
-    bool has_value; /* an assignment has passed, so the next word may be the rest of its value */
+    bool has_value; /* after an assignment: the next word may be the rest of its value */
 };
 
 /* Appends `word` to `text`, with a ~ or a variable at its beginning expanded. */
@@ -169,7 +171,7 @@ static void append_path(const struct shell_state *in, char path[PATH_MAX], const
     snprintf(path + used, PATH_MAX - used, "/%.*s", PATH_MAX - 2, expanded);
 }
 
-/* Takes note of `word` if it is an assignment. */
+/* If `word` is an assignment (NAME=VALUE), records the variable in `in`. */
 static void record_assignment(struct shell_state *in, const char *word) {
     int length = (int)strcspn(word, "=");
     char entry[COMMAND_BYTES];
@@ -183,7 +185,7 @@ static void record_assignment(struct shell_state *in, const char *word) {
         in->used += strlen(entry) + 1;
 }
 
-/* Returns true if `word` leads to a file from the directory, or else through PATH. */
+/* Returns true if `word` names a regular file, relative to in->directory or found through PATH. */
 static bool file_exists(const struct shell_state *in, const char *word) {
     const char *list = strchr(word, '/') ? NULL : getenv("PATH"), *directory = in->directory;
     char path[PATH_MAX];
@@ -201,15 +203,16 @@ static bool file_exists(const struct shell_state *in, const char *word) {
     }
 }
 
-/* Writes the name of the file `word`. Returns false, with `name` unchanged, if the word may be
- * something else, or is only known after an expansion. */
+/* Writes the basename of the program `word` into `name`. Returns false, with `name` unchanged, if
+ * the word may not be a program (and so may be a secret), or is only known after an expansion. */
 static bool extract_program_name(struct shell_state *in, const char *word,
                                  char name[SHELL_NAME_BYTES]) {
     const char *last = text_basename(word);
     char begin[sizeof "$("] = "";
     bool may_be_value;
 
-    append_expanded(in, begin, sizeof begin, word); /* nobody can look for $(dirname $0)/job */
+    /* A path such as $(dirname $0)/job cannot be checked on disk, so its form must suffice. */
+    append_expanded(in, begin, sizeof begin, word);
     may_be_value = in->has_value && *begin != '`' && strcmp(begin, "$(") != 0;
     in->has_value = false;
     return *last && strlen(last) < SHELL_NAME_BYTES &&
@@ -217,8 +220,9 @@ static bool extract_program_name(struct shell_state *in, const char *word,
            text_copy(name, SHELL_NAME_BYTES, last, strlen(last));
 }
 
-/* Writes the name of the script, or of the last program that is known. Returns true if the command
- * may only prepare for another: inline code, or a program such as sleep. */
+/* Skips wrappers and interpreters, and writes the name of the script, or else of the last program
+ * identified. Returns true if the command may be mere setup for a later command: inline code, or a
+ * program such as sleep. */
 static bool unwrap_command(struct shell_state *in, char *const *words,
                            char name[SHELL_NAME_BYTES]) {
     const struct launcher *launcher;
@@ -249,7 +253,8 @@ struct command {
 };
 
 /* Splits the command at `at` into words, without quotes and backslashes. Expansions stay as they
- * are written. Returns false if what follows may only look like commands. */
+ * are written. Returns false if the rest of the line cannot safely be read as commands: after a
+ * here document, a '(' or too many words. */
 static bool split_command(const char *at, struct command *command) {
     struct shell_token token;
     size_t count = 0, used = 0;
@@ -274,7 +279,7 @@ static bool split_command(const char *at, struct command *command) {
     return *token.at != '(';
 }
 
-/* Writes and returns what the words of `text` before `end` have prepared. */
+/* Replays the cd commands and assignments of `text` before `end` into `in`, and returns `in`. */
 static struct shell_state *shell_state_before(const char *text, const char *end,
                                               struct shell_state *in) {
     struct shell_token token;

@@ -1,4 +1,5 @@
-/* script.h - names the script of a command, behind its wrappers and its interpreter.
+/* script.h - finds the name of the script or program that a command runs, skipping wrappers and
+ * interpreters.
  *
  *     env QUIET=1 nice php -f scripts/cleanup.php --all              cleanup.php
  *     test -x /usr/bin/certbot && perl -e 'sleep 9' && certbot -q    certbot
@@ -9,8 +10,8 @@
  *
  * The word in the place of a program may be a secret, too, after a mistake: an assignment, an
  * option, a URL, or a whole command line. So a word that does not have the form of a plain path
- * gives a name only if there is such a file. So does a program after an assignment, as it may be
- * the rest of a value that lacks its quotes.
+ * gives a name only if there is such a file. A word after an assignment must also name a file, as
+ * it may be the rest of an unquoted value.
  *
  *     env PGPASSWORD=two words pg_dump                               env
  *     nice PGPASSWORD=a/b pg_dump                                    nice
@@ -30,16 +31,18 @@
  * empty, if it cannot tell. */
 bool script_of_words(char *const argv[], char name[SHELL_NAME_BYTES]);
 
-/* Does the same for a line of sh(1). Passes over the commands that only prepare, such as cd, test,
- * sleep and inline code. If no other follows, it names the first program, as program_of_text(). */
+/* Writes the name of the script that the sh(1) line `text` runs. Skips setup commands such as cd,
+ * test, sleep and inline code. If the line has nothing else, writes the name of its first program.
+ * Returns false if it cannot tell. */
 bool script_of_text(const char *text, char name[SHELL_NAME_BYTES]);
 
-/* These name the first program, even if that is a wrapper or an interpreter. */
+/* Write the name of the first program, even if it is a wrapper or an interpreter. Return false if
+ * they cannot tell. */
 bool program_of_words(char *const argv[], char name[SHELL_NAME_BYTES]);
 bool program_of_text(const char *text, char name[SHELL_NAME_BYTES]);
 
-/* Returns the length of the beginning of `word` that has the form of a plain path. The rest may be
- * an argument or a value. */
+/* Returns the length of the longest prefix of `word` that looks like a plain path. The rest may be
+ * an argument or a value, and so a secret. */
 size_t script_plain_length(const char *word);
 
 #endif

@@ -12,7 +12,7 @@
 enum { NESTING_MAX = 32 };
 
 /* Returns the byte that closes the quote or the substitution at `at`; 0 if none begins there.
- * `inside` closes what surrounds it. */
+ * `inside` is the closing byte of the enclosing quote or substitution, or 0. */
 static char closing_delimiter(const char *at, char inside) {
     if (inside == '\'' || inside == '`')
         return '\0';
@@ -25,10 +25,10 @@ static char closing_delimiter(const char *at, char inside) {
 
 /* The state of reading one word. */
 struct word {
-    char closers[NESTING_MAX + 1]; /* [0] is 0, for the word itself */
+    char closers[NESTING_MAX + 1]; /* stack of expected closing bytes; [0] is always 0 */
     unsigned depth;
-    unsigned substitutions; /* how many of the closers are not quotes */
-    size_t length;          /* of the name; SHELL_NAME_BYTES: it is not known */
+    unsigned substitutions; /* how many entries of `closers` are not quotes */
+    size_t length;          /* of the name so far; SHELL_NAME_BYTES if it is unknown */
 };
 
 static bool is_quote(char closer) {
@@ -114,7 +114,8 @@ bool shell_next(const char **at, struct shell_token *token) {
     return end && *from;
 }
 
-/* A word with a path or with quotes is no word of the shell's own. */
+/* Returns true if `word` is one of the keywords or builtins in `list`. A word with a path or with
+ * quotes does not count. */
 static bool is_shell_word_in(const struct shell_token *word, const char *list) {
     return text_begins(word->at, word->name) && word->at[strlen(word->name)] != '/' &&
            text_is_among(word->name, list);
@@ -134,7 +135,7 @@ static bool starts_non_command_text(const char *text, const struct shell_token *
     return *token->at == '(' && token->at > text && strchr("=(", token->at[-1]);
 }
 
-/* Returns the end of the command in which `at` stands, or that of the text if it is unclear. */
+/* Returns the end of the command that contains `at`, or the end of the text if that is unclear. */
 static const char *skip_command(const char *at) {
     struct shell_token token;
 
@@ -144,7 +145,8 @@ static const char *skip_command(const char *at) {
     return at + strlen(at);
 }
 
-/* shell_next_program(), which returns what shell_next_command() does. */
+/* Finds the next program from *at on, writes its name, and advances *at past its command. Returns
+ * where the program's word begins, or NULL: see shell_next_command(). */
 static const char *find_program(const char **at, char name[SHELL_NAME_BYTES]) {
     const char *text = *at, *begin = NULL;
     static const char before_command[] =

@@ -14,7 +14,7 @@ enum shell_kind {
     SHELL_END,
     SHELL_UNCLEAR, /* a quote or a bracket that is not closed; nothing follows */
     SHELL_WORD,
-    SHELL_REDIRECTION, /* with the word that it takes */
+    SHELL_REDIRECTION, /* includes its target word */
     SHELL_SEPARATOR,   /* one of ; & | ( ) and the line feed */
     SHELL_COMMENT
 };
@@ -22,12 +22,13 @@ enum shell_kind {
 struct shell_token {
     enum shell_kind kind;
     const char *at; /* where it begins in the text */
-    /* Of a word: what follows its last '/', without quotes. Empty if that is only known after an
-     * expansion, or too long. */
+    /* For a word: its basename, without quotes. Empty if the basename is too long, or is only known
+     * after an expansion. */
     char name[SHELL_NAME_BYTES];
 };
 
-/* Reads the token at *at, and moves *at behind it. Returns false at SHELL_END and SHELL_UNCLEAR. */
+/* Reads the token at *at, and advances *at past it. Returns false at SHELL_END and
+ * SHELL_UNCLEAR. */
 bool shell_next(const char **at, struct shell_token *token);
 
 /* Writes the name of the first program of `text`: "pg_dump" for `cd /app && X=1 bin/pg_dump shop`.
@@ -35,22 +36,22 @@ bool shell_next(const char **at, struct shell_token *token);
  * `name` empty, if it cannot tell. */
 bool shell_program(const char *text, char name[SHELL_NAME_BYTES]);
 
-/* Does the same for the commands from *at on, and moves *at behind the command of that program. So
- * a loop gets each program once, until **at is NUL. */
+/* Like shell_first_program(), but starts at *at and advances *at past the command of that program.
+ * Call it until **at is NUL to get each program once. */
 bool shell_next_program(const char **at, char name[SHELL_NAME_BYTES]);
 
-/* Does the same, but returns where the word of the program begins; NULL if there is none but cd,
- * test and the like, or if it cannot tell. */
+/* Like shell_next_program(), but returns where the program's word begins. Returns NULL if there are
+ * only builtins such as cd and test, or if it cannot tell. */
 const char *shell_next_command(const char **at);
 
-/* Writes `text` as one word: as it is if a shell reads that the same, else in single quotes. */
+/* Writes `text` as one shell word, in single quotes unless it needs no quoting. */
 void shell_put_word(FILE *to, const char *text);
 
 /* Writes `text` in single quotes. */
 void shell_put_quoted(FILE *to, const char *text);
 
-/* Reads such a word at `at` into `text` (`size` bytes). Returns its end; NULL if there is none, or
- * if it does not fit. */
+/* Parses a word that shell_put_quoted() wrote, at `at`, into `text` (`size` bytes). Returns the end
+ * of the word, or NULL if there is no such word or it does not fit. */
 const char *shell_read_quoted(const char *at, char *text, size_t size);
 
 #endif

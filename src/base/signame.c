@@ -8,8 +8,8 @@
 
 #include "base/text.h"
 
-/* The number that kill(1) and the shells of a GNU system give RTMIN. musl keeps one more signal for
- * itself, so its SIGRTMIN is 35; vlock means the same signals with every libc. */
+/* The number of RTMIN in kill(1) and the shells on a glibc system. musl reserves one more signal,
+ * so its SIGRTMIN is 35. The constant makes a name mean the same signal with every libc. */
 enum { FIRST_REALTIME = 34 };
 
 static const struct {

@@ -1,4 +1,4 @@
-/* terminal.c - asks the terminal, and writes the live line. */
+/* terminal.c - queries the terminal, and draws the live status line. */
 #include "base/terminal.h"
 
 #include <stdio.h>
@@ -40,7 +40,7 @@ bool terminal_is_anothers(void) {
     return group > 0 && group != getpgrp();
 }
 
-/* A background job must not write over its shell's prompt. */
+/* Requires the foreground, because a background job would overwrite its shell's prompt. */
 bool live_line_is_possible(const struct messages *messages) {
     return !messages->verbose && !messages->json && supports_escapes(STDERR_FILENO) &&
            tcgetpgrp(STDERR_FILENO) == getpgrp();
@@ -70,7 +70,7 @@ void live_line_erase(struct live_line *line) {
 bool live_line_show(struct live_line *line, const struct messages *messages, const char *text) {
     char bytes[LIVE_BYTES];
     size_t length = line->shown ? format_erase_sequence(line, bytes, sizeof bytes) : 0;
-    /* Leave the last column free: a terminal may go on to the next row there. */
+    /* Leave the last column empty: some terminals wrap to the next row when it is written. */
     unsigned columns = message_format_to_width(messages, bytes + length, sizeof bytes - length,
                                                text, terminal_columns(STDERR_FILENO) - 1);
 

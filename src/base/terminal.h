@@ -1,8 +1,9 @@
-/* terminal.h - what vlock does on a terminal: its width, and the live line on stderr.
+/* terminal.h - the terminal's width and capabilities, and the live line.
  *
- * The live line is rewritten in place, and erased before anything else is written. */
-#ifndef VLOCK_CLI_VIEW_TERMINAL_H
-#define VLOCK_CLI_VIEW_TERMINAL_H
+ * The live line is a status line on stderr, like a progress bar. It is redrawn in place, and erased
+ * before anything else is written. */
+#ifndef VLOCK_BASE_TERMINAL_H
+#define VLOCK_BASE_TERMINAL_H
 
 #include <stdbool.h>
 
@@ -10,23 +11,25 @@
 
 struct live_line {
     bool shown;
-    unsigned columns; /* that it takes */
+    unsigned columns; /* the width of the line on the screen */
 };
 
-/* Returns the width of the terminal `fd`; 80 if it is none, or does not know. */
+/* Returns the width of the terminal `fd`, or 80 if `fd` is not a terminal or its width is
+ * unknown. */
 unsigned terminal_columns(int fd);
 
 /* Returns true if the output on the terminal `fd` may have colours. */
 bool terminal_has_colours(int fd);
 
-/* Returns true if stderr is a terminal whose foreground job is another one. */
+/* Returns true if stderr is a terminal and another process group is in its foreground. */
 bool terminal_is_anothers(void);
 
-/* Returns true if stderr is a terminal on which only our line is rewritten. */
+/* Returns true if a live line can be drawn: stderr is a terminal with escape sequences, vlock is in
+ * its foreground, and neither -v nor --json is set. */
 bool live_line_is_possible(const struct messages *messages);
 
-/* Writes `text` as a message in the live line, cut to the width of the terminal. Returns false if
- * the terminal does not take it at once. */
+/* Writes `text` as a message in the live line, cut to the width of the terminal. Returns false
+ * if the terminal does not accept the write without blocking. */
 bool live_line_show(struct live_line *line, const struct messages *messages, const char *text);
 
 /* Erases the line, if there is one. */

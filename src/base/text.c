@@ -8,7 +8,7 @@
 
 #include "base/workflow.h"
 
-/* Instead of <ctype.h>, whose letters depend on the user's locale. */
+/* These replace <ctype.h>, whose character classes depend on the user's locale. */
 static bool is_digit(unsigned char c) {
     return c >= '0' && c <= '9';
 }
@@ -87,8 +87,8 @@ static bool is_invisible(uint32_t point) {
     return i < sizeof ranges / sizeof *ranges && point >= ranges[i].first;
 }
 
-/* A byte that is no part of a character may be a C1 control for a terminal that does not read
- * UTF-8. */
+/* An invalid UTF-8 byte from 0x80 to 0x9f counts too: a terminal that does not use UTF-8 may treat
+ * it as a C1 control character. */
 bool text_hides(const char *text) {
     for (const unsigned char *s = (const unsigned char *)text; *s;) {
         size_t length = text_utf8_length(s);
@@ -110,7 +110,7 @@ size_t text_escape(char *to, size_t size, const char *from, bool utf8) {
     while (*s) {
         size_t length = text_utf8_length(s);
         bool plain = length == 1 || (length > 1 && utf8);
-        size_t bytes = plain ? length : 1; /* how many bytes to write in the same form */
+        size_t bytes = plain ? length : 1; /* these are all copied, or all escaped */
 
         plain = plain && !is_invisible(text_code_point(s, length)) &&
                 (const char *)s != line_mark && !workflow_is_marker((const char *)s);
@@ -156,8 +156,8 @@ const char *text_cut_mark(unsigned *columns) {
     return utf8 ? "…" : "...";
 }
 
-/* wcwidth() needs a locale, which may not be installed. In doubt this counts too many columns, so
- * that a line still fits. */
+/* Returns the number of terminal columns for a code point. Does not use wcwidth(), which needs a
+ * locale that may not be installed. When in doubt it overestimates, so that a line still fits. */
 static unsigned display_width(uint32_t point) {
     static const struct {
         uint32_t first, last;
@@ -166,7 +166,7 @@ static unsigned display_width(uint32_t point) {
         {0x300, 0x36f, 0}, /* accents */
         {0xe31, 0xe31, 0}, /* Thai marks */
         {0xe34, 0xe3a, 0},   {0xe47, 0xe4e, 0},
-        {0, 0x10ff, 1},      {0x1160, 0x11ff, 0}, /* the rest of a Korean syllable */
+        {0, 0x10ff, 1},      {0x1160, 0x11ff, 0}, /* Hangul vowels and finals */
         {0x1200, 0x22ff, 1}, /* Vietnamese, dashes, quotes, currencies, arrows */
         {0x3099, 0x309a, 0}, /* Japanese sound marks */
         {0xff61, 0xffdc, 1}, /* half-width forms */

@@ -1,4 +1,4 @@
-/* text.h - handles strings from outside: makes them safe to show, encodes and compares them. */
+/* text.h - helpers for untrusted strings: makes them safe to show, encodes and compares them. */
 #ifndef VLOCK_BASE_TEXT_H
 #define VLOCK_BASE_TEXT_H
 
@@ -38,8 +38,8 @@ size_t text_escape(char *to, size_t size, const char *from, bool utf8);
  * LC_ALL, LC_CTYPE and LANG that is set and not empty. */
 size_t text_printable(char *to, size_t size, const char *from);
 
-/* Returns what shows the user that a text was cut, and the columns that it takes: "…" if the
- * terminal is UTF-8, else "...". */
+/* Returns the marker for truncated text: "…" if the terminal uses UTF-8, else "...". Sets *columns
+ * to its width. */
 const char *text_cut_mark(unsigned *columns);
 
 /* Returns how many bytes of `text`, which is safe to show, fit into `columns` columns of a
@@ -52,9 +52,9 @@ bool text_has_control(const char *s);
 /* Returns true if `s` consists of ASCII letters, digits and the bytes in `others`. */
 bool text_is_plain(const char *s, const char *others);
 
-/* Overwrites every occurrence of `secret` in `text` with '*'. Leaves a secret under 6 bytes alone,
- * as it may occur in any text. Its first 16 bytes or more count as an occurrence: a server that
- * repeats a command cuts it short. */
+/* Overwrites every occurrence of `secret` in `text` with '*'. Leaves a secret under 6 bytes
+ * alone, as it may occur in any text. A prefix of 16 bytes or more also counts, because a server
+ * may truncate the command that it quotes in an error. */
 void text_redact(char *text, const char *secret);
 
 /* Percent-encodes `from` into `to`: every byte except letters, digits and those in `keep` becomes
@@ -69,8 +69,8 @@ bool text_percent_decode(char *to, size_t size, const char *from, size_t length)
  * not fit into `size` bytes. */
 bool text_copy(char *to, size_t size, const char *from, size_t length);
 
-/* Parses an unsigned decimal number of at most `max`, without a sign, a blank or anything behind
- * it. Returns false and leaves *value unchanged on anything else, NULL included. */
+/* Parses an unsigned decimal number of at most `max`, without a sign, spaces or trailing
+ * characters. Returns false and leaves *value unchanged on anything else, NULL included. */
 bool text_number(const char *digits, unsigned long long max, unsigned long long *value);
 
 enum { TEXT_DECIMAL_BYTES = 21 }; /* 2^64 has 20 digits */
@@ -79,26 +79,29 @@ enum { TEXT_DECIMAL_BYTES = 21 }; /* 2^64 has 20 digits */
  * costs too much or must not be called. */
 size_t text_decimal(char to[TEXT_DECIMAL_BYTES], uint64_t number);
 
-/* Returns the hash of `length` bytes: FNV-1a, 64 bits. The files of local locks depend on it. */
+/* Returns the hash of `length` bytes: FNV-1a, 64 bits. Do not change it: the files of the local
+ * store depend on its values. */
 uint64_t text_hash(const char *bytes, size_t length);
 
 /* Returns true if `s` begins with `prefix`; false if `s` is NULL. */
 bool text_begins(const char *s, const char *prefix);
 
-/* Returns true if `name` is one of the words of `list`, which has a space between them. */
+/* Returns true if `name` is one of the space-separated words in `list`. */
 bool text_is_among(const char *name, const char *list);
 
 /* Returns what follows the last slash of `path`, or all of it. */
 const char *text_basename(const char *path);
 
-/* Returns true if a terminal might take a part of `s` for a command, or not show it. */
+/* Returns true if `s` contains a character that a terminal would treat as a control or not
+ * display. */
 bool text_hides(const char *s);
 
 /* Returns true if `s` looks like a URL, or like the part of a URL with a login: it may hold a
  * password. */
 bool text_is_url(const char *s);
 
-/* Blots out most of each token of vlock (lock/token.h) in `text`, so that it cannot be used. */
+/* Masks most hex digits of each lock token (lock/token.h) in `text` with '*', so that a reader
+ * cannot use the token. */
 void text_hide_tokens(char *text);
 
 #endif

@@ -8,9 +8,10 @@
 
 enum { NOT_UTF16 = -1 };
 
-/* Returns where the high byte of a unit of UTF-16 is, 0 or 1; or NOT_UTF16. Bytes without a NUL are
- * never taken for UTF-16: a random password may begin like a byte order mark. Without a mark, the
- * first character and most others must be below U+0100. */
+/* Detects UTF-16, and returns the offset of the high byte in a code unit: 0 for big-endian, 1 for
+ * little-endian, or NOT_UTF16. Input without a NUL never counts as UTF-16, because a random
+ * password may begin like a byte order mark. Without a byte order mark, the first character and
+ * most others must be below U+0100. */
 static int detect_utf16_byte_order(const unsigned char *bytes, size_t length) {
     size_t small[2] = {0, 0};
 
@@ -56,7 +57,8 @@ static size_t utf16_to_utf8(char *to, const unsigned char *from, size_t length, 
     return used;
 }
 
-/* Works in place. A file that was converted twice ends its lines with CR CR LF. */
+/* Converts line endings to LF and drops byte order marks at line starts, in place. Returns the new
+ * length. CR CR LF, from a file that was converted twice, counts as one line ending. */
 static size_t normalize_lines(char *text, size_t length) {
     size_t used = 0, at = 0;
 

@@ -26,8 +26,8 @@ static void store_in_heap(struct timers *timers, unsigned index, struct timer *t
     timer->heap_index = index;
 }
 
-/* Moves later timers down from `index` towards the end, until `timer` fits. Returns its new
- * place. */
+/* Starting at `index`, moves each parent that is due later than `timer` down one level. Returns the
+ * index that this frees for `timer`. */
 static unsigned sift_up(struct timers *timers, unsigned index, const struct timer *timer) {
     for (; index > 1 && timer->at_ms < timers->heap[index / 2]->at_ms; index /= 2)
         store_in_heap(timers, index, timers->heap[index / 2]);

@@ -1,7 +1,7 @@
-/* timers.h - finds the earliest of many instants.
+/* timers.h - a priority queue of timers, which finds the earliest of many deadlines.
  *
- * A timer is a member of the struct that it serves, and a binary heap points to it. So setting a
- * timer needs no memory. All instants are CLOCK_BOOTTIME, in milliseconds. */
+ * Each timer is embedded in its owner's struct, and a binary heap points to it, so setting a timer
+ * does not allocate. All times are on CLOCK_BOOTTIME, in milliseconds. */
 #ifndef VLOCK_BASE_TIMERS_H
 #define VLOCK_BASE_TIMERS_H
 

@@ -17,8 +17,8 @@ struct user {
     char name[USERNAME_BYTES]; /* empty: not known */
 };
 
-/* A file_take_line: copies the name if `line`, NAME:PASSWORD:UID:..., is that of the user. A line
- * that begins with a sign is an entry for NIS. */
+/* Callback for file_read_lines(): copies the name from `line` (NAME:PASSWORD:UID:...) if its UID is
+ * the wanted one. Skips NIS entries, which begin with '+' or '-'. */
 static bool match_passwd_uid(void *arg, const char *line) {
     struct user *user = arg;
     const char *password = strchr(line, ':');
@@ -34,8 +34,8 @@ static bool match_passwd_uid(void *arg, const char *line) {
     return !*user->name;
 }
 
-/* The note and the log both need the name: to read the file twice would cost a run with --log 2 %.
- */
+/* Caches the result. The lock's note and --log both need the name, and reading the file twice would
+ * make such a run 2 % slower. */
 static struct user cached = {.uid = (uid_t)-1};
 
 bool user_name_was_read(void) {
@@ -60,7 +60,7 @@ struct search {
     bool is_found;
 };
 
-/* A file_take_line. */
+/* Callback for file_read_lines(): stops at the line of the user search->name. */
 static bool match_passwd_name(void *arg, const char *line) {
     struct search *search = arg;
 

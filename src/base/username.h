@@ -1,4 +1,4 @@
-/* username.h - the name of the current user, or the number.
+/* username.h - the current user's name, or the UID if there is no name.
  *
  *     char user[USERNAME_BYTES];
  *     const char *kind = user_name(user, sizeof user) ? "user " : "";
@@ -11,10 +11,10 @@
 
 enum { USERNAME_BYTES = 64 };
 
-/* Writes the name that /etc/passwd gives the effective user into `text` (`size` bytes) and returns
- * true. If the file has no name, or one that does not fit, writes "uid N" and returns false. It
- * never asks a directory service: vlock must not wait for a network, and the static program can
- * load none. */
+/* Writes the name that /etc/passwd gives the effective user into `text` (`size` bytes) and
+ * returns true. If the file has no name, or one that does not fit, writes "uid N" and returns
+ * false. It never asks a directory service: vlock must not wait for a network, and the static
+ * build cannot load NSS modules. */
 bool user_name(char *text, size_t size);
 
 /* Returns true if user_name() has read the file already. */

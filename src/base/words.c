@@ -7,7 +7,8 @@
 
 enum { FIRST_BYTES = 8192 };
 
-/* The last word need not have its NUL. */
+/* Splits `bytes` at each NUL into a NULL-terminated array, in one allocation. The last string may
+ * lack its NUL. */
 static char **split_at_nuls(const char *bytes, size_t length) {
     size_t count = 0;
     char **words, *copy;

@@ -1,4 +1,4 @@
-/* workflow.c - finds the marks of workflow commands. */
+/* workflow.c - finds the markers that begin a CI runner's workflow commands. */
 #include "base/workflow.h"
 
 #include <stddef.h>
@@ -14,8 +14,8 @@ bool workflow_is_marker(const char *s) {
     return *s == '[';
 }
 
-/* Unicode's category Zs. The other white space consists of controls and of line separators, which
- * vlock never prints as they are. */
+/* Returns true for Unicode's category Zs (spaces). Other white space needs no check: vlock always
+ * escapes control characters and line separators. */
 static bool is_space(uint32_t point) {
     return point == ' ' || point == 0xa0 || point == 0x1680 ||
            (point >= 0x2000 && point <= 0x200a) || point == 0x202f || point == 0x205f ||
