@@ -1,4 +1,4 @@
-/* addr_penalty.c - the list of addr_penalty.h. */
+/* addr_penalty.c - keeps the list of recently unusable addresses. */
 #include "wire/addr_penalty.h"
 
 #include <string.h>

@@ -1,9 +1,10 @@
-/* addr_penalty.h - remembers which addresses of a name have accepted a connection, and were of no
- * use.
+/* addr_penalty.h - remembers which IP addresses of a host name accepted a connection but proved
+ * unusable, so that the next connection tries them last.
  *
- * One name may lead to several Sentinels or nodes. One that is frozen or empty still accepts
- * connections, so the first address that accepts would be the same each time. An address that was
- * shunned is tried behind the others, but never left out. No I/O and no clock. */
+ * One name may resolve to several Sentinels or nodes. A frozen or empty server still accepts
+ * connections, so without a penalty vlock would pick the same address every time. A penalized
+ * address is never skipped, only tried after the others. This module does no I/O and reads no
+ * clock. */
 #ifndef VLOCK_WIRE_ADDR_PENALTY_H
 #define VLOCK_WIRE_ADDR_PENALTY_H
 
@@ -13,26 +14,27 @@
 
 enum { ADDR_PENALTY_MAX = 8 };
 
-/* All zero: nothing is known. */
+/* A zeroed struct is valid and has no penalties. */
 struct addr_penalty {
     struct {
-        uint64_t address; /* hashed */
+        uint64_t address; /* a hash of the sockaddr */
         int64_t at_ms;
-    } last[ADDR_PENALTY_MAX]; /* the latest first */
-    uint64_t current;         /* the address of the connection; 0: none, or it was shunned */
-    unsigned family_count;    /* how many addresses of its family the name has. Those of the other
-                          family are mostly the same servers */
+    } last[ADDR_PENALTY_MAX]; /* the penalized addresses, most recent first */
+    uint64_t current;         /* hash of the connected address; 0: none, or already penalized */
+    unsigned family_count; /* how many addresses of the same family (IPv4 or IPv6) the name has. The
+                              other family mostly leads to the same servers */
 };
 
-/* Returns the place of an address in the order of trying: 0 if it was not shunned, up to
- * ADDR_PENALTY_MAX for the one that was shunned last. */
+/* Returns the rank of an address; lower ranks are tried first. The rank is 0 without a penalty, and
+ * ADDR_PENALTY_MAX for the most recently penalized address. */
 unsigned addr_penalty_rank(const struct addr_penalty *penalty, const struct addrinfo *address);
 
-/* Notes that there is a connection to `current`, which is one of `all`; or NULL if none is. */
+/* Records `current`, an entry of the list `all`, as the connected address. NULL means that there is
+ * no connection. */
 void addr_penalty_set_current(struct addr_penalty *penalty, const struct addrinfo *all,
                               const struct addrinfo *current);
 
-/* Shuns the address of the connection. */
+/* Penalizes the connected address, if there is one. */
 void addr_penalty_add_current(struct addr_penalty *penalty, int64_t now_ms);
 
 /* Returns true if the name has more addresses than were tried since `since_ms`. */

@@ -30,27 +30,28 @@ bool hello_logs_in(const struct connect_options *connect);
 /* What the reply to a command of the greeting means. */
 enum hello_answer {
     HELLO_FINE,
-    HELLO_NO_HELLO, /* the server does not know HELLO, or not RESP3: greet it with AUTH */
+    HELLO_NO_HELLO, /* the server supports no HELLO or no RESP3: use AUTH instead */
     HELLO_REFUSED   /* reply->str says why */
 };
 
 /* Interprets the reply to a command of the greeting. `command` is its first word. */
 enum hello_answer hello_classify_reply(const char *command, const redisReply *reply);
 
-/* Whether the server says that it accepts writes. */
+/* The replication role that the server reports in its reply to HELLO. */
 enum server_role { ROLE_UNKNOWN, ROLE_PRIMARY, ROLE_REPLICA };
 
 /* Returns the role that is in the reply to HELLO. */
 enum server_role hello_role(const redisReply *reply);
 
-/* What the server says that it is. */
+/* The mode that the server reports in its reply to HELLO. */
 enum server_mode { MODE_UNKNOWN, MODE_STANDALONE, MODE_CLUSTER, MODE_SENTINEL };
 
 /* Returns the mode that is in the reply to HELLO. */
 enum server_mode hello_mode(const redisReply *reply);
 
-/* Writes into `why` why the server at `address` refused `command` of the greeting; `error` is its
- * error reply. Always FAILED, with the status that server_error_set() chooses. */
+/* Writes a message into `why` for the error reply `error`, with which the server at `address`
+ * refused `command` of the greeting. Returns the outcome and sets the status as server_error_set()
+ * does. */
 enum outcome hello_explain_refusal(const struct address *address,
                                    const struct connect_options *connect, const char *command,
                                    const char *error, struct error *why);

@@ -10,8 +10,8 @@
 
 #ifdef VLOCK_STATIC
 
-/* The host's openssl.cnf is for another OpenSSL: it may name modules and policies that ours
- * lacks. */
+/* The static build does not load the host's openssl.cnf. That file is for another OpenSSL, and may
+ * name modules and policies that ours lacks. */
 enum outcome openssl_load(struct openssl *out, struct error *why) {
     if (OPENSSL_init_ssl(OPENSSL_INIT_NO_LOAD_CONFIG, NULL) != 1)
         return error_set(why, FAILED, EXIT_SYSTEM, "cannot start TLS: out of memory");

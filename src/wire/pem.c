@@ -1,4 +1,4 @@
-/* pem.c - tidies PEM, and recognises the binary formats that are taken for it. */
+/* pem.c - normalizes PEM text, and recognizes binary formats that users mistake for PEM. */
 #include "wire/pem.h"
 
 #include <stdbool.h>
@@ -10,8 +10,8 @@
 
 enum { DER_INTEGER = 0x02, DER_IDENTIFIER = 0x06, DER_SEQUENCE = 0x30, PKCS12_VERSION = 3 };
 
-/* Every binary format is a SEQUENCE of ASN.1. Its first member tells which one it is. Returns NULL
- * for anything else. */
+/* Returns advice on converting a DER, PKCS #7 or PKCS #12 file to PEM, or NULL for any other
+ * content. Each of these formats is an ASN.1 SEQUENCE, whose first member identifies it. */
 static const char *explain_binary_format(const unsigned char *bytes, size_t length) {
     const unsigned char *first;
 
@@ -41,7 +41,8 @@ static bool is_begin_line(const char *line) {
     return end && !end[strlen(DASHES)];
 }
 
-/* Appends `line` at `to`, and returns the new end. Counts the blocks that begin. */
+/* Appends `line` at `to`, and returns the new end. Splits an END and a BEGIN marker that share a
+ * line. Increments *blocks for a BEGIN marker. */
 static char *append_line(char *to, const char *line, unsigned *blocks) {
     const char *end = text_begins(line, DASHES "END ") ? strstr(line + 1, DASHES) : NULL;
     const char *next = end ? strstr(end + strlen(DASHES), DASHES "BEGIN ") : NULL;

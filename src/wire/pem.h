@@ -1,4 +1,4 @@
-/* pem.h - tidies a file with certificates or a key for OpenSSL, or tells why it is no PEM. */
+/* pem.h - normalizes a certificate or key file for OpenSSL, or explains why it is not PEM. */
 #ifndef VLOCK_WIRE_PEM_H
 #define VLOCK_WIRE_PEM_H
 
@@ -6,15 +6,16 @@
 
 #include "base/textfile.h"
 
-/* The room for pem_normalize() of a file of `length` bytes: the text, and the tidy text. */
+/* The buffer size that pem_normalize() needs for `length` bytes: its output plus scratch space. */
 #define PEM_NORMALIZE_BYTES(length) (3 * TEXTFILE_BYTES(length))
 
-/* Writes the text (base/textfile.h) of the `length` bytes at `from` into `to`, which has room for
- * PEM_NORMALIZE_BYTES(length), and returns its length. The text has no indentation and no empty
- * lines. Where files were joined without a line feed between them, it has one.
+/* Decodes (base/textfile.h) the `length` bytes at `from` into `to`, which has room for
+ * PEM_NORMALIZE_BYTES(length), and returns the length of the result. Removes indentation and empty
+ * lines, and inserts the missing newline between concatenated files.
  *
- * Sets *fault to what keeps the file from being PEM and what to do, or to NULL if nothing is known
- * against it. The file may be a private key: the caller overwrites all of `to` afterwards. */
+ * Sets *fault to a message that says why the file is not PEM and what to do, or to NULL if no
+ * problem was found. The file may be a private key, so the caller must wipe all of `to`
+ * afterwards. */
 size_t pem_normalize(char *to, const char *from, size_t length, const char **fault);
 
 #endif

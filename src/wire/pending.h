@@ -9,7 +9,7 @@
 
 /* A command that was sent. */
 struct pending_reply {
-    const char *command; /* its first word; a string that lasts */
+    const char *command; /* the command's name; must outlive this entry */
     void *owner;         /* for the caller; NULL: the command is for the whole connection */
     unsigned serial;     /* for the owner: which of its commands this is */
     bool hello;          /* part of the greeting */
@@ -18,19 +18,19 @@ struct pending_reply {
 enum { PENDING_FEW = 16 };
 
 struct pending {
-    struct pending_reply few[PENDING_FEW]; /* enough for one lock */
-    struct pending_reply *more;            /* replaces `few` once there are more; or NULL */
+    struct pending_reply few[PENDING_FEW]; /* inline storage, enough for one lock */
+    struct pending_reply *more;            /* heap storage once `few` is too small, or NULL */
     unsigned first, count, room;
 };
 
-/* Adds a command that was sent after all others. Returns false without memory. */
+/* Appends a command to the queue. Returns false if out of memory. */
 bool pending_add(struct pending *pending, const struct pending_reply *sent);
 
-/* Removes the command that is answered next, and copies it to *out. Returns false if there is
- * none. */
+/* Removes the oldest command, to which the next reply belongs, and copies it to *out. Returns false
+ * if the queue is empty. */
 bool pending_pop(struct pending *pending, struct pending_reply *out);
 
-/* Returns the first word of the command that is answered next; NULL: there is none. */
+/* Returns the name of the oldest unanswered command, or NULL if the queue is empty. */
 const char *pending_peek_command(const struct pending *pending);
 
 /* Removes all commands, and frees the memory. */

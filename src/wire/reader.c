@@ -1,4 +1,4 @@
-/* reader.c - sets limits to hiredis' reader. */
+/* reader.c - wraps the reply parser of hiredis, and limits the size and depth of replies. */
 #include "wire/reader.h"
 
 #include <stdlib.h>
@@ -7,7 +7,7 @@ enum {
     MAX_REPLY_BYTES = 5 << 18, /* of one reply: room for 1000 holders and 1000 waiters */
     MAX_ELEMENTS = 1024,
     MAX_DEPTH = 8,
-    LARGE_FACTOR = 16 /* the map of a cluster may have a range for each of 16,384 slots */
+    LARGE_FACTOR = 16 /* for a cluster's slot map, which may have 16,384 ranges */
 };
 
 static void *make_array(const redisReadTask *task, size_t elements) {

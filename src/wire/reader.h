@@ -12,14 +12,16 @@ struct reader {
     redisReader *reader;
     redisReplyObjectFunctions functions; /* hiredis' own, but with a limit on the depth of arrays */
     void *(*make_array)(const redisReadTask *, size_t);
-    size_t bytes; /* of the reply that is arriving */
+    size_t bytes; /* received so far of the current reply */
     bool wide;    /* see reader_allow_large() */
 };
 
-/* Returns false without memory. `reader` must not move before reader_end(). */
+/* Initializes the reader. Returns false if out of memory. `reader` must not move before
+ * reader_end(). */
 bool reader_begin(struct reader *reader);
 
-/* Sets whether the next reply may be as large as the map of a cluster. */
+/* Raises the size limits for the next reply if `wide` is true, so that a cluster's slot map fits.
+ * Otherwise restores the normal limits. */
 void reader_allow_large(struct reader *reader, bool wide);
 
 /* Adds `length` bytes from the server. Returns false if a reply is too long, or without memory. */

@@ -1,4 +1,4 @@
-/* sendbuf.c - writes commands in the protocol's form. */
+/* sendbuf.c - encodes commands in RESP and buffers them for sending. */
 #include "wire/sendbuf.h"
 
 #include <stdlib.h>
@@ -9,11 +9,11 @@
 enum {
     HEAD_BYTES = TEXT_DECIMAL_BYTES + 2, /* "$" or "*", a number, CR LF */
     INITIAL_CAPACITY = 2048,
-    MAX_KEPT_CAPACITY = 1 << 18 /* is kept for the next commands */
+    MAX_KEPT_CAPACITY = 1 << 18 /* a larger buffer is freed once it is empty */
 };
 
-/* Removes what was sent, once that is at least half: so each byte is moved at most once for each
- * byte sent. Wipes the old place. */
+/* Moves the unsent bytes to the front of the buffer, and wipes the space after them. Does so only
+ * once at least half of the content was sent, so that it never moves more bytes than were sent. */
 static void discard_sent_bytes(struct sendbuf *sendbuf) {
     size_t left = sendbuf->length - sendbuf->at;
 
@@ -25,7 +25,7 @@ static void discard_sent_bytes(struct sendbuf *sendbuf) {
     sendbuf->length = left;
 }
 
-/* Makes room for `more` bytes. If the content moves, wipes its old place. */
+/* Makes room for `more` bytes. Wipes the old buffer if it allocates a larger one. */
 static bool reserve_space(struct sendbuf *sendbuf, size_t more) {
     size_t room = sendbuf->room ? sendbuf->room : INITIAL_CAPACITY;
     char *larger;

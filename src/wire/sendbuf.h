@@ -1,4 +1,4 @@
-/* sendbuf.h - commands that wait to be sent, in the protocol's form.
+/* sendbuf.h - the buffer of RESP-encoded commands that wait to be sent.
  *
  * They are wiped once they are sent, as one of them may hold a password. The memory is kept for the
  * next command. */

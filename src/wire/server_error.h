@@ -6,7 +6,7 @@
 
 #include "base/outcome.h"
 
-/* For a member of a quorum that cannot read what it keeps of a lock. */
+/* The advice when a quorum member cannot parse its register, the key that holds a lock's state. */
 #define SERVER_REGISTER_ADVICE \
     "upgrade vlock, or else delete that key once the lock's TTL has passed"
 
@@ -14,21 +14,21 @@
  * carried out the command. */
 enum server_fault {
     FAULT_UNKNOWN,      /* not in the table: it may have been carried out */
-    FAULT_LASTING,      /* it would come again */
+    FAULT_LASTING,      /* a retry would fail in the same way */
     FAULT_NO_COMMAND,   /* the server does not have the command */
     FAULT_LOGIN,        /* the connection is not logged in, or no longer */
     FAULT_WRONG_TYPE,   /* a key holds something else */
     FAULT_NO_SCRIPT,    /* the server does not know the hash of the script */
-    FAULT_NOT_SELECTED, /* it would come again unless the connection selects the database */
+    FAULT_NOT_SELECTED, /* retry only after SELECT on the connection */
     FAULT_READ_ONLY,    /* the server is a replica */
     FAULT_FULL,         /* no memory or disk, until somebody repairs the server */
-    /* These pass by themselves: */
+    /* Transient errors, which clear up without intervention: */
     FAULT_BUSY,
-    FAULT_STARTING,  /* it loads its data, or has lost its primary: it may have been replaced */
-    FAULT_NO_ANSWER, /* a proxy has sent the command on: it may have been carried out */
+    FAULT_STARTING,  /* loading data, or lost its primary: may have been replaced */
+    FAULT_NO_ANSWER, /* a proxy forwarded the command: it may have been executed */
     FAULT_CLUSTER_DOWN,
     FAULT_TRY_AGAIN,
-    /* These name another node of the cluster: */
+    /* Redirects to another node of the cluster: */
     FAULT_MOVED,
     FAULT_ASK
 };
@@ -36,15 +36,15 @@ enum server_fault {
 /* Returns what the error reply `error` means, even if a script passed it on. */
 enum server_fault server_error_fault(const char *error);
 
-/* Explains in `why` the error reply `error` ("NOPERM this user has ..."). `address` is the server's
- * URL for messages, `request` the name of what vlock had asked for. FAILED, with the status and the
- * cause in the table: EXIT_UNREACHABLE for errors that pass by themselves (loading, failing over,
- * too many clients). UNSURE if a proxy may have sent it after the server had carried out the
- * request: 76 for an unknown error. */
+/* Writes a message for the error reply `error` ("NOPERM this user has ...") into `why`. `address`
+ * is the server's URL for messages, and `request` names the request that failed. Returns FAILED,
+ * with the status and the cause from the table: EXIT_UNREACHABLE for transient errors (loading,
+ * failing over, too many clients). Returns UNSURE if the error may come from a proxy after the
+ * server executed the request. An unknown error gives UNSURE/76. */
 enum outcome server_error_set(struct error *why, const char *address, const char *request,
                               const char *error);
 
-/* server_error_set() with the caller's `advice` in place of the table's; NULL: the table's. */
+/* Like server_error_set(), but `advice` replaces the table's advice unless it is NULL. */
 enum outcome server_error_set_advice(struct error *why, const char *address, const char *request,
                                      const char *error, const char *advice);
 
@@ -55,17 +55,18 @@ const char *server_error_type(const char *error);
 /* Returns true for a WRONGTYPE error, unless it names another key than `key`. */
 bool server_error_is_type_of(const char *error, const char *key);
 
-/* Returns true if the server could not read a script, as one does that knows no '#!lua' line. */
+/* Returns true if the server could not compile a script, for example because it does not support
+ * the '#!lua' line. */
 bool server_error_is_syntax(const char *error);
 
-/* Returns true for an unknown error that no line of a script has caused. */
+/* Returns true for an error that is not in the table and was not raised inside a Lua script. */
 bool server_error_is_foreign(const char *error);
 
 /* Returns true for "MOVED SLOT HOST:PORT" and "ASK SLOT HOST:PORT". They repeat no argument, and
  * must not be redacted: a password or a token may be part of a host's name by chance. */
 bool server_error_redirects(const char *error);
 
-/* Returns true if the server cannot answer now but may soon. */
+/* Returns true for a transient error: the server cannot serve the request now, but may soon. */
 bool server_error_passes(const char *error);
 
 /* Returns how many bytes of `error` are safe to show: some errors repeat the command's

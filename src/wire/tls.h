@@ -3,9 +3,9 @@
  * dlopen() loads OpenSSL only when an address asks for TLS: linking libssl would double the time of
  * a whole run. Building vlock needs only the headers (see CMakeLists.txt).
  *
- * The server's certificate is verified, its host name included. OpenSSL finds the CA by its hash in
- * the system's CA directory. Reading the system's bundle takes longer than everything else
- * together, so that happens only if the directory does not do. */
+ * The server's certificate is verified, its host name included. OpenSSL finds the CA by its hash
+ * in the system's CA directory. Reading the system's bundle takes longer than everything else
+ * together, so that happens only if verification with the directory fails. */
 #ifndef VLOCK_WIRE_TLS_H
 #define VLOCK_WIRE_TLS_H
 
@@ -27,16 +27,17 @@ void tls_describe_library(char text[TLS_LIBRARY_BYTES]);
 /* ---- what all connections share ----
  *
  * A process loads the files connect->cacert, ->cert and ->key once for all connections that have
- * the same connect->tls_set. A connection whose `connect` has no certificate shows none. */
+ * the same connect->tls_set. A connection whose `connect` has no client certificate presents
+ * none. */
 
-/* If one of the files is a pipe, waits for its writer until `deadline_ms`, and loads them all. A
- * pipe can be read only once, so call this before a fork. tls_files_load() reports a failure. For
- * a quorum, does so for each member that has TLS. */
+/* If one of the TLS files is a pipe, waits for its writer until `deadline_ms`, and then loads all
+ * the files. A pipe can be read only once, so call this before a fork. A failure is reported later,
+ * by tls_files_load(). For a quorum, handles each member that uses TLS. */
 void tls_files_await(const struct connect_options *connect, struct loop *loop, int64_t deadline_ms);
 
-/* Loads the files for a new connection, unless they are as they were. Never waits, as a lease may
- * be running. If files that were loaded once cannot be used now, for whatever reason, keeps what it
- * had loaded. FAILED/71: this machine has no OpenSSL; /78: a file cannot be used. */
+/* Loads the TLS files for a new connection, unless they are unchanged since the last load. Never
+ * waits, because a lease may need renewal. If a reload fails for any reason, keeps using what was
+ * loaded before. FAILED/71: this machine has no OpenSSL; /78: a file cannot be used. */
 enum outcome tls_files_load(const struct connect_options *connect, struct error *why);
 
 /* ---- one connection ---- */
@@ -47,10 +48,10 @@ enum outcome tls_files_load(const struct connect_options *connect, struct error 
 enum outcome tls_open(int fd, const struct address *address, const struct connect_options *connect,
                       struct tls **out, struct error *why);
 
-/* Goes on with the handshake. DONE: it is finished. PENDING: sleep for tls_events(). FAILED/77: the
- * server could not be verified, or did not accept us; /78: it is a node that a plain URL does not
- * allow (TRUST_URL); /76: it does not speak TLS; /69: the
- * connection ended during the handshake. */
+/* Continues the handshake. DONE: it is finished. PENDING: poll for tls_events() and call again.
+ * FAILED/77: the server could not be verified, or rejected us; /78: the server is a cluster node
+ * whose certificate does not match the host in the URL (TRUST_URL); /76: it does not speak TLS;
+ * /69: the connection ended during the handshake. */
 enum outcome tls_handshake(struct tls *tls, struct error *why);
 
 /* Work like read() and send(): return the number of bytes, 0 at the end, or -1 with errno. EAGAIN:

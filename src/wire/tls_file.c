@@ -1,4 +1,4 @@
-/* tls_file.c - copies a pipe, or PEM that needs tidying, into an anonymous file. */
+/* tls_file.c - copies a pipe, or a PEM file that needs normalizing, into an anonymous file. */
 #include "wire/tls_file.h"
 
 #include <errno.h>
@@ -30,8 +30,8 @@ enum outcome tls_file_content_error(const struct tls_file *file, const char *rea
     return tls_file_error(file, fault ? fault : reason, why);
 }
 
-/* Makes `text` the copy. If the system has no anonymous files or no /proc, nothing changes: OpenSSL
- * may be content with the file as it is. */
+/* Replaces the in-memory copy with `text`. Changes nothing if memfd_create() or /proc is not
+ * available: OpenSSL may still accept the original file. */
 static void replace_copy(struct tls_file *file, const char *text, size_t length) {
     char name[FILE_FD_PATH_BYTES];
     int fd = file_in_memory("tls");
@@ -49,8 +49,8 @@ static void replace_copy(struct tls_file *file, const char *text, size_t length)
     memcpy(file->name, name, sizeof name);
 }
 
-/* Looks at the `length` bytes of the file, which `fd` has open. Sets file->fault, and makes a tidy
- * copy if that differs from the file. */
+/* Reads the `length` bytes of the file from `fd`, and sets file->fault. If the normalized PEM
+ * differs from the file, stores it as the in-memory copy. */
 static void normalize_content(struct tls_file *file, int fd, size_t length) {
     size_t size = length + PEM_NORMALIZE_BYTES(length), text_length;
     char *bytes = malloc(size), *text;
@@ -67,7 +67,8 @@ static void normalize_content(struct tls_file *file, int fd, size_t length) {
     free(bytes);
 }
 
-/* If something is wrong with the file, OpenSSL will say so. */
+/* Normalizes a regular file. Ignores errors, because OpenSSL reports them when it opens the
+ * file. */
 static void normalize_regular_file(struct tls_file *file) {
     int fd = open(file->path, O_RDONLY | O_NONBLOCK | O_CLOEXEC | O_NOCTTY);
     struct stat found;

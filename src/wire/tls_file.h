@@ -3,7 +3,7 @@
  * A regular file keeps its own name. Anything else (a FIFO, the pipe of a shell's <(...)) can be
  * read only once, and OpenSSL would wait for its writer for ever. So vlock reads it without
  * blocking, into an anonymous file in memory that vanishes when it is closed. Such a copy also
- * stands in for a file whose PEM is not as tidy as OpenSSL wants it (pem.h). */
+ * replaces a regular file whose PEM must be normalized for OpenSSL (pem.h). */
 #ifndef VLOCK_WIRE_TLS_FILE_H
 #define VLOCK_WIRE_TLS_FILE_H
 
@@ -17,9 +17,9 @@
 struct tls_file {
     const char *what;  /* for messages: "key" */
     const char *path;  /* as the user wrote it; NULL: no file */
-    const char *fault; /* why it is no PEM, and what to do; NULL: not known */
+    const char *fault; /* why the file is not PEM and what to do, or NULL */
     /* The rest is for a file that is copied: */
-    int from;      /* the file until it has been read to its end, then -1 */
+    int from;      /* the source descriptor; -1 after end of file */
     int copy;      /* the copy in memory, or -1 */
     size_t length; /* of the copy, in bytes */
     bool fifo;     /* an empty read may mean that no writer has opened it yet */
@@ -29,7 +29,7 @@ struct tls_file {
     char name[FILE_FD_PATH_BYTES]; /* of the copy */
 };
 
-/* Makes `file` no file. `what` must outlive it. */
+/* Initializes `file` without a path. `what` must outlive `file`. */
 void tls_file_init(struct tls_file *file, const char *what);
 
 /* Reads `path` if it is a regular file, else opens it without waiting. If one of the `count` files
@@ -46,11 +46,11 @@ enum outcome tls_file_read(struct tls_file *file, short revents, struct error *w
 /* Returns the name that OpenSSL can open, after tls_file_read() has returned DONE. */
 const char *tls_file_name(const struct tls_file *file);
 
-/* Always FAILED/78: "cannot use the key 'F': REASON". */
+/* Writes a message such as "cannot use the key 'F': REASON" into `why`, and returns FAILED/78. */
 enum outcome tls_file_error(const struct tls_file *file, const char *reason, struct error *why);
 
-/* tls_file_error() for a file that OpenSSL does not accept. If vlock knows why the file is no PEM,
- * says that instead of `reason`. */
+/* Like tls_file_error(), for a file whose content OpenSSL rejects. Reports file->fault instead of
+ * `reason` if vlock knows why the file is not PEM. */
 enum outcome tls_file_content_error(const struct tls_file *file, const char *reason,
                                     struct error *why);
 
