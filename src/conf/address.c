@@ -60,13 +60,13 @@ static unsigned count_urls(struct span text) {
     unsigned count = 0;
 
     for (; text.length > 0; count++)
-        if (!find_scheme(span_take_word(&text)))
+        if (!find_scheme(span_next_word(&text)))
             return 0;
     return count;
 }
 
 /* Returns true if `blank` is neither in the credentials of a URL, nor in its path or parameters. */
-static bool is_among_hosts(const struct reading *r, const char *blank) {
+static bool is_among_hosts(const struct url_parser *r, const char *blank) {
     const char *slashes = strstr(r->url.at, "://");
     const char *hosts = slashes && slashes < blank ? slashes + strlen("://") : NULL;
 
@@ -76,9 +76,9 @@ static bool is_among_hosts(const struct reading *r, const char *blank) {
 
 /* Returns what is wrong with a text whose first blank is at `blank`, and that is no list of URLs.
  */
-static const char *blank_fault(const struct reading *r, const char *blank) {
+static const char *explain_whitespace(const struct url_parser *r, const char *blank) {
     for (struct span rest = r->url; rest.length > 0;) {
-        struct span word = span_take_word(&rest);
+        struct span word = span_next_word(&rest);
 
         if (rest.length > 0 && (strchr("#;", word.at[word.length - 1]) || strchr("#;", *rest.at) ||
                                 span_begins(rest, "//")))
@@ -98,14 +98,14 @@ static const char *blank_fault(const struct reading *r, const char *blank) {
 }
 
 /* Refuses blanks and control characters anywhere in the URL: a line end could do harm later. */
-static enum outcome check_bytes(const struct reading *r) {
+static enum outcome check_no_space_or_control(const struct url_parser *r) {
     const char *end = r->url.at + r->url.length;
 
     for (const char *c = r->url.at; c < end; c++) {
-        if (strchr(ADDRESS_BLANKS, *c))
-            return address_refuse(r, blank_fault(r, c));
+        if (strchr(ADDRESS_WHITESPACE, *c))
+            return address_parse_error(r, explain_whitespace(r, c));
         if ((unsigned char)*c < 0x20 || *c == 0x7f)
-            return address_refuse(r, "it holds a control character: percent-encode it");
+            return address_parse_error(r, "it holds a control character: percent-encode it");
     }
     return DONE;
 }
@@ -113,14 +113,14 @@ static enum outcome check_bytes(const struct reading *r) {
 /* Splits the text behind "//" at its first '/'. The last '@' before that '/' ends the user and
  * password, so that a password may hold an '@' that was not encoded. *place becomes the host and
  * port, *path begins with the '/' or is empty. */
-static enum outcome read_authority(const struct reading *r, struct span rest, struct span *place,
-                                   struct span *path) {
+static enum outcome read_authority(const struct url_parser *r, struct span rest,
+                                   struct span *host_port, struct span *path) {
     const char *slash = span_find(rest, '/');
     struct span authority = slash ? span_before(rest, slash) : rest;
-    const char *at = span_last(authority, '@');
+    const char *at = span_find_last(authority, '@');
 
     *path = span_from(rest, authority.at + authority.length);
-    *place = at ? span_from(authority, at + 1) : authority;
+    *host_port = at ? span_from(authority, at + 1) : authority;
     return at ? address_read_userinfo(r, span_before(authority, at)) : DONE;
 }
 
@@ -131,12 +131,12 @@ _Static_assert(32 + 3 * sizeof((struct address *)NULL)->user + ADDRESS_HOSTS * E
 
 /* Writes the URL without the password. Returns false if it is too long. */
 static bool write_url(char url[ADDRESS_URL_BYTES], const char *scheme, const char *user,
-                      const char *place, const char *path, const char *query) {
+                      const char *host_port, const char *path, const char *query) {
     const char *end = url + ADDRESS_URL_BYTES;
     char *at = stpcpy(url, scheme); /* only the path can be too long */
 
     text_percent_encode(at, (size_t)(end - at), user, "-._~");
-    at = stpcpy(stpcpy(at + strlen(at), *user ? "@" : ""), place);
+    at = stpcpy(stpcpy(at + strlen(at), *user ? "@" : ""), host_port);
     if (!text_percent_encode(at, (size_t)(end - at), path, "/-._~@+=,:"))
         return false;
     at += strlen(at);
@@ -144,13 +144,13 @@ static bool write_url(char url[ADDRESS_URL_BYTES], const char *scheme, const cha
 }
 
 /* Writes `shown` and, if that leaves out the user, `with_user`. */
-static enum outcome show(const struct reading *r, const char *scheme, const char *place,
-                         const char *query) {
+static enum outcome set_display_url(const struct url_parser *r, const char *scheme,
+                                    const char *host_port, const char *query) {
     struct address *a = r->out;
 
-    if (!write_url(a->shown, scheme, a->user_alone ? "" : a->user, place, a->path, query) ||
-        (a->user_alone && !write_url(a->with_user, scheme, a->user, place, a->path, query)))
-        return address_refuse(r, "it is too long");
+    if (!write_url(a->shown, scheme, a->user_alone ? "" : a->user, host_port, a->path, query) ||
+        (a->user_alone && !write_url(a->with_user, scheme, a->user, host_port, a->path, query)))
+        return address_parse_error(r, "it is too long");
     return DONE;
 }
 
@@ -165,11 +165,11 @@ void address_write_endpoint(const struct endpoint *endpoint, char text[ENDPOINT_
              endpoint->port);
 }
 
-static enum outcome show_tcp(const struct reading *r) {
+static enum outcome set_tcp_display_url(const struct url_parser *r) {
     static const char *const topologies[] = {
         [ADDRESS_ONE] = "", [ADDRESS_CLUSTER] = "+cluster", [ADDRESS_SENTINEL] = "+sentinel"};
     const struct address *a = r->out;
-    char place[ADDRESS_URL_BYTES], *at = place, scheme[32], db[16] = "";
+    char host_port[ADDRESS_URL_BYTES], *at = host_port, scheme[32], db[16] = "";
 
     for (unsigned i = 0; i < a->host_count; i++) {
         at = stpcpy(at, i ? "," : "");
@@ -181,11 +181,11 @@ static enum outcome show_tcp(const struct reading *r) {
     if (a->db)
         snprintf(db, sizeof db, "/%u", a->db);
     snprintf(scheme, sizeof scheme, "valkey%s%s://", a->tls ? "s" : "", topologies[a->topology]);
-    return show(r, scheme, place, db);
+    return set_display_url(r, scheme, host_port, db);
 }
 
 /* Returns true if a ',' or a ';' and another URL with a "//" are in `rest`. */
-static bool has_further_url(struct span rest) {
+static bool contains_second_url(struct span rest) {
     for (const char *c = rest.at; c < rest.at + rest.length; c++) {
         struct span next = span_from(rest, c + 1);
         const struct scheme *scheme = *c == ',' || *c == ';' ? find_scheme(next) : NULL;
@@ -196,90 +196,92 @@ static bool has_further_url(struct span rest) {
     return false;
 }
 
-static enum outcome read_tcp(const struct reading *r, struct span rest) {
-    struct span place, path, query, tail;
+static enum outcome read_tcp_url(const struct url_parser *r, struct span rest) {
+    struct span host_port, path, query, tail;
 
     if (!span_begins(rest, "//"))
-        return address_refuse(r, "no '//' after the scheme: write valkey://HOST");
-    if (address_cut_query(r, &rest, &query) != DONE)
+        return address_parse_error(r, "no '//' after the scheme: write valkey://HOST");
+    if (address_split_query(r, &rest, &query) != DONE)
         return FAILED;
-    if (r->out->topology == ADDRESS_ONE && has_further_url(rest))
-        return address_refuse(r, "put only spaces between the URLs of a quorum" ADDRESS_OR_CLUSTER);
-    if (read_authority(r, span_from(rest, rest.at + 2), &place, &path) != DONE)
+    if (r->out->topology == ADDRESS_ONE && contains_second_url(rest))
+        return address_parse_error(
+            r, "put only spaces between the URLs of a quorum" ADDRESS_ADVICE_CLUSTER);
+    if (read_authority(r, span_from(rest, rest.at + 2), &host_port, &path) != DONE)
         return FAILED;
-    tail = span_from(rest, place.at);
+    tail = span_from(rest, host_port.at);
     if (span_find(tail, '@'))
-        return address_refuse(
+        return address_parse_error(
             r, "an '@' after the first '/': in a user or password '/' is written %2F");
     if (span_find(tail, '#'))
-        return address_refuse(r, "'#' has no meaning here: remove it and what follows it");
+        return address_parse_error(r, "'#' has no meaning here: remove it and what follows it");
     while (path.length > 0 && path.at[path.length - 1] == '/')
         path.length--;
-    if (address_read_hosts(r, place) != DONE ||
+    if (address_read_hosts(r, host_port) != DONE ||
         (r->out->topology == ADDRESS_SENTINEL && address_read_service(r, &path) != DONE) ||
         (path.length > 0 && address_read_database(r, span_from(path, path.at + 1)) != DONE) ||
         address_read_query(r, query) != DONE)
         return FAILED;
     if (r->out->topology == ADDRESS_CLUSTER && r->out->db)
-        return address_refuse(r,
-                              "vlock uses only the database 0 of a cluster: leave the number out");
-    return show_tcp(r);
+        return address_parse_error(
+            r, "vlock uses only the database 0 of a cluster: leave the number out");
+    return set_tcp_display_url(r);
 }
 
-static enum outcome read_socket(const struct reading *r, struct span path) {
+static enum outcome read_socket_path(const struct url_parser *r, struct span path) {
     const size_t room = sizeof((struct sockaddr_un *)NULL)->sun_path;
 
     if (address_read_path(r, path) != DONE)
         return FAILED;
     if (!*r->out->path)
-        return address_refuse(r, "the socket's path is missing: write unix:///path/to.sock");
+        return address_parse_error(r, "the socket's path is missing: write unix:///path/to.sock");
     if (strlen(r->out->path) >= room)
-        return address_refuse(r, "the socket's path is longer than the system's 107 bytes");
+        return address_parse_error(r, "the socket's path is longer than the system's 107 bytes");
     return DONE;
 }
 
-static enum outcome read_unix(const struct reading *r, struct span rest) {
-    struct span place = {0}, path = rest, query;
+static enum outcome read_unix_url(const struct url_parser *r, struct span rest) {
+    struct span host_port = {0}, path = rest, query;
     char db[16] = "";
 
-    if (address_cut_query(r, &path, &query) != DONE)
+    if (address_split_query(r, &path, &query) != DONE)
         return FAILED;
     /* As in redis-py, a user and a password may precede the path: unix://user:pass@/path.sock. */
     if (span_begins(path, "//") &&
-        read_authority(r, span_from(path, path.at + 2), &place, &path) != DONE)
+        read_authority(r, span_from(path, path.at + 2), &host_port, &path) != DONE)
         return FAILED;
-    if (place.length > 0 || !span_begins(path, "/"))
-        return address_refuse(r, "the socket's path must be absolute: write unix:///path/to.sock");
-    if (read_socket(r, path) != DONE || address_read_query(r, query) != DONE)
+    if (host_port.length > 0 || !span_begins(path, "/"))
+        return address_parse_error(
+            r, "the socket's path must be absolute: write unix:///path/to.sock");
+    if (read_socket_path(r, path) != DONE || address_read_query(r, query) != DONE)
         return FAILED;
     if (r->out->db)
         snprintf(db, sizeof db, "?db=%u", r->out->db);
-    return show(r, "unix://", "", db);
+    return set_display_url(r, "unix://", "", db);
 }
 
-static enum outcome read_local(const struct reading *r, struct span rest) {
+static enum outcome read_local_url(const struct url_parser *r, struct span rest) {
     enum outcome outcome;
 
     /* Refuse 'local://dir': vlock would read the directory /dir, other programs a host called
      * dir. */
     if (span_begins(rest, "//") && !span_begins(rest, "///"))
-        return address_refuse(r, "local: takes no host: write 'local:' or 'local:/dir'");
+        return address_parse_error(r, "local: takes no host: write 'local:' or 'local:/dir'");
     if (rest.length > 0 && !span_begins(rest, "/"))
-        return address_refuse(r, "local: takes an absolute directory");
+        return address_parse_error(r, "local: takes an absolute directory");
     if (span_find(rest, '?'))
-        return address_refuse(r, "'?' in a path is written %3F");
+        return address_parse_error(r, "'?' in a path is written %3F");
     outcome = address_read_path(r, rest);
     if (outcome != DONE)
         return outcome;
     /* An empty path means this user's own directory: 'local:/' must not turn into that. */
     if (rest.length > 0 && !*r->out->path)
-        return address_refuse(r, "the root directory cannot hold locks: write 'local:/dir'");
-    return show(r, "local:", "", "");
+        return address_parse_error(r, "the root directory cannot hold locks: write 'local:/dir'");
+    return set_display_url(r, "local:", "", "");
 }
 
 /* Returns true if the URL is in quotes: an env file that no shell reads keeps them. Only a URL with
  * a path may rightly end with a quote. */
-static bool is_quoted(const struct reading *r, const struct scheme *scheme) {
+static bool is_quoted(const struct url_parser *r, const struct scheme *scheme) {
     bool may_end_so = scheme && scheme->kind != ADDRESS_TCP;
 
     return strchr("'\"", r->url.at[0]) ||
@@ -287,13 +289,14 @@ static bool is_quoted(const struct reading *r, const struct scheme *scheme) {
 }
 
 /* Checks what has nothing to do with the scheme. `scheme`: NULL if it is unknown. */
-static enum outcome check_url(const struct reading *r, const struct scheme *scheme) {
+static enum outcome check_quotes_and_bytes(const struct url_parser *r,
+                                           const struct scheme *scheme) {
     if (is_quoted(r, scheme))
-        return address_refuse(r, "the quotes are part of the value: remove them");
-    return check_bytes(r);
+        return address_parse_error(r, "the quotes are part of the value: remove them");
+    return check_no_space_or_control(r);
 }
 
-static enum outcome read_url(struct reading *r, const struct scheme *scheme) {
+static enum outcome read_url(struct url_parser *r, const struct scheme *scheme) {
     struct span rest = span_from(r->url, r->url.at + r->scheme);
 
     r->out->kind = scheme->kind;
@@ -301,11 +304,11 @@ static enum outcome read_url(struct reading *r, const struct scheme *scheme) {
     r->out->topology = scheme->topology;
     switch (scheme->kind) {
     case ADDRESS_TCP:
-        return read_tcp(r, rest);
+        return read_tcp_url(r, rest);
     case ADDRESS_UNIX:
-        return read_unix(r, rest);
+        return read_unix_url(r, rest);
     case ADDRESS_LOCAL:
-        return read_local(r, rest);
+        return read_local_url(r, rest);
     case ADDRESS_QUORUM: /* it has no scheme */
         break;
     }
@@ -314,47 +317,49 @@ static enum outcome read_url(struct reading *r, const struct scheme *scheme) {
 
 /* Writes `before` and the URL without its first `skip` bytes into `text`. Returns true if the whole
  * URL is safe to show and `text` is a valid URL. */
-static bool guess(const struct reading *r, const char *before, size_t skip,
-                  char text[GUESS_BYTES]) {
+static bool build_suggested_url(const struct url_parser *r, const char *before, size_t skip,
+                                char text[GUESS_BYTES]) {
     struct span rest = span_from(r->url, r->url.at + skip);
     struct address found;
-    struct reading reading = {.out = &found};
+    struct url_parser parser = {.out = &found};
     const struct scheme *scheme;
     int length = snprintf(text, GUESS_BYTES, "%s%.*s", before, (int)rest.length, rest.at);
 
-    if (address_showable(r) != r->url.length || span_find(rest, '\'') || length >= GUESS_BYTES)
+    if (address_printable_length(r) != r->url.length || span_find(rest, '\'') ||
+        length >= GUESS_BYTES)
         return false;
-    reading.url = (struct span){.at = text, .length = (size_t)length};
-    scheme = find_scheme(reading.url);
+    parser.url = (struct span){.at = text, .length = (size_t)length};
+    scheme = find_scheme(parser.url);
     if (!scheme)
         return false;
     found = (struct address){0};
-    reading.scheme = strlen(scheme->name) + 1;
-    return read_url(&reading, scheme) == DONE;
+    parser.scheme = strlen(scheme->name) + 1;
+    return read_url(&parser, scheme) == DONE;
 }
 
 /* Returns true if the scheme, `length` bytes with its "://", stands for TLS. */
-static bool means_tls(const struct reading *r, size_t length) {
+static bool scheme_implies_tls(const struct url_parser *r, size_t length) {
     return span_begins(r->url, "https:") || span_begins(r->url, "rediss") ||
            span_begins(r->url, "valkeys") || memmem(r->url.at, length, "tls", 3) ||
            memmem(r->url.at, length, "ssl", 3);
 }
 
-/* guess() for a host or a path that begins after `skip` bytes of the URL. */
-static bool guess_store(const struct reading *r, size_t skip, char text[GUESS_BYTES]) {
+/* build_suggested_url() for a host or a path that begins after `skip` bytes of the URL. */
+static bool suggest_store_url(const struct url_parser *r, size_t skip, char text[GUESS_BYTES]) {
     struct stat found;
 
     if (!span_begins(r->url, "/"))
-        return guess(r, means_tls(r, skip) ? "valkeys://" : "valkey://", skip, text);
-    return guess(r, "local:", skip, text) && stat(text + strlen("local:"), &found) == 0 &&
-                   S_ISDIR(found.st_mode)
+        return build_suggested_url(r, scheme_implies_tls(r, skip) ? "valkeys://" : "valkey://",
+                                   skip, text);
+    return build_suggested_url(r, "local:", skip, text) &&
+                   stat(text + strlen("local:"), &found) == 0 && S_ISDIR(found.st_mode)
                ? true
-               : guess(r, "unix://", skip, text);
+               : build_suggested_url(r, "unix://", skip, text);
 }
 
 /* FAILED/78: the URL has no scheme, or an unknown one. The message suggests the URL that was
  * probably meant. */
-static enum outcome refuse_scheme(const struct reading *r) {
+static enum outcome bad_scheme_error(const struct url_parser *r) {
     static const char forms[] = "write valkey://HOST (valkeys:// with TLS), unix:///path/to.sock, "
                                 "local: or local:/dir";
     const char *slashes = memmem(r->url.at, r->url.length, "://", 3);
@@ -363,51 +368,53 @@ static enum outcome refuse_scheme(const struct reading *r) {
     const char *what = slashes ? "unknown scheme" : "no scheme";
 
     if (r->url.length == strlen("local") && span_begins(r->url, "local"))
-        return address_refuse(r, "no scheme: did you mean local:?");
-    if (!guess_store(r, skip, meant)) {
+        return address_parse_error(r, "no scheme: did you mean local:?");
+    if (!suggest_store_url(r, skip, meant)) {
         snprintf(reason, sizeof reason, "%s: %s", what, forms);
-        return address_refuse(r, reason);
+        return address_parse_error(r, reason);
     }
     snprintf(reason, sizeof reason, "%s: did you mean %s?", what, meant);
-    return address_refuse(r, reason);
+    return address_parse_error(r, reason);
 }
 
 /* Returns true if both name the same server or servers; `with_db`: and the same database. */
-static bool are_alike(const struct address *ours, const struct address *other, bool with_db) {
+static bool have_same_servers(const struct address *ours, const struct address *other,
+                              bool with_db) {
     bool same = other->kind == ours->kind && other->tls == ours->tls &&
                 other->topology == ours->topology && other->host_count == ours->host_count &&
                 other->member_count == ours->member_count && (!with_db || other->db == ours->db) &&
                 strcmp(other->service, ours->service) == 0 && strcmp(other->path, ours->path) == 0;
 
     for (unsigned i = 0; same && i < ours->host_count; i++)
-        same = address_lists(other, &ours->hosts[i]);
+        same = address_has_host(other, &ours->hosts[i]);
     return same;
 }
 
-static bool is_same(const struct address *ours, const char *url, bool as_store) {
+static bool matches_url(const struct address *ours, const char *url, bool as_store) {
     struct address other;
-    bool same = address_parse(url, &other, NULL) == DONE && are_alike(ours, &other, as_store);
+    bool same =
+        address_parse(url, &other, NULL) == DONE && have_same_servers(ours, &other, as_store);
 
     for (unsigned i = 0; same && i < ours->member_count; i++)
-        same = are_alike(&ours->members[i], &other.members[i], as_store) &&
+        same = have_same_servers(&ours->members[i], &other.members[i], as_store) &&
                (as_store || *ours->members[i].password || !*other.members[i].password);
     address_wipe(&other);
     return same;
 }
 
 bool address_is_store(const struct address *ours, const char *url) {
-    return is_same(ours, url, true);
+    return matches_url(ours, url, true);
 }
 
 bool address_is_server(const struct address *ours, const char *url) {
-    return is_same(ours, url, false);
+    return matches_url(ours, url, false);
 }
 
 void address_of_server(const struct address *url, const struct endpoint *server,
                        enum address_trust trust, struct address *out) {
-    bool listed = address_lists(url, server), by_sentinel = url->topology == ADDRESS_SENTINEL;
+    bool listed = address_has_host(url, server), by_sentinel = url->topology == ADDRESS_SENTINEL;
     const char *role = !by_sentinel ? "node" : listed ? "Sentinel" : "primary";
-    char place[ENDPOINT_TEXT_BYTES];
+    char host_port[ENDPOINT_TEXT_BYTES];
 
     *out = (struct address){.kind = ADDRESS_TCP,
                             .tls = url->tls,
@@ -419,29 +426,29 @@ void address_of_server(const struct address *url, const struct endpoint *server,
     memcpy(out->port, server->port, sizeof out->port);
     memcpy(out->hosts, url->hosts, sizeof out->hosts);
     memcpy(out->service, url->service, sizeof out->service);
-    address_write_endpoint(server, place);
+    address_write_endpoint(server, host_port);
     if (listed && url->topology == ADDRESS_ONE)
         memcpy(out->shown, url->shown, sizeof out->shown);
     else
         snprintf(out->shown, sizeof out->shown, "%.*s (%s %s)",
-                 (int)(sizeof out->shown - sizeof place - 16), url->shown, role, place);
+                 (int)(sizeof out->shown - sizeof host_port - 16), url->shown, role, host_port);
 }
 
 void address_of_announced(const struct address *url, const char *map, const struct endpoint *server,
                           enum address_trust trust, struct address *out) {
     struct endpoint to = *server;
     bool mapped = map_address(map, &to);
-    char place[ENDPOINT_TEXT_BYTES];
+    char host_port[ENDPOINT_TEXT_BYTES];
 
     address_of_server(url, &to, mapped ? TRUST_SERVER : trust, out);
     address_write_endpoint(server, out->announced);
     out->mapped = mapped;
     if (!mapped)
         return;
-    address_write_endpoint(&to, place);
+    address_write_endpoint(&to, host_port);
     snprintf(out->shown, sizeof out->shown, "%.*s (%s %s, mapped to %s)",
-             (int)(sizeof out->shown - 2 * sizeof place - 32), url->shown,
-             url->topology == ADDRESS_SENTINEL ? "primary" : "node", out->announced, place);
+             (int)(sizeof out->shown - 2 * sizeof host_port - 32), url->shown,
+             url->topology == ADDRESS_SENTINEL ? "primary" : "node", out->announced, host_port);
 }
 
 void address_advise_map(const struct address *address, struct error *why) {
@@ -483,7 +490,7 @@ enum outcome address_set_user(struct address *address, const char *user, struct 
     return DONE;
 }
 
-static char *url_of_one(const struct address *address, bool with_password) {
+static char *format_single_url(const struct address *address, bool with_password) {
     const char *store = address_with_user(address), *query = address->query.text;
     const char *password = with_password ? address->password : "";
     size_t room = 3 * strlen(password) + 1;
@@ -507,10 +514,11 @@ static char *url_of_one(const struct address *address, bool with_password) {
 }
 
 char *address_url(const struct address *address, bool with_password) {
-    char *urls = url_of_one(address->member_count ? address->members : address, with_password);
+    char *urls =
+        format_single_url(address->member_count ? address->members : address, with_password);
 
     for (unsigned i = 1; urls && i < address->member_count; i++) {
-        char *before = urls, *next = url_of_one(&address->members[i], with_password);
+        char *before = urls, *next = format_single_url(&address->members[i], with_password);
 
         if (!next || asprintf(&urls, "%s %s", before, next) < 0)
             urls = NULL;
@@ -520,15 +528,15 @@ char *address_url(const struct address *address, bool with_password) {
     return urls;
 }
 
-enum outcome address_read_one(struct reading *r) {
+enum outcome address_parse_single(struct url_parser *r) {
     const struct scheme *scheme = find_scheme(r->url);
 
     r->scheme = scheme ? strlen(scheme->name) + 1 : 0;
-    if (check_url(r, scheme) != DONE)
+    if (check_quotes_and_bytes(r, scheme) != DONE)
         return FAILED;
-    if (scheme ? read_url(r, scheme) == DONE : refuse_scheme(r) == DONE)
+    if (scheme ? read_url(r, scheme) == DONE : bad_scheme_error(r) == DONE)
         return DONE;
-    address_name_own_form(r);
+    address_suggest_native_url(r);
     return FAILED;
 }
 
@@ -538,21 +546,21 @@ enum outcome address_parse(const char *url, struct address *out, struct error *w
 
 enum outcome address_parse_from(const char *url, const char *source, struct address *out,
                                 struct error *why) {
-    struct reading reading = {.source = source, .out = out, .why = why};
+    struct url_parser parser = {.source = source, .out = out, .why = why};
     enum outcome outcome;
     unsigned count;
 
     *out = (struct address){0};
-    url += strspn(url, ADDRESS_BLANKS);
-    reading.url = (struct span){.at = url, .length = strlen(url)};
-    while (reading.url.length > 0 && strchr(ADDRESS_BLANKS, url[reading.url.length - 1]))
-        reading.url.length--;
-    if (reading.url.length == 0)
+    url += strspn(url, ADDRESS_WHITESPACE);
+    parser.url = (struct span){.at = url, .length = strlen(url)};
+    while (parser.url.length > 0 && strchr(ADDRESS_WHITESPACE, url[parser.url.length - 1]))
+        parser.url.length--;
+    if (parser.url.length == 0)
         return error_set(why, FAILED, EXIT_CONFIG,
                          "the store's URL%s%s is empty: set it, or write local: for this machine",
                          source ? " " : "", source ? source : "");
-    count = count_urls(reading.url);
-    outcome = count > 1 ? address_read_quorum(&reading, count) : address_read_one(&reading);
+    count = count_urls(parser.url);
+    outcome = count > 1 ? address_read_quorum(&parser, count) : address_parse_single(&parser);
     if (outcome != DONE)
         address_wipe(out);
     return outcome;

@@ -32,7 +32,7 @@ static bool asks_for_tls(struct span scheme, struct span url) {
                     true);
 }
 
-static enum address_topology topology_of(const struct reading *r, struct span scheme) {
+static enum address_topology guess_topology(const struct url_parser *r, struct span scheme) {
     if (has_word(r->url,
                  WORDS("master", "primary", "service", "sentinel=", "sentinelMaster",
                        "sentinel_master", "sentinelService", "sentinel_service", "redis_sentinel="),
@@ -49,11 +49,11 @@ static enum address_topology topology_of(const struct reading *r, struct span sc
     return ADDRESS_ONE;
 }
 
-void address_name_own_form(const struct reading *r) {
+void address_suggest_native_url(const struct url_parser *r) {
     const char *slashes = memmem(r->url.at, r->url.length, ":/", 2);
     const char *colon = r->scheme ? r->url.at + r->scheme - 1 : slashes;
     struct span scheme = span_before(r->url, colon ? colon + 1 : r->url.at);
-    enum address_topology topology = topology_of(r, scheme);
+    enum address_topology topology = guess_topology(r, scheme);
     const char *s = asks_for_tls(scheme, r->url) ? "s" : "";
     char reason[256];
 
@@ -69,5 +69,5 @@ void address_name_own_form(const struct reading *r) {
     else
         snprintf(reason, sizeof reason,
                  "for a cluster, write valkey%s+cluster://HOST:PORT,HOST:PORT", s);
-    address_refuse(r, reason);
+    address_parse_error(r, reason);
 }

@@ -10,9 +10,9 @@
 
 #include "conf/address.h"
 
-#define ADDRESS_BLANKS         " \t\r\n\v\f"
-#define ADDRESS_OR_CLUSTER     "; for the nodes of a cluster, write valkey[s]+cluster://HOST,HOST"
-#define ADDRESS_MARKS_IN_LOGIN "'?' and '#' before the '@' are written %3F and %23"
+#define ADDRESS_WHITESPACE     " \t\r\n\v\f"
+#define ADDRESS_ADVICE_CLUSTER "; for the nodes of a cluster, write valkey[s]+cluster://HOST,HOST"
+#define ADDRESS_ADVICE_ESCAPE  "'?' and '#' before the '@' are written %3F and %23"
 
 /* A piece of the URL, in place: nothing that may hold a password is copied. */
 struct span {
@@ -20,7 +20,7 @@ struct span {
     size_t length;
 };
 
-struct reading {
+struct url_parser {
     struct span url;    /* the whole URL */
     const char *source; /* see address_parse_from() */
     size_t scheme;      /* length of the scheme with its ':'; 0 while it is unknown */
@@ -32,7 +32,7 @@ static inline const char *span_find(struct span s, char c) {
     return s.length ? memchr(s.at, c, s.length) : NULL;
 }
 
-static inline const char *span_last(struct span s, char c) {
+static inline const char *span_find_last(struct span s, char c) {
     return s.length ? memrchr(s.at, c, s.length) : NULL;
 }
 
@@ -51,13 +51,13 @@ static inline bool span_begins(struct span s, const char *prefix) {
 }
 
 /* Takes the first word, and the blanks behind it, off *rest. */
-static inline struct span span_take_word(struct span *rest) {
+static inline struct span span_next_word(struct span *rest) {
     struct span word = {.at = rest->at};
 
-    while (word.length < rest->length && !strchr(ADDRESS_BLANKS, word.at[word.length]))
+    while (word.length < rest->length && !strchr(ADDRESS_WHITESPACE, word.at[word.length]))
         word.length++;
     *rest = span_from(*rest, word.at + word.length);
-    while (rest->length > 0 && strchr(ADDRESS_BLANKS, *rest->at))
+    while (rest->length > 0 && strchr(ADDRESS_WHITESPACE, *rest->at))
         *rest = span_from(*rest, rest->at + 1);
     return word;
 }
@@ -68,52 +68,52 @@ static inline char address_lower(char c) {
 }
 
 /* FAILED/78, with `reason` and as much of the URL as is safe to show. */
-enum outcome address_refuse(const struct reading *r, const char *reason);
+enum outcome address_parse_error(const struct url_parser *r, const char *reason);
 
 /* Returns how many bytes of the URL are safe to show. If it holds an '@', plain or encoded, that is
  * the scheme at most. Otherwise the text ends before anything that may be part of a password whose
  * '@' is missing ('redis://:secret') or encoded ('u:p%40host'), and before a query, where other
  * tools put a password. A host and its port are no secret. */
-size_t address_showable(const struct reading *r);
+size_t address_printable_length(const struct url_parser *r);
 
 /* Reads a whole URL, which is not empty. */
-enum outcome address_read_one(struct reading *r);
+enum outcome address_parse_single(struct url_parser *r);
 
 /* For a URL that was refused. If it is another library's for Sentinels or a cluster, replaces the
  * message by one with vlock's form. */
-void address_name_own_form(const struct reading *r);
+void address_suggest_native_url(const struct url_parser *r);
 
 /* Reads `count` URLs that have blanks between them. */
-enum outcome address_read_quorum(const struct reading *r, unsigned count);
+enum outcome address_read_quorum(const struct url_parser *r, unsigned count);
 
 /* Reads the text before the '@': a user, or a user and a password. */
-enum outcome address_read_userinfo(const struct reading *r, struct span info);
+enum outcome address_read_userinfo(const struct url_parser *r, struct span info);
 
 /* Reads the text between '@' and '/': hosts with commas between them. Each is a name, an IPv4
  * address, or an IPv6 address in brackets, then the port. Without a port it is 6379, and 26379 for
  * a Sentinel. */
-enum outcome address_read_hosts(const struct reading *r, struct span list);
+enum outcome address_read_hosts(const struct url_parser *r, struct span list);
 
 /* Reads one such host alone, and returns false if it is none. Without a port, to->port is empty. */
-bool address_read_endpoint(struct span place, struct endpoint *to);
+bool address_read_endpoint(struct span host_port, struct endpoint *to);
 
 /* Returns true if `server` is one of the URL's hosts. */
-bool address_lists(const struct address *address, const struct endpoint *server);
+bool address_has_host(const struct address *address, const struct endpoint *server);
 
 /* Reads "/SERVICE" from the beginning of *path, and leaves the rest there. */
-enum outcome address_read_service(const struct reading *r, struct span *path);
+enum outcome address_read_service(const struct url_parser *r, struct span *path);
 
 /* Reads the number of the database. `digits` is the number alone. */
-enum outcome address_read_database(const struct reading *r, struct span digits);
+enum outcome address_read_database(const struct url_parser *r, struct span digits);
 
 /* Reads an absolute path, without repeated slashes and without a slash at the end. Of '/' alone
  * nothing remains. */
-enum outcome address_read_path(const struct reading *r, struct span path);
+enum outcome address_read_path(const struct url_parser *r, struct span path);
 
 /* Takes the query off the end of *rest. *query is without its '?', and empty if there is none. */
-enum outcome address_cut_query(const struct reading *r, struct span *rest, struct span *query);
+enum outcome address_split_query(const struct url_parser *r, struct span *rest, struct span *query);
 
 /* Reads the query, after all other parts: its database wins over that of the path. */
-enum outcome address_read_query(const struct reading *r, struct span query);
+enum outcome address_read_query(const struct url_parser *r, struct span query);
 
 #endif

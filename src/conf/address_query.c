@@ -77,16 +77,16 @@ static const struct parameter *find_parameter(struct span text) {
     return NULL;
 }
 
-static enum outcome refuse(const struct reading *r, const struct parameter *p, const char *fault,
-                           const char *advice) {
+static enum outcome parameter_error(const struct url_parser *r, const struct parameter *p,
+                                    const char *fault, const char *advice) {
     char reason[REASON_BYTES];
 
     snprintf(reason, sizeof reason, "the parameter '%s' %s: %s", p->name, fault, advice);
-    return address_refuse(r, reason);
+    return address_parse_error(r, reason);
 }
 
 /* Libraries write sentinel_username, sentinelPassword, sentinel-auth and the like. */
-static bool is_login_of_sentinels(struct span pair) {
+static bool is_sentinel_credential(struct span pair) {
     static const char *const words[] = {"user", "pass", "auth"};
     size_t at = strlen("sentinel");
 
@@ -101,27 +101,29 @@ static bool is_login_of_sentinels(struct span pair) {
 }
 
 /* Names the parameter only if it cannot be a part of a password. */
-static enum outcome refuse_unknown(const struct reading *r, struct span pair,
-                                   bool behind_password) {
+static enum outcome unknown_parameter_error(const struct url_parser *r, struct span pair,
+                                            bool after_password) {
     size_t length = strspn(pair.at, "abcdefghijklmnopqrstuvwxyz_-");
     char reason[REASON_BYTES];
 
-    if (is_login_of_sentinels(pair))
-        return address_refuse(r, "the Sentinels' login is no parameter: use --sentinel-user and "
-                                 "--sentinel-password-file");
-    if (behind_password)
-        return address_refuse(r, "an unknown parameter follows the password: remove it, or write "
-                                 "the password's '&' as %26");
+    if (is_sentinel_credential(pair))
+        return address_parse_error(r,
+                                   "the Sentinels' login is no parameter: use --sentinel-user and "
+                                   "--sentinel-password-file");
+    if (after_password)
+        return address_parse_error(r,
+                                   "an unknown parameter follows the password: remove it, or write "
+                                   "the password's '&' as %26");
     if (length > NAME_BYTES || length >= pair.length || pair.at[length] != '=')
         length = 0;
     snprintf(reason, sizeof reason,
              "unknown parameter%s%.*s%s: remove it; 'vlock help store' lists the options",
              length ? " '" : "", (int)length, pair.at, length ? "'" : "");
-    return address_refuse(r, reason);
+    return address_parse_error(r, reason);
 }
 
 /* text_percent_decode() for a query, in which a '+' is a blank. */
-static bool decode(char *to, size_t size, struct span value) {
+static bool decode_query_value(char *to, size_t size, struct span value) {
     const char *plus;
 
     while ((plus = span_find(value, '+'))) {
@@ -139,16 +141,16 @@ static bool decode(char *to, size_t size, struct span value) {
 }
 
 /* As in redis-py, what stands before the '@' wins. */
-static enum outcome read_login(const struct reading *r, const struct parameter *p, char *to,
-                               size_t size, struct span value) {
-    if (*to || decode(to, size, value))
+static enum outcome read_credential(const struct url_parser *r, const struct parameter *p, char *to,
+                                    size_t size, struct span value) {
+    if (*to || decode_query_value(to, size, value))
         return DONE;
-    return refuse(r, p, "is too long, or holds a broken escape", "'%' is written %25");
+    return parameter_error(r, p, "is too long, or holds a broken escape", "'%' is written %25");
 }
 
 /* Checks the decoded `value`, and rewrites it as its option takes it. Returns NULL, or what the
  * value should be. */
-static const char *convert(enum meaning meaning, char *value) {
+static const char *convert_to_option_value(enum meaning meaning, char *value) {
     const char *word = value + (strncasecmp(value, "cert_", 5) == 0 ? 5 : 0);
     int64_t ms;
 
@@ -167,8 +169,8 @@ static const char *convert(enum meaning meaning, char *value) {
 }
 
 /* Keeps a parameter that stands for an option: its value, and its text. */
-static enum outcome read_setting(const struct reading *r, const struct parameter *p,
-                                 struct span pair, struct span value) {
+static enum outcome read_option_parameter(const struct url_parser *r, const struct parameter *p,
+                                          struct span pair, struct span value) {
     struct address_query *query = &r->out->query;
     size_t used = strlen(query->text);
     char *to = query->values + used + 1; /* a value is shorter than its text */
@@ -177,27 +179,30 @@ static enum outcome read_setting(const struct reading *r, const struct parameter
 
     query->text[used] = used ? '&' : '?';
     if (text_copy(query->text + used + 1, sizeof query->text - used - 1, pair.at, pair.length) &&
-        decode(to, value.length + 1, value))
-        fault = convert(p->meaning, to);
+        decode_query_value(to, value.length + 1, value))
+        fault = convert_to_option_value(p->meaning, to);
     query->value_at[p->option] = (uint16_t)(used + 1);
     if (!fault)
         return DONE;
     snprintf(advice, sizeof advice, "%s, or use --%s instead", fault, option_rows[p->option].name);
-    return refuse(r, p, "has a bad value", advice);
+    return parameter_error(r, p, "has a bad value", advice);
 }
 
-static enum outcome read_parameter(const struct reading *r, const struct parameter *p,
+static enum outcome read_parameter(const struct url_parser *r, const struct parameter *p,
                                    struct span pair) {
     struct span value = span_from(pair, pair.at + strlen(p->name) + 1);
     struct address *a = r->out;
 
     if (p->meaning != PASSWORD && span_find(value, ';')) /* a password may follow, and be shown */
-        return refuse(r, p, "holds a ';'", "separate parameters with '&', or write ';' as %3B");
+        return parameter_error(r, p, "holds a ';'",
+                               "separate parameters with '&', or write ';' as %3B");
     if (text_begins(p->name, "ssl") && !a->tls)
-        return refuse(r, p, "is for TLS",
-                      a->topology == ADDRESS_SENTINEL  ? "write valkeys+sentinel://, or remove it"
-                      : a->topology == ADDRESS_CLUSTER ? "write valkeys+cluster://, or remove it"
-                                                       : "write valkeys://, or remove it");
+        return parameter_error(r, p, "is for TLS",
+                               a->topology == ADDRESS_SENTINEL
+                                   ? "write valkeys+sentinel://, or remove it"
+                               : a->topology == ADDRESS_CLUSTER
+                                   ? "write valkeys+cluster://, or remove it"
+                                   : "write valkeys://, or remove it");
     switch (p->meaning) {
     case IRRELEVANT:
         break;
@@ -205,33 +210,34 @@ static enum outcome read_parameter(const struct reading *r, const struct paramet
         return address_read_database(r, value);
     case USER:
         a->user_alone = a->user_alone && *a->user;
-        return read_login(r, p, a->user, sizeof a->user, value);
+        return read_credential(r, p, a->user, sizeof a->user, value);
     case PASSWORD:
-        return read_login(r, p, a->password, sizeof a->password, value);
+        return read_credential(r, p, a->password, sizeof a->password, value);
     case REFUSED:
-        return refuse(r, p, "is not supported", p->advice);
+        return parameter_error(r, p, "is not supported", p->advice);
     case SECONDS:
     case PATH:
     case VERIFICATION:
-        return read_setting(r, p, pair, value);
+        return read_option_parameter(r, p, pair, value);
     }
     return DONE;
 }
 
-enum outcome address_cut_query(const struct reading *r, struct span *rest, struct span *query) {
+enum outcome address_split_query(const struct url_parser *r, struct span *rest,
+                                 struct span *query) {
     const char *mark = span_find(*rest, '?');
 
     *query = span_from(*rest, mark ? mark + 1 : rest->at + rest->length);
     if (span_find(*query, '@') && !find_parameter(*query))
-        return address_refuse(r, ADDRESS_MARKS_IN_LOGIN);
+        return address_parse_error(r, ADDRESS_ADVICE_ESCAPE);
     if (span_find(*query, '#'))
-        return address_refuse(r, "'#' in a parameter is written %23");
+        return address_parse_error(r, "'#' in a parameter is written %23");
     *rest = mark ? span_before(*rest, mark) : *rest;
     return DONE;
 }
 
-enum outcome address_read_query(const struct reading *r, struct span query) {
-    bool seen[PARAMETERS] = {false}, behind_password = false;
+enum outcome address_read_query(const struct url_parser *r, struct span query) {
+    bool seen[PARAMETERS] = {false}, after_password = false;
 
     while (query.length > 0) {
         const char *end = span_find(query, '&');
@@ -242,18 +248,18 @@ enum outcome address_read_query(const struct reading *r, struct span query) {
         if (pair.length == 0)
             continue;
         if (!p)
-            return refuse_unknown(r, pair, behind_password);
+            return unknown_parameter_error(r, pair, after_password);
         if (seen[p - parameters])
-            return refuse(r, p, "stands twice", "remove one");
+            return parameter_error(r, p, "stands twice", "remove one");
         seen[p - parameters] = true;
-        behind_password = behind_password || p->meaning == PASSWORD;
+        after_password = after_password || p->meaning == PASSWORD;
         if (read_parameter(r, p, pair) != DONE)
             return FAILED;
     }
     return DONE;
 }
 
-static const char *setting_of_one(const struct address *address, enum option option) {
+static const char *single_query_value(const struct address *address, enum option option) {
     uint16_t at = address->query.value_at[option];
 
     return at ? address->query.values + at : NULL;
@@ -261,11 +267,11 @@ static const char *setting_of_one(const struct address *address, enum option opt
 
 const char *address_setting(const struct address *address, enum option option) {
     bool is_timeout = option == OPT_CONNECT_TIMEOUT || option == OPT_REPLY_TIMEOUT;
-    const char *found = setting_of_one(address, option);
+    const char *found = single_query_value(address, option);
     int64_t longest_ms = 0, ms;
 
     for (unsigned i = 0; is_timeout && i < address->member_count; i++) {
-        const char *value = setting_of_one(&address->members[i], option);
+        const char *value = single_query_value(&address->members[i], option);
 
         if (value && duration_parse(value, &ms) && ms > longest_ms) {
             longest_ms = ms;

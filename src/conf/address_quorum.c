@@ -6,7 +6,8 @@
 #include "conf/address_parts.h"
 
 /* FAILED/78. No message about the list repeats its text, which may hold passwords. */
-static enum outcome refuse(const struct reading *r, const char *subject, const char *reason) {
+static enum outcome quorum_error(const struct url_parser *r, const char *subject,
+                                 const char *reason) {
     return error_set(r->why, FAILED, EXIT_CONFIG, "bad quorum%s%s: %s %s", r->source ? " " : "",
                      r->source ? r->source : "", subject, reason);
 }
@@ -19,36 +20,39 @@ static int compare_servers(const struct address *a, const struct address *b) {
     return order ? order : (int)(strtol(a->port, NULL, 10) - strtol(b->port, NULL, 10));
 }
 
-static enum outcome read_member(const struct reading *r, struct span url, unsigned number,
+static enum outcome read_member(const struct url_parser *r, struct span url, unsigned number,
                                 struct address *out) {
     char source[ADDRESS_URL_BYTES], which[32];
 
     snprintf(which, sizeof which, "URL %u", number);
     if (strchr(",;", url.at[url.length - 1]))
-        return refuse(r, which,
-                      "ends with ',' or ';': put only spaces between the URLs" ADDRESS_OR_CLUSTER);
+        return quorum_error(
+            r, which,
+            "ends with ',' or ';': put only spaces between the URLs" ADDRESS_ADVICE_CLUSTER);
     snprintf(source, sizeof source, "(number %u)%s%s", number, r->source ? " " : "",
              r->source ? r->source : "");
-    if (address_read_one(&(struct reading){url, source, 0, out, r->why}) != DONE)
+    if (address_parse_single(&(struct url_parser){url, source, 0, out, r->why}) != DONE)
         return FAILED;
     if (out->kind == ADDRESS_LOCAL)
-        return refuse(r, which, "is local:, and each member must be a server: name one");
+        return quorum_error(r, which, "is local:, and each member must be a server: name one");
     if (out->topology != ADDRESS_ONE)
-        return refuse(r, which,
-                      "is that of a cluster or of Sentinels: name independent servers, or "
-                      "write one URL with commas between its hosts");
+        return quorum_error(r, which,
+                            "is that of a cluster or of Sentinels: name independent servers, or "
+                            "write one URL with commas between its hosts");
     out->is_member = true;
     return DONE;
 }
 
 /* Moves the last member to its place. qsort(3) would leave copies of passwords behind. */
-static enum outcome sort_in(const struct reading *r, struct address *members, unsigned last) {
+static enum outcome insert_sorted(const struct url_parser *r, struct address *members,
+                                  unsigned last) {
     for (struct address *at = members + last; at > members; at--) {
         int order = compare_servers(at - 1, at);
         struct address later;
 
         if (order == 0)
-            return refuse(r, at->shown, "names a server a second time: name each server once");
+            return quorum_error(r, at->shown,
+                                "names a server a second time: name each server once");
         if (order < 0)
             break;
         later = at[-1];
@@ -60,7 +64,7 @@ static enum outcome sort_in(const struct reading *r, struct address *members, un
 }
 
 /* Writes `shown` and `with_user` of the quorum: those of its members, with blanks between them. */
-static enum outcome show(const struct reading *r) {
+static enum outcome set_quorum_display_url(const struct url_parser *r) {
     struct address *quorum = r->out;
     char *shown = quorum->shown, *with_user = quorum->with_user;
 
@@ -69,7 +73,7 @@ static enum outcome show(const struct reading *r) {
         size_t used = (size_t)(with_user - quorum->with_user); /* `shown` is never longer */
 
         if (used + 1 + strlen(address_with_user(member)) >= ADDRESS_URL_BYTES)
-            return refuse(r, "the URLs", "are too long together: use shorter names");
+            return quorum_error(r, "the URLs", "are too long together: use shorter names");
         shown = stpcpy(stpcpy(shown, i ? " " : ""), member->shown);
         with_user = stpcpy(stpcpy(with_user, i ? " " : ""), address_with_user(member));
         quorum->user_alone = quorum->user_alone || member->user_alone;
@@ -77,22 +81,23 @@ static enum outcome show(const struct reading *r) {
     return DONE;
 }
 
-enum outcome address_read_quorum(const struct reading *r, unsigned count) {
+enum outcome address_read_quorum(const struct url_parser *r, unsigned count) {
     struct address *quorum = r->out;
     struct span rest = r->url;
     char subject[32];
 
     snprintf(subject, sizeof subject, "%u URLs", count);
     if (count % 2 == 0 || count > ADDRESS_MEMBERS)
-        return refuse(r, subject, "are given: name 3, 5 or 7 servers, or one" ADDRESS_OR_CLUSTER);
+        return quorum_error(r, subject,
+                            "are given: name 3, 5 or 7 servers, or one" ADDRESS_ADVICE_CLUSTER);
     quorum->kind = ADDRESS_QUORUM;
     quorum->members = calloc(count, sizeof *quorum->members);
     if (!quorum->members)
         return error_set(r->why, FAILED, EXIT_SYSTEM, "out of memory");
     quorum->member_count = count;
     for (unsigned i = 0; i < count; i++)
-        if (read_member(r, span_take_word(&rest), i + 1, &quorum->members[i]) != DONE ||
-            sort_in(r, quorum->members, i) != DONE)
+        if (read_member(r, span_next_word(&rest), i + 1, &quorum->members[i]) != DONE ||
+            insert_sorted(r, quorum->members, i) != DONE)
             return FAILED;
-    return show(r);
+    return set_quorum_display_url(r);
 }

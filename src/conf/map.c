@@ -7,7 +7,7 @@
 
 #include "conf/address_parts.h"
 
-#define BETWEEN ADDRESS_BLANKS ","
+#define BETWEEN ADDRESS_WHITESPACE ","
 
 /* Takes the next pair off *map. It is empty if there is none. */
 static struct span take_pair(const char **map) {
