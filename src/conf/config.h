@@ -50,7 +50,7 @@ void config_free(struct config *config);
 struct config_entry {
     struct config_entry *next; /* the one before it */
     enum option option;        /* OPTIONS: the head of a profile */
-    unsigned place, line;      /* of its file in files[], and of the line in the file */
+    unsigned file_index, line; /* of its file in files[], and of the line in the file */
     const char *profile;       /* NULL: for everybody */
     const char *value;
     size_t bytes; /* of the whole entry */
@@ -58,16 +58,16 @@ struct config_entry {
 };
 
 /* Returns true if the entry belongs to `profile`; NULL: to everybody. */
-bool config_is_of(const struct config_entry *entry, const char *profile);
+bool config_entry_in_profile(const struct config_entry *entry, const char *profile);
 
 /* Reads the file at `path` as files[place]. If there is no such file, that is FAILED/78 if it is
  * `required`, else DONE. */
-enum outcome config_read(struct config *config, unsigned place, const char *path, bool required,
-                         struct error *why);
+enum outcome config_read(struct config *config, unsigned file_index, const char *path,
+                         bool required, struct error *why);
 
 /* Reads `length` bytes at `text` as if they were the content of files[place]. `status` tells who
  * may read that file. */
-enum outcome config_parse(struct config *config, unsigned place, const struct stat *status,
+enum outcome config_parse(struct config *config, unsigned file_index, const struct stat *status,
                           const char *text, size_t length, struct error *why);
 
 #endif

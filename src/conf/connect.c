@@ -8,13 +8,14 @@
 #include "base/clock.h"
 #include "conf/address.h"
 
-static const char *own_or(const struct address *url, enum option option, const char *common) {
+static const char *query_value_or(const struct address *url, enum option option,
+                                  const char *common) {
     return address_setting(url, option) ? address_setting(url, option) : common;
 }
 
 /* What a member's URL says wins over every other setting, because that is for all members. */
-static void change_member(const struct connect_options *common, const struct address *url,
-                          struct connect_options *member) {
+static void update_member_options(const struct connect_options *common, const struct address *url,
+                                  struct connect_options *member) {
     const char *insecure = address_setting(url, OPT_INSECURE);
     struct connect_options copy = *common;
 
@@ -24,9 +25,9 @@ static void change_member(const struct connect_options *common, const struct add
         copy.password = url->password;
         copy.renew_login = NULL;
     }
-    copy.cacert = own_or(url, OPT_CACERT, common->cacert);
-    copy.cert = own_or(url, OPT_CERT, common->cert);
-    copy.key = own_or(url, OPT_KEY, address_setting(url, OPT_CERT) ? NULL : common->key);
+    copy.cacert = query_value_or(url, OPT_CACERT, common->cacert);
+    copy.cert = query_value_or(url, OPT_CERT, common->cert);
+    copy.key = query_value_or(url, OPT_KEY, address_setting(url, OPT_CERT) ? NULL : common->key);
     if (insecure || address_setting(url, OPT_CACERT))
         copy.insecure = insecure && strcmp(insecure, "yes") == 0;
     copy.is_member = true;
@@ -37,13 +38,13 @@ static void change_member(const struct connect_options *common, const struct add
     *member = copy;
 }
 
-static bool is_same_file(const char *one, const char *other) {
+static bool is_same_path(const char *one, const char *other) {
     return one && other ? strcmp(one, other) == 0 : one == other;
 }
 
 static bool has_same_tls(const struct connect_options *one, const struct connect_options *other) {
-    return one->insecure == other->insecure && is_same_file(one->cacert, other->cacert) &&
-           is_same_file(one->cert, other->cert) && is_same_file(one->key, other->key);
+    return one->insecure == other->insecure && is_same_path(one->cacert, other->cacert) &&
+           is_same_path(one->cert, other->cert) && is_same_path(one->key, other->key);
 }
 
 void connect_changed(const struct connect_options *connect) {
@@ -52,7 +53,7 @@ void connect_changed(const struct connect_options *connect) {
     for (unsigned i = 0; connect->quorum && i < connect->quorum->member_count; i++) {
         struct connect_options *member = &connect->members[i];
 
-        change_member(connect, &connect->quorum->members[i], member);
+        update_member_options(connect, &connect->quorum->members[i], member);
         while (!has_same_tls(member, &connect->members[member->tls_set]))
             member->tls_set++;
     }

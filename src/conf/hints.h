@@ -17,6 +17,6 @@ void hint_flock(const struct options *options, struct error *why);
 
 /* Returns the hint for an option of other tools: `length` bytes at `name`, without dashes. NULL if
  * there is none for any of `commands`. */
-const char *hint_of(const char *name, size_t length, unsigned commands);
+const char *hint_lookup(const char *name, size_t length, unsigned commands);
 
 #endif

@@ -7,13 +7,13 @@
 
 #include "conf/address_parts.h"
 
-#define BETWEEN ADDRESS_WHITESPACE ","
+#define SEPARATORS ADDRESS_WHITESPACE ","
 
 /* Takes the next pair off *map. It is empty if there is none. */
-static struct span take_pair(const char **map) {
-    const char *at = *map + strspn(*map, BETWEEN);
+static struct span next_pair(const char **map) {
+    const char *at = *map + strspn(*map, SEPARATORS);
 
-    *map = at + strcspn(at, BETWEEN);
+    *map = at + strcspn(at, SEPARATORS);
     return (struct span){.at = at, .length = (size_t)(*map - at)};
 }
 
@@ -25,11 +25,11 @@ static bool read_pair(struct span pair, struct endpoint *from, struct endpoint *
 }
 
 const char *map_fault(const char *map, int *length) {
-    struct span pair = take_pair(&map);
+    struct span pair = next_pair(&map);
     struct endpoint from, to;
 
     while (read_pair(pair, &from, &to)) {
-        pair = take_pair(&map);
+        pair = next_pair(&map);
         if (!pair.length)
             return NULL;
     }
@@ -41,7 +41,7 @@ bool map_address(const char *map, struct endpoint *server) {
     struct endpoint from, to, best = {.host = ""};
     bool by_port = false;
 
-    while (map && read_pair(take_pair(&map), &from, &to)) {
+    while (map && read_pair(next_pair(&map), &from, &to)) {
         if (strcasecmp(from.host, server->host) != 0 ||
             (*from.port ? strcmp(from.port, server->port) != 0 : by_port))
             continue;
@@ -59,8 +59,8 @@ bool map_address(const char *map, struct endpoint *server) {
 /* ---- several sources ---- */
 
 /* Returns the strongest map below `level` that counts. It has no value if there is none. */
-static struct setting find_below(const struct options *options, const struct url_scope *scope,
-                                 unsigned level) {
+static struct setting find_next_weaker_map(const struct options *options,
+                                           const struct url_scope *scope, unsigned level) {
     const char *variable = getenv(option_rows[OPT_MAP_ADDRESS].variable);
     const struct setting *file = options->files ? &options->files[OPT_MAP_ADDRESS] : NULL;
 
@@ -78,28 +78,28 @@ static struct setting find_below(const struct options *options, const struct url
 static bool has_pair_for(const char *map, const struct endpoint *server) {
     struct endpoint from, to;
 
-    while (read_pair(take_pair(&map), &from, &to))
+    while (read_pair(next_pair(&map), &from, &to))
         if (strcasecmp(from.host, server->host) == 0 && strcmp(from.port, server->port) == 0)
             return true;
     return false;
 }
 
 /* Returns the pairs of `weaker` whose FROM `stronger` lacks, and then `stronger`; to be freed. */
-static char *add_below(const char *weaker, const char *stronger) {
+static char *merge_maps(const char *weaker, const char *stronger) {
     char *sum = malloc(strlen(weaker) + strlen(stronger) + 2), *at = sum;
     struct endpoint from, to;
     struct span pair;
 
     if (!sum)
         return NULL;
-    while (read_pair(pair = take_pair(&weaker), &from, &to))
+    while (read_pair(pair = next_pair(&weaker), &from, &to))
         if (!has_pair_for(stronger, &from))
             at = stpcpy(mempcpy(at, pair.at, pair.length), " ");
     stpcpy(at, stronger);
     return sum;
 }
 
-static void add_source(const struct setting *setting, char sources[SETTING_SOURCE_BYTES]) {
+static void append_source_name(const struct setting *setting, char sources[SETTING_SOURCE_BYTES]) {
     char source[SETTING_SOURCE_BYTES];
     size_t used = strlen(sources);
 
@@ -115,19 +115,19 @@ enum outcome map_gather(const struct options *options, const struct url_scope *s
 
     if (sources)
         *sources = '\0';
-    while ((next = find_below(options, scope, next.level)).value) {
+    while ((next = find_next_weaker_map(options, scope, next.level)).value) {
         char *stronger = sum;
 
         if (settings_check(OPT_MAP_ADDRESS, &next, why) != DONE) {
             free(sum);
             return FAILED;
         }
-        sum = stronger ? add_below(next.value, stronger) : strdup(next.value);
+        sum = stronger ? merge_maps(next.value, stronger) : strdup(next.value);
         free(stronger);
         if (!sum)
             return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
         if (sources)
-            add_source(&next, sources);
+            append_source_name(&next, sources);
     }
     *map = sum;
     return DONE;

@@ -22,14 +22,14 @@ static const struct {
 };
 
 /* Unicode's spaces beyond ASCII, except the no-break ones, and the empty pattern of Braille. */
-static bool is_wide_blank(uint32_t point) {
+static bool is_unicode_space(uint32_t point) {
     return point == 0x1680 || (point >= 0x2000 && point <= 0x200a) || point == 0x205f ||
            point == 0x2800 || point == 0x3000;
 }
 
 /* Returns true if the invisible character is part of how its neighbours are written: emoji need
  * variation selectors and joiners, and so do scripts such as Persian. */
-static bool shapes_neighbours(uint32_t before, uint32_t point, unsigned char next) {
+static bool is_needed_joiner_or_selector(uint32_t before, uint32_t point, unsigned char next) {
     if (point >= 0xfe00 && point <= 0xfe0f)
         return before >= 0x2000;
     return (point == 0x200c || point == 0x200d) && before >= 0x600 && next >= 0x80;
@@ -55,8 +55,8 @@ const char *stray_unseen(const char *value) {
             return "has an accent that is stored apart from its letter: type the letter again";
         text_copy(character, sizeof character, (const char *)at, length);
         at += length;
-        if (length > 1 && (is_wide_blank(point) || text_hides(character)) &&
-            !shapes_neighbours(before, point, *at))
+        if (length > 1 && (is_unicode_space(point) || text_hides(character)) &&
+            !is_needed_joiner_or_selector(before, point, *at))
             return "has an invisible character: type it again";
         before = point;
     }

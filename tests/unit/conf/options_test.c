@@ -48,7 +48,7 @@ static void test_last_counts(void) {
     struct options options = understood("acquire -t 5 --ttl=6 -t7 x");
 
     check(strcmp(options.value[OPT_TTL], "7") == 0 && options.by_letter[OPT_TTL] &&
-              !options.apart[OPT_TTL],
+              !options.separate_value[OPT_TTL],
           "the last value counts, and how that was written");
 }
 
