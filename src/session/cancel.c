@@ -4,7 +4,7 @@
 #include "base/text.h"
 #include "session/internal.h"
 
-static struct handle *find_grant(const struct session *s, const char *id) {
+static struct handle *find_handle_by_acquire_id(const struct session *s, const char *id) {
     struct table_entry *entry = table_first(&s->grants, text_hash(id, strlen(id)));
 
     for (; entry; entry = table_next(entry))
@@ -22,42 +22,42 @@ struct task *session_find_task(const struct session *s, const char *id) {
     return NULL;
 }
 
-void session_reuse_id(struct session *s, const char *id) {
-    struct handle *grant = find_grant(s, id);
+void session_on_id_reused(struct session *s, const char *id) {
+    struct handle *grant = find_handle_by_acquire_id(s, id);
 
     if (grant)
-        handle_forget_id(s, grant);
+        handle_make_uncancellable(s, grant);
 }
 
 /* Takes a task that has not begun out of its queue, and answers it. */
 static void cancel_queued(struct session *s, struct handle *h, struct task *task,
                           struct task *canceller) {
-    handle_take_task(h, task);
+    handle_remove_task(h, task);
     session_answer_word(s, task, EXIT_BUSY, "cancelled");
     session_answer_cancel(s, canceller, EXIT_DONE, "cancelled", h->text);
-    handle_advance(s, h);
+    handle_run_queue(s, h);
 }
 
 void session_cancel(struct session *s, struct task *task) {
     struct task *other = session_find_task(s, task->name);
     struct handle *h = other && other->verb == VERB_ACQUIRE ? handle_find(s, other->handle) : NULL;
-    struct handle *grant = other ? NULL : find_grant(s, task->name);
+    struct handle *grant = other ? NULL : find_handle_by_acquire_id(s, task->name);
 
     if (other && other->verb == VERB_WAIT) {
         other->canceller = task; /* is answered together with it */
-        session_query_end(s, other, EXIT_BUSY, "cancelled");
+        session_query_abort(s, other, EXIT_BUSY, "cancelled");
     } else if (h && h->task == other && !other->cancelled) {
         other->cancelled = true;
         other->canceller = task;
         if (h->state == HANDLE_ACQUIRING)
-            handle_undo(s, h);
+            handle_cancel_acquire(s, h);
     } else if (h && h->task != other) {
         cancel_queued(s, h, other, task);
     } else if (grant) {
-        handle_forget_id(s, grant);
-        grant->asked = true;
+        handle_make_uncancellable(s, grant);
+        grant->used_by_client = true;
         grant->task = task;
-        handle_release(s, grant);
+        handle_begin_release(s, grant);
     } else {
         session_answer_cancel(s, task, EXIT_NO, "unknown", NULL);
     }

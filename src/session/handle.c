@@ -30,7 +30,7 @@ struct handle *handle_new(struct session *s, const char *name) {
     return h;
 }
 
-void handle_forget_id(struct session *s, struct handle *h) {
+void handle_make_uncancellable(struct session *s, struct handle *h) {
     if (h->cancellable)
         table_remove(&s->grants, &h->by_id);
     h->cancellable = false;
@@ -43,12 +43,12 @@ void handle_free_if_unused(struct session *s, struct handle *h) {
     free(h);
 }
 
-struct handle *session_ask_for(struct session *s, const char *name) {
+struct handle *session_use_handle(struct session *s, const char *name) {
     struct handle *h = handle_find(s, name);
 
     if (h) {
-        handle_forget_id(s, h);
-        h->asked = true;
+        handle_make_uncancellable(s, h);
+        h->used_by_client = true;
     }
     return h;
 }
@@ -61,7 +61,7 @@ int64_t session_reply_deadline_ms(const struct session *s) {
     return s->stage == SESSION_CLOSING ? clock_earlier(answer_by_ms, s->close_by_ms) : answer_by_ms;
 }
 
-int64_t handle_left_ms(const struct handle *h) {
+int64_t handle_lease_left_ms(const struct handle *h) {
     int64_t left = lock_ends_ms(&h->lock) - clock_now_ms();
 
     if (h->lock.ttl_ms == TTL_NONE)
@@ -74,23 +74,23 @@ int64_t handle_left_ms(const struct handle *h) {
 /* A wake-up costs more than a renewal, so those that are due at about the same time are sent
  * together. Measured with 10,000 locks of 60 s: 3.2 % of a processor without this, 0.7 % with
  * it. */
-void handle_renew_by(struct handle *h, int64_t at_ms) {
+void handle_schedule_renewal(struct handle *h, int64_t at_ms) {
     int64_t step_ms = h->lock.life.lease.span_ms / 512 + 1;
 
     if (at_ms != CLOCK_NEVER)
         lock_renew_by(&h->lock, at_ms - at_ms % step_ms);
 }
 
-void handle_release(struct session *s, struct handle *h) {
+void handle_begin_release(struct session *s, struct handle *h) {
     h->was_lost = h->state == HANDLE_LOST;
-    h->was_in_time = !lock_has_expired(&h->lock, clock_now_ms());
+    h->released_in_time = !lock_has_expired(&h->lock, clock_now_ms());
     h->state = HANDLE_RELEASING;
     timers_set(&s->timers, &h->timer, CLOCK_NEVER);
     lock_release(&h->lock, connect_deadline_ms(s->set->connect));
 }
 
-void handle_end_lock(struct session *s, struct handle *h) {
-    handle_forget_id(s, h);
+void handle_reset_to_idle(struct session *s, struct handle *h) {
+    handle_make_uncancellable(s, h);
     timers_set(&s->timers, &h->timer, CLOCK_NEVER);
     store_lock_free(h->lock.at);
     h->lock.at = NULL;
@@ -99,15 +99,15 @@ void handle_end_lock(struct session *s, struct handle *h) {
     h->state = HANDLE_IDLE;
 }
 
-void handle_answer(struct session *s, struct handle *h, int status, const char *word,
-                   int64_t ttl_ms) {
+void handle_answer_task(struct session *s, struct handle *h, int status, const char *word,
+                        int64_t ttl_ms) {
     const struct reply reply = {.status = status,
                                 .word = word,
                                 .fence = ttl_ms ? h->lock.fence : 0,
                                 .ttl_ms = ttl_ms,
                                 .handle = h->text,
                                 .name = h->lock.name,
-                                .message = session_sentence(word),
+                                .message = session_failure_message(word),
                                 .acquired = h->task->verb == VERB_ACQUIRE ? &h->lock : NULL};
     struct task *task = h->task;
 

@@ -14,7 +14,7 @@
 #include "conf/settings.h"
 #include "session/internal.h"
 
-enum { MOST_WORDS = 32 };
+enum { MAX_WORDS = 32 };
 
 static const struct request_row {
     const char *name;
@@ -39,7 +39,7 @@ static const struct request_row {
 /* ---- lines ---- */
 
 /* A line without its end is not carried out: its writer may have died in the middle of a NAME. */
-static void end_input(struct session *s) {
+static void on_stdin_eof(struct session *s) {
     size_t length = s->input_length;
 
     s->input_ended = true;
@@ -51,40 +51,41 @@ static void end_input(struct session *s) {
                         s->input[length - 1] == '\r' ? ", not with a carriage return" : "");
 }
 
-void session_read(struct session *s) {
+void session_read_stdin(struct session *s) {
     size_t room = sizeof s->input - s->input_length;
     ssize_t got = room ? read(STDIN_FILENO, s->input + s->input_length, room) : 0;
 
     if (got > 0)
         s->input_length += (size_t)got;
     else if (room && !(got < 0 && (errno == EAGAIN || errno == EINTR)))
-        end_input(s);
+        on_stdin_eof(s);
 }
 
-bool session_has_room(const struct session *s) {
-    return s->hung_up || (s->tasks.count < MOST_UNANSWERED && session_unread(s) < MOST_UNREAD &&
+bool session_can_accept_requests(const struct session *s) {
+    return s->hung_up || (s->tasks.count < MAX_PENDING_REQUESTS &&
+                          session_pending_output(s) < MAX_PENDING_OUTPUT &&
                           store_busy_until(s->set->store) <= clock_now_ms());
 }
 
-bool session_has_lines(const struct session *s) {
-    return !s->quit && session_has_room(s) && memchr(s->input, '\n', s->input_length);
+bool session_has_ready_lines(const struct session *s) {
+    return !s->quit && session_can_accept_requests(s) && memchr(s->input, '\n', s->input_length);
 }
 
 /* Answers a line that no task comes of. `id` is NULL if the line's ID cannot be read. */
-static void refuse(struct session *s, const char *id, const struct error *why) {
+static void answer_bad_request(struct session *s, const char *id, const struct error *why) {
     const struct reply reply = {.status = (int)why->status,
                                 .word = exit_word(why->status),
                                 .message = why->text};
 
     message_note(s->set->messages, "%s", why->text);
-    session_write(s, id ? id : "?", &reply);
+    session_write_reply(s, id ? id : "?", &reply);
 }
 
 /* ---- words ---- */
 
 /* Splits the line in place: at TABs if it holds one, else at blanks. Returns the number of words;
- * MOST_WORDS + 1 if there are more. */
-static unsigned split(char *line, char *words[MOST_WORDS + 1]) {
+ * MAX_WORDS + 1 if there are more. */
+static unsigned split_words(char *line, char *words[MAX_WORDS + 1]) {
     char between = strchr(line, '\t') ? '\t' : ' ';
     unsigned count = 0;
 
@@ -94,8 +95,8 @@ static unsigned split(char *line, char *words[MOST_WORDS + 1]) {
         if (end)
             *end++ = '\0';
         if (between == '\t' || *line) {
-            if (count == MOST_WORDS)
-                return MOST_WORDS + 1;
+            if (count == MAX_WORDS)
+                return MAX_WORDS + 1;
             words[count++] = line;
         }
         line = end;
@@ -105,12 +106,12 @@ static unsigned split(char *line, char *words[MOST_WORDS + 1]) {
 }
 
 /* JSON has no other texts than UTF-8. */
-static bool is_id(const struct session *s, const char *word) {
+static bool is_valid_id(const struct session *s, const char *word) {
     return *word && *word != '!' && strlen(word) <= ID_MAX_BYTES && !strpbrk(word, " \t") &&
            !text_has_control(word) && (!s->set->json || text_is_utf8(word));
 }
 
-static const struct request_row *find_row(const char *name, struct error *why) {
+static const struct request_row *find_request_row(const char *name, struct error *why) {
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
         if (strcmp(rows[i].name, name) == 0)
             return &rows[i];
@@ -118,8 +119,8 @@ static const struct request_row *find_row(const char *name, struct error *why) {
     return NULL;
 }
 
-static enum outcome parse(const struct session *s, const struct request_row *row, char **words,
-                          struct options *out, struct error *why) {
+static enum outcome parse_request_options(const struct session *s, const struct request_row *row,
+                                          char **words, struct options *out, struct error *why) {
     enum outcome outcome = options_parse(words, out, why);
 
     out->files = s->set->files;
@@ -135,23 +136,24 @@ static enum outcome parse(const struct session *s, const struct request_row *row
 /* ---- tasks ---- */
 
 /* NAME and HANDLE follow the same rule, except that the prefix is added to a NAME. */
-static enum outcome check_texts(const struct session *s, enum verb verb,
-                                const struct options *options, struct error *why) {
+static enum outcome check_name_and_token(const struct session *s, enum verb verb,
+                                         const struct options *options, struct error *why) {
     const char *name = options->operands[0], *as = options->value[OPT_AS];
 
     if (options->value[OPT_TOKEN] && token_check(options->value[OPT_TOKEN], why) != DONE)
         return FAILED;
     if (as && settings_check_name(as, EXIT_USAGE, why) != DONE)
         return FAILED;
-    if (session_has_name(verb) && strlen(s->set->prefix) + strlen(name) > KEY_MAX_BYTES)
+    if (verb_takes_lock_name(verb) && strlen(s->set->prefix) + strlen(name) > KEY_MAX_BYTES)
         return error_set(why, FAILED, EXIT_USAGE,
                          "prefix and NAME together are too long: %d bytes at most", KEY_MAX_BYTES);
     return settings_check_name(name, EXIT_USAGE, why);
 }
 
 /* Reads the times of the request. */
-static enum outcome read_times(const struct session *s, const struct request_row *row,
-                               const struct options *options, struct task *out, struct error *why) {
+static enum outcome read_ttl_and_wait(const struct session *s, const struct request_row *row,
+                                      const struct options *options, struct task *out,
+                                      struct error *why) {
     int64_t wait_ms = CLOCK_NEVER;
     bool given;
 
@@ -171,8 +173,8 @@ static enum outcome read_times(const struct session *s, const struct request_row
 }
 
 /* Reads the limit of an acquire, and checks that the store can do what it asks for. */
-static enum outcome read_terms(const struct session *s, const struct options *options,
-                               struct task *out, struct error *why) {
+static enum outcome read_holder_limit(const struct session *s, const struct options *options,
+                                      struct task *out, struct error *why) {
     if (options_limit(options, &out->limit, why) != DONE)
         return FAILED;
     if (out->limit > 1 && !store_can(s->set->store, STORE_CAN_GROUP))
@@ -184,7 +186,7 @@ static enum outcome read_terms(const struct session *s, const struct options *op
     return DONE;
 }
 
-const char *session_keep(char **to, const char *text) {
+const char *session_pack_string(char **to, const char *text) {
     const char *copy = *to;
 
     if (!text)
@@ -194,7 +196,7 @@ const char *session_keep(char **to, const char *text) {
     return copy;
 }
 
-static size_t bytes_of(const char *text) {
+static size_t string_size(const char *text) {
     return text ? strlen(text) + 1 : 0;
 }
 
@@ -212,29 +214,29 @@ static struct task *make_task(const struct session *s, const char *id,
     struct task *task;
     char *at;
 
-    if (row->verb == VERB_CANCEL && !is_id(s, first)) {
+    if (row->verb == VERB_CANCEL && !is_valid_id(s, first)) {
         error_set(why, FAILED, EXIT_USAGE, "'%s' is no ID of a request", first);
         return NULL;
     }
     if ((row->operands && row->verb != VERB_CANCEL &&
-         check_texts(s, row->verb, options, why) != DONE) ||
-        read_times(s, row, options, &read, why) != DONE ||
-        (row->verb == VERB_ACQUIRE && read_terms(s, options, &read, why) != DONE))
+         check_name_and_token(s, row->verb, options, why) != DONE) ||
+        read_ttl_and_wait(s, row, options, &read, why) != DONE ||
+        (row->verb == VERB_ACQUIRE && read_holder_limit(s, options, &read, why) != DONE))
         return NULL;
-    task = malloc(sizeof *task + bytes_of(id) + bytes_of(as) + bytes_of(first) + bytes_of(note) +
-                  bytes_of(token) + bytes_of(file));
+    task = malloc(sizeof *task + string_size(id) + string_size(as) + string_size(first) +
+                  string_size(note) + string_size(token) + string_size(file));
     if (!task) {
         error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
         return NULL;
     }
     *task = read;
     at = task->text;
-    task->id = session_keep(&at, id);
-    task->handle = session_keep(&at, as);
-    task->name = session_keep(&at, first);
-    task->note = session_keep(&at, note);
-    task->token = session_keep(&at, token);
-    task->file = session_keep(&at, file);
+    task->id = session_pack_string(&at, id);
+    task->handle = session_pack_string(&at, as);
+    task->name = session_pack_string(&at, first);
+    task->note = session_pack_string(&at, note);
+    task->token = session_pack_string(&at, token);
+    task->file = session_pack_string(&at, file);
     return task;
 }
 
@@ -244,13 +246,13 @@ static void begin_request(struct session *s, struct task *task) {
     case VERB_RELEASE:
     case VERB_EXTEND:
     case VERB_REACQUIRE:
-        session_queue(s, task);
+        session_enqueue_task(s, task);
         return;
     case VERB_OWNED:
     case VERB_LOCKED:
     case VERB_STATUS:
     case VERB_WAIT:
-        session_query(s, task);
+        session_begin_query(s, task);
         return;
     case VERB_CANCEL:
         session_cancel(s, task);
@@ -264,7 +266,7 @@ static void begin_request(struct session *s, struct task *task) {
     }
 }
 
-static void take_words(struct session *s, unsigned count, char **words) {
+static void process_request(struct session *s, unsigned count, char **words) {
     const struct request_row *row;
     const char *id = words[0];
     struct options options;
@@ -273,25 +275,25 @@ static void take_words(struct session *s, unsigned count, char **words) {
 
     if (count < 2) {
         error_set(&why, FAILED, EXIT_USAGE, "no request after the ID '%s'", id);
-        refuse(s, id, &why);
+        answer_bad_request(s, id, &why);
         return;
     }
-    row = find_row(words[1], &why);
+    row = find_request_row(words[1], &why);
     if (row && session_find_task(s, id))
         error_set(&why, FAILED, EXIT_USAGE, "the ID '%s' is in use", id);
-    else if (row && parse(s, row, words + 1, &options, &why) == DONE &&
+    else if (row && parse_request_options(s, row, words + 1, &options, &why) == DONE &&
              (task = make_task(s, id, row, &options, &why)) != NULL) {
         task->by_id = (struct table_entry){.owner = task, .hash = text_hash(id, strlen(id))};
-        session_reuse_id(s, id);
+        session_on_id_reused(s, id);
         table_add(&s->tasks, &task->by_id);
         begin_request(s, task);
         return;
     }
-    refuse(s, id, &why);
+    answer_bad_request(s, id, &why);
 }
 
-static void take_line(struct session *s, char *line, size_t length) {
-    char *words[MOST_WORDS + 1];
+static void process_line(struct session *s, char *line, size_t length) {
+    char *words[MAX_WORDS + 1];
     struct error why = {0};
     unsigned count;
 
@@ -307,45 +309,46 @@ static void take_line(struct session *s, char *line, size_t length) {
         else
             error_set(&why, FAILED, EXIT_USAGE,
                       "a request contains a NUL byte: leave it out, and write UTF-8, not UTF-16");
-        refuse(s, NULL, &why);
+        answer_bad_request(s, NULL, &why);
         return;
     }
-    count = split(line, words);
+    count = split_words(line, words);
     if (count == 0)
         return;
     if (text_begins(words[0], TEXTFILE_MARK) && words[0][strlen(TEXTFILE_MARK)])
         words[0] += strlen(TEXTFILE_MARK);
-    if (!is_id(s, words[0]))
+    if (!is_valid_id(s, words[0]))
         error_set(&why, FAILED, EXIT_USAGE,
                   "bad ID: use 1 to %d bytes without spaces, and no '!' in front%s", ID_MAX_BYTES,
                   strchr(words[0], ' ') ? "; a line with a TAB is split only at TABs" : "");
-    else if (count > MOST_WORDS)
+    else if (count > MAX_WORDS)
         error_set(&why, FAILED, EXIT_USAGE, "a request has too many words");
     if (*why.text)
-        refuse(s, is_id(s, words[0]) ? words[0] : NULL, &why);
+        answer_bad_request(s, is_valid_id(s, words[0]) ? words[0] : NULL, &why);
     else
-        take_words(s, count, words);
+        process_request(s, count, words);
 }
 
 /* A line has become too long before its end: answers it now, and skips the rest. */
-static void skip_line(struct session *s) {
+static void skip_overlong_line(struct session *s) {
     char overlong[LINE_MAX_BYTES + 2];
 
-    if (!s->skips)
-        take_line(s, memset(overlong, 'x', sizeof overlong), LINE_MAX_BYTES + 1);
-    s->skips = true;
+    if (!s->skipping_line)
+        process_line(s, memset(overlong, 'x', sizeof overlong), LINE_MAX_BYTES + 1);
+    s->skipping_line = true;
     s->input_length = 0;
 }
 
-void session_take_lines(struct session *s) {
+void session_process_lines(struct session *s) {
     char *at = s->input, *end;
     size_t left = s->input_length;
 
     s->slice_ends_ms = clock_now_ms() + SLICE_MS;
-    while (left && !s->quit && session_has_room(s) && (end = memchr(at, '\n', left)) != NULL) {
-        if (!s->skips)
-            take_line(s, at, (size_t)(end - at));
-        s->skips = false;
+    while (left && !s->quit && session_can_accept_requests(s) &&
+           (end = memchr(at, '\n', left)) != NULL) {
+        if (!s->skipping_line)
+            process_line(s, at, (size_t)(end - at));
+        s->skipping_line = false;
         left -= (size_t)(end + 1 - at);
         at = end + 1;
         if (clock_now_ms() >= s->slice_ends_ms)
@@ -354,5 +357,5 @@ void session_take_lines(struct session *s) {
     memmove(s->input, at, left);
     s->input_length = left;
     if (left > LINE_MAX_BYTES + 1 && !memchr(s->input, '\n', left))
-        skip_line(s);
+        skip_overlong_line(s);
 }

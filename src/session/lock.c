@@ -8,15 +8,15 @@
 #include "session/internal.h"
 
 enum {
-    ABANDONED_MS = 1000, /* between two attempts to release such a lock */
-    RENEWALS_AFTER = 2   /* a server that was stopped may carry out a renewal before a release that
-                            was sent earlier over another connection, but not two */
+    RELEASE_RETRY_MS = 1000, /* between two attempts to release such a lock */
+    UNCONFIRMED_RENEWALS = 2 /* a server that was stopped may carry out a renewal before a release
+                          that was sent earlier over another connection, but not two */
 };
 
 /* ---- locks that are given up, but perhaps not free ---- */
 
 /* Returns until when the store may hold the lock for us. */
-static int64_t kept_until_ms(const struct handle *h) {
+static int64_t latest_expiry_ms(const struct handle *h) {
     int64_t ends_ms = lock_ends_ms(&h->lock), ttl_ms = h->lock.ttl_ms;
 
     if (!ends_ms) /* the acquire was never answered */
@@ -26,37 +26,37 @@ static int64_t kept_until_ms(const struct handle *h) {
     return ends_ms;
 }
 
-void handle_note_kept(struct session *s, const struct handle *h) {
-    int64_t ends_ms = kept_until_ms(h);
+void handle_count_unreleased(struct session *s, const struct handle *h) {
+    int64_t ends_ms = latest_expiry_ms(h);
 
     if (h->was_lost)
         return;
-    s->kept++;
-    if (ends_ms > s->kept_until_ms)
-        s->kept_until_ms = ends_ms;
+    s->unreleased++;
+    if (ends_ms > s->unreleased_until_ms)
+        s->unreleased_until_ms = ends_ms;
 }
 
-void handle_end_again(struct session *s, struct handle *h) {
+void handle_retry_release(struct session *s, struct handle *h) {
     timers_set(&s->timers, &h->timer, CLOCK_NEVER);
     lock_end_again(&h->lock, session_reply_deadline_ms(s));
 }
 
 /* The lock is given up. If the store did not confirm that (not `gone`), asks it again later, until
  * the lease must have ended. */
-static void give_up(struct session *s, struct handle *h, bool gone) {
+static void reset_or_retry_release(struct session *s, struct handle *h, bool gone) {
     int64_t now_ms = clock_now_ms();
 
     if (h->state != HANDLE_ABANDONED)
-        h->kept_until_ms = kept_until_ms(h);
+        h->unreleased_until_ms = latest_expiry_ms(h);
     if (!gone && s->stage != SESSION_OPEN)
-        handle_note_kept(s, h);
-    if (gone || s->stage != SESSION_OPEN || h->was_lost || now_ms >= h->kept_until_ms) {
-        handle_end_lock(s, h);
+        handle_count_unreleased(s, h);
+    if (gone || s->stage != SESSION_OPEN || h->was_lost || now_ms >= h->unreleased_until_ms) {
+        handle_reset_to_idle(s, h);
         return;
     }
-    handle_forget_id(s, h);
+    handle_make_uncancellable(s, h);
     h->state = HANDLE_ABANDONED;
-    timers_set(&s->timers, &h->timer, now_ms + ABANDONED_MS);
+    timers_set(&s->timers, &h->timer, now_ms + RELEASE_RETRY_MS);
 }
 
 /* Logs how the release of a lock ended that we knew to be ours. Its loss was logged before. */
@@ -66,34 +66,34 @@ static void log_release(struct session *s, const struct handle *h, int status) {
 }
 
 /* The lock is free by our doing: removes its token file, if there is one. */
-static void note_released(struct session *s, const struct handle *h) {
+static void record_released(struct session *s, const struct handle *h) {
     log_release(s, h, EXIT_DONE);
     session_file_remove(h->grant->file, h->lock.token);
 }
 
 /* The former lock is gone. Puts h->task, the acquire that has waited for that, back at the head of
  * the queue. */
-static void make_way(struct session *s, struct handle *h) {
-    handle_end_lock(s, h);
-    handle_put_task(h, h->task, NULL);
+static void requeue_acquire(struct session *s, struct handle *h) {
+    handle_reset_to_idle(s, h);
+    handle_insert_task(h, h->task, NULL);
     h->task = NULL;
 }
 
 /* The store was asked again. An acquire of the same handle may wait for that: it would find the
  * lock held with our own token. */
-static void ended_again(struct session *s, struct handle *h, bool gone) {
+static void on_release_retried(struct session *s, struct handle *h, bool gone) {
     struct task *task = h->task;
     int64_t now_ms = clock_now_ms();
     bool waits = task && !task->cancelled && s->stage == SESSION_OPEN;
 
     if (gone)
-        note_released(s, h);
-    if (waits && (gone || now_ms >= h->kept_until_ms)) {
-        make_way(s, h);
+        record_released(s, h);
+    if (waits && (gone || now_ms >= h->unreleased_until_ms)) {
+        requeue_acquire(s, h);
         return;
     }
     if (waits && now_ms < task->deadline_ms) {
-        timers_set(&s->timers, &h->timer, now_ms + ABANDONED_MS);
+        timers_set(&s->timers, &h->timer, now_ms + RELEASE_RETRY_MS);
         return;
     }
     h->task = NULL;
@@ -101,7 +101,7 @@ static void ended_again(struct session *s, struct handle *h, bool gone) {
         session_answer_word(s, task, EXIT_UNREACHABLE, "unreachable");
     else if (task)
         session_answer_word(s, task, EXIT_BUSY, task->cancelled ? "cancelled" : "ending");
-    give_up(s, h, gone);
+    reset_or_retry_release(s, h, gone);
 }
 
 /* ---- what was released or withdrawn ---- */
@@ -112,7 +112,7 @@ static void answer_cancel(struct session *s, struct handle *h, struct task *task
 }
 
 /* The acquire was undone. */
-static void withdrawn(struct session *s, struct handle *h, bool gone) {
+static void on_withdrawn(struct session *s, struct handle *h, bool gone) {
     struct task *task = h->task, *canceller = task ? task->canceller : NULL;
 
     h->task = NULL;
@@ -123,11 +123,12 @@ static void withdrawn(struct session *s, struct handle *h, bool gone) {
     }
     if (canceller)
         answer_cancel(s, h, canceller, gone);
-    give_up(s, h, gone);
+    reset_or_retry_release(s, h, gone);
 }
 
 /* The store did not confirm the release that the program asked for: the lock stays as it was. */
-static void keep(struct session *s, struct handle *h, const struct store_event *by) {
+static void keep_after_failed_release(struct session *s, struct handle *h,
+                                      const struct store_event *by) {
     struct task *task = h->task;
 
     h->task = NULL;
@@ -135,47 +136,49 @@ static void keep(struct session *s, struct handle *h, const struct store_event *
     h->state = h->was_lost ? HANDLE_LOST : HANDLE_HELD;
     if (h->was_lost)
         return;
-    h->unconfirmed = by->outcome == UNSURE ? RENEWALS_AFTER : 0;
+    h->unconfirmed = by->outcome == UNSURE ? UNCONFIRMED_RENEWALS : 0;
     lock_keep(&h->lock);
     timers_set(&s->timers, &h->timer, clock_now_ms() + LOCK_WATCH_AFTER_MS);
 }
 
 /* Returns true if the lease has merely ended while the release was under way. The program had
  * finished its work by then. */
-static bool has_lapsed(const struct handle *h, const struct store_event *by) {
-    return h->was_in_time && lock_has_expired(&h->lock, clock_now_ms()) &&
+static bool expired_during_release(const struct handle *h, const struct store_event *by) {
+    return h->released_in_time && lock_has_expired(&h->lock, clock_now_ms()) &&
            by->answer.fate != FATE_RELEASED && by->answer.fate != FATE_STOPPED;
 }
 
-static void released(struct session *s, struct handle *h, const struct store_event *by) {
+static void on_released(struct session *s, struct handle *h, const struct store_event *by) {
     bool gone = by->outcome == DONE || by->outcome == LOST;
-    bool lost = (h->was_lost || (by->outcome == LOST && !has_lapsed(h, by))) && !h->unconfirmed;
+    bool lost =
+        (h->was_lost || (by->outcome == LOST && !expired_during_release(h, by))) && !h->unconfirmed;
     struct task *task = h->task;
 
     log_release(s, h, !gone ? (int)by->why.status : lost ? EXIT_NOT_OWNED : EXIT_DONE);
     if (gone)
         session_file_remove(h->grant->file, h->lock.token);
     if (task && task->verb == VERB_ACQUIRE && (task->cancelled || s->stage != SESSION_OPEN)) {
-        withdrawn(s, h, gone);
+        on_withdrawn(s, h, gone);
     } else if (task && task->verb == VERB_ACQUIRE) { /* the former lock had to go first */
-        make_way(s, h);
+        requeue_acquire(s, h);
     } else if (task && task->verb == VERB_RELEASE && !gone) {
-        keep(s, h, by);
+        keep_after_failed_release(s, h, by);
     } else {
         s->lost = s->lost || (!task && lost && !h->was_lost && h->lock.fence);
         if (task && task->verb == VERB_RELEASE) {
-            handle_answer(s, h, lost ? EXIT_NOT_OWNED : EXIT_DONE, lost ? "lost" : "released", 0);
+            handle_answer_task(s, h, lost ? EXIT_NOT_OWNED : EXIT_DONE, lost ? "lost" : "released",
+                               0);
         } else if (task) {
             h->task = NULL;
             answer_cancel(s, h, task, gone);
         }
-        give_up(s, h, gone);
+        reset_or_retry_release(s, h, gone);
     }
 }
 
 /* ---- extend, reacquire ---- */
 
-void handle_change(struct session *s, struct handle *h) {
+void handle_begin_ttl_change(struct session *s, struct handle *h) {
     struct task *task = h->task;
     struct error why = {0};
 
@@ -189,13 +192,13 @@ void handle_change(struct session *s, struct handle *h) {
                 task->ms ? task->ms : h->lock.ttl_ms, task->store_id, session_reply_deadline_ms(s));
 }
 
-static void changed(struct session *s, struct handle *h, const struct store_event *by) {
+static void on_ttl_changed(struct session *s, struct handle *h, const struct store_event *by) {
     struct task *task = h->task;
 
     h->state = HANDLE_HELD;
     if (by->outcome == DONE) {
-        handle_answer(s, h, EXIT_DONE, task->verb == VERB_EXTEND ? "extended" : "reset",
-                      by->answer.ttl_ms);
+        handle_answer_task(s, h, EXIT_DONE, task->verb == VERB_EXTEND ? "extended" : "reset",
+                           by->answer.ttl_ms);
         return;
     }
     h->task = NULL;
@@ -204,7 +207,7 @@ static void changed(struct session *s, struct handle *h, const struct store_even
 
 /* ---- losses ---- */
 
-static const char *reason_for(const struct handle *h, const struct store_event *by) {
+static const char *loss_reason_word(const struct handle *h, const struct store_event *by) {
     if (by->news != STORE_ANSWERED || by->outcome != LOST ||
         lock_has_expired(&h->lock, clock_now_ms()))
         return "expired";
@@ -215,8 +218,8 @@ static const char *reason_for(const struct handle *h, const struct store_event *
     return by->answer.ttl_ms ? "taken" : "broken";
 }
 
-static void lost(struct session *s, struct handle *h, const struct store_event *by) {
-    bool told = by->news == STORE_ANSWERED && by->outcome == LOST;
+static void on_lost(struct session *s, struct handle *h, const struct store_event *by) {
+    bool store_confirmed = by->news == STORE_ANSWERED && by->outcome == LOST;
     struct messages messages = *s->set->messages;
     char text[HOLDER_BYTES] = "the lease was not renewed in time";
     const struct reply reply = {.status = EXIT_NOT_OWNED,
@@ -224,68 +227,68 @@ static void lost(struct session *s, struct handle *h, const struct store_event *
                                 .fence = h->lock.fence,
                                 .handle = h->text,
                                 .name = h->lock.name,
-                                .reason = reason_for(h, by),
+                                .reason = loss_reason_word(h, by),
                                 .message = text};
 
-    if (told && h->unconfirmed)
+    if (store_confirmed && h->unconfirmed)
         snprintf(text, sizeof text,
                  "an earlier release, which was not confirmed, has freed the lock");
-    else if (told)
+    else if (store_confirmed)
         holder_describe_loss(text, sizeof text, &by->answer,
                              lock_has_expired(&h->lock, clock_now_ms()));
     else if (h->lock.life.expires)
         text_copy(text, sizeof text, "the lease has expired", strlen("the lease has expired"));
     timers_set(&s->timers, &h->timer, CLOCK_NEVER);
     h->state = HANDLE_LOST;
-    h->asked = h->unconfirmed; /* the program wanted to release the lock */
+    h->used_by_client = h->unconfirmed; /* the program wanted to release the lock */
     event_log_of_lock(&s->set->events, "lost", EXIT_NOT_OWNED, &h->lock);
-    session_write(s, NULL, &reply);
+    session_write_reply(s, NULL, &reply);
     messages.name = h->text;
     message_note(&messages, "%s", text);
     if (h->task)
-        handle_answer(s, h, EXIT_NOT_OWNED, "lost", 0);
+        handle_answer_task(s, h, EXIT_NOT_OWNED, "lost", 0);
 }
 
-void handle_hear(struct session *s, struct handle *h, const struct lock_event *event) {
+void handle_on_lock_event(struct session *s, struct handle *h, const struct lock_event *event) {
     switch (event->news) {
     case LOCK_WAITS:
-        handle_waits(s, h, &event->by.answer);
+        handle_on_waiting(s, h, &event->by.answer);
         return;
     case LOCK_ACQUIRED:
-        handle_acquired(s, h);
+        handle_on_acquired(s, h);
         return;
     case LOCK_GIVES_UP:
-        handle_given_up(s, h, &event->by);
+        handle_on_acquire_failed(s, h, &event->by);
         if (h->lock.life.state == LIFE_WITHDRAWN)
-            handle_end_lock(s, h);
+            handle_reset_to_idle(s, h);
         return;
     case LOCK_WITHDRAWN:
         if (h->state == HANDLE_ABANDONED)
-            ended_again(s, h, event->by.outcome == DONE);
+            on_release_retried(s, h, event->by.outcome == DONE);
         else
-            withdrawn(s, h, event->by.outcome == DONE);
+            on_withdrawn(s, h, event->by.outcome == DONE);
         return;
     case LOCK_LOST:
         if (h->state == HANDLE_ACQUIRING) /* the program was never told that it has the lock */
-            handle_acquired(s, h);
+            handle_on_acquired(s, h);
         else if (h->state != HANDLE_LOST)
-            lost(s, h, &event->by);
+            on_lost(s, h, &event->by);
         return;
     case LOCK_RELEASED:
         if (h->state == HANDLE_ABANDONED)
-            ended_again(s, h, event->by.outcome == DONE || event->by.outcome == LOST);
+            on_release_retried(s, h, event->by.outcome == DONE || event->by.outcome == LOST);
         else
-            released(s, h, &event->by);
+            on_released(s, h, &event->by);
         return;
     case LOCK_CHANGED:
-        changed(s, h, &event->by);
+        on_ttl_changed(s, h, &event->by);
         return;
     case LOCK_RENEWED:
         h->unconfirmed -= h->unconfirmed > 0;
         if (h->unconfirmed && (h->lock.life.expires || h->lock.ttl_ms == TTL_NONE))
             lock_keep(&h->lock); /* no further renewal would come by itself */
         else
-            handle_renew_by(h, h->lock.life.lease.renew_at_ms);
+            handle_schedule_renewal(h, h->lock.life.lease.renew_at_ms);
         return;
     case LOCK_NOT_RENEWED:
     case LOCK_ANSWERED:

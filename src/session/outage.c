@@ -11,7 +11,7 @@ enum {
     PROBE_MS = 500    /* before the first probe, and between two of them */
 };
 
-void session_note_away(void *arg, int64_t since_ms) {
+void session_on_outage(void *arg, int64_t since_ms) {
     ((struct session *)arg)->outage.since_ms = since_ms;
 }
 
@@ -47,12 +47,12 @@ static void begin_probe(struct session *s) {
         s->no_memory = true;
 }
 
-void session_probe_ended(struct session *s) {
+void session_on_probe_done(struct session *s) {
     end_probe(&s->outage);
     s->outage.probed_ms = clock_now_ms();
 }
 
-static int64_t probe_at_ms(const struct outage *outage) {
+static int64_t next_probe_ms(const struct outage *outage) {
     if (!outage->since_ms || outage->probe.at)
         return CLOCK_NEVER;
     return (outage->probed_ms > outage->since_ms ? outage->probed_ms : outage->since_ms) + PROBE_MS;
@@ -60,26 +60,28 @@ static int64_t probe_at_ms(const struct outage *outage) {
 
 int64_t session_outage_due_ms(const struct session *s) {
     const struct outage *outage = &s->outage;
-    bool untold = outage->since_ms && !outage->told && session_unread(s) < MOST_UNREAD;
+    bool unreported =
+        outage->since_ms && !outage->reported && session_pending_output(s) < MAX_PENDING_OUTPUT;
 
-    return clock_earlier(probe_at_ms(outage), untold ? outage->since_ms + OUTAGE_MS : CLOCK_NEVER);
+    return clock_earlier(next_probe_ms(outage),
+                         unreported ? outage->since_ms + OUTAGE_MS : CLOCK_NEVER);
 }
 
-void session_watch_outage(struct session *s) {
+void session_poll_outage(struct session *s) {
     struct outage *outage = &s->outage;
     struct reply reply = {.status = EXIT_DONE, .word = "reachable"};
-    bool away = outage->since_ms && clock_now_ms() >= outage->since_ms + OUTAGE_MS;
+    bool unreachable = outage->since_ms && clock_now_ms() >= outage->since_ms + OUTAGE_MS;
 
     if (!outage->since_ms)
         end_probe(outage);
-    else if (clock_now_ms() >= probe_at_ms(outage))
+    else if (clock_now_ms() >= next_probe_ms(outage))
         begin_probe(s);
-    if (away == outage->told || session_unread(s) >= MOST_UNREAD)
+    if (unreachable == outage->reported || session_pending_output(s) >= MAX_PENDING_OUTPUT)
         return;
-    outage->told = away;
-    if (away)
+    outage->reported = unreachable;
+    if (unreachable)
         reply = (struct reply){.status = EXIT_UNREACHABLE,
                                .word = "unreachable",
                                .ttl_ms = shortest_lease_ms(s)};
-    session_write(s, NULL, &reply);
+    session_write_reply(s, NULL, &reply);
 }

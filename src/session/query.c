@@ -18,9 +18,9 @@ struct query {
     struct lock lock; /* is never acquired: its events are LOCK_ANSWERED */
     struct task *task;
     struct request request;
-    struct table_entry by_key; /* in s->waits, once `heard` */
+    struct table_entry by_key; /* in s->waits, once `replied` */
     int64_t held_ms;           /* wait: when the store last said that the lock is held */
-    bool heard;                /* wait: the store has answered */
+    bool replied;              /* wait: the store has answered */
     bool listens;              /* wait: for all waits with its key */
     char text[];               /* key, and the token to compare with */
 };
@@ -28,7 +28,7 @@ struct query {
 #define QUERY_OF(lock_) ((struct query *)((char *)(lock_)-offsetof(struct query, lock)))
 
 /* Returns another wait for the same lock that has found it held; or NULL. */
-static struct query *find_fellow(const struct session *s, const struct query *query) {
+static struct query *find_other_waiter(const struct session *s, const struct query *query) {
     struct table_entry *entry = table_first(&s->waits, query->by_key.hash);
 
     for (; entry; entry = table_next(entry))
@@ -37,14 +37,14 @@ static struct query *find_fellow(const struct session *s, const struct query *qu
     return NULL;
 }
 
-static void end(struct session *s, struct query *query) {
-    struct query *heir = query->listens ? find_fellow(s, query) : NULL;
+static void free_query(struct session *s, struct query *query) {
+    struct query *successor = query->listens ? find_other_waiter(s, query) : NULL;
 
-    if (heir) {
-        heir->listens = true;
-        store_wake_at(heir->lock.at, 0);
+    if (successor) {
+        successor->listens = true;
+        store_wake_at(successor->lock.at, 0);
     }
-    if (query->heard)
+    if (query->replied)
         table_remove(&s->waits, &query->by_key);
     store_lock_free(query->lock.at);
     free(query);
@@ -52,37 +52,38 @@ static void end(struct session *s, struct query *query) {
 }
 
 /* Asks, or asks again. A wait outlasts an outage, unless it has no end and the store has never
- * answered. When its time is over, the store has a moment to answer once more: see end_late(). */
-static void ask(struct session *s, struct query *query) {
+ * answered. When its time is over, the store has a moment to answer once more: see
+ * answer_busy_on_timeout(). */
+static void send_query(struct session *s, struct query *query) {
     int64_t now_ms = clock_now_ms(), deadline_ms = query->task->deadline_ms;
     int64_t answer_by_ms = connect_deadline_ms(s->set->connect);
 
     query->request.waits = query->listens;
     query->request.will_wait = query->task->verb == VERB_WAIT && deadline_ms == CLOCK_NEVER;
-    query->request.patient = now_ms < deadline_ms && (deadline_ms != CLOCK_NEVER || query->heard);
+    query->request.patient = now_ms < deadline_ms && (deadline_ms != CLOCK_NEVER || query->replied);
     if (query->request.patient || query->request.will_wait)
         answer_by_ms = clock_after(deadline_ms, LIFE_GRACE_MS);
-    else if (query->heard)
+    else if (query->replied)
         answer_by_ms = now_ms + LIFE_GRACE_MS;
     store_wake_at(query->lock.at, CLOCK_NEVER); /* the request ends by itself */
     store_begin(query->lock.at, &query->request, answer_by_ms);
 }
 
-void session_query(struct session *s, struct task *task) {
-    const struct handle *h = task->verb == VERB_OWNED ? session_ask_for(s, task->handle) : NULL;
+void session_begin_query(struct session *s, struct task *task) {
+    const struct handle *h = task->verb == VERB_OWNED ? session_use_handle(s, task->handle) : NULL;
     bool holds = h && h->grant && h->state != HANDLE_ABANDONED;
     const char *key = holds ? h->grant->key : "", *token = holds ? h->lock.token : "";
     const char *prefix = h ? "" : s->set->prefix;
     size_t key_bytes = strlen(prefix) + strlen(h ? key : task->name) + 1;
     bool lists = task->verb == VERB_STATUS && s->set->json;
-    const struct inherited *around = inherited_find(inherited_all(), FROM_RUN, task->name, NULL);
+    const struct inherited *enclosing = inherited_find(inherited_all(), FROM_RUN, task->name, NULL);
     struct query *query;
 
     /* If a command around us has one of several shares, only its token makes the store name it. */
     if (task->verb == VERB_WAIT || task->verb == VERB_ACQUIRE)
-        token = around ? around->lock.token : "";
-    if (session_file_rival(task))
-        token = session_file_rival(task);
+        token = enclosing ? enclosing->lock.token : "";
+    if (session_file_token_to_check(task))
+        token = session_file_token_to_check(task);
     if (task->verb == VERB_ACQUIRE && !*token)
         return;
     if (task->verb == VERB_OWNED && !*token) { /* there is no such lock */
@@ -117,17 +118,17 @@ void session_query(struct session *s, struct task *task) {
     }
     task->query = query;
     s->queries++;
-    ask(s, query);
+    send_query(s, query);
 }
 
-void session_query_drop(struct session *s, struct task *task) {
+void session_query_cancel(struct session *s, struct task *task) {
     if (task->query)
-        end(s, task->query);
+        free_query(s, task->query);
     task->query = NULL;
 }
 
-void session_query_end(struct session *s, struct task *task, int status, const char *word) {
-    end(s, task->query);
+void session_query_abort(struct session *s, struct task *task, int status, const char *word) {
+    free_query(s, task->query);
     session_answer_word(s, task, status, word);
 }
 
@@ -139,14 +140,14 @@ void session_stop_waits(struct session *s) {
 
         next = table_walk(&s->tasks, entry);
         /* At the end of stdin, what was just asked is still answered. */
-        if (task->verb == VERB_WAIT && (task->query->heard || s->stage == SESSION_ENDING))
-            session_query_end(s, task, EXIT_BUSY, "ending");
+        if (task->verb == VERB_WAIT && (task->query->replied || s->stage == SESSION_ENDING))
+            session_query_abort(s, task, EXIT_BUSY, "ending");
     }
 }
 
 /* Answers the task, and ends. */
-static void answer(struct session *s, struct query *query, int status, const char *word,
-                   const struct answer *found) {
+static void answer_query(struct session *s, struct query *query, int status, const char *word,
+                         const struct answer *found) {
     struct task *task = query->task;
     bool busy = task->verb == VERB_WAIT && status == EXIT_BUSY;
     bool shows = task->verb == VERB_STATUS || busy;
@@ -168,20 +169,20 @@ static void answer(struct session *s, struct query *query, int status, const cha
     if (busy)
         holder_describe(message, sizeof message, found);
     session_answer(s, task, &reply);
-    end(s, query);
+    free_query(s, query);
 }
 
 /* Ends a wait whose time is over with what the store has said last. Returns false if it is no such
  * wait, or that was too long ago. */
-static bool end_late(struct session *s, struct query *query) {
+static bool answer_busy_on_timeout(struct session *s, struct query *query) {
     const struct task *task = query->task;
     struct answer seen;
 
-    if (task->verb != VERB_WAIT || !task->seen ||
+    if (task->verb != VERB_WAIT || !task->last_holder ||
         !life_ends_busy(task->deadline_ms, query->held_ms, clock_now_ms()))
         return false;
-    holder_count_down(holder_restore(task->seen, &seen));
-    answer(s, query, EXIT_BUSY, "busy", &seen);
+    holder_count_down(holder_restore(task->last_holder, &seen));
+    answer_query(s, query, EXIT_BUSY, "busy", &seen);
     return true;
 }
 
@@ -191,70 +192,71 @@ static bool wait_is_over(const struct task *task, const struct answer *found) {
 }
 
 /* Has the store tell when to ask again. */
-static void listen_on(struct session *s, struct query *query, const struct answer *found) {
-    if (!query->heard) {
-        query->listens = !find_fellow(s, query);
+static void keep_waiting(struct session *s, struct query *query, const struct answer *found) {
+    if (!query->replied) {
+        query->listens = !find_other_waiter(s, query);
         table_add(&s->waits, &query->by_key);
     }
-    query->heard = true;
+    query->replied = true;
     query->held_ms = clock_now_ms();
-    session_note_holder(query->task, found);
+    session_record_holder(query->task, found);
     store_wake_at(query->lock.at, life_last_look_ms(query->task->deadline_ms, query->held_ms));
     if (query->request.waits)
         store_listen(query->lock.at, &query->request);
     else if (query->listens) /* the store must know that beforehand */
-        ask(s, query);
+        send_query(s, query);
 }
 
 /* Ends all waits for the lock. */
-static void answer_free(struct session *s, struct query *query, const struct answer *found) {
-    struct query *fellow;
+static void answer_all_waiters_free(struct session *s, struct query *query,
+                                    const struct answer *found) {
+    struct query *other;
 
-    while ((fellow = find_fellow(s, query)) != NULL)
-        answer(s, fellow, EXIT_DONE, "free", found);
-    answer(s, query, EXIT_DONE, "free", found);
+    while ((other = find_other_waiter(s, query)) != NULL)
+        answer_query(s, other, EXIT_DONE, "free", found);
+    answer_query(s, query, EXIT_DONE, "free", found);
 }
 
-static void answered(struct session *s, struct query *query, const struct store_event *by) {
+static void on_query_reply(struct session *s, struct query *query, const struct store_event *by) {
     const struct answer *found = &by->answer;
     struct task *task = query->task;
     bool held = found->ttl_ms != 0;
 
     if (task->verb == VERB_ACQUIRE) {
-        bool of_file = session_file_hear(task, query->request.token, by->outcome);
+        bool of_file = session_file_on_token_checked(task, query->request.token, by->outcome);
 
-        session_query_drop(s, task);
+        session_query_cancel(s, task);
         if (!of_file && by->outcome == DONE)
-            session_refuse_enclosed(s, task, found);
+            session_fail_deadlocked_acquire(s, task, found);
         return;
     }
     if (by->outcome != DONE && by->outcome != LOST) {
-        if (end_late(s, query))
+        if (answer_busy_on_timeout(s, query))
             return;
-        end(s, query);
+        free_query(s, query);
         session_answer_error(s, task, &by->why);
         return;
     }
     switch (task->verb) {
     case VERB_OWNED:
         held = by->outcome == DONE;
-        answer(s, query, held ? EXIT_DONE : EXIT_NO, held ? "yes" : "no", found);
+        answer_query(s, query, held ? EXIT_DONE : EXIT_NO, held ? "yes" : "no", found);
         return;
     case VERB_LOCKED:
-        answer(s, query, held ? EXIT_DONE : EXIT_NO, held ? "yes" : "no", found);
+        answer_query(s, query, held ? EXIT_DONE : EXIT_NO, held ? "yes" : "no", found);
         return;
     case VERB_STATUS:
-        answer(s, query, EXIT_DONE, held ? "held" : "free", found);
+        answer_query(s, query, EXIT_DONE, held ? "held" : "free", found);
         return;
     case VERB_WAIT:
         if (!wait_is_over(task, found) && s->stage == SESSION_OPEN)
-            listen_on(s, query, found);
+            keep_waiting(s, query, found);
         else if (!wait_is_over(task, found))
-            session_query_end(s, task, EXIT_BUSY, "ending");
+            session_query_abort(s, task, EXIT_BUSY, "ending");
         else if (held)
-            answer(s, query, EXIT_BUSY, "busy", found);
+            answer_query(s, query, EXIT_BUSY, "busy", found);
         else
-            answer_free(s, query, found);
+            answer_all_waiters_free(s, query, found);
         return;
     case VERB_ACQUIRE:
     case VERB_RELEASE:
@@ -267,11 +269,11 @@ static void answered(struct session *s, struct query *query, const struct store_
     }
 }
 
-void session_query_hear(struct session *s, const struct lock_event *event) {
+void session_query_on_event(struct session *s, const struct lock_event *event) {
     struct query *query = QUERY_OF(event->lock);
 
     if (event->by.news == STORE_ANSWERED)
-        answered(s, query, &event->by);
+        on_query_reply(s, query, &event->by);
     else
-        ask(s, query); /* the lock may be free, or the wait is over: the answer tells */
+        send_query(s, query); /* the lock may be free, or the wait is over: the answer tells */
 }

@@ -15,11 +15,11 @@
 
 enum {
     SECOND_SIGNAL_MS = 100, /* from here on a second signal is not a copy of the first */
-    LAST_WORDS_MS = 10000   /* at the end, for a reader that reads nothing */
+    FINAL_FLUSH_MS = 10000  /* at the end, for a reader that reads nothing */
 };
 
 /* After a signal, no request waits for a server that is not there yet. */
-static void stop_awaiting(struct session *s) {
+static void stop_waiting_for_server(struct session *s) {
     int64_t by_ms = clock_after(clock_now_ms(), s->set->connect->reply_timeout_ms);
 
     s->set->store->hurries = true;
@@ -35,9 +35,9 @@ static bool on_signal(void *arg, const struct signalfd_siginfo *info) {
     if (!s->signo) {
         s->signo = (int)info->ssi_signo;
         s->signalled_ms = now_ms;
-        stop_awaiting(s);
+        stop_waiting_for_server(s);
     } else if (now_ms - s->signalled_ms > SECOND_SIGNAL_MS) {
-        s->input_ended = s->insisted = true;
+        s->input_ended = s->second_signal = true;
         s->input_length = 0;
     }
     return true;
@@ -45,16 +45,16 @@ static bool on_signal(void *arg, const struct signalfd_siginfo *info) {
 
 /* ---- stages ---- */
 
-static void close_session(struct session *s) {
+static void enter_closing_stage(struct session *s) {
     if (s->stage == SESSION_CLOSING)
         return;
     s->stage = SESSION_CLOSING;
     s->close_by_ms = clock_after(clock_now_ms(), s->set->connect->reply_timeout_ms);
-    session_give_up(s);
+    session_wind_down(s);
 }
 
 /* What was asked before the end of stdin may wait for the server, too. */
-static void await_server(struct session *s) {
+static void extend_close_deadline(struct session *s) {
     const struct connect_options *connect = s->set->connect;
     int64_t by_ms =
         clock_after(s->outage.since_ms, connect->connect_timeout_ms + connect->reply_timeout_ms);
@@ -64,7 +64,7 @@ static void await_server(struct session *s) {
 }
 
 /* Returns true if locks that were lost are all that the session still has. */
-static bool has_only_lost(const struct session *s) {
+static bool has_only_lost_locks(const struct session *s) {
     for (struct table_entry *entry = table_walk(&s->handles, NULL); entry;
          entry = table_walk(&s->handles, entry))
         if (((struct handle *)entry->owner)->state != HANDLE_LOST)
@@ -72,29 +72,29 @@ static bool has_only_lost(const struct session *s) {
     return s->handles.count && !s->queries;
 }
 
-static void end_session(struct session *s) {
+static void enter_ending_stage(struct session *s) {
     const struct reply reply = {.status = EXIT_SIGNAL_BASE + s->signo, .word = "ending"};
 
     s->stage = SESSION_ENDING;
-    session_write(s, NULL, &reply);
-    session_give_up(s);
+    session_write_reply(s, NULL, &reply);
+    session_wind_down(s);
 }
 
 /* Goes on to the next stage if there is a reason to. */
 static void update_stage(struct session *s) {
     if (s->signo && s->stage == SESSION_OPEN)
-        end_session(s);
+        enter_ending_stage(s);
     if (s->quit || s->output_gone || s->set->loop->watched_gone ||
-        (s->stage == SESSION_ENDING && s->input_is_empty && has_only_lost(s)) ||
+        (s->stage == SESSION_ENDING && s->input_is_empty && has_only_lost_locks(s)) ||
         (s->input_ended && !memchr(s->input, '\n', s->input_length)))
-        close_session(s);
+        enter_closing_stage(s);
     if (s->stage == SESSION_CLOSING)
-        await_server(s);
+        extend_close_deadline(s);
 }
 
 /* Returns when a session that closes ends at the latest. A release that has got no answer by
  * close_by_ms has the time for a new connection. */
-static int64_t ends_ms(const struct session *s) {
+static int64_t final_deadline_ms(const struct session *s) {
     for (struct table_entry *entry = table_walk(&s->handles, NULL);
          entry && clock_now_ms() >= s->close_by_ms; entry = table_walk(&s->handles, entry))
         if (((struct handle *)entry->owner)->state == HANDLE_RELEASING)
@@ -102,13 +102,13 @@ static int64_t ends_ms(const struct session *s) {
     return s->close_by_ms;
 }
 
-static bool is_over(const struct session *s) {
+static bool is_finished(const struct session *s) {
     if (s->no_memory)
         return true;
     if (s->stage == SESSION_ENDING && !s->input_is_empty)
         return false; /* what was asked before the signal has its answer, too */
     if (s->stage == SESSION_OPEN || s->handles.count || s->queries)
-        return s->stage == SESSION_CLOSING && clock_now_ms() >= ends_ms(s);
+        return s->stage == SESSION_CLOSING && clock_now_ms() >= final_deadline_ms(s);
     return true;
 }
 
@@ -121,23 +121,23 @@ static void sleep_until_event(struct session *s) {
     bool listens = s->stage != SESSION_CLOSING && !s->input_ended;
     int64_t now_ms = clock_now_ms(), busy_until_ms = store_busy_until(store);
     bool waits = busy_until_ms > now_ms; /* what is asked waits for the store: see line.c */
-    bool reads = listens && session_has_room(s) && s->input_length < INPUT_BYTES;
+    bool reads = listens && session_can_accept_requests(s) && s->input_length < INPUT_BYTES;
     enum wake wake;
     unsigned in, out;
 
     store_before_sleep(store, &sleeper);
     sleeper_until(&sleeper, timers_next_ms(&s->timers));
     if (s->stage == SESSION_CLOSING)
-        sleeper_until(&sleeper, ends_ms(s));
+        sleeper_until(&sleeper, final_deadline_ms(s));
     sleeper_until(&sleeper, session_outage_due_ms(s));
-    if (session_has_lines(s) || /* the last flush has made room for them */
+    if (session_has_ready_lines(s) || /* the last flush has made room for them */
         (s->stage == SESSION_ENDING && !s->input_is_empty && !waits))
         sleeper_until(&sleeper, 0);
     if (listens && waits)
         sleeper_until(&sleeper, busy_until_ms);
     in = sleeper_add(&sleeper, listens ? STDIN_FILENO : -1, POLLRDHUP | (reads ? POLLIN : 0));
-    out =
-        sleeper_add(&sleeper, s->output_gone ? -1 : s->output_fd, session_unread(s) ? POLLOUT : 0);
+    out = sleeper_add(&sleeper, s->output_gone ? -1 : s->output_fd,
+                      session_pending_output(s) ? POLLOUT : 0);
     wake = loop_sleep_for(s->set->loop, &sleeper);
     store_after_sleep(store, &sleeper);
     if (sleeper_revents(&sleeper, out) & (POLLERR | POLLHUP | POLLNVAL))
@@ -145,13 +145,14 @@ static void sleep_until_event(struct session *s) {
     if (sleeper_revents(&sleeper, in) & (POLLHUP | POLLRDHUP | POLLERR))
         s->hung_up = true;
     if (reads && sleeper_revents(&sleeper, in))
-        session_read(s);
-    else if (s->stage == SESSION_ENDING && !waits && wake != WAKE_STOP && !session_has_lines(s))
+        session_read_stdin(s);
+    else if (s->stage == SESSION_ENDING && !waits && wake != WAKE_STOP &&
+             !session_has_ready_lines(s))
         s->input_is_empty = true;
 }
 
 /* A session reconnects by itself, so it may meet a server that it cannot identify at any time. */
-static void warn_unchecked(struct session *s) {
+static void warn_unidentified_server(struct session *s) {
     char *text = s->set->store->unchecked.text;
 
     if (*text)
@@ -161,22 +162,22 @@ static void warn_unchecked(struct session *s) {
 
 /* What the store says comes before what the program asks: after a suspend, a lock is LOST before
  * anything else happens. */
-static void serve(struct session *s) {
+static void run_event_loop(struct session *s) {
     struct lock_event event;
 
-    while (!is_over(s)) {
+    while (!is_finished(s)) {
         while (lock_next(s->set->store, &event)) {
-            session_hear(s, &event);
+            session_on_lock_event(s, &event);
             if (event.news == LOCK_LOST) /* the program must not wait for the other events */
                 session_flush(s);
         }
-        warn_unchecked(s);
-        session_watch_due(s);
-        session_watch_outage(s);
-        session_take_lines(s);
+        warn_unidentified_server(s);
+        session_run_timers(s);
+        session_poll_outage(s);
+        session_process_lines(s);
         update_stage(s);
         session_flush(s);
-        if (!is_over(s))
+        if (!is_finished(s))
             sleep_until_event(s);
     }
 }
@@ -185,7 +186,7 @@ static void serve(struct session *s) {
 
 /* Counts the locks that the store may still hold for us. Withdraws the acquires that it has not
  * answered: it may carry them out later. */
-static void count_kept(struct session *s) {
+static void withdraw_and_count_unreleased(struct session *s) {
     struct sleeper sleeper = {.deadline_ms = CLOCK_NEVER};
 
     for (struct table_entry *entry = table_walk(&s->handles, NULL); entry;
@@ -195,27 +196,27 @@ static void count_kept(struct session *s) {
         if (h->state == HANDLE_ACQUIRING && h->lock.life.state == LIFE_ASKING)
             lock_cancel(&h->lock);
         if (h->state != HANDLE_IDLE && h->state != HANDLE_LOST)
-            handle_note_kept(s, h);
+            handle_count_unreleased(s, h);
     }
-    store_before_sleep(s->set->store, &sleeper); /* sends the withdrawals */
-    if (s->kept_until_ms <= clock_now_ms())      /* an outage that was long ago */
-        s->kept = 0;
+    store_before_sleep(s->set->store, &sleeper);  /* sends the withdrawals */
+    if (s->unreleased_until_ms <= clock_now_ms()) /* an outage that was long ago */
+        s->unreleased = 0;
 }
 
-static void tell_kept(const struct session *s) {
+static void warn_unreleased(const struct session *s) {
     char left[DURATION_TEXT_BYTES];
 
-    duration_span(left, s->kept_until_ms - clock_now_ms());
-    if (s->kept_until_ms == CLOCK_NEVER)
+    duration_span(left, s->unreleased_until_ms - clock_now_ms());
+    if (s->unreleased_until_ms == CLOCK_NEVER)
         message_warning(s->set->messages, "%u lock%s could not be released: use vlock break",
-                        s->kept, s->kept == 1 ? "" : "s");
+                        s->unreleased, s->unreleased == 1 ? "" : "s");
     else
         message_warning(s->set->messages, "%u lock%s could not be released: the last expires in %s",
-                        s->kept, s->kept == 1 ? "" : "s", left);
+                        s->unreleased, s->unreleased == 1 ? "" : "s", left);
 }
 
 /* Answers all that is left when the session may last no longer. */
-static void answer_all(struct session *s) {
+static void answer_remaining_tasks(struct session *s) {
     struct table_entry *entry, *next;
 
     for (entry = table_walk(&s->tasks, NULL); entry; entry = table_walk(&s->tasks, entry))
@@ -225,40 +226,40 @@ static void answer_all(struct session *s) {
 
         next = table_walk(&s->tasks, entry);
         if (task->query)
-            session_query_end(s, task, EXIT_UNREACHABLE, "unanswered");
+            session_query_abort(s, task, EXIT_UNREACHABLE, "unanswered");
         else if (task != s->quit)
             session_answer_word(s, task, EXIT_UNREACHABLE, "unanswered");
     }
 }
 
 /* Gives the program time to read the last answers, as long as it reads. */
-static void write_last(struct session *s) {
+static void flush_final_output(struct session *s) {
     struct pollfd reader = {.fd = s->output_fd, .events = POLLOUT};
 
     if (s->quit)
-        session_answer_word(s, s->quit, s->kept ? EXIT_UNREACHABLE : EXIT_DONE,
-                            s->kept ? "unanswered" : "bye");
+        session_answer_word(s, s->quit, s->unreleased ? EXIT_UNREACHABLE : EXIT_DONE,
+                            s->unreleased ? "unanswered" : "bye");
     session_flush(s);
-    while (session_unread(s) && !s->output_gone && !s->insisted &&
-           loop_wait(s->set->loop, &reader, 1, clock_now_ms() + LAST_WORDS_MS) != WAKE_DEADLINE)
+    while (session_pending_output(s) && !s->output_gone && !s->second_signal &&
+           loop_wait(s->set->loop, &reader, 1, clock_now_ms() + FINAL_FLUSH_MS) != WAKE_DEADLINE)
         session_flush(s);
     if (s->output_error)
         message_warning(s->set->messages, "cannot write to stdout: %s", strerror(s->output_error));
-    else if (session_unread(s) && !s->output_gone)
+    else if (session_pending_output(s) && !s->output_gone)
         message_warning(s->set->messages, "the last answers were not read");
 }
 
-static int finish(struct session *s) {
+static int finish_session(struct session *s) {
     if (s->no_memory) {
         message_warning(s->set->messages, "out of memory: the locks expire by themselves");
         return EXIT_SYSTEM;
     }
-    count_kept(s);
-    answer_all(s);
-    write_last(s);
-    if (s->kept)
-        tell_kept(s);
-    if (s->kept)
+    withdraw_and_count_unreleased(s);
+    answer_remaining_tasks(s);
+    flush_final_output(s);
+    if (s->unreleased)
+        warn_unreleased(s);
+    if (s->unreleased)
         return EXIT_UNREACHABLE;
     if (s->lost)
         return EXIT_NOT_OWNED;
@@ -271,18 +272,18 @@ static void free_handles(struct session *s) {
         struct handle *h = entry->owner;
 
         next = table_walk(&s->handles, entry);
-        handle_end_lock(s, h);
+        handle_reset_to_idle(s, h);
         free(h);
     }
 }
 
 /* A lock of the local store that has a descriptor of its own need not be renewed. */
-static void allow_descriptors(void) {
-    struct rlimit most;
+static void raise_fd_limit(void) {
+    struct rlimit limit;
 
-    if (getrlimit(RLIMIT_NOFILE, &most) == 0) {
-        most.rlim_cur = most.rlim_max;
-        (void)setrlimit(RLIMIT_NOFILE, &most);
+    if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
+        limit.rlim_cur = limit.rlim_max;
+        (void)setrlimit(RLIMIT_NOFILE, &limit);
     }
 }
 
@@ -298,16 +299,16 @@ int session_serve(const struct session_settings *settings, int *signo) {
         message_error(settings->messages, &why);
         return EXIT_SYSTEM;
     }
-    allow_descriptors();
+    raise_fd_limit();
     s->set = settings;
     note_make(s->note, NULL, settings->pid);
-    settings->connect->away = session_note_away;
+    settings->connect->away = session_on_outage;
     settings->connect->away_arg = s;
     s->output_fd = output_open_again(STDOUT_FILENO);
     if (loop_take_signals(settings->loop, on_signal, s, &why) == DONE) {
         session_write_ready(s);
-        serve(s);
-        status = finish(s);
+        run_event_loop(s);
+        status = finish_session(s);
     } else {
         message_error(settings->messages, &why);
     }

@@ -37,19 +37,19 @@ enum outcome session_file_publish(struct task *task, const char *token, uint64_t
     return task->file && fence % 2 && now_ms % 2 ? PENDING : DONE;
 }
 
-const char *session_file_rival(const struct task *task) {
+const char *session_file_token_to_check(const struct task *task) {
     (void)task;
     return NULL;
 }
 
-bool session_file_hear(struct task *task, const char *token, enum outcome outcome) {
+bool session_file_on_token_checked(struct task *task, const char *token, enum outcome outcome) {
     (void)task;
     (void)token;
     (void)outcome;
     return false;
 }
 
-void session_file_end(struct task *task) {
+void session_file_discard(struct task *task) {
     (void)task;
 }
 
@@ -64,11 +64,11 @@ void session_file_remove(const char *path, const char *token) {
 static unsigned hear(struct session *s) {
     unsigned answers = 0;
 
-    while (session_unread(s)) {
+    while (session_pending_output(s)) {
         char *line = s->output + s->output_at, *end;
         int status, at = 0;
 
-        end = memchr(line, '\n', session_unread(s));
+        end = memchr(line, '\n', session_pending_output(s));
         if (!end) {
             wrong = "a line without an end";
             return answers;
@@ -89,12 +89,12 @@ static unsigned work(struct session *s) {
     unsigned steps = 0;
 
     while (!wrong && lock_next(s->set->store, &event)) {
-        session_hear(s, &event);
+        session_on_lock_event(s, &event);
         if (++steps > MOST_STEPS)
             wrong = "it goes on for ever";
     }
-    session_watch_due(s);
-    session_take_lines(s);
+    session_run_timers(s);
+    session_process_lines(s);
     return hear(s);
 }
 
@@ -147,7 +147,7 @@ static unsigned hang_up(struct session *s) {
 
     s->stage = SESSION_CLOSING;
     s->close_by_ms = CLOCK_NEVER;
-    session_give_up(s);
+    session_wind_down(s);
     while ((s->handles.count || s->queries) && !wrong) {
         answers += work(s);
         pass_time(s);
