@@ -34,28 +34,29 @@ struct leftover {
 };
 
 /* Returns the last letters of `name` if that is the name of a draft of F (`base`), else NULL. */
-static const char *letters_of(const char *name, const char *base) {
+static const char *tempfile_name_letters(const char *name, const char *base) {
     const char *letters;
 
     if (name[0] != '.' || !text_begins(name + 1, base) ||
-        !text_begins(name + 1 + strlen(base), DRAFT_SUFFIX))
+        !text_begins(name + 1 + strlen(base), TEMPFILE_SUFFIX))
         return NULL;
-    letters = name + 1 + strlen(base) + strlen(DRAFT_SUFFIX);
-    return strlen(letters) == DRAFT_LETTERS && strspn(letters, DRAFT_LETTERS_FROM) == DRAFT_LETTERS
+    letters = name + 1 + strlen(base) + strlen(TEMPFILE_SUFFIX);
+    return strlen(letters) == TEMPFILE_LETTERS &&
+                   strspn(letters, TEMPFILE_ALPHABET) == TEMPFILE_LETTERS
                ? letters
                : NULL;
 }
 
 /* Takes the flock and returns true, unless another process has locked the file. (The flock of an
  * NFS client is a record lock on the server that exports the file, see flock(2).) */
-static bool lock_if_idle(int fd) {
+static bool try_flock(int fd) {
     struct flock range = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
 
     return flock(fd, LOCK_EX | LOCK_NB) == 0 && fcntl(fd, F_OFD_GETLK, &range) == 0 &&
            range.l_type == F_UNLCK;
 }
 
-static bool same_lock(const struct tokenfile *one, const struct tokenfile *other) {
+static bool is_same_lock(const struct tokenfile *one, const struct tokenfile *other) {
     return !one->bare && strcmp(one->name, other->name) == 0 &&
            strcmp(one->prefix, other->prefix) == 0 && strcmp(one->store, other->store) == 0;
 }
@@ -72,19 +73,19 @@ static bool open_leftover(int directory, const char *name, const struct tokenfil
     if (fd < 0)
         return false;
     /* The name is checked last: the draft may have become F just before we took the flock. */
-    if (fstat(fd, &file) == 0 && file.st_uid == geteuid() && lock_if_idle(fd) &&
+    if (fstat(fd, &file) == 0 && file.st_uid == geteuid() && try_flock(fd) &&
         file_is_at(directory, name, fd))
         load = tokenfile_load(fd, &out->content, &fault);
     out->fd = fd;
     out->empty = load == LOAD_EMPTY;
-    if (out->empty || (load == LOAD_GOOD && same_lock(&out->content, mine)))
+    if (out->empty || (load == LOAD_GOOD && is_same_lock(&out->content, mine)))
         return true;
     close(fd);
     return false;
 }
 
-static void look_at(struct tokenfile_draft *draft, const char *name, const char *letters,
-                    const struct tokenfile *mine) {
+static void remove_or_record_leftover(struct tokenfile_draft *draft, const char *name,
+                                      const char *letters, const struct tokenfile *mine) {
     struct leftover leftover;
 
     if (draft->leftover_count == LEFTOVERS_MAX ||
@@ -93,7 +94,7 @@ static void look_at(struct tokenfile_draft *draft, const char *name, const char 
     if (leftover.empty)
         unlinkat(draft->directory, name, 0);
     else
-        memcpy(draft->leftovers[draft->leftover_count++], letters, DRAFT_LETTERS);
+        memcpy(draft->leftovers[draft->leftover_count++], letters, TEMPFILE_LETTERS);
     close(leftover.fd);
 }
 
@@ -104,20 +105,20 @@ void tokenfile_find_leftovers(struct tokenfile_draft *draft, const struct tokenf
     uint32_t type;
 
     while ((name = file_list_next(&list)) != NULL) {
-        const char *letters = letters_of(name, draft->base);
+        const char *letters = tempfile_name_letters(name, draft->base);
 
         if (letters && !local && !localfs_is(draft->directory, &type))
             return;
         if (!letters)
             continue;
         local = true;
-        look_at(draft, name, letters, mine);
+        remove_or_record_leftover(draft, name, letters, mine);
     }
 }
 
 /* A draft with our own token is only another copy of it: the user has chosen that token. */
-static bool is_useless(const struct leftover *leftover, const struct tokenfile *mine,
-                       const char *holder) {
+static bool can_remove_leftover(const struct leftover *leftover, const struct tokenfile *mine,
+                                const char *holder) {
     const char *token = leftover->content.token;
 
     return !leftover->empty && (strcmp(token, holder) != 0 || strcmp(token, mine->token) == 0);
@@ -132,11 +133,11 @@ void tokenfile_clear(struct tokenfile_draft *draft, const char *holder) {
     if (draft->leftover_count == 0 || tokenfile_load(draft->fd, &mine, &fault) != LOAD_GOOD)
         return;
     for (unsigned i = 0; i < draft->leftover_count; i++) {
-        snprintf(name, sizeof name, ".%s" DRAFT_SUFFIX "%.*s", draft->base, DRAFT_LETTERS,
+        snprintf(name, sizeof name, ".%s" TEMPFILE_SUFFIX "%.*s", draft->base, TEMPFILE_LETTERS,
                  draft->leftovers[i]);
         if (!open_leftover(draft->directory, name, &mine, &leftover))
             continue;
-        if (is_useless(&leftover, &mine, holder))
+        if (can_remove_leftover(&leftover, &mine, holder))
             unlinkat(draft->directory, name, 0);
         close(leftover.fd);
     }

@@ -18,7 +18,7 @@ enum outcome tokenfile_explain_unwritable(const char *path, int error, struct er
 /* Returns 0 if rename(2) could replace this file, as far as that can be known without trying, or
  * else the errno that it would give. Write permission is not checked here: that a draft can be made
  * beside the file proves more. */
-static int why_not_replaceable(int directory, const char *base, const struct stat *file) {
+static int predict_rename_error(int directory, const char *base, const struct stat *file) {
     struct stat around;
     uid_t user = geteuid();
 
@@ -42,7 +42,7 @@ static int why_not_replaceable(int directory, const char *base, const struct sta
 }
 
 /* Returns true if both files are for one store, as far as they name it. */
-static bool same_store(const struct tokenfile *one, const struct tokenfile *other) {
+static bool is_same_store(const struct tokenfile *one, const struct tokenfile *other) {
     struct address address;
     bool same;
 
@@ -56,8 +56,8 @@ static bool same_store(const struct tokenfile *one, const struct tokenfile *othe
 
 /* Checks whether the file that `fd` has open may be replaced by a token file for `mine`: see
  * tokenfile_prepare(). Copies its token to `token`, if it has one. */
-static enum outcome check_content(int fd, const char *path, const struct tokenfile *mine,
-                                  char token[TOKEN_MAX_BYTES + 1], struct error *why) {
+static enum outcome check_old_content(int fd, const char *path, const struct tokenfile *mine,
+                                      char token[TOKEN_MAX_BYTES + 1], struct error *why) {
     struct tokenfile there;
     const char *fault;
 
@@ -82,7 +82,7 @@ static enum outcome check_content(int fd, const char *path, const struct tokenfi
                          "the token file '%s' is for the lock '%s%s', so it stays as it is: name "
                          "another file, or remove it",
                          path, there.prefix, there.name);
-    if (!same_store(mine, &there))
+    if (!is_same_store(mine, &there))
         return error_set(why, FAILED, EXIT_DATA,
                          "the token file '%s' is for another store, so it stays as it is: name "
                          "another file, or remove it",
@@ -103,20 +103,20 @@ enum outcome tokenfile_check_replaceable(int directory, const char *base, const 
         return error_set(why, FAILED, EXIT_CANNOT_WRITE,
                          "'%s' is %s, which a token file never replaces: name another file", path,
                          S_ISLNK(file.st_mode) ? "a symbolic link" : "not a regular file");
-    error = why_not_replaceable(directory, base, &file);
+    error = predict_rename_error(directory, base, &file);
     if (error)
         return tokenfile_explain_unwritable(path, error, why);
     fd = tokenfile_open_regular(directory, base);
     if (fd < 0)
         return errno == ENOENT ? DONE : tokenfile_explain_unwritable(path, errno, why);
-    outcome = check_content(fd, path, mine, token, why);
+    outcome = check_old_content(fd, path, mine, token, why);
     close(fd);
     return outcome;
 }
 
 /* Renames the draft to F if there is no F. Returns 0 or errno; EEXIST: there is one. That file is
  * not replaced here, because the process that holds its flock may be about to remove it. */
-static int rename_to_nothing(const struct tokenfile_draft *draft) {
+static int rename_if_absent(const struct tokenfile_draft *draft) {
     int directory = draft->directory;
 
     if (rename_new(directory, draft->temporary, draft->base) == 0)
@@ -136,8 +136,8 @@ static int rename_to_nothing(const struct tokenfile_draft *draft) {
 }
 
 /* Returns DONE if the file with another's `token` may be replaced. */
-static enum outcome check_rival(struct tokenfile_draft *draft, const char *token,
-                                struct error *why) {
+static enum outcome check_old_token(struct tokenfile_draft *draft, const char *token,
+                                    struct error *why) {
     if (strcmp(draft->rival_token, token) != 0) {
         stpcpy(draft->rival_token, token);
         draft->rival = RIVAL_UNKNOWN;
@@ -153,35 +153,35 @@ static enum outcome check_rival(struct tokenfile_draft *draft, const char *token
 }
 
 /* Makes one attempt for tokenfile_replace(). *again: what was found at F has changed meanwhile. */
-static enum outcome replace_once(struct tokenfile_draft *draft, const struct tokenfile *mine,
-                                 bool *again, struct error *why) {
+static enum outcome try_replace(struct tokenfile_draft *draft, const struct tokenfile *mine,
+                                bool *again, struct error *why) {
     char token[TOKEN_MAX_BYTES + 1] = "";
     enum outcome outcome;
     int fd = -1, error = 0;
 
     *again = false;
-    switch (tokenfile_take(draft->directory, draft->base, &fd)) {
-    case TAKEN:
-        outcome = check_content(fd, draft->base, mine, token, why);
+    switch (tokenfile_open_locked(draft->directory, draft->base, &fd)) {
+    case OPEN_LOCKED:
+        outcome = check_old_content(fd, draft->base, mine, token, why);
         if (outcome == DONE && draft->shares && *token && strcmp(token, mine->token) != 0)
-            outcome = check_rival(draft, token, why);
+            outcome = check_old_token(draft, token, why);
         if (outcome == DONE &&
             renameat(draft->directory, draft->temporary, draft->directory, draft->base) != 0)
             outcome = tokenfile_explain_unwritable(draft->base, errno, why);
         close(fd);
         return outcome;
-    case TAKE_NONE:
-        error = rename_to_nothing(draft);
+    case OPEN_MISSING:
+        error = rename_if_absent(draft);
         *again = error == EEXIST;
         return error == 0 ? DONE : tokenfile_explain_unwritable(draft->base, error, why);
-    case TAKE_BUSY:
+    case OPEN_BUSY:
         return error_set(why, PENDING, EXIT_CANNOT_WRITE,
                          "another vlock is using the token file '%s': try again when it is done",
                          draft->base);
-    case TAKE_ODD:
+    case OPEN_NOT_REGULAR:
         error = EEXIST;
         break;
-    case TAKE_REFUSED:
+    case OPEN_FAILED:
         error = errno;
         break;
     }
@@ -194,7 +194,7 @@ enum outcome tokenfile_replace(struct tokenfile_draft *draft, const struct token
     bool again;
 
     do
-        outcome = replace_once(draft, mine, &again, why);
+        outcome = try_replace(draft, mine, &again, why);
     while (again);
     return outcome;
 }
