@@ -65,7 +65,8 @@ static unsigned count_urls(struct span text) {
     return count;
 }
 
-/* Returns true if `blank` is neither in the credentials of a URL, nor in its path or parameters. */
+/* Returns true if the whitespace at `blank` is in the URL's host part, and not in its credentials,
+ * path or query. */
 static bool is_among_hosts(const struct url_parser *r, const char *blank) {
     const char *slashes = strstr(r->url.at, "://");
     const char *hosts = slashes && slashes < blank ? slashes + strlen("://") : NULL;
@@ -74,8 +75,8 @@ static bool is_among_hosts(const struct url_parser *r, const char *blank) {
            !memchr(blank, '@', strcspn(blank, "/"));
 }
 
-/* Returns what is wrong with a text whose first blank is at `blank`, and that is no list of URLs.
- */
+/* Returns the error reason for a URL that contains whitespace, first at `blank`, but is not a list
+ * of URLs. */
 static const char *explain_whitespace(const struct url_parser *r, const char *blank) {
     for (struct span rest = r->url; rest.length > 0;) {
         struct span word = span_next_word(&rest);
@@ -97,7 +98,8 @@ static const char *explain_whitespace(const struct url_parser *r, const char *bl
                : "it holds a space: for a quorum, begin each URL with its scheme";
 }
 
-/* Refuses blanks and control characters anywhere in the URL: a line end could do harm later. */
+/* Rejects whitespace and control characters anywhere in the URL: a newline could do harm where the
+ * URL is written later. */
 static enum outcome check_no_space_or_control(const struct url_parser *r) {
     const char *end = r->url.at + r->url.length;
 
@@ -110,9 +112,9 @@ static enum outcome check_no_space_or_control(const struct url_parser *r) {
     return DONE;
 }
 
-/* Splits the text behind "//" at its first '/'. The last '@' before that '/' ends the user and
- * password, so that a password may hold an '@' that was not encoded. *place becomes the host and
- * port, *path begins with the '/' or is empty. */
+/* Parses the text after "//" up to its first '/'. The last '@' before that '/' ends the user and
+ * password, so a password may contain an unencoded '@'. Sets *host_port to the host and port, and
+ * *path to the rest, which begins with '/' or is empty. */
 static enum outcome read_authority(const struct url_parser *r, struct span rest,
                                    struct span *host_port, struct span *path) {
     const char *slash = span_find(rest, '/');
@@ -143,7 +145,7 @@ static bool write_url(char url[ADDRESS_URL_BYTES], const char *scheme, const cha
     return text_copy(at, (size_t)(end - at), query, strlen(query));
 }
 
-/* Writes `shown` and, if that leaves out the user, `with_user`. */
+/* Sets the address's `display`. If `display` omits the user, also sets `with_user`. */
 static enum outcome set_display_url(const struct url_parser *r, const char *scheme,
                                     const char *host_port, const char *query) {
     struct address *a = r->out;
@@ -184,7 +186,7 @@ static enum outcome set_tcp_display_url(const struct url_parser *r) {
     return set_display_url(r, scheme, host_port, db);
 }
 
-/* Returns true if a ',' or a ';' and another URL with a "//" are in `rest`. */
+/* Returns true if `rest` contains a ',' or ';' that is followed by another "scheme://". */
 static bool contains_second_url(struct span rest) {
     for (const char *c = rest.at; c < rest.at + rest.length; c++) {
         struct span next = span_from(rest, c + 1);
@@ -273,14 +275,15 @@ static enum outcome read_local_url(const struct url_parser *r, struct span rest)
     outcome = address_read_path(r, rest);
     if (outcome != DONE)
         return outcome;
-    /* An empty path means this user's own directory: 'local:/' must not turn into that. */
+    /* An empty path means the user's default directory. Reject 'local:/', whose path would become
+     * empty. */
     if (rest.length > 0 && !*r->out->path)
         return address_parse_error(r, "the root directory cannot hold locks: write 'local:/dir'");
     return set_display_url(r, "local:", "", "");
 }
 
-/* Returns true if the URL is in quotes: an env file that no shell reads keeps them. Only a URL with
- * a path may rightly end with a quote. */
+/* Returns true if the URL begins or ends with a quote, as happens when an env file is not read by a
+ * shell. Only a socket or directory path may legitimately end with a quote. */
 static bool is_quoted(const struct url_parser *r, const struct scheme *scheme) {
     bool may_end_so = scheme && scheme->kind != ADDRESS_TCP;
 
@@ -288,7 +291,7 @@ static bool is_quoted(const struct url_parser *r, const struct scheme *scheme) {
            (!may_end_so && strchr("'\"", r->url.at[r->url.length - 1]));
 }
 
-/* Checks what has nothing to do with the scheme. `scheme`: NULL if it is unknown. */
+/* Runs the checks that apply to every scheme. `scheme` is NULL if it is unknown. */
 static enum outcome check_quotes_and_bytes(const struct url_parser *r,
                                            const struct scheme *scheme) {
     if (is_quoted(r, scheme))
@@ -309,14 +312,14 @@ static enum outcome read_url(struct url_parser *r, const struct scheme *scheme) 
         return read_unix_url(r, rest);
     case ADDRESS_LOCAL:
         return read_local_url(r, rest);
-    case ADDRESS_QUORUM: /* it has no scheme */
+    case ADDRESS_QUORUM: /* a quorum has no scheme of its own */
         break;
     }
     return FAILED;
 }
 
-/* Writes `before` and the URL without its first `skip` bytes into `text`. Returns true if the whole
- * URL is safe to show and `text` is a valid URL. */
+/* Builds a corrected URL in `text`: `before`, followed by the URL without its first `skip` bytes.
+ * Returns true if the whole URL is safe to print and `text` is a valid URL. */
 static bool build_suggested_url(const struct url_parser *r, const char *before, size_t skip,
                                 char text[GUESS_BYTES]) {
     struct span rest = span_from(r->url, r->url.at + skip);
@@ -337,14 +340,16 @@ static bool build_suggested_url(const struct url_parser *r, const char *before, 
     return read_url(&parser, scheme) == DONE;
 }
 
-/* Returns true if the scheme, `length` bytes with its "://", stands for TLS. */
+/* Returns true if the unknown scheme, which is the first `length` bytes including "://", suggests
+ * TLS. */
 static bool scheme_implies_tls(const struct url_parser *r, size_t length) {
     return span_begins(r->url, "https:") || span_begins(r->url, "rediss") ||
            span_begins(r->url, "valkeys") || memmem(r->url.at, length, "tls", 3) ||
            memmem(r->url.at, length, "ssl", 3);
 }
 
-/* build_suggested_url() for a host or a path that begins after `skip` bytes of the URL. */
+/* Suggests a valid URL for the host or path that begins after `skip` bytes: valkey[s]:// for a
+ * host, local: for an existing directory, and unix:// for any other path. */
 static bool suggest_store_url(const struct url_parser *r, size_t skip, char text[GUESS_BYTES]) {
     struct stat found;
 
@@ -508,7 +513,7 @@ static char *format_single_url(const struct address *address, bool with_password
     }
     at = stpcpy(at, store);
     stpcpy(at, query);
-    if (*query && strchr(store, '?')) /* a socket's database */
+    if (*query && strchr(store, '?')) /* a socket's URL already has "?db=N" */
         *at = '&';
     return url;
 }

@@ -7,14 +7,14 @@
  *     local:    local:/dir
  *     URL URL URL                                 a quorum: 3, 5 or 7 plain servers or sockets
  *
- * All but local: may end with a query as redis-py reads it (address_query.c).
+ * Every URL except local: may end with a query string in redis-py's format (address_query.c).
  *
- * User and password are percent-decoded; the last '@' before the path ends them. The password is in
- * `password` and nowhere else: neither `shown` nor a message contains it. They also leave out a
- * user without a password, as the "user" of redis://SECRET@host is a password.
+ * User and password are percent-decoded; the last '@' before the path ends them. The password is
+ * stored only in `password`: neither `display` nor any message contains it. They also omit a
+ * user that has no password, because in redis://SECRET@host the "user" is really a password.
  *
- * `shown` is canonical: URLs of the same store give the same text, however their scheme, port and
- * slashes are written, and in whatever order their hosts stand. */
+ * `display` is canonical: URLs of the same store give the same text, regardless of how their
+ * scheme, port and slashes are written and of the order of their hosts. */
 #ifndef VLOCK_CONF_ADDRESS_H
 #define VLOCK_CONF_ADDRESS_H
 
@@ -30,14 +30,15 @@ enum { PASSWORD_MAX_BYTES = 16384 };
 
 enum address_kind { ADDRESS_TCP, ADDRESS_UNIX, ADDRESS_LOCAL, ADDRESS_QUORUM };
 
-/* What the scheme says. A plain URL is ADDRESS_ONE, even if its server is a node of a cluster. */
+/* The topology that the URL's scheme names. A plain URL is ADDRESS_ONE, even if its server is a
+ * node of a cluster. */
 enum address_topology { ADDRESS_ONE, ADDRESS_CLUSTER, ADDRESS_SENTINEL };
 
-/* Which names the certificate of a server may be for. --sni replaces them all. */
+/* The host names that a server's TLS certificate may match. --sni overrides all of them. */
 enum address_trust {
     TRUST_SERVER,        /* the host that vlock connects to */
-    TRUST_SERVER_OR_URL, /* that, or any host of the URL */
-    TRUST_URL            /* a host of the URL alone */
+    TRUST_SERVER_OR_URL, /* that host, or any host in the URL */
+    TRUST_URL            /* only a host in the URL */
 };
 
 struct endpoint {
@@ -47,100 +48,108 @@ struct endpoint {
 
 enum { ENDPOINT_TEXT_BYTES = sizeof(struct endpoint) + 8 };
 
-/* The parameters of the query that stand for options: see address_setting(). */
+/* The URL's query parameters that correspond to vlock options: see address_query_value(). */
 struct address_query {
-    char text[1024];            /* as they were written, from the '?' on; empty: there are none */
-    char values[1024];          /* decoded, each at the place of its parameter in `text` */
-    uint16_t value_at[OPTIONS]; /* 0: not given */
+    char text[1024];            /* the parameters as written, starting at the '?'; empty if none */
+    char values[1024];          /* decoded values, each at its parameter's offset in `text` */
+    uint16_t value_at[OPTIONS]; /* each option's offset in `values`; 0: not given */
 };
 
 struct address {
-    char shown[ADDRESS_URL_BYTES]; /* the canonical URL without the password, for people */
+    char shown[ADDRESS_URL_BYTES]; /* the canonical URL without the password, safe to print */
     enum address_kind kind;
     bool tls;        /* ADDRESS_TCP only */
-    bool user_alone; /* no ':' follows the user: it may be a password */
-    bool user_set;   /* by address_set_user() */
+    bool user_alone; /* the URL has a user but no ':', so the "user" may be a password */
+    bool user_set;   /* address_set_user() has replaced the user */
     unsigned db;     /* number of the database; 0 if the URL names none */
-    /* ADDRESS_QUORUM: its servers, each ADDRESS_TCP or ADDRESS_UNIX, and in the same order for
-     * every client. A quorum has no host, login or query of its own. */
+    /* ADDRESS_QUORUM: the quorum's servers, each ADDRESS_TCP or ADDRESS_UNIX, sorted so that all
+     * clients use the same order. The quorum itself has no host, credentials or query. */
     struct address *members;
     unsigned member_count;
-    bool is_member; /* of a quorum: its server must stand alone */
-    char port[6];   /* ADDRESS_TCP: where to connect, as in struct endpoint; those of */
-    char host[256]; /* hosts[0], unless address_of_server() has made the address */
+    bool is_member; /* this is a member of a quorum, so it must be a standalone server */
+    /* ADDRESS_TCP: `port` and `host` say where to connect, in the format of struct endpoint. They
+     * are copied from hosts[0], or set by address_of_server(). */
+    char port[6];
+    char host[256]; /* see `port` */
     enum address_topology topology;
     enum address_trust trust;
-    char announced[ENDPOINT_TEXT_BYTES];  /* by address_of_announced(): HOST:PORT; else empty */
-    bool mapped;                          /* ... and `host` and `port` are those of the map */
-    unsigned host_count;                  /* ADDRESS_TCP: at least 1 */
-    struct endpoint hosts[ADDRESS_HOSTS]; /* those of the URL: sorted, each once */
+    /* HOST:PORT as announced, set by address_of_announced(); otherwise empty */
+    char announced[ENDPOINT_TEXT_BYTES];
+    bool mapped;         /* --map-address has replaced the announced `host` and `port` */
+    unsigned host_count; /* ADDRESS_TCP: at least 1 */
+    struct endpoint hosts[ADDRESS_HOSTS]; /* the URL's hosts, sorted, without duplicates */
     char service[256];                    /* ADDRESS_SENTINEL: the name of the primary, decoded */
     char user[256];                       /* from the URL, decoded; empty: none */
-    char path[4096]; /* ADDRESS_UNIX: the socket; ADDRESS_LOCAL: the directory, or empty for this
-                        user's own. Absolute, without a slash at the end */
-    char with_user[ADDRESS_URL_BYTES]; /* only if `user_alone`: see address_with_user() */
+    /* ADDRESS_UNIX: the socket. ADDRESS_LOCAL: the directory, or empty for the user's default
+     * directory. The path is absolute and has no trailing slash. */
+    char path[4096];
+    /* `display` with the user included; set only if `user_alone` */
+    char with_user[ADDRESS_URL_BYTES];
     struct address_query query;
     char password[PASSWORD_MAX_BYTES + 1]; /* from the URL, decoded; empty: none */
 };
 
-/* Parses `url` into *out, without blanks around it. FAILED/78, with *out wiped and a message that
- * does not contain the password, if it is none of the forms above. After DONE the caller calls
- * address_end() or address_wipe(). */
+/* Parses `url` into *out, ignoring surrounding whitespace. If the URL has none of the forms above,
+ * wipes *out and returns FAILED/78 with a message that does not contain the password. After DONE,
+ * the caller must call address_free_secrets() or address_wipe(). */
 enum outcome address_parse(const char *url, struct address *out, struct error *why);
 
-/* address_parse() with messages that say where the URL comes from: `source` is "in VLOCK_URL" or
- * the like, or NULL. */
+/* Like address_parse(), but error messages say where the URL comes from. `source` is a phrase such
+ * as "in VLOCK_URL", or NULL. */
 enum outcome address_parse_from(const char *url, const char *source, struct address *out,
                                 struct error *why);
 
-/* Makes the address of one server of the store `url`, for wire_new(): one that the URL lists, or
- * one that vlock has learnt. It has the TLS and the database of `url` (a listed Sentinel has none),
- * and no login. Its `shown` names both, as in "URL (node HOST:PORT)", unless `url` is the plain URL
- * of this very server. */
+/* Builds the address of one server of the store `url`, for wire_new(). The server is either listed
+ * in the URL or was discovered later. The address has the TLS setting and the database of `url`
+ * (database 0 for a listed Sentinel), and no credentials. Its `display` is "URL (node HOST:PORT)"
+ * or similar, or just the URL if `url` is the plain URL of this server. */
 void address_of_server(const struct address *url, const struct endpoint *server,
                        enum address_trust trust, struct address *out);
 
-/* The same for a server that a Sentinel or a node has announced. If `map` (map.h) has a pair for
- * it, the address is that pair's TO, and the certificate must be for TO. */
+/* Like address_of_server(), for a server that a Sentinel or a cluster node has announced. If `map`
+ * (map.h) has a FROM=TO pair for the server, the address is TO, and the certificate must match
+ * TO. */
 void address_of_announced(const struct address *url, const char *map, const struct endpoint *server,
                           enum address_trust trust, struct address *out);
 
-/* If the address was announced, adds to the message that --map-address may be the cure. */
+/* If a Sentinel or a cluster node announced `address`, appends advice about --map-address to the
+ * error message. */
 void address_advise_map(const struct address *address, struct error *why);
 
-/* Writes "HOST:PORT" as a URL has it: an IPv6 address stands in brackets. */
+/* Writes "HOST:PORT" in URL syntax, with an IPv6 address in brackets. */
 void address_write_endpoint(const struct endpoint *endpoint, char text[ENDPOINT_TEXT_BYTES]);
 
-/* Returns the value that the URL's query gives `option`, or NULL. The value is a good one. A
- * quorum has only the timeouts: the longest that the URL of a member gives. */
+/* Returns the value that the URL's query sets for `option`, already validated, or NULL. For a
+ * quorum only the timeouts are returned: the longest one that any member's URL sets. */
 const char *address_setting(const struct address *address, enum option option);
 
 /* Returns true if `url` names the same store as `address`. User and password may differ. */
 bool address_is_store(const struct address *address, const char *url);
 
-/* Does the same for the server alone: the database may differ, too. Is false if `url` gives a
- * member a password that `address` lacks: a password that is set beside `url` is not for that one.
- */
+/* Like address_is_same_store(), but the database may differ too. Returns false if `url` gives a
+ * quorum member a password that `address` lacks: a password that is configured together with `url`
+ * is then not meant for that member. */
 bool address_is_server(const struct address *address, const char *url);
 
 /* Returns true if the URL, or that of a member, has a password. */
 bool address_has_password(const struct address *address);
 
-/* Returns `shown` for a token file: always with the user. */
+/* Returns the display URL including the user, even one that `display` omits. It is for token
+ * files. */
 const char *address_with_user(const struct address *address);
 
-/* Replaces the user in `address`, whose URL has one. So what is written for a later vlock names the
- * user that counts. FAILED/64: the name is too long. */
+/* Replaces the user in `address`, whose URL must already have a user. URLs that are passed to later
+ * vlock processes then name the effective user. FAILED/64: the name is too long. */
 enum outcome address_set_user(struct address *address, const char *user, struct error *why);
 
-/* Returns the canonical URL for another vlock: with the user, the settings of the query and, if
- * asked for, the password. The caller frees it. NULL without memory. */
+/* Returns the canonical URL to pass to another vlock process: with the user, the query's options
+ * and, if `with_password`, the password. The caller frees it. Returns NULL if out of memory. */
 char *address_url(const struct address *address, bool with_password);
 
-/* Overwrites the passwords, and frees the members of a quorum. The texts stay. */
+/* Zeroes the passwords and frees the members of a quorum. The other strings stay valid. */
 void address_end(struct address *address);
 
-/* Does that, and overwrites all of *address. */
+/* Calls address_free_secrets(), and then zeroes all of *address. */
 void address_wipe(struct address *address);
 
 #endif

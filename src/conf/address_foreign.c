@@ -1,15 +1,14 @@
-/* address_foreign.c - recognizes the URL of Sentinels or of a cluster in another library's
- * spelling.
+/* address_foreign.c - recognizes Sentinel and cluster URLs in the syntax of other client libraries.
  *
- * vlock does not read such a URL: the libraries disagree about whose login it holds, and where the
- * database stands. It only names its own form. */
+ * vlock does not accept such URLs, because the libraries disagree about whose credentials they
+ * contain and where the database number goes. It only suggests its own syntax. */
 #include <stdio.h>
 #include <strings.h>
 
 #include "conf/address_parts.h"
 
-/* Returns true if `text` holds one of the `words`, in any case. With `as_name`, only where the name
- * of a parameter begins. */
+/* Returns true if `text` contains one of `words`, ignoring case. With `as_name`, the word must be
+ * at the start of a parameter name. */
 static bool has_word(struct span text, const char *const *words, bool as_name) {
     for (; *words; words++)
         for (size_t at = 0, length = strlen(*words); at + length <= text.length; at++)
@@ -38,7 +37,8 @@ static enum address_topology guess_topology(const struct url_parser *r, struct s
                        "sentinel_master", "sentinelService", "sentinel_service", "redis_sentinel="),
                  true))
         return ADDRESS_SENTINEL;
-    if (has_word(scheme, WORDS("sentinel"), false)) /* our own scheme has better messages */
+    /* for a vlock scheme, keep the parser's message */
+    if (has_word(scheme, WORDS("sentinel"), false))
         return !r->scheme || span_find(r->url, '#') || span_find(r->url, ';') ? ADDRESS_SENTINEL
                                                                               : ADDRESS_ONE;
     if (has_word(r->url, WORDS("sentinel"), true))

@@ -75,8 +75,9 @@ static enum outcome read_port(const struct url_parser *r, struct span port, stru
     return DONE;
 }
 
-/* Reads the text between the brackets. The address becomes canonical. A zone names a network
- * interface of this machine; a '%25' precedes it (RFC 6874), though people write '%'. */
+/* Parses the IPv6 address between the brackets, and stores its canonical form. An optional zone
+ * names a network interface. RFC 6874 puts '%25' before the zone, but a plain '%' is accepted
+ * too. */
 static enum outcome read_ipv6(const struct url_parser *r, struct span inside, struct endpoint *to) {
     const char *percent = span_find(inside, '%');
     struct span number = percent ? span_before(inside, percent) : inside;
@@ -192,7 +193,7 @@ enum outcome address_read_hosts(const struct url_parser *r, struct span list) {
         if (read_host(r, comma ? span_before(list, comma) : list, &one) != DONE)
             return FAILED;
         list = comma ? span_from(list, comma + 1) : list;
-        if (address_has_host(a, &one)) /* a Sentinel must not vote twice */
+        if (address_has_host(a, &one)) /* skip duplicates: a Sentinel must not vote twice */
             continue;
         if (a->host_count == ADDRESS_HOSTS)
             return address_parse_error(r, "too many hosts: name 9 at most");

@@ -1,7 +1,8 @@
-/* address_parts.h - the parts of a store's URL, for the address*.c files.
+/* address_parts.h - parsers for the parts of a store's URL, private to the address*.c files.
  *
- * Each address_read_ function checks its part and decodes it into `out`. If the part is wrong, it
- * returns FAILED/78, with a message that does not repeat what may be a password. */
+ * Each address_read_ function validates one part and decodes it into the parser's `out`. If the
+ * part is invalid, it returns FAILED/78, with a message that omits anything that may be a
+ * password. */
 #ifndef VLOCK_CONF_ADDRESS_PARTS_H
 #define VLOCK_CONF_ADDRESS_PARTS_H
 
@@ -14,7 +15,7 @@
 #define ADDRESS_ADVICE_CLUSTER "; for the nodes of a cluster, write valkey[s]+cluster://HOST,HOST"
 #define ADDRESS_ADVICE_ESCAPE  "'?' and '#' before the '@' are written %3F and %23"
 
-/* A piece of the URL, in place: nothing that may hold a password is copied. */
+/* A substring of the URL. It points into the URL, so that no password is copied. */
 struct span {
     const char *at;
     size_t length;
@@ -50,7 +51,7 @@ static inline bool span_begins(struct span s, const char *prefix) {
     return s.length >= length && memcmp(s.at, prefix, length) == 0;
 }
 
-/* Takes the first word, and the blanks behind it, off *rest. */
+/* Removes the first word and the whitespace after it from *rest, and returns the word. */
 static inline struct span span_next_word(struct span *rest) {
     struct span word = {.at = rest->at};
 
@@ -62,58 +63,60 @@ static inline struct span span_next_word(struct span *rest) {
     return word;
 }
 
-/* Instead of tolower(3): the user's locale must not change the meaning of a URL. */
+/* ASCII-only tolower(3): the user's locale must not change the meaning of a URL. */
 static inline char address_lower(char c) {
     return (char)(c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c);
 }
 
-/* FAILED/78, with `reason` and as much of the URL as is safe to show. */
+/* Returns FAILED/78, with a message of `reason` and as much of the URL as is safe to print. */
 enum outcome address_parse_error(const struct url_parser *r, const char *reason);
 
-/* Returns how many bytes of the URL are safe to show. If it holds an '@', plain or encoded, that is
- * the scheme at most. Otherwise the text ends before anything that may be part of a password whose
- * '@' is missing ('redis://:secret') or encoded ('u:p%40host'), and before a query, where other
- * tools put a password. A host and its port are no secret. */
+/* Returns how many leading bytes of the URL are safe to print. If the URL contains an '@', plain or
+ * encoded, at most the scheme is safe. Otherwise the safe part ends before anything that may belong
+ * to a password whose '@' is missing ('redis://:secret') or encoded ('u:p%40host'), and before the
+ * query, where other tools put a password. Host and port are not secret. */
 size_t address_printable_length(const struct url_parser *r);
 
-/* Reads a whole URL, which is not empty. */
+/* Parses one complete URL, which must not be empty. */
 enum outcome address_parse_single(struct url_parser *r);
 
-/* For a URL that was refused. If it is another library's for Sentinels or a cluster, replaces the
- * message by one with vlock's form. */
+/* Call it after a URL was rejected. If the URL is a Sentinel or cluster URL in another library's
+ * syntax, replaces the error message with one that shows vlock's syntax. */
 void address_suggest_native_url(const struct url_parser *r);
 
-/* Reads `count` URLs that have blanks between them. */
+/* Parses `count` URLs, separated by whitespace, as the members of a quorum. */
 enum outcome address_read_quorum(const struct url_parser *r, unsigned count);
 
 /* Reads the text before the '@': a user, or a user and a password. */
 enum outcome address_read_userinfo(const struct url_parser *r, struct span info);
 
-/* Reads the text between '@' and '/': hosts with commas between them. Each is a name, an IPv4
- * address, or an IPv6 address in brackets, then the port. Without a port it is 6379, and 26379 for
- * a Sentinel. */
+/* Parses the comma-separated hosts between '@' and '/'. Each is a name, an IPv4 address or an IPv6
+ * address in brackets, with an optional port. The default port is 6379, or 26379 for a Sentinel. */
 enum outcome address_read_hosts(const struct url_parser *r, struct span list);
 
-/* Reads one such host alone, and returns false if it is none. Without a port, to->port is empty. */
+/* Parses a single HOST[:PORT]. Returns false if it is invalid. Without a port, to->port is
+ * empty. */
 bool address_read_endpoint(struct span host_port, struct endpoint *to);
 
 /* Returns true if `server` is one of the URL's hosts. */
 bool address_has_host(const struct address *address, const struct endpoint *server);
 
-/* Reads "/SERVICE" from the beginning of *path, and leaves the rest there. */
+/* Parses "/SERVICE" at the beginning of *path, and advances *path past it. */
 enum outcome address_read_service(const struct url_parser *r, struct span *path);
 
-/* Reads the number of the database. `digits` is the number alone. */
+/* Parses the database number. `digits` contains only the number. */
 enum outcome address_read_database(const struct url_parser *r, struct span digits);
 
-/* Reads an absolute path, without repeated slashes and without a slash at the end. Of '/' alone
- * nothing remains. */
+/* Decodes an absolute path, and removes repeated and trailing slashes. "/" becomes the empty
+ * string. */
 enum outcome address_read_path(const struct url_parser *r, struct span path);
 
-/* Takes the query off the end of *rest. *query is without its '?', and empty if there is none. */
+/* Splits the query string off the end of *rest. *query excludes the '?', and is empty if there is
+ * no query. */
 enum outcome address_split_query(const struct url_parser *r, struct span *rest, struct span *query);
 
-/* Reads the query, after all other parts: its database wins over that of the path. */
+/* Parses the query string. Call it after all other parts, because its db= overrides the database in
+ * the path. */
 enum outcome address_read_query(const struct url_parser *r, struct span query);
 
 #endif

@@ -1,7 +1,8 @@
-/* address_query.c - reads the query of a URL, whose parameters are those of redis-py's from_url().
+/* address_query.c - parses a URL's query string, whose parameters are those of redis-py's
+ * from_url().
  *
- * Programs in Python and vlock often get their store from the same variable. So each parameter
- * either does what it does there, or tunes something that vlock does not have, or is refused. */
+ * Python programs and vlock often read their URL from the same variable. So each parameter either
+ * works as in redis-py, is ignored because it tunes a feature that vlock lacks, or is rejected. */
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -13,7 +14,8 @@
 enum { NAME_BYTES = 32, REASON_BYTES = 256 };
 
 enum meaning {
-    IRRELEVANT, /* for a pool, a parser or retries; or it asks for what vlock always does */
+    /* ignored: it tunes a pool, a parser or retries, or asks for what vlock always does */
+    IRRELEVANT,
     DATABASE,
     USER,
     PASSWORD,
@@ -26,8 +28,8 @@ enum meaning {
 static const struct parameter {
     const char *name;
     enum meaning meaning;
-    enum option option; /* SECONDS, PATH, VERIFICATION: the option that it stands for */
-    const char *advice; /* REFUSED */
+    enum option option; /* SECONDS, PATH, VERIFICATION: the equivalent vlock option */
+    const char *advice; /* REFUSED: what to do instead */
 } parameters[] = {
     {"db", .meaning = DATABASE},
     {"username", .meaning = USER},
@@ -85,7 +87,8 @@ static enum outcome parameter_error(const struct url_parser *r, const struct par
     return address_parse_error(r, reason);
 }
 
-/* Libraries write sentinel_username, sentinelPassword, sentinel-auth and the like. */
+/* Returns true for a parameter that holds Sentinel credentials. Libraries spell these in many ways:
+ * sentinel_username, sentinelPassword, sentinel-auth. */
 static bool is_sentinel_credential(struct span pair) {
     static const char *const words[] = {"user", "pass", "auth"};
     size_t at = strlen("sentinel");
@@ -100,7 +103,7 @@ static bool is_sentinel_credential(struct span pair) {
     return false;
 }
 
-/* Names the parameter only if it cannot be a part of a password. */
+/* Rejects an unknown parameter. The message names it only if it cannot be part of a password. */
 static enum outcome unknown_parameter_error(const struct url_parser *r, struct span pair,
                                             bool after_password) {
     size_t length = strspn(pair.at, "abcdefghijklmnopqrstuvwxyz_-");
@@ -122,7 +125,7 @@ static enum outcome unknown_parameter_error(const struct url_parser *r, struct s
     return address_parse_error(r, reason);
 }
 
-/* text_percent_decode() for a query, in which a '+' is a blank. */
+/* Like text_percent_decode(), but also decodes '+' as a space, as query strings do. */
 static bool decode_query_value(char *to, size_t size, struct span value) {
     const char *plus;
 
@@ -140,7 +143,8 @@ static bool decode_query_value(char *to, size_t size, struct span value) {
     return text_percent_decode(to, size, value.at, value.length);
 }
 
-/* As in redis-py, what stands before the '@' wins. */
+/* Decodes the username or password parameter into `to`, unless `to` is already set: as in redis-py,
+ * credentials before the '@' take precedence. */
 static enum outcome read_credential(const struct url_parser *r, const struct parameter *p, char *to,
                                     size_t size, struct span value) {
     if (*to || decode_query_value(to, size, value))
@@ -148,8 +152,8 @@ static enum outcome read_credential(const struct url_parser *r, const struct par
     return parameter_error(r, p, "is too long, or holds a broken escape", "'%' is written %25");
 }
 
-/* Checks the decoded `value`, and rewrites it as its option takes it. Returns NULL, or what the
- * value should be. */
+/* Validates the decoded `value`, and rewrites it in the syntax of the equivalent option. Returns
+ * NULL, or advice on what the value should be. */
 static const char *convert_to_option_value(enum meaning meaning, char *value) {
     const char *word = value + (strncasecmp(value, "cert_", 5) == 0 ? 5 : 0);
     int64_t ms;
@@ -157,7 +161,7 @@ static const char *convert_to_option_value(enum meaning meaning, char *value) {
     if (meaning == SECONDS)
         return duration_parse(value, &ms) && ms > 0 ? NULL
                                                     : "write seconds, at least 0.001, as in 0.5";
-    if (meaning == PATH) /* the URL is handed to processes in other directories */
+    if (meaning == PATH) /* the URL is passed to processes with other working directories */
         return *value == '/' && !text_has_control(value) ? NULL : "write an absolute path";
     if (strcasecmp(word, "none") == 0)
         memcpy(value, "yes", sizeof "yes");
@@ -168,7 +172,7 @@ static const char *convert_to_option_value(enum meaning meaning, char *value) {
     return NULL;
 }
 
-/* Keeps a parameter that stands for an option: its value, and its text. */
+/* Stores the text and the decoded value of a parameter that corresponds to a vlock option. */
 static enum outcome read_option_parameter(const struct url_parser *r, const struct parameter *p,
                                           struct span pair, struct span value) {
     struct address_query *query = &r->out->query;
@@ -193,7 +197,8 @@ static enum outcome read_parameter(const struct url_parser *r, const struct para
     struct span value = span_from(pair, pair.at + strlen(p->name) + 1);
     struct address *a = r->out;
 
-    if (p->meaning != PASSWORD && span_find(value, ';')) /* a password may follow, and be shown */
+    /* A password may follow the ';', and would be printed as part of this value. */
+    if (p->meaning != PASSWORD && span_find(value, ';'))
         return parameter_error(r, p, "holds a ';'",
                                "separate parameters with '&', or write ';' as %3B");
     if (text_begins(p->name, "ssl") && !a->tls)

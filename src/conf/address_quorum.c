@@ -5,14 +5,15 @@
 
 #include "conf/address_parts.h"
 
-/* FAILED/78. No message about the list repeats its text, which may hold passwords. */
+/* Returns FAILED/78. The message never quotes the list of URLs, which may contain passwords. */
 static enum outcome quorum_error(const struct url_parser *r, const char *subject,
                                  const char *reason) {
     return error_set(r->why, FAILED, EXIT_CONFIG, "bad quorum%s%s: %s %s", r->source ? " " : "",
                      r->source ? r->source : "", subject, reason);
 }
 
-/* Orders by the server alone, so that clients with other logins have the same first member. */
+/* Compares only path, host and port, so that clients with different credentials sort the members
+ * alike. */
 static int compare_servers(const struct address *a, const struct address *b) {
     int order = strcmp(a->path, b->path);
 
@@ -43,7 +44,8 @@ static enum outcome read_member(const struct url_parser *r, struct span url, uns
     return DONE;
 }
 
-/* Moves the last member to its place. qsort(3) would leave copies of passwords behind. */
+/* Moves members[last] to its sorted position, and rejects a duplicate server. qsort(3) would leave
+ * copies of passwords in memory. */
 static enum outcome insert_sorted(const struct url_parser *r, struct address *members,
                                   unsigned last) {
     for (struct address *at = members + last; at > members; at--) {
@@ -63,14 +65,15 @@ static enum outcome insert_sorted(const struct url_parser *r, struct address *me
     return DONE;
 }
 
-/* Writes `shown` and `with_user` of the quorum: those of its members, with blanks between them. */
+/* Sets the quorum's `display` and `with_user` by joining those of its members with spaces. */
 static enum outcome set_quorum_display_url(const struct url_parser *r) {
     struct address *quorum = r->out;
     char *shown = quorum->shown, *with_user = quorum->with_user;
 
     for (unsigned i = 0; i < quorum->member_count; i++) {
         const struct address *member = &quorum->members[i];
-        size_t used = (size_t)(with_user - quorum->with_user); /* `shown` is never longer */
+        /* `display` is never longer than `with_user` */
+        size_t used = (size_t)(with_user - quorum->with_user);
 
         if (used + 1 + strlen(address_with_user(member)) >= ADDRESS_URL_BYTES)
             return quorum_error(r, "the URLs", "are too long together: use shorter names");
