@@ -1,18 +1,18 @@
-/* conflicts.h - options that exclude each other.
+/* conflicts.h - mutually exclusive options.
  *
- * Each pair of options does what both say, is refused here, or gets a warning
- * (cli/acquire/option_deps.h). A pair that a release has accepted is never refused.
- * tests/run/pairs.bats has a verdict on every pair.
- */
+ * Any two options either both take effect, are rejected here, or cause a warning
+ * (cli/acquire/option_deps.h). A pair that an earlier release accepted is never rejected.
+ * tests/run/pairs.bats lists the expected result for every pair. */
 #ifndef VLOCK_CONF_CONFLICTS_H
 #define VLOCK_CONF_CONFLICTS_H
 
 #include "conf/options.h"
 
-/* FAILED/64 if two options of the command line do not go together. */
+/* Returns FAILED/64 if two options on the command line conflict. */
 enum outcome conflicts_check(const struct options *options, struct error *why);
 
-/* Returns true if `advised` goes with these options. A message must not advise it otherwise. */
+/* Returns true if `advised` could be added to `options` without a conflict. Check this before a
+ * message suggests that option. */
 bool conflicts_allow(const struct options *options, enum option advised);
 
 #endif

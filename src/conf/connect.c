@@ -13,7 +13,8 @@ static const char *query_value_or(const struct address *url, enum option option,
     return address_setting(url, option) ? address_setting(url, option) : common;
 }
 
-/* What a member's URL says wins over every other setting, because that is for all members. */
+/* Copies the common options to one quorum member. Settings in the member's own URL override the
+ * common ones, because they are more specific. */
 static void update_member_options(const struct connect_options *common, const struct address *url,
                                   struct connect_options *member) {
     const char *insecure = address_setting(url, OPT_INSECURE);

@@ -1,5 +1,5 @@
-/* hints.h - advice about an unknown option or a line of another tool: what it is called here, or
- * what was probably meant. Only called when parsing has failed. */
+/* hints.h - suggestions for an unknown option, or for a command line written for another tool:
+ * vlock's equivalent, or the option that was probably meant. Used only after parsing has failed. */
 #ifndef VLOCK_CONF_HINTS_H
 #define VLOCK_CONF_HINTS_H
 
@@ -11,12 +11,12 @@
  * Always FAILED/64. */
 enum outcome hint_option(const struct options *options, unsigned command, struct error *why);
 
-/* Call it when a command line is refused and names no command of vlock. If the line is one of
- * flock(1), replaces the message in `why` by one that points to docs/flock.md. */
+/* Call it when a command line is rejected and names no vlock command. If the line looks like a
+ * flock(1) command, replaces the message in `why` with one that points to docs/flock.md. */
 void hint_flock(const struct options *options, struct error *why);
 
-/* Returns the hint for an option of other tools: `length` bytes at `name`, without dashes. NULL if
- * there is none for any of `commands`. */
+/* Returns the hint for another tool's option, whose name without dashes is the `length` bytes at
+ * `name`. Returns NULL if no hint applies to any of `commands`. */
 const char *hint_lookup(const char *name, size_t length, unsigned commands);
 
 #endif

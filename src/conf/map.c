@@ -1,4 +1,4 @@
-/* map.c - reads the pairs of map.h, and adds up those of all sources. */
+/* map.c - parses and applies --map-address pairs, and merges the maps of all sources. */
 #include "conf/map.h"
 
 #include <stdio.h>
@@ -9,7 +9,7 @@
 
 #define SEPARATORS ADDRESS_WHITESPACE ","
 
-/* Takes the next pair off *map. It is empty if there is none. */
+/* Returns the next pair and advances *map past it. The span is empty at the end of the map. */
 static struct span next_pair(const char **map) {
     const char *at = *map + strspn(*map, SEPARATORS);
 
@@ -58,7 +58,8 @@ bool map_address(const char *map, struct endpoint *server) {
 
 /* ---- several sources ---- */
 
-/* Returns the strongest map below `level` that counts. It has no value if there is none. */
+/* Returns the applicable map with the highest level below `level`. Its value is NULL if there is
+ * none. */
 static struct setting find_next_weaker_map(const struct options *options,
                                            const struct url_scope *scope, unsigned level) {
     const char *variable = getenv(option_rows[OPT_MAP_ADDRESS].variable);
@@ -84,7 +85,8 @@ static bool has_pair_for(const char *map, const struct endpoint *server) {
     return false;
 }
 
-/* Returns the pairs of `weaker` whose FROM `stronger` lacks, and then `stronger`; to be freed. */
+/* Returns a new map: the pairs of `weaker` whose FROM is not in `stronger`, followed by `stronger`.
+ * The caller frees it. */
 static char *merge_maps(const char *weaker, const char *stronger) {
     char *sum = malloc(strlen(weaker) + strlen(stronger) + 2), *at = sum;
     struct endpoint from, to;

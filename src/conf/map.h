@@ -1,8 +1,9 @@
-/* map.h - --map-address: where to connect in the place of an address that a server announces.
+/* map.h - --map-address: replaces an address that a Sentinel or cluster node announces with another
+ * one.
  *
- * A map is a text of pairs FROM=TO, with blanks or commas between them. Each side is HOST or
- * HOST:PORT, as in a URL. A FROM with a port wins over one without, and otherwise the last pair
- * wins. A TO without a port keeps the announced one. A TO is not mapped again. */
+ * A map is a string of FROM=TO pairs, separated by whitespace or commas. Each side is HOST or
+ * HOST:PORT, as in a URL. A FROM with a port takes precedence over one without; otherwise the last
+ * matching pair wins. A TO without a port keeps the announced port. A TO is not mapped again. */
 #ifndef VLOCK_CONF_MAP_H
 #define VLOCK_CONF_MAP_H
 
@@ -11,15 +12,17 @@
 #include "conf/address.h"
 #include "conf/settings.h"
 
-/* Returns NULL if `map` is good. Otherwise returns its first bad pair, of *length bytes. */
+/* Returns the first invalid pair in `map` and sets *length to its length. Returns NULL if the map
+ * is valid. */
 const char *map_fault(const char *map, int *length);
 
 /* Replaces *server and returns true if `map`, which may be NULL, has a pair for it. */
 bool map_address(const char *map, struct endpoint *server);
 
-/* Adds up the maps of the files that are in `scope`, of the variable and of the command line. Of
- * the pairs for one FROM only the strongest stays. *map is to be freed; NULL: there is no pair.
- * Unless `sources` is NULL, names there where the maps come from. Fails as settings_check(). */
+/* Merges the maps from the configuration files that apply to `scope`, the environment variable and
+ * the command line. For each FROM, only the highest-precedence source counts. The caller frees
+ * *map, which is NULL if there are no pairs. Unless `sources` is NULL, writes the names of the
+ * sources there. Fails as settings_check() does. */
 enum outcome map_gather(const struct options *options, const struct url_scope *scope, char **map,
                         char sources[SETTING_SOURCE_BYTES], struct error *why);
 

@@ -21,14 +21,15 @@ static const struct {
     {'\'', "ends with a quote: remove the quote", "begins with a quote: remove the quote"},
 };
 
-/* Unicode's spaces beyond ASCII, except the no-break ones, and the empty pattern of Braille. */
+/* Returns true for Unicode's non-ASCII spaces, except the no-break ones, and for the blank Braille
+ * pattern. */
 static bool is_unicode_space(uint32_t point) {
     return point == 0x1680 || (point >= 0x2000 && point <= 0x200a) || point == 0x205f ||
            point == 0x2800 || point == 0x3000;
 }
 
-/* Returns true if the invisible character is part of how its neighbours are written: emoji need
- * variation selectors and joiners, and so do scripts such as Persian. */
+/* Returns true if the invisible character `point` is needed to render the characters next to it.
+ * Emoji need variation selectors and joiners, and scripts such as Persian need joiners. */
 static bool is_needed_joiner_or_selector(uint32_t before, uint32_t point, unsigned char next) {
     if (point >= 0xfe00 && point <= 0xfe0f)
         return before >= 0x2000;

@@ -1,23 +1,23 @@
-/* stray.h - what a value has that nobody meant: the carriage return, the quotes or the comment of a
- * line in an env file, or an invisible character that came with it from a web page.
+/* stray.h - detects unintended characters in a value: a carriage return, quotes or a comment left
+ * over from an env file, or an invisible character copied from a web page.
  *
- * A password or the token of a foreign client may hold such bytes, so vlock uses the value as it
- * is. If the value then does not work, the message says what to check. (vlock refuses a control
- * character in the user's own token earlier: context_token.c.) A prefix with such bytes would work,
- * but for another lock: settings_check_strays() refuses it.
+ * A password or a foreign client's token may legitimately contain such bytes, so vlock uses the
+ * value unchanged. If the value then fails, the error message says what to check. (A control
+ * character in the user's own token is rejected earlier, in context_token.c.) A prefix with such
+ * bytes would work but name a different lock, so settings_check_strays() rejects it.
  *
- * Each function returns what is stray and what to do, to follow the name of the value in a message:
- * "ends with a blank: remove the blank". It returns NULL if nothing is stray. */
+ * Each function returns NULL, or the problem and its remedy as a phrase that follows the value's
+ * name in a message: "ends with a space: remove the space". */
 #ifndef VLOCK_CONF_STRAY_H
 #define VLOCK_CONF_STRAY_H
 
 #define STRAY_COMMENT "has what looks like a comment: remove the comment"
 
-/* Looks for all that is stray. */
+/* Checks for every kind of stray character. */
 const char *stray_bytes(const char *value);
 
-/* Looks only for what an editor does not show: invisible characters beyond ASCII, decomposed
- * letters, and bytes that are not UTF-8. */
+/* Checks only for what an editor does not show: invisible non-ASCII characters, decomposed letters,
+ * and invalid UTF-8. */
 const char *stray_unseen(const char *value);
 
 #endif
