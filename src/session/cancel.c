@@ -1,4 +1,5 @@
-/* cancel.c - `cancel ID`: whatever the request has come to, it leaves no lock behind. */
+/* cancel.c - `cancel ID`: undoes a request, however far it has got, so that it leaves no lock
+ * held. */
 #include <string.h>
 
 #include "base/text.h"
@@ -44,7 +45,7 @@ void session_cancel(struct session *s, struct task *task) {
     struct handle *grant = other ? NULL : find_handle_by_acquire_id(s, task->name);
 
     if (other && other->verb == VERB_WAIT) {
-        other->canceller = task; /* is answered together with it */
+        other->canceller = task; /* the cancel is answered together with the wait */
         session_query_abort(s, other, EXIT_BUSY, "cancelled");
     } else if (h && h->task == other && !other->cancelled) {
         other->cancelled = true;

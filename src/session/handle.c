@@ -1,5 +1,4 @@
-/* handle.c - makes, finds and frees the handles, and has the steps that all of their tasks share.
- */
+/* handle.c - creates, finds and frees handles, and has the helpers that all their tasks share. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -71,9 +70,9 @@ int64_t handle_lease_left_ms(const struct handle *h) {
     return left > 0 ? left : 1;
 }
 
-/* A wake-up costs more than a renewal, so those that are due at about the same time are sent
- * together. Measured with 10,000 locks of 60 s: 3.2 % of a processor without this, 0.7 % with
- * it. */
+/* Rounds the renewal time down, so that renewals that are due at about the same time are sent
+ * together: a wake-up costs more than a renewal. With 10,000 locks of 60 s, this reduced the
+ * measured CPU usage from 3.2 % to 0.7 %. */
 void handle_schedule_renewal(struct handle *h, int64_t at_ms) {
     int64_t step_ms = h->lock.life.lease.span_ms / 512 + 1;
 

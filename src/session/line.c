@@ -19,7 +19,7 @@ enum { MAX_WORDS = 32 };
 static const struct request_row {
     const char *name;
     enum verb verb;
-    unsigned bit; /* its options: LINE_... */
+    unsigned bit; /* the LINE_* bit of the options that it accepts */
     unsigned operands;
     const char *usage;
 } rows[] = {
@@ -38,7 +38,8 @@ static const struct request_row {
 
 /* ---- lines ---- */
 
-/* A line without its end is not carried out: its writer may have died in the middle of a NAME. */
+/* Records the end of stdin, and warns about an unterminated last line. Such a line is not executed,
+ * because its writer may have died in the middle of a NAME. */
 static void on_stdin_eof(struct session *s) {
     size_t length = s->input_length;
 
@@ -71,7 +72,7 @@ bool session_has_ready_lines(const struct session *s) {
     return !s->quit && session_can_accept_requests(s) && memchr(s->input, '\n', s->input_length);
 }
 
-/* Answers a line that no task comes of. `id` is NULL if the line's ID cannot be read. */
+/* Writes the error answer for an invalid request line. `id` is NULL if the line has no valid ID. */
 static void answer_bad_request(struct session *s, const char *id, const struct error *why) {
     const struct reply reply = {.status = (int)why->status,
                                 .word = exit_word(why->status),
@@ -105,7 +106,8 @@ static unsigned split_words(char *line, char *words[MAX_WORDS + 1]) {
     return count;
 }
 
-/* JSON has no other texts than UTF-8. */
+/* Returns true if `word` is a valid request ID. With --json it must be UTF-8, because the answer
+ * repeats it. */
 static bool is_valid_id(const struct session *s, const char *word) {
     return *word && *word != '!' && strlen(word) <= ID_MAX_BYTES && !strpbrk(word, " \t") &&
            !text_has_control(word) && (!s->set->json || text_is_utf8(word));
@@ -135,7 +137,8 @@ static enum outcome parse_request_options(const struct session *s, const struct 
 
 /* ---- tasks ---- */
 
-/* NAME and HANDLE follow the same rule, except that the prefix is added to a NAME. */
+/* Validates --token, --as and the first operand. NAME and HANDLE follow the same rules, except that
+ * a NAME must also fit into a key together with the prefix. */
 static enum outcome check_name_and_token(const struct session *s, enum verb verb,
                                          const struct options *options, struct error *why) {
     const char *name = options->operands[0], *as = options->value[OPT_AS];
@@ -150,7 +153,7 @@ static enum outcome check_name_and_token(const struct session *s, enum verb verb
     return settings_check_name(name, EXIT_USAGE, why);
 }
 
-/* Reads the times of the request. */
+/* Reads the request's TTL, its wait deadline, and the DUR of an extend. */
 static enum outcome read_ttl_and_wait(const struct session *s, const struct request_row *row,
                                       const struct options *options, struct task *out,
                                       struct error *why) {
@@ -172,7 +175,8 @@ static enum outcome read_ttl_and_wait(const struct session *s, const struct requ
     return DONE;
 }
 
-/* Reads the limit of an acquire, and checks that the store can do what it asks for. */
+/* Reads an acquire's --shared or --slots, and checks that the store supports that limit and the
+ * TTL. */
 static enum outcome read_holder_limit(const struct session *s, const struct options *options,
                                       struct task *out, struct error *why) {
     if (options_limit(options, &out->limit, why) != DONE)
@@ -329,7 +333,8 @@ static void process_line(struct session *s, char *line, size_t length) {
         process_request(s, count, words);
 }
 
-/* A line has become too long before its end: answers it now, and skips the rest. */
+/* Rejects a line that is too long although its end has not arrived yet, and discards the rest of
+ * it. */
 static void skip_overlong_line(struct session *s) {
     char overlong[LINE_MAX_BYTES + 2];
 

@@ -1,5 +1,5 @@
-/* lock.c - the lock of a handle once it is held: extend, reacquire, its loss, and the end of a
- * release. handle.c begins a release, and acquire.c has what comes before. */
+/* lock.c - what happens to a handle's lock once it is held: extend, reacquire, loss, and the result
+ * of a release. handle.c starts a release, and acquire.c acquires the lock. */
 #include <string.h>
 
 #include "base/clock.h"
@@ -8,14 +8,15 @@
 #include "session/internal.h"
 
 enum {
-    RELEASE_RETRY_MS = 1000, /* between two attempts to release such a lock */
-    UNCONFIRMED_RENEWALS = 2 /* a server that was stopped may carry out a renewal before a release
-                          that was sent earlier over another connection, but not two */
+    RELEASE_RETRY_MS = 1000, /* interval between attempts to release an ABANDONED lock */
+    /* A server that was suspended may execute one renewal before a release that was sent earlier on
+     * another connection, but not two. */
+    UNCONFIRMED_RENEWALS = 2
 };
 
 /* ---- locks that are given up, but perhaps not free ---- */
 
-/* Returns until when the store may hold the lock for us. */
+/* Returns the latest time until which the store may still hold the lock for us. */
 static int64_t latest_expiry_ms(const struct handle *h) {
     int64_t ends_ms = lock_ends_ms(&h->lock), ttl_ms = h->lock.ttl_ms;
 
@@ -41,8 +42,9 @@ void handle_retry_release(struct session *s, struct handle *h) {
     lock_end_again(&h->lock, session_reply_deadline_ms(s));
 }
 
-/* The lock is given up. If the store did not confirm that (not `gone`), asks it again later, until
- * the lease must have ended. */
+/* Finishes a release or withdrawal, and makes the handle IDLE. If the store did not confirm it
+ * (`gone` is false), makes the handle ABANDONED instead and schedules a retry, unless the lock was
+ * lost, its lease has ended or the session is shutting down. */
 static void reset_or_retry_release(struct session *s, struct handle *h, bool gone) {
     int64_t now_ms = clock_now_ms();
 
@@ -59,28 +61,29 @@ static void reset_or_retry_release(struct session *s, struct handle *h, bool gon
     timers_set(&s->timers, &h->timer, now_ms + RELEASE_RETRY_MS);
 }
 
-/* Logs how the release of a lock ended that we knew to be ours. Its loss was logged before. */
+/* Logs the result of a release. Skips a lock that the client never got, and one whose loss was
+ * already logged. */
 static void log_release(struct session *s, const struct handle *h, int status) {
     if (h->lock.fence && !h->was_lost)
         event_log_of_lock(&s->set->events, "release", status, &h->lock);
 }
 
-/* The lock is free by our doing: removes its token file, if there is one. */
+/* Logs a successful release, and removes the lock's token file if it has one. */
 static void record_released(struct session *s, const struct handle *h) {
     log_release(s, h, EXIT_DONE);
     session_file_remove(h->grant->file, h->lock.token);
 }
 
-/* The former lock is gone. Puts h->task, the acquire that has waited for that, back at the head of
- * the queue. */
+/* Discards the handle's previous lock, and puts h->task, the acquire that was waiting for its
+ * release, back at the head of the queue. */
 static void requeue_acquire(struct session *s, struct handle *h) {
     handle_reset_to_idle(s, h);
     handle_insert_task(h, h->task, NULL);
     h->task = NULL;
 }
 
-/* The store was asked again. An acquire of the same handle may wait for that: it would find the
- * lock held with our own token. */
+/* Handles the result of a retried release. A new acquire on the same handle may be waiting in
+ * h->task: it must not start earlier, or it would find the lock held by our own old token. */
 static void on_release_retried(struct session *s, struct handle *h, bool gone) {
     struct task *task = h->task;
     int64_t now_ms = clock_now_ms();
@@ -111,7 +114,7 @@ static void answer_cancel(struct session *s, struct handle *h, struct task *task
                           gone ? "cancelled" : "unanswered", h->text);
 }
 
-/* The acquire was undone. */
+/* Answers a withdrawn acquire, and the `cancel` that caused the withdrawal, if any. */
 static void on_withdrawn(struct session *s, struct handle *h, bool gone) {
     struct task *task = h->task, *canceller = task ? task->canceller : NULL;
 
@@ -126,7 +129,8 @@ static void on_withdrawn(struct session *s, struct handle *h, bool gone) {
     reset_or_retry_release(s, h, gone);
 }
 
-/* The store did not confirm the release that the program asked for: the lock stays as it was. */
+/* Answers a release that the store did not confirm with an error, and returns the handle to its
+ * previous state, HELD or LOST. */
 static void keep_after_failed_release(struct session *s, struct handle *h,
                                       const struct store_event *by) {
     struct task *task = h->task;
@@ -141,8 +145,8 @@ static void keep_after_failed_release(struct session *s, struct handle *h,
     timers_set(&s->timers, &h->timer, clock_now_ms() + LOCK_WATCH_AFTER_MS);
 }
 
-/* Returns true if the lease has merely ended while the release was under way. The program had
- * finished its work by then. */
+/* Returns true if the lease merely expired while the release was in flight. That does not count as
+ * a loss, because the client had already finished its work. */
 static bool expired_during_release(const struct handle *h, const struct store_event *by) {
     return h->released_in_time && lock_has_expired(&h->lock, clock_now_ms()) &&
            by->answer.fate != FATE_RELEASED && by->answer.fate != FATE_STOPPED;
@@ -159,7 +163,8 @@ static void on_released(struct session *s, struct handle *h, const struct store_
         session_file_remove(h->grant->file, h->lock.token);
     if (task && task->verb == VERB_ACQUIRE && (task->cancelled || s->stage != SESSION_OPEN)) {
         on_withdrawn(s, h, gone);
-    } else if (task && task->verb == VERB_ACQUIRE) { /* the former lock had to go first */
+    } else if (task && task->verb == VERB_ACQUIRE) {
+        /* the acquire had to release the handle's lost lock first */
         requeue_acquire(s, h);
     } else if (task && task->verb == VERB_RELEASE && !gone) {
         keep_after_failed_release(s, h, by);
@@ -240,7 +245,7 @@ static void on_lost(struct session *s, struct handle *h, const struct store_even
         text_copy(text, sizeof text, "the lease has expired", strlen("the lease has expired"));
     timers_set(&s->timers, &h->timer, CLOCK_NEVER);
     h->state = HANDLE_LOST;
-    h->used_by_client = h->unconfirmed; /* the program wanted to release the lock */
+    h->used_by_client = h->unconfirmed; /* the client had already asked to release the lock */
     event_log_of_lock(&s->set->events, "lost", EXIT_NOT_OWNED, &h->lock);
     session_write_reply(s, NULL, &reply);
     messages.name = h->text;
@@ -269,7 +274,7 @@ void handle_on_lock_event(struct session *s, struct handle *h, const struct lock
             on_withdrawn(s, h, event->by.outcome == DONE);
         return;
     case LOCK_LOST:
-        if (h->state == HANDLE_ACQUIRING) /* the program was never told that it has the lock */
+        if (h->state == HANDLE_ACQUIRING) /* the client was not answered yet: acquire again */
             handle_on_acquired(s, h);
         else if (h->state != HANDLE_LOST)
             on_lost(s, h, &event->by);
@@ -286,7 +291,8 @@ void handle_on_lock_event(struct session *s, struct handle *h, const struct lock
     case LOCK_RENEWED:
         h->unconfirmed -= h->unconfirmed > 0;
         if (h->unconfirmed && (h->lock.life.expires || h->lock.ttl_ms == TTL_NONE))
-            lock_keep(&h->lock); /* no further renewal would come by itself */
+            /* force a renewal, because this lock is not renewed periodically */
+            lock_keep(&h->lock);
         else
             handle_schedule_renewal(h, h->lock.life.lease.renew_at_ms);
         return;

@@ -1,21 +1,21 @@
-/* outage.c - tells the program when the store stops answering, and when it answers again.
+/* outage.c - notifies the client when the store stops responding, and when it responds again.
  *
- * Only a request finds out that the store is back, and a session whose locks are lost sends none.
- * So during an outage the session has a question of its own under way, the probe. The probe changes
- * nothing, and any answer counts, even a refusal. */
+ * Only a request can detect that the store is back, and a session whose locks are all lost sends
+ * none. So during an outage the session repeats a read-only request of its own, the probe. Any
+ * reply counts, even an error. */
 #include "base/clock.h"
 #include "session/internal.h"
 
 enum {
-    OUTAGE_MS = 1000, /* a shorter one is not worth an event */
-    PROBE_MS = 500    /* before the first probe, and between two of them */
+    OUTAGE_MS = 1000, /* shorter outages are not reported */
+    PROBE_MS = 500    /* delay before the first probe, and between probes */
 };
 
 void session_on_outage(void *arg, int64_t since_ms) {
     ((struct session *)arg)->outage.since_ms = since_ms;
 }
 
-/* Returns what is left of the shortest lease, in ms; 0: no lease ends by time. */
+/* Returns the shortest remaining lease of all held locks, in ms; 0 if none of them expires. */
 static int64_t shortest_lease_ms(const struct session *s) {
     int64_t now_ms = clock_now_ms(), ends_ms = CLOCK_NEVER;
 
@@ -34,7 +34,7 @@ static void end_probe(struct outage *outage) {
     outage->probe.at = NULL;
 }
 
-/* The key begins with the prefix, because an ACL may permit no other. */
+/* Sends a probe. Its key begins with the prefix, because an ACL may permit no other keys. */
 static void begin_probe(struct session *s) {
     const struct request peek = {.kind = ASK_PEEK, .patient = true};
     struct outage *outage = &s->outage;

@@ -1,8 +1,8 @@
-/* query.c - the tasks that ask the store about a lock, and change nothing: owned, locked,
- * status, wait. Each has a place of its own at the store, so none waits for another.
+/* query.c - the read-only requests: owned, locked, status, wait. Each has its own store_lock, so no
+ * query waits for another.
  *
- * Of all waits for one lock, only one listens to the store, and its answer "free" ends them all.
- * Otherwise each change of the lock would cost a request for each wait. */
+ * Of all waits for the same lock, only one subscribes to the store's notifications, and its reply
+ * "free" ends them all. Otherwise each change of the lock would cost one request for each wait. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -18,10 +18,10 @@ struct query {
     struct lock lock; /* is never acquired: its events are LOCK_ANSWERED */
     struct task *task;
     struct request request;
-    struct table_entry by_key; /* in s->waits, once `replied` */
+    struct table_entry by_key; /* in s->waits, once `replied` is set */
     int64_t held_ms;           /* wait: when the store last said that the lock is held */
     bool replied;              /* wait: the store has answered */
-    bool listens;              /* wait: for all waits with its key */
+    bool listens;              /* wait: this one is subscribed on behalf of all waits for the key */
     char text[];               /* key, and the token to compare with */
 };
 
@@ -51,9 +51,9 @@ static void free_query(struct session *s, struct query *query) {
     s->queries--;
 }
 
-/* Asks, or asks again. A wait outlasts an outage, unless it has no end and the store has never
- * answered. When its time is over, the store has a moment to answer once more: see
- * answer_busy_on_timeout(). */
+/* Sends the query, or sends it again. A wait keeps retrying during an outage, unless it has no
+ * deadline and the store has never replied. After the wait's deadline, the store gets LIFE_GRACE_MS
+ * for a last reply: see answer_busy_on_timeout(). */
 static void send_query(struct session *s, struct query *query) {
     int64_t now_ms = clock_now_ms(), deadline_ms = query->task->deadline_ms;
     int64_t answer_by_ms = connect_deadline_ms(s->set->connect);
@@ -65,7 +65,7 @@ static void send_query(struct session *s, struct query *query) {
         answer_by_ms = clock_after(deadline_ms, LIFE_GRACE_MS);
     else if (query->replied)
         answer_by_ms = now_ms + LIFE_GRACE_MS;
-    store_wake_at(query->lock.at, CLOCK_NEVER); /* the request ends by itself */
+    store_wake_at(query->lock.at, CLOCK_NEVER); /* the request has its own deadline */
     store_begin(query->lock.at, &query->request, answer_by_ms);
 }
 
@@ -79,7 +79,8 @@ void session_begin_query(struct session *s, struct task *task) {
     const struct inherited *enclosing = inherited_find(inherited_all(), FROM_RUN, task->name, NULL);
     struct query *query;
 
-    /* If a command around us has one of several shares, only its token makes the store name it. */
+    /* Send the token of an enclosing `vlock run`, to detect a deadlock. If that run is one of
+     * several holders, the store names it only when asked with its token. */
     if (task->verb == VERB_WAIT || task->verb == VERB_ACQUIRE)
         token = enclosing ? enclosing->lock.token : "";
     if (session_file_token_to_check(task))
@@ -94,8 +95,8 @@ void session_begin_query(struct session *s, struct task *task) {
         session_answer_word(s, task, EXIT_BUSY, "ending");
         return;
     }
-    /* An answer is written before the next one is read, so all of them need room for the details of
-     * one. */
+    /* All `status` queries share one buffer for the details, because each answer is written before
+     * the next reply is read. */
     if (lists && !s->details)
         s->details = calloc(1, sizeof *s->details);
     query = lists && !s->details ? NULL : calloc(1, sizeof *query + key_bytes + strlen(token) + 1);
@@ -139,13 +140,13 @@ void session_stop_waits(struct session *s) {
         struct task *task = entry->owner;
 
         next = table_walk(&s->tasks, entry);
-        /* At the end of stdin, what was just asked is still answered. */
+        /* At the end of stdin, a wait that has had no reply yet still gets its first one. */
         if (task->verb == VERB_WAIT && (task->query->replied || s->stage == SESSION_ENDING))
             session_query_abort(s, task, EXIT_BUSY, "ending");
     }
 }
 
-/* Answers the task, and ends. */
+/* Answers the query's task, and frees the query. */
 static void answer_query(struct session *s, struct query *query, int status, const char *word,
                          const struct answer *found) {
     struct task *task = query->task;
@@ -172,8 +173,8 @@ static void answer_query(struct session *s, struct query *query, int status, con
     free_query(s, query);
 }
 
-/* Ends a wait whose time is over with what the store has said last. Returns false if it is no such
- * wait, or that was too long ago. */
+/* Answers a timed-out wait with `busy`, based on the store's last reply. Returns false if the query
+ * is not a timed-out wait, or if that reply is too old. */
 static bool answer_busy_on_timeout(struct session *s, struct query *query) {
     const struct task *task = query->task;
     struct answer seen;
@@ -191,7 +192,8 @@ static bool wait_is_over(const struct task *task, const struct answer *found) {
            inherited_is_run(task->name, found->holder);
 }
 
-/* Has the store tell when to ask again. */
+/* Continues a wait whose lock is held: arranges a wake-up near the deadline and, if no other wait
+ * for this lock has done so, subscribes to notifications. */
 static void keep_waiting(struct session *s, struct query *query, const struct answer *found) {
     if (!query->replied) {
         query->listens = !find_other_waiter(s, query);
@@ -203,11 +205,11 @@ static void keep_waiting(struct session *s, struct query *query, const struct an
     store_wake_at(query->lock.at, life_last_look_ms(query->task->deadline_ms, query->held_ms));
     if (query->request.waits)
         store_listen(query->lock.at, &query->request);
-    else if (query->listens) /* the store must know that beforehand */
+    else if (query->listens) /* resend with `waits` set, which store_listen() requires */
         send_query(s, query);
 }
 
-/* Ends all waits for the lock. */
+/* Answers `free` to this wait and to all other waits for the same lock. */
 static void answer_all_waiters_free(struct session *s, struct query *query,
                                     const struct answer *found) {
     struct query *other;
@@ -275,5 +277,5 @@ void session_query_on_event(struct session *s, const struct lock_event *event) {
     if (event->by.news == STORE_ANSWERED)
         on_query_reply(s, query, &event->by);
     else
-        send_query(s, query); /* the lock may be free, or the wait is over: the answer tells */
+        send_query(s, query); /* the lock may be free, or the wait may have timed out */
 }

@@ -7,8 +7,8 @@
  *      '------------------------- RELEASING <------------------'
  *
  * If the store does not confirm that a cancelled lock is free, the handle is ABANDONED until it
- * does. A handle that is IDLE and has no task is freed. A lock that was LOST is released all the
- * same, because NAME may still hold our token. */
+ * does. A handle that is IDLE and has no task is freed. A LOST lock is still released, because
+ * its key may still hold our token. */
 #include "base/clock.h"
 #include "session/internal.h"
 
@@ -26,8 +26,9 @@ void handle_remove_task(struct handle *h, struct task *task) {
     *(task->next ? &task->next->prev : &h->last) = task->prev;
 }
 
-/* Returns true if the session ends without this task. After the end of stdin, the tasks that were
- * queued get half of the time. The other half is for the releases. */
+/* Returns true if the task must not start because the session is shutting down. After the end of
+ * stdin, queued tasks get the first half of the remaining time, and the second half is reserved for
+ * releases. */
 static bool is_refused_by_shutdown(const struct session *s, const struct task *task) {
     if (s->stage == SESSION_ENDING)
         return task->verb == VERB_ACQUIRE;
@@ -66,7 +67,8 @@ static void begin_task(struct session *s, struct handle *h) {
     }
 }
 
-/* Returns true if the next task can begin. A renewal must end before a change. */
+/* Returns true if the handle's next task can start. An extend or reacquire waits for a renewal in
+ * flight, but a release does not. */
 static bool can_begin_next_task(const struct handle *h) {
     if (h->task)
         return false;
@@ -77,7 +79,7 @@ static bool can_begin_next_task(const struct handle *h) {
     return h->state == HANDLE_IDLE || h->state == HANDLE_LOST;
 }
 
-/* Returns true if the session ends, and the lock with it. */
+/* Returns true if the handle's lock must be released because the session is shutting down. */
 static bool must_release_for_shutdown(const struct session *s, const struct handle *h) {
     if (h->state == HANDLE_HELD || h->state == HANDLE_LOST)
         return s->stage == SESSION_CLOSING;
@@ -85,7 +87,8 @@ static bool must_release_for_shutdown(const struct session *s, const struct hand
 }
 
 void handle_run_queue(struct session *s, struct handle *h) {
-    if (h->state == HANDLE_IDLE) /* its task may begin now, or may have been cancelled */
+    /* Clear the timer of a postponed task, which now either starts or was cancelled. */
+    if (h->state == HANDLE_IDLE)
         timers_set(&s->timers, &h->timer, CLOCK_NEVER);
     while (h->first && can_begin_next_task(h)) {
         if (h->state == HANDLE_IDLE && h->first->file && clock_now_ms() >= s->slice_ends_ms) {
@@ -106,7 +109,8 @@ void handle_run_queue(struct session *s, struct handle *h) {
     handle_free_if_unused(s, h);
 }
 
-/* Returns true if the handle is held, or asked for, once its tasks have been carried out. */
+/* Returns true if the handle will be holding or acquiring a lock after its queued tasks have
+ * run. */
 static bool will_be_in_use(const struct handle *h) {
     for (const struct task *task = h->last; task; task = task->prev)
         if (task->verb == VERB_ACQUIRE || task->verb == VERB_RELEASE)
@@ -141,7 +145,7 @@ void session_enqueue_task(struct session *s, struct task *task) {
     handle_run_queue(s, h);
 }
 
-/* ---- what happens ---- */
+/* ---- events and timers ---- */
 
 void session_on_lock_event(struct session *s, const struct lock_event *event) {
     struct handle *h;

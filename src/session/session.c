@@ -14,11 +14,12 @@
 #include "session/internal.h"
 
 enum {
-    SECOND_SIGNAL_MS = 100, /* from here on a second signal is not a copy of the first */
-    FINAL_FLUSH_MS = 10000  /* at the end, for a reader that reads nothing */
+    SECOND_SIGNAL_MS = 100, /* a signal within this time of the first counts as a duplicate */
+    FINAL_FLUSH_MS = 10000  /* at exit, how long to wait for a client that reads nothing */
 };
 
-/* After a signal, no request waits for a server that is not there yet. */
+/* Stops requests from waiting for an unreachable server, and limits the time for closing. Called at
+ * the first signal. */
 static void stop_waiting_for_server(struct session *s) {
     int64_t by_ms = clock_after(clock_now_ms(), s->set->connect->reply_timeout_ms);
 
@@ -53,7 +54,8 @@ static void enter_closing_stage(struct session *s) {
     session_wind_down(s);
 }
 
-/* What was asked before the end of stdin may wait for the server, too. */
+/* During an outage, extends the closing deadline if the user has set --connect-timeout, so that
+ * requests sent before the end of stdin can still wait that long for the server. */
 static void extend_close_deadline(struct session *s) {
     const struct connect_options *connect = s->set->connect;
     int64_t by_ms =
@@ -63,7 +65,7 @@ static void extend_close_deadline(struct session *s) {
         s->close_by_ms = by_ms;
 }
 
-/* Returns true if locks that were lost are all that the session still has. */
+/* Returns true if the session has handles, all of them are LOST, and no query is pending. */
 static bool has_only_lost_locks(const struct session *s) {
     for (struct table_entry *entry = table_walk(&s->handles, NULL); entry;
          entry = table_walk(&s->handles, entry))
@@ -92,8 +94,8 @@ static void update_stage(struct session *s) {
         extend_close_deadline(s);
 }
 
-/* Returns when a session that closes ends at the latest. A release that has got no answer by
- * close_by_ms has the time for a new connection. */
+/* Returns the final deadline of a closing session. If a release is still unanswered at close_by_ms,
+ * adds the connect timeout so that it can reconnect. */
 static int64_t final_deadline_ms(const struct session *s) {
     for (struct table_entry *entry = table_walk(&s->handles, NULL);
          entry && clock_now_ms() >= s->close_by_ms; entry = table_walk(&s->handles, entry))
@@ -106,7 +108,7 @@ static bool is_finished(const struct session *s) {
     if (s->no_memory)
         return true;
     if (s->stage == SESSION_ENDING && !s->input_is_empty)
-        return false; /* what was asked before the signal has its answer, too */
+        return false; /* first answer the requests that were sent before the signal */
     if (s->stage == SESSION_OPEN || s->handles.count || s->queries)
         return s->stage == SESSION_CLOSING && clock_now_ms() >= final_deadline_ms(s);
     return true;
@@ -114,13 +116,15 @@ static bool is_finished(const struct session *s) {
 
 /* ---- the loop ---- */
 
-/* Sleeps until something happens. Reads stdin only if there is room for what it says. */
+/* Sleeps until the next event or deadline. Reads stdin only if the session can accept more
+ * requests. */
 static void sleep_until_event(struct session *s) {
     struct store *store = s->set->store;
     struct sleeper sleeper = {.deadline_ms = CLOCK_NEVER};
     bool listens = s->stage != SESSION_CLOSING && !s->input_ended;
     int64_t now_ms = clock_now_ms(), busy_until_ms = store_busy_until(store);
-    bool waits = busy_until_ms > now_ms; /* what is asked waits for the store: see line.c */
+    /* new requests must wait: see session_can_accept_requests() */
+    bool waits = busy_until_ms > now_ms;
     bool reads = listens && session_can_accept_requests(s) && s->input_length < INPUT_BYTES;
     enum wake wake;
     unsigned in, out;
@@ -130,7 +134,7 @@ static void sleep_until_event(struct session *s) {
     if (s->stage == SESSION_CLOSING)
         sleeper_until(&sleeper, final_deadline_ms(s));
     sleeper_until(&sleeper, session_outage_due_ms(s));
-    if (session_has_ready_lines(s) || /* the last flush has made room for them */
+    if (session_has_ready_lines(s) || /* the last flush may have unblocked them */
         (s->stage == SESSION_ENDING && !s->input_is_empty && !waits))
         sleeper_until(&sleeper, 0);
     if (listens && waits)
@@ -151,7 +155,8 @@ static void sleep_until_event(struct session *s) {
         s->input_is_empty = true;
 }
 
-/* A session reconnects by itself, so it may meet a server that it cannot identify at any time. */
+/* Prints the store's pending warning about a server that it could not identify. A session
+ * reconnects automatically, so this can happen at any time. */
 static void warn_unidentified_server(struct session *s) {
     char *text = s->set->store->unchecked.text;
 
@@ -160,15 +165,15 @@ static void warn_unidentified_server(struct session *s) {
     *text = '\0';
 }
 
-/* What the store says comes before what the program asks: after a suspend, a lock is LOST before
- * anything else happens. */
+/* The main loop. It handles the store's events before the client's requests, so that after a system
+ * suspend an expired lock is reported as lost first. */
 static void run_event_loop(struct session *s) {
     struct lock_event event;
 
     while (!is_finished(s)) {
         while (lock_next(s->set->store, &event)) {
             session_on_lock_event(s, &event);
-            if (event.news == LOCK_LOST) /* the program must not wait for the other events */
+            if (event.news == LOCK_LOST) /* report a loss at once, before the other events */
                 session_flush(s);
         }
         warn_unidentified_server(s);
@@ -184,8 +189,8 @@ static void run_event_loop(struct session *s) {
 
 /* ---- the end ---- */
 
-/* Counts the locks that the store may still hold for us. Withdraws the acquires that it has not
- * answered: it may carry them out later. */
+/* Counts the locks that the store may still hold for us. Withdraws unanswered acquires, because the
+ * store may still execute them later. */
 static void withdraw_and_count_unreleased(struct session *s) {
     struct sleeper sleeper = {.deadline_ms = CLOCK_NEVER};
 
@@ -199,7 +204,7 @@ static void withdraw_and_count_unreleased(struct session *s) {
             handle_count_unreleased(s, h);
     }
     store_before_sleep(s->set->store, &sleeper);  /* sends the withdrawals */
-    if (s->unreleased_until_ms <= clock_now_ms()) /* an outage that was long ago */
+    if (s->unreleased_until_ms <= clock_now_ms()) /* all their leases have expired by now */
         s->unreleased = 0;
 }
 
@@ -215,12 +220,13 @@ static void warn_unreleased(const struct session *s) {
                         s->unreleased, s->unreleased == 1 ? "" : "s", left);
 }
 
-/* Answers all that is left when the session may last no longer. */
+/* Answers all remaining tasks except `quit` with `unanswered`, when the session's time is up. */
 static void answer_remaining_tasks(struct session *s) {
     struct table_entry *entry, *next;
 
     for (entry = table_walk(&s->tasks, NULL); entry; entry = table_walk(&s->tasks, entry))
-        ((struct task *)entry->owner)->canceller = NULL; /* each is answered by itself */
+        /* A `cancel` is in the table too, and is answered separately below. */
+        ((struct task *)entry->owner)->canceller = NULL;
     for (entry = table_walk(&s->tasks, NULL); entry; entry = next) {
         struct task *task = entry->owner;
 
@@ -232,7 +238,8 @@ static void answer_remaining_tasks(struct session *s) {
     }
 }
 
-/* Gives the program time to read the last answers, as long as it reads. */
+/* Answers `quit` and writes the remaining output. Gives up if the client reads nothing for
+ * FINAL_FLUSH_MS. */
 static void flush_final_output(struct session *s) {
     struct pollfd reader = {.fd = s->output_fd, .events = POLLOUT};
 
@@ -277,7 +284,8 @@ static void free_handles(struct session *s) {
     }
 }
 
-/* A lock of the local store that has a descriptor of its own need not be renewed. */
+/* Raises the soft limit on open files to the hard limit. In the local store, a lock that has its
+ * own descriptor needs no renewals. */
 static void raise_fd_limit(void) {
     struct rlimit limit;
 

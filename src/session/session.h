@@ -1,4 +1,4 @@
-/* session.h - `vlock session`: a program holds and waits for many locks through one pipe.
+/* session.h - `vlock session`: a client program holds and waits for many locks through one pipe.
  *
  * vlock-session(1) has the requests, answers and events. One process, one loop and one connection
  * serve all of them:
@@ -13,10 +13,11 @@
  *     stdout <-- reply.c           answers and events
  *                  '--- outage.c   the events `unreachable` and `reachable`
  *
- * Nothing waits for the program: neither a reader that does not read nor a writer that does not end
- * its line delays a renewal. Nor does a burst of requests. A token file costs several waits for the
- * disk, so the loop takes lines and writes such files for a slice of time only. The rest waits in
- * stdin or for the timer of its handle, while the loop talks to the store and to the program. */
+ * The session never blocks on the client. A client that does not read, leaves a line incomplete
+ * or sends a burst of requests cannot delay a renewal. Writing a token file takes several disk
+ * syncs, so each loop iteration spends only a time slice on input lines and token files. The
+ * remaining work waits in stdin or on its handle's timer, while the loop serves the store and
+ * the client. */
 #ifndef VLOCK_SESSION_SESSION_H
 #define VLOCK_SESSION_SESSION_H
 
@@ -29,31 +30,34 @@
 #include "lock/event_log.h"
 #include "store/store.h"
 
-/* The number grows when a program that knows the old answers would misread the new ones. */
+/* Increment this when a client written for the old answers would misread the new ones. */
 #define SESSION_PROTOCOL "1"
 
 struct session_settings {
     struct store *store;
-    struct loop *loop; /* takes no signals yet */
+    struct loop *loop; /* must not handle signals yet */
     const struct messages *messages;
-    struct connect_options *connect; /* of `store`; the session sets `away` */
+    struct connect_options *connect; /* the store's options; the session sets `on_outage` */
     const struct setting *files;     /* what the configuration files say, or NULL */
-    const char *prefix;              /* of every NAME */
-    const char *shown;               /* the address of the store, as it may be shown */
-    const char *store_url;           /* the same for a token file */
-    struct event_log events;         /* of --log */
-    long pid;                        /* the process that the tokens name */
-    int64_t ttl_ms;                  /* of locks without -t */
-    int64_t grace_ms; /* how long before its end a lease that cannot be renewed counts as lost; 0: a
-                         sixth of the TTL, at most 5 s */
+    const char *prefix;              /* prepended to every NAME */
+    const char *shown;               /* the store's URL, safe to print */
+    const char *store_url;           /* the store's URL as written to token files */
+    struct event_log events;         /* the --log file */
+    long pid;                        /* the PID to put into tokens */
+    int64_t ttl_ms;                  /* the TTL for an acquire without -t */
+    /* A lease that cannot be renewed is reported as lost this long before it ends. 0 means a sixth
+     * of the TTL, at most 5 s. */
+    int64_t grace_ms;
     bool json, progress, tokens;
 };
 
-/* Serves the program until stdin ends, stdout has lost its reader, a `quit`, or the end that
- * loop_watch_end() watches for; then releases all locks. After a signal, new locks are refused, and
- * the session ends once none is held. Sets *signo to that signal, or to 0. Returns EXIT_DONE; 79: a
- * lock was lost, and the program did not ask about it afterwards; 69: a lock could not be released;
- * 71: there is no memory left. */
+/* Serves requests until stdin ends, stdout loses its reader, the client sends `quit`, or the
+ * process that loop_watch_end() watches exits; then releases all locks. After a signal, rejects new
+ * acquires and ends once no lock is held. Sets *signo to that signal, or to 0.
+ *
+ * Returns EXIT_DONE; 79 if a lock was lost and the client sent no request for it afterwards; 69 if
+ * a lock could not be released; 71 if out of memory; or EXIT_CANNOT_WRITE if writing to stdout
+ * failed. */
 int session_serve(const struct session_settings *settings, int *signo);
 
 #endif
