@@ -1,19 +1,19 @@
-/* tokenfile_leftover.c - removes the drafts that killed acquires have left behind.
+/* tokenfile_leftover.c - removes the tempfiles that killed acquires have left behind.
  *
- * An acquire holds a flock on its draft until it ends. It takes the flock before the draft has a
- * name or, if that is not possible, before the draft has content. So if the flock of a draft is
- * free, its acquire was killed:
+ * An acquire holds a flock on its tempfile until it ends. It takes the flock before the file has a
+ * name or, if that is not possible, before it has content. So a tempfile that is not flocked
+ * belongs to a killed acquire:
  *
- *   - If the draft is empty, the store was never asked. The draft is removed at once.
- *   - If the draft is for another lock or another store, an acquire of that lock must remove it.
- *   - If the draft is for this lock, it is noted before the store is asked. Its token may be the
- *     holder's, and then this is the only copy. The store says which token holds the lock. No other
- *     token that was noted before can hold it, so those drafts are removed. (A request may still be
- *     in the buffer of a frozen server and acquire the lock later. That lock then expires.)
+ * - If it is empty, no request was ever sent to the store. It is removed at once.
+ * - If it is for another lock or another store, it is left to an acquire of that lock.
+ * - If it is for this lock, it is recorded before our request is sent. It may contain the only copy
+ *   of the holder's token. The store's reply says which token holds the lock. No other token that
+ *   was recorded earlier can hold it, so those files are removed. (A request may still be in the
+ *   buffer of a frozen server and acquire the lock later. That lock then expires.)
  *
- * Only files of the same user are considered, and only if their name contains the whole name of F:
- * a name that had to be cut may belong to the draft of another file. On a file system that is not
- * local nothing is removed, because a flock may be known to one machine alone. */
+ * Only files of the same user are considered, and only if their name contains the whole name of F,
+ * because a truncated name may belong to another file's tempfile. On a non-local file system
+ * nothing is removed, because a flock may be visible on only one machine. */
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
@@ -26,14 +26,15 @@
 #include "base/text.h"
 #include "tokenfile/tokenfile_internal.h"
 
-/* The draft of a killed acquire, open under its flock, so that no other acquire removes it. */
+/* The tempfile of a killed acquire. It is open and flocked, so that no other acquire removes it. */
 struct leftover {
     int fd;
     bool empty;
     struct tokenfile content;
 };
 
-/* Returns the last letters of `name` if that is the name of a draft of F (`base`), else NULL. */
+/* Returns the random letters at the end of `name` if it is the name of a tempfile for F (`base`),
+ * else NULL. */
 static const char *tempfile_name_letters(const char *name, const char *base) {
     const char *letters;
 
@@ -61,8 +62,8 @@ static bool is_same_lock(const struct tokenfile *one, const struct tokenfile *ot
            strcmp(one->prefix, other->prefix) == 0 && strcmp(one->store, other->store) == 0;
 }
 
-/* Opens the draft at `name`. Returns true if it is that of a killed acquire and either empty or for
- * the same lock as `mine`: the caller closes out->fd. */
+/* Opens and flocks the tempfile `name`. Returns true if it belongs to a killed acquire and is
+ * either empty or for the same lock as `mine`. The caller then closes out->fd. */
 static bool open_leftover(int directory, const char *name, const struct tokenfile *mine,
                           struct leftover *out) {
     int fd = tokenfile_open_regular(directory, name);
@@ -72,7 +73,8 @@ static bool open_leftover(int directory, const char *name, const struct tokenfil
 
     if (fd < 0)
         return false;
-    /* The name is checked last: the draft may have become F just before we took the flock. */
+    /* Check the name last: the tempfile may have been renamed to F just before we took the
+     * flock. */
     if (fstat(fd, &file) == 0 && file.st_uid == geteuid() && try_flock(fd) &&
         file_is_at(directory, name, fd))
         load = tokenfile_load(fd, &out->content, &fault);
@@ -116,7 +118,8 @@ void tokenfile_find_leftovers(struct tokenfile_draft *draft, const struct tokenf
     }
 }
 
-/* A draft with our own token is only another copy of it: the user has chosen that token. */
+/* Returns true if the leftover's token does not hold the lock, or equals our own token. The latter
+ * happens if the user chose the token, and the leftover is then only a second copy. */
 static bool can_remove_leftover(const struct leftover *leftover, const struct tokenfile *mine,
                                 const char *holder) {
     const char *token = leftover->content.token;

@@ -1,4 +1,4 @@
-/* tokenfile_replace.c - puts a draft in the place of the old token file. */
+/* tokenfile_replace.c - renames a tempfile over the old token file. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -15,9 +15,9 @@ enum outcome tokenfile_explain_unwritable(const char *path, int error, struct er
                      path, strerror(error));
 }
 
-/* Returns 0 if rename(2) could replace this file, as far as that can be known without trying, or
- * else the errno that it would give. Write permission is not checked here: that a draft can be made
- * beside the file proves more. */
+/* Returns the errno that rename(2) would give when replacing this file, as far as that can be known
+ * without trying, or 0. Write permission is not checked here, because creating the tempfile in the
+ * same directory tests it better. */
 static int predict_rename_error(int directory, const char *base, const struct stat *file) {
     struct stat around;
     uid_t user = geteuid();
@@ -41,7 +41,7 @@ static int predict_rename_error(int directory, const char *base, const struct st
     return 0;
 }
 
-/* Returns true if both files are for one store, as far as they name it. */
+/* Returns true if both files name the same store, or if either names none. */
 static bool is_same_store(const struct tokenfile *one, const struct tokenfile *other) {
     struct address address;
     bool same;
@@ -114,8 +114,9 @@ enum outcome tokenfile_check_replaceable(int directory, const char *base, const 
     return outcome;
 }
 
-/* Renames the draft to F if there is no F. Returns 0 or errno; EEXIST: there is one. That file is
- * not replaced here, because the process that holds its flock may be about to remove it. */
+/* Renames the tempfile to F if F does not exist. Returns 0 or errno; EEXIST if F exists. An
+ * existing F is not replaced here, because the process that holds its flock may be about to remove
+ * it. */
 static int rename_if_absent(const struct tokenfile_draft *draft) {
     int directory = draft->directory;
 
@@ -123,8 +124,8 @@ static int rename_if_absent(const struct tokenfile_draft *draft) {
         return 0;
     if (errno != EINVAL && errno != ENOSYS)
         return errno;
-    /* NFS and old kernels do not support this rename. link(2) never replaces a file either. If the
-     * unlink then fails, the file has two names. */
+    /* NFS and old kernels do not support RENAME_NOREPLACE. link(2) never replaces a file either. If
+     * the unlink then fails, the file has two names. */
     if (linkat(directory, draft->temporary, directory, draft->base, 0) == 0) {
         unlinkat(directory, draft->temporary, 0);
         return 0;
@@ -135,7 +136,9 @@ static int rename_if_absent(const struct tokenfile_draft *draft) {
     return renameat(directory, draft->temporary, directory, draft->base) == 0 ? 0 : errno;
 }
 
-/* Returns DONE if the file with another's `token` may be replaced. */
+/* Decides whether the existing file, which has another client's `token`, may be replaced. Returns
+ * DONE if the token no longer holds the lock, FAILED/65 if it does, and PENDING if the caller must
+ * first ask the store. */
 static enum outcome check_old_token(struct tokenfile_draft *draft, const char *token,
                                     struct error *why) {
     if (strcmp(draft->rival_token, token) != 0) {
@@ -152,7 +155,7 @@ static enum outcome check_old_token(struct tokenfile_draft *draft, const char *t
                      draft->base);
 }
 
-/* Makes one attempt for tokenfile_replace(). *again: what was found at F has changed meanwhile. */
+/* Makes one attempt for tokenfile_replace(). Sets *again if a file has appeared at F meanwhile. */
 static enum outcome try_replace(struct tokenfile_draft *draft, const struct tokenfile *mine,
                                 bool *again, struct error *why) {
     char token[TOKEN_MAX_BYTES + 1] = "";
