@@ -12,9 +12,9 @@ static struct seat *find_queue(struct ballot *b) {
     struct seat *best = NULL;
 
     for (struct seat *seat = b->seats; seat < b->seats + b->panel->count; seat++)
-        if (seat->state == SEAT_HEARD && seat->told.ticket &&
-            (!best || seat->told.ticket > best->told.ticket ||
-             (seat->told.ticket == best->told.ticket && seat->told.queued > best->told.queued)))
+        if (seat->state == SEAT_HEARD && seat->reply.ticket &&
+            (!best || seat->reply.ticket > best->reply.ticket ||
+             (seat->reply.ticket == best->reply.ticket && seat->reply.queued > best->reply.queued)))
             best = seat;
     return best;
 }
@@ -22,10 +22,10 @@ static struct seat *find_queue(struct ballot *b) {
 /* The members may have a foreign grant under different fences. If one has the fence that a break
  * names, each is asked for its own. */
 static bool has_fence(const struct ballot *b, const struct seat *seat) {
-    return seat->state == SEAT_HEARD && seat->told.foreign_key &&
-           strcmp(seat->told.token, b->token) == 0 &&
+    return seat->state == SEAT_HEARD && seat->reply.foreign_key &&
+           strcmp(seat->reply.token, b->token) == 0 &&
            (b->request.kind != ASK_BREAK || !b->request.fence ||
-            seat->told.fence == b->request.fence);
+            seat->reply.fence == b->request.fence);
 }
 
 /* A listing goes on with the members that have answered all its steps. */
@@ -33,7 +33,7 @@ static bool is_asked(const struct ballot *b, const struct seat *seat, bool fence
     if (b->request.kind == ASK_LIST)
         return !b->request.listing->next || seat->state == SEAT_HEARD;
     return seat->state != SEAT_HEARD ||
-           (fenced && seat->told.foreign_key && strcmp(seat->told.token, b->token) == 0);
+           (fenced && seat->reply.foreign_key && strcmp(seat->reply.token, b->token) == 0);
 }
 
 bool plain_begin(struct ballot *b, int64_t now_ms) {
@@ -51,8 +51,8 @@ bool plain_begin(struct ballot *b, int64_t now_ms) {
         struct seat *seat = &b->seats[i];
 
         if (seat->state != SEAT_HEARD || b->request.kind == ASK_LIST)
-            seat->told = (struct told){.fence = b->request.fence, .place = -1};
-        seat->told.yes = seat->failed = false;
+            seat->reply = (struct member_reply){.fence = b->request.fence, .place = -1};
+        seat->reply.yes = seat->failed = false;
         if (queue ? seat == queue : is_asked(b, seat, fenced)) {
             ballot_ask(b, i, ORDER_PLAIN, now_ms);
         } else if (queue || b->request.kind == ASK_LIST) {
@@ -65,28 +65,28 @@ bool plain_begin(struct ballot *b, int64_t now_ms) {
 
 void plain_hear(struct ballot *b, unsigned member, const struct store_event *event) {
     const struct answer *answer = &event->answer;
-    struct told *told = &b->seats[member].told;
+    struct member_reply *reply = &b->seats[member].reply;
     bool yes = event->outcome == DONE;
 
     /* Another key of a member that has not told of a foreign key may be the register's. */
-    *told = (struct told){.yes = yes,
-                          .foreign_key = answer->holding && (yes || told->foreign_key),
-                          .fenced = answer->fenced,
-                          .place = -1,
-                          .left_ms = answer->ttl_ms,
-                          .fence = answer->fence};
-    stpcpy(told->token, answer->holder);
+    *reply = (struct member_reply){.yes = yes,
+                                   .foreign_key = answer->holding && (yes || reply->foreign_key),
+                                   .fenced = answer->fenced,
+                                   .place = -1,
+                                   .left_ms = answer->ttl_ms,
+                                   .fence = answer->fence};
+    stpcpy(reply->token, answer->holder);
     if (b->request.kind == ASK_PEEK)
         b->answer.queue.waiting = answer->queue.waiting;
 }
 
 static void end_with(struct ballot *b, enum outcome outcome, const struct view *view) {
-    const struct told *like = outcome == DONE ? NULL : view->foreign;
+    const struct member_reply *like = outcome == DONE ? NULL : view->foreign;
 
     for (const struct seat *seat = b->seats; seat < b->seats + b->panel->count; seat++)
-        if (outcome == DONE && seat->state == SEAT_HEARD && seat->told.yes &&
-            seat->told.foreign_key)
-            like = &seat->told;
+        if (outcome == DONE && seat->state == SEAT_HEARD && seat->reply.yes &&
+            seat->reply.foreign_key)
+            like = &seat->reply;
     if (like)
         foreign_answer(b, view, like);
     else
@@ -97,7 +97,7 @@ static void end_with(struct ballot *b, enum outcome outcome, const struct view *
 
 /* If the member fails just now, the next read finds another one. */
 static void count_waiters(struct ballot *b, const struct view *view, int64_t now_ms) {
-    if (view->heard)
+    if (view->replied)
         b->phase = PHASE_ANSWERED;
     else if (b->tries == b->panel->count && !view->open)
         ballot_fail(b, SHORT_FAULTY, 0);
@@ -116,13 +116,13 @@ void plain_step(struct ballot *b, int64_t now_ms) {
     view_take(b, &view);
     if (kind == ASK_PEEK) {
         count_waiters(b, &view, now_ms);
-    } else if (view.heard < needed) {
+    } else if (view.replied < needed) {
         timing_lacks(b, &view, now_ms);
     } else if (view.yes >= needed) {
         if (!timing_awaits(b, kind == ASK_LIST ? PATIENCE_MS : LEFTOVER_MS, now_ms))
             end_with(b, DONE, &view);
     } else if (!timing_awaits(b, PATIENCE_MS, now_ms)) {
-        if (view.heard - view.yes >= needed && !(kind == ASK_BREAK && view.yes))
+        if (view.replied - view.yes >= needed && !(kind == ASK_BREAK && view.yes))
             end_with(b, LOST, &view);
         else if (ends)
             end_with(b, DONE, &view);

@@ -3,21 +3,22 @@
 
 #include "store/quorum/internal.h"
 
-bool view_runs(const struct told *told, const struct grant *grant) {
-    return told->left_ms && !told->foreign_key &&
-           (told->copy ? told->fence == grant->fence : grant_equals(&told->grant, grant));
+bool view_runs(const struct member_reply *reply, const struct grant *grant) {
+    return reply->left_ms && !reply->foreign_key &&
+           (reply->copy ? reply->fence == grant->fence : grant_equals(&reply->grant, grant));
 }
 
-int64_t view_lease_ms(const struct told *told, const struct grant *grant) {
-    if (told->copy || !grant_equals(&told->grant, grant) || told->grant.lease != grant->lease)
+int64_t view_lease_ms(const struct member_reply *reply, const struct grant *grant) {
+    if (reply->copy || !grant_equals(&reply->grant, grant) || reply->grant.lease != grant->lease)
         return -1;
-    return view_runs(told, grant) ? told->left_ms : told->expired ? 0 : -1;
+    return view_runs(reply, grant) ? reply->left_ms : reply->expired ? 0 : -1;
 }
 
 /* Once a majority has promised, a write may follow. Then only these members count: the others may
  * still accept a renewal. */
-static bool is_bound(const struct ballot *b, const struct view *view, const struct told *told) {
-    return told->yes || view->yes < b->panel->needed;
+static bool is_bound(const struct ballot *b, const struct view *view,
+                     const struct member_reply *reply) {
+    return reply->yes || view->yes < b->panel->needed;
 }
 
 /* Returns true if a majority has had the newest lease, and has at most `most_ms` of it left. */
@@ -25,9 +26,9 @@ static bool ends_within(const struct ballot *b, const struct view *view, int64_t
     unsigned count = 0;
 
     for (const struct seat *seat = view_next(b, NULL); seat; seat = view_next(b, seat)) {
-        int64_t left_ms = view_lease_ms(&seat->told, &b->newest.grant);
+        int64_t left_ms = view_lease_ms(&seat->reply, &b->newest.grant);
 
-        count += is_bound(b, view, &seat->told) && left_ms >= 0 && left_ms <= most_ms;
+        count += is_bound(b, view, &seat->reply) && left_ms >= 0 && left_ms <= most_ms;
     }
     return count >= b->panel->needed;
 }
@@ -46,17 +47,17 @@ static void find_lease(const struct ballot *b, struct view *view) {
     unsigned without = 0;
 
     for (const struct seat *seat = view_next(b, NULL); seat; seat = view_next(b, seat)) {
-        const struct told *told = &seat->told;
+        const struct member_reply *reply = &seat->reply;
 
-        without += !view_runs(told, grant) && is_bound(b, view, told);
-        if (view_runs(told, grant) && (told->copy || told->grant.lease == grant->lease) &&
-            told->left_ms > view->left_ms) {
-            view->left_ms = told->left_ms;
-            view->holder = told;
+        without += !view_runs(reply, grant) && is_bound(b, view, reply);
+        if (view_runs(reply, grant) && (reply->copy || reply->grant.lease == grant->lease) &&
+            reply->left_ms > view->left_ms) {
+            view->left_ms = reply->left_ms;
+            view->holder = reply;
         }
     }
     for (const struct seat *seat = view_next(b, NULL); seat; seat = view_next(b, seat)) {
-        int64_t left_ms = view_lease_ms(&seat->told, grant);
+        int64_t left_ms = view_lease_ms(&seat->reply, grant);
 
         if (left_ms >= 0 && left_ms < view->left_ms && ends_within(b, view, left_ms))
             view->left_ms = left_ms;
@@ -65,27 +66,28 @@ static void find_lease(const struct ballot *b, struct view *view) {
         view->left_ms = 0;
 }
 
-static void note_queue(const struct ballot *b, const struct told *told, struct view *view) {
+static void note_queue(const struct ballot *b, const struct member_reply *reply,
+                       struct view *view) {
     unsigned same = 0;
 
-    RAISE(view->most.ticket, told->ticket);
-    RAISE(view->most.turn_ms, told->turn_ms);
-    RAISE(view->most.place, told->place);
-    RAISE(view->most.queued, told->queued);
-    view->behind += told->first != 0;
-    for (const struct seat *seat = view_next(b, NULL); seat && told->first;
+    RAISE(view->most.ticket, reply->ticket);
+    RAISE(view->most.turn_ms, reply->turn_ms);
+    RAISE(view->most.place, reply->place);
+    RAISE(view->most.queued, reply->queued);
+    view->behind += reply->first != 0;
+    for (const struct seat *seat = view_next(b, NULL); seat && reply->first;
          seat = view_next(b, seat))
-        same += seat->told.first == told->first;
+        same += seat->reply.first == reply->first;
     RAISE(view->behind_one, same);
 }
 
 /* Returns true if the member has a value of the newest ballot, and one that tells the request the
  * same: it has the same grant, or is past the target, too. */
-static bool is_as_new(const struct ballot *b, const struct told *told) {
-    return told->version.time_us == b->version.time_us &&
-           told->version.client == b->version.client &&
-           (grant_equals(&told->grant, &b->newest.grant) ||
-            (*b->target.id && told->grant.fence > b->target.fence));
+static bool is_as_new(const struct ballot *b, const struct member_reply *reply) {
+    return reply->version.time_us == b->version.time_us &&
+           reply->version.client == b->version.client &&
+           (grant_equals(&reply->grant, &b->newest.grant) ||
+            (*b->target.id && reply->grant.fence > b->target.fence));
 }
 
 void view_take(const struct ballot *b, struct view *out) {
@@ -95,26 +97,26 @@ void view_take(const struct ballot *b, struct view *out) {
     for (unsigned i = 0; i < b->panel->count; i++)
         out->open += b->seats[i].state == SEAT_OPEN;
     for (const struct seat *seat = view_next(b, NULL); seat; seat = view_next(b, seat)) {
-        const struct told *told = &seat->told;
-        unsigned alike = told->foreign_key ? foreign_count(b, told->token) : 0;
+        const struct member_reply *reply = &seat->reply;
+        unsigned alike = reply->foreign_key ? foreign_count(b, reply->token) : 0;
 
-        out->heard++;
-        out->yes += told->yes;
-        out->foreign_keys += told->foreign_key;
-        out->blanks += told->blank;
-        out->rival = out->rival || told->rival;
-        out->pending = out->pending || told->promise_us > b->version.time_us;
-        same += is_as_new(b, told);
+        out->replied++;
+        out->yes += reply->yes;
+        out->foreign_keys += reply->foreign_key;
+        out->blanks += reply->blank;
+        out->rival = out->rival || reply->rival;
+        out->pending = out->pending || reply->promise_us > b->version.time_us;
+        same += is_as_new(b, reply);
         if (alike > out->alike)
-            out->foreign = told;
+            out->foreign = reply;
         RAISE(out->alike, alike);
-        RAISE(out->most.fence, told->fence);
-        RAISE(out->most.adopted, told->adopted);
-        RAISE(out->most.grants, told->grants);
-        RAISE(out->most.skips, told->skips);
-        RAISE(out->most.skip_ms, told->skip_ms);
-        RAISE(out->most.held_back_ms, told->held_back_ms);
-        note_queue(b, told, out);
+        RAISE(out->most.fence, reply->fence);
+        RAISE(out->most.adopted, reply->adopted);
+        RAISE(out->most.grants, reply->grants);
+        RAISE(out->most.skips, reply->skips);
+        RAISE(out->most.skip_ms, reply->skip_ms);
+        RAISE(out->most.held_back_ms, reply->held_back_ms);
+        note_queue(b, reply, out);
     }
     out->chosen = same >= b->panel->needed;
     find_lease(b, out);
