@@ -17,9 +17,9 @@ static int64_t median_us(const struct ballot *b) {
     int64_t clocks_us[ADDRESS_MEMBERS + 1];
     size_t count = 0;
 
-    for (unsigned i = 0; i < b->panel->count; i++)
-        if (b->panel->voters[i].clock_us)
-            clocks_us[count++] = b->panel->voters[i].clock_us;
+    for (unsigned i = 0; i < b->membership->count; i++)
+        if (b->membership->members[i].clock_us)
+            clocks_us[count++] = b->membership->members[i].clock_us;
     if (count % 2 == 0)
         clocks_us[count++] = b->occasion.wall_us - b->occasion.now_ms * 1000;
     qsort(clocks_us, count, sizeof *clocks_us, compare);
@@ -35,9 +35,10 @@ static bool is_near(const struct ballot *b, int64_t clock_us, int64_t middle_us)
 int64_t clocks_time_ms(const struct ballot *b, int64_t now_ms) {
     int64_t middle_us = median_us(b), best_us = middle_us;
 
-    for (unsigned i = 0; i < b->panel->count; i++)
-        if (b->panel->voters[i].clock_us && is_near(b, b->panel->voters[i].clock_us, middle_us))
-            RAISE(best_us, b->panel->voters[i].clock_us);
+    for (unsigned i = 0; i < b->membership->count; i++)
+        if (b->membership->members[i].clock_us &&
+            is_near(b, b->membership->members[i].clock_us, middle_us))
+            RAISE(best_us, b->membership->members[i].clock_us);
     return (best_us + now_ms * 1000) / 1000;
 }
 
@@ -45,11 +46,11 @@ bool clocks_disagree(const struct ballot *b) {
     int64_t middle_us = median_us(b);
     unsigned known = 0, near = 0;
 
-    for (unsigned i = 0; i < b->panel->count; i++) {
-        int64_t clock_us = b->panel->voters[i].clock_us;
+    for (unsigned i = 0; i < b->membership->count; i++) {
+        int64_t clock_us = b->membership->members[i].clock_us;
 
         known += clock_us != 0;
         near += clock_us && is_near(b, clock_us, middle_us);
     }
-    return near < known && near < b->panel->needed;
+    return near < known && near < b->membership->needed;
 }

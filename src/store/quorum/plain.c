@@ -8,56 +8,56 @@ enum { LEFTOVER_MS = 100 }; /* a foreign key stays on a member that does not ans
 
 /* Every member has the same waiters, apart from those that it has missed. Returns the member that
  * knows the last to arrive; NULL: nobody waits. */
-static struct seat *find_queue(struct ballot *b) {
-    struct seat *best = NULL;
+static struct peer *find_queue(struct ballot *b) {
+    struct peer *best = NULL;
 
-    for (struct seat *seat = b->seats; seat < b->seats + b->panel->count; seat++)
-        if (seat->state == SEAT_HEARD && seat->reply.ticket &&
-            (!best || seat->reply.ticket > best->reply.ticket ||
-             (seat->reply.ticket == best->reply.ticket && seat->reply.queued > best->reply.queued)))
-            best = seat;
+    for (struct peer *peer = b->peers; peer < b->peers + b->membership->count; peer++)
+        if (peer->state == PEER_REPLIED && peer->reply.ticket &&
+            (!best || peer->reply.ticket > best->reply.ticket ||
+             (peer->reply.ticket == best->reply.ticket && peer->reply.queued > best->reply.queued)))
+            best = peer;
     return best;
 }
 
 /* The members may have a foreign grant under different fences. If one has the fence that a break
  * names, each is asked for its own. */
-static bool has_fence(const struct ballot *b, const struct seat *seat) {
-    return seat->state == SEAT_HEARD && seat->reply.foreign_key &&
-           strcmp(seat->reply.token, b->token) == 0 &&
+static bool has_fence(const struct ballot *b, const struct peer *peer) {
+    return peer->state == PEER_REPLIED && peer->reply.foreign_key &&
+           strcmp(peer->reply.token, b->token) == 0 &&
            (b->request.kind != ASK_BREAK || !b->request.fence ||
-            seat->reply.fence == b->request.fence);
+            peer->reply.fence == b->request.fence);
 }
 
 /* A listing goes on with the members that have answered all its steps. */
-static bool is_asked(const struct ballot *b, const struct seat *seat, bool fenced) {
+static bool is_asked(const struct ballot *b, const struct peer *peer, bool fenced) {
     if (b->request.kind == ASK_LIST)
-        return !b->request.listing->next || seat->state == SEAT_HEARD;
-    return seat->state != SEAT_HEARD ||
-           (fenced && seat->reply.foreign_key && strcmp(seat->reply.token, b->token) == 0);
+        return !b->request.listing->next || peer->state == PEER_REPLIED;
+    return peer->state != PEER_REPLIED ||
+           (fenced && peer->reply.foreign_key && strcmp(peer->reply.token, b->token) == 0);
 }
 
 bool plain_begin(struct ballot *b, int64_t now_ms) {
-    const struct seat *queue = b->request.kind == ASK_PEEK ? find_queue(b) : NULL;
+    const struct peer *queue = b->request.kind == ASK_PEEK ? find_queue(b) : NULL;
     bool fenced = false;
 
     if (b->request.kind == ASK_PEEK && !queue)
         return false;
-    for (const struct seat *seat = b->seats; seat < b->seats + b->panel->count; seat++)
-        fenced = fenced || has_fence(b, seat);
+    for (const struct peer *peer = b->peers; peer < b->peers + b->membership->count; peer++)
+        fenced = fenced || has_fence(b, peer);
     b->phase = PHASE_PLAIN;
     b->round_ms = now_ms;
     b->resume_ms = 0;
-    for (unsigned i = 0; i < b->panel->count; i++) {
-        struct seat *seat = &b->seats[i];
+    for (unsigned i = 0; i < b->membership->count; i++) {
+        struct peer *peer = &b->peers[i];
 
-        if (seat->state != SEAT_HEARD || b->request.kind == ASK_LIST)
-            seat->reply = (struct member_reply){.fence = b->request.fence, .place = -1};
-        seat->reply.yes = seat->failed = false;
-        if (queue ? seat == queue : is_asked(b, seat, fenced)) {
+        if (peer->state != PEER_REPLIED || b->request.kind == ASK_LIST)
+            peer->reply = (struct member_reply){.fence = b->request.fence, .place = -1};
+        peer->reply.yes = peer->failed = false;
+        if (queue ? peer == queue : is_asked(b, peer, fenced)) {
             ballot_ask(b, i, ORDER_PLAIN, now_ms);
         } else if (queue || b->request.kind == ASK_LIST) {
-            seat->state = SEAT_UNASKED;
-            seat->order = ORDER_DROP;
+            peer->state = PEER_IDLE;
+            peer->order = ORDER_DROP;
         }
     }
     return true;
@@ -65,7 +65,7 @@ bool plain_begin(struct ballot *b, int64_t now_ms) {
 
 void plain_hear(struct ballot *b, unsigned member, const struct store_event *event) {
     const struct answer *answer = &event->answer;
-    struct member_reply *reply = &b->seats[member].reply;
+    struct member_reply *reply = &b->peers[member].reply;
     bool yes = event->outcome == DONE;
 
     /* Another key of a member that has not told of a foreign key may be the register's. */
@@ -83,10 +83,10 @@ void plain_hear(struct ballot *b, unsigned member, const struct store_event *eve
 static void end_with(struct ballot *b, enum outcome outcome, const struct view *view) {
     const struct member_reply *like = outcome == DONE ? NULL : view->foreign;
 
-    for (const struct seat *seat = b->seats; seat < b->seats + b->panel->count; seat++)
-        if (outcome == DONE && seat->state == SEAT_HEARD && seat->reply.yes &&
-            seat->reply.foreign_key)
-            like = &seat->reply;
+    for (const struct peer *peer = b->peers; peer < b->peers + b->membership->count; peer++)
+        if (outcome == DONE && peer->state == PEER_REPLIED && peer->reply.yes &&
+            peer->reply.foreign_key)
+            like = &peer->reply;
     if (like)
         foreign_answer(b, view, like);
     else
@@ -99,9 +99,10 @@ static void end_with(struct ballot *b, enum outcome outcome, const struct view *
 static void count_waiters(struct ballot *b, const struct view *view, int64_t now_ms) {
     if (view->replied)
         b->phase = PHASE_ANSWERED;
-    else if (b->tries == b->panel->count && !view->open)
+    else if (b->tries == b->membership->count && !view->open)
         ballot_fail(b, SHORT_FAULTY, 0);
-    else if (b->tries < b->panel->count && !timing_awaits(b, PATIENCE_MS, now_ms) && ++b->tries)
+    else if (b->tries < b->membership->count && !timing_awaits(b, PATIENCE_MS, now_ms) &&
+             ++b->tries)
         ballot_read(b, now_ms);
 }
 
@@ -110,7 +111,7 @@ static void count_waiters(struct ballot *b, const struct view *view, int64_t now
 void plain_step(struct ballot *b, int64_t now_ms) {
     enum request_kind kind = b->request.kind;
     bool ends = kind == ASK_RELEASE || kind == ASK_BREAK;
-    unsigned needed = b->panel->needed;
+    unsigned needed = b->membership->needed;
     struct view view;
 
     view_take(b, &view);

@@ -18,19 +18,19 @@ int64_t view_lease_ms(const struct member_reply *reply, const struct grant *gran
  * still accept a renewal. */
 static bool is_bound(const struct ballot *b, const struct view *view,
                      const struct member_reply *reply) {
-    return reply->yes || view->yes < b->panel->needed;
+    return reply->yes || view->yes < b->membership->needed;
 }
 
 /* Returns true if a majority has had the newest lease, and has at most `most_ms` of it left. */
 static bool ends_within(const struct ballot *b, const struct view *view, int64_t most_ms) {
     unsigned count = 0;
 
-    for (const struct seat *seat = view_next(b, NULL); seat; seat = view_next(b, seat)) {
-        int64_t left_ms = view_lease_ms(&seat->reply, &b->newest.grant);
+    for (const struct peer *peer = view_next(b, NULL); peer; peer = view_next(b, peer)) {
+        int64_t left_ms = view_lease_ms(&peer->reply, &b->newest.grant);
 
-        count += is_bound(b, view, &seat->reply) && left_ms >= 0 && left_ms <= most_ms;
+        count += is_bound(b, view, &peer->reply) && left_ms >= 0 && left_ms <= most_ms;
     }
-    return count >= b->panel->needed;
+    return count >= b->membership->needed;
 }
 
 /* The time left is the longest that any member has for the newest lease. Another lease of the
@@ -46,8 +46,8 @@ static void find_lease(const struct ballot *b, struct view *view) {
     const struct grant *grant = &b->newest.grant;
     unsigned without = 0;
 
-    for (const struct seat *seat = view_next(b, NULL); seat; seat = view_next(b, seat)) {
-        const struct member_reply *reply = &seat->reply;
+    for (const struct peer *peer = view_next(b, NULL); peer; peer = view_next(b, peer)) {
+        const struct member_reply *reply = &peer->reply;
 
         without += !view_runs(reply, grant) && is_bound(b, view, reply);
         if (view_runs(reply, grant) && (reply->copy || reply->grant.lease == grant->lease) &&
@@ -56,13 +56,13 @@ static void find_lease(const struct ballot *b, struct view *view) {
             view->holder = reply;
         }
     }
-    for (const struct seat *seat = view_next(b, NULL); seat; seat = view_next(b, seat)) {
-        int64_t left_ms = view_lease_ms(&seat->reply, grant);
+    for (const struct peer *peer = view_next(b, NULL); peer; peer = view_next(b, peer)) {
+        int64_t left_ms = view_lease_ms(&peer->reply, grant);
 
         if (left_ms >= 0 && left_ms < view->left_ms && ends_within(b, view, left_ms))
             view->left_ms = left_ms;
     }
-    if (without >= b->panel->needed && foreign_loss(b, grant))
+    if (without >= b->membership->needed && foreign_loss(b, grant))
         view->left_ms = 0;
 }
 
@@ -75,9 +75,9 @@ static void note_queue(const struct ballot *b, const struct member_reply *reply,
     RAISE(view->most.place, reply->place);
     RAISE(view->most.queued, reply->queued);
     view->behind += reply->first != 0;
-    for (const struct seat *seat = view_next(b, NULL); seat && reply->first;
-         seat = view_next(b, seat))
-        same += seat->reply.first == reply->first;
+    for (const struct peer *peer = view_next(b, NULL); peer && reply->first;
+         peer = view_next(b, peer))
+        same += peer->reply.first == reply->first;
     RAISE(view->behind_one, same);
 }
 
@@ -94,10 +94,10 @@ void view_take(const struct ballot *b, struct view *out) {
     unsigned same = 0;
 
     *out = (struct view){.most.place = -1};
-    for (unsigned i = 0; i < b->panel->count; i++)
-        out->open += b->seats[i].state == SEAT_OPEN;
-    for (const struct seat *seat = view_next(b, NULL); seat; seat = view_next(b, seat)) {
-        const struct member_reply *reply = &seat->reply;
+    for (unsigned i = 0; i < b->membership->count; i++)
+        out->open += b->peers[i].state == PEER_PENDING;
+    for (const struct peer *peer = view_next(b, NULL); peer; peer = view_next(b, peer)) {
+        const struct member_reply *reply = &peer->reply;
         unsigned alike = reply->foreign_key ? foreign_count(b, reply->token) : 0;
 
         out->replied++;
@@ -118,6 +118,6 @@ void view_take(const struct ballot *b, struct view *out) {
         RAISE(out->most.held_back_ms, reply->held_back_ms);
         note_queue(b, reply, out);
     }
-    out->chosen = same >= b->panel->needed;
+    out->chosen = same >= b->membership->needed;
     find_lease(b, out);
 }
