@@ -80,26 +80,26 @@ void plain_hear(struct ballot *b, unsigned member, const struct store_event *eve
         b->answer.queue.waiting = answer->queue.waiting;
 }
 
-static void end_with(struct ballot *b, enum outcome outcome, const struct view *view) {
-    const struct member_reply *like = outcome == DONE ? NULL : view->foreign;
+static void end_with(struct ballot *b, enum outcome outcome, const struct round_summary *summary) {
+    const struct member_reply *like = outcome == DONE ? NULL : summary->foreign;
 
     for (const struct peer *peer = b->peers; peer < b->peers + b->membership->count; peer++)
         if (outcome == DONE && peer->state == PEER_REPLIED && peer->reply.yes &&
             peer->reply.foreign_key)
             like = &peer->reply;
     if (like)
-        foreign_answer(b, view, like);
+        foreign_answer(b, summary, like);
     else
-        answer_newest(b, view);
+        answer_newest(b, summary);
     b->outcome = outcome;
     b->phase = PHASE_ANSWERED;
 }
 
 /* If the member fails just now, the next read finds another one. */
-static void count_waiters(struct ballot *b, const struct view *view, int64_t now_ms) {
-    if (view->replied)
+static void count_waiters(struct ballot *b, const struct round_summary *summary, int64_t now_ms) {
+    if (summary->replied)
         b->phase = PHASE_ANSWERED;
-    else if (b->tries == b->membership->count && !view->open)
+    else if (b->tries == b->membership->count && !summary->open)
         ballot_fail(b, SHORT_FAULTY, 0);
     else if (b->tries < b->membership->count && !timing_awaits(b, PATIENCE_MS, now_ms) &&
              ++b->tries)
@@ -112,22 +112,22 @@ void plain_step(struct ballot *b, int64_t now_ms) {
     enum request_kind kind = b->request.kind;
     bool ends = kind == ASK_RELEASE || kind == ASK_BREAK;
     unsigned needed = b->membership->needed;
-    struct view view;
+    struct round_summary summary;
 
-    view_take(b, &view);
+    summarize_round(b, &summary);
     if (kind == ASK_PEEK) {
-        count_waiters(b, &view, now_ms);
-    } else if (view.replied < needed) {
-        timing_lacks(b, &view, now_ms);
-    } else if (view.yes >= needed) {
+        count_waiters(b, &summary, now_ms);
+    } else if (summary.replied < needed) {
+        timing_lacks(b, &summary, now_ms);
+    } else if (summary.yes >= needed) {
         if (!timing_awaits(b, kind == ASK_LIST ? PATIENCE_MS : LEFTOVER_MS, now_ms))
-            end_with(b, DONE, &view);
+            end_with(b, DONE, &summary);
     } else if (!timing_awaits(b, PATIENCE_MS, now_ms)) {
-        if (view.replied - view.yes >= needed && !(kind == ASK_BREAK && view.yes))
-            end_with(b, LOST, &view);
+        if (summary.replied - summary.yes >= needed && !(kind == ASK_BREAK && summary.yes))
+            end_with(b, LOST, &summary);
         else if (ends)
-            end_with(b, DONE, &view);
-        else if (!view.open)
-            ballot_fail(b, SHORT_OF_VOTES, view.yes);
+            end_with(b, DONE, &summary);
+        else if (!summary.open)
+            ballot_fail(b, SHORT_OF_VOTES, summary.yes);
     }
 }

@@ -3,32 +3,34 @@
 
 #include "store/quorum/internal.h"
 
-bool view_runs(const struct member_reply *reply, const struct grant *grant) {
+bool reply_holds_grant(const struct member_reply *reply, const struct grant *grant) {
     return reply->left_ms && !reply->foreign_key &&
            (reply->copy ? reply->fence == grant->fence : grant_equals(&reply->grant, grant));
 }
 
-int64_t view_lease_ms(const struct member_reply *reply, const struct grant *grant) {
+int64_t reply_lease_left_ms(const struct member_reply *reply, const struct grant *grant) {
     if (reply->copy || !grant_equals(&reply->grant, grant) || reply->grant.lease != grant->lease)
         return -1;
-    return view_runs(reply, grant) ? reply->left_ms : reply->expired ? 0 : -1;
+    return reply_holds_grant(reply, grant) ? reply->left_ms : reply->expired ? 0 : -1;
 }
 
 /* Once a majority has promised, a write may follow. Then only these members count: the others may
  * still accept a renewal. */
-static bool is_bound(const struct ballot *b, const struct view *view,
+static bool is_bound(const struct ballot *b, const struct round_summary *summary,
                      const struct member_reply *reply) {
-    return reply->yes || view->yes < b->membership->needed;
+    return reply->yes || summary->yes < b->membership->needed;
 }
 
 /* Returns true if a majority has had the newest lease, and has at most `most_ms` of it left. */
-static bool ends_within(const struct ballot *b, const struct view *view, int64_t most_ms) {
+static bool ends_within(const struct ballot *b, const struct round_summary *summary,
+                        int64_t most_ms) {
     unsigned count = 0;
 
-    for (const struct peer *peer = view_next(b, NULL); peer; peer = view_next(b, peer)) {
-        int64_t left_ms = view_lease_ms(&peer->reply, &b->newest.grant);
+    for (const struct peer *peer = next_replied_peer(b, NULL); peer;
+         peer = next_replied_peer(b, peer)) {
+        int64_t left_ms = reply_lease_left_ms(&peer->reply, &b->newest.grant);
 
-        count += is_bound(b, view, &peer->reply) && left_ms >= 0 && left_ms <= most_ms;
+        count += is_bound(b, summary, &peer->reply) && left_ms >= 0 && left_ms <= most_ms;
     }
     return count >= b->membership->needed;
 }
@@ -42,43 +44,46 @@ static bool ends_within(const struct ballot *b, const struct view *view, int64_t
  *
  * A grant that 0.2.0 has ended is never renewed, but its holder may not know yet. So it keeps
  * others out unless a majority is without it. */
-static void find_lease(const struct ballot *b, struct view *view) {
+static void find_lease(const struct ballot *b, struct round_summary *summary) {
     const struct grant *grant = &b->newest.grant;
     unsigned without = 0;
 
-    for (const struct peer *peer = view_next(b, NULL); peer; peer = view_next(b, peer)) {
+    for (const struct peer *peer = next_replied_peer(b, NULL); peer;
+         peer = next_replied_peer(b, peer)) {
         const struct member_reply *reply = &peer->reply;
 
-        without += !view_runs(reply, grant) && is_bound(b, view, reply);
-        if (view_runs(reply, grant) && (reply->copy || reply->grant.lease == grant->lease) &&
-            reply->left_ms > view->left_ms) {
-            view->left_ms = reply->left_ms;
-            view->holder = reply;
+        without += !reply_holds_grant(reply, grant) && is_bound(b, summary, reply);
+        if (reply_holds_grant(reply, grant) &&
+            (reply->copy || reply->grant.lease == grant->lease) &&
+            reply->left_ms > summary->left_ms) {
+            summary->left_ms = reply->left_ms;
+            summary->holder = reply;
         }
     }
-    for (const struct peer *peer = view_next(b, NULL); peer; peer = view_next(b, peer)) {
-        int64_t left_ms = view_lease_ms(&peer->reply, grant);
+    for (const struct peer *peer = next_replied_peer(b, NULL); peer;
+         peer = next_replied_peer(b, peer)) {
+        int64_t left_ms = reply_lease_left_ms(&peer->reply, grant);
 
-        if (left_ms >= 0 && left_ms < view->left_ms && ends_within(b, view, left_ms))
-            view->left_ms = left_ms;
+        if (left_ms >= 0 && left_ms < summary->left_ms && ends_within(b, summary, left_ms))
+            summary->left_ms = left_ms;
     }
     if (without >= b->membership->needed && foreign_loss(b, grant))
-        view->left_ms = 0;
+        summary->left_ms = 0;
 }
 
 static void note_queue(const struct ballot *b, const struct member_reply *reply,
-                       struct view *view) {
+                       struct round_summary *summary) {
     unsigned same = 0;
 
-    RAISE(view->most.ticket, reply->ticket);
-    RAISE(view->most.turn_ms, reply->turn_ms);
-    RAISE(view->most.place, reply->place);
-    RAISE(view->most.queued, reply->queued);
-    view->behind += reply->first != 0;
-    for (const struct peer *peer = view_next(b, NULL); peer && reply->first;
-         peer = view_next(b, peer))
+    RAISE(summary->max.ticket, reply->ticket);
+    RAISE(summary->max.turn_ms, reply->turn_ms);
+    RAISE(summary->max.place, reply->place);
+    RAISE(summary->max.queued, reply->queued);
+    summary->behind += reply->first != 0;
+    for (const struct peer *peer = next_replied_peer(b, NULL); peer && reply->first;
+         peer = next_replied_peer(b, peer))
         same += peer->reply.first == reply->first;
-    RAISE(view->behind_one, same);
+    RAISE(summary->behind_one, same);
 }
 
 /* Returns true if the member has a value of the newest ballot, and one that tells the request the
@@ -90,32 +95,33 @@ static bool is_as_new(const struct ballot *b, const struct member_reply *reply) 
             (*b->target.id && reply->grant.fence > b->target.fence));
 }
 
-void view_take(const struct ballot *b, struct view *out) {
+void summarize_round(const struct ballot *b, struct round_summary *out) {
     unsigned same = 0;
 
-    *out = (struct view){.most.place = -1};
+    *out = (struct round_summary){.max.place = -1};
     for (unsigned i = 0; i < b->membership->count; i++)
         out->open += b->peers[i].state == PEER_PENDING;
-    for (const struct peer *peer = view_next(b, NULL); peer; peer = view_next(b, peer)) {
+    for (const struct peer *peer = next_replied_peer(b, NULL); peer;
+         peer = next_replied_peer(b, peer)) {
         const struct member_reply *reply = &peer->reply;
-        unsigned alike = reply->foreign_key ? foreign_count(b, reply->token) : 0;
+        unsigned same_token = reply->foreign_key ? foreign_count(b, reply->token) : 0;
 
         out->replied++;
         out->yes += reply->yes;
         out->foreign_keys += reply->foreign_key;
-        out->blanks += reply->blank;
+        out->empty_members += reply->blank;
         out->rival = out->rival || reply->rival;
         out->pending = out->pending || reply->promise_us > b->version.time_us;
         same += is_as_new(b, reply);
-        if (alike > out->alike)
+        if (same_token > out->same_token)
             out->foreign = reply;
-        RAISE(out->alike, alike);
-        RAISE(out->most.fence, reply->fence);
-        RAISE(out->most.adopted, reply->adopted);
-        RAISE(out->most.grants, reply->grants);
-        RAISE(out->most.skips, reply->skips);
-        RAISE(out->most.skip_ms, reply->skip_ms);
-        RAISE(out->most.held_back_ms, reply->held_back_ms);
+        RAISE(out->same_token, same_token);
+        RAISE(out->max.fence, reply->fence);
+        RAISE(out->max.adopted, reply->adopted);
+        RAISE(out->max.grants, reply->grants);
+        RAISE(out->max.skips, reply->skips);
+        RAISE(out->max.skip_ms, reply->skip_ms);
+        RAISE(out->max.held_back_ms, reply->held_back_ms);
         note_queue(b, reply, out);
     }
     out->chosen = same >= b->membership->needed;
