@@ -21,7 +21,7 @@ static int64_t median_us(const struct ballot *b) {
         if (b->membership->members[i].clock_us)
             clocks_us[count++] = b->membership->members[i].clock_us;
     if (count % 2 == 0)
-        clocks_us[count++] = b->occasion.wall_us - b->occasion.now_ms * 1000;
+        clocks_us[count++] = b->env.wall_us - b->env.now_ms * 1000;
     qsort(clocks_us, count, sizeof *clocks_us, compare);
     return clocks_us[count / 2];
 }

@@ -44,7 +44,7 @@ bool plain_begin(struct ballot *b, int64_t now_ms) {
         return false;
     for (const struct peer *peer = b->peers; peer < b->peers + b->membership->count; peer++)
         fenced = fenced || has_fence(b, peer);
-    b->phase = PHASE_PLAIN;
+    b->phase = PHASE_FORWARDING;
     b->round_ms = now_ms;
     b->resume_ms = 0;
     for (unsigned i = 0; i < b->membership->count; i++) {
@@ -54,10 +54,10 @@ bool plain_begin(struct ballot *b, int64_t now_ms) {
             peer->reply = (struct member_reply){.fence = b->request.fence, .place = -1};
         peer->reply.yes = peer->failed = false;
         if (queue ? peer == queue : is_asked(b, peer, fenced)) {
-            ballot_ask(b, i, ORDER_PLAIN, now_ms);
+            ballot_ask(b, i, PEER_DO_FORWARD, now_ms);
         } else if (queue || b->request.kind == ASK_LIST) {
             peer->state = PEER_IDLE;
-            peer->order = ORDER_DROP;
+            peer->action = PEER_DO_DROP;
         }
     }
     return true;
@@ -100,7 +100,7 @@ static void count_waiters(struct ballot *b, const struct round_summary *summary,
     if (summary->replied)
         b->phase = PHASE_ANSWERED;
     else if (b->tries == b->membership->count && !summary->open)
-        ballot_fail(b, SHORT_FAULTY, 0);
+        ballot_fail(b, FAIL_MEMBER_ERROR, 0);
     else if (b->tries < b->membership->count && !timing_awaits(b, PATIENCE_MS, now_ms) &&
              ++b->tries)
         ballot_read(b, now_ms);
@@ -128,6 +128,6 @@ void plain_step(struct ballot *b, int64_t now_ms) {
         else if (ends)
             end_with(b, DONE, &summary);
         else if (!summary.open)
-            ballot_fail(b, SHORT_OF_VOTES, summary.yes);
+            ballot_fail(b, FAIL_FEW_VOTES, summary.yes);
     }
 }
