@@ -1,12 +1,12 @@
 /* clocks.c - tells the time from the members' clocks, of which a minority may be wrong.
  *
  * Results and --once go by this time. Ballots and fences go by the greatest clock instead
- * (rules_clock_us), because they must only grow. */
+ * (rules_max_clock_us), because they must only grow. */
 #include <stdlib.h>
 
 #include "store/quorum/internal.h"
 
-static int compare(const void *a, const void *b) {
+static int compare_int64(const void *a, const void *b) {
     int64_t one = *(const int64_t *)a, other = *(const int64_t *)b;
 
     return (one > other) - (one < other);
@@ -22,11 +22,11 @@ static int64_t median_us(const struct ballot *b) {
             clocks_us[count++] = b->membership->members[i].clock_us;
     if (count % 2 == 0)
         clocks_us[count++] = b->env.wall_us - b->env.now_ms * 1000;
-    qsort(clocks_us, count, sizeof *clocks_us, compare);
+    qsort(clocks_us, count, sizeof *clocks_us, compare_int64);
     return clocks_us[count / 2];
 }
 
-static bool is_near(const struct ballot *b, int64_t clock_us, int64_t middle_us) {
+static bool is_near_median(const struct ballot *b, int64_t clock_us, int64_t middle_us) {
     return llabs(clock_us - middle_us) <= 1000 * timing_slack_ms(b);
 }
 
@@ -37,7 +37,7 @@ int64_t clocks_time_ms(const struct ballot *b, int64_t now_ms) {
 
     for (unsigned i = 0; i < b->membership->count; i++)
         if (b->membership->members[i].clock_us &&
-            is_near(b, b->membership->members[i].clock_us, middle_us))
+            is_near_median(b, b->membership->members[i].clock_us, middle_us))
             RAISE(best_us, b->membership->members[i].clock_us);
     return (best_us + now_ms * 1000) / 1000;
 }
@@ -50,7 +50,7 @@ bool clocks_disagree(const struct ballot *b) {
         int64_t clock_us = b->membership->members[i].clock_us;
 
         known += clock_us != 0;
-        near += clock_us && is_near(b, clock_us, middle_us);
+        near += clock_us && is_near_median(b, clock_us, middle_us);
     }
     return near < known && near < b->membership->needed;
 }

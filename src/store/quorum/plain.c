@@ -8,7 +8,7 @@ enum { LEFTOVER_MS = 100 }; /* a foreign key stays on a member that does not ans
 
 /* Every member has the same waiters, apart from those that it has missed. Returns the member that
  * knows the last to arrive; NULL: nobody waits. */
-static struct peer *find_queue(struct ballot *b) {
+static struct peer *find_fullest_queue(struct ballot *b) {
     struct peer *best = NULL;
 
     for (struct peer *peer = b->peers; peer < b->peers + b->membership->count; peer++)
@@ -21,7 +21,7 @@ static struct peer *find_queue(struct ballot *b) {
 
 /* The members may have a foreign grant under different fences. If one has the fence that a break
  * names, each is asked for its own. */
-static bool has_fence(const struct ballot *b, const struct peer *peer) {
+static bool has_requested_grant(const struct ballot *b, const struct peer *peer) {
     return peer->state == PEER_REPLIED && peer->reply.foreign_key &&
            strcmp(peer->reply.token, b->token) == 0 &&
            (b->request.kind != ASK_BREAK || !b->request.fence ||
@@ -29,21 +29,21 @@ static bool has_fence(const struct ballot *b, const struct peer *peer) {
 }
 
 /* A listing goes on with the members that have answered all its steps. */
-static bool is_asked(const struct ballot *b, const struct peer *peer, bool fenced) {
+static bool should_forward_to(const struct ballot *b, const struct peer *peer, bool fenced) {
     if (b->request.kind == ASK_LIST)
         return !b->request.listing->next || peer->state == PEER_REPLIED;
     return peer->state != PEER_REPLIED ||
            (fenced && peer->reply.foreign_key && strcmp(peer->reply.token, b->token) == 0);
 }
 
-bool plain_begin(struct ballot *b, int64_t now_ms) {
-    const struct peer *queue = b->request.kind == ASK_PEEK ? find_queue(b) : NULL;
+bool forward_begin(struct ballot *b, int64_t now_ms) {
+    const struct peer *queue = b->request.kind == ASK_PEEK ? find_fullest_queue(b) : NULL;
     bool fenced = false;
 
     if (b->request.kind == ASK_PEEK && !queue)
         return false;
     for (const struct peer *peer = b->peers; peer < b->peers + b->membership->count; peer++)
-        fenced = fenced || has_fence(b, peer);
+        fenced = fenced || has_requested_grant(b, peer);
     b->phase = PHASE_FORWARDING;
     b->round_ms = now_ms;
     b->resume_ms = 0;
@@ -53,8 +53,8 @@ bool plain_begin(struct ballot *b, int64_t now_ms) {
         if (peer->state != PEER_REPLIED || b->request.kind == ASK_LIST)
             peer->reply = (struct member_reply){.fence = b->request.fence, .place = -1};
         peer->reply.yes = peer->failed = false;
-        if (queue ? peer == queue : is_asked(b, peer, fenced)) {
-            ballot_ask(b, i, PEER_DO_FORWARD, now_ms);
+        if (queue ? peer == queue : should_forward_to(b, peer, fenced)) {
+            ballot_send_to(b, i, PEER_DO_FORWARD, now_ms);
         } else if (queue || b->request.kind == ASK_LIST) {
             peer->state = PEER_IDLE;
             peer->action = PEER_DO_DROP;
@@ -63,7 +63,7 @@ bool plain_begin(struct ballot *b, int64_t now_ms) {
     return true;
 }
 
-void plain_hear(struct ballot *b, unsigned member, const struct store_event *event) {
+void forward_on_answer(struct ballot *b, unsigned member, const struct store_event *event) {
     const struct answer *answer = &event->answer;
     struct member_reply *reply = &b->peers[member].reply;
     bool yes = event->outcome == DONE;
@@ -80,7 +80,8 @@ void plain_hear(struct ballot *b, unsigned member, const struct store_event *eve
         b->answer.queue.waiting = answer->queue.waiting;
 }
 
-static void end_with(struct ballot *b, enum outcome outcome, const struct round_summary *summary) {
+static void finish_request(struct ballot *b, enum outcome outcome,
+                           const struct round_summary *summary) {
     const struct member_reply *like = outcome == DONE ? NULL : summary->foreign;
 
     for (const struct peer *peer = b->peers; peer < b->peers + b->membership->count; peer++)
@@ -88,27 +89,28 @@ static void end_with(struct ballot *b, enum outcome outcome, const struct round_
             peer->reply.foreign_key)
             like = &peer->reply;
     if (like)
-        foreign_answer(b, summary, like);
+        foreign_set_answer(b, summary, like);
     else
-        answer_newest(b, summary);
+        answer_from_newest(b, summary);
     b->outcome = outcome;
     b->phase = PHASE_ANSWERED;
 }
 
 /* If the member fails just now, the next read finds another one. */
-static void count_waiters(struct ballot *b, const struct round_summary *summary, int64_t now_ms) {
+static void step_waiter_query(struct ballot *b, const struct round_summary *summary,
+                              int64_t now_ms) {
     if (summary->replied)
         b->phase = PHASE_ANSWERED;
     else if (b->tries == b->membership->count && !summary->open)
         ballot_fail(b, FAIL_MEMBER_ERROR, 0);
-    else if (b->tries < b->membership->count && !timing_awaits(b, PATIENCE_MS, now_ms) &&
+    else if (b->tries < b->membership->count && !timing_awaits_pending(b, PATIENCE_MS, now_ms) &&
              ++b->tries)
-        ballot_read(b, now_ms);
+        ballot_begin_read(b, now_ms);
 }
 
 /* Any majority names every lock that a majority has had. Once a majority has answered a release or
  * a break, the token holds the lock no longer. */
-void plain_step(struct ballot *b, int64_t now_ms) {
+void forward_step(struct ballot *b, int64_t now_ms) {
     enum request_kind kind = b->request.kind;
     bool ends = kind == ASK_RELEASE || kind == ASK_BREAK;
     unsigned needed = b->membership->needed;
@@ -116,17 +118,17 @@ void plain_step(struct ballot *b, int64_t now_ms) {
 
     summarize_round(b, &summary);
     if (kind == ASK_PEEK) {
-        count_waiters(b, &summary, now_ms);
+        step_waiter_query(b, &summary, now_ms);
     } else if (summary.replied < needed) {
-        timing_lacks(b, &summary, now_ms);
+        timing_on_no_majority(b, &summary, now_ms);
     } else if (summary.yes >= needed) {
-        if (!timing_awaits(b, kind == ASK_LIST ? PATIENCE_MS : LEFTOVER_MS, now_ms))
-            end_with(b, DONE, &summary);
-    } else if (!timing_awaits(b, PATIENCE_MS, now_ms)) {
+        if (!timing_awaits_pending(b, kind == ASK_LIST ? PATIENCE_MS : LEFTOVER_MS, now_ms))
+            finish_request(b, DONE, &summary);
+    } else if (!timing_awaits_pending(b, PATIENCE_MS, now_ms)) {
         if (summary.replied - summary.yes >= needed && !(kind == ASK_BREAK && summary.yes))
-            end_with(b, LOST, &summary);
+            finish_request(b, LOST, &summary);
         else if (ends)
-            end_with(b, DONE, &summary);
+            finish_request(b, DONE, &summary);
         else if (!summary.open)
             ballot_fail(b, FAIL_FEW_VOTES, summary.yes);
     }

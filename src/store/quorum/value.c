@@ -25,7 +25,7 @@ enum {
 /* ---- fields ---- */
 
 /* Returns where the word NAME=VALUE begins, or NULL. */
-static const char *find(const char *fields, const char *name) {
+static const char *find_field(const char *fields, const char *name) {
     size_t length = strlen(name);
 
     for (const char *word = fields; *word; word += *word == ' ') {
@@ -37,17 +37,17 @@ static const char *find(const char *fields, const char *name) {
 }
 
 /* Copies the value of a field to `text`, and returns that. It is empty if there is none. */
-static char *get(const char *fields, const char *name, char text[WORD_BYTES]) {
-    const char *word = find(fields, name), *from = word ? word + strlen(name) + 1 : "";
+static char *get_field(const char *fields, const char *name, char text[WORD_BYTES]) {
+    const char *word = find_field(fields, name), *from = word ? word + strlen(name) + 1 : "";
 
     text_copy(text, WORD_BYTES, from, strcspn(from, " "));
     return text;
 }
 
 /* Sets a field; an empty `text` removes it. Returns false if it does not fit. */
-static bool set(struct value *value, const char *name, const char *text) {
+static bool set_field(struct value *value, const char *name, const char *text) {
     char *fields = value->fields;
-    const char *word = find(fields, name);
+    const char *word = find_field(fields, name);
     size_t length;
 
     if (word) {
@@ -70,24 +70,24 @@ static void set_number(struct value *value, const char *name, uint64_t number) {
 
     if (number)
         text_decimal(digits, number);
-    set(value, name, digits);
+    set_field(value, name, digits);
 }
 
-/* Puts `item` in front of a list with commas, which keeps `most` items. */
-static void push(struct value *value, const char *name, const char *item, unsigned most) {
+/* Puts `item` in front of a list with commas, which keeps `max` items. */
+static void prepend_to_list(struct value *value, const char *name, const char *item, unsigned max) {
     char earlier[WORD_BYTES], list[2 * WORD_BYTES], *end = list;
 
-    get(value->fields, name, earlier);
+    get_field(value->fields, name, earlier);
     stpcpy(stpcpy(stpcpy(list, item), *earlier ? "," : ""), earlier);
-    while ((end = strchr(end + 1, ',')) != NULL && --most)
+    while ((end = strchr(end + 1, ',')) != NULL && --max)
         continue;
     if (end)
         *end = '\0';
-    set(value, name, list);
+    set_field(value, name, list);
 }
 
 uint64_t value_number(const struct value *value, const char *name) {
-    const char *word = find(value->fields, name);
+    const char *word = find_field(value->fields, name);
 
     return word ? strtoull(word + strlen(name) + 1, NULL, 10) : 0;
 }
@@ -108,7 +108,7 @@ bool value_is_readable(const char *fields) {
         word += strcspn(word, " ");
     }
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) {
-        size_t digits = strspn(get(fields, numbers[i], text), DIGITS);
+        size_t digits = strspn(get_field(fields, numbers[i], text), DIGITS);
 
         if (text[digits] || digits > 16)
             return false;
@@ -128,7 +128,7 @@ bool grant_equals(const struct grant *a, const struct grant *b) {
 }
 
 /* Returns what a token of vlock tells of its process, without the secret; "" for another token. */
-static const char *name_of(const char *token) {
+static const char *token_public_part(const char *token) {
     size_t form = strlen("vl1:"), blank = strlen(BLANK_TOKEN);
 
     return text_begins(token, "vl1:") &&
@@ -138,27 +138,27 @@ static const char *name_of(const char *token) {
                : "";
 }
 
-void value_grant(struct value *value, const char *id, const char *token, uint64_t fence,
-                 uint64_t grants) {
+void value_set_grant(struct value *value, const char *id, const char *token, uint64_t fence,
+                     uint64_t grants) {
     value->grant = (struct grant){.fence = fence};
     text_copy(value->grant.id, sizeof value->grant.id, id, strlen(id));
-    set(value, "settled", "");
+    set_field(value, "settled", "");
     set_number(value, "grants", grants);
-    set(value, "who", name_of(token));
-    set(value, "began", "");
+    set_field(value, "who", token_public_part(token));
+    set_field(value, "began", "");
 }
 
 void value_set_began(struct value *value, int64_t began_ms) {
     char text[WORD_BYTES];
 
     snprintf(text, sizeof text, "%" PRIu64 ",%" PRId64, value->grant.fence, began_ms);
-    set(value, "began", text);
+    set_field(value, "began", text);
 }
 
 /* The field may be of an earlier grant: 0.3.0 only carries it along. */
 static int64_t read_began_ms(const struct value *value, const char *name, uint64_t fence) {
     char text[WORD_BYTES], *end = NULL;
-    bool is_its = strtoull(get(value->fields, name, text), &end, 10) == fence && *end == ',';
+    bool is_its = strtoull(get_field(value->fields, name, text), &end, 10) == fence && *end == ',';
     uint64_t noted_ms = is_its ? strtoull(end + 1, NULL, 10) : UINT64_MAX;
 
     return (int64_t)(noted_ms < fence / 1000 ? noted_ms : fence / 1000);
@@ -168,29 +168,29 @@ int64_t value_began_ms(const struct value *value) {
     return read_began_ms(value, "began", value->grant.fence);
 }
 
-void value_free(struct value *value, enum loss loss) {
+void value_end_grant(struct value *value, enum loss loss) {
     char item[TEXT_DECIMAL_BYTES + 1] = {(char)loss}, who[WORD_BYTES];
 
     *value->grant.id = '\0';
     value->grant.lease = 0;
-    set(value, "changes", "");
-    set(value, "changed", "");
+    set_field(value, "changes", "");
+    set_field(value, "changed", "");
     text_decimal(item + 1, value->grant.fence);
     if (loss)
-        push(value, "lost", item, LOSSES);
+        prepend_to_list(value, "lost", item, LOSSES);
     if (value_number(value, "settled"))
         return;
-    set(value, "stale", "1");
+    set_field(value, "stale", "1");
     if (loss == LOSS_BROKEN)
         return;
     set_number(value, "died", loss == LOSS_EXPIRED ? value->grant.fence : 0);
-    set(value, "dead", loss == LOSS_EXPIRED ? get(value->fields, "who", who) : "");
+    set_field(value, "dead", loss == LOSS_EXPIRED ? get_field(value->fields, "who", who) : "");
 }
 
-enum loss value_loss(const struct value *value, uint64_t fence) {
+enum loss value_find_loss(const struct value *value, uint64_t fence) {
     char list[WORD_BYTES], *end = NULL;
 
-    for (char *item = get(value->fields, "lost", list); *item; item = end + (*end == ',')) {
+    for (char *item = get_field(value->fields, "lost", list); *item; item = end + (*end == ',')) {
         if (strtoull(item + 1, &end, 10) == fence)
             return *item == LOSS_EXPIRED || *item == LOSS_RELEASED ? (enum loss)item[0]
                                                                    : LOSS_BROKEN;
@@ -198,9 +198,9 @@ enum loss value_loss(const struct value *value, uint64_t fence) {
     return LOSS_NONE;
 }
 
-bool value_remembers(const struct value *value, uint64_t fence) {
+bool value_would_list_loss(const struct value *value, uint64_t fence) {
     char list[WORD_BYTES];
-    const char *last = get(value->fields, "lost", list);
+    const char *last = get_field(value->fields, "lost", list);
     unsigned count = 1;
 
     for (const char *comma; (comma = strchr(last, ',')) != NULL; last = comma + 1)
@@ -208,18 +208,18 @@ bool value_remembers(const struct value *value, uint64_t fence) {
     return count < LOSSES || (*last && strtoull(last + 1, NULL, 10) <= fence);
 }
 
-bool value_change(struct value *value, uint64_t change) {
+bool value_add_change(struct value *value, uint64_t change) {
     char list[WORD_BYTES], item[CHANGE_DIGITS + 1];
 
     snprintf(item, sizeof item, "%08" PRIx32, (uint32_t)(change ^ change >> 32));
-    if (strstr(get(value->fields, "changes", list), item))
+    if (strstr(get_field(value->fields, "changes", list), item))
         return false;
-    push(value, "changes", item, CHANGES);
+    prepend_to_list(value, "changes", item, CHANGES);
     set_number(value, "changed", value_number(value, "changed") + 1);
     return true;
 }
 
-bool value_has_changes(const struct value *value, uint64_t since) {
+bool value_lists_changes_since(const struct value *value, uint64_t since) {
     return value_number(value, "changed") <= since + CHANGES;
 }
 
@@ -227,24 +227,24 @@ bool value_has_changes(const struct value *value, uint64_t since) {
 
 enum { CLAIM = 'c' };
 
-void value_withdraw(struct value *value) {
+void value_withdraw_grant(struct value *value) {
     uint64_t grants = value_number(value, "grants");
 
     set_number(value, "grants", grants - (grants > 0));
-    set(value, "settled", "1");
-    value_free(value, LOSS_NONE);
+    set_field(value, "settled", "1");
+    value_end_grant(value, LOSS_NONE);
 }
 
-void value_passed(struct value *value) {
-    set(value, "stale", "1");
+void value_mark_stale(struct value *value) {
+    set_field(value, "stale", "1");
 }
 
 /* A clock may have gone back. */
-static int64_t not_after(int64_t began_ms, int64_t ended_ms) {
+static int64_t clamp_to_end(int64_t began_ms, int64_t ended_ms) {
     return began_ms < ended_ms ? began_ms : ended_ms;
 }
 
-void value_success(const struct value *value, struct success *out) {
+void value_read_success(const struct value *value, struct success *out) {
     char when[WORD_BYTES];
 
     *out = (struct success){.began_ms = (int64_t)value_number(value, "once"),
@@ -256,7 +256,7 @@ void value_success(const struct value *value, struct success *out) {
         return;
     out->from_ms = (int64_t)value_number(value, "from");
     out->due_ms = (int64_t)value_number(value, "due");
-    get(value->fields, "when", when);
+    get_field(value->fields, "when", when);
     text_percent_decode(out->when, sizeof out->when, when, strlen(when));
 }
 
@@ -265,24 +265,24 @@ static void set_time(struct value *value, const char *name, int64_t time) {
 }
 
 /* A WHEN that does not fit is left out, and then counts as one of 0.3.0. */
-static void set_plan(struct value *value, const struct success *success) {
+static void set_schedule_fields(struct value *value, const struct success *success) {
     char when[WORD_BYTES];
 
     set_time(value, "planned", success->began_ms);
     set_time(value, "from", success->from_ms);
     set_time(value, "due", success->due_ms);
     text_percent_encode(when, sizeof when, success->when, "*,-/?@=_+:.");
-    set(value, "when", when);
+    set_field(value, "when", when);
     if (strlen(value->fields) + RESERVED_BYTES > FIELDS_BYTES)
-        set(value, "when", "");
+        set_field(value, "when", "");
 }
 
-void value_expect(struct value *value, const struct job *job, int64_t now_ms) {
+void value_update_due_time(struct value *value, const struct job *job, int64_t now_ms) {
     struct success success;
 
-    value_success(value, &success);
+    value_read_success(value, &success);
     if (success_expect(&success, job, now_ms))
-        set_plan(value, &success);
+        set_schedule_fields(value, &success);
 }
 
 int64_t value_due_in_ms(const struct value *value, int64_t now_ms) {
@@ -291,30 +291,30 @@ int64_t value_due_in_ms(const struct value *value, int64_t now_ms) {
     return left_ms <= 0 ? 0 : left_ms < JOB_LONGEST_MS ? left_ms : JOB_LONGEST_MS;
 }
 
-void value_tell_past(const struct value *value, const struct job *job, int64_t turned_away_ms,
-                     int64_t now_ms) {
+void value_fill_job_past(const struct value *value, const struct job *job, int64_t turned_away_ms,
+                         int64_t now_ms) {
     struct success success;
 
-    value_success(value, &success);
+    value_read_success(value, &success);
     job_tell_past(job, &success, turned_away_ms, value_number(value, "settled") != 0, now_ms);
 }
 
 static void add_success(struct value *value, const struct job *job, int64_t since_ms) {
     struct success success;
 
-    value_success(value, &success);
+    value_read_success(value, &success);
     success_add(&success, job, since_ms);
     set_time(value, "once", success.began_ms);
     set_time(value, "until", success.until_ms);
     set_number(value, "dated", success.had_period);
     set_time(value, "period", success.period_ms);
     set_time(value, "date", success.date);
-    set_plan(value, &success);
+    set_schedule_fields(value, &success);
 }
 
 /* Returns the field `ranas` for the result of the grant; "" for a run that has ended by itself. */
-static const char *ran_as(const struct value *value, const struct run_end *end, const char *by,
-                          char text[WORD_BYTES]) {
+static const char *format_ranas(const struct value *value, const struct run_end *end,
+                                const char *by, char text[WORD_BYTES]) {
     char tag[EVENT_TAG_DIGITS + 1];
     int letter = end->is_claim ? CLAIM : by ? (int)event_read_id(value->grant.id, tag) : 0;
 
@@ -322,7 +322,8 @@ static const char *ran_as(const struct value *value, const struct run_end *end, 
     return letter ? text : "";
 }
 
-bool value_record(struct value *value, const struct job *job, const char *by, int64_t now_ms) {
+bool value_record_result(struct value *value, const struct job *job, const char *by,
+                         int64_t now_ms) {
     const struct run_end *end = &job->result;
     uint64_t since_ms = (uint64_t)job_began_ms(job, value_began_ms(value), now_ms);
     char text[WORD_BYTES];
@@ -330,43 +331,44 @@ bool value_record(struct value *value, const struct job *job, const char *by, in
 
     if (!end->outcome || value_number(value, "settled"))
         return true;
-    set(value, "settled", "1");
+    set_field(value, "settled", "1");
     if (end->ending == RUN_NOT_BEGUN)
         return true;
     if (end->ending == RUN_SUCCEEDED)
         set_number(value, "success", since_ms);
     if (end->ending == RUN_SUCCEEDED && job->once_ms)
         add_success(value, job, (int64_t)since_ms);
-    set(value, "died", "");
-    set(value, "dead", "");
+    set_field(value, "died", "");
+    set_field(value, "dead", "");
     value_copy(&next, value);
-    set(&next, "stale", "");
+    set_field(&next, "stale", "");
     snprintf(text, sizeof text, "%" PRIu64 ",%" PRId64 ",%d,%s", value->grant.fence, now_ms,
              end->status, end->outcome);
-    if (!set(&next, "result", text) || !set(&next, "ran", get(value->fields, "who", text)) ||
-        !set(&next, "started", get(value->fields, "began", text)) ||
-        !set(&next, "by", by ? name_of(by) : "") ||
-        !set(&next, "ranas", ran_as(value, end, by, text)) ||
+    if (!set_field(&next, "result", text) ||
+        !set_field(&next, "ran", get_field(value->fields, "who", text)) ||
+        !set_field(&next, "started", get_field(value->fields, "began", text)) ||
+        !set_field(&next, "by", by ? token_public_part(by) : "") ||
+        !set_field(&next, "ranas", format_ranas(value, end, by, text)) ||
         strlen(next.fields) + RESERVED_BYTES > FIELDS_BYTES) {
-        value_passed(value);
+        value_mark_stale(value);
         return false;
     }
     value_copy(value, &next);
     return true;
 }
 
-void value_forget(struct value *value, uint64_t skips, int64_t now_ms) {
+void value_forget_results(struct value *value, uint64_t skips, int64_t now_ms) {
     static const char *const fields[] = {"result",  "ran",   "by",     "stale", "success", "once",
                                          "until",   "dated", "period", "date",  "died",    "dead",
                                          "planned", "from",  "due",    "when",  "ranas"};
 
     for (size_t i = 0; i < sizeof fields / sizeof *fields; i++)
-        set(value, fields[i], "");
+        set_field(value, fields[i], "");
     set_time(value, "forgot", now_ms);
     set_number(value, "skipped", skips);
 }
 
-void value_name(const char *kept, size_t length, char name[TOKEN_MAX_BYTES + 1]) {
+void value_expand_name(const char *kept, size_t length, char name[TOKEN_MAX_BYTES + 1]) {
     *name = '\0';
     if (length > 1 && strlen(BLANK_TOKEN) + length <= TOKEN_MAX_BYTES)
         text_copy(stpcpy(name, BLANK_TOKEN), length + 1, kept, length);
@@ -376,13 +378,13 @@ static void read_name(const struct value *value, const char *field,
                       char name[TOKEN_MAX_BYTES + 1]) {
     char text[WORD_BYTES];
 
-    get(value->fields, field, text);
-    value_name(text, strlen(text), name);
+    get_field(value->fields, field, text);
+    value_expand_name(text, strlen(text), name);
 }
 
 static bool read_result(const struct value *value, struct run_result *out) {
     enum { FENCE, ENDED, STATUS, NUMBERS };
-    char text[WORD_BYTES], *at = get(value->fields, "result", text);
+    char text[WORD_BYTES], *at = get_field(value->fields, "result", text);
     long long number[NUMBERS];
 
     for (unsigned i = 0; i < NUMBERS; i++) {
@@ -394,18 +396,18 @@ static bool read_result(const struct value *value, struct run_result *out) {
         return false;
     out->status = (int)number[STATUS];
     out->fence = (uint64_t)number[FENCE];
-    out->started_ms = not_after(read_began_ms(value, "started", out->fence), number[ENDED]);
+    out->started_ms = clamp_to_end(read_began_ms(value, "started", out->fence), number[ENDED]);
     out->duration_ms = number[ENDED] - out->started_ms;
     read_name(value, "ran", out->who);
     read_name(value, "by", out->by);
-    if (strtoull(get(value->fields, "ranas", text), &at, 10) == out->fence && *at == ',') {
+    if (strtoull(get_field(value->fields, "ranas", text), &at, 10) == out->fence && *at == ',') {
         out->is_claim = at[1] == CLAIM;
         out->taken_as = at[1];
     }
     return true;
 }
 
-void value_history(const struct value *value, bool runs, struct history *out) {
+void value_fill_history(const struct value *value, bool runs, struct history *out) {
     uint64_t skipped = value_number(value, "skipped");
     bool has_expired = *value->grant.id && !runs && !value_number(value, "settled");
     uint64_t died = has_expired ? value->grant.fence : value_number(value, "died");
@@ -422,7 +424,7 @@ void value_history(const struct value *value, bool runs, struct history *out) {
     out->stale = has_expired || value_number(value, "stale");
     out->success_ms = (int64_t)value_number(value, "success");
     out->once_until_ms = (int64_t)value_number(value, "until");
-    value_success(value, &success);
+    value_read_success(value, &success);
     history_take_plan(out, &success);
     out->died = died != 0;
     out->died_since_ms = read_began_ms(value, "began", died);

@@ -58,61 +58,62 @@ bool value_is_readable(const char *fields);
 uint64_t value_number(const struct value *value, const char *name);
 
 /* Makes a free value one with a new grant. `grants` counts that one, too. */
-void value_grant(struct value *value, const char *id, const char *token, uint64_t fence,
-                 uint64_t grants);
+void value_set_grant(struct value *value, const char *id, const char *token, uint64_t fence,
+                     uint64_t grants);
 
 /* A fence is the time of its grant in us, unless a clock is or was ahead. Call this after
- * value_grant() in that case. */
+ * value_set_grant() in that case. */
 void value_set_began(struct value *value, int64_t began_ms);
 
 /* Returns when the last grant began. */
 int64_t value_began_ms(const struct value *value);
 
 /* Ends the grant. */
-void value_free(struct value *value, enum loss loss);
+void value_end_grant(struct value *value, enum loss loss);
 
 /* Returns how the grant with this fence was lost, as far as the value remembers. */
-enum loss value_loss(const struct value *value, uint64_t fence);
+enum loss value_find_loss(const struct value *value, uint64_t fence);
 
 /* Returns true if the value would still know of such a loss. */
-bool value_remembers(const struct value *value, uint64_t fence);
+bool value_would_list_loss(const struct value *value, uint64_t fence);
 
 /* Notes an extend or a reset. Returns false if the value has it already. */
-bool value_change(struct value *value, uint64_t change);
+bool value_add_change(struct value *value, uint64_t change);
 
 /* Returns true if the value still lists all that came after the first `since`. */
-bool value_has_changes(const struct value *value, uint64_t since);
+bool value_lists_changes_since(const struct value *value, uint64_t since);
 
 /* Ends a grant that its client has never had, so that it does not count. */
-void value_withdraw(struct value *value);
+void value_withdraw_grant(struct value *value);
 
 /* Notes that a client that knows no register has had the lock, which leaves no result. */
-void value_passed(struct value *value);
+void value_mark_stale(struct value *value);
 
 /* Records the result of the grant, unless it has one. `by` is the token of who has broken it, or
  * NULL. Returns false, with the last result as it was, if there is no room. */
-bool value_record(struct value *value, const struct job *job, const char *by, int64_t now_ms);
+bool value_record_result(struct value *value, const struct job *job, const char *by,
+                         int64_t now_ms);
 
 /* Removes the last result and the successes. The members have counted `skips` so far. */
-void value_forget(struct value *value, uint64_t skips, int64_t now_ms);
+void value_forget_results(struct value *value, uint64_t skips, int64_t now_ms);
 
-void value_success(const struct value *value, struct success *out);
+void value_read_success(const struct value *value, struct success *out);
 
 /* Call it with a new grant to this job: see success_expect(). */
-void value_expect(struct value *value, const struct job *job, int64_t now_ms);
+void value_update_due_time(struct value *value, const struct job *job, int64_t now_ms);
 
 /* Returns in how many ms a success is due, or 0. The members keep the value for so much longer. */
 int64_t value_due_in_ms(const struct value *value, int64_t now_ms);
 
 /* Fills in job->past. `turned_away_ms` is what the members keep outside the register. */
-void value_tell_past(const struct value *value, const struct job *job, int64_t turned_away_ms,
-                     int64_t now_ms);
+void value_fill_job_past(const struct value *value, const struct job *job, int64_t turned_away_ms,
+                         int64_t now_ms);
 
 /* Completes *out, which has what the members count outside the register: skips, and runs that were
  * held back. `runs`: the grant still has a lease. */
-void value_history(const struct value *value, bool runs, struct history *out);
+void value_fill_history(const struct value *value, bool runs, struct history *out);
 
 /* Writes the name that a store tells ("Names" in store.h) for one that it keeps. */
-void value_name(const char *kept, size_t length, char name[TOKEN_MAX_BYTES + 1]);
+void value_expand_name(const char *kept, size_t length, char name[TOKEN_MAX_BYTES + 1]);
 
 #endif

@@ -16,21 +16,21 @@ int64_t reply_lease_left_ms(const struct member_reply *reply, const struct grant
 
 /* Once a majority has promised, a write may follow. Then only these members count: the others may
  * still accept a renewal. */
-static bool is_bound(const struct ballot *b, const struct round_summary *summary,
-                     const struct member_reply *reply) {
+static bool counts_for_lease(const struct ballot *b, const struct round_summary *summary,
+                             const struct member_reply *reply) {
     return reply->yes || summary->yes < b->membership->needed;
 }
 
-/* Returns true if a majority has had the newest lease, and has at most `most_ms` of it left. */
-static bool ends_within(const struct ballot *b, const struct round_summary *summary,
-                        int64_t most_ms) {
+/* Returns true if a majority has had the newest lease, and has at most `max_ms` of it left. */
+static bool majority_ends_within(const struct ballot *b, const struct round_summary *summary,
+                                 int64_t max_ms) {
     unsigned count = 0;
 
     for (const struct peer *peer = next_replied_peer(b, NULL); peer;
          peer = next_replied_peer(b, peer)) {
         int64_t left_ms = reply_lease_left_ms(&peer->reply, &b->newest.grant);
 
-        count += is_bound(b, summary, &peer->reply) && left_ms >= 0 && left_ms <= most_ms;
+        count += counts_for_lease(b, summary, &peer->reply) && left_ms >= 0 && left_ms <= max_ms;
     }
     return count >= b->membership->needed;
 }
@@ -52,7 +52,7 @@ static void find_lease(const struct ballot *b, struct round_summary *summary) {
          peer = next_replied_peer(b, peer)) {
         const struct member_reply *reply = &peer->reply;
 
-        without += !reply_holds_grant(reply, grant) && is_bound(b, summary, reply);
+        without += !reply_holds_grant(reply, grant) && counts_for_lease(b, summary, reply);
         if (reply_holds_grant(reply, grant) &&
             (reply->copy || reply->grant.lease == grant->lease) &&
             reply->left_ms > summary->left_ms) {
@@ -64,15 +64,15 @@ static void find_lease(const struct ballot *b, struct round_summary *summary) {
          peer = next_replied_peer(b, peer)) {
         int64_t left_ms = reply_lease_left_ms(&peer->reply, grant);
 
-        if (left_ms >= 0 && left_ms < summary->left_ms && ends_within(b, summary, left_ms))
+        if (left_ms >= 0 && left_ms < summary->left_ms && majority_ends_within(b, summary, left_ms))
             summary->left_ms = left_ms;
     }
     if (without >= b->membership->needed && foreign_loss(b, grant))
         summary->left_ms = 0;
 }
 
-static void note_queue(const struct ballot *b, const struct member_reply *reply,
-                       struct round_summary *summary) {
+static void merge_queue_info(const struct ballot *b, const struct member_reply *reply,
+                             struct round_summary *summary) {
     unsigned same = 0;
 
     RAISE(summary->max.ticket, reply->ticket);
@@ -104,7 +104,7 @@ void summarize_round(const struct ballot *b, struct round_summary *out) {
     for (const struct peer *peer = next_replied_peer(b, NULL); peer;
          peer = next_replied_peer(b, peer)) {
         const struct member_reply *reply = &peer->reply;
-        unsigned same_token = reply->foreign_key ? foreign_count(b, reply->token) : 0;
+        unsigned same_token = reply->foreign_key ? foreign_count_token(b, reply->token) : 0;
 
         out->replied++;
         out->yes += reply->yes;
@@ -122,7 +122,7 @@ void summarize_round(const struct ballot *b, struct round_summary *out) {
         RAISE(out->max.skips, reply->skips);
         RAISE(out->max.skip_ms, reply->skip_ms);
         RAISE(out->max.held_back_ms, reply->held_back_ms);
-        note_queue(b, reply, out);
+        merge_queue_info(b, reply, out);
     }
     out->chosen = same >= b->membership->needed;
     find_lease(b, out);
