@@ -19,7 +19,7 @@ static const struct shape shape = {
      SHAPE_STRING(struct history, behind), SHAPE_STRING(struct history, once),
      SHAPE_STRING(struct history, superseder), SHAPE_STRING(struct history, dead)}};
 
-static enum run_ending ending_of(const char *outcome, int status) {
+static enum run_ending classify_ending(const char *outcome, int status) {
     if (strcmp(outcome, "busy") == 0)
         return RUN_NOT_BEGUN;
     return status == 0 && strcmp(outcome, "done") == 0 ? RUN_SUCCEEDED : RUN_FAILED;
@@ -28,7 +28,7 @@ static enum run_ending ending_of(const char *outcome, int status) {
 void history_run_end(struct run_end *end, const char *outcome, int status) {
     *end = (struct run_end){.outcome = outcome,
                             .status = status,
-                            .ending = ending_of(outcome, status)};
+                            .ending = classify_ending(outcome, status)};
 }
 
 void history_keep_last_result(struct run_end *end) {
@@ -36,7 +36,7 @@ void history_keep_last_result(struct run_end *end) {
 }
 
 bool history_is_success(const struct run_result *run) {
-    return ending_of(run->outcome, run->status) == RUN_SUCCEEDED;
+    return classify_ending(run->outcome, run->status) == RUN_SUCCEEDED;
 }
 
 void history_end(char text[HISTORY_END_BYTES], const struct run_result *run) {
@@ -87,14 +87,15 @@ bool history_has_expired_pause(const struct history *history) {
 
 /* ---- in words ---- */
 
-struct teller {
+struct line_printer {
     history_line *line;
     void *arg;
     bool zone;
 };
 
-__attribute__((format(printf, 3, 4))) static void say(const struct teller *t, const char *label,
-                                                      const char *format, ...) {
+__attribute__((format(printf, 3, 4))) static void print_line(const struct line_printer *t,
+                                                             const char *label, const char *format,
+                                                             ...) {
     char text[2 * HOLDER_BYTES];
     va_list args;
 
@@ -104,7 +105,7 @@ __attribute__((format(printf, 3, 4))) static void say(const struct teller *t, co
     t->line(t->arg, label, text);
 }
 
-static void tell_run(const struct teller *t, const struct run_result *run) {
+static void print_last_run(const struct line_printer *t, const struct run_result *run) {
     char when[HOLDER_WHEN_BYTES], took[DURATION_TEXT_BYTES], end[HISTORY_END_BYTES];
     struct token_holder holder = {.host = HOLDER_UNNAMED}, author = {.pid = 0};
     char who[HOLDER_BYTES];
@@ -114,15 +115,16 @@ static void tell_run(const struct teller *t, const struct run_result *run) {
     holder_past(when, run->started_ms, t->zone);
     duration_span(took, run->duration_ms);
     history_end(end, run);
-    say(t, "last run", "%s, %s, took %s, %s%s%s%s%s%s", holder.host, when, took, end,
-        *run->by ? " by " : "", *run->by ? author.host : "", *author.note ? " (" : "", author.note,
-        *author.note ? ")" : "");
+    print_line(t, "last run", "%s, %s, took %s, %s%s%s%s%s%s", holder.host, when, took, end,
+               *run->by ? " by " : "", *run->by ? author.host : "", *author.note ? " (" : "",
+               author.note, *author.note ? ")" : "");
     holder_name(who, sizeof who, run->who);
     if (*run->by) /* that process may still be at work */
-        say(t, "taken from", "%s", who);
+        print_line(t, "taken from", "%s", who);
 }
 
-static void tell_silence(const struct teller *t, const struct history *history, bool held) {
+static void print_missing_result(const struct line_printer *t, const struct history *history,
+                                 bool held) {
     char who[HOLDER_BYTES], when[HOLDER_WHEN_BYTES];
     /* Scripts may look for the words of 0.2.0. So in a pipe they stay beside a result or a death.
      */
@@ -130,37 +132,39 @@ static void tell_silence(const struct teller *t, const struct history *history, 
     bool is_pause = history_has_expired_pause(history);
 
     if (history->stale)
-        say(t, "no result", "from %s holder: it %s",
-            held               ? "a former"
-            : history->has_run ? "a later"
-                               : "the last",
-            is_pause        ? "has let its lease expire"
-            : as_released   ? "has died, or was no 'vlock run'"
-            : history->died ? "has died"
-                            : "was no 'vlock run', or its command released the lock");
+        print_line(t, "no result", "from %s holder: it %s",
+                   held               ? "a former"
+                   : history->has_run ? "a later"
+                                      : "the last",
+                   is_pause        ? "has let its lease expire"
+                   : as_released   ? "has died, or was no 'vlock run'"
+                   : history->died ? "has died"
+                                   : "was no 'vlock run', or its command released the lock");
     if (history->stale && as_released && !history->died)
-        say(t, "no death", "it was no 'vlock run', or its command released the lock");
+        print_line(t, "no death", "it was no 'vlock run', or its command released the lock");
     if (!history->died)
         return;
     holder_name(who, sizeof who, history->dead);
     holder_past(when, history->died_since_ms, t->zone);
-    say(t, is_pause ? "expired" : "died", "%s%s%s", who,
-        history->died_since_ms ? ", the holder since " : "", history->died_since_ms ? when : "");
+    print_line(t, is_pause ? "expired" : "died", "%s%s%s", who,
+               history->died_since_ms ? ", the holder since " : "",
+               history->died_since_ms ? when : "");
 }
 
-static void tell_skips(const struct teller *t, const struct history *history) {
+static void print_skips(const struct line_printer *t, const struct history *history) {
     char text[HOLDER_BYTES];
 
     holder_date(text, history->skip_ms, t->zone);
-    say(t, "skipped", "%llu time%s, last %s", (unsigned long long)history->skips,
-        history->skips == 1 ? "" : "s", text);
+    print_line(t, "skipped", "%llu time%s, last %s", (unsigned long long)history->skips,
+               history->skips == 1 ? "" : "s", text);
     holder_name(text, sizeof text, history->behind);
     if (*history->behind)
-        say(t, "behind", "%s", text);
+        print_line(t, "behind", "%s", text);
 }
 
 /* Writes "DATE (in 3h)" or "DATE (3h ago)". Returns true if that time is still to come. */
-static bool write_time(char text[TIME_BYTES], const struct teller *t, int64_t at_ms) {
+static bool format_relative_time(char text[TIME_BYTES], const struct line_printer *t,
+                                 int64_t at_ms) {
     int64_t left_ms = at_ms - clock_wall_ms();
     char date[HOLDER_WHEN_BYTES], span[DURATION_TEXT_BYTES];
 
@@ -171,56 +175,56 @@ static bool write_time(char text[TIME_BYTES], const struct teller *t, int64_t at
 }
 
 /* A terminal gets each fact once. Elsewhere a script may look for the line "--once". */
-static void tell_once(const struct teller *t, const struct history *history) {
+static void print_once(const struct line_printer *t, const struct history *history) {
     int64_t until_ms = history_until_ms(history);
     char once[JOB_WHEN_BYTES], when[TIME_BYTES], until[TIME_BYTES];
-    const char *state = write_time(until, t, until_ms) ? "done until" : "due since";
+    const char *state = format_relative_time(until, t, until_ms) ? "done until" : "due since";
 
     snprintf(once, sizeof once, "%s", history->once);
     for (char *tab = once; (tab = strchr(tab, '\t'));) /* a crontab has them between its fields */
         *tab = ' ';
     if (t->zone && until_ms && until_ms != history->due_ms)
-        say(t, "once", "%s%s%s %s", once, *once ? ", " : "", state, until);
+        print_line(t, "once", "%s%s%s %s", once, *once ? ", " : "", state, until);
     else if (*once)
-        say(t, "once", "%s", once);
-    write_time(when, t, history->due_ms);
+        print_line(t, "once", "%s", once);
+    format_relative_time(when, t, history->due_ms);
     if (history->due_ms)
-        say(t, "due", "%s", when);
+        print_line(t, "due", "%s", when);
     if (history_has_uncounted(history))
-        say(t, "not counted", "the last success, because that run had no --once");
+        print_line(t, "not counted", "the last success, because that run had no --once");
     holder_past(when, history->held_back_ms, t->zone);
     if (history->held_back_ms)
-        say(t, "held back", "by --once, last %s", when);
+        print_line(t, "held back", "by --once, last %s", when);
     if (until_ms && !t->zone)
-        say(t, "--once", "is %s %s", state, until);
+        print_line(t, "--once", "is %s %s", state, until);
 }
 
-static void tell_superseded(const struct teller *t, const struct history *history) {
+static void print_superseded(const struct line_printer *t, const struct history *history) {
     char who[HOLDER_BYTES], when[HOLDER_WHEN_BYTES];
 
     holder_name(who, sizeof who, history->superseder);
     holder_past(when, history->superseded_ms, t->zone);
-    say(t, "superseded", "by %s, last %s", *history->superseder ? who : "a newer run", when);
+    print_line(t, "superseded", "by %s, last %s", *history->superseder ? who : "a newer run", when);
 }
 
 void history_tell(const struct history *history, bool held, bool zone, history_line *line,
                   void *arg) {
-    const struct teller t = {.line = line, .arg = arg, .zone = zone};
+    const struct line_printer t = {.line = line, .arg = arg, .zone = zone};
     char when[HOLDER_WHEN_BYTES];
 
     if (history->has_run)
-        tell_run(&t, &history->last);
-    tell_silence(&t, history, held);
+        print_last_run(&t, &history->last);
+    print_missing_result(&t, history, held);
     holder_past(when, history->success_ms, zone);
     if (history->success_ms)
-        say(&t, "last success", "%s", when);
-    tell_once(&t, history);
+        print_line(&t, "last success", "%s", when);
+    print_once(&t, history);
     if (history->skips)
-        tell_skips(&t, history);
+        print_skips(&t, history);
     if (history->superseded_ms)
-        tell_superseded(&t, history);
+        print_superseded(&t, history);
     if (history->has_serial)
-        say(&t, "serial", "%llu", (unsigned long long)history->serial);
+        print_line(&t, "serial", "%llu", (unsigned long long)history->serial);
 }
 
 struct packed *history_copy(const struct history *history) {

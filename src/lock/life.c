@@ -6,11 +6,11 @@
 
 enum {
     WITHDRAW_MS = 25,
-    WITHDRAW_FREELY_MS = 500, /* without -w */
-    LAST_ASK_MS = 500,        /* to take the lock once the lease of a stopped holder has ended */
-    MOST_SPENT = 4,           /* withdrawn ids in a row: then the server is at fault */
-    ALIVE_ASK_MS = 10000,     /* for renewing a lease that does not end by time */
-    LEAST_TRY_MS = 1000       /* for renewing a lease that no command depends on */
+    WITHDRAW_NO_WAIT_MS = 500, /* without -w */
+    FINAL_ACQUIRE_MS = 500,    /* to take the lock once the lease of a stopped holder has ended */
+    MAX_SPENT_IDS = 4,         /* withdrawn ids in a row: then the server is at fault */
+    ALIVE_RENEW_MS = 10000,    /* for renewing a lease that does not end by time */
+    MIN_RENEW_MS = 1000        /* for renewing a lease that no command depends on */
 };
 
 /* ---- the end of a wait ---- */
@@ -29,8 +29,8 @@ static int64_t wait_ends_ms(const struct life *life) {
     return life->overtime_ms > life->deadline_ms ? life->overtime_ms : life->deadline_ms;
 }
 
-static enum life_action withdraw(struct life *life, enum outcome why, int64_t now_ms) {
-    int64_t left_ms = WITHDRAW_FREELY_MS, ends_ms = wait_ends_ms(life);
+static enum life_action begin_withdrawal(struct life *life, enum outcome why, int64_t now_ms) {
+    int64_t left_ms = WITHDRAW_NO_WAIT_MS, ends_ms = wait_ends_ms(life);
 
     if (ends_ms != 0 && ends_ms - now_ms < left_ms)
         left_ms = ends_ms > now_ms ? ends_ms - now_ms : 0;
@@ -47,7 +47,7 @@ static enum life_action withdraw(struct life *life, enum outcome why, int64_t no
 /* Ends the wait. Withdraws the acquire if it may have left something in the store. */
 static enum life_action give_up(struct life *life, enum outcome why, int64_t now_ms) {
     if (life->joined || why == UNSURE || why == STOPPED)
-        return withdraw(life, why, now_ms);
+        return begin_withdrawal(life, why, now_ms);
     life->state = LIFE_WITHDRAWN;
     life->end = why;
     return LIFE_REST;
@@ -55,7 +55,7 @@ static enum life_action give_up(struct life *life, enum outcome why, int64_t now
 
 /* ---- asking ---- */
 
-static enum life_action ask(struct life *life, enum life_state state) {
+static enum life_action begin_acquire(struct life *life, enum life_state state) {
     life->state = state;
     life->answer_by_ms =
         life->deadline_ms ? clock_after(wait_ends_ms(life), LIFE_GRACE_MS) : CLOCK_NEVER;
@@ -63,36 +63,36 @@ static enum life_action ask(struct life *life, enum life_state state) {
     return LIFE_ASK;
 }
 
-static enum life_action held_by_another(struct life *life, const struct life_answer *answer,
-                                        int64_t now_ms) {
+static enum life_action on_held_by_another(struct life *life, const struct life_answer *answer,
+                                           int64_t now_ms) {
     life->held_ms = now_ms;
     if (!answer->stop_ms)
         life->overtime_ms = 0;
     else if (life->deadline_ms && !life->overtime_ms)
-        life->overtime_ms = clock_after(now_ms + LAST_ASK_MS, answer->stop_ms);
+        life->overtime_ms = clock_after(now_ms + FINAL_ACQUIRE_MS, answer->stop_ms);
     life->busy = answer->deadlock || now_ms >= wait_ends_ms(life);
     if (life->busy)
-        return (answer->counted ? withdraw : give_up)(life, HELD, now_ms);
+        return (answer->counted ? begin_withdrawal : give_up)(life, HELD, now_ms);
     if (!life->joins) { /* the first acquire does not join the queue */
         life->joins = true;
-        return ask(life, LIFE_ASKING);
+        return begin_acquire(life, LIFE_ASKING);
     }
     life->state = LIFE_WAITING;
     return LIFE_LISTEN;
 }
 
 /* The store has withdrawn this id: a later copy of the request has overtaken this one. */
-static enum life_action id_is_spent(struct life *life, int64_t now_ms) {
-    if (++life->spent == MOST_SPENT)
+static enum life_action on_id_spent(struct life *life, int64_t now_ms) {
+    if (++life->spent == MAX_SPENT_IDS)
         return give_up(life, SPENT, now_ms);
     life->anew = life->joined;
     if (life->anew)
-        return withdraw(life, SPENT, now_ms);
-    ask(life, LIFE_ASKING);
+        return begin_withdrawal(life, SPENT, now_ms);
+    begin_acquire(life, LIFE_ASKING);
     return LIFE_ASK_ANEW;
 }
 
-static enum life_action ours(struct life *life, const struct life_answer *answer) {
+static enum life_action on_granted(struct life *life, const struct life_answer *answer) {
     life->state = LIFE_HELD;
     life->joined = false;
     lease_given(&life->lease, life->lease.ttl_ms, answer->asked_ms, answer->ttl_ms,
@@ -100,18 +100,19 @@ static enum life_action ours(struct life *life, const struct life_answer *answer
     return life->watches ? LIFE_LISTEN : LIFE_REST;
 }
 
-static enum life_action asked(struct life *life, const struct life_answer *answer, int64_t now_ms) {
+static enum life_action on_acquire_answer(struct life *life, const struct life_answer *answer,
+                                          int64_t now_ms) {
     if (answer->declined) {
         life->joined = false;
         return give_up(life, answer->outcome, now_ms);
     }
     switch (answer->outcome) {
     case DONE:
-        return ours(life, answer);
+        return on_granted(life, answer);
     case HELD:
-        return held_by_another(life, answer, now_ms);
+        return on_held_by_another(life, answer, now_ms);
     case SPENT:
-        return id_is_spent(life, now_ms);
+        return on_id_spent(life, now_ms);
     case UNSURE:
         life->busy = !answer->unacked && life_ends_busy(wait_ends_ms(life), life->held_ms, now_ms);
         break;
@@ -124,12 +125,12 @@ static enum life_action asked(struct life *life, const struct life_answer *answe
     return give_up(life, answer->outcome, now_ms);
 }
 
-static enum life_action withdrawn(struct life *life, const struct life_answer *answer) {
+static enum life_action on_withdraw_answer(struct life *life, const struct life_answer *answer) {
     life->unanswered = answer->outcome != DONE;
     life->joined = false;
     if (life->anew) {
         life->anew = false;
-        ask(life, LIFE_ASKING);
+        begin_acquire(life, LIFE_ASKING);
         return LIFE_ASK_ANEW;
     }
     life->state = LIFE_WITHDRAWN;
@@ -148,20 +149,21 @@ static bool ends_by_time(const struct life *life) {
     return life->stops_command || life->expires;
 }
 
-/* If no command depends on the lease, tries for at least LEAST_TRY_MS, even if the lease has
+/* If no command depends on the lease, tries for at least MIN_RENEW_MS, even if the lease has
  * expired: after a suspend, the store can tell who holds the lock now. */
-static enum life_action renew(struct life *life, int64_t now_ms) {
-    int64_t trusted_ms = life_trusted_ms(life), least_ms = clock_after(now_ms, LEAST_TRY_MS);
+static enum life_action begin_renewal(struct life *life, int64_t now_ms) {
+    int64_t trusted_ms = life_trusted_ms(life), min_ms = clock_after(now_ms, MIN_RENEW_MS);
 
     life->state = LIFE_RENEWING;
-    life->answer_by_ms = trusted_ms == CLOCK_NEVER ? clock_after(now_ms, ALIVE_ASK_MS) : trusted_ms;
-    if (!ends_by_time(life) && life->answer_by_ms < least_ms)
-        life->answer_by_ms = least_ms;
+    life->answer_by_ms =
+        trusted_ms == CLOCK_NEVER ? clock_after(now_ms, ALIVE_RENEW_MS) : trusted_ms;
+    if (!ends_by_time(life) && life->answer_by_ms < min_ms)
+        life->answer_by_ms = min_ms;
     return LIFE_RENEW;
 }
 
 /* Notes how much of the lease is left, unless it was made shorter on purpose, as for a hand-off. */
-static void note_left(struct life *life, int64_t now_ms) {
+static void record_min_lease_left(struct life *life, int64_t now_ms) {
     const struct lease *lease = &life->lease;
     int64_t left_ms = lease->ends_ms > now_ms ? lease->ends_ms - now_ms : 0;
 
@@ -172,13 +174,13 @@ static void note_left(struct life *life, int64_t now_ms) {
     life->least_left_ms = left_ms;
 }
 
-static enum life_action renewed(struct life *life, const struct life_answer *answer,
-                                int64_t now_ms) {
-    note_left(life, now_ms);
+static enum life_action on_renew_answer(struct life *life, const struct life_answer *answer,
+                                        int64_t now_ms) {
+    record_min_lease_left(life, now_ms);
     life->renewals += answer->outcome == DONE;
     life->renewal_failures += answer->outcome != DONE;
     if (answer->outcome == DONE)
-        return ours(life, answer);
+        return on_granted(life, answer);
     if (answer->outcome == LOST || now_ms >= life_trusted_ms(life)) {
         life->state = LIFE_LOST;
         return LIFE_REST;
@@ -188,25 +190,25 @@ static enum life_action renewed(struct life *life, const struct life_answer *ans
     return LIFE_REST;
 }
 
-static enum life_action release(struct life *life, int64_t now_ms) {
-    note_left(life, now_ms);
+static enum life_action begin_release(struct life *life, int64_t now_ms) {
+    record_min_lease_left(life, now_ms);
     life->state = LIFE_RELEASING;
     return LIFE_RELEASE;
 }
 
 /* ---- all events ---- */
 
-static enum life_action answered(struct life *life, const struct life_answer *answer,
-                                 int64_t now_ms) {
+static enum life_action on_answer(struct life *life, const struct life_answer *answer,
+                                  int64_t now_ms) {
     life->reclaims += answer->reclaimed;
     switch (life->state) {
     case LIFE_ASKING:
     case LIFE_CLAIMED:
-        return asked(life, answer, now_ms);
+        return on_acquire_answer(life, answer, now_ms);
     case LIFE_RENEWING:
-        return renewed(life, answer, now_ms);
+        return on_renew_answer(life, answer, now_ms);
     case LIFE_WITHDRAWING:
-        return withdrawn(life, answer);
+        return on_withdraw_answer(life, answer);
     case LIFE_RELEASING:
         life->state = LIFE_RELEASED;
         life->unanswered = answer->outcome != DONE && answer->outcome != LOST;
@@ -222,10 +224,10 @@ static enum life_action answered(struct life *life, const struct life_answer *an
     return LIFE_REST;
 }
 
-static enum life_action due(struct life *life, int64_t now_ms) {
+static enum life_action on_timer(struct life *life, int64_t now_ms) {
     if (life->state == LIFE_WAITING) {
         life->busy = now_ms >= wait_ends_ms(life);
-        return life->busy ? give_up(life, HELD, now_ms) : ask(life, LIFE_ASKING);
+        return life->busy ? give_up(life, HELD, now_ms) : begin_acquire(life, LIFE_ASKING);
     }
     if (life->state != LIFE_HELD && life->state != LIFE_RENEWING)
         return LIFE_REST;
@@ -233,24 +235,24 @@ static enum life_action due(struct life *life, int64_t now_ms) {
         life->state = LIFE_LOST;
         return LIFE_REST;
     }
-    return life->state == LIFE_HELD && !life->expires ? renew(life, now_ms) : LIFE_REST;
+    return life->state == LIFE_HELD && !life->expires ? begin_renewal(life, now_ms) : LIFE_REST;
 }
 
-static enum life_action notified(struct life *life, int64_t now_ms) {
+static enum life_action on_notification(struct life *life, int64_t now_ms) {
     if (life->state == LIFE_WAITING)
-        return ask(life, LIFE_CLAIMED);
-    return life->state == LIFE_HELD ? renew(life, now_ms) : LIFE_REST;
+        return begin_acquire(life, LIFE_CLAIMED);
+    return life->state == LIFE_HELD ? begin_renewal(life, now_ms) : LIFE_REST;
 }
 
-static enum life_action unwanted(struct life *life, int64_t now_ms) {
+static enum life_action on_cancel(struct life *life, int64_t now_ms) {
     switch (life->state) {
     case LIFE_ASKING:
     case LIFE_WAITING:
     case LIFE_CLAIMED:
-        return withdraw(life, STOPPED, now_ms);
+        return begin_withdrawal(life, STOPPED, now_ms);
     case LIFE_HELD:
     case LIFE_RENEWING:
-        return release(life, now_ms);
+        return begin_release(life, now_ms);
     case LIFE_WITHDRAWING:
         life->anew = false;
         return LIFE_REST;
@@ -272,22 +274,22 @@ enum life_action life_next(struct life *life, enum life_event event,
         life->anew = life->unanswered = life->busy = false;
         life->held_ms = life->overtime_ms = 0;
         life->spent = 0;
-        return ask(life, LIFE_ASKING);
+        return begin_acquire(life, LIFE_ASKING);
     case LIFE_ANSWERED:
-        return answered(life, answer, now_ms);
+        return on_answer(life, answer, now_ms);
     case LIFE_NOTIFIED:
-        return notified(life, now_ms);
+        return on_notification(life, now_ms);
     case LIFE_DUE:
-        return due(life, now_ms);
+        return on_timer(life, now_ms);
     case LIFE_UNWANTED:
-        return unwanted(life, now_ms);
+        return on_cancel(life, now_ms);
     case LIFE_RELEASE_WANTED:
-        return release(life, now_ms);
+        return begin_release(life, now_ms);
     case LIFE_KEPT:
-        return renew(life, now_ms);
+        return begin_renewal(life, now_ms);
     case LIFE_UNCONFIRMED:
-        return life->state == LIFE_WITHDRAWN ? withdraw(life, life->end, now_ms)
-                                             : release(life, now_ms);
+        return life->state == LIFE_WITHDRAWN ? begin_withdrawal(life, life->end, now_ms)
+                                             : begin_release(life, now_ms);
     case LIFE_CHANGED:
         life->state = LIFE_RENEWING;
         return LIFE_REST;

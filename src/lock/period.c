@@ -26,7 +26,7 @@ enum {
 
 /* ---- the words ---- */
 
-static enum period_unit unit_of(const char *word) {
+static enum period_unit parse_unit(const char *word) {
     static const char *const words[] = {[PERIOD_HOUR] = "hour",
                                         [PERIOD_DAY] = "day",
                                         [PERIOD_WEEK] = "week",
@@ -40,7 +40,7 @@ static enum period_unit unit_of(const char *word) {
 
 /* Returns a number that all instants of a period share, and that is greater for a later period: the
  * date of its first day or, for an hour, the instant of its minute 0. */
-static int64_t number_at(enum period_unit unit, int64_t at_s) {
+static int64_t period_number_at(enum period_unit unit, int64_t at_s) {
     struct tm local = {.tm_mday = 1};
     time_t at = (time_t)at_s;
     int64_t into_hour_s, date;
@@ -57,11 +57,12 @@ static int64_t number_at(enum period_unit unit, int64_t at_s) {
 }
 
 /* Returns the first second after `after_s`, up to `last_s`, with at least this number. */
-static int64_t first_with(enum period_unit unit, int64_t number, int64_t after_s, int64_t last_s) {
+static int64_t find_period_start(enum period_unit unit, int64_t number, int64_t after_s,
+                                 int64_t last_s) {
     while (last_s - after_s > 1) {
         int64_t middle_s = after_s + (last_s - after_s) / 2;
 
-        if (number_at(unit, middle_s) >= number)
+        if (period_number_at(unit, middle_s) >= number)
             last_s = middle_s;
         else
             after_s = middle_s;
@@ -73,11 +74,12 @@ static struct period period_at(enum period_unit unit, int64_t wall_ms) {
     int64_t now_s = wall_ms / 1000, number;
 
     tzset();
-    number = number_at(unit, now_s);
-    return (struct period){.begins_ms = first_with(unit, number, now_s - LONGEST_S, now_s) * 1000,
-                           .ends_ms = first_with(unit, number + 1, now_s, now_s + LONGEST_S) * 1000,
-                           .date = unit == PERIOD_HOUR ? number_at(PERIOD_DAY, now_s) : number,
-                           .is_hour = unit == PERIOD_HOUR};
+    number = period_number_at(unit, now_s);
+    return (struct period){
+        .begins_ms = find_period_start(unit, number, now_s - LONGEST_S, now_s) * 1000,
+        .ends_ms = find_period_start(unit, number + 1, now_s, now_s + LONGEST_S) * 1000,
+        .date = unit == PERIOD_HOUR ? period_number_at(PERIOD_DAY, now_s) : number,
+        .is_hour = unit == PERIOD_HOUR};
 }
 
 /* ---- the zone ---- */
@@ -110,7 +112,7 @@ static void leave_zone(char **real) {
 }
 
 /* Returns true if the C library's fallback, UTC, is what `zone` means if it has no file. */
-static bool is_universal(const char *zone) {
+static bool is_utc_name(const char *zone) {
     static const char *const names[] = {"UTC",   "UCT",  "UT",        "GMT",       "GMT0", "GMT+0",
                                         "GMT-0", "UTC0", "Greenwich", "Universal", "Zulu", "Z"};
     const char *slash = strrchr(zone, '/');
@@ -122,11 +124,11 @@ static bool is_universal(const char *zone) {
 }
 
 /* A rule, as "CET-1" is, has an offset. */
-static bool is_rule(const char *zone) {
+static bool is_posix_tz_rule(const char *zone) {
     return strchr(zone, '/') ? strchr(zone, ',') != NULL : strpbrk(zone, "0123456789") != NULL;
 }
 
-static bool has_file(const char *zone) {
+static bool has_zone_file(const char *zone) {
     const char *zones = getenv("TZDIR");
     char below[PATH_MAX];
     const char *file = *zone == '/' ? zone : below;
@@ -142,8 +144,8 @@ const char *when_missing_zone(const struct when *when) {
     char **real;
     bool has_offset;
 
-    if (when->kind == WHEN_DURATION || !zone || is_universal(zone) || is_rule(zone) ||
-        has_file(zone))
+    if (when->kind == WHEN_DURATION || !zone || is_utc_name(zone) || is_posix_tz_rule(zone) ||
+        has_zone_file(zone))
         return NULL;
     real = enter_zone(when->zone);
     has_offset = timezone != 0; /* the C library has found it elsewhere */
@@ -206,7 +208,7 @@ static enum outcome parse_schedule(const char *text, struct when *when, struct e
 
 enum outcome when_parse(const char *text, struct when *out, struct error *why) {
     const int64_t longest_ms = (int64_t)30 * DAY_S * 1000;
-    struct when when = {.unit = unit_of(text), .zone_from = "TZ"};
+    struct when when = {.unit = parse_unit(text), .zone_from = "TZ"};
 
     if (strlen(text) >= JOB_WHEN_BYTES)
         return error_set(why, FAILED, EXIT_USAGE,
@@ -242,7 +244,7 @@ struct period when_period_at(const struct when *when, int64_t wall_ms) {
     real = enter_zone(when->zone);
     period.begins_ms = schedule_last_tick(&when->schedule, wall_ms / 1000) * 1000;
     period.ends_ms = schedule_next_tick(&when->schedule, wall_ms / 1000) * 1000;
-    period.date = number_at(PERIOD_DAY, period.begins_ms / 1000);
+    period.date = period_number_at(PERIOD_DAY, period.begins_ms / 1000);
     period.is_hour = true;
     leave_zone(real);
     return period;

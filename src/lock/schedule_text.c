@@ -19,8 +19,8 @@ static const char *const weekdays[] = {"sunday",   "monday", "tuesday",  "wednes
 
 static const struct field {
     const char *title;
-    int least, most;
-    const char *const *names; /* of the values from `least` on */
+    int min, max;
+    const char *const *names; /* of the values from `min` on */
     const char *values;       /* for people */
 } fields[FIELDS] = {
     [FIELD_MINUTE] = {"minute", 0, 59, NULL, "0 to 59"},
@@ -60,15 +60,15 @@ static int read_value(const struct field *field, const char **at) {
         if ((length == 3 || length == strlen(field->names[i])) &&
             strncasecmp(*at, field->names[i], length) == 0) {
             *at += length;
-            return field->least + i;
+            return field->min + i;
         }
     number = read_number(at);
-    return number >= field->least && number <= field->most ? number : -1;
+    return number >= field->min && number <= field->max ? number : -1;
 }
 
 /* Reads one element of a list, and adds its values. */
 static enum fault read_range(const struct field *field, const char **at, uint64_t *values) {
-    int first = field->least, last = field->most, step = 1;
+    int first = field->min, last = field->max, step = 1;
 
     if (is_star(*at)) {
         ++*at;
@@ -106,7 +106,7 @@ static enum fault parse_field(const struct field *field, const char *word, uint6
 }
 
 /* Returns true if `word` has the L, W or # of other schedulers. The W of "WED" is none. */
-static bool has_extension(const char *word) {
+static bool has_cron_extension(const char *word) {
     for (const char *at = word; (at = strpbrk(at, "LWlw")); at++)
         if (!isalpha((unsigned char)at[1]))
             return true;
@@ -118,7 +118,7 @@ static enum outcome refuse_field(enum schedule_field index, const char *word, en
     const struct field *field = &fields[index];
     char advice[200];
 
-    if ((index == FIELD_DAY || index == FIELD_WEEKDAY) && has_extension(word))
+    if ((index == FIELD_DAY || index == FIELD_WEEKDAY) && has_cron_extension(word))
         snprintf(advice, sizeof advice, "crontab(5) has no L, W or #: use %s", field->values);
     else if (fault == FAULT_BACKWARDS)
         snprintf(advice, sizeof advice, "the range runs backwards: %s",
@@ -155,7 +155,7 @@ struct words {
     int count;                /* of all */
 };
 
-static void split(struct words *words, const char *text) {
+static void split_words(struct words *words, const char *text) {
     char *rest;
 
     snprintf(words->text, sizeof words->text, "%s", text);
@@ -166,7 +166,8 @@ static void split(struct words *words, const char *text) {
             words->word[words->count] = word;
 }
 
-static enum outcome refuse_count(const struct words *words, const char *text, struct error *why) {
+static enum outcome refuse_field_count(const struct words *words, const char *text,
+                                       struct error *why) {
     static const char five[] =
         "give the five of a crontab (minute, hour, day of month, month, day of week) in quotes, as "
         "in '0 4 * * *'";
@@ -181,7 +182,7 @@ static enum outcome refuse_count(const struct words *words, const char *text, st
 }
 
 /* Returns true if `word` is a time, a date or a day of the week as in systemd.time(7). */
-static bool is_of_timer(const char *word, bool is_only) {
+static bool is_systemd_calendar_word(const char *word, bool is_only) {
     const char *dash = strchr(word, '-');
     uint64_t days = 0;
 
@@ -207,9 +208,9 @@ enum outcome schedule_refuse_timer(const char *text, struct error *why) {
     bool is_one = value != text;
     struct words words;
 
-    split(&words, value);
+    split_words(&words, value);
     for (int i = 0; i < words.count && words.count < FIELDS; i++)
-        is_one = is_one || is_of_timer(words.word[i], words.count == 1);
+        is_one = is_one || is_systemd_calendar_word(words.word[i], words.count == 1);
     for (size_t i = 0; i < sizeof all / sizeof *all && words.count; i++)
         if (strcmp(words.word[0], all[i][0]) == 0) {
             snprintf(advice, sizeof advice, "'%s'", all[i][1]);
@@ -234,7 +235,7 @@ enum outcome schedule_parse(const char *text, struct schedule *out, struct error
     uint64_t *days = &schedule.values[FIELD_WEEKDAY];
     struct words words;
 
-    split(&words, text);
+    split_words(&words, text);
     if (words.count && *words.word[0] == '@') {
         const char *meant = words.count == 1 ? fields_of_name(words.word[0]) : NULL;
 
@@ -243,10 +244,10 @@ enum outcome schedule_parse(const char *text, struct schedule *out, struct error
                              "bad schedule '%s' in --once: use @hourly, @daily, @weekly, @monthly, "
                              "@yearly, or five fields in quotes, as in '0 4 * * *'",
                              text);
-        split(&words, meant);
+        split_words(&words, meant);
     }
     if (words.count != FIELDS)
-        return refuse_count(&words, text, why);
+        return refuse_field_count(&words, text, why);
     for (enum schedule_field i = 0; i < FIELDS; i++) {
         enum fault fault = parse_field(&fields[i], words.word[i], &schedule.values[i]);
 

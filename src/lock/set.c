@@ -116,7 +116,7 @@ struct set_member *set_job(const struct lock_set *set) {
     return member;
 }
 
-static void hear_released(struct set_member *member, const struct store_event *by) {
+static void on_released(struct set_member *member, const struct store_event *by) {
     struct lock *lock = &member->lock;
 
     /* An answer about a group may name another share than the one with our marker. */
@@ -128,7 +128,7 @@ static void hear_released(struct set_member *member, const struct store_event *b
     member->released = *by;
 }
 
-static void hear_lost(struct set_member *member, const struct store_event *by) {
+static void on_lost(struct set_member *member, const struct store_event *by) {
     bool is_stopped = by->answer.stopping || by->answer.fate == FATE_STOPPED;
 
     member->state = is_stopped ? MEMBER_STOPPED : MEMBER_FREE;
@@ -146,9 +146,9 @@ void set_hear(struct lock_set *set, const struct lock_event *event) {
         if (event->news == LOCK_ACQUIRED)
             member->state = MEMBER_HELD;
         if (event->news == LOCK_LOST && by->news == STORE_ANSWERED && by->outcome == LOST)
-            hear_lost(member, by);
+            on_lost(member, by);
         if (event->news == LOCK_RELEASED)
-            hear_released(member, by);
+            on_released(member, by);
     }
     if (event->news == LOCK_RENEWED)
         set_withdraw_again(set);

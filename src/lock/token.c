@@ -20,7 +20,7 @@ enum {
     RANDOM_BYTES = 16,
     RANDOM_DIGITS = 2 * RANDOM_BYTES,
     HOST_MAX_BYTES = 64, /* encoded */
-    SHOWN_DIGITS = 8     /* of RANDOM or of a foreign token */
+    DISPLAY_DIGITS = 8   /* of RANDOM or of a foreign token */
 };
 
 /* The parts of a token, decoded. */
@@ -146,7 +146,7 @@ enum outcome token_make_id(char id[REQUEST_ID_BYTES + 1], struct error *why) {
 }
 
 /* Finds the field at *at, which must end with `end` (a ':' or the NUL), and moves *at past it. */
-static bool take_field(const char **at, char end, const char **field, size_t *length) {
+static bool parse_field(const char **at, char end, const char **field, size_t *length) {
     *field = *at;
     *length = strcspn(*at, ":");
     if ((*field)[*length] != end)
@@ -155,41 +155,41 @@ static bool take_field(const char **at, char end, const char **field, size_t *le
     return true;
 }
 
-static bool take_number(const char **at, int64_t *number) {
+static bool parse_number(const char **at, int64_t *number) {
     const char *field;
     size_t length;
     char digits[24];
     unsigned long long value;
 
-    if (!take_field(at, ':', &field, &length) || !text_copy(digits, sizeof digits, field, length) ||
-        !text_number(digits, INT64_MAX, &value))
+    if (!parse_field(at, ':', &field, &length) ||
+        !text_copy(digits, sizeof digits, field, length) || !text_number(digits, INT64_MAX, &value))
         return false;
     *number = (int64_t)value;
     return true;
 }
 
-static bool take_text(const char **at, char end, char *to, size_t size) {
+static bool parse_text(const char **at, char end, char *to, size_t size) {
     const char *field;
     size_t length;
 
-    return take_field(at, end, &field, &length) && text_percent_decode(to, size, field, length);
+    return parse_field(at, end, &field, &length) && text_percent_decode(to, size, field, length);
 }
 
-static bool take_parts(const char *token, struct parts *parts) {
+static bool parse_parts(const char *token, struct parts *parts) {
     int64_t pid;
 
     if (!text_begins(token, VERSION))
         return false;
     token += strlen(VERSION);
-    if (!take_text(&token, ':', parts->random, sizeof parts->random) ||
+    if (!parse_text(&token, ':', parts->random, sizeof parts->random) ||
         strspn(parts->random, HEX_DIGITS) != RANDOM_DIGITS ||
-        !take_number(&token, &parts->holder.made_ms) || !take_number(&token, &pid) || pid < 1 ||
+        !parse_number(&token, &parts->holder.made_ms) || !parse_number(&token, &pid) || pid < 1 ||
         pid > INT32_MAX)
         return false;
     parts->holder.pid = (long)pid;
-    return take_text(&token, ':', parts->holder.host, sizeof parts->holder.host) &&
+    return parse_text(&token, ':', parts->holder.host, sizeof parts->holder.host) &&
            *parts->holder.host &&
-           take_text(&token, '\0', parts->holder.note, sizeof parts->holder.note);
+           parse_text(&token, '\0', parts->holder.note, sizeof parts->holder.note);
 }
 
 bool token_read(const char *token, struct token_holder *out) {
@@ -197,7 +197,7 @@ bool token_read(const char *token, struct token_holder *out) {
     char again[TOKEN_MAX_BYTES + 1];
     /* Only what vlock itself would write, to the byte, is a vlock token: no other spelling of a
      * number or an escape, nothing missing, nothing too long. */
-    bool ours = take_parts(token, &parts) &&
+    bool ours = parse_parts(token, &parts) &&
                 write_token(again, &parts, strchr(token, '=') ? FIRST_KEEP : NOTE_KEEP) &&
                 strcmp(again, token) == 0;
 
@@ -210,9 +210,9 @@ void token_shorten(char text[TOKEN_SHORT_BYTES], const char *token) {
     struct token_holder holder;
     bool ours = token_read(token, &holder);
     size_t quarter = strlen(token) / 4;
-    size_t shown = ours                     ? strlen(VERSION) + SHOWN_DIGITS
-                   : quarter < SHOWN_DIGITS ? quarter
-                                            : SHOWN_DIGITS;
+    size_t shown = ours                       ? strlen(VERSION) + DISPLAY_DIGITS
+                   : quarter < DISPLAY_DIGITS ? quarter
+                                              : DISPLAY_DIGITS;
 
     /* Do not cut inside a UTF-8 character. */
     while (shown > 0 && ((unsigned char)token[shown] & 0xc0) == 0x80)

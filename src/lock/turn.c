@@ -129,7 +129,7 @@ static bool is_checking(const struct lock_set *set) {
 }
 
 /* A loop_on_signal. */
-static bool wakes(void *arg, const struct signalfd_siginfo *info) {
+static bool wake_on_any_signal(void *arg, const struct signalfd_siginfo *info) {
     (void)arg;
     (void)info;
     return true;
@@ -149,7 +149,7 @@ const struct lock *turn_check_set(struct lock_set *set, struct loop *loop, int64
         if (set->members[i].state == MEMBER_HELD)
             lock_change(lock, ASK_RENEW, lock->ttl_ms, lock->id, deadline_ms);
     }
-    loop_take_signals(loop, wakes, NULL, NULL);
+    loop_take_signals(loop, wake_on_any_signal, NULL, NULL);
     while (is_checking(set)) {
         enum wake wake;
 
