@@ -1,4 +1,4 @@
-/* plain.c - a round with the scripts for one server: for a foreign grant, a listing, or the
+/* forward.c - a round with the scripts for one server: for a foreign grant, a listing, or the
  * waiters of a peek. */
 #include <string.h>
 
