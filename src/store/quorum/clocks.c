@@ -1,7 +1,7 @@
-/* clocks.c - tells the time from the members' clocks, of which a minority may be wrong.
+/* clocks.c - estimates the wall time from the members' clocks, of which a minority may be wrong.
  *
- * Results and --once go by this time. Ballots and fences go by the greatest clock instead
- * (rules_max_clock_us), because they must only grow. */
+ * Results and --once use this estimate. Ballots and fences use the highest clock instead
+ * (rules_max_clock_us), because they must never decrease. */
 #include <stdlib.h>
 
 #include "store/quorum/internal.h"
@@ -12,7 +12,8 @@ static int compare_int64(const void *a, const void *b) {
     return (one > other) - (one < other);
 }
 
-/* Returns the median of the clocks at instant 0. The client's own breaks a tie. */
+/* Returns the median of the members' clock offsets. If their number is even, the client's own clock
+ * breaks the tie. */
 static int64_t median_us(const struct ballot *b) {
     int64_t clocks_us[ADDRESS_MEMBERS + 1];
     size_t count = 0;
@@ -30,8 +31,8 @@ static bool is_near_median(const struct ballot *b, int64_t clock_us, int64_t mid
     return llabs(clock_us - middle_us) <= 1000 * timing_slack_ms(b);
 }
 
-/* A clock seems late by the time that its answer took. So of those that agree, the greatest is the
- * best. */
+/* Network latency makes every member's clock look slow, so use the highest reading near the
+ * median. */
 int64_t clocks_time_ms(const struct ballot *b, int64_t now_ms) {
     int64_t middle_us = median_us(b), best_us = middle_us;
 

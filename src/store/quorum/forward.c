@@ -1,13 +1,13 @@
-/* forward.c - a round with the scripts for one server: for a foreign grant, a listing, or the
- * waiters of a peek. */
+/* forward.c - forwards a request to the single-server scripts of the members: for a foreign grant,
+ * a listing, or the waiters of a peek. */
 #include <string.h>
 
 #include "store/quorum/internal.h"
 
-enum { LEFTOVER_MS = 100 }; /* a foreign key stays on a member that does not answer by then */
+enum { LEFTOVER_MS = 100 }; /* once a majority agrees, wait this long for the other members */
 
-/* Every member has the same waiters, apart from those that it has missed. Returns the member that
- * knows the last to arrive; NULL: nobody waits. */
+/* Returns the member that knows the most recent waiter, or NULL if nobody waits. All members have
+ * the same queue, except for waiters that they have missed. */
 static struct peer *find_fullest_queue(struct ballot *b) {
     struct peer *best = NULL;
 
@@ -19,8 +19,9 @@ static struct peer *find_fullest_queue(struct ballot *b) {
     return best;
 }
 
-/* The members may have a foreign grant under different fences. If one has the fence that a break
- * names, each is asked for its own. */
+/* Returns true if the member has the foreign grant that the request names. Members may have that
+ * grant under different fences. So if one has the fence that a break names, each member is sent the
+ * break with its own fence. */
 static bool has_requested_grant(const struct ballot *b, const struct peer *peer) {
     return peer->state == PEER_REPLIED && peer->reply.foreign_key &&
            strcmp(peer->reply.token, b->token) == 0 &&
@@ -28,7 +29,8 @@ static bool has_requested_grant(const struct ballot *b, const struct peer *peer)
             peer->reply.fence == b->request.fence);
 }
 
-/* A listing goes on with the members that have answered all its steps. */
+/* A listing continues only with the members that have replied to all its earlier steps. Other
+ * requests go to members that have not replied, and, if `fenced`, to those with the token. */
 static bool should_forward_to(const struct ballot *b, const struct peer *peer, bool fenced) {
     if (b->request.kind == ASK_LIST)
         return !b->request.listing->next || peer->state == PEER_REPLIED;
@@ -68,7 +70,7 @@ void forward_on_answer(struct ballot *b, unsigned member, const struct store_eve
     struct member_reply *reply = &b->peers[member].reply;
     bool yes = event->outcome == DONE;
 
-    /* Another key of a member that has not told of a foreign key may be the register's. */
+    /* If the member refused and had reported no foreign key, its key may be the register's own. */
     *reply = (struct member_reply){.yes = yes,
                                    .foreign_key = answer->holding && (yes || reply->foreign_key),
                                    .fenced = answer->fenced,
@@ -96,7 +98,7 @@ static void finish_request(struct ballot *b, enum outcome outcome,
     b->phase = PHASE_ANSWERED;
 }
 
-/* If the member fails just now, the next read finds another one. */
+/* Waits for the member that was asked for its waiters. If it fails, reads again to pick another. */
 static void step_waiter_query(struct ballot *b, const struct round_summary *summary,
                               int64_t now_ms) {
     if (summary->replied)
@@ -108,8 +110,8 @@ static void step_waiter_query(struct ballot *b, const struct round_summary *summ
         ballot_begin_read(b, now_ms);
 }
 
-/* Any majority names every lock that a majority has had. Once a majority has answered a release or
- * a break, the token holds the lock no longer. */
+/* A majority of replies is enough. For a listing, any majority includes every lock that a majority
+ * has stored. After a release or a break, the token no longer has a majority. */
 void forward_step(struct ballot *b, int64_t now_ms) {
     enum request_kind kind = b->request.kind;
     bool ends = kind == ASK_RELEASE || kind == ASK_BREAK;

@@ -4,12 +4,12 @@
  *     outcome = repair_run(&repair, &why);
  *
  * store/quorum/copy.h decides about each lock, and says why that is safe. Here each member first
- * lists its locks. Then all locks are looked at, a few dozen at a time. A lock whose write may be
- * on its way gets a second look a moment later. After a pass that has written anything, or in
- * which a member has restarted, all locks are looked at again. So the last pass writes nothing, and
- * the result is what the members themselves have told.
+ * lists its locks. Then all locks are checked, a few dozen at a time. A lock with a write that may
+ * be in flight is checked again a moment later. After a pass that has written anything, or in which
+ * a member has restarted, all locks are checked again. So the last pass writes nothing, and the
+ * result is what the members themselves have reported.
  *
- * A member that fails once is left out from then on. So a frozen one costs one timeout. */
+ * A member that fails once is excluded from then on. So a hung member costs only one timeout. */
 #ifndef VLOCK_CLI_REPAIR_H
 #define VLOCK_CLI_REPAIR_H
 
@@ -17,27 +17,27 @@
 #include "conf/connect.h"
 #include "store/quorum/copy.h"
 
-/* Some locks, and the NAME of one of them. */
+/* A count of locks, and the name of one of them as an example. */
 struct tally {
     unsigned count;
     char name[KEY_MAX_BYTES + 1];
 };
 
 struct repaired_member {
-    struct error failure; /* why it was left out; or empty */
+    struct error failure; /* why the member was excluded; or empty */
     unsigned copied, lacking;
-    struct tally blocked[OBSTACLES]; /* `lacking`, by the reason */
+    struct tally blocked[OBSTACLES]; /* the `lacking` locks, split by enum obstacle */
     struct tally unreadable;
 };
 
 struct repair {
-    /* set by the caller, with the rest zero */
+    /* set by the caller, who zeroes all other fields */
     const struct address *address; /* a quorum */
     const struct connect_options *connect;
     struct loop *loop;
     const char *prefix;
     bool writes;       /* false: only count */
-    unsigned left_out; /* a bit for each member that is not to be asked; failures add to it */
+    unsigned left_out; /* mask of the members to exclude; members that fail are added */
     /* Called a few times a second. Returns false to stop. */
     bool (*progress)(void *arg, const struct repair *repair);
     void *arg;
@@ -48,25 +48,25 @@ struct repair {
 
     /* the result */
     unsigned locks, copied;
-    unsigned outside;     /* the most locks without the prefix that one member has */
-    unsigned unreadable;  /* on any member */
-    struct tally foreign; /* their last grant is not the register's */
+    unsigned outside;     /* locks without the prefix: the highest count on any member */
+    unsigned unreadable;  /* locks that are unreadable on some member */
+    struct tally foreign; /* locks whose last grant was not made through the register */
     struct repaired_member members[ADDRESS_MEMBERS];
 };
 
-/* Fills in the result, also if it ends early. DONE: also if members have failed, or lack locks.
- * STOPPED: the loop had to stop, or `progress` said so. FAILED/78: two members are one server.
- * FAILED/71. */
+/* Runs the repair and fills in the result, even if it ends early. Returns DONE even if members have
+ * failed or still lack locks. STOPPED: the loop or `progress` asked to stop. FAILED/78: two members
+ * are the same server. FAILED/71: out of memory. */
 enum outcome repair_run(struct repair *repair, struct error *why);
 
-/* Returns true if a majority was read. Otherwise a lock may exist that none of them has. */
+/* Returns true if a majority was read. Otherwise a lock may exist only on the excluded members. */
 static inline bool repair_has_majority(const struct repair *repair) {
     return (unsigned)__builtin_popcount(repair->left_out) <= repair->address->member_count / 2;
 }
 
 enum { UNCOVERED_BYTES = 2 * KEY_MAX_BYTES + 256 };
 
-/* Writes for people what the result says nothing about. */
+/* Writes, for people, which locks the result does not cover. */
 void repair_name_uncovered(const struct repair *repair, char text[UNCOVERED_BYTES]);
 
 #endif

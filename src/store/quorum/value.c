@@ -18,7 +18,7 @@ enum {
     CHANGES = 56,
     CHANGE_DIGITS = 8,
     WORD_BYTES = TOKEN_MAX_BYTES + 1,
-    /* No result may take this room: the fields on which a lock depends always fit. */
+    /* Space that results must leave free, so that the fields needed for locking always fit. */
     RESERVED_BYTES = WORD_BYTES + LOSSES * TEXT_DECIMAL_BYTES + CHANGES * (CHANGE_DIGITS + 1) + 136
 };
 
@@ -73,7 +73,7 @@ static void set_number(struct value *value, const char *name, uint64_t number) {
     set_field(value, name, digits);
 }
 
-/* Puts `item` in front of a list with commas, which keeps `max` items. */
+/* Prepends `item` to the comma-separated list in a field, and truncates the list to `max` items. */
 static void prepend_to_list(struct value *value, const char *name, const char *item, unsigned max) {
     char earlier[WORD_BYTES], list[2 * WORD_BYTES], *end = list;
 
@@ -127,7 +127,7 @@ bool grant_equals(const struct grant *a, const struct grant *b) {
     return a->fence == b->fence && strcmp(a->id, b->id) == 0;
 }
 
-/* Returns what a token of vlock tells of its process, without the secret; "" for another token. */
+/* Returns the part of a vlock token after its random secret; "" for any other token. */
 static const char *token_public_part(const char *token) {
     size_t form = strlen("vl1:"), blank = strlen(BLANK_TOKEN);
 
@@ -155,7 +155,9 @@ void value_set_began(struct value *value, int64_t began_ms) {
     set_field(value, "began", text);
 }
 
-/* The field may be of an earlier grant: 0.3.0 only carries it along. */
+/* Returns when the grant with `fence` began: from the field `name` if that has this fence, else
+ * from the fence itself. The field may be from an earlier grant, because 0.3.0 does not update
+ * it. */
 static int64_t read_began_ms(const struct value *value, const char *name, uint64_t fence) {
     char text[WORD_BYTES], *end = NULL;
     bool is_its = strtoull(get_field(value->fields, name, text), &end, 10) == fence && *end == ',';
@@ -239,7 +241,7 @@ void value_mark_stale(struct value *value) {
     set_field(value, "stale", "1");
 }
 
-/* A clock may have gone back. */
+/* Limits a start time to the end time, in case a clock was set back. */
 static int64_t clamp_to_end(int64_t began_ms, int64_t ended_ms) {
     return began_ms < ended_ms ? began_ms : ended_ms;
 }
@@ -264,7 +266,8 @@ static void set_time(struct value *value, const char *name, int64_t time) {
     set_number(value, name, time > 0 ? (uint64_t)time : 0);
 }
 
-/* A WHEN that does not fit is left out, and then counts as one of 0.3.0. */
+/* Stores the schedule of a success. If its --once text does not fit, omits the text, so that the
+ * success looks like one written by 0.3.0. */
 static void set_schedule_fields(struct value *value, const struct success *success) {
     char when[WORD_BYTES];
 

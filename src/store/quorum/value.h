@@ -1,7 +1,8 @@
 /* value.h - the value of a lock's register: its last grant, and what it remembers of earlier ones.
  *
- * The members know the grant. To them the fields are one text of words NAME=VALUE. A client changes
- * the fields that it knows and carries the others along, so a later version can add some:
+ * The members parse only the grant. To them the fields are an opaque text of NAME=VALUE words. A
+ * client changes the fields that it knows and preserves the others, so a later version can add
+ * some:
  *
  *     grants    how often the lock was granted
  *     who       the name of the last grant's holder
@@ -18,8 +19,8 @@
  *     once      the same for a run with --once. With until, dated, period, date: struct success
  *     planned   `once`, if due, from and when are about that success: 0.3.0 only carries them along
  *     died      the fence of a grant that has ended with its lease; `dead` is its holder's name
- *     forgot    when the last ASK_FORGET was; `skipped` is how many skips the members had by then
- */
+ *     forgot    when the last ASK_FORGET was; `skipped` is how many skips the members had by
+ * then */
 #ifndef VLOCK_STORE_QUORUM_VALUE_H
 #define VLOCK_STORE_QUORUM_VALUE_H
 
@@ -28,9 +29,11 @@
 enum { FIELDS_BYTES = 3072 };
 
 struct grant {
-    char id[REQUEST_ID_BYTES + 1]; /* of its acquire; empty: it has ended, and the lock is free */
-    uint64_t fence;                /* 0: there never was one */
-    uint64_t lease; /* changes with each extend and reset. Until then no write shortens the lease */
+    char id[REQUEST_ID_BYTES + 1]; /* the id of its acquire; empty: the grant has ended */
+    uint64_t fence;                /* 0: the lock was never granted */
+    /* identifies the lease; changes with each extend and reset. No write with the same number
+     * shortens the lease */
+    uint64_t lease;
 };
 
 struct value {
@@ -57,40 +60,41 @@ bool value_is_readable(const char *fields);
 /* Returns the number in a field; 0 if there is none. */
 uint64_t value_number(const struct value *value, const char *name);
 
-/* Makes a free value one with a new grant. `grants` counts that one, too. */
+/* Puts a new grant into a value that is free. `grants` is the count including this grant. */
 void value_set_grant(struct value *value, const char *id, const char *token, uint64_t fence,
                      uint64_t grants);
 
-/* A fence is the time of its grant in us, unless a clock is or was ahead. Call this after
- * value_set_grant() in that case. */
+/* Stores the start time of the grant. Normally the fence is that time in microseconds. Call this
+ * after value_set_grant() if it is not, because a clock is or was ahead. */
 void value_set_began(struct value *value, int64_t began_ms);
 
 /* Returns when the last grant began. */
 int64_t value_began_ms(const struct value *value);
 
-/* Ends the grant. */
+/* Ends the grant. Unless `loss` is LOSS_NONE, adds it to the list of lost grants. */
 void value_end_grant(struct value *value, enum loss loss);
 
-/* Returns how the grant with this fence was lost, as far as the value remembers. */
+/* Returns how the grant with this fence was lost; LOSS_NONE if the field `lost` does not list
+ * it. */
 enum loss value_find_loss(const struct value *value, uint64_t fence);
 
-/* Returns true if the value would still know of such a loss. */
+/* Returns true if the bounded list `lost` reaches back far enough to include this fence. */
 bool value_would_list_loss(const struct value *value, uint64_t fence);
 
-/* Notes an extend or a reset. Returns false if the value has it already. */
+/* Records the id of an extend or a reset. Returns false if the value lists it already. */
 bool value_add_change(struct value *value, uint64_t change);
 
-/* Returns true if the value still lists all that came after the first `since`. */
+/* Returns true if the bounded list `changes` still has every change after the first `since`. */
 bool value_lists_changes_since(const struct value *value, uint64_t since);
 
-/* Ends a grant that its client has never had, so that it does not count. */
+/* Ends a grant that was never confirmed to its client, and takes it out of the grant count. */
 void value_withdraw_grant(struct value *value);
 
-/* Notes that a client that knows no register has had the lock, which leaves no result. */
+/* Marks the last result as stale: a later holder, such as a foreign client, has left no result. */
 void value_mark_stale(struct value *value);
 
-/* Records the result of the grant, unless it has one. `by` is the token of who has broken it, or
- * NULL. Returns false, with the last result as it was, if there is no room. */
+/* Records the result of the grant, unless it has one. `by` is the token of the client that broke
+ * the grant, or NULL. Returns false, and keeps the previous result, if the new one does not fit. */
 bool value_record_result(struct value *value, const struct job *job, const char *by,
                          int64_t now_ms);
 
@@ -99,21 +103,23 @@ void value_forget_results(struct value *value, uint64_t skips, int64_t now_ms);
 
 void value_read_success(const struct value *value, struct success *out);
 
-/* Call it with a new grant to this job: see success_expect(). */
+/* Updates when the job's next success is due. Call it with each new grant: see success_expect(). */
 void value_update_due_time(struct value *value, const struct job *job, int64_t now_ms);
 
-/* Returns in how many ms a success is due, or 0. The members keep the value for so much longer. */
+/* Returns the time until the next success is due, or 0. The members keep the value that much
+ * longer. */
 int64_t value_due_in_ms(const struct value *value, int64_t now_ms);
 
-/* Fills in job->past. `turned_away_ms` is what the members keep outside the register. */
+/* Fills in job->past. `turned_away_ms` is when a run was last skipped, which the members store
+ * outside the register. */
 void value_fill_job_past(const struct value *value, const struct job *job, int64_t turned_away_ms,
                          int64_t now_ms);
 
-/* Completes *out, which has what the members count outside the register: skips, and runs that were
- * held back. `runs`: the grant still has a lease. */
+/* Completes *out. The caller has filled in what the members store outside the register: skips, and
+ * runs that --once held back. `runs`: the grant still has a lease. */
 void value_fill_history(const struct value *value, bool runs, struct history *out);
 
-/* Writes the name that a store tells ("Names" in store.h) for one that it keeps. */
+/* Expands a stored holder name into the token form that stores return ("Names" in store.h). */
 void value_expand_name(const char *kept, size_t length, char name[TOKEN_MAX_BYTES + 1]);
 
 #endif
