@@ -25,11 +25,11 @@
 struct event_log {
     const char *path;                /* NULL: there is no log */
     mode_t mode;                     /* of a new file; 0: what the umask leaves */
-    const char *store;               /* its address, as it may be shown */
+    const char *store;               /* the store's address, in a form that is safe to display */
     const struct messages *messages; /* where to warn; NULL: nobody would read it */
-    bool stdout_taken;               /* a program reads stdout: its lines go to stderr instead */
+    bool stdout_taken;               /* a program reads stdout, so log lines for it go to stderr */
     bool hurried;                    /* leases depend on this process: never wait for a reader */
-    int kept;                        /* the descriptor of event_log_keep(); 0: none */
+    int kept; /* the descriptor that event_log_detach() duplicated; 0: none */
 };
 
 /* A member that is 0 or NULL is written as null, except `status`, `wait_ms` and `hold_ms`: there -1
@@ -41,21 +41,21 @@ struct log_entry {
     int status;              /* the exit status */
     const char *outcome;     /* a word, see log_outcome() */
     int64_t wait_ms;         /* how long it waited for the lock */
-    unsigned place;          /* the place in the queue that it began with */
+    unsigned place;          /* its initial position in the queue */
     int64_t hold_ms;         /* how long the lock was held */
     int64_t ttl_ms;          /* or TTL_NONE */
-    const struct life *life; /* the renewals of the lease */
+    const struct life *life; /* the source of the renewal statistics */
     uint64_t fence;
-    unsigned limit, slot; /* LIMIT_NONE is null, too */
-    const char *slots;    /* all those of --take, as in "1,3" */
+    unsigned limit, slot; /* LIMIT_NONE is written as null, too */
+    const char *slots;    /* all slots of --take, as in "1,3" */
     const char *command;  /* the program that ran, without its arguments */
 
-    const uint64_t *serial, *greater_serial; /* that of --serial; the one that has superseded it */
+    const uint64_t *serial, *greater_serial; /* the --serial; the one that superseded it */
 
     const struct answer *held_by; /* the answer that made the request end as "busy" */
 };
 
-/* Fills in what `lock` knows. */
+/* Fills in the fields of *entry that come from `lock`. */
 void log_entry_of_lock(struct log_entry *entry, const struct lock *lock);
 
 /* Returns the word for a request that has ended like this: "done", "busy", "lost", "stopped",
@@ -67,15 +67,16 @@ const char *log_outcome(enum outcome outcome, int status);
  * grant. -1 if the fence is 0. */
 int64_t log_held_ms(uint64_t fence);
 
-/* Writes that `event` has happened to a lock of this process. */
+/* Logs `event` for a lock of this process. */
 void event_log_of_lock(const struct event_log *log, const char *event, int status,
                        const struct lock *lock);
 
 void event_log_write(const struct event_log *log, const struct log_entry *entry);
 
-/* Prepares the log for a background process that gives up the caller's descriptors, and ends when
- * `process` does. If the log is such a descriptor, log->kept becomes a copy, which must stay open.
- * Returns false, and turns the log off, if the copy could make a reader wait for its end. */
+/* Prepares the log for a background process that closes the caller's descriptors, and ends when
+ * `process` does. If the log is such a descriptor, duplicates it into log->kept, which must stay
+ * open. Returns false, and turns the log off, if the duplicate could keep a reader waiting for
+ * EOF. */
 bool event_log_keep(struct event_log *log, pid_t process);
 
 #endif

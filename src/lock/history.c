@@ -68,15 +68,16 @@ bool history_has_uncounted(const struct history *history) {
            history->success_ms > history->once_ms;
 }
 
-/* No store knows whether a holder was a run. But the runs of a job have one note, and a job with a
- * schedule is due from when such a run has the lock. */
+/* This is a heuristic, because no store records whether a holder was a run. All runs of a job have
+ * the same note, and a scheduled job is due from the time when one of its runs gets the lock. */
 bool history_has_expired_pause(const struct history *history) {
     struct token_holder dead = {.pid = 0}, last = {.pid = 0};
     bool has_own_note;
 
     if (!history->died ||
         (token_read(history->dead, &dead) && token_read(history->last.who, &last) &&
-         strcmp(dead.note, last.note) == 0 && !*history->last.by)) /* a pause may be broken */
+         /* a broken holder may have been a pause */
+         strcmp(dead.note, last.note) == 0 && !*history->last.by))
         return false;
     has_own_note = *dead.note && !note_seems_made_up(dead.note);
     if (history->due_ms)
@@ -85,7 +86,7 @@ bool history_has_expired_pause(const struct history *history) {
            strcmp(history->behind, history->dead) == 0;
 }
 
-/* ---- in words ---- */
+/* ---- text for people ---- */
 
 struct line_printer {
     history_line *line;
@@ -119,15 +120,15 @@ static void print_last_run(const struct line_printer *t, const struct run_result
                *run->by ? " by " : "", *run->by ? author.host : "", *author.note ? " (" : "",
                author.note, *author.note ? ")" : "");
     holder_name(who, sizeof who, run->who);
-    if (*run->by) /* that process may still be at work */
+    if (*run->by) /* that process may still be running */
         print_line(t, "taken from", "%s", who);
 }
 
 static void print_missing_result(const struct line_printer *t, const struct history *history,
                                  bool held) {
     char who[HOLDER_BYTES], when[HOLDER_WHEN_BYTES];
-    /* Scripts may look for the words of 0.2.0. So in a pipe they stay beside a result or a death.
-     */
+    /* Scripts may match the wording of 0.2.0. So if the output is no terminal, keep that wording
+     * when there is a result or a dead holder. */
     bool as_released = !t->zone && (history->has_run || history->died);
     bool is_pause = history_has_expired_pause(history);
 
@@ -174,14 +175,15 @@ static bool format_relative_time(char text[TIME_BYTES], const struct line_printe
     return left_ms > 0;
 }
 
-/* A terminal gets each fact once. Elsewhere a script may look for the line "--once". */
+/* Prints the lines about --once. A terminal gets each fact only once. Other output also gets the
+ * line "--once", which scripts may match. */
 static void print_once(const struct line_printer *t, const struct history *history) {
     int64_t until_ms = history_until_ms(history);
     char once[JOB_WHEN_BYTES], when[TIME_BYTES], until[TIME_BYTES];
     const char *state = format_relative_time(until, t, until_ms) ? "done until" : "due since";
 
     snprintf(once, sizeof once, "%s", history->once);
-    for (char *tab = once; (tab = strchr(tab, '\t'));) /* a crontab has them between its fields */
+    for (char *tab = once; (tab = strchr(tab, '\t'));) /* crontab fields may be tab-separated */
         *tab = ' ';
     if (t->zone && until_ms && until_ms != history->due_ms)
         print_line(t, "once", "%s%s%s %s", once, *once ? ", " : "", state, until);

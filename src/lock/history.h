@@ -1,5 +1,5 @@
-/* history.h - how the last run under a lock has ended (struct history), in words for people. As
- * with holder.h, the texts may contain control characters. */
+/* history.h - describes for people how the last run under a lock ended (struct history). As with
+ * holder.h, the texts may contain control characters. */
 #ifndef VLOCK_LOCK_HISTORY_H
 #define VLOCK_LOCK_HISTORY_H
 
@@ -11,7 +11,8 @@
 
 enum { HISTORY_END_BYTES = RUN_OUTCOME_BYTES + 24 };
 
-/* Notes in *end how a run has ended, and what that means. `outcome` is a word of the log. */
+/* Sets *end from a run's outcome and exit status, and classifies the run as succeeded, failed or
+ * not begun. `outcome` is a word from log_outcome(). */
 void history_run_end(struct run_end *end, const char *outcome, int status);
 
 /* Sets *end for a release that records no run: the store keeps the lock's last result. */
@@ -26,16 +27,16 @@ void history_end(char text[HISTORY_END_BYTES], const struct run_result *run);
 /* Returns true if the store knows nothing of any run. */
 bool history_is_empty(const struct history *history);
 
-/* Returns until when --once skips the runs of the job; 0: not known. That is earlier than the last
- * success says if the job has ticked more often since. */
+/* Returns until when --once skips the job's runs; 0: not known. This is the end of the last
+ * success's period, or the due time if the job has since run on a more frequent schedule. */
 int64_t history_until_ms(const struct history *history);
 
-/* Returns true if a run without --once has succeeded since the job is due. That may be other work
- * under the same lock, so the job is still due. */
+/* Returns true if a run without --once has succeeded since the job became due. That run may have
+ * been other work under the same lock, so the job is still due. */
 bool history_has_uncounted(const struct history *history);
 
-/* Returns true if the holder whose lease has ended (`died`) seems to have paused a job, rather than
- * to be a run of it. It need not have died. */
+/* Returns true if the holder whose lease expired (`died`) seems to have held the lock to pause a
+ * job, rather than to run it. Such a holder need not have crashed. */
 bool history_has_expired_pause(const struct history *history);
 
 /* Calls `line` for each fact, with a label of at most HISTORY_LABEL_COLUMNS:
@@ -47,14 +48,14 @@ typedef void history_line(void *arg, const char *label, const char *text);
 void history_tell(const struct history *history, bool held, bool zone, history_line *line,
                   void *arg);
 
-/* Returns the name whose note belongs to the result: that of who has taken the lock away, else
- * that of the holder. It may be empty. */
+/* Returns the process name whose note is displayed with the result: the client that broke or
+ * stopped the run if there is one, else the holder. It may be empty. */
 const char *history_author(const struct run_result *run);
 
-/* Returns a small copy, which the caller frees; NULL without memory. */
+/* Returns a compact copy, which the caller frees; NULL if out of memory. */
 struct packed *history_copy(const struct history *history);
 
-/* Writes the history that was copied to *out, and returns `out`. */
+/* Expands a copy from history_copy() into *out, and returns `out`. */
 struct history *history_restore(const struct packed *packed, struct history *out);
 
 #endif

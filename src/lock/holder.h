@@ -1,4 +1,4 @@
-/* holder.h - the holder of a lock and its waiters, in words for people.
+/* holder.h - describes the holder of a lock and its waiters for people.
  *
  * A token of vlock's own form names its process. Any other token belongs to a foreign client, or to
  * a vlock that was given --token: the field `fenced` of struct answer tells which. Tokens are only
@@ -33,14 +33,16 @@ enum { HOLDER_WHO_BYTES = 320, HOLDER_WHEN_BYTES = 80, HOLDER_BYTES = 768 };
  * A lock that is free or reserved, and a key that holds no lock, have sentences of their own. */
 void holder_describe(char *text, size_t size, const struct answer *answer);
 
-/* Writes that phrase, and returns true, if the lock is paused. `zone`: with the time's zone. */
+/* If the lock is paused, writes "paused by USER on HOST until ..." and returns true. `zone`: add
+ * the time zone. */
 bool holder_paused(char text[HOLDER_BYTES], const struct answer *answer, bool zone);
 
-/* For the answer that has made a pause: returns a warning if the store can lose it, else NULL. */
+/* Takes the answer to a request that created a pause. Returns a warning if a server crash could
+ * lose the pause, else NULL. */
 const char *holder_pause_risk(const struct answer *answer);
 
-/* Returns true if `answer` has refused a client with this `limit` although the group has room for
- * it. So an earlier waiter or a grace period keeps it out. */
+/* Returns true if `answer` refused a client with this `limit` although the shared lock has room for
+ * it. The cause is then an earlier waiter or a grace period. */
 bool holder_has_room(const struct answer *answer, unsigned limit);
 
 /* Returns true if a grace period, and no holder, has kept a client with this `limit` out. */
@@ -49,11 +51,11 @@ bool holder_is_blocked(const struct answer *answer, unsigned limit);
 /* Writes "a grace period until 14:05:00, 3m12s left", and returns `text`. */
 const char *holder_grace(char text[HOLDER_WHO_BYTES], const struct answer *answer, bool zone);
 
-/* Returns the reason for that grace period. */
+/* Returns a sentence that explains the grace period in `answer`. */
 const char *holder_why_grace(const struct answer *answer);
 
-/* Writes the holder phrase for a client with this `limit` that was refused. Adds a grace period,
- * or if holder_has_room(), the earlier waiter. That is `first`; NULL: it is not known. */
+/* Writes the holder phrase for a client with this `limit` that was refused. Also mentions a grace
+ * period or, if holder_has_room(), the earlier waiter `first` (NULL if not known). */
 void holder_describe_refusal(char *text, size_t size, const struct answer *answer, unsigned limit,
                              const struct waiter *first);
 
@@ -61,7 +63,7 @@ void holder_describe_refusal(char *text, size_t size, const struct answer *answe
 void holder_describe_share(char *text, size_t size, const struct holding *share);
 
 /* Writes the holder phrase for a command whose token does not hold the lock. If the lock is free,
- * the text names the usual causes, which `on_server` include eviction. */
+ * the text lists the usual causes, including eviction if `on_server`. */
 void holder_describe_instead(char *text, size_t size, const struct answer *answer, bool on_server);
 
 /* Describes how this process lost its lock, as in "the lock was taken over by web1 pid 7 (NOTE)".
@@ -72,7 +74,7 @@ void holder_describe_loss(char *text, size_t size, const struct answer *answer, 
  * the token belongs to a vlock. */
 void holder_who(char text[HOLDER_WHO_BYTES], const char *token, bool fenced);
 
-/* Writes the process that has this name (store.h), as in "web1 pid 7 (NOTE)". */
+/* Writes the process identified by `name` ("Names" in store.h), as in "web1 pid 7 (NOTE)". */
 void holder_name(char *text, size_t size, const char *name);
 
 /* If --hold-for keeps the lock although its command has ended, writes "kept by HOST until 14:05:00"
@@ -87,18 +89,19 @@ long holder_pid(const struct token_holder *holder);
  * " CET". If there is no such date, writes "an unknown time" and returns false. */
 bool holder_date(char text[HOLDER_WHEN_BYTES], int64_t wall_ms, bool zone);
 
-/* Write the same, and how long ago that was: "2026-12-01 02:58:38 (3m12s ago)". */
+/* Both write the date and how long ago it was: "2026-12-01 02:58:38 (3m12s ago)". holder_when()
+ * omits the time zone. */
 void holder_past(char text[HOLDER_WHEN_BYTES], int64_t wall_ms, bool zone);
 void holder_when(char text[HOLDER_WHEN_BYTES], int64_t wall_ms);
 
 /* Writes the time that is left of a lease: "42s left", or "never expires" for TTL_NONE. */
 void holder_left(char text[HOLDER_WHEN_BYTES], int64_t ttl_ms);
 
-/* The same, but with `lives` (struct answer) says that the lock lasts until the vlock process that
- * keeps it ends. For a session or a keeper, that is not the process which the token names. */
+/* Like holder_left(), but if `lives` (see struct answer), writes that the lock is held until its
+ * vlock process ends. For a session or a keeper, that is not the process named in the token. */
 void holder_lasts(char text[HOLDER_WHEN_BYTES], int64_t ttl_ms, bool lives);
 
-/* Returns true if the lease has ended, and only the life of its process keeps the lock. */
+/* Returns true if the lease has expired, but the lock stays held because its process is alive. */
 bool holder_is_overdue(const struct answer *answer);
 
 /* Returns the name of the holder that is being stopped, if it is known; else the holder's token. */
@@ -108,30 +111,30 @@ const char *holder_process(const struct answer *answer);
  * left of the lease and of the grace period. */
 void holder_count_down(struct answer *answer);
 
-/* Returns a small copy of `answer`, which the caller frees; NULL without memory. */
+/* Returns a compact copy of `answer`, which the caller frees; NULL if out of memory. */
 struct packed *holder_copy(const struct answer *answer);
 
-/* Writes the answer that was copied to *out, and returns `out`. */
+/* Expands a copy from holder_copy() into *out, and returns `out`. */
 struct answer *holder_restore(const struct packed *packed, struct answer *out);
 
 /* Returns true if the lock is held by shares, one or more. */
 bool holder_is_group(const struct answer *answer);
 
-/* Returns true if the marker of a stop stands in place of this holder. */
+/* Returns true if this holder is being stopped: a stop marker has replaced its token. */
 bool holder_is_stopping(const struct holding *share);
 
-/* Makes *answer tell of this one share, as if it were the plain lock. */
+/* Overwrites *answer so that it describes this one share as if it were an exclusive lock. */
 void holder_of_share(struct answer *answer, const struct holding *share);
 
-/* Returns the fence that the holder got; 0: none, because it is no vlock. */
+/* Returns the holder's fencing token; 0 if the holder is not a vlock. */
 uint64_t holder_fence(const struct answer *answer);
 
 /* Returns when the lock was acquired, in ms of the wall clock. If the store does not know, returns
  * when the holder's token was made; 0 if the token does not tell either. */
 int64_t holder_since_ms(const struct answer *answer);
 
-/* Returns true if the value of the key was not written by a vlock, or may not have been: the
- * marker of a group without a table, on a server. */
+/* Returns true if the key's value was not written by a vlock, or may not have been. The uncertain
+ * case is a group marker on a server whose table of shares is missing. */
 bool holder_is_foreign(const struct answer *answer);
 
 #endif

@@ -11,7 +11,7 @@ enum {
     MOST_SLACK_MS = 250, /* the kernel needs time to end a killed process */
     LEAST_RETRY_MS = 10,
     MOST_RETRY_MS = 1000,
-    ENDLESS_LOOK_MS = 20000 /* as with the default TTL */
+    ENDLESS_LOOK_MS = 20000 /* the check interval without a TTL; as with the default TTL */
 };
 
 static int64_t within(int64_t value, int64_t least, int64_t most) {
@@ -28,7 +28,7 @@ void lease_given(struct lease *lease, int64_t ttl_ms, int64_t asked_ms, int64_t 
 
     lease->ttl_ms = ttl_ms;
     lease->span_ms = least_ms;
-    if (ttl_ms == TTL_NONE) /* a store that sees our life may not see that its place was renamed */
+    if (ttl_ms == TTL_NONE) /* still check, in case the store's directory is renamed */
         lease->renew_at_ms = while_alive ? clock_after(asked_ms, ENDLESS_LOOK_MS) : CLOCK_NEVER;
     else
         lease->renew_at_ms = clock_after(asked_ms, least_ms < 3 ? 1 : least_ms / 3);

@@ -18,10 +18,11 @@
 #include <stdint.h>
 
 struct lease {
-    int64_t ttl_ms;        /* what each renewal asks for; TTL_NONE: there is nothing to renew */
-    int64_t renew_at_ms;   /* when the next renewal is due */
-    int64_t span_ms;       /* how long the lease lasts if it was made shorter than ttl_ms, else the
-                              same. The times before its end are a part of this */
+    int64_t ttl_ms;      /* what each renewal asks for; TTL_NONE: there is nothing to renew */
+    int64_t renew_at_ms; /* when the next renewal is due */
+    /* the current lease's length: ttl_ms, or less if it was shortened. The margins before its end
+     * are fractions of this */
+    int64_t span_ms;
     int64_t ends_ms;       /* after this another client may hold the lock; CLOCK_NEVER */
     int64_t kill_after_ms; /* from TERM to KILL; 0: see lease_kill_after_ms(). Set by the caller
                               before lease_given() */
@@ -33,9 +34,9 @@ struct lease {
 void lease_given(struct lease *lease, int64_t ttl_ms, int64_t asked_ms, int64_t left_ms,
                  bool while_alive);
 
-/* Call it before the store is asked to set the time left to `left_ms`, which may be less than now:
- * the lease is trusted no longer than that, even if there is no answer. Changes nothing if the
- * lease does not end while this process lives. */
+/* Call it before asking the store to set the time left to `left_ms`. That may shorten the lease, so
+ * this trusts it for at most `left_ms`, even if no answer comes. Does nothing for a lease that
+ * lasts as long as this process. */
 void lease_limit(struct lease *lease, int64_t now_ms, int64_t left_ms);
 
 /* Schedules the next attempt, soon, after a renewal that failed at `now_ms`. */
@@ -45,20 +46,21 @@ void lease_retry(struct lease *lease, int64_t now_ms);
  * sixth of the TTL, at most 5 s. */
 int64_t lease_kill_after_ms(const struct lease *lease);
 
-/* Returns the longest kill_after_ms that a lease of `ttl_ms` has room for; less than 1: none. TERM
- * is then due at half of the TTL. Renewal is due at a third, which leaves a sixth for retries. */
+/* Returns the largest kill_after_ms that fits into a lease of `ttl_ms`; less than 1 if none fits.
+ * TERM is then due at half of the TTL. Renewal is due at a third, which leaves a sixth for
+ * retries. */
 int64_t lease_longest_kill_after_ms(int64_t ttl_ms);
 
-/* Returns the longest outage of the store that a holder outlasts, whenever it begins: the time from
- * renew_at to stop_at. `kill_after_ms` is as in struct lease. */
+/* Returns the longest store outage that a holder survives, whenever the outage begins: the time
+ * from renew_at to stop_at. `kill_after_ms` is as in struct lease. */
 int64_t lease_bears_ms(int64_t ttl_ms, int64_t kill_after_ms);
 
-/* Returns the shortest TTL of whole seconds that bears `outage_ms` and has room for
- * `kill_after_ms`; about TTL_MAX_MS if none does. */
+/* Returns the shortest TTL in whole seconds that survives an outage of `outage_ms` and has room for
+ * `kill_after_ms`; about TTL_MAX_MS if there is none. */
 int64_t lease_least_ttl_ms(int64_t outage_ms, int64_t kill_after_ms);
 
-/* When the command must get KILL, so that it is gone when the lease ends; when it must get TERM
- * before that; and when KILL is overdue. CLOCK_NEVER for a lease that does not end. */
+/* These return when the command must get KILL, so that it is gone when the lease ends; when it must
+ * get TERM before that; and when KILL is overdue. CLOCK_NEVER for a lease that does not end. */
 int64_t lease_kill_at(const struct lease *lease);
 int64_t lease_stop_at(const struct lease *lease);
 int64_t lease_overdue_at(const struct lease *lease);

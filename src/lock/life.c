@@ -6,11 +6,11 @@
 
 enum {
     WITHDRAW_MS = 25,
-    WITHDRAW_NO_WAIT_MS = 500, /* without -w */
-    FINAL_ACQUIRE_MS = 500,    /* to take the lock once the lease of a stopped holder has ended */
-    MAX_SPENT_IDS = 4,         /* withdrawn ids in a row: then the server is at fault */
-    ALIVE_RENEW_MS = 10000,    /* for renewing a lease that does not end by time */
-    MIN_RENEW_MS = 1000        /* for renewing a lease that no command depends on */
+    WITHDRAW_NO_WAIT_MS = 500, /* the withdrawal timeout without -w, and its maximum with -w */
+    FINAL_ACQUIRE_MS = 500,    /* extra time to take the lock after a stopped holder's lease ends */
+    MAX_SPENT_IDS = 4,         /* after this many withdrawn ids in a row, blame the server */
+    ALIVE_RENEW_MS = 10000,    /* the renewal timeout of a lease without an expiry */
+    MIN_RENEW_MS = 1000        /* the minimum renewal timeout if no command depends on the lease */
 };
 
 /* ---- the end of a wait ---- */
@@ -53,7 +53,7 @@ static enum life_action give_up(struct life *life, enum outcome why, int64_t now
     return LIFE_REST;
 }
 
-/* ---- asking ---- */
+/* ---- acquiring ---- */
 
 static enum life_action begin_acquire(struct life *life, enum life_state state) {
     life->state = state;
@@ -81,7 +81,8 @@ static enum life_action on_held_by_another(struct life *life, const struct life_
     return LIFE_LISTEN;
 }
 
-/* The store has withdrawn this id: a later copy of the request has overtaken this one. */
+/* The store reports our id as withdrawn, because a later duplicate of the request overtook this
+ * one. Retries with a new id. */
 static enum life_action on_id_spent(struct life *life, int64_t now_ms) {
     if (++life->spent == MAX_SPENT_IDS)
         return give_up(life, SPENT, now_ms);
@@ -143,8 +144,8 @@ int64_t life_trusted_ms(const struct life *life) {
     return life->stops_command ? lease_stop_at(&life->lease) : life->lease.ends_ms;
 }
 
-/* Returns true if the lock is LOST when its lease ends, whatever the store says. Otherwise the
- * store has the last word. */
+/* Returns true if the lock counts as LOST as soon as its lease ends by our clock. Otherwise we keep
+ * asking, and the store's answer decides. */
 static bool ends_by_time(const struct life *life) {
     return life->stops_command || life->expires;
 }
@@ -162,7 +163,8 @@ static enum life_action begin_renewal(struct life *life, int64_t now_ms) {
     return LIFE_RENEW;
 }
 
-/* Notes how much of the lease is left, unless it was made shorter on purpose, as for a hand-off. */
+/* Updates the statistic least_left_ms. Ignores a lease that was shortened on purpose, as for a
+ * hand-off. */
 static void record_min_lease_left(struct life *life, int64_t now_ms) {
     const struct lease *lease = &life->lease;
     int64_t left_ms = lease->ends_ms > now_ms ? lease->ends_ms - now_ms : 0;
@@ -270,7 +272,7 @@ enum life_action life_next(struct life *life, enum life_event event,
                            const struct life_answer *answer, int64_t now_ms) {
     switch (event) {
     case LIFE_WANTED:
-        life->joined = life->joins; /* an earlier wait with this id may have left a place */
+        life->joined = life->joins; /* an earlier wait with this id may still be queued */
         life->anew = life->unanswered = life->busy = false;
         life->held_ms = life->overtime_ms = 0;
         life->spent = 0;
@@ -304,7 +306,7 @@ int64_t life_due_ms(const struct life *life) {
     case LIFE_HELD:
         return life->expires ? life_trusted_ms(life)
                              : clock_earlier(life->lease.renew_at_ms, life_trusted_ms(life));
-    case LIFE_RENEWING: /* the request ends by itself */
+    case LIFE_RENEWING: /* the request has its own deadline */
         return ends_by_time(life) ? life_trusted_ms(life) : CLOCK_NEVER;
     case LIFE_FREE:
     case LIFE_ASKING:

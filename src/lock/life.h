@@ -1,4 +1,4 @@
-/* life.h - the life of one lock in this process: decides what to do next.
+/* life.h - the state machine of one lock in this process: decides what to do next.
  *
  *                       held by another
  *     FREE --> ASKING ------------------> WAITING --notified--> CLAIMED
@@ -16,9 +16,9 @@
  *     HELD, RENEWING, LOST --release--> RELEASING --> RELEASED --kept--> RENEWING
  *     WITHDRAWN --unconfirmed--> WITHDRAWING,  RELEASED --unconfirmed--> RELEASING
  *
- * life_next() makes no system call and reads no clock. lock.c tells it what has happened, and does
- * what it returns. So a test can drive it through every order of events
- * (tests/unit/lock/life_test.c). It checks these promises:
+ * life_next() makes no system call and reads no clock. lock.c passes in each event, and performs
+ * the action that is returned. So a test can drive it through every order of events
+ * (tests/unit/lock/life_test.c). The test checks these invariants:
  *
  *   - In HELD and RENEWING the store has said that the lock is ours, for as long as `lease` says.
  *     That time counts from before the request was sent.
@@ -40,9 +40,9 @@
 #include "lock/lease.h"
 
 enum life_state {
-    LIFE_FREE,    /* nothing was asked yet */
+    LIFE_FREE,    /* no request was sent yet */
     LIFE_ASKING,  /* an acquire is under way */
-    LIFE_WAITING, /* another client holds the lock: listen until it is worth asking again */
+    LIFE_WAITING, /* another client holds the lock: wait for a notification or a timer */
     LIFE_CLAIMED, /* the lock may have been handed off to us: an acquire that confirms it is under
                      way */
     LIFE_HELD,
@@ -58,60 +58,61 @@ enum life_event {
     LIFE_WANTED,         /* the caller wants the lock */
     LIFE_ANSWERED,       /* the request under way has ended */
     LIFE_NOTIFIED,       /* the store says that it is worth asking again, or renewing */
-    LIFE_DUE,            /* the instant of life_due_ms() has come */
+    LIFE_DUE,            /* the time that life_due_ms() returned has come */
     LIFE_UNWANTED,       /* the caller gives up the wait; a lock that is held is released */
     LIFE_RELEASE_WANTED, /* the caller releases the lock */
-    LIFE_KEPT, /* the store did not confirm the release: find out whether the lock is held still */
-    LIFE_UNCONFIRMED, /* the store did not confirm that the lock is WITHDRAWN or RELEASED: ask again
-                       */
+    LIFE_KEPT, /* the store did not confirm the release: find out whether we still hold the lock */
+    LIFE_UNCONFIRMED, /* the store did not confirm the withdrawal or release: send it again */
     LIFE_CHANGED /* the caller sends a request that sets the time left: it counts as a renewal */
 };
 
 /* What lock.c must do now. */
 enum life_action {
     LIFE_REST,     /* nothing */
-    LIFE_ASK,      /* send an acquire, which waits if `joins` */
-    LIFE_ASK_ANEW, /* the same with a new id, because the old one was withdrawn */
+    LIFE_ASK,      /* send an acquire, which joins the queue if `joins` */
+    LIFE_ASK_ANEW, /* send an acquire with a new id, because the old one was withdrawn */
     LIFE_LISTEN,   /* have the store notify us */
     LIFE_RENEW,
     LIFE_RELEASE,
     LIFE_WITHDRAW
 };
 
-/* -w ends on time, within 50 ms: for this long after the end of the wait, the last request may
- * still be answered. An acquire that was not is withdrawn then. */
+/* How long after the end of a wait the last request may still be answered. After that an unanswered
+ * acquire is withdrawn. It is short because -w must end within 50 ms of its deadline. */
 enum { LIFE_GRACE_MS = 15 };
 
-/* A silent store looks like one whose lock stays held. So a wait ends as busy only if the store has
- * said so within this time before its end. */
+/* A store that does not respond looks like one whose lock stays held. So a wait ends as "busy" only
+ * if the store has answered HELD within this time before the deadline. */
 enum { LIFE_FRESH_MS = 1000 };
 
 struct life {
     enum life_state state;
     struct lease lease;
     int64_t deadline_ms; /* the end of the wait; 0: do not wait; CLOCK_NEVER */
-    int64_t overtime_ms; /* the wait lasts at least until then: see `stop_ms`; 0: it does not */
-    int64_t look_ms;     /* while waiting: ask again at this instant at the latest; CLOCK_NEVER */
+    int64_t overtime_ms; /* extends the wait until then (see `stop_ms`); 0: no extension */
+    int64_t look_ms;     /* while waiting: the latest time to ask again, or CLOCK_NEVER */
     int64_t held_ms;     /* when the store last said that another client holds the lock; 0: never */
     int64_t answer_by_ms; /* the deadline of the request under way */
     bool joins;           /* the next acquire joins the queue, or stays in it */
-    bool joined;          /* we may have a place in the queue */
+    bool joined;          /* we may be in the store's queue */
     bool watches;         /* between two renewals, listen for the loss of the lock */
-    bool stops_command;   /* a command depends on the lease: it ends for us at lease_stop_at(), so
-                             that the command can be stopped in time */
-    int64_t withdraw_ms;  /* the time for a withdrawal; 0: so little that the wait ends on time */
-    bool expires;         /* the lease is not renewed: the lock is LOST when it ends */
-    bool unanswered;      /* WITHDRAWN, RELEASED: the store did not confirm it, so it may still hold
-                             the lock for us */
-    bool anew;            /* WITHDRAWING: ask again afterwards, with a new id */
-    bool busy;      /* WITHDRAWING, WITHDRAWN: the wait has ended behind another client. If `end` is
-                       UNSURE, it has ended during a request */
-    unsigned spent; /* how many ids were withdrawn */
-    unsigned renewals, renewal_failures; /* how many there were */
-    unsigned reclaims;     /* how often the server had lost the lock, and has it again */
-    bool has_least;        /* least_left_ms is known: the lease ends by time */
-    int64_t least_left_ms; /* how much of the lease was left at its worst, before a renewal or the
-                              release */
+    /* a command depends on the lease, so treat it as ended at lease_stop_at(), which leaves time to
+     * stop the command */
+    bool stops_command;
+    /* the timeout of a withdrawal; 0: short enough for the wait to end on time */
+    int64_t withdraw_ms;
+    bool expires;    /* the lease is not renewed: the lock is LOST when it ends */
+    bool unanswered; /* WITHDRAWN, RELEASED: the store did not confirm it, so it may still hold
+                        the lock for us */
+    bool anew;       /* WITHDRAWING: ask again afterwards, with a new id */
+    /* WITHDRAWING, WITHDRAWN: the wait ended because another client held the lock. If `end` is
+     * UNSURE, a request was in flight at the deadline */
+    bool busy;
+    unsigned spent;                      /* how many ids were withdrawn */
+    unsigned renewals, renewal_failures; /* counts, for the log */
+    unsigned reclaims;     /* how often the lock was restored after the server had lost it */
+    bool has_least;        /* least_left_ms is valid; never for a lease without an expiry */
+    int64_t least_left_ms; /* the lowest lease time left at any renewal or at the release */
     enum outcome end; /* WITHDRAWING, WITHDRAWN: why. HELD: another client holds the lock; FAILED,
                          UNSURE; STOPPED; SPENT: every id was withdrawn */
 };
@@ -120,14 +121,16 @@ struct life {
 struct life_answer {
     enum outcome outcome;
     int64_t asked_ms, ttl_ms; /* DONE: see lease_given() */
-    int64_t stop_ms;  /* HELD: the holder was stopped for us, and has at most this left; else 0. If
-  we gave up now, neither of us would do the work */
-    bool while_alive; /* DONE: the lease does not end by time */
+    /* HELD: the holder is being stopped for us, and has at most this time left; else 0. We keep
+     * waiting, or neither run would do the work */
+    int64_t stop_ms;
+    bool while_alive; /* DONE: the lease lasts as long as this process */
     bool reclaimed;   /* DONE: see struct answer */
     bool deadlock;    /* HELD: the holder waits for us, so waiting would never end */
-    bool declined;    /* HELD, FAILED: the wait ends, and the store has nothing of it */
+    bool declined;    /* HELD, FAILED: end the wait; the store has nothing to withdraw */
     bool unacked;     /* UNSURE: the store has granted the lock, but too few replicas have that */
-    bool counted; /* HELD: if the wait ends now, withdraw in any case, so that the store knows */
+    /* HELD: if the wait ends now, always withdraw, so that the store counts the skip */
+    bool counted;
 };
 
 /* Changes the state after `event`, and returns what to do now. `answer` is NULL, except for
@@ -138,9 +141,9 @@ enum life_action life_next(struct life *life, enum life_event event,
 /* Returns when life_next() must be called with LIFE_DUE; CLOCK_NEVER: not at all. */
 int64_t life_due_ms(const struct life *life);
 
-/* For any wait that ends at `deadline_ms`, and has last heard at `held_ms` that the lock is held.
- * The first returns when the store must be asked once more, or else `deadline_ms`. The second
- * returns true if the wait is over, and may call the lock busy without a further answer. */
+/* Both are for a wait that ends at `deadline_ms`, and got its last HELD answer at `held_ms`. The
+ * first returns when the store must be polled once more, or else `deadline_ms`. The second returns
+ * true if the wait is over, and may report "busy" without a further answer. */
 int64_t life_last_look_ms(int64_t deadline_ms, int64_t held_ms);
 bool life_ends_busy(int64_t deadline_ms, int64_t held_ms, int64_t now_ms);
 

@@ -1,6 +1,6 @@
-/* period.c - reads WHEN, and finds the bounds of a period. mktime(3) is of no use here: C libraries
- * disagree about local times that do not exist, or exist twice. So this only asks what the time is
- * at an instant. */
+/* period.c - parses the value of --once, and finds the bounds of a period. It avoids mktime(3),
+ * because C libraries disagree about local times that do not exist, or exist twice. It only
+ * converts instants to local time. */
 #include "lock/period.h"
 
 #include <ctype.h>
@@ -24,7 +24,7 @@ enum {
     LONGEST_S = 33 * DAY_S /* no period is longer, even if its zone crosses the date line */
 };
 
-/* ---- the words ---- */
+/* ---- hour, day, week and month ---- */
 
 static enum period_unit parse_unit(const char *word) {
     static const char *const words[] = {[PERIOD_HOUR] = "hour",
@@ -56,7 +56,8 @@ static int64_t period_number_at(enum period_unit unit, int64_t at_s) {
     return unit == PERIOD_MONTH ? date - (local.tm_mday - 1) : date;
 }
 
-/* Returns the first second after `after_s`, up to `last_s`, with at least this number. */
+/* Returns the first second after `after_s`, up to `last_s`, whose period number is at least
+ * `number`. Uses binary search. */
 static int64_t find_period_start(enum period_unit unit, int64_t number, int64_t after_s,
                                  int64_t last_s) {
     while (last_s - after_s > 1) {
@@ -84,10 +85,10 @@ static struct period period_at(enum period_unit unit, int64_t wall_ms) {
 
 /* ---- the zone ---- */
 
-/* The C library knows only the zone of TZ. To ask it about another one, this puts a small
- * environment in place of the real one, which it returns for leave_zone(). Unlike setenv(3), that
- * cannot fail, leaves no trace, and frees nothing that the thread of a name lookup may be reading.
- * `zone` "": stay in the zone of TZ. */
+/* Switches the C library to the time zone `zone`; "" keeps the zone of TZ. The library only reads
+ * TZ, so this replaces `environ` with a small environment, and returns the real one for
+ * leave_zone(). Unlike setenv(3), this cannot fail, leaves no trace, and frees nothing that a DNS
+ * lookup thread may be reading. */
 static char **enter_zone(const char *zone) {
     static char tz[sizeof "TZ=" + JOB_WHEN_BYTES], *variables[3] = {tz};
     char **real = environ;
@@ -123,7 +124,8 @@ static bool is_utc_name(const char *zone) {
     return !*zone || strcmp(zone, "/etc/localtime") == 0;
 }
 
-/* A rule, as "CET-1" is, has an offset. */
+/* Returns true if `zone` is a POSIX TZ rule with an offset, such as "CET-1", and so needs no
+ * file. */
 static bool is_posix_tz_rule(const char *zone) {
     return strchr(zone, '/') ? strchr(zone, ',') != NULL : strpbrk(zone, "0123456789") != NULL;
 }

@@ -23,7 +23,7 @@ struct when {
     int64_t duration_ms;       /* WHEN_DURATION; otherwise 0 */
     enum period_unit unit;     /* WHEN_WORD */
     struct schedule schedule;  /* WHEN_SCHEDULE */
-    char zone[JOB_WHEN_BYTES]; /* of a schedule's prefix, or of CRON_TZ; "": the zone of TZ */
+    char zone[JOB_WHEN_BYTES]; /* from a schedule's prefix or from CRON_TZ; "": use TZ */
     const char *zone_from;     /* for messages: "--once", "CRON_TZ" or "TZ" */
 };
 
@@ -37,7 +37,7 @@ enum outcome when_parse(const char *text, struct when *out, struct error *why);
  * JOB_LONGEST_MS long if summer time skips every tick. */
 struct period when_period_at(const struct when *when, int64_t wall_ms);
 
-/* Moves a job that has periods to this one. */
+/* Assigns this period to the job, and sets its once_ms to the period's length. */
 static inline void period_give(struct job *job, struct period period) {
     job->period = period;
     job->once_ms = period.ends_ms - period.begins_ms;
@@ -47,8 +47,9 @@ static inline void period_give(struct job *job, struct period period) {
  * ticks of the schedule, apart from changes of summer time. */
 int64_t when_interval_ms(const struct when *when, int64_t wall_ms);
 
-/* Returns the name of the zone if this machine has no file for it; else NULL. The C library then
- * takes UTC, without a word. So no spelling of UTC is missing, and a DUR needs no zone. */
+/* Returns the name of the time zone if this machine has no file for it; else NULL. The C library
+ * would silently use UTC instead. So names for UTC never count as missing, and a DUR needs no
+ * zone. */
 const char *when_missing_zone(const struct when *when);
 
 #endif

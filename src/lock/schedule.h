@@ -1,10 +1,10 @@
 /* schedule.h - the five fields of crontab(5), and the instants at which cron(8) runs a job that has
  * them. Such an instant is a tick.
  *
- * At a change of summer time the ticks are those of Debian's cron. A fixed time that is skipped
- * ticks at the jump, and one that is repeated ticks in the first pass. A schedule that follows the
- * clock ticks whenever the clock shows a matching time: twice in a repeated hour, and never in a
- * skipped one. */
+ * At a daylight saving change the ticks are those of Debian's cron. A fixed time that is skipped
+ * ticks at the jump, and one that is repeated ticks only the first time. A schedule whose minute or
+ * hour begins with '*' ticks whenever the clock shows a matching time: twice in a repeated hour,
+ * and never in a skipped one. */
 #ifndef VLOCK_LOCK_SCHEDULE_H
 #define VLOCK_LOCK_SCHEDULE_H
 
@@ -17,7 +17,7 @@ enum schedule_field { FIELD_MINUTE, FIELD_HOUR, FIELD_DAY, FIELD_MONTH, FIELD_WE
 
 struct schedule {
     uint64_t values[FIELDS]; /* bit N: the field matches N. Sunday is 0 */
-    bool needs_both_days;    /* a day field begins with '*'. Otherwise either may match */
+    bool needs_both_days;    /* a day field begins with '*', so both must match; otherwise either */
     bool follows_clock;      /* the minute or the hour begins with '*' */
 };
 
@@ -28,8 +28,8 @@ struct schedule {
  * date. */
 enum outcome schedule_parse(const char *text, struct schedule *out, struct error *why);
 
-/* Returns FAILED/64 if `text` is written as for OnCalendar= in a timer of systemd; else DONE. No
- * schedule is. */
+/* Returns FAILED/64, with advice, if `text` has the syntax of systemd's OnCalendar=; else DONE. No
+ * valid schedule has that syntax. */
 enum outcome schedule_refuse_timer(const char *text, struct error *why);
 
 /* ---- the ticks (schedule.c) ---- */

@@ -20,8 +20,8 @@ static const char *const weekdays[] = {"sunday",   "monday", "tuesday",  "wednes
 static const struct field {
     const char *title;
     int min, max;
-    const char *const *names; /* of the values from `min` on */
-    const char *values;       /* for people */
+    const char *const *names; /* names for the values, starting at `min` */
+    const char *values;       /* the valid values, for messages */
 } fields[FIELDS] = {
     [FIELD_MINUTE] = {"minute", 0, 59, NULL, "0 to 59"},
     [FIELD_HOUR] = {"hour", 0, 23, NULL, "0 to 23"},
@@ -38,7 +38,8 @@ static bool is_star(const char *text) {
     return *text == '*' || *text == '?';
 }
 
-/* Each read_ function moves *at behind what it has read. This one returns -1 without a digit. */
+/* Each read_*() function advances *at past what it has read. This one returns -1 if there is no
+ * digit. */
 static int read_number(const char **at) {
     enum { LARGE = 1000 }; /* beyond every field, so further digits change nothing */
     int number = isdigit((unsigned char)**at) ? 0 : -1;
@@ -105,7 +106,7 @@ static enum fault parse_field(const struct field *field, const char *word, uint6
     }
 }
 
-/* Returns true if `word` has the L, W or # of other schedulers. The W of "WED" is none. */
+/* Returns true if `word` uses the L, W or # of other schedulers. The W of "WED" does not count. */
 static bool has_cron_extension(const char *word) {
     for (const char *at = word; (at = strpbrk(at, "LWlw")); at++)
         if (!isalpha((unsigned char)at[1]))
@@ -134,7 +135,7 @@ static enum outcome refuse_field(enum schedule_field index, const char *word, en
                      field->title, word, advice);
 }
 
-/* ---- the whole ---- */
+/* ---- the whole schedule ---- */
 
 /* Returns the fields that a name such as @daily stands for, or NULL. */
 static const char *fields_of_name(const char *name) {
@@ -151,8 +152,8 @@ static const char *fields_of_name(const char *name) {
 
 struct words {
     char text[JOB_WHEN_BYTES];
-    const char *word[FIELDS]; /* the first ones */
-    int count;                /* of all */
+    const char *word[FIELDS]; /* the first FIELDS words */
+    int count;                /* the number of all words */
 };
 
 static void split_words(struct words *words, const char *text) {

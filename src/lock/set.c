@@ -119,7 +119,8 @@ struct set_member *set_job(const struct lock_set *set) {
 static void on_released(struct set_member *member, const struct store_event *by) {
     struct lock *lock = &member->lock;
 
-    /* An answer about a group may name another share than the one with our marker. */
+    /* If a reset found the lock stopped, release it instead. Do so for any shared lock, because its
+     * answer may describe another share than the one with our stop marker. */
     if (lock->leaves_ms && by->outcome == LOST && (by->answer.stopping || lock->limit > 1)) {
         lock_leave(lock, 0, lock->life.answer_by_ms); /* only a release ends a stop */
         return;
@@ -238,7 +239,8 @@ static void release_member(struct set_member *member, int64_t leave_ms, int64_t 
     member->state = MEMBER_RELEASING;
 }
 
-/* Each slot of a pool records the run's result, and the store keeps the last one. */
+/* Releases the lead member last: each slot records the run's result, and the store keeps the last
+ * one. */
 void set_release(struct lock_set *set, int64_t leave_ms, int64_t deadline_ms) {
     struct set_member *last = is_pool(set) ? set_lead(set) : &set->members[set->count - 1];
 

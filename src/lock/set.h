@@ -1,5 +1,5 @@
-/* set.h - the requests and grants of one command: usually one, else as enum set_kind says. They
- * share a store, and each has its own lease. Only set.c and src/acquire know the kinds.
+/* set.h - the locks of one command: usually one, or several as enum set_kind describes. They share
+ * a store, and each has its own lease. Only set.c and src/acquire know the kinds.
  *
  * Nothing here sleeps. The owner passes every event of lock_next() to set_hear():
  *
@@ -7,11 +7,12 @@
  *                          |  --the store says: stopped---> STOPPED
  *     HELD, STOPPED --set_release()--> RELEASING --answered, or not in time--> FREE
  *
- * A lock that is lost by time stays HELD: the store may still keep it for us.
+ * A lock whose lease has expired by our clock stays HELD, because the store may still keep it for
+ * us.
  *
- * A run has one result, but each release records it in a step of its own, and no store takes a
- * success back. So a run with several grants asks whether all are still its own before it releases
- * any (turn_check_set()), and that answer decides. */
+ * A run has one result, but each release records it in a separate transaction, and a recorded
+ * success cannot be undone. So before a run with several grants releases any, it checks that it
+ * still holds all of them (turn_check_set()), and that check decides the result. */
 #ifndef VLOCK_LOCK_SET_H
 #define VLOCK_LOCK_SET_H
 
@@ -25,17 +26,17 @@ enum { SET_MEMBERS_MAX = 32, SET_SLOTS_BYTES = 256 };
 enum member_state {
     MEMBER_FREE,
     MEMBER_HELD,
-    MEMBER_STOPPED, /* the marker of a stop has the lock, until we release it */
+    MEMBER_STOPPED, /* a stop marker holds the lock until we release it */
     MEMBER_RELEASING
 };
 
 struct set_member {
-    struct lock lock; /* comes first, so the lock of an event is its member, too */
+    struct lock lock; /* must be first, so that an event's lock can be cast to its member */
     enum member_state state;
     /* How its last release has ended, or the answer LOST that has come instead. The outcome is DONE
      * if there was neither. */
     struct store_event released;
-    struct store_event seen; /* before a SET_ANY has chosen: the last answer about the holder */
+    struct store_event seen; /* SET_ANY, before set_choose(): the last answer about the holder */
 };
 
 enum set_kind {
@@ -55,39 +56,39 @@ struct lock_set {
 
 void set_init(struct lock_set *set, struct set_member *members, unsigned count, enum set_kind kind);
 
-/* For SET_ANY: `member` is ours, and from now on the set is that one lock. The others become
- * spares, whose requests are withdrawn beside its life. Does nothing to another set. */
+/* For SET_ANY: reduces the set to `member`, which we have acquired. The other members become
+ * spares, whose acquires are withdrawn in the background. Does nothing for other kinds. */
 void set_choose(struct lock_set *set, struct set_member *member);
 
-/* Returns true if no command will ever depend on this one of set->all. */
+/* Returns true if `member`, an element of set->all, is a lock of --any that has not been chosen. */
 bool set_is_spare(const struct lock_set *set, const struct set_member *member);
 
-/* Sends the withdrawals of spares again that the store has not confirmed. Each renewal does that.
- */
+/* Resends the withdrawals of spares that the store has not confirmed. It is called after each
+ * renewal. */
 void set_withdraw_again(struct lock_set *set);
 
 /* Returns how many different locks the set has. */
 unsigned set_names(const struct lock_set *set);
 
-/* Returns true if messages about its lock are left to this member: only one slot of a pool has
- * them. */
+/* Returns true if this member prints the messages about its lock. Of the slots of --take, only the
+ * lead member does, to avoid duplicates. */
 bool set_speaks(const struct lock_set *set, const struct set_member *member);
 
 /* Returns true if the release of a slot has failed just as that of the slot before it. */
 bool set_repeats_failure(const struct lock_set *set, const struct set_member *member);
 
-/* Returns the member that stands for the run: the first, or in a pool the one with the greatest
+/* Returns the member that represents the run: the first, or with --take the one with the highest
  * fence. */
 struct set_member *set_lead(const struct lock_set *set);
 
-/* Writes the slots of a pool in rising order, as in "1,3"; of another set, that of the first lock.
- * Returns `text`, or NULL if there is no slot. */
+/* Writes the slot numbers of --take in ascending order, as in "1,3"; for another set, the slot of
+ * the first lock. Returns `text`, or NULL if there is no slot. */
 const char *set_slots(const struct lock_set *set, char text[SET_SLOTS_BYTES]);
 
-/* Does the same, but only for a pool. */
+/* Like set_slots(), but returns NULL unless the set is from --take. */
 const char *set_pool_slots(const struct lock_set *set, char text[SET_SLOTS_BYTES]);
 
-/* Does the same for at most SET_MEMBERS_MAX numbers. */
+/* Formats `slots` like set_slots(). `count` is at most SET_MEMBERS_MAX. */
 const char *set_write_slots(const unsigned *slots, unsigned count, char text[SET_SLOTS_BYTES]);
 
 /* Returns the lock that must be acquired next; NULL if all are HELD. */
@@ -96,7 +97,7 @@ struct lock *set_next_wanted(const struct lock_set *set);
 /* Returns the lock that --once is for. */
 struct set_member *set_job(const struct lock_set *set);
 
-/* Notes what has happened to a lock of the set. */
+/* Updates the state of the member that `event` is about. */
 void set_hear(struct lock_set *set, const struct lock_event *event);
 
 /* Returns true if any lock is in this state. */
@@ -111,16 +112,17 @@ int64_t set_renews_at_ms(const struct lock_set *set);
 /* Returns true while a renewal is under way. */
 bool set_is_renewing(const struct lock_set *set);
 
-/* lock_watch(), and a renewal at once, for each lock that is HELD. */
+/* For each lock that is HELD, the first calls lock_watch(), and the second renews at once. */
 void set_watch(struct lock_set *set);
 void set_renew_now(struct lock_set *set);
 
-/* Call it if a run has lost a grant, before it releases the others. The other slots of a pool are
- * of no use then: clears *hold_until, and leaves *end to a stop or a break that has recorded it. */
+/* Call it if a run has lost a grant, before it releases the others. With --take the other slots are
+ * useless then, so this clears *hold_until. If a stop or a break has already recorded the result,
+ * it sets *end to keep that result. */
 void set_end_lost(const struct lock_set *set, struct run_end *end, int64_t *hold_until);
 
-/* Call it if a run ends before it had all its grants, or before its command began. Returns true,
- * and sets *end so, if the store is to keep its last result: a part of a pool is no run. */
+/* Call it if a run ends before it had all its grants, or before its command began. With --take that
+ * does not count as a run: sets *end to keep the store's last result, and returns true. */
 bool set_end_unbegun(const struct lock_set *set, struct run_end *end);
 
 /* After the releases: returns true if one of them has recorded the run's result, or may have. */

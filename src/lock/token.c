@@ -14,12 +14,12 @@
 #define HEX_DIGITS "0123456789abcdef"
 #define HOST_KEEP  "._-"
 #define NOTE_KEEP  "._-/+@,"
-#define FIRST_KEEP NOTE_KEEP "=" /* of the first vlock, whose tokens are still read */
+#define FIRST_KEEP NOTE_KEEP "=" /* the first vlock did not encode '='; still accepted */
 
 enum {
     RANDOM_BYTES = 16,
     RANDOM_DIGITS = 2 * RANDOM_BYTES,
-    HOST_MAX_BYTES = 64, /* encoded */
+    HOST_MAX_BYTES = 64, /* after percent-encoding */
     DISPLAY_DIGITS = 8   /* of RANDOM or of a foreign token */
 };
 
@@ -195,8 +195,8 @@ static bool parse_parts(const char *token, struct parts *parts) {
 bool token_read(const char *token, struct token_holder *out) {
     struct parts parts = {0};
     char again[TOKEN_MAX_BYTES + 1];
-    /* Only what vlock itself would write, to the byte, is a vlock token: no other spelling of a
-     * number or an escape, nothing missing, nothing too long. */
+    /* Accept the token only if formatting its parts gives the same bytes. This rejects other
+     * spellings of a number or an escape, and missing or overlong parts. */
     bool ours = parse_parts(token, &parts) &&
                 write_token(again, &parts, strchr(token, '=') ? FIRST_KEEP : NOTE_KEEP) &&
                 strcmp(again, token) == 0;

@@ -37,11 +37,11 @@ struct token_holder {
 enum outcome token_make(char token[TOKEN_MAX_BYTES + 1], long pid, const char *note,
                         struct error *why);
 
-/* Makes a token that differs from `like`, one of token_make(), only in its random part. Returns
- * FAILED/71 if the kernel gives no random bits. */
+/* Copies the token `like`, which token_make() made, with a new random part. Returns FAILED/71 if
+ * the kernel gives no random bits. */
 enum outcome token_vary(char token[TOKEN_MAX_BYTES + 1], const char *like, struct error *why);
 
-/* Checks a token that a user has chosen. Returns FAILED/64. */
+/* Validates a token that a user has chosen. Returns FAILED/64 if it is not allowed. */
 enum outcome token_check(const char *token, struct error *why);
 
 /* Writes the name of this host, as the tokens that are made here contain it. */
@@ -56,8 +56,8 @@ enum outcome token_make_id(char id[REQUEST_ID_BYTES + 1], struct error *why);
  */
 bool token_read(const char *token, struct token_holder *out);
 
-/* Returns true if token_make() has made the token, so that it belongs to one command. The tokens of
- * a CI run have that form too, but no time. */
+/* Returns true if token_make() made the token, so that it belongs to one command. The tokens of a
+ * CI run have the same form, but their START is 0. */
 static inline bool token_is_unique(const char *token) {
     struct token_holder holder;
 

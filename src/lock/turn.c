@@ -128,7 +128,7 @@ static bool is_checking(const struct lock_set *set) {
     return false;
 }
 
-/* A loop_on_signal. */
+/* A loop_on_signal callback that ends the sleep for every signal. */
 static bool wake_on_any_signal(void *arg, const struct signalfd_siginfo *info) {
     (void)arg;
     (void)info;

@@ -1,4 +1,4 @@
-/* turn.h - sleeps until a lock has an event, or the loop must stop: one sleep for both.
+/* turn.h - blocking calls: they sleep until a lock has an event, or the event loop must stop.
  *
  *     while (...)
  *         switch (turn_next(store, &loop, deadline_ms, &event)) {
@@ -29,7 +29,8 @@ enum wake turn_next(struct store *store, struct loop *loop, int64_t deadline_ms,
  * handles the events of the store itself. */
 enum wake turn_sleep(struct store *store, struct loop *loop, int64_t deadline_ms);
 
-/* The next three are for a process that holds no other lock: they ignore the events of others. */
+/* The next three functions drop the events of other locks, so use them only in a process that holds
+ * no other lock. */
 
 /* Sends `request` for `lock`, which is not held, and waits for the answer. Returns the outcome of
  * the struct store_event, with its answer in *out and its message in *why (may be NULL). STOPPED:
@@ -37,8 +38,8 @@ enum wake turn_sleep(struct store *store, struct loop *loop, int64_t deadline_ms
 enum outcome turn_ask(struct store_lock *lock, struct loop *loop, const struct request *request,
                       int64_t deadline_ms, struct answer *out, struct error *why);
 
-/* Waits until it is worth sending `request` again (store_listen()) and returns WAKE_READY; or until
- * `deadline_ms`. */
+/* Sleeps until the store signals that `request` is worth sending again (store_listen()), and
+ * returns WAKE_READY. Also returns at `deadline_ms`, or if the loop must stop. */
 enum wake turn_listen(struct store_lock *lock, struct loop *loop, const struct request *request,
                       int64_t deadline_ms);
 
@@ -48,19 +49,21 @@ enum wake turn_listen(struct store_lock *lock, struct loop *loop, const struct r
 enum outcome turn_release(struct lock *lock, struct loop *loop, int64_t leave_ms,
                           int64_t deadline_ms, bool *on_purpose, struct error *why);
 
-/* Does that for all locks of a set: see set_release(). Returns DONE once each has its answer, which
- * turn_released() explains; or STOPPED. */
+/* Releases all locks of a set and waits: see set_release(). Returns DONE once each lock has its
+ * answer, which turn_released() interprets; or STOPPED. */
 enum outcome turn_release_set(struct lock_set *set, struct loop *loop, int64_t leave_ms,
                               int64_t deadline_ms, struct error *why);
 
-/* After the command of a run with several grants has ended: asks in one round trip whether all that
- * are HELD are still ours. Returns one that is not, with the reason in *why; or NULL. A grant that
- * the command has released is not lost. Without an answer by `deadline_ms`, or two seconds after a
- * signal, the lease counts. A single grant is not asked for, because its release tells the same. */
+/* Call it after the command of a run with several grants has ended. Checks in one round trip that
+ * all HELD locks are still ours. Returns a lost one, with the reason in *why; or NULL. A grant that
+ * the command itself released is not lost. If no answer comes by `deadline_ms`, or two seconds
+ * after a signal, the lease is trusted. A single grant is not checked, because its release reports
+ * a loss anyway. */
 const struct lock *turn_check_set(struct lock_set *set, struct loop *loop, int64_t deadline_ms,
                                   struct error *why);
 
-/* Returns how the release of `lock` has ended with `by`, as turn_release() does. */
+/* Converts `by`, the store's event for the release of `lock`, into an outcome and a message as
+ * turn_release() returns them. */
 enum outcome turn_released(const struct lock *lock, const struct store_event *by,
                            struct error *why);
 
