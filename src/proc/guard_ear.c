@@ -18,14 +18,15 @@ _Noreturn static void be_ear(struct shared *shared, const sigset_t *taken, pid_t
     if (getppid() != front)
         _exit(EXIT_SYSTEM);
     while (signals.fd >= 0 && poll(&signals, 1, -1) > 0) {
-        shared->ear_reads = true;
+        shared->ear_reading = true;
         if (read(signals.fd, &info, sizeof info) != sizeof info)
             break;
         if (info.ssi_signo < SIGNALS)
-            guard_put_note(&shared->heard, &(struct note){.signo = (int)info.ssi_signo,
-                                                          .sender = (pid_t)info.ssi_pid,
-                                                          .at_ms = clock_now_ms()});
-        shared->ear_reads = false;
+            guard_enqueue_signal(&shared->ear_signals,
+                                 &(struct signal_record){.signo = (int)info.ssi_signo,
+                                                         .sender = (pid_t)info.ssi_pid,
+                                                         .at_ms = clock_now_ms()});
+        shared->ear_reading = false;
     }
     _exit(EXIT_SYSTEM);
 }

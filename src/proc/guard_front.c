@@ -35,7 +35,7 @@ struct front {
  * beyond FRONT_SLEEP_MS, so until then FRONT looks by itself. (A SIGSTOP of GUARD wakes FRONT
  * through SIGCHLD.) */
 static int until_due_ms(const struct front *front) {
-    int64_t at_ms = front->shared->told.due_ms, left_ms;
+    int64_t at_ms = front->shared->state.due_ms, left_ms;
 
     if (front->give_up_at_ms)
         at_ms = front->give_up_at_ms;
@@ -66,13 +66,13 @@ static bool reap(const struct front *front) {
 
     while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
         if (pid == front->guard) {
-            shared->told.killed_by = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
+            shared->state.killed_by = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
             return true;
         }
         if (pid == shared->ear)
             shared->ear = 0;
-        if (pid == shared->told.beside)
-            shared->told.beside = 0; /* another process may get the pid */
+        if (pid == shared->state.hook_pid)
+            shared->state.hook_pid = 0; /* another process may get the pid */
     }
     return false;
 }
@@ -80,7 +80,7 @@ static bool reap(const struct front *front) {
 static void note_got(const struct front *front, int signo) {
     front->shared->got |= 1U << signo;
     if (guard_asks_to_end(signo))
-        front->shared->told.asked_to_end |= 1 << signo;
+        front->shared->state.asked_to_end |= 1 << signo;
 }
 
 /* GUARD looks for a signal among FRONT's pending ones, and then in the shared memory. So note it
@@ -102,12 +102,12 @@ static void pass_on(const struct front *front, const struct signalfd_siginfo *in
 
     note_got(front, (int)info->ssi_signo);
     if (guard_asks_to_end((int)info->ssi_signo))
-        front->shared->told.impatient = front->shared->told.beside != 0;
-    guard_put_note(&front->shared->passed,
-                   &(struct note){.signo = (int)info->ssi_signo,
-                                  .sender = (pid_t)info->ssi_pid,
-                                  .terminal = info->ssi_code == SI_KERNEL && !alone,
-                                  .hang_up = info->ssi_code == SI_KERNEL && alone});
+        front->shared->state.interrupted = front->shared->state.hook_pid != 0;
+    guard_enqueue_signal(&front->shared->front_signals,
+                         &(struct signal_record){.signo = (int)info->ssi_signo,
+                                                 .sender = (pid_t)info->ssi_pid,
+                                                 .terminal = info->ssi_code == SI_KERNEL && !alone,
+                                                 .hang_up = info->ssi_code == SI_KERNEL && alone});
     kill(front->guard, GUARD_WAKE);
 }
 
@@ -137,14 +137,14 @@ static void stop(const struct front *front) {
 /* The job goes on. `fg` has given the terminal to FRONT's group. If the command had it for a group
  * of its own, as an interactive shell does, gives it back. */
 static void go_on(const struct front *front) {
-    pid_t group = front->shared->told.terminal_of;
+    pid_t group = front->shared->state.foreground_group;
     int terminal = group ? open("/dev/tty", O_RDWR | O_NOCTTY | O_CLOEXEC) : -1;
 
     if (terminal >= 0 && tcgetpgrp(terminal) == getpgrp())
         tcsetpgrp(terminal, group);
     if (terminal >= 0)
         close(terminal);
-    front->shared->told.terminal_of = 0;
+    front->shared->state.foreground_group = 0;
     tell_stopped(front, false);
 }
 
@@ -181,8 +181,8 @@ static void depart(const struct front *front) {
     guard_end_ear(shared);
     if (front->stops >= 0)
         close(front->stops); /* what follows may need the descriptor */
-    shared->told.overdue = front->give_up_at_ms != 0;
-    if (shared->told.ended)
+    shared->state.overdue = front->give_up_at_ms != 0;
+    if (shared->state.ended)
         guard_speak(shared, PATIENCE_MS);
 }
 
@@ -192,7 +192,7 @@ static void depart(const struct front *front) {
  * waiting for it. */
 static bool see_what_is_due(struct front *front) {
     int64_t now_ms = clock_now_ms();
-    int64_t late_ms = now_ms - front->shared->told.due_ms;
+    int64_t late_ms = now_ms - front->shared->state.due_ms;
 
     if (front->give_up_at_ms)
         return now_ms >= front->give_up_at_ms;
@@ -258,13 +258,13 @@ static bool prepare(struct front *front, struct guard *guard, bool keeps) {
         (keeps && socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0))
         return false;
     front->shared = guard->shared = room;
-    guard->keeping = ends[0];
-    front->shared->told.due_ms = CLOCK_NEVER;
+    guard->fd_socket = ends[0];
+    front->shared->state.due_ms = CLOCK_NEVER;
     return true;
 }
 
 enum outcome guard_run(struct loop *loop, const struct guard_job *job,
-                       const struct guard_told **told, struct error *why) {
+                       const struct guard_told **state, struct error *why) {
     struct front front = {.title = job->title, .guard = -1};
     struct guard guard = {.front = getpid(), .loop = loop, .job = job};
     enum outcome outcome;
@@ -289,7 +289,7 @@ enum outcome guard_run(struct loop *loop, const struct guard_job *job,
         return error_set(why, FAILED, EXIT_SYSTEM, "cannot start a process: %s", strerror(errno));
     attend(&front);
     depart(&front);
-    *told = &front.shared->told;
+    *state = &front.shared->state;
     if (!*front.shared->why.text)
         return DONE;
     *why = front.shared->why;

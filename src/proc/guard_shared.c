@@ -14,40 +14,40 @@
 
 /* ---- notes, from one process to another ---- */
 
-static bool same(const struct note *a, const struct note *b) {
+static bool same(const struct signal_record *a, const struct signal_record *b) {
     return a->signo == b->signo && a->sender == b->sender && a->terminal == b->terminal;
 }
 
 /* If the reader is just taking an equal note, it acts on that note after this call: no signal is
  * lost. */
-void guard_put_note(struct notes *notes, const struct note *note) {
-    unsigned put = notes->put, taken = notes->taken;
+void guard_enqueue_signal(struct signal_queue *queue, const struct signal_record *record) {
+    unsigned put = queue->put, taken = queue->taken;
 
     for (unsigned i = taken; i != put; i++)
-        if (same(&notes->note[i % NOTES], note)) {
-            notes->note[i % NOTES].at_ms = note->at_ms;
+        if (same(&queue->record[i % SIGNAL_QUEUE_SIZE], record)) {
+            queue->record[i % SIGNAL_QUEUE_SIZE].at_ms = record->at_ms;
             return;
         }
-    if (put - taken >= NOTES) {
-        atomic_fetch_or(&notes->lost, (uint64_t)1 << note->signo);
+    if (put - taken >= SIGNAL_QUEUE_SIZE) {
+        atomic_fetch_or(&queue->lost, (uint64_t)1 << record->signo);
         return;
     }
-    notes->note[put % NOTES] = *note;
-    notes->put = put + 1;
+    queue->record[put % SIGNAL_QUEUE_SIZE] = *record;
+    queue->put = put + 1;
 }
 
-bool guard_take_note(struct notes *notes, struct note *note) {
-    unsigned taken = notes->taken;
+bool guard_dequeue_signal(struct signal_queue *queue, struct signal_record *record) {
+    unsigned taken = queue->taken;
 
-    if (taken == notes->put)
+    if (taken == queue->put)
         return false;
-    *note = notes->note[taken % NOTES];
-    notes->taken = taken + 1;
+    *record = queue->record[taken % SIGNAL_QUEUE_SIZE];
+    queue->taken = taken + 1;
     return true;
 }
 
-uint64_t guard_take_lost(struct notes *notes) {
-    return atomic_exchange(&notes->lost, 0);
+uint64_t guard_take_overflowed_signals(struct signal_queue *queue) {
+    return atomic_exchange(&queue->lost, 0);
 }
 
 /* ---- lines for stderr ---- */
@@ -61,7 +61,7 @@ static void speak(struct shared *shared, int patience_ms) {
     while (taken != put) {
         size_t length = 0;
         do
-            line[length++] = shared->said[taken++ % SAID_BYTES];
+            line[length++] = shared->stderr_ring[taken++ % STDERR_RING_BYTES];
         while (taken != put && length < sizeof line && line[length - 1] != '\n');
         if (!output_error(line, length, patience_ms))
             patience_ms = 0;

@@ -46,32 +46,32 @@ enum aim {
 
 /* ---- evidence ---- */
 
-static bool counts(const struct sighting *sighting, int64_t now_ms) {
-    return sighting->count && now_ms - sighting->at_ms <= OLD_MS;
+static bool counts(const struct sender_count *entry, int64_t now_ms) {
+    return entry->count && now_ms - entry->at_ms <= OLD_MS;
 }
 
 /* Adds a sighting. Returns true if it has replaced one of another sender that still counts. */
-static bool add_sender(struct evidence *evidence, pid_t sender, int64_t at_ms) {
-    struct sighting *to = &evidence->of[0];
+static bool add_sender(struct signal_senders *evidence, pid_t sender, int64_t at_ms) {
+    struct sender_count *to = &evidence->of[0];
     bool out;
 
     for (unsigned i = 0; i < SENDERS; i++) {
-        struct sighting *sighting = &evidence->of[i];
-        if (counts(sighting, at_ms) && sighting->sender == sender) {
-            sighting->count++;
-            sighting->at_ms = at_ms;
+        struct sender_count *entry = &evidence->of[i];
+        if (counts(entry, at_ms) && entry->sender == sender) {
+            entry->count++;
+            entry->at_ms = at_ms;
             return false;
         }
-        if (!counts(sighting, at_ms) || (counts(to, at_ms) && sighting->at_ms < to->at_ms))
-            to = sighting;
+        if (!counts(entry, at_ms) || (counts(to, at_ms) && entry->at_ms < to->at_ms))
+            to = entry;
     }
     out = counts(to, at_ms);
-    *to = (struct sighting){.sender = sender, .count = 1, .at_ms = at_ms};
+    *to = (struct sender_count){.sender = sender, .count = 1, .at_ms = at_ms};
     return out;
 }
 
 /* Uses up one sighting of the sender. Returns false if there is none. */
-static bool use(struct evidence *evidence, pid_t sender) {
+static bool use(struct signal_senders *evidence, pid_t sender) {
     int64_t now_ms = clock_now_ms();
 
     for (unsigned i = 0; i < SENDERS; i++)
@@ -84,37 +84,38 @@ static bool use(struct evidence *evidence, pid_t sender) {
 
 /* Collects what the ear has noted since the last call. */
 static void gather(struct guard *guard) {
-    struct note note;
+    struct signal_record record;
 
-    while (guard_take_note(&guard->shared->heard, &note))
-        if (!use(&guard->evidence->unheard[note.signo], note.sender))
-            add_sender(&guard->evidence->heard[note.signo], note.sender, note.at_ms);
+    while (guard_dequeue_signal(&guard->shared->ear_signals, &record))
+        if (!use(&guard->evidence->ear_to_ignore[record.signo], record.sender))
+            add_sender(&guard->evidence->ear_signals[record.signo], record.sender, record.at_ms);
 }
 
-/* Uses up what the ear got together with FRONT's `note`. FRONT gets signals that follow each other
- * closely as one, the ear perhaps one by one. So all of that sender are used up: one that was left
- * would hide the next signal to FRONT alone. Returns false if there is none. */
-static bool use_heard(struct guard *guard, const struct note *note) {
-    struct evidence *heard = &guard->evidence->heard[note->signo];
+/* Uses up what the ear got together with FRONT's `record`. FRONT gets signals that follow each
+ * other closely as one, the ear perhaps one by one. So all of that sender are used up: one that was
+ * left would hide the next signal to FRONT alone. Returns false if there is none. */
+static bool use_heard(struct guard *guard, const struct signal_record *record) {
+    struct signal_senders *ear_signals = &guard->evidence->ear_signals[record->signo];
 
-    if (!use(heard, note->sender))
+    if (!use(ear_signals, record->sender))
         return false;
     for (unsigned i = 0; i < SENDERS; i++)
-        if (heard->of[i].sender == note->sender)
-            heard->of[i].count = 0;
+        if (ear_signals->of[i].sender == record->sender)
+            ear_signals->of[i].count = 0;
     return true;
 }
 
 /* The ear will get the signal, but that will mean nothing. */
-static void expect_unheard(struct guard *guard, const struct note *note) {
-    add_sender(&guard->evidence->unheard[note->signo], note->sender, clock_now_ms() + EAR_LATE_MS);
+static void expect_unheard(struct guard *guard, const struct signal_record *record) {
+    add_sender(&guard->evidence->ear_to_ignore[record->signo], record->sender,
+               clock_now_ms() + EAR_LATE_MS);
 }
 
 /* The ear has the signal, or will get it, but that means nothing. */
-static void ignore_heard(struct guard *guard, const struct note *note) {
+static void ignore_heard(struct guard *guard, const struct signal_record *record) {
     gather(guard);
-    if (!use_heard(guard, note))
-        expect_unheard(guard, note);
+    if (!use_heard(guard, record))
+        expect_unheard(guard, record);
 }
 
 static bool in_group_of(pid_t pid, pid_t other) {
@@ -145,7 +146,7 @@ static bool wait_a_moment(struct guard *guard) {
  * kernel's list of processes meanwhile, and setpgid() waits for it, as it changes that list. If a
  * sender signals one process after the other (a service manager), GUARD waits a few milliseconds.
  * If the signal is still pending in the ear, GUARD waits until the ear has noted it. */
-static enum aim ask_ear(struct guard *guard, const struct note *note) {
+static enum aim ask_ear(struct guard *guard, const struct signal_record *record) {
     const struct shared *shared = guard->shared;
     bool idle = true;
 
@@ -153,10 +154,10 @@ static enum aim ask_ear(struct guard *guard, const struct note *note) {
         return AIM_PIDS;
     setpgid(0, 0); /* fails for the leader of a session, but only after waiting */
     for (int looks = 0; looks < EAR_LOOKS; looks++) {
-        /* In this order: before a signal stops being pending, the ear has set `ear_reads`. */
-        idle = !guard_waits_for(shared->ear, (unsigned)note->signo) && !shared->ear_reads;
+        /* In this order: before a signal stops being pending, the ear has set `ear_reading`. */
+        idle = !guard_waits_for(shared->ear, (unsigned)record->signo) && !shared->ear_reading;
         gather(guard);
-        if (idle && use_heard(guard, note))
+        if (idle && use_heard(guard, record))
             return AIM_GROUP;
         if (idle && looks >= EAR_FIRST)
             return AIM_PIDS;
@@ -165,30 +166,31 @@ static enum aim ask_ear(struct guard *guard, const struct note *note) {
     }
     /* The ear may have noted one copy and have another to come. Either would hide the next signal.
      */
-    use_heard(guard, note);
-    expect_unheard(guard, note);
+    use_heard(guard, record);
+    expect_unheard(guard, record);
     return idle ? AIM_PIDS : AIM_PERHAPS_GROUP;
 }
 
 /* Finds out where the signal was sent, by the table at the head of this file. */
-static enum aim find_aim(struct guard *guard, const struct note *note) {
-    if (note->terminal) {
+static enum aim find_aim(struct guard *guard, const struct signal_record *record) {
+    if (record->terminal) {
         if (guard->shared->ear > 0)
-            ignore_heard(guard, note);
+            ignore_heard(guard, record);
         return AIM_GROUP;
     }
-    if (use(&guard->evidence->own[note->signo], note->sender)) {
-        ignore_heard(guard, note);
+    if (use(&guard->evidence->guard_signals[record->signo], record->sender)) {
+        ignore_heard(guard, record);
         return AIM_PIDS;
     }
-    return ask_ear(guard, note);
+    return ask_ear(guard, record);
 }
 
 /* Notes a signal that is not sent. It is sent after all if GUARD gets a copy of it. */
-static void hush(struct guard *guard, const struct note *note) {
-    if (!note->terminal &&
-        add_sender(&guard->evidence->hushed[note->signo], note->sender, clock_now_ms()))
-        guard->late |= (uint64_t)1 << note->signo; /* GUARD may yet get the replaced one's copy */
+static void hush(struct guard *guard, const struct signal_record *record) {
+    if (!record->terminal &&
+        add_sender(&guard->evidence->suppressed[record->signo], record->sender, clock_now_ms()))
+        guard->late_signals |= (uint64_t)1
+                               << record->signo; /* GUARD may yet get the replaced one's copy */
 }
 
 /* ---- for the loop of GUARD ---- */
@@ -197,43 +199,44 @@ bool guard_from_front(const struct guard *guard, const struct signalfd_siginfo *
     return info->ssi_pid == (uint32_t)guard->front;
 }
 
-void guard_note(struct guard *guard, const struct signalfd_siginfo *info) {
+void guard_record_signal(struct guard *guard, const struct signalfd_siginfo *info) {
     pid_t sender = (pid_t)info->ssi_pid;
     unsigned signo = info->ssi_signo;
 
-    guard->due_notes = guard->shared->passed.put; /* later notes wake GUARD again */
+    guard->handle_up_to = guard->shared->front_signals.put; /* later notes wake GUARD again */
     if (signo == GUARD_WAKE || signo >= SIGNALS || guard_from_front(guard, info))
         return;
-    if (use(&guard->evidence->hushed[signo], sender))
-        guard->late |= (uint64_t)1 << signo;
+    if (use(&guard->evidence->suppressed[signo], sender))
+        guard->late_signals |= (uint64_t)1 << signo;
     else
-        add_sender(&guard->evidence->own[signo], sender, clock_now_ms());
+        add_sender(&guard->evidence->guard_signals[signo], sender, clock_now_ms());
 }
 
 int guard_next_signal(struct guard *guard, pid_t command, enum guard_way *way) {
-    struct notes *passed = &guard->shared->passed;
-    struct note note;
+    struct signal_queue *front_signals = &guard->shared->front_signals;
+    struct signal_record record;
 
     gather(guard);
     *way = GUARD_TO_COMMAND;
-    if (passed->taken != guard->due_notes && guard_take_note(passed, &note)) {
-        enum aim aim = find_aim(guard, &note);
+    if (front_signals->taken != guard->handle_up_to &&
+        guard_dequeue_signal(front_signals, &record)) {
+        enum aim aim = find_aim(guard, &record);
 
-        if (aim != AIM_PIDS || note.hang_up)
-            guard->for_group |= (uint64_t)1 << note.signo;
+        if (aim != AIM_PIDS || record.hang_up)
+            guard->for_group |= (uint64_t)1 << record.signo;
         if (aim != AIM_PIDS && command && !in_group_of(guard->front, command)) {
             *way = GUARD_TO_ITS_GROUP;
         } else if (aim == AIM_GROUP) {
             *way = GUARD_NOWHERE;
-            hush(guard, &note);
+            hush(guard, &record);
         }
-        return note.signo;
+        return record.signo;
     }
-    guard->late |= guard_take_lost(passed);
-    for (int signo = 1; guard->late && signo < SIGNALS; signo++) {
+    guard->late_signals |= guard_take_overflowed_signals(front_signals);
+    for (int signo = 1; guard->late_signals && signo < SIGNALS; signo++) {
         uint64_t bit = (uint64_t)1 << signo;
-        if (guard->late & bit) {
-            guard->late &= ~bit;
+        if (guard->late_signals & bit) {
+            guard->late_signals &= ~bit;
             return signo;
         }
     }

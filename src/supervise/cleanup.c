@@ -195,7 +195,7 @@ static void release(const struct cleanup *cleanup, const struct guard_told *told
 
 /* Notes how the run has ended: as the command did if it had ended, whatever became of GUARD. */
 static void settle_end(struct run_end *end, const struct guard_told *told) {
-    if (told->over || (told->known && !told->overdue))
+    if (told->over || (told->status_known && !told->overdue))
         history_run_end(end, told->outcome, told->status);
     else if (told->overdue)
         history_run_end(end, "lost", EXIT_NOT_OWNED);
@@ -247,7 +247,7 @@ static const struct lock *settle_and_release(const struct cleanup *cleanup,
     struct run_end *recorded = &cleanup->job->result, end;
     const struct lock *lost = NULL;
 
-    if (told->known && !told->over)
+    if (told->status_known && !told->over)
         lost = turn_check_set(cleanup->locks, cleanup->loop, connect_deadline_ms(cleanup->connect),
                               why);
     if (lost)
@@ -271,8 +271,8 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told 
 
     settle_end(&cleanup->job->result, told);
     cleanup->job->delay_ms = told->delay_ms;
-    if (told->beside)
-        tree_spare(cleanup->tree, told->beside);
+    if (told->hook_pid)
+        tree_spare(cleanup->tree, told->hook_pid);
     if (!told->over) {
         tree_end_unkillable(cleanup->tree, GUARD_NAME, told->due_ms);
         tree_kill_but(cleanup->tree, GUARD_NAME, told->due_ms);
@@ -306,23 +306,23 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told 
 
 /* A loop_on_signal. Sets *arg if the signal asks vlock to end. */
 static bool ends_wait(void *arg, const struct signalfd_siginfo *info) {
-    bool *impatient = arg;
+    bool *interrupted = arg;
 
-    *impatient = *impatient || guard_asks_to_end((int)info->ssi_signo);
+    *interrupted = *interrupted || guard_asks_to_end((int)info->ssi_signo);
     return true;
 }
 
 void cleanup_await_hook(const struct guard_told *told, struct loop *loop,
                         const struct messages *messages) {
     enum { HOOK_MS = 10000 };
-    bool impatient = told->impatient;
+    bool interrupted = told->interrupted;
     int64_t deadline_ms;
 
-    if (!told->beside)
+    if (!told->hook_pid)
         return;
     deadline_ms = clock_now_ms() + HOOK_MS;
-    loop_take_signals(loop, ends_wait, &impatient, NULL);
-    while (!impatient && waitpid(told->beside, NULL, WNOHANG) == 0) {
+    loop_take_signals(loop, ends_wait, &interrupted, NULL);
+    while (!interrupted && waitpid(told->hook_pid, NULL, WNOHANG) == 0) {
         if (clock_now_ms() >= deadline_ms) {
             message_warning(messages,
                             "the --on-lost command is still running after %ds: vlock ends without "

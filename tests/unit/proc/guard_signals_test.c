@@ -15,7 +15,7 @@ enum { SENDER = 7001, OTHER = 7002 };
 
 static struct shared *shared;
 static struct guard guard;
-static struct all_evidence evidence;
+static struct signal_evidence evidence;
 static pid_t command, ear;
 static enum guard_way way;
 
@@ -43,26 +43,27 @@ static void begin(void) {
     memset(shared, 0, sizeof *shared);
     shared->ear = ear;
     guard = (struct guard){.shared = shared, .front = ear, .self = getpid(), .evidence = &evidence};
-    evidence = (struct all_evidence){0};
+    evidence = (struct signal_evidence){0};
 }
 
 static void guard_gets(int signo, pid_t sender) {
-    guard_note(&guard, &(struct signalfd_siginfo){.ssi_signo = (uint32_t)signo,
-                                                  .ssi_pid = (uint32_t)sender});
+    guard_record_signal(&guard, &(struct signalfd_siginfo){.ssi_signo = (uint32_t)signo,
+                                                           .ssi_pid = (uint32_t)sender});
 }
 
 static void front_gets(int signo, pid_t sender, bool terminal) {
-    guard_put_note(&shared->passed, &(struct note){.signo = signo,
-                                                   .sender = sender,
-                                                   .terminal = terminal,
-                                                   .at_ms = clock_now_ms()});
+    guard_enqueue_signal(&shared->front_signals, &(struct signal_record){.signo = signo,
+                                                                         .sender = sender,
+                                                                         .terminal = terminal,
+                                                                         .at_ms = clock_now_ms()});
     guard_gets(GUARD_WAKE, guard.front);
 }
 
 static void ear_gets(int signo, pid_t sender, int64_t ago_ms) {
-    guard_put_note(&shared->heard, &(struct note){.signo = signo,
-                                                  .sender = sender,
-                                                  .at_ms = clock_now_ms() - ago_ms});
+    guard_enqueue_signal(&shared->ear_signals,
+                         &(struct signal_record){.signo = signo,
+                                                 .sender = sender,
+                                                 .at_ms = clock_now_ms() - ago_ms});
 }
 
 /* How often the command is to be sent `signo`, of all that has come so far. */
@@ -118,7 +119,7 @@ static void to_the_group_long_ago(void) {
 }
 
 static void to_a_group_that_the_command_has_left(void) {
-    pid_t own = command;
+    pid_t guard_signals = command;
 
     begin();
     command = start(true);
@@ -128,7 +129,7 @@ static void to_a_group_that_the_command_has_left(void) {
     front_gets(SIGINT, 0, true);
     check(sent(SIGINT) == 1, "and what the terminal sent there");
     stop(command);
-    command = own;
+    command = guard_signals;
 }
 
 /* To each process by its number, in this order ('f', 'g' and 'e'); GUARD's loop looks after each
@@ -168,7 +169,7 @@ static void to_each_of_them(void) {
 
 static void more_than_there_is_room_for(void) {
     begin();
-    for (int n = 0; n < 3 * NOTES; n++)
+    for (int n = 0; n < 3 * SIGNAL_QUEUE_SIZE; n++)
         front_gets(SIGUSR1, SENDER + n, false);
     front_gets(SIGTERM, SENDER, false);
     check(sent(SIGTERM) == 1, "what there was no room for is sent");
@@ -195,7 +196,7 @@ static void two_senders_to_each_of_them(void) {
 
 static void one_that_waits_already(void) {
     begin();
-    for (int n = 0; n < 3 * NOTES; n++)
+    for (int n = 0; n < 3 * SIGNAL_QUEUE_SIZE; n++)
         front_gets(SIGUSR1, SENDER, false);
     check(sent(SIGUSR1) == 1, "equal ones that wait are one, as pending signals are");
 }
@@ -207,7 +208,8 @@ static void without_end(void) {
     begin();
     front_gets(SIGUSR1, SENDER, false);
     for (; count < 1000 && guard_next_signal(&guard, command, &way) != 0; count++)
-        guard_put_note(&shared->passed, &(struct note){.signo = SIGUSR1, .sender = SENDER});
+        guard_enqueue_signal(&shared->front_signals,
+                             &(struct signal_record){.signo = SIGUSR1, .sender = SENDER});
     check(count == 1, "a stream of signals does not keep GUARD from its loop");
 }
 
