@@ -9,7 +9,7 @@
 #include "proc/guard_internal.h"
 
 /* Starts with all signals blocked. */
-_Noreturn static void be_ear(struct shared *shared, const sigset_t *taken, pid_t front) {
+_Noreturn static void ear_main(struct shared *shared, const sigset_t *taken, pid_t front) {
     struct pollfd signals = {.events = POLLIN};
     struct signalfd_siginfo info;
 
@@ -43,13 +43,13 @@ void guard_start_ear(struct shared *shared, const struct title *title, const sig
     pid = fork();
     if (pid == 0) {
         title_set(title, "lock-ear", "lock-ear");
-        be_ear(shared, taken, front);
+        ear_main(shared, taken, front);
     }
     shared->ear = pid > 0 ? pid : 0;
     sigprocmask(SIG_SETMASK, &before, NULL);
 }
 
-void guard_end_ear(struct shared *shared) {
+void guard_kill_ear(struct shared *shared) {
     if (shared->ear <= 0)
         return;
     kill(shared->ear, SIGKILL);

@@ -14,7 +14,7 @@
 
 /* ---- notes, from one process to another ---- */
 
-static bool same(const struct signal_record *a, const struct signal_record *b) {
+static bool is_same_signal(const struct signal_record *a, const struct signal_record *b) {
     return a->signo == b->signo && a->sender == b->sender && a->terminal == b->terminal;
 }
 
@@ -24,7 +24,7 @@ void guard_enqueue_signal(struct signal_queue *queue, const struct signal_record
     unsigned put = queue->put, taken = queue->taken;
 
     for (unsigned i = taken; i != put; i++)
-        if (same(&queue->record[i % SIGNAL_QUEUE_SIZE], record)) {
+        if (is_same_signal(&queue->record[i % SIGNAL_QUEUE_SIZE], record)) {
             queue->record[i % SIGNAL_QUEUE_SIZE].at_ms = record->at_ms;
             return;
         }
@@ -54,7 +54,7 @@ uint64_t guard_take_overflowed_signals(struct signal_queue *queue) {
 
 /* Writes one line at a time, as GUARD has written them. If a line cannot be written in time, the
  * lines behind it are not waited for. */
-static void speak(struct shared *shared, int patience_ms) {
+static void write_queued_lines(struct shared *shared, int timeout_ms) {
     unsigned put = shared->put, taken = shared->taken;
     char line[PIPE_BUF];
 
@@ -63,21 +63,21 @@ static void speak(struct shared *shared, int patience_ms) {
         do
             line[length++] = shared->stderr_ring[taken++ % STDERR_RING_BYTES];
         while (taken != put && length < sizeof line && line[length - 1] != '\n');
-        if (!output_error(line, length, patience_ms))
-            patience_ms = 0;
+        if (!output_error(line, length, timeout_ms))
+            timeout_ms = 0;
         shared->taken = taken;
     }
 }
 
-void guard_speak(struct shared *shared, int patience_ms) {
+void guard_flush_stderr(struct shared *shared, int timeout_ms) {
     if (shared->put != shared->taken)
-        speak(shared, patience_ms);
+        write_queued_lines(shared, timeout_ms);
 }
 
 /* ---- pending signals ---- */
 
 /* A file_take_line: reads which signals are pending for the whole process. */
-static bool take_pending(void *arg, const char *line) {
+static bool parse_pending_line(void *arg, const char *line) {
     static const char label[] = "ShdPnd:";
     unsigned long long *pending = arg;
     bool found = text_begins(line, label);
@@ -87,11 +87,11 @@ static bool take_pending(void *arg, const char *line) {
     return !found;
 }
 
-bool guard_waits_for(pid_t pid, unsigned signo) {
+bool guard_is_signal_pending(pid_t pid, unsigned signo) {
     unsigned long long pending = 0;
     char path[48];
 
     snprintf(path, sizeof path, "/proc/%ld/status", (long)pid);
-    file_read_lines(AT_FDCWD, path, take_pending, &pending);
+    file_read_lines(AT_FDCWD, path, parse_pending_line, &pending);
     return pending >> (signo - 1) & 1;
 }

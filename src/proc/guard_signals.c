@@ -29,25 +29,25 @@
 #include "proc/guard_internal.h"
 
 enum {
-    EAR_LOOKS = 100,        /* of 1 ms */
-    EAR_FIRST = 5,          /* looks after which GUARD is sure that the ear has heard nothing */
-    WAITS_WITHIN_MS = 2000, /* in this time GUARD waits for the ear for WAITS_MOST_MS at most: */
-    WAITS_MOST_MS = 300,    /* a stream of signals must not keep it from renewing the lease */
-    OLD_MS = 1000,
+    MAX_EAR_POLLS = 100,   /* of 1 ms */
+    MIN_EAR_POLLS = 5,     /* looks after which GUARD is sure that the ear has heard nothing */
+    WAIT_WINDOW_MS = 2000, /* in this time GUARD waits for the ear for MAX_WAIT_MS at most: */
+    MAX_WAIT_MS = 300,     /* a stream of signals must not keep it from renewing the lease */
+    MAX_AGE_MS = 1000,
     EAR_LATE_MS = 60000 /* the ear may be stopped for so long, and then note an old signal */
 };
 
 /* Where a signal that FRONT got was sent. */
-enum aim {
-    AIM_PIDS,
-    AIM_GROUP,
-    AIM_PERHAPS_GROUP /* the ear got such a signal, but is too late to say from whom */
+enum signal_scope {
+    SCOPE_PIDS,
+    SCOPE_GROUP,
+    SCOPE_MAYBE_GROUP /* the ear got such a signal, but is too late to say from whom */
 };
 
 /* ---- evidence ---- */
 
-static bool counts(const struct sender_count *entry, int64_t now_ms) {
-    return entry->count && now_ms - entry->at_ms <= OLD_MS;
+static bool is_entry_valid(const struct sender_count *entry, int64_t now_ms) {
+    return entry->count && now_ms - entry->at_ms <= MAX_AGE_MS;
 }
 
 /* Adds a sighting. Returns true if it has replaced one of another sender that still counts. */
@@ -57,25 +57,26 @@ static bool add_sender(struct signal_senders *evidence, pid_t sender, int64_t at
 
     for (unsigned i = 0; i < SENDERS; i++) {
         struct sender_count *entry = &evidence->of[i];
-        if (counts(entry, at_ms) && entry->sender == sender) {
+        if (is_entry_valid(entry, at_ms) && entry->sender == sender) {
             entry->count++;
             entry->at_ms = at_ms;
             return false;
         }
-        if (!counts(entry, at_ms) || (counts(to, at_ms) && entry->at_ms < to->at_ms))
+        if (!is_entry_valid(entry, at_ms) ||
+            (is_entry_valid(to, at_ms) && entry->at_ms < to->at_ms))
             to = entry;
     }
-    out = counts(to, at_ms);
+    out = is_entry_valid(to, at_ms);
     *to = (struct sender_count){.sender = sender, .count = 1, .at_ms = at_ms};
     return out;
 }
 
 /* Uses up one sighting of the sender. Returns false if there is none. */
-static bool use(struct signal_senders *evidence, pid_t sender) {
+static bool consume_sender(struct signal_senders *evidence, pid_t sender) {
     int64_t now_ms = clock_now_ms();
 
     for (unsigned i = 0; i < SENDERS; i++)
-        if (counts(&evidence->of[i], now_ms) && evidence->of[i].sender == sender) {
+        if (is_entry_valid(&evidence->of[i], now_ms) && evidence->of[i].sender == sender) {
             evidence->of[i].count--;
             return true;
         }
@@ -83,21 +84,21 @@ static bool use(struct signal_senders *evidence, pid_t sender) {
 }
 
 /* Collects what the ear has noted since the last call. */
-static void gather(struct guard *guard) {
+static void collect_ear_signals(struct guard *guard) {
     struct signal_record record;
 
     while (guard_dequeue_signal(&guard->shared->ear_signals, &record))
-        if (!use(&guard->evidence->ear_to_ignore[record.signo], record.sender))
+        if (!consume_sender(&guard->evidence->ear_to_ignore[record.signo], record.sender))
             add_sender(&guard->evidence->ear_signals[record.signo], record.sender, record.at_ms);
 }
 
 /* Uses up what the ear got together with FRONT's `record`. FRONT gets signals that follow each
  * other closely as one, the ear perhaps one by one. So all of that sender are used up: one that was
  * left would hide the next signal to FRONT alone. Returns false if there is none. */
-static bool use_heard(struct guard *guard, const struct signal_record *record) {
+static bool consume_ear_copies(struct guard *guard, const struct signal_record *record) {
     struct signal_senders *ear_signals = &guard->evidence->ear_signals[record->signo];
 
-    if (!use(ear_signals, record->sender))
+    if (!consume_sender(ear_signals, record->sender))
         return false;
     for (unsigned i = 0; i < SENDERS; i++)
         if (ear_signals->of[i].sender == record->sender)
@@ -106,19 +107,19 @@ static bool use_heard(struct guard *guard, const struct signal_record *record) {
 }
 
 /* The ear will get the signal, but that will mean nothing. */
-static void expect_unheard(struct guard *guard, const struct signal_record *record) {
+static void ignore_next_ear_copy(struct guard *guard, const struct signal_record *record) {
     add_sender(&guard->evidence->ear_to_ignore[record->signo], record->sender,
                clock_now_ms() + EAR_LATE_MS);
 }
 
 /* The ear has the signal, or will get it, but that means nothing. */
-static void ignore_heard(struct guard *guard, const struct signal_record *record) {
-    gather(guard);
-    if (!use_heard(guard, record))
-        expect_unheard(guard, record);
+static void discard_ear_copy(struct guard *guard, const struct signal_record *record) {
+    collect_ear_signals(guard);
+    if (!consume_ear_copies(guard, record))
+        ignore_next_ear_copy(guard, record);
 }
 
-static bool in_group_of(pid_t pid, pid_t other) {
+static bool is_same_process_group(pid_t pid, pid_t other) {
     pid_t group = getpgid(other);
 
     return group >= 0 && group == getpgid(pid);
@@ -126,14 +127,14 @@ static bool in_group_of(pid_t pid, pid_t other) {
 
 /* Sleeps for 1 ms. Returns false if GUARD has waited too long already: the command may then get a
  * signal twice. */
-static bool wait_a_moment(struct guard *guard) {
+static bool sleep_within_budget(struct guard *guard) {
     int64_t now_ms = clock_now_ms();
 
-    if (now_ms - guard->waits_from_ms > WAITS_WITHIN_MS) {
+    if (now_ms - guard->waits_from_ms > WAIT_WINDOW_MS) {
         guard->waits_from_ms = now_ms;
         guard->waited_ms = 0;
     }
-    if (guard->waited_ms >= WAITS_MOST_MS)
+    if (guard->waited_ms >= MAX_WAIT_MS)
         return false;
     poll(NULL, 0, 1);
     guard->waited_ms += clock_now_ms() - now_ms;
@@ -146,47 +147,49 @@ static bool wait_a_moment(struct guard *guard) {
  * kernel's list of processes meanwhile, and setpgid() waits for it, as it changes that list. If a
  * sender signals one process after the other (a service manager), GUARD waits a few milliseconds.
  * If the signal is still pending in the ear, GUARD waits until the ear has noted it. */
-static enum aim ask_ear(struct guard *guard, const struct signal_record *record) {
+static enum signal_scope scope_from_ear(struct guard *guard, const struct signal_record *record) {
     const struct shared *shared = guard->shared;
     bool idle = true;
 
-    if (shared->ear <= 0 || !in_group_of(guard->front, shared->ear))
-        return AIM_PIDS;
+    if (shared->ear <= 0 || !is_same_process_group(guard->front, shared->ear))
+        return SCOPE_PIDS;
     setpgid(0, 0); /* fails for the leader of a session, but only after waiting */
-    for (int looks = 0; looks < EAR_LOOKS; looks++) {
+    for (int polls = 0; polls < MAX_EAR_POLLS; polls++) {
         /* In this order: before a signal stops being pending, the ear has set `ear_reading`. */
-        idle = !guard_waits_for(shared->ear, (unsigned)record->signo) && !shared->ear_reading;
-        gather(guard);
-        if (idle && use_heard(guard, record))
-            return AIM_GROUP;
-        if (idle && looks >= EAR_FIRST)
-            return AIM_PIDS;
-        if (!wait_a_moment(guard))
+        idle =
+            !guard_is_signal_pending(shared->ear, (unsigned)record->signo) && !shared->ear_reading;
+        collect_ear_signals(guard);
+        if (idle && consume_ear_copies(guard, record))
+            return SCOPE_GROUP;
+        if (idle && polls >= MIN_EAR_POLLS)
+            return SCOPE_PIDS;
+        if (!sleep_within_budget(guard))
             break;
     }
     /* The ear may have noted one copy and have another to come. Either would hide the next signal.
      */
-    use_heard(guard, record);
-    expect_unheard(guard, record);
-    return idle ? AIM_PIDS : AIM_PERHAPS_GROUP;
+    consume_ear_copies(guard, record);
+    ignore_next_ear_copy(guard, record);
+    return idle ? SCOPE_PIDS : SCOPE_MAYBE_GROUP;
 }
 
 /* Finds out where the signal was sent, by the table at the head of this file. */
-static enum aim find_aim(struct guard *guard, const struct signal_record *record) {
+static enum signal_scope find_signal_scope(struct guard *guard,
+                                           const struct signal_record *record) {
     if (record->terminal) {
         if (guard->shared->ear > 0)
-            ignore_heard(guard, record);
-        return AIM_GROUP;
+            discard_ear_copy(guard, record);
+        return SCOPE_GROUP;
     }
-    if (use(&guard->evidence->guard_signals[record->signo], record->sender)) {
-        ignore_heard(guard, record);
-        return AIM_PIDS;
+    if (consume_sender(&guard->evidence->guard_signals[record->signo], record->sender)) {
+        discard_ear_copy(guard, record);
+        return SCOPE_PIDS;
     }
-    return ask_ear(guard, record);
+    return scope_from_ear(guard, record);
 }
 
 /* Notes a signal that is not sent. It is sent after all if GUARD gets a copy of it. */
-static void hush(struct guard *guard, const struct signal_record *record) {
+static void record_suppressed_signal(struct guard *guard, const struct signal_record *record) {
     if (!record->terminal &&
         add_sender(&guard->evidence->suppressed[record->signo], record->sender, clock_now_ms()))
         guard->late_signals |= (uint64_t)1
@@ -195,7 +198,7 @@ static void hush(struct guard *guard, const struct signal_record *record) {
 
 /* ---- for the loop of GUARD ---- */
 
-bool guard_from_front(const struct guard *guard, const struct signalfd_siginfo *info) {
+bool guard_is_from_front(const struct guard *guard, const struct signalfd_siginfo *info) {
     return info->ssi_pid == (uint32_t)guard->front;
 }
 
@@ -204,31 +207,31 @@ void guard_record_signal(struct guard *guard, const struct signalfd_siginfo *inf
     unsigned signo = info->ssi_signo;
 
     guard->handle_up_to = guard->shared->front_signals.put; /* later notes wake GUARD again */
-    if (signo == GUARD_WAKE || signo >= SIGNALS || guard_from_front(guard, info))
+    if (signo == GUARD_WAKE || signo >= SIGNALS || guard_is_from_front(guard, info))
         return;
-    if (use(&guard->evidence->suppressed[signo], sender))
+    if (consume_sender(&guard->evidence->suppressed[signo], sender))
         guard->late_signals |= (uint64_t)1 << signo;
     else
         add_sender(&guard->evidence->guard_signals[signo], sender, clock_now_ms());
 }
 
-int guard_next_signal(struct guard *guard, pid_t command, enum guard_way *way) {
+int guard_next_signal(struct guard *guard, pid_t command, enum guard_destination *destination) {
     struct signal_queue *front_signals = &guard->shared->front_signals;
     struct signal_record record;
 
-    gather(guard);
-    *way = GUARD_TO_COMMAND;
+    collect_ear_signals(guard);
+    *destination = GUARD_TO_COMMAND;
     if (front_signals->taken != guard->handle_up_to &&
         guard_dequeue_signal(front_signals, &record)) {
-        enum aim aim = find_aim(guard, &record);
+        enum signal_scope scope = find_signal_scope(guard, &record);
 
-        if (aim != AIM_PIDS || record.hang_up)
+        if (scope != SCOPE_PIDS || record.hang_up)
             guard->for_group |= (uint64_t)1 << record.signo;
-        if (aim != AIM_PIDS && command && !in_group_of(guard->front, command)) {
-            *way = GUARD_TO_ITS_GROUP;
-        } else if (aim == AIM_GROUP) {
-            *way = GUARD_NOWHERE;
-            hush(guard, &record);
+        if (scope != SCOPE_PIDS && command && !is_same_process_group(guard->front, command)) {
+            *destination = GUARD_TO_ITS_GROUP;
+        } else if (scope == SCOPE_GROUP) {
+            *destination = GUARD_NOWHERE;
+            record_suppressed_signal(guard, &record);
         }
         return record.signo;
     }
@@ -243,6 +246,6 @@ int guard_next_signal(struct guard *guard, pid_t command, enum guard_way *way) {
     return 0;
 }
 
-bool guard_was_for_group(const struct guard *guard, int signo) {
+bool guard_was_sent_to_group(const struct guard *guard, int signo) {
     return guard->for_group >> signo & 1;
 }

@@ -308,7 +308,7 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told 
 static bool ends_wait(void *arg, const struct signalfd_siginfo *info) {
     bool *interrupted = arg;
 
-    *interrupted = *interrupted || guard_asks_to_end((int)info->ssi_signo);
+    *interrupted = *interrupted || guard_is_termination_signal((int)info->ssi_signo);
     return true;
 }
 

@@ -17,7 +17,7 @@ static struct shared *shared;
 static struct guard guard;
 static struct signal_evidence evidence;
 static pid_t command, ear;
-static enum guard_way way;
+static enum guard_destination destination;
 
 /* A process that does nothing, in our group or in one of its own. */
 static pid_t start(bool apart) {
@@ -34,7 +34,7 @@ static pid_t start(bool apart) {
     return pid;
 }
 
-static void stop(pid_t pid) {
+static void suspend_front(pid_t pid) {
     kill(pid, SIGKILL);
     waitpid(pid, NULL, 0);
 }
@@ -70,8 +70,8 @@ static void ear_gets(int signo, pid_t sender, int64_t ago_ms) {
 static int sent(int signo) {
     int count = 0, next;
 
-    while ((next = guard_next_signal(&guard, command, &way)) != 0)
-        count += next == signo && way != GUARD_NOWHERE;
+    while ((next = guard_next_signal(&guard, command, &destination)) != 0)
+        count += next == signo && destination != GUARD_NOWHERE;
     return count;
 }
 
@@ -128,7 +128,7 @@ static void to_a_group_that_the_command_has_left(void) {
     check(sent(SIGTERM) == 1, "a command in a group of its own is sent what its old one got");
     front_gets(SIGINT, 0, true);
     check(sent(SIGINT) == 1, "and what the terminal sent there");
-    stop(command);
+    suspend_front(command);
     command = guard_signals;
 }
 
@@ -207,7 +207,7 @@ static void without_end(void) {
 
     begin();
     front_gets(SIGUSR1, SENDER, false);
-    for (; count < 1000 && guard_next_signal(&guard, command, &way) != 0; count++)
+    for (; count < 1000 && guard_next_signal(&guard, command, &destination) != 0; count++)
         guard_enqueue_signal(&shared->front_signals,
                              &(struct signal_record){.signo = SIGUSR1, .sender = SENDER});
     check(count == 1, "a stream of signals does not keep GUARD from its loop");
@@ -230,7 +230,7 @@ int main(void) {
     two_senders_to_each_of_them();
     one_that_waits_already();
     without_end();
-    stop(command);
-    stop(ear);
+    suspend_front(command);
+    suspend_front(ear);
     return check_done();
 }
