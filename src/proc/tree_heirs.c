@@ -17,7 +17,7 @@ enum {
     SAME_FILE = 0 /* KCMP_FILE, without the headers of the kernel */
 };
 
-static bool sets_trap(const char *text) {
+static bool text_sets_trap(const char *text) {
     for (const char *at = text; (at = strstr(at, "trap ")) != NULL; at++)
         if (at == text || strchr(" \t\n;&|({", at[-1]))
             return true;
@@ -31,88 +31,90 @@ static bool is_plain_shell(int dir) {
     char **argv = words && *words ? words + (strstr(*words, "busybox") != NULL) : NULL;
     bool is_text = false, is_shell = argv && *argv && process_is_shell(*argv, false);
     char **operand = is_shell ? process_shell_operand(argv, *argv, &is_text) : NULL;
-    bool is_plain = operand && is_text && !sets_trap(*operand);
+    bool is_plain = operand && is_text && !text_sets_trap(*operand);
 
     free(words);
     return is_plain;
 }
 
 /* A file_take_line: reads which signals a process ignores. */
-static bool take_ignored(void *arg, const char *line) {
+static bool parse_ignored_line(void *arg, const char *line) {
     static const char label[] = "SigIgn:";
-    struct tree_heir *heir = arg;
+    struct signal_target *target = arg;
 
-    heir->is_opaque = !text_begins(line, label);
-    if (!heir->is_opaque) /* there, signal 1 is bit 0 */
-        heir->ignored = (uint32_t)(strtoull(line + strlen(label), NULL, 16) << 1);
-    return heir->is_opaque;
+    target->is_opaque = !text_begins(line, label);
+    if (!target->is_opaque) /* there, signal 1 is bit 0 */
+        target->ignored = (uint32_t)(strtoull(line + strlen(label), NULL, 16) << 1);
+    return target->is_opaque;
 }
 
 /* Unlike stat(), reading the link cannot hang on a file system. */
-static bool leads_to_null(int dir, const char *link) {
+static bool links_to_dev_null(int dir, const char *link) {
     char path[sizeof "/dev/null" + 1] = "";
 
     return readlinkat(dir, link, path, sizeof path - 1) > 0 && strcmp(path, "/dev/null") == 0;
 }
 
 /* Only kcmp(2) can tell our /dev/null from another, and many containers refuse that call. */
-static enum tree_input input_of(pid_t pid, int dir) {
+static enum tree_input classify_stdin(pid_t pid, int dir) {
     long order = syscall(SYS_kcmp, getpid(), pid, SAME_FILE, 0UL, 0UL);
 
     if (order == 0)
         return TREE_INPUT_OURS;
-    if (order < 0 && leads_to_null(AT_FDCWD, "/proc/self/fd/0"))
+    if (order < 0 && links_to_dev_null(AT_FDCWD, "/proc/self/fd/0"))
         return TREE_INPUT_OTHER;
-    return leads_to_null(dir, "fd/0") ? TREE_INPUT_NULL : TREE_INPUT_OTHER;
+    return links_to_dev_null(dir, "fd/0") ? TREE_INPUT_NULL : TREE_INPUT_OTHER;
 }
 
 /* Forgets the heirs that have ended. Returns true if there were any. */
-static bool prune(const struct tree *tree, struct tree_heirs *heirs) {
-    unsigned before = heirs->count;
+static bool remove_dead_targets(const struct tree *tree, struct signal_targets *targets) {
+    unsigned before = targets->count;
 
-    for (unsigned i = heirs->count; i-- > 0;) {
-        const struct tree_member *member = tree_list_find(tree, heirs->all[i].pid);
+    for (unsigned i = targets->count; i-- > 0;) {
+        const struct tree_member *member = tree_list_find(tree, targets->all[i].pid);
 
         if (!member || member->state != TREE_MEMBER ||
-            member->born_ticks != heirs->all[i].born_ticks)
-            heirs->all[i] = heirs->all[--heirs->count];
+            member->born_ticks != targets->all[i].born_ticks)
+            targets->all[i] = targets->all[--targets->count];
     }
-    return heirs->count < before;
+    return targets->count < before;
 }
 
-static struct tree_heir *find(struct tree_heirs *heirs, pid_t pid) {
-    for (unsigned i = 0; i < heirs->count; i++)
-        if (heirs->all[i].pid == pid)
-            return &heirs->all[i];
+static struct signal_target *find_target(struct signal_targets *targets, pid_t pid) {
+    for (unsigned i = 0; i < targets->count; i++)
+        if (targets->all[i].pid == pid)
+            return &targets->all[i];
     return NULL;
 }
 
 /* Returns NULL if there is no room. The member then has to wait until another heir has ended. */
-static struct tree_heir *add(struct tree_heirs *heirs, const struct tree_member *member, int dir) {
-    struct tree_heir *heir = &heirs->all[heirs->count];
+static struct signal_target *add_target(struct signal_targets *targets,
+                                        const struct tree_member *member, int dir) {
+    struct signal_target *target = &targets->all[targets->count];
 
-    if (heirs->count == TREE_HEIRS)
+    if (targets->count == TREE_MAX_TARGETS)
         return NULL;
-    heirs->count++;
-    *heir = (struct tree_heir){.pid = member->pid, .born_ticks = member->born_ticks};
-    file_read_lines(dir, "status", take_ignored, heir);
-    heir->input = input_of(member->pid, dir);
-    return heir;
+    targets->count++;
+    *target = (struct signal_target){.pid = member->pid, .born_ticks = member->born_ticks};
+    file_read_lines(dir, "status", parse_ignored_line, target);
+    target->input = classify_stdin(member->pid, dir);
+    return target;
 }
 
 /* Sends the heir those of `signals` that it has not had. */
-static void tell(const struct tree_heirs *heirs, struct tree_heir *heir, uint32_t signals,
-                 const struct tree_member *member, int dir) {
+static void send_unsent_signals(const struct signal_targets *targets, struct signal_target *target,
+                                uint32_t signals, const struct tree_member *member, int dir) {
     for (int signo = TREE_SIGNALS - 1; signo > 0; signo--) {
-        pid_t had = heirs->had[signo];
+        pid_t received_by_group = targets->received_by_group[signo];
 
-        if (signals & ~heir->told & 1U << signo && (had < 0 || had != getpgid(heir->pid))) {
+        if (signals & ~target->signalled & 1U << signo &&
+            (received_by_group < 0 || received_by_group != getpgid(target->pid))) {
             tree_walk_send(member, dir, signo);
             if (member->stopped) /* only then can it handle the signal */
                 tree_walk_send(member, dir, SIGCONT);
         }
     }
-    heir->told |= signals;
+    target->signalled |= signals;
 }
 
 /* Returns the member's /proc/PID, which the caller closes; -1 if it is hidden, or a daemon. */
@@ -125,19 +127,20 @@ static int open_in_session(struct tree *tree, struct tree_member *member, pid_t 
     return dir;
 }
 
-void tree_note_signal(struct tree_heirs *heirs, int signo, pid_t had) {
-    heirs->had[signo] = had;
-    heirs->until_ticks = (uint64_t)tree_now_ticks();
-    for (unsigned i = 0; i < heirs->count; i++)
-        heirs->all[i].told &= ~(1U << signo);
+void tree_record_signal(struct signal_targets *targets, int signo, pid_t received_by_group) {
+    targets->received_by_group[signo] = received_by_group;
+    targets->until_ticks = (uint64_t)tree_now_ticks();
+    for (unsigned i = 0; i < targets->count; i++)
+        targets->all[i].signalled &= ~(1U << signo);
 }
 
-void tree_note_death(struct tree_heirs *heirs) {
-    heirs->until_ticks = (uint64_t)tree_now_ticks();
+void tree_record_command_death(struct signal_targets *targets) {
+    targets->until_ticks = (uint64_t)tree_now_ticks();
 }
 
 /* Parents come before their children on the list. */
-void tree_pass_through(struct tree *tree, struct tree_heirs *heirs, pid_t command, int signo) {
+void tree_signal_shell_children(struct tree *tree, struct signal_targets *targets, pid_t command,
+                                int signo) {
     int dir = tree_proc_open(tree, command);
     bool is_plain = dir >= 0 && is_plain_shell(dir);
 
@@ -146,18 +149,19 @@ void tree_pass_through(struct tree *tree, struct tree_heirs *heirs, pid_t comman
     if (!is_plain)
         return;
     tree_list_all(tree);
-    prune(tree, heirs);
+    remove_dead_targets(tree, targets);
     for (unsigned i = 0; i < tree->count; i++) {
         struct tree_member *member = &tree->members[i];
         const struct tree_member *parent = tree_list_find(tree, member->parent);
-        struct tree_heir *heir = find(heirs, member->pid);
+        struct signal_target *target = find_target(targets, member->pid);
 
-        member->passes = member->pid == command;
-        if (!parent || !parent->passes || (dir = open_in_session(tree, member, heirs->session)) < 0)
+        member->signals_children = member->pid == command;
+        if (!parent || !parent->signals_children ||
+            (dir = open_in_session(tree, member, targets->session)) < 0)
             continue;
-        member->passes = is_plain_shell(dir);
-        if (heir || (heir = add(heirs, member, dir)) != NULL)
-            tell(heirs, heir, 1U << signo, member, dir);
+        member->signals_children = is_plain_shell(dir);
+        if (target || (target = add_target(targets, member, dir)) != NULL)
+            send_unsent_signals(targets, target, 1U << signo, member, dir);
         close(dir);
     }
     tree_list_clear(tree);
@@ -170,48 +174,49 @@ static bool is_orphan(const struct tree *tree, const struct tree_member *member)
 }
 
 /* Returns true if the member is a living heir that is to be waited for. */
-static bool pass_to(struct tree *tree, struct tree_heirs *heirs, struct tree_member *member,
-                    tree_judge *judge, const void *arg) {
-    struct tree_heir *heir = find(heirs, member->pid);
+static bool signal_orphan(struct tree *tree, struct signal_targets *targets,
+                          struct tree_member *member, tree_target_policy *policy, const void *arg) {
+    struct signal_target *target = find_target(targets, member->pid);
     uint32_t signals = 0;
     bool awaited;
     int dir;
 
-    if (!heir && member->born_ticks > heirs->until_ticks)
+    if (!target && member->born_ticks > targets->until_ticks)
         return false;
-    dir = open_in_session(tree, member, heirs->session);
+    dir = open_in_session(tree, member, targets->session);
     if (dir < 0)
         return false;
-    if (!heir)
-        heir = add(heirs, member, dir);
-    if (heir && !heirs->passed_on)
-        heir->of_command = true;
-    awaited = heir && judge(arg, heir, &signals);
-    if (awaited && signals & ~heir->told) {
-        tell(heirs, heir, signals, member, dir);
-        heirs->until_ticks = (uint64_t)tree_now_ticks(); /* it may have forked until now */
+    if (!target)
+        target = add_target(targets, member, dir);
+    if (target && !targets->orphans_signalled)
+        target->of_command = true;
+    awaited = target && policy(arg, target, &signals);
+    if (awaited && signals & ~target->signalled) {
+        send_unsent_signals(targets, target, signals, member, dir);
+        targets->until_ticks = (uint64_t)tree_now_ticks(); /* it may have forked until now */
     }
     close(dir);
     return awaited;
 }
 
 /* The children of an heir that ends during a look may be missed in that look. */
-bool tree_pass_on(struct tree *tree, struct tree_heirs *heirs, tree_judge *judge, const void *arg) {
+bool tree_signal_orphans(struct tree *tree, struct signal_targets *targets,
+                         tree_target_policy *policy, const void *arg) {
     bool lives = false, ended = true;
 
     for (int looks = 0; !lives && ended && looks < LOOKS; looks++) {
         tree_list_all(tree);
-        ended = prune(tree, heirs);
+        ended = remove_dead_targets(tree, targets);
         for (unsigned i = 0; i < tree->count; i++) {
             struct tree_member *member = &tree->members[i];
 
             if (member->state != TREE_MEMBER || !is_orphan(tree, member))
                 continue;
-            lives = pass_to(tree, heirs, member, judge, arg) || lives;
+            lives = signal_orphan(tree, targets, member, policy, arg) || lives;
             ended = ended || member->state != TREE_MEMBER;
         }
         tree_list_clear(tree);
     }
-    heirs->passed_on = true;
+    targets->orphans_signalled = true;
     return lives;
 }

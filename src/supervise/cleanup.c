@@ -105,15 +105,15 @@ void cleanup_spares(struct lock_set *locks, struct loop *loop,
     }
 }
 
-void cleanup_prepare(struct guard_told *told, struct lock_set *locks) {
+void cleanup_prepare(struct guard_told *signalled, struct lock_set *locks) {
     for (unsigned i = 0; i < locks->all_count; i++)
-        locks->all[i].lock.id_copy = told->grants[i].id;
+        locks->all[i].lock.id_copy = signalled->grants[i].id;
 }
 
-void cleanup_tell(struct guard_told *told, const struct lock_set *locks) {
+void cleanup_tell(struct guard_told *signalled, const struct lock_set *locks) {
     for (unsigned i = 0; i < locks->all_count; i++) {
         const struct set_member *member = &locks->all[i];
-        struct guard_grant *grant = &told->grants[i];
+        struct guard_grant *grant = &signalled->grants[i];
         bool was_armed = grant->armed;
 
         if (member->state != MEMBER_FREE && !was_armed)
@@ -126,20 +126,20 @@ void cleanup_tell(struct guard_told *told, const struct lock_set *locks) {
 
 /* Takes over the grants that GUARD had. FRONT knows nothing of their leases. A request needs the id
  * if another process may have our token, and to learn that the command has released a lock. */
-static void inherit(const struct cleanup *cleanup, const struct guard_told *told) {
+static void inherit(const struct cleanup *cleanup, const struct guard_told *signalled) {
     for (unsigned i = 0; i < cleanup->locks->all_count; i++) {
         struct set_member *member = &cleanup->locks->all[i];
         struct lock *lock = &member->lock;
 
-        lock->fence = told->grants[i].fence;
-        if (!told->grants[i].armed)
+        lock->fence = signalled->grants[i].fence;
+        if (!signalled->grants[i].armed)
             continue;
         member->state = MEMBER_HELD;
         set_choose(cleanup->locks, member);
         lock->at->store->proven = true;
         lease_given(&lock->life.lease, lock->ttl_ms, clock_now_ms(), TTL_NONE, false);
         if (!cleanup->ours || cleanup->locks->count > 1)
-            memcpy(lock->id, told->grants[i].id, sizeof lock->id);
+            memcpy(lock->id, signalled->grants[i].id, sizeof lock->id);
     }
 }
 
@@ -159,21 +159,21 @@ static bool is_left(const struct cleanup *cleanup, struct set_member *member, in
 }
 
 /* Undoes the acquires that GUARD had under way. */
-static void withdraw(const struct cleanup *cleanup, const struct guard_told *told) {
+static void withdraw(const struct cleanup *cleanup, const struct guard_told *signalled) {
     int64_t deadline_ms = connect_deadline_ms(cleanup->connect);
 
     for (unsigned i = 0; i < cleanup->locks->all_count; i++) {
         struct set_member *member = &cleanup->locks->all[i];
 
-        if (!told->grants[i].armed)
+        if (!signalled->grants[i].armed)
             member->released.outcome =
-                cleanup_withdraw(&member->lock, told->grants[i].id, cleanup->loop, deadline_ms,
+                cleanup_withdraw(&member->lock, signalled->grants[i].id, cleanup->loop, deadline_ms,
                                  &member->released.why);
     }
 }
 
 /* Releases the locks, or keeps them until `hold_until`. */
-static void release(const struct cleanup *cleanup, const struct guard_told *told,
+static void release(const struct cleanup *cleanup, const struct guard_told *signalled,
                     int64_t hold_until) {
     struct lock_set *locks = cleanup->locks;
     int64_t left_ms = hold_until > clock_now_ms() ? hold_until - clock_now_ms() : 0;
@@ -187,24 +187,25 @@ static void release(const struct cleanup *cleanup, const struct guard_told *told
             locks->members[i].state = MEMBER_FREE;
     if (job_leaves_behind(cleanup->job, left_ms)) /* GUARD was due before its lease would end */
         success_record(locks, cleanup->loop, NULL, cleanup->messages, left_ms,
-                       success_deadline_ms(told->due_ms));
+                       success_deadline_ms(signalled->due_ms));
     else
         turn_release_set(locks, cleanup->loop, left_ms, deadline_ms, &why);
-    withdraw(cleanup, told);
+    withdraw(cleanup, signalled);
 }
 
 /* Notes how the run has ended: as the command did if it had ended, whatever became of GUARD. */
-static void settle_end(struct run_end *end, const struct guard_told *told) {
-    if (told->over || (told->status_known && !told->overdue))
-        history_run_end(end, told->outcome, told->status);
-    else if (told->overdue)
+static void settle_end(struct run_end *end, const struct guard_told *signalled) {
+    if (signalled->over || (signalled->status_known && !signalled->overdue))
+        history_run_end(end, signalled->outcome, signalled->status);
+    else if (signalled->overdue)
         history_run_end(end, "lost", EXIT_NOT_OWNED);
     else
-        history_run_end(end, "stopped", EXIT_SIGNAL_BASE + told->killed_by);
+        history_run_end(end, "stopped", EXIT_SIGNAL_BASE + signalled->killed_by);
 }
 
 /* Says what became of GUARD and of the command. */
-static void say_killed(const struct cleanup *cleanup, const struct guard_told *told, bool dead) {
+static void say_killed(const struct cleanup *cleanup, const struct guard_told *signalled,
+                       bool dead) {
     enum { SHORT_TTL_MS = 100 }; /* even an idle machine can miss such a deadline */
     const struct messages *messages = cleanup->messages;
     int64_t ttl_ms = cleanup->locks->members->lock.ttl_ms;
@@ -213,28 +214,29 @@ static void say_killed(const struct cleanup *cleanup, const struct guard_told *t
 
     if (dead && tree_has_mark(cleanup->tree))
         left = "all that could be found of the command was stopped";
-    if (told->overdue)
+    if (signalled->overdue)
         message_warning(
             messages,
             "lock-guard missed its deadline and was killed (was it stopped, or the machine "
             "busy?): %s%s",
             left, ttl_ms != TTL_NONE && ttl_ms < SHORT_TTL_MS ? ": use a longer -t" : "");
     else
-        message_warning(messages, "lock-guard was killed (signal %d): %s", told->killed_by, left);
+        message_warning(messages, "lock-guard was killed (signal %d): %s", signalled->killed_by,
+                        left);
 }
 
 /* Warns of a lock that GUARD had, if FRONT could not release it. FRONT does not know its lease. */
-static void say_left(const struct cleanup *cleanup, const struct guard_told *told,
+static void say_left(const struct cleanup *cleanup, const struct guard_told *signalled,
                      struct set_member *member, bool dead) {
     const struct store_event *released = &member->released;
     char kept[sizeof released->why.text + 32] = "not released";
-    bool held_for = told->hold_until > clock_after(clock_now_ms(), member->lock.ttl_ms);
+    bool held_for = signalled->hold_until > clock_after(clock_now_ms(), member->lock.ttl_ms);
 
     if (dead && (released->outcome == DONE || released->outcome == LOST))
         return;
     if (dead)
         snprintf(kept, sizeof kept, "not released: %s", released->why.text);
-    member->lock.life.lease.ends_ms = held_for ? told->hold_until : CLOCK_NEVER;
+    member->lock.life.lease.ends_ms = held_for ? signalled->hold_until : CLOCK_NEVER;
     cleanup_say_kept(cleanup->messages, &member->lock, kept);
 }
 
@@ -242,12 +244,12 @@ static void say_left(const struct cleanup *cleanup, const struct guard_told *tol
  * with the reason in *why; or NULL. Once the run is `over`, GUARD has decided, and a lock that is
  * gone may be one that GUARD has released. */
 static const struct lock *settle_and_release(const struct cleanup *cleanup,
-                                             const struct guard_told *told, int64_t hold_until,
+                                             const struct guard_told *signalled, int64_t hold_until,
                                              struct error *why) {
     struct run_end *recorded = &cleanup->job->result, end;
     const struct lock *lost = NULL;
 
-    if (told->status_known && !told->over)
+    if (signalled->status_known && !signalled->over)
         lost = turn_check_set(cleanup->locks, cleanup->loop, connect_deadline_ms(cleanup->connect),
                               why);
     if (lost)
@@ -255,37 +257,37 @@ static const struct lock *settle_and_release(const struct cleanup *cleanup,
     end = *recorded;
     if (lost)
         set_end_lost(cleanup->locks, recorded, &hold_until);
-    if (!told->running && !told->over)
+    if (!signalled->running && !signalled->over)
         set_end_unbegun(cleanup->locks, recorded);
-    release(cleanup, told, hold_until);
+    release(cleanup, signalled, hold_until);
     *recorded = end;
     return lost;
 }
 
-void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told *told) {
+void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told *signalled) {
     struct messages of_lost = *cleanup->messages;
     const struct lock *lost = NULL;
-    int64_t hold_until = told->hold_until;
-    bool dead = told->over;
+    int64_t hold_until = signalled->hold_until;
+    bool dead = signalled->over;
     struct error why;
 
-    settle_end(&cleanup->job->result, told);
-    cleanup->job->delay_ms = told->delay_ms;
-    if (told->hook_pid)
-        tree_spare(cleanup->tree, told->hook_pid);
-    if (!told->over) {
-        tree_end_unkillable(cleanup->tree, GUARD_NAME, told->due_ms);
-        tree_kill_but(cleanup->tree, GUARD_NAME, told->due_ms);
+    settle_end(&cleanup->job->result, signalled);
+    cleanup->job->delay_ms = signalled->delay_ms;
+    if (signalled->hook_pid)
+        tree_spare(cleanup->tree, signalled->hook_pid);
+    if (!signalled->over) {
+        tree_end_unkillable(cleanup->tree, GUARD_NAME, signalled->due_ms);
+        tree_kill_but(cleanup->tree, GUARD_NAME, signalled->due_ms);
         dead = tree_kill(cleanup->tree, clock_after(clock_now_ms(), KILLED_WITHIN_MS));
     }
-    inherit(cleanup, told);
-    if (told->running)
+    inherit(cleanup, signalled);
+    if (signalled->running)
         failure_prepare(cleanup->failure, cleanup->job, &cleanup->locks->members->lock,
                         &hold_until);
     if (dead || cleanup->job->pause)
-        lost = settle_and_release(cleanup, told, hold_until, &why);
+        lost = settle_and_release(cleanup, signalled, hold_until, &why);
     /* Only now: stderr may be a pipe that nobody reads. */
-    say_killed(cleanup, told, dead);
+    say_killed(cleanup, signalled, dead);
     if (lost) {
         of_lost.name = lost->name;
         message_error(&of_lost, &why);
@@ -293,8 +295,8 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told 
     for (unsigned i = 0; i < cleanup->locks->all_count; i++) {
         struct set_member *member = &cleanup->locks->all[i];
 
-        if (told->grants[i].armed)
-            say_left(cleanup, told, member, dead || cleanup->job->pause);
+        if (signalled->grants[i].armed)
+            say_left(cleanup, signalled, member, dead || cleanup->job->pause);
         else if (member->released.outcome == FAILED)
             cleanup_say_open(cleanup->messages, &member->lock, &member->released.why);
     }
@@ -312,17 +314,17 @@ static bool ends_wait(void *arg, const struct signalfd_siginfo *info) {
     return true;
 }
 
-void cleanup_await_hook(const struct guard_told *told, struct loop *loop,
+void cleanup_await_hook(const struct guard_told *signalled, struct loop *loop,
                         const struct messages *messages) {
     enum { HOOK_MS = 10000 };
-    bool interrupted = told->interrupted;
+    bool interrupted = signalled->interrupted;
     int64_t deadline_ms;
 
-    if (!told->hook_pid)
+    if (!signalled->hook_pid)
         return;
     deadline_ms = clock_now_ms() + HOOK_MS;
     loop_take_signals(loop, ends_wait, &interrupted, NULL);
-    while (!interrupted && waitpid(told->hook_pid, NULL, WNOHANG) == 0) {
+    while (!interrupted && waitpid(signalled->hook_pid, NULL, WNOHANG) == 0) {
         if (clock_now_ms() >= deadline_ms) {
             message_warning(messages,
                             "the --on-lost command is still running after %ds: vlock ends without "

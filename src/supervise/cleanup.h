@@ -26,18 +26,18 @@ struct cleanup {
 };
 
 /* In GUARD, before the first request: has FRONT learn the id of each acquire before it is sent. */
-void cleanup_prepare(struct guard_told *told, struct lock_set *locks);
+void cleanup_prepare(struct guard_told *signalled, struct lock_set *locks);
 
 /* In GUARD: tells FRONT which locks it has. Call it whenever it has got or given up one. */
-void cleanup_tell(struct guard_told *told, const struct lock_set *locks);
+void cleanup_tell(struct guard_told *signalled, const struct lock_set *locks);
 
 /* In FRONT: kills what is left of the command, and releases the locks, or leaves them for the rest
  * of --hold-for, or pauses them. Sets the result of cleanup->job. */
-void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told *told);
+void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told *signalled);
 
 /* In FRONT, once the locks are released: waits for the command of --on-lost=exec, if there is one,
  * for at most 10 s or until a signal. A service manager kills all that outlives vlock. */
-void cleanup_await_hook(const struct guard_told *told, struct loop *loop,
+void cleanup_await_hook(const struct guard_told *signalled, struct loop *loop,
                         const struct messages *messages);
 
 /* Undoes the acquire with this `id`, which a process that is dead may have sent for `lock`. Returns

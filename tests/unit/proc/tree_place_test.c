@@ -121,7 +121,7 @@ static int in_a_namespace(void) {
 
 static void namespace_maker(void) {
     if (unshare(CLONE_NEWPID) < 0)
-        stage->told = 1;
+        stage->signalled = 1;
     stage_start(orphan_maker);
     stage_ready(2);
     stage_sleep();
@@ -131,7 +131,7 @@ static int around_a_namespace(void) {
     tree_init(&tree, -1);
     stage_start(namespace_maker);
     MUST(stage_wait(&stage->ready, 3));
-    if (stage->told)
+    if (stage->signalled)
         return tree_kill(&tree, stage_soon()) ? NOT_HERE : BADLY;
     MUST(tree_lives(&tree) && tree_signal(&tree, 0, stage_soon()) == 3);
     MUST(tree_kill(&tree, stage_soon()) && !tree_lives(&tree));
@@ -328,7 +328,7 @@ static int used_again(void) {
 static void of_nobody(void) {
     stage_start(orphan_maker);
     if (setuid(65534) < 0)
-        stage->told = 1;
+        stage->signalled = 1;
     sleeper();
 }
 
@@ -389,7 +389,7 @@ static void debugger(void) {
     pid_t pid = stage->pid[0];
 
     if (ptrace(PTRACE_ATTACH, pid, NULL, NULL) < 0)
-        stage->told = 1;
+        stage->signalled = 1;
     waitpid(pid, NULL, 0);
     stage_ready(3);
     stage_sleep(); /* and never waits for its end */
@@ -404,7 +404,7 @@ static int traced(void) {
     MUST(stage_wait(&stage->ready, 1));
     pid = stage_start(debugger);
     MUST(stage_wait(&stage->ready, 2) && tree_spare(&tree, pid));
-    if (stage->told)
+    if (stage->signalled)
         return NOT_HERE;
     MUST(tree_lives(&tree) && tree_kill(&tree, stage_soon()) && !tree_lives(&tree));
     kill(pid, SIGKILL);

@@ -25,10 +25,10 @@
 
 /* Shared by the processes of a test. */
 struct stage {
-    atomic_int ready;   /* processes that stand where they should */
-    atomic_int told;    /* signals that arrived */
-    atomic_int forks;   /* of a storm */
-    atomic_int pid[16]; /* of those that a test names */
+    atomic_int ready;     /* processes that stand where they should */
+    atomic_int signalled; /* signals that arrived */
+    atomic_int forks;     /* of a storm */
+    atomic_int pid[16];   /* of those that a test names */
     int ends[2];
 };
 
