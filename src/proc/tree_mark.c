@@ -30,65 +30,65 @@
 
 enum { PID_BITS = 22, VARIABLE_BYTES = sizeof VARIABLE + TEXT_DECIMAL_BYTES, EXEC_MS = 500 };
 
-static void name_variable(const struct tree *tree, char name[VARIABLE_BYTES]) {
+static void format_variable_name(const struct tree *tree, char name[VARIABLE_BYTES]) {
     memcpy(name, VARIABLE, sizeof VARIABLE);
-    text_decimal(name + strlen(VARIABLE), tree->mark.number);
+    text_decimal(name + strlen(VARIABLE), tree->tag.number);
 }
 
 /* A limit is a long, in which the upper bits of the time have no room. The highest bit of the
  * number is set, so that it is no limit that somebody has chosen. */
 bool tree_adopt(struct tree *tree) {
-    const uint64_t most = LONG_MAX / 2, highest = most / 2 + 1;
+    const uint64_t max = LONG_MAX / 2, highest = max / 2 + 1;
     int64_t now_us;
 
-    if (tree->mark.number)
+    if (tree->tag.number)
         return false;
     if (prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == 0)
         return true;
     now_us = clock_now_us();
-    tree->mark.number = (((uint64_t)now_us << PID_BITS | (uint64_t)getpid()) & most) | highest;
-    tree->mark.since_ticks = (uint64_t)now_us / 1000 / STAT_TICK_MS;
+    tree->tag.number = (((uint64_t)now_us << PID_BITS | (uint64_t)getpid()) & max) | highest;
+    tree->tag.since_ticks = (uint64_t)now_us / 1000 / STAT_TICK_MS;
     return false;
 }
 
 void tree_forked(struct tree *tree) {
     char name[VARIABLE_BYTES];
-    struct rlimit marked;
+    struct rlimit tagged;
 
     tree->since_ticks = 0;
     if (tree_adopt(tree))
         return;
-    name_variable(tree, name);
+    format_variable_name(tree, name);
     setenv(name, "1", 1);
-    if (getrlimit(RLIMIT_LOCKS, &marked) != 0)
+    if (getrlimit(RLIMIT_LOCKS, &tagged) != 0)
         return;
-    tree->mark.limit_found = marked.rlim_cur;
-    marked.rlim_cur = tree->mark.number;
-    setrlimit(RLIMIT_LOCKS, &marked);
+    tree->tag.original_limit = tagged.rlim_cur;
+    tagged.rlim_cur = tree->tag.number;
+    setrlimit(RLIMIT_LOCKS, &tagged);
 }
 
 bool tree_has_mark(const struct tree *tree) {
-    return tree->mark.number != 0;
+    return tree->tag.number != 0;
 }
 
-void tree_unmark(const struct tree *tree) {
+void tree_remove_tag(const struct tree *tree) {
     char name[VARIABLE_BYTES];
     struct rlimit limit;
 
-    if (!tree->mark.number)
+    if (!tree->tag.number)
         return;
-    name_variable(tree, name);
+    format_variable_name(tree, name);
     unsetenv(name);
-    if (getrlimit(RLIMIT_LOCKS, &limit) != 0 || limit.rlim_cur != tree->mark.number)
+    if (getrlimit(RLIMIT_LOCKS, &limit) != 0 || limit.rlim_cur != tree->tag.number)
         return;
-    limit.rlim_cur = tree->mark.limit_found;
+    limit.rlim_cur = tree->tag.original_limit;
     setrlimit(RLIMIT_LOCKS, &limit);
 }
 
 /* ---- recognizing ---- */
 
 /* A file_take_line: reads the soft limit of file locks. */
-static bool take_limit(void *arg, const char *line) {
+static bool parse_limit_line(void *arg, const char *line) {
     static const char label[] = "Max file locks";
     uint64_t *limit = arg;
     bool found = text_begins(line, label);
@@ -98,7 +98,7 @@ static bool take_limit(void *arg, const char *line) {
     return !found;
 }
 
-static uint64_t number_of(const char *stat, enum stat_field field) {
+static uint64_t stat_number(const char *stat, enum stat_field field) {
     const char *text = procfile_stat(stat, field);
 
     return text ? strtoull(text, NULL, 10) : 0;
@@ -107,16 +107,16 @@ static uint64_t number_of(const char *stat, enum stat_field field) {
 /* Returns true if the `bytes` that were read are not the environment of the process: during
  * execve(), /proc shows none, or only the first part. gVisor gives no start, nor the other
  * numbers. */
-static bool is_cut_by_exec(int dir, uint64_t bytes) {
+static bool is_environ_cut_by_exec(int dir, uint64_t bytes) {
     char stat[1024];
 
     return file_read_small_at(dir, "stat", stat, sizeof stat) > 0 &&
-           number_of(stat, STAT_STARTED) && number_of(stat, STAT_MEMORY) &&
-           (!number_of(stat, STAT_CODE) ||
-            number_of(stat, STAT_ENV_END) - number_of(stat, STAT_ENV_START) != bytes);
+           stat_number(stat, STAT_STARTED) && stat_number(stat, STAT_MEMORY) &&
+           (!stat_number(stat, STAT_CODE) ||
+            stat_number(stat, STAT_ENV_END) - stat_number(stat, STAT_ENV_START) != bytes);
 }
 
-static enum tree_marking seek_variable(const struct tree *tree, int dir) {
+static enum tree_tag_status find_tag_in_environ(const struct tree *tree, int dir) {
     int fd = openat(dir, "environ", O_RDONLY | O_CLOEXEC);
     char name[VARIABLE_BYTES], text[4096];
     size_t column = 0;
@@ -125,8 +125,8 @@ static enum tree_marking seek_variable(const struct tree *tree, int dir) {
     ssize_t length = 0;
 
     if (fd < 0)
-        return TREE_UNMARKED;
-    name_variable(tree, name);
+        return TREE_UNTAGGED;
+    format_variable_name(tree, name);
     for (; !found && (length = read(fd, text, sizeof text)) > 0; bytes += (uint64_t)length)
         for (ssize_t i = 0; i < length && !found; i++) {
             found = agrees && !name[column] && text[i] == '=';
@@ -135,19 +135,20 @@ static enum tree_marking seek_variable(const struct tree *tree, int dir) {
         }
     close(fd);
     if (found)
-        return TREE_MARKED;
-    return length == 0 && is_cut_by_exec(dir, bytes) ? TREE_UNSEEN : TREE_UNMARKED;
+        return TREE_TAGGED;
+    return length == 0 && is_environ_cut_by_exec(dir, bytes) ? TREE_TAG_UNREADABLE : TREE_UNTAGGED;
 }
 
-enum tree_marking tree_marking_of(const struct tree *tree, int dir, bool waits) {
+enum tree_tag_status tree_check_tag(const struct tree *tree, int dir, bool waits) {
     int64_t until_ms = waits ? clock_now_ms() + EXEC_MS : 0;
-    enum tree_marking seen;
+    enum tree_tag_status seen;
     uint64_t limit = 0;
 
-    file_read_lines(dir, "limits", take_limit, &limit);
-    if (limit == tree->mark.number)
-        return TREE_MARKED;
-    while ((seen = seek_variable(tree, dir)) == TREE_UNSEEN && clock_now_ms() < until_ms)
+    file_read_lines(dir, "limits", parse_limit_line, &limit);
+    if (limit == tree->tag.number)
+        return TREE_TAGGED;
+    while ((seen = find_tag_in_environ(tree, dir)) == TREE_TAG_UNREADABLE &&
+           clock_now_ms() < until_ms)
         poll(NULL, 0, 1);
     return seen;
 }

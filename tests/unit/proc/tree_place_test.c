@@ -68,12 +68,12 @@ static void orphan_maker(void) {
 }
 
 /* The soft limit, as far as the hard one allows. */
-static bool limit_descriptors(rlim_t most) {
+static bool limit_descriptors(rlim_t max) {
     struct rlimit limit;
 
     if (getrlimit(RLIMIT_NOFILE, &limit) < 0)
         return false;
-    limit.rlim_cur = most < limit.rlim_max ? most : limit.rlim_max;
+    limit.rlim_cur = max < limit.rlim_max ? max : limit.rlim_max;
     return setrlimit(RLIMIT_NOFILE, &limit) == 0;
 }
 
