@@ -16,12 +16,12 @@
 /* What /proc/self/status says about us, in the pids of that /proc. */
 struct self {
     long pid, parent;
-    long own;        /* the last pid in NSpid: that in our own namespace */
+    long ns_pid;     /* the last pid in NSpid: that in our own namespace */
     unsigned levels; /* pids in NSpid: one per namespace, from that of /proc to ours */
 };
 
 /* A file_take_line. */
-static bool take_self(void *arg, const char *line) {
+static bool parse_status_line(void *arg, const char *line) {
     struct self *self = arg;
     char *rest;
 
@@ -34,7 +34,7 @@ static bool take_self(void *arg, const char *line) {
             long number = strtol(at, &rest, 10);
             if (rest == at)
                 break;
-            self->own = number;
+            self->ns_pid = number;
             self->levels++;
         }
     return !self->levels;
@@ -43,16 +43,16 @@ static bool take_self(void *arg, const char *line) {
 /* Returns true if the /proc is that of our own pid namespace. The /proc of every namespace around
  * ours also has a /proc/self for us, and our pids there and here may be equal by accident. So NSpid
  * counts, which has all of them. A kernel before 4.1 has no NSpid: there two equal pids must do. */
-static bool is_us(const struct self *self) {
+static bool is_own_pid_namespace(const struct self *self) {
     if (self->levels)
-        return self->levels == 1 && self->own == getpid();
+        return self->levels == 1 && self->ns_pid == getpid();
     return self->pid == getpid() && self->parent == getppid();
 }
 
 /* Returns true if we are in the outermost pid namespace: a /proc that shows us then belongs to it.
  * This is checked first, as it takes half the time. The number is fixed: PROC_PID_INIT_INO in the
  * kernel. */
-static bool is_outermost(int proc) {
+static bool is_initial_pid_namespace(int proc) {
     static const char outermost[] = "pid:[4026531836]";
     char name[64];
     ssize_t length = readlinkat(proc, "self/ns/pid", name, sizeof name);
@@ -62,7 +62,7 @@ static bool is_outermost(int proc) {
 
 /* Returns what is wrong with the /proc behind `dir`, for people; NULL if nothing is. If `dir` is
  * -1, errno says why it could not be opened. */
-static const char *fault_of(int dir) {
+static const char *procfs_problem(int dir) {
     static const char missing[] =
         "no proc file system is mounted there: mount it with 'mount -t proc proc /proc'";
     static const char foreign[] =
@@ -77,16 +77,16 @@ static const char *fault_of(int dir) {
         return strerror(errno);
     if (found.f_type != PROC_MAGIC)
         return missing;
-    if (is_outermost(dir))
+    if (is_initial_pid_namespace(dir))
         return NULL;
-    if (!file_read_lines(dir, "self/status", take_self, &self))
+    if (!file_read_lines(dir, "self/status", parse_status_line, &self))
         return errno == ENOENT ? foreign : strerror(errno);
-    return is_us(&self) ? NULL : foreign;
+    return is_own_pid_namespace(&self) ? NULL : foreign;
 }
 
 enum outcome tree_find_proc(int *proc, struct error *why) {
     int dir = openat(AT_FDCWD, "/proc", O_PATH | O_DIRECTORY | O_CLOEXEC);
-    const char *fault = fault_of(dir);
+    const char *fault = procfs_problem(dir);
 
     if (!fault) {
         *proc = dir;
@@ -106,32 +106,32 @@ static bool proc_has(const struct tree *tree, const char *path) {
 }
 
 /* Checks that the descriptor still means /proc: another file may have got its number. */
-static bool is_open(const struct tree *tree) {
+static bool is_procfs_open(const struct tree *tree) {
     return tree->proc >= 0 && proc_has(tree, "thread-self");
 }
 
-void tree_find_how(struct tree *tree) {
-    if (!is_open(tree)) {
+void tree_choose_method(struct tree *tree) {
+    if (!is_procfs_open(tree)) {
         tree->proc = -1;
         tree_find_proc(&tree->proc, NULL);
     }
-    if (tree->proc < 0 || tree->how != TREE_UNTRIED)
+    if (tree->proc < 0 || tree->method != TREE_UNTRIED)
         return;
     if (proc_has(tree, "thread-self/children"))
-        tree->how = TREE_BY_CHILDREN;
+        tree->method = TREE_BY_CHILDREN;
     else if (errno == ENOENT)
-        tree->how = TREE_BY_SCAN;
+        tree->method = TREE_BY_SCAN;
 }
 
-void tree_hold(struct tree *tree) {
-    if (tree->own >= 0)
+void tree_open_children_file(struct tree *tree) {
+    if (tree->children_fd >= 0)
         return;
     if (tree->proc < 0)
-        tree_find_how(tree);
-    tree->own = openat(tree->proc, "thread-self/children", O_RDONLY | O_CLOEXEC);
-    if (tree->own < 0 && errno == EMFILE && tree->proc >= 0) {
+        tree_choose_method(tree);
+    tree->children_fd = openat(tree->proc, "thread-self/children", O_RDONLY | O_CLOEXEC);
+    if (tree->children_fd < 0 && errno == EMFILE && tree->proc >= 0) {
         close(tree->proc); /* of the two, the list is enough alone */
         tree->proc = -1;
-        tree->own = openat(AT_FDCWD, "/proc/thread-self/children", O_RDONLY | O_CLOEXEC);
+        tree->children_fd = openat(AT_FDCWD, "/proc/thread-self/children", O_RDONLY | O_CLOEXEC);
     }
 }

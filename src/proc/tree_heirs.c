@@ -13,7 +13,7 @@
 #include "proc/tree_internal.h"
 
 enum {
-    LOOKS = 8,
+    MAX_WALKS = 8,
     SAME_FILE = 0 /* KCMP_FILE, without the headers of the kernel */
 };
 
@@ -74,7 +74,7 @@ static bool remove_dead_targets(const struct tree *tree, struct signal_targets *
         const struct tree_member *member = tree_list_find(tree, targets->all[i].pid);
 
         if (!member || member->state != TREE_MEMBER ||
-            member->born_ticks != targets->all[i].born_ticks)
+            member->starttime != targets->all[i].starttime)
             targets->all[i] = targets->all[--targets->count];
     }
     return targets->count < before;
@@ -95,7 +95,7 @@ static struct signal_target *add_target(struct signal_targets *targets,
     if (targets->count == TREE_MAX_TARGETS)
         return NULL;
     targets->count++;
-    *target = (struct signal_target){.pid = member->pid, .born_ticks = member->born_ticks};
+    *target = (struct signal_target){.pid = member->pid, .starttime = member->starttime};
     file_read_lines(dir, "status", parse_ignored_line, target);
     target->input = classify_stdin(member->pid, dir);
     return target;
@@ -109,9 +109,9 @@ static void send_unsent_signals(const struct signal_targets *targets, struct sig
 
         if (signals & ~target->signalled & 1U << signo &&
             (received_by_group < 0 || received_by_group != getpgid(target->pid))) {
-            tree_walk_send(member, dir, signo);
+            tree_walk_send_signal(member, dir, signo);
             if (member->stopped) /* only then can it handle the signal */
-                tree_walk_send(member, dir, SIGCONT);
+                tree_walk_send_signal(member, dir, SIGCONT);
         }
     }
     target->signalled |= signals;
@@ -119,11 +119,11 @@ static void send_unsent_signals(const struct signal_targets *targets, struct sig
 
 /* Returns the member's /proc/PID, which the caller closes; -1 if it is hidden, or a daemon. */
 static int open_in_session(struct tree *tree, struct tree_member *member, pid_t session) {
-    struct tree_sight sight;
+    struct proc_stat info;
     int dir = -1;
 
     if (!tree_is_daemon(member->pid, session))
-        tree_walk_open(tree, member, &dir, &sight);
+        tree_walk_open(tree, member, &dir, &info);
     return dir;
 }
 
@@ -181,7 +181,7 @@ static bool signal_orphan(struct tree *tree, struct signal_targets *targets,
     bool awaited;
     int dir;
 
-    if (!target && member->born_ticks > targets->until_ticks)
+    if (!target && member->starttime > targets->until_ticks)
         return false;
     dir = open_in_session(tree, member, targets->session);
     if (dir < 0)
@@ -204,7 +204,7 @@ bool tree_signal_orphans(struct tree *tree, struct signal_targets *targets,
                          tree_target_policy *policy, const void *arg) {
     bool lives = false, ended = true;
 
-    for (int looks = 0; !lives && ended && looks < LOOKS; looks++) {
+    for (int walks = 0; !lives && ended && walks < MAX_WALKS; walks++) {
         tree_list_all(tree);
         ended = remove_dead_targets(tree, targets);
         for (unsigned i = 0; i < tree->count; i++) {

@@ -8,7 +8,7 @@
 #include "proc/tree_internal.h"
 
 /* Adds the device and inode of a file to those of our own program. */
-static void note(struct tree *tree, int dir, const char *path) {
+static void add_own_executable(struct tree *tree, int dir, const char *path) {
     struct stat found;
 
     if (tree->program_count < TREE_PROGRAMS && fstatat(dir, path, &found, 0) == 0)
@@ -17,18 +17,18 @@ static void note(struct tree *tree, int dir, const char *path) {
 }
 
 /* Notes the file that we run, and the file that is installed now, which may be newer. */
-static void note_all(struct tree *tree) {
+static void find_own_executables(struct tree *tree) {
     char path[4096 + sizeof VLOCK_PROGRAM];
     ssize_t length = readlinkat(tree->proc, "self/exe", path, 4096);
     char *slash;
 
     tree->program_count = 0;
-    note(tree, tree->proc, "self/exe");
+    add_own_executable(tree, tree->proc, "self/exe");
     path[length > 0 ? length : 0] = '\0';
     slash = strrchr(path, '/');
     if (slash) {
         memcpy(slash + 1, VLOCK_PROGRAM, sizeof VLOCK_PROGRAM);
-        note(tree, AT_FDCWD, path);
+        add_own_executable(tree, AT_FDCWD, path);
     }
 }
 
@@ -38,7 +38,7 @@ bool tree_program_is_ours(struct tree *tree, int dir) {
     if (dir < 0 || fstatat(dir, "exe", &found, 0) < 0)
         return false; /* another user's process, or one that is ending */
     if (!tree->program_count)
-        note_all(tree);
+        find_own_executables(tree);
     for (unsigned i = 0; i < tree->program_count; i++)
         if (tree->programs[i].device == found.st_dev && tree->programs[i].inode == found.st_ino)
             return true;

@@ -274,10 +274,10 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told 
     settle_end(&cleanup->job->result, signalled);
     cleanup->job->delay_ms = signalled->delay_ms;
     if (signalled->hook_pid)
-        tree_spare(cleanup->tree, signalled->hook_pid);
+        tree_exclude_child(cleanup->tree, signalled->hook_pid);
     if (!signalled->over) {
-        tree_end_unkillable(cleanup->tree, GUARD_NAME, signalled->due_ms);
-        tree_kill_but(cleanup->tree, GUARD_NAME, signalled->due_ms);
+        tree_terminate_privileged(cleanup->tree, GUARD_NAME, signalled->due_ms);
+        tree_kill_except(cleanup->tree, GUARD_NAME, signalled->due_ms);
         dead = tree_kill(cleanup->tree, clock_after(clock_now_ms(), KILLED_WITHIN_MS));
     }
     inherit(cleanup, signalled);

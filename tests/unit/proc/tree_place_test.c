@@ -83,18 +83,18 @@ static int strangers(void) {
     MUST(stage_wait(&stage->ready, 3));
     tree_init(&tree, -1);
     MUST(tree.since_ticks > 0);
-    MUST(!tree_lives(&tree) && tree_signal(&tree, SIGKILL, stage_soon()) == 0);
+    MUST(!tree_any_alive(&tree) && tree_signal(&tree, SIGKILL, stage_soon()) == 0);
     stage_start(orphan_maker);
     MUST(stage_wait(&stage->ready, 5));
-    MUST(tree_lives(&tree) && tree_signal(&tree, 0, stage_soon()) == 2);
+    MUST(tree_any_alive(&tree) && tree_signal(&tree, 0, stage_soon()) == 2);
     /* A stranger ends: its child comes to us, and is one still. */
     kill(parent, SIGKILL);
     waitpid(parent, NULL, 0);
     MUST(tree_signal(&tree, 0, stage_soon()) == 2 && tree_kill(&tree, stage_soon()));
-    MUST(!tree_lives(&tree));
+    MUST(!tree_any_alive(&tree));
     /* Where their age is not to be seen it cannot be told that nothing lives. */
-    MUST(limit_descriptors(0) && tree_lives(&tree) && !tree_kill(&tree, clock_now_ms()));
-    MUST(limit_descriptors(RLIM_INFINITY) && !tree_lives(&tree) && kill(child, 0) == 0);
+    MUST(limit_descriptors(0) && tree_any_alive(&tree) && !tree_kill(&tree, clock_now_ms()));
+    MUST(limit_descriptors(RLIM_INFINITY) && !tree_any_alive(&tree) && kill(child, 0) == 0);
     MUST(kill(child, SIGKILL) == 0 && waitpid(child, NULL, 0) == child);
     MUST(waitpid(-1, NULL, WNOHANG) == 0); /* the orphan */
     tree.since_ticks = 0;
@@ -110,12 +110,13 @@ static int in_a_namespace(void) {
     MUST(tree_find_proc(&proc, &why) == FAILED && why.status == EXIT_SYSTEM && proc == -7);
     MUST(strstr(why.text, "another pid namespace"));
     tree_init(&tree, -1);
-    tree.keep = stage_start(orphan_maker);
+    tree.unreaped_child = stage_start(orphan_maker);
     MUST(stage_wait(&stage->ready, 2));
-    MUST(tree_lives(&tree) && tree_signal(&tree, 0, stage_soon()) == 1);
+    MUST(tree_any_alive(&tree) && tree_signal(&tree, 0, stage_soon()) == 1);
     /* Who is kept is killed; that is not said of the one who comes from it. */
-    MUST(!tree_kill(&tree, clock_now_ms() + 20) && waitpid(tree.keep, NULL, 0) == tree.keep);
-    MUST(tree_lives(&tree) && kill(-1, SIGKILL) == 0);
+    MUST(!tree_kill(&tree, clock_now_ms() + 20) &&
+         waitpid(tree.unreaped_child, NULL, 0) == tree.unreaped_child);
+    MUST(tree_any_alive(&tree) && kill(-1, SIGKILL) == 0);
     return WELL;
 }
 
@@ -133,8 +134,8 @@ static int around_a_namespace(void) {
     MUST(stage_wait(&stage->ready, 3));
     if (stage->signalled)
         return tree_kill(&tree, stage_soon()) ? NOT_HERE : BADLY;
-    MUST(tree_lives(&tree) && tree_signal(&tree, 0, stage_soon()) == 3);
-    MUST(tree_kill(&tree, stage_soon()) && !tree_lives(&tree));
+    MUST(tree_any_alive(&tree) && tree_signal(&tree, 0, stage_soon()) == 3);
+    MUST(tree_kill(&tree, stage_soon()) && !tree_any_alive(&tree));
     return WELL;
 }
 
@@ -153,7 +154,7 @@ static pid_t start_as(pid_t pid) {
 /* The first process of a namespace starts the one that has a tree; and strangers to that. */
 static const char *used_again_list(const int *to) {
     char byte;
-    struct tree_sight sight;
+    struct proc_stat info;
     pid_t pid;
     int dir;
 
@@ -161,11 +162,11 @@ static const char *used_again_list(const int *to) {
     tree_init(&tree, -1);
     pid = stage_start(sleeper);
     stage_wait(&stage->ready, 1);
-    tree_find_how(&tree);
+    tree_choose_method(&tree);
     tree.self = getpid();
     tree_list_clear(&tree); /* as whatever walks does first */
     tree_walk(&tree, 0);
-    if (!tree_walk_open(&tree, tree_list_find(&tree, pid), &dir, &sight))
+    if (!tree_walk_open(&tree, tree_list_find(&tree, pid), &dir, &info))
         return "the child is not found";
     poll(NULL, 0, 20); /* ages are told in hundredths of a second */
     kill(pid, SIGKILL);
@@ -177,7 +178,7 @@ static const char *used_again_list(const int *to) {
         return "nobody has that number";
     if (syscall(SYS_pidfd_send_signal, dir, SIGKILL, NULL, 0) == 0)
         return "the signal arrives somewhere";
-    if (tree_walk_open(&tree, tree_list_find(&tree, pid), &dir, &sight))
+    if (tree_walk_open(&tree, tree_list_find(&tree, pid), &dir, &info))
         return "the stranger is taken for the child";
     return NULL;
 }
@@ -291,13 +292,13 @@ static int covered(void) {
         return NOT_HERE;
     MUST(tree_find_proc(&proc, NULL) == DONE);
     tree_init(&tree, proc);
-    tree.keep = stage_start(orphan_maker);
-    tree_hold(&tree);
+    tree.unreaped_child = stage_start(orphan_maker);
+    tree_open_children_file(&tree);
     MUST(stage_wait(&stage->ready, 2));
     MUST(umount2("/proc", MNT_DETACH) == 0 && mount("none", "/proc", "tmpfs", 0, NULL) == 0);
     MUST(access("/proc/self", F_OK) < 0);
-    MUST(tree_lives(&tree) && tree_signal(&tree, 0, stage_soon()) == 2);
-    MUST(tree_kill(&tree, stage_soon()) && !tree_lives(&tree));
+    MUST(tree_any_alive(&tree) && tree_signal(&tree, 0, stage_soon()) == 2);
+    MUST(tree_kill(&tree, stage_soon()) && !tree_any_alive(&tree));
     return WELL;
 }
 
@@ -343,7 +344,7 @@ static int hidden_and_refused(void) {
     MUST(stage_wait(&stage->ready, 3));
     MUST(setgroups(0, NULL) == 0 && setresgid(1, 1, 0) == 0 && setresuid(1, 1, 0) == 0);
     MUST(tree_signal(&tree, SIGTERM, stage_soon()) == 0);
-    MUST(tree_lives(&tree) && !tree_kill(&tree, clock_now_ms()));
+    MUST(tree_any_alive(&tree) && !tree_kill(&tree, clock_now_ms()));
     MUST(kill(pid, 0) < 0 && errno == EPERM);
     MUST(setresuid(0, 0, 0) == 0 && setresgid(0, 0, 0) == 0);
     MUST(tree_kill(&tree, stage_soon()));
@@ -352,11 +353,11 @@ static int hidden_and_refused(void) {
 
 static int few_descriptors(void) {
     tree_init(&tree, -1);
-    tree.keep = stage_start(orphan_maker);
-    tree_hold(&tree);
+    tree.unreaped_child = stage_start(orphan_maker);
+    tree_open_children_file(&tree);
     MUST(stage_wait(&stage->ready, 2));
     MUST(limit_descriptors(0));
-    MUST(tree_lives(&tree) && tree_kill(&tree, stage_soon()) && !tree_lives(&tree));
+    MUST(tree_any_alive(&tree) && tree_kill(&tree, stage_soon()) && !tree_any_alive(&tree));
     return WELL;
 }
 
@@ -366,10 +367,10 @@ static int one_descriptor(void) {
 
     MUST(tree_find_proc(&proc, NULL) == DONE && limit_descriptors((rlim_t)proc + 1));
     tree_init(&tree, proc);
-    tree.keep = stage_start(orphan_maker);
-    tree_hold(&tree);
-    MUST(stage_wait(&stage->ready, 2) && tree.own >= 0);
-    MUST(tree_lives(&tree) && tree_kill(&tree, stage_soon()) && !tree_lives(&tree));
+    tree.unreaped_child = stage_start(orphan_maker);
+    tree_open_children_file(&tree);
+    MUST(stage_wait(&stage->ready, 2) && tree.children_fd >= 0);
+    MUST(tree_any_alive(&tree) && tree_kill(&tree, stage_soon()) && !tree_any_alive(&tree));
     return WELL;
 }
 
@@ -379,7 +380,7 @@ static int no_descriptor(void) {
     stage_start(orphan_maker);
     MUST(stage_wait(&stage->ready, 2));
     MUST(limit_descriptors(0));
-    MUST(tree_lives(&tree) && !tree_kill(&tree, clock_now_ms() + 50));
+    MUST(tree_any_alive(&tree) && !tree_kill(&tree, clock_now_ms() + 50));
     MUST(limit_descriptors(RLIM_INFINITY));
     MUST(tree_signal(&tree, 0, stage_soon()) == 2 && tree_kill(&tree, stage_soon()));
     return WELL;
@@ -403,10 +404,10 @@ static int traced(void) {
     stage_start(sleeper);
     MUST(stage_wait(&stage->ready, 1));
     pid = stage_start(debugger);
-    MUST(stage_wait(&stage->ready, 2) && tree_spare(&tree, pid));
+    MUST(stage_wait(&stage->ready, 2) && tree_exclude_child(&tree, pid));
     if (stage->signalled)
         return NOT_HERE;
-    MUST(tree_lives(&tree) && tree_kill(&tree, stage_soon()) && !tree_lives(&tree));
+    MUST(tree_any_alive(&tree) && tree_kill(&tree, stage_soon()) && !tree_any_alive(&tree));
     kill(pid, SIGKILL);
     return WELL;
 }
