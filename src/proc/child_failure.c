@@ -22,14 +22,14 @@ struct head {
 
 /* Finds the file that the user meant. Returns false if there is none. */
 static bool find_file(const char *name, char file[CHILD_FILE_BYTES], struct stat *found) {
-    const char *path = child_path();
+    const char *path = child_search_path();
 
     if (strchr(name, '/')) {
         snprintf(file, CHILD_FILE_BYTES, "%s", name);
         return stat(file, found) == 0;
     }
     while (*name && path)
-        if (child_next_file(&path, name, file) && stat(file, found) == 0 &&
+        if (child_next_path_candidate(&path, name, file) && stat(file, found) == 0 &&
             !S_ISDIR(found->st_mode))
             return true;
     return false;
@@ -81,7 +81,7 @@ static bool find_loader(const struct head *head, char loader[LOADER_BYTES]) {
     return true;
 }
 
-static const char *processor(unsigned machine) {
+static const char *machine_name(unsigned machine) {
     static const struct {
         unsigned machine;
         const char *name;
@@ -107,7 +107,7 @@ static size_t variable_length(const char *name) {
     return name[length] == '=' && !strchr("0123456789", *name) ? length : 0;
 }
 
-static bool is_built_in(const char *name) {
+static bool is_shell_builtin(const char *name) {
     static const char *const words[] = {".",    "cd",     "eval",  "exec",  "export",
                                         "for",  "if",     "pushd", "set",   "source",
                                         "trap", "ulimit", "umask", "unset", "while"};
@@ -123,18 +123,18 @@ static bool is_built_in(const char *name) {
 static enum outcome explain_not_found(const char *name, int error, struct error *why) {
     const char *reason = strchr(name, '/') ? strerror(error) : "not found in PATH";
     size_t plain = script_plain_length(name);
-    char shown[sizeof why->text];
+    char display[sizeof why->text];
     struct stat here;
 
-    snprintf(shown, sizeof shown, "%.*s%s", (int)plain + 1, name,
+    snprintf(display, sizeof display, "%.*s%s", (int)plain + 1, name,
              name[plain] && name[plain + 1] ? "..." : "");
     if (error != ENOENT)
-        return cannot_run(why, shown, strerror(error));
+        return cannot_run(why, display, strerror(error));
     if (variable_length(name))
         return error_set(why, FAILED, EXIT_NOT_FOUND,
-                         "cannot run '%s': %s: to set a variable: -- env %.*s=VALUE CMD", shown,
+                         "cannot run '%s': %s: to set a variable: -- env %.*s=VALUE CMD", display,
                          reason, (int)variable_length(name), name);
-    if (is_built_in(name))
+    if (is_shell_builtin(name))
         return error_set(why, FAILED, EXIT_NOT_FOUND,
                          "cannot run '%s': it is built into the shell: -- %s -c '%s ...'", name,
                          strcmp(name, "pushd") == 0 ? "bash" : "sh",
@@ -142,14 +142,14 @@ static enum outcome explain_not_found(const char *name, int error, struct error 
     if (!strchr(name, '/') && stat(name, &here) == 0 && S_ISREG(here.st_mode))
         return error_set(why, FAILED, EXIT_NOT_FOUND, "cannot run '%s': %s: did you mean './%s'?",
                          name, reason, name);
-    return error_set(why, FAILED, EXIT_NOT_FOUND, "cannot run '%s': %s%s", shown,
+    return error_set(why, FAILED, EXIT_NOT_FOUND, "cannot run '%s': %s%s", display,
                      *name ? reason : "the command is empty",
                      strpbrk(name, " \t\n") ? ": for a shell command: -- sh -c 'COMMAND'" : "");
 }
 
 /* For ENOENT although the file exists: something that it needs to run is missing. */
-static enum outcome explain_missing(const char *name, struct head *head, int error,
-                                    struct error *why) {
+static enum outcome explain_missing_interpreter(const char *name, struct head *head, int error,
+                                                struct error *why) {
     char loader[LOADER_BYTES], *end, *interpreter = head->bytes + 2;
 
     if (is_elf(head) && find_loader(head, loader) && access(loader, F_OK) != 0)
@@ -188,11 +188,11 @@ static enum outcome explain_format(const char *name, const struct head *head, st
         memcpy(&machine, head->bytes + offsetof(Elf64_Ehdr, e_machine), sizeof machine);
         if (swapped)
             machine = (Elf64_Half)(machine << 8 | machine >> 8);
-        if (strcmp(processor(machine), system.machine) == 0)
+        if (strcmp(machine_name(machine), system.machine) == 0)
             return cannot_run(why, name, "it is a damaged program");
         return error_set(why, FAILED, EXIT_CANNOT_EXECUTE,
                          "cannot run '%s': it is a program for %s, and this is %s", name,
-                         processor(machine), system.machine);
+                         machine_name(machine), system.machine);
     }
     if (strncmp(head->bytes, "MZ", 2) == 0)
         return cannot_run(why, name, "it is a Windows program");
@@ -207,7 +207,7 @@ static enum outcome explain_denied(const char *name, const struct stat *found, s
     return cannot_run(why, name, strerror(EACCES));
 }
 
-enum outcome child_failed(const char *name, int error, struct error *why) {
+enum outcome child_explain_exec_error(const char *name, int error, struct error *why) {
     char file[CHILD_FILE_BYTES];
     struct stat found;
     struct head head;
@@ -219,6 +219,6 @@ enum outcome child_failed(const char *name, int error, struct error *why) {
     if (error != ENOENT && error != ENOEXEC)
         return cannot_run(why, name, strerror(error));
     read_head(file, &head);
-    return error == ENOENT ? explain_missing(name, &head, error, why)
+    return error == ENOENT ? explain_missing_interpreter(name, &head, error, why)
                            : explain_format(name, &head, why);
 }

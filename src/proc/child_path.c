@@ -1,16 +1,16 @@
-/* child_path.c - the files that a command without a slash may mean. */
+/* child_search_path.c - the files that a command without a slash may mean. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "proc/child_internal.h"
 
-const char *child_path(void) {
+const char *child_search_path(void) {
     const char *path = getenv("PATH");
 
     return path ? path : "/usr/local/bin:/bin:/usr/bin";
 }
 
-bool child_next_file(const char **path, const char *name, char file[CHILD_FILE_BYTES]) {
+bool child_next_path_candidate(const char **path, const char *name, char file[CHILD_FILE_BYTES]) {
     const char *directory = *path;
     size_t length = strcspn(directory, ":"), rest = strlen(name) + 1;
     size_t slash = length > 0; /* an empty part means the current directory */

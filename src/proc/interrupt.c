@@ -31,6 +31,6 @@ int interrupt_die(int status, const struct child_found *found, const struct loop
     sigaction(SIGINT, &normal, NULL);
     sigdelset(&mask, SIGINT);
     raise(SIGINT); /* pending until the next line unblocks it */
-    child_found_restore(found, &mask);
+    child_restore_startup_state(found, &mask);
     return status;
 }

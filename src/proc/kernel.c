@@ -13,7 +13,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { NO_FD = -1, MOST_ERRNO = 4095 };
+enum { NO_FD = -1, MAX_ERRNO = 4095 };
 
 /* For a call with arguments that Linux answers with `expected`. */
 static bool is_refused(long result, int expected) {
@@ -21,8 +21,8 @@ static bool is_refused(long result, int expected) {
 }
 
 /* For a call that "is always successful": the C library returns the kernel's -errno as it is. */
-static bool is_no_id(int id) {
-    if (id >= 0 || id < -MOST_ERRNO)
+static bool is_negative_errno(int id) {
+    if (id >= 0 || id < -MAX_ERRNO)
         return false;
     errno = -id;
     return true;
@@ -30,7 +30,7 @@ static bool is_no_id(int id) {
 
 /* These return the name of a call that is refused, and set errno; NULL if there is none. */
 
-static const char *refused_for_locks(void) {
+static const char *find_refused_lock_syscall(void) {
     struct timespec now;
     char byte;
 
@@ -40,21 +40,21 @@ static const char *refused_for_locks(void) {
         return "poll";
     if (is_refused(read(NO_FD, &byte, 1), EBADF))
         return "read";
-    if (is_no_id((int)geteuid())) /* it chooses the directory of local locks */
+    if (is_negative_errno((int)geteuid())) /* it chooses the directory of local locks */
         return "geteuid";
     return NULL;
 }
 
-static const char *refused_for_run(void) {
+static const char *find_refused_run_syscall(void) {
     pid_t self = getpid();
     struct sigaction action;
     struct stat file;
     siginfo_t info;
     char room[64]; /* QEMU looks at the room before the descriptor */
 
-    if (is_no_id(self))
+    if (is_negative_errno(self))
         return "getpid";
-    if (is_no_id(getppid()))
+    if (is_negative_errno(getppid()))
         return "getppid";
     if (sigaction(SIGCHLD, NULL, &action) != 0)
         return "rt_sigaction";
@@ -77,10 +77,10 @@ static const char *refused_for_run(void) {
 }
 
 enum outcome kernel_check(enum kernel_need need, struct error *why) {
-    const char *call = refused_for_locks();
+    const char *call = find_refused_lock_syscall();
 
     if (!call && need == KERNEL_FOR_RUN)
-        call = refused_for_run();
+        call = find_refused_run_syscall();
     return call ? kernel_refuses(call, why) : DONE;
 }
 

@@ -18,7 +18,7 @@ struct title {
 
 /* Notes where the words of `argv` are, and makes `argv` point to copies of them. Returns false
  * without memory: `argv` is unchanged then, and title->argv is NULL. */
-bool title_take(struct title *title, char **argv);
+bool title_init(struct title *title, char **argv);
 
 /* Frees the copies. Do not use argv any more. */
 void title_free(struct title *title);
