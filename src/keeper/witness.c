@@ -37,7 +37,7 @@ _Noreturn static void watch(int socket, const struct lock_set *locks, const stru
 
         if (cleanup_withdraw(lock, lock->id_copy, loop, connect_deadline_ms(keeper->connect),
                              &why) != DONE)
-            cleanup_say_open(messages, lock, &why);
+            cleanup_warn_not_withdrawn(messages, lock, &why);
     }
     _exit(EXIT_DONE);
 }

@@ -36,8 +36,8 @@ void cleanup_say_kept(const struct messages *of_run, const struct lock *lock, co
     message_warning(messages, "%s: the lock lapses in %s%s", reason, left, then);
 }
 
-void cleanup_say_open(const struct messages *of_run, const struct lock *lock,
-                      const struct error *why) {
+void cleanup_warn_not_withdrawn(const struct messages *of_run, const struct lock *lock,
+                                const struct error *why) {
     struct messages named = *of_run;
 
     named.name = lock->name;
@@ -52,7 +52,7 @@ void cleanup_say_open(const struct messages *of_run, const struct lock *lock,
 
 enum outcome cleanup_withdraw(const struct lock *lock, const char *id, struct loop *loop,
                               int64_t deadline_ms, struct error *why) {
-    enum { PAUSE_MS = 250 };
+    enum { BACKOFF_MS = 250 };
     const struct request request = {.kind = ASK_WITHDRAW,
                                     .token = lock->token,
                                     .id = id,
@@ -64,9 +64,9 @@ enum outcome cleanup_withdraw(const struct lock *lock, const char *id, struct lo
         return DONE;
     while (turn_ask(lock->at, loop, &request, deadline_ms, &answer, why) != DONE) {
         if (lock->ttl_ms != TTL_NONE || why->status != EXIT_UNREACHABLE ||
-            clock_now_ms() + PAUSE_MS >= deadline_ms)
+            clock_now_ms() + BACKOFF_MS >= deadline_ms)
             return FAILED;
-        loop_sleep(loop, clock_now_ms() + PAUSE_MS);
+        loop_sleep(loop, clock_now_ms() + BACKOFF_MS);
     }
     return DONE;
 }
@@ -98,7 +98,7 @@ void cleanup_spares(struct lock_set *locks, struct loop *loop,
 
         if (set_is_spare(locks, &locks->all[i]) &&
             (lock_may_stay(lock) || lock->life.state == LIFE_WITHDRAWING)) {
-            cleanup_say_open(messages, lock, &why);
+            cleanup_warn_not_withdrawn(messages, lock, &why);
             if (lock->ttl_ms != TTL_NONE) /* the others expire, too */
                 return;
         }
@@ -126,7 +126,7 @@ void cleanup_tell(struct guard_told *signalled, const struct lock_set *locks) {
 
 /* Takes over the grants that GUARD had. FRONT knows nothing of their leases. A request needs the id
  * if another process may have our token, and to learn that the command has released a lock. */
-static void inherit(const struct cleanup *cleanup, const struct guard_told *signalled) {
+static void take_over_grants(const struct cleanup *cleanup, const struct guard_told *signalled) {
     for (unsigned i = 0; i < cleanup->locks->all_count; i++) {
         struct set_member *member = &cleanup->locks->all[i];
         struct lock *lock = &member->lock;
@@ -145,7 +145,8 @@ static void inherit(const struct cleanup *cleanup, const struct guard_told *sign
 
 /* Returns true if FRONT may keep the lock for the rest of --hold-for. That request has no id, so if
  * another process may have our token, only the fence shows that the lock is still that of GUARD. */
-static bool is_left(const struct cleanup *cleanup, struct set_member *member, int64_t deadline_ms) {
+static bool is_still_guards_grant(const struct cleanup *cleanup, struct set_member *member,
+                                  int64_t deadline_ms) {
     struct request request = {.kind = ASK_PEEK, .token = member->lock.token};
     struct store_event *peek = &member->released;
 
@@ -159,7 +160,8 @@ static bool is_left(const struct cleanup *cleanup, struct set_member *member, in
 }
 
 /* Undoes the acquires that GUARD had under way. */
-static void withdraw(const struct cleanup *cleanup, const struct guard_told *signalled) {
+static void withdraw_pending_acquires(const struct cleanup *cleanup,
+                                      const struct guard_told *signalled) {
     int64_t deadline_ms = connect_deadline_ms(cleanup->connect);
 
     for (unsigned i = 0; i < cleanup->locks->all_count; i++) {
@@ -173,8 +175,8 @@ static void withdraw(const struct cleanup *cleanup, const struct guard_told *sig
 }
 
 /* Releases the locks, or keeps them until `hold_until`. */
-static void release(const struct cleanup *cleanup, const struct guard_told *signalled,
-                    int64_t hold_until) {
+static void release_locks(const struct cleanup *cleanup, const struct guard_told *signalled,
+                          int64_t hold_until) {
     struct lock_set *locks = cleanup->locks;
     int64_t left_ms = hold_until > clock_now_ms() ? hold_until - clock_now_ms() : 0;
     int64_t deadline_ms = connect_deadline_ms(cleanup->connect);
@@ -183,18 +185,18 @@ static void release(const struct cleanup *cleanup, const struct guard_told *sign
     loop_take_signals(cleanup->loop, NULL, NULL, &why); /* no signal stops this */
     for (unsigned i = 0; i < locks->count && left_ms; i++)
         if (locks->members[i].state == MEMBER_HELD &&
-            !is_left(cleanup, &locks->members[i], deadline_ms))
+            !is_still_guards_grant(cleanup, &locks->members[i], deadline_ms))
             locks->members[i].state = MEMBER_FREE;
     if (job_leaves_behind(cleanup->job, left_ms)) /* GUARD was due before its lease would end */
         success_record(locks, cleanup->loop, NULL, cleanup->messages, left_ms,
                        success_deadline_ms(signalled->due_ms));
     else
         turn_release_set(locks, cleanup->loop, left_ms, deadline_ms, &why);
-    withdraw(cleanup, signalled);
+    withdraw_pending_acquires(cleanup, signalled);
 }
 
 /* Notes how the run has ended: as the command did if it had ended, whatever became of GUARD. */
-static void settle_end(struct run_end *end, const struct guard_told *signalled) {
+static void set_run_result(struct run_end *end, const struct guard_told *signalled) {
     if (signalled->over || (signalled->status_known && !signalled->overdue))
         history_run_end(end, signalled->outcome, signalled->status);
     else if (signalled->overdue)
@@ -204,8 +206,8 @@ static void settle_end(struct run_end *end, const struct guard_told *signalled) 
 }
 
 /* Says what became of GUARD and of the command. */
-static void say_killed(const struct cleanup *cleanup, const struct guard_told *signalled,
-                       bool dead) {
+static void report_guard_killed(const struct cleanup *cleanup, const struct guard_told *signalled,
+                                bool dead) {
     enum { SHORT_TTL_MS = 100 }; /* even an idle machine can miss such a deadline */
     const struct messages *messages = cleanup->messages;
     int64_t ttl_ms = cleanup->locks->members->lock.ttl_ms;
@@ -226,8 +228,8 @@ static void say_killed(const struct cleanup *cleanup, const struct guard_told *s
 }
 
 /* Warns of a lock that GUARD had, if FRONT could not release it. FRONT does not know its lease. */
-static void say_left(const struct cleanup *cleanup, const struct guard_told *signalled,
-                     struct set_member *member, bool dead) {
+static void warn_if_not_released(const struct cleanup *cleanup, const struct guard_told *signalled,
+                                 struct set_member *member, bool dead) {
     const struct store_event *released = &member->released;
     char kept[sizeof released->why.text + 32] = "not released";
     bool held_for = signalled->hold_until > clock_after(clock_now_ms(), member->lock.ttl_ms);
@@ -243,9 +245,9 @@ static void say_left(const struct cleanup *cleanup, const struct guard_told *sig
 /* Decides the result, and has the releases record it. Returns the lock whose loss has decided it,
  * with the reason in *why; or NULL. Once the run is `over`, GUARD has decided, and a lock that is
  * gone may be one that GUARD has released. */
-static const struct lock *settle_and_release(const struct cleanup *cleanup,
-                                             const struct guard_told *signalled, int64_t hold_until,
-                                             struct error *why) {
+static const struct lock *decide_result_and_release(const struct cleanup *cleanup,
+                                                    const struct guard_told *signalled,
+                                                    int64_t hold_until, struct error *why) {
     struct run_end *recorded = &cleanup->job->result, end;
     const struct lock *lost = NULL;
 
@@ -259,7 +261,7 @@ static const struct lock *settle_and_release(const struct cleanup *cleanup,
         set_end_lost(cleanup->locks, recorded, &hold_until);
     if (!signalled->running && !signalled->over)
         set_end_unbegun(cleanup->locks, recorded);
-    release(cleanup, signalled, hold_until);
+    release_locks(cleanup, signalled, hold_until);
     *recorded = end;
     return lost;
 }
@@ -271,7 +273,7 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told 
     bool dead = signalled->over;
     struct error why;
 
-    settle_end(&cleanup->job->result, signalled);
+    set_run_result(&cleanup->job->result, signalled);
     cleanup->job->delay_ms = signalled->delay_ms;
     if (signalled->hook_pid)
         tree_exclude_child(cleanup->tree, signalled->hook_pid);
@@ -280,14 +282,14 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told 
         tree_kill_except(cleanup->tree, GUARD_NAME, signalled->due_ms);
         dead = tree_kill(cleanup->tree, clock_after(clock_now_ms(), KILLED_WITHIN_MS));
     }
-    inherit(cleanup, signalled);
+    take_over_grants(cleanup, signalled);
     if (signalled->running)
         failure_prepare(cleanup->failure, cleanup->job, &cleanup->locks->members->lock,
                         &hold_until);
     if (dead || cleanup->job->pause)
-        lost = settle_and_release(cleanup, signalled, hold_until, &why);
+        lost = decide_result_and_release(cleanup, signalled, hold_until, &why);
     /* Only now: stderr may be a pipe that nobody reads. */
-    say_killed(cleanup, signalled, dead);
+    report_guard_killed(cleanup, signalled, dead);
     if (lost) {
         of_lost.name = lost->name;
         message_error(&of_lost, &why);
@@ -296,9 +298,9 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told 
         struct set_member *member = &cleanup->locks->all[i];
 
         if (signalled->grants[i].armed)
-            say_left(cleanup, signalled, member, dead || cleanup->job->pause);
+            warn_if_not_released(cleanup, signalled, member, dead || cleanup->job->pause);
         else if (member->released.outcome == FAILED)
-            cleanup_say_open(cleanup->messages, &member->lock, &member->released.why);
+            cleanup_warn_not_withdrawn(cleanup->messages, &member->lock, &member->released.why);
     }
     failure_tell(cleanup->failure, cleanup->messages, cleanup->locks->members);
     if (job_is_done_once(cleanup->job))
@@ -307,7 +309,7 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told 
 }
 
 /* A loop_on_signal. Sets *arg if the signal asks vlock to end. */
-static bool ends_wait(void *arg, const struct signalfd_siginfo *info) {
+static bool on_hook_wait_signal(void *arg, const struct signalfd_siginfo *info) {
     bool *interrupted = arg;
 
     *interrupted = *interrupted || guard_is_termination_signal((int)info->ssi_signo);
@@ -323,7 +325,7 @@ void cleanup_await_hook(const struct guard_told *signalled, struct loop *loop,
     if (!signalled->hook_pid)
         return;
     deadline_ms = clock_now_ms() + HOOK_MS;
-    loop_take_signals(loop, ends_wait, &interrupted, NULL);
+    loop_take_signals(loop, on_hook_wait_signal, &interrupted, NULL);
     while (!interrupted && waitpid(signalled->hook_pid, NULL, WNOHANG) == 0) {
         if (clock_now_ms() >= deadline_ms) {
             message_warning(messages,

@@ -52,8 +52,8 @@ void cleanup_spares(struct lock_set *locks, struct loop *loop,
                     const struct connect_options *connect, const struct messages *messages);
 
 /* Warns that this has failed because of `why`. */
-void cleanup_say_open(const struct messages *of_run, const struct lock *lock,
-                      const struct error *why);
+void cleanup_warn_not_withdrawn(const struct messages *of_run, const struct lock *lock,
+                                const struct error *why);
 
 /* Warns that the lock was not released because of `reason`, and when it expires. */
 void cleanup_say_kept(const struct messages *of_run, const struct lock *lock, const char *reason);

@@ -9,9 +9,11 @@ enum { HUP = 1 << SIGHUP, INT = 1 << SIGINT, TERM = 1 << SIGTERM, KEYS = INT | 1
 /* The fate of a script's child, long after `signo` went to the group. */
 static enum target_action action(int signo, int stop_signo, enum tree_input input,
                                  uint32_t ignored) {
-    struct relay_ending ending = {.signo = signo, .stop_signo = stop_signo, .for_group = true};
+    struct relay_termination termination = {.signo = signo,
+                                            .stop_signo = stop_signo,
+                                            .for_group = true};
 
-    return relay_fate(&ending, &(struct signal_target){.input = input, .ignored = ignored});
+    return relay_fate(&termination, &(struct signal_target){.input = input, .ignored = ignored});
 }
 
 int main(void) {
@@ -32,7 +34,7 @@ int main(void) {
           "so is a worker that leaves Ctrl-C to its parent");
     check(action(SIGTERM, SIGUSR1, TREE_INPUT_OURS, 0) == TARGET_WAIT,
           "a step that handles SIGTERM gets no --signal");
-    check(relay_fate(&(struct relay_ending){.signo = SIGINT, .stop_signo = SIGTERM},
+    check(relay_fate(&(struct relay_termination){.signo = SIGINT, .stop_signo = SIGTERM},
                      &(struct signal_target){.is_opaque = true}) == TARGET_LEFTOVER,
           "a process that may ignore the signal is not awaited");
     return check_done();
