@@ -17,16 +17,16 @@
 enum { IDS_BYTES = SET_MEMBERS_MAX * (REQUEST_ID_BYTES + 1) };
 
 /* Keeps stdout and stderr. So whoever reads them goes on only once the lock is free. */
-_Noreturn static void watch(int socket, const struct lock_set *locks, const struct keeper *keeper,
-                            const struct messages *messages) {
+_Noreturn static void witness_main(int socket, const struct lock_set *locks,
+                                   const struct keeper *keeper, const struct messages *messages) {
     struct pollfd end = {.fd = socket, .events = POLLIN};
     struct loop *loop = keeper->loop;
     struct error why;
 
     setsid(); /* a kill of the group is for acquire */
     title_set(keeper->title, WITNESS_NAME, WITNESS_NAME);
-    close(keeper->near); /* acquire and the keeper must see each other's end */
-    close(keeper->far);
+    close(keeper->acquire_fd); /* acquire and the keeper must see each other's end */
+    close(keeper->keeper_fd);
     loop_forked(loop);
     loop_watch_end(loop, -1);
     loop_take_signals(loop, NULL, NULL, &why);
@@ -55,7 +55,7 @@ void witness_start(struct witness *witness, struct lock_set *locks, const struct
     pid = fork();
     if (pid == 0) {
         close(ends[0]);
-        watch(ends[1], locks, keeper, messages);
+        witness_main(ends[1], locks, keeper, messages);
     }
     close(ends[1]);
     if (pid < 0)
