@@ -15,12 +15,13 @@ struct inherited *inherited_find(const struct inheritance *all, enum source sour
     return NULL;
 }
 
-static bool has_name(const struct inherited *entry, const struct wish *wish) {
+static bool matches_name(const struct inherited *entry, const struct wish *wish) {
     return !*entry->lock.name || strcmp(entry->lock.name, wish->name) == 0;
 }
 
 /* Returns true if a setting of at least this level names another prefix or store. */
-static bool is_elsewhere(const struct inherited *entry, const struct wish *wish, unsigned level) {
+static bool has_other_store_or_prefix(const struct inherited *entry, const struct wish *wish,
+                                      unsigned level) {
     const struct tokenfile *lock = &entry->lock;
 
     return !lock->bare &&
@@ -29,7 +30,8 @@ static bool is_elsewhere(const struct inherited *entry, const struct wish *wish,
              !address_is_store(wish->store, lock->store)));
 }
 
-static void add(struct pick *pick, const struct inherited *entry, const struct wish *wish) {
+static void add_candidate(struct pick *pick, const struct inherited *entry,
+                          const struct wish *wish) {
     for (unsigned i = 0; i < pick->count; i++)
         if (strcmp(pick->tokens[i]->lock.token, entry->lock.token) == 0)
             return;
@@ -41,8 +43,8 @@ static void add(struct pick *pick, const struct inherited *entry, const struct w
 
 /* Returns the run or the file that VLOCK_NAME, VLOCK_FENCE and VLOCK_TTL describe, or NULL. A
  * script may have replaced VLOCK_TOKEN alone. */
-static const struct inherited *find_described(const struct inheritance *all,
-                                              const struct inherited *variable) {
+static const struct inherited *find_entry_of_variables(const struct inheritance *all,
+                                                       const struct inherited *variable) {
     const struct inherited *file = inherited_find(all, FROM_FILE, variable->lock.name, NULL);
 
     for (const struct inherited *at = all->first; at; at = at->next)
@@ -62,13 +64,13 @@ static const struct inherited *pick_variable(const struct inheritance *all, cons
     if (!variable || !all->name)
         return variable;
     run = inherited_find(all, FROM_RUN, wish->name, all->token);
-    described = find_described(all, variable);
+    described = find_entry_of_variables(all, variable);
     is_replaced = described && strcmp(described->lock.token, all->token) != 0 &&
                   !inherited_find(all, FROM_RUN, NULL, all->token);
     has_own_ttl = described && described->source == FROM_RUN && described->lock.ttl_ms &&
                   described->lock.ttl_ms != variable->lock.ttl_ms;
-    pick->ttl_is_of_another = !has_name(variable, wish) && !run && !has_own_ttl;
-    return has_name(variable, wish) || (is_replaced && !run) ? variable : run;
+    pick->ttl_is_of_another = !matches_name(variable, wish) && !run && !has_own_ttl;
+    return matches_name(variable, wish) || (is_replaced && !run) ? variable : run;
 }
 
 /* Returns VLOCK_TOKEN_FILE; or the CI job's file, unless the script has chosen its own token. */
@@ -76,7 +78,7 @@ static const struct inherited *pick_file(const struct inheritance *all, const st
                                          const struct inherited *variable) {
     const struct inherited *file = inherited_find(all, FROM_FILE, NULL, NULL);
     const struct inherited *of_job = inherited_find(all, FROM_JOB, wish->name, NULL);
-    bool has_own = file || (variable && has_name(variable, wish));
+    bool has_own = file || (variable && matches_name(variable, wish));
 
     for (const struct inherited *at = all->first; at && file; at = at->next)
         if (at->source == FROM_JOB && strcmp(at->path, file->path) == 0)
@@ -85,48 +87,51 @@ static const struct inherited *pick_file(const struct inheritance *all, const st
 }
 
 /* Adds the two tokens of the innermost script or run. */
-static void pick_own(const struct inheritance *all, const struct wish *wish, struct pick *pick) {
+static void add_innermost_tokens(const struct inheritance *all, const struct wish *wish,
+                                 struct pick *pick) {
     const struct inherited *variable = pick_variable(all, wish, pick);
     const struct inherited *file = pick_file(all, wish, variable);
-    bool is_other = file && (!has_name(file, wish) || is_elsewhere(file, wish, LEVEL_ENVIRONMENT));
+    bool is_other = file && (!matches_name(file, wish) ||
+                             has_other_store_or_prefix(file, wish, LEVEL_ENVIRONMENT));
     bool is_repeated = file && variable && strcmp(file->lock.token, variable->lock.token) == 0;
     bool stands_in = !is_repeated && (is_other || (all->name && !wish->spares_variable));
     bool takes_any = wish->purpose >= TO_REENTER; /* two URLs may lead to one server */
 
     pick->file = file;
-    if (file && !file->is_missing && (takes_any ? has_name(file, wish) : !is_other))
-        add(pick, file, wish);
+    if (file && !file->is_missing && (takes_any ? matches_name(file, wish) : !is_other))
+        add_candidate(pick, file, wish);
     if (variable && (!file || stands_in || takes_any))
-        add(pick, variable, wish);
+        add_candidate(pick, variable, wish);
     pick->of_script = (file && file->is_missing && file->source == FROM_FILE) ||
                       (variable && !inherited_find(all, FROM_RUN, NULL, all->token));
 }
 
 /* Adds the tokens of all callers. A lost run is lost, whatever share a caller of it has. */
-static void pick_callers(const struct inheritance *all, const struct wish *wish,
-                         struct pick *pick) {
+static void add_caller_tokens(const struct inheritance *all, const struct wish *wish,
+                              struct pick *pick) {
     for (const struct inherited *at = all->first; at; at = at->next) {
-        if (at->source < FROM_RUN || !has_name(at, wish) || !*at->lock.token)
+        if (at->source < FROM_RUN || !matches_name(at, wish) || !*at->lock.token)
             continue;
         if (!pick->run || wish->purpose != TO_LOOK)
-            add(pick, at, wish);
-        if (!pick->run && at->source == FROM_RUN && !is_elsewhere(at, wish, LEVEL_DEFAULT))
+            add_candidate(pick, at, wish);
+        if (!pick->run && at->source == FROM_RUN &&
+            !has_other_store_or_prefix(at, wish, LEVEL_DEFAULT))
             pick->run = at;
     }
 }
 
 /* Returns the file that leads a step to its lock. If only a variable contradicts that file, and no
  * other token is left, it is the reason to refuse: the step would leave the lock of its job. */
-static const struct inherited *pick_lead(const struct wish *wish, struct pick *pick) {
+static const struct inherited *pick_reenter_file(const struct wish *wish, struct pick *pick) {
     const struct inherited *contradicted = NULL;
 
     for (unsigned i = 0; i < pick->count; i++) {
         const struct inherited *at = pick->tokens[i];
         bool is_named = strcmp(at->lock.name, wish->name) == 0;
 
-        if (is_elsewhere(at, wish, at->path ? LEVEL_CHOSEN : LEVEL_DEFAULT))
+        if (has_other_store_or_prefix(at, wish, at->path ? LEVEL_CHOSEN : LEVEL_DEFAULT))
             continue;
-        if (at->path && is_elsewhere(at, wish, LEVEL_ENVIRONMENT)) {
+        if (at->path && has_other_store_or_prefix(at, wish, LEVEL_ENVIRONMENT)) {
             contradicted = at;
         } else if (at->path || is_named || contradicted) {
             pick->of_script = pick->of_script || at->path || at->source == FROM_OUTER;
@@ -146,23 +151,24 @@ struct pick inherited_pick(const struct inheritance *all, const struct wish *wis
                              .sure = 1,
                              .file = named,
                              .run = inherited_find(all, FROM_RUN, wish->name, named->lock.token)};
-    pick_own(all, wish, &pick);
+    add_innermost_tokens(all, wish, &pick);
     if (wish->purpose >= TO_LOOK)
-        pick_callers(all, wish, &pick);
+        add_caller_tokens(all, wish, &pick);
     if (wish->purpose == TO_REENTER)
-        pick.file = pick_lead(wish, &pick);
+        pick.file = pick_reenter_file(wish, &pick);
     pick.sure = pick.count;
     /* After `acquire --format shell A`, a script may put the token of B into VLOCK_TOKEN. */
     for (const struct inherited *at = all->first; at && wish->purpose != TO_AWAIT; at = at->next)
         if ((at->source == FROM_VARIABLE ? !wish->spares_variable : wish->purpose >= TO_LOOK) &&
-            !at->path && !has_name(at, wish) && at->lock.fence && token_is_unique(at->lock.token) &&
-            !inherited_find(all, FROM_RUN, NULL, at->lock.token))
-            add(&pick, at, wish);
+            !at->path && !matches_name(at, wish) && at->lock.fence &&
+            token_is_unique(at->lock.token) && !inherited_find(all, FROM_RUN, NULL, at->lock.token))
+            add_candidate(&pick, at, wish);
     if (wish->purpose <= TO_LOOK && pick.sure && pick.tokens[0] != pick.file) {
         const struct inherited *first = pick.tokens[0];
         bool leads = first->path && !first->lock.doubt;
 
-        pick.file = leads && !is_elsewhere(first, wish, LEVEL_ENVIRONMENT) ? first : NULL;
+        pick.file =
+            leads && !has_other_store_or_prefix(first, wish, LEVEL_ENVIRONMENT) ? first : NULL;
     }
     return pick;
 }
