@@ -1,4 +1,4 @@
-/* tree_mark.c - makes this process a child subreaper or, where the kernel refuses that, marks the
+/* tree_tag.c - makes this process a child subreaper or, where the kernel refuses that, marks the
  * processes that it starts, so that they can be recognized once they have lost their parents.
  *
  * The mark is a number that no other run has. A process inherits it in two places, because either
