@@ -1,5 +1,6 @@
-/* guard_ear.c - the ear: a process in FRONT's process group that only notes the signals it gets.
- * They show guard_signals.c which signals were sent to the whole group. */
+/* guard_ear.c - the ear (lock-ear in ps): a process in FRONT's process group that only records the
+ * signals it receives. From them, guard_signals.c learns which signals were sent to the whole
+ * group. */
 #include <poll.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
@@ -8,7 +9,7 @@
 #include "base/clock.h"
 #include "proc/guard_internal.h"
 
-/* Starts with all signals blocked. */
+/* Queues each received signal for GUARD, until killed. The caller has blocked all signals. */
 _Noreturn static void ear_main(struct shared *shared, const sigset_t *taken, pid_t front) {
     struct pollfd signals = {.events = POLLIN};
     struct signalfd_siginfo info;
@@ -31,7 +32,7 @@ _Noreturn static void ear_main(struct shared *shared, const sigset_t *taken, pid
     _exit(EXIT_SYSTEM);
 }
 
-/* The ear is a child of FRONT, as GUARD's children are the command's tree. */
+/* FRONT forks the ear, because every child of GUARD counts as a process of the command. */
 void guard_start_ear(struct shared *shared, const struct title *title, const sigset_t *taken) {
     pid_t front = getpid(), pid;
     sigset_t all, before;

@@ -1,5 +1,5 @@
-/* guard_front.c - FRONT's side: passes signals on, stops with its job, writes GUARD's messages, and
- * kills GUARD if it is overdue. */
+/* guard_front.c - the code of FRONT: forwards signals, handles Ctrl-Z, writes GUARD's messages, and
+ * kills GUARD if it misses its deadline. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -15,9 +15,9 @@
 enum {
     POLL_RETRY_MS = 10,
     WRITE_TIMEOUT_MS = 100,
-    HELD_UP_MS = 300, /* if FRONT is later than this, it was stopped or suspended, not busy; */
-    RECHECK_MS = 100, /* so may GUARD have been, which gets this time: the lease is over */
-    DYING_MS = 10     /* for a killed GUARD to die, which may hang in the kernel */
+    HELD_UP_MS = 300, /* if FRONT wakes this late, it was stopped or suspended, not just busy */
+    RECHECK_MS = 100, /* extra time for GUARD then, which may have been suspended too */
+    DYING_MS = 10     /* wait this long for a killed GUARD, which may hang in the kernel */
 };
 
 struct front {
@@ -25,15 +25,15 @@ struct front {
     const struct title *title;
     pid_t guard;
     int signals;
-    sigset_t taken;        /* the signals for the command, from `signals` */
+    sigset_t taken;        /* the signals to forward, read from `signals` */
     int stops;             /* signalfd for SIGTSTP, or -1 */
-    int64_t recheck_at_ms; /* GUARD was overdue, but so was FRONT: look again then; or 0 */
-    int64_t give_up_at_ms; /* FRONT has killed GUARD, and waits for it until then; or 0 */
+    int64_t recheck_at_ms; /* GUARD and FRONT were both late: when to check again; or 0 */
+    int64_t give_up_at_ms; /* after killing GUARD: when to stop waiting for it; or 0 */
 };
 
-/* Returns how long poll(2) may sleep. In its first moments GUARD does not wake FRONT for a deadline
- * beyond FRONT_SLEEP_MS, so until then FRONT looks by itself. (A SIGSTOP of GUARD wakes FRONT
- * through SIGCHLD.) */
+/* Returns the timeout for poll(2). Before guard_start_monitoring(), GUARD does not wake FRONT for a
+ * deadline more than FRONT_SLEEP_MS away, so FRONT wakes at that interval to check. (A SIGSTOP of
+ * GUARD wakes FRONT through SIGCHLD.) */
 static int poll_timeout_ms(const struct front *front) {
     int64_t at_ms = front->shared->state.due_ms, left_ms;
 
@@ -47,8 +47,8 @@ static int poll_timeout_ms(const struct front *front) {
     return left_ms <= 0 ? 0 : left_ms < FRONT_SLEEP_MS ? (int)left_ms : FRONT_SLEEP_MS;
 }
 
-/* GUARD has woken FRONT: the run has lasted, there is a new deadline, or there are lines to write.
- * Writing them ends before GUARD's deadline. */
+/* Handles GUARD_WAKE, which means that GUARD wants the ear, has set a new deadline, or has queued
+ * lines. Writing the lines does not block beyond GUARD's deadline. */
 static void on_guard_wakeup(const struct front *front) {
     int left_ms = poll_timeout_ms(front);
 
@@ -84,8 +84,9 @@ static void record_received_signal(const struct front *front, int signo) {
         front->shared->state.asked_to_end |= 1 << signo;
 }
 
-/* GUARD looks for a signal among FRONT's pending ones, and then in the shared memory. So note it
- * before reading it: FRONT may be held up just after the read, while the command ends. */
+/* Records FRONT's pending signals in the shared memory before they are read. GUARD checks first
+ * FRONT's pending signals and then the shared memory. If FRONT were delayed between reading a
+ * signal and recording it, GUARD would find it in neither. */
 static void record_pending_signals(const struct front *front) {
     sigset_t pending;
 
@@ -95,9 +96,9 @@ static void record_pending_signals(const struct front *front) {
                 record_received_signal(front, signo);
 }
 
-/* Passes a signal on for GUARD to decide (guard_signals.c). Does not send the signal itself: the
- * kernel would merge it with the same signal if that is still pending in GUARD. A hangup only goes
- * to the process that leads the session. */
+/* Queues a signal for GUARD, which decides where it goes (guard_signals.c), and wakes GUARD.
+ * Sending the signal itself would not work: the kernel merges it with the same signal if that is
+ * still pending in GUARD. The kernel sends a terminal's hangup only to the session leader. */
 static void forward_to_guard(const struct front *front, const struct signalfd_siginfo *info) {
     bool alone = info->ssi_signo == SIGHUP && getsid(0) == getpid();
 
@@ -118,12 +119,14 @@ static void notify_stopped(const struct front *front, bool stopped) {
     kill(front->guard, GUARD_FRONT_STOPS);
 }
 
-/* Handles Ctrl-Z. FRONT takes SIGTSTP so that a run that still waits does not start its command in
- * a stopped job. (A command that runs is stopped by the terminal itself or, if it has a group of
- * its own, by GUARD, which goes on renewing.)
+/* Handles Ctrl-Z: notifies GUARD, and stops until FRONT is continued. FRONT intercepts SIGTSTP so
+ * that a run that is still waiting for the lock does not start its command in a stopped job. (A
+ * running command is stopped by the terminal or, if it has its own process group, by GUARD, which
+ * goes on renewing.)
  *
- * FRONT has not read the signal, and leaves its effect to the kernel. The kernel does not stop a
- * process that no shell could continue, and it drops the signal if a SIGCONT comes first. */
+ * FRONT leaves the signal pending and unblocks it, so the kernel applies its usual rules: it does
+ * not stop a process that no shell could continue, and it drops the signal if a SIGCONT comes
+ * first. */
 static void suspend_front(const struct front *front) {
     sigset_t stops;
 
@@ -135,8 +138,8 @@ static void suspend_front(const struct front *front) {
     notify_stopped(front, false);
 }
 
-/* The job goes on. `fg` has given the terminal to FRONT's group. If the command had it for a group
- * of its own, as an interactive shell does, gives it back. */
+/* Handles SIGCONT. `fg` has made FRONT's group the terminal's foreground group. If the command's
+ * own group was in the foreground before, as with an interactive shell, restores that. */
 static void on_continue(const struct front *front) {
     pid_t group = front->shared->state.foreground_group;
     int terminal = group ? open("/dev/tty", O_RDWR | O_NOCTTY | O_CLOEXEC) : -1;
@@ -149,7 +152,7 @@ static void on_continue(const struct front *front) {
     notify_stopped(front, false);
 }
 
-/* Has FRONT take GUARD_WAKE as well, and SIGCONT, which tells that its job goes on. */
+/* Adds GUARD_WAKE and SIGCONT to FRONT's signalfd, and blocks them. */
 static bool subscribe_wake_and_cont(const struct loop *loop) {
     sigset_t set = loop->taken;
 
@@ -159,8 +162,8 @@ static bool subscribe_wake_and_cont(const struct loop *loop) {
            sigprocmask(SIG_BLOCK, &set, NULL) == 0;
 }
 
-/* Has FRONT take Ctrl-Z as well, unless it is ignored. Returns the signalfd, or -1. It is made in
- * either case, as GUARD counts on its place: see arm_sigcont_on_exit(). */
+/* Returns a signalfd for SIGTSTP, or -1. If SIGTSTP is ignored, the signalfd has an empty mask. It
+ * is still opened, because GUARD later reuses its descriptor: see arm_sigcont_on_exit(). */
 static int open_sigtstp_fd(void) {
     struct sigaction found;
     bool takes = sigaction(SIGTSTP, NULL, &found) == 0 && found.sa_handler != SIG_IGN;
@@ -175,13 +178,14 @@ static int open_sigtstp_fd(void) {
     return fd;
 }
 
-/* GUARD has ended. If it was killed, FRONT has more urgent things to do than to write its lines. */
+/* Cleans up after GUARD has ended. Writes GUARD's queued lines only if it exited normally: if it
+ * was killed, stopping the command is more urgent. */
 static void finish_after_guard(const struct front *front) {
     struct shared *shared = front->shared;
 
     guard_kill_ear(shared);
     if (front->stops >= 0)
-        close(front->stops); /* what follows may need the descriptor */
+        close(front->stops); /* the cleanup may need a free descriptor */
     shared->state.overdue = front->give_up_at_ms != 0;
     if (shared->state.ended)
         guard_flush_stderr(shared, WRITE_TIMEOUT_MS);
@@ -210,8 +214,8 @@ static bool enforce_guard_deadline(struct front *front) {
     return false;
 }
 
-/* Runs until GUARD has ended, or was killed. Reads one signal each time that poll() reports one:
- * reading until none is left would cost a failing call. */
+/* FRONT's main loop; returns when GUARD has ended or was killed. Reads only one signal per poll(),
+ * because reading until EAGAIN would cost an extra system call. */
 static void run_front_loop(struct front *front) {
     while (!enforce_guard_deadline(front)) {
         struct pollfd fds[] = {{.fd = front->signals, .events = POLLIN},
@@ -222,7 +226,7 @@ static void run_front_loop(struct front *front) {
 
         if (ready < 0 && errno != EINTR) { /* RLIMIT_NOFILE was lowered, or there is no memory */
             poll(NULL, 0, POLL_RETRY_MS);
-            fds[0].revents = POLLIN; /* reading works even so */
+            fds[0].revents = POLLIN; /* read() still works without poll() */
             fds[1].revents = 0;
             ready = 1;
             if (reap_children(front))
@@ -246,7 +250,7 @@ static void run_front_loop(struct front *front) {
     }
 }
 
-/* ---- making GUARD ---- */
+/* ---- forking GUARD ---- */
 
 /* Maps the memory that FRONT and GUARD share, and makes the socket of guard_keep(). FRONT holds
  * both ends of the socket. */

@@ -1,5 +1,5 @@
-/* guard_shared.c - the memory that FRONT, GUARD and the ear share: notes about signals, and lines
- * for stderr. Each ring has one writer and one reader. */
+/* guard_shared.c - the ring buffers in the memory that FRONT, GUARD and the ear share: for signals,
+ * and for lines to stderr. Each ring has one writer and one reader. */
 #include <fcntl.h>
 #include <limits.h>
 #include <stdatomic.h>
@@ -12,14 +12,14 @@
 #include "base/text.h"
 #include "proc/guard_internal.h"
 
-/* ---- notes, from one process to another ---- */
+/* ---- signal queues ---- */
 
 static bool is_same_signal(const struct signal_record *a, const struct signal_record *b) {
     return a->signo == b->signo && a->sender == b->sender && a->terminal == b->terminal;
 }
 
-/* If the reader is just taking an equal note, it acts on that note after this call: no signal is
- * lost. */
+/* Merging is safe even if the reader is dequeuing the equal record right now: it acts on the record
+ * after this call, so no signal is lost. */
 void guard_enqueue_signal(struct signal_queue *queue, const struct signal_record *record) {
     unsigned put = queue->put, taken = queue->taken;
 
@@ -52,8 +52,8 @@ uint64_t guard_take_overflowed_signals(struct signal_queue *queue) {
 
 /* ---- lines for stderr ---- */
 
-/* Writes one line at a time, as GUARD has written them. If a line cannot be written in time, the
- * lines behind it are not waited for. */
+/* Writes the queued lines with one write each. After one line has timed out, the remaining lines
+ * are tried without waiting. */
 static void write_queued_lines(struct shared *shared, int timeout_ms) {
     unsigned put = shared->put, taken = shared->taken;
     char line[PIPE_BUF];
@@ -76,7 +76,8 @@ void guard_flush_stderr(struct shared *shared, int timeout_ms) {
 
 /* ---- pending signals ---- */
 
-/* A file_take_line: reads which signals are pending for the whole process. */
+/* Line callback for /proc/PID/status: parses the mask of the signals pending for the whole
+ * process. */
 static bool parse_pending_line(void *arg, const char *line) {
     static const char label[] = "ShdPnd:";
     unsigned long long *pending = arg;

@@ -1,7 +1,7 @@
 /* guard_signals.c - which of the signals that vlock gets must be sent to the command.
  *
  * A signal that reaches FRONT is meant for the command. If it was sent to the whole process group,
- * the command has it already and would get it twice. kill(2) does not tell which other processes
+ * the command has it already and would get it twice. A receiver cannot see which other processes
  * got the signal. So GUARD compares FRONT's copy, which names the sender, with the copies that
  * GUARD and the ear got:
  *
@@ -17,8 +17,8 @@
  * A copy may arrive late. GUARD is in a session of its own. So a signal that reaches both GUARD and
  * the ear was sent to each of them by pid, and the higher pid gets it later. If GUARD gets its copy
  * after deciding not to send the signal, it sends the signal then. If the ear gets its copy after
- * GUARD has sent the signal, that copy is dropped. So a signal is never sent zero times, and twice
- * at worst.
+ * GUARD has sent the signal, that copy is dropped. So the command never misses a signal, and at
+ * worst receives it twice.
  *
  * If a sender signals FRONT and the ear but not GUARD, that looks like a signal to the group. A
  * copy older than one second does not count, as another process may have got the sender's pid. */
@@ -29,28 +29,30 @@
 #include "proc/guard_internal.h"
 
 enum {
-    MAX_EAR_POLLS = 100,   /* of 1 ms */
-    MIN_EAR_POLLS = 5,     /* looks after which GUARD is sure that the ear has heard nothing */
-    WAIT_WINDOW_MS = 2000, /* in this time GUARD waits for the ear for MAX_WAIT_MS at most: */
-    MAX_WAIT_MS = 300,     /* a stream of signals must not keep it from renewing the lease */
+    MAX_EAR_POLLS = 100,   /* polls of 1 ms each */
+    MIN_EAR_POLLS = 5,     /* polls before GUARD concludes that the ear got no copy */
+    WAIT_WINDOW_MS = 2000, /* within each such window, GUARD waits for the ear ... */
+    MAX_WAIT_MS = 300,     /* ... this long at most, so that a flood of signals cannot prevent the
+                              renewal of the lease */
     MAX_AGE_MS = 1000,
-    EAR_LATE_MS = 60000 /* the ear may be stopped for so long, and then note an old signal */
+    EAR_LATE_MS = 60000 /* a stopped ear may report a signal this much later */
 };
 
-/* Where a signal that FRONT got was sent. */
+/* Whether a signal that FRONT received was sent to single pids or to the process group. */
 enum signal_scope {
     SCOPE_PIDS,
     SCOPE_GROUP,
-    SCOPE_MAYBE_GROUP /* the ear got such a signal, but is too late to say from whom */
+    SCOPE_MAYBE_GROUP /* the ear has this signal, but has not reported its sender in time */
 };
 
-/* ---- evidence ---- */
+/* ---- recent senders of each signal ---- */
 
 static bool is_entry_valid(const struct sender_count *entry, int64_t now_ms) {
     return entry->count && now_ms - entry->at_ms <= MAX_AGE_MS;
 }
 
-/* Adds a sighting. Returns true if it has replaced one of another sender that still counts. */
+/* Counts one signal from `sender`. Returns true if the table was full, so that the valid entry of
+ * another sender was evicted. */
 static bool add_sender(struct signal_senders *evidence, pid_t sender, int64_t at_ms) {
     struct sender_count *to = &evidence->of[0];
     bool out;
@@ -71,7 +73,7 @@ static bool add_sender(struct signal_senders *evidence, pid_t sender, int64_t at
     return out;
 }
 
-/* Uses up one sighting of the sender. Returns false if there is none. */
+/* Decrements the count of `sender`. Returns false if the sender has no valid entry. */
 static bool consume_sender(struct signal_senders *evidence, pid_t sender) {
     int64_t now_ms = clock_now_ms();
 
@@ -83,7 +85,8 @@ static bool consume_sender(struct signal_senders *evidence, pid_t sender) {
     return false;
 }
 
-/* Collects what the ear has noted since the last call. */
+/* Moves the signals that the ear has queued into `evidence`, except those that are to be
+ * ignored. */
 static void collect_ear_signals(struct guard *guard) {
     struct signal_record record;
 
@@ -92,9 +95,10 @@ static void collect_ear_signals(struct guard *guard) {
             add_sender(&guard->evidence->ear_signals[record.signo], record.sender, record.at_ms);
 }
 
-/* Uses up what the ear got together with FRONT's `record`. FRONT gets signals that follow each
- * other closely as one, the ear perhaps one by one. So all of that sender are used up: one that was
- * left would hide the next signal to FRONT alone. Returns false if there is none. */
+/* Removes the ear's copies of the signal in `record`, which FRONT received. Returns false if there
+ * are none. Removes all copies from that sender, because FRONT may receive several quick signals as
+ * one while the ear receives each. A leftover copy would make the next signal to FRONT alone look
+ * like one to the group. */
 static bool consume_ear_copies(struct guard *guard, const struct signal_record *record) {
     struct signal_senders *ear_signals = &guard->evidence->ear_signals[record->signo];
 
@@ -106,13 +110,13 @@ static bool consume_ear_copies(struct guard *guard, const struct signal_record *
     return true;
 }
 
-/* The ear will get the signal, but that will mean nothing. */
+/* Arranges for the ear's next copy of this signal from this sender to be ignored. */
 static void ignore_next_ear_copy(struct guard *guard, const struct signal_record *record) {
     add_sender(&guard->evidence->ear_to_ignore[record->signo], record->sender,
                clock_now_ms() + EAR_LATE_MS);
 }
 
-/* The ear has the signal, or will get it, but that means nothing. */
+/* Discards the ear's copy of this signal: now if it has arrived, otherwise when it does. */
 static void discard_ear_copy(struct guard *guard, const struct signal_record *record) {
     collect_ear_signals(guard);
     if (!consume_ear_copies(guard, record))
@@ -141,21 +145,21 @@ static bool sleep_within_budget(struct guard *guard) {
     return true;
 }
 
-/* Finds out whether the ear got the signal as well.
+/* Returns SCOPE_GROUP if the ear has received the signal too, and SCOPE_PIDS if it has not.
  *
- * FRONT may get its copy before kill(2) has gone through the whole group. kill(2) holds the
- * kernel's list of processes meanwhile, and setpgid() waits for it, as it changes that list. If a
- * sender signals one process after the other (a service manager), GUARD waits a few milliseconds.
- * If the signal is still pending in the ear, GUARD waits until the ear has noted it. */
+ * FRONT may get its copy before kill(2) has reached every member of the group. kill(2) holds the
+ * kernel's task list lock meanwhile, so GUARD calls setpgid(), which waits for that lock. A sender
+ * may also signal one process after another (a service manager), so GUARD waits a few milliseconds.
+ * If the signal is still pending in the ear, GUARD waits until the ear has queued it. */
 static enum signal_scope scope_from_ear(struct guard *guard, const struct signal_record *record) {
     const struct shared *shared = guard->shared;
     bool idle = true;
 
     if (shared->ear <= 0 || !is_same_process_group(guard->front, shared->ear))
         return SCOPE_PIDS;
-    setpgid(0, 0); /* fails for the leader of a session, but only after waiting */
+    setpgid(0, 0); /* fails for a session leader, but only after taking the lock */
     for (int polls = 0; polls < MAX_EAR_POLLS; polls++) {
-        /* In this order: before a signal stops being pending, the ear has set `ear_reading`. */
+        /* The order matters: the ear sets `ear_reading` before it reads a pending signal. */
         idle =
             !guard_is_signal_pending(shared->ear, (unsigned)record->signo) && !shared->ear_reading;
         collect_ear_signals(guard);
@@ -166,8 +170,8 @@ static enum signal_scope scope_from_ear(struct guard *guard, const struct signal
         if (!sleep_within_budget(guard))
             break;
     }
-    /* The ear may have noted one copy and have another to come. Either would hide the next signal.
-     */
+    /* Timed out. Discard both a copy that the ear has queued and one that is still to come: either
+     * would make the next signal to FRONT alone look like one to the group. */
     consume_ear_copies(guard, record);
     ignore_next_ear_copy(guard, record);
     return idle ? SCOPE_PIDS : SCOPE_MAYBE_GROUP;
@@ -188,12 +192,13 @@ static enum signal_scope find_signal_scope(struct guard *guard,
     return scope_from_ear(guard, record);
 }
 
-/* Notes a signal that is not sent. It is sent after all if GUARD gets a copy of it. */
+/* Records a signal that was not forwarded because it seemed to go to the whole group. If GUARD
+ * later receives its own copy, the signal was sent by pid, and is forwarded after all. */
 static void record_suppressed_signal(struct guard *guard, const struct signal_record *record) {
     if (!record->terminal &&
         add_sender(&guard->evidence->suppressed[record->signo], record->sender, clock_now_ms()))
         guard->late_signals |= (uint64_t)1
-                               << record->signo; /* GUARD may yet get the replaced one's copy */
+                               << record->signo; /* the evicted one can no longer be matched */
 }
 
 /* ---- for the loop of GUARD ---- */
@@ -206,7 +211,8 @@ void guard_record_signal(struct guard *guard, const struct signalfd_siginfo *inf
     pid_t sender = (pid_t)info->ssi_pid;
     unsigned signo = info->ssi_signo;
 
-    guard->handle_up_to = guard->shared->front_signals.put; /* later notes wake GUARD again */
+    guard->handle_up_to =
+        guard->shared->front_signals.put; /* for later signals, FRONT wakes GUARD again */
     if (signo == GUARD_WAKE || signo >= SIGNALS || guard_is_from_front(guard, info))
         return;
     if (consume_sender(&guard->evidence->suppressed[signo], sender))
