@@ -118,8 +118,8 @@ static bool is_shell_builtin(const char *name) {
     return false;
 }
 
-/* If there is no such file, `name` may be an assignment or a whole command line. Messages end up in
- * mails and logs, so this shows it only up to where a secret could begin. */
+/* Explains a command that was not found. `name` may be an assignment or a whole command line.
+ * Messages end up in mails and logs, so `name` is printed only up to where a secret could begin. */
 static enum outcome explain_not_found(const char *name, int error, struct error *why) {
     const char *reason = strchr(name, '/') ? strerror(error) : "not found in PATH";
     size_t plain = script_plain_length(name);
@@ -147,7 +147,8 @@ static enum outcome explain_not_found(const char *name, int error, struct error 
                      strpbrk(name, " \t\n") ? ": for a shell command: -- sh -c 'COMMAND'" : "");
 }
 
-/* For ENOENT although the file exists: something that it needs to run is missing. */
+/* Explains an ENOENT for a file that exists: its ELF loader or its #! interpreter may be
+ * missing. */
 static enum outcome explain_missing_interpreter(const char *name, struct head *head, int error,
                                                 struct error *why) {
     char loader[LOADER_BYTES], *end, *interpreter = head->bytes + 2;
@@ -175,7 +176,7 @@ static enum outcome explain_missing_interpreter(const char *name, struct head *h
                      name, interpreter);
 }
 
-/* For ENOEXEC: the kernel does not know the format of the file. */
+/* Explains an ENOEXEC: the kernel does not know the format of the file. */
 static enum outcome explain_format(const char *name, const struct head *head, struct error *why) {
     struct utsname system = {.machine = ""};
     Elf64_Half machine;

@@ -16,8 +16,8 @@ const char *child_search_path(void);
  * string functions, as it runs between vfork() and execve(). */
 bool child_next_path_candidate(const char **path, const char *name, char file[CHILD_FILE_BYTES]);
 
-/* Writes into `why` why execve() of `name` failed with the errno `error`. Always FAILED: /127 if
- * there is no such file, otherwise /126. */
+/* Explains in `why` why execve() of `name` failed with the errno `error`. Always returns FAILED:
+ * with status 127 if there is no such file, otherwise 126. */
 enum outcome child_explain_exec_error(const char *name, int error, struct error *why);
 
 #endif

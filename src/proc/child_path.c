@@ -1,4 +1,4 @@
-/* child_search_path.c - the files that a command without a slash may mean. */
+/* child_path.c - goes through PATH for a command name without a slash. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,4 +1,4 @@
-/* interrupt.c - notes the signal that ends a wait, and has vlock end as that signal demands. */
+/* interrupt.c - records the signal that interrupts a wait, and derives vlock's exit from it. */
 #include "proc/interrupt.h"
 
 #include <signal.h>

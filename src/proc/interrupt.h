@@ -1,7 +1,7 @@
-/* interrupt.h - how a wait ends early: a signal arrives, or the reader of an output has gone.
+/* interrupt.h - ends a wait early when a signal arrives, or when the reader of an output has gone.
  *
- * The handler only notes the signal and stops the wait. The command does everything else in its
- * normal flow, and then asks for its exit status here. */
+ * The handler only records the signal and stops the wait. The subcommand cleans up in its normal
+ * flow, and then gets its exit status from interrupt_status(). */
 #ifndef VLOCK_CLI_INTERRUPT_H
 #define VLOCK_CLI_INTERRUPT_H
 

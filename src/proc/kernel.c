@@ -15,12 +15,14 @@
 
 enum { NO_FD = -1, MAX_ERRNO = 4095 };
 
-/* For a call with arguments that Linux answers with `expected`. */
+/* Returns true if a probe call has failed with another errno than `expected`, which Linux gives for
+ * its arguments. */
 static bool is_refused(long result, int expected) {
     return result < 0 && errno != expected;
 }
 
-/* For a call that "is always successful": the C library returns the kernel's -errno as it is. */
+/* Returns true, and sets errno, if `id` is really an error code. For calls that "always succeed",
+ * such as getpid(), the C library returns the kernel's -errno unchanged. */
 static bool is_negative_errno(int id) {
     if (id >= 0 || id < -MAX_ERRNO)
         return false;
@@ -28,7 +30,8 @@ static bool is_negative_errno(int id) {
     return true;
 }
 
-/* These return the name of a call that is refused, and set errno; NULL if there is none. */
+/* The next two functions return the name of a system call that is refused, with errno set; or NULL
+ * if all work. */
 
 static const char *find_refused_lock_syscall(void) {
     struct timespec now;
@@ -40,7 +43,7 @@ static const char *find_refused_lock_syscall(void) {
         return "poll";
     if (is_refused(read(NO_FD, &byte, 1), EBADF))
         return "read";
-    if (is_negative_errno((int)geteuid())) /* it chooses the directory of local locks */
+    if (is_negative_errno((int)geteuid())) /* the uid selects the directory of local locks */
         return "geteuid";
     return NULL;
 }
@@ -50,7 +53,7 @@ static const char *find_refused_run_syscall(void) {
     struct sigaction action;
     struct stat file;
     siginfo_t info;
-    char room[64]; /* QEMU looks at the room before the descriptor */
+    char room[64]; /* a real buffer: QEMU checks it before the descriptor */
 
     if (is_negative_errno(self))
         return "getpid";
@@ -64,7 +67,7 @@ static const char *find_refused_run_syscall(void) {
         return "wait4";
     if (is_refused(waitid(P_PID, (id_t)self, &info, WEXITED | WNOHANG), ECHILD))
         return "waitid";
-    /* What tree.h reads /proc with. */
+    /* The calls with which tree.h reads /proc. */
     if (is_refused(close(NO_FD), EBADF))
         return "close";
     if (is_refused(fstatat(NO_FD, ".", &file, 0), EBADF))
@@ -90,7 +93,7 @@ enum outcome kernel_refuses(const char *call, struct error *why) {
                      call, strerror(errno));
 }
 
-/* An older gVisor does not give its name, but always claims the same time for its build. */
+/* An older gVisor does not put its name into uname, but always reports the same build date. */
 bool kernel_is_gvisor(void) {
     struct utsname name;
 

@@ -13,14 +13,14 @@
 #include "base/outcome.h"
 
 enum kernel_need {
-    KERNEL_FOR_LOCKS, /* to ask for a lock, and to wait */
-    KERNEL_FOR_RUN    /* the same, and to supervise a command */
+    KERNEL_FOR_LOCKS, /* the calls needed to request a lock and wait for it */
+    KERNEL_FOR_RUN    /* those, and the calls needed to supervise a command */
 };
 
 /* Returns FAILED/71, with the name of the call, if the kernel refuses one that is needed. */
 enum outcome kernel_check(enum kernel_need need, struct error *why);
 
-/* Returns FAILED/71 for `call`, which the kernel has just refused with errno. */
+/* Sets `why` to say that the kernel has just refused `call` with errno, and returns FAILED/71. */
 enum outcome kernel_refuses(const char *call, struct error *why);
 
 /* Returns true if the kernel is gVisor's imitation of Linux. */

@@ -16,8 +16,8 @@ struct title {
     char **argv; /* copies of the words, in their order, then NULL */
 };
 
-/* Notes where the words of `argv` are, and makes `argv` point to copies of them. Returns false
- * without memory: `argv` is unchanged then, and title->argv is NULL. */
+/* Records where the kernel has stored the arguments, and makes `argv` point to copies of them.
+ * Returns false if out of memory: `argv` is unchanged then, and title->argv is NULL. */
 bool title_init(struct title *title, char **argv);
 
 /* Frees the copies. Do not use argv any more. */

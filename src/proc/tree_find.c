@@ -1,4 +1,5 @@
-/* tree_find.c - finds the /proc to look for the tree in, and what must stay open there. */
+/* tree_find.c - opens /proc, checks that it belongs to our pid namespace, and chooses how to list
+ * children. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -13,14 +14,14 @@
 
 #define PROC_MAGIC 0x9fa0 /* PROC_SUPER_MAGIC of linux/magic.h, which musl does not have */
 
-/* What /proc/self/status says about us, in the pids of that /proc. */
+/* Our pids from /proc/self/status, as the pid namespace of that /proc numbers them. */
 struct self {
     long pid, parent;
     long ns_pid;     /* the last pid in NSpid: that in our own namespace */
     unsigned levels; /* pids in NSpid: one per namespace, from that of /proc to ours */
 };
 
-/* A file_take_line. */
+/* Line callback for /proc/self/status: fills a struct self, and stops after NSpid. */
 static bool parse_status_line(void *arg, const char *line) {
     struct self *self = arg;
     char *rest;
@@ -40,18 +41,19 @@ static bool parse_status_line(void *arg, const char *line) {
     return !self->levels;
 }
 
-/* Returns true if the /proc is that of our own pid namespace. The /proc of every namespace around
- * ours also has a /proc/self for us, and our pids there and here may be equal by accident. So NSpid
- * counts, which has all of them. A kernel before 4.1 has no NSpid: there two equal pids must do. */
+/* Returns true if this /proc belongs to our own pid namespace. The /proc of an enclosing namespace
+ * also has a /proc/self for us, and our pid there may equal getpid() by accident. So NSpid decides,
+ * which lists our pid in each namespace. Kernels before 4.1 have no NSpid: there, both the pid and
+ * the parent's pid must match. */
 static bool is_own_pid_namespace(const struct self *self) {
     if (self->levels)
         return self->levels == 1 && self->ns_pid == getpid();
     return self->pid == getpid() && self->parent == getppid();
 }
 
-/* Returns true if we are in the outermost pid namespace: a /proc that shows us then belongs to it.
- * This is checked first, as it takes half the time. The number is fixed: PROC_PID_INIT_INO in the
- * kernel. */
+/* Returns true if we are in the initial pid namespace, so that any /proc which shows us is the
+ * right one. This check comes first, as it takes half the time of reading NSpid. The inode number
+ * is a constant: PROC_PID_INIT_INO in the kernel. */
 static bool is_initial_pid_namespace(int proc) {
     static const char outermost[] = "pid:[4026531836]";
     char name[64];
@@ -60,7 +62,7 @@ static bool is_initial_pid_namespace(int proc) {
     return length == sizeof outermost - 1 && memcmp(name, outermost, sizeof outermost - 1) == 0;
 }
 
-/* Returns what is wrong with the /proc behind `dir`, for people; NULL if nothing is. If `dir` is
+/* Returns a message that says why `dir` is not a usable /proc, or NULL if it is usable. If `dir` is
  * -1, errno says why it could not be opened. */
 static const char *procfs_problem(int dir) {
     static const char missing[] =
@@ -98,14 +100,16 @@ enum outcome tree_find_proc(int *proc, struct error *why) {
                      "cannot find the processes that the command starts in /proc: %s", fault);
 }
 
-/* Not faccessat(): glibc makes faccessat2 of it, which older containers refuse with EPERM. */
+/* Avoids faccessat(): glibc implements it with faccessat2, which older containers refuse with
+ * EPERM. */
 static bool proc_has(const struct tree *tree, const char *path) {
     struct stat found;
 
     return fstatat(tree->proc, path, &found, 0) == 0;
 }
 
-/* Checks that the descriptor still means /proc: another file may have got its number. */
+/* Checks that the descriptor still refers to /proc: its number may have been reused for another
+ * file. */
 static bool is_procfs_open(const struct tree *tree) {
     return tree->proc >= 0 && proc_has(tree, "thread-self");
 }
@@ -130,7 +134,7 @@ void tree_open_children_file(struct tree *tree) {
         tree_choose_method(tree);
     tree->children_fd = openat(tree->proc, "thread-self/children", O_RDONLY | O_CLOEXEC);
     if (tree->children_fd < 0 && errno == EMFILE && tree->proc >= 0) {
-        close(tree->proc); /* of the two, the list is enough alone */
+        close(tree->proc); /* free a descriptor: the children file alone is enough */
         tree->proc = -1;
         tree->children_fd = openat(AT_FDCWD, "/proc/thread-self/children", O_RDONLY | O_CLOEXEC);
     }

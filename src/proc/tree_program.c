@@ -1,4 +1,5 @@
-/* tree_program.c - whether a process runs our own program, which its name alone does not prove. */
+/* tree_program.c - checks whether a process runs our own executable. Its name alone does not prove
+ * that. */
 #include <fcntl.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -16,7 +17,8 @@ static void add_own_executable(struct tree *tree, int dir, const char *path) {
             (struct tree_program){.device = found.st_dev, .inode = found.st_ino};
 }
 
-/* Notes the file that we run, and the file that is installed now, which may be newer. */
+/* Records the executable that we run, and the one that is now installed in its directory, which may
+ * be newer. */
 static void find_own_executables(struct tree *tree) {
     char path[4096 + sizeof VLOCK_PROGRAM];
     ssize_t length = readlinkat(tree->proc, "self/exe", path, 4096);

@@ -1,7 +1,7 @@
-/* tree_tag.c - makes this process a child subreaper or, where the kernel refuses that, marks the
+/* tree_tag.c - makes this process a child subreaper or, where the kernel refuses that, tags the
  * processes that it starts, so that they can be recognized once they have lost their parents.
  *
- * The mark is a number that no other run has. A process inherits it in two places, because either
+ * The tag is a number that no other run has. A process inherits it in two places, because either
  * may get lost:
  *
  *   the soft limit of file locks   Linux has not enforced it since 2.4. It outlasts `env -i` and a
@@ -9,8 +9,9 @@
  *                                  it, and some sandboxes do not show it.
  *   a variable, LOCK_GUARD_n=1     A vlock inside adds one of its own.
  *
- * The token would not do, as processes outside the command may have it. Nor would the process
- * group or the session, which the command shares with the script that has started vlock. */
+ * The lock's token cannot serve as the tag, as processes outside the command may have it. Nor can
+ * the process group or the session, which the command shares with the script that has started
+ * vlock. */
 #include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
@@ -35,8 +36,9 @@ static void format_variable_name(const struct tree *tree, char name[VARIABLE_BYT
     text_decimal(name + strlen(VARIABLE), tree->tag.number);
 }
 
-/* A limit is a long, in which the upper bits of the time have no room. The highest bit of the
- * number is set, so that it is no limit that somebody has chosen. */
+/* The tag combines the time and our pid. It must fit into an rlimit, a long, so the upper bits of
+ * the time are dropped. Its highest bit is set, so that it cannot equal a limit that a user has
+ * chosen. */
 bool tree_adopt(struct tree *tree) {
     const uint64_t max = LONG_MAX / 2, highest = max / 2 + 1;
     int64_t now_us;
@@ -85,9 +87,9 @@ void tree_remove_tag(const struct tree *tree) {
     setrlimit(RLIMIT_LOCKS, &limit);
 }
 
-/* ---- recognizing ---- */
+/* ---- finding the tag in another process ---- */
 
-/* A file_take_line: reads the soft limit of file locks. */
+/* Line callback for /proc/PID/limits: parses the soft limit of file locks. */
 static bool parse_limit_line(void *arg, const char *line) {
     static const char label[] = "Max file locks";
     uint64_t *limit = arg;
@@ -104,9 +106,9 @@ static uint64_t stat_number(const char *stat, enum stat_field field) {
     return text ? strtoull(text, NULL, 10) : 0;
 }
 
-/* Returns true if the `bytes` that were read are not the environment of the process: during
- * execve(), /proc shows none, or only the first part. gVisor gives no start, nor the other
- * numbers. */
+/* Returns true if the `bytes` read from /proc/PID/environ are not the whole environment, because
+ * the process is in execve(). /proc then shows nothing, or only the first part. Always false under
+ * gVisor, which shows 0 for the start time and the other fields. */
 static bool is_environ_cut_by_exec(int dir, uint64_t bytes) {
     char stat[1024];
 
@@ -120,7 +122,7 @@ static enum tree_tag_status find_tag_in_environ(const struct tree *tree, int dir
     int fd = openat(dir, "environ", O_RDONLY | O_CLOEXEC);
     char name[VARIABLE_BYTES], text[4096];
     size_t column = 0;
-    bool agrees = true, found = false; /* the entry so far is the beginning of `name` */
+    bool agrees = true, found = false; /* agrees: the entry so far is a prefix of `name` */
     uint64_t bytes = 0;
     ssize_t length = 0;
 
