@@ -85,7 +85,7 @@ void cleanup_spares(struct lock_set *locks, struct loop *loop,
     struct error why = {.text = "no answer"};
 
     if (locks->all_count >
-        locks->count) /* else the run has got none, and has waited for each answer */
+        locks->count) /* otherwise no lock was chosen, and every reply was awaited */
         set_withdraw_again(locks);
     while (locks->all_count > locks->count && has_withdrawal(locks) &&
            turn_next(locks->all->lock.at->store, loop, deadline_ms, &event) == WAKE_READY) {
@@ -99,7 +99,7 @@ void cleanup_spares(struct lock_set *locks, struct loop *loop,
         if (set_is_spare(locks, &locks->all[i]) &&
             (lock_may_stay(lock) || lock->life.state == LIFE_WITHDRAWING)) {
             cleanup_warn_not_withdrawn(messages, lock, &why);
-            if (lock->ttl_ms != TTL_NONE) /* the others expire, too */
+            if (lock->ttl_ms != TTL_NONE) /* one warning is enough: the others expire too */
                 return;
         }
     }
@@ -124,8 +124,9 @@ void cleanup_tell(struct guard_told *signalled, const struct lock_set *locks) {
     }
 }
 
-/* Takes over the grants that GUARD had. FRONT knows nothing of their leases. A request needs the id
- * if another process may have our token, and to learn that the command has released a lock. */
+/* Copies GUARD's grants from the shared state into FRONT's lock set. FRONT does not know when their
+ * leases end. The request id is copied only where it is needed: if another process may have our
+ * token, or to detect that the command has released one of several locks. */
 static void take_over_grants(const struct cleanup *cleanup, const struct guard_told *signalled) {
     for (unsigned i = 0; i < cleanup->locks->all_count; i++) {
         struct set_member *member = &cleanup->locks->all[i];
@@ -143,8 +144,9 @@ static void take_over_grants(const struct cleanup *cleanup, const struct guard_t
     }
 }
 
-/* Returns true if FRONT may keep the lock for the rest of --hold-for. That request has no id, so if
- * another process may have our token, only the fence shows that the lock is still that of GUARD. */
+/* Returns true if FRONT may keep the lock for the rest of --hold-for. That request carries no id.
+ * So if another process may have our token, this first reads the lock, and compares its fence with
+ * that of GUARD's grant. */
 static bool is_still_guards_grant(const struct cleanup *cleanup, struct set_member *member,
                                   int64_t deadline_ms) {
     struct request request = {.kind = ASK_PEEK, .token = member->lock.token};
@@ -159,7 +161,7 @@ static bool is_still_guards_grant(const struct cleanup *cleanup, struct set_memb
     return peek->outcome == LOST && (peek->answer.stopping || member->lock.limit > 1);
 }
 
-/* Undoes the acquires that GUARD had under way. */
+/* Withdraws the acquire requests that GUARD had in flight. */
 static void withdraw_pending_acquires(const struct cleanup *cleanup,
                                       const struct guard_told *signalled) {
     int64_t deadline_ms = connect_deadline_ms(cleanup->connect);
@@ -187,7 +189,7 @@ static void release_locks(const struct cleanup *cleanup, const struct guard_told
         if (locks->members[i].state == MEMBER_HELD &&
             !is_still_guards_grant(cleanup, &locks->members[i], deadline_ms))
             locks->members[i].state = MEMBER_FREE;
-    if (job_leaves_behind(cleanup->job, left_ms)) /* GUARD was due before its lease would end */
+    if (job_leaves_behind(cleanup->job, left_ms)) /* GUARD's deadline is before the lease's end */
         success_record(locks, cleanup->loop, NULL, cleanup->messages, left_ms,
                        success_deadline_ms(signalled->due_ms));
     else
@@ -195,7 +197,8 @@ static void release_locks(const struct cleanup *cleanup, const struct guard_told
     withdraw_pending_acquires(cleanup, signalled);
 }
 
-/* Notes how the run has ended: as the command did if it had ended, whatever became of GUARD. */
+/* Sets the result of the run. If the command had already ended, its own result counts. Otherwise
+ * the run is "lost" if GUARD missed its deadline, and "stopped" if GUARD was killed. */
 static void set_run_result(struct run_end *end, const struct guard_told *signalled) {
     if (signalled->over || (signalled->status_known && !signalled->overdue))
         history_run_end(end, signalled->outcome, signalled->status);
@@ -242,9 +245,9 @@ static void warn_if_not_released(const struct cleanup *cleanup, const struct gua
     cleanup_say_kept(cleanup->messages, &member->lock, kept);
 }
 
-/* Decides the result, and has the releases record it. Returns the lock whose loss has decided it,
- * with the reason in *why; or NULL. Once the run is `over`, GUARD has decided, and a lock that is
- * gone may be one that GUARD has released. */
+/* Decides the run's result, and releases the locks so that they record it. If a lock was lost,
+ * returns that lock, with the reason in *why; else NULL. The check for a lost lock is skipped once
+ * `tree_gone` is set: GUARD has decided by then, and may have released a lock itself. */
 static const struct lock *decide_result_and_release(const struct cleanup *cleanup,
                                                     const struct guard_told *signalled,
                                                     int64_t hold_until, struct error *why) {
@@ -288,7 +291,7 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told 
                         &hold_until);
     if (dead || cleanup->job->pause)
         lost = decide_result_and_release(cleanup, signalled, hold_until, &why);
-    /* Only now: stderr may be a pipe that nobody reads. */
+    /* Print only after the release: stderr may be a full pipe that blocks. */
     report_guard_killed(cleanup, signalled, dead);
     if (lost) {
         of_lost.name = lost->name;

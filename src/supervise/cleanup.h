@@ -1,5 +1,5 @@
-/* cleanup.h - what FRONT does after GUARD (guard.h) has ended or was killed, and what it must know
- * for that. */
+/* cleanup.h - what FRONT does after GUARD (guard.h) has exited or was killed, and the data that
+ * GUARD shares with FRONT for that. */
 #ifndef VLOCK_SUPERVISE_CLEANUP_H
 #define VLOCK_SUPERVISE_CLEANUP_H
 
@@ -17,18 +17,20 @@ struct cleanup {
     const struct messages *messages;
     const struct connect_options *connect;
     struct loop *loop;
-    struct lock_set *locks; /* FRONT's own: never asked for, and the store has no connection */
-    struct job *job;        /* of these locks: their releases record its result */
+    struct lock_set *locks; /* FRONT's copy: it has sent no request, and has no connection */
+    struct job *job;        /* the job of these locks, whose result the releases record */
     struct failure *failure;
     bool ours;         /* no other client has this token */
     struct tree *tree; /* the processes that FRONT has inherited from GUARD; from a tree_init()
                           before GUARD was made */
 };
 
-/* In GUARD, before the first request: has FRONT learn the id of each acquire before it is sent. */
+/* In GUARD, before the first request: makes each lock copy its request id into the shared state
+ * before an acquire is sent, so that FRONT can withdraw it. */
 void cleanup_prepare(struct guard_told *signalled, struct lock_set *locks);
 
-/* In GUARD: tells FRONT which locks it has. Call it whenever it has got or given up one. */
+/* In GUARD: writes into the shared state which locks GUARD holds. Call it after each acquire or
+ * release. */
 void cleanup_tell(struct guard_told *signalled, const struct lock_set *locks);
 
 /* In FRONT: kills what is left of the command, and releases the locks, or leaves them for the rest
@@ -40,18 +42,18 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told 
 void cleanup_await_hook(const struct guard_told *signalled, struct loop *loop,
                         const struct messages *messages);
 
-/* Undoes the acquire with this `id`, which a process that is dead may have sent for `lock`. Returns
- * DONE, also if `id` is not whole: nothing was sent with it then. For a lock without expiry, tries
- * until `deadline_ms`. */
+/* Withdraws the acquire request `id`, which a process that has died may have sent for `lock`.
+ * Returns DONE on success, and also if `id` is incomplete, because no request was sent then. For a
+ * lock that never expires, retries until `deadline_ms`. */
 enum outcome cleanup_withdraw(const struct lock *lock, const char *id, struct loop *loop,
                               int64_t deadline_ms, struct error *why);
 
-/* Call it before the process ends or forks. Waits for the withdrawals of the spares of --any, and
- * warns if one has failed. */
+/* With --any: waits until the requests for the locks that were not chosen are withdrawn, and warns
+ * if that fails. Call it before the process exits or forks. */
 void cleanup_spares(struct lock_set *locks, struct loop *loop,
                     const struct connect_options *connect, const struct messages *messages);
 
-/* Warns that this has failed because of `why`. */
+/* Warns that the acquire request for `lock` could not be withdrawn, because of `why`. */
 void cleanup_warn_not_withdrawn(const struct messages *of_run, const struct lock *lock,
                                 const struct error *why);
 

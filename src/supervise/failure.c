@@ -1,4 +1,4 @@
-/* failure.c - makes the pause after a failed run, and tells the user of it. */
+/* failure.c - pauses the lock after a failed run, and reports that to the user. */
 #include "supervise/failure.h"
 
 #include <stdio.h>
@@ -28,7 +28,8 @@ void failure_prepare(struct failure *failure, struct job *job, const struct lock
     *hold_until = clock_after(clock_now_ms(), failure->pause_ms);
 }
 
-/* The answer is LOST if GUARD has made the pause before it was killed, or the store has made it. */
+/* Returns true if the reply to the release shows that the lock is paused. The outcome is LOST if
+ * the pause existed already: GUARD created it before it was killed, or the store did. */
 static bool is_paused(const struct set_member *member) {
     const struct store_event *by = &member->released;
 
@@ -48,7 +49,7 @@ void failure_tell(const struct failure *failure, const struct messages *of_run,
     if (!failure->is_due)
         return;
     named.name = name;
-    if (!text_is_plain(name, "._-/:@+,") || *name == '-') /* a shell would need more */
+    if (!text_is_plain(name, "._-/:@+,") || *name == '-') /* the name would need shell quoting */
         name = "NAME";
     if (store_can(member->lock.at->store, STORE_CAN_STOP))
         snprintf(first, sizeof first,

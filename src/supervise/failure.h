@@ -16,13 +16,14 @@ struct failure {
     char token[TOKEN_MAX_BYTES + 1];
 };
 
-/* Call it once job->result says how the command has ended. If that is a failure, sets job->pause,
- * and sets *hold_until to the end of the pause. The store makes it if it still has the run's grant,
- * or the marker of its `vlock stop`. */
+/* Call it once job->result says how the command has ended. If it failed, sets job->pause, and sets
+ * *hold_until to the end of the pause. The release then creates the pause, provided that the store
+ * still has the run's grant, or the marker that `vlock stop` left for it. */
 void failure_prepare(struct failure *failure, struct job *job, const struct lock *lock,
                      int64_t *hold_until);
 
-/* After the release: if a pause is due, says how to end it, or warns that there is none. */
+/* Call it after the release. If the lock should now be paused, prints how to end the pause, or
+ * warns that the lock is not paused. */
 void failure_tell(const struct failure *failure, const struct messages *of_run,
                   const struct set_member *member);
 

@@ -1,10 +1,11 @@
-/* success.h - has the store record what a run must leave behind: see job_leaves_behind().
+/* success.h - a release that later runs depend on, and that is therefore retried: see
+ * job_leaves_behind().
  *
- * A release that fails costs other clients a TTL. But without the success of --once, a pause, a
- * hold or a serial, a run starts that must not. So this release is tried for as long as the lease
- * lasts, but a store that does not answer gets a minute at most. With --min-replicas the replicas
- * must acknowledge it. GUARD does that, or FRONT if GUARD was killed. A signal that asks vlock to
- * end leaves two more seconds. */
+ * If an ordinary release fails, other clients only wait for the TTL. But if the store misses the
+ * success of --once, a pause, a hold or a serial, a run starts that must not. So this release is
+ * retried for as long as the lease lasts, but for a minute at most if the store does not answer.
+ * With --min-replicas the replicas must acknowledge it. GUARD sends it, or FRONT if GUARD was
+ * killed. After a termination signal, the retries end within two seconds. */
 #ifndef VLOCK_SUPERVISE_SUCCESS_H
 #define VLOCK_SUPERVISE_SUCCESS_H
 
@@ -15,21 +16,22 @@
 #include "lock/set.h"
 #include "proc/guard.h"
 
-/* Returns until when to try, for a lease that ends at `ends_ms`. */
+/* Returns the deadline for the release: `ends_ms`, the end of the lease, but between half a second
+ * and a minute from now. */
 int64_t success_deadline_ms(int64_t ends_ms);
 
-/* Releases the locks, as turn_release_set() does. The fence of set_job() must be known, and its
- * lease ends at `ends_ms`. `guard` is NULL in FRONT. */
+/* Releases the locks like turn_release_set(), but retries so that the job's result is recorded. The
+ * fence of set_job() must be known, and its lease ends at `ends_ms`. `guard` is NULL in FRONT. */
 void success_record(struct lock_set *locks, struct loop *loop, struct guard *guard,
                     const struct messages *messages, int64_t leave_ms, int64_t ends_ms);
 
-/* --overlap: releases the lock with a success in *result before the command has run. Returns DONE
- * if the command is to run. It also is, with a warning, if the store has not confirmed the release:
- * the other hosts have found the lock busy, and skip this period. */
+/* --overlap: releases the lock and records a success (in *result) before the command has run.
+ * Returns DONE if the command should run. That includes, with a warning, a release that the store
+ * has not confirmed: the other hosts have found the lock busy, and skip this period. */
 enum outcome success_claim(struct lock_set *locks, struct run_end *result, struct loop *loop,
                            const struct messages *messages, int64_t deadline_ms, struct error *why);
 
-/* Warns unless that release has recorded the success. */
+/* Warns unless the reply `released` shows that the success was recorded. */
 void success_check(const struct messages *messages, const struct store_event *released);
 
 /* Warns that the success is not recorded, because the command has released the lock itself. */
