@@ -1,4 +1,4 @@
-/* witness.c - starts the witness, and is it. */
+/* witness.c - starts and stops the witness process, and has its main function. */
 #include "keeper/witness.h"
 
 #include <errno.h>
@@ -16,16 +16,17 @@
 
 enum { IDS_BYTES = SET_MEMBERS_MAX * (REQUEST_ID_BYTES + 1) };
 
-/* Keeps stdout and stderr. So whoever reads them goes on only once the lock is free. */
+/* Waits until acquire's end of the socket closes, and then withdraws acquire's requests. stdout and
+ * stderr stay open, so that a caller who reads them to EOF continues only once the lock is free. */
 _Noreturn static void witness_main(int socket, const struct lock_set *locks,
                                    const struct keeper *keeper, const struct messages *messages) {
     struct pollfd end = {.fd = socket, .events = POLLIN};
     struct loop *loop = keeper->loop;
     struct error why;
 
-    setsid(); /* a kill of the group is for acquire */
+    setsid(); /* survive a kill of acquire's process group */
     title_set(keeper->title, WITNESS_NAME, WITNESS_NAME);
-    close(keeper->acquire_fd); /* acquire and the keeper must see each other's end */
+    close(keeper->acquire_fd); /* so that acquire and the keeper see each other's exit */
     close(keeper->keeper_fd);
     loop_forked(loop);
     loop_watch_end(loop, -1);
@@ -64,7 +65,8 @@ void witness_start(struct witness *witness, struct lock_set *locks, const struct
         *witness = (struct witness){.pid = pid, .socket = ends[0], .id = id};
 }
 
-/* If the kernel refuses the kill, the witness ends with the socket, and finds no id. */
+/* Clears the request ids first. If the kill fails, the witness wakes when the socket closes, and
+ * finds nothing to withdraw. */
 void witness_end(struct witness *witness) {
     if (!witness->pid)
         return;

@@ -1,16 +1,16 @@
-/* witness.h - undoes the request of an `acquire -t none` that is killed before it has handed the
- * token over. Nobody could release that lock, and it would never expire.
+/* witness.h - a helper process that withdraws the request of an `acquire -t none` that is killed
+ * before it has handed the token over. Nobody could release that lock, and it would never expire.
  *
  *   acquire                                 witness
  *   witness_start()   fork -------------->  leaves the process group, and sleeps
- *   asks; the id of each request is in
+ *   sends requests; each id is in
  *     memory that both share
  *   hands the token over, or gives up
- *   witness_end()     kill -------------->  ends
+ *   witness_stop()    kill -------------->  ends
  *   or is killed      end of the socket ->  withdraws the request with that id
  *
- * In `vlock run`, FRONT does the same for GUARD (cleanup.h). A lock with a TTL is not worth a
- * process. */
+ * In `vlock run`, FRONT does the same for GUARD (cleanup.h). A lock with a TTL gets no witness,
+ * because it expires by itself. */
 #ifndef VLOCK_KEEPER_WITNESS_H
 #define VLOCK_KEEPER_WITNESS_H
 
@@ -23,12 +23,12 @@
 struct witness {
     pid_t pid;  /* 0: there is none */
     int socket; /* acquire's end */
-    char *id;   /* the shared memory */
+    char *id;   /* the request ids, in shared memory */
 };
 
-/* Call it before the store is first asked, once the loop takes the signals. `keeper` has the loop,
- * the title and the options of the connection, even if no keeper is asked for. If the system has no
- * process to spare, acquire goes on without a witness. */
+/* Forks the witness. Call it before the first request to the store, and after the loop handles
+ * signals. `keeper` supplies the loop, the title and the connection options, even without
+ * --keep-alive. If the fork fails, acquire goes on without a witness. */
 void witness_start(struct witness *witness, struct lock_set *locks, const struct keeper *keeper,
                    const struct messages *messages);
 
