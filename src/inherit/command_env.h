@@ -13,13 +13,14 @@ struct command_env {
     const struct url_scope *scope; /* of the store */
     const char *prefix;
     const char *url;              /* the store, if only a token file names it; else NULL */
-    const struct lock_set *locks; /* which are held; VLOCK_NAME is that of set_lead() */
-    const struct inherited *run;  /* the run around us that they belong to, or NULL */
-    const char *lent_slots;       /* VLOCK_SLOT, unless it is empty */
+    const struct lock_set *locks; /* the held locks; VLOCK_NAME is that of set_lead() */
+    const struct inherited *run;  /* the enclosing run that owns these locks, or NULL */
+    const char *lent_slots;       /* if not empty, the value for VLOCK_SLOT */
     bool is_unheld;               /* --overlap */
 };
 
-/* Sets all of it in this process. Returns FAILED/71. */
+/* Sets these variables in this process, for the command to inherit. Returns FAILED/71 on
+ * failure. */
 enum outcome command_env_write(const struct command_env *env, struct error *why);
 
 #endif

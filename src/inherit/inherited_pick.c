@@ -19,7 +19,8 @@ static bool matches_name(const struct inherited *entry, const struct wish *wish)
     return !*entry->lock.name || strcmp(entry->lock.name, wish->name) == 0;
 }
 
-/* Returns true if a setting of at least this level names another prefix or store. */
+/* Returns true if the query's prefix or store differs from the entry's. Only settings from `level`
+ * or higher count. */
 static bool has_other_store_or_prefix(const struct inherited *entry, const struct wish *wish,
                                       unsigned level) {
     const struct tokenfile *lock = &entry->lock;
@@ -54,7 +55,9 @@ static const struct inherited *find_entry_of_variables(const struct inheritance 
     return file;
 }
 
-/* Returns the entry of VLOCK_TOKEN, unless that is for another NAME. Judges VLOCK_TTL. */
+/* Returns the entry to use for VLOCK_TOKEN. If the variables describe another NAME, that is
+ * normally the enclosing run with the wanted name and the same token, or NULL. Also sets
+ * pick->ttl_is_of_another. */
 static const struct inherited *pick_variable(const struct inheritance *all, const struct wish *wish,
                                              struct pick *pick) {
     const struct inherited *variable = inherited_find(all, FROM_VARIABLE, NULL, NULL);
@@ -73,7 +76,8 @@ static const struct inherited *pick_variable(const struct inheritance *all, cons
     return matches_name(variable, wish) || (is_replaced && !run) ? variable : run;
 }
 
-/* Returns VLOCK_TOKEN_FILE; or the CI job's file, unless the script has chosen its own token. */
+/* Returns the entry of the CI job's token file for this name, unless the script has set its own
+ * token or file. Otherwise returns the entry of VLOCK_TOKEN_FILE, or NULL. */
 static const struct inherited *pick_file(const struct inheritance *all, const struct wish *wish,
                                          const struct inherited *variable) {
     const struct inherited *file = inherited_find(all, FROM_FILE, NULL, NULL);
@@ -86,7 +90,7 @@ static const struct inherited *pick_file(const struct inheritance *all, const st
     return of_job && !has_own ? of_job : file;
 }
 
-/* Adds the two tokens of the innermost script or run. */
+/* Adds the candidates of the innermost script or run: the token in its file, and VLOCK_TOKEN. */
 static void add_innermost_tokens(const struct inheritance *all, const struct wish *wish,
                                  struct pick *pick) {
     const struct inherited *variable = pick_variable(all, wish, pick);
@@ -106,7 +110,9 @@ static void add_innermost_tokens(const struct inheritance *all, const struct wis
                       (variable && !inherited_find(all, FROM_RUN, NULL, all->token));
 }
 
-/* Adds the tokens of all callers. A lost run is lost, whatever share a caller of it has. */
+/* Adds the tokens of all callers, and sets pick->run. For TO_CHECK, stops adding after the
+ * innermost run of this lock: if that run has lost the lock, an outer caller's share must not hide
+ * that. */
 static void add_caller_tokens(const struct inheritance *all, const struct wish *wish,
                               struct pick *pick) {
     for (const struct inherited *at = all->first; at; at = at->next) {
@@ -120,8 +126,10 @@ static void add_caller_tokens(const struct inheritance *all, const struct wish *
     }
 }
 
-/* Returns the file that leads a step to its lock. If only a variable contradicts that file, and no
- * other token is left, it is the reason to refuse: the step would leave the lock of its job. */
+/* For --reenter: returns the token file that supplies the lock's store and prefix, or NULL. If an
+ * environment variable contradicts that file and no other token is left, the file is still
+ * returned, so that the caller refuses: the step would otherwise run outside the lock of its
+ * job. */
 static const struct inherited *pick_reenter_file(const struct wish *wish, struct pick *pick) {
     const struct inherited *contradicted = NULL;
 
