@@ -36,7 +36,7 @@ void local_wake_at(struct local_lock *lock, int64_t at_ms) {
 }
 
 void local_wake_by(struct local_lock *lock, int64_t at_ms) {
-    if (!lock->timer.place || at_ms < lock->timer.at_ms)
+    if (!lock->timer.heap_index || at_ms < lock->timer.at_ms)
         local_wake_at(lock, at_ms);
 }
 
