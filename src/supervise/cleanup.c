@@ -105,15 +105,15 @@ void cleanup_spares(struct lock_set *locks, struct loop *loop,
     }
 }
 
-void cleanup_prepare(struct guard_told *signalled, struct lock_set *locks) {
+void cleanup_prepare(struct guard_told *state, struct lock_set *locks) {
     for (unsigned i = 0; i < locks->all_count; i++)
-        locks->all[i].lock.id_copy = signalled->grants[i].id;
+        locks->all[i].lock.id_copy = state->grants[i].id;
 }
 
-void cleanup_tell(struct guard_told *signalled, const struct lock_set *locks) {
+void cleanup_tell(struct guard_told *state, const struct lock_set *locks) {
     for (unsigned i = 0; i < locks->all_count; i++) {
         const struct set_member *member = &locks->all[i];
-        struct guard_grant *grant = &signalled->grants[i];
+        struct guard_grant *grant = &state->grants[i];
         bool was_armed = grant->armed;
 
         if (member->state != MEMBER_FREE && !was_armed)
@@ -127,20 +127,20 @@ void cleanup_tell(struct guard_told *signalled, const struct lock_set *locks) {
 /* Copies GUARD's grants from the shared state into FRONT's lock set. FRONT does not know when their
  * leases end. The request id is copied only where it is needed: if another process may have our
  * token, or to detect that the command has released one of several locks. */
-static void take_over_grants(const struct cleanup *cleanup, const struct guard_told *signalled) {
+static void take_over_grants(const struct cleanup *cleanup, const struct guard_told *state) {
     for (unsigned i = 0; i < cleanup->locks->all_count; i++) {
         struct set_member *member = &cleanup->locks->all[i];
         struct lock *lock = &member->lock;
 
-        lock->fence = signalled->grants[i].fence;
-        if (!signalled->grants[i].armed)
+        lock->fence = state->grants[i].fence;
+        if (!state->grants[i].armed)
             continue;
         member->state = MEMBER_HELD;
         set_choose(cleanup->locks, member);
         lock->at->store->proven = true;
         lease_given(&lock->life.lease, lock->ttl_ms, clock_now_ms(), TTL_NONE, false);
         if (!cleanup->ours || cleanup->locks->count > 1)
-            memcpy(lock->id, signalled->grants[i].id, sizeof lock->id);
+            memcpy(lock->id, state->grants[i].id, sizeof lock->id);
     }
 }
 
@@ -163,21 +163,21 @@ static bool is_still_guards_grant(const struct cleanup *cleanup, struct set_memb
 
 /* Withdraws the acquire requests that GUARD had in flight. */
 static void withdraw_pending_acquires(const struct cleanup *cleanup,
-                                      const struct guard_told *signalled) {
+                                      const struct guard_told *state) {
     int64_t deadline_ms = connect_deadline_ms(cleanup->connect);
 
     for (unsigned i = 0; i < cleanup->locks->all_count; i++) {
         struct set_member *member = &cleanup->locks->all[i];
 
-        if (!signalled->grants[i].armed)
+        if (!state->grants[i].armed)
             member->released.outcome =
-                cleanup_withdraw(&member->lock, signalled->grants[i].id, cleanup->loop, deadline_ms,
+                cleanup_withdraw(&member->lock, state->grants[i].id, cleanup->loop, deadline_ms,
                                  &member->released.why);
     }
 }
 
 /* Releases the locks, or keeps them until `hold_until`. */
-static void release_locks(const struct cleanup *cleanup, const struct guard_told *signalled,
+static void release_locks(const struct cleanup *cleanup, const struct guard_told *state,
                           int64_t hold_until) {
     struct lock_set *locks = cleanup->locks;
     int64_t left_ms = hold_until > clock_now_ms() ? hold_until - clock_now_ms() : 0;
@@ -191,25 +191,25 @@ static void release_locks(const struct cleanup *cleanup, const struct guard_told
             locks->members[i].state = MEMBER_FREE;
     if (job_leaves_behind(cleanup->job, left_ms)) /* GUARD's deadline is before the lease's end */
         success_record(locks, cleanup->loop, NULL, cleanup->messages, left_ms,
-                       success_deadline_ms(signalled->due_ms));
+                       success_deadline_ms(state->due_ms));
     else
         turn_release_set(locks, cleanup->loop, left_ms, deadline_ms, &why);
-    withdraw_pending_acquires(cleanup, signalled);
+    withdraw_pending_acquires(cleanup, state);
 }
 
 /* Sets the result of the run. If the command had already ended, its own result counts. Otherwise
  * the run is "lost" if GUARD missed its deadline, and "stopped" if GUARD was killed. */
-static void set_run_result(struct run_end *end, const struct guard_told *signalled) {
-    if (signalled->over || (signalled->status_known && !signalled->overdue))
-        history_run_end(end, signalled->outcome, signalled->status);
-    else if (signalled->overdue)
+static void set_run_result(struct run_end *end, const struct guard_told *state) {
+    if (state->over || (state->status_known && !state->overdue))
+        history_run_end(end, state->outcome, state->status);
+    else if (state->overdue)
         history_run_end(end, "lost", EXIT_NOT_OWNED);
     else
-        history_run_end(end, "stopped", EXIT_SIGNAL_BASE + signalled->killed_by);
+        history_run_end(end, "stopped", EXIT_SIGNAL_BASE + state->killed_by);
 }
 
 /* Says what became of GUARD and of the command. */
-static void report_guard_killed(const struct cleanup *cleanup, const struct guard_told *signalled,
+static void report_guard_killed(const struct cleanup *cleanup, const struct guard_told *state,
                                 bool dead) {
     enum { SHORT_TTL_MS = 100 }; /* even an idle machine can miss such a deadline */
     const struct messages *messages = cleanup->messages;
@@ -219,29 +219,28 @@ static void report_guard_killed(const struct cleanup *cleanup, const struct guar
 
     if (dead && tree_has_mark(cleanup->tree))
         left = "all that could be found of the command was stopped";
-    if (signalled->overdue)
+    if (state->overdue)
         message_warning(
             messages,
             "lock-guard missed its deadline and was killed (was it stopped, or the machine "
             "busy?): %s%s",
             left, ttl_ms != TTL_NONE && ttl_ms < SHORT_TTL_MS ? ": use a longer -t" : "");
     else
-        message_warning(messages, "lock-guard was killed (signal %d): %s", signalled->killed_by,
-                        left);
+        message_warning(messages, "lock-guard was killed (signal %d): %s", state->killed_by, left);
 }
 
 /* Warns of a lock that GUARD had, if FRONT could not release it. FRONT does not know its lease. */
-static void warn_if_not_released(const struct cleanup *cleanup, const struct guard_told *signalled,
+static void warn_if_not_released(const struct cleanup *cleanup, const struct guard_told *state,
                                  struct set_member *member, bool dead) {
     const struct store_event *released = &member->released;
     char kept[sizeof released->why.text + 32] = "not released";
-    bool held_for = signalled->hold_until > clock_after(clock_now_ms(), member->lock.ttl_ms);
+    bool held_for = state->hold_until > clock_after(clock_now_ms(), member->lock.ttl_ms);
 
     if (dead && (released->outcome == DONE || released->outcome == LOST))
         return;
     if (dead)
         snprintf(kept, sizeof kept, "not released: %s", released->why.text);
-    member->lock.life.lease.ends_ms = held_for ? signalled->hold_until : CLOCK_NEVER;
+    member->lock.life.lease.ends_ms = held_for ? state->hold_until : CLOCK_NEVER;
     cleanup_say_kept(cleanup->messages, &member->lock, kept);
 }
 
@@ -249,12 +248,12 @@ static void warn_if_not_released(const struct cleanup *cleanup, const struct gua
  * returns that lock, with the reason in *why; else NULL. The check for a lost lock is skipped once
  * `tree_gone` is set: GUARD has decided by then, and may have released a lock itself. */
 static const struct lock *decide_result_and_release(const struct cleanup *cleanup,
-                                                    const struct guard_told *signalled,
+                                                    const struct guard_told *state,
                                                     int64_t hold_until, struct error *why) {
     struct run_end *recorded = &cleanup->job->result, end;
     const struct lock *lost = NULL;
 
-    if (signalled->status_known && !signalled->over)
+    if (state->status_known && !state->over)
         lost = turn_check_set(cleanup->locks, cleanup->loop, connect_deadline_ms(cleanup->connect),
                               why);
     if (lost)
@@ -262,37 +261,37 @@ static const struct lock *decide_result_and_release(const struct cleanup *cleanu
     end = *recorded;
     if (lost)
         set_end_lost(cleanup->locks, recorded, &hold_until);
-    if (!signalled->running && !signalled->over)
+    if (!state->running && !state->over)
         set_end_unbegun(cleanup->locks, recorded);
-    release_locks(cleanup, signalled, hold_until);
+    release_locks(cleanup, state, hold_until);
     *recorded = end;
     return lost;
 }
 
-void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told *signalled) {
+void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told *state) {
     struct messages of_lost = *cleanup->messages;
     const struct lock *lost = NULL;
-    int64_t hold_until = signalled->hold_until;
-    bool dead = signalled->over;
+    int64_t hold_until = state->hold_until;
+    bool dead = state->over;
     struct error why;
 
-    set_run_result(&cleanup->job->result, signalled);
-    cleanup->job->delay_ms = signalled->delay_ms;
-    if (signalled->hook_pid)
-        tree_exclude_child(cleanup->tree, signalled->hook_pid);
-    if (!signalled->over) {
-        tree_terminate_privileged(cleanup->tree, GUARD_NAME, signalled->due_ms);
-        tree_kill_except(cleanup->tree, GUARD_NAME, signalled->due_ms);
+    set_run_result(&cleanup->job->result, state);
+    cleanup->job->delay_ms = state->delay_ms;
+    if (state->hook_pid)
+        tree_exclude_child(cleanup->tree, state->hook_pid);
+    if (!state->over) {
+        tree_terminate_privileged(cleanup->tree, GUARD_NAME, state->due_ms);
+        tree_kill_except(cleanup->tree, GUARD_NAME, state->due_ms);
         dead = tree_kill(cleanup->tree, clock_after(clock_now_ms(), KILLED_WITHIN_MS));
     }
-    take_over_grants(cleanup, signalled);
-    if (signalled->running)
+    take_over_grants(cleanup, state);
+    if (state->running)
         failure_prepare(cleanup->failure, cleanup->job, &cleanup->locks->members->lock,
                         &hold_until);
     if (dead || cleanup->job->pause)
-        lost = decide_result_and_release(cleanup, signalled, hold_until, &why);
+        lost = decide_result_and_release(cleanup, state, hold_until, &why);
     /* Print only after the release: stderr may be a full pipe that blocks. */
-    report_guard_killed(cleanup, signalled, dead);
+    report_guard_killed(cleanup, state, dead);
     if (lost) {
         of_lost.name = lost->name;
         message_error(&of_lost, &why);
@@ -300,8 +299,8 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told 
     for (unsigned i = 0; i < cleanup->locks->all_count; i++) {
         struct set_member *member = &cleanup->locks->all[i];
 
-        if (signalled->grants[i].armed)
-            warn_if_not_released(cleanup, signalled, member, dead || cleanup->job->pause);
+        if (state->grants[i].armed)
+            warn_if_not_released(cleanup, state, member, dead || cleanup->job->pause);
         else if (member->released.outcome == FAILED)
             cleanup_warn_not_withdrawn(cleanup->messages, &member->lock, &member->released.why);
     }
@@ -319,17 +318,17 @@ static bool on_hook_wait_signal(void *arg, const struct signalfd_siginfo *info) 
     return true;
 }
 
-void cleanup_await_hook(const struct guard_told *signalled, struct loop *loop,
+void cleanup_await_hook(const struct guard_told *state, struct loop *loop,
                         const struct messages *messages) {
     enum { HOOK_MS = 10000 };
-    bool interrupted = signalled->interrupted;
+    bool interrupted = state->interrupted;
     int64_t deadline_ms;
 
-    if (!signalled->hook_pid)
+    if (!state->hook_pid)
         return;
     deadline_ms = clock_now_ms() + HOOK_MS;
     loop_take_signals(loop, on_hook_wait_signal, &interrupted, NULL);
-    while (!interrupted && waitpid(signalled->hook_pid, NULL, WNOHANG) == 0) {
+    while (!interrupted && waitpid(state->hook_pid, NULL, WNOHANG) == 0) {
         if (clock_now_ms() >= deadline_ms) {
             message_warning(messages,
                             "the --on-lost command is still running after %ds: vlock ends without "
