@@ -289,7 +289,7 @@ enum outcome guard_run(struct loop *loop, const struct guard_job *job,
     guard.front_fds[1] = front.stops;
     front.guard = fork();
     if (front.guard == 0)
-        guard_main(&guard);
+        guard_process_main(&guard);
     if (front.guard < 0)
         return error_set(why, FAILED, EXIT_SYSTEM, "cannot start a process: %s", strerror(errno));
     run_front_loop(&front);
