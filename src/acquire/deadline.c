@@ -18,7 +18,7 @@ int64_t deadline_fit(int64_t deadline_ms, const struct connect_options *connect,
                      struct request *request) {
     request->will_wait = deadline_ms != 0;
     request->patient = deadline_ms != CLOCK_NEVER && deadline_can_wait(deadline_ms);
-    return request->patient ? clock_after(deadline_ms, LIFE_GRACE_MS)
+    return request->patient ? clock_after(deadline_ms, FSM_GRACE_MS)
                             : deadline_to_undo(deadline_ms, connect);
 }
 

@@ -26,7 +26,7 @@ static int64_t release_others_if_paused(struct acquisition *acq) {
         set_release(&acq->set, 0, connect_deadline_ms(acq->plan.connect));
         *result = (struct run_end){.outcome = NULL};
     }
-    return clock_now_ms() + LIFE_FRESH_MS;
+    return clock_now_ms() + FSM_FRESH_MS;
 }
 
 /* For a run with --once: while the lock is paused, moves the run into the current period. All runs
@@ -40,7 +40,7 @@ static int64_t advance_period_if_paused(struct acquisition *acq) {
     if (!plan->job.once_ms)
         return CLOCK_NEVER;
     if (plan->when.kind == WHEN_DURATION)
-        return clock_now_ms() + plan->job.once_ms + LIFE_FRESH_MS;
+        return clock_now_ms() + plan->job.once_ms + FSM_FRESH_MS;
     period = when_period_at(&plan->when, wall_ms);
     if (acq->is_paused && period.begins_ms > plan->job.period.begins_ms) {
         period_give(&plan->job, period);

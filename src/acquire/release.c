@@ -63,7 +63,7 @@ enum outcome acquisition_release_for_retry(struct acquisition *acq, struct error
     for (unsigned i = 0; i < acq->set.count && outcome == DONE; i++) {
         struct set_member *member = &acq->set.members[i];
 
-        if (member->lock.life.state == LIFE_RELEASED && lock_may_stay(&member->lock) &&
+        if (member->lock.fsm.state == FSM_RELEASED && lock_may_stay(&member->lock) &&
             lock_ends_ms(&member->lock) == CLOCK_NEVER) {
             member->state = MEMBER_HELD;
             *why = member->released.why;

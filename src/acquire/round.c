@@ -6,7 +6,7 @@
 static bool has_pending_requests(const struct lock_set *set) {
     for (unsigned i = 0; i < set->count; i++)
         if (lock_is_wanted(&set->members[i].lock) ||
-            set->members[i].lock.life.state == LIFE_WITHDRAWING)
+            set->members[i].lock.fsm.state == FSM_WITHDRAWING)
             return true;
     return false;
 }
@@ -18,7 +18,7 @@ void round_set_withdraw_timeout(struct acquisition *acq, int64_t deadline_ms) {
         deadline_to_undo(acq->plan.terms.ttl_ms == TTL_NONE ? 0 : deadline_ms, acq->plan.connect);
 
     for (unsigned i = 0; i < acq->set.count; i++)
-        acq->set.members[i].lock.life.withdraw_ms = by_ms - clock_now_ms();
+        acq->set.members[i].lock.fsm.withdraw_ms = by_ms - clock_now_ms();
 }
 
 void round_end(struct acquisition *acq, struct round *round, enum outcome outcome) {
@@ -30,7 +30,7 @@ void round_end(struct acquisition *acq, struct round *round, enum outcome outcom
         struct lock *lock = &acq->set.members[i].lock;
 
         if (outcome == STOPPED)
-            lock->life.withdraw_ms = 0;
+            lock->fsm.withdraw_ms = 0;
         if (lock_is_wanted(lock))
             lock_cancel(lock);
     }

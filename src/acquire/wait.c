@@ -17,7 +17,7 @@
 static bool find_blocking_waiter(const struct acquisition *acq, struct waiter *first) {
     enum { NO_WAIT_TIMEOUT_MS = 1000 };
     struct request request = {.kind = ASK_PEEK, .waiters = first, .room = 1};
-    int64_t by_ms = clock_now_ms() + (acq->deadline_ms ? LIFE_GRACE_MS : NO_WAIT_TIMEOUT_MS);
+    int64_t by_ms = clock_now_ms() + (acq->deadline_ms ? FSM_GRACE_MS : NO_WAIT_TIMEOUT_MS);
     struct answer answer;
 
     return acq->set.count == 1 && holder_has_room(&acq->holder, acq->lock->limit) &&
@@ -36,7 +36,7 @@ enum outcome acquisition_classify_failure(struct acquisition *acq, enum outcome 
     /* If another lock was lost, report that loss. A grant of this lock would expire by itself. */
     if (acq->lost && lock->ttl_ms != TTL_NONE)
         return outcome;
-    acq->ending.open = lock_may_stay(lock) && (lock->life.joins || outcome != HELD);
+    acq->ending.open = lock_may_stay(lock) && (lock->fsm.joins || outcome != HELD);
     if (outcome != HELD && !(outcome == UNSURE && lock_was_busy(lock)))
         return outcome == UNSURE ? FAILED : outcome;
     if (!find_blocking_waiter(acq, &acq->ending.first_waiter))
@@ -133,12 +133,12 @@ enum outcome acquisition_await_lock(struct acquisition *acq, struct error *why) 
     enum outcome outcome = STOPPED;
     struct lock_event event;
 
-    while (lock->life.state != LIFE_WITHDRAWN) {
+    while (lock->fsm.state != FSM_WITHDRAWN) {
         bool stops = acquisition_next_event(acq, &event) == WAKE_STOP;
         bool is_own = !stops && event.lock == lock;
 
         if ((stops || event.news == LOCK_LOST) &&
-            (lock->life.state != LIFE_WITHDRAWING || lock->life.anew)) {
+            (lock->fsm.state != FSM_WITHDRAWING || lock->fsm.anew)) {
             outcome = stops ? error_set(why, STOPPED, EXIT_BUSY, "stopped")
                             : acquisition_record_loss(acq, &event, why);
             loop_watch_outputs(acq->plan.loop,

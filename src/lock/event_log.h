@@ -37,14 +37,14 @@ struct event_log {
 struct log_entry {
     const char *event; /* "run", "acquire", "release", "break", "stop", "pause", "resume", "lost" */
     const char *name, *key;
-    const char *token;       /* the holder's: its host, pid and note are written, not the token */
-    int status;              /* the exit status */
-    const char *outcome;     /* a word, see log_outcome() */
-    int64_t wait_ms;         /* how long it waited for the lock */
-    unsigned place;          /* its initial position in the queue */
-    int64_t hold_ms;         /* how long the lock was held */
-    int64_t ttl_ms;          /* or TTL_NONE */
-    const struct life *life; /* the source of the renewal statistics */
+    const char *token;   /* the holder's: its host, pid and note are written, not the token */
+    int status;          /* the exit status */
+    const char *outcome; /* a word, see log_outcome() */
+    int64_t wait_ms;     /* how long it waited for the lock */
+    unsigned place;      /* its initial position in the queue */
+    int64_t hold_ms;     /* how long the lock was held */
+    int64_t ttl_ms;      /* or TTL_NONE */
+    const struct lock_fsm *fsm; /* the source of the renewal statistics */
     uint64_t fence;
     unsigned limit, slot; /* LIMIT_NONE is written as null, too */
     const char *slots;    /* all slots of --take, as in "1,3" */

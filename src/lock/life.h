@@ -16,7 +16,7 @@
  *     HELD, RENEWING, LOST --release--> RELEASING --> RELEASED --kept--> RENEWING
  *     WITHDRAWN --unconfirmed--> WITHDRAWING,  RELEASED --unconfirmed--> RELEASING
  *
- * life_next() makes no system call and reads no clock. lock.c passes in each event, and performs
+ * fsm_next() makes no system call and reads no clock. lock.c passes in each event, and performs
  * the action that is returned. So a test can drive it through every order of events
  * (tests/unit/lock/life_test.c). The test checks these invariants:
  *
@@ -26,7 +26,7 @@
  *     did not confirm that, `unanswered` is true.
  *   - Every wait ends: at `deadline_ms`, or when it is cancelled. Only behind a holder that was
  *     stopped for us does it go on, once, for the rest of that holder's lease.
- *   - In the last LIFE_FRESH_MS of a wait the store is asked. Without an answer the lock is not
+ *   - In the last FSM_FRESH_MS of a wait the store is asked. Without an answer the lock is not
  *     called busy.
  *
  * All instants are CLOCK_BOOTTIME milliseconds. */
@@ -39,58 +39,58 @@
 #include "base/outcome.h"
 #include "lock/lease.h"
 
-enum life_state {
-    LIFE_FREE,    /* no request was sent yet */
-    LIFE_ASKING,  /* an acquire is under way */
-    LIFE_WAITING, /* another client holds the lock: wait for a notification or a timer */
-    LIFE_CLAIMED, /* the lock may have been handed off to us: an acquire that confirms it is under
-                     way */
-    LIFE_HELD,
-    LIFE_RENEWING,
-    LIFE_RELEASING,
-    LIFE_RELEASED,
-    LIFE_LOST,
-    LIFE_WITHDRAWING, /* the acquire is being undone */
-    LIFE_WITHDRAWN
+enum fsm_state {
+    FSM_FREE,      /* no request was sent yet */
+    FSM_ACQUIRING, /* an acquire is under way */
+    FSM_WAITING,   /* another client holds the lock: wait for a notification or a timer */
+    FSM_CLAIMED,   /* the lock may have been handed off to us: an acquire that confirms it is under
+                       way */
+    FSM_HELD,
+    FSM_RENEWING,
+    FSM_RELEASING,
+    FSM_RELEASED,
+    FSM_LOST,
+    FSM_WITHDRAWING, /* the acquire is being undone */
+    FSM_WITHDRAWN
 };
 
-enum life_event {
-    LIFE_WANTED,         /* the caller wants the lock */
-    LIFE_ANSWERED,       /* the request under way has ended */
-    LIFE_NOTIFIED,       /* the store says that it is worth asking again, or renewing */
-    LIFE_DUE,            /* the time that life_due_ms() returned has come */
-    LIFE_UNWANTED,       /* the caller gives up the wait; a lock that is held is released */
-    LIFE_RELEASE_WANTED, /* the caller releases the lock */
-    LIFE_KEPT, /* the store did not confirm the release: find out whether we still hold the lock */
-    LIFE_UNCONFIRMED, /* the store did not confirm the withdrawal or release: send it again */
-    LIFE_CHANGED /* the caller sends a request that sets the time left: it counts as a renewal */
+enum fsm_event {
+    FSM_WANTED,         /* the caller wants the lock */
+    FSM_ANSWERED,       /* the request under way has ended */
+    FSM_NOTIFIED,       /* the store says that it is worth asking again, or renewing */
+    FSM_DUE,            /* the time that fsm_due_ms() returned has come */
+    FSM_UNWANTED,       /* the caller gives up the wait; a lock that is held is released */
+    FSM_RELEASE_WANTED, /* the caller releases the lock */
+    FSM_KEPT, /* the store did not confirm the release: find out whether we still hold the lock */
+    FSM_UNCONFIRMED, /* the store did not confirm the withdrawal or release: send it again */
+    FSM_CHANGED /* the caller sends a request that sets the time left: it counts as a renewal */
 };
 
 /* What lock.c must do now. */
-enum life_action {
-    LIFE_REST,     /* nothing */
-    LIFE_ASK,      /* send an acquire, which joins the queue if `joins` */
-    LIFE_ASK_ANEW, /* send an acquire with a new id, because the old one was withdrawn */
-    LIFE_LISTEN,   /* have the store notify us */
-    LIFE_RENEW,
-    LIFE_RELEASE,
-    LIFE_WITHDRAW
+enum fsm_action {
+    FSM_NO_ACTION,      /* nothing */
+    FSM_ACQUIRE,        /* send an acquire, which joins the queue if `joins` */
+    FSM_ACQUIRE_NEW_ID, /* send an acquire with a new id, because the old one was withdrawn */
+    FSM_LISTEN,         /* have the store notify us */
+    FSM_RENEW,
+    FSM_RELEASE,
+    FSM_WITHDRAW
 };
 
 /* How long after the end of a wait the last request may still be answered. After that an unanswered
  * acquire is withdrawn. It is short because -w must end within 50 ms of its deadline. */
-enum { LIFE_GRACE_MS = 15 };
+enum { FSM_GRACE_MS = 15 };
 
 /* A store that does not respond looks like one whose lock stays held. So a wait ends as "busy" only
  * if the store has answered HELD within this time before the deadline. */
-enum { LIFE_FRESH_MS = 1000 };
+enum { FSM_FRESH_MS = 1000 };
 
-struct life {
-    enum life_state state;
+struct lock_fsm {
+    enum fsm_state state;
     struct lease lease;
     int64_t deadline_ms; /* the end of the wait; 0: do not wait; CLOCK_NEVER */
     int64_t overtime_ms; /* extends the wait until then (see `stop_ms`); 0: no extension */
-    int64_t look_ms;     /* while waiting: the latest time to ask again, or CLOCK_NEVER */
+    int64_t poll_ms;     /* while waiting: the latest time to ask again, or CLOCK_NEVER */
     int64_t held_ms;     /* when the store last said that another client holds the lock; 0: never */
     int64_t answer_by_ms; /* the deadline of the request under way */
     bool joins;           /* the next acquire joins the queue, or stays in it */
@@ -110,15 +110,15 @@ struct life {
     bool busy;
     unsigned spent;                      /* how many ids were withdrawn */
     unsigned renewals, renewal_failures; /* counts, for the log */
-    unsigned reclaims;     /* how often the lock was restored after the server had lost it */
-    bool has_least;        /* least_left_ms is valid; never for a lease without an expiry */
-    int64_t least_left_ms; /* the lowest lease time left at any renewal or at the release */
+    unsigned reclaims;   /* how often the lock was restored after the server had lost it */
+    bool has_min_left;   /* min_left_ms is valid; never for a lease without an expiry */
+    int64_t min_left_ms; /* the lowest lease time left at any renewal or at the release */
     enum outcome end; /* WITHDRAWING, WITHDRAWN: why. HELD: another client holds the lock; FAILED,
                          UNSURE; STOPPED; SPENT: every id was withdrawn */
 };
 
 /* The answer of the store to the request under way. */
-struct life_answer {
+struct fsm_answer {
     enum outcome outcome;
     int64_t asked_ms, ttl_ms; /* DONE: see lease_given() */
     /* HELD: the holder is being stopped for us, and has at most this time left; else 0. We keep
@@ -134,21 +134,21 @@ struct life_answer {
 };
 
 /* Changes the state after `event`, and returns what to do now. `answer` is NULL, except for
- * LIFE_ANSWERED. */
-enum life_action life_next(struct life *life, enum life_event event,
-                           const struct life_answer *answer, int64_t now_ms);
+ * FSM_ANSWERED. */
+enum fsm_action fsm_next(struct lock_fsm *fsm, enum fsm_event event,
+                         const struct fsm_answer *answer, int64_t now_ms);
 
-/* Returns when life_next() must be called with LIFE_DUE; CLOCK_NEVER: not at all. */
-int64_t life_due_ms(const struct life *life);
+/* Returns when fsm_next() must be called with FSM_DUE; CLOCK_NEVER: not at all. */
+int64_t fsm_due_ms(const struct lock_fsm *fsm);
 
 /* Both are for a wait that ends at `deadline_ms`, and got its last HELD answer at `held_ms`. The
  * first returns when the store must be polled once more, or else `deadline_ms`. The second returns
  * true if the wait is over, and may report "busy" without a further answer. */
-int64_t life_last_look_ms(int64_t deadline_ms, int64_t held_ms);
-bool life_ends_busy(int64_t deadline_ms, int64_t held_ms, int64_t now_ms);
+int64_t fsm_last_poll_ms(int64_t deadline_ms, int64_t held_ms);
+bool fsm_wait_ends_busy(int64_t deadline_ms, int64_t held_ms, int64_t now_ms);
 
 /* Returns until when the lock counts as ours: lease_stop_at() if a command depends on the lease,
  * else the end of the lease. */
-int64_t life_trusted_ms(const struct life *life);
+int64_t fsm_trusted_until_ms(const struct lock_fsm *fsm);
 
 #endif

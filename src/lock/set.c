@@ -32,7 +32,7 @@ void set_withdraw_again(struct lock_set *set) {
     for (unsigned i = 0; i < set->all_count; i++) {
         struct lock *lock = &set->all[i].lock;
 
-        if (set_is_spare(set, &set->all[i]) && lock->life.state == LIFE_WITHDRAWN &&
+        if (set_is_spare(set, &set->all[i]) && lock->fsm.state == FSM_WITHDRAWN &&
             lock_may_stay(lock))
             lock_end_again(lock, 0);
     }
@@ -122,7 +122,7 @@ static void on_released(struct set_member *member, const struct store_event *by)
     /* If a reset found the lock stopped, release it instead. Do so for any shared lock, because its
      * answer may describe another share than the one with our stop marker. */
     if (lock->leaves_ms && by->outcome == LOST && (by->answer.stopping || lock->limit > 1)) {
-        lock_leave(lock, 0, lock->life.answer_by_ms); /* only a release ends a stop */
+        lock_leave(lock, 0, lock->fsm.answer_by_ms); /* only a release ends a stop */
         return;
     }
     member->state = MEMBER_FREE;
@@ -170,7 +170,7 @@ const struct lock *set_first_to_end(const struct lock_set *set) {
 
         if (member->state == MEMBER_HELD &&
             (first->state != MEMBER_HELD ||
-             member->lock.life.lease.ends_ms < first->lock.life.lease.ends_ms))
+             member->lock.fsm.lease.ends_ms < first->lock.fsm.lease.ends_ms))
             first = member;
     }
     return &first->lock;
@@ -181,13 +181,13 @@ int64_t set_renews_at_ms(const struct lock_set *set) {
 
     for (unsigned i = 0; i < set->count; i++)
         if (set->members[i].state == MEMBER_HELD)
-            at_ms = clock_earlier(at_ms, set->members[i].lock.life.lease.renew_at_ms);
+            at_ms = clock_earlier(at_ms, set->members[i].lock.fsm.lease.renew_at_ms);
     return at_ms;
 }
 
 bool set_is_renewing(const struct lock_set *set) {
     for (unsigned i = 0; i < set->count; i++)
-        if (set->members[i].lock.life.state == LIFE_RENEWING)
+        if (set->members[i].lock.fsm.state == FSM_RENEWING)
             return true;
     return false;
 }
@@ -222,7 +222,7 @@ bool set_has_result(const struct lock_set *set) {
     for (unsigned i = 0; i < set->count; i++) {
         const struct set_member *member = &set->members[i];
 
-        if (member->lock.life.state == LIFE_RELEASED &&
+        if (member->lock.fsm.state == FSM_RELEASED &&
             (member->released.outcome == DONE || member->released.outcome == UNSURE))
             return true;
     }

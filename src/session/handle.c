@@ -74,7 +74,7 @@ int64_t handle_lease_left_ms(const struct handle *h) {
  * together: a wake-up costs more than a renewal. With 10,000 locks of 60 s, this reduced the
  * measured CPU usage from 3.2 % to 0.7 %. */
 void handle_schedule_renewal(struct handle *h, int64_t at_ms) {
-    int64_t step_ms = h->lock.life.lease.span_ms / 512 + 1;
+    int64_t step_ms = h->lock.fsm.lease.span_ms / 512 + 1;
 
     if (at_ms != CLOCK_NEVER)
         lock_renew_by(&h->lock, at_ms - at_ms % step_ms);

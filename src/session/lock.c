@@ -241,7 +241,7 @@ static void on_lost(struct session *s, struct handle *h, const struct store_even
     else if (store_confirmed)
         holder_describe_loss(text, sizeof text, &by->answer,
                              lock_has_expired(&h->lock, clock_now_ms()));
-    else if (h->lock.life.expires)
+    else if (h->lock.fsm.expires)
         text_copy(text, sizeof text, "the lease has expired", strlen("the lease has expired"));
     timers_set(&s->timers, &h->timer, CLOCK_NEVER);
     h->state = HANDLE_LOST;
@@ -264,7 +264,7 @@ void handle_on_lock_event(struct session *s, struct handle *h, const struct lock
         return;
     case LOCK_GIVES_UP:
         handle_on_acquire_failed(s, h, &event->by);
-        if (h->lock.life.state == LIFE_WITHDRAWN)
+        if (h->lock.fsm.state == FSM_WITHDRAWN)
             handle_reset_to_idle(s, h);
         return;
     case LOCK_WITHDRAWN:
@@ -290,11 +290,11 @@ void handle_on_lock_event(struct session *s, struct handle *h, const struct lock
         return;
     case LOCK_RENEWED:
         h->unconfirmed -= h->unconfirmed > 0;
-        if (h->unconfirmed && (h->lock.life.expires || h->lock.ttl_ms == TTL_NONE))
+        if (h->unconfirmed && (h->lock.fsm.expires || h->lock.ttl_ms == TTL_NONE))
             /* force a renewal, because this lock is not renewed periodically */
             lock_keep(&h->lock);
         else
-            handle_schedule_renewal(h, h->lock.life.lease.renew_at_ms);
+            handle_schedule_renewal(h, h->lock.fsm.lease.renew_at_ms);
         return;
     case LOCK_NOT_RENEWED:
     case LOCK_ANSWERED:

@@ -52,7 +52,7 @@ static void free_query(struct session *s, struct query *query) {
 }
 
 /* Sends the query, or sends it again. A wait keeps retrying during an outage, unless it has no
- * deadline and the store has never replied. After the wait's deadline, the store gets LIFE_GRACE_MS
+ * deadline and the store has never replied. After the wait's deadline, the store gets FSM_GRACE_MS
  * for a last reply: see answer_busy_on_timeout(). */
 static void send_query(struct session *s, struct query *query) {
     int64_t now_ms = clock_now_ms(), deadline_ms = query->task->deadline_ms;
@@ -62,9 +62,9 @@ static void send_query(struct session *s, struct query *query) {
     query->request.will_wait = query->task->verb == VERB_WAIT && deadline_ms == CLOCK_NEVER;
     query->request.patient = now_ms < deadline_ms && (deadline_ms != CLOCK_NEVER || query->replied);
     if (query->request.patient || query->request.will_wait)
-        answer_by_ms = clock_after(deadline_ms, LIFE_GRACE_MS);
+        answer_by_ms = clock_after(deadline_ms, FSM_GRACE_MS);
     else if (query->replied)
-        answer_by_ms = now_ms + LIFE_GRACE_MS;
+        answer_by_ms = now_ms + FSM_GRACE_MS;
     store_wake_at(query->lock.at, CLOCK_NEVER); /* the request has its own deadline */
     store_begin(query->lock.at, &query->request, answer_by_ms);
 }
@@ -180,7 +180,7 @@ static bool answer_busy_on_timeout(struct session *s, struct query *query) {
     struct answer seen;
 
     if (task->verb != VERB_WAIT || !task->last_holder ||
-        !life_ends_busy(task->deadline_ms, query->held_ms, clock_now_ms()))
+        !fsm_wait_ends_busy(task->deadline_ms, query->held_ms, clock_now_ms()))
         return false;
     holder_count_down(holder_restore(task->last_holder, &seen));
     answer_query(s, query, EXIT_BUSY, "busy", &seen);
@@ -202,7 +202,7 @@ static void keep_waiting(struct session *s, struct query *query, const struct an
     query->replied = true;
     query->held_ms = clock_now_ms();
     session_record_holder(query->task, found);
-    store_wake_at(query->lock.at, life_last_look_ms(query->task->deadline_ms, query->held_ms));
+    store_wake_at(query->lock.at, fsm_last_poll_ms(query->task->deadline_ms, query->held_ms));
     if (query->request.waits)
         store_listen(query->lock.at, &query->request);
     else if (query->listens) /* resend with `waits` set, which store_listen() requires */

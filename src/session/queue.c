@@ -73,9 +73,9 @@ static bool can_begin_next_task(const struct handle *h) {
     if (h->task)
         return false;
     if (h->state == HANDLE_HELD)
-        return h->lock.life.state == LIFE_HELD || !h->first || h->first->verb == VERB_RELEASE;
+        return h->lock.fsm.state == FSM_HELD || !h->first || h->first->verb == VERB_RELEASE;
     if (h->state == HANDLE_ABANDONED)
-        return h->lock.life.state == LIFE_WITHDRAWN || h->lock.life.state == LIFE_RELEASED;
+        return h->lock.fsm.state == FSM_WITHDRAWN || h->lock.fsm.state == FSM_RELEASED;
     return h->state == HANDLE_IDLE || h->state == HANDLE_LOST;
 }
 

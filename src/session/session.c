@@ -198,7 +198,7 @@ static void withdraw_and_count_unreleased(struct session *s) {
          entry = table_walk(&s->handles, entry)) {
         struct handle *h = entry->owner;
 
-        if (h->state == HANDLE_ACQUIRING && h->lock.life.state == LIFE_ASKING)
+        if (h->state == HANDLE_ACQUIRING && h->lock.fsm.state == FSM_ACQUIRING)
             lock_cancel(&h->lock);
         if (h->state != HANDLE_IDLE && h->state != HANDLE_LOST)
             handle_count_unreleased(s, h);

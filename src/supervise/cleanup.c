@@ -15,7 +15,7 @@
 
 void cleanup_say_kept(const struct messages *of_run, const struct lock *lock, const char *reason) {
     struct messages named = *of_run, *messages = &named;
-    const struct lease *lease = &lock->life.lease;
+    const struct lease *lease = &lock->fsm.lease;
     int64_t now_ms = clock_now_ms();
     const char *then = lock->job && lock->job->unless
                            ? ", and may then be paused (--pause-unless-done): see 'vlock status'"
@@ -73,7 +73,7 @@ enum outcome cleanup_withdraw(const struct lock *lock, const char *id, struct lo
 
 static bool has_withdrawal(const struct lock_set *locks) {
     for (unsigned i = 0; i < locks->all_count; i++)
-        if (locks->all[i].lock.life.state == LIFE_WITHDRAWING)
+        if (locks->all[i].lock.fsm.state == FSM_WITHDRAWING)
             return true;
     return false;
 }
@@ -97,7 +97,7 @@ void cleanup_spares(struct lock_set *locks, struct loop *loop,
         const struct lock *lock = &locks->all[i].lock;
 
         if (set_is_spare(locks, &locks->all[i]) &&
-            (lock_may_stay(lock) || lock->life.state == LIFE_WITHDRAWING)) {
+            (lock_may_stay(lock) || lock->fsm.state == FSM_WITHDRAWING)) {
             cleanup_warn_not_withdrawn(messages, lock, &why);
             if (lock->ttl_ms != TTL_NONE) /* one warning is enough: the others expire too */
                 return;
@@ -138,7 +138,7 @@ static void take_over_grants(const struct cleanup *cleanup, const struct guard_t
         member->state = MEMBER_HELD;
         set_choose(cleanup->locks, member);
         lock->at->store->proven = true;
-        lease_given(&lock->life.lease, lock->ttl_ms, clock_now_ms(), TTL_NONE, false);
+        lease_given(&lock->fsm.lease, lock->ttl_ms, clock_now_ms(), TTL_NONE, false);
         if (!cleanup->ours || cleanup->locks->count > 1)
             memcpy(lock->id, state->grants[i].id, sizeof lock->id);
     }
@@ -240,7 +240,7 @@ static void warn_if_not_released(const struct cleanup *cleanup, const struct gua
         return;
     if (dead)
         snprintf(kept, sizeof kept, "not released: %s", released->why.text);
-    member->lock.life.lease.ends_ms = held_for ? state->hold_until : CLOCK_NEVER;
+    member->lock.fsm.lease.ends_ms = held_for ? state->hold_until : CLOCK_NEVER;
     cleanup_say_kept(cleanup->messages, &member->lock, kept);
 }
 

@@ -33,7 +33,7 @@ void failure_prepare(struct failure *failure, struct job *job, const struct lock
 static bool is_paused(const struct set_member *member) {
     const struct store_event *by = &member->released;
 
-    return member->lock.life.state == LIFE_RELEASED && pause_read(by->answer.holder, NULL) &&
+    return member->lock.fsm.state == FSM_RELEASED && pause_read(by->answer.holder, NULL) &&
            (by->outcome == DONE ||
             (by->outcome == LOST &&
              (by->answer.fence == member->lock.fence || pause_is_unfinished(by->answer.holder))));

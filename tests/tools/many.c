@@ -50,7 +50,7 @@ static void hear(const struct lock_event *event, struct counts *counts) {
     case LOCK_LOST:
         counts->held--;
         counts->lost++;
-        counts->early += clock_now_ms() < lock->life.lease.renew_at_ms;
+        counts->early += clock_now_ms() < lock->fsm.lease.renew_at_ms;
         return;
     case LOCK_RELEASED:
         counts->released += event->by.outcome == DONE;
@@ -82,9 +82,9 @@ static void release_all(struct store *store, struct loop *loop, struct one *all,
     struct lock_event event;
 
     for (unsigned i = 0; i < count; i++)
-        if (all[i].lock.life.state == LIFE_HELD || all[i].lock.life.state == LIFE_RENEWING)
+        if (all[i].lock.fsm.state == FSM_HELD || all[i].lock.fsm.state == FSM_RENEWING)
             lock_release(&all[i].lock, clock_now_ms() + 60000);
-        else if (all[i].lock.life.state != LIFE_LOST)
+        else if (all[i].lock.fsm.state != FSM_LOST)
             lock_cancel(&all[i].lock);
     while (counts->released < held &&
            turn_next(store, loop, clock_now_ms() + 60000, &event) == WAKE_READY)

@@ -164,7 +164,7 @@ void batch_send(struct batch *b, struct target *t, struct request request, batch
     t->step = next;
     t->lock = (struct lock){.at = t->lock.at};
     store_wake_at(t->lock.at, CLOCK_NEVER);
-    store_begin(t->lock.at, &request, by_ms + LIFE_GRACE_MS);
+    store_begin(t->lock.at, &request, by_ms + FSM_GRACE_MS);
 }
 
 void batch_set_waiting(struct batch *b, struct target *t, bool waits) {

@@ -33,12 +33,12 @@ enum turn {
 };
 
 struct world {
-    struct life life;
+    struct lock_fsm fsm;
     int64_t now_ms;
     enum holder holder;
-    int64_t ends_ms;          /* the store's expiry of what is held */
-    bool queued;              /* we are, at the store */
-    enum life_action request; /* under way; LIFE_REST: none */
+    int64_t ends_ms;         /* the store's expiry of what is held */
+    bool queued;             /* we are, at the store */
+    enum fsm_action request; /* under way; FSM_NO_ACTION: none */
     int64_t asked_ms;
     bool listens;
     bool deceived; /* it was broken, and we were not told yet */
@@ -72,34 +72,34 @@ static void give(struct world *w, enum holder holder, int64_t ttl_ms) {
 static enum outcome carry_out(struct world *w) {
     expire(w);
     switch (w->request) {
-    case LIFE_ASK:
-    case LIFE_ASK_ANEW:
+    case FSM_ACQUIRE:
+    case FSM_ACQUIRE_NEW_ID:
         if (w->holder == OTHER) {
-            w->queued = w->queued || (w->life.joins && w->life.deadline_ms);
+            w->queued = w->queued || (w->fsm.joins && w->fsm.deadline_ms);
             return HELD;
         }
         give(w, US, TTL_MS);
         return DONE;
-    case LIFE_RENEW:
+    case FSM_RENEW:
         if (w->holder != US)
             return LOST;
         if (w->changes)
             give(w, US, LESS_MS);
-        else if (!w->life.expires) /* then it only asks */
+        else if (!w->fsm.expires) /* then it only asks */
             give(w, US, TTL_MS);
         return DONE;
-    case LIFE_RELEASE:
+    case FSM_RELEASE:
         if (w->holder != US)
             return LOST;
         w->holder = NOBODY;
         return DONE;
-    case LIFE_WITHDRAW:
+    case FSM_WITHDRAW:
         w->queued = false;
         if (w->holder == US)
             w->holder = NOBODY;
         return DONE;
-    case LIFE_REST:
-    case LIFE_LISTEN:
+    case FSM_NO_ACTION:
+    case FSM_LISTEN:
         break;
     }
     return FAILED;
@@ -108,40 +108,40 @@ static enum outcome carry_out(struct world *w) {
 /* ---- this process ---- */
 
 static bool is_over(const struct world *w) {
-    return w->life.state == LIFE_WITHDRAWN || w->life.state == LIFE_RELEASED;
+    return w->fsm.state == FSM_WITHDRAWN || w->fsm.state == FSM_RELEASED;
 }
 
-static void tell(struct world *w, enum life_event event, const struct life_answer *answer) {
+static void tell(struct world *w, enum fsm_event event, const struct fsm_answer *answer) {
     bool was_over =
-        is_over(w) && event != LIFE_WANTED && event != LIFE_KEPT && event != LIFE_UNCONFIRMED;
-    enum life_action action = life_next(&w->life, event, answer, w->now_ms);
+        is_over(w) && event != FSM_WANTED && event != FSM_KEPT && event != FSM_UNCONFIRMED;
+    enum fsm_action action = fsm_next(&w->fsm, event, answer, w->now_ms);
 
-    if (was_over && action != LIFE_REST)
+    if (was_over && action != FSM_NO_ACTION)
         snprintf(broken, sizeof broken, "a request after the end");
-    if (action == LIFE_ASK_ANEW && w->queued)
+    if (action == FSM_ACQUIRE_NEW_ID && w->queued)
         snprintf(broken, sizeof broken, "a place in the queue is left behind under another id");
-    if (action == LIFE_LISTEN) {
+    if (action == FSM_LISTEN) {
         w->listens = true;
-    } else if (action != LIFE_REST) {
+    } else if (action != FSM_NO_ACTION) {
         w->request = action;
         w->asked_ms = w->now_ms;
         w->listens = false;
-    } else if (w->life.state == LIFE_LOST) {
-        w->request = LIFE_REST; /* as lock.c, which drops a renewal then */
+    } else if (w->fsm.state == FSM_LOST) {
+        w->request = FSM_NO_ACTION; /* as lock.c, which drops a renewal then */
     }
 }
 
 static void answer(struct world *w, enum outcome outcome) {
-    struct life_answer answer = {.outcome = outcome,
-                                 .asked_ms = w->asked_ms,
-                                 .ttl_ms = w->holder == US ? w->ends_ms - w->now_ms : 0};
+    struct fsm_answer answer = {.outcome = outcome,
+                                .asked_ms = w->asked_ms,
+                                .ttl_ms = w->holder == US ? w->ends_ms - w->now_ms : 0};
 
     if (outcome != DONE) /* must not be believed */
         answer.ttl_ms = 10 * TTL_MS;
     w->deceived = w->deceived && (outcome == UNSURE || outcome == FAILED);
-    w->request = LIFE_REST;
+    w->request = FSM_NO_ACTION;
     w->changes = false;
-    tell(w, LIFE_ANSWERED, &answer);
+    tell(w, FSM_ANSWERED, &answer);
 }
 
 static void pass_time(struct world *w, int64_t deadline_ms) {
@@ -151,27 +151,27 @@ static void pass_time(struct world *w, int64_t deadline_ms) {
 
 /* False: that cannot happen now. */
 static bool happens(struct world *w, enum turn turn) {
-    int64_t due_ms = life_due_ms(&w->life);
+    int64_t due_ms = fsm_due_ms(&w->fsm);
     enum outcome outcome;
 
     switch (turn) {
     case ANSWER:
     case LOSE_IT:
-        if (w->request == LIFE_REST)
+        if (w->request == FSM_NO_ACTION)
             return false;
         pass_time(w, w->now_ms + 1);
         outcome = carry_out(w);
         answer(w, turn == ANSWER ? outcome : UNSURE);
         return true;
     case FAIL:
-        if (w->request == LIFE_REST)
+        if (w->request == FSM_NO_ACTION)
             return false;
-        if (w->life.anew) /* the place under the old id is given up by the store, in time */
+        if (w->fsm.anew) /* the place under the old id is given up by the store, in time */
             w->queued = false;
-        answer(w, w->request == LIFE_WITHDRAW ? UNSURE : FAILED);
+        answer(w, w->request == FSM_WITHDRAW ? UNSURE : FAILED);
         return true;
     case SPEND_ID:
-        if (w->request != LIFE_ASK && w->request != LIFE_ASK_ANEW)
+        if (w->request != FSM_ACQUIRE && w->request != FSM_ACQUIRE_NEW_ID)
             return false;
         answer(w, SPENT);
         return true;
@@ -180,7 +180,7 @@ static bool happens(struct world *w, enum turn turn) {
         if (due_ms == CLOCK_NEVER)
             return false;
         pass_time(w, turn == WAKE ? due_ms : due_ms + LONG_MS);
-        tell(w, LIFE_DUE, NULL);
+        tell(w, FSM_DUE, NULL);
         return true;
     case LET_GO:
         if (w->holder != OTHER)
@@ -195,7 +195,7 @@ static bool happens(struct world *w, enum turn turn) {
         give(w, OTHER, TTL_MS);
         return true;
     case BREAK:
-        if (w->holder != US || w->request != LIFE_REST || w->life.state != LIFE_HELD)
+        if (w->holder != US || w->request != FSM_NO_ACTION || w->fsm.state != FSM_HELD)
             return false;
         w->holder = NOBODY;
         w->deceived = true;
@@ -204,37 +204,36 @@ static bool happens(struct world *w, enum turn turn) {
         if (!w->listens)
             return false;
         w->listens = false;
-        tell(w, LIFE_NOTIFIED, NULL);
+        tell(w, FSM_NOTIFIED, NULL);
         return true;
     case CANCEL:
-        tell(w, LIFE_UNWANTED, NULL);
+        tell(w, FSM_UNWANTED, NULL);
         return true;
     case GIVE_BACK:
-        if (w->life.state != LIFE_HELD && w->life.state != LIFE_RENEWING &&
-            w->life.state != LIFE_LOST)
+        if (w->fsm.state != FSM_HELD && w->fsm.state != FSM_RENEWING && w->fsm.state != FSM_LOST)
             return false;
-        tell(w, LIFE_RELEASE_WANTED, NULL);
+        tell(w, FSM_RELEASE_WANTED, NULL);
         return true;
     case CHANGE:
-        if (w->life.state != LIFE_HELD)
+        if (w->fsm.state != FSM_HELD)
             return false;
-        lease_limit(&w->life.lease, w->now_ms, LESS_MS);
-        tell(w, LIFE_CHANGED, NULL);
-        w->request = LIFE_RENEW;
+        lease_limit(&w->fsm.lease, w->now_ms, LESS_MS);
+        tell(w, FSM_CHANGED, NULL);
+        w->request = FSM_RENEW;
         w->asked_ms = w->now_ms;
         w->listens = false;
         w->changes = true;
         return true;
     case KEEP:
-        if (w->life.state != LIFE_RELEASED || !w->life.unanswered)
+        if (w->fsm.state != FSM_RELEASED || !w->fsm.unanswered)
             return false;
         w->deceived = w->holder != US; /* until the answer */
-        tell(w, LIFE_KEPT, NULL);
+        tell(w, FSM_KEPT, NULL);
         return true;
     case INSIST:
-        if (!is_over(w) || !w->life.unanswered)
+        if (!is_over(w) || !w->fsm.unanswered)
             return false;
-        tell(w, LIFE_UNCONFIRMED, NULL);
+        tell(w, FSM_UNCONFIRMED, NULL);
         return true;
     case TURNS:
         break;
@@ -245,25 +244,25 @@ static bool happens(struct world *w, enum turn turn) {
 /* ---- what must hold ---- */
 
 static const char *wrong_with(const struct world *w) {
-    const struct life *life = &w->life;
-    bool holds = life->state == LIFE_HELD || life->state == LIFE_RENEWING;
+    const struct lock_fsm *fsm = &w->fsm;
+    bool holds = fsm->state == FSM_HELD || fsm->state == FSM_RENEWING;
 
     if (*broken)
         return broken;
-    if (holds && !w->deceived && w->now_ms < life->lease.ends_ms && w->holder != US)
+    if (holds && !w->deceived && w->now_ms < fsm->lease.ends_ms && w->holder != US)
         return "it is held for us, and not at the store";
-    if (holds && life->lease.ends_ms > w->ends_ms && w->holder == US)
+    if (holds && fsm->lease.ends_ms > w->ends_ms && w->holder == US)
         return "the lease is believed longer than the store gave it";
-    if (is_over(w) && !life->unanswered && w->holder == US)
+    if (is_over(w) && !fsm->unanswered && w->holder == US)
         return "it is over, and the store still has the lock for us";
-    if (is_over(w) && !life->unanswered && w->queued)
+    if (is_over(w) && !fsm->unanswered && w->queued)
         return "it is over, and we are still in the queue";
-    if (life->state == LIFE_WAITING && !w->listens)
+    if (fsm->state == FSM_WAITING && !w->listens)
         return "it waits, and listens for nothing";
-    if (life->state == LIFE_WAITING && life_due_ms(life) == life->deadline_ms &&
-        life->deadline_ms != CLOCK_NEVER && life->held_ms < life->deadline_ms - LIFE_FRESH_MS)
+    if (fsm->state == FSM_WAITING && fsm_due_ms(fsm) == fsm->deadline_ms &&
+        fsm->deadline_ms != CLOCK_NEVER && fsm->held_ms < fsm->deadline_ms - FSM_FRESH_MS)
         return "the wait would end as busy on an old answer";
-    if (w->request != LIFE_REST && life_due_ms(life) == CLOCK_NEVER && life->answer_by_ms == 0)
+    if (w->request != FSM_NO_ACTION && fsm_due_ms(fsm) == CLOCK_NEVER && fsm->answer_by_ms == 0)
         return "a request has no end";
     return NULL;
 }
@@ -271,15 +270,15 @@ static const char *wrong_with(const struct world *w) {
 /* With answers, and time that passes, everything comes to an end. */
 static const char *ends(struct world w) {
     for (int steps = 0; steps < 60; steps++) {
-        bool quiet = w.request == LIFE_REST;
+        bool quiet = w.request == FSM_NO_ACTION;
 
-        if (is_over(&w) || w.life.state == LIFE_FREE || w.life.state == LIFE_LOST)
+        if (is_over(&w) || w.fsm.state == FSM_FREE || w.fsm.state == FSM_LOST)
             return NULL;
-        if (w.life.state == LIFE_HELD) {
+        if (w.fsm.state == FSM_HELD) {
             happens(&w, GIVE_BACK);
         } else if (!quiet) {
             happens(&w, ANSWER);
-        } else if (w.life.deadline_ms == CLOCK_NEVER && w.life.state == LIFE_WAITING) {
+        } else if (w.fsm.deadline_ms == CLOCK_NEVER && w.fsm.state == FSM_WAITING) {
             happens(&w, CANCEL);
         } else if (!happens(&w, WAKE)) {
             return "nothing is to come, and it is not over";
@@ -315,17 +314,17 @@ static bool is_well(const struct world *w, const enum turn *path, unsigned lengt
 enum { COMMAND = 1, HELD_BY_OTHER = 2, EXPIRES = 4, KINDS = 8 };
 
 static struct world begin(int64_t deadline_ms, unsigned kind) {
-    struct world w = {.now_ms = BEGAN_MS, .request = LIFE_REST};
+    struct world w = {.now_ms = BEGAN_MS, .request = FSM_NO_ACTION};
 
-    w.life.lease.ttl_ms = TTL_MS;
-    w.life.deadline_ms = deadline_ms;
-    w.life.look_ms = CLOCK_NEVER;
-    w.life.stops_command = w.life.watches = (kind & COMMAND) != 0;
-    w.life.expires = (kind & EXPIRES) != 0;
-    w.life.withdraw_ms = w.life.expires ? LONG_MS : 0;
+    w.fsm.lease.ttl_ms = TTL_MS;
+    w.fsm.deadline_ms = deadline_ms;
+    w.fsm.poll_ms = CLOCK_NEVER;
+    w.fsm.stops_command = w.fsm.watches = (kind & COMMAND) != 0;
+    w.fsm.expires = (kind & EXPIRES) != 0;
+    w.fsm.withdraw_ms = w.fsm.expires ? LONG_MS : 0;
     if (kind & HELD_BY_OTHER)
         give(&w, OTHER, TTL_MS);
-    tell(&w, LIFE_WANTED, NULL);
+    tell(&w, FSM_WANTED, NULL);
     return w;
 }
 
@@ -352,85 +351,84 @@ static void walk(const struct world *from, struct fuzz *fuzz) {
         path[length++] = turn;
         if (!is_well(&w, path + (length > 8 ? length - 8 : 0), length > 8 ? 8 : length))
             return;
-        if (is_over(&w) || w.life.state == LIFE_LOST) { /* and again, as a session does */
-            w.request = LIFE_REST;
+        if (is_over(&w) || w.fsm.state == FSM_LOST) { /* and again, as a session does */
+            w.request = FSM_NO_ACTION;
             w.holder = w.holder == US ? NOBODY : w.holder;
-            w.queued = w.deceived = w.life.joins = w.life.joined = false;
-            tell(&w, LIFE_WANTED, NULL);
+            w.queued = w.deceived = w.fsm.joins = w.fsm.joined = false;
+            tell(&w, FSM_WANTED, NULL);
         }
     }
 }
 
 /* Returns what follows the first answer, to a wait that may have joined the queue with it. */
-static enum life_action after_first(bool joins, struct life_answer answer, int64_t now_ms) {
-    struct life life = {.deadline_ms = BEGAN_MS + 500, .joins = joins};
+static enum fsm_action after_first(bool joins, struct fsm_answer answer, int64_t now_ms) {
+    struct lock_fsm fsm = {.deadline_ms = BEGAN_MS + 500, .joins = joins};
 
-    life_next(&life, LIFE_WANTED, NULL, BEGAN_MS);
-    return life_next(&life, LIFE_ANSWERED, &answer, now_ms);
+    fsm_next(&fsm, FSM_WANTED, NULL, BEGAN_MS);
+    return fsm_next(&fsm, FSM_ANSWERED, &answer, now_ms);
 }
 
 static void test_ends_of_jobs(void) {
-    const struct life_answer held = {.outcome = HELD}, counted = {.outcome = HELD, .counted = true};
+    const struct fsm_answer held = {.outcome = HELD}, counted = {.outcome = HELD, .counted = true};
 
-    check(after_first(true, held, BEGAN_MS) == LIFE_LISTEN &&
-              after_first(true, (struct life_answer){.outcome = HELD, .declined = true},
-                          BEGAN_MS) == LIFE_REST,
+    check(after_first(true, held, BEGAN_MS) == FSM_LISTEN &&
+              after_first(true, (struct fsm_answer){.outcome = HELD, .declined = true}, BEGAN_MS) ==
+                  FSM_NO_ACTION,
           "an acquire that the store declines neither waits nor withdraws");
-    check(after_first(false, held, BEGAN_MS + 500) == LIFE_REST &&
-              after_first(false, counted, BEGAN_MS + 500) == LIFE_WITHDRAW &&
-              after_first(false, counted, BEGAN_MS) == LIFE_ASK,
+    check(after_first(false, held, BEGAN_MS + 500) == FSM_NO_ACTION &&
+              after_first(false, counted, BEGAN_MS + 500) == FSM_WITHDRAW &&
+              after_first(false, counted, BEGAN_MS) == FSM_ACQUIRE,
           "a wait that ends before it has joined the queue withdraws only to be counted");
 }
 
 /* Returns a wait that has heard of a holder at its beginning, and whose last look ends with `last`.
  */
-static struct life after_last_look(struct life_answer last, bool answered_first) {
+static struct lock_fsm after_last_look(struct fsm_answer last, bool answered_first) {
     enum { END_MS = BEGAN_MS + 5000 };
-    const struct life_answer held = {.outcome = HELD};
-    struct life life = {.deadline_ms = END_MS, .look_ms = CLOCK_NEVER, .joins = true};
+    const struct fsm_answer held = {.outcome = HELD};
+    struct lock_fsm fsm = {.deadline_ms = END_MS, .poll_ms = CLOCK_NEVER, .joins = true};
 
-    life_next(&life, LIFE_WANTED, NULL, BEGAN_MS);
-    life_next(&life, LIFE_ANSWERED, &held, BEGAN_MS);
-    life_next(&life, LIFE_DUE, NULL, life_due_ms(&life));
+    fsm_next(&fsm, FSM_WANTED, NULL, BEGAN_MS);
+    fsm_next(&fsm, FSM_ANSWERED, &held, BEGAN_MS);
+    fsm_next(&fsm, FSM_DUE, NULL, fsm_due_ms(&fsm));
     if (answered_first) {
-        life_next(&life, LIFE_ANSWERED, &held, END_MS - LIFE_FRESH_MS);
-        life_next(&life, LIFE_NOTIFIED, NULL, END_MS - 1);
+        fsm_next(&fsm, FSM_ANSWERED, &held, END_MS - FSM_FRESH_MS);
+        fsm_next(&fsm, FSM_NOTIFIED, NULL, END_MS - 1);
     }
-    life_next(&life, LIFE_ANSWERED, &last, END_MS + LIFE_GRACE_MS);
-    return life;
+    fsm_next(&fsm, FSM_ANSWERED, &last, END_MS + FSM_GRACE_MS);
+    return fsm;
 }
 
 static void test_busy(void) {
-    const struct life_answer unsure = {.outcome = UNSURE};
+    const struct fsm_answer unsure = {.outcome = UNSURE};
 
-    check(after_last_look((struct life_answer){.outcome = HELD}, false).busy,
+    check(after_last_look((struct fsm_answer){.outcome = HELD}, false).busy,
           "a wait whose last look finds the lock held ends as busy");
     check(!after_last_look(unsure, false).busy, "one whose last look is not answered does not");
     check(after_last_look(unsure, true).busy, "a request that only lacks the time changes nothing");
-    check(!after_last_look((struct life_answer){.outcome = UNSURE, .unacked = true}, true).busy,
+    check(!after_last_look((struct fsm_answer){.outcome = UNSURE, .unacked = true}, true).busy,
           "a grant that lacks replicas is never busy");
 }
 
 /* Returns when a wait gives up, if its first answer is `first` and all others `later`. */
-static int64_t gives_up_at(int64_t deadline_ms, struct life_answer first,
-                           struct life_answer later) {
-    struct life life = {.deadline_ms = deadline_ms,
-                        .look_ms = CLOCK_NEVER,
-                        .joins = deadline_ms != 0};
+static int64_t gives_up_at(int64_t deadline_ms, struct fsm_answer first, struct fsm_answer later) {
+    struct lock_fsm fsm = {.deadline_ms = deadline_ms,
+                           .poll_ms = CLOCK_NEVER,
+                           .joins = deadline_ms != 0};
     int64_t now_ms = BEGAN_MS;
 
-    life_next(&life, LIFE_WANTED, NULL, now_ms);
-    life_next(&life, LIFE_ANSWERED, &first, now_ms);
-    while (life.state == LIFE_WAITING && now_ms < BEGAN_MS + 60000) {
-        now_ms = life_due_ms(&life);
-        if (life_next(&life, LIFE_DUE, NULL, now_ms) == LIFE_ASK)
-            life_next(&life, LIFE_ANSWERED, &later, now_ms);
+    fsm_next(&fsm, FSM_WANTED, NULL, now_ms);
+    fsm_next(&fsm, FSM_ANSWERED, &first, now_ms);
+    while (fsm.state == FSM_WAITING && now_ms < BEGAN_MS + 60000) {
+        now_ms = fsm_due_ms(&fsm);
+        if (fsm_next(&fsm, FSM_DUE, NULL, now_ms) == FSM_ACQUIRE)
+            fsm_next(&fsm, FSM_ANSWERED, &later, now_ms);
     }
     return now_ms - BEGAN_MS;
 }
 
 static void test_overtime(void) {
-    const struct life_answer held = {.outcome = HELD}, stopped = {.outcome = HELD, .stop_ms = 5000};
+    const struct fsm_answer held = {.outcome = HELD}, stopped = {.outcome = HELD, .stop_ms = 5000};
     int64_t ms = gives_up_at(BEGAN_MS + 500, stopped, stopped);
 
     check(ms >= 5000 && ms < 6000, "behind a holder that was stopped for it, a wait lasts for one "

@@ -19,7 +19,7 @@ int main(void) {
         for (unsigned i = 0; i < LOCKS; i++) {
             of[i] = &members[orders[n][i]];
             of[i]->lock.at = &places[i];
-            of[i]->lock.life.lease.ends_ms = 1000 + i;
+            of[i]->lock.fsm.lease.ends_ms = 1000 + i;
         }
         for (unsigned i = 0; i < LOCKS; i++) {
             by_key = by_key && set_next_wanted(&set) == &of[i]->lock;
