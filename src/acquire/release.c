@@ -32,7 +32,7 @@ enum outcome acquisition_release(struct acquisition *acq, enum outcome outcome,
                      : outcome == HELD  ? EXIT_BUSY
                                         : (int)why->status;
 
-        history_run_end(&acq->plan.job.result, log_outcome(outcome, status), status);
+        last_result_set_end(&acq->plan.job.result, log_outcome(outcome, status), status);
     }
     loop_take_signals(acq->plan.loop, NULL, NULL,
                       &other); /* another signal must not abort the release */
@@ -82,7 +82,7 @@ enum outcome acquisition_release_for_retry(struct acquisition *acq, struct error
 enum outcome acquisition_release_unused(struct acquisition *acq, struct error *why) {
     enum outcome outcome;
 
-    history_keep_last_result(&acq->plan.job.result);
+    last_result_keep(&acq->plan.job.result);
     outcome = acquisition_release_for_retry(acq, why);
     acq->plan.job.result = (struct run_end){.outcome = NULL};
     return outcome;

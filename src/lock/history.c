@@ -25,52 +25,52 @@ static enum run_ending classify_ending(const char *outcome, int status) {
     return status == 0 && strcmp(outcome, "done") == 0 ? RUN_SUCCEEDED : RUN_FAILED;
 }
 
-void history_run_end(struct run_end *end, const char *outcome, int status) {
+void last_result_set_end(struct run_end *end, const char *outcome, int status) {
     *end = (struct run_end){.outcome = outcome,
                             .status = status,
                             .ending = classify_ending(outcome, status)};
 }
 
-void history_keep_last_result(struct run_end *end) {
-    history_run_end(end, "busy", -1);
+void last_result_keep(struct run_end *end) {
+    last_result_set_end(end, "busy", -1);
 }
 
-bool history_is_success(const struct run_result *run) {
+bool last_result_is_success(const struct run_result *run) {
     return classify_ending(run->outcome, run->status) == RUN_SUCCEEDED;
 }
 
-void history_end(char text[HISTORY_END_BYTES], const struct run_result *run) {
+void last_result_format_end(char text[LAST_RESULT_END_BYTES], const struct run_result *run) {
     if (run->status < 0)
-        snprintf(text, HISTORY_END_BYTES, "%s", *run->by ? "taken away" : run->outcome);
+        snprintf(text, LAST_RESULT_END_BYTES, "%s", *run->by ? "taken away" : run->outcome);
     else if (strcmp(run->outcome, "done") == 0)
-        snprintf(text, HISTORY_END_BYTES, "exit %d", run->status);
+        snprintf(text, LAST_RESULT_END_BYTES, "exit %d", run->status);
     else
-        snprintf(text, HISTORY_END_BYTES, "%s, exit %d", run->outcome, run->status);
+        snprintf(text, LAST_RESULT_END_BYTES, "%s, exit %d", run->outcome, run->status);
 }
 
-const char *history_author(const struct run_result *run) {
+const char *last_result_author(const struct run_result *run) {
     return *run->by ? run->by : run->who;
 }
 
-bool history_is_empty(const struct history *history) {
+bool last_result_is_empty(const struct history *history) {
     return !history->has_run && !history->stale && !history->died && !history->success_ms &&
            !history->once_until_ms && !history->due_ms && !history->held_back_ms &&
            !history->skips && !history->superseded_ms && !history->has_serial;
 }
 
-int64_t history_until_ms(const struct history *history) {
+int64_t last_result_skip_until_ms(const struct history *history) {
     return history->due_ms ? clock_earlier(history->once_until_ms, history->due_ms)
                            : history->once_until_ms;
 }
 
-bool history_has_uncounted(const struct history *history) {
+bool last_result_is_uncounted(const struct history *history) {
     return history->due_ms && history->success_ms >= history->due_ms &&
            history->success_ms > history->once_ms;
 }
 
 /* This is a heuristic, because no store records whether a holder was a run. All runs of a job have
  * the same note, and a scheduled job is due from the time when one of its runs gets the lock. */
-bool history_has_expired_pause(const struct history *history) {
+bool last_result_is_expired_pause(const struct history *history) {
     struct token_holder dead = {.pid = 0}, last = {.pid = 0};
     bool has_own_note;
 
@@ -89,7 +89,7 @@ bool history_has_expired_pause(const struct history *history) {
 /* ---- text for people ---- */
 
 struct line_printer {
-    history_line *line;
+    last_result_line_fn *line;
     void *arg;
     bool zone;
 };
@@ -107,15 +107,15 @@ __attribute__((format(printf, 3, 4))) static void print_line(const struct line_p
 }
 
 static void print_last_run(const struct line_printer *t, const struct run_result *run) {
-    char when[HOLDER_WHEN_BYTES], took[DURATION_TEXT_BYTES], end[HISTORY_END_BYTES];
+    char when[HOLDER_WHEN_BYTES], took[DURATION_TEXT_BYTES], end[LAST_RESULT_END_BYTES];
     struct token_holder holder = {.host = HOLDER_UNNAMED}, author = {.pid = 0};
     char who[HOLDER_BYTES];
 
     token_read(run->who, &holder);
-    token_read(history_author(run), &author);
+    token_read(last_result_author(run), &author);
     holder_past(when, run->started_ms, t->zone);
     duration_span(took, run->duration_ms);
-    history_end(end, run);
+    last_result_format_end(end, run);
     print_line(t, "last run", "%s, %s, took %s, %s%s%s%s%s%s", holder.host, when, took, end,
                *run->by ? " by " : "", *run->by ? author.host : "", *author.note ? " (" : "",
                author.note, *author.note ? ")" : "");
@@ -130,7 +130,7 @@ static void print_missing_result(const struct line_printer *t, const struct hist
     /* Scripts may match the wording of 0.2.0. So if the output is no terminal, keep that wording
      * when there is a result or a dead holder. */
     bool as_released = !t->zone && (history->has_run || history->died);
-    bool is_pause = history_has_expired_pause(history);
+    bool is_pause = last_result_is_expired_pause(history);
 
     if (history->stale)
         print_line(t, "no result", "from %s holder: it %s",
@@ -178,7 +178,7 @@ static bool format_relative_time(char text[TIME_BYTES], const struct line_printe
 /* Prints the lines about --once. A terminal gets each fact only once. Other output also gets the
  * line "--once", which scripts may match. */
 static void print_once(const struct line_printer *t, const struct history *history) {
-    int64_t until_ms = history_until_ms(history);
+    int64_t until_ms = last_result_skip_until_ms(history);
     char once[JOB_WHEN_BYTES], when[TIME_BYTES], until[TIME_BYTES];
     const char *state = format_relative_time(until, t, until_ms) ? "done until" : "due since";
 
@@ -192,7 +192,7 @@ static void print_once(const struct line_printer *t, const struct history *histo
     format_relative_time(when, t, history->due_ms);
     if (history->due_ms)
         print_line(t, "due", "%s", when);
-    if (history_has_uncounted(history))
+    if (last_result_is_uncounted(history))
         print_line(t, "not counted", "the last success, because that run had no --once");
     holder_past(when, history->held_back_ms, t->zone);
     if (history->held_back_ms)
@@ -209,8 +209,8 @@ static void print_superseded(const struct line_printer *t, const struct history 
     print_line(t, "superseded", "by %s, last %s", *history->superseder ? who : "a newer run", when);
 }
 
-void history_tell(const struct history *history, bool held, bool zone, history_line *line,
-                  void *arg) {
+void last_result_print(const struct history *history, bool held, bool zone,
+                       last_result_line_fn *line, void *arg) {
     const struct line_printer t = {.line = line, .arg = arg, .zone = zone};
     char when[HOLDER_WHEN_BYTES];
 
@@ -229,10 +229,10 @@ void history_tell(const struct history *history, bool held, bool zone, history_l
         print_line(&t, "serial", "%llu", (unsigned long long)history->serial);
 }
 
-struct packed *history_copy(const struct history *history) {
+struct packed *last_result_pack(const struct history *history) {
     return packed_new(&shape, history);
 }
 
-struct history *history_restore(const struct packed *packed, struct history *out) {
+struct history *last_result_unpack(const struct packed *packed, struct history *out) {
     return packed_open(&shape, packed, out);
 }

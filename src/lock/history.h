@@ -9,53 +9,53 @@
 #include "base/packed.h"
 #include "store/store.h"
 
-enum { HISTORY_END_BYTES = RUN_OUTCOME_BYTES + 24 };
+enum { LAST_RESULT_END_BYTES = RUN_OUTCOME_BYTES + 24 };
 
 /* Sets *end from a run's outcome and exit status, and classifies the run as succeeded, failed or
  * not begun. `outcome` is a word from log_outcome(). */
-void history_run_end(struct run_end *end, const char *outcome, int status);
+void last_result_set_end(struct run_end *end, const char *outcome, int status);
 
 /* Sets *end for a release that records no run: the store keeps the lock's last result. */
-void history_keep_last_result(struct run_end *end);
+void last_result_keep(struct run_end *end);
 
 /* Returns true if the run has ended by itself, with the status 0. */
-bool history_is_success(const struct run_result *run);
+bool last_result_is_success(const struct run_result *run);
 
 /* Writes how the run has ended: "exit 3", "stopped, exit 124", "taken away". */
-void history_end(char text[HISTORY_END_BYTES], const struct run_result *run);
+void last_result_format_end(char text[LAST_RESULT_END_BYTES], const struct run_result *run);
 
 /* Returns true if the store knows nothing of any run. */
-bool history_is_empty(const struct history *history);
+bool last_result_is_empty(const struct history *history);
 
 /* Returns until when --once skips the job's runs; 0: not known. This is the end of the last
  * success's period, or the due time if the job has since run on a more frequent schedule. */
-int64_t history_until_ms(const struct history *history);
+int64_t last_result_skip_until_ms(const struct history *history);
 
 /* Returns true if a run without --once has succeeded since the job became due. That run may have
  * been other work under the same lock, so the job is still due. */
-bool history_has_uncounted(const struct history *history);
+bool last_result_is_uncounted(const struct history *history);
 
 /* Returns true if the holder whose lease expired (`died`) seems to have held the lock to pause a
  * job, rather than to run it. Such a holder need not have crashed. */
-bool history_has_expired_pause(const struct history *history);
+bool last_result_is_expired_pause(const struct history *history);
 
-/* Calls `line` for each fact, with a label of at most HISTORY_LABEL_COLUMNS:
+/* Calls `line` for each fact, with a label of at most LAST_RESULT_LABEL_COLUMNS:
  *     last run      web2, 2026-03-04 02:00:01 (6h ago), took 41s, exit 3 (root: backup)
  *     skipped       12 times, last 2026-03-04 02:00:01
  * `held`: the lock has a holder now. `zone`: for a terminal, where each time has its zone. */
-enum { HISTORY_LABEL_COLUMNS = sizeof "last success" - 1 };
-typedef void history_line(void *arg, const char *label, const char *text);
-void history_tell(const struct history *history, bool held, bool zone, history_line *line,
-                  void *arg);
+enum { LAST_RESULT_LABEL_COLUMNS = sizeof "last success" - 1 };
+typedef void last_result_line_fn(void *arg, const char *label, const char *text);
+void last_result_print(const struct history *history, bool held, bool zone,
+                       last_result_line_fn *line, void *arg);
 
 /* Returns the process name whose note is displayed with the result: the client that broke or
  * stopped the run if there is one, else the holder. It may be empty. */
-const char *history_author(const struct run_result *run);
+const char *last_result_author(const struct run_result *run);
 
 /* Returns a compact copy, which the caller frees; NULL if out of memory. */
-struct packed *history_copy(const struct history *history);
+struct packed *last_result_pack(const struct history *history);
 
-/* Expands a copy from history_copy() into *out, and returns `out`. */
-struct history *history_restore(const struct packed *packed, struct history *out);
+/* Expands a copy from last_result_pack() into *out, and returns `out`. */
+struct history *last_result_unpack(const struct packed *packed, struct history *out);
 
 #endif

@@ -209,12 +209,12 @@ void set_end_lost(const struct lock_set *set, struct run_end *end, int64_t *hold
         return;
     *hold_until = 0;
     if (set_has(set, MEMBER_STOPPED) || set_has(set, MEMBER_FREE))
-        history_keep_last_result(end);
+        last_result_keep(end);
 }
 
 bool set_end_unbegun(const struct lock_set *set, struct run_end *end) {
     if (is_pool(set))
-        history_keep_last_result(end);
+        last_result_keep(end);
     return is_pool(set);
 }
 

@@ -201,11 +201,11 @@ static void release_locks(const struct cleanup *cleanup, const struct guard_told
  * the run is "lost" if GUARD missed its deadline, and "stopped" if GUARD was killed. */
 static void set_run_result(struct run_end *end, const struct guard_told *state) {
     if (state->over || (state->status_known && !state->overdue))
-        history_run_end(end, state->outcome, state->status);
+        last_result_set_end(end, state->outcome, state->status);
     else if (state->overdue)
-        history_run_end(end, "lost", EXIT_NOT_OWNED);
+        last_result_set_end(end, "lost", EXIT_NOT_OWNED);
     else
-        history_run_end(end, "stopped", EXIT_SIGNAL_BASE + state->killed_by);
+        last_result_set_end(end, "stopped", EXIT_SIGNAL_BASE + state->killed_by);
 }
 
 /* Says what became of GUARD and of the command. */
@@ -257,7 +257,7 @@ static const struct lock *decide_result_and_release(const struct cleanup *cleanu
         lost = turn_check_set(cleanup->locks, cleanup->loop, connect_deadline_ms(cleanup->connect),
                               why);
     if (lost)
-        history_run_end(recorded, "lost", EXIT_NOT_OWNED);
+        last_result_set_end(recorded, "lost", EXIT_NOT_OWNED);
     end = *recorded;
     if (lost)
         set_end_lost(cleanup->locks, recorded, &hold_until);

@@ -11,7 +11,7 @@
 
 void failure_prepare(struct failure *failure, struct job *job, const struct lock *lock,
                      int64_t *hold_until) {
-    char end[HISTORY_END_BYTES], reason[HISTORY_END_BYTES + NOTE_MAX_BYTES + 8];
+    char end[LAST_RESULT_END_BYTES], reason[LAST_RESULT_END_BYTES + NOTE_MAX_BYTES + 8];
     struct run_result run = {.status = job->result.status};
     struct token_holder holder = {.pid = 0};
 
@@ -19,7 +19,7 @@ void failure_prepare(struct failure *failure, struct job *job, const struct lock
     if (!failure->is_due)
         return;
     snprintf(run.outcome, sizeof run.outcome, "%s", job->result.outcome);
-    history_end(end, &run);
+    last_result_format_end(end, &run);
     token_read(lock->token, &holder);
     snprintf(reason, sizeof reason, "%s%s%s", end, *holder.note ? " of " : "", holder.note);
     if (pause_make(failure->token, PAUSE_FAILURE, reason, NULL) != DONE)

@@ -92,8 +92,8 @@ static struct request request_of(char *const words[]) {
                               .job = job_of(words)};
 
     if (text_of(words, "outcome"))
-        history_run_end(&request.job.result, text_of(words, "outcome"),
-                        (int)number_of(words, "status"));
+        last_result_set_end(&request.job.result, text_of(words, "outcome"),
+                            (int)number_of(words, "status"));
     while (request.kind < ASK_PEEK && strcmp(VERBS[request.kind], words[2]) != 0)
         request.kind++;
     if (request.kind == ASK_PEEK) {

@@ -30,8 +30,9 @@ static void print_forgotten_line(void *arg, const char *label, const char *text)
                  text + (is_state ? strlen("is ") : 0));
 }
 
-static void print_history(struct forget_command *f, history_line *line) {
-    history_tell(&f->history, f->answer.holding > 0, isatty(STDERR_FILENO), line, &f->ctx.messages);
+static void print_history(struct forget_command *f, last_result_line_fn *line) {
+    last_result_print(&f->history, f->answer.holding > 0, isatty(STDERR_FILENO), line,
+                      &f->ctx.messages);
     if (f->events.count)
         line(&f->ctx.messages, "history", "the events that 'vlock history' shows");
 }
@@ -57,7 +58,7 @@ static enum outcome forget_history(struct forget_command *f, struct error *why) 
     if (store_omits_history(&f->answer))
         return error_set(why, FAILED, EXIT_UNREACHABLE,
                          "nothing was forgotten, because the lock's slot is moving: retry soon");
-    if (history_is_empty(&f->history) && !f->events.count && !f->events.damaged) {
+    if (last_result_is_empty(&f->history) && !f->events.count && !f->events.damaged) {
         message_note(&f->ctx.messages, "there is nothing to forget on %s", f->ctx.address.shown);
         return DONE;
     }

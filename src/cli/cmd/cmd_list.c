@@ -136,7 +136,7 @@ static bool is_wanted(const struct list_command *f, const struct answer *answer)
  * that have a due time in f->late.jobs. */
 static bool check_job_late(struct list_command *f, const struct surveyed *lock, int64_t now_ms) {
     struct history history;
-    int64_t due_ms = history_restore(lock->history, &history)->due_ms;
+    int64_t due_ms = last_result_unpack(lock->history, &history)->due_ms;
 
     f->late.jobs += due_ms != 0;
     return due_ms && due_ms < now_ms - f->late.grace_ms;

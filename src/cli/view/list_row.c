@@ -174,20 +174,20 @@ static void set_host_remark(struct row *row, const char *what, const char *name,
 }
 
 static void set_death_remark(struct row *row, const struct history *history) {
-    bool is_pause = history_has_expired_pause(history);
+    bool is_pause = last_result_is_expired_pause(history);
 
     set_host_remark(row, is_pause ? "a lease expired" : "died", history->dead, is_pause);
 }
 
 static void set_result_cell(struct row *row, const struct history *history) {
     const struct run_result *run = &history->last;
-    char end[HISTORY_END_BYTES], *comma;
+    char end[LAST_RESULT_END_BYTES], *comma;
 
     if (!history->has_run) {
         set_cell(row, RESULT, history->stale ? "no result" : "-");
         return;
     }
-    history_end(end, run);
+    last_result_format_end(end, run);
     comma = strchr(end, ',');
     if (row->form == ROW_BRIEF && comma) /* keep the outcome, and drop the exit status */
         *comma = '\0';
@@ -195,7 +195,7 @@ static void set_result_cell(struct row *row, const struct history *history) {
              history->stale && row->form != ROW_BRIEF ? " (stale)" : "");
     if (history->stale && row->form == ROW_BRIEF)
         snprintf(row->remark, sizeof row->remark, "(stale)");
-    if (history->stale || !history_is_success(run))
+    if (history->stale || !last_result_is_success(run))
         row->red_column = RESULT;
 }
 
@@ -221,7 +221,7 @@ static void fill_dead_holder_cells(struct row *row, const struct history *histor
     set_host_and_note(row, history->dead);
     set_age_cell(row, STARTED, history->died_since_ms);
     set_cell(row, TOOK, "-");
-    set_cell(row, RESULT, history_has_expired_pause(history) ? "expired" : "died");
+    set_cell(row, RESULT, last_result_is_expired_pause(history) ? "expired" : "died");
     *row->remark = '\0';
     row->red_column = RESULT;
 }
@@ -255,7 +255,7 @@ static void fill_runs_row(struct row *row, const struct answer *answer, const st
              : paused         ? "paused"
              : answer->ttl_ms ? "held"
                               : "free");
-    fill_last_run_cells(row, history_restore(lock->history, &history));
+    fill_last_run_cells(row, last_result_unpack(lock->history, &history));
     set_age_cell(row, DUE, history.due_ms);
     if (history.died)
         fill_dead_holder_cells(row, &history);
@@ -265,7 +265,7 @@ static void fill_runs_row(struct row *row, const struct answer *answer, const st
         !(answer->stopping && history.has_run && history.last.fence == answer->fence))
         show_current_holder(row, answer, &history);
     add_stopping_remark(row, answer, lock->stopping);
-    if (late && history_has_uncounted(&history))
+    if (late && last_result_is_uncounted(&history))
         append_remark(row, "(a run without --once does not count)");
     if (store_omits_history(answer))
         set_cells_unknown(row, HOST, SKIPS);

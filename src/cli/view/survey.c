@@ -349,7 +349,7 @@ static bool on_peek_reply(struct scan_state *s, struct peek_request *peek,
     /* A fence shows that a vlock has acquired the key since the scan, so it is a lock. */
     lock_found->string = lock_found->string && !event->answer.fence;
     if (s->survey->histories)
-        lock_found->history = history_copy(&peek->history);
+        lock_found->history = last_result_pack(&peek->history);
     s->no_memory =
         s->no_memory || !lock_found->answer || (s->survey->histories && !lock_found->history);
     return true;
