@@ -24,5 +24,5 @@ enum outcome acquisition_send_request(struct acquisition *acq, struct request re
                                       struct answer *out, struct error *why) {
     int64_t by_ms = deadline_fit(acq->deadline_ms, acq->plan.connect, &request);
 
-    return turn_ask(acq->plan.at, acq->plan.loop, &request, by_ms, out, why);
+    return lock_request_sync(acq->plan.at, acq->plan.loop, &request, by_ms, out, why);
 }

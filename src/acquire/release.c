@@ -37,10 +37,10 @@ enum outcome acquisition_release(struct acquisition *acq, enum outcome outcome,
     loop_take_signals(acq->plan.loop, NULL, NULL,
                       &other); /* another signal must not abort the release */
     loop_watch_end(acq->plan.loop, -1);
-    turn_release_set(set, acq->plan.loop, 0, release_deadline_ms(acq), &other);
+    set_release_sync(set, acq->plan.loop, 0, release_deadline_ms(acq), &other);
     for (unsigned i = 0; i < set->count; i++) {
         const struct set_member *member = &set->members[i];
-        enum outcome released = turn_released(&member->lock, &member->released, &other);
+        enum outcome released = lock_release_outcome(&member->lock, &member->released, &other);
         struct error before = acq->ending.kept;
 
         if (released == DONE || released == LOST || /* LOST: the lock is no longer ours */
@@ -58,7 +58,7 @@ enum outcome acquisition_release(struct acquisition *acq, enum outcome outcome,
 
 enum outcome acquisition_release_for_retry(struct acquisition *acq, struct error *why) {
     enum outcome outcome =
-        turn_release_set(&acq->set, acq->plan.loop, 0, release_deadline_ms(acq), why);
+        set_release_sync(&acq->set, acq->plan.loop, 0, release_deadline_ms(acq), why);
 
     for (unsigned i = 0; i < acq->set.count && outcome == DONE; i++) {
         struct set_member *member = &acq->set.members[i];
@@ -71,7 +71,7 @@ enum outcome acquisition_release_for_retry(struct acquisition *acq, struct error
         } else if (member->released.outcome == LOST &&
                    member->released.answer.fate == FATE_STOPPED) {
             acquisition_select_lock(acq, &member->lock);
-            outcome = turn_released(&member->lock, &member->released, why);
+            outcome = lock_release_outcome(&member->lock, &member->released, why);
         }
     }
     if (acq->plan.told)

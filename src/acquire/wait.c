@@ -22,7 +22,8 @@ static bool find_blocking_waiter(const struct acquisition *acq, struct waiter *f
 
     return acq->set.count == 1 && holder_has_room(&acq->holder, acq->lock->limit) &&
            !acq->holder.grace.left_ms &&
-           turn_ask(acq->lock->at, acq->plan.loop, &request, by_ms, &answer, NULL) == DONE &&
+           lock_request_sync(acq->lock->at, acq->plan.loop, &request, by_ms, &answer, NULL) ==
+               DONE &&
            answer.queue.waiting > 0;
 }
 
@@ -121,7 +122,7 @@ enum wake acquisition_next_event(struct acquisition *acq, struct lock_event *out
         int64_t until_ms =
             acq->deadline_ms ? progress_report_delay(&acq->progress, reason) : CLOCK_NEVER;
 
-        wake = turn_next(acq->plan.at->store, acq->plan.loop, until_ms, out);
+        wake = lock_poll_next(acq->plan.at->store, acq->plan.loop, until_ms, out);
     } while (wake == WAKE_DEADLINE);
     if (wake == WAKE_READY)
         apply_lock_event(acq, out);
@@ -245,7 +246,7 @@ enum outcome acquisition_confirm_held(struct acquisition *acq, struct error *why
         else
             lock_renew_by(&acq->set.members[i].lock, 0);
     while (unconfirmed) {
-        if (turn_next(acq->plan.at->store, acq->plan.loop, CLOCK_NEVER, &event) == WAKE_STOP)
+        if (lock_poll_next(acq->plan.at->store, acq->plan.loop, CLOCK_NEVER, &event) == WAKE_STOP)
             return error_set(why, STOPPED, EXIT_BUSY, "stopped");
         apply_lock_event(acq, &event);
         if (event.news == LOCK_LOST)

@@ -12,7 +12,7 @@
  *
  * A run has one result, but each release records it in a separate transaction, and a recorded
  * success cannot be undone. So before a run with several grants releases any, it checks that it
- * still holds all of them (turn_check_set()), and that check decides the result. */
+ * still holds all of them (set_find_lost_sync()), and that check decides the result. */
 #ifndef VLOCK_LOCK_SET_H
 #define VLOCK_LOCK_SET_H
 

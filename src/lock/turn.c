@@ -4,7 +4,7 @@
 #include "base/clock.h"
 #include "lock/holder.h"
 
-enum wake turn_sleep(struct store *store, struct loop *loop, int64_t deadline_ms) {
+enum wake lock_poll_sleep(struct store *store, struct loop *loop, int64_t deadline_ms) {
     struct sleeper sleeper;
     enum wake wake;
 
@@ -17,10 +17,10 @@ enum wake turn_sleep(struct store *store, struct loop *loop, int64_t deadline_ms
     return wake;
 }
 
-enum wake turn_next(struct store *store, struct loop *loop, int64_t deadline_ms,
-                    struct lock_event *out) {
+enum wake lock_poll_next(struct store *store, struct loop *loop, int64_t deadline_ms,
+                         struct lock_event *out) {
     while (!lock_next(store, out)) {
-        if (turn_sleep(store, loop, deadline_ms) == WAKE_STOP)
+        if (lock_poll_sleep(store, loop, deadline_ms) == WAKE_STOP)
             return WAKE_STOP;
         if (clock_now_ms() >= deadline_ms)
             return lock_next(store, out) ? WAKE_READY : WAKE_DEADLINE;
@@ -28,8 +28,9 @@ enum wake turn_next(struct store *store, struct loop *loop, int64_t deadline_ms,
     return WAKE_READY;
 }
 
-enum outcome turn_ask(struct store_lock *lock, struct loop *loop, const struct request *request,
-                      int64_t deadline_ms, struct answer *out, struct error *why) {
+enum outcome lock_request_sync(struct store_lock *lock, struct loop *loop,
+                               const struct request *request, int64_t deadline_ms,
+                               struct answer *out, struct error *why) {
     struct store_event event = {0};
 
     store_begin(lock, request, deadline_ms);
@@ -43,15 +44,15 @@ enum outcome turn_ask(struct store_lock *lock, struct loop *loop, const struct r
                 *why = event.why;
             return event.outcome;
         }
-        if (turn_sleep(lock->store, loop, CLOCK_NEVER) == WAKE_STOP) {
+        if (lock_poll_sleep(lock->store, loop, CLOCK_NEVER) == WAKE_STOP) {
             store_drop(lock);
             return error_set(why, STOPPED, EXIT_UNREACHABLE, "stopped while waiting for an answer");
         }
     }
 }
 
-enum wake turn_listen(struct store_lock *lock, struct loop *loop, const struct request *request,
-                      int64_t deadline_ms) {
+enum wake lock_listen_sync(struct store_lock *lock, struct loop *loop,
+                           const struct request *request, int64_t deadline_ms) {
     struct store_event event = {0};
 
     store_listen(lock, request);
@@ -61,13 +62,13 @@ enum wake turn_listen(struct store_lock *lock, struct loop *loop, const struct r
                 return WAKE_READY;
         if (clock_now_ms() >= deadline_ms)
             return WAKE_DEADLINE;
-        if (turn_sleep(lock->store, loop, deadline_ms) == WAKE_STOP)
+        if (lock_poll_sleep(lock->store, loop, deadline_ms) == WAKE_STOP)
             return WAKE_STOP;
     }
 }
 
-enum outcome turn_released(const struct lock *lock, const struct store_event *by,
-                           struct error *why) {
+enum outcome lock_release_outcome(const struct lock *lock, const struct store_event *by,
+                                  struct error *why) {
     char holder[HOLDER_BYTES];
 
     if (by->outcome == LOST) {
@@ -81,29 +82,29 @@ enum outcome turn_released(const struct lock *lock, const struct store_event *by
     return by->outcome;
 }
 
-enum outcome turn_release(struct lock *lock, struct loop *loop, int64_t leave_ms,
-                          int64_t deadline_ms, bool *on_purpose, struct error *why) {
+enum outcome lock_release_sync(struct lock *lock, struct loop *loop, int64_t leave_ms,
+                               int64_t deadline_ms, bool *on_purpose, struct error *why) {
     struct lock_event event;
 
     *on_purpose = false;
     lock_leave(lock, leave_ms, deadline_ms);
     do {
-        if (turn_next(lock->at->store, loop, CLOCK_NEVER, &event) == WAKE_STOP) {
+        if (lock_poll_next(lock->at->store, loop, CLOCK_NEVER, &event) == WAKE_STOP) {
             store_drop(lock->at);
             return error_set(why, STOPPED, EXIT_UNREACHABLE, "stopped while waiting for an answer");
         }
     } while (event.lock != lock || event.news != LOCK_RELEASED);
     *on_purpose = event.by.outcome == LOST && event.by.answer.fate == FATE_RELEASED;
-    return turn_released(lock, &event.by, why);
+    return lock_release_outcome(lock, &event.by, why);
 }
 
-enum outcome turn_release_set(struct lock_set *set, struct loop *loop, int64_t leave_ms,
+enum outcome set_release_sync(struct lock_set *set, struct loop *loop, int64_t leave_ms,
                               int64_t deadline_ms, struct error *why) {
     struct lock_event event;
 
     set_release(set, leave_ms, deadline_ms);
     while (set_has(set, MEMBER_RELEASING)) {
-        if (turn_next(set->members->lock.at->store, loop, CLOCK_NEVER, &event) == WAKE_STOP)
+        if (lock_poll_next(set->members->lock.at->store, loop, CLOCK_NEVER, &event) == WAKE_STOP)
             break;
         set_hear(set, &event);
     }
@@ -135,8 +136,8 @@ static bool wake_on_any_signal(void *arg, const struct signalfd_siginfo *info) {
     return true;
 }
 
-const struct lock *turn_check_set(struct lock_set *set, struct loop *loop, int64_t deadline_ms,
-                                  struct error *why) {
+const struct lock *set_find_lost_sync(struct lock_set *set, struct loop *loop, int64_t deadline_ms,
+                                      struct error *why) {
     enum { SIGNALLED_MS = 2000 };
     const struct lock *lost = NULL;
     struct lock_event event;
@@ -155,7 +156,7 @@ const struct lock *turn_check_set(struct lock_set *set, struct loop *loop, int64
 
         if (loop->signalled)
             deadline_ms = clock_earlier(deadline_ms, clock_now_ms() + SIGNALLED_MS);
-        wake = turn_next(set->members->lock.at->store, loop, deadline_ms, &event);
+        wake = lock_poll_next(set->members->lock.at->store, loop, deadline_ms, &event);
         if (wake == WAKE_DEADLINE)
             break;
         if (wake != WAKE_READY)
@@ -163,7 +164,7 @@ const struct lock *turn_check_set(struct lock_set *set, struct loop *loop, int64
         set_hear(set, &event);
         if (!lost && event.by.outcome == LOST && event.by.answer.fate != FATE_RELEASED) {
             lost = event.lock;
-            turn_released(lost, &event.by, why);
+            lock_release_outcome(lost, &event.by, why);
         }
     }
     loop_take_signals(loop, NULL, NULL, NULL);

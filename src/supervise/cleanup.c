@@ -62,7 +62,7 @@ enum outcome cleanup_withdraw(const struct lock *lock, const char *id, struct lo
 
     if (strlen(id) != REQUEST_ID_BYTES)
         return DONE;
-    while (turn_ask(lock->at, loop, &request, deadline_ms, &answer, why) != DONE) {
+    while (lock_request_sync(lock->at, loop, &request, deadline_ms, &answer, why) != DONE) {
         if (lock->ttl_ms != TTL_NONE || why->status != EXIT_UNREACHABLE ||
             clock_now_ms() + BACKOFF_MS >= deadline_ms)
             return FAILED;
@@ -88,7 +88,7 @@ void cleanup_spares(struct lock_set *locks, struct loop *loop,
         locks->count) /* otherwise no lock was chosen, and every reply was awaited */
         set_withdraw_again(locks);
     while (locks->all_count > locks->count && has_withdrawal(locks) &&
-           turn_next(locks->all->lock.at->store, loop, deadline_ms, &event) == WAKE_READY) {
+           lock_poll_next(locks->all->lock.at->store, loop, deadline_ms, &event) == WAKE_READY) {
         set_hear(locks, &event);
         if (event.news == LOCK_WITHDRAWN && event.by.outcome != DONE)
             why = event.by.why;
@@ -154,8 +154,8 @@ static bool is_still_guards_grant(const struct cleanup *cleanup, struct set_memb
 
     if (cleanup->ours)
         return true;
-    peek->outcome =
-        turn_ask(member->lock.at, cleanup->loop, &request, deadline_ms, &peek->answer, &peek->why);
+    peek->outcome = lock_request_sync(member->lock.at, cleanup->loop, &request, deadline_ms,
+                                      &peek->answer, &peek->why);
     if (peek->outcome == DONE)
         return peek->answer.fence == member->lock.fence;
     return peek->outcome == LOST && (peek->answer.stopping || member->lock.limit > 1);
@@ -193,7 +193,7 @@ static void release_locks(const struct cleanup *cleanup, const struct guard_told
         success_record(locks, cleanup->loop, NULL, cleanup->messages, left_ms,
                        success_deadline_ms(state->due_ms));
     else
-        turn_release_set(locks, cleanup->loop, left_ms, deadline_ms, &why);
+        set_release_sync(locks, cleanup->loop, left_ms, deadline_ms, &why);
     withdraw_pending_acquires(cleanup, state);
 }
 
@@ -254,8 +254,8 @@ static const struct lock *decide_result_and_release(const struct cleanup *cleanu
     const struct lock *lost = NULL;
 
     if (state->status_known && !state->over)
-        lost = turn_check_set(cleanup->locks, cleanup->loop, connect_deadline_ms(cleanup->connect),
-                              why);
+        lost = set_find_lost_sync(cleanup->locks, cleanup->loop,
+                                  connect_deadline_ms(cleanup->connect), why);
     if (lost)
         last_result_set_end(recorded, "lost", EXIT_NOT_OWNED);
     end = *recorded;

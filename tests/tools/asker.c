@@ -174,8 +174,8 @@ static void print_peek(const struct answer *answer) {
 static void ask(struct client *client, struct loop *loop) {
     struct answer answer = {0};
     struct error why = {0};
-    enum outcome outcome =
-        turn_ask(client->lock, loop, &client->request, clock_now_ms() + PATIENCE_MS, &answer, &why);
+    enum outcome outcome = lock_request_sync(client->lock, loop, &client->request,
+                                             clock_now_ms() + PATIENCE_MS, &answer, &why);
 
     if (outcome == HELD && client->request.waits && !answer.declined.why)
         store_listen(client->lock, &client->request);

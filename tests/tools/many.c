@@ -87,7 +87,7 @@ static void release_all(struct store *store, struct loop *loop, struct one *all,
         else if (all[i].lock.fsm.state != FSM_LOST)
             lock_cancel(&all[i].lock);
     while (counts->released < held &&
-           turn_next(store, loop, clock_now_ms() + 60000, &event) == WAKE_READY)
+           lock_poll_next(store, loop, clock_now_ms() + 60000, &event) == WAKE_READY)
         hear(&event, counts);
     printf("released %u cpu %lu\n", counts->released,
            (unsigned long)clock() / (CLOCKS_PER_SEC / 1000));
@@ -130,7 +130,7 @@ int main(int argc, char **argv) {
             if (!begin(&all[count++], store, argv[i], (unsigned)j, atoll(argv[2]), &why))
                 return 71;
     while (!over) {
-        if (turn_next(store, &loop, clock_now_ms() + 100, &event) == WAKE_READY)
+        if (lock_poll_next(store, &loop, clock_now_ms() + 100, &event) == WAKE_READY)
             hear(&event, &counts);
         tell(&counts, &told, &told_ms);
     }

@@ -64,7 +64,7 @@ static enum outcome ask(struct watcher *w, enum request_kind kind, int64_t deadl
                               .id = w->id,
                               .ttl_ms = w->ttl_ms,
                               .patient = kind == ASK_RENEW};
-    enum outcome outcome = turn_ask(w->lock, &w->loop, &request, deadline_ms, answer, why);
+    enum outcome outcome = lock_request_sync(w->lock, &w->loop, &request, deadline_ms, answer, why);
 
     if (outcome == DONE)
         lease_given(&w->lease, w->ttl_ms, answer->asked_ms, answer->ttl_ms, answer->while_alive);
@@ -105,7 +105,7 @@ static int watch(struct watcher *w) {
     for (;;) {
         int64_t until_ms =
             w->still ? CLOCK_NEVER : clock_earlier(w->lease.renew_at_ms, w->lease.ends_ms);
-        enum wake wake = turn_listen(w->lock, &w->loop, &renewal, until_ms);
+        enum wake wake = lock_listen_sync(w->lock, &w->loop, &renewal, until_ms);
 
         if (wake == WAKE_STOP) {
             tell("stopped");

@@ -64,8 +64,8 @@ void context_describe_loss(struct context *ctx, const struct answer *lost,
 
     holder_describe_instead(text, HOLDER_BYTES, lost, ctx->address.kind != ADDRESS_LOCAL);
     if (lost->fate || ctx->options->value[OPT_IF_HELD] ||
-        turn_ask(ctx->at, &ctx->loop, &peek, connect_deadline_ms(&ctx->connect), &now, &why) !=
-            DONE ||
+        lock_request_sync(ctx->at, &ctx->loop, &peek, connect_deadline_ms(&ctx->connect), &now,
+                          &why) != DONE ||
         !was_stopped_or_broken(ctx, &history))
         return;
     length = (size_t)(stpcpy(text, "'vlock stop' or 'vlock break' has taken the lock, by ") - text);

@@ -113,7 +113,7 @@ static bool is_wrong_url(struct doctor *d) {
     if (mode != MODE_SENTINEL && !(mode == MODE_STANDALONE && url->topology == ADDRESS_CLUSTER) &&
         !(mode == MODE_CLUSTER && url->db))
         return false;
-    if (turn_ask(d->lock, &d->ctx.loop, &peek, d->deadline_ms, &answer, &why) == DONE)
+    if (lock_request_sync(d->lock, &d->ctx.loop, &peek, d->deadline_ms, &answer, &why) == DONE)
         return false;
     doctor_fail(d, CHECK_ROLE, &why);
     return true;

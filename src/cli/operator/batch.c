@@ -224,7 +224,8 @@ void batch_run(struct batch *b, batch_step *first) {
             start_target(b, b->targets[next++], first);
         batch_select(b, NULL);
         loop_watch_outputs(&b->ctx.loop, b->waiting && !b->is_stopped);
-        wake = b->open ? turn_next(b->ctx.store, &b->ctx.loop, until_ms, &event) : WAKE_DEADLINE;
+        wake =
+            b->open ? lock_poll_next(b->ctx.store, &b->ctx.loop, until_ms, &event) : WAKE_DEADLINE;
         if (wake == WAKE_DEADLINE)
             return;
         if (wake == WAKE_READY) {

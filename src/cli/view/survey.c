@@ -410,7 +410,7 @@ static enum outcome run_scan_loop(struct scan_state *s, struct error *why) {
                 return error_set(why, STOPPED, EXIT_UNREACHABLE, "stopped");
         }
         if ((s->pending_batches || s->pending_peeks) &&
-            turn_sleep(survey->store, survey->loop, s->next_progress_ms) == WAKE_STOP)
+            lock_poll_sleep(survey->store, survey->loop, s->next_progress_ms) == WAKE_STOP)
             return STOPPED;
     }
     return DONE;

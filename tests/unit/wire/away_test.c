@@ -96,7 +96,7 @@ static enum outcome ask(struct store_lock *lock, bool patient, int64_t ms) {
     struct request request = {.kind = ASK_PEEK, .patient = patient};
     struct answer answer;
 
-    return turn_ask(lock, &loop, &request, clock_now_ms() + ms, &answer, &why);
+    return lock_request_sync(lock, &loop, &request, clock_now_ms() + ms, &answer, &why);
 }
 
 /* Asks in vain until the server is said to be away. A short time may be over before the first

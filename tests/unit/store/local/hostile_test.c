@@ -213,13 +213,13 @@ static void test_stopped_process(struct local *local) {
     local_ask(local, ASK_ACQUIRE, "s", "alice", ID_1, 60000);
     child = start_stopped(in_directory("s"));
     start_ms = clock_now_ms();
-    check(turn_ask(local_lock(local, "s"), &local->loop, &request, start_ms + 50, &local->answer,
-                   &local->why) == FAILED &&
+    check(lock_request_sync(local_lock(local, "s"), &local->loop, &request, start_ms + 50,
+                            &local->answer, &local->why) == FAILED &&
               local->why.status == EXIT_UNREACHABLE && clock_now_ms() >= start_ms + 50,
           "a stopped process that keeps the file is waited for until the deadline");
     local->connect.reply_timeout_ms = 30;
-    check(turn_ask(local_lock(local, "s"), &local->loop, &request, start_ms + LOCAL_REPLY_MS,
-                   &local->answer, &local->why) == FAILED &&
+    check(lock_request_sync(local_lock(local, "s"), &local->loop, &request,
+                            start_ms + LOCAL_REPLY_MS, &local->answer, &local->why) == FAILED &&
               clock_now_ms() < start_ms + LOCAL_REPLY_MS,
           "and no longer than one reply may take");
     local->connect.reply_timeout_ms = LOCAL_REPLY_MS;

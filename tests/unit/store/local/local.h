@@ -94,9 +94,9 @@ static inline enum outcome local_send(struct local *local, const char *key, stru
     snprintf(text, sizeof text, "%032d", id);
     request.id = id == NOBODYS ? NULL : text;
     memset(&local->answer, 0x55, sizeof local->answer);
-    return turn_ask(local_lock(local, key), &local->loop, &request,
-                    clock_after(clock_now_ms(), 2 * local->connect.reply_timeout_ms),
-                    &local->answer, &local->why);
+    return lock_request_sync(local_lock(local, key), &local->loop, &request,
+                             clock_after(clock_now_ms(), 2 * local->connect.reply_timeout_ms),
+                             &local->answer, &local->why);
 }
 
 static inline enum outcome local_ask(struct local *local, enum request_kind kind, const char *key,
@@ -120,7 +120,7 @@ static inline enum outcome local_listen(struct local *local, const char *key,
             *notified = event.lock == lock && event.news == STORE_NOTIFIED;
         if (*notified || over)
             return DONE;
-        if (turn_sleep(local->store, &local->loop, until_ms) == WAKE_STOP)
+        if (lock_poll_sleep(local->store, &local->loop, until_ms) == WAKE_STOP)
             return STOPPED;
     }
 }

@@ -99,7 +99,7 @@ static int contend(int process) {
             holding = holding || actors[i].holds;
         }
         if (left > 0)
-            turn_sleep(local.store, &local.loop, holding ? 0 : until_ms);
+            lock_poll_sleep(local.store, &local.loop, holding ? 0 : until_ms);
     }
     local_close(&local);
     return left == 0 ? 0 : 3;

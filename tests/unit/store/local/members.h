@@ -87,7 +87,7 @@ static inline bool all_are(struct local *local, const struct member *members, in
             return true;
         if (clock_now_ms() >= until_ms)
             return false;
-        turn_sleep(local->store, &local->loop, until_ms);
+        lock_poll_sleep(local->store, &local->loop, until_ms);
     }
 }
 
