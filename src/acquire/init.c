@@ -56,7 +56,7 @@ static enum outcome init_extra_lock(struct acquisition *acq, unsigned i, struct 
     terms.beside_job = acq->plan.job.once_ms && i + 1 < acq->plan.count;
     lock_init(&acq->set.members[i].lock, at, name, is_slot ? extra->token : acq->plan.token,
               &terms);
-    return is_slot ? token_vary(extra->token, acq->plan.token, why) : DONE;
+    return is_slot ? token_rerandomize(extra->token, acq->plan.token, why) : DONE;
 }
 
 enum outcome acquisition_bind(struct acquisition *acq, struct error *why) {

@@ -18,9 +18,9 @@ static int64_t release_others_if_paused(struct acquisition *acq) {
     struct run_end *result = &acq->plan.job.result;
 
     if (acq->set.kind != SET_ALL ||
-        (!set_has(&acq->set, MEMBER_HELD) && !set_has(&acq->set, MEMBER_RELEASING)))
+        (!set_has_state(&acq->set, MEMBER_HELD) && !set_has_state(&acq->set, MEMBER_RELEASING)))
         return CLOCK_NEVER;
-    if (acq->is_paused && !set_has(&acq->set, MEMBER_RELEASING)) {
+    if (acq->is_paused && !set_has_state(&acq->set, MEMBER_RELEASING)) {
         message_event(acq->plan.messages, "releasing the other locks until the pause has ended");
         last_result_keep(result);
         set_release(&acq->set, 0, connect_deadline_ms(acq->plan.connect));
@@ -43,7 +43,7 @@ static int64_t advance_period_if_paused(struct acquisition *acq) {
         return clock_now_ms() + plan->job.once_ms + FSM_FRESH_MS;
     period = when_period_at(&plan->when, wall_ms);
     if (acq->is_paused && period.begins_ms > plan->job.period.begins_ms) {
-        period_give(&plan->job, period);
+        period_assign(&plan->job, period);
         if (plan->told)
             plan->told->period_ms = period.begins_ms;
     }
@@ -80,7 +80,7 @@ enum outcome paused_on_grant(struct acquisition *acq) {
 }
 
 void paused_on_release(struct lock_event *event) {
-    if (lock_may_stay(event->lock))
+    if (lock_end_is_unconfirmed(event->lock))
         ((struct set_member *)event->lock)->state = MEMBER_HELD;
     else if (event->by.outcome == LOST && event->by.answer.fate == FATE_STOPPED)
         event->news = LOCK_LOST;

@@ -23,10 +23,10 @@ enum outcome acquisition_release(struct acquisition *acq, enum outcome outcome,
 
     if (outcome != HELD) /* an earlier refusal is no longer the reason */
         acq->ending.kind = END_NONE;
-    if (!set_has(set, MEMBER_HELD) && !set_has(set, MEMBER_STOPPED) &&
-        !set_has(set, MEMBER_RELEASING))
+    if (!set_has_state(set, MEMBER_HELD) && !set_has_state(set, MEMBER_STOPPED) &&
+        !set_has_state(set, MEMBER_RELEASING))
         return outcome;
-    if (!(set_next_wanted(set) && set_end_unbegun(set, &acq->plan.job.result)) &&
+    if (!(set_next_wanted(set) && set_end_not_started(set, &acq->plan.job.result)) &&
         acq->plan.program) {
         int status = outcome == STOPPED ? interrupt_status(&acq->interrupt, acq->plan.loop)
                      : outcome == HELD  ? EXIT_BUSY
@@ -63,7 +63,7 @@ enum outcome acquisition_release_for_retry(struct acquisition *acq, struct error
     for (unsigned i = 0; i < acq->set.count && outcome == DONE; i++) {
         struct set_member *member = &acq->set.members[i];
 
-        if (member->lock.fsm.state == FSM_RELEASED && lock_may_stay(&member->lock) &&
+        if (member->lock.fsm.state == FSM_RELEASED && lock_end_is_unconfirmed(&member->lock) &&
             lock_ends_ms(&member->lock) == CLOCK_NEVER) {
             member->state = MEMBER_HELD;
             *why = member->released.why;

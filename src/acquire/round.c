@@ -5,7 +5,7 @@
 
 static bool has_pending_requests(const struct lock_set *set) {
     for (unsigned i = 0; i < set->count; i++)
-        if (lock_is_wanted(&set->members[i].lock) ||
+        if (lock_is_acquiring(&set->members[i].lock) ||
             set->members[i].lock.fsm.state == FSM_WITHDRAWING)
             return true;
     return false;
@@ -31,7 +31,7 @@ void round_end(struct acquisition *acq, struct round *round, enum outcome outcom
 
         if (outcome == STOPPED)
             lock->fsm.withdraw_ms = 0;
-        if (lock_is_wanted(lock))
+        if (lock_is_acquiring(lock))
             lock_cancel(lock);
     }
 }

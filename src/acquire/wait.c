@@ -37,7 +37,7 @@ enum outcome acquisition_classify_failure(struct acquisition *acq, enum outcome 
     /* If another lock was lost, report that loss. A grant of this lock would expire by itself. */
     if (acq->lost && lock->ttl_ms != TTL_NONE)
         return outcome;
-    acq->ending.open = lock_may_stay(lock) && (lock->fsm.joins || outcome != HELD);
+    acq->ending.open = lock_end_is_unconfirmed(lock) && (lock->fsm.joins || outcome != HELD);
     if (outcome != HELD && !(outcome == UNSURE && lock_was_busy(lock)))
         return outcome == UNSURE ? FAILED : outcome;
     if (!find_blocking_waiter(acq, &acq->ending.first_waiter))
@@ -55,7 +55,7 @@ static void warn_if_ancestor_holds(struct acquisition *acq, const char *token) {
     token_host(here);
     if (!acq->plan.warns_if_ancestor_holds || !token_read(token, &holder) ||
         strcmp(holder.host, here) != 0 || holder.pid == acq->plan.pid ||
-        !ancestors_has((pid_t)holder_pid(&holder)))
+        !ancestors_has((pid_t)holder_live_pid(&holder)))
         return;
     acq->plan.warns_if_ancestor_holds = false;
     live_line_erase(&acq->progress.live);
@@ -91,7 +91,7 @@ int64_t acquisition_record_holder(struct acquisition *acq, const struct answer *
 /* Updates the set with `event`, records a `vlock stop`, and informs FRONT of the locks that we now
  * hold. */
 static void apply_lock_event(struct acquisition *acq, struct lock_event *event) {
-    set_hear(&acq->set, event);
+    set_on_event(&acq->set, event);
     if (event->news == LOCK_RELEASED)
         paused_on_release(event);
     acq->stopped =
@@ -151,7 +151,7 @@ enum outcome acquisition_await_lock(struct acquisition *acq, struct error *why) 
             return paused_on_grant(acq);
         }
         if (is_own && event.news == LOCK_WAITS)
-            lock_look_at(lock, acquisition_record_holder(acq, &event.by.answer));
+            lock_set_next_poll(lock, acquisition_record_holder(acq, &event.by.answer));
         if (is_own && event.news == LOCK_GIVES_UP) {
             outcome = event.by.outcome;
             if (outcome == HELD && event.by.news == STORE_ANSWERED)

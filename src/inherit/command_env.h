@@ -13,7 +13,7 @@ struct command_env {
     const struct url_scope *scope; /* of the store */
     const char *prefix;
     const char *url;              /* the store, if only a token file names it; else NULL */
-    const struct lock_set *locks; /* the held locks; VLOCK_NAME is that of set_lead() */
+    const struct lock_set *locks; /* the held locks; VLOCK_NAME is that of set_lead_member() */
     const struct inherited *run;  /* the enclosing run that owns these locks, or NULL */
     const char *lent_slots;       /* if not empty, the value for VLOCK_SLOT */
     bool is_unheld;               /* --overlap */

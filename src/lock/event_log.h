@@ -2,7 +2,7 @@
  * and for each command that has run under one.
  *
  *     struct log_entry entry = {.event = "release", .status = 0};
- *     log_entry_of_lock(&entry, &lock);
+ *     log_entry_from_lock(&entry, &lock);
  *     event_log_write(&log, &entry);
  *
  * Each line is one write to the end of the file. An error there is a warning, and never changes an
@@ -56,7 +56,7 @@ struct log_entry {
 };
 
 /* Fills in the fields of *entry that come from `lock`. */
-void log_entry_of_lock(struct log_entry *entry, const struct lock *lock);
+void log_entry_from_lock(struct log_entry *entry, const struct lock *lock);
 
 /* Returns the word for a request that has ended like this: "done", "busy", "lost", "stopped",
  * "unreachable", "refused"; "not-started" for everything else. -E may have changed the `status` of
@@ -68,8 +68,8 @@ const char *log_outcome(enum outcome outcome, int status);
 int64_t log_held_ms(uint64_t fence);
 
 /* Logs `event` for a lock of this process. */
-void event_log_of_lock(const struct event_log *log, const char *event, int status,
-                       const struct lock *lock);
+void event_log_write_lock(const struct event_log *log, const char *event, int status,
+                          const struct lock *lock);
 
 void event_log_write(const struct event_log *log, const struct log_entry *entry);
 
@@ -77,6 +77,6 @@ void event_log_write(const struct event_log *log, const struct log_entry *entry)
  * `process` does. If the log is such a descriptor, duplicates it into log->kept, which must stay
  * open. Returns false, and turns the log off, if the duplicate could keep a reader waiting for
  * EOF. */
-bool event_log_keep(struct event_log *log, pid_t process);
+bool event_log_detach(struct event_log *log, pid_t process);
 
 #endif

@@ -79,10 +79,10 @@ bool last_result_is_expired_pause(const struct history *history) {
          /* a broken holder may have been a pause */
          strcmp(dead.note, last.note) == 0 && !*history->last.by))
         return false;
-    has_own_note = *dead.note && !note_seems_made_up(dead.note);
+    has_own_note = *dead.note && !note_looks_default(dead.note);
     if (history->due_ms)
         return has_own_note || history->died_since_ms < history->due_ms;
-    return has_own_note && note_seems_made_up(last.note) &&
+    return has_own_note && note_looks_default(last.note) &&
            strcmp(history->behind, history->dead) == 0;
 }
 
@@ -113,13 +113,13 @@ static void print_last_run(const struct line_printer *t, const struct run_result
 
     token_read(run->who, &holder);
     token_read(last_result_author(run), &author);
-    holder_past(when, run->started_ms, t->zone);
+    holder_format_past(when, run->started_ms, t->zone);
     duration_span(took, run->duration_ms);
     last_result_format_end(end, run);
     print_line(t, "last run", "%s, %s, took %s, %s%s%s%s%s%s", holder.host, when, took, end,
                *run->by ? " by " : "", *run->by ? author.host : "", *author.note ? " (" : "",
                author.note, *author.note ? ")" : "");
-    holder_name(who, sizeof who, run->who);
+    holder_format_name(who, sizeof who, run->who);
     if (*run->by) /* that process may still be running */
         print_line(t, "taken from", "%s", who);
 }
@@ -145,8 +145,8 @@ static void print_missing_result(const struct line_printer *t, const struct hist
         print_line(t, "no death", "it was no 'vlock run', or its command released the lock");
     if (!history->died)
         return;
-    holder_name(who, sizeof who, history->dead);
-    holder_past(when, history->died_since_ms, t->zone);
+    holder_format_name(who, sizeof who, history->dead);
+    holder_format_past(when, history->died_since_ms, t->zone);
     print_line(t, is_pause ? "expired" : "died", "%s%s%s", who,
                history->died_since_ms ? ", the holder since " : "",
                history->died_since_ms ? when : "");
@@ -155,10 +155,10 @@ static void print_missing_result(const struct line_printer *t, const struct hist
 static void print_skips(const struct line_printer *t, const struct history *history) {
     char text[HOLDER_BYTES];
 
-    holder_date(text, history->skip_ms, t->zone);
+    holder_format_date(text, history->skip_ms, t->zone);
     print_line(t, "skipped", "%llu time%s, last %s", (unsigned long long)history->skips,
                history->skips == 1 ? "" : "s", text);
-    holder_name(text, sizeof text, history->behind);
+    holder_format_name(text, sizeof text, history->behind);
     if (*history->behind)
         print_line(t, "behind", "%s", text);
 }
@@ -169,7 +169,7 @@ static bool format_relative_time(char text[TIME_BYTES], const struct line_printe
     int64_t left_ms = at_ms - clock_wall_ms();
     char date[HOLDER_WHEN_BYTES], span[DURATION_TEXT_BYTES];
 
-    holder_date(date, at_ms, t->zone);
+    holder_format_date(date, at_ms, t->zone);
     duration_span(span, left_ms > 0 ? left_ms : -left_ms);
     snprintf(text, TIME_BYTES, left_ms > 0 ? "%s (in %s)" : "%s (%s ago)", date, span);
     return left_ms > 0;
@@ -194,7 +194,7 @@ static void print_once(const struct line_printer *t, const struct history *histo
         print_line(t, "due", "%s", when);
     if (last_result_is_uncounted(history))
         print_line(t, "not counted", "the last success, because that run had no --once");
-    holder_past(when, history->held_back_ms, t->zone);
+    holder_format_past(when, history->held_back_ms, t->zone);
     if (history->held_back_ms)
         print_line(t, "held back", "by --once, last %s", when);
     if (until_ms && !t->zone)
@@ -204,8 +204,8 @@ static void print_once(const struct line_printer *t, const struct history *histo
 static void print_superseded(const struct line_printer *t, const struct history *history) {
     char who[HOLDER_BYTES], when[HOLDER_WHEN_BYTES];
 
-    holder_name(who, sizeof who, history->superseder);
-    holder_past(when, history->superseded_ms, t->zone);
+    holder_format_name(who, sizeof who, history->superseder);
+    holder_format_past(when, history->superseded_ms, t->zone);
     print_line(t, "superseded", "by %s, last %s", *history->superseder ? who : "a newer run", when);
 }
 
@@ -217,7 +217,7 @@ void last_result_print(const struct history *history, bool held, bool zone,
     if (history->has_run)
         print_last_run(&t, &history->last);
     print_missing_result(&t, history, held);
-    holder_past(when, history->success_ms, zone);
+    holder_format_past(when, history->success_ms, zone);
     if (history->success_ms)
         print_line(&t, "last success", "%s", when);
     print_once(&t, history);

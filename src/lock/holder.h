@@ -35,7 +35,7 @@ void holder_describe(char *text, size_t size, const struct answer *answer);
 
 /* If the lock is paused, writes "paused by USER on HOST until ..." and returns true. `zone`: add
  * the time zone. */
-bool holder_paused(char text[HOLDER_BYTES], const struct answer *answer, bool zone);
+bool holder_format_pause(char text[HOLDER_BYTES], const struct answer *answer, bool zone);
 
 /* Takes the answer to a request that created a pause. Returns a warning if a server crash could
  * lose the pause, else NULL. */
@@ -46,13 +46,14 @@ const char *holder_pause_risk(const struct answer *answer);
 bool holder_has_room(const struct answer *answer, unsigned limit);
 
 /* Returns true if a grace period, and no holder, has kept a client with this `limit` out. */
-bool holder_is_blocked(const struct answer *answer, unsigned limit);
+bool holder_grace_blocks(const struct answer *answer, unsigned limit);
 
 /* Writes "a grace period until 14:05:00, 3m12s left", and returns `text`. */
-const char *holder_grace(char text[HOLDER_WHO_BYTES], const struct answer *answer, bool zone);
+const char *holder_format_grace(char text[HOLDER_WHO_BYTES], const struct answer *answer,
+                                bool zone);
 
 /* Returns a sentence that explains the grace period in `answer`. */
-const char *holder_why_grace(const struct answer *answer);
+const char *holder_grace_reason(const struct answer *answer);
 
 /* Writes the holder phrase for a client with this `limit` that was refused. Also mentions a grace
  * period or, if holder_has_room(), the earlier waiter `first` (NULL if not known). */
@@ -64,7 +65,8 @@ void holder_describe_share(char *text, size_t size, const struct holding *share)
 
 /* Writes the holder phrase for a command whose token does not hold the lock. If the lock is free,
  * the text lists the usual causes, including eviction if `on_server`. */
-void holder_describe_instead(char *text, size_t size, const struct answer *answer, bool on_server);
+void holder_describe_not_owned(char *text, size_t size, const struct answer *answer,
+                               bool on_server);
 
 /* Describes how this process lost its lock, as in "the lock was taken over by web1 pid 7 (NOTE)".
  * `answer` is the answer that was LOST. `expired`: the lease had ended when the store was asked. */
@@ -72,50 +74,50 @@ void holder_describe_loss(char *text, size_t size, const struct answer *answer, 
 
 /* Writes the process that `token` names, as in "web1 pid 7", or else the shortened token. `fenced`:
  * the token belongs to a vlock. */
-void holder_who(char text[HOLDER_WHO_BYTES], const char *token, bool fenced);
+void holder_format_process(char text[HOLDER_WHO_BYTES], const char *token, bool fenced);
 
 /* Writes the process identified by `name` ("Names" in store.h), as in "web1 pid 7 (NOTE)". */
-void holder_name(char *text, size_t size, const char *name);
+void holder_format_name(char *text, size_t size, const char *name);
 
 /* If --hold-for keeps the lock although its command has ended, writes "kept by HOST until 14:05:00"
  * and returns true. A time that is not today has its date. */
-bool holder_kept(char text[HOLDER_WHO_BYTES], const struct answer *answer, bool zone);
+bool holder_format_kept(char text[HOLDER_WHO_BYTES], const struct answer *answer, bool zone);
 
 /* Returns the pid that a token of vlock's own form names. Returns 0 if that process was on this
  * host and has ended: no process has the pid now, or one that started after the token was made. */
-long holder_pid(const struct token_holder *holder);
+long holder_live_pid(const struct token_holder *holder);
 
 /* Writes an instant of the wall clock in local time: "2026-12-01 02:58:38", with `zone` also
  * " CET". If there is no such date, writes "an unknown time" and returns false. */
-bool holder_date(char text[HOLDER_WHEN_BYTES], int64_t wall_ms, bool zone);
+bool holder_format_date(char text[HOLDER_WHEN_BYTES], int64_t wall_ms, bool zone);
 
-/* Both write the date and how long ago it was: "2026-12-01 02:58:38 (3m12s ago)". holder_when()
- * omits the time zone. */
-void holder_past(char text[HOLDER_WHEN_BYTES], int64_t wall_ms, bool zone);
-void holder_when(char text[HOLDER_WHEN_BYTES], int64_t wall_ms);
+/* Both write the date and how long ago it was: "2026-12-01 02:58:38 (3m12s ago)".
+ * holder_format_when() omits the time zone. */
+void holder_format_past(char text[HOLDER_WHEN_BYTES], int64_t wall_ms, bool zone);
+void holder_format_when(char text[HOLDER_WHEN_BYTES], int64_t wall_ms);
 
 /* Writes the time that is left of a lease: "42s left", or "never expires" for TTL_NONE. */
-void holder_left(char text[HOLDER_WHEN_BYTES], int64_t ttl_ms);
+void holder_format_ttl(char text[HOLDER_WHEN_BYTES], int64_t ttl_ms);
 
-/* Like holder_left(), but if `lives` (see struct answer), writes that the lock is held until its
- * vlock process ends. For a session or a keeper, that is not the process named in the token. */
-void holder_lasts(char text[HOLDER_WHEN_BYTES], int64_t ttl_ms, bool lives);
+/* Like holder_format_ttl(), but if `lives` (see struct answer), writes that the lock is held until
+ * its vlock process ends. For a session or a keeper, that is not the process named in the token. */
+void holder_format_expiry(char text[HOLDER_WHEN_BYTES], int64_t ttl_ms, bool lives);
 
 /* Returns true if the lease has expired, but the lock stays held because its process is alive. */
 bool holder_is_overdue(const struct answer *answer);
 
 /* Returns the name of the holder that is being stopped, if it is known; else the holder's token. */
-const char *holder_process(const struct answer *answer);
+const char *holder_display_token(const struct answer *answer);
 
 /* Brings an answer that was given earlier up to date: subtracts the time since then from what was
  * left of the lease and of the grace period. */
 void holder_count_down(struct answer *answer);
 
 /* Returns a compact copy of `answer`, which the caller frees; NULL if out of memory. */
-struct packed *holder_copy(const struct answer *answer);
+struct packed *holder_pack(const struct answer *answer);
 
-/* Expands a copy from holder_copy() into *out, and returns `out`. */
-struct answer *holder_restore(const struct packed *packed, struct answer *out);
+/* Expands a copy from holder_pack() into *out, and returns `out`. */
+struct answer *holder_unpack(const struct packed *packed, struct answer *out);
 
 /* Returns true if the lock is held by shares, one or more. */
 bool holder_is_group(const struct answer *answer);
@@ -124,7 +126,7 @@ bool holder_is_group(const struct answer *answer);
 bool holder_is_stopping(const struct holding *share);
 
 /* Overwrites *answer so that it describes this one share as if it were an exclusive lock. */
-void holder_of_share(struct answer *answer, const struct holding *share);
+void holder_from_share(struct answer *answer, const struct holding *share);
 
 /* Returns the holder's fencing token; 0 if the holder is not a vlock. */
 uint64_t holder_fence(const struct answer *answer);

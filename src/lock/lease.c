@@ -22,7 +22,7 @@ static int64_t span(const struct lease *lease) {
     return lease->span_ms ? lease->span_ms : lease->ttl_ms;
 }
 
-void lease_given(struct lease *lease, int64_t ttl_ms, int64_t asked_ms, int64_t left_ms,
+void lease_start(struct lease *lease, int64_t ttl_ms, int64_t asked_ms, int64_t left_ms,
                  bool while_alive) {
     int64_t least_ms = left_ms < ttl_ms ? left_ms : ttl_ms; /* `extend --replace` made it shorter */
 
@@ -37,17 +37,17 @@ void lease_given(struct lease *lease, int64_t ttl_ms, int64_t asked_ms, int64_t 
                          : clock_after(asked_ms, left_ms - left_ms / 100 - DRIFT_MS);
 }
 
-void lease_retry(struct lease *lease, int64_t now_ms) {
+void lease_schedule_retry(struct lease *lease, int64_t now_ms) {
     lease->renew_at_ms =
         clock_after(now_ms, within(lease->ttl_ms / 20, LEAST_RETRY_MS, MOST_RETRY_MS));
 }
 
-void lease_limit(struct lease *lease, int64_t now_ms, int64_t left_ms) {
+void lease_shorten(struct lease *lease, int64_t now_ms, int64_t left_ms) {
     struct lease most = {.ttl_ms = left_ms};
 
     if (lease->ends_ms == CLOCK_NEVER && lease->ttl_ms != TTL_NONE)
         return;
-    lease_given(&most, left_ms, now_ms, left_ms, false);
+    lease_start(&most, left_ms, now_ms, left_ms, false);
     lease->ends_ms = clock_earlier(lease->ends_ms, most.ends_ms);
     lease->span_ms = clock_earlier(span(lease), left_ms);
 }
@@ -59,33 +59,33 @@ int64_t lease_kill_after_ms(const struct lease *lease) {
         return within(span_ms / 6, 0, MOST_KILL_AFTER_MS);
     return span_ms == lease->ttl_ms
                ? lease->kill_after_ms
-               : clock_earlier(lease->kill_after_ms, lease_longest_kill_after_ms(span_ms));
+               : clock_earlier(lease->kill_after_ms, lease_max_kill_after_ms(span_ms));
 }
 
-int64_t lease_longest_kill_after_ms(int64_t ttl_ms) {
+int64_t lease_max_kill_after_ms(int64_t ttl_ms) {
     struct lease lease = {0};
 
     if (ttl_ms == TTL_NONE)
         return TTL_MAX_MS;
-    lease_given(&lease, ttl_ms, 0, ttl_ms, false);
+    lease_start(&lease, ttl_ms, 0, ttl_ms, false);
     return lease_kill_at(&lease) - ttl_ms / 2;
 }
 
-int64_t lease_bears_ms(int64_t ttl_ms, int64_t kill_after_ms) {
+int64_t lease_max_outage_ms(int64_t ttl_ms, int64_t kill_after_ms) {
     struct lease lease = {.kill_after_ms = kill_after_ms};
 
-    lease_given(&lease, ttl_ms, 0, ttl_ms, false);
+    lease_start(&lease, ttl_ms, 0, ttl_ms, false);
     return within(lease_stop_at(&lease) - lease.renew_at_ms, 0, ttl_ms);
 }
 
-int64_t lease_least_ttl_ms(int64_t outage_ms, int64_t kill_after_ms) {
+int64_t lease_min_ttl_ms(int64_t outage_ms, int64_t kill_after_ms) {
     int64_t short_s = 0, enough_s = TTL_MAX_MS / 1000;
 
     while (enough_s - short_s > 1) {
         int64_t ttl_s = short_s + (enough_s - short_s) / 2;
 
-        if (lease_bears_ms(ttl_s * 1000, kill_after_ms) >= outage_ms &&
-            lease_longest_kill_after_ms(ttl_s * 1000) >= kill_after_ms)
+        if (lease_max_outage_ms(ttl_s * 1000, kill_after_ms) >= outage_ms &&
+            lease_max_kill_after_ms(ttl_s * 1000) >= kill_after_ms)
             enough_s = ttl_s;
         else
             short_s = ttl_s;

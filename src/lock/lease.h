@@ -25,22 +25,22 @@ struct lease {
     int64_t span_ms;
     int64_t ends_ms;       /* after this another client may hold the lock; CLOCK_NEVER */
     int64_t kill_after_ms; /* from TERM to KILL; 0: see lease_kill_after_ms(). Set by the caller
-                              before lease_given() */
+                              before lease_start() */
 };
 
 /* Starts a lease of `ttl_ms`, or renews it. The store was asked at `asked_ms` and answered that
  * `left_ms` are left, which is more than `ttl_ms` after an extend. `while_alive`: the lease does
  * not expire while this process lives. */
-void lease_given(struct lease *lease, int64_t ttl_ms, int64_t asked_ms, int64_t left_ms,
+void lease_start(struct lease *lease, int64_t ttl_ms, int64_t asked_ms, int64_t left_ms,
                  bool while_alive);
 
 /* Call it before asking the store to set the time left to `left_ms`. That may shorten the lease, so
  * this trusts it for at most `left_ms`, even if no answer comes. Does nothing for a lease that
  * lasts as long as this process. */
-void lease_limit(struct lease *lease, int64_t now_ms, int64_t left_ms);
+void lease_shorten(struct lease *lease, int64_t now_ms, int64_t left_ms);
 
 /* Schedules the next attempt, soon, after a renewal that failed at `now_ms`. */
-void lease_retry(struct lease *lease, int64_t now_ms);
+void lease_schedule_retry(struct lease *lease, int64_t now_ms);
 
 /* Returns the time between TERM and KILL, in ms: the lease's kill_after_ms if it is set, else a
  * sixth of the TTL, at most 5 s. */
@@ -49,15 +49,15 @@ int64_t lease_kill_after_ms(const struct lease *lease);
 /* Returns the largest kill_after_ms that fits into a lease of `ttl_ms`; less than 1 if none fits.
  * TERM is then due at half of the TTL. Renewal is due at a third, which leaves a sixth for
  * retries. */
-int64_t lease_longest_kill_after_ms(int64_t ttl_ms);
+int64_t lease_max_kill_after_ms(int64_t ttl_ms);
 
 /* Returns the longest store outage that a holder survives, whenever the outage begins: the time
  * from renew_at to stop_at. `kill_after_ms` is as in struct lease. */
-int64_t lease_bears_ms(int64_t ttl_ms, int64_t kill_after_ms);
+int64_t lease_max_outage_ms(int64_t ttl_ms, int64_t kill_after_ms);
 
 /* Returns the shortest TTL in whole seconds that survives an outage of `outage_ms` and has room for
  * `kill_after_ms`; about TTL_MAX_MS if there is none. */
-int64_t lease_least_ttl_ms(int64_t outage_ms, int64_t kill_after_ms);
+int64_t lease_min_ttl_ms(int64_t outage_ms, int64_t kill_after_ms);
 
 /* These return when the command must get KILL, so that it is gone when the lease ends; when it must
  * get TERM before that; and when KILL is overdue. CLOCK_NEVER for a lease that does not end. */

@@ -96,7 +96,7 @@ static enum fsm_action on_id_spent(struct lock_fsm *fsm, int64_t now_ms) {
 static enum fsm_action on_granted(struct lock_fsm *fsm, const struct fsm_answer *answer) {
     fsm->state = FSM_HELD;
     fsm->joined = false;
-    lease_given(&fsm->lease, fsm->lease.ttl_ms, answer->asked_ms, answer->ttl_ms,
+    lease_start(&fsm->lease, fsm->lease.ttl_ms, answer->asked_ms, answer->ttl_ms,
                 answer->while_alive);
     return fsm->watches ? FSM_LISTEN : FSM_NO_ACTION;
 }
@@ -188,7 +188,7 @@ static enum fsm_action on_renew_answer(struct lock_fsm *fsm, const struct fsm_an
         return FSM_NO_ACTION;
     }
     fsm->state = FSM_HELD;
-    lease_retry(&fsm->lease, now_ms);
+    lease_schedule_retry(&fsm->lease, now_ms);
     return FSM_NO_ACTION;
 }
 

@@ -120,7 +120,7 @@ struct lock_fsm {
 /* The answer of the store to the request under way. */
 struct fsm_answer {
     enum outcome outcome;
-    int64_t asked_ms, ttl_ms; /* DONE: see lease_given() */
+    int64_t asked_ms, ttl_ms; /* DONE: see lease_start() */
     /* HELD: the holder is being stopped for us, and has at most this time left; else 0. We keep
      * waiting, or neither run would do the work */
     int64_t stop_ms;

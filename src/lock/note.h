@@ -18,19 +18,19 @@
 
 /* Turns any text into a valid note, so that a bad note never fails a job: truncates it at a
  * character boundary, and replaces each control character with a space. Returns `note`. */
-const char *note_fit(char note[NOTE_MAX_BYTES + 1], const char *text);
+const char *note_sanitize(char note[NOTE_MAX_BYTES + 1], const char *text);
 
 /* Writes the default note. `program` is the name of the program that runs, or empty. If it is NULL,
  * the name of the process `pid` is used. */
-void note_make(char note[NOTE_MAX_BYTES + 1], const char *program, long pid);
+void note_make_default(char note[NOTE_MAX_BYTES + 1], const char *program, long pid);
 
-/* Returns true if the note has one of the forms that note_make() writes. */
-bool note_seems_made_up(const char *note);
+/* Returns true if the note has one of the forms that note_make_default() writes. */
+bool note_looks_default(const char *note);
 
 /* Adds "--hold-for DUR" to the note. If there is no room, this replaces the note's end. */
 void note_add_hold_for(char note[NOTE_MAX_BYTES + 1], int64_t hold_for_ms);
 
 /* Returns the DUR of the note's "--hold-for DUR" in ms; 0 if the note has none. */
-int64_t note_hold_for(const char *note);
+int64_t note_parse_hold_for(const char *note);
 
 #endif

@@ -12,13 +12,13 @@
 #define PAUSED_BY  "paused by "
 #define UNFINISHED "no success reported"
 
-enum outcome pause_make(char token[TOKEN_MAX_BYTES + 1], enum pause_cause cause, const char *reason,
-                        struct error *why) {
+enum outcome pause_make_token(char token[TOKEN_MAX_BYTES + 1], enum pause_cause cause,
+                              const char *reason, struct error *why) {
     char user[USERNAME_BYTES], text[USERNAME_BYTES + 2 * NOTE_MAX_BYTES], note[NOTE_MAX_BYTES + 1];
 
     user_name(user, sizeof user);
     snprintf(text, sizeof text, PAUSED_BY "%s%s%s", user, *reason ? ": " : "", reason);
-    return token_make(token, cause, note_fit(note, text), why);
+    return token_make(token, cause, note_sanitize(note, text), why);
 }
 
 size_t pause_reason_room(void) {
@@ -35,7 +35,7 @@ enum outcome pause_make_unfinished(char token[TOKEN_MAX_BYTES + 1], const char *
 
     token_read(of, &holder);
     snprintf(reason, sizeof reason, UNFINISHED "%s%s", *holder.note ? " by " : "", holder.note);
-    return pause_make(token, PAUSE_FAILURE, reason, why);
+    return pause_make_token(token, PAUSE_FAILURE, reason, why);
 }
 
 bool pause_is_unfinished(const char *token) {
@@ -48,7 +48,7 @@ enum pause_cause pause_read(const char *token, struct pause *out) {
     struct token_holder holder;
     const char *user = holder.note + strlen(PAUSED_BY), *end;
 
-    if (!token_read(token, &holder) || !pause_has_pid(holder.pid) ||
+    if (!token_read(token, &holder) || !pause_is_reserved_pid(holder.pid) ||
         !text_begins(holder.note, PAUSED_BY))
         return PAUSE_NONE;
     end = user + strcspn(user, ":");

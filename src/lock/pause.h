@@ -28,20 +28,20 @@ struct pause {
 };
 
 /* Returns true if a token with this PID is that of a pause. */
-static inline bool pause_has_pid(long pid) {
+static inline bool pause_is_reserved_pid(long pid) {
     return pid == PAUSE_CHOSEN || pid == PAUSE_FAILURE;
 }
 
 /* Makes the token of a pause by this user and host. Truncates `reason` to fit. Returns FAILED/71 if
  * the kernel gives no random bits. */
-enum outcome pause_make(char token[TOKEN_MAX_BYTES + 1], enum pause_cause cause, const char *reason,
-                        struct error *why);
+enum outcome pause_make_token(char token[TOKEN_MAX_BYTES + 1], enum pause_cause cause,
+                              const char *reason, struct error *why);
 
 /* Returns how many bytes of a reason fit. */
 size_t pause_reason_room(void);
 
 /* For --pause-unless-done: makes the token of the pause that begins if the holder of the token `of`
- * never reports how its job ended. Fails as pause_make() does. */
+ * never reports how its job ended. Fails as pause_make_token() does. */
 enum outcome pause_make_unfinished(char token[TOKEN_MAX_BYTES + 1], const char *of,
                                    struct error *why);
 
@@ -53,7 +53,7 @@ bool pause_is_unfinished(const char *token);
 enum pause_cause pause_read(const char *token, struct pause *out);
 
 /* Makes the token that holds a lock after a resume, for the `hold_ms` that remain of its
- * --hold-for. The lock was granted `age_ms` ago. Fails as pause_make() does. */
+ * --hold-for. The lock was granted `age_ms` ago. Fails as pause_make_token() does. */
 enum outcome pause_make_hold(char token[TOKEN_MAX_BYTES + 1], int64_t hold_ms, int64_t age_ms,
                              struct error *why);
 

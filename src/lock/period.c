@@ -185,7 +185,7 @@ static enum outcome parse_schedule(const char *text, struct when *when, struct e
         at = zone + strcspn(zone, SPACES);
         text_copy(when->zone, sizeof when->zone, zone, (size_t)(at - zone));
         at += strspn(at, SPACES);
-        if (schedule_refuse_timer(at, why) != DONE)
+        if (schedule_reject_systemd(at, why) != DONE)
             return FAILED;
         if (!*when->zone || !looks_like_schedule(at))
             return error_set(why, FAILED, EXIT_USAGE,
@@ -193,7 +193,7 @@ static enum outcome parse_schedule(const char *text, struct when *when, struct e
                              "quotes, as in 'CRON_TZ=Europe/Berlin 0 4 * * *'",
                              text);
         when->zone_from = "--once";
-    } else if (schedule_refuse_timer(at, why) != DONE) {
+    } else if (schedule_reject_systemd(at, why) != DONE) {
         return FAILED;
     } else if (!looks_like_schedule(at)) {
         return refuse_value(text, why);

@@ -38,7 +38,7 @@ enum outcome when_parse(const char *text, struct when *out, struct error *why);
 struct period when_period_at(const struct when *when, int64_t wall_ms);
 
 /* Assigns this period to the job, and sets its once_ms to the period's length. */
-static inline void period_give(struct job *job, struct period period) {
+static inline void period_assign(struct job *job, struct period period) {
     job->period = period;
     job->once_ms = period.ends_ms - period.begins_ms;
 }

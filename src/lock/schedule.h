@@ -30,12 +30,12 @@ enum outcome schedule_parse(const char *text, struct schedule *out, struct error
 
 /* Returns FAILED/64, with advice, if `text` has the syntax of systemd's OnCalendar=; else DONE. No
  * valid schedule has that syntax. */
-enum outcome schedule_refuse_timer(const char *text, struct error *why);
+enum outcome schedule_reject_systemd(const char *text, struct error *why);
 
 /* ---- the ticks (schedule.c) ---- */
 
 /* Returns the least number of days between two dates with ticks; 0 if no date has one. */
-int schedule_least_days(const struct schedule *schedule);
+int schedule_min_days_apart(const struct schedule *schedule);
 
 /* Returns the shortest time between two ticks, apart from changes of summer time. */
 int64_t schedule_interval_s(const struct schedule *schedule);

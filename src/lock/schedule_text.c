@@ -195,7 +195,7 @@ static bool is_systemd_calendar_word(const char *word, bool is_only) {
             (dash && !strchr(word, ',') && strchr(dash + 1, '-')));
 }
 
-enum outcome schedule_refuse_timer(const char *text, struct error *why) {
+enum outcome schedule_reject_systemd(const char *text, struct error *why) {
     static const char *const all[][2] = {
         {"minutely", "* * * * *"},       {"hourly", "@hourly"},   {"daily", "@daily"},
         {"weekly", "0 0 * * mon"},       {"monthly", "@monthly"}, {"quarterly", "0 0 1 */3 *"},
@@ -258,7 +258,7 @@ enum outcome schedule_parse(const char *text, struct schedule *out, struct error
     *days = (*days | *days >> 7) & 0x7f; /* 7 is Sunday, too */
     schedule.needs_both_days = is_star(words.word[FIELD_DAY]) || is_star(words.word[FIELD_WEEKDAY]);
     schedule.follows_clock = is_star(words.word[FIELD_MINUTE]) || is_star(words.word[FIELD_HOUR]);
-    if (!schedule_least_days(&schedule))
+    if (!schedule_min_days_apart(&schedule))
         return error_set(why, FAILED, EXIT_USAGE,
                          "the schedule '%s' of --once never ticks: correct its day of month field, "
                          "or its month field",

@@ -20,7 +20,7 @@ void set_choose(struct lock_set *set, struct set_member *member) {
     set->members = member;
     set->count = 1;
     for (unsigned i = 0; i < set->all_count; i++)
-        if (lock_is_wanted(&set->all[i].lock))
+        if (lock_is_acquiring(&set->all[i].lock))
             lock_cancel(&set->all[i].lock);
 }
 
@@ -33,8 +33,8 @@ void set_withdraw_again(struct lock_set *set) {
         struct lock *lock = &set->all[i].lock;
 
         if (set_is_spare(set, &set->all[i]) && lock->fsm.state == FSM_WITHDRAWN &&
-            lock_may_stay(lock))
-            lock_end_again(lock, 0);
+            lock_end_is_unconfirmed(lock))
+            lock_retry_end(lock, 0);
     }
 }
 
@@ -42,12 +42,12 @@ static bool is_pool(const struct lock_set *set) {
     return set->kind == SET_SLOTS;
 }
 
-unsigned set_names(const struct lock_set *set) {
+unsigned set_count_names(const struct lock_set *set) {
     return is_pool(set) ? 1 : set->count;
 }
 
-bool set_speaks(const struct lock_set *set, const struct set_member *member) {
-    return !is_pool(set) || member == set_lead(set);
+bool set_member_reports(const struct lock_set *set, const struct set_member *member) {
+    return !is_pool(set) || member == set_lead_member(set);
 }
 
 bool set_repeats_failure(const struct lock_set *set, const struct set_member *member) {
@@ -70,7 +70,7 @@ struct lock *set_next_wanted(const struct lock_set *set) {
     return next;
 }
 
-struct set_member *set_lead(const struct lock_set *set) {
+struct set_member *set_lead_member(const struct lock_set *set) {
     struct set_member *lead = set->members;
 
     for (unsigned i = 1; is_pool(set) && i < set->count; i++)
@@ -79,7 +79,8 @@ struct set_member *set_lead(const struct lock_set *set) {
     return lead;
 }
 
-const char *set_write_slots(const unsigned *slots, unsigned count, char text[SET_SLOTS_BYTES]) {
+const char *set_format_slot_list(const unsigned *slots, unsigned count,
+                                 char text[SET_SLOTS_BYTES]) {
     unsigned last = 0;
     int used = 0;
 
@@ -96,19 +97,19 @@ const char *set_write_slots(const unsigned *slots, unsigned count, char text[SET
     }
 }
 
-const char *set_slots(const struct lock_set *set, char text[SET_SLOTS_BYTES]) {
+const char *set_format_slots(const struct lock_set *set, char text[SET_SLOTS_BYTES]) {
     unsigned count = is_pool(set) ? set->count : 1, slots[SET_MEMBERS_MAX];
 
     for (unsigned i = 0; i < count; i++)
         slots[i] = set->members[i].lock.slot;
-    return set_write_slots(slots, count, text);
+    return set_format_slot_list(slots, count, text);
 }
 
-const char *set_pool_slots(const struct lock_set *set, char text[SET_SLOTS_BYTES]) {
-    return is_pool(set) ? set_slots(set, text) : NULL;
+const char *set_format_pool_slots(const struct lock_set *set, char text[SET_SLOTS_BYTES]) {
+    return is_pool(set) ? set_format_slots(set, text) : NULL;
 }
 
-struct set_member *set_job(const struct lock_set *set) {
+struct set_member *set_job_member(const struct lock_set *set) {
     struct set_member *member = set->members;
 
     while (member->lock.beside_job)
@@ -122,7 +123,7 @@ static void on_released(struct set_member *member, const struct store_event *by)
     /* If a reset found the lock stopped, release it instead. Do so for any shared lock, because its
      * answer may describe another share than the one with our stop marker. */
     if (lock->leaves_ms && by->outcome == LOST && (by->answer.stopping || lock->limit > 1)) {
-        lock_leave(lock, 0, lock->fsm.answer_by_ms); /* only a release ends a stop */
+        lock_let_expire(lock, 0, lock->fsm.answer_by_ms); /* only a release ends a stop */
         return;
     }
     member->state = MEMBER_FREE;
@@ -136,7 +137,7 @@ static void on_lost(struct set_member *member, const struct store_event *by) {
     member->released = *by;
 }
 
-void set_hear(struct lock_set *set, const struct lock_event *event) {
+void set_on_event(struct lock_set *set, const struct lock_event *event) {
     const struct store_event *by = &event->by;
 
     for (unsigned i = 0; i < set->count; i++) {
@@ -155,7 +156,7 @@ void set_hear(struct lock_set *set, const struct lock_event *event) {
         set_withdraw_again(set);
 }
 
-bool set_has(const struct lock_set *set, enum member_state state) {
+bool set_has_state(const struct lock_set *set, enum member_state state) {
     for (unsigned i = 0; i < set->count; i++)
         if (set->members[i].state == state)
             return true;
@@ -208,11 +209,11 @@ void set_end_lost(const struct lock_set *set, struct run_end *end, int64_t *hold
     if (!is_pool(set))
         return;
     *hold_until = 0;
-    if (set_has(set, MEMBER_STOPPED) || set_has(set, MEMBER_FREE))
+    if (set_has_state(set, MEMBER_STOPPED) || set_has_state(set, MEMBER_FREE))
         last_result_keep(end);
 }
 
-bool set_end_unbegun(const struct lock_set *set, struct run_end *end) {
+bool set_end_not_started(const struct lock_set *set, struct run_end *end) {
     if (is_pool(set))
         last_result_keep(end);
     return is_pool(set);
@@ -234,15 +235,15 @@ static void release_member(struct set_member *member, int64_t leave_ms, int64_t 
 
     if (member->state == MEMBER_FREE)
         return;
-    lock_leave(&member->lock, member->state == MEMBER_STOPPED && !pauses ? 0 : leave_ms,
-               deadline_ms);
+    lock_let_expire(&member->lock, member->state == MEMBER_STOPPED && !pauses ? 0 : leave_ms,
+                    deadline_ms);
     member->state = MEMBER_RELEASING;
 }
 
 /* Releases the lead member last: each slot records the run's result, and the store keeps the last
  * one. */
 void set_release(struct lock_set *set, int64_t leave_ms, int64_t deadline_ms) {
-    struct set_member *last = is_pool(set) ? set_lead(set) : &set->members[set->count - 1];
+    struct set_member *last = is_pool(set) ? set_lead_member(set) : &set->members[set->count - 1];
 
     for (unsigned i = 0; i < set->count; i++)
         if (&set->members[i] != last)

@@ -1,7 +1,7 @@
 /* set.h - the locks of one command: usually one, or several as enum set_kind describes. They share
  * a store, and each has its own lease. Only set.c and src/acquire know the kinds.
  *
- * Nothing here sleeps. The owner passes every event of lock_next() to set_hear():
+ * Nothing here sleeps. The owner passes every event of lock_next() to set_on_event():
  *
  *     FREE --acquired--> HELD --the store says: not ours--> FREE
  *                          |  --the store says: stopped---> STOPPED
@@ -68,40 +68,40 @@ bool set_is_spare(const struct lock_set *set, const struct set_member *member);
 void set_withdraw_again(struct lock_set *set);
 
 /* Returns how many different locks the set has. */
-unsigned set_names(const struct lock_set *set);
+unsigned set_count_names(const struct lock_set *set);
 
 /* Returns true if this member prints the messages about its lock. Of the slots of --take, only the
  * lead member does, to avoid duplicates. */
-bool set_speaks(const struct lock_set *set, const struct set_member *member);
+bool set_member_reports(const struct lock_set *set, const struct set_member *member);
 
 /* Returns true if the release of a slot has failed just as that of the slot before it. */
 bool set_repeats_failure(const struct lock_set *set, const struct set_member *member);
 
 /* Returns the member that represents the run: the first, or with --take the one with the highest
  * fence. */
-struct set_member *set_lead(const struct lock_set *set);
+struct set_member *set_lead_member(const struct lock_set *set);
 
 /* Writes the slot numbers of --take in ascending order, as in "1,3"; for another set, the slot of
  * the first lock. Returns `text`, or NULL if there is no slot. */
-const char *set_slots(const struct lock_set *set, char text[SET_SLOTS_BYTES]);
+const char *set_format_slots(const struct lock_set *set, char text[SET_SLOTS_BYTES]);
 
-/* Like set_slots(), but returns NULL unless the set is from --take. */
-const char *set_pool_slots(const struct lock_set *set, char text[SET_SLOTS_BYTES]);
+/* Like set_format_slots(), but returns NULL unless the set is from --take. */
+const char *set_format_pool_slots(const struct lock_set *set, char text[SET_SLOTS_BYTES]);
 
-/* Formats `slots` like set_slots(). `count` is at most SET_MEMBERS_MAX. */
-const char *set_write_slots(const unsigned *slots, unsigned count, char text[SET_SLOTS_BYTES]);
+/* Formats `slots` like set_format_slots(). `count` is at most SET_MEMBERS_MAX. */
+const char *set_format_slot_list(const unsigned *slots, unsigned count, char text[SET_SLOTS_BYTES]);
 
 /* Returns the lock that must be acquired next; NULL if all are HELD. */
 struct lock *set_next_wanted(const struct lock_set *set);
 
 /* Returns the lock that --once is for. */
-struct set_member *set_job(const struct lock_set *set);
+struct set_member *set_job_member(const struct lock_set *set);
 
 /* Updates the state of the member that `event` is about. */
-void set_hear(struct lock_set *set, const struct lock_event *event);
+void set_on_event(struct lock_set *set, const struct lock_event *event);
 
 /* Returns true if any lock is in this state. */
-bool set_has(const struct lock_set *set, enum member_state state);
+bool set_has_state(const struct lock_set *set, enum member_state state);
 
 /* Returns the lock whose lease ends first, of those that are HELD if there are any. */
 const struct lock *set_first_to_end(const struct lock_set *set);
@@ -123,7 +123,7 @@ void set_end_lost(const struct lock_set *set, struct run_end *end, int64_t *hold
 
 /* Call it if a run ends before it had all its grants, or before its command began. With --take that
  * does not count as a run: sets *end to keep the store's last result, and returns true. */
-bool set_end_unbegun(const struct lock_set *set, struct run_end *end);
+bool set_end_not_started(const struct lock_set *set, struct run_end *end);
 
 /* After the releases: returns true if one of them has recorded the run's result, or may have. */
 bool set_has_result(const struct lock_set *set);

@@ -125,7 +125,8 @@ enum outcome token_make(char token[TOKEN_MAX_BYTES + 1], long pid, const char *n
     return DONE;
 }
 
-enum outcome token_vary(char token[TOKEN_MAX_BYTES + 1], const char *like, struct error *why) {
+enum outcome token_rerandomize(char token[TOKEN_MAX_BYTES + 1], const char *like,
+                               struct error *why) {
     char digits[RANDOM_DIGITS + 1];
 
     if (random_digits(digits, why) != DONE)

@@ -39,7 +39,8 @@ enum outcome token_make(char token[TOKEN_MAX_BYTES + 1], long pid, const char *n
 
 /* Copies the token `like`, which token_make() made, with a new random part. Returns FAILED/71 if
  * the kernel gives no random bits. */
-enum outcome token_vary(char token[TOKEN_MAX_BYTES + 1], const char *like, struct error *why);
+enum outcome token_rerandomize(char token[TOKEN_MAX_BYTES + 1], const char *like,
+                               struct error *why);
 
 /* Validates a token that a user has chosen. Returns FAILED/64 if it is not allowed. */
 enum outcome token_check(const char *token, struct error *why);

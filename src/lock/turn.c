@@ -87,7 +87,7 @@ enum outcome lock_release_sync(struct lock *lock, struct loop *loop, int64_t lea
     struct lock_event event;
 
     *on_purpose = false;
-    lock_leave(lock, leave_ms, deadline_ms);
+    lock_let_expire(lock, leave_ms, deadline_ms);
     do {
         if (lock_poll_next(lock->at->store, loop, CLOCK_NEVER, &event) == WAKE_STOP) {
             store_drop(lock->at);
@@ -103,12 +103,12 @@ enum outcome set_release_sync(struct lock_set *set, struct loop *loop, int64_t l
     struct lock_event event;
 
     set_release(set, leave_ms, deadline_ms);
-    while (set_has(set, MEMBER_RELEASING)) {
+    while (set_has_state(set, MEMBER_RELEASING)) {
         if (lock_poll_next(set->members->lock.at->store, loop, CLOCK_NEVER, &event) == WAKE_STOP)
             break;
-        set_hear(set, &event);
+        set_on_event(set, &event);
     }
-    if (!set_has(set, MEMBER_RELEASING))
+    if (!set_has_state(set, MEMBER_RELEASING))
         return DONE;
     error_set(why, STOPPED, EXIT_UNREACHABLE, "stopped while waiting for an answer");
     for (unsigned i = 0; i < set->count; i++) {
@@ -148,7 +148,7 @@ const struct lock *set_find_lost_sync(struct lock_set *set, struct loop *loop, i
         struct lock *lock = &set->members[i].lock;
 
         if (set->members[i].state == MEMBER_HELD)
-            lock_change(lock, ASK_RENEW, lock->ttl_ms, lock->id, deadline_ms);
+            lock_change_lease(lock, ASK_RENEW, lock->ttl_ms, lock->id, deadline_ms);
     }
     loop_take_signals(loop, wake_on_any_signal, NULL, NULL);
     while (is_checking(set)) {
@@ -161,7 +161,7 @@ const struct lock *set_find_lost_sync(struct lock_set *set, struct loop *loop, i
             break;
         if (wake != WAKE_READY)
             continue;
-        set_hear(set, &event);
+        set_on_event(set, &event);
         if (!lost && event.by.outcome == LOST && event.by.answer.fate != FATE_RELEASED) {
             lost = event.lock;
             lock_release_outcome(lost, &event.by, why);

@@ -44,9 +44,10 @@ enum outcome lock_request_sync(struct store_lock *lock, struct loop *loop,
 enum wake lock_listen_sync(struct store_lock *lock, struct loop *loop,
                            const struct request *request, int64_t deadline_ms);
 
-/* Releases `lock` and waits for the answer: lock_release(), or lock_leave() if `leave_ms` is not 0.
- * DONE. LOST/79: the lock was no longer ours; *on_purpose: another process that has our token had
- * released it. FAILED: the store could not be reached. UNSURE: it did not answer. STOPPED. */
+/* Releases `lock` and waits for the answer: lock_release(), or lock_let_expire() if `leave_ms` is
+ * not 0. DONE. LOST/79: the lock was no longer ours; *on_purpose: another process that has our
+ * token had released it. FAILED: the store could not be reached. UNSURE: it did not answer.
+ * STOPPED. */
 enum outcome lock_release_sync(struct lock *lock, struct loop *loop, int64_t leave_ms,
                                int64_t deadline_ms, bool *on_purpose, struct error *why);
 

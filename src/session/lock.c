@@ -39,7 +39,7 @@ void handle_count_unreleased(struct session *s, const struct handle *h) {
 
 void handle_retry_release(struct session *s, struct handle *h) {
     timers_set(&s->timers, &h->timer, CLOCK_NEVER);
-    lock_end_again(&h->lock, session_reply_deadline_ms(s));
+    lock_retry_end(&h->lock, session_reply_deadline_ms(s));
 }
 
 /* Finishes a release or withdrawal, and makes the handle IDLE. If the store did not confirm it
@@ -65,7 +65,7 @@ static void reset_or_retry_release(struct session *s, struct handle *h, bool gon
  * already logged. */
 static void log_release(struct session *s, const struct handle *h, int status) {
     if (h->lock.fence && !h->was_lost)
-        event_log_of_lock(&s->set->events, "release", status, &h->lock);
+        event_log_write_lock(&s->set->events, "release", status, &h->lock);
 }
 
 /* Logs a successful release, and removes the lock's token file if it has one. */
@@ -141,7 +141,7 @@ static void keep_after_failed_release(struct session *s, struct handle *h,
     if (h->was_lost)
         return;
     h->unconfirmed = by->outcome == UNSURE ? UNCONFIRMED_RENEWALS : 0;
-    lock_keep(&h->lock);
+    lock_resume_holding(&h->lock);
     timers_set(&s->timers, &h->timer, clock_now_ms() + LOCK_WATCH_AFTER_MS);
 }
 
@@ -193,8 +193,10 @@ void handle_begin_ttl_change(struct session *s, struct handle *h) {
         return;
     }
     h->state = HANDLE_CHANGING;
-    lock_change(&h->lock, task->verb == VERB_EXTEND && !task->replace ? ASK_EXTEND : ASK_RESET,
-                task->ms ? task->ms : h->lock.ttl_ms, task->store_id, session_reply_deadline_ms(s));
+    lock_change_lease(&h->lock,
+                      task->verb == VERB_EXTEND && !task->replace ? ASK_EXTEND : ASK_RESET,
+                      task->ms ? task->ms : h->lock.ttl_ms, task->store_id,
+                      session_reply_deadline_ms(s));
 }
 
 static void on_ttl_changed(struct session *s, struct handle *h, const struct store_event *by) {
@@ -246,7 +248,7 @@ static void on_lost(struct session *s, struct handle *h, const struct store_even
     timers_set(&s->timers, &h->timer, CLOCK_NEVER);
     h->state = HANDLE_LOST;
     h->used_by_client = h->unconfirmed; /* the client had already asked to release the lock */
-    event_log_of_lock(&s->set->events, "lost", EXIT_NOT_OWNED, &h->lock);
+    event_log_write_lock(&s->set->events, "lost", EXIT_NOT_OWNED, &h->lock);
     session_write_reply(s, NULL, &reply);
     messages.name = h->text;
     message_note(&messages, "%s", text);
@@ -292,7 +294,7 @@ void handle_on_lock_event(struct session *s, struct handle *h, const struct lock
         h->unconfirmed -= h->unconfirmed > 0;
         if (h->unconfirmed && (h->lock.fsm.expires || h->lock.ttl_ms == TTL_NONE))
             /* force a renewal, because this lock is not renewed periodically */
-            lock_keep(&h->lock);
+            lock_resume_holding(&h->lock);
         else
             handle_schedule_renewal(h, h->lock.fsm.lease.renew_at_ms);
         return;

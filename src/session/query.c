@@ -109,7 +109,7 @@ void session_begin_query(struct session *s, struct task *task) {
     query->task = task;
     query->by_key =
         (struct table_entry){.owner = query, .hash = text_hash(query->text, key_bytes - 1)};
-    query->request = lists ? report_peek(s->details) : (struct request){.kind = ASK_PEEK};
+    query->request = lists ? report_peek_request(s->details) : (struct request){.kind = ASK_PEEK};
     query->request.token = *token ? query->text + key_bytes : NULL;
     query->lock.at = store_lock_new(s->set->store, query->text, &query->lock);
     if (!query->lock.at) {
@@ -182,7 +182,7 @@ static bool answer_busy_on_timeout(struct session *s, struct query *query) {
     if (task->verb != VERB_WAIT || !task->last_holder ||
         !fsm_wait_ends_busy(task->deadline_ms, query->held_ms, clock_now_ms()))
         return false;
-    holder_count_down(holder_restore(task->last_holder, &seen));
+    holder_count_down(holder_unpack(task->last_holder, &seen));
     answer_query(s, query, EXIT_BUSY, "busy", &seen);
     return true;
 }

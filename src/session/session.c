@@ -309,7 +309,7 @@ int session_serve(const struct session_settings *settings, int *signo) {
     }
     raise_fd_limit();
     s->set = settings;
-    note_make(s->note, NULL, settings->pid);
+    note_make_default(s->note, NULL, settings->pid);
     settings->connect->away = session_on_outage;
     settings->connect->away_arg = s;
     s->output_fd = output_open_again(STDOUT_FILENO);

@@ -89,7 +89,7 @@ void cleanup_spares(struct lock_set *locks, struct loop *loop,
         set_withdraw_again(locks);
     while (locks->all_count > locks->count && has_withdrawal(locks) &&
            lock_poll_next(locks->all->lock.at->store, loop, deadline_ms, &event) == WAKE_READY) {
-        set_hear(locks, &event);
+        set_on_event(locks, &event);
         if (event.news == LOCK_WITHDRAWN && event.by.outcome != DONE)
             why = event.by.why;
     }
@@ -97,7 +97,7 @@ void cleanup_spares(struct lock_set *locks, struct loop *loop,
         const struct lock *lock = &locks->all[i].lock;
 
         if (set_is_spare(locks, &locks->all[i]) &&
-            (lock_may_stay(lock) || lock->fsm.state == FSM_WITHDRAWING)) {
+            (lock_end_is_unconfirmed(lock) || lock->fsm.state == FSM_WITHDRAWING)) {
             cleanup_warn_not_withdrawn(messages, lock, &why);
             if (lock->ttl_ms != TTL_NONE) /* one warning is enough: the others expire too */
                 return;
@@ -138,7 +138,7 @@ static void take_over_grants(const struct cleanup *cleanup, const struct guard_t
         member->state = MEMBER_HELD;
         set_choose(cleanup->locks, member);
         lock->at->store->proven = true;
-        lease_given(&lock->fsm.lease, lock->ttl_ms, clock_now_ms(), TTL_NONE, false);
+        lease_start(&lock->fsm.lease, lock->ttl_ms, clock_now_ms(), TTL_NONE, false);
         if (!cleanup->ours || cleanup->locks->count > 1)
             memcpy(lock->id, state->grants[i].id, sizeof lock->id);
     }
@@ -262,7 +262,7 @@ static const struct lock *decide_result_and_release(const struct cleanup *cleanu
     if (lost)
         set_end_lost(cleanup->locks, recorded, &hold_until);
     if (!state->running && !state->over)
-        set_end_unbegun(cleanup->locks, recorded);
+        set_end_not_started(cleanup->locks, recorded);
     release_locks(cleanup, state, hold_until);
     *recorded = end;
     return lost;
@@ -306,7 +306,7 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told 
     }
     failure_tell(cleanup->failure, cleanup->messages, cleanup->locks->members);
     if (job_is_done_once(cleanup->job))
-        success_check(cleanup->messages, dead ? &set_job(cleanup->locks)->released
+        success_check(cleanup->messages, dead ? &set_job_member(cleanup->locks)->released
                                               : &(struct store_event){.outcome = FAILED});
 }
 

@@ -22,7 +22,7 @@ void failure_prepare(struct failure *failure, struct job *job, const struct lock
     last_result_format_end(end, &run);
     token_read(lock->token, &holder);
     snprintf(reason, sizeof reason, "%s%s%s", end, *holder.note ? " of " : "", holder.note);
-    if (pause_make(failure->token, PAUSE_FAILURE, reason, NULL) != DONE)
+    if (pause_make_token(failure->token, PAUSE_FAILURE, reason, NULL) != DONE)
         return;
     job->pause = failure->token;
     *hold_until = clock_after(clock_now_ms(), failure->pause_ms);
@@ -54,7 +54,7 @@ void failure_tell(const struct failure *failure, const struct messages *of_run,
     if (store_can(member->lock.at->store, STORE_CAN_STOP))
         snprintf(first, sizeof first,
                  "repair or roll back with 'vlock run --during-pause %s -- CMD'; ", name);
-    if (is_paused(member) && holder_paused(text, &member->released.answer, false))
+    if (is_paused(member) && holder_format_pause(text, &member->released.answer, false))
         message_warning(messages, "%s: %sto end the pause, run 'vlock resume %s'%s%s", text, first,
                         name, risk ? "; " : "", risk ? risk : "");
     else if (member->released.outcome == DONE && member->released.answer.pause_ms)

@@ -67,7 +67,7 @@ static enum outcome ask(struct watcher *w, enum request_kind kind, int64_t deadl
     enum outcome outcome = lock_request_sync(w->lock, &w->loop, &request, deadline_ms, answer, why);
 
     if (outcome == DONE)
-        lease_given(&w->lease, w->ttl_ms, answer->asked_ms, answer->ttl_ms, answer->while_alive);
+        lease_start(&w->lease, w->ttl_ms, answer->asked_ms, answer->ttl_ms, answer->while_alive);
     return outcome;
 }
 
@@ -92,7 +92,7 @@ static bool renew(struct watcher *w, struct error *why) {
         break;
     }
     tell("unsure");
-    lease_retry(&w->lease, clock_now_ms());
+    lease_schedule_retry(&w->lease, clock_now_ms());
     return false;
 }
 

@@ -35,11 +35,11 @@ void ending_log(const struct acquisition *acq, const struct lock *lock, struct l
     enum ending_kind kind = acq->ending.kind;
     bool is_busy = kind == END_BUSY || kind == END_DEADLOCK || kind == END_UNUSABLE;
 
-    log_entry_of_lock(entry, lock);
+    log_entry_from_lock(entry, lock);
     entry->wait_ms = acq->began_ms ? acq->taken_ms - acq->began_ms : -1;
     entry->place = acq->first_position;
     entry->held_by =
-        is_busy && (lock == acq->lock || set_names(&acq->set) == 1) ? &acq->holder : NULL;
+        is_busy && (lock == acq->lock || set_count_names(&acq->set) == 1) ? &acq->holder : NULL;
     entry->serial = acq->plan.job.has_serial ? &acq->plan.job.serial : NULL;
     entry->greater_serial = ending_has_lower_serial(acq) ? &acq->holder.declined.serial : NULL;
 }
@@ -116,7 +116,7 @@ static void warn_of_truncated_stdout(const struct context *ctx) {
  * holder that we last saw may be gone. */
 static bool was_blocked_by_grace(const struct acquisition *acq, const struct context *ctx) {
     return plan_wait_ms(ctx) ? acq->holder.grace.left_ms != 0
-                             : holder_is_blocked(&acq->holder, acq->lock->limit);
+                             : holder_grace_blocks(&acq->holder, acq->lock->limit);
 }
 
 /* Prints the message for a busy lock. -q and -E 0 normally suppress it, but a skip that the user
@@ -133,7 +133,7 @@ static void print_lock_busy(const struct acquisition *acq, const struct context 
         message_note(&ctx->messages, "--preempt has no effect on the holder without a wait: %s",
                      ctx->options->value[OPT_NONBLOCK] ? "leave out -n" : "use -w DUR");
     if (is_silent && acq->plan.job.once_ms && acq->set.count > 1)
-        message_warning(&ctx->messages, "%s was not run: %s", set_job(&acq->set)->lock.name,
+        message_warning(&ctx->messages, "%s was not run: %s", set_job_member(&acq->set)->lock.name,
                         why->text);
     else if (is_silent && /* an unintended skip */
              (was_blocked_by_grace(acq, ctx) || pause_read(holder->holder, NULL) == PAUSE_FAILURE))

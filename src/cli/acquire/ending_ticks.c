@@ -110,8 +110,8 @@ static void warn_if_hold_for_skipped_tick(const struct acquisition *acq,
 
     if (held->ttl_ms == TTL_NONE || !*held->holder || held->stopping)
         return;
-    if (token_read(held->holder, &holder) && note_hold_for(holder.note))
-        hold_ms = note_hold_for(holder.note);
+    if (token_read(held->holder, &holder) && note_parse_hold_for(holder.note))
+        hold_ms = note_parse_hold_for(holder.note);
     began_ms =
         acq->past.began_ms + (held->asked_ms - acq->plan.job.began_ms) + held->ttl_ms - hold_ms;
     idle_ms = ticks_lost_after_ms(&acq->past, began_ms, hold_ms);

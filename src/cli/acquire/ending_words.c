@@ -124,7 +124,7 @@ static enum outcome append_busy_advice(const struct acquisition *acq, const stru
     struct error before = *why;
     char advice[ADVICE_TEXT_BYTES];
 
-    if (holder_is_blocked(&acq->holder, acq->lock->limit) && !acq->holder.grace.is_of_start)
+    if (holder_grace_blocks(&acq->holder, acq->lock->limit) && !acq->holder.grace.is_of_start)
         return error_set(why, HELD, EXIT_BUSY, "%s: if that holder has ended, see 'vlock break'",
                          before.text);
     if (acquisition_advise_owned(acq, advice) &&
@@ -148,7 +148,7 @@ static enum outcome describe_already_done(const struct acquisition *acq, struct 
     at = (time_t)(until_ms / 1000);
     if (localtime_r(&at, &local))
         strftime(until, sizeof until, "%Y-%m-%d %H:%M:%S %Z", &local);
-    holder_when(when, acq->holder.since_ms);
+    holder_format_when(when, acq->holder.since_ms);
     return error_set(why, HELD, EXIT_DONE,
                      "already done by the run of %s: --once holds it back until %s", when, until);
 }
@@ -168,7 +168,7 @@ static enum outcome describe_superseded(const struct acquisition *acq, struct er
     if (acq->plan.job.unranked)
         return error_set(why, HELD, EXIT_BUSY, "the lock has a serial");
     if (token_read(answer->holder, &named))
-        holder_who(who, answer->holder, true);
+        holder_format_process(who, answer->holder, true);
     if (*named.note)
         snprintf(note, sizeof note, " (%s)", named.note);
     if (ending_has_lower_serial(acq))

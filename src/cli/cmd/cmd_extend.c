@@ -24,7 +24,7 @@ static enum outcome send_extend(struct context *ctx, int64_t ms, struct error *w
         return FAILED;
     outcome = context_request(ctx, &request, &answer, why);
     if (outcome == DONE) {
-        holder_left(left, answer.ttl_ms);
+        holder_format_ttl(left, answer.ttl_ms);
         message_event(&ctx->messages, "extended, %s", left);
     }
     if (outcome != LOST)

@@ -153,7 +153,7 @@ static void filter_and_sort(struct list_command *f, ranking *rank) {
         struct answer answer;
 
         if (lock->answer)
-            f->partial += holder_restore(lock->answer, &answer)->doubt == DOUBT_PARTIAL;
+            f->partial += holder_unpack(lock->answer, &answer)->doubt == DOUBT_PARTIAL;
         if (lock->answer &&
             (f->late.enabled ? check_job_late(f, lock, now_ms) : is_wanted(f, &answer))) {
             lock->rank = rank(&answer);

@@ -62,14 +62,14 @@ void context_describe_loss(struct context *ctx, const struct answer *lost,
     struct error why;
     size_t length;
 
-    holder_describe_instead(text, HOLDER_BYTES, lost, ctx->address.kind != ADDRESS_LOCAL);
+    holder_describe_not_owned(text, HOLDER_BYTES, lost, ctx->address.kind != ADDRESS_LOCAL);
     if (lost->fate || ctx->options->value[OPT_IF_HELD] ||
         lock_request_sync(ctx->at, &ctx->loop, &peek, connect_deadline_ms(&ctx->connect), &now,
                           &why) != DONE ||
         !was_stopped_or_broken(ctx, &history))
         return;
     length = (size_t)(stpcpy(text, "'vlock stop' or 'vlock break' has taken the lock, by ") - text);
-    holder_name(text + length, HOLDER_BYTES - length, history.last.by);
+    holder_format_name(text + length, HOLDER_BYTES - length, history.last.by);
 }
 
 void context_say_held(const struct context *ctx, int status, const struct answer *holder,

@@ -29,7 +29,7 @@ void doctor_report_unknown_format(struct doctor *d, const char *key, const struc
  * error, only a bit in `members->unreadable`. */
 static void check_members(struct doctor *d, const struct surveyed *lock) {
     struct answer room;
-    const struct members *members = &holder_restore(lock->answer, &room)->members;
+    const struct members *members = &holder_unpack(lock->answer, &room)->members;
 
     for (unsigned i = 0; i < members->count; i++) {
         if (!(members->unreadable >> i & 1) ||

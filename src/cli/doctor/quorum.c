@@ -116,7 +116,7 @@ static bool report_missing_locks(struct doctor *d, const struct repair *repair, 
     const struct error *why = &member->failure;
     char uncovered[UNCOVERED_BYTES];
 
-    repair_name_uncovered(repair, uncovered);
+    repair_describe_unchecked(repair, uncovered);
     d->subject = d->members[index].name;
     if (member->lacking) {
         doctor_add_finding(d, CHECK_REPAIR, RESULT_WARN, "lacks %s%u of %u lock%s; not covered: %s",
@@ -161,7 +161,7 @@ void doctor_check_repair(struct doctor *d) {
     }
     for (unsigned i = 0; i < count; i++)
         reported += report_missing_locks(d, &repair, i, outcome == DONE);
-    repair_name_uncovered(&repair, uncovered);
+    repair_describe_unchecked(&repair, uncovered);
     if (outcome != DONE) {
         doctor_add_finding(d, CHECK_REPAIR, RESULT_SKIP, "not all locks were compared in time");
         doctor_advise(d, NULL, "vlock repair compares them all");

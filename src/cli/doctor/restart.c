@@ -21,7 +21,7 @@ enum { RECONNECT_MS = 5000 };
 static int64_t grace_for_crash_ms(int64_t ttl_ms) {
     struct lease lease = {0};
 
-    lease_given(&lease, ttl_ms, 0, ttl_ms, false);
+    lease_start(&lease, ttl_ms, 0, ttl_ms, false);
     return (lease.renew_at_ms + RECONNECT_MS + 999) / 1000 * 1000;
 }
 

@@ -31,7 +31,7 @@ static void check_one_lock(struct doctor *d, const struct surveyed *lock, unsign
     const char *name = lock->key + strlen(d->ctx.prefix);
     const char *word = text_is_plain(name, "._-/:@%+,=") && *name != '-' ? name : "NAME";
     struct answer room;
-    const struct answer *answer = lock->answer ? holder_restore(lock->answer, &room) : NULL;
+    const struct answer *answer = lock->answer ? holder_unpack(lock->answer, &room) : NULL;
     int64_t since_ms = answer ? holder_since_ms(answer) : 0;
 
     if (answer && answer->ttl_ms == TTL_NONE && since_ms && clock_wall_ms() - since_ms > DAY_MS)

@@ -234,7 +234,7 @@ void batch_run(struct batch *b, batch_step *first) {
             b->is_stopped = true;
             until_ms = clock_now_ms() + STOP_GRACE_MS;
             for (unsigned i = 0; i < next; i++)
-                if (lock_is_wanted(&b->targets[i]->lock))
+                if (lock_is_acquiring(&b->targets[i]->lock))
                     lock_cancel(&b->targets[i]->lock);
         }
     }

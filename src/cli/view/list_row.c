@@ -72,7 +72,7 @@ static void add_grace_remark(struct row *row, const struct answer *answer) {
 
     if (answer->grace.left_ms)
         snprintf(row->remark + kept, sizeof row->remark - kept, "%s(blocked by %s)",
-                 kept ? " " : "", holder_grace(text, answer, false));
+                 kept ? " " : "", holder_format_grace(text, answer, false));
 }
 
 /* If the lock is paused, appends a remark that describes the pause. Clears NOTE unless
@@ -80,7 +80,7 @@ static void add_grace_remark(struct row *row, const struct answer *answer) {
 static void add_pause_remark(struct row *row, const struct answer *answer, bool keeps_note) {
     char text[HOLDER_BYTES], display[HOLDER_BYTES];
 
-    if (!holder_paused(text, answer, false))
+    if (!holder_format_pause(text, answer, false))
         return;
     if (!keeps_note)
         *row->cell[NOTE] = '\0';
@@ -95,8 +95,8 @@ static void fill_holder_cells(struct row *row, const struct answer *answer, bool
     char who[TOKEN_HOST_BYTES + 40], suffix[40] = "";
     int64_t since_ms = holder_since_ms(answer);
 
-    if (token_read(holder_process(answer), &holder)) {
-        long pid = holder_pid(&holder);
+    if (token_read(holder_display_token(answer), &holder)) {
+        long pid = holder_live_pid(&holder);
 
         if (pid)
             snprintf(suffix, sizeof suffix, ":%ld", pid);
@@ -233,8 +233,8 @@ static void show_current_holder(struct row *row, const struct answer *answer,
     const char *last = history->died ? history->dead : history->last.who;
     struct token_holder holder = {.pid = 0}, former = {.pid = 0};
 
-    token_read(holder_process(answer), &holder);
-    set_host_and_note(row, holder_process(answer));
+    token_read(holder_display_token(answer), &holder);
+    set_host_and_note(row, holder_display_token(answer));
     if (row->red_column != RESULT || !token_read(last, &former) ||
         strcmp(former.host, holder.host) == 0)
         return;
@@ -274,7 +274,7 @@ static void fill_runs_row(struct row *row, const struct answer *answer, const st
 void row_fill(struct row *row, const struct list *list, const struct surveyed *lock) {
     struct answer answer;
 
-    holder_restore(lock->answer, &answer);
+    holder_unpack(lock->answer, &answer);
     replace_note_with_remark(row, "");
     row->holder_suffix_bytes = 0;
     row->colour = NULL;

@@ -330,7 +330,7 @@ static bool on_peek_reply(struct scan_state *s, struct peek_request *peek,
     struct surveyed *lock_found = peek->lock_found;
     bool has_holders = peek->holders != NULL;
     unsigned stopping =
-        has_holders ? report_stopping(&event->answer, peek->holders) : event->answer.stopping;
+        has_holders ? report_count_stopping(&event->answer, peek->holders) : event->answer.stopping;
 
     free_peek(peek);
     s->pending_peeks--;
@@ -345,7 +345,7 @@ static bool on_peek_reply(struct scan_state *s, struct peek_request *peek,
         return true;
     }
     lock_found->stopping = stopping;
-    lock_found->answer = holder_copy(&event->answer);
+    lock_found->answer = holder_pack(&event->answer);
     /* A fence shows that a vlock has acquired the key since the scan, so it is a lock. */
     lock_found->string = lock_found->string && !event->answer.fence;
     if (s->survey->histories)

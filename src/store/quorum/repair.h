@@ -67,6 +67,6 @@ static inline bool repair_has_majority(const struct repair *repair) {
 enum { UNCOVERED_BYTES = 2 * KEY_MAX_BYTES + 256 };
 
 /* Writes, for people, which locks the result does not cover. */
-void repair_name_uncovered(const struct repair *repair, char text[UNCOVERED_BYTES]);
+void repair_describe_unchecked(const struct repair *repair, char text[UNCOVERED_BYTES]);
 
 #endif

@@ -217,7 +217,7 @@ static bool happens(struct world *w, enum turn turn) {
     case CHANGE:
         if (w->fsm.state != FSM_HELD)
             return false;
-        lease_limit(&w->fsm.lease, w->now_ms, LESS_MS);
+        lease_shorten(&w->fsm.lease, w->now_ms, LESS_MS);
         tell(w, FSM_CHANGED, NULL);
         w->request = FSM_RENEW;
         w->asked_ms = w->now_ms;
