@@ -148,7 +148,7 @@ const struct lock *set_find_lost_sync(struct lock_set *set, struct loop *loop, i
         struct lock *lock = &set->members[i].lock;
 
         if (set->members[i].state == MEMBER_HELD)
-            lock_change_lease(lock, ASK_RENEW, lock->ttl_ms, lock->id, deadline_ms);
+            lock_change_lease(lock, REQ_RENEW, lock->ttl_ms, lock->id, deadline_ms);
     }
     loop_take_signals(loop, wake_on_any_signal, NULL, NULL);
     while (is_checking(set)) {

@@ -194,7 +194,7 @@ void handle_begin_ttl_change(struct session *s, struct handle *h) {
     }
     h->state = HANDLE_CHANGING;
     lock_change_lease(&h->lock,
-                      task->verb == VERB_EXTEND && !task->replace ? ASK_EXTEND : ASK_RESET,
+                      task->verb == VERB_EXTEND && !task->replace ? REQ_EXTEND : REQ_RESET,
                       task->ms ? task->ms : h->lock.ttl_ms, task->store_id,
                       session_reply_deadline_ms(s));
 }

@@ -36,7 +36,7 @@ static void end_probe(struct outage *outage) {
 
 /* Sends a probe. Its key begins with the prefix, because an ACL may permit no other keys. */
 static void begin_probe(struct session *s) {
-    const struct request peek = {.kind = ASK_PEEK, .patient = true};
+    const struct request peek = {.kind = REQ_PEEK, .patient = true};
     struct outage *outage = &s->outage;
 
     snprintf(outage->key, sizeof outage->key, "%svlock-probe", s->set->prefix);

@@ -109,7 +109,7 @@ void session_begin_query(struct session *s, struct task *task) {
     query->task = task;
     query->by_key =
         (struct table_entry){.owner = query, .hash = text_hash(query->text, key_bytes - 1)};
-    query->request = lists ? report_peek_request(s->details) : (struct request){.kind = ASK_PEEK};
+    query->request = lists ? report_peek_request(s->details) : (struct request){.kind = REQ_PEEK};
     query->request.token = *token ? query->text + key_bytes : NULL;
     query->lock.at = store_lock_new(s->set->store, query->text, &query->lock);
     if (!query->lock.at) {

@@ -53,7 +53,7 @@ void cleanup_warn_not_withdrawn(const struct messages *of_run, const struct lock
 enum outcome cleanup_withdraw(const struct lock *lock, const char *id, struct loop *loop,
                               int64_t deadline_ms, struct error *why) {
     enum { BACKOFF_MS = 250 };
-    const struct request request = {.kind = ASK_WITHDRAW,
+    const struct request request = {.kind = REQ_WITHDRAW,
                                     .token = lock->token,
                                     .id = id,
                                     .ttl_ms = lock->ttl_ms,
@@ -149,7 +149,7 @@ static void take_over_grants(const struct cleanup *cleanup, const struct guard_t
  * that of GUARD's grant. */
 static bool is_still_guards_grant(const struct cleanup *cleanup, struct set_member *member,
                                   int64_t deadline_ms) {
-    struct request request = {.kind = ASK_PEEK, .token = member->lock.token};
+    struct request request = {.kind = REQ_PEEK, .token = member->lock.token};
     struct store_event *peek = &member->released;
 
     if (cleanup->ours)

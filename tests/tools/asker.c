@@ -35,10 +35,10 @@ static struct history history;
 static struct events events;
 
 static const char *const VERBS[] = {
-    [ASK_ACQUIRE] = "acquire", [ASK_WITHDRAW] = "withdraw", [ASK_RELEASE] = "release",
-    [ASK_EXTEND] = "extend",   [ASK_RESET] = "reset",       [ASK_RENEW] = "renew",
-    [ASK_RECOVER] = "recover", [ASK_BREAK] = "break",       [ASK_STOP] = "stop",
-    [ASK_CALL] = "",           [ASK_PEEK] = "peek",         [ASK_FORGET] = "forget"};
+    [REQ_ACQUIRE] = "acquire", [REQ_WITHDRAW] = "withdraw", [REQ_RELEASE] = "release",
+    [REQ_EXTEND] = "extend",   [REQ_RESET] = "reset",       [REQ_RENEW] = "renew",
+    [REQ_RECOVER] = "recover", [REQ_BREAK] = "break",       [REQ_STOP] = "stop",
+    [REQ_CALL] = "",           [REQ_PEEK] = "peek",         [REQ_FORGET] = "forget"};
 
 static const char *const OUTCOMES[] = {
     [DONE] = "DONE",     [HELD] = "HELD",       [LOST] = "LOST",       [SPENT] = "SPENT",
@@ -94,9 +94,9 @@ static struct request request_of(char *const words[]) {
     if (text_of(words, "outcome"))
         last_result_set_end(&request.job.result, text_of(words, "outcome"),
                             (int)number_of(words, "status"));
-    while (request.kind < ASK_PEEK && strcmp(VERBS[request.kind], words[2]) != 0)
+    while (request.kind < REQ_PEEK && strcmp(VERBS[request.kind], words[2]) != 0)
         request.kind++;
-    if (request.kind == ASK_PEEK) {
+    if (request.kind == REQ_PEEK) {
         request.holders = holders;
         request.waiters = waiters;
         request.holders_room = request.room = CLIENTS;
@@ -190,7 +190,7 @@ static void ask(struct client *client, struct loop *loop) {
     printf(",\"preempted\":%d,\"since_ms\":%" PRId64 ",\"once_left_ms\":%" PRId64, answer.preempted,
            answer.since_ms, answer.declined.once_left_ms);
     print_serial("serial", answer.declined.has_serial, answer.declined.serial);
-    if (client->request.kind == ASK_PEEK)
+    if (client->request.kind == REQ_PEEK)
         print_peek(&answer);
     puts("}");
 }

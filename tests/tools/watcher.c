@@ -63,7 +63,7 @@ static enum outcome ask(struct watcher *w, enum request_kind kind, int64_t deadl
                               .token = w->token,
                               .id = w->id,
                               .ttl_ms = w->ttl_ms,
-                              .patient = kind == ASK_RENEW};
+                              .patient = kind == REQ_RENEW};
     enum outcome outcome = lock_request_sync(w->lock, &w->loop, &request, deadline_ms, answer, why);
 
     if (outcome == DONE)
@@ -76,7 +76,7 @@ static bool renew(struct watcher *w, struct error *why) {
     int64_t deadline_ms = w->still ? clock_after(clock_now_ms(), 10000) : lease_stop_at(&w->lease);
     struct answer answer;
 
-    switch (ask(w, ASK_RENEW, deadline_ms, &answer, why)) {
+    switch (ask(w, REQ_RENEW, deadline_ms, &answer, why)) {
     case DONE:
         tell("ours");
         return false;
@@ -98,7 +98,7 @@ static bool renew(struct watcher *w, struct error *why) {
 
 static int watch(struct watcher *w) {
     struct request renewal = {
-        .kind = ASK_RENEW, .token = w->token, .id = w->id, .ttl_ms = w->ttl_ms, .patient = true};
+        .kind = REQ_RENEW, .token = w->token, .id = w->id, .ttl_ms = w->ttl_ms, .patient = true};
     struct error why = {0};
     struct answer answer;
 
@@ -109,7 +109,7 @@ static int watch(struct watcher *w) {
 
         if (wake == WAKE_STOP) {
             tell("stopped");
-            return ask(w, ASK_RELEASE, w->lease.ends_ms, &answer, &why) == DONE ? 0 : 1;
+            return ask(w, REQ_RELEASE, w->lease.ends_ms, &answer, &why) == DONE ? 0 : 1;
         }
         if (wake == WAKE_DEADLINE && clock_now_ms() >= w->lease.ends_ms) {
             tell("over");
@@ -146,7 +146,7 @@ int main(int argc, char **argv) {
     w.lock = store_lock_new(w.store, argv[2], NULL);
     w.token = argv[3];
     w.ttl_ms = strcmp(argv[4], "none") == 0 ? TTL_NONE : atoll(argv[4]);
-    if (ask(&w, ASK_ACQUIRE, CLOCK_NEVER, &answer, &why) == DONE) {
+    if (ask(&w, REQ_ACQUIRE, CLOCK_NEVER, &answer, &why) == DONE) {
         tell("held");
         while (w.gate)
             loop_sleep(&w.loop, CLOCK_NEVER);

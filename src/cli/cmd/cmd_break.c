@@ -38,7 +38,7 @@ static enum outcome break_lock(struct revocation *rev, struct error *why) {
 }
 
 int cmd_break(const struct options *options, const struct child_found *found) {
-    struct revocation rev = {.kind = ASK_BREAK,
+    struct revocation rev = {.kind = REQ_BREAK,
                              .verb = "break",
                              .done = "broken",
                              .risk = "the old command may still run when the next one starts"};

@@ -10,12 +10,12 @@ static enum outcome send_extend(struct context *ctx, int64_t ms, struct error *w
     char id[REQUEST_ID_BYTES + 1], holder[HOLDER_BYTES], left[HOLDER_WHEN_BYTES];
     /* Inside `vlock run`, never shorten the lease: the run relies on the expiry that the store last
      * reported to it. */
-    enum request_kind set = inherited_is_run(ctx->name, ctx->token) ? ASK_RENEW : ASK_RESET;
-    enum request_kind kind = ctx->options->value[OPT_REPLACE] ? set : ASK_EXTEND;
+    enum request_kind set = inherited_is_run(ctx->name, ctx->token) ? REQ_RENEW : REQ_RESET;
+    enum request_kind kind = ctx->options->value[OPT_REPLACE] ? set : REQ_EXTEND;
     struct request request = {.kind = kind,
                               .token = ctx->token,
                               /* A renewal has no request ID here: only the run knows its own ID. */
-                              .id = kind == ASK_RENEW ? NULL : id,
+                              .id = kind == REQ_RENEW ? NULL : id,
                               .ttl_ms = ms};
     struct answer answer;
     enum outcome outcome;

@@ -6,7 +6,7 @@
 
 /* Returns DONE if our token holds the lock, and LOST if it does not or there is no token. */
 static enum outcome query_ownership(struct context *ctx, struct error *why) {
-    struct request request = {.kind = ASK_PEEK, .token = ctx->token};
+    struct request request = {.kind = REQ_PEEK, .token = ctx->token};
     struct answer answer;
     enum outcome outcome = context_token(ctx, TO_LOOK, why);
 

@@ -99,7 +99,7 @@ static bool reach_first(struct doctor *d) {
  * store's own error, because that names the right URL. */
 static bool is_wrong_url(struct doctor *d) {
     const struct address *url = d->url;
-    const struct request peek = {.kind = ASK_PEEK};
+    const struct request peek = {.kind = REQ_PEEK};
     enum server_mode mode = sync_conn_mode(d->server->conn);
     struct answer answer;
     struct error why;

@@ -22,7 +22,7 @@
 
 struct revocation {
     /* The caller sets these four members, and zeroes all others. */
-    enum request_kind kind; /* ASK_BREAK or ASK_STOP */
+    enum request_kind kind; /* REQ_BREAK or REQ_STOP */
     const char *verb;       /* "break" */
     const char *done;       /* "broken" */
     const char *risk;       /* the consequence that revocation_confirm() warns of */

@@ -117,7 +117,7 @@ static void on_key_found(void *arg, const char *key) {
 
 static void request_batch(struct shard_scan *shard) {
     const struct survey *survey = shard->state->survey;
-    const struct request request = {.kind = ASK_LIST,
+    const struct request request = {.kind = REQ_LIST,
                                     .listing = &shard->listing,
                                     .patient = survey->deadline_ms != 0};
 
@@ -292,7 +292,7 @@ static bool on_batch_reply(struct scan_state *s, struct shard_scan *shard,
 static void send_peek(struct scan_state *s, struct peek_request *peek,
                       struct surveyed *lock_found) {
     static struct waiter none;
-    const struct request request = {.kind = ASK_PEEK,
+    const struct request request = {.kind = REQ_PEEK,
                                     .waiters = &none,
                                     .holders = peek->holders,
                                     .holders_room = peek->holders ? REPORT_LISTED : 0,

@@ -50,7 +50,7 @@ struct job_state {
     uint64_t stopped_fence;   /* of the last stopped grant */
     /* of a grant that counts as having a result, although none is stored */
     uint64_t reported_fence;
-    /* of an expired grant that ASK_FORGET has excluded from being reported as `died` */
+    /* of an expired grant that REQ_FORGET has excluded from being reported as `died` */
     uint64_t lapsed_fence;
     char latest_id[REQUEST_ID_BYTES + 1]; /* request id of the newest --latest waiter */
     /* that waiter, and the last --latest run that got the lock */

@@ -1,7 +1,7 @@
 /* list.c - lists the locks that have a file in the directory.
  *
  * The key of a lock is decoded from its file name (lockfile_init()). If the name is a hash, because
- * the key is long, the key is read from the record. The caller uses ASK_PEEK to learn whether a
+ * the key is long, the key is read from the record. The caller uses REQ_PEEK to learn whether a
  * lock is held or its file is damaged. A lock whose file was deleted is still listed if it has a
  * once file. */
 #include <dirent.h>

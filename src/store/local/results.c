@@ -83,12 +83,12 @@ void local_result_record(struct local_txn *txn) {
     struct history *history = &txn->record.job_state.history;
     int64_t began_ms;
 
-    if (txn->request->kind == ASK_RELEASE && history->died)
+    if (txn->request->kind == REQ_RELEASE && history->died)
         job_state_clear_death(local_edit_job_state(txn));
     if (local_result_is_recorded(txn))
         return;
     if (!end->outcome) {
-        if (txn->request->kind == ASK_RELEASE || txn->request->job.pause)
+        if (txn->request->kind == REQ_RELEASE || txn->request->job.pause)
             local_event_add(txn, EVENT_ACQUIRE, txn->request->token, local_fence_of(txn));
         return;
     }

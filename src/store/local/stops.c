@@ -24,8 +24,8 @@ static bool is_own_marker(const struct local_txn *txn, const char *holder, uint6
                           const char *id) {
     const struct request *request = txn->request;
     bool has_acquire_id =
-        request->id && (request->kind == ASK_ACQUIRE || request->kind == ASK_WITHDRAW ||
-                        request->kind == ASK_RENEW || request->kind == ASK_RELEASE);
+        request->id && (request->kind == REQ_ACQUIRE || request->kind == REQ_WITHDRAW ||
+                        request->kind == REQ_RENEW || request->kind == REQ_RELEASE);
     char marker[MARKER_BYTES];
 
     if (!request->token || !text_begins(holder, STORE_STOP_MARKER) ||
@@ -94,10 +94,10 @@ void local_stop_holder_name(const struct local_txn *txn, char name[TOKEN_MAX_BYT
 void local_stop_fill_answer(const struct local_txn *txn, struct answer *out) {
     const struct run_result *last = &txn->record.job_state.history.last;
 
-    /* If ASK_STOP has ended a share at once (one kept only by --hold-for), `holder` is a different
+    /* If REQ_STOP has ended a share at once (one kept only by --hold-for), `holder` is a different
      * share, so ignore its marker. */
     out->stopping = text_begins(out->holder, STORE_STOP_MARKER) &&
-                    !(txn->request->kind == ASK_STOP && txn->group && !txn->share);
+                    !(txn->request->kind == REQ_STOP && txn->group && !txn->share);
     if (!txn->stopped_fence || out->fate)
         return;
     out->fate = FATE_STOPPED;

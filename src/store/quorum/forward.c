@@ -25,24 +25,24 @@ static struct peer *find_fullest_queue(struct ballot *b) {
 static bool has_requested_grant(const struct ballot *b, const struct peer *peer) {
     return peer->state == PEER_REPLIED && peer->reply.foreign_key &&
            strcmp(peer->reply.token, b->token) == 0 &&
-           (b->request.kind != ASK_BREAK || !b->request.fence ||
+           (b->request.kind != REQ_BREAK || !b->request.fence ||
             peer->reply.fence == b->request.fence);
 }
 
 /* A listing continues only with the members that have replied to all its earlier steps. Other
  * requests go to members that have not replied, and, if `fenced`, to those with the token. */
 static bool should_forward_to(const struct ballot *b, const struct peer *peer, bool fenced) {
-    if (b->request.kind == ASK_LIST)
+    if (b->request.kind == REQ_LIST)
         return !b->request.listing->next || peer->state == PEER_REPLIED;
     return peer->state != PEER_REPLIED ||
            (fenced && peer->reply.foreign_key && strcmp(peer->reply.token, b->token) == 0);
 }
 
 bool forward_begin(struct ballot *b, int64_t now_ms) {
-    const struct peer *queue = b->request.kind == ASK_PEEK ? find_fullest_queue(b) : NULL;
+    const struct peer *queue = b->request.kind == REQ_PEEK ? find_fullest_queue(b) : NULL;
     bool fenced = false;
 
-    if (b->request.kind == ASK_PEEK && !queue)
+    if (b->request.kind == REQ_PEEK && !queue)
         return false;
     for (const struct peer *peer = b->peers; peer < b->peers + b->membership->count; peer++)
         fenced = fenced || has_requested_grant(b, peer);
@@ -52,12 +52,12 @@ bool forward_begin(struct ballot *b, int64_t now_ms) {
     for (unsigned i = 0; i < b->membership->count; i++) {
         struct peer *peer = &b->peers[i];
 
-        if (peer->state != PEER_REPLIED || b->request.kind == ASK_LIST)
+        if (peer->state != PEER_REPLIED || b->request.kind == REQ_LIST)
             peer->reply = (struct member_reply){.fence = b->request.fence, .place = -1};
         peer->reply.yes = peer->failed = false;
         if (queue ? peer == queue : should_forward_to(b, peer, fenced)) {
             ballot_send_to(b, i, PEER_DO_FORWARD, now_ms);
-        } else if (queue || b->request.kind == ASK_LIST) {
+        } else if (queue || b->request.kind == REQ_LIST) {
             peer->state = PEER_IDLE;
             peer->action = PEER_DO_DROP;
         }
@@ -78,7 +78,7 @@ void forward_on_answer(struct ballot *b, unsigned member, const struct store_eve
                                    .left_ms = answer->ttl_ms,
                                    .fence = answer->fence};
     stpcpy(reply->token, answer->holder);
-    if (b->request.kind == ASK_PEEK)
+    if (b->request.kind == REQ_PEEK)
         b->answer.queue.waiting = answer->queue.waiting;
 }
 
@@ -114,20 +114,20 @@ static void step_waiter_query(struct ballot *b, const struct round_summary *summ
  * has stored. After a release or a break, the token no longer has a majority. */
 void forward_step(struct ballot *b, int64_t now_ms) {
     enum request_kind kind = b->request.kind;
-    bool ends = kind == ASK_RELEASE || kind == ASK_BREAK;
+    bool ends = kind == REQ_RELEASE || kind == REQ_BREAK;
     unsigned needed = b->membership->needed;
     struct round_summary summary;
 
     summarize_round(b, &summary);
-    if (kind == ASK_PEEK) {
+    if (kind == REQ_PEEK) {
         step_waiter_query(b, &summary, now_ms);
     } else if (summary.replied < needed) {
         timing_on_no_majority(b, &summary, now_ms);
     } else if (summary.yes >= needed) {
-        if (!timing_awaits_pending(b, kind == ASK_LIST ? PATIENCE_MS : LEFTOVER_MS, now_ms))
+        if (!timing_awaits_pending(b, kind == REQ_LIST ? PATIENCE_MS : LEFTOVER_MS, now_ms))
             finish_request(b, DONE, &summary);
     } else if (!timing_awaits_pending(b, PATIENCE_MS, now_ms)) {
-        if (summary.replied - summary.yes >= needed && !(kind == ASK_BREAK && summary.yes))
+        if (summary.replied - summary.yes >= needed && !(kind == REQ_BREAK && summary.yes))
             finish_request(b, LOST, &summary);
         else if (ends)
             finish_request(b, DONE, &summary);

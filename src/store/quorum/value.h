@@ -19,7 +19,7 @@
  *     once      the same for a run with --once. With until, dated, period, date: struct success
  *     planned   `once`, if due, from and when are about that success: 0.3.0 only carries them along
  *     died      the fence of a grant that has ended with its lease; `dead` is its holder's name
- *     forgot    when the last ASK_FORGET was; `skipped` is how many skips the members had by
+ *     forgot    when the last REQ_FORGET was; `skipped` is how many skips the members had by
  * then */
 #ifndef VLOCK_STORE_QUORUM_VALUE_H
 #define VLOCK_STORE_QUORUM_VALUE_H

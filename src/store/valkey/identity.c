@@ -155,7 +155,7 @@ bool valkey_is_wrong_server(const struct node *node) {
 static bool needs_holder_token(const struct request *request) {
     enum request_kind kind = request->kind;
 
-    return kind == ASK_RENEW || kind == ASK_RELEASE || kind == ASK_EXTEND || kind == ASK_RESET;
+    return kind == REQ_RENEW || kind == REQ_RELEASE || kind == REQ_EXTEND || kind == REQ_RESET;
 }
 
 /* Returns true if a waiter may send its acquire to a probable but unverified primary. Only a waiter
@@ -163,8 +163,8 @@ static bool needs_holder_token(const struct request *request) {
  * primary, or it would race with all newer clients. The answer is not used. After a grant, there is
  * nothing left to report. */
 static bool may_report_lost_holder(const struct valkey_lock *lock) {
-    return lock->node->on.proof.likely && lock->request.kind == ASK_ACQUIRE &&
-           lock->request.waits && *lock->wait.ticket && lock->inflight.undo != ASK_RELEASE;
+    return lock->node->on.proof.likely && lock->request.kind == REQ_ACQUIRE &&
+           lock->request.waits && *lock->wait.ticket && lock->inflight.undo != REQ_RELEASE;
 }
 
 /* Returns true for an acquire that can be undone without harm. Undoing would cost a queued waiter
@@ -173,7 +173,7 @@ static bool is_easy_to_undo(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
     bool has_place = request->waits && *lock->wait.ticket;
 
-    return request->kind == ASK_ACQUIRE && !has_place && !request->job.latest &&
+    return request->kind == REQ_ACQUIRE && !has_place && !request->job.latest &&
            !request->job.preempts;
 }
 
@@ -181,7 +181,7 @@ bool valkey_identity_allows_request(const struct valkey_lock *lock) {
     const struct node *node = lock->node;
     const struct request *request = &lock->request;
 
-    if (needs_holder_token(request) || request->kind == ASK_WITHDRAW)
+    if (needs_holder_token(request) || request->kind == REQ_WITHDRAW)
         return true; /* it changes only what is ours */
     if (valkey_is_wrong_server(node))
         return may_report_lost_holder(lock);
@@ -200,13 +200,13 @@ bool valkey_identity_rejects_reply(const struct valkey_lock *lock, bool yes) {
 
     if (!valkey_is_wrong_server(lock->node))
         return false;
-    if (lock->request.kind == ASK_WITHDRAW)
+    if (lock->request.kind == REQ_WITHDRAW)
         return !v->route.sentinel; /* in a cluster, another node may have the acquire */
     if (!needs_holder_token(&lock->request))
         return true; /* any server could have given this answer */
     /* A reclaim gave this server the token, so its YES must not extend the lease. */
     if (yes && lock->own.is_unproven)
-        return lock->inflight.purpose != PURPOSE_RECLAIM && lock->request.kind != ASK_RELEASE;
+        return lock->inflight.purpose != PURPOSE_RECLAIM && lock->request.kind != REQ_RELEASE;
     if (yes)
         return false; /* only the holder's own server knows the token */
     /* The Sentinels cannot verify a restarted primary at once. If that primary has lost the lock,

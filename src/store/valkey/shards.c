@@ -61,7 +61,7 @@ static void report_key_per_primary(struct shards *shards, struct listing *listin
 bool valkey_shards_wanted(const struct valkey_lock *lock) {
     const struct listing *listing = lock->request.listing;
 
-    return lock->request.kind == ASK_LIST && listing->shard && !lock->inflight.shards_asked &&
+    return lock->request.kind == REQ_LIST && listing->shard && !lock->inflight.shards_asked &&
            valkey_of(lock)->route.follows && !cluster_has_hash_tag(listing->begins);
 }
 

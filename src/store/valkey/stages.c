@@ -30,7 +30,7 @@
 #include "store/valkey/internal.h"
 
 static bool is_renew_or_reset(const struct request *request) {
-    return request->kind == ASK_RENEW || request->kind == ASK_RESET;
+    return request->kind == REQ_RENEW || request->kind == REQ_RESET;
 }
 
 /* Returns true if STAGE_ARMED is needed: the request is about to check or change the lease with
@@ -39,7 +39,7 @@ static bool is_renew_or_reset(const struct request *request) {
 static bool may_be_armed(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
     bool has_acquired = request->id && strcmp(request->id, lock->own.id) == 0;
-    bool checks = request->kind == ASK_PEEK && request->token && !request->waiters;
+    bool checks = request->kind == REQ_PEEK && request->token && !request->waiters;
 
     return (is_renew_or_reset(request) || checks) && lock->inflight.retry.fewer_keys &&
            !lock->inflight.stages.knows_armed && !*lock->group.marker &&
@@ -52,7 +52,7 @@ static bool needs_probe(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
     const struct stages *stages = &lock->inflight.stages;
 
-    return request->kind == ASK_ACQUIRE && request->job.preempts && request->waits &&
+    return request->kind == REQ_ACQUIRE && request->job.preempts && request->waits &&
            valkey_of(lock)->connect->min_replicas && !*lock->wait.ticket &&
            (stages->probed_on != lock->node->on.number ||
             stages->probed_ms < lock->inflight.retry.resume_ms);

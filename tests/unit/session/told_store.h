@@ -142,17 +142,17 @@ static void place_drop(struct store_lock *lock) {
 
 /* Returns what this kind of request can be answered: see struct answer. */
 static enum outcome fitting(enum request_kind kind, enum outcome outcome) {
-    if (kind == ASK_WITHDRAW)
+    if (kind == REQ_WITHDRAW)
         return outcome == HELD || outcome == LOST ? DONE : outcome;
-    return outcome == HELD && kind != ASK_ACQUIRE ? LOST : outcome;
+    return outcome == HELD && kind != REQ_ACQUIRE ? LOST : outcome;
 }
 
 /* Notes whether the store has the lock for us now. */
 static void settle(struct place *place, enum outcome outcome) {
     bool told = outcome != UNSURE && outcome != FAILED;
-    bool releases = place->kind == ASK_RELEASE || place->kind == ASK_WITHDRAW;
+    bool releases = place->kind == REQ_RELEASE || place->kind == REQ_WITHDRAW;
 
-    if (place->kind == ASK_ACQUIRE)
+    if (place->kind == REQ_ACQUIRE)
         place->ours = outcome == DONE || outcome == UNSURE;
     else if (outcome == LOST || (releases && told))
         place->ours = false;

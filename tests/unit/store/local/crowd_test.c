@@ -51,7 +51,7 @@ static int crowd(int (*body)(struct guarded *, int), struct guarded *guarded) {
 
 static int increment(struct guarded *guarded, int number) {
     struct local local;
-    struct request request = {.kind = ASK_ACQUIRE, .ttl_ms = 60000};
+    struct request request = {.kind = REQ_ACQUIRE, .ttl_ms = 60000};
     char token[32];
 
     snprintf(token, sizeof token, "process %d", number);
@@ -73,7 +73,7 @@ static int increment(struct guarded *guarded, int number) {
         if (i % 8 == 0)
             usleep(10);
         guarded->count = seen + 1;
-        if (local_ask(&local, ASK_RELEASE, "count", token, NOBODYS, 0) != DONE)
+        if (local_ask(&local, REQ_RELEASE, "count", token, NOBODYS, 0) != DONE)
             return 1;
     }
     local_close(&local);
@@ -92,7 +92,7 @@ static int increment_in_turn(struct guarded *guarded, int number) {
         enum outcome outcome = ask_waiting(&local, "turn", id);
 
         if (outcome == HELD && i % 10 == number) {
-            if (local_ask(&local, ASK_WITHDRAW, "turn", token_of(id), id, 0) != DONE)
+            if (local_ask(&local, REQ_WITHDRAW, "turn", token_of(id), id, 0) != DONE)
                 return 1;
             id += increments() * PROCESSES;
             outcome = ask_waiting(&local, "turn", id);
@@ -122,7 +122,7 @@ static int be_first(struct guarded *guarded, int number) {
     snprintf(token, sizeof token, "process %d", number);
     if (local_open(&local, directory) != DONE)
         return 1;
-    outcome = local_ask(&local, ASK_ACQUIRE, "birth", token, number + 1, 60000);
+    outcome = local_ask(&local, REQ_ACQUIRE, "birth", token, number + 1, 60000);
     if (outcome == DONE)
         __atomic_add_fetch(&guarded->winners, 1, __ATOMIC_SEQ_CST);
     local_close(&local);
@@ -158,7 +158,7 @@ static void test_crowd(void) {
 /* Takes and gives back until it is killed. */
 static void take_and_give_back(void) {
     struct local local;
-    struct request request = {.kind = ASK_ACQUIRE, .token = "victim", .ttl_ms = TTL_NONE};
+    struct request request = {.kind = REQ_ACQUIRE, .token = "victim", .ttl_ms = TTL_NONE};
 
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     for (int id = 1;; id++) {
@@ -166,7 +166,7 @@ static void take_and_give_back(void) {
         if (id % 20 == 1 && local_open(&local, directory) != DONE)
             _exit(1);
         if (local_send(&local, "k", request, id) != DONE ||
-            local_ask(&local, ASK_RELEASE, "k", "victim", NOBODYS, 0) != DONE)
+            local_ask(&local, REQ_RELEASE, "k", "victim", NOBODYS, 0) != DONE)
             _exit(1);
         if (id % 20 == 0)
             local_close(&local);
@@ -178,7 +178,7 @@ static int look_at_remains(struct local *local) {
     if (local_is_free(local, "k"))
         return 1;
     if (!local_is_held(local, "k", "victim") ||
-        local_ask(local, ASK_RELEASE, "k", "victim", NOBODYS, 0) != DONE)
+        local_ask(local, REQ_RELEASE, "k", "victim", NOBODYS, 0) != DONE)
         return 0;
     return 2;
 }
@@ -202,7 +202,7 @@ static void test_kills(void) {
         if (child == 0)
             take_and_give_back();
         do
-            unreadable += local_ask(&local, ASK_PEEK, "k", NULL, 0, 0) != DONE;
+            unreadable += local_ask(&local, REQ_PEEK, "k", NULL, 0, 0) != DONE;
         while (clock_wall_us() < end_us);
         kill(child, SIGKILL);
         if (local_reap(child) != 1000 + SIGKILL)

@@ -29,30 +29,30 @@ static inline enum outcome send_as(struct local *local, int number, struct reque
 }
 
 static inline enum outcome share(struct local *local, int number, unsigned limit) {
-    return send_as(local, number, (struct request){.kind = ASK_ACQUIRE, .limit = limit});
+    return send_as(local, number, (struct request){.kind = REQ_ACQUIRE, .limit = limit});
 }
 
 static inline enum outcome queue_for(struct local *local, int number, unsigned limit) {
     return send_as(local, number,
-                   (struct request){.kind = ASK_ACQUIRE, .limit = limit, .waits = true});
+                   (struct request){.kind = REQ_ACQUIRE, .limit = limit, .waits = true});
 }
 
 static inline enum outcome renew(struct local *local, int number) {
-    return send_as(local, number, (struct request){.kind = ASK_RENEW, .ttl_ms = 2 * WAIT_TTL_MS});
+    return send_as(local, number, (struct request){.kind = REQ_RENEW, .ttl_ms = 2 * WAIT_TTL_MS});
 }
 
 static inline bool holds(struct local *local, int number) {
-    return local_ask(local, ASK_PEEK, "k", token_of(number), NOBODYS, 0) == DONE;
+    return local_ask(local, REQ_PEEK, "k", token_of(number), NOBODYS, 0) == DONE;
 }
 
 static inline unsigned holding(struct local *local) {
-    return local_ask(local, ASK_PEEK, "k", NULL, NOBODYS, 0) == DONE ? local->answer.holding
+    return local_ask(local, REQ_PEEK, "k", NULL, NOBODYS, 0) == DONE ? local->answer.holding
                                                                      : UINT_MAX;
 }
 
 /* The lease of this client is over. */
 static inline void run_out(struct local *local, int number) {
-    if (local_ask(local, ASK_RESET, "k", token_of(number), NOBODYS, 1) != DONE)
+    if (local_ask(local, REQ_RESET, "k", token_of(number), NOBODYS, 1) != DONE)
         exit(2);
     local_sleep_until(clock_now_ms() + 3);
 }

@@ -13,7 +13,7 @@ static struct local all[2];
 static struct holding before[OTHERS];
 
 static unsigned list(struct holding holders[LIMIT + 1]) {
-    const struct request peek = {.kind = ASK_PEEK, .holders = holders, .holders_room = LIMIT + 1};
+    const struct request peek = {.kind = REQ_PEEK, .holders = holders, .holders_room = LIMIT + 1};
 
     return local_send(all, "k", peek, NOBODYS) == DONE ? all->answer.holding : 0;
 }
@@ -129,7 +129,7 @@ static bool renews(struct local *local) {
 
 static bool hands_off(struct local *local) {
     return send_as(local, ACTOR,
-                   (struct request){.kind = ASK_RELEASE,
+                   (struct request){.kind = REQ_RELEASE,
                                     .job.result = {.outcome = "done", .ending = RUN_SUCCEEDED}}) ==
            DONE;
 }

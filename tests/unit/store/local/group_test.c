@@ -21,7 +21,7 @@ static void test_time_to_fit(void) {
 
     for (int i = 0; i < 4; i++)
         well = well && send_as(one, i,
-                               (struct request){.kind = ASK_ACQUIRE,
+                               (struct request){.kind = REQ_ACQUIRE,
                                                 .limit = limits[i],
                                                 .ttl_ms = (i + 1) * hour_ms + hour_ms / 2}) == DONE;
     for (unsigned limit = 4; limit > 0; limit--)
@@ -48,7 +48,7 @@ static void test_order(void) {
     open_all(&all[3], 1);
     check(!holds(one, 3) && queue_for(&all[4], 4, 3) == DONE && holds(one, 5),
           "the claim of a waiter that has died goes to the next");
-    check(local_ask(&all[5], ASK_WITHDRAW, "k", token_of(5), 5, 0) == DONE && holding(one) == 2 &&
+    check(local_ask(&all[5], REQ_WITHDRAW, "k", token_of(5), 5, 0) == DONE && holding(one) == 2 &&
               count_bells(directory) == 0,
           "a waiter that withdraws gives its claim back, and no bell is left");
 }
@@ -57,7 +57,7 @@ static void test_stopped_waiter(void) {
     check(share(one, 0, 2) == DONE && share(one, 1, 2) == DONE &&
               send_as(&all[2], 2,
                       (struct request){
-                          .kind = ASK_ACQUIRE, .limit = 2, .waits = true, .ttl_ms = 1}) == HELD &&
+                          .kind = REQ_ACQUIRE, .limit = 2, .waits = true, .ttl_ms = 1}) == HELD &&
               queue_for(&all[3], 3, 2) == HELD && queue_for(&all[4], 4, 2) == HELD &&
               release(one, "k", 1) == DONE,
           "a slot is handed to a waiter that does not answer");
@@ -69,7 +69,7 @@ static void test_stopped_waiter(void) {
 }
 
 static void test_life(void) {
-    const struct request alive = {.kind = ASK_ACQUIRE, .limit = 2, .alive = true};
+    const struct request alive = {.kind = REQ_ACQUIRE, .limit = 2, .alive = true};
     uint64_t fence;
 
     check(send_as(&all[1], 1, alive) == DONE && all[1].answer.while_alive &&
@@ -84,14 +84,14 @@ static void test_life(void) {
     open_all(&all[1], 1);
     check(is_woken(&all[3], "k", 3) && holding(one) == 0 && one->answer.fence == fence,
           "it is woken when that process ends");
-    check(send_as(one, 2, (struct request){.kind = ASK_RECOVER, .fence = fence}) == LOST,
+    check(send_as(one, 2, (struct request){.kind = REQ_RECOVER, .fence = fence}) == LOST,
           "a share that has expired is not recovered");
     check(queue_for(&all[3], 3, 1) == DONE && all[3].answer.fence > fence, "the writer gets in");
 }
 
 /* Returns true if the holder is told to ask within `ms`. */
 static bool is_alarmed(int number, int64_t ms) {
-    const struct request request = {.kind = ASK_RENEW, .token = token_of(number)};
+    const struct request request = {.kind = REQ_RENEW, .token = token_of(number)};
     bool notified;
 
     return local_listen(&all[number], "k", &request, clock_now_ms() + ms, &notified) == DONE &&
@@ -101,12 +101,12 @@ static bool is_alarmed(int number, int64_t ms) {
 static void test_watch(void) {
     check(share(&all[1], 1, 9) == DONE && share(&all[2], 2, 9) == DONE && !is_alarmed(1, 20) &&
               renew(&all[2], 2) == DONE && share(one, 3, 9) == DONE &&
-              send_as(one, 3, (struct request){.kind = ASK_RELEASE}) == DONE && !is_alarmed(1, 50),
+              send_as(one, 3, (struct request){.kind = REQ_RELEASE}) == DONE && !is_alarmed(1, 50),
           "a sharer is not disturbed if others come, renew and go");
-    check(local_ask(one, ASK_RESET, "k", token_of(1), NOBODYS, 30000) == DONE &&
+    check(local_ask(one, REQ_RESET, "k", token_of(1), NOBODYS, 30000) == DONE &&
               is_alarmed(1, 20000) && renew(&all[1], 1) == DONE && !is_alarmed(1, 20),
           "it asks once if its lease is shortened");
-    check(local_ask(one, ASK_BREAK, "k", token_of(1), 9, 0) == DONE && is_alarmed(1, 20000) &&
+    check(local_ask(one, REQ_BREAK, "k", token_of(1), 9, 0) == DONE && is_alarmed(1, 20000) &&
               renew(&all[1], 1) == LOST && renew(&all[2], 2) == DONE,
           "it learns that its share was broken, and the other goes on");
 }
@@ -122,7 +122,7 @@ static void test_damage(void) {
     char table[2 * (SHARES_ROW_BYTES + 8)];
     const off_t at = SHARES_SECOND_AT; /* after two writes */
     bool well = send_as(&all[1], 1,
-                        (struct request){.kind = ASK_ACQUIRE, .limit = 9, .alive = true}) == DONE &&
+                        (struct request){.kind = REQ_ACQUIRE, .limit = 9, .alive = true}) == DONE &&
                 share(one, 2, 9) == DONE;
     uint64_t fence = one->answer.fence;
     int fd = open_lock_file();
@@ -163,7 +163,7 @@ static void move_record(bool to_machine) {
 }
 
 static void test_places(void) {
-    struct request living = {.kind = ASK_ACQUIRE, .limit = 2, .alive = true};
+    struct request living = {.kind = REQ_ACQUIRE, .limit = 2, .alive = true};
     uint64_t fence;
 
     send_as(&all[1], 1, living);
@@ -216,7 +216,7 @@ static void test_size_limit(void) {
 
 static void test_fork(void) {
     enum { LOCKS = STORE_KEEPS + 2 };
-    struct request request = {.kind = ASK_ACQUIRE, .token = "t", .ttl_ms = 1, .alive = true};
+    struct request request = {.kind = REQ_ACQUIRE, .token = "t", .ttl_ms = 1, .alive = true};
     struct store_event event;
     int kept[STORE_KEEPS], held = 0, told = 0, count;
     char key[16];

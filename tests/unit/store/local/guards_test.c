@@ -9,7 +9,7 @@ static char key[32];
 
 /* Acquires a new lock, or a share of it, for "alice" with ID_1. Returns the fence. */
 static uint64_t grant(unsigned limit) {
-    const struct request acquire = {.kind = ASK_ACQUIRE,
+    const struct request acquire = {.kind = REQ_ACQUIRE,
                                     .token = "alice",
                                     .ttl_ms = SHORT_MS,
                                     .limit = limit};
@@ -23,7 +23,7 @@ static uint64_t grant(unsigned limit) {
 
 /* Returns true if the grant with this fence is there, and its lease has not become longer. */
 static bool stands(uint64_t fence) {
-    return local_ask(&local, ASK_PEEK, key, NULL, 0, 0) == DONE && local.answer.fence == fence &&
+    return local_ask(&local, REQ_PEEK, key, NULL, 0, 0) == DONE && local.answer.fence == fence &&
            local.answer.ttl_ms > 0 && local.answer.ttl_ms <= SHORT_MS;
 }
 
@@ -32,7 +32,7 @@ static enum outcome ask(enum request_kind kind, const char *token, int id, uint6
                                     .token = token,
                                     .ttl_ms = LONG_MS,
                                     .fence = fence,
-                                    .job.ends_stop = kind == ASK_RELEASE};
+                                    .job.ends_stop = kind == REQ_RELEASE};
 
     return local_send(&local, key, request, id);
 }
@@ -40,45 +40,45 @@ static enum outcome ask(enum request_kind kind, const char *token, int id, uint6
 static void test_same_token(unsigned limit, const char *what) {
     uint64_t fence = grant(limit);
 
-    check(ask(ASK_RENEW, "alice", ID_2, 0) == LOST && stands(fence),
+    check(ask(REQ_RENEW, "alice", ID_2, 0) == LOST && stands(fence),
           "another acquire with the same token does not renew %s", what);
-    check(ask(ASK_RELEASE, "alice", ID_2, 0) == LOST && stands(fence),
+    check(ask(REQ_RELEASE, "alice", ID_2, 0) == LOST && stands(fence),
           "another acquire with the same token does not release %s", what);
-    check(ask(ASK_WITHDRAW, "alice", ID_2, 0) == DONE && stands(fence),
+    check(ask(REQ_WITHDRAW, "alice", ID_2, 0) == DONE && stands(fence),
           "another acquire with the same token does not withdraw %s", what);
 }
 
 static void test_stop(unsigned limit, const char *what) {
     uint64_t fence = grant(limit);
 
-    check(ask(ASK_BREAK, "bob", NOBODYS, fence) == LOST &&
-              ask(ASK_STOP, "bob", NOBODYS, fence) == LOST &&
-              ask(ASK_PEEK, "alice", NOBODYS, 0) == DONE,
+    check(ask(REQ_BREAK, "bob", NOBODYS, fence) == LOST &&
+              ask(REQ_STOP, "bob", NOBODYS, fence) == LOST &&
+              ask(REQ_PEEK, "alice", NOBODYS, 0) == DONE,
           "a break or a stop with another token leaves %s alone", what);
-    ask(ASK_STOP, "alice", NOBODYS, fence);
-    check(ask(ASK_RELEASE, "bob", NOBODYS, 0) == LOST && stands(fence),
+    ask(REQ_STOP, "alice", NOBODYS, fence);
+    check(ask(REQ_RELEASE, "bob", NOBODYS, 0) == LOST && stands(fence),
           "another token does not end the stop of %s", what);
-    check(ask(ASK_RELEASE, "alice", ID_2, 0) == LOST &&
-              ask(ASK_WITHDRAW, "alice", ID_2, 0) == DONE && stands(fence),
+    check(ask(REQ_RELEASE, "alice", ID_2, 0) == LOST &&
+              ask(REQ_WITHDRAW, "alice", ID_2, 0) == DONE && stands(fence),
           "another acquire with the same token does not end the stop of %s", what);
-    check(ask(ASK_RELEASE, "alice", ID_1, 0) == LOST && local_is_free(&local, key),
+    check(ask(REQ_RELEASE, "alice", ID_1, 0) == LOST && local_is_free(&local, key),
           "the stopped holder ends the stop of %s", what);
 }
 
 static void expire(const char *token) {
-    local_ask(&local, ASK_RESET, key, token, NOBODYS, 1);
+    local_ask(&local, REQ_RESET, key, token, NOBODYS, 1);
     local_sleep_until(clock_now_ms() + 3);
 }
 
 static void test_recover(void) {
     uint64_t fence = grant(PLAIN);
 
-    check(ask(ASK_RECOVER, "bob", NOBODYS, fence) == LOST && local_is_held(&local, key, "alice"),
+    check(ask(REQ_RECOVER, "bob", NOBODYS, fence) == LOST && local_is_held(&local, key, "alice"),
           "the fence of a lock that is held does not recover it for another token");
     expire("alice");
-    ask(ASK_ACQUIRE, "bob", ID_2, 0);
+    ask(REQ_ACQUIRE, "bob", ID_2, 0);
     expire("bob");
-    check(ask(ASK_RECOVER, "alice", NOBODYS, fence) == LOST && local_is_free(&local, key),
+    check(ask(REQ_RECOVER, "alice", NOBODYS, fence) == LOST && local_is_free(&local, key),
           "an expired lock is not recovered if a later grant has expired, too");
 }
 
@@ -91,7 +91,7 @@ static void test_marker(void) {
     snprintf(path, sizeof path, "%s/%s", local.address.path, key);
     fd = open(path, O_RDONLY | O_CLOEXEC);
     check(record_read(fd, &record) == RECORD_GOOD &&
-              ask(ASK_RELEASE, record.token, NOBODYS, 0) == LOST && stands(fence),
+              ask(REQ_RELEASE, record.token, NOBODYS, 0) == LOST && stands(fence),
           "the marker of a group is not the token of its shares");
     close(fd);
 }

@@ -22,7 +22,7 @@ static inline const char *token_of(int number) {
 
 static inline enum outcome ask_waiting(struct local *local, const char *key, int number) {
     return local_send(local, key,
-                      (struct request){.kind = ASK_ACQUIRE,
+                      (struct request){.kind = REQ_ACQUIRE,
                                        .token = token_of(number),
                                        .ttl_ms = WAIT_TTL_MS,
                                        .waits = true},
@@ -47,7 +47,7 @@ static inline struct doorbell *own_bell(const struct local *local) {
 /* Sleeps as a waiter does, for a long time at most; true if there was a reason to wake. */
 static inline bool wakes(struct local *local, const char *key, int number) {
     char id[REQUEST_ID_BYTES + 1];
-    struct request request = {.kind = ASK_ACQUIRE,
+    struct request request = {.kind = REQ_ACQUIRE,
                               .token = token_of(number),
                               .ttl_ms = WAIT_TTL_MS,
                               .waits = true};
@@ -90,7 +90,7 @@ static inline bool reclaim_by(struct local *local, int64_t deadline_ms) {
 }
 
 static inline enum outcome release(struct local *local, const char *key, int number) {
-    return local_ask(local, ASK_RELEASE, key, token_of(number), NOBODYS, 0);
+    return local_ask(local, REQ_RELEASE, key, token_of(number), NOBODYS, 0);
 }
 
 /* What the record of `key` says. */
@@ -124,7 +124,7 @@ static inline void lapse(const char *directory, const char *key) {
 /* The lock is held by number 0. */
 static inline void hold(const char *directory, struct local *local, const char *key) {
     if (local_open(local, directory) != DONE ||
-        local_ask(local, ASK_ACQUIRE, key, token_of(0), 0, WAIT_TTL_MS) != DONE)
+        local_ask(local, REQ_ACQUIRE, key, token_of(0), 0, WAIT_TTL_MS) != DONE)
         exit(2);
 }
 

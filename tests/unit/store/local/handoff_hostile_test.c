@@ -115,7 +115,7 @@ static void test_removal(void) {
     for (int i = 1; i <= 3; i++)
         stand(&all[i], directory, "gone", i);
     unlink(in_directory("gone"));
-    check(local_ask(&holder, ASK_ACQUIRE, "gone", "new", 9, WAIT_TTL_MS) == DONE &&
+    check(local_ask(&holder, REQ_ACQUIRE, "gone", "new", 9, WAIT_TTL_MS) == DONE &&
               ask_waiting(&all[3], "gone", 3) == HELD && all[3].answer.queue.place == 0 &&
               ask_waiting(&all[1], "gone", 1) == HELD && all[1].answer.queue.place == 0 &&
               ask_waiting(&all[2], "gone", 2) == HELD && all[2].answer.queue.place == 1,
@@ -147,7 +147,7 @@ static void test_no_descriptor(void) {
     few = (struct rlimit){.rlim_cur = (rlim_t)fd, .rlim_max = found.rlim_max};
     setrlimit(RLIMIT_NOFILE, &few);
     released = release(&holder, "few", 0);
-    stranger = local_ask(&holder, ASK_ACQUIRE, "few", "stranger", 9, 1000);
+    stranger = local_ask(&holder, REQ_ACQUIRE, "few", "stranger", 9, 1000);
     setrlimit(RLIMIT_NOFILE, &found);
     check(released == DONE && stranger == HELD && !*holder.answer.holder &&
               holder.answer.ttl_ms > 0,
@@ -161,7 +161,7 @@ static void test_no_descriptor(void) {
 static int peek_as_stranger(void) {
     struct local local;
     struct waiter waiters[3];
-    struct request request = {.kind = ASK_PEEK, .waiters = waiters, .room = 3};
+    struct request request = {.kind = REQ_PEEK, .waiters = waiters, .room = 3};
 
     if (setgid(STRANGER) != 0 || setuid(STRANGER) != 0)
         return 99;

@@ -16,7 +16,7 @@ struct world {
 
 static enum outcome stand_with_ticket(struct local *local, int number, int64_t ticket) {
     char id[REQUEST_ID_BYTES + 1];
-    struct request request = {.kind = ASK_ACQUIRE, .id = id};
+    struct request request = {.kind = REQ_ACQUIRE, .id = id};
 
     snprintf(id, sizeof id, "%032d", number);
     if (local_open(local, directory) != DONE)
@@ -29,7 +29,7 @@ static enum outcome stand_with_ticket(struct local *local, int number, int64_t t
 static void world_begin(struct world *world, int count, int64_t ticket) {
     world->count = count;
     if (local_open(&world->all[0], directory) != DONE ||
-        local_ask(&world->all[0], ASK_ACQUIRE, "k", token_of(0), 0, WAIT_TTL_MS) != DONE)
+        local_ask(&world->all[0], REQ_ACQUIRE, "k", token_of(0), 0, WAIT_TTL_MS) != DONE)
         exit(2);
     for (int i = 1; i <= count; i++)
         if (stand_with_ticket(&world->all[i], i, ticket ? ticket + i : 0) != HELD)
@@ -39,7 +39,7 @@ static void world_begin(struct world *world, int count, int64_t ticket) {
 /* The holder releases the lock, and all the others are served in their order. */
 static bool is_well(struct world *world) {
     struct local *all = world->all;
-    bool well = local_ask(&all[0], ASK_PEEK, "k", NULL, 0, 0) == DONE;
+    bool well = local_ask(&all[0], REQ_PEEK, "k", NULL, 0, 0) == DONE;
     int from = 1;
 
     /* The waiter that it was handed to knows it. Or it knows that it is first, if the one before it
@@ -58,7 +58,7 @@ static bool is_well(struct world *world) {
 
         snprintf(holder, sizeof holder, "%s",
                  i == from && from == 1 ? all[0].answer.holder : token_of(i - 1));
-        well = local_ask(&all[0], ASK_RELEASE, "k", holder, NOBODYS, 0) == DONE &&
+        well = local_ask(&all[0], REQ_RELEASE, "k", holder, NOBODYS, 0) == DONE &&
                local_is_held(&all[0], "k", token_of(i)) && was_rung(&all[i]) &&
                ask_waiting(&all[i], "k", i) == DONE;
         if (!well)
@@ -114,14 +114,14 @@ static void test_kills(const char *sentence, bool (*body)(struct local *), int c
 
 static bool joins_and_leaves(struct local *local) {
     return ask_waiting(local, "k", ACTOR) == HELD &&
-           local_ask(local, ASK_WITHDRAW, "k", token_of(ACTOR), ACTOR, 0) == DONE;
+           local_ask(local, REQ_WITHDRAW, "k", token_of(ACTOR), ACTOR, 0) == DONE;
 }
 
 /* With a ticket older than the others': it is put in front of them. */
 static bool is_first_and_leaves(struct local *local) {
     local_close(local);
     return stand_with_ticket(local, ACTOR, 5) == HELD && local->answer.queue.place == 0 &&
-           local_ask(local, ASK_WITHDRAW, "k", token_of(ACTOR), ACTOR, 0) == DONE;
+           local_ask(local, REQ_WITHDRAW, "k", token_of(ACTOR), ACTOR, 0) == DONE;
 }
 
 static bool releases(struct local *local) {
@@ -129,7 +129,7 @@ static bool releases(struct local *local) {
 }
 
 static bool breaks(struct local *local) {
-    return local_ask(local, ASK_BREAK, "k", token_of(0), ACTOR, 0) == DONE;
+    return local_ask(local, REQ_BREAK, "k", token_of(0), ACTOR, 0) == DONE;
 }
 
 static bool is_granted(struct local *local) {
@@ -145,7 +145,7 @@ static bool confirms_and_releases(struct local *local) {
 
 static bool is_granted_and_leaves(struct local *local) {
     return is_granted(local) &&
-           local_ask(local, ASK_WITHDRAW, "k", token_of(ACTOR), ACTOR, 0) == DONE;
+           local_ask(local, REQ_WITHDRAW, "k", token_of(ACTOR), ACTOR, 0) == DONE;
 }
 
 int main(void) {

@@ -9,13 +9,13 @@ static char directory[256];
 static enum outcome peek(struct local *local, const char *key, struct waiter *waiters,
                          unsigned room) {
     return local_send(local, key,
-                      (struct request){.kind = ASK_PEEK, .waiters = waiters, .room = room}, 0);
+                      (struct request){.kind = REQ_PEEK, .waiters = waiters, .room = room}, 0);
 }
 
 /* The lock is held by number 0, and 1 to `count` wait for it. */
 static void queue_up(struct local *all, const char *key, int count) {
     if (local_open(&all[0], directory) != DONE ||
-        local_ask(&all[0], ASK_ACQUIRE, key, token_of(0), 0, WAIT_TTL_MS) != DONE)
+        local_ask(&all[0], REQ_ACQUIRE, key, token_of(0), 0, WAIT_TTL_MS) != DONE)
         exit(2);
     for (int i = 1; i <= count; i++)
         if (stand(&all[i], directory, key, i) != HELD || all[i].answer.queue.place != i - 1)
@@ -54,7 +54,7 @@ static void test_order(void) {
               *waiters[2].token && !*waiters[3].token,
           "as far as there is room");
     check(ask_waiting(&all[7], "order", 7) == HELD && all[7].answer.queue.place == 6 &&
-              local_ask(&all[0], ASK_PEEK, "order", NULL, 0, 0) == DONE &&
+              local_ask(&all[0], REQ_PEEK, "order", NULL, 0, 0) == DONE &&
               all[0].answer.queue.waiting == 0,
           "a waiter that asks again keeps its place; the list is only for those that ask for it");
     for (int i = 1; i <= CROWD; i++) {
@@ -81,7 +81,7 @@ static void test_barging(void) {
     if (local_open(&stranger, directory) != DONE)
         exit(2);
     lapse(directory, "barge");
-    check(local_ask(&stranger, ASK_ACQUIRE, "barge", "stranger", 99, 1000) == HELD &&
+    check(local_ask(&stranger, REQ_ACQUIRE, "barge", "stranger", 99, 1000) == HELD &&
               strcmp(stranger.answer.holder, token_of(1)) == 0,
           "a lock that expired is not for a stranger, but for the first waiter");
     check(is_served(all, "barge", 1), "which holds it once it confirms");
@@ -104,7 +104,7 @@ static void test_dead_claim(void) {
     check(ask_waiting(&all[3], "claimed", 3) == HELD && is_served(all, "claimed", 2) &&
               count_bells(directory) == 1,
           "until it dies: then it is the next one's turn, long before the claim is over");
-    local_ask(&all[3], ASK_WITHDRAW, "claimed", token_of(3), 3, 0);
+    local_ask(&all[3], REQ_WITHDRAW, "claimed", token_of(3), 3, 0);
     for (int i = 0; i < 4; i++)
         if (i != 1)
             local_close(&all[i]);
@@ -121,7 +121,7 @@ static void test_killed_after_its_claim(void) {
               count_bells(directory) == 1,
           "a waiter that does not confirm its claim keeps its bell: it may wait for other locks");
     drop_dead(&all[1]);
-    check(local_ask(&all[0], ASK_ACQUIRE, "stopped", "next", 9, 1000) == DONE &&
+    check(local_ask(&all[0], REQ_ACQUIRE, "stopped", "next", 9, 1000) == DONE &&
               count_bells(directory) == 0,
           "if it is killed after that, the next holder removes the bell");
     local_close(&all[0]);
@@ -170,7 +170,7 @@ static void test_claims(void) {
                  record.expires_ms > clock_now_ms() + spans_ms[i - 1];
         lapse(directory, "claims");
         before_ms = clock_now_ms();
-        local_ask(&all[0], ASK_ACQUIRE, "claims", "stranger", 99, WAIT_TTL_MS);
+        local_ask(&all[0], REQ_ACQUIRE, "claims", "stranger", 99, WAIT_TTL_MS);
     }
     check(wrong == 0, "each claim in a row that nobody confirms is half as long, 100 ms at least");
     check(local_is_held(&all[0], "claims", "stranger") &&
@@ -204,20 +204,20 @@ static void test_withdrawal(void) {
     struct local all[6];
 
     queue_up(all, "leave", 5);
-    check(local_ask(&all[3], ASK_WITHDRAW, "leave", token_of(3), 3, 0) == DONE &&
+    check(local_ask(&all[3], REQ_WITHDRAW, "leave", token_of(3), 3, 0) == DONE &&
               count_bells(directory) == 4 && ask_waiting(&all[4], "leave", 4) == HELD &&
               all[4].answer.queue.place == 2 && !was_rung(&all[2]),
           "a waiter that leaves the queue makes room");
-    check(local_ask(&all[1], ASK_WITHDRAW, "leave", token_of(1), 1, 0) == DONE &&
+    check(local_ask(&all[1], REQ_WITHDRAW, "leave", token_of(1), 1, 0) == DONE &&
               was_rung(&all[2]) && ask_waiting(&all[2], "leave", 2) == HELD &&
               all[2].answer.queue.place == 0,
           "the one that is first after that is told");
     release(&all[0], "leave", 0);
     check(local_is_held(&all[0], "leave", token_of(2)) &&
-              local_ask(&all[2], ASK_WITHDRAW, "leave", token_of(2), 2, 0) == DONE &&
+              local_ask(&all[2], REQ_WITHDRAW, "leave", token_of(2), 2, 0) == DONE &&
               is_served(all, "leave", 4),
           "a waiter that leaves when it was just handed the lock hands it on");
-    check(local_ask(&all[5], ASK_WITHDRAW, "leave", token_of(5), 5, 0) == DONE &&
+    check(local_ask(&all[5], REQ_WITHDRAW, "leave", token_of(5), 5, 0) == DONE &&
               record_of(directory, "leave").queue.next == 0 && count_bells(directory) == 0,
           "and the last one leaves nothing");
     close_all(all, 5);
@@ -225,7 +225,7 @@ static void test_withdrawal(void) {
 
 static void test_break(void) {
     struct local all[4];
-    struct request breaks = {.kind = ASK_BREAK, .token = "waiter 0"};
+    struct request breaks = {.kind = REQ_BREAK, .token = "waiter 0"};
     uint64_t fence;
 
     queue_up(all, "break", 2);
@@ -240,10 +240,10 @@ static void test_break(void) {
     breaks.token = token_of(0);
     check(local_send(&all[0], "break", breaks, 77) == DONE && is_served(all, "break", 1),
           "a lock that is broken is handed off");
-    check(local_ask(&all[0], ASK_RENEW, "break", token_of(0), 0, 1000) == LOST &&
+    check(local_ask(&all[0], REQ_RENEW, "break", token_of(0), 0, 1000) == LOST &&
               all[0].answer.fate != FATE_RELEASED &&
               local_send(&all[0], "break",
-                         (struct request){.kind = ASK_RECOVER,
+                         (struct request){.kind = REQ_RECOVER,
                                           .token = "waiter 0",
                                           .fence = fence,
                                           .ttl_ms = 1000},
@@ -253,11 +253,11 @@ static void test_break(void) {
     breaks.fence = 0;
     breaks.tell = true;
     check(local_send(&all[0], "break", breaks, 79) == DONE && is_served(all, "break", 2) &&
-              local_ask(&all[1], ASK_RENEW, "break", token_of(1), 1, 1000) == LOST &&
+              local_ask(&all[1], REQ_RENEW, "break", token_of(1), 1, 1000) == LOST &&
               all[1].answer.fate != FATE_RELEASED,
           "without a fence the token decides");
     check(local_send(&all[2], "break",
-                     (struct request){.kind = ASK_RELEASE, .token = "waiter 2", .tell = true},
+                     (struct request){.kind = REQ_RELEASE, .token = "waiter 2", .tell = true},
                      NOBODYS) == DONE &&
               local_send(&all[2], "break", breaks, 81) == LOST,
           "what is free is not broken");
@@ -270,9 +270,9 @@ static void test_told(void) {
 
     queue_up(all, "told", 1);
     local_send(&all[0], "told",
-               (struct request){.kind = ASK_RELEASE, .token = "waiter 0", .tell = true}, NOBODYS);
+               (struct request){.kind = REQ_RELEASE, .token = "waiter 0", .tell = true}, NOBODYS);
     check(is_served(all, "told", 1) &&
-              local_ask(&all[0], ASK_RENEW, "told", token_of(0), 0, 1000) == LOST &&
+              local_ask(&all[0], REQ_RENEW, "told", token_of(0), 0, 1000) == LOST &&
               all[0].answer.fate == FATE_RELEASED,
           "a lock that a command of its holder released was released on purpose");
     close_all(all, 1);

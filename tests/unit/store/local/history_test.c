@@ -28,23 +28,23 @@ static const struct directory *dir_of(const struct local *local) {
 }
 
 static bool look(const char *key) {
-    return local_send(one, key, (struct request){.kind = ASK_PEEK, .history = &history}, NOBODYS) ==
+    return local_send(one, key, (struct request){.kind = REQ_PEEK, .history = &history}, NOBODYS) ==
            DONE;
 }
 
 static enum outcome ask(const char *key, enum request_kind kind, int64_t ttl_ms, struct job job) {
     struct request request = {.kind = kind, .token = SECRET OF_BOB, .ttl_ms = ttl_ms, .job = job};
 
-    return local_send(one, key, request, kind == ASK_ACQUIRE ? ++next_id : next_id);
+    return local_send(one, key, request, kind == REQ_ACQUIRE ? ++next_id : next_id);
 }
 
 static bool run(const char *key, struct job job) {
-    return ask(key, ASK_ACQUIRE, DAY_MS, job) == DONE && !one->answer.result.unrecorded &&
-           ask(key, ASK_RELEASE, 0, job) == DONE && !one->answer.result.unrecorded;
+    return ask(key, REQ_ACQUIRE, DAY_MS, job) == DONE && !one->answer.result.unrecorded &&
+           ask(key, REQ_RELEASE, 0, job) == DONE && !one->answer.result.unrecorded;
 }
 
 static bool is_declined(const char *key, struct job job, enum declined why) {
-    return ask(key, ASK_ACQUIRE, DAY_MS, job) == HELD && one->answer.declined.why == why;
+    return ask(key, REQ_ACQUIRE, DAY_MS, job) == HELD && one->answer.declined.why == why;
 }
 
 static struct job with_serial(uint64_t serial) {
@@ -100,7 +100,7 @@ static bool is_listed(void) {
     int count = 0;
     struct listing listing = {.begins = "", .found = note_key, .arg = &count};
 
-    return local_send(one, "k", (struct request){.kind = ASK_LIST, .listing = &listing}, NOBODYS) ==
+    return local_send(one, "k", (struct request){.kind = REQ_LIST, .listing = &listing}, NOBODYS) ==
                DONE &&
            count == 1;
 }
@@ -110,7 +110,7 @@ static void test_history_outlasts_file(void) {
 
     check(run("k", once) && run("k", (struct job){.result = {"done", 3, RUN_FAILED}}) &&
               is_declined("k", once, DECLINED_DONE) &&
-              ask("k", ASK_ACQUIRE, 1, (struct job){0}) == DONE,
+              ask("k", REQ_ACQUIRE, 1, (struct job){0}) == DONE,
           "a job succeeds, fails, is held back, and is acquired for a moment");
     local_sleep_until(clock_now_ms() + 3);
     check(look("k") && history.died && history.stale && history.held_back_ms, "that was a death");
@@ -124,11 +124,11 @@ static void test_history_outlasts_file(void) {
               history.once_until_ms == before.success_ms + DAY_MS && is_listed(),
           "without its file the lock has the same history, and is listed");
     is_tiny = false;
-    check(ask("k", ASK_ACQUIRE, DAY_MS, (struct job){0}) == DONE && look("k") &&
+    check(ask("k", REQ_ACQUIRE, DAY_MS, (struct job){0}) == DONE && look("k") &&
               history.last.status == 3 && strcmp(history.dead, BLANK OF_BOB) == 0 && is_listed(),
           "a new file goes on with it");
-    check(ask("k", ASK_RELEASE, 0, (struct job){0}) == DONE && loses_file("k") &&
-              ask("k", ASK_FORGET, 0, (struct job){0}) == DONE && look("k") && !history.has_run &&
+    check(ask("k", REQ_RELEASE, 0, (struct job){0}) == DONE && loses_file("k") &&
+              ask("k", REQ_FORGET, 0, (struct job){0}) == DONE && look("k") && !history.has_run &&
               !history.success_ms && count_files(ONCE_FILE_PREFIX "*") == 0 && !is_listed(),
           "forget needs no file of the lock, and leaves none");
 }
@@ -167,13 +167,13 @@ static void test_kept_after_due(void) {
 
 static void test_one_hash(void) {
     check(text_hash(twins[0], strlen(twins[0])) == text_hash(twins[1], strlen(twins[1])) &&
-              run(twins[0], once) && ask(twins[1], ASK_FORGET, 0, once) == DONE &&
+              run(twins[0], once) && ask(twins[1], REQ_FORGET, 0, once) == DONE &&
               is_declined(twins[0], once, DECLINED_DONE),
           "forget leaves the success of another key with the same hash");
     check(run(twins[1], once) && is_declined(twins[0], once, DECLINED_DONE) &&
               is_declined(twins[1], once, DECLINED_DONE),
           "each of them has its own");
-    check(ask(twins[0], ASK_FORGET, 0, once) == DONE &&
+    check(ask(twins[0], REQ_FORGET, 0, once) == DONE &&
               is_declined(twins[1], once, DECLINED_DONE) && run(twins[0], once),
           "the second keeps it when the first is forgotten");
 }
@@ -183,20 +183,20 @@ static void test_useless_files(void) {
     struct record record;
     int fd;
 
-    check(ask("k", ASK_ACQUIRE, DAY_MS, plain) == DONE &&
-              ask("k", ASK_RESET, DAY_MS, (struct job){.result = once.result}) == DONE &&
+    check(ask("k", REQ_ACQUIRE, DAY_MS, plain) == DONE &&
+              ask("k", REQ_RESET, DAY_MS, (struct job){.result = once.result}) == DONE &&
               !loses_file("k"),
           "a lock that --hold-for keeps has its file");
     lapse(directory, "k");
     check(look("k") && !history.died && loses_file("k"), "until it expires");
-    ask("k", ASK_ACQUIRE, DAY_MS, plain);
-    ask("k", ASK_STOP, 0, plain);
+    ask("k", REQ_ACQUIRE, DAY_MS, plain);
+    ask("k", REQ_STOP, 0, plain);
     lapse(directory, "k");
     check(loses_file("k"), "a marker that has expired needs none");
     share(one, 1, 2);
     run_out(one, 1);
     check(loses_file("k"), "nor does a group");
-    ask("k", ASK_ACQUIRE, DAY_MS, plain);
+    ask("k", REQ_ACQUIRE, DAY_MS, plain);
     lapse(directory, "k");
     check(!loses_file("k"), "a lease that can be recovered does");
     record = record_of(directory, "k");
@@ -235,7 +235,7 @@ static void test_own_rank(void) {
 }
 
 static void test_recovered(void) {
-    struct request request = {.kind = ASK_RECOVER};
+    struct request request = {.kind = REQ_RECOVER};
     int64_t since_ms;
 
     share(one, 1, 1);

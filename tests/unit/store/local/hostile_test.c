@@ -21,7 +21,7 @@ static const char *in_directory(const char *name) {
 }
 
 static bool refused(struct local *local, const char *key, enum exit_status status) {
-    return local_ask(local, ASK_ACQUIRE, key, "alice", ID_1, 1000) == FAILED &&
+    return local_ask(local, REQ_ACQUIRE, key, "alice", ID_1, 1000) == FAILED &&
            local->why.status == status && strstr(local->why.text, in_directory(key)) != NULL;
 }
 
@@ -29,11 +29,11 @@ static bool refused(struct local *local, const char *key, enum exit_status statu
 static void test_second_name(struct local *local, const char *second) {
     struct local other;
 
-    local_ask(local, ASK_ACQUIRE, "open", "alice", ID_1, 60000);
+    local_ask(local, REQ_ACQUIRE, "open", "alice", ID_1, 60000);
     if (link(in_directory("open"), second) != 0 || local_open(&other, directory) != DONE)
         exit(2);
-    check(local_ask(local, ASK_RENEW, "open", "alice", ID_1, 60000) == DONE &&
-              local_ask(&other, ASK_ACQUIRE, "open", "bob", ID_2, 1000) == HELD,
+    check(local_ask(local, REQ_RENEW, "open", "alice", ID_1, 60000) == DONE &&
+              local_ask(&other, REQ_ACQUIRE, "open", "bob", ID_2, 1000) == HELD,
           "a second name of a lock's file changes nothing for its holder, nor for others");
     if (rename(second, in_directory("other")) != 0)
         exit(2);
@@ -41,8 +41,8 @@ static void test_second_name(struct local *local, const char *second) {
               strstr(other.why.text, "the file of another lock"),
           "under the name of another lock it is refused");
     unlink(in_directory("other"));
-    check(local_ask(&other, ASK_RELEASE, "open", "alice", NOBODYS, 0) == DONE &&
-              local_ask(&other, ASK_ACQUIRE, "open", "bob", ID_2, 1000) == DONE,
+    check(local_ask(&other, REQ_RELEASE, "open", "alice", NOBODYS, 0) == DONE &&
+              local_ask(&other, REQ_ACQUIRE, "open", "bob", ID_2, 1000) == DONE,
           "and it is released and taken as ever");
     local_close(&other);
 }
@@ -88,15 +88,15 @@ static void test_damage(struct local *local) {
     check(refused(local, "empty", EXIT_PROTOCOL), "an empty file is damaged, not free");
     local_put(in_directory("random"), bytes, sizeof bytes);
     check(refused(local, "random", EXIT_PROTOCOL), "random bytes are an error that names the file");
-    check(local_ask(local, ASK_PEEK, "random", NULL, 0, 0) == FAILED &&
-              local_ask(local, ASK_RELEASE, "random", "alice", ID_1, 0) == FAILED,
+    check(local_ask(local, REQ_PEEK, "random", NULL, 0, 0) == FAILED &&
+              local_ask(local, REQ_RELEASE, "random", "alice", ID_1, 0) == FAILED,
           "whatever is asked");
-    local_ask(local, ASK_ACQUIRE, "cut", "alice", ID_1, 60000);
+    local_ask(local, REQ_ACQUIRE, "cut", "alice", ID_1, 60000);
     if (truncate(in_directory("cut"), 20) != 0)
         exit(2);
     check(refused(local, "cut", EXIT_PROTOCOL), "so is a lock's file that was truncated");
     unlink(in_directory("cut"));
-    check(local_ask(local, ASK_ACQUIRE, "cut", "bob", ID_2, 1000) == DONE,
+    check(local_ask(local, REQ_ACQUIRE, "cut", "bob", ID_2, 1000) == DONE,
           "once it is removed the lock is free");
 }
 
@@ -128,33 +128,33 @@ static void of_another_name(struct record *record) {
 static void test_places(struct local *local) {
     uint64_t fence;
 
-    local_ask(local, ASK_ACQUIRE, "boot", "alice", ID_1, TTL_NONE);
+    local_ask(local, REQ_ACQUIRE, "boot", "alice", ID_1, TTL_NONE);
     fence = local->answer.fence;
     rewrite("boot", from_earlier_boot);
     check(local_is_free(local, "boot") && local->answer.fence == fence,
           "a reboot frees what it interrupted, and keeps the fence");
-    check(local_ask(local, ASK_ACQUIRE, "boot", "bob", ID_2, 1000) == DONE &&
+    check(local_ask(local, REQ_ACQUIRE, "boot", "bob", ID_2, 1000) == DONE &&
               local->answer.fence > fence,
           "the lock is there to be taken");
-    local_ask(local, ASK_ACQUIRE, "far", "alice", ID_1, 1);
+    local_ask(local, REQ_ACQUIRE, "far", "alice", ID_1, 1);
     rewrite("far", from_elsewhere);
     local_sleep_until(local->answer.asked_ms + 1);
-    check(local_ask(local, ASK_ACQUIRE, "far", "bob", ID_2, TTL_NONE) == DONE &&
+    check(local_ask(local, REQ_ACQUIRE, "far", "bob", ID_2, TTL_NONE) == DONE &&
               local->answer.fence > fence,
           "what another container of this kernel held is free when its time is over");
     rewrite("far", from_elsewhere);
     check(refused(local, "far", EXIT_SYSTEM) && strstr(local->why.text, "host:elsewhere"),
           "what it holds is an error");
-    local_ask(local, ASK_ACQUIRE, "farther", "alice", ID_1, 1);
+    local_ask(local, REQ_ACQUIRE, "farther", "alice", ID_1, 1);
     rewrite("farther", from_elsewhere);
     rewrite("farther", from_earlier_boot);
     local_sleep_until(local->answer.asked_ms + 1);
     check(refused(local, "farther", EXIT_SYSTEM) && strstr(local->why.text, "host:elsewhere"),
           "what another kernel's machine holds is one, its time over or not");
-    local_ask(local, ASK_ACQUIRE, "near", "alice", ID_1, 1000);
-    local_ask(local, ASK_RELEASE, "near", "alice", ID_1, 0);
+    local_ask(local, REQ_ACQUIRE, "near", "alice", ID_1, 1000);
+    local_ask(local, REQ_RELEASE, "near", "alice", ID_1, 0);
     rewrite("near", from_elsewhere);
-    check(local_ask(local, ASK_ACQUIRE, "near", "bob", ID_2, 1000) == DONE,
+    check(local_ask(local, REQ_ACQUIRE, "near", "bob", ID_2, 1000) == DONE,
           "what another machine gave back is free");
     rewrite("near", of_another_name);
     check(refused(local, "near", EXIT_SYSTEM), "a file of another name is nobody's lock");
@@ -164,20 +164,20 @@ static void test_removal(struct local *local) {
     struct local other;
     uint64_t fence;
 
-    local_ask(local, ASK_ACQUIRE, "gone", "alice", ID_1, 60000);
+    local_ask(local, REQ_ACQUIRE, "gone", "alice", ID_1, 60000);
     fence = local->answer.fence;
     if (local_open(&other, directory) != DONE)
         exit(2);
     unlink(in_directory("gone"));
-    check(local_ask(local, ASK_RENEW, "gone", "alice", ID_1, 1000) == LOST,
+    check(local_ask(local, REQ_RENEW, "gone", "alice", ID_1, 1000) == LOST,
           "a lock whose file was removed is lost, although we have it open");
-    check(local_ask(local, ASK_ACQUIRE, "gone", "alice", ID_2, 60000) == DONE &&
+    check(local_ask(local, REQ_ACQUIRE, "gone", "alice", ID_2, 60000) == DONE &&
               local->answer.fence > fence &&
-              local_ask(&other, ASK_ACQUIRE, "gone", "bob", ID_3, 1000) == HELD,
+              local_ask(&other, REQ_ACQUIRE, "gone", "bob", ID_3, 1000) == HELD,
           "taken again it is where others look, with a greater fence");
     local_remove(directory);
-    check(local_ask(&other, ASK_ACQUIRE, "gone", "bob", ID_4, 60000) == DONE &&
-              local_ask(local, ASK_RENEW, "gone", "alice", ID_2, 1000) == LOST &&
+    check(local_ask(&other, REQ_ACQUIRE, "gone", "bob", ID_4, 60000) == DONE &&
+              local_ask(local, REQ_RENEW, "gone", "alice", ID_2, 1000) == LOST &&
               strcmp(local->answer.holder, "bob") == 0,
           "the same is true of the directory");
     local_close(&other);
@@ -206,11 +206,11 @@ static bool stop(void *arg, const struct signalfd_siginfo *info) {
 }
 
 static void test_stopped_process(struct local *local) {
-    struct request request = {.kind = ASK_PEEK};
+    struct request request = {.kind = REQ_PEEK};
     int64_t start_ms;
     pid_t child;
 
-    local_ask(local, ASK_ACQUIRE, "s", "alice", ID_1, 60000);
+    local_ask(local, REQ_ACQUIRE, "s", "alice", ID_1, 60000);
     child = start_stopped(in_directory("s"));
     start_ms = clock_now_ms();
     check(lock_request_sync(local_lock(local, "s"), &local->loop, &request, start_ms + 50,
@@ -267,7 +267,7 @@ static int named_refused(void) {
 static int take_fails(const char *key, enum exit_status status) {
     struct local local;
     bool told = local_open(&local, directory) == DONE &&
-                local_ask(&local, ASK_ACQUIRE, key, "alice", ID_1, 1000) == FAILED &&
+                local_ask(&local, REQ_ACQUIRE, key, "alice", ID_1, 1000) == FAILED &&
                 local.why.status == status;
 
     if (!told)
@@ -287,7 +287,7 @@ static int closed_lock_fails(void) {
 static int take_and_leave(void) {
     struct local local;
     bool taken = local_open(&local, directory) == DONE &&
-                 local_ask(&local, ASK_ACQUIRE, "shared", "stranger", ID_1, 60000) == DONE;
+                 local_ask(&local, REQ_ACQUIRE, "shared", "stranger", ID_1, 60000) == DONE;
 
     local_close(&local);
     return taken ? 0 : 1;
@@ -321,7 +321,7 @@ static void test_sharing(void) {
           "in a shared directory files are shared, whatever the umask");
     chmod(directory, 01750);
     if (local_open(&local, directory) == DONE)
-        local_ask(&local, ASK_ACQUIRE, "group", "root", ID_1, 1000);
+        local_ask(&local, REQ_ACQUIRE, "group", "root", ID_1, 1000);
     local_close(&local);
     check(mode_of("group") == 01640, "as the directory's mode says");
     umask(found);
@@ -339,19 +339,19 @@ static void test_sharing(void) {
     if (local_open(&local, directory) != DONE)
         exit(2);
     check(in_child(take_and_leave, STRANGER) == 0 &&
-              local_ask(&local, ASK_ACQUIRE, "shared", "root", ID_2, 1000) == HELD &&
+              local_ask(&local, REQ_ACQUIRE, "shared", "root", ID_2, 1000) == HELD &&
               strcmp(local.answer.holder, "stranger") == 0,
           "two users meet in a shared directory");
-    local_ask(&local, ASK_ACQUIRE, "closed", "root", ID_1, 1000);
+    local_ask(&local, REQ_ACQUIRE, "closed", "root", ID_1, 1000);
     chmod(in_directory("closed"), 01600);
     check(in_child(closed_lock_fails, STRANGER) == 0, "a file that is closed to us is refused");
     chmod(directory, 0755);
-    local_ask(&local, ASK_ACQUIRE, "peek", "root", ID_1, 60000);
+    local_ask(&local, REQ_ACQUIRE, "peek", "root", ID_1, 60000);
     check(in_child(peek_shared, STRANGER) == 0, "a user that may only read may look");
     check(in_child(new_lock_fails, STRANGER) == 0, "and a place that cannot be written is told");
     if (chown(directory, STRANGER, STRANGER) != 0 || chmod(directory, 0700) != 0)
         exit(2);
-    local_ask(&local, ASK_ACQUIRE, "roots", "root", ID_1, 1);
+    local_ask(&local, REQ_ACQUIRE, "roots", "root", ID_1, 1);
     local_sleep_until(local.answer.asked_ms + 1);
     local_close(&local);
     unlink(in_directory("shared"));
@@ -368,24 +368,24 @@ static int full_tmpfs(void) {
         return 99;
     if (local_open(&local, directory) != DONE)
         return 1;
-    wrong += local_ask(&local, ASK_ACQUIRE, "before", "alice", ID_1, 60000) != DONE;
+    wrong += local_ask(&local, REQ_ACQUIRE, "before", "alice", ID_1, 60000) != DONE;
     snprintf(path, sizeof path, "%s/filler", directory);
     fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     while (write(fd, bytes, sizeof bytes) > 0)
         ;
     close(fd);
-    wrong += local_ask(&local, ASK_ACQUIRE, "new", "alice", ID_1, 1000) != FAILED ||
+    wrong += local_ask(&local, REQ_ACQUIRE, "new", "alice", ID_1, 1000) != FAILED ||
              local.why.status != EXIT_CANNOT_WRITE;
-    wrong += local_ask(&local, ASK_RELEASE, "before", "alice", ID_1, 0) != DONE;
-    wrong += local_ask(&local, ASK_ACQUIRE, "before", "bob", ID_2, 1000) != DONE;
+    wrong += local_ask(&local, REQ_RELEASE, "before", "alice", ID_1, 0) != DONE;
+    wrong += local_ask(&local, REQ_ACQUIRE, "before", "bob", ID_2, 1000) != DONE;
     local_close(&local);
     if (mount("tmpfs", directory, "tmpfs", MS_REMOUNT | MS_RDONLY, NULL) != 0 ||
         local_open(&local, directory) != DONE)
         return 1;
     wrong += !local_is_held(&local, "before", "bob");
-    wrong += local_ask(&local, ASK_RELEASE, "before", "bob", ID_2, 0) != FAILED ||
+    wrong += local_ask(&local, REQ_RELEASE, "before", "bob", ID_2, 0) != FAILED ||
              local.why.status != EXIT_CANNOT_WRITE;
-    wrong += local_ask(&local, ASK_ACQUIRE, "new", "bob", ID_2, 1000) != FAILED ||
+    wrong += local_ask(&local, REQ_ACQUIRE, "new", "bob", ID_2, 1000) != FAILED ||
              local.why.status != EXIT_CANNOT_WRITE;
     local_close(&local);
     return wrong;

@@ -19,7 +19,7 @@ static struct local *const one = &all[0];
 static struct history history;
 
 static bool look(const char *key) {
-    return local_send(one, key, (struct request){.kind = ASK_PEEK, .history = &history}, NOBODYS) ==
+    return local_send(one, key, (struct request){.kind = REQ_PEEK, .history = &history}, NOBODYS) ==
            DONE;
 }
 
@@ -30,7 +30,7 @@ static bool has_result(const char *outcome, int status) {
 
 static enum outcome end_with(int number, int status, int64_t once_ms) {
     return send_as(one, number,
-                   (struct request){.kind = ASK_RELEASE,
+                   (struct request){.kind = REQ_RELEASE,
                                     .job = {.result = {"done", status,
                                                        status ? RUN_FAILED : RUN_SUCCEEDED},
                                             .once_ms = once_ms}});
@@ -43,7 +43,7 @@ static bool run(const char *key, const char *token, int64_t once_ms) {
 
     if (local_send(one, key, request, 1) != DONE)
         return false;
-    request.kind = ASK_RELEASE;
+    request.kind = REQ_RELEASE;
     return local_send(one, key, request, 1) == DONE && !one->answer.result.unrecorded;
 }
 
@@ -83,7 +83,7 @@ static void test_size_limit(void) {
 
 static enum outcome ask_once(struct local *local, int number, int64_t once_ms) {
     return send_as(local, number,
-                   (struct request){.kind = ASK_ACQUIRE, .waits = true, .job.once_ms = once_ms});
+                   (struct request){.kind = REQ_ACQUIRE, .waits = true, .job.once_ms = once_ms});
 }
 
 static bool is_done(struct local *local, int number) {
@@ -146,13 +146,13 @@ static void test_once_file(void) {
 }
 
 static void test_stop(void) {
-    const struct request stop = {.kind = ASK_STOP, .by = SECRET OF_BOB};
-    const struct request end = {.kind = ASK_RELEASE,
+    const struct request stop = {.kind = REQ_STOP, .by = SECRET OF_BOB};
+    const struct request end = {.kind = REQ_RELEASE,
                                 .job.ends_stop = true,
                                 .job.result.outcome = "lost"};
     uint64_t fence;
 
-    check(send_as(&all[1], 1, (struct request){.kind = ASK_ACQUIRE, .alive = true}) == DONE &&
+    check(send_as(&all[1], 1, (struct request){.kind = REQ_ACQUIRE, .alive = true}) == DONE &&
               queue_for(&all[2], 2, 1) == HELD && send_as(one, 1, stop) == DONE &&
               send_as(one, 1, stop) == DONE && one->answer.stopping && has_result("lost", -1),
           "a stop puts its marker in place of the token, and is the result");
@@ -168,14 +168,14 @@ static void test_stop(void) {
     fence = all[2].answer.fence;
     send_as(one, 2, stop);
     lapse(directory, "k");
-    check(send_as(one, 2, (struct request){.kind = ASK_RECOVER, .fence = fence}) == LOST &&
+    check(send_as(one, 2, (struct request){.kind = REQ_RECOVER, .fence = fence}) == LOST &&
               local_is_free(one, "k"),
           "otherwise it ends with the lease, and the grant is not recovered");
     check(renew(one, 2) == LOST && one->answer.fate == FATE_STOPPED && !one->answer.stopping &&
               strcmp(one->answer.holder, BLANK OF_BOB) == 0 && renew(one, 3) == LOST &&
               one->answer.fate != FATE_STOPPED,
           "its holder still learns who stopped it");
-    check(send_as(one, 4, (struct request){.kind = ASK_ACQUIRE, .ttl_ms = TTL_NONE}) == DONE &&
+    check(send_as(one, 4, (struct request){.kind = REQ_ACQUIRE, .ttl_ms = TTL_NONE}) == DONE &&
               send_as(one, 4, stop) == DONE && one->answer.ttl_ms == TTL_NONE,
           "the marker of a lock without expiry has none");
 }

@@ -126,12 +126,12 @@ static inline enum outcome local_listen(struct local *local, const char *key,
 }
 
 static inline bool local_is_free(struct local *local, const char *key) {
-    return local_ask(local, ASK_PEEK, key, NULL, 0, 0) == DONE && local->answer.ttl_ms == 0 &&
+    return local_ask(local, REQ_PEEK, key, NULL, 0, 0) == DONE && local->answer.ttl_ms == 0 &&
            !local->answer.holder[0];
 }
 
 static inline bool local_is_held(struct local *local, const char *key, const char *token) {
-    return local_ask(local, ASK_PEEK, key, NULL, 0, 0) == DONE && local->answer.ttl_ms > 0 &&
+    return local_ask(local, REQ_PEEK, key, NULL, 0, 0) == DONE && local->answer.ttl_ms > 0 &&
            strcmp(local->answer.holder, token) == 0;
 }
 

@@ -34,7 +34,7 @@ struct actor {
 static void acquire(struct actor *actor) {
     actor->number += PROCESSES * MEMBERS;
     be_number(&actor->member, actor->number);
-    ask_for(&actor->member, ASK_ACQUIRE);
+    ask_for(&actor->member, REQ_ACQUIRE);
 }
 
 /* Goes on as its last answer says. False: something is wrong. */
@@ -42,14 +42,14 @@ static bool act(struct actor *actor) {
     struct member *member = &actor->member;
 
     if (member->outcome == HELD && random() % 50 == 0)
-        ask_for(member, ASK_WITHDRAW);
+        ask_for(member, REQ_WITHDRAW);
     if (member->outcome == HELD || member->outcome == UNSURE)
         return true;
     if (member->outcome != DONE)
         return false;
-    if (member->request.kind != ASK_ACQUIRE) {
+    if (member->request.kind != REQ_ACQUIRE) {
         member->outcome = UNSURE;
-        actor->left -= member->request.kind == ASK_RELEASE;
+        actor->left -= member->request.kind == REQ_RELEASE;
         if (actor->left > 0)
             acquire(actor);
         return true;
@@ -63,7 +63,7 @@ static bool act(struct actor *actor) {
     atomic_fetch_add(&actor->witness->count, 1);
     if (atomic_exchange(&actor->witness->holder, 0) != actor->number)
         return false;
-    ask_for(member, ASK_RELEASE);
+    ask_for(member, REQ_RELEASE);
     return true;
 }
 

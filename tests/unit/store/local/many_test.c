@@ -56,7 +56,7 @@ static void hold_and_release(const int pipes[2]) {
         read(pipes[0], &byte, 1) != 1)
         _exit(3);
     for (int i = 0; i < MANY; i++)
-        ask_for(&members[i], ASK_RELEASE);
+        ask_for(&members[i], REQ_RELEASE);
     _exit(all_are(&local, members, MANY, DONE) ? 0 : 4);
 }
 
@@ -65,7 +65,7 @@ static bool end_many(struct local *local, struct member *members) {
     bool released;
 
     for (int i = 0; i < MANY; i++)
-        ask_for(&members[i], ASK_RELEASE);
+        ask_for(&members[i], REQ_RELEASE);
     released = all_are(local, members, MANY, DONE);
     for (int i = 0; i < MANY; i++)
         store_lock_free(members[i].lock);
@@ -124,13 +124,13 @@ static void test_same_key(void) {
         wrong += all[i].place != i - 1;
     check(wrong == 0, "in the order in which they were begun");
     for (int i = 0; i < 4; i++) {
-        ask_for(&all[i], ASK_RELEASE);
+        ask_for(&all[i], REQ_RELEASE);
         wrong += !all_are(&local, &all[i], 2, DONE);
         for (int behind = i + 2; behind < 5; behind++)
             wrong += all[behind].outcome != HELD;
     }
     check(wrong == 0, "and are served in it, one at a time");
-    ask_for(&all[4], ASK_RELEASE);
+    ask_for(&all[4], REQ_RELEASE);
     check(all_are(&local, &all[4], 1, DONE) && local_is_free(&local, "same") &&
               record_of(directory, "same").queue.next == 0 && count_bells(directory) == 0,
           "nothing is left of it");
@@ -147,7 +147,7 @@ static void test_busy_flock(void) {
     int fd, asked = 0;
 
     if (local_open(&local, directory) != DONE || local_open(&other, directory) != DONE ||
-        local_ask(&other, ASK_ACQUIRE, "busy", "other", 1, 1) != DONE)
+        local_ask(&other, REQ_ACQUIRE, "busy", "other", 1, 1) != DONE)
         exit(2);
     snprintf(path, sizeof path, "%s/busy", directory);
     fd = open(path, O_RDWR | O_CLOEXEC);
@@ -159,7 +159,7 @@ static void test_busy_flock(void) {
     begin(&busy);
     store_begin(late.lock, &late.request, clock_now_ms() + 50);
     for (int i = 0; i < 20; i++, asked++) {
-        ask_for(&free_one, i % 2 ? ASK_RELEASE : ASK_ACQUIRE);
+        ask_for(&free_one, i % 2 ? REQ_RELEASE : REQ_ACQUIRE);
         if (!all_are(&local, &free_one, 1, DONE))
             break;
     }
@@ -182,7 +182,7 @@ static void test_full_bell(void) {
     junk[32] = '9';
     junk[33] = '\n';
     hold(directory, &holder, "full 0");
-    if (local_ask(&holder, ASK_ACQUIRE, "full 1", token_of(0), 0, WAIT_TTL_MS) != DONE ||
+    if (local_ask(&holder, REQ_ACQUIRE, "full 1", token_of(0), 0, WAIT_TTL_MS) != DONE ||
         local_open(&local, directory) != DONE)
         exit(2);
     for (int i = 0; i < 2; i++) {
@@ -220,7 +220,7 @@ static void test_leaving(void) {
     }
     if (!all_are(&local, all, 4, HELD) || ask_waiting(&next, "leave", 50) != HELD)
         exit(2);
-    ask_for(&all[1], ASK_WITHDRAW);
+    ask_for(&all[1], REQ_WITHDRAW);
     check(all_are(&local, &all[1], 1, DONE) && ask_waiting(&next, "leave", 50) == HELD &&
               next.answer.queue.place == 2,
           "a waiter that withdraws leaves the queue, although its process waits for others");
@@ -229,7 +229,7 @@ static void test_leaving(void) {
               record_of(directory, "leave").expires_ms <= clock_now_ms() + 2000,
           "one that is forgotten is handed the lock, for 2 s at most");
     check(all_are(&local, &all[2], 1, DONE), "then it is the next one's turn");
-    ask_for(&all[2], ASK_RELEASE);
+    ask_for(&all[2], REQ_RELEASE);
     check(all_are(&local, &all[2], 1, DONE) && ask_waiting(&next, "leave", 50) == DONE,
           "the one that has withdrawn is passed over");
     local_close(&local);
@@ -243,12 +243,12 @@ static void test_looking_on(void) {
     struct local holder, local;
 
     hold(directory, &holder, "seen");
-    if (local_ask(&holder, ASK_ACQUIRE, "unseen", token_of(0), 0, WAIT_TTL_MS) != DONE ||
+    if (local_ask(&holder, REQ_ACQUIRE, "unseen", token_of(0), 0, WAIT_TTL_MS) != DONE ||
         local_open(&local, directory) != DONE)
         exit(2);
     for (int i = 0; i < 3; i++) {
         member_init(&all[i], &local, i < 2 ? "seen" : "unseen", 60 + i, true);
-        ask_for(&all[i], ASK_PEEK);
+        ask_for(&all[i], REQ_PEEK);
     }
     if (!all_are(&local, all, 3, DONE))
         exit(2);
@@ -324,7 +324,7 @@ static void test_fork(void) {
             close(fd);
     }
     for (int i = 0; i < LIVES; i++)
-        ask_for(&all[i], ASK_RENEW);
+        ask_for(&all[i], REQ_RENEW);
     check(count == STORE_KEEPS && all_are(&local, all, LIVES, DONE),
           "a forked process that closed all but what it was told to keep renews all leases");
     local_close(&local);

@@ -23,8 +23,8 @@ static inline void begin(struct member *member) {
 
 static inline void ask_for(struct member *member, enum request_kind kind) {
     member->request.kind = kind;
-    member->request.waits = kind == ASK_PEEK || (kind == ASK_ACQUIRE && member->waits);
-    member->request.token = kind == ASK_PEEK ? NULL : member->token;
+    member->request.waits = kind == REQ_PEEK || (kind == REQ_ACQUIRE && member->waits);
+    member->request.token = kind == REQ_PEEK ? NULL : member->token;
     member->outcome = UNSURE;
     begin(member);
 }
@@ -40,7 +40,7 @@ static inline void member_init(struct member *member, struct local *local, const
     *member = (struct member){.outcome = UNSURE, .waits = waits};
     snprintf(member->key, sizeof member->key, "%s", key);
     be_number(member, number);
-    member->request = (struct request){.kind = ASK_ACQUIRE,
+    member->request = (struct request){.kind = REQ_ACQUIRE,
                                        .token = member->token,
                                        .id = member->id,
                                        .ttl_ms = WAIT_TTL_MS,

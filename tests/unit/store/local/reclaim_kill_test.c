@@ -18,10 +18,10 @@ struct world {
 static uint64_t use(struct local *local, const char *key) {
     uint64_t fence;
 
-    if (local_ask(local, ASK_ACQUIRE, key, "user", ID_1, 60000) != DONE)
+    if (local_ask(local, REQ_ACQUIRE, key, "user", ID_1, 60000) != DONE)
         return 0;
     fence = local->answer.fence;
-    return local_ask(local, ASK_RELEASE, key, "user", ID_1, 0) == DONE ? fence : 0;
+    return local_ask(local, REQ_RELEASE, key, "user", ID_1, 0) == DONE ? fence : 0;
 }
 
 static const char *idle(int number) {
@@ -51,10 +51,10 @@ static void world_begin(struct world *world) {
     for (int i = 0; i < IDLE; i++)
         world->fences[i] = use(&world->local, idle(i));
     put_ahead(world);
-    local_ask(&world->local, ASK_ACQUIRE, "lapsed", "user", ID_1, 1);
+    local_ask(&world->local, REQ_ACQUIRE, "lapsed", "user", ID_1, 1);
     world->lapsed = world->local.answer.fence;
-    local_ask(&world->local, ASK_ACQUIRE, "held", "user", ID_1, 60000);
-    if (local_ask(&world->local, ASK_ACQUIRE, "k", token_of(0), 0, WAIT_TTL_MS) != DONE ||
+    local_ask(&world->local, REQ_ACQUIRE, "held", "user", ID_1, 60000);
+    if (local_ask(&world->local, REQ_ACQUIRE, "k", token_of(0), 0, WAIT_TTL_MS) != DONE ||
         stand(&world->waiter, directory, "k", 1) != HELD)
         exit(2);
     local_sleep_until(world->local.answer.asked_ms + 2);
@@ -62,7 +62,7 @@ static void world_begin(struct world *world) {
 
 static bool is_well(struct world *world) {
     struct local *local = &world->local;
-    struct request recover = {.kind = ASK_RECOVER,
+    struct request recover = {.kind = REQ_RECOVER,
                               .token = "user",
                               .ttl_ms = 60000,
                               .fence = world->lapsed};

@@ -8,7 +8,7 @@
 static char directory[256];
 
 static enum outcome recover(struct local *local, const char *key, uint64_t fence) {
-    struct request request = {.kind = ASK_RECOVER,
+    struct request request = {.kind = REQ_RECOVER,
                               .token = "alice",
                               .ttl_ms = 60000,
                               .fence = fence};
@@ -19,81 +19,81 @@ static enum outcome recover(struct local *local, const char *key, uint64_t fence
 static void test_recover(struct local *local) {
     uint64_t fence;
 
-    local_ask(local, ASK_ACQUIRE, "r", "alice", ID_1, 60000);
+    local_ask(local, REQ_ACQUIRE, "r", "alice", ID_1, 60000);
     fence = local->answer.fence;
-    local_ask(local, ASK_RELEASE, "r", "alice", ID_1, 0);
+    local_ask(local, REQ_RELEASE, "r", "alice", ID_1, 0);
     check(recover(local, "r", fence) == LOST && local->answer.fence == fence &&
               local_is_free(local, "r"),
           "what was released on purpose is not recovered");
-    local_ask(local, ASK_ACQUIRE, "r", "alice", ID_2, 60000);
+    local_ask(local, REQ_ACQUIRE, "r", "alice", ID_2, 60000);
     fence = local->answer.fence;
-    local_ask(local, ASK_WITHDRAW, "r", "alice", ID_2, 0);
+    local_ask(local, REQ_WITHDRAW, "r", "alice", ID_2, 0);
     check(recover(local, "r", fence) == LOST && local_is_free(local, "r"),
           "nor what was withdrawn");
     for (int round = 0; round < 2; round++) {
-        local_ask(local, round ? ASK_RESET : ASK_ACQUIRE, "r", "alice", ID_3, 1);
+        local_ask(local, round ? REQ_RESET : REQ_ACQUIRE, "r", "alice", ID_3, 1);
         fence = local->answer.fence;
         local_sleep_until(local->answer.asked_ms + 1);
-        check(local_ask(local, ASK_RELEASE, "r", "alice", ID_3, 0) == LOST &&
+        check(local_ask(local, REQ_RELEASE, "r", "alice", ID_3, 0) == LOST &&
                   recover(local, "r", fence) == DONE && local->answer.fence == fence &&
                   local_is_held(local, "r", "alice"),
               "what expired is, %s", round ? "and again" : "also after a release came too late");
     }
-    local_ask(local, ASK_RELEASE, "r", "alice", ID_3, 0);
+    local_ask(local, REQ_RELEASE, "r", "alice", ID_3, 0);
 }
 
 static void test_prolong(struct local *local) {
     stop_the_clock();
-    local_ask(local, ASK_ACQUIRE, "p", "alice", ID_1, 60000);
-    check(local_ask(local, ASK_EXTEND, "p", "alice", ID_2, 60000) == DONE &&
+    local_ask(local, REQ_ACQUIRE, "p", "alice", ID_1, 60000);
+    check(local_ask(local, REQ_EXTEND, "p", "alice", ID_2, 60000) == DONE &&
               local->answer.ttl_ms > 119000 && local->answer.ttl_ms <= 120000,
           "extend adds to what is left");
-    check(local_ask(local, ASK_EXTEND, "p", "alice", ID_2, 60000) == DONE &&
+    check(local_ask(local, REQ_EXTEND, "p", "alice", ID_2, 60000) == DONE &&
               local->answer.ttl_ms <= 120000,
           "sent again it adds nothing");
-    check(local_ask(local, ASK_RENEW, "p", "alice", ID_1, 90000) == DONE &&
+    check(local_ask(local, REQ_RENEW, "p", "alice", ID_1, 90000) == DONE &&
               local->answer.ttl_ms > 119000,
           "renewal never shortens");
-    check(local_ask(local, ASK_RENEW, "p", "alice", ID_1, 180000) == DONE &&
+    check(local_ask(local, REQ_RENEW, "p", "alice", ID_1, 180000) == DONE &&
               local->answer.ttl_ms == 180000,
           "it sets what is left");
-    check(local_ask(local, ASK_RESET, "p", "alice", ID_3, 1000) == DONE &&
+    check(local_ask(local, REQ_RESET, "p", "alice", ID_3, 1000) == DONE &&
               local->answer.ttl_ms == 1000,
           "reset shortens as well");
-    check(local_ask(local, ASK_RECOVER, "p", "alice", ID_3, 50000) == DONE &&
+    check(local_ask(local, REQ_RECOVER, "p", "alice", ID_3, 50000) == DONE &&
               local->answer.ttl_ms == 50000,
           "recovering what is still ours resets it");
-    check(local_ask(local, ASK_EXTEND, "p", "alice", ID_4, TTL_MAX_MS) == FAILED &&
+    check(local_ask(local, REQ_EXTEND, "p", "alice", ID_4, TTL_MAX_MS) == FAILED &&
               local->why.status == EXIT_USAGE && local_is_held(local, "p", "alice") &&
               local->answer.ttl_ms <= 50000,
           "beyond 2^53 ms nothing is extended");
-    check(local_ask(local, ASK_RESET, "p", "alice", ID_4, TTL_MAX_MS) == DONE &&
+    check(local_ask(local, REQ_RESET, "p", "alice", ID_4, TTL_MAX_MS) == DONE &&
               local->answer.ttl_ms == TTL_MAX_MS,
           "2^53 ms is a time to live");
-    check(local_ask(local, ASK_EXTEND, "p", "bob", ID_4, 1) == LOST &&
-              local_ask(local, ASK_RESET, "p", "bob", ID_4, 1) == LOST &&
-              local_ask(local, ASK_RENEW, "p", "bob", ID_4, 1) == LOST &&
-              local_ask(local, ASK_RECOVER, "p", "bob", ID_4, 1) == LOST &&
+    check(local_ask(local, REQ_EXTEND, "p", "bob", ID_4, 1) == LOST &&
+              local_ask(local, REQ_RESET, "p", "bob", ID_4, 1) == LOST &&
+              local_ask(local, REQ_RENEW, "p", "bob", ID_4, 1) == LOST &&
+              local_ask(local, REQ_RECOVER, "p", "bob", ID_4, 1) == LOST &&
               strcmp(local->answer.holder, "alice") == 0,
           "a stranger prolongs nothing, and learns the holder");
-    local_ask(local, ASK_RELEASE, "p", "alice", ID_1, 0);
+    local_ask(local, REQ_RELEASE, "p", "alice", ID_1, 0);
     start_the_clock();
 }
 
 static void test_told(struct local *local) {
-    local_ask(local, ASK_ACQUIRE, "t", "alice", ID_1, 60000);
+    local_ask(local, REQ_ACQUIRE, "t", "alice", ID_1, 60000);
     check(local_send(local, "t",
-                     (struct request){.kind = ASK_RELEASE, .token = "alice", .tell = true},
+                     (struct request){.kind = REQ_RELEASE, .token = "alice", .tell = true},
                      NOBODYS) == DONE,
           "a command releases its holder's lock");
-    local_ask(local, ASK_ACQUIRE, "t", "bob", ID_3, 60000);
-    check(local_ask(local, ASK_RENEW, "t", "alice", ID_1, 60000) == LOST &&
+    local_ask(local, REQ_ACQUIRE, "t", "bob", ID_3, 60000);
+    check(local_ask(local, REQ_RENEW, "t", "alice", ID_1, 60000) == LOST &&
               local->answer.fate == FATE_RELEASED,
           "and the holder learns that it was done on purpose, whoever has it now");
-    check(local_ask(local, ASK_RENEW, "t", "alice", ID_4, 60000) == LOST &&
+    check(local_ask(local, REQ_RENEW, "t", "alice", ID_4, 60000) == LOST &&
               local->answer.fate != FATE_RELEASED,
           "which is true of that grant only");
-    local_ask(local, ASK_RELEASE, "t", "bob", ID_3, 0);
+    local_ask(local, REQ_RELEASE, "t", "bob", ID_3, 0);
 }
 
 static enum outcome ask_alive(struct local *local, enum request_kind kind, const char *token,
@@ -115,7 +115,7 @@ static pid_t start_holder(int64_t *end_ms) {
 
         prctl(PR_SET_PDEATHSIG, SIGKILL);
         if (local_open(&local, directory) != DONE ||
-            ask_alive(&local, ASK_ACQUIRE, "alice", ID_1, 20) != DONE || !local.answer.while_alive)
+            ask_alive(&local, REQ_ACQUIRE, "alice", ID_1, 20) != DONE || !local.answer.while_alive)
             _exit(1);
         *end_ms = local.answer.asked_ms + 20;
         if (write(ready[1], end_ms, sizeof *end_ms) != sizeof *end_ms)
@@ -136,37 +136,37 @@ static void test_life_of_another(struct local *local) {
 
     check(end_ms != 0, "a process takes a lock and shows that it lives");
     local_sleep_until(end_ms + 5);
-    check(local_ask(local, ASK_ACQUIRE, "v", "bob", ID_2, 1000) == HELD &&
+    check(local_ask(local, REQ_ACQUIRE, "v", "bob", ID_2, 1000) == HELD &&
               local->answer.ttl_ms == 1 && local_is_held(local, "v", "alice"),
           "its lock outlives its time");
-    check(local_ask(local, ASK_EXTEND, "v", "alice", ID_3, 60000) == DONE &&
+    check(local_ask(local, REQ_EXTEND, "v", "alice", ID_3, 60000) == DONE &&
               local->answer.ttl_ms == 60000 && !local->answer.while_alive,
           "a lock that lives is still there to extend, and held while its own process lives");
     kill(child, SIGKILL);
     local_reap(child);
     check(local_is_held(local, "v", "alice"), "a holder that died keeps it for its time");
-    local_ask(local, ASK_RESET, "v", "alice", ID_3, 1);
+    local_ask(local, REQ_RESET, "v", "alice", ID_3, 1);
     local_sleep_until(local->answer.asked_ms + 1);
-    check(local_ask(local, ASK_ACQUIRE, "v", "bob", ID_2, 1000) == DONE, "and no longer");
-    local_ask(local, ASK_RELEASE, "v", "bob", ID_2, 0);
+    check(local_ask(local, REQ_ACQUIRE, "v", "bob", ID_2, 1000) == DONE, "and no longer");
+    local_ask(local, REQ_RELEASE, "v", "bob", ID_2, 0);
 }
 
 static void test_own_life(struct local *local) {
     struct local other;
 
-    ask_alive(local, ASK_ACQUIRE, "alice", ID_1, 1);
+    ask_alive(local, REQ_ACQUIRE, "alice", ID_1, 1);
     local_sleep_until(local->answer.asked_ms + 5);
-    check(ask_alive(local, ASK_RENEW, "alice", ID_1, 1) == DONE && local->answer.while_alive,
+    check(ask_alive(local, REQ_RENEW, "alice", ID_1, 1) == DONE && local->answer.while_alive,
           "a live holder renews after its time");
     if (local_open(&other, directory) != DONE)
         exit(2);
-    check(ask_alive(&other, ASK_ACQUIRE, "alice", ID_1, 1) == DONE && other.answer.while_alive,
+    check(ask_alive(&other, REQ_ACQUIRE, "alice", ID_1, 1) == DONE && other.answer.while_alive,
           "two can show that they live for one token");
-    check(local_ask(&other, ASK_RELEASE, "v", "alice", ID_1, 0) == DONE &&
-              ask_alive(&other, ASK_ACQUIRE, "bob", ID_2, 1) == DONE,
+    check(local_ask(&other, REQ_RELEASE, "v", "alice", ID_1, 0) == DONE &&
+              ask_alive(&other, REQ_ACQUIRE, "bob", ID_2, 1) == DONE,
           "a lock that was released is free although its old holder lives on");
     local_sleep_until(other.answer.asked_ms + 5);
-    check(local_ask(&other, ASK_ACQUIRE, "v", "carol", ID_3, 1) == HELD,
+    check(local_ask(&other, REQ_ACQUIRE, "v", "carol", ID_3, 1) == HELD,
           "and the next holder's life shows as well");
     local_close(&other);
     if (local_open(&other, directory) != DONE)
@@ -174,28 +174,28 @@ static void test_own_life(struct local *local) {
     check(local_is_free(&other, "v"),
           "a store that is closed shows no life, nor does the old holder for the new one");
     local_close(&other);
-    check(ask_alive(local, ASK_RENEW, "alice", ID_1, 1000) == LOST, "whose lock is lost");
-    local_ask(local, ASK_ACQUIRE, "v", "alice", ID_3, 60000);
-    check(!local->answer.while_alive && ask_alive(local, ASK_RENEW, "alice", ID_3, 1) == DONE &&
+    check(ask_alive(local, REQ_RENEW, "alice", ID_1, 1000) == LOST, "whose lock is lost");
+    local_ask(local, REQ_ACQUIRE, "v", "alice", ID_3, 60000);
+    check(!local->answer.while_alive && ask_alive(local, REQ_RENEW, "alice", ID_3, 1) == DONE &&
               local->answer.while_alive,
           "a renewal may begin to show that its process lives");
-    local_ask(local, ASK_RELEASE, "v", "alice", ID_3, 0);
+    local_ask(local, REQ_RELEASE, "v", "alice", ID_3, 0);
 }
 
 static void test_several_keys(struct local *local) {
     int64_t end_ms;
 
-    ask_alive(local, ASK_ACQUIRE, "alice", ID_1, 1);
+    ask_alive(local, REQ_ACQUIRE, "alice", ID_1, 1);
     end_ms = local->answer.asked_ms + 1;
     for (int i = 0; i < 50; i++) {
         char key[16];
 
         snprintf(key, sizeof key, "key %d", i);
-        local_ask(local, ASK_ACQUIRE, key, "alice", ID_1, 1);
+        local_ask(local, REQ_ACQUIRE, key, "alice", ID_1, 1);
     }
     local_sleep_until(end_ms);
     check(local_is_held(local, "v", "alice"), "asking for other locks ends no life");
-    local_ask(local, ASK_RELEASE, "v", "alice", ID_1, 0);
+    local_ask(local, REQ_RELEASE, "v", "alice", ID_1, 0);
 }
 
 static void test_names(struct local *local) {
@@ -211,7 +211,7 @@ static void test_names(struct local *local) {
     longest[KEY_MAX_BYTES] = '\0';
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         wrong +=
-            local_ask(local, ASK_ACQUIRE, names[i], names[i == 11 ? 0 : i], ID_1, 60000) != DONE;
+            local_ask(local, REQ_ACQUIRE, names[i], names[i == 11 ? 0 : i], ID_1, 60000) != DONE;
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         wrong += !local_is_held(local, names[i], names[i == 11 ? 0 : i]);
     check(wrong == 0, "whatever the name, it is a lock of its own");

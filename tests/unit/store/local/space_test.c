@@ -61,7 +61,7 @@ static void use(struct local *local, int name, int number, bool waits) {
     if (waits)
         outcome = wait_for(local, key, number) ? DONE : FAILED;
     else
-        outcome = local_ask(local, ASK_ACQUIRE, key, token_of(number), number, WAIT_TTL_MS);
+        outcome = local_ask(local, REQ_ACQUIRE, key, token_of(number), number, WAIT_TTL_MS);
     if (outcome == DONE)
         use_held(local, key, name, number);
     else if (outcome != HELD)
@@ -137,7 +137,7 @@ static void run_across(void) {
     for (int name = 0; name < names(); name++) {
         snprintf(key, sizeof key, "name %d", name);
         if (seteuid(0) != 0 || seteuid(ALICE) != 0 ||
-            local_ask(&alice, ASK_ACQUIRE, key, token_of(1), 1, WAIT_TTL_MS) != DONE)
+            local_ask(&alice, REQ_ACQUIRE, key, token_of(1), 1, WAIT_TTL_MS) != DONE)
             tell("refused", key, &alice);
         if (seteuid(0) != 0 || seteuid(BOB) != 0 || release(&bob, key, 1) != DONE)
             tell("not released", key, &bob);

@@ -45,28 +45,28 @@ static void test_life_of_nothing(struct local *local) {
     bool shown;
 
     forbid_writing(true);
-    outcome = ask_alive(local, ASK_ACQUIRE, "alice", ID_1, 60000);
+    outcome = ask_alive(local, REQ_ACQUIRE, "alice", ID_1, 60000);
     shown = life_is_shown();
     forbid_writing(false);
     check(outcome == FAILED && local->why.status == EXIT_CANNOT_WRITE && !shown &&
               local_is_free(local, "v"),
           "an acquire that cannot be written shows no life");
-    local_ask(local, ASK_ACQUIRE, "v", "alice", ID_3, 60000);
+    local_ask(local, REQ_ACQUIRE, "v", "alice", ID_3, 60000);
     forbid_writing(true);
-    outcome = ask_alive(local, ASK_RENEW, "alice", ID_3, 90000);
+    outcome = ask_alive(local, REQ_RENEW, "alice", ID_3, 90000);
     shown = life_is_shown();
     forbid_writing(false);
     check(outcome == FAILED && !shown && local_is_held(local, "v", "alice"),
           "nor does a renewal that would have begun to show one");
-    local_ask(local, ASK_RELEASE, "v", "alice", ID_3, 0);
-    ask_alive(local, ASK_ACQUIRE, "alice", ID_2, 1);
+    local_ask(local, REQ_RELEASE, "v", "alice", ID_3, 0);
+    ask_alive(local, REQ_ACQUIRE, "alice", ID_2, 1);
     local_sleep_until(local->answer.asked_ms + 1);
     forbid_writing(true);
-    outcome = ask_alive(local, ASK_RENEW, "alice", ID_2, 60000);
+    outcome = ask_alive(local, REQ_RENEW, "alice", ID_2, 60000);
     forbid_writing(false);
     check(outcome == FAILED && life_is_shown() && local_is_held(local, "v", "alice"),
           "a renewal that cannot be written leaves the holder alive");
-    local_ask(local, ASK_RELEASE, "v", "alice", ID_2, 0);
+    local_ask(local, REQ_RELEASE, "v", "alice", ID_2, 0);
     check(!life_is_shown(), "until it is released");
 }
 
@@ -76,8 +76,8 @@ int main(void) {
     local_make(directory);
     if (local_open(&local, directory) != DONE)
         return 2;
-    local_ask(&local, ASK_ACQUIRE, "v", "alice", ID_4, 60000);
-    local_ask(&local, ASK_RELEASE, "v", "alice", ID_4, 0);
+    local_ask(&local, REQ_ACQUIRE, "v", "alice", ID_4, 60000);
+    local_ask(&local, REQ_RELEASE, "v", "alice", ID_4, 0);
     test_life_of_nothing(&local);
     local_close(&local);
     local_remove(directory);

@@ -62,7 +62,7 @@ static void test_hand_off(void) {
 /* It is not released. */
 static int64_t take_for(struct local *holder, const char *key, int64_t ttl_ms) {
     if (local_open(holder, directory) != DONE ||
-        local_ask(holder, ASK_ACQUIRE, key, "nobody", 50, ttl_ms) != DONE)
+        local_ask(holder, REQ_ACQUIRE, key, "nobody", 50, ttl_ms) != DONE)
         exit(2);
     return holder->answer.asked_ms + ttl_ms;
 }
@@ -104,7 +104,7 @@ static void live_on(const void *ready) {
     if (local_open(&local, directory) != DONE ||
         local_send(
             &local, "life",
-            (struct request){.kind = ASK_ACQUIRE, .token = "living", .ttl_ms = 10, .alive = true},
+            (struct request){.kind = REQ_ACQUIRE, .token = "living", .ttl_ms = 10, .alive = true},
             0) != DONE ||
         write(*(const int *)ready, "", 1) != 1)
         _exit(1);
@@ -145,7 +145,7 @@ static void test_end_of_life(void) {
 
 /* As `vlock wait` does; `told`: nothing but an event wakes us. */
 static int look_on(struct local *local, const char *key, bool told) {
-    struct request request = {.kind = ASK_PEEK, .waits = true};
+    struct request request = {.kind = REQ_PEEK, .waits = true};
     int64_t until_ms = clock_now_ms() + 20000;
     bool notified;
     int looks = 1;
@@ -176,13 +176,13 @@ static void test_looking_on(void) {
     looks = look_on(&watcher, "look", true);
     check(looks > 0 && looks < 10 && local_reap(child) == 0,
           "a process that only looks on wakes up");
-    local_ask(&holder, ASK_ACQUIRE, "look", token_of(0), 3, 50);
+    local_ask(&holder, REQ_ACQUIRE, "look", token_of(0), 3, 50);
     looks = look_on(&watcher, "look", true);
     check(looks > 0 && looks < 10, "also when a lease ends");
-    local_ask(&holder, ASK_ACQUIRE, "look", token_of(0), 4, WAIT_TTL_MS);
+    local_ask(&holder, REQ_ACQUIRE, "look", token_of(0), 4, WAIT_TTL_MS);
     local_close(&watcher);
     if (local_open(&watcher, directory) != DONE ||
-        local_ask(&watcher, ASK_PEEK, "look", NULL, 0, 0))
+        local_ask(&watcher, REQ_PEEK, "look", NULL, 0, 0))
         exit(2);
     loop_sleep(&watcher.loop, clock_now_ms() + 60); /* its timer is there */
     if (pipe2(looked, O_CLOEXEC) != 0)
@@ -209,7 +209,7 @@ static bool stop(void *arg, const struct signalfd_siginfo *info) {
 
 static void test_signal(void) {
     struct local holder, waiter;
-    struct request request = {.kind = ASK_ACQUIRE, .waits = true};
+    struct request request = {.kind = REQ_ACQUIRE, .waits = true};
     bool notified;
 
     hold(directory, &holder, "sig");

@@ -16,25 +16,25 @@ static void path_of(char path[320], const char *name) {
 typedef void act(struct local *other, const char *key);
 
 static void break_it(struct local *other, const char *key) {
-    local_ask(other, ASK_BREAK, key, "ours", ID_3, 0);
+    local_ask(other, REQ_BREAK, key, "ours", ID_3, 0);
 }
 
 static void release_it(struct local *other, const char *key) {
-    local_ask(other, ASK_RELEASE, key, "ours", NOBODYS, 0);
+    local_ask(other, REQ_RELEASE, key, "ours", NOBODYS, 0);
 }
 
 static void take_it(struct local *other, const char *key) {
     break_it(other, key);
-    local_ask(other, ASK_ACQUIRE, key, "theirs", ID_4, TTL_MS);
+    local_ask(other, REQ_ACQUIRE, key, "theirs", ID_4, TTL_MS);
 }
 
 static void take_it_alike(struct local *other, const char *key) {
     break_it(other, key);
-    local_ask(other, ASK_ACQUIRE, key, "ours", ID_4, TTL_MS);
+    local_ask(other, REQ_ACQUIRE, key, "ours", ID_4, TTL_MS);
 }
 
 static void cut_it_short(struct local *other, const char *key) {
-    local_ask(other, ASK_RESET, key, "ours", ID_3, TTL_MS / 2);
+    local_ask(other, REQ_RESET, key, "ours", ID_3, TTL_MS / 2);
 }
 
 static void remove_it(struct local *other, const char *key) {
@@ -53,7 +53,7 @@ static void move_it(struct local *other, const char *key) {
 static void replace_it(struct local *other, const char *key) {
     char elsewhere[320];
 
-    local_ask(other, ASK_ACQUIRE, "another", "theirs", ID_4, TTL_MS);
+    local_ask(other, REQ_ACQUIRE, "another", "theirs", ID_4, TTL_MS);
     (void)key;
     path_of(elsewhere, "another");
     rename(elsewhere, file);
@@ -79,21 +79,21 @@ static const struct harm {
              {"damaged", damage_it},        {"removed with its directory", remove_all}};
 
 static void lengthen_it(struct local *other, const char *key) {
-    local_ask(other, ASK_EXTEND, key, "ours", ID_3, 5000);
+    local_ask(other, REQ_EXTEND, key, "ours", ID_3, 5000);
 }
 
 static void look_at_it(struct local *other, const char *key) {
-    local_ask(other, ASK_PEEK, key, NULL, 0, 0);
+    local_ask(other, REQ_PEEK, key, NULL, 0, 0);
 }
 
 static void ask_for_it(struct local *other, const char *key) {
-    local_ask(other, ASK_ACQUIRE, key, "theirs", ID_4, TTL_MS);
+    local_ask(other, REQ_ACQUIRE, key, "theirs", ID_4, TTL_MS);
 }
 
 static void queue_for_it(struct local *other, const char *key) {
     local_send(
         other, key,
-        (struct request){.kind = ASK_ACQUIRE, .token = "theirs", .ttl_ms = TTL_MS, .waits = true},
+        (struct request){.kind = REQ_ACQUIRE, .token = "theirs", .ttl_ms = TTL_MS, .waits = true},
         ID_4);
 }
 
@@ -105,8 +105,8 @@ static void touch_it(struct local *other, const char *key) {
 
 static void take_another(struct local *other, const char *key) {
     (void)key;
-    local_ask(other, ASK_ACQUIRE, "another", "theirs", ID_4, TTL_MS);
-    local_ask(other, ASK_RELEASE, "another", "theirs", ID_4, 0);
+    local_ask(other, REQ_ACQUIRE, "another", "theirs", ID_4, TTL_MS);
+    local_ask(other, REQ_RELEASE, "another", "theirs", ID_4, 0);
 }
 
 static const struct harm harmless[] = {{"extended by another with the token", lengthen_it},
@@ -122,7 +122,7 @@ static void take(struct local *local, const char *key, bool alive) {
     if (local_open(local, directory) != DONE ||
         local_send(local, key,
                    (struct request){
-                       .kind = ASK_ACQUIRE, .token = "ours", .ttl_ms = TTL_MS, .alive = alive},
+                       .kind = REQ_ACQUIRE, .token = "ours", .ttl_ms = TTL_MS, .alive = alive},
                    ID_1) != DONE) {
         fprintf(stderr, "%s\n", local->why.text);
         exit(2);
@@ -130,7 +130,7 @@ static void take(struct local *local, const char *key, bool alive) {
 }
 
 static enum outcome watch(struct local *local, const char *key, int64_t ms, bool *suspect) {
-    struct request request = {.kind = ASK_RENEW, .token = "ours", .ttl_ms = TTL_MS, .alive = true};
+    struct request request = {.kind = REQ_RENEW, .token = "ours", .ttl_ms = TTL_MS, .alive = true};
 
     return local_listen(local, key, &request, clock_after(clock_now_ms(), ms), suspect);
 }
@@ -148,7 +148,7 @@ static bool is_calm(struct local *local, const char *key, int64_t ms) {
 }
 
 static enum outcome renew(struct local *local, const char *key) {
-    return local_ask(local, ASK_RENEW, key, "ours", ID_1, TTL_MS);
+    return local_ask(local, REQ_RENEW, key, "ours", ID_1, TTL_MS);
 }
 
 /* `begun`: it watches already. */

@@ -9,13 +9,13 @@ static const struct {
     const char *what;
     struct request request;
 } requests[] = {
-    {"a stop", {.kind = ASK_STOP, .token = "t"}},
-    {"a recovery", {.kind = ASK_RECOVER, .token = "t", .ttl_ms = 1, .fence = 1}},
-    {"the call of another quorum", {.kind = ASK_CALL}},
-    {"a share", {.kind = ASK_ACQUIRE, .token = "t", .ttl_ms = 1, .limit = 2}},
-    {"--latest", {.kind = ASK_ACQUIRE, .token = "t", .ttl_ms = 1, .job.latest = true}},
-    {"an acquire without expiry", {.kind = ASK_ACQUIRE, .token = "t", .ttl_ms = TTL_NONE}},
-    {"a renewal without expiry", {.kind = ASK_RENEW, .token = "t", .ttl_ms = TTL_NONE}},
+    {"a stop", {.kind = REQ_STOP, .token = "t"}},
+    {"a recovery", {.kind = REQ_RECOVER, .token = "t", .ttl_ms = 1, .fence = 1}},
+    {"the call of another quorum", {.kind = REQ_CALL}},
+    {"a share", {.kind = REQ_ACQUIRE, .token = "t", .ttl_ms = 1, .limit = 2}},
+    {"--latest", {.kind = REQ_ACQUIRE, .token = "t", .ttl_ms = 1, .job.latest = true}},
+    {"an acquire without expiry", {.kind = REQ_ACQUIRE, .token = "t", .ttl_ms = TTL_NONE}},
+    {"a renewal without expiry", {.kind = REQ_RENEW, .token = "t", .ttl_ms = TTL_NONE}},
 };
 
 int main(void) {
