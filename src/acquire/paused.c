@@ -82,6 +82,6 @@ enum outcome paused_on_grant(struct acquisition *acq) {
 void paused_on_release(struct lock_event *event) {
     if (lock_end_is_unconfirmed(event->lock))
         ((struct set_member *)event->lock)->state = MEMBER_HELD;
-    else if (event->by.outcome == LOST && event->by.answer.fate == FATE_STOPPED)
+    else if (event->by.outcome == LOST && event->by.answer.loss_reason == LOSS_REASON_STOPPED)
         event->news = LOCK_LOST;
 }

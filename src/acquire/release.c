@@ -69,7 +69,7 @@ enum outcome acquisition_release_for_retry(struct acquisition *acq, struct error
             *why = member->released.why;
             outcome = FAILED;
         } else if (member->released.outcome == LOST &&
-                   member->released.answer.fate == FATE_STOPPED) {
+                   member->released.answer.loss_reason == LOSS_REASON_STOPPED) {
             acquisition_select_lock(acq, &member->lock);
             outcome = lock_release_outcome(&member->lock, &member->released, why);
         }

@@ -94,9 +94,9 @@ static void apply_lock_event(struct acquisition *acq, struct lock_event *event) 
     set_on_event(&acq->set, event);
     if (event->news == LOCK_RELEASED)
         paused_on_release(event);
-    acq->stopped =
-        acq->stopped || (event->news == LOCK_LOST && event->by.news == STORE_ANSWERED &&
-                         event->by.outcome == LOST && event->by.answer.fate == FATE_STOPPED);
+    acq->stopped = acq->stopped || (event->news == LOCK_LOST && event->by.news == STORE_ANSWERED &&
+                                    event->by.outcome == LOST &&
+                                    event->by.answer.loss_reason == LOSS_REASON_STOPPED);
     if (acq->plan.told)
         cleanup_tell(acq->plan.told, &acq->set);
 }

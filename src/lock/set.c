@@ -131,7 +131,7 @@ static void on_released(struct set_member *member, const struct store_event *by)
 }
 
 static void on_lost(struct set_member *member, const struct store_event *by) {
-    bool is_stopped = by->answer.stopping || by->answer.fate == FATE_STOPPED;
+    bool is_stopped = by->answer.stopping || by->answer.loss_reason == LOSS_REASON_STOPPED;
 
     member->state = is_stopped ? MEMBER_STOPPED : MEMBER_FREE;
     member->released = *by;

@@ -94,7 +94,7 @@ enum outcome lock_release_sync(struct lock *lock, struct loop *loop, int64_t lea
             return error_set(why, STOPPED, EXIT_UNREACHABLE, "stopped while waiting for an answer");
         }
     } while (event.lock != lock || event.news != LOCK_RELEASED);
-    *on_purpose = event.by.outcome == LOST && event.by.answer.fate == FATE_RELEASED;
+    *on_purpose = event.by.outcome == LOST && event.by.answer.loss_reason == LOSS_REASON_RELEASED;
     return lock_release_outcome(lock, &event.by, why);
 }
 
@@ -162,7 +162,8 @@ const struct lock *set_find_lost_sync(struct lock_set *set, struct loop *loop, i
         if (wake != WAKE_READY)
             continue;
         set_on_event(set, &event);
-        if (!lost && event.by.outcome == LOST && event.by.answer.fate != FATE_RELEASED) {
+        if (!lost && event.by.outcome == LOST &&
+            event.by.answer.loss_reason != LOSS_REASON_RELEASED) {
             lost = event.lock;
             lock_release_outcome(lost, &event.by, why);
         }

@@ -149,7 +149,8 @@ static void keep_after_failed_release(struct session *s, struct handle *h,
  * a loss, because the client had already finished its work. */
 static bool expired_during_release(const struct handle *h, const struct store_event *by) {
     return h->released_in_time && lock_has_expired(&h->lock, clock_now_ms()) &&
-           by->answer.fate != FATE_RELEASED && by->answer.fate != FATE_STOPPED;
+           by->answer.loss_reason != LOSS_REASON_RELEASED &&
+           by->answer.loss_reason != LOSS_REASON_STOPPED;
 }
 
 static void on_released(struct session *s, struct handle *h, const struct store_event *by) {
@@ -218,9 +219,10 @@ static const char *loss_reason_word(const struct handle *h, const struct store_e
     if (by->news != STORE_ANSWERED || by->outcome != LOST ||
         lock_has_expired(&h->lock, clock_now_ms()))
         return "expired";
-    if (by->answer.fate == FATE_RELEASED || h->unconfirmed)
+    if (by->answer.loss_reason == LOSS_REASON_RELEASED || h->unconfirmed)
         return "released-elsewhere";
-    if (by->answer.fate == FATE_STOPPED || (h->lock.limit > 1 && holder_is_group(&by->answer)))
+    if (by->answer.loss_reason == LOSS_REASON_STOPPED ||
+        (h->lock.limit > 1 && holder_is_group(&by->answer)))
         return "broken";
     return by->answer.ttl_ms ? "taken" : "broken";
 }

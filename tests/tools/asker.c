@@ -186,7 +186,7 @@ static void ask(struct client *client, struct loop *loop) {
            "\"declined\":%d,\"stopping\":%d,\"stopped\":%d",
            OUTCOMES[outcome], answer.holder, answer.fence, answer.ttl_ms, answer.holding,
            answer.limit, answer.share_limit, answer.slot, answer.kept, answer.declined.why,
-           answer.stopping, answer.fate == FATE_STOPPED);
+           answer.stopping, answer.loss_reason == LOSS_REASON_STOPPED);
     printf(",\"preempted\":%d,\"since_ms\":%" PRId64 ",\"once_left_ms\":%" PRId64, answer.preempted,
            answer.since_ms, answer.declined.once_left_ms);
     print_serial("serial", answer.declined.has_serial, answer.declined.serial);

@@ -81,7 +81,7 @@ static bool renew(struct watcher *w, struct error *why) {
         tell("ours");
         return false;
     case LOST:
-        tell(answer.fate == FATE_RELEASED ? "freed" : "lost");
+        tell(answer.loss_reason == LOSS_REASON_RELEASED ? "freed" : "lost");
         return true;
     case HELD:
     case SPENT:

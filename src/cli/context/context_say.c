@@ -63,7 +63,7 @@ void context_describe_loss(struct context *ctx, const struct answer *lost,
     size_t length;
 
     holder_describe_not_owned(text, HOLDER_BYTES, lost, ctx->address.kind != ADDRESS_LOCAL);
-    if (lost->fate || ctx->options->value[OPT_IF_HELD] ||
+    if (lost->loss_reason || ctx->options->value[OPT_IF_HELD] ||
         lock_request_sync(ctx->at, &ctx->loop, &peek, connect_deadline_ms(&ctx->connect), &now,
                           &why) != DONE ||
         !was_stopped_or_broken(ctx, &history))

@@ -98,8 +98,8 @@ void local_stop_fill_answer(const struct local_txn *txn, struct answer *out) {
      * share, so ignore its marker. */
     out->stopping = text_begins(out->holder, STORE_STOP_MARKER) &&
                     !(txn->request->kind == REQ_STOP && txn->group && !txn->share);
-    if (!txn->stopped_fence || out->fate)
+    if (!txn->stopped_fence || out->loss_reason)
         return;
-    out->fate = FATE_STOPPED;
+    out->loss_reason = LOSS_REASON_STOPPED;
     stpcpy(out->holder, last->fence == txn->stopped_fence ? last->by : "");
 }

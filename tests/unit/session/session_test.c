@@ -2,8 +2,8 @@
  * that answers as it is told, under a clock of its own.
  *
  * An input is a file of session_corpus: its first line is what the store answers, one letter for
- * each request (see fate()), again from the front when it is over; the others are what the program
- * writes to the session. What must hold, whatever the input is:
+ * each request (see loss_reason()), again from the front when it is over; the others are what the
+ * program writes to the session. What must hold, whatever the input is:
  *
  *   - there are as many answers as requests, and each has six columns;
  *   - when the program hangs up, everything comes to an end, and no memory is left;

@@ -241,7 +241,7 @@ static void test_break(void) {
     check(local_send(&all[0], "break", breaks, 77) == DONE && is_served(all, "break", 1),
           "a lock that is broken is handed off");
     check(local_ask(&all[0], REQ_RENEW, "break", token_of(0), 0, 1000) == LOST &&
-              all[0].answer.fate != FATE_RELEASED &&
+              all[0].answer.loss_reason != LOSS_REASON_RELEASED &&
               local_send(&all[0], "break",
                          (struct request){.kind = REQ_RECOVER,
                                           .token = "waiter 0",
@@ -254,7 +254,7 @@ static void test_break(void) {
     breaks.tell = true;
     check(local_send(&all[0], "break", breaks, 79) == DONE && is_served(all, "break", 2) &&
               local_ask(&all[1], REQ_RENEW, "break", token_of(1), 1, 1000) == LOST &&
-              all[1].answer.fate != FATE_RELEASED,
+              all[1].answer.loss_reason != LOSS_REASON_RELEASED,
           "without a fence the token decides");
     check(local_send(&all[2], "break",
                      (struct request){.kind = REQ_RELEASE, .token = "waiter 2", .tell = true},
@@ -273,7 +273,7 @@ static void test_told(void) {
                (struct request){.kind = REQ_RELEASE, .token = "waiter 0", .tell = true}, NOBODYS);
     check(is_served(all, "told", 1) &&
               local_ask(&all[0], REQ_RENEW, "told", token_of(0), 0, 1000) == LOST &&
-              all[0].answer.fate == FATE_RELEASED,
+              all[0].answer.loss_reason == LOSS_REASON_RELEASED,
           "a lock that a command of its holder released was released on purpose");
     close_all(all, 1);
 }

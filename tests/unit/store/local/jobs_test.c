@@ -157,13 +157,13 @@ static void test_stop(void) {
               send_as(one, 1, stop) == DONE && one->answer.stopping && has_result("lost", -1),
           "a stop puts its marker in place of the token, and is the result");
     lapse(directory, "k");
-    check(renew(&all[1], 1) == LOST && all[1].answer.fate == FATE_STOPPED &&
+    check(renew(&all[1], 1) == LOST && all[1].answer.loss_reason == LOSS_REASON_STOPPED &&
               strcmp(all[1].answer.holder, BLANK OF_BOB) == 0 && release(one, "k", 1) == LOST &&
               queue_for(&all[2], 2, 1) == HELD,
           "the holder learns who stopped it, and the marker lasts while the holder lives");
     check(send_as(one, 3, end) == LOST && !holds(one, 2) && send_as(&all[1], 1, end) == LOST &&
-              all[1].answer.fate == FATE_STOPPED && queue_for(&all[2], 2, 1) == DONE &&
-              has_result("lost", -1),
+              all[1].answer.loss_reason == LOSS_REASON_STOPPED &&
+              queue_for(&all[2], 2, 1) == DONE && has_result("lost", -1),
           "only the holder removes it, which hands the lock off");
     fence = all[2].answer.fence;
     send_as(one, 2, stop);
@@ -171,9 +171,9 @@ static void test_stop(void) {
     check(send_as(one, 2, (struct request){.kind = REQ_RECOVER, .fence = fence}) == LOST &&
               local_is_free(one, "k"),
           "otherwise it ends with the lease, and the grant is not recovered");
-    check(renew(one, 2) == LOST && one->answer.fate == FATE_STOPPED && !one->answer.stopping &&
-              strcmp(one->answer.holder, BLANK OF_BOB) == 0 && renew(one, 3) == LOST &&
-              one->answer.fate != FATE_STOPPED,
+    check(renew(one, 2) == LOST && one->answer.loss_reason == LOSS_REASON_STOPPED &&
+              !one->answer.stopping && strcmp(one->answer.holder, BLANK OF_BOB) == 0 &&
+              renew(one, 3) == LOST && one->answer.loss_reason != LOSS_REASON_STOPPED,
           "its holder still learns who stopped it");
     check(send_as(one, 4, (struct request){.kind = REQ_ACQUIRE, .ttl_ms = TTL_NONE}) == DONE &&
               send_as(one, 4, stop) == DONE && one->answer.ttl_ms == TTL_NONE,

@@ -88,10 +88,10 @@ static void test_told(struct local *local) {
           "a command releases its holder's lock");
     local_ask(local, REQ_ACQUIRE, "t", "bob", ID_3, 60000);
     check(local_ask(local, REQ_RENEW, "t", "alice", ID_1, 60000) == LOST &&
-              local->answer.fate == FATE_RELEASED,
+              local->answer.loss_reason == LOSS_REASON_RELEASED,
           "and the holder learns that it was done on purpose, whoever has it now");
     check(local_ask(local, REQ_RENEW, "t", "alice", ID_4, 60000) == LOST &&
-              local->answer.fate != FATE_RELEASED,
+              local->answer.loss_reason != LOSS_REASON_RELEASED,
           "which is true of that grant only");
     local_ask(local, REQ_RELEASE, "t", "bob", ID_3, 0);
 }
