@@ -64,7 +64,7 @@ int64_t paused_on_holder(struct acquisition *acq) {
  * successful run has begun since we first saw the pause. */
 enum outcome paused_on_grant(struct acquisition *acq) {
     const struct job *job = &acq->plan.job;
-    const struct past *past = &acq->past;
+    const struct past_runs *past = &acq->past;
     int64_t success_ms =
         job->began_ms + (past->success.began_ms - past->began_ms); /* converted to our clock */
 

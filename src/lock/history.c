@@ -14,10 +14,10 @@
 enum { TIME_BYTES = HOLDER_WHEN_BYTES + DURATION_TEXT_BYTES + 8 };
 
 static const struct shape shape = {
-    sizeof(struct history),
-    {SHAPE_STRING(struct history, last.who), SHAPE_STRING(struct history, last.by),
-     SHAPE_STRING(struct history, behind), SHAPE_STRING(struct history, once),
-     SHAPE_STRING(struct history, superseder), SHAPE_STRING(struct history, dead)}};
+    sizeof(struct last_result),
+    {SHAPE_STRING(struct last_result, last.who), SHAPE_STRING(struct last_result, last.by),
+     SHAPE_STRING(struct last_result, blocked_by), SHAPE_STRING(struct last_result, once),
+     SHAPE_STRING(struct last_result, superseder), SHAPE_STRING(struct last_result, dead)}};
 
 static enum run_ending classify_ending(const char *outcome, int status) {
     if (strcmp(outcome, "busy") == 0)
@@ -52,25 +52,25 @@ const char *last_result_author(const struct run_result *run) {
     return *run->by ? run->by : run->who;
 }
 
-bool last_result_is_empty(const struct history *history) {
+bool last_result_is_empty(const struct last_result *history) {
     return !history->has_run && !history->stale && !history->died && !history->success_ms &&
            !history->once_until_ms && !history->due_ms && !history->held_back_ms &&
            !history->skips && !history->superseded_ms && !history->has_serial;
 }
 
-int64_t last_result_skip_until_ms(const struct history *history) {
+int64_t last_result_skip_until_ms(const struct last_result *history) {
     return history->due_ms ? clock_earlier(history->once_until_ms, history->due_ms)
                            : history->once_until_ms;
 }
 
-bool last_result_is_uncounted(const struct history *history) {
+bool last_result_is_uncounted(const struct last_result *history) {
     return history->due_ms && history->success_ms >= history->due_ms &&
            history->success_ms > history->once_ms;
 }
 
 /* This is a heuristic, because no store records whether a holder was a run. All runs of a job have
  * the same note, and a scheduled job is due from the time when one of its runs gets the lock. */
-bool last_result_is_expired_pause(const struct history *history) {
+bool last_result_is_expired_pause(const struct last_result *history) {
     struct token_holder dead = {.pid = 0}, last = {.pid = 0};
     bool has_own_note;
 
@@ -83,7 +83,7 @@ bool last_result_is_expired_pause(const struct history *history) {
     if (history->due_ms)
         return has_own_note || history->died_since_ms < history->due_ms;
     return has_own_note && note_looks_default(last.note) &&
-           strcmp(history->behind, history->dead) == 0;
+           strcmp(history->blocked_by, history->dead) == 0;
 }
 
 /* ---- text for people ---- */
@@ -124,7 +124,7 @@ static void print_last_run(const struct line_printer *t, const struct run_result
         print_line(t, "taken from", "%s", who);
 }
 
-static void print_missing_result(const struct line_printer *t, const struct history *history,
+static void print_missing_result(const struct line_printer *t, const struct last_result *history,
                                  bool held) {
     char who[HOLDER_BYTES], when[HOLDER_WHEN_BYTES];
     /* Scripts may match the wording of 0.2.0. So if the output is no terminal, keep that wording
@@ -152,14 +152,14 @@ static void print_missing_result(const struct line_printer *t, const struct hist
                history->died_since_ms ? when : "");
 }
 
-static void print_skips(const struct line_printer *t, const struct history *history) {
+static void print_skips(const struct line_printer *t, const struct last_result *history) {
     char text[HOLDER_BYTES];
 
     holder_format_date(text, history->skip_ms, t->zone);
     print_line(t, "skipped", "%llu time%s, last %s", (unsigned long long)history->skips,
                history->skips == 1 ? "" : "s", text);
-    holder_format_name(text, sizeof text, history->behind);
-    if (*history->behind)
+    holder_format_name(text, sizeof text, history->blocked_by);
+    if (*history->blocked_by)
         print_line(t, "behind", "%s", text);
 }
 
@@ -177,7 +177,7 @@ static bool format_relative_time(char text[TIME_BYTES], const struct line_printe
 
 /* Prints the lines about --once. A terminal gets each fact only once. Other output also gets the
  * line "--once", which scripts may match. */
-static void print_once(const struct line_printer *t, const struct history *history) {
+static void print_once(const struct line_printer *t, const struct last_result *history) {
     int64_t until_ms = last_result_skip_until_ms(history);
     char once[JOB_WHEN_BYTES], when[TIME_BYTES], until[TIME_BYTES];
     const char *state = format_relative_time(until, t, until_ms) ? "done until" : "due since";
@@ -201,7 +201,7 @@ static void print_once(const struct line_printer *t, const struct history *histo
         print_line(t, "--once", "is %s %s", state, until);
 }
 
-static void print_superseded(const struct line_printer *t, const struct history *history) {
+static void print_superseded(const struct line_printer *t, const struct last_result *history) {
     char who[HOLDER_BYTES], when[HOLDER_WHEN_BYTES];
 
     holder_format_name(who, sizeof who, history->superseder);
@@ -209,7 +209,7 @@ static void print_superseded(const struct line_printer *t, const struct history 
     print_line(t, "superseded", "by %s, last %s", *history->superseder ? who : "a newer run", when);
 }
 
-void last_result_print(const struct history *history, bool held, bool zone,
+void last_result_print(const struct last_result *history, bool held, bool zone,
                        last_result_line_fn *line, void *arg) {
     const struct line_printer t = {.line = line, .arg = arg, .zone = zone};
     char when[HOLDER_WHEN_BYTES];
@@ -229,10 +229,10 @@ void last_result_print(const struct history *history, bool held, bool zone,
         print_line(&t, "serial", "%llu", (unsigned long long)history->serial);
 }
 
-struct packed *last_result_pack(const struct history *history) {
+struct packed *last_result_pack(const struct last_result *history) {
     return packed_new(&shape, history);
 }
 
-struct history *last_result_unpack(const struct packed *packed, struct history *out) {
+struct last_result *last_result_unpack(const struct packed *packed, struct last_result *out) {
     return packed_open(&shape, packed, out);
 }

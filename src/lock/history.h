@@ -1,5 +1,5 @@
-/* history.h - describes for people how the last run under a lock ended (struct history). As with
- * holder.h, the texts may contain control characters. */
+/* history.h - describes for people how the last run under a lock ended (struct last_result). As
+ * with holder.h, the texts may contain control characters. */
 #ifndef VLOCK_LOCK_HISTORY_H
 #define VLOCK_LOCK_HISTORY_H
 
@@ -25,19 +25,19 @@ bool last_result_is_success(const struct run_result *run);
 void last_result_format_end(char text[LAST_RESULT_END_BYTES], const struct run_result *run);
 
 /* Returns true if the store knows nothing of any run. */
-bool last_result_is_empty(const struct history *history);
+bool last_result_is_empty(const struct last_result *history);
 
 /* Returns until when --once skips the job's runs; 0: not known. This is the end of the last
  * success's period, or the due time if the job has since run on a more frequent schedule. */
-int64_t last_result_skip_until_ms(const struct history *history);
+int64_t last_result_skip_until_ms(const struct last_result *history);
 
 /* Returns true if a run without --once has succeeded since the job became due. That run may have
  * been other work under the same lock, so the job is still due. */
-bool last_result_is_uncounted(const struct history *history);
+bool last_result_is_uncounted(const struct last_result *history);
 
 /* Returns true if the holder whose lease expired (`died`) seems to have held the lock to pause a
  * job, rather than to run it. Such a holder need not have crashed. */
-bool last_result_is_expired_pause(const struct history *history);
+bool last_result_is_expired_pause(const struct last_result *history);
 
 /* Calls `line` for each fact, with a label of at most LAST_RESULT_LABEL_COLUMNS:
  *     last run      web2, 2026-03-04 02:00:01 (6h ago), took 41s, exit 3 (root: backup)
@@ -45,7 +45,7 @@ bool last_result_is_expired_pause(const struct history *history);
  * `held`: the lock has a holder now. `zone`: for a terminal, where each time has its zone. */
 enum { LAST_RESULT_LABEL_COLUMNS = sizeof "last success" - 1 };
 typedef void last_result_line_fn(void *arg, const char *label, const char *text);
-void last_result_print(const struct history *history, bool held, bool zone,
+void last_result_print(const struct last_result *history, bool held, bool zone,
                        last_result_line_fn *line, void *arg);
 
 /* Returns the process name whose note is displayed with the result: the client that broke or
@@ -53,9 +53,9 @@ void last_result_print(const struct history *history, bool held, bool zone,
 const char *last_result_author(const struct run_result *run);
 
 /* Returns a compact copy, which the caller frees; NULL if out of memory. */
-struct packed *last_result_pack(const struct history *history);
+struct packed *last_result_pack(const struct last_result *history);
 
 /* Expands a copy from last_result_pack() into *out, and returns `out`. */
-struct history *last_result_unpack(const struct packed *packed, struct history *out);
+struct last_result *last_result_unpack(const struct packed *packed, struct last_result *out);
 
 #endif

@@ -60,10 +60,10 @@ bool success_expect(struct success *success, const struct job *job, int64_t now_
 void job_tell_past(const struct job *job, const struct success *success, int64_t turned_away_ms,
                    bool finished, int64_t now_ms) {
     if (job->past)
-        *job->past = (struct past){.began_ms = now_ms - job_waited_ms(job, clock_now_ms()),
-                                   .turned_away_ms = turned_away_ms,
-                                   .finished = finished,
-                                   .success = *success};
+        *job->past = (struct past_runs){.began_ms = now_ms - job_waited_ms(job, clock_now_ms()),
+                                        .turned_away_ms = turned_away_ms,
+                                        .finished = finished,
+                                        .success = *success};
 }
 
 int64_t job_waited_ms(const struct job *job, int64_t now_ms) {
@@ -80,7 +80,7 @@ bool rank_is_above(const struct rank *a, const struct rank *b, int64_t now_us) {
     return a->start_us > b->start_us && a->start_us <= now_us;
 }
 
-void history_take_plan(struct history *history, const struct success *success) {
+void history_take_plan(struct last_result *history, const struct success *success) {
     history->once_ms = success->began_ms;
     history->due_ms = success->due_ms;
     memcpy(history->once, success->when, sizeof history->once);

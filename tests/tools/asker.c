@@ -25,13 +25,13 @@ struct client {
     struct store_lock *lock;
     char key[LINE_BYTES], line[LINE_BYTES]; /* the store keeps pointers into both */
     struct request request;
-    struct under under;
-    struct unless unless;
+    struct underlying_pause under;
+    struct armed_pause unless;
 };
 
 static struct holding holders[CLIENTS];
 static struct waiter waiters[CLIENTS];
-static struct history history;
+static struct last_result history;
 static struct events events;
 
 static const char *const VERBS[] = {
@@ -121,7 +121,7 @@ static void print_history(void) {
            ",\"behind\":\"%s\",\"held_back_ms\":%" PRId64 ",\"superseded_ms\":%" PRId64
            ",\"superseder\":\"%s\"",
            history.stale, history.success_ms, history.once_until_ms, history.skips, history.skip_ms,
-           history.behind, history.held_back_ms, history.superseded_ms, history.superseder);
+           history.blocked_by, history.held_back_ms, history.superseded_ms, history.superseder);
     printf(",\"due_ms\":%" PRId64 ",\"when\":\"%s\"", history.due_ms, history.once);
     print_serial("greatest", history.has_serial, history.serial);
     if (history.died)
@@ -208,7 +208,7 @@ static bool serve(struct client *client, const struct address *address, struct l
     if (strcmp(words[2], "close") == 0) {
         store_close(client->store);
         client->store = NULL;
-        client->under = (struct under){.ends_ms = 0};
+        client->under = (struct underlying_pause){.ends_ms = 0};
         return puts("{}") >= 0;
     }
     if (!client->store) {

@@ -14,7 +14,7 @@ struct forget_command {
     struct context ctx;
     struct interrupt interrupt;
     struct answer answer;
-    struct history history;
+    struct last_result history;
     struct events events;
 };
 

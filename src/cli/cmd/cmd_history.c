@@ -8,7 +8,7 @@
 static enum outcome show_history(struct context *ctx, struct error *why) {
     static struct events events;
     static struct timeline timeline;
-    struct history history;
+    struct last_result history;
     const struct request peek = {.kind = REQ_PEEK, .history = &history, .events = &events};
     struct answer answer;
     struct print print;

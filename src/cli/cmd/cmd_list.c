@@ -135,7 +135,7 @@ static bool is_wanted(const struct list_command *f, const struct answer *answer)
 /* Returns true if the lock's job is overdue by more than the DUR of --late. Also counts the locks
  * that have a due time in f->late.jobs. */
 static bool check_job_late(struct list_command *f, const struct surveyed *lock, int64_t now_ms) {
-    struct history history;
+    struct last_result history;
     int64_t due_ms = last_result_unpack(lock->history, &history)->due_ms;
 
     f->late.jobs += due_ms != 0;

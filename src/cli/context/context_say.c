@@ -46,7 +46,7 @@ enum outcome context_explain_held(const struct context *ctx, int64_t wait_ms,
 
 /* Returns true if the lock's last result shows that `vlock stop` or `vlock break` took the lock
  * from our token. */
-static bool was_stopped_or_broken(const struct context *ctx, const struct history *history) {
+static bool was_stopped_or_broken(const struct context *ctx, const struct last_result *history) {
     struct token_holder own, last;
 
     return history->has_run && *history->last.by && token_read(ctx->token, &own) &&
@@ -56,7 +56,7 @@ static bool was_stopped_or_broken(const struct context *ctx, const struct histor
 
 void context_describe_loss(struct context *ctx, const struct answer *lost,
                            char text[HOLDER_BYTES]) {
-    struct history history;
+    struct last_result history;
     const struct request peek = {.kind = REQ_PEEK, .history = &history};
     struct answer now;
     struct error why;

@@ -173,13 +173,13 @@ static void set_host_remark(struct row *row, const char *what, const char *name,
     text_printable(row->remark, sizeof row->remark, text);
 }
 
-static void set_death_remark(struct row *row, const struct history *history) {
+static void set_death_remark(struct row *row, const struct last_result *history) {
     bool is_pause = last_result_is_expired_pause(history);
 
     set_host_remark(row, is_pause ? "a lease expired" : "died", history->dead, is_pause);
 }
 
-static void set_result_cell(struct row *row, const struct history *history) {
+static void set_result_cell(struct row *row, const struct last_result *history) {
     const struct run_result *run = &history->last;
     char end[LAST_RESULT_END_BYTES], *comma;
 
@@ -199,7 +199,7 @@ static void set_result_cell(struct row *row, const struct history *history) {
         row->red_column = RESULT;
 }
 
-static void fill_last_run_cells(struct row *row, const struct history *history) {
+static void fill_last_run_cells(struct row *row, const struct last_result *history) {
     const struct run_result *run = &history->last;
     struct token_holder author;
 
@@ -213,7 +213,7 @@ static void fill_last_run_cells(struct row *row, const struct history *history) 
     snprintf(row->cell[SKIPS], CELL_BYTES, "%llu", (unsigned long long)history->skips);
 }
 
-static void fill_dead_holder_cells(struct row *row, const struct history *history) {
+static void fill_dead_holder_cells(struct row *row, const struct last_result *history) {
     if (row->form == ROW_PLAIN) {
         set_death_remark(row, history);
         return;
@@ -229,7 +229,7 @@ static void fill_dead_holder_cells(struct row *row, const struct history *histor
 /* Shows the current holder in HOST and NOTE. If the last run failed on another host, a remark names
  * that host, so that the failure is not attributed to the current holder. */
 static void show_current_holder(struct row *row, const struct answer *answer,
-                                const struct history *history) {
+                                const struct last_result *history) {
     const char *last = history->died ? history->dead : history->last.who;
     struct token_holder holder = {.pid = 0}, former = {.pid = 0};
 
@@ -248,7 +248,7 @@ static void fill_runs_row(struct row *row, const struct answer *answer, const st
                           bool late) {
     bool stopping = lock->stopping && lock->stopping >= answer->holding;
     bool paused = pause_read(answer->holder, NULL) != PAUSE_NONE;
-    struct history history;
+    struct last_result history;
 
     set_cell(row, STATE,
              stopping         ? "stopping"

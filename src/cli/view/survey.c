@@ -30,7 +30,7 @@ struct peek_request {
     struct store_lock *store_lock; /* NULL: this entry is unused */
     struct surveyed *lock_found;
     struct holding *holders; /* set only for the second peek, which lists a group's holders */
-    struct history history;
+    struct last_result history;
 };
 
 /* The scan of the server to which `key` is routed. */

@@ -16,8 +16,8 @@ struct timeline {
 /* Fills *out with the stored `events`, plus the events that can only be derived from the lock's
  * state: deaths that the store has not recorded yet, and the last run if there are no stored
  * events, as on a quorum. */
-void timeline_make(struct timeline *out, const struct events *events, const struct history *history,
-                   const struct answer *now);
+void timeline_make(struct timeline *out, const struct events *events,
+                   const struct last_result *history, const struct answer *now);
 
 /* Returns true for a death, and for a run that has not succeeded. */
 bool timeline_is_failure(const struct event *event);

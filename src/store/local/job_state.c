@@ -18,7 +18,7 @@ enum { DIED = 1, WAITER_HAS_SERIAL = 2, GRANTED_HAS_SERIAL = 4 };
 #define NAMES_OF(job_state)                                                                    \
     {                                                                                          \
         (job_state)->history.last.who, (job_state)->history.last.by, (job_state)->waiter.name, \
-            (job_state)->granted.name, (job_state)->history.behind,                            \
+            (job_state)->granted.name, (job_state)->history.blocked_by,                        \
             (job_state)->history.superseder, (job_state)->history.dead                         \
     }
 
@@ -94,7 +94,7 @@ void job_state_clear_death(struct job_state *job_state) {
 }
 
 int64_t job_state_last_event_ms(const struct job_state *job_state) {
-    const struct history *history = &job_state->history;
+    const struct last_result *history = &job_state->history;
     const int64_t times[] = {history->skip_ms, history->held_back_ms, history->superseded_ms,
                              history->died_since_ms, job_state->granted.rank.start_us / 1000};
     int64_t last_ms = clock_after(history->last.started_ms, history->last.duration_ms);
@@ -138,7 +138,7 @@ static void truncate_names_to_fit(const char *const names[NAMES], uint16_t lengt
 }
 
 static struct front build_front(const struct job_state *job_state, uint64_t sequence) {
-    const struct history *history = &job_state->history;
+    const struct last_result *history = &job_state->history;
     struct front front = {.head = {.magic = front_magic, .sequence = sequence},
                           .accounted = job_state->accounted,
                           .started_ms = history->last.started_ms,
@@ -159,7 +159,7 @@ static struct front build_front(const struct job_state *job_state, uint64_t sequ
 }
 
 static struct back build_back(const struct job_state *job_state, uint64_t sequence) {
-    const struct history *history = &job_state->history;
+    const struct last_result *history = &job_state->history;
     const struct rank *waiter = &job_state->waiter.rank, *granted = &job_state->granted.rank;
     struct back back = {.head = {.magic = back_magic, .sequence = sequence},
                         .fence = history->last.fence,
@@ -245,7 +245,7 @@ static bool front_is_valid(const struct front *front, const char *bytes) {
 
 static bool read_front(const char *bytes, struct job_state *out) {
     char *const names[NAMES] = NAMES_OF(out);
-    struct history *history = &out->history;
+    struct last_result *history = &out->history;
     struct front front;
 
     memcpy(&front, bytes, sizeof front);
@@ -284,7 +284,7 @@ static bool back_is_valid(const struct back *back, const char *bytes) {
  * part of a file name. */
 static bool read_back(const char *bytes, struct job_state *out) {
     char *const names[NAMES] = NAMES_OF(out);
-    struct history *history = &out->history;
+    struct last_result *history = &out->history;
     struct back back;
 
     memcpy(&back, bytes + BACK_AT, sizeof back);
@@ -311,7 +311,7 @@ static bool read_back(const char *bytes, struct job_state *out) {
         out->waiter.rank =
             (struct rank){back.waiter_us, back.flags & WAITER_HAS_SERIAL, back.waiter_serial};
     if (back.skips != history->skips)
-        history->behind[0] = '\0';
+        history->blocked_by[0] = '\0';
     if (back.fence != history->last.fence)
         job_state_clear_death(out);
     return true;

@@ -39,7 +39,7 @@ struct ranked {
 struct job_state {
     bool exists; /* if false, all fields are zero, and nothing is written */
     /* without `stale`, and without the fields that come from the once file (once_file.h) */
-    struct history history;
+    struct last_result history;
     /* how many of record->grants are covered by a result or were unused (results.c) */
     uint64_t accounted;
     /* text_hash() of the request id of the last skip, so that it counts once */

@@ -80,7 +80,7 @@ static bool save_success(const struct local_txn *txn, int64_t began_ms) {
 
 void local_result_record(struct local_txn *txn) {
     const struct run_end *end = &txn->request->job.result;
-    struct history *history = &txn->record.job_state.history;
+    struct last_result *history = &txn->record.job_state.history;
     int64_t began_ms;
 
     if (txn->request->kind == REQ_RELEASE && history->died)
@@ -135,11 +135,11 @@ void local_result_count_skip(struct local_txn *txn) {
     job_state->history.skips++;
     job_state->history.skip_ms = clock_wall_ms();
     job_state_redact_token(txn->group ? txn->group->rows[0].token : holder,
-                           job_state->history.behind);
+                           job_state->history.blocked_by);
 }
 
 /* Ignores errors in reading the once file, so that the answer still reports who holds the lock. */
-void local_result_fill_answer(const struct local_txn *txn, struct history *out) {
+void local_result_fill_answer(const struct local_txn *txn, struct last_result *out) {
     const struct record *record = &txn->record;
     struct job_state job_state = record->job_state;
     struct once_file once_file;
@@ -163,7 +163,7 @@ void local_result_fill_answer(const struct local_txn *txn, struct history *out) 
 enum outcome local_result_forget(struct local_txn *txn) {
     const struct directory *dir = &txn->store->dir;
     struct record *record = &txn->record;
-    struct history nothing = {0};
+    struct last_result nothing = {0};
     struct job_state *job_state;
 
     if (!once_file_remove_by_key(dir, txn->file->key))

@@ -410,7 +410,7 @@ static bool read_result(const struct value *value, struct run_result *out) {
     return true;
 }
 
-void value_fill_history(const struct value *value, bool runs, struct history *out) {
+void value_fill_history(const struct value *value, bool runs, struct last_result *out) {
     uint64_t skipped = value_number(value, "skipped");
     bool has_expired = *value->grant.id && !runs && !value_number(value, "settled");
     uint64_t died = has_expired ? value->grant.fence : value_number(value, "died");
@@ -419,7 +419,7 @@ void value_fill_history(const struct value *value, bool runs, struct history *ou
     out->skips = out->skips > skipped ? out->skips - skipped : 0;
     if (!out->skips) {
         out->skip_ms = 0;
-        *out->behind = '\0';
+        *out->blocked_by = '\0';
     }
     if (out->held_back_ms <= (int64_t)value_number(value, "forgot"))
         out->held_back_ms = 0;

@@ -117,7 +117,7 @@ void value_fill_job_past(const struct value *value, const struct job *job, int64
 
 /* Completes *out. The caller has filled in what the members store outside the register: skips, and
  * runs that --once held back. `runs`: the grant still has a lease. */
-void value_fill_history(const struct value *value, bool runs, struct history *out);
+void value_fill_history(const struct value *value, bool runs, struct last_result *out);
 
 /* Expands a stored holder name into the token form that stores return ("Names" in store.h). */
 void value_expand_name(const char *kept, size_t length, char name[TOKEN_MAX_BYTES + 1]);

@@ -147,7 +147,7 @@ static bool start(const struct try *try, const struct when *when) {
     struct name *name = &year.names[year.crontab->has_one_name ? 0 : try->job];
     int64_t now_ms = try->at_ms, wall_ms = now_ms + try->skew_ms;
     struct job job = {.when = line->once, .scheduled = when->kind == WHEN_SCHEDULE};
-    struct past past = {.began_ms = now_ms, .turned_away_ms = name->turned_away_ms};
+    struct past_runs past = {.began_ms = now_ms, .turned_away_ms = name->turned_away_ms};
     bool warns;
 
     job.period = ticks_period(when, wall_ms);

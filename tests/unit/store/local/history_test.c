@@ -18,7 +18,7 @@ static const char *const twins[] = {"8yn0iYCKYHlIj4-BwPqk", "GReLUrM4wMqfg9yzV3K
 
 static struct local all[CLIENTS];
 static struct local *const one = &all[0];
-static struct history history;
+static struct last_result history;
 static int next_id = 100;
 
 static const struct job once = {.result = {"done", 0, RUN_SUCCEEDED}, .once_ms = DAY_MS};
@@ -106,7 +106,7 @@ static bool is_listed(void) {
 }
 
 static void test_history_outlasts_file(void) {
-    struct history before;
+    struct last_result before;
 
     check(run("k", once) && run("k", (struct job){.result = {"done", 3, RUN_FAILED}}) &&
               is_declined("k", once, DECLINED_DONE) &&
@@ -259,9 +259,9 @@ static void test_long_names(void) {
         .history = {.has_run = true, .last.outcome = "done", .died = true}};
     struct job_state read = {0};
     char name[TOKEN_MAX_BYTES + 1] = BLANK ":1:2:host:", bytes[JOB_STATE_BYTES];
-    char *const names[] = {job_state.history.last.who, job_state.history.last.by,
-                           job_state.history.behind,   job_state.history.superseder,
-                           job_state.history.dead,     job_state.waiter.name,
+    char *const names[] = {job_state.history.last.who,   job_state.history.last.by,
+                           job_state.history.blocked_by, job_state.history.superseder,
+                           job_state.history.dead,       job_state.waiter.name,
                            job_state.granted.name};
 
     for (size_t used = strlen(name); used + 6 < sizeof name; used += 6)
@@ -271,7 +271,7 @@ static void test_long_names(void) {
     job_state_encode(bytes, &job_state, 1);
     job_state_decode((const char *const[]){bytes, bytes}, 1, &read);
     check(strcmp(read.history.last.who, name) == 0 && strcmp(read.history.last.by, name) == 0 &&
-              is_cut_from(read.history.behind, name) && is_cut_from(read.history.dead, name) &&
+              is_cut_from(read.history.blocked_by, name) && is_cut_from(read.history.dead, name) &&
               is_cut_from(read.history.superseder, name) && is_cut_from(read.granted.name, name),
           "names that do not fit lose whole characters of their notes, and the result's lose none");
 }

@@ -16,7 +16,7 @@ enum { CLIENTS = 4, DAY_MS = 86400000 };
 
 static struct local all[CLIENTS];
 static struct local *const one = &all[0];
-static struct history history;
+static struct last_result history;
 
 static bool look(const char *key) {
     return local_send(one, key, (struct request){.kind = REQ_PEEK, .history = &history}, NOBODYS) ==
