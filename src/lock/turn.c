@@ -45,7 +45,7 @@ enum outcome lock_request_sync(struct store_lock *lock, struct loop *loop,
             return event.outcome;
         }
         if (lock_poll_sleep(lock->store, loop, CLOCK_NEVER) == WAKE_STOP) {
-            store_drop(lock);
+            store_cancel(lock);
             return error_set(why, STOPPED, EXIT_UNREACHABLE, "stopped while waiting for an answer");
         }
     }
@@ -90,7 +90,7 @@ enum outcome lock_release_sync(struct lock *lock, struct loop *loop, int64_t lea
     lock_let_expire(lock, leave_ms, deadline_ms);
     do {
         if (lock_poll_next(lock->at->store, loop, CLOCK_NEVER, &event) == WAKE_STOP) {
-            store_drop(lock->at);
+            store_cancel(lock->at);
             return error_set(why, STOPPED, EXIT_UNREACHABLE, "stopped while waiting for an answer");
         }
     } while (event.lock != lock || event.news != LOCK_RELEASED);
@@ -116,7 +116,7 @@ enum outcome set_release_sync(struct lock_set *set, struct loop *loop, int64_t l
 
         if (member->state != MEMBER_RELEASING)
             continue;
-        store_drop(member->lock.at);
+        store_cancel(member->lock.at);
         member->released = (struct store_event){.outcome = STOPPED, .why = *why};
     }
     return STOPPED;

@@ -29,7 +29,7 @@ static bool is_marked(const char *token) {
     return strlen(token) > AT_END && text_begins(token + AT_MARK, MARK);
 }
 
-void pause_mark(char *token, bool is_matched, int64_t ttl_ms, int64_t hold_ms) {
+void pause_mark_token(char *token, bool is_matched, int64_t ttl_ms, int64_t hold_ms) {
     char digits[32];
 
     snprintf(digits, sizeof digits, MARK "%d%014llx", is_matched,

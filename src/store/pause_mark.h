@@ -14,7 +14,7 @@
 
 /* Marks the token of a pause that will last for `ttl_ms`. `is_matched`: --match creates the pause.
  * `hold_ms`: how much of that time --hold-for would keep the lock anyway. */
-void pause_mark(char *token, bool is_matched, int64_t ttl_ms, int64_t hold_ms);
+void pause_mark_token(char *token, bool is_matched, int64_t ttl_ms, int64_t hold_ms);
 
 bool pause_is_matched(const char *token);
 

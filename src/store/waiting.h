@@ -30,7 +30,7 @@ enum {
 
 /* Returns how long the waiter at queue position `place` waits for a notification before it retries
  * anyway. The first waiter (0), and one without a position (-1), wait the longest. */
-static inline int64_t waiting_slow_ms(int64_t place) {
+static inline int64_t waiting_fallback_ms(int64_t place) {
     return place > 0 ? clock_earlier((place + 1) * SLOW_STEP_MS, SLOW_MS) : SLOW_MS;
 }
 

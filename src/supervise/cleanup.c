@@ -189,7 +189,8 @@ static void release_locks(const struct cleanup *cleanup, const struct guard_told
         if (locks->members[i].state == MEMBER_HELD &&
             !is_still_guards_grant(cleanup, &locks->members[i], deadline_ms))
             locks->members[i].state = MEMBER_FREE;
-    if (job_leaves_behind(cleanup->job, left_ms)) /* GUARD's deadline is before the lease's end */
+    if (job_affects_later_runs(cleanup->job,
+                               left_ms)) /* GUARD's deadline is before the lease's end */
         success_record(locks, cleanup->loop, NULL, cleanup->messages, left_ms,
                        success_deadline_ms(state->due_ms));
     else

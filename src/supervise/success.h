@@ -1,5 +1,5 @@
 /* success.h - a release that later runs depend on, and that is therefore retried: see
- * job_leaves_behind().
+ * job_affects_later_runs().
  *
  * If an ordinary release fails, other clients only wait for the TTL. But if the store misses the
  * success of --once, a pause, a hold or a serial, a run starts that must not. So this release is

@@ -243,7 +243,7 @@ int main(int argc, char **argv) {
         struct client *client = &clients[strtoul(line, NULL, 10) % CLIENTS];
 
         if (client->store)
-            store_drop(client->lock);
+            store_cancel(client->lock);
         memcpy(client->line, line, sizeof line);
         if (!serve(client, &address, &loop))
             return 71;

@@ -135,8 +135,8 @@ struct doctor {
     struct kin node_ids;                    /* of the cluster */
     char name[40];                          /* of the test lock */
     char key[KEY_MAX_BYTES + 1];
-    struct store_lock *lock;      /* the test lock */
-    char bell[STORE_TRACE_BYTES]; /* a channel of doctor's own, in the slot of `key` */
+    struct store_lock *lock;         /* the test lock */
+    char bell[STORE_LEFTOVER_BYTES]; /* a channel of doctor's own, in the slot of `key` */
     unsigned count, capacity;
     struct finding *findings; /* `first_findings`, until that is full */
     struct finding *last;     /* the newest; invalid once findings are removed */

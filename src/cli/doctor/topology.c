@@ -122,10 +122,10 @@ static bool is_wrong_url(struct doctor *d) {
 /* Sets d->bell. In a cluster, the channel must have the same hash tag as the keys of the test
  * lock. */
 static void set_bell_name(struct doctor *d) {
-    char names[STORE_TRACES][STORE_TRACE_BYTES];
+    char names[STORE_LEFTOVERS][STORE_LEFTOVER_BYTES];
     const char *tag;
 
-    store_traces(d->lock, NULL, names);
+    store_leftover_names(d->lock, NULL, names);
     tag = d->is_cluster ? strchr(names[0], '{') : NULL;
     snprintf(d->bell, sizeof d->bell, "vlock:bell:%s%.*s", d->name,
              tag ? (int)strcspn(tag, "}") + 1 : 0, tag ? tag : "");

@@ -154,7 +154,7 @@ void local_result_fill_answer(const struct local_txn *txn, struct last_result *o
                                  once_file.success.began_ms <= clock_wall_ms()))
         out->success_ms = once_file.success.began_ms;
     out->once_until_ms = once_file.success.until_ms;
-    history_take_plan(out, &once_file.success);
+    last_result_set_schedule(out, &once_file.success);
     out->has_serial = once_file.has_serial;
     out->serial = once_file.serial;
 }

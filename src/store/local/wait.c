@@ -148,7 +148,7 @@ static int64_t retry_interval_ms(const struct local_lock *lock) {
         return lock->wait.backoff_ms;
     if (waiters_ahead == 0)
         return SLOW_FIRST_MS;
-    return waiting_slow_ms(waiters_ahead);
+    return waiting_fallback_ms(waiters_ahead);
 }
 
 /* Returns the time of the next retry, if no notification arrives first. */

@@ -284,7 +284,7 @@ void value_update_due_time(struct value *value, const struct job *job, int64_t n
     struct success success;
 
     value_read_success(value, &success);
-    if (success_expect(&success, job, now_ms))
+    if (success_set_due(&success, job, now_ms))
         set_schedule_fields(value, &success);
 }
 
@@ -299,7 +299,7 @@ void value_fill_job_past(const struct value *value, const struct job *job, int64
     struct success success;
 
     value_read_success(value, &success);
-    job_tell_past(job, &success, turned_away_ms, value_number(value, "settled") != 0, now_ms);
+    job_fill_past_runs(job, &success, turned_away_ms, value_number(value, "settled") != 0, now_ms);
 }
 
 static void add_success(struct value *value, const struct job *job, int64_t since_ms) {
@@ -428,7 +428,7 @@ void value_fill_history(const struct value *value, bool runs, struct last_result
     out->success_ms = (int64_t)value_number(value, "success");
     out->once_until_ms = (int64_t)value_number(value, "until");
     value_read_success(value, &success);
-    history_take_plan(out, &success);
+    last_result_set_schedule(out, &success);
     out->died = died != 0;
     out->died_since_ms = read_began_ms(value, "began", died);
     read_name(value, has_expired ? "who" : "dead", out->dead);

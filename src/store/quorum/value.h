@@ -103,7 +103,8 @@ void value_forget_results(struct value *value, uint64_t skips, int64_t now_ms);
 
 void value_read_success(const struct value *value, struct success *out);
 
-/* Updates when the job's next success is due. Call it with each new grant: see success_expect(). */
+/* Updates when the job's next success is due. Call it with each new grant: see success_set_due().
+ */
 void value_update_due_time(struct value *value, const struct job *job, int64_t now_ms);
 
 /* Returns the time until the next success is due, or 0. The members keep the value that much

@@ -155,12 +155,12 @@ static bool start(const struct try *try, const struct when *when) {
     if (job.period.begins_ms > wall_ms)
         now_ms += job.period.begins_ms - wall_ms;
     if (line->waits && now_ms < year.shared_until_ms &&
-        !(job.once_ms && success_holds_back(&name->success, &job, now_ms)))
+        !(job.once_ms && success_blocks_run(&name->success, &job, now_ms)))
         now_ms = year.shared_until_ms;
     if (now_ms >= name->ends_ms)
         name->success = name->next;
     past.success = name->success;
-    if (job.once_ms && success_holds_back(&name->success, &job, now_ms)) {
+    if (job.once_ms && success_blocks_run(&name->success, &job, now_ms)) {
         name->turned_away_ms = now_ms;
         return ticks_clash(when, line->once, &past.success, true) ||
                ticks_lost_after_ms(&past, past.success.began_ms, when_interval_ms(when, wall_ms));

@@ -151,7 +151,7 @@ static void tick(struct year *year, struct fuzz *fuzz, const char *zone, int64_t
     long number = number_of(year->unit, wall_ms);
 
     job.once_ms = job.period.ends_ms - job.period.begins_ms;
-    if (success_holds_back(&year->success, &job, now_ms)) {
+    if (success_blocks_run(&year->success, &job, now_ms)) {
         year->held_back++;
         return;
     }

@@ -16,7 +16,7 @@ static struct job daily(int64_t date, int64_t east) {
 }
 
 static bool waits(const struct success *success, struct job job, int64_t now_ms) {
-    return success_holds_back(success, &job, now_ms);
+    return success_blocks_run(success, &job, now_ms);
 }
 
 static void check_periods(void) {
@@ -49,11 +49,14 @@ static void check_due(void) {
     monthly.period.ends_ms = at(TODAY + 30, 0);
     monthly.scheduled = true;
     success_add(&success, &monthly, at(TODAY, 0));
-    check(!success_expect(&success, &second, at(TODAY + 1, 0)), "only a schedule says what is due");
+    check(!success_set_due(&success, &second, at(TODAY + 1, 0)),
+          "only a schedule says what is due");
     second.scheduled = third.scheduled = true;
-    check(success_expect(&success, &second, at(TODAY + 1, 0)) && success.due_ms == at(TODAY + 1, 0),
+    check(success_set_due(&success, &second, at(TODAY + 1, 0)) &&
+              success.due_ms == at(TODAY + 1, 0),
           "a job that ticks more often is due sooner");
-    check(!success_expect(&success, &third, at(TODAY + 2, 0)) && success.due_ms == at(TODAY + 1, 0),
+    check(!success_set_due(&success, &third, at(TODAY + 2, 0)) &&
+              success.due_ms == at(TODAY + 1, 0),
           "a further attempt does not put that off");
 }
 

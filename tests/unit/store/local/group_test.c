@@ -215,10 +215,10 @@ static void test_size_limit(void) {
 }
 
 static void test_fork(void) {
-    enum { LOCKS = STORE_KEEPS + 2 };
+    enum { LOCKS = STORE_MAX_KEPT_FDS + 2 };
     struct request request = {.kind = REQ_ACQUIRE, .token = "t", .ttl_ms = 1, .alive = true};
     struct store_event event;
-    int kept[STORE_KEEPS], held = 0, told = 0, count;
+    int kept[STORE_MAX_KEPT_FDS], held = 0, told = 0, count;
     char key[16];
 
     for (int i = 0; i < LOCKS; i++) {
@@ -226,7 +226,7 @@ static void test_fork(void) {
         local_send(one, key, request, i);
     }
     local_sleep_until(clock_now_ms() + 3);
-    count = (int)store_forked(one->store, kept);
+    count = (int)store_after_fork(one->store, kept);
     for (int i = 0; i < LOCKS; i++) {
         snprintf(key, sizeof key, "%d", i);
         held += local_is_held(&all[1], key, "t");

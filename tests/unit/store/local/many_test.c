@@ -15,7 +15,7 @@ static char directory[256];
 static void listen_only(struct member *member) {
     struct local_wait *wait = &((struct local_lock *)member->lock)->wait;
 
-    store_drop(member->lock);
+    store_cancel(member->lock);
     wait->answered_ms = wait->retry_at_ms = CLOCK_NEVER;
     store_listen(member->lock, &member->request);
 }
@@ -296,10 +296,10 @@ static void test_few_descriptors(void) {
 
 /* More lives are shown than a forked process can be told to keep. */
 static void test_fork(void) {
-    enum { LIVES = STORE_KEEPS + 2 };
+    enum { LIVES = STORE_MAX_KEPT_FDS + 2 };
     static struct member all[LIVES];
     struct local local;
-    int kept[STORE_KEEPS];
+    int kept[STORE_MAX_KEPT_FDS];
     unsigned count;
 
     if (local_open(&local, directory) != DONE)
@@ -314,7 +314,7 @@ static void test_fork(void) {
     }
     if (!all_are(&local, all, LIVES, DONE))
         exit(2);
-    count = store_forked(local.store, kept);
+    count = store_after_fork(local.store, kept);
     for (int fd = 3; fd < 100; fd++) {
         bool keep = false;
 
@@ -325,7 +325,7 @@ static void test_fork(void) {
     }
     for (int i = 0; i < LIVES; i++)
         ask_for(&all[i], REQ_RENEW);
-    check(count == STORE_KEEPS && all_are(&local, all, LIVES, DONE),
+    check(count == STORE_MAX_KEPT_FDS && all_are(&local, all, LIVES, DONE),
           "a forked process that closed all but what it was told to keep renews all leases");
     local_close(&local);
 }

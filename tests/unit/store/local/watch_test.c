@@ -274,11 +274,11 @@ static void test_signals(void) {
 
 static void test_fork(void) {
     struct local holder;
-    int kept[STORE_KEEPS];
+    int kept[STORE_MAX_KEPT_FDS];
 
     take(&holder, "it", true);
     check(is_calm(&holder, "it", 0), "a lock that is held is calm");
-    store_forked(holder.store, kept);
+    store_after_fork(holder.store, kept);
     check(is_suspect(&holder, "it", LONG_MS), "a forked process asks first");
     check(renew(&holder, "it") == DONE && is_calm(&holder, "it", SHORT_MS), "and watches then");
     local_close(&holder);

@@ -35,7 +35,7 @@ int main(void) {
         store_begin(freed, &requests[i].request, CLOCK_NEVER);
         store_begin(lock, &requests[i].request, CLOCK_NEVER);
         store_begin(dropped, &requests[i].request, CLOCK_NEVER);
-        store_drop(dropped);
+        store_cancel(dropped);
         store_lock_free(freed);
         check(store_next(store, &event) && event.lock == lock && event.news == STORE_ANSWERED &&
                   event.outcome == FAILED && event.why.status == EXIT_USAGE &&
