@@ -132,7 +132,7 @@ struct doctor {
     struct standby *standbys;
     unsigned standby_count;
     const struct endpoint *chosen_sentinel; /* a Sentinel that names `lock_server` */
-    struct kin node_ids;                    /* of the cluster */
+    struct node_ids node_ids;               /* of the cluster */
     char name[40];                          /* of the test lock */
     char key[KEY_MAX_BYTES + 1];
     struct store_lock *lock;         /* the test lock */

@@ -135,17 +135,18 @@ bool cluster_read_slots(const redisReply *reply, const char *asked_host,
 /* Calls `found` with the hash of each node id in a reply to CLUSTER SLOTS. Returns MATCH_YES as
  * soon as `found` returns true, MATCH_UNKNOWN if the reply is malformed or has ranges without ids,
  * and otherwise MATCH_NO. */
-static enum kinship find_id(const redisReply *reply, bool (*found)(struct kin *kin, uint64_t id),
-                            struct kin *kin) {
+static enum identity_match find_id(const redisReply *reply,
+                                   bool (*found)(struct node_ids *node_ids, uint64_t id),
+                                   struct node_ids *node_ids) {
     bool has_ids = false;
 
     if (reply->type != REDIS_REPLY_ARRAY)
-        return KIN_UNKNOWN;
+        return MATCH_UNKNOWN;
     for (size_t i = 0; i < reply->elements; i++) {
         const redisReply *range = reply->element[i];
 
         if (!is_range(range))
-            return KIN_UNKNOWN;
+            return MATCH_UNKNOWN;
         for (size_t j = 2; j < range->elements; j++) {
             const redisReply *node = range->element[j];
             const redisReply *id = node->elements > 2 ? node->element[2] : NULL;
@@ -153,38 +154,38 @@ static enum kinship find_id(const redisReply *reply, bool (*found)(struct kin *k
             if (!id || id->type != REDIS_REPLY_STRING || !id->len)
                 continue;
             has_ids = true;
-            if (found(kin, text_hash(id->str, id->len)))
-                return KIN_YES;
+            if (found(node_ids, text_hash(id->str, id->len)))
+                return MATCH_YES;
         }
     }
-    return has_ids || !reply->elements ? KIN_NO : KIN_UNKNOWN;
+    return has_ids || !reply->elements ? MATCH_NO : MATCH_UNKNOWN;
 }
 
-static bool has_id(struct kin *kin, uint64_t id) {
-    for (unsigned i = 0; i < kin->count; i++)
-        if (kin->ids[i] == id)
+static bool has_id(struct node_ids *node_ids, uint64_t id) {
+    for (unsigned i = 0; i < node_ids->count; i++)
+        if (node_ids->ids[i] == id)
             return true;
     return false;
 }
 
-static bool add_id(struct kin *kin, uint64_t id) {
-    if (!has_id(kin, id))
-        kin->ids[kin->count++] = id;
-    return kin->count == KIN_IDS;
+static bool add_id(struct node_ids *node_ids, uint64_t id) {
+    if (!has_id(node_ids, id))
+        node_ids->ids[node_ids->count++] = id;
+    return node_ids->count == KIN_IDS;
 }
 
-void cluster_note_kin(struct kin *kin, const redisReply *reply) {
-    kin->told = true;
+void cluster_record_node_ids(struct node_ids *node_ids, const redisReply *reply) {
+    node_ids->has_reply = true;
     if (reply->type != REDIS_REPLY_ARRAY || !reply->elements)
         return;
-    kin->count = 0;
-    find_id(reply, add_id, kin);
+    node_ids->count = 0;
+    find_id(reply, add_id, node_ids);
 }
 
-enum kinship cluster_is_kin(struct kin *kin, const redisReply *reply) {
+enum identity_match cluster_match_node_ids(struct node_ids *node_ids, const redisReply *reply) {
     if (reply->type == REDIS_REPLY_ERROR && strstr(reply->str, "cluster support disabled"))
-        return KIN_NO;
-    return kin->count ? find_id(reply, has_id, kin) : KIN_UNKNOWN;
+        return MATCH_NO;
+    return node_ids->count ? find_id(reply, has_id, node_ids) : MATCH_UNKNOWN;
 }
 
 /* ---- which nodes vlock may connect to ---- */

@@ -54,23 +54,23 @@ bool cluster_read_slots(const redisReply *reply, const char *asked_host,
                         void (*found)(void *arg, const struct slot_range *range), void *arg);
 
 /* The result of checking whether a server belongs to the expected cluster. */
-enum kinship { KIN_UNKNOWN, KIN_YES, KIN_NO };
+enum identity_match { MATCH_UNKNOWN, MATCH_YES, MATCH_NO };
 
 enum { KIN_IDS = 64 };
 
 /* The hashed node ids of one cluster: the first MAX_NODE_IDS that CLUSTER SLOTS lists. */
-struct kin {
-    bool told; /* a trusted node has replied to CLUSTER SLOTS, even if with an error */
+struct node_ids {
+    bool has_reply; /* a trusted node has replied to CLUSTER SLOTS, even if with an error */
     unsigned count;
     uint64_t ids[KIN_IDS];
 };
 
 /* Stores the node ids from a trusted node's reply to CLUSTER SLOTS. Keeps the old ids if the reply
  * lists no nodes. */
-void cluster_note_kin(struct kin *kin, const redisReply *reply);
+void cluster_record_node_ids(struct node_ids *node_ids, const redisReply *reply);
 
 /* Returns whether another server's reply to CLUSTER SLOTS names one of these nodes. */
-enum kinship cluster_is_kin(struct kin *kin, const redisReply *reply);
+enum identity_match cluster_match_node_ids(struct node_ids *node_ids, const redisReply *reply);
 
 /* Returns DONE if the store at `url` may connect to the node that is announced as `server`, and
  * sets *trust for address_of_announced(). Otherwise FAILED/78. */

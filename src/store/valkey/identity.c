@@ -21,7 +21,7 @@ void valkey_identity_query(struct node *node) {
 
     if (!is_announced(node))
         return; /* the address is from the URL, so it is trusted */
-    if (!route->sentinel && route->kin.told && !route->kin.count)
+    if (!route->sentinel && route->node_ids.has_reply && !route->node_ids.count)
         return; /* the trusted node has refused, so there is nothing to compare with */
     connect_log(node->store->connect, "> %s", route->sentinel ? "INFO" : "CLUSTER SLOTS");
     valkey_send_aux(node, NULL, AUX_PROOF, route->sentinel ? 1 : 2, words);
@@ -31,7 +31,7 @@ void valkey_identity_query(struct node *node) {
 bool valkey_identity_awaits_map(const struct node *node) {
     const struct route *route = &node->store->route;
 
-    return node->on.proof.state == PROOF_ASKED && route->mapping && !route->kin.told &&
+    return node->on.proof.state == PROOF_ASKED && route->mapping && !route->node_ids.has_reply &&
            wire_is_open(node->wire);
 }
 
@@ -97,12 +97,12 @@ static void on_info_reply(struct node *node, const redisReply *info) {
 }
 
 static void on_cluster_slots_reply(struct node *node, const redisReply *slots) {
-    struct kin *kin = &node->store->route.kin;
-    enum kinship kinship = cluster_is_kin(kin, slots);
+    struct node_ids *node_ids = &node->store->route.node_ids;
+    enum identity_match match = cluster_match_node_ids(node_ids, slots);
 
-    if (kinship == KIN_UNKNOWN && kin->count && slots->type == REDIS_REPLY_ERROR)
+    if (match == MATCH_UNKNOWN && node_ids->count && slots->type == REDIS_REPLY_ERROR)
         warn_unchecked(node, slots);
-    record_identity_result(node, kinship != KIN_NO);
+    record_identity_result(node, match != MATCH_NO);
 }
 
 /* Handles the reply to INFO or CLUSTER SLOTS. Only a permanent refusal lets a server skip the
@@ -119,7 +119,7 @@ void valkey_identity_on_reply(struct node *node, const redisReply *reply) {
         valkey_disconnect(node, &why);
     } else if (route->sentinel) {
         on_info_reply(node, reply);
-    } else if (route->kin.told || route->kin.count) {
+    } else if (route->node_ids.has_reply || route->node_ids.count) {
         on_cluster_slots_reply(node, reply);
     } else {
         error_set(&why, FAILED, EXIT_UNREACHABLE, "no node has told whether %s is of the cluster",
@@ -254,7 +254,7 @@ enum attempt_end valkey_identity_fail_attempt(struct valkey_lock *lock, struct e
                                            : "not a node of this cluster");
         address_advise_map(node->address, why);
         why->cause = CAUSE_TOPOLOGY;
-        v->route.kin.told = false; /* our own list of node ids may be outdated */
+        v->route.node_ids.has_reply = false; /* our own list of node ids may be outdated */
     } else {
         valkey_connection_is_unusable(node, why);
     }
