@@ -50,7 +50,7 @@ static void record_identity_result(struct node *node, bool accepted) {
     if (!wrong || !node->doubted_ms)
         node->doubted_ms = wrong ? proof->failed_ms : 0;
     if (!wrong && sentinel)
-        sentinel_note_used(sentinel, proof->server.history);
+        sentinel_record_used_primary(sentinel, proof->server.history);
     for (struct valkey_lock *lock = node->locks; lock; lock = lock->next) {
         if (lock->inflight.state == QUEUED && wire_is_open(node->wire))
             valkey_send_request(lock);
@@ -88,7 +88,7 @@ static void on_info_reply(struct node *node, const redisReply *info) {
     proof->server = identity_read_info(info->type == REDIS_REPLY_ERROR ? NULL
                                        : info->str                     ? info->str
                                                                        : "");
-    identity = identity_judge(&proof->server, &service);
+    identity = identity_check_primary(&proof->server, &service);
     restarted = service.same_address && proof->server.up_s < RESTARTED_S;
     proof->likely = restarted || identity == IDENTITY_PROMOTED;
     if (identity == IDENTITY_NO_INFO)
@@ -134,7 +134,7 @@ void valkey_identity_recheck(struct node *node) {
     if (node->on.proof.state != PROOF_FAILED)
         return;
     service = sentinel_facts(node->store->route.sentinel);
-    if (identity_is_proven(identity_judge(&node->on.proof.server, &service)))
+    if (identity_is_proven(identity_check_primary(&node->on.proof.server, &service)))
         record_identity_result(node, true);
 }
 

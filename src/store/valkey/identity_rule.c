@@ -50,8 +50,8 @@ struct server_facts identity_read_info(const char *info) {
 
 /* Requires the link to be up: while it is down, a replica still shows the replication id of its
  * previous primary. */
-bool identity_read_follower(const char *info, const struct endpoint *primary,
-                            char history[SENTINEL_RUN_BYTES]) {
+bool identity_read_replica_info(const char *info, const struct endpoint *primary,
+                                char history[SENTINEL_RUN_BYTES]) {
     if (!has_value(info, "\nmaster_host:", primary->host) ||
         !has_value(info, "\nmaster_port:", primary->port) ||
         !has_value(info, "\nmaster_link_status:", "up"))
@@ -101,8 +101,8 @@ static bool continues_replication_id(const struct server_facts *server,
            (service->same_address && is_same_id(server->history, service->used_history));
 }
 
-enum identity identity_judge(const struct server_facts *server,
-                             const struct service_facts *service) {
+enum identity identity_check_primary(const struct server_facts *server,
+                                     const struct service_facts *service) {
     struct report_summary summary = summarize_reports(server, service);
     bool after_failover = service->named->epoch && !service->named->down;
 
@@ -120,6 +120,6 @@ enum identity identity_judge(const struct server_facts *server,
         return IDENTITY_NO_RUN_IDS;
     if (!after_failover || !*server->former)
         return IDENTITY_WRONG;
-    return server->is_primary && continues_replication_id(server, service) ? IDENTITY_HEIR
+    return server->is_primary && continues_replication_id(server, service) ? IDENTITY_SUCCESSOR
                                                                            : IDENTITY_PROMOTED;
 }

@@ -37,7 +37,8 @@ enum identity {
     /* The server is proven to be the primary: */
     IDENTITY_RUN_ID,   /* a Sentinel gives its run id */
     IDENTITY_FOLLOWED, /* a Sentinel has seen a replica follow its replication id at that address */
-    IDENTITY_HEIR,     /* it was promoted from a replica of the primary that this client has used */
+    IDENTITY_SUCCESSOR, /* it was promoted from a replica of the primary that this client has used
+                         */
     /* The server cannot be checked, and is used anyway: */
     IDENTITY_NO_INFO,    /* it refuses INFO */
     IDENTITY_NO_RUN_IDS, /* these Sentinels, or these servers, know no run ids at all */
@@ -51,14 +52,14 @@ struct server_facts identity_read_info(const char *info);
 
 /* If `info` is the INFO of a replica whose link to `primary` is up, copies its replication id and
  * returns true. */
-bool identity_read_follower(const char *info, const struct endpoint *primary,
-                            char history[SENTINEL_RUN_BYTES]);
+bool identity_read_replica_info(const char *info, const struct endpoint *primary,
+                                char history[SENTINEL_RUN_BYTES]);
 
-enum identity identity_judge(const struct server_facts *server,
-                             const struct service_facts *service);
+enum identity identity_check_primary(const struct server_facts *server,
+                                     const struct service_facts *service);
 
 static inline bool identity_is_proven(enum identity identity) {
-    return identity <= IDENTITY_HEIR;
+    return identity <= IDENTITY_SUCCESSOR;
 }
 
 static inline bool identity_is_refused(enum identity identity) {

@@ -26,7 +26,7 @@ static const struct {
     {REPLICA, "", "h2", "", IDENTITY_PROMOTED, "but not another replica"},
     {PRIMARY, "", "h2", "", IDENTITY_WRONG, "nor the deposed primary"},
     {PROMOTED, "", "h1", "", IDENTITY_PROMOTED, "nor a copy that was detached from that history"},
-    {PROMOTED, "", "", "h1", IDENTITY_HEIR, "a client of the old primary knows the heir"},
+    {PROMOTED, "", "", "h1", IDENTITY_SUCCESSOR, "a client of the old primary knows the heir"},
     {REPLICA, "", "", "h1", IDENTITY_PROMOTED, "and takes no replica for it"},
     {PROMOTED, "", "", "h9", IDENTITY_PROMOTED, "nor the heir of another service"},
     {PROMOTED, "", "", "h2", IDENTITY_PROMOTED, "nor its own server at another address"},
@@ -47,7 +47,8 @@ static void check_cases(void) {
 
         snprintf(reports->run, sizeof reports->run, "%s", cases[i].run ? cases[i].run : "");
         snprintf(reports->followed, sizeof reports->followed, "%s", cases[i].followed);
-        check(identity_judge(&server, &service) == cases[i].identity, "%s", cases[i].sentence);
+        check(identity_check_primary(&server, &service) == cases[i].identity, "%s",
+              cases[i].sentence);
     }
 }
 
@@ -57,7 +58,7 @@ static bool follows(const char *host, const char *port, const char *link) {
 
     snprintf(info, sizeof info, "\nmaster_host:%s\r\nmaster_port:%s\r\nmaster_link_status:%s\r%s",
              host, port, link, REPLICA);
-    return identity_read_follower(info, &primary, history) && strcmp(history, "h2") == 0;
+    return identity_read_replica_info(info, &primary, history) && strcmp(history, "h2") == 0;
 }
 
 int main(void) {
