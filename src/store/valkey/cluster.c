@@ -9,7 +9,7 @@
 #include "base/text.h"
 #include "conf/map.h"
 
-enum { MOST_PORT = 65535 };
+enum { MAX_PORT = 65535 };
 
 /* ---- slots ---- */
 
@@ -71,7 +71,7 @@ static bool make_endpoint(const char *host, size_t length, unsigned long long po
         host = asked_host;
         length = strlen(asked_host);
     }
-    if (!port || port > MOST_PORT || strspn(host, allowed) < length)
+    if (!port || port > MAX_PORT || strspn(host, allowed) < length)
         return false;
     snprintf(out->port, sizeof out->port, "%u", (uint16_t)port);
     return text_copy(out->host, sizeof out->host, host, length);
@@ -81,7 +81,7 @@ bool cluster_read_redirect(const char *error, const char *asked_host, struct end
     const char *blank = strrchr(error, ' '), *colon = blank ? strrchr(blank, ':') : NULL;
     unsigned long long port;
 
-    return colon && text_number(colon + 1, MOST_PORT, &port) &&
+    return colon && text_number(colon + 1, MAX_PORT, &port) &&
            make_endpoint(blank + 1, (size_t)(colon - blank - 1), port, asked_host, out);
 }
 
@@ -171,7 +171,7 @@ static bool has_id(struct node_ids *node_ids, uint64_t id) {
 static bool add_id(struct node_ids *node_ids, uint64_t id) {
     if (!has_id(node_ids, id))
         node_ids->ids[node_ids->count++] = id;
-    return node_ids->count == KIN_IDS;
+    return node_ids->count == MAX_NODE_IDS;
 }
 
 void cluster_record_node_ids(struct node_ids *node_ids, const redisReply *reply) {

@@ -56,13 +56,13 @@ bool cluster_read_slots(const redisReply *reply, const char *asked_host,
 /* The result of checking whether a server belongs to the expected cluster. */
 enum identity_match { MATCH_UNKNOWN, MATCH_YES, MATCH_NO };
 
-enum { KIN_IDS = 64 };
+enum { MAX_NODE_IDS = 64 };
 
 /* The hashed node ids of one cluster: the first MAX_NODE_IDS that CLUSTER SLOTS lists. */
 struct node_ids {
     bool has_reply; /* a trusted node has replied to CLUSTER SLOTS, even if with an error */
     unsigned count;
-    uint64_t ids[KIN_IDS];
+    uint64_t ids[MAX_NODE_IDS];
 };
 
 /* Stores the node ids from a trusted node's reply to CLUSTER SLOTS. Keeps the old ids if the reply

@@ -9,7 +9,7 @@
 
 /* Every slot has a numeric hash tag below this. If the key prefix contains a brace, the tags map to
  * slots at random, and the search may miss a primary that has only one or two slots. */
-enum { MOST_TAG = 109758 };
+enum { MAX_TAG = 109758 };
 
 struct shards {
     uint16_t of_slot[CLUSTER_SLOTS];   /* for each slot, its primary's number from 1; 0: none */
@@ -44,7 +44,7 @@ static void report_key_per_primary(struct shards *shards, struct listing *listin
     unsigned left = shards->count;
 
     memcpy(key, listing->begins, length);
-    for (unsigned tag = 0; left && tag < MOST_TAG; tag++) {
+    for (unsigned tag = 0; left && tag < MAX_TAG; tag++) {
         uint64_t *name;
 
         snprintf(key + length, sizeof key - length, "{%u}", tag);
