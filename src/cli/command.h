@@ -39,7 +39,7 @@ enum outcome command_unknown(const char *name, struct error *why);
 
 /* Prints the overview of commands on stderr, when vlock is run without arguments. Returns the exit
  * status. */
-int help_introduce(void);
+int help_print_overview(void);
 
 int cmd_acquire(const struct options *options, const struct child_found *found);
 int cmd_release(const struct options *options, const struct child_found *found);

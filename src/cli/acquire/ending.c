@@ -139,9 +139,9 @@ static void print_lock_busy(const struct acquisition *acq, const struct context 
              (was_blocked_by_grace(acq, ctx) || pause_read(holder->holder, NULL) == PAUSE_FAILURE))
         message_warning(&ctx->messages, "%s", why->text);
     else if (acq->ending.kind == END_DEADLOCK || *acq->ending.kept.text)
-        context_say_held(ctx, status, holder, why);
+        context_print_held(ctx, status, holder, why);
     else
-        context_end_held(ctx, status, holder, why);
+        context_report_held(ctx, status, holder, why);
 }
 
 int ending_report(const struct acquisition *acq, const struct context *ctx, enum outcome outcome,
@@ -160,6 +160,6 @@ int ending_report(const struct acquisition *acq, const struct context *ctx, enum
     else if (outcome == HELD)
         print_lock_busy(acq, ctx, status, why);
     else if (outcome != DONE && (outcome != STOPPED || *acq->ending.kept.text))
-        context_say(ctx, outcome, why);
+        context_print_error(ctx, outcome, why);
     return status;
 }

@@ -41,10 +41,10 @@ static enum outcome extend_lease(struct context *ctx, struct error *why) {
     if (!duration_parse(given, &ms) || ms == 0)
         return error_set(why, FAILED, EXIT_USAGE, "bad DUR '%s': %s", given,
                          duration_advice(given, false, DURATION_FORM));
-    outcome = context_token(ctx, TO_PROLONG, why);
+    outcome = context_find_token(ctx, TO_PROLONG, why);
     if (outcome != DONE)
         return outcome;
-    if (context_store(ctx, why) != DONE)
+    if (context_open_store(ctx, why) != DONE)
         return FAILED;
     return send_extend(ctx, ms, why);
 }

@@ -79,7 +79,7 @@ int cmd_forget(const struct options *options, const struct child_found *found) {
     enum outcome outcome = context_open(&f.ctx, options, found, false, &why);
 
     if (outcome == DONE)
-        outcome = context_store(&f.ctx, &why);
+        outcome = context_open_store(&f.ctx, &why);
     if (outcome == DONE)
         outcome = forget_history(&f, &why);
     return question_end_command(&f.ctx, &f.interrupt, outcome, &why);

@@ -43,7 +43,7 @@ int cmd_history(const struct options *options, const struct child_found *found) 
     enum outcome outcome = context_open(&ctx, options, found, false, &why);
 
     if (outcome == DONE)
-        outcome = context_store(&ctx, &why);
+        outcome = context_open_store(&ctx, &why);
     if (outcome == DONE)
         outcome = show_history(&ctx, &why);
     return context_end(&ctx, outcome, &why);

@@ -8,11 +8,11 @@
 static enum outcome query_ownership(struct context *ctx, struct error *why) {
     struct request request = {.kind = REQ_PEEK, .token = ctx->token};
     struct answer answer;
-    enum outcome outcome = context_token(ctx, TO_LOOK, why);
+    enum outcome outcome = context_find_token(ctx, TO_LOOK, why);
 
     if (outcome != DONE)
         return outcome;
-    if (context_store(ctx, why) != DONE)
+    if (context_open_store(ctx, why) != DONE)
         return FAILED;
     return context_request(ctx, &request, &answer, why);
 }

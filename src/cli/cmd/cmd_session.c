@@ -30,7 +30,7 @@ static enum outcome read_settings(struct session_settings *out, struct context *
     if (ctx->found->closed[1])
         return error_set(why, FAILED, EXIT_CANNOT_WRITE,
                          "stdout is closed, so the answers would be lost: open it");
-    if (settings_ttl(options, context_pick(ctx, ctx->name, TO_AWAIT).ttl_is_of_another,
+    if (settings_ttl(options, context_pick_tokens(ctx, ctx->name, TO_AWAIT).ttl_is_of_another,
                      &out->ttl_ms, &(bool){false}, why) != DONE ||
         settings_duration(options, OPT_GRACE, &out->grace_ms, why) != DONE)
         return FAILED;
@@ -54,8 +54,8 @@ int cmd_session(const struct options *options, const struct child_found *found) 
     struct error why = {0};
     int status;
 
-    if (context_open_for_all(&ctx, options, found, &why) != DONE ||
-        read_settings(&settings, &ctx, &why) != DONE || context_store(&ctx, &why) != DONE)
+    if (context_open_without_name(&ctx, options, found, &why) != DONE ||
+        read_settings(&settings, &ctx, &why) != DONE || context_open_store(&ctx, &why) != DONE)
         return context_end(&ctx, FAILED, &why);
     ctx.messages.json = false; /* --json applies to the answers; stderr stays plain text */
     ctx.messages.carry = write_without_blocking;
@@ -65,7 +65,7 @@ int cmd_session(const struct options *options, const struct child_found *found) 
     settings.messages = &ctx.messages;
     settings.connect = &ctx.connect;
     settings.prefix = ctx.prefix;
-    settings.events = context_events(&ctx, &ctx.messages);
+    settings.events = context_event_log(&ctx, &ctx.messages);
     settings.events.stdout_taken = !options->value[OPT_LOG];
     settings.events.hurried = true;
     settings.shown = ctx.address.shown;

@@ -72,8 +72,8 @@ void context_describe_loss(struct context *ctx, const struct answer *lost,
     holder_format_name(text + length, HOLDER_BYTES - length, history.last.by);
 }
 
-void context_say_held(const struct context *ctx, int status, const struct answer *holder,
-                      const struct error *why) {
+void context_print_held(const struct context *ctx, int status, const struct answer *holder,
+                        const struct error *why) {
     char members[REPORT_HELD_BYTES] = "";
 
     if (ctx->messages.json)
@@ -81,10 +81,10 @@ void context_say_held(const struct context *ctx, int status, const struct answer
     message_error_with(&ctx->messages, why, status, members);
 }
 
-int context_end_held(const struct context *ctx, int status, const struct answer *holder,
-                     const struct error *why) {
+int context_report_held(const struct context *ctx, int status, const struct answer *holder,
+                        const struct error *why) {
     if (!ctx->messages.quiet && status != 0)
-        context_say_held(ctx, status, holder, why);
+        context_print_held(ctx, status, holder, why);
     /* Warn even with -E 0: this key never expires, so a cron job would silently be skipped
      * forever. */
     if (status == 0 && holder->ttl_ms == TTL_NONE && holder_is_foreign(holder))
@@ -171,7 +171,7 @@ static bool find_password_hint(const struct context *ctx, const struct error *wh
     return stray != NULL;
 }
 
-void context_say(const struct context *ctx, enum outcome outcome, const struct error *why) {
+void context_print_error(const struct context *ctx, enum outcome outcome, const struct error *why) {
     struct error whole;
     char hint[HINT_BYTES];
 
@@ -193,7 +193,7 @@ void context_print_token_hint(const struct context *ctx) {
 
 int context_end(struct context *ctx, enum outcome outcome, const struct error *why) {
     if (outcome != DONE)
-        context_say(ctx, outcome, why);
+        context_print_error(ctx, outcome, why);
     context_close(ctx);
     return outcome == DONE ? EXIT_DONE : (int)why->status;
 }

@@ -24,7 +24,7 @@ enum {
  * failure wins, but any other failure replaces EXIT_BUSY. */
 static void record_status(struct batch *b, int status, const struct error *why) {
     if (why)
-        context_say(&b->ctx, FAILED, why);
+        context_print_error(&b->ctx, FAILED, why);
     if (status && (!b->status || b->status == EXIT_BUSY))
         b->status = status;
 }
@@ -39,7 +39,7 @@ enum outcome batch_open(struct batch *b, const struct options *options,
                         const struct child_found *found, struct error *why) {
     b->pattern = options->value[OPT_MATCH];
     b->is_plural = options->operand_count != 1;
-    if (context_open_for_all(&b->ctx, options, found, why) != DONE)
+    if (context_open_without_name(&b->ctx, options, found, why) != DONE)
         return FAILED;
     if (b->pattern && options->operand_count)
         return error_set(why, FAILED, EXIT_USAGE,
@@ -111,7 +111,7 @@ static int compare_targets(const void *a, const void *b) {
 enum outcome batch_find_targets(struct batch *b, size_t size, struct error *why) {
     struct context *ctx = &b->ctx;
     unsigned named = ctx->options->operand_count;
-    enum outcome outcome = context_store(ctx, why);
+    enum outcome outcome = context_open_store(ctx, why);
     struct survey survey = {.store = ctx->store,
                             .loop = &ctx->loop,
                             .connect = &ctx->connect,
