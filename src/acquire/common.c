@@ -8,15 +8,15 @@ void acquisition_select_lock(struct acquisition *acq, struct lock *lock) {
     acq->plan.messages->name = lock->name;
 }
 
-enum outcome acquisition_refuse(struct acquisition *acq, enum ending_kind kind) {
-    acq->ending.kind = kind;
+enum outcome acquisition_refuse(struct acquisition *acq, enum acquire_refusal kind) {
+    acq->result.kind = kind;
     return HELD;
 }
 
-enum outcome acquisition_refuse_or_deadlock(struct acquisition *acq, enum ending_kind kind) {
+enum outcome acquisition_refuse_or_deadlock(struct acquisition *acq, enum acquire_refusal kind) {
     holder_count_down(&acq->holder);
     return acquisition_refuse(acq, inherited_holder(acq->lock->name, acq->holder.holder)
-                                       ? END_DEADLOCK
+                                       ? REFUSAL_DEADLOCK
                                        : kind);
 }
 

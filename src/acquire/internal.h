@@ -14,7 +14,7 @@ void acquisition_select_lock(struct acquisition *acq, struct lock *lock);
 
 /* Records a refusal and returns HELD. The reason is REFUSAL_DEADLOCK if the holder in acq->holder
  * is a caller that waits for this process, and `kind` otherwise. */
-enum outcome acquisition_refuse_or_deadlock(struct acquisition *acq, enum ending_kind kind);
+enum outcome acquisition_refuse_or_deadlock(struct acquisition *acq, enum acquire_refusal kind);
 
 /* ---- release.c ---- */
 

@@ -76,7 +76,7 @@ enum outcome paused_on_grant(struct acquisition *acq) {
         return DONE;
     acq->holder.declined.why = DECLINED_DONE;
     acq->holder.since_ms = past->success.began_ms;
-    return acquisition_refuse(acq, END_ALREADY_DONE);
+    return acquisition_refuse(acq, REFUSAL_ALREADY_DONE);
 }
 
 void paused_on_release(struct lock_event *event) {

@@ -22,7 +22,7 @@ enum outcome acquisition_release(struct acquisition *acq, enum outcome outcome,
     struct error other;
 
     if (outcome != HELD) /* an earlier refusal is no longer the reason */
-        acq->ending.kind = END_NONE;
+        acq->result.kind = REFUSAL_NONE;
     if (!set_has_state(set, MEMBER_HELD) && !set_has_state(set, MEMBER_STOPPED) &&
         !set_has_state(set, MEMBER_RELEASING))
         return outcome;
@@ -41,13 +41,13 @@ enum outcome acquisition_release(struct acquisition *acq, enum outcome outcome,
     for (unsigned i = 0; i < set->count; i++) {
         const struct set_member *member = &set->members[i];
         enum outcome released = lock_release_outcome(&member->lock, &member->released, &other);
-        struct error before = acq->ending.kept;
+        struct error before = acq->result.release_error;
 
         if (released == DONE || released == LOST || /* LOST: the lock is no longer ours */
             set_repeats_failure(set, member))
             continue;
-        error_set(&acq->ending.kept, outcome, before.status, "%s; and %s could not be released: %s",
-                  before.text,
+        error_set(&acq->result.release_error, outcome, before.status,
+                  "%s; and %s could not be released: %s", before.text,
                   set->kind == SET_SLOTS ? "a slot"
                   : set->count > 1       ? member->lock.name
                                          : "the lock",

@@ -32,17 +32,17 @@ enum outcome acquisition_classify_failure(struct acquisition *acq, enum outcome 
     enum declined declined = acq->holder.declined.why;
 
     if (outcome == HELD && declined)
-        return acquisition_refuse(acq,
-                                  declined == DECLINED_DONE ? END_ALREADY_DONE : END_SUPERSEDED);
+        return acquisition_refuse(acq, declined == DECLINED_DONE ? REFUSAL_ALREADY_DONE
+                                                                 : REFUSAL_SUPERSEDED);
     /* If another lock was lost, report that loss. A grant of this lock would expire by itself. */
     if (acq->lost && lock->ttl_ms != TTL_NONE)
         return outcome;
-    acq->ending.open = lock_end_is_unconfirmed(lock) && (lock->fsm.joins || outcome != HELD);
+    acq->result.may_be_held = lock_end_is_unconfirmed(lock) && (lock->fsm.joins || outcome != HELD);
     if (outcome != HELD && !(outcome == UNSURE && lock_was_busy(lock)))
         return outcome == UNSURE ? FAILED : outcome;
-    if (!find_blocking_waiter(acq, &acq->ending.first_waiter))
-        *acq->ending.first_waiter.token = '\0';
-    return acquisition_refuse_or_deadlock(acq, END_BUSY);
+    if (!find_blocking_waiter(acq, &acq->result.first_waiter))
+        *acq->result.first_waiter.token = '\0';
+    return acquisition_refuse_or_deadlock(acq, REFUSAL_BUSY);
 }
 
 /* Warns once if `token`, the holder's, belongs to an ancestor of a `vlock script`. The script has
@@ -192,7 +192,7 @@ int64_t acquisition_begin_wait(struct acquisition *acq) {
 
     if (!acq->began_ms)
         acq->began_ms = began_ms;
-    acq->ending.kind = END_NONE;
+    acq->result.kind = REFUSAL_NONE;
     progress_begin(progress, acq->plan.messages, acq->plan.address->shown);
     acq->plan.connect->away = progress_away;
     acq->plan.connect->away_arg = progress;
@@ -212,7 +212,7 @@ void acquisition_end_wait(struct acquisition *acq, enum outcome outcome, int64_t
         message_warning(acq->plan.messages, "%s", acq->plan.at->store->unchecked.text);
         *acq->plan.at->store->unchecked.text = '\0';
     }
-    for (unsigned i = 0; acq->ending.kind == END_BUSY && i < acq->set.count; i++)
+    for (unsigned i = 0; acq->result.kind == REFUSAL_BUSY && i < acq->set.count; i++)
         warn_if_ancestor_holds(acq, acq->set.kind == SET_ANY
                                         ? acq->set.members[i].seen.answer.holder
                                         : acq->holder.holder);

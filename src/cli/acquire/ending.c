@@ -20,20 +20,23 @@ static int exit_status_of(const struct acquisition *acq, const struct context *c
 
     if (outcome == STOPPED)
         return interrupt_status(&acq->interrupt, &ctx->loop);
-    if (outcome == HELD && acq->ending.kind != END_DEADLOCK && acq->ending.kind != END_ALREADY_DONE)
+    if (outcome == HELD && acq->result.kind != REFUSAL_DEADLOCK &&
+        acq->result.kind != REFUSAL_ALREADY_DONE)
         settings_conflict(ctx->options, &status, NULL);
     return status;
 }
 
-const char *ending_outcome(const struct acquisition *acq, enum outcome outcome, int status) {
+const char *acquire_result_log_word(const struct acquisition *acq, enum outcome outcome,
+                                    int status) {
     if (outcome == HELD && acq->holder.declined.why)
         return acq->holder.declined.why == DECLINED_DONE ? "already-done" : "superseded";
     return log_outcome(outcome, status);
 }
 
-void ending_log(const struct acquisition *acq, const struct lock *lock, struct log_entry *entry) {
-    enum ending_kind kind = acq->ending.kind;
-    bool is_busy = kind == END_BUSY || kind == END_DEADLOCK || kind == END_UNUSABLE;
+void acquire_result_fill_log(const struct acquisition *acq, const struct lock *lock,
+                             struct log_entry *entry) {
+    enum acquire_refusal kind = acq->result.kind;
+    bool is_busy = kind == REFUSAL_BUSY || kind == REFUSAL_DEADLOCK || kind == REFUSAL_CALLER_HOLDS;
 
     log_entry_from_lock(entry, lock);
     entry->wait_ms = acq->began_ms ? acq->taken_ms - acq->began_ms : -1;
@@ -41,7 +44,8 @@ void ending_log(const struct acquisition *acq, const struct lock *lock, struct l
     entry->held_by =
         is_busy && (lock == acq->lock || set_count_names(&acq->set) == 1) ? &acq->holder : NULL;
     entry->serial = acq->plan.job.has_serial ? &acq->plan.job.serial : NULL;
-    entry->greater_serial = ending_has_lower_serial(acq) ? &acq->holder.declined.serial : NULL;
+    entry->greater_serial =
+        acquire_result_has_lower_serial(acq) ? &acq->holder.declined.serial : NULL;
 }
 
 static void print_superseded(const struct acquisition *acq, const struct context *ctx, int status,
@@ -53,7 +57,7 @@ static void print_superseded(const struct acquisition *acq, const struct context
                                                                      why->text);
         return;
     }
-    if (ending_has_lower_serial(acq))
+    if (acquire_result_has_lower_serial(acq))
         snprintf(members, sizeof members,
                  ",\"superseded\":true,\"serial\":%llu,\"greater_serial\":%llu",
                  (unsigned long long)acq->plan.job.serial,
@@ -128,7 +132,7 @@ static void print_lock_busy(const struct acquisition *acq, const struct context 
 
     /* Only a client in the queue can preempt the holder, and a run that does not wait never joins
      * the queue. */
-    if (acq->ending.kind != END_DEADLOCK && acq->plan.job.preempts && !plan_wait_ms(ctx) &&
+    if (acq->result.kind != REFUSAL_DEADLOCK && acq->plan.job.preempts && !plan_wait_ms(ctx) &&
         status != 0)
         message_note(&ctx->messages, "--preempt has no effect on the holder without a wait: %s",
                      ctx->options->value[OPT_NONBLOCK] ? "leave out -n" : "use -w DUR");
@@ -138,28 +142,28 @@ static void print_lock_busy(const struct acquisition *acq, const struct context 
     else if (is_silent && /* an unintended skip */
              (was_blocked_by_grace(acq, ctx) || pause_read(holder->holder, NULL) == PAUSE_FAILURE))
         message_warning(&ctx->messages, "%s", why->text);
-    else if (acq->ending.kind == END_DEADLOCK || *acq->ending.kept.text)
+    else if (acq->result.kind == REFUSAL_DEADLOCK || *acq->result.release_error.text)
         context_print_held(ctx, status, holder, why);
     else
         context_report_held(ctx, status, holder, why);
 }
 
-int ending_report(const struct acquisition *acq, const struct context *ctx, enum outcome outcome,
-                  struct error *why) {
+int acquire_result_report(const struct acquisition *acq, const struct context *ctx,
+                          enum outcome outcome, struct error *why) {
     int status = exit_status_of(acq, ctx, outcome, why);
     const struct error before = *why;
 
-    if (*acq->ending.kept.text)
-        error_set(why, outcome, before.status, "%s%s", before.text, acq->ending.kept.text);
+    if (*acq->result.release_error.text)
+        error_set(why, outcome, before.status, "%s%s", before.text, acq->result.release_error.text);
     if (ended_before_command(acq, outcome, status) && is_stdout_truncated(acq, ctx))
         warn_of_truncated_stdout(ctx);
-    if (outcome == HELD && acq->ending.kind == END_ALREADY_DONE)
+    if (outcome == HELD && acq->result.kind == REFUSAL_ALREADY_DONE)
         (isatty(STDERR_FILENO) ? message_note : message_event)(&ctx->messages, "%s", why->text);
-    else if (outcome == HELD && acq->ending.kind == END_SUPERSEDED)
+    else if (outcome == HELD && acq->result.kind == REFUSAL_SUPERSEDED)
         print_superseded(acq, ctx, status, why);
     else if (outcome == HELD)
         print_lock_busy(acq, ctx, status, why);
-    else if (outcome != DONE && (outcome != STOPPED || *acq->ending.kept.text))
+    else if (outcome != DONE && (outcome != STOPPED || *acq->result.release_error.text))
         context_print_error(ctx, outcome, why);
     return status;
 }

@@ -12,8 +12,8 @@
 #include "lock/ticks.h"
 #include "lock/token.h"
 
-void ending_warn_of_future_period(const struct acquisition *acq, const struct context *ctx,
-                                  int64_t ahead_ms) {
+void acquire_result_warn_clock_ahead(const struct acquisition *acq, const struct context *ctx,
+                                     int64_t ahead_ms) {
     struct messages messages = plan_job_messages(ctx);
     char ahead[DURATION_TEXT_BYTES];
 
@@ -127,8 +127,8 @@ static void warn_if_hold_for_skipped_tick(const struct acquisition *acq,
         hold, idle);
 }
 
-void ending_check_ticks(const struct acquisition *acq, const struct context *ctx,
-                        enum outcome outcome) {
+void acquire_result_check_schedule(const struct acquisition *acq, const struct context *ctx,
+                                   enum outcome outcome) {
     struct messages messages = plan_job_messages(ctx);
 
     if (outcome == HELD && acq->holder.declined.why == DECLINED_DONE)
@@ -137,6 +137,6 @@ void ending_check_ticks(const struct acquisition *acq, const struct context *ctx
              ticks_clash(&acq->plan.when, acq->plan.job.when, &acq->past.success, false))
         warn_of_schedule_mismatch(acq, &messages, false);
     else if (outcome == HELD && acq->plan.terms.first_ttl_ms && !acq->holder.declined.why &&
-             acq->ending.kind != END_DEADLOCK)
+             acq->result.kind != REFUSAL_DEADLOCK)
         warn_if_hold_for_skipped_tick(acq, &ctx->messages);
 }

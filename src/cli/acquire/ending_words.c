@@ -29,7 +29,7 @@ static const char *advise_matching_limit(char text[static ADVICE_TEXT_BYTES], un
  * the holder, adds the reason and advice. */
 static void describe_holder(const struct acquisition *acq, const struct context *ctx,
                             struct error *why) {
-    const struct waiter *first = *acq->ending.first_waiter.token ? &acq->ending.first_waiter : NULL;
+    const struct waiter *first = *acq->result.first_waiter.token ? &acq->result.first_waiter : NULL;
     bool can_reenter =
         acq->plan.program && !ctx->options->is_script && conflicts_allow(ctx->options, OPT_REENTER);
     const char *reason =
@@ -84,7 +84,7 @@ static void describe_busy_set(const struct acquisition *acq, struct error *why) 
     if (acq->set.kind == SET_ANY) {
         acquisition_describe_any(&acq->set, text, sizeof text);
         error_set(why, HELD, EXIT_BUSY, "%s%s", text,
-                  acq->ending.kind == END_DEADLOCK
+                  acq->result.kind == REFUSAL_DEADLOCK
                       ? ": this command or its shell holds them all, and waiting would deadlock"
                       : "");
         return;
@@ -106,7 +106,7 @@ static enum outcome append_unconfirmed_acquire(const struct acquisition *acq, en
     const struct error before = *why;
     char ttl[DURATION_TEXT_BYTES] = "";
 
-    if (!acq->ending.open)
+    if (!acq->result.may_be_held)
         return outcome;
     if (lock->ttl_ms != TTL_NONE)
         duration_format(ttl, lock->first_ttl_ms > lock->ttl_ms ? lock->first_ttl_ms : lock->ttl_ms);
@@ -153,7 +153,7 @@ static enum outcome describe_already_done(const struct acquisition *acq, struct 
                      "already done by the run of %s: --once holds it back until %s", when, until);
 }
 
-bool ending_has_lower_serial(const struct acquisition *acq) {
+bool acquire_result_has_lower_serial(const struct acquisition *acq) {
     const struct answer *answer = &acq->holder;
 
     return answer->declined.why == DECLINED_SUPERSEDED && answer->declined.has_serial &&
@@ -171,7 +171,7 @@ static enum outcome describe_superseded(const struct acquisition *acq, struct er
         holder_format_process(who, answer->holder, true);
     if (*named.note)
         snprintf(note, sizeof note, " (%s)", named.note);
-    if (ending_has_lower_serial(acq))
+    if (acquire_result_has_lower_serial(acq))
         return error_set(why, HELD, EXIT_BUSY,
                          "superseded by %s%s: its serial is %llu, and this one %llu: to roll back, "
                          "give a greater --serial; if the build counter was "
@@ -191,30 +191,30 @@ static enum outcome describe_superseded(const struct acquisition *acq, struct er
 
 static enum outcome describe_refusal(const struct acquisition *acq, const struct context *ctx,
                                      struct error *why) {
-    if (acq->ending.caller_slots)
+    if (acq->result.caller_slots)
         return error_set(
             why, HELD, EXIT_BUSY,
             "this command or its shell has only %u of the %u slots, and waiting for more "
             "could deadlock: call it under 'vlock run --slots %u --take %u'",
-            acq->ending.caller_slots, acq->plan.count, acq->plan.terms.limit, acq->plan.count);
-    if (acq->ending.is_about_set)
+            acq->result.caller_slots, acq->plan.count, acq->plan.terms.limit, acq->plan.count);
+    if (acq->result.is_about_set)
         describe_busy_set(acq, why);
     else
         describe_holder(acq, ctx, why);
-    return acq->ending.kind == END_BUSY ? append_busy_advice(acq, ctx, why) : HELD;
+    return acq->result.kind == REFUSAL_BUSY ? append_busy_advice(acq, ctx, why) : HELD;
 }
 
-enum outcome ending_explain(const struct acquisition *acq, const struct context *ctx,
-                            enum outcome outcome, struct error *why) {
+enum outcome acquire_result_explain(const struct acquisition *acq, const struct context *ctx,
+                                    enum outcome outcome, struct error *why) {
     if (outcome == DONE || outcome == PENDING)
         return outcome;
     if (outcome != HELD)
         return append_unconfirmed_acquire(acq,
                                           outcome == SPENT || outcome == UNSURE ? FAILED : outcome,
                                           why);
-    if (acq->ending.kind == END_ALREADY_DONE)
+    if (acq->result.kind == REFUSAL_ALREADY_DONE)
         return describe_already_done(acq, why);
-    if (acq->ending.kind == END_SUPERSEDED)
+    if (acq->result.kind == REFUSAL_SUPERSEDED)
         return describe_superseded(acq, why);
     return append_unconfirmed_acquire(acq, describe_refusal(acq, ctx, why), why);
 }
