@@ -22,7 +22,7 @@ enum outcome acquisition_refuse_or_deadlock(struct acquisition *acq, enum acquir
 
 enum outcome acquisition_send_request(struct acquisition *acq, struct request request,
                                       struct answer *out, struct error *why) {
-    int64_t by_ms = deadline_fit(acq->deadline_ms, acq->plan.connect, &request);
+    int64_t by_ms = deadline_for_request(acq->deadline_ms, acq->plan.connect, &request);
 
     return lock_request_sync(acq->plan.at, acq->plan.loop, &request, by_ms, out, why);
 }

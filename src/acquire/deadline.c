@@ -14,15 +14,15 @@ bool deadline_can_wait(int64_t deadline_ms) {
     return deadline_ms > clock_now_ms() + MIN_WAIT_MS;
 }
 
-int64_t deadline_fit(int64_t deadline_ms, const struct connect_options *connect,
-                     struct request *request) {
+int64_t deadline_for_request(int64_t deadline_ms, const struct connect_options *connect,
+                             struct request *request) {
     request->will_wait = deadline_ms != 0;
     request->patient = deadline_ms != CLOCK_NEVER && deadline_can_wait(deadline_ms);
     return request->patient ? clock_after(deadline_ms, FSM_GRACE_MS)
-                            : deadline_to_undo(deadline_ms, connect);
+                            : deadline_for_undo(deadline_ms, connect);
 }
 
-int64_t deadline_to_undo(int64_t deadline_ms, const struct connect_options *connect) {
+int64_t deadline_for_undo(int64_t deadline_ms, const struct connect_options *connect) {
     int64_t late_ms = clock_now_ms() + DEADLINE_LATE_MS, max_ms = connect_deadline_ms(connect);
 
     return deadline_ms ? clock_earlier(deadline_ms > late_ms ? deadline_ms : late_ms, max_ms)

@@ -23,11 +23,11 @@ bool deadline_can_wait(int64_t deadline_ms);
 
 /* Sets request->will_wait and request->patient (retry an unreachable store) to match the command's
  * deadline. Returns the time by which the request must finish. */
-int64_t deadline_fit(int64_t deadline_ms, const struct connect_options *connect,
-                     struct request *request);
+int64_t deadline_for_request(int64_t deadline_ms, const struct connect_options *connect,
+                             struct request *request);
 
 /* Returns the deadline for a request that undoes an earlier one, such as a release or a withdrawal.
  * The request gets at least DEADLINE_LATE_MS, unless the connection's timeouts end sooner. */
-int64_t deadline_to_undo(int64_t deadline_ms, const struct connect_options *connect);
+int64_t deadline_for_undo(int64_t deadline_ms, const struct connect_options *connect);
 
 #endif

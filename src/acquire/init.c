@@ -59,7 +59,7 @@ static enum outcome init_extra_lock(struct acquisition *acq, unsigned i, struct 
     return is_slot ? token_rerandomize(extra->token, acq->plan.token, why) : DONE;
 }
 
-enum outcome acquisition_bind(struct acquisition *acq, struct error *why) {
+enum outcome acquisition_init_locks(struct acquisition *acq, struct error *why) {
     enum set_kind kind = acq->plan.kind;
     unsigned count = acq->plan.count;
 
@@ -83,7 +83,7 @@ enum outcome acquisition_bind(struct acquisition *acq, struct error *why) {
     return DONE;
 }
 
-void acquisition_end(struct acquisition *acq) {
+void acquisition_free(struct acquisition *acq) {
     free(acq->set.all);
     free(acq->extra);
 }

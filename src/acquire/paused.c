@@ -44,8 +44,8 @@ static int64_t advance_period_if_paused(struct acquisition *acq) {
     period = when_period_at(&plan->when, wall_ms);
     if (acq->is_paused && period.begins_ms > plan->job.period.begins_ms) {
         period_assign(&plan->job, period);
-        if (plan->told)
-            plan->told->period_ms = period.begins_ms;
+        if (plan->guard_state)
+            plan->guard_state->period_ms = period.begins_ms;
     }
     return clock_now_ms() + period.ends_ms - wall_ms + 1;
 }

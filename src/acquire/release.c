@@ -13,7 +13,7 @@ static int64_t release_deadline_ms(const struct acquisition *acq) {
     const struct lock_terms *terms = &acq->plan.terms;
     bool is_bound = set_next_wanted(&acq->set) && terms->ttl_ms != TTL_NONE && !terms->first_ttl_ms;
 
-    return deadline_to_undo(is_bound ? acq->deadline_ms : 0, acq->plan.connect);
+    return deadline_for_undo(is_bound ? acq->deadline_ms : 0, acq->plan.connect);
 }
 
 enum outcome acquisition_release(struct acquisition *acq, enum outcome outcome,
@@ -74,8 +74,8 @@ enum outcome acquisition_release_for_retry(struct acquisition *acq, struct error
             outcome = lock_release_outcome(&member->lock, &member->released, why);
         }
     }
-    if (acq->plan.told)
-        cleanup_tell(acq->plan.told, &acq->set);
+    if (acq->plan.guard_state)
+        cleanup_tell(acq->plan.guard_state, &acq->set);
     return acq->interrupt.signo ? error_set(why, STOPPED, EXIT_BUSY, "stopped") : outcome;
 }
 

@@ -68,7 +68,7 @@ static void warn_if_ancestor_holds(struct acquisition *acq, const char *token) {
 int64_t acquisition_record_holder(struct acquisition *acq, const struct answer *answer) {
     struct progress *progress = &acq->progress;
     char advice[ADVICE_TEXT_BYTES];
-    bool had_printed = progress->told;
+    bool had_printed = progress->has_printed;
     int64_t poll_ms;
 
     if (!acq->waited && acq->deadline_ms && acq->plan.token_given &&
@@ -80,8 +80,8 @@ int64_t acquisition_record_holder(struct acquisition *acq, const struct answer *
     if (!acq->first_position && answer->queue.place >= 0)
         acq->first_position = (unsigned)answer->queue.place + 1;
     set_watch(&acq->set);
-    poll_ms = clock_earlier(progress_held(progress, answer), paused_on_holder(acq));
-    if (!had_printed && progress->told && acquisition_advise_nested(acq, advice)) {
+    poll_ms = clock_earlier(progress_on_held(progress, answer), paused_on_holder(acq));
+    if (!had_printed && progress->has_printed && acquisition_advise_nested(acq, advice)) {
         live_line_erase(&progress->live);
         message_progress(progress->messages, "%s", advice);
     }
@@ -97,8 +97,8 @@ static void apply_lock_event(struct acquisition *acq, struct lock_event *event) 
     acq->stopped = acq->stopped || (event->news == LOCK_LOST && event->by.news == STORE_ANSWERED &&
                                     event->by.outcome == LOST &&
                                     event->by.answer.loss_reason == LOSS_REASON_STOPPED);
-    if (acq->plan.told)
-        cleanup_tell(acq->plan.told, &acq->set);
+    if (acq->plan.guard_state)
+        cleanup_tell(acq->plan.guard_state, &acq->set);
 }
 
 enum outcome acquisition_record_loss(struct acquisition *acq, const struct lock_event *event,
@@ -180,10 +180,10 @@ static void warn_of_foreign_keys(const struct acquisition *acq) {
  * store adds this delay to the start time of a --once success. */
 static void record_job_delay(struct acquisition *acq) {
     if (!acq->lock->beside_job)
-        acq->job_acquired_ms = acq->taken_ms;
-    acq->plan.job.delay_ms = acq->job_acquired_ms ? acq->taken_ms - acq->job_acquired_ms : 0;
-    if (acq->plan.told)
-        acq->plan.told->delay_ms = acq->plan.job.delay_ms;
+        acq->job_acquired_ms = acq->acquired_ms;
+    acq->plan.job.delay_ms = acq->job_acquired_ms ? acq->acquired_ms - acq->job_acquired_ms : 0;
+    if (acq->plan.guard_state)
+        acq->plan.guard_state->delay_ms = acq->plan.job.delay_ms;
 }
 
 int64_t acquisition_begin_wait(struct acquisition *acq) {
@@ -194,7 +194,7 @@ int64_t acquisition_begin_wait(struct acquisition *acq) {
         acq->began_ms = began_ms;
     acq->result.kind = REFUSAL_NONE;
     progress_begin(progress, acq->plan.messages, acq->plan.address->shown);
-    acq->plan.connect->away = progress_away;
+    acq->plan.connect->away = progress_on_unreachable;
     acq->plan.connect->away_arg = progress;
     loop_watch_outputs(acq->plan.loop, true);
     return began_ms;
@@ -216,8 +216,8 @@ void acquisition_end_wait(struct acquisition *acq, enum outcome outcome, int64_t
         warn_if_ancestor_holds(acq, acq->set.kind == SET_ANY
                                         ? acq->set.members[i].seen.answer.holder
                                         : acq->holder.holder);
-    acq->taken_ms = clock_now_ms();
-    duration_span(span, acq->taken_ms - began_ms);
+    acq->acquired_ms = clock_now_ms();
+    duration_span(span, acq->acquired_ms - began_ms);
     if (outcome != DONE)
         return;
     text_copy(acq->holder.holder, sizeof acq->holder.holder, lock->token, strlen(lock->token));
@@ -227,7 +227,7 @@ void acquisition_end_wait(struct acquisition *acq, enum outcome outcome, int64_t
         message_warning(acq->plan.messages,
                         "the store could not keep the serial, so an older build may "
                         "run after this one: see 'vlock doctor'");
-    if (progress->told) /* progress_end() has printed the duration */
+    if (progress->has_printed) /* progress_end() has printed the duration */
         message_event(acq->plan.messages, "fence %llu", (unsigned long long)lock->fence);
     else
         message_event(acq->plan.messages, "taken %s%s, fence %llu",

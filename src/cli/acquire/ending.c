@@ -39,7 +39,7 @@ void acquire_result_fill_log(const struct acquisition *acq, const struct lock *l
     bool is_busy = kind == REFUSAL_BUSY || kind == REFUSAL_DEADLOCK || kind == REFUSAL_CALLER_HOLDS;
 
     log_entry_from_lock(entry, lock);
-    entry->wait_ms = acq->began_ms ? acq->taken_ms - acq->began_ms : -1;
+    entry->wait_ms = acq->began_ms ? acq->acquired_ms - acq->began_ms : -1;
     entry->place = acq->first_position;
     entry->held_by =
         is_busy && (lock == acq->lock || set_count_names(&acq->set) == 1) ? &acq->holder : NULL;

@@ -13,7 +13,7 @@ enum outcome plan_read(struct plan *plan, struct context *ctx, struct error *why
 
 /* Copies the store, the event loop and other handles from `ctx` into the plan, and calls
  * acquisition_init_locks(). The store must be open. */
-enum outcome plan_bind(struct acquisition *acq, struct context *ctx, struct error *why);
+enum outcome plan_init_locks(struct acquisition *acq, struct context *ctx, struct error *why);
 
 /* Returns the name of the first program in a run's command, for plan->program. The result is empty
  * if no name is safe to record (base/script.h). `name` is a buffer for the result. */

@@ -43,8 +43,8 @@ static enum outcome give(enum token_format form, const char *name, struct error 
     handover.form = form;
     outcome = token_output_prepare(&handover, &ctx, 60000, &started, why);
     if (outcome == DONE)
-        outcome = token_output_give(&handover, &ctx, &lock, why);
-    token_output_end(&handover);
+        outcome = token_output_write(&handover, &ctx, &lock, why);
+    token_output_close(&handover);
     dup2(output, STDOUT_FILENO);
     close(output);
     close(fd);
