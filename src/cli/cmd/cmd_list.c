@@ -19,7 +19,7 @@
 
 struct list_command {
     struct context ctx;
-    struct survey survey;
+    struct lock_scan scan;
     struct interrupt interrupt;
     struct live_line line;
     unsigned hidden;  /* locks of other users that cannot be read */
@@ -45,20 +45,20 @@ static void format_count(char *text, size_t size, uint64_t count) {
         snprintf(text, size, "%.1fM", (double)count / 1e6);
 }
 
-static bool show_progress(void *arg, const struct survey *survey) {
+static bool show_progress(void *arg, const struct lock_scan *scan) {
     struct list_command *f = arg;
     char text[160], scanned[24], keys[24];
 
     if (f->ctx.messages.quiet || !live_line_is_possible(&f->ctx.messages))
         return true;
-    if (!survey->keys) {
-        snprintf(text, sizeof text, "%u locks", survey->count);
+    if (!scan->keys) {
+        snprintf(text, sizeof text, "%u locks", scan->count);
         live_line_show(&f->line, &f->ctx.messages, text);
         return true;
     }
-    format_count(scanned, sizeof scanned, survey->scanned);
-    format_count(keys, sizeof keys, survey->keys);
-    snprintf(text, sizeof text, "scanned %s of %s keys, %u locks", scanned, keys, survey->count);
+    format_count(scanned, sizeof scanned, scan->scanned);
+    format_count(keys, sizeof keys, scan->keys);
+    snprintf(text, sizeof text, "scanned %s of %s keys, %u locks", scanned, keys, scan->count);
     live_line_show(&f->line, &f->ctx.messages, text);
     return true;
 }
@@ -114,8 +114,8 @@ static const struct {
 } orders[] = {{"name", by_name}, {"held", by_held}, {"left", by_left}, {"waiting", by_waiting}};
 
 static int compare_locks(const void *a, const void *b) {
-    const struct surveyed *first = *(struct surveyed *const *)a;
-    const struct surveyed *second = *(struct surveyed *const *)b;
+    const struct scanned_lock *first = *(struct scanned_lock *const *)a;
+    const struct scanned_lock *second = *(struct scanned_lock *const *)b;
 
     if (first->rank != second->rank)
         return first->rank < second->rank ? -1 : 1;
@@ -134,7 +134,8 @@ static bool is_wanted(const struct list_command *f, const struct answer *answer)
 
 /* Returns true if the lock's job is overdue by more than the DUR of --late. Also counts the locks
  * that have a due time in f->late.jobs. */
-static bool check_job_late(struct list_command *f, const struct surveyed *lock, int64_t now_ms) {
+static bool check_job_late(struct list_command *f, const struct scanned_lock *lock,
+                           int64_t now_ms) {
     struct last_result history;
     int64_t due_ms = last_result_unpack(lock->history, &history)->due_ms;
 
@@ -144,12 +145,12 @@ static bool check_job_late(struct list_command *f, const struct surveyed *lock, 
 
 /* Takes out the locks that are not to be printed, and sorts the others. */
 static void filter_and_sort(struct list_command *f, ranking *rank) {
-    struct survey *survey = &f->survey;
+    struct lock_scan *scan = &f->scan;
     int64_t now_ms = clock_wall_ms();
     unsigned kept = 0;
 
-    for (unsigned i = 0; i < survey->count; i++) {
-        struct surveyed *lock = survey->locks[i];
+    for (unsigned i = 0; i < scan->count; i++) {
+        struct scanned_lock *lock = scan->locks[i];
         struct answer answer;
 
         if (lock->answer)
@@ -157,19 +158,19 @@ static void filter_and_sort(struct list_command *f, ranking *rank) {
         if (lock->answer &&
             (f->late.enabled ? check_job_late(f, lock, now_ms) : is_wanted(f, &answer))) {
             lock->rank = rank(&answer);
-            survey->locks[kept++] = lock;
+            scan->locks[kept++] = lock;
         } else {
-            survey_forget(lock);
+            scanned_lock_free(lock);
         }
     }
-    survey->count = kept;
+    scan->count = kept;
     if (kept)
-        qsort(survey->locks, kept, sizeof(struct surveyed *), compare_locks);
+        qsort(scan->locks, kept, sizeof(struct scanned_lock *), compare_locks);
 }
 
 static bool is_complete(const struct list_command *f, enum outcome found) {
-    return found == DONE && !f->status && !f->hidden && !f->partial && !f->survey.unreadable &&
-           !*f->survey.damaged && !f->survey.sharded && !*f->survey.missing.text;
+    return found == DONE && !f->status && !f->hidden && !f->partial && !f->scan.unreadable &&
+           !*f->scan.damaged && !f->scan.sharded && !*f->scan.missing.text;
 }
 
 /* Returns the error for a --late that found no scheduled job. Empty output would suggest that all
@@ -182,14 +183,14 @@ static enum outcome explain_no_scheduled_jobs(const struct list_command *f, stru
         "no job with a schedule matches '%s' on %s, so --late has checked nothing: "
         "check the store and the prefix%s%s%s, and run the jobs with a schedule, as in "
         "--once '0 4 * * *'",
-        f->survey.pattern, f->ctx.address.shown, *prefix ? " ('" : " (none)", prefix,
+        f->scan.pattern, f->ctx.address.shown, *prefix ? " ('" : " (none)", prefix,
         *prefix ? "')" : "");
 }
 
 /* Tells the user that no lock was found. On a server, also mentions --foreign, without which other
  * clients' locks are not listed. */
 static void print_no_locks(const struct list_command *f, bool runs) {
-    bool has_seen_all = f->ctx.address.kind == ADDRESS_LOCAL || f->survey.strings;
+    bool has_seen_all = f->ctx.address.kind == ADDRESS_LOCAL || f->scan.strings;
 
     message_note(&f->ctx.messages, "no lock%s%s is %s on %s%s", has_seen_all ? "" : " of vlock",
                  f->ctx.options->operand_count ? " that matches" : "", runs ? "known" : "held",
@@ -200,7 +201,7 @@ static void print_no_locks(const struct list_command *f, bool runs) {
 static enum outcome print_list(struct list_command *f, enum outcome found,
                                const struct child_found *process, struct error *why) {
     const struct options *options = f->ctx.options;
-    const struct list list = {.survey = &f->survey,
+    const struct list list = {.scan = &f->scan,
                               .store = f->ctx.address.shown,
                               .runs = options->value[OPT_RUNS] || f->late.enabled,
                               .late = f->late.enabled,
@@ -219,7 +220,7 @@ static enum outcome print_list(struct list_command *f, enum outcome found,
         f->unnamed = list_names(print.to, &list);
     else if (options->value[OPT_OPENMETRICS])
         f->unnamed = list_metrics(print.to, &list);
-    else if (f->survey.count)
+    else if (f->scan.count)
         list_table(print.to, &list);
     else if (list.complete && !list.late && isatty(STDERR_FILENO))
         print_no_locks(f, list.runs);
@@ -229,7 +230,7 @@ static enum outcome print_list(struct list_command *f, enum outcome found,
 /* Warns of each quorum member that did not answer, cannot read a lock, or has a foreign client's
  * key. */
 static void warn_of_members(struct list_command *f) {
-    const struct members *members = &f->survey.members;
+    const struct members *members = &f->scan.members;
 
     for (unsigned i = 0; i < members->count; i++) {
         const char *name = f->ctx.address.members[i].shown;
@@ -277,7 +278,7 @@ static void fail_for_unread_locks(struct list_command *f) {
         error_set(&why, FAILED, EXIT_REFUSED,
                   "--late cannot read %u lock%s of other users: run it as a user who can%s",
                   f->hidden, f->hidden == 1 ? "" : "s",
-                  f->survey.unreadable ? "" : ", or give a PATTERN for your own jobs");
+                  f->scan.unreadable ? "" : ", or give a PATTERN for your own jobs");
         record_failure(f, &why);
     }
     if (f->partial) {
@@ -294,16 +295,16 @@ static void fail_for_unread_locks(struct list_command *f) {
 static void report_omissions(struct list_command *f) {
     struct error why;
 
-    f->hidden += f->survey.unreadable;
+    f->hidden += f->scan.unreadable;
     if (f->late.enabled)
         fail_for_unread_locks(f);
     else
         warn_of_unread_locks(f);
-    if (*f->survey.damaged) {
+    if (*f->scan.damaged) {
         error_set(&why, FAILED, EXIT_PROTOCOL,
                   "the file '%s' does not tell for which lock it is: it is damaged, or another "
                   "version of vlock wrote it: remove it once no command runs under that lock",
-                  f->survey.damaged);
+                  f->scan.damaged);
         record_failure(f, &why);
     }
     if (f->unnamed)
@@ -311,12 +312,12 @@ static void report_omissions(struct list_command *f) {
                      "%u lock%s not shown, as this format cannot hold %s: use --json", f->unnamed,
                      f->unnamed == 1 ? " is" : "s are",
                      f->unnamed == 1 ? "its name" : "their names");
-    if (*f->survey.missing.text) {
-        error_set(&why, FAILED, f->survey.missing.status, "the list may lack locks: %s",
-                  f->survey.missing.text);
+    if (*f->scan.missing.text) {
+        error_set(&why, FAILED, f->scan.missing.status, "the list may lack locks: %s",
+                  f->scan.missing.text);
         record_failure(f, &why);
     }
-    if (f->survey.sharded) {
+    if (f->scan.sharded) {
         error_set(&why, FAILED, EXIT_CONFIG,
                   "the list may lack locks: the keys of %s may be spread over several servers (a "
                   "cluster, or a proxy for shards): for a cluster, use a valkey+cluster:// URL and "
@@ -378,21 +379,21 @@ static enum outcome scan_locks(struct list_command *f, struct error *why) {
                       options->value[OPT_OPENMETRICS];
     enum outcome outcome;
 
-    f->survey = (struct survey){.store = f->ctx.store,
-                                .loop = &f->ctx.loop,
-                                .connect = &f->ctx.connect,
-                                .prefix = f->ctx.prefix,
-                                .pattern = options->operand_count ? options->operands[0] : "*",
-                                .strings = options->value[OPT_FOREIGN] != NULL,
-                                .histories = needs_runs,
-                                .progress = show_progress,
-                                .on_error = on_lock_error,
-                                .arg = f};
+    f->scan = (struct lock_scan){.store = f->ctx.store,
+                                 .loop = &f->ctx.loop,
+                                 .connect = &f->ctx.connect,
+                                 .prefix = f->ctx.prefix,
+                                 .pattern = options->operand_count ? options->operands[0] : "*",
+                                 .strings = options->value[OPT_FOREIGN] != NULL,
+                                 .histories = needs_runs,
+                                 .progress = show_progress,
+                                 .on_error = on_lock_error,
+                                 .arg = f};
     outcome = loop_take_signals(&f->ctx.loop, interrupt_on_signal, &f->interrupt, why);
     if (outcome != DONE)
         return outcome;
     loop_watch_outputs(&f->ctx.loop, true);
-    outcome = survey_run(&f->survey, why);
+    outcome = lock_scan_run(&f->scan, why);
     loop_watch_outputs(&f->ctx.loop, false);
     live_line_erase(&f->line);
     sigprocmask(SIG_SETMASK, &f->ctx.loop.mask_found,
@@ -419,9 +420,9 @@ int cmd_list(const struct options *options, const struct child_found *found) {
         outcome = print_list(&f, searched, found, &why);
     }
     report_omissions(&f);
-    if (f.late.enabled && f.survey.count && !f.status)
+    if (f.late.enabled && f.scan.count && !f.status)
         f.status = EXIT_NO;
-    survey_free(&f.survey);
+    lock_scan_free(&f.scan);
     if (outcome == DONE && searched == STOPPED) {
         status = interrupt_status(&f.interrupt, &f.ctx.loop);
         context_close(&f.ctx);

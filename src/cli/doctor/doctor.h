@@ -305,6 +305,6 @@ void doctor_check_stale(struct doctor *d);
 void doctor_report_unknown_format(struct doctor *d, const char *key, const struct error *why);
 
 /* Completes the check `formats`. Call it after the check `stale` has listed the locks. */
-void doctor_check_formats(struct doctor *d, const struct survey *survey);
+void doctor_check_formats(struct doctor *d, const struct lock_scan *scan);
 
 #endif

@@ -27,7 +27,7 @@ void doctor_report_unknown_format(struct doctor *d, const char *key, const struc
 
 /* Reports the members that cannot read `lock`. A quorum tolerates such a member, so there is no
  * error, only a bit in `members->unreadable`. */
-static void check_members(struct doctor *d, const struct surveyed *lock) {
+static void check_members(struct doctor *d, const struct scanned_lock *lock) {
     struct answer room;
     const struct members *members = &holder_unpack(lock->answer, &room)->members;
 
@@ -46,18 +46,18 @@ static void check_members(struct doctor *d, const struct surveyed *lock) {
     }
 }
 
-void doctor_check_formats(struct doctor *d, const struct survey *survey) {
-    unsigned unread = survey->unreadable + survey->sharded + (*survey->missing.text != '\0');
+void doctor_check_formats(struct doctor *d, const struct lock_scan *scan) {
+    unsigned unread = scan->unreadable + scan->sharded + (*scan->missing.text != '\0');
 
-    for (unsigned i = 0; i < survey->count; i++)
-        if (survey->locks[i]->answer)
-            check_members(d, survey->locks[i]);
+    for (unsigned i = 0; i < scan->count; i++)
+        if (scan->locks[i]->answer)
+            check_members(d, scan->locks[i]);
         else
             unread++;
-    if (*survey->damaged) {
+    if (*scan->damaged) {
         doctor_add_finding(d, CHECK_FORMATS, RESULT_WARN,
                            "the file '%s' is damaged, or another version of vlock wrote it",
-                           survey->damaged);
+                           scan->damaged);
         doctor_advise(d, REASON,
                       "upgrade vlock here, or remove the file once its lock is not in use");
     }

@@ -20,14 +20,14 @@ static bool on_lock_error(void *arg, const char *key, const struct error *why) {
     return true;
 }
 
-static bool has_time(void *arg, const struct survey *survey) {
-    (void)survey;
+static bool has_time(void *arg, const struct lock_scan *scan) {
+    (void)scan;
     return clock_now_ms() < ((struct doctor *)arg)->deadline_ms;
 }
 
 /* Warns if `lock` is stale, and counts it in *stale. Another client chose the name, so the advised
  * command contains it only if it is safe to paste into a shell. */
-static void check_one_lock(struct doctor *d, const struct surveyed *lock, unsigned *stale) {
+static void check_one_lock(struct doctor *d, const struct scanned_lock *lock, unsigned *stale) {
     const char *name = lock->key + strlen(d->ctx.prefix);
     const char *word = text_is_plain(name, "._-/:@%+,=") && *name != '-' ? name : "NAME";
     struct answer room;
@@ -94,47 +94,46 @@ static void report_sharded_proxy(struct doctor *d) {
         "knows hash tags");
 }
 
-static void check_all_locks(struct doctor *d, const struct survey *survey) {
+static void check_all_locks(struct doctor *d, const struct lock_scan *scan) {
     enum { MAX_REPORTED = 3 };
-    unsigned stale = 0, own = 0, unread = survey->unreadable + (*survey->damaged != '\0');
+    unsigned stale = 0, own = 0, unread = scan->unreadable + (*scan->damaged != '\0');
 
-    for (unsigned i = 0; i < survey->count; i++) {
-        own += strcmp(survey->locks[i]->key, d->key) == 0;
-        unread += !survey->locks[i]->answer;
+    for (unsigned i = 0; i < scan->count; i++) {
+        own += strcmp(scan->locks[i]->key, d->key) == 0;
+        unread += !scan->locks[i]->answer;
     }
-    for (unsigned i = 0; i < survey->count && stale < MAX_REPORTED; i++)
-        check_one_lock(d, survey->locks[i], &stale);
-    if (*survey->missing.text)
-        skip_after_error(d, &survey->missing);
-    else if (unread || survey->sharded)
+    for (unsigned i = 0; i < scan->count && stale < MAX_REPORTED; i++)
+        check_one_lock(d, scan->locks[i], &stale);
+    if (*scan->missing.text)
+        skip_after_error(d, &scan->missing);
+    else if (unread || scan->sharded)
         skip_stale(d, unread ? "some locks cannot be read" : "some shards may not have been seen",
                    "vlock list says more");
     else if (!stale)
-        doctor_add_finding(d, CHECK_STALE, RESULT_OK, "no lock is stale, of %u",
-                           survey->count - own);
-    doctor_check_formats(d, survey);
+        doctor_add_finding(d, CHECK_STALE, RESULT_OK, "no lock is stale, of %u", scan->count - own);
+    doctor_check_formats(d, scan);
 }
 
 void doctor_check_stale(struct doctor *d) {
-    struct survey survey = {.store = d->store,
-                            .loop = &d->ctx.loop,
-                            .connect = d->connect,
-                            .prefix = d->ctx.prefix,
-                            .pattern = "*",
-                            .progress = has_time,
-                            .on_error = on_lock_error,
-                            .arg = d};
+    struct lock_scan scan = {.store = d->store,
+                             .loop = &d->ctx.loop,
+                             .connect = d->connect,
+                             .prefix = d->ctx.prefix,
+                             .pattern = "*",
+                             .progress = has_time,
+                             .on_error = on_lock_error,
+                             .arg = d};
     struct error why;
 
     if (!doctor_has_time(d, CHECK_STALE))
         return;
     if (is_large(d))
         skip_stale(d, "the server has too many keys", "vlock list --sort held");
-    else if (survey_run(&survey, &why) == DONE)
-        check_all_locks(d, &survey);
+    else if (lock_scan_run(&scan, &why) == DONE)
+        check_all_locks(d, &scan);
     else if (doctor_has_time(d, CHECK_STALE))
         report_list_error(d, &why);
-    if (survey.sharded && !d->is_cluster)
+    if (scan.sharded && !d->is_cluster)
         report_sharded_proxy(d);
-    survey_free(&survey);
+    lock_scan_free(&scan);
 }

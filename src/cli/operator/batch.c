@@ -64,23 +64,23 @@ enum outcome batch_open(struct batch *b, const struct options *options,
 
 /* Scans the store for the locks that match --match. An incomplete scan is reported and sets the
  * exit status, but still returns DONE. */
-static enum outcome scan_for_matches(struct batch *b, struct survey *survey, struct error *why) {
-    enum outcome outcome = survey_run(survey, why);
-    struct error gap = survey->missing, whole;
+static enum outcome scan_for_matches(struct batch *b, struct lock_scan *scan, struct error *why) {
+    enum outcome outcome = lock_scan_run(scan, why);
+    struct error gap = scan->missing, whole;
 
     if (outcome != DONE)
         return outcome;
-    if (survey->sharded)
+    if (scan->sharded)
         error_set(&gap, FAILED, EXIT_CONFIG, "the keys may be spread over several servers");
-    else if (*survey->damaged)
-        error_set(&gap, FAILED, EXIT_PROTOCOL, "the file '%s' is damaged", survey->damaged);
-    else if (survey->unreadable)
+    else if (*scan->damaged)
+        error_set(&gap, FAILED, EXIT_PROTOCOL, "the file '%s' is damaged", scan->damaged);
+    else if (scan->unreadable)
         error_set(&gap, FAILED, EXIT_REFUSED, "files of other users cannot be read");
     if (*gap.text) {
         error_set(&whole, FAILED, gap.status, "--match may miss locks: %s: see 'vlock list -a'",
                   gap.text);
         record_status(b, (int)gap.status, &whole);
-    } else if (!survey->count) {
+    } else if (!scan->count) {
         return error_set(why, FAILED, EXIT_CONFIG,
                          "no lock matches '%s' on %s: 'vlock list -a' shows the names", b->pattern,
                          b->ctx.address.shown);
@@ -112,27 +112,27 @@ enum outcome batch_find_targets(struct batch *b, size_t size, struct error *why)
     struct context *ctx = &b->ctx;
     unsigned named = ctx->options->operand_count;
     enum outcome outcome = context_open_store(ctx, why);
-    struct survey survey = {.store = ctx->store,
-                            .loop = &ctx->loop,
-                            .connect = &ctx->connect,
-                            .prefix = ctx->prefix,
-                            .pattern = b->pattern,
-                            .only_names = true,
-                            .deadline_ms = has_deadline(b) ? b->deadline_ms : 0};
+    struct lock_scan scan = {.store = ctx->store,
+                             .loop = &ctx->loop,
+                             .connect = &ctx->connect,
+                             .prefix = ctx->prefix,
+                             .pattern = b->pattern,
+                             .only_names = true,
+                             .deadline_ms = has_deadline(b) ? b->deadline_ms : 0};
 
     if (outcome == DONE)
         outcome = loop_take_signals(&ctx->loop, interrupt_on_signal, &b->interrupt, why);
     if (outcome == DONE && b->pattern) {
-        outcome = scan_for_matches(b, &survey, why);
+        outcome = scan_for_matches(b, &scan, why);
         b->last_reply_ms = clock_now_ms();
     }
-    b->targets = calloc(named + survey.count + 1, sizeof(struct target *));
-    for (unsigned i = 0; i < named + survey.count && outcome == DONE; i++)
-        outcome = add_target(b, size,
-                             named ? ctx->options->operands[i]
-                                   : survey.locks[i]->key + strlen(ctx->prefix),
-                             why);
-    survey_free(&survey);
+    b->targets = calloc(named + scan.count + 1, sizeof(struct target *));
+    for (unsigned i = 0; i < named + scan.count && outcome == DONE; i++)
+        outcome =
+            add_target(b, size,
+                       named ? ctx->options->operands[i] : scan.locks[i]->key + strlen(ctx->prefix),
+                       why);
+    lock_scan_free(&scan);
     if (b->count)
         qsort(b->targets, b->count, sizeof(struct target *), compare_targets);
     for (unsigned i = 1; i < b->count && outcome == DONE; i++)

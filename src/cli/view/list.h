@@ -8,12 +8,12 @@
 #include "cli/view/survey.h"
 
 struct list {
-    const struct survey *survey; /* sorted, and without the locks that are not to be printed */
-    const char *store;           /* the store's address, in a form that is safe to print */
-    bool runs;                   /* --runs, or --late */
-    bool late;                   /* --late */
-    bool partial;                /* some lock could be read only in part: see struct answer */
-    bool complete;               /* the scan has seen all locks */
+    const struct lock_scan *scan; /* sorted, and without the locks that are not to be printed */
+    const char *store;            /* the store's address, in a form that is safe to print */
+    bool runs;                    /* --runs, or --late */
+    bool late;                    /* --late */
+    bool partial;                 /* some lock could be read only in part: see struct answer */
+    bool complete;                /* the scan has seen all locks */
 };
 
 /* Prints a table for people. On a terminal, fits the table to the terminal's width. */

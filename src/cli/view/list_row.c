@@ -129,7 +129,7 @@ static void fill_holder_cells(struct row *row, const struct answer *answer, bool
 }
 
 static void fill_holder_row(struct row *row, const struct answer *answer,
-                            const struct surveyed *lock) {
+                            const struct scanned_lock *lock) {
     snprintf(row->cell[WAITING], CELL_BYTES, "%u", answer->queue.waiting);
     if (answer->ttl_ms) {
         fill_holder_cells(row, answer, answer->stopping || lock->stopping);
@@ -244,8 +244,8 @@ static void show_current_holder(struct row *row, const struct answer *answer,
         set_host_remark(row, "last run", last, false);
 }
 
-static void fill_runs_row(struct row *row, const struct answer *answer, const struct surveyed *lock,
-                          bool late) {
+static void fill_runs_row(struct row *row, const struct answer *answer,
+                          const struct scanned_lock *lock, bool late) {
     bool stopping = lock->stopping && lock->stopping >= answer->holding;
     bool paused = pause_read(answer->holder, NULL) != PAUSE_NONE;
     struct last_result history;
@@ -271,7 +271,7 @@ static void fill_runs_row(struct row *row, const struct answer *answer, const st
         set_cells_unknown(row, HOST, SKIPS);
 }
 
-void row_fill(struct row *row, const struct list *list, const struct surveyed *lock) {
+void row_fill(struct row *row, const struct list *list, const struct scanned_lock *lock) {
     struct answer answer;
 
     holder_unpack(lock->answer, &answer);
@@ -279,7 +279,7 @@ void row_fill(struct row *row, const struct list *list, const struct surveyed *l
     row->holder_suffix_bytes = 0;
     row->colour = NULL;
     row->red_column = COLUMNS;
-    set_cell(row, NAME, lock->key + strlen(list->survey->prefix));
+    set_cell(row, NAME, lock->key + strlen(list->scan->prefix));
     if (list->runs)
         fill_runs_row(row, &answer, lock, list->late);
     else

@@ -45,6 +45,6 @@ struct row {
 };
 
 /* Fills in the row for `lock`: its last run if list->runs is set, otherwise its holder. */
-void row_fill(struct row *row, const struct list *list, const struct surveyed *lock);
+void row_fill(struct row *row, const struct list *list, const struct scanned_lock *lock);
 
 #endif

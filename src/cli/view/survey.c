@@ -28,7 +28,7 @@ enum {
 /* A request that reads the state of one lock. */
 struct peek_request {
     struct store_lock *store_lock; /* NULL: this entry is unused */
-    struct surveyed *lock_found;
+    struct scanned_lock *lock_found;
     struct holding *holders; /* set only for the second peek, which lists a group's holders */
     struct last_result history;
 };
@@ -49,7 +49,7 @@ struct shard_scan {
 };
 
 struct scan_state {
-    struct survey *survey;
+    struct lock_scan *scan;
     struct table found;
     struct shard_scan *first, *last;
     /* The cluster has listed its primaries: each scan after `first` goes to one. */
@@ -69,22 +69,22 @@ static bool is_already_found(const struct scan_state *s, const char *key, uint64
     struct table_entry *entry = table_first(&s->found, hash);
 
     for (; entry; entry = table_next(entry))
-        if (strcmp(((struct surveyed *)entry->owner)->key, key) == 0)
+        if (strcmp(((struct scanned_lock *)entry->owner)->key, key) == 0)
             return true;
     return false;
 }
 
 /* Grows the `locks` array if it is full. Returns false if out of memory. */
 static bool grow_locks(struct scan_state *s) {
-    struct survey *survey = s->survey;
-    struct surveyed **larger;
+    struct lock_scan *scan = s->scan;
+    struct scanned_lock **larger;
 
-    if (survey->count < s->capacity)
+    if (scan->count < s->capacity)
         return true;
     s->capacity = s->capacity ? 2 * s->capacity : MAX_PEEKS;
-    larger = realloc(survey->locks, s->capacity * sizeof(struct surveyed *));
+    larger = realloc(scan->locks, s->capacity * sizeof(struct scanned_lock *));
     if (larger)
-        survey->locks = larger;
+        scan->locks = larger;
     return larger != NULL;
 }
 
@@ -93,12 +93,12 @@ static bool grow_locks(struct scan_state *s) {
 static void on_key_found(void *arg, const char *key) {
     const struct shard_scan *shard = arg;
     struct scan_state *s = shard->state;
-    struct survey *survey = s->survey;
+    struct lock_scan *scan = s->scan;
     uint64_t hash = text_hash(key, strlen(key));
-    struct surveyed *lock;
+    struct scanned_lock *lock;
 
-    if (s->no_memory || !text_begins(key, survey->prefix) || !key[strlen(survey->prefix)] ||
-        fnmatch(survey->pattern, key + strlen(survey->prefix), 0) != 0 ||
+    if (s->no_memory || !text_begins(key, scan->prefix) || !key[strlen(scan->prefix)] ||
+        fnmatch(scan->pattern, key + strlen(scan->prefix), 0) != 0 ||
         is_already_found(s, key, hash))
         return;
     lock = grow_locks(s) ? calloc(1, sizeof *lock + strlen(key) + 1) : NULL;
@@ -110,21 +110,21 @@ static void on_key_found(void *arg, const char *key) {
     lock->string = shard->listing.strings != NULL;
     lock->by_key = (struct table_entry){.owner = lock, .hash = hash};
     table_add(&s->found, &lock->by_key);
-    survey->locks[survey->count++] = lock;
+    scan->locks[scan->count++] = lock;
 }
 
 /* ---- scanning in batches ---- */
 
 static void request_batch(struct shard_scan *shard) {
-    const struct survey *survey = shard->state->survey;
+    const struct lock_scan *scan = shard->state->scan;
     const struct request request = {.kind = REQ_LIST,
                                     .listing = &shard->listing,
-                                    .patient = survey->deadline_ms != 0};
+                                    .patient = scan->deadline_ms != 0};
 
     shard->begun_us = clock_now_us();
     shard->state->pending_batches++;
     store_begin(shard->store_lock, &request,
-                request.patient ? survey->deadline_ms : connect_deadline_ms(survey->connect));
+                request.patient ? scan->deadline_ms : connect_deadline_ms(scan->connect));
 }
 
 /* Appends a shard scan to the list without starting it. Returns NULL if out of memory. */
@@ -173,7 +173,7 @@ static void add_probe_scan(struct scan_state *s, unsigned number) {
 /* Starts the scan `shard` and all scans after it in the list. */
 static void start_shard_scans(struct scan_state *s, struct shard_scan *shard) {
     for (; shard && !s->no_memory; shard = shard->next) {
-        shard->store_lock = store_lock_new(s->survey->store, shard->key, shard);
+        shard->store_lock = store_lock_new(s->scan->store, shard->key, shard);
         if (shard->store_lock)
             request_batch(shard);
         else
@@ -205,17 +205,17 @@ static bool claim_server(struct scan_state *s, struct shard_scan *shard) {
             continue;
         /* Two scans reached one primary: a slot has moved, so a primary is missed. */
         if (s->has_cluster_map)
-            error_set(&s->survey->missing, FAILED, EXIT_UNREACHABLE,
+            error_set(&s->scan->missing, FAILED, EXIT_UNREACHABLE,
                       "slots of the cluster moved during the scan: retry");
         return false;
     }
     shard->is_scanner = true;
     if (shard->listing.moves_away)
         error_set(
-            &s->survey->missing, FAILED, EXIT_UNREACHABLE,
+            &s->scan->missing, FAILED, EXIT_UNREACHABLE,
             "a slot is moving to a node that has no slot yet, and cannot be searched: retry soon");
     if (!s->has_cluster_map && (!shard->is_first || shard->listing.is_shard))
-        s->survey->sharded = true;
+        s->scan->sharded = true;
     if (!shard->is_first)
         return true;
     shard->listing.shard = NULL;
@@ -226,15 +226,15 @@ static bool claim_server(struct scan_state *s, struct shard_scan *shard) {
 }
 
 static void update_totals(struct scan_state *s) {
-    struct survey *survey = s->survey;
+    struct lock_scan *scan = s->scan;
 
-    survey->keys = survey->scanned = 0;
+    scan->keys = scan->scanned = 0;
     for (const struct shard_scan *shard = s->first; shard; shard = shard->next) {
-        survey->keys += shard->is_scanner ? shard->listing.keys : 0;
-        survey->scanned += shard->scanned;
+        scan->keys += shard->is_scanner ? shard->listing.keys : 0;
+        scan->scanned += shard->scanned;
         if (shard->is_first) {
-            survey->unreadable = shard->listing.unreadable;
-            memcpy(survey->damaged, shard->listing.damaged, sizeof survey->damaged);
+            scan->unreadable = shard->listing.unreadable;
+            memcpy(scan->damaged, shard->listing.damaged, sizeof scan->damaged);
         }
     }
 }
@@ -250,7 +250,7 @@ static void continue_shard_scan(struct scan_state *s, struct shard_scan *shard) 
     shard->scanned = listing->next && scanned < listing->keys ? scanned : listing->keys;
     if (listing->next) {
         request_batch(shard);
-    } else if (s->survey->strings && !listing->strings) {
+    } else if (s->scan->strings && !listing->strings) {
         listing->strings = s->strings; /* scan again, this time for string keys */
         shard->scanned = 0;
         request_batch(shard);
@@ -263,8 +263,8 @@ static void continue_shard_scan(struct scan_state *s, struct shard_scan *shard) 
 static bool record_missing_primary(struct scan_state *s, const struct error *why) {
     if (!s->has_cluster_map || (why->cause != CAUSE_AWAY && why->cause != CAUSE_TOPOLOGY))
         return false;
-    if (!*s->survey->missing.text)
-        s->survey->missing = *why;
+    if (!*s->scan->missing.text)
+        s->scan->missing = *why;
     return true;
 }
 
@@ -275,12 +275,12 @@ static bool on_batch_reply(struct scan_state *s, struct shard_scan *shard,
                            const struct store_event *event) {
     s->pending_batches--;
     if (event->outcome == DONE && shard->is_first && s->has_cluster_map) {
-        s->survey->sharded = shard->listing.is_shard;
+        s->scan->sharded = shard->listing.is_shard;
         start_shard_scans(s, shard->next);
     } else if (event->outcome == DONE) {
         continue_shard_scan(s, shard);
     } else if (!s->has_cluster_map && !shard->is_first && event->why.cause == CAUSE_TOPOLOGY) {
-        s->survey->sharded = true;
+        s->scan->sharded = true;
     } else {
         return record_missing_primary(s, &event->why);
     }
@@ -290,30 +290,30 @@ static bool on_batch_reply(struct scan_state *s, struct shard_scan *shard,
 /* ---- peek requests ---- */
 
 static void send_peek(struct scan_state *s, struct peek_request *peek,
-                      struct surveyed *lock_found) {
+                      struct scanned_lock *lock_found) {
     static struct waiter none;
     const struct request request = {.kind = REQ_PEEK,
                                     .waiters = &none,
                                     .holders = peek->holders,
                                     .holders_room = peek->holders ? REPORT_LISTED : 0,
-                                    .history = s->survey->histories ? &peek->history : NULL};
+                                    .history = s->scan->histories ? &peek->history : NULL};
 
     peek->lock_found = lock_found;
-    peek->store_lock = store_lock_new(s->survey->store, lock_found->key, peek);
+    peek->store_lock = store_lock_new(s->scan->store, lock_found->key, peek);
     if (!peek->store_lock) {
         s->no_memory = true;
         return;
     }
     s->pending_peeks++;
-    store_begin(peek->store_lock, &request, connect_deadline_ms(s->survey->connect));
+    store_begin(peek->store_lock, &request, connect_deadline_ms(s->scan->connect));
 }
 
 static void send_more_peeks(struct scan_state *s) {
-    if (s->survey->only_names)
-        s->peeked = s->survey->count;
-    for (unsigned i = 0; i < MAX_PEEKS && s->peeked < s->survey->count && !s->no_memory; i++)
+    if (s->scan->only_names)
+        s->peeked = s->scan->count;
+    for (unsigned i = 0; i < MAX_PEEKS && s->peeked < s->scan->count && !s->no_memory; i++)
         if (!s->peeks[i].store_lock)
-            send_peek(s, &s->peeks[i], s->survey->locks[s->peeked++]);
+            send_peek(s, &s->peeks[i], s->scan->locks[s->peeked++]);
 }
 
 static void free_peek(struct peek_request *peek) {
@@ -327,7 +327,7 @@ static void free_peek(struct peek_request *peek) {
  * peek that lists them. Returns false if the whole scan must fail. */
 static bool on_peek_reply(struct scan_state *s, struct peek_request *peek,
                           const struct store_event *event) {
-    struct surveyed *lock_found = peek->lock_found;
+    struct scanned_lock *lock_found = peek->lock_found;
     bool has_holders = peek->holders != NULL;
     unsigned stopping =
         has_holders ? report_count_stopping(&event->answer, peek->holders) : event->answer.stopping;
@@ -336,7 +336,7 @@ static bool on_peek_reply(struct scan_state *s, struct peek_request *peek,
     s->pending_peeks--;
     if (event->outcome != DONE)
         return record_missing_primary(s, &event->why) ||
-               s->survey->on_error(s->survey->arg, lock_found->key, &event->why);
+               s->scan->on_error(s->scan->arg, lock_found->key, &event->why);
     if (!has_holders && event->answer.holding > 1) { /* any holder may be a stop marker */
         peek->holders = calloc(REPORT_LISTED, sizeof *peek->holders);
         s->no_memory = s->no_memory || !peek->holders;
@@ -348,10 +348,10 @@ static bool on_peek_reply(struct scan_state *s, struct peek_request *peek,
     lock_found->answer = holder_pack(&event->answer);
     /* A fence shows that a vlock has acquired the key since the scan, so it is a lock. */
     lock_found->string = lock_found->string && !event->answer.fence;
-    if (s->survey->histories)
+    if (s->scan->histories)
         lock_found->history = last_result_pack(&peek->history);
     s->no_memory =
-        s->no_memory || !lock_found->answer || (s->survey->histories && !lock_found->history);
+        s->no_memory || !lock_found->answer || (s->scan->histories && !lock_found->history);
     return true;
 }
 
@@ -375,7 +375,7 @@ static void merge_members(struct members *all, const struct members *reply) {
 static enum outcome handle_replies(struct scan_state *s, struct error *why) {
     struct store_event event = {0};
 
-    while (store_next(s->survey->store, &event)) {
+    while (store_next(s->scan->store, &event)) {
         if (event.news != STORE_ANSWERED)
             continue;
         if (is_shard_scan(s, event.lock) ? !on_batch_reply(s, event.lock->owner, &event)
@@ -383,7 +383,7 @@ static enum outcome handle_replies(struct scan_state *s, struct error *why) {
             return error_because(why, event.why.cause,
                                  error_set(why, FAILED, event.why.status, "%s", event.why.text));
         if (event.outcome == DONE)
-            merge_members(&s->survey->members, &event.answer.members);
+            merge_members(&s->scan->members, &event.answer.members);
         if (s->no_memory)
             return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
         event = (struct store_event){0};
@@ -392,11 +392,11 @@ static enum outcome handle_replies(struct scan_state *s, struct error *why) {
 }
 
 static enum outcome run_scan_loop(struct scan_state *s, struct error *why) {
-    struct survey *survey = s->survey;
+    struct lock_scan *scan = s->scan;
 
     add_probe_scan(s, 0);
     start_shard_scans(s, s->first);
-    while (s->no_memory || s->pending_batches || s->pending_peeks || s->peeked < survey->count) {
+    while (s->no_memory || s->pending_batches || s->pending_peeks || s->peeked < scan->count) {
         int64_t now_ms = clock_now_ms();
 
         if (handle_replies(s, why) != DONE)
@@ -406,11 +406,11 @@ static enum outcome run_scan_loop(struct scan_state *s, struct error *why) {
             return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
         if (now_ms >= s->next_progress_ms) {
             s->next_progress_ms = now_ms + PROGRESS_MS;
-            if (!survey->only_names && !survey->progress(survey->arg, survey))
+            if (!scan->only_names && !scan->progress(scan->arg, scan))
                 return error_set(why, STOPPED, EXIT_UNREACHABLE, "stopped");
         }
         if ((s->pending_batches || s->pending_peeks) &&
-            lock_poll_sleep(survey->store, survey->loop, s->next_progress_ms) == WAKE_STOP)
+            lock_poll_sleep(scan->store, scan->loop, s->next_progress_ms) == WAKE_STOP)
             return STOPPED;
     }
     return DONE;
@@ -419,8 +419,8 @@ static enum outcome run_scan_loop(struct scan_state *s, struct error *why) {
 /* Sets s->begins to the text with which every matching key starts: the prefix, followed by the
  * pattern up to its first special character. */
 static void build_key_prefix(struct scan_state *s) {
-    const char *pattern = s->survey->pattern;
-    char *to = stpcpy(s->begins, s->survey->prefix);
+    const char *pattern = s->scan->pattern;
+    char *to = stpcpy(s->begins, s->scan->prefix);
     size_t plain = strcspn(pattern, "*?[\\"), room = (size_t)(s->begins + KEY_MAX_BYTES - to);
 
     memcpy(to, pattern, plain < room ? plain : room);
@@ -433,23 +433,23 @@ static void build_scan_pattern(struct scan_state *s) {
     char *to = s->strings;
     size_t plain;
 
-    for (const char *at = s->survey->prefix; *at; at++) {
+    for (const char *at = s->scan->prefix; *at; at++) {
         if (strchr("*?[]\\", *at))
             *to++ = '\\';
         *to++ = *at;
     }
-    plain = strcspn(s->survey->pattern, "[\\");
-    memcpy(to, s->survey->pattern, plain);
-    to[plain] = s->survey->pattern[plain] ? '*' : '\0';
+    plain = strcspn(s->scan->pattern, "[\\");
+    memcpy(to, s->scan->pattern, plain);
+    to[plain] = s->scan->pattern[plain] ? '*' : '\0';
 }
 
-enum outcome survey_run(struct survey *survey, struct error *why) {
+enum outcome lock_scan_run(struct lock_scan *scan, struct error *why) {
     struct scan_state *s = calloc(1, sizeof *s);
     enum outcome outcome;
 
     if (!s)
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
-    s->survey = survey;
+    s->scan = scan;
     s->next_progress_ms = clock_now_ms() + PROGRESS_MS;
     build_key_prefix(s);
     build_scan_pattern(s);
@@ -466,16 +466,16 @@ enum outcome survey_run(struct survey *survey, struct error *why) {
     return outcome;
 }
 
-void survey_forget(struct surveyed *lock) {
+void scanned_lock_free(struct scanned_lock *lock) {
     free(lock->answer);
     free(lock->history);
     free(lock);
 }
 
-void survey_free(struct survey *survey) {
-    for (unsigned i = 0; i < survey->count; i++)
-        survey_forget(survey->locks[i]);
-    free(survey->locks);
-    survey->locks = NULL;
-    survey->count = 0;
+void lock_scan_free(struct lock_scan *scan) {
+    for (unsigned i = 0; i < scan->count; i++)
+        scanned_lock_free(scan->locks[i]);
+    free(scan->locks);
+    scan->locks = NULL;
+    scan->count = 0;
 }

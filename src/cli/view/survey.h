@@ -28,7 +28,7 @@
 #include "lock/holder.h"
 #include "store/store.h"
 
-struct surveyed {
+struct scanned_lock {
     struct table_entry by_key;
     struct packed *answer;  /* the lock's state; NULL: the peek failed, or was not done in time */
     struct packed *history; /* the last result; NULL: not requested */
@@ -38,7 +38,7 @@ struct surveyed {
     char key[];
 };
 
-struct survey {
+struct lock_scan {
     /* set by the caller */
     struct store *store;
     struct loop *loop;
@@ -50,12 +50,12 @@ struct survey {
     bool only_names; /* only collect keys: send no peeks, and call neither callback */
     int64_t deadline_ms; /* if not 0: retry through an outage, but only until this time */
     /* Called once a second. Returns false to stop the scan. */
-    bool (*progress)(void *arg, const struct survey *survey);
+    bool (*progress)(void *arg, const struct lock_scan *scan);
     /* Called if the state of a lock cannot be read. Returns false to stop the scan. */
     bool (*on_error)(void *arg, const char *key, const struct error *why);
     void *arg;
     /* the result */
-    struct surveyed **locks;
+    struct scanned_lock **locks;
     unsigned count;
     uint64_t scanned, keys; /* keys examined so far, and total number of keys; 0: unknown */
     bool sharded;           /* the store has several shards, and some may have been missed */
@@ -67,11 +67,11 @@ struct survey {
 
 /* Runs the scan and fills in the result, even if the scan ends early. Returns DONE; STOPPED if the
  * event loop had to stop or `progress` returned false; or FAILED, with the reason in `why`. */
-enum outcome survey_run(struct survey *survey, struct error *why);
+enum outcome lock_scan_run(struct lock_scan *scan, struct error *why);
 
 /* Frees a lock that the caller has taken out of `locks`. */
-void survey_forget(struct surveyed *lock);
+void scanned_lock_free(struct scanned_lock *lock);
 
-void survey_free(struct survey *survey);
+void lock_scan_free(struct lock_scan *scan);
 
 #endif
