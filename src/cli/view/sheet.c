@@ -19,9 +19,10 @@ enum {
     MIN_TEXT_COLUMNS = 16    /* needed after `lead`; with fewer, the terminal does the wrapping */
 };
 
-struct sheet sheet_for(FILE *to) {
-    return (struct sheet){.to = to,
-                          .columns = isatty(STDOUT_FILENO) ? terminal_columns(STDOUT_FILENO) : 0};
+struct text_wrap text_wrap_for_stdout(FILE *to) {
+    return (struct text_wrap){.to = to,
+                              .columns =
+                                  isatty(STDOUT_FILENO) ? terminal_columns(STDOUT_FILENO) : 0};
 }
 
 /* How undesirable a line break at a space is. The comments show spaces with that cost. */
@@ -87,24 +88,24 @@ static unsigned first_word_width(char *text) {
     return used;
 }
 
-static void print_wrapped(const struct sheet *sheet, const char *lead, char *text) {
+static void print_wrapped(const struct text_wrap *wrap, const char *lead, char *text) {
     const unsigned indent = (unsigned)strlen(lead);
     bool is_rest = false; /* `text` starts in the middle of a word that was broken */
 
     if (!*text)
-        fprintf(sheet->to, "%s\n", lead);
+        fprintf(wrap->to, "%s\n", lead);
     for (; *text; lead = "") {
         /* Escape text that a CI runner would execute as a workflow command at the start of a
          * line. */
         const char *mark = workflow_line_mark(text), *escape = mark ? "\\x3a" : "";
-        unsigned columns = sheet->columns - (unsigned)strlen(escape), at = indent, word;
+        unsigned columns = wrap->columns - (unsigned)strlen(escape), at = indent, word;
         size_t length;
 
         text += mark ? mark + 1 - text : 0;
         word = first_word_width(text);
         if (!is_rest && word > columns - indent && word <= columns - MIN_INDENT) {
             if (lead[strspn(lead, " ")])
-                fprintf(sheet->to, "%s\n", lead);
+                fprintf(wrap->to, "%s\n", lead);
             lead = "";
             at = columns - word;
         }
@@ -112,12 +113,12 @@ static void print_wrapped(const struct sheet *sheet, const char *lead, char *tex
         is_rest = length == 0;
         if (is_rest)
             length = find_break_in_word(text, columns - at);
-        fprintf(sheet->to, "%-*s%s%.*s\n", (int)at, lead, escape, (int)length, text);
+        fprintf(wrap->to, "%-*s%s%.*s\n", (int)at, lead, escape, (int)length, text);
         text += length + strspn(text + length, " ");
     }
 }
 
-void sheet_put(const struct sheet *sheet, const char *lead, const char *format, ...) {
+void text_wrap_printf(const struct text_wrap *wrap, const char *lead, const char *format, ...) {
     char *text, *safe = NULL;
     va_list args;
     int length;
@@ -132,11 +133,11 @@ void sheet_put(const struct sheet *sheet, const char *lead, const char *format, 
         free(text);
     }
     if (!safe)
-        (void)getc(sheet->to); /* out of memory: reading a write-only stream sets its error flag */
-    else if (sheet->columns >= strlen(lead) + MIN_TEXT_COLUMNS)
-        print_wrapped(sheet, lead, safe);
+        (void)getc(wrap->to); /* out of memory: reading a write-only stream sets its error flag */
+    else if (wrap->columns >= strlen(lead) + MIN_TEXT_COLUMNS)
+        print_wrapped(wrap, lead, safe);
     else
-        fprintf(sheet->to, "%s%s\n", lead, safe);
+        fprintf(wrap->to, "%s%s\n", lead, safe);
     free(safe);
 }
 
@@ -145,17 +146,17 @@ void sheet_put(const struct sheet *sheet, const char *lead, const char *format, 
  * newline. */
 static bool wrap_message(const void *by, const char *bytes, size_t length, bool needed) {
     static const char lead[] = "vlock: ";
-    struct sheet sheet = {.columns = terminal_columns(STDERR_FILENO)};
+    struct text_wrap wrap = {.columns = terminal_columns(STDERR_FILENO)};
     char *text = strndup(bytes + strlen(lead), length - strlen(lead) - 1);
     struct memory_text lines = {.to = NULL};
     bool is_whole;
 
     (void)by;
     (void)needed;
-    if (text && sheet.columns >= strlen(lead) + MIN_TEXT_COLUMNS)
-        sheet.to = memory_open(&lines);
-    if (sheet.to)
-        print_wrapped(&sheet, lead, text);
+    if (text && wrap.columns >= strlen(lead) + MIN_TEXT_COLUMNS)
+        wrap.to = memory_open(&lines);
+    if (wrap.to)
+        print_wrapped(&wrap, lead, text);
     is_whole = memory_close(&lines);
     if (is_whole) {
         lines.text[lines.length - 1] = bytes[length - 1];
@@ -166,7 +167,7 @@ static bool wrap_message(const void *by, const char *bytes, size_t length, bool 
     return is_whole;
 }
 
-void sheet_wrap_messages(struct messages *messages) {
+void text_wrap_enable_for_messages(struct messages *messages) {
     if (!messages->json && isatty(STDERR_FILENO))
         messages->carry = wrap_message;
 }

@@ -8,24 +8,24 @@
 
 #include "base/message.h"
 
-struct sheet {
+struct text_wrap {
     FILE *to;
     unsigned columns; /* the terminal's width; 0: stdout is not a terminal */
 };
 
 /* Returns the settings for wrapping to the width of stdout. The text is written to `to`, a stream
  * whose content the caller sends to stdout. */
-struct sheet sheet_for(FILE *to);
+struct text_wrap text_wrap_for_stdout(FILE *to);
 
 /* Prints `lead`, which must be ASCII, and then the formatted text with unprintable characters
  * escaped. On a terminal the text wraps between words, and continuation lines are indented by the
  * width of `lead`. A number stays with the words next to it, as in "pid 7" or a date and its time.
  * A word too long for the indented line, such as a URL, is shifted left, and is broken only if it
  * is about as wide as the terminal. */
-void sheet_put(const struct sheet *sheet, const char *lead, const char *format, ...)
+void text_wrap_printf(const struct text_wrap *wrap, const char *lead, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
 /* Enables word wrapping for `messages` if stderr is a terminal and they are not JSON. */
-void sheet_wrap_messages(struct messages *messages);
+void text_wrap_enable_for_messages(struct messages *messages);
 
 #endif
