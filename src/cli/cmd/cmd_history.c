@@ -19,7 +19,7 @@ static enum outcome show_history(struct context *ctx, struct error *why) {
     if (store_omits_history(&answer))
         return error_set(why, FAILED, EXIT_UNREACHABLE,
                          "the history cannot be read while the lock's slot is moving: retry soon");
-    timeline_make(&timeline, &events, &history, &answer);
+    timeline_build(&timeline, &events, &history, &answer);
     if (events.damaged)
         message_warning(&ctx->messages, "a part of the history is damaged, and is left out");
     if (report_is_unseen(&answer, &history) && !timeline.count)
@@ -31,9 +31,9 @@ static enum outcome show_history(struct context *ctx, struct error *why) {
         message_note(&ctx->messages, "the lock is held or paused now: see 'vlock status'");
     print_begin(&print);
     if (print.to && ctx->messages.json)
-        timeline_json(print.to, &timeline, ctx->name, ctx->key, ctx->address.shown);
+        timeline_print_json(print.to, &timeline, ctx->name, ctx->key, ctx->address.shown);
     else if (print.to)
-        timeline_table(print.to, &timeline);
+        timeline_print_table(print.to, &timeline);
     return print_end(&print, ctx->found, why);
 }
 

@@ -215,13 +215,13 @@ static enum outcome print_list(struct list_command *f, enum outcome found,
     if (!print.to)
         return print_end(&print, process, why);
     if (options->value[OPT_JSON])
-        list_json(print.to, &list);
+        list_print_json(print.to, &list);
     else if (options->value[OPT_PLAIN_NAMES])
-        f->unnamed = list_names(print.to, &list);
+        f->unnamed = list_print_names(print.to, &list);
     else if (options->value[OPT_OPENMETRICS])
-        f->unnamed = list_metrics(print.to, &list);
+        f->unnamed = list_print_metrics(print.to, &list);
     else if (f->scan.count)
-        list_table(print.to, &list);
+        list_print_table(print.to, &list);
     else if (list.complete && !list.late && isatty(STDERR_FILENO))
         print_no_locks(f, list.runs);
     return print_end(&print, process, why);

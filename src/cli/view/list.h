@@ -17,18 +17,18 @@ struct list {
 };
 
 /* Prints a table for people. On a terminal, fits the table to the terminal's width. */
-void list_table(FILE *to, const struct list *list);
+void list_print_table(FILE *to, const struct list *list);
 
 /* Prints the output of --json. */
-void list_json(FILE *to, const struct list *list);
+void list_print_json(FILE *to, const struct list *list);
 
 /* Prints the output of --names, one name per line. Omits names with a control character, which
  * could break the line. Returns the number of names omitted. */
-unsigned list_names(FILE *to, const struct list *list);
+unsigned list_print_names(FILE *to, const struct list *list);
 
 /* Prints the output of --openmetrics. Omits locks whose name has a control character or is not
  * UTF-8: escaping could give two locks the same label, and the collector would then reject all
  * metrics. Returns the number of locks omitted. */
-unsigned list_metrics(FILE *to, const struct list *list);
+unsigned list_print_metrics(FILE *to, const struct list *list);
 
 #endif

@@ -16,14 +16,14 @@ struct timeline {
 /* Fills *out with the stored `events`, plus the events that can only be derived from the lock's
  * state: deaths that the store has not recorded yet, and the last run if there are no stored
  * events, as on a quorum. */
-void timeline_make(struct timeline *out, const struct events *events,
-                   const struct last_result *history, const struct answer *now);
+void timeline_build(struct timeline *out, const struct events *events,
+                    const struct last_result *history, const struct answer *now);
 
 /* Returns true for a death, and for a run that has not succeeded. */
 bool timeline_is_failure(const struct event *event);
 
-void timeline_table(FILE *to, const struct timeline *timeline);
-void timeline_json(FILE *to, const struct timeline *timeline, const char *name, const char *key,
-                   const char *store);
+void timeline_print_table(FILE *to, const struct timeline *timeline);
+void timeline_print_json(FILE *to, const struct timeline *timeline, const char *name,
+                         const char *key, const char *store);
 
 #endif
