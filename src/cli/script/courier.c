@@ -32,18 +32,18 @@ static void write_string_list(FILE *to, char *const *words) {
 
 /* Writes the state to a new memfd, which replaces our standard input. Returns false and sets errno
  * on failure. */
-static bool write_state_to_memfd(const struct parcel *parcel) {
+static bool write_state_to_memfd(const struct exec_state *state) {
     int fd = file_in_memory(FILE_NAME);
     FILE *to = fd < 0 || dup2(fd, STDIN_FILENO) < 0 ? NULL : fdopen(fd, "w");
     bool done;
 
     if (!to)
         return false;
-    fwrite(&parcel->shell.process, sizeof parcel->shell.process, 1, to);
-    write_string_list(to, parcel->shell.argv);
-    write_string_list(to, parcel->shell.env);
-    write_string_list(to, parcel->argv);
-    write_string_list(to, parcel->env);
+    fwrite(&state->shell.process, sizeof state->shell.process, 1, to);
+    write_string_list(to, state->shell.argv);
+    write_string_list(to, state->shell.env);
+    write_string_list(to, state->argv);
+    write_string_list(to, state->env);
     done = !ferror(to);
     return fclose(to) == 0 && done;
 }
@@ -62,13 +62,13 @@ static int wait_for_shell_exit(void *arg) {
 /* CLONE_PARENT makes the helper a child of the shell, so that the vlock which replaces the shell
  * can reap it. An orphan might stay a zombie, as PID 1 of a container may not reap it. QEMU in user
  * mode refuses this clone(), so fall back to fork(). */
-enum outcome courier_send(const struct parcel *parcel, pid_t *courier, struct error *why) {
+enum outcome exec_state_save(const struct exec_state *state, pid_t *helper, struct error *why) {
     static _Alignas(64) char stack[STACK_BYTES];
     static pid_t shell;
     pid_t pid = -1;
 
-    shell = parcel->shell.process.pid;
-    if (write_state_to_memfd(parcel)) {
+    shell = state->shell.process.pid;
+    if (write_state_to_memfd(state)) {
         pid = clone(wait_for_shell_exit, stack + sizeof stack, CLONE_PARENT | SIGCHLD, &shell);
         if (pid < 0 && (pid = fork()) == 0)
             _exit(wait_for_shell_exit(&shell));
@@ -77,7 +77,7 @@ enum outcome courier_send(const struct parcel *parcel, pid_t *courier, struct er
         return error_set(why, FAILED, EXIT_SYSTEM,
                          "cannot save the script's command line: %s: " SCRIPT_USE_RUN,
                          strerror(errno));
-    *courier = pid;
+    *helper = pid;
     return DONE;
 }
 
@@ -94,28 +94,28 @@ static bool parse_string_list(char ***at, char ***list) {
     return true;
 }
 
-static bool read_state(int fd, struct parcel *parcel) {
+static bool read_state(int fd, struct exec_state *state) {
     static char **words; /* never freed: becomes our argv and environment */
-    struct shell *shell = &parcel->shell;
+    struct shell *shell = &state->shell;
     bool whole = read(fd, &shell->process, sizeof shell->process) == (ssize_t)sizeof shell->process;
     char **at = words = words_read(fd);
 
     return whole && words && parse_string_list(&at, &shell->argv) &&
-           parse_string_list(&at, &shell->env) && parse_string_list(&at, &parcel->argv) &&
-           parse_string_list(&at, &parcel->env);
+           parse_string_list(&at, &shell->env) && parse_string_list(&at, &state->argv) &&
+           parse_string_list(&at, &state->env);
 }
 
-enum outcome courier_receive(pid_t courier, struct parcel *parcel, struct error *why) {
+enum outcome exec_state_load(pid_t helper, struct exec_state *state, struct error *why) {
     char path[PROCESS_PATH_BYTES], name[64] = "";
     int fd;
 
-    if (readlink(process_path(path, courier, "fd/0"), name, sizeof name - 1) < 0 ||
+    if (readlink(process_path(path, helper, "fd/0"), name, sizeof name - 1) < 0 ||
         !strstr(name, "memfd:" FILE_NAME) || (fd = open(path, O_RDONLY | O_CLOEXEC)) < 0 ||
-        !read_state(fd, parcel))
+        !read_state(fd, state))
         return error_set(why, FAILED, EXIT_SYSTEM,
                          "the output of 'vlock script' works only once, at once, and for the same "
                          "user: write " SCRIPT_LINE ", or " SCRIPT_USE_RUN);
-    if (kill(courier, SIGKILL) == 0)
-        waitpid(courier, NULL, 0);
+    if (kill(helper, SIGKILL) == 0)
+        waitpid(helper, NULL, 0);
     return DONE;
 }

@@ -13,17 +13,17 @@
 #include "base/outcome.h"
 #include "cli/script/shell.h"
 
-struct parcel {
+struct exec_state {
     struct shell shell;
     char **argv, **env; /* those of the vlock in the eval line */
 };
 
 /* Starts a helper process that keeps the state, and returns its PID in the second parameter.
  * FAILED/71 if a system call fails. */
-enum outcome courier_send(const struct parcel *parcel, pid_t *courier, struct error *why);
+enum outcome exec_state_save(const struct exec_state *state, pid_t *helper, struct error *why);
 
 /* Reads the state from the helper process with the given PID, and kills that process. Call it only
  * once. FAILED/71 if the process is not such a helper. */
-enum outcome courier_receive(pid_t courier, struct parcel *parcel, struct error *why);
+enum outcome exec_state_load(pid_t helper, struct exec_state *state, struct error *why);
 
 #endif
