@@ -18,22 +18,23 @@
 #include "cli/script/shell.h"
 #include "conf/options.h"
 
-#define MARK_VARIABLE "VLOCK_SCRIPT"
+#define SCRIPT_VAR_NAME "VLOCK_SCRIPT"
 
-enum { MARK_BYTES = 24 * (RUN_LOCKS_MAX + 6) };
+enum { SCRIPT_VAR_BYTES = 24 * (RUN_LOCKS_MAX + 6) };
 
 /* Writes the environment entry for a child of this process into `entry`. The child's PID is left
  * out, with room to append it. With `pins_directory`, the restarted script must be in our current
  * directory when it reaches the eval line. */
-enum outcome mark_write(char entry[MARK_BYTES], const struct options *options, bool pins_directory,
-                        struct error *why);
+enum outcome script_var_format(char entry[SCRIPT_VAR_BYTES], const struct options *options,
+                               bool pins_directory, struct error *why);
 
 /* Returns the value of VLOCK_SCRIPT in the shell's initial environment if it names that shell's PID
  * and parent. Otherwise returns NULL. */
-const char *mark_find(const struct shell *shell);
+const char *script_var_find(const struct shell *shell);
 
 /* Checks that the value of VLOCK_SCRIPT covers all locks that `options` request, and that the
  * script is in the pinned directory, if any. FAILED/64 if not. */
-enum outcome mark_check(const char *mark, const struct options *options, struct error *why);
+enum outcome script_var_check(const char *script_var, const struct options *options,
+                              struct error *why);
 
 #endif
