@@ -40,6 +40,6 @@ void script_print_failure(int status);
 
 /* Call before printing help or the version. If a shell may be about to eval our output, prints code
  * that fails instead, and redirects stdout to stderr for the text. */
-void script_divert_text(bool has_name);
+void script_redirect_help(bool has_name);
 
 #endif

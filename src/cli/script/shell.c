@@ -181,7 +181,7 @@ enum outcome shell_find(struct shell *shell, struct error *why) {
 
 /* Checks twice, PIPELINE_MS apart: zsh sleeps briefly while it sets up a pipeline, and then looks
  * like the reader of our output. */
-bool shell_captures_us(void) {
+bool shell_captures_stdout(void) {
     struct shell shell = {0};
 
     if (shell_find(&shell, NULL) != DONE || shell.is_indirect)
@@ -190,7 +190,7 @@ bool shell_captures_us(void) {
     return shell_find(&shell, NULL) == DONE && !shell.is_indirect;
 }
 
-bool shell_reads_input(const struct shell *shell) {
+bool shell_reads_stdin(const struct shell *shell) {
     bool is_text;
 
     return !shell->process.is_fork &&

@@ -38,10 +38,10 @@ struct shell {
 enum outcome shell_find(struct shell *shell, struct error *why);
 
 /* Returns true if we run in $(...), with no other program in between. */
-bool shell_captures_us(void);
+bool shell_captures_stdout(void);
 
 /* Returns true if the shell reads commands from a terminal, a pipe or the like. */
-bool shell_reads_input(const struct shell *shell);
+bool shell_reads_stdin(const struct shell *shell);
 
 /* Returns true if the shell had the file open that `path` names. */
 bool shell_has_file_open(const struct shell *shell, const char *path);
