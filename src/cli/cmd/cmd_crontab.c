@@ -62,14 +62,14 @@ static enum outcome read_input(const char *file, const struct child_found *found
 /* Prints `heading` and the jobs whose conversion had the given result. Returns false, and prints
  * nothing, if there are no such jobs. */
 static bool print_job_group(const struct messages *messages, const struct crontab_report *reports,
-                            enum crontab_fate fate, const char *heading) {
+                            enum crontab_report_kind kind, const char *heading) {
     bool any = false;
 
     for (const struct crontab_report *at = reports; at->line; at++)
-        if (at->fate == fate) {
+        if (at->kind == kind) {
             if (!any)
                 message_note(messages, "%s", heading);
-            if (fate == CRONTAB_REFUSED) /* print_line_errors() gives the reason */
+            if (kind == CRONTAB_REFUSED) /* print_line_errors() gives the reason */
                 message_note(messages, "  line %u: %s", at->line, at->outline);
             else
                 message_note(messages, "  line %u: %s (%s)", at->line, at->outline, at->text);
@@ -82,7 +82,7 @@ static void print_conversion_caveats(const struct messages *messages,
                                      const struct crontab_setup *setup) {
     message_note(messages, "if each host needs a job, write '" CRONTAB_EACH_HOST
                            "' above it, and convert again");
-    message_note(messages, "nothing starts without the store, which is %s%s", setup->shown,
+    message_note(messages, "nothing starts without the store, which is %s%s", setup->display_url,
                  setup->is_local ? "; other hosts do not see it: to share the jobs, name a server"
                                  : "");
     if (!setup->has_prefix)
@@ -115,14 +115,14 @@ static void print_changes(const struct messages *messages, const struct crontab_
         message_note(messages, "the store still expects their runs: once no host has the converted "
                                "lines, use 'vlock forget' for each that 'vlock list --runs' shows");
     if (!locks && !overlaps && !updates && !restores)
-        message_note(messages, "no job was %s", setup->terms.undoes ? "restored" : "converted");
-    print_job_group(messages, reports, CRONTAB_LEFT, "these jobs stay as they are:");
+        message_note(messages, "no job was %s", setup->params.undoes ? "restored" : "converted");
+    print_job_group(messages, reports, CRONTAB_UNCHANGED, "these jobs stay as they are:");
     print_job_group(messages, reports, CRONTAB_REFUSED, "these jobs cannot be converted:");
 }
 
 /* Warns if TZ is set here and a converted job has no explicit time zone. In a container, the cron
  * daemon has the same TZ as we do, but does not pass it to its jobs. */
-static void warn_of_zone(const struct messages *messages, const struct crontab_terms *terms,
+static void warn_of_zone(const struct messages *messages, const struct crontab_params *params,
                          const struct crontab_report *reports) {
     const char *zone = getenv("TZ");
 
@@ -132,7 +132,7 @@ static void warn_of_zone(const struct messages *messages, const struct crontab_t
         message_warning(messages,
                         "TZ is set here, but cron does not pass it to the jobs, which may then "
                         "lose ticks: if the cron daemon has this time zone, add --zone %s%s",
-                        terms->zone.follows ? "CRON_TZ," : "", zone);
+                        params->zone.follows ? "CRON_TZ," : "", zone);
 }
 
 /* Warns if an already converted line has different store options than this command. The line keeps
@@ -170,11 +170,11 @@ static int print_line_errors(const struct messages *messages,
     struct error why = {0};
 
     for (const struct crontab_report *at = reports; at->line; at++)
-        if (at->fate == CRONTAB_DOUBTED) {
+        if (at->kind == CRONTAB_WARNING) {
             message_warning(messages, "line %u: %s", at->line, at->text);
-        } else if (at->fate == CRONTAB_REFUSED || at->fate == CRONTAB_MISTAKEN) {
+        } else if (at->kind == CRONTAB_REFUSED || at->kind == CRONTAB_ERROR) {
             error_set(&why, FAILED, EXIT_DATA, "line %u%s: %s", at->line,
-                      at->fate == CRONTAB_REFUSED ? " is not converted, so each host still runs it"
+                      at->kind == CRONTAB_REFUSED ? " is not converted, so each host still runs it"
                                                   : "",
                       at->text);
             message_error(messages, &why);
@@ -184,7 +184,7 @@ static int print_line_errors(const struct messages *messages,
 
 /* Reads and converts the crontab. Prints the whole converted crontab, or nothing if there is an
  * error. */
-static enum outcome convert_and_print(const char *file, const struct crontab_terms *terms,
+static enum outcome convert_and_print(const char *file, const struct crontab_params *params,
                                       const struct child_found *found,
                                       struct crontab_report **reports, struct error *why) {
     char *text = malloc(CRONTAB_MAX_BYTES + 1);
@@ -196,7 +196,7 @@ static enum outcome convert_and_print(const char *file, const struct crontab_ter
     outcome = text && print.to ? read_input(file, found, text, &length, why)
                                : error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
     if (outcome == DONE)
-        outcome = crontab_convert(text, length, terms, print.to, reports, why);
+        outcome = crontab_convert(text, length, params, print.to, reports, why);
     free(text);
     if (outcome == DONE)
         return print_end(&print, found, why);
@@ -209,19 +209,19 @@ static enum outcome convert_and_print(const char *file, const struct crontab_ter
 static enum outcome read_setup(struct crontab_setup *setup, const struct options *options,
                                const char *file, const struct messages *messages,
                                struct error *why) {
-    struct crontab_terms *terms = &setup->terms;
+    struct crontab_params *params = &setup->params;
 
     /* Do not print a URL given as FILE: it may contain a password. */
     if (file && text_is_url(file) && access(file, F_OK) != 0)
         return error_set(why, FAILED, EXIT_USAGE, "a URL is not a FILE: write -u before it");
     if (conflicts_check(options, why) != DONE ||
-        crontab_zone_read(options->value[OPT_ZONE], &terms->zone, why) != DONE)
+        crontab_zone_parse(options->value[OPT_ZONE], &params->zone, why) != DONE)
         return FAILED;
-    terms->no_system = options->value[OPT_NO_SYSTEM] != NULL;
-    terms->system =
-        options->value[OPT_SYSTEM] || (file && !terms->no_system && is_system_crontab(file));
-    terms->undoes = options->value[OPT_UNDO] != NULL;
-    return terms->undoes ? DONE : crontab_setup_find(setup, options, messages, why);
+    params->no_system = options->value[OPT_NO_SYSTEM] != NULL;
+    params->system =
+        options->value[OPT_SYSTEM] || (file && !params->no_system && is_system_crontab(file));
+    params->undoes = options->value[OPT_UNDO] != NULL;
+    return params->undoes ? DONE : crontab_setup_init(setup, options, messages, why);
 }
 
 int cmd_crontab(const struct options *options, const struct child_found *found) {
@@ -237,16 +237,16 @@ int cmd_crontab(const struct options *options, const struct child_found *found) 
     outcome = read_setup(&setup, options, file, &messages, &why);
     if (outcome == DONE) {
         messages.name = file;
-        outcome = convert_and_print(file, &setup.terms, found, &reports, &why);
+        outcome = convert_and_print(file, &setup.params, found, &reports, &why);
     }
     if (outcome == DONE && reports) {
         messages.name = NULL;
         print_changes(&messages, &setup, reports);
-        if (!setup.terms.undoes && (options->value[OPT_URL] || options->value[OPT_PREFIX]))
+        if (!setup.params.undoes && (options->value[OPT_URL] || options->value[OPT_PREFIX]))
             message_note(&messages,
                          "other locks that a job takes itself get neither -u nor "
                          "--prefix: name the store and the prefix in the job, or in vlock.conf");
-        warn_of_zone(&messages, &setup.terms, reports);
+        warn_of_zone(&messages, &setup.params, reports);
         messages.name = file;
         warn_of_store(&messages, reports);
         warn_of_moved_locks(&messages, reports);
@@ -256,6 +256,6 @@ int cmd_crontab(const struct options *options, const struct child_found *found) 
         status = (int)why.status;
     }
     free(reports);
-    crontab_setup_end(&setup);
+    crontab_setup_free(&setup);
     return status;
 }

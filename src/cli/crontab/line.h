@@ -40,8 +40,8 @@ struct crontab_line {
 
 /* Writes the converted form of `raw_line`, the line from which `job` was read. */
 void crontab_line_write(FILE *to, const char *raw_line, const struct crontab_job *job,
-                        const struct crontab_terms *terms, enum crontab_form form, const char *once,
-                        const char *name);
+                        const struct crontab_params *params, enum crontab_form form,
+                        const char *once, const char *name);
 
 /* Parses `raw_line`, with or without a user field, into *line. Returns false if it is not a
  * converted line. */

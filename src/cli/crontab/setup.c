@@ -131,14 +131,14 @@ static enum outcome find_store(struct crontab_setup *setup, const struct job_set
                             "the URL of -u has a password, or a user that may be one, and cron "
                             "logs and mails each line: use --user and --password-file, or a "
                             "vlock.conf");
-    text_copy(setup->shown, sizeof setup->shown, address.shown, strlen(address.shown));
+    text_copy(setup->display_url, sizeof setup->display_url, address.shown, strlen(address.shown));
     setup->has_prefix = prefix && *prefix;
     setup->is_local = address.kind == ADDRESS_LOCAL;
     address_wipe(&address);
     if (url.file && url.file == job->config.files[own]) {
         user_name(setup->owner, sizeof setup->owner);
-        setup->terms.owner = setup->owner;
-        setup->terms.home = getenv("HOME");
+        setup->params.owner = setup->owner;
+        setup->params.home = getenv("HOME");
     }
     return outcome;
 }
@@ -193,7 +193,7 @@ static enum outcome build_store_options(struct crontab_setup *setup, const struc
     return outcome;
 }
 
-enum outcome crontab_setup_find(struct crontab_setup *setup, const struct options *given,
+enum outcome crontab_setup_init(struct crontab_setup *setup, const struct options *given,
                                 const struct messages *messages, struct error *why) {
     struct job_settings job = {.options = *given};
     bool done;
@@ -206,12 +206,12 @@ enum outcome crontab_setup_find(struct crontab_setup *setup, const struct option
     if (done)
         warn_of_dropped_variables(&job, messages);
     config_free(&job.config);
-    setup->terms.vlock = setup->vlock;
-    setup->terms.store = setup->store;
+    setup->params.vlock = setup->vlock;
+    setup->params.store = setup->store;
     return done ? DONE : FAILED;
 }
 
-void crontab_setup_end(struct crontab_setup *setup) {
+void crontab_setup_free(struct crontab_setup *setup) {
     free(setup->vlock);
     free(setup->store);
 }

@@ -16,8 +16,8 @@
 #include "conf/options.h"
 
 struct crontab_setup {
-    struct crontab_terms terms;    /* the caller sets the fields that are not about the store */
-    char shown[ADDRESS_URL_BYTES]; /* the store's address, for messages */
+    struct crontab_params params; /* the caller sets the fields that are not about the store */
+    char display_url[ADDRESS_URL_BYTES]; /* the store's address, for messages */
     bool is_local, has_prefix;
     char *vlock, *store, owner[USERNAME_BYTES]; /* private */
 };
@@ -26,10 +26,10 @@ struct crontab_setup {
  * vlock's settings from the environment, and warns about those that the jobs will lack. FAILED/78
  * if no store is configured, or if an option cannot be written in a crontab. FAILED/64 for an
  * invalid option. */
-enum outcome crontab_setup_find(struct crontab_setup *setup, const struct options *given,
+enum outcome crontab_setup_init(struct crontab_setup *setup, const struct options *given,
                                 const struct messages *messages, struct error *why);
 
 /* Frees *setup, also after a failure. */
-void crontab_setup_end(struct crontab_setup *setup);
+void crontab_setup_free(struct crontab_setup *setup);
 
 #endif

@@ -18,7 +18,7 @@ static bool is_known_zone(const char *name) {
            text_copy(when.zone, sizeof when.zone, name, strlen(name)) && !when_missing_zone(&when);
 }
 
-enum outcome crontab_zone_read(const char *value, struct crontab_zone *zone, struct error *why) {
+enum outcome crontab_zone_parse(const char *value, struct crontab_zone *zone, struct error *why) {
     struct crontab_zone read = {.name = value};
 
     if (value && strcmp(value, FOLLOW) == 0)

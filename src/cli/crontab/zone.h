@@ -32,7 +32,7 @@ struct crontab_zone_lines {
 
 /* Reads the value of --zone, which may be NULL and must outlive *zone. FAILED/64 for a zone that
  * this machine does not know. */
-enum outcome crontab_zone_read(const char *value, struct crontab_zone *zone, struct error *why);
+enum outcome crontab_zone_parse(const char *value, struct crontab_zone *zone, struct error *why);
 
 /* Writes the value of --once for the valid schedule `when`, preceded by CRON_TZ=ZONE if the job's
  * zone is known. FAILED/65 if the job needs a zone and none is known, or if the value is too

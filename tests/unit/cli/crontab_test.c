@@ -9,7 +9,7 @@
 #define RUN   "/bin/vlock run -n -E 0 --leave-children --on-lost stop-if-taken --hide-store"
 #define DAILY "@daily " RUN " --once '@daily' "
 
-static struct crontab_terms terms = {.vlock = "/bin/vlock", .store = "", .no_system = true};
+static struct crontab_params params = {.vlock = "/bin/vlock", .store = "", .no_system = true};
 static struct crontab_report *reports;
 static struct error why;
 static char *result;
@@ -22,7 +22,7 @@ static bool convert(const char *text) {
     free(result);
     free(reports);
     to = open_memstream(&result, &length);
-    outcome = crontab_convert(text, strlen(text), &terms, to, &reports, &why);
+    outcome = crontab_convert(text, strlen(text), &params, to, &reports, &why);
     fclose(to);
     return outcome == DONE;
 }
@@ -45,9 +45,9 @@ static void expect(const char *text, const char *wanted) {
     check(convert(wanted) && strcmp(result, wanted) == 0, "and a second time changes nothing");
 }
 
-static void expect_fate(const char *text, enum crontab_fate fate, const char *words) {
-    check((fate == CRONTAB_CONVERTED ? convert(text) : is_copied(text)) && reports->line &&
-              reports->fate == fate && strstr(reports->text, words) &&
+static void expect_report(const char *text, enum crontab_report_kind kind, const char *words) {
+    check((kind == CRONTAB_CONVERTED ? convert(text) : is_copied(text)) && reports->line &&
+              reports->kind == kind && strstr(reports->text, words) &&
               !strstr(reports->text, "secret"),
           "%.*s: %s", shown(text), text, words);
 }
@@ -68,13 +68,13 @@ static void test_lines(void) {
            "job-212397-3-\"$LOGNAME\" -c 'job'\n" DAILY "job-212397-2-\"$LOGNAME\" -c 'edited'\n");
     expect("@daily $JOB 'a\tb' \\%;#",
            DAILY "job-467453-\"$LOGNAME\" -c '$JOB '\\''a\tb'\\'' \\%;';#\n");
-    terms.system = true;
+    params.system = true;
     expect("@daily\twww-data\tjob",
            "@daily\twww-data\t" RUN " --once '@daily' job-09d7e5 -c 'job'\n");
-    expect_fate("@daily /bin/job secret", CRONTAB_REFUSED, "no user");
-    expect_fate("@daily root", CRONTAB_REFUSED, "no command");
-    expect_fate("@daily root run-parts /a", CRONTAB_LEFT, "run-parts");
-    terms.system = false;
+    expect_report("@daily /bin/job secret", CRONTAB_REFUSED, "no user");
+    expect_report("@daily root", CRONTAB_REFUSED, "no command");
+    expect_report("@daily root run-parts /a", CRONTAB_UNCHANGED, "run-parts");
+    params.system = false;
 }
 
 static void test_left(void) {
@@ -108,13 +108,13 @@ static void test_left(void) {
     check(is_copied(" # a\t\n\n\t\nA = 'b # %' \n\"B C\"=1\nMAILTO=") && !reports->line,
           "comments, empty lines and variables are copied");
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
-        expect_fate(rows[i][0], CRONTAB_LEFT, rows[i][1]);
+        expect_report(rows[i][0], CRONTAB_UNCHANGED, rows[i][1]);
     for (size_t i = 0; i < sizeof others / sizeof *others; i++)
-        expect_fate(others[i], CRONTAB_CONVERTED, "-");
+        expect_report(others[i], CRONTAB_CONVERTED, "-");
     check(convert("# vlock: each host\n@daily a\n@daily b") && reports[1].line == 3 &&
-              reports[1].fate == CRONTAB_CONVERTED,
+              reports[1].kind == CRONTAB_CONVERTED,
           "the comment is for one job");
-    expect_fate("0 4 */2 * 1 job", CRONTAB_CONVERTED, "both day fields");
+    expect_report("0 4 */2 * 1 job", CRONTAB_CONVERTED, "both day fields");
 }
 
 static void test_refused(void) {
@@ -150,15 +150,15 @@ static void test_refused(void) {
     size_t fitting;
 
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
-        expect_fate(rows[i][0], CRONTAB_REFUSED, rows[i][1]);
+        expect_report(rows[i][0], CRONTAB_REFUSED, rows[i][1]);
     convert(text);
     fitting = strlen(text) + CRONTAB_LINE_MAX + 1 - strlen(result);
     memset(text + strlen(text), 'a', fitting - strlen(text));
     check(convert(text) && strlen(result) == CRONTAB_LINE_MAX + 1, "a result may have 998 bytes");
     text[fitting] = 'a';
-    expect_fate(text, CRONTAB_REFUSED, "998");
+    expect_report(text, CRONTAB_REFUSED, "998");
     memset(text + fitting, 'a', sizeof text - fitting - 1);
-    expect_fate(text, CRONTAB_REFUSED, "998");
+    expect_report(text, CRONTAB_REFUSED, "998");
 }
 
 static void test_zones(void) {
@@ -170,7 +170,7 @@ static void test_zones(void) {
 
     for (size_t i = 0; i < sizeof everywhere / sizeof *everywhere; i++) {
         snprintf(text, sizeof text, "TZ=Asia/Tokyo\n%s job", everywhere[i]);
-        check(convert(text) && reports->fate == CRONTAB_CONVERTED, "no zone affects %s",
+        check(convert(text) && reports->kind == CRONTAB_CONVERTED, "no zone affects %s",
               everywhere[i]);
     }
     for (size_t i = 0; i < sizeof others / sizeof *others; i++) {
@@ -207,11 +207,11 @@ static void test_outlines(void) {
 }
 
 static void test_own_store(void) {
-    terms.owner = "ann";
-    terms.home = "/home/ann";
+    params.owner = "ann";
+    params.home = "/home/ann";
     check(convert("HOME=/home/ann\n@daily job"), "the user's store is found in the same HOME");
     check(!convert("HOME=/\n@daily job") && why.status == EXIT_CONFIG, "and not in another");
-    terms.system = true;
+    params.system = true;
     check(convert("@daily ann job"), "it is found by the same user");
     check(!convert("@daily bob job") && why.status == EXIT_CONFIG, "and not by another");
 }
