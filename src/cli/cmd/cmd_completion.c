@@ -13,9 +13,9 @@ int cmd_completion(const struct options *options, const struct child_found *foun
     static const struct {
         const char *name;
         void (*put)(FILE *to);
-    } shells[] = {{"bash", completion_put_bash},
-                  {"zsh", completion_put_zsh},
-                  {"fish", completion_put_fish}};
+    } shells[] = {{"bash", completion_print_bash},
+                  {"zsh", completion_print_zsh},
+                  {"fish", completion_print_fish}};
     const char *shell = options->operands[0];
     struct print print = {.to = NULL};
     struct messages messages = {0};
