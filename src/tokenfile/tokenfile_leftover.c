@@ -86,35 +86,35 @@ static bool open_leftover(int directory, const char *name, const struct tokenfil
     return false;
 }
 
-static void remove_or_record_leftover(struct tokenfile_draft *draft, const char *name,
+static void remove_or_record_leftover(struct tokenfile_tempfile *tempfile, const char *name,
                                       const char *letters, const struct tokenfile *mine) {
     struct leftover leftover;
 
-    if (draft->leftover_count == LEFTOVERS_MAX ||
-        !open_leftover(draft->directory, name, mine, &leftover))
+    if (tempfile->leftover_count == LEFTOVERS_MAX ||
+        !open_leftover(tempfile->directory, name, mine, &leftover))
         return;
     if (leftover.empty)
-        unlinkat(draft->directory, name, 0);
+        unlinkat(tempfile->directory, name, 0);
     else
-        memcpy(draft->leftovers[draft->leftover_count++], letters, TEMPFILE_LETTERS);
+        memcpy(tempfile->leftovers[tempfile->leftover_count++], letters, TEMPFILE_LETTERS);
     close(leftover.fd);
 }
 
-void tokenfile_find_leftovers(struct tokenfile_draft *draft, const struct tokenfile *mine) {
-    struct file_list list = {.directory = draft->directory};
+void tokenfile_find_leftovers(struct tokenfile_tempfile *tempfile, const struct tokenfile *mine) {
+    struct file_list list = {.directory = tempfile->directory};
     bool local = false;
     const char *name;
     uint32_t type;
 
     while ((name = file_list_next(&list)) != NULL) {
-        const char *letters = tempfile_name_letters(name, draft->base);
+        const char *letters = tempfile_name_letters(name, tempfile->base);
 
-        if (letters && !local && !localfs_is(draft->directory, &type))
+        if (letters && !local && !localfs_is(tempfile->directory, &type))
             return;
         if (!letters)
             continue;
         local = true;
-        remove_or_record_leftover(draft, name, letters, mine);
+        remove_or_record_leftover(tempfile, name, letters, mine);
     }
 }
 
@@ -127,22 +127,22 @@ static bool can_remove_leftover(const struct leftover *leftover, const struct to
     return !leftover->empty && (strcmp(token, holder) != 0 || strcmp(token, mine->token) == 0);
 }
 
-void tokenfile_clear(struct tokenfile_draft *draft, const char *holder) {
+void tokenfile_clear(struct tokenfile_tempfile *tempfile, const char *holder) {
     struct tokenfile mine;
     struct leftover leftover;
     const char *fault;
     char name[280];
 
-    if (draft->leftover_count == 0 || tokenfile_load(draft->fd, &mine, &fault) != LOAD_GOOD)
+    if (tempfile->leftover_count == 0 || tokenfile_load(tempfile->fd, &mine, &fault) != LOAD_GOOD)
         return;
-    for (unsigned i = 0; i < draft->leftover_count; i++) {
-        snprintf(name, sizeof name, ".%s" TEMPFILE_SUFFIX "%.*s", draft->base, TEMPFILE_LETTERS,
-                 draft->leftovers[i]);
-        if (!open_leftover(draft->directory, name, &mine, &leftover))
+    for (unsigned i = 0; i < tempfile->leftover_count; i++) {
+        snprintf(name, sizeof name, ".%s" TEMPFILE_SUFFIX "%.*s", tempfile->base, TEMPFILE_LETTERS,
+                 tempfile->leftovers[i]);
+        if (!open_leftover(tempfile->directory, name, &mine, &leftover))
             continue;
         if (can_remove_leftover(&leftover, &mine, holder))
-            unlinkat(draft->directory, name, 0);
+            unlinkat(tempfile->directory, name, 0);
         close(leftover.fd);
     }
-    draft->leftover_count = 0;
+    tempfile->leftover_count = 0;
 }

@@ -117,70 +117,70 @@ enum outcome tokenfile_check_replaceable(int directory, const char *base, const 
 /* Renames the tempfile to F if F does not exist. Returns 0 or errno; EEXIST if F exists. An
  * existing F is not replaced here, because the process that holds its flock may be about to remove
  * it. */
-static int rename_if_absent(const struct tokenfile_draft *draft) {
-    int directory = draft->directory;
+static int rename_if_absent(const struct tokenfile_tempfile *tempfile) {
+    int directory = tempfile->directory;
 
-    if (rename_new(directory, draft->temporary, draft->base) == 0)
+    if (rename_new(directory, tempfile->temporary, tempfile->base) == 0)
         return 0;
     if (errno != EINVAL && errno != ENOSYS)
         return errno;
     /* NFS and old kernels do not support RENAME_NOREPLACE. link(2) never replaces a file either. If
      * the unlink then fails, the file has two names. */
-    if (linkat(directory, draft->temporary, directory, draft->base, 0) == 0) {
-        unlinkat(directory, draft->temporary, 0);
+    if (linkat(directory, tempfile->temporary, directory, tempfile->base, 0) == 0) {
+        unlinkat(directory, tempfile->temporary, 0);
         return 0;
     }
     if (errno == EEXIST)
         return EEXIST;
     /* link(2) does not work either. This rename may replace a file that has appeared just now. */
-    return renameat(directory, draft->temporary, directory, draft->base) == 0 ? 0 : errno;
+    return renameat(directory, tempfile->temporary, directory, tempfile->base) == 0 ? 0 : errno;
 }
 
 /* Decides whether the existing file, which has another client's `token`, may be replaced. Returns
  * DONE if the token no longer holds the lock, FAILED/65 if it does, and PENDING if the caller must
  * first ask the store. */
-static enum outcome check_old_token(struct tokenfile_draft *draft, const char *token,
+static enum outcome check_old_token(struct tokenfile_tempfile *tempfile, const char *token,
                                     struct error *why) {
-    if (strcmp(draft->rival_token, token) != 0) {
-        stpcpy(draft->rival_token, token);
-        draft->rival = RIVAL_UNKNOWN;
+    if (strcmp(tempfile->rival_token, token) != 0) {
+        stpcpy(tempfile->rival_token, token);
+        tempfile->rival = RIVAL_UNKNOWN;
     }
-    if (draft->rival == RIVAL_GONE)
+    if (tempfile->rival == RIVAL_GONE)
         return DONE;
-    if (draft->rival == RIVAL_HOLDS)
-        return error_set(why, FAILED, EXIT_DATA, TOKENFILE_OF_SHARER, draft->base);
+    if (tempfile->rival == RIVAL_HOLDS)
+        return error_set(why, FAILED, EXIT_DATA, TOKENFILE_OF_SHARER, tempfile->base);
     return error_set(why, PENDING, EXIT_UNREACHABLE,
                      "the store has not said whether the token in '%s' still holds the lock: try "
                      "again",
-                     draft->base);
+                     tempfile->base);
 }
 
 /* Makes one attempt for tokenfile_replace(). Sets *again if a file has appeared at F meanwhile. */
-static enum outcome try_replace(struct tokenfile_draft *draft, const struct tokenfile *mine,
+static enum outcome try_replace(struct tokenfile_tempfile *tempfile, const struct tokenfile *mine,
                                 bool *again, struct error *why) {
     char token[TOKEN_MAX_BYTES + 1] = "";
     enum outcome outcome;
     int fd = -1, error = 0;
 
     *again = false;
-    switch (tokenfile_open_locked(draft->directory, draft->base, &fd)) {
+    switch (tokenfile_open_locked(tempfile->directory, tempfile->base, &fd)) {
     case OPEN_LOCKED:
-        outcome = check_old_content(fd, draft->base, mine, token, why);
-        if (outcome == DONE && draft->shares && *token && strcmp(token, mine->token) != 0)
-            outcome = check_old_token(draft, token, why);
-        if (outcome == DONE &&
-            renameat(draft->directory, draft->temporary, draft->directory, draft->base) != 0)
-            outcome = tokenfile_explain_unwritable(draft->base, errno, why);
+        outcome = check_old_content(fd, tempfile->base, mine, token, why);
+        if (outcome == DONE && tempfile->shares && *token && strcmp(token, mine->token) != 0)
+            outcome = check_old_token(tempfile, token, why);
+        if (outcome == DONE && renameat(tempfile->directory, tempfile->temporary,
+                                        tempfile->directory, tempfile->base) != 0)
+            outcome = tokenfile_explain_unwritable(tempfile->base, errno, why);
         close(fd);
         return outcome;
     case OPEN_MISSING:
-        error = rename_if_absent(draft);
+        error = rename_if_absent(tempfile);
         *again = error == EEXIST;
-        return error == 0 ? DONE : tokenfile_explain_unwritable(draft->base, error, why);
+        return error == 0 ? DONE : tokenfile_explain_unwritable(tempfile->base, error, why);
     case OPEN_BUSY:
         return error_set(why, PENDING, EXIT_CANNOT_WRITE,
                          "another vlock is using the token file '%s': try again when it is done",
-                         draft->base);
+                         tempfile->base);
     case OPEN_NOT_REGULAR:
         error = EEXIST;
         break;
@@ -188,16 +188,16 @@ static enum outcome try_replace(struct tokenfile_draft *draft, const struct toke
         error = errno;
         break;
     }
-    return tokenfile_explain_unwritable(draft->base, error, why);
+    return tokenfile_explain_unwritable(tempfile->base, error, why);
 }
 
-enum outcome tokenfile_replace(struct tokenfile_draft *draft, const struct tokenfile *mine,
+enum outcome tokenfile_replace(struct tokenfile_tempfile *tempfile, const struct tokenfile *mine,
                                struct error *why) {
     enum outcome outcome;
     bool again;
 
     do
-        outcome = try_replace(draft, mine, &again, why);
+        outcome = try_replace(tempfile, mine, &again, why);
     while (again);
     return outcome;
 }

@@ -54,8 +54,8 @@ static unsigned left_after(struct play *play, const char *holder) {
     bool prepared = play_prepare(play, "f", "n", "u") == DONE;
 
     if (prepared)
-        tokenfile_clear(&play->draft, holder);
-    tokenfile_discard(&play->draft);
+        tokenfile_clear(&play->tempfile, holder);
+    tokenfile_discard(&play->tempfile);
     return prepared ? play_count(".", false) : 99;
 }
 
@@ -69,7 +69,7 @@ static void test_dead(struct play *play) {
           "but not if it is the token that was left behind");
     check(left_after(play, "u") == 0, "before the lock has gone to another");
     check(leave(play, "f", "n", "a") && play_prepare(play, "f", "n", "u") == DONE &&
-              (tokenfile_discard(&play->draft), play_count(".", true) == 1),
+              (tokenfile_discard(&play->tempfile), play_count(".", true) == 1),
           "nor before the store has said who holds it");
     check(leave(play, "f", "n", "u") && left_after(play, "u") == 0,
           "a copy of our own token is none that is needed");
@@ -88,30 +88,30 @@ static void test_empty(struct play *play) {
     play_write(".f.vlock-abcdef", "", 0);
     check(play_prepare(play, "f", "n", "t") == DONE && access(".f.vlock-abcdef", F_OK) != 0,
           "an empty one was never asked with, and is cleared by any acquire of the file");
-    tokenfile_discard(&play->draft);
+    tokenfile_discard(&play->tempfile);
 }
 
 /* ---- what stays ---- */
 
 static void test_others(struct play *play) {
     struct tokenfile content = play_content("n", "a");
-    struct tokenfile_draft draft;
+    struct tokenfile_tempfile tempfile;
 
     check(leave(play, "f", "m", "a") && leave(play, "g", "n", "a") && leave(play, "ff", "n", "a") &&
               leave(play, "f.vlock-abcdef", "n", "a") && left_after(play, "u") == 4,
           "another lock's draft stays, and another file's");
     play_count(".", true);
     snprintf(content.store, sizeof content.store, "valkey://elsewhere");
-    check(tokenfile_prepare("f", &content, &draft, &play->why) == DONE &&
-              flock(draft.fd, LOCK_UN) == 0 && left_after(play, "u") == 1,
+    check(tokenfile_prepare("f", &content, &tempfile, &play->why) == DONE &&
+              flock(tempfile.fd, LOCK_UN) == 0 && left_after(play, "u") == 1,
           "so does one for another store");
-    tokenfile_discard(&draft);
+    tokenfile_discard(&tempfile);
     content = play_content("n", "a");
     snprintf(content.prefix, sizeof content.prefix, "p");
-    check(tokenfile_prepare("f", &content, &draft, &play->why) == DONE &&
-              flock(draft.fd, LOCK_UN) == 0 && left_after(play, "u") == 1,
+    check(tokenfile_prepare("f", &content, &tempfile, &play->why) == DONE &&
+              flock(tempfile.fd, LOCK_UN) == 0 && left_after(play, "u") == 1,
           "and for another prefix");
-    tokenfile_discard(&draft);
+    tokenfile_discard(&tempfile);
 }
 
 static void test_odd(struct play *play) {
@@ -196,13 +196,13 @@ static int hammer(struct play *play, int stop) {
 
     while (poll(&end, 1, 0) == 0) {
         bool good = play_prepare(play, "f", "n", "t") == DONE &&
-                    fstat(play->draft.fd, &ours) == 0 && stat(play->draft.temporary, &there) == 0 &&
-                    ours.st_ino == there.st_ino;
+                    fstat(play->tempfile.fd, &ours) == 0 &&
+                    stat(play->tempfile.temporary, &there) == 0 && ours.st_ino == there.st_ino;
 
-        tokenfile_clear(&play->draft, "x");
-        if (!good || stat(play->draft.temporary, &there) != 0)
+        tokenfile_clear(&play->tempfile, "x");
+        if (!good || stat(play->tempfile.temporary, &there) != 0)
             return 1;
-        tokenfile_discard(&play->draft);
+        tokenfile_discard(&play->tempfile);
     }
     return 0;
 }

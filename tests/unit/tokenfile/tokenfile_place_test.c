@@ -69,14 +69,14 @@ static void test_replaceable(struct play *play) {
               play_publish(play, 1, 0) == FAILED && play->why.status == EXIT_DATA &&
               play_count(".late.", false) == 1 && play_file_is("late", "some\ntext\n"),
           "not even if it came after prepare; the draft stays");
-    tokenfile_discard(&play->draft);
+    tokenfile_discard(&play->tempfile);
     check(play_count(".late.", false) == 0, "until it is discarded");
-    tokenfile_discard(&play->draft);
-    check(play->draft.fd == -1, "discarding twice does nothing");
+    tokenfile_discard(&play->tempfile);
+    check(play->tempfile.fd == -1, "discarding twice does nothing");
     check(play_prepare(play, "link", "n", "t") == DONE && symlink("bare", "link") == 0 &&
               play_publish(play, 1, 0) == FAILED && play->why.status == EXIT_CANNOT_WRITE,
           "a link that came after prepare is not replaced either");
-    tokenfile_discard(&play->draft);
+    tokenfile_discard(&play->tempfile);
     check(play_holds(play, "bare", "t"), "and what it points to is as it was");
 }
 
@@ -93,10 +93,10 @@ static void test_long_names(struct play *play) {
     for (int i = 0; i < 127; i++)
         memcpy(name + 2 * (size_t)i, "\xc3\xbc", 2);
     name[254] = '\0';
-    check(play_prepare(play, name, "n", "t") == DONE && strlen(play->draft.temporary) < 256 &&
-              strstr(play->draft.temporary, "\xc3\xbc.vlock-"),
+    check(play_prepare(play, name, "n", "t") == DONE && strlen(play->tempfile.temporary) < 256 &&
+              strstr(play->tempfile.temporary, "\xc3\xbc.vlock-"),
           "a draft's name holds no half characters");
-    tokenfile_discard(&play->draft);
+    tokenfile_discard(&play->tempfile);
 }
 
 static void test_moved(struct play *play) {
@@ -111,7 +111,7 @@ static void test_moved(struct play *play) {
               play_publish(play, 1, 0) == FAILED && play->why.status == EXIT_CANNOT_WRITE &&
               access("moved/f", F_OK) != 0,
           "a draft that somebody removed is not published: status 73");
-    tokenfile_discard(&play->draft);
+    tokenfile_discard(&play->tempfile);
     rmdir("moved");
 }
 
@@ -231,7 +231,7 @@ static void test_flock(struct play *play) {
               other.why.status == EXIT_CANNOT_WRITE && play_file_is("f", "token\n"),
           "it is not replaced");
     check(tokenfile_open("f", &play->found, &play->hold, &play->why) == PENDING &&
-              tokenfile_publish(&other.draft, 1, &other.why) == PENDING,
+              tokenfile_publish(&other.tempfile, 1, &other.why) == PENDING,
           "neither of them sleeps for it");
     check(close(fd) == 0 && play_publish(&other, 1, 0) == DONE && play_holds(play, "f", "t"),
           "once it is free, it is replaced");

@@ -98,12 +98,12 @@ static void publish_for_ever(struct play *play) {
 }
 
 /* True if the file at `path` is whole: one letter, and its number, or none in a draft. */
-static bool is_whole(struct play *play, const char *path, bool draft) {
+static bool is_whole(struct play *play, const char *path, bool tempfile) {
     bool whole = play_open(play, path, PATIENCE_MS) == DONE && !play->found.bare &&
                  strspn(play->found.token, (char[]){play->found.token[0], '\0'}) == 20 &&
                  strlen(play->found.token) == 20 &&
                  (play->found.fence == (uint64_t)(play->found.token[0] - 'a' + 1) ||
-                  (draft && play->found.fence == 0));
+                  (tempfile && play->found.fence == 0));
     struct stat file;
 
     tokenfile_close(&play->hold);
@@ -138,9 +138,9 @@ static void test_kill(struct play *play) {
     printf("# %u kills\n", round);
     check(play_prepare(play, "f", "n", "bbbbbbbbbbbbbbbbbbbb") == DONE &&
               play_draft_holds(play, "bbbbbbbbbbbbbbbbbbbb") &&
-              is_whole(play, play->draft.temporary, true),
+              is_whole(play, play->tempfile.temporary, true),
           "the draft that a killed acquire leaves can be used in F's place");
-    tokenfile_discard(&play->draft);
+    tokenfile_discard(&play->tempfile);
 }
 
 int main(void) {

@@ -8,7 +8,7 @@ static void test_round_trip(struct play *play) {
     snprintf(content.store, sizeof content.store, "valkey://h:6379/2");
     content.ttl_ms = 5400000;
     umask(0777);
-    check(tokenfile_prepare("f", &content, &play->draft, &play->why) == DONE &&
+    check(tokenfile_prepare("f", &content, &play->tempfile, &play->why) == DONE &&
               access("f", F_OK) != 0 && play_count(".f.vlock-", false) == 1,
           "prepare leaves a draft, and nothing at F");
     check(play_draft_holds(play, "tok=en ") && play->found.fence == 0 &&
@@ -43,14 +43,14 @@ static void test_longest(struct play *play) {
     memset(content.prefix, '\xff', sizeof content.prefix - 1);
     memset(content.token, '=', sizeof content.token - 1);
     memset(content.store, 's', sizeof content.store - 1);
-    same = tokenfile_prepare("f", &content, &play->draft, &play->why) == DONE &&
+    same = tokenfile_prepare("f", &content, &play->tempfile, &play->why) == DONE &&
            play_publish(play, UINT64_MAX, 0) == DONE && play_open(play, "f", 0) == DONE &&
            play->found.fence == UINT64_MAX && play->found.ttl_ms == TTL_NONE;
     tokenfile_close(&play->hold);
     play->found.fence = 7;
     check(same && memcmp(&play->found, &content, sizeof content) == 0,
           "the longest values there are come back");
-    check(tokenfile_prepare("f", &content, &play->draft, &play->why) == DONE &&
+    check(tokenfile_prepare("f", &content, &play->tempfile, &play->why) == DONE &&
               play_publish(play, 0, 0) == DONE && play_open(play, "f", 0) == DONE &&
               play->found.fence == 0,
           "a fence that is not known is none when it is read");

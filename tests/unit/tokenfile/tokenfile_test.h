@@ -25,7 +25,7 @@ struct play {
     char directory[64];
     struct loop loop;
     struct error why;
-    struct tokenfile_draft draft;
+    struct tokenfile_tempfile tempfile;
     struct tokenfile_hold hold;
     struct tokenfile found;
 };
@@ -100,7 +100,7 @@ static inline enum outcome play_prepare(struct play *play, const char *path, con
                                         const char *token) {
     struct tokenfile content = play_content(name, token);
 
-    return tokenfile_prepare(path, &content, &play->draft, &play->why);
+    return tokenfile_prepare(path, &content, &play->tempfile, &play->why);
 }
 
 /* While another process uses the file, for `wait_ms` at most; then FAILED. */
@@ -120,7 +120,7 @@ static inline enum outcome play_publish(struct play *play, uint64_t fence, int64
     enum outcome outcome;
 
     do
-        outcome = tokenfile_publish(&play->draft, fence, &play->why);
+        outcome = tokenfile_publish(&play->tempfile, fence, &play->why);
     while (play_again(&outcome, until_ms));
     return outcome;
 }
@@ -145,7 +145,8 @@ static inline bool play_holds(struct play *play, const char *path, const char *t
 
 /* The same of our own draft, as it would be once we were killed: no longer flocked. */
 static inline bool play_draft_holds(struct play *play, const char *token) {
-    return flock(play->draft.fd, LOCK_UN) == 0 && play_holds(play, play->draft.temporary, token);
+    return flock(play->tempfile.fd, LOCK_UN) == 0 &&
+           play_holds(play, play->tempfile.temporary, token);
 }
 
 /* Runs `child` in a process of its own; what it returned, 99 if it died. */
