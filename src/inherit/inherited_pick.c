@@ -143,7 +143,7 @@ static const struct inherited *pick_reenter_file(const struct wish *wish, struct
             contradicted = at;
         } else if (at->path || is_named || contradicted) {
             pick->of_script = pick->of_script || at->path || at->source == FROM_OUTER;
-            return at->path && !(at->lock.doubt && at->source == FROM_OUTER) ? at : NULL;
+            return at->path && !(at->lock.untrusted && at->source == FROM_OUTER) ? at : NULL;
         }
     }
     return contradicted;
@@ -173,7 +173,7 @@ struct pick inherited_pick(const struct inheritance *all, const struct wish *wis
             add_candidate(&pick, at, wish);
     if (wish->purpose <= TO_LOOK && pick.sure && pick.tokens[0] != pick.file) {
         const struct inherited *first = pick.tokens[0];
-        bool leads = first->path && !first->lock.doubt;
+        bool leads = first->path && !first->lock.untrusted;
 
         pick.file =
             leads && !has_other_store_or_prefix(first, wish, LEVEL_ENVIRONMENT) ? first : NULL;

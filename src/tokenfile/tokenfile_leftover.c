@@ -127,7 +127,7 @@ static bool can_remove_leftover(const struct leftover *leftover, const struct to
     return !leftover->empty && (strcmp(token, holder) != 0 || strcmp(token, mine->token) == 0);
 }
 
-void tokenfile_clear(struct tokenfile_tempfile *tempfile, const char *holder) {
+void tokenfile_remove_leftovers(struct tokenfile_tempfile *tempfile, const char *holder) {
     struct tokenfile mine;
     struct leftover leftover;
     const char *fault;

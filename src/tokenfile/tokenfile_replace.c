@@ -141,14 +141,14 @@ static int rename_if_absent(const struct tokenfile_tempfile *tempfile) {
  * first ask the store. */
 static enum outcome check_old_token(struct tokenfile_tempfile *tempfile, const char *token,
                                     struct error *why) {
-    if (strcmp(tempfile->rival_token, token) != 0) {
-        stpcpy(tempfile->rival_token, token);
-        tempfile->rival = RIVAL_UNKNOWN;
+    if (strcmp(tempfile->old_token, token) != 0) {
+        stpcpy(tempfile->old_token, token);
+        tempfile->old_token_state = OLD_TOKEN_UNKNOWN;
     }
-    if (tempfile->rival == RIVAL_GONE)
+    if (tempfile->old_token_state == OLD_TOKEN_GONE)
         return DONE;
-    if (tempfile->rival == RIVAL_HOLDS)
-        return error_set(why, FAILED, EXIT_DATA, TOKENFILE_OF_SHARER, tempfile->base);
+    if (tempfile->old_token_state == OLD_TOKEN_HOLDS)
+        return error_set(why, FAILED, EXIT_DATA, TOKENFILE_OF_OTHER_HOLDER, tempfile->base);
     return error_set(why, PENDING, EXIT_UNREACHABLE,
                      "the store has not said whether the token in '%s' still holds the lock: try "
                      "again",

@@ -153,7 +153,7 @@ static bool find_token_hint(const struct context *ctx, char hint[HINT_BYTES]) {
 bool context_token_is_suspect(const struct context *ctx) {
     char hint[HINT_BYTES];
 
-    return ctx->file.doubt || find_token_hint(ctx, hint);
+    return ctx->file.untrusted || find_token_hint(ctx, hint);
 }
 
 /* Writes a hint if the store refused the login and the password has stray bytes. Returns false if

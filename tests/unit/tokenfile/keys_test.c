@@ -14,7 +14,7 @@ static bool comes_back(const struct tokenfile *content) {
     struct tokenfile again = {0};
     int64_t fence_at;
     const char *fault;
-    size_t length = tokenfile_write(text, content, &fence_at);
+    size_t length = tokenfile_format(text, content, &fence_at);
 
     return tokenfile_parse(text, length, &again, &fault) == LOAD_GOOD && !again.bare &&
            strcmp(again.name, content->name) == 0 && strcmp(again.prefix, content->prefix) == 0 &&

@@ -54,7 +54,7 @@ static unsigned left_after(struct play *play, const char *holder) {
     bool prepared = play_prepare(play, "f", "n", "u") == DONE;
 
     if (prepared)
-        tokenfile_clear(&play->tempfile, holder);
+        tokenfile_remove_leftovers(&play->tempfile, holder);
     tokenfile_discard(&play->tempfile);
     return prepared ? play_count(".", false) : 99;
 }
@@ -199,7 +199,7 @@ static int hammer(struct play *play, int stop) {
                     fstat(play->tempfile.fd, &ours) == 0 &&
                     stat(play->tempfile.temporary, &there) == 0 && ours.st_ino == there.st_ino;
 
-        tokenfile_clear(&play->tempfile, "x");
+        tokenfile_remove_leftovers(&play->tempfile, "x");
         if (!good || stat(play->tempfile.temporary, &there) != 0)
             return 1;
         tokenfile_discard(&play->tempfile);

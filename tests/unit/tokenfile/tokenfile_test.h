@@ -26,7 +26,7 @@ struct play {
     struct loop loop;
     struct error why;
     struct tokenfile_tempfile tempfile;
-    struct tokenfile_hold hold;
+    struct tokenfile_handle hold;
     struct tokenfile found;
 };
 
