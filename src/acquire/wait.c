@@ -194,8 +194,8 @@ int64_t acquisition_begin_wait(struct acquisition *acq) {
         acq->began_ms = began_ms;
     acq->result.kind = REFUSAL_NONE;
     progress_begin(progress, acq->plan.messages, acq->plan.address->shown);
-    acq->plan.connect->away = progress_on_unreachable;
-    acq->plan.connect->away_arg = progress;
+    acq->plan.connect->on_outage = progress_on_unreachable;
+    acq->plan.connect->on_outage_arg = progress;
     loop_watch_outputs(acq->plan.loop, true);
     return began_ms;
 }
@@ -206,7 +206,7 @@ void acquisition_end_wait(struct acquisition *acq, enum outcome outcome, int64_t
     char span[DURATION_TEXT_BYTES];
 
     loop_watch_outputs(acq->plan.loop, false);
-    acq->plan.connect->away = NULL;
+    acq->plan.connect->on_outage = NULL;
     progress_end(progress, outcome == DONE ? "taken" : NULL);
     if (*acq->plan.at->store->unchecked.text && (outcome == DONE || outcome == HELD)) {
         message_warning(acq->plan.messages, "%s", acq->plan.at->store->unchecked.text);

@@ -156,7 +156,7 @@ static enum outcome set_display_url(const struct url_parser *r, const char *sche
     return DONE;
 }
 
-void address_write_endpoint(const struct endpoint *endpoint, char text[ENDPOINT_TEXT_BYTES]) {
+void address_format_endpoint(const struct endpoint *endpoint, char text[ENDPOINT_TEXT_BYTES]) {
     bool ipv6 = strchr(endpoint->host, ':');
     size_t number = strcspn(endpoint->host, "%");
     const char *zone = endpoint->host + number;
@@ -175,7 +175,7 @@ static enum outcome set_tcp_display_url(const struct url_parser *r) {
 
     for (unsigned i = 0; i < a->host_count; i++) {
         at = stpcpy(at, i ? "," : "");
-        address_write_endpoint(&a->hosts[i], at);
+        address_format_endpoint(&a->hosts[i], at);
         at += strlen(at);
     }
     if (*a->service)
@@ -407,11 +407,11 @@ static bool matches_url(const struct address *ours, const char *url, bool as_sto
     return same;
 }
 
-bool address_is_store(const struct address *ours, const char *url) {
+bool address_is_same_store(const struct address *ours, const char *url) {
     return matches_url(ours, url, true);
 }
 
-bool address_is_server(const struct address *ours, const char *url) {
+bool address_is_same_server(const struct address *ours, const char *url) {
     return matches_url(ours, url, false);
 }
 
@@ -431,7 +431,7 @@ void address_of_server(const struct address *url, const struct endpoint *server,
     memcpy(out->port, server->port, sizeof out->port);
     memcpy(out->hosts, url->hosts, sizeof out->hosts);
     memcpy(out->service, url->service, sizeof out->service);
-    address_write_endpoint(server, host_port);
+    address_format_endpoint(server, host_port);
     if (listed && url->topology == ADDRESS_ONE)
         memcpy(out->shown, url->shown, sizeof out->shown);
     else
@@ -446,17 +446,17 @@ void address_of_announced(const struct address *url, const char *map, const stru
     char host_port[ENDPOINT_TEXT_BYTES];
 
     address_of_server(url, &to, mapped ? TRUST_SERVER : trust, out);
-    address_write_endpoint(server, out->announced);
+    address_format_endpoint(server, out->announced);
     out->mapped = mapped;
     if (!mapped)
         return;
-    address_write_endpoint(&to, host_port);
+    address_format_endpoint(&to, host_port);
     snprintf(out->shown, sizeof out->shown, "%.*s (%s %s, mapped to %s)",
              (int)(sizeof out->shown - 2 * sizeof host_port - 32), url->shown,
              url->topology == ADDRESS_SENTINEL ? "primary" : "node", out->announced, host_port);
 }
 
-void address_advise_map(const struct address *address, struct error *why) {
+void address_append_map_advice(const struct address *address, struct error *why) {
     size_t used = strlen(why->text);
 
     if (address->mapped)
@@ -475,13 +475,13 @@ bool address_has_password(const struct address *address) {
     return *address->password;
 }
 
-const char *address_with_user(const struct address *address) {
+const char *address_display_with_user(const struct address *address) {
     return address->user_alone ? address->with_user : address->shown;
 }
 
 enum outcome address_set_user(struct address *address, const char *user, struct error *why) {
     char encoded[3 * sizeof address->user], url[ADDRESS_URL_BYTES];
-    const char *before = address_with_user(address);
+    const char *before = address_display_with_user(address);
     int scheme = (int)(strstr(before, "//") + 2 - before);
     const char *rest = strchr(before, '@'); /* in the user, every '@' is percent-encoded */
 
@@ -496,7 +496,7 @@ enum outcome address_set_user(struct address *address, const char *user, struct 
 }
 
 static char *format_single_url(const struct address *address, bool with_password) {
-    const char *store = address_with_user(address), *query = address->query.text;
+    const char *store = address_display_with_user(address), *query = address->query.text;
     const char *password = with_password ? address->password : "";
     size_t room = 3 * strlen(password) + 1;
     char *url = malloc(strlen(store) + strlen(":@") + room + strlen(query)), *at = url;
@@ -518,7 +518,7 @@ static char *format_single_url(const struct address *address, bool with_password
     return url;
 }
 
-char *address_url(const struct address *address, bool with_password) {
+char *address_format_url(const struct address *address, bool with_password) {
     char *urls =
         format_single_url(address->member_count ? address->members : address, with_password);
 
@@ -571,7 +571,7 @@ enum outcome address_parse_from(const char *url, const char *source, struct addr
     return outcome;
 }
 
-void address_end(struct address *address) {
+void address_free_secrets(struct address *address) {
     explicit_bzero(address->password, sizeof address->password);
     if (address->members)
         explicit_bzero(address->members, address->member_count * sizeof *address->members);
@@ -581,6 +581,6 @@ void address_end(struct address *address) {
 }
 
 void address_wipe(struct address *address) {
-    address_end(address);
+    address_free_secrets(address);
     explicit_bzero(address, sizeof *address);
 }

@@ -114,29 +114,29 @@ void address_of_announced(const struct address *url, const char *map, const stru
 
 /* If a Sentinel or a cluster node announced `address`, appends advice about --map-address to the
  * error message. */
-void address_advise_map(const struct address *address, struct error *why);
+void address_append_map_advice(const struct address *address, struct error *why);
 
 /* Writes "HOST:PORT" in URL syntax, with an IPv6 address in brackets. */
-void address_write_endpoint(const struct endpoint *endpoint, char text[ENDPOINT_TEXT_BYTES]);
+void address_format_endpoint(const struct endpoint *endpoint, char text[ENDPOINT_TEXT_BYTES]);
 
 /* Returns the value that the URL's query sets for `option`, already validated, or NULL. For a
  * quorum only the timeouts are returned: the longest one that any member's URL sets. */
-const char *address_setting(const struct address *address, enum option option);
+const char *address_query_value(const struct address *address, enum option option);
 
 /* Returns true if `url` names the same store as `address`. User and password may differ. */
-bool address_is_store(const struct address *address, const char *url);
+bool address_is_same_store(const struct address *address, const char *url);
 
 /* Like address_is_same_store(), but the database may differ too. Returns false if `url` gives a
  * quorum member a password that `address` lacks: a password that is configured together with `url`
  * is then not meant for that member. */
-bool address_is_server(const struct address *address, const char *url);
+bool address_is_same_server(const struct address *address, const char *url);
 
 /* Returns true if the URL, or that of a member, has a password. */
 bool address_has_password(const struct address *address);
 
 /* Returns the display URL including the user, even one that `display` omits. It is for token
  * files. */
-const char *address_with_user(const struct address *address);
+const char *address_display_with_user(const struct address *address);
 
 /* Replaces the user in `address`, whose URL must already have a user. URLs that are passed to later
  * vlock processes then name the effective user. FAILED/64: the name is too long. */
@@ -144,10 +144,10 @@ enum outcome address_set_user(struct address *address, const char *user, struct 
 
 /* Returns the canonical URL to pass to another vlock process: with the user, the query's options
  * and, if `with_password`, the password. The caller frees it. Returns NULL if out of memory. */
-char *address_url(const struct address *address, bool with_password);
+char *address_format_url(const struct address *address, bool with_password);
 
 /* Zeroes the passwords and frees the members of a quorum. The other strings stay valid. */
-void address_end(struct address *address);
+void address_free_secrets(struct address *address);
 
 /* Calls address_free_secrets(), and then zeroes all of *address. */
 void address_wipe(struct address *address);

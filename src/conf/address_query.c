@@ -270,7 +270,7 @@ static const char *single_query_value(const struct address *address, enum option
     return at ? address->query.values + at : NULL;
 }
 
-const char *address_setting(const struct address *address, enum option option) {
+const char *address_query_value(const struct address *address, enum option option) {
     bool is_timeout = option == OPT_CONNECT_TIMEOUT || option == OPT_REPLY_TIMEOUT;
     const char *found = single_query_value(address, option);
     int64_t longest_ms = 0, ms;

@@ -75,10 +75,10 @@ static enum outcome set_quorum_display_url(const struct url_parser *r) {
         /* `display` is never longer than `with_user` */
         size_t used = (size_t)(with_user - quorum->with_user);
 
-        if (used + 1 + strlen(address_with_user(member)) >= ADDRESS_URL_BYTES)
+        if (used + 1 + strlen(address_display_with_user(member)) >= ADDRESS_URL_BYTES)
             return quorum_error(r, "the URLs", "are too long together: use shorter names");
         shown = stpcpy(stpcpy(shown, i ? " " : ""), member->shown);
-        with_user = stpcpy(stpcpy(with_user, i ? " " : ""), address_with_user(member));
+        with_user = stpcpy(stpcpy(with_user, i ? " " : ""), address_display_with_user(member));
         quorum->user_alone = quorum->user_alone || member->user_alone;
     }
     return DONE;

@@ -13,6 +13,6 @@ enum outcome conflicts_check(const struct options *options, struct error *why);
 
 /* Returns true if `advised` could be added to `options` without a conflict. Check this before a
  * message suggests that option. */
-bool conflicts_allow(const struct options *options, enum option advised);
+bool conflicts_allow_option(const struct options *options, enum option advised);
 
 #endif

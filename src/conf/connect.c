@@ -10,32 +10,33 @@
 
 static const char *query_value_or(const struct address *url, enum option option,
                                   const char *common) {
-    return address_setting(url, option) ? address_setting(url, option) : common;
+    return address_query_value(url, option) ? address_query_value(url, option) : common;
 }
 
 /* Copies the common options to one quorum member. Settings in the member's own URL override the
  * common ones, because they are more specific. */
 static void update_member_options(const struct connect_options *common, const struct address *url,
                                   struct connect_options *member) {
-    const char *insecure = address_setting(url, OPT_INSECURE);
+    const char *insecure = address_query_value(url, OPT_INSECURE);
     struct connect_options copy = *common;
 
     if (*url->user)
         copy.user = url->user;
     if (*url->password) {
         copy.password = url->password;
-        copy.renew_login = NULL;
+        copy.reload_login = NULL;
     }
     copy.cacert = query_value_or(url, OPT_CACERT, common->cacert);
     copy.cert = query_value_or(url, OPT_CERT, common->cert);
-    copy.key = query_value_or(url, OPT_KEY, address_setting(url, OPT_CERT) ? NULL : common->key);
-    if (insecure || address_setting(url, OPT_CACERT))
+    copy.key =
+        query_value_or(url, OPT_KEY, address_query_value(url, OPT_CERT) ? NULL : common->key);
+    if (insecure || address_query_value(url, OPT_CACERT))
         copy.insecure = insecure && strcmp(insecure, "yes") == 0;
     copy.is_member = true;
     copy.quorum = NULL;
     copy.members = NULL;
-    copy.away = member->away;
-    copy.away_arg = member->away_arg;
+    copy.on_outage = member->on_outage;
+    copy.on_outage_arg = member->on_outage_arg;
     *member = copy;
 }
 
@@ -48,7 +49,7 @@ static bool has_same_tls(const struct connect_options *one, const struct connect
            is_same_path(one->cert, other->cert) && is_same_path(one->key, other->key);
 }
 
-void connect_changed(const struct connect_options *connect) {
+void connect_propagate_options(const struct connect_options *connect) {
     struct connect_options *sentinel = connect->sentinel, copy = *connect;
 
     for (unsigned i = 0; connect->quorum && i < connect->quorum->member_count; i++) {
@@ -62,10 +63,10 @@ void connect_changed(const struct connect_options *connect) {
         return;
     copy.user = sentinel->user;
     copy.password = sentinel->password;
-    copy.renew_login = sentinel->renew_login;
-    copy.renew_login_arg = sentinel->renew_login_arg;
+    copy.reload_login = sentinel->reload_login;
+    copy.reload_login_arg = sentinel->reload_login_arg;
     copy.sentinel = NULL;
-    copy.away = NULL;
+    copy.on_outage = NULL;
     *sentinel = copy;
 }
 
@@ -85,7 +86,7 @@ void connect_log(const struct connect_options *connect, const char *format, ...)
     connect->wire_log(connect->wire_log_arg, line);
 }
 
-void connect_away(const struct connect_options *connect, int64_t since_ms) {
-    if (connect->away)
-        connect->away(connect->away_arg, since_ms);
+void connect_notify_outage(const struct connect_options *connect, int64_t since_ms) {
+    if (connect->on_outage)
+        connect->on_outage(connect->on_outage_arg, since_ms);
 }

@@ -24,7 +24,7 @@ static bool read_pair(struct span pair, struct endpoint *from, struct endpoint *
            address_read_endpoint(span_from(pair, equals + 1), to);
 }
 
-const char *map_fault(const char *map, int *length) {
+const char *map_find_bad_pair(const char *map, int *length) {
     struct span pair = next_pair(&map);
     struct endpoint from, to;
 
@@ -105,13 +105,13 @@ static void append_source_name(const struct setting *setting, char sources[SETTI
     char source[SETTING_SOURCE_BYTES];
     size_t used = strlen(sources);
 
-    settings_source(OPT_MAP_ADDRESS, setting, source);
+    settings_format_source(OPT_MAP_ADDRESS, setting, source);
     if (snprintf(sources + used, SETTING_SOURCE_BYTES - used, "%s%s", used ? ", " : "", source) < 0)
         sources[used] = '\0';
 }
 
-enum outcome map_gather(const struct options *options, const struct url_scope *scope, char **map,
-                        char sources[SETTING_SOURCE_BYTES], struct error *why) {
+enum outcome map_merge_sources(const struct options *options, const struct url_scope *scope,
+                               char **map, char sources[SETTING_SOURCE_BYTES], struct error *why) {
     struct setting next = {.level = LEVEL_OPTION + 1};
     char *sum = NULL;
 

@@ -14,7 +14,7 @@
 
 /* Returns the first invalid pair in `map` and sets *length to its length. Returns NULL if the map
  * is valid. */
-const char *map_fault(const char *map, int *length);
+const char *map_find_bad_pair(const char *map, int *length);
 
 /* Replaces *server and returns true if `map`, which may be NULL, has a pair for it. */
 bool map_address(const char *map, struct endpoint *server);
@@ -23,7 +23,7 @@ bool map_address(const char *map, struct endpoint *server);
  * the command line. For each FROM, only the highest-precedence source counts. The caller frees
  * *map, which is NULL if there are no pairs. Unless `sources` is NULL, writes the names of the
  * sources there. Fails as settings_check() does. */
-enum outcome map_gather(const struct options *options, const struct url_scope *scope, char **map,
-                        char sources[SETTING_SOURCE_BYTES], struct error *why);
+enum outcome map_merge_sources(const struct options *options, const struct url_scope *scope,
+                               char **map, char sources[SETTING_SOURCE_BYTES], struct error *why);
 
 #endif

@@ -36,7 +36,7 @@ static bool is_needed_joiner_or_selector(uint32_t before, uint32_t point, unsign
     return (point == 0x200c || point == 0x200d) && before >= 0x600 && next >= 0x80;
 }
 
-const char *stray_unseen(const char *value) {
+const char *stray_invisible(const char *value) {
     const unsigned char *at = (const unsigned char *)value;
     uint32_t before = 0;
 
@@ -96,5 +96,5 @@ const char *stray_bytes(const char *value) {
         if (first == strays[i].byte)
             return strays[i].at_beginning;
     }
-    return has_comment(value) ? STRAY_COMMENT : stray_unseen(value);
+    return has_comment(value) ? STRAY_COMMENT : stray_invisible(value);
 }

@@ -18,6 +18,6 @@ const char *stray_bytes(const char *value);
 
 /* Checks only for what an editor does not show: invisible non-ASCII characters, decomposed letters,
  * and invalid UTF-8. */
-const char *stray_unseen(const char *value);
+const char *stray_invisible(const char *value);
 
 #endif

@@ -28,7 +28,7 @@ static bool has_other_store_or_prefix(const struct inherited *entry, const struc
     return !lock->bare &&
            ((wish->prefix_level >= level && strcmp(lock->prefix, wish->prefix) != 0) ||
             (wish->store_level >= level && wish->store && *lock->store &&
-             !address_is_store(wish->store, lock->store)));
+             !address_is_same_store(wish->store, lock->store)));
 }
 
 static void add_candidate(struct pick *pick, const struct inherited *entry,

@@ -179,7 +179,7 @@ static enum outcome read_ttl_and_wait(const struct session *s, const struct requ
  * TTL. */
 static enum outcome read_holder_limit(const struct session *s, const struct options *options,
                                       struct task *out, struct error *why) {
-    if (options_limit(options, &out->limit, why) != DONE)
+    if (options_holder_limit(options, &out->limit, why) != DONE)
         return FAILED;
     if (out->limit > 1 && !store_can(s->set->store, STORE_CAN_GROUP))
         return error_set(why, FAILED, EXIT_USAGE,

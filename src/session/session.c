@@ -310,8 +310,8 @@ int session_serve(const struct session_settings *settings, int *signo) {
     raise_fd_limit();
     s->set = settings;
     note_make_default(s->note, NULL, settings->pid);
-    settings->connect->away = session_on_outage;
-    settings->connect->away_arg = s;
+    settings->connect->on_outage = session_on_outage;
+    settings->connect->on_outage_arg = s;
     s->output_fd = output_open_again(STDOUT_FILENO);
     if (loop_take_signals(settings->loop, on_signal, s, &why) == DONE) {
         session_write_ready(s);
@@ -321,7 +321,7 @@ int session_serve(const struct session_settings *settings, int *signo) {
         message_error(settings->messages, &why);
     }
     *signo = s->signo;
-    settings->connect->away = NULL;
+    settings->connect->on_outage = NULL;
     session_close_output(s);
     store_lock_free(s->outage.probe.at);
     free_handles(s);

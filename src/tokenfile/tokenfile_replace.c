@@ -49,7 +49,7 @@ static bool is_same_store(const struct tokenfile *one, const struct tokenfile *o
     if (!*one->store || !*other->store || strcmp(one->store, other->store) == 0)
         return true;
     same = address_parse(one->store, &address, NULL) == DONE &&
-           address_is_store(&address, other->store);
+           address_is_same_store(&address, other->store);
     address_wipe(&address);
     return same;
 }

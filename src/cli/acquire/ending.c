@@ -22,7 +22,7 @@ static int exit_status_of(const struct acquisition *acq, const struct context *c
         return interrupt_status(&acq->interrupt, &ctx->loop);
     if (outcome == HELD && acq->result.kind != REFUSAL_DEADLOCK &&
         acq->result.kind != REFUSAL_ALREADY_DONE)
-        settings_conflict(ctx->options, &status, NULL);
+        settings_conflict_exit_code(ctx->options, &status, NULL);
     return status;
 }
 

@@ -30,8 +30,8 @@ static const char *advise_matching_limit(char text[static ADVICE_TEXT_BYTES], un
 static void describe_holder(const struct acquisition *acq, const struct context *ctx,
                             struct error *why) {
     const struct waiter *first = *acq->result.first_waiter.token ? &acq->result.first_waiter : NULL;
-    bool can_reenter =
-        acq->plan.program && !ctx->options->is_script && conflicts_allow(ctx->options, OPT_REENTER);
+    bool can_reenter = acq->plan.program && !ctx->options->is_script &&
+                       conflicts_allow_option(ctx->options, OPT_REENTER);
     const char *reason =
         inherited_deadlock(acq->lock->name, acq->holder.holder, can_reenter, !acq->plan.program);
     bool has_share =

@@ -105,8 +105,8 @@ static bool url_may_have_password(const struct job_settings *job, const struct a
     for (unsigned i = 0; i < address->member_count; i++)
         user_alone = user_alone || address->members[i].user_alone;
     return address_has_password(address) ||
-           (user_alone && !settings_find_in(&job->options, OPT_PASSWORD, &scope).value &&
-            !settings_find_in(&job->options, OPT_PASSWORD_FILE, &scope).value);
+           (user_alone && !settings_find_for_store(&job->options, OPT_PASSWORD, &scope).value &&
+            !settings_find_for_store(&job->options, OPT_PASSWORD_FILE, &scope).value);
 }
 
 static enum outcome find_store(struct crontab_setup *setup, const struct job_settings *job,
@@ -152,7 +152,7 @@ static enum outcome write_option(FILE *to, enum option option, const char *value
     char source[SETTING_SOURCE_BYTES], *path = NULL;
     enum outcome outcome = DONE;
 
-    settings_source(option, &setting, source);
+    settings_format_source(option, &setting, source);
     fprintf(to, " %s", source);
     if (!row->argument)
         return DONE;

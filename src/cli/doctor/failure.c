@@ -119,8 +119,9 @@ static int length_without_advice(const struct error *why) {
 /* A refused login keeps advice that the remedy lacks: on a user in the URL, or a password file. */
 void doctor_fail(struct doctor *d, enum check check, const struct error *why) {
     const char *remedy = doctor_remedy(d, check, why);
-    bool repeats = remedy == why->advice || why->cause == CAUSE_FEW_REPLICAS ||
-                   (why->cause == CAUSE_LOGIN && !mentions(why, "URL") && !login_fault(d->connect));
+    bool repeats =
+        remedy == why->advice || why->cause == CAUSE_FEW_REPLICAS ||
+        (why->cause == CAUSE_LOGIN && !mentions(why, "URL") && !login_reload_error(d->connect));
 
     doctor_add_finding(d, check, RESULT_FAIL, "%.*s",
                        repeats ? length_without_advice(why) : (int)strlen(why->text), why->text);

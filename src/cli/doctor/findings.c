@@ -85,7 +85,7 @@ void doctor_advise_map(struct doctor *d) {
     if (strstr(d->last->found, "--map-address"))
         return;
     error_set(&remedy, FAILED, d->last->status, "%s", d->last->remedy);
-    address_advise_map(&d->server->address, &remedy);
+    address_append_map_advice(&d->server->address, &remedy);
     doctor_advise(d, d->last->reason, "%s", remedy.text);
 }
 

@@ -14,7 +14,7 @@ enum outcome doctor_open_member(struct doctor *d, unsigned index, struct error *
     d->store = NULL;
     d->lock = NULL;
     if (d->url->kind == ADDRESS_TCP)
-        address_write_endpoint(d->url->hosts, d->member->name);
+        address_format_endpoint(d->url->hosts, d->member->name);
     else
         snprintf(d->member->name, sizeof d->member->name, "%.200s", d->url->path);
     if (store_open(d->url, d->connect, &d->store, why) != DONE)

@@ -26,7 +26,7 @@ void doctor_reset_server(struct doctor *d, const struct endpoint *endpoint) {
     doctor_close_server(d->server);
     *d->server->name = '\0';
     if (endpoint)
-        address_write_endpoint(endpoint, d->server->name);
+        address_format_endpoint(endpoint, d->server->name);
     d->subject = d->server->name;
 }
 

@@ -198,7 +198,7 @@ void cluster_write_url(const struct address *url, const char *suffix,
     memcpy(endpoint.host, url->host, sizeof endpoint.host);
     memcpy(endpoint.port, url->port, sizeof endpoint.port);
     if (url->kind == ADDRESS_TCP)
-        address_write_endpoint(&endpoint, server);
+        address_format_endpoint(&endpoint, server);
     snprintf(text, CLUSTER_URL_BYTES, "valkey%s%s://%s", url->tls ? "s" : "", suffix, server);
 }
 
@@ -219,7 +219,7 @@ enum outcome cluster_may_follow(const struct address *url, const struct connect_
         *trust = chosen ? TRUST_SERVER_OR_URL : TRUST_URL;
         return DONE;
     }
-    address_write_endpoint(server, node);
+    address_format_endpoint(server, node);
     cluster_write_url(url, "+cluster", right);
     error_set(why, FAILED, EXIT_CONFIG, "%s is a node of a cluster, and leads to %s, %s: use %s",
               url->shown, node,

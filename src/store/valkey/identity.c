@@ -224,7 +224,7 @@ static enum attempt_end reject_unproven_primary(struct node *node, struct error 
     error_set(why, FAILED, EXIT_UNREACHABLE,
               "%s is not the server that the Sentinels monitor: %s%.8s", node->address->shown,
               *run ? "they do not give its run id " : "its INFO has no run id", run);
-    address_advise_map(node->address, why);
+    address_append_map_advice(node->address, why);
     sentinel_refresh(sentinel);
     return ATTEMPT_NOT_SENT;
 }
@@ -252,7 +252,7 @@ enum attempt_end valkey_identity_fail_attempt(struct valkey_lock *lock, struct e
         error_set(why, FAILED, EXIT_CONFIG, "%s is %s", node->address->shown,
                   is_outside_cluster(node) ? "a server that is in no cluster"
                                            : "not a node of this cluster");
-        address_advise_map(node->address, why);
+        address_append_map_advice(node->address, why);
         why->cause = CAUSE_TOPOLOGY;
         v->route.node_ids.has_reply = false; /* our own list of node ids may be outdated */
     } else {
@@ -276,6 +276,6 @@ void valkey_disconnect_if_wrong_server(struct node *node) {
         clock_now_ms() < node->on.proof.failed_ms + SENTINEL_STALE_MS)
         return; /* the Sentinels may still verify it, and holders use this connection meanwhile */
     error_set(&why, FAILED, EXIT_UNREACHABLE, "%s is not the server meant", node->address->shown);
-    address_advise_map(node->address, &why);
+    address_append_map_advice(node->address, &why);
     valkey_disconnect(node, &why);
 }

@@ -26,7 +26,7 @@ static void record_primary(void *arg, const struct slot_range *range) {
     if (!range->primary || shards->count == CLUSTER_SLOTS)
         return;
     if (range->named)
-        address_write_endpoint(&range->server, server);
+        address_format_endpoint(&range->server, server);
     else
         snprintf(server, sizeof server, "?%u", range->first);
     name = text_hash(server, strlen(server)) | 1;

@@ -11,7 +11,7 @@ static struct error why;
 
 static bool parses(const char *url) {
     why = (struct error){0};
-    address_end(&address);
+    address_free_secrets(&address);
     return address_parse(url, &address, &why) == DONE;
 }
 
@@ -67,15 +67,15 @@ static void test_canonical(void) {
 static void test_user_alone(void) {
     shown_as("redis://hunter@h", "valkey://h:6379");
     check(address.user_alone && strcmp(address.user, "hunter") == 0 &&
-              strcmp(address_with_user(&address), "valkey://hunter@h:6379") == 0,
+              strcmp(address_display_with_user(&address), "valkey://hunter@h:6379") == 0,
           "and yet it is the user, and a token file keeps it");
     shown_as("unix://hunter@/s?db=1", "unix:///s?db=1");
     check(address_set_user(&address, "a@b", &why) == DONE &&
               strcmp(address.shown, "unix://a%40b@/s?db=1") == 0 &&
-              strcmp(address_with_user(&address), address.shown) == 0,
+              strcmp(address_display_with_user(&address), address.shown) == 0,
           "a user that replaces it is shown");
     shown_as("redis://hunter:@h", "valkey://hunter@h:6379");
-    check(!address.user_alone && strcmp(address_with_user(&address), address.shown) == 0,
+    check(!address.user_alone && strcmp(address_display_with_user(&address), address.shown) == 0,
           "with a ':' it is a user for sure");
 }
 
@@ -200,12 +200,12 @@ static void test_topologies(void) {
           "each host counts once");
     shown_as("rediss+sentinel://b,a:1/my%2fone/3/", "valkeys+sentinel://a:1,b:26379/my%2Fone/3");
     check(address.tls && address.db == 3 && strcmp(address.service, "my/one") == 0 &&
-              address_is_store(&address, "valkeys+sentinel://a:1,b/my%2Fone?db=3"),
+              address_is_same_store(&address, "valkeys+sentinel://a:1,b/my%2Fone?db=3"),
           "the order of the hosts does not matter");
-    check(!address_is_server(&address, "valkeys+sentinel://a:1,b/other/3") &&
-              !address_is_server(&address, "valkeys+sentinel://a:1,c/my%2Fone/3") &&
-              !address_is_server(&address, "valkeys+sentinel://a:1/my%2Fone/3") &&
-              !address_is_server(&address, "valkeys://a:1/3"),
+    check(!address_is_same_server(&address, "valkeys+sentinel://a:1,b/other/3") &&
+              !address_is_same_server(&address, "valkeys+sentinel://a:1,c/my%2Fone/3") &&
+              !address_is_same_server(&address, "valkeys+sentinel://a:1/my%2Fone/3") &&
+              !address_is_same_server(&address, "valkeys://a:1/3"),
           "the service, each host and the scheme do");
     check(parses("valkey+cluster://a,b,c,d,e,f,g,h,i"), "a URL has up to 9 hosts");
     refused("valkey+cluster://a,b,c,d,e,f,g,h,i,j", "9 at most");
@@ -236,7 +236,7 @@ static void test_servers(void) {
 }
 
 static bool sets(enum option option, const char *value) {
-    const char *found = address_setting(&address, option);
+    const char *found = address_query_value(&address, option);
 
     return found && strcmp(found, value) == 0;
 }
@@ -251,7 +251,7 @@ static void test_query(void) {
     shown_as("unix://@/s?password=p&db=2&username=u", "unix://u@/s?db=2");
     check(parses("rediss://h?ssl_cert_reqs=CERT_NONE&ssl_ca_certs=%2Fa+b&socket_timeout=.5") &&
               sets(OPT_INSECURE, "yes") && sets(OPT_CACERT, "/a b") &&
-              sets(OPT_REPLY_TIMEOUT, ".5") && !address_setting(&address, OPT_CERT),
+              sets(OPT_REPLY_TIMEOUT, ".5") && !address_query_value(&address, OPT_CERT),
           "parameters stand for options");
     check(parses("rediss://h?ssl_cert_reqs=optional&ssl_check_hostname=false") &&
               sets(OPT_INSECURE, "no"),
@@ -268,7 +268,7 @@ static void test_query(void) {
 }
 
 static void written_as(const char *url, bool with_password, const char *expected) {
-    char *anew = parses(url) ? address_url(&address, with_password) : NULL;
+    char *anew = parses(url) ? address_format_url(&address, with_password) : NULL;
 
     check(anew && strcmp(anew, expected) == 0, "for another vlock: %s", expected);
     free(anew);
@@ -385,12 +385,13 @@ static void test_quorum(void) {
     check(address.kind == ADDRESS_QUORUM && address.member_count == 3 && !*address.password &&
               strcmp(address.members[2].password, "3") == 0,
           "each member has its own password");
-    check(address_is_store(&address, "redis://c redis://a/0 valkey://u:p@b:6379"),
+    check(address_is_same_store(&address, "redis://c redis://a/0 valkey://u:p@b:6379"),
           "the order does not count");
-    check(!address_is_store(&address, "redis://a redis://b redis://c/1"), "a database does");
-    check(!address_is_store(&address, "redis://a redis://b redis://d"), "and so does each host");
-    check(!address_is_store(&address, "redis://a"), "a member is not the quorum");
-    url = address_url(&address, true);
+    check(!address_is_same_store(&address, "redis://a redis://b redis://c/1"), "a database does");
+    check(!address_is_same_store(&address, "redis://a redis://b redis://d"),
+          "and so does each host");
+    check(!address_is_same_store(&address, "redis://a"), "a member is not the quorum");
+    url = address_format_url(&address, true);
     check(strcmp(url, "valkey://z:1@a:6379 valkey://y@b:6379 valkey://x:3@c:6379") == 0,
           "written anew, it has the logins");
     free(url);

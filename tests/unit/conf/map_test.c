@@ -13,8 +13,8 @@ static void leads(const char *map, const char *host, const char *wanted, const c
 
     snprintf(server.host, sizeof server.host, "%s", host);
     if (map_address(map, &server))
-        address_write_endpoint(&server, place);
-    check(!map_fault(map, &length) && strcmp(place, wanted) == 0, "%s", sentence);
+        address_format_endpoint(&server, place);
+    check(!map_find_bad_pair(map, &length) && strcmp(place, wanted) == 0, "%s", sentence);
 }
 
 int main(void) {
@@ -33,6 +33,6 @@ int main(void) {
     leads("Db.Test=b", "DB.test", "b:6379", "the case of a name does not count");
     leads("[fd00:0::1]:6379=[::1]:7", "fd00::1", "[::1]:7", "nor does the spelling of IPv6");
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++)
-        check(map_fault(bad[i], &length) != NULL, "'%s' is no map", bad[i]);
+        check(map_find_bad_pair(bad[i], &length) != NULL, "'%s' is no map", bad[i]);
     return check_done();
 }

@@ -55,20 +55,26 @@ static void test_last_counts(void) {
 static void test_greedy(void) {
     struct options options = understood("acquire --keep-alive x");
 
-    check(options_greedy(&options, true) == OPT_KEEP_ALIVE, "a PID that is none was a NAME");
+    check(options_find_operand_consumer(&options, true) == OPT_KEEP_ALIVE,
+          "a PID that is none was a NAME");
     options = understood("acquire --keep-alive 17");
-    check(options_greedy(&options, false) == OPTIONS, "one that is a number was not");
+    check(options_find_operand_consumer(&options, false) == OPTIONS,
+          "one that is a number was not");
     options = understood("acquire --keep-alive=x");
-    check(options_greedy(&options, false) == OPTIONS, "nor what is part of the word");
+    check(options_find_operand_consumer(&options, false) == OPTIONS,
+          "nor what is part of the word");
     options = understood("acquire -t none -w 1h5m -E 3");
-    check(options_greedy(&options, false) == OPTIONS, "nor what fits");
+    check(options_find_operand_consumer(&options, false) == OPTIONS, "nor what fits");
     options = understood("acquire -n --note x");
-    check(options_greedy(&options, true) == OPTIONS && options_greedy(&options, false) == OPT_NOTE,
+    check(options_find_operand_consumer(&options, true) == OPTIONS &&
+              options_find_operand_consumer(&options, false) == OPT_NOTE,
           "any text may be a note, so it is not sure");
     options = understood("acquire --note x -t 5");
-    check(options_greedy(&options, false) == OPTIONS, "only the last text is suspected");
+    check(options_find_operand_consumer(&options, false) == OPTIONS,
+          "only the last text is suspected");
     options = understood("acquire -u valkey://:secret@h");
-    check(options_greedy(&options, false) == OPTIONS, "what may be a secret is not repeated");
+    check(options_find_operand_consumer(&options, false) == OPTIONS,
+          "what may be a secret is not repeated");
 }
 
 static const char *near(const char *typed, const char *candidate) {

@@ -13,13 +13,13 @@ static const char *wrong;
 static bool leads_to(const char *url, const struct address *first) {
     struct address again;
     bool same = address_parse(url, &again, NULL) == DONE &&
-                strcmp(address_with_user(&again), url) == 0 && again.kind == first->kind &&
+                strcmp(address_display_with_user(&again), url) == 0 && again.kind == first->kind &&
                 again.tls == first->tls && again.db == first->db &&
                 strcmp(again.host, first->host) == 0 && strcmp(again.port, first->port) == 0 &&
                 strcmp(again.path, first->path) == 0 && !address_has_password(&again) &&
-                address_is_store(first, url);
+                address_is_same_store(first, url);
 
-    address_end(&again);
+    address_free_secrets(&again);
     return same;
 }
 
@@ -38,10 +38,10 @@ static void take(const char *bytes, size_t length) {
                (!address.member_count && strchr(address.shown, ' '))) {
         wrong = "what is shown has a blank or a control character";
     } else if (!leads_to(address.shown, &address) ||
-               !leads_to(address_with_user(&address), &address)) {
+               !leads_to(address_display_with_user(&address), &address)) {
         wrong = "what is shown is another store";
     }
-    address_end(&address);
+    address_free_secrets(&address);
     free(url);
 }
 

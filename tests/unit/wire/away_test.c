@@ -43,7 +43,7 @@ static void on_away(void *arg, int64_t since_ms) {
 static struct connect_options access_ = {.connect_timeout_ms = 60000,
                                          .reply_timeout_ms = 60000,
                                          .event = on_event,
-                                         .away = on_away};
+                                         .on_outage = on_away};
 
 /* A server that has never heard of HELLO, and where every lock is free. */
 static void answer(int fd) {
