@@ -173,7 +173,7 @@ static void warn_of_foreign_keys(const struct acquisition *acq) {
                 acq->plan.messages,
                 "the member %s has the key of a foreign client, which may still be running: "
                 "give all clients the same list of members",
-                acq->plan.address->members[i].shown);
+                acq->plan.address->members[i].display);
 }
 
 /* Records how long the run has waited for its other locks since it acquired the job's own lock. The
@@ -193,7 +193,7 @@ int64_t acquisition_begin_wait(struct acquisition *acq) {
     if (!acq->began_ms)
         acq->began_ms = began_ms;
     acq->result.kind = REFUSAL_NONE;
-    progress_begin(progress, acq->plan.messages, acq->plan.address->shown);
+    progress_begin(progress, acq->plan.messages, acq->plan.address->display);
     acq->plan.connect->on_outage = progress_on_unreachable;
     acq->plan.connect->on_outage_arg = progress;
     loop_watch_outputs(acq->plan.loop, true);

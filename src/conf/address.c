@@ -150,7 +150,7 @@ static enum outcome set_display_url(const struct url_parser *r, const char *sche
                                     const char *host_port, const char *query) {
     struct address *a = r->out;
 
-    if (!write_url(a->shown, scheme, a->user_alone ? "" : a->user, host_port, a->path, query) ||
+    if (!write_url(a->display, scheme, a->user_alone ? "" : a->user, host_port, a->path, query) ||
         (a->user_alone && !write_url(a->with_user, scheme, a->user, host_port, a->path, query)))
         return address_parse_error(r, "it is too long");
     return DONE;
@@ -433,10 +433,10 @@ void address_of_server(const struct address *url, const struct endpoint *server,
     memcpy(out->service, url->service, sizeof out->service);
     address_format_endpoint(server, host_port);
     if (listed && url->topology == ADDRESS_ONE)
-        memcpy(out->shown, url->shown, sizeof out->shown);
+        memcpy(out->display, url->display, sizeof out->display);
     else
-        snprintf(out->shown, sizeof out->shown, "%.*s (%s %s)",
-                 (int)(sizeof out->shown - sizeof host_port - 16), url->shown, role, host_port);
+        snprintf(out->display, sizeof out->display, "%.*s (%s %s)",
+                 (int)(sizeof out->display - sizeof host_port - 16), url->display, role, host_port);
 }
 
 void address_of_announced(const struct address *url, const char *map, const struct endpoint *server,
@@ -451,8 +451,8 @@ void address_of_announced(const struct address *url, const char *map, const stru
     if (!mapped)
         return;
     address_format_endpoint(&to, host_port);
-    snprintf(out->shown, sizeof out->shown, "%.*s (%s %s, mapped to %s)",
-             (int)(sizeof out->shown - 2 * sizeof host_port - 32), url->shown,
+    snprintf(out->display, sizeof out->display, "%.*s (%s %s, mapped to %s)",
+             (int)(sizeof out->display - 2 * sizeof host_port - 32), url->display,
              url->topology == ADDRESS_SENTINEL ? "primary" : "node", out->announced, host_port);
 }
 
@@ -476,7 +476,7 @@ bool address_has_password(const struct address *address) {
 }
 
 const char *address_display_with_user(const struct address *address) {
-    return address->user_alone ? address->with_user : address->shown;
+    return address->user_alone ? address->with_user : address->display;
 }
 
 enum outcome address_set_user(struct address *address, const char *user, struct error *why) {
@@ -491,7 +491,7 @@ enum outcome address_set_user(struct address *address, const char *user, struct 
         return error_set(why, FAILED, EXIT_USAGE, "the user's name is too long");
     address->user_alone = false;
     address->user_set = true;
-    memcpy(address->shown, url, strlen(url) + 1);
+    memcpy(address->display, url, strlen(url) + 1);
     return DONE;
 }
 

@@ -56,7 +56,7 @@ struct address_query {
 };
 
 struct address {
-    char shown[ADDRESS_URL_BYTES]; /* the canonical URL without the password, safe to print */
+    char display[ADDRESS_URL_BYTES]; /* the canonical URL without the password, safe to print */
     enum address_kind kind;
     bool tls;        /* ADDRESS_TCP only */
     bool user_alone; /* the URL has a user but no ':', so the "user" may be a password */

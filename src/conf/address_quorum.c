@@ -53,7 +53,7 @@ static enum outcome insert_sorted(const struct url_parser *r, struct address *me
         struct address later;
 
         if (order == 0)
-            return quorum_error(r, at->shown,
+            return quorum_error(r, at->display,
                                 "names a server a second time: name each server once");
         if (order < 0)
             break;
@@ -68,7 +68,7 @@ static enum outcome insert_sorted(const struct url_parser *r, struct address *me
 /* Sets the quorum's `display` and `with_user` by joining those of its members with spaces. */
 static enum outcome set_quorum_display_url(const struct url_parser *r) {
     struct address *quorum = r->out;
-    char *shown = quorum->shown, *with_user = quorum->with_user;
+    char *display = quorum->display, *with_user = quorum->with_user;
 
     for (unsigned i = 0; i < quorum->member_count; i++) {
         const struct address *member = &quorum->members[i];
@@ -77,7 +77,7 @@ static enum outcome set_quorum_display_url(const struct url_parser *r) {
 
         if (used + 1 + strlen(address_display_with_user(member)) >= ADDRESS_URL_BYTES)
             return quorum_error(r, "the URLs", "are too long together: use shorter names");
-        shown = stpcpy(stpcpy(shown, i ? " " : ""), member->shown);
+        display = stpcpy(stpcpy(display, i ? " " : ""), member->display);
         with_user = stpcpy(stpcpy(with_user, i ? " " : ""), address_display_with_user(member));
         quorum->user_alone = quorum->user_alone || member->user_alone;
     }

@@ -40,7 +40,7 @@ struct session_settings {
     struct connect_options *connect; /* the store's options; the session sets `on_outage` */
     const struct setting *files;     /* what the configuration files say, or NULL */
     const char *prefix;              /* prepended to every NAME */
-    const char *shown;               /* the store's URL, safe to print */
+    const char *display;             /* the store's URL, safe to print */
     const char *store_url;           /* the store's URL as written to token files */
     struct event_log events;         /* the --log file */
     long pid;                        /* the PID to put into tokens */

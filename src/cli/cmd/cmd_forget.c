@@ -59,7 +59,7 @@ static enum outcome forget_history(struct forget_command *f, struct error *why) 
         return error_set(why, FAILED, EXIT_UNREACHABLE,
                          "nothing was forgotten, because the lock's slot is moving: retry soon");
     if (last_result_is_empty(&f->history) && !f->events.count && !f->events.damaged) {
-        message_note(&f->ctx.messages, "there is nothing to forget on %s", f->ctx.address.shown);
+        message_note(&f->ctx.messages, "there is nothing to forget on %s", f->ctx.address.display);
         return DONE;
     }
     if (!confirmed)

@@ -26,12 +26,12 @@ static enum outcome show_history(struct context *ctx, struct error *why) {
         message_note(&ctx->messages,
                      "%s has never seen this lock, or not for a month: check the name, the store "
                      "and the prefix",
-                     ctx->address.shown);
+                     ctx->address.display);
     else if (answer.holding)
         message_note(&ctx->messages, "the lock is held or paused now: see 'vlock status'");
     print_begin(&print);
     if (print.to && ctx->messages.json)
-        timeline_print_json(print.to, &timeline, ctx->name, ctx->key, ctx->address.shown);
+        timeline_print_json(print.to, &timeline, ctx->name, ctx->key, ctx->address.display);
     else if (print.to)
         timeline_print_table(print.to, &timeline);
     return print_end(&print, ctx->found, why);

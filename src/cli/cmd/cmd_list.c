@@ -183,7 +183,7 @@ static enum outcome explain_no_scheduled_jobs(const struct list_command *f, stru
         "no job with a schedule matches '%s' on %s, so --late has checked nothing: "
         "check the store and the prefix%s%s%s, and run the jobs with a schedule, as in "
         "--once '0 4 * * *'",
-        f->scan.pattern, f->ctx.address.shown, *prefix ? " ('" : " (none)", prefix,
+        f->scan.pattern, f->ctx.address.display, *prefix ? " ('" : " (none)", prefix,
         *prefix ? "')" : "");
 }
 
@@ -194,7 +194,7 @@ static void print_no_locks(const struct list_command *f, bool runs) {
 
     message_note(&f->ctx.messages, "no lock%s%s is %s on %s%s", has_seen_all ? "" : " of vlock",
                  f->ctx.options->operand_count ? " that matches" : "", runs ? "known" : "held",
-                 f->ctx.address.shown,
+                 f->ctx.address.display,
                  has_seen_all || runs ? "" : ": --foreign PATTERN finds those of other clients");
 }
 
@@ -202,7 +202,7 @@ static enum outcome print_list(struct list_command *f, enum outcome found,
                                const struct child_found *process, struct error *why) {
     const struct options *options = f->ctx.options;
     const struct list list = {.scan = &f->scan,
-                              .store = f->ctx.address.shown,
+                              .store = f->ctx.address.display,
                               .runs = options->value[OPT_RUNS] || f->late.enabled,
                               .late = f->late.enabled,
                               .partial = f->partial > 0,
@@ -233,7 +233,7 @@ static void warn_of_members(struct list_command *f) {
     const struct members *members = &f->scan.members;
 
     for (unsigned i = 0; i < members->count; i++) {
-        const char *name = f->ctx.address.members[i].shown;
+        const char *name = f->ctx.address.members[i].display;
 
         if (members->silent >> i & 1)
             message_warning(&f->ctx.messages, "the member %s has not answered: see vlock doctor",
@@ -322,7 +322,7 @@ static void report_omissions(struct list_command *f) {
                   "the list may lack locks: the keys of %s may be spread over several servers (a "
                   "cluster, or a proxy for shards): for a cluster, use a valkey+cluster:// URL and "
                   "allow +cluster|slots; otherwise list each server by its own address",
-                  f->ctx.address.shown);
+                  f->ctx.address.display);
         record_failure(f, &why);
     }
 }

@@ -68,7 +68,7 @@ int cmd_session(const struct options *options, const struct child_found *found) 
     settings.events = context_event_log(&ctx, &ctx.messages);
     settings.events.stdout_taken = !options->value[OPT_LOG];
     settings.events.hurried = true;
-    settings.shown = ctx.address.shown;
+    settings.display = ctx.address.display;
     settings.store_url = address_display_with_user(&ctx.address);
     status = session_serve(&settings, &interrupt.signo);
     context_close(&ctx);

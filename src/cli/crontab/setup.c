@@ -131,7 +131,8 @@ static enum outcome find_store(struct crontab_setup *setup, const struct job_set
                             "the URL of -u has a password, or a user that may be one, and cron "
                             "logs and mails each line: use --user and --password-file, or a "
                             "vlock.conf");
-    text_copy(setup->display_url, sizeof setup->display_url, address.shown, strlen(address.shown));
+    text_copy(setup->display_url, sizeof setup->display_url, address.display,
+              strlen(address.display));
     setup->has_prefix = prefix && *prefix;
     setup->is_local = address.kind == ADDRESS_LOCAL;
     address_wipe(&address);

@@ -76,7 +76,7 @@ bool doctor_fail_to_connect(struct doctor *d, const struct error *why) {
 }
 
 bool doctor_report_reached(struct doctor *d) {
-    doctor_add_finding(d, CHECK_REACH, RESULT_OK, "%s answers", d->server->address.shown);
+    doctor_add_finding(d, CHECK_REACH, RESULT_OK, "%s answers", d->server->address.display);
     return true;
 }
 

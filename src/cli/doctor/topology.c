@@ -46,7 +46,7 @@ static enum outcome try_seed(struct doctor *d, const struct endpoint *seed, stru
         outcome = doctor_ping(d, 1, why);
         if (outcome == DONE && (reason = why_not_a_seed(d)))
             outcome =
-                error_set(why, LOST, EXIT_UNREACHABLE, "%s %s", d->server->address.shown, reason);
+                error_set(why, LOST, EXIT_UNREACHABLE, "%s %s", d->server->address.display, reason);
         if (outcome == DONE || outcome == STOPPED || why->status != EXIT_UNREACHABLE)
             return outcome;
         doctor_add_finding(d, CHECK_REACH, RESULT_WARN, "%s", why->text);

@@ -83,7 +83,7 @@ static enum outcome scan_for_matches(struct batch *b, struct lock_scan *scan, st
     } else if (!scan->count) {
         return error_set(why, FAILED, EXIT_CONFIG,
                          "no lock matches '%s' on %s: 'vlock list -a' shows the names", b->pattern,
-                         b->ctx.address.shown);
+                         b->ctx.address.display);
     }
     return DONE;
 }

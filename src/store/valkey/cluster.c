@@ -222,7 +222,7 @@ enum outcome cluster_may_follow(const struct address *url, const struct connect_
     address_format_endpoint(server, node);
     cluster_write_url(url, "+cluster", right);
     error_set(why, FAILED, EXIT_CONFIG, "%s is a node of a cluster, and leads to %s, %s: use %s",
-              url->shown, node,
+              url->display, node,
               url->kind != ADDRESS_TCP ? "which a socket cannot reach"
               : url->db                ? "but vlock follows a cluster only in database 0"
                                        : "which gets no password that was given for another host",

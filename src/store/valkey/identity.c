@@ -46,7 +46,7 @@ static void record_identity_result(struct node *node, bool accepted) {
     wrong = valkey_is_wrong_server(node);
     if (wrong)
         connect_log(node->store->connect, "< %s is not known to be the server meant",
-                    node->address->shown);
+                    node->address->display);
     if (!wrong || !node->doubted_ms)
         node->doubted_ms = wrong ? proof->failed_ms : 0;
     if (!wrong && sentinel)
@@ -76,7 +76,7 @@ static void warn_unchecked(struct node *node, const redisReply *reply) {
                     "the Sentinels monitor: allow the user +info on every server"
                   : "%s refuses CLUSTER SLOTS, so vlock cannot check that it is a node "
                     "of this cluster: allow the user +cluster|slots on every node",
-              node->address->shown);
+              node->address->display);
 }
 
 static void on_info_reply(struct node *node, const redisReply *info) {
@@ -114,7 +114,7 @@ void valkey_identity_on_reply(struct node *node, const redisReply *reply) {
 
     if (reply->type == REDIS_REPLY_ERROR && server_error_passes(reply->str) &&
         !wire_refused(node->wire)) {
-        server_error_set(&why, node->address->shown, route->sentinel ? "INFO" : "CLUSTER",
+        server_error_set(&why, node->address->display, route->sentinel ? "INFO" : "CLUSTER",
                          reply->str);
         valkey_disconnect(node, &why);
     } else if (route->sentinel) {
@@ -123,7 +123,7 @@ void valkey_identity_on_reply(struct node *node, const redisReply *reply) {
         on_cluster_slots_reply(node, reply);
     } else {
         error_set(&why, FAILED, EXIT_UNREACHABLE, "no node has told whether %s is of the cluster",
-                  node->address->shown);
+                  node->address->display);
         valkey_disconnect(node, &why);
     }
 }
@@ -222,7 +222,7 @@ static enum attempt_end reject_unproven_primary(struct node *node, struct error 
     const char *run = node->on.proof.server.run;
 
     error_set(why, FAILED, EXIT_UNREACHABLE,
-              "%s is not the server that the Sentinels monitor: %s%.8s", node->address->shown,
+              "%s is not the server that the Sentinels monitor: %s%.8s", node->address->display,
               *run ? "they do not give its run id " : "its INFO has no run id", run);
     address_append_map_advice(node->address, why);
     sentinel_refresh(sentinel);
@@ -249,7 +249,7 @@ enum attempt_end valkey_identity_fail_attempt(struct valkey_lock *lock, struct e
     node->failed_ms = clock_now_ms();
     valkey_route_forget_slots(node);
     if (is_announced(node)) {
-        error_set(why, FAILED, EXIT_CONFIG, "%s is %s", node->address->shown,
+        error_set(why, FAILED, EXIT_CONFIG, "%s is %s", node->address->display,
                   is_outside_cluster(node) ? "a server that is in no cluster"
                                            : "not a node of this cluster");
         address_append_map_advice(node->address, why);
@@ -275,7 +275,7 @@ void valkey_disconnect_if_wrong_server(struct node *node) {
     if (node->store->route.sentinel &&
         clock_now_ms() < node->on.proof.failed_ms + SENTINEL_STALE_MS)
         return; /* the Sentinels may still verify it, and holders use this connection meanwhile */
-    error_set(&why, FAILED, EXIT_UNREACHABLE, "%s is not the server meant", node->address->shown);
+    error_set(&why, FAILED, EXIT_UNREACHABLE, "%s is not the server meant", node->address->display);
     address_append_map_advice(node->address, &why);
     valkey_disconnect(node, &why);
 }

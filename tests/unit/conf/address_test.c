@@ -17,12 +17,12 @@ static bool parses(const char *url) {
 
 /* What `url` shows as; "" if it is refused. */
 static bool shown_as(const char *url, const char *shown) {
-    bool same = parses(url) && strcmp(address.shown, shown) == 0;
+    bool same = parses(url) && strcmp(address.display, shown) == 0;
     char line[80];
 
     text_printable(line, sizeof line, url);
     return check(same, "'%s' is %s%s%s", line, shown,
-                 same ? "" : " not: ", same ? "" : address.shown);
+                 same ? "" : " not: ", same ? "" : address.display);
 }
 
 static bool refused(const char *url, const char *because) {
@@ -71,11 +71,11 @@ static void test_user_alone(void) {
           "and yet it is the user, and a token file keeps it");
     shown_as("unix://hunter@/s?db=1", "unix:///s?db=1");
     check(address_set_user(&address, "a@b", &why) == DONE &&
-              strcmp(address.shown, "unix://a%40b@/s?db=1") == 0 &&
-              strcmp(address_display_with_user(&address), address.shown) == 0,
+              strcmp(address.display, "unix://a%40b@/s?db=1") == 0 &&
+              strcmp(address_display_with_user(&address), address.display) == 0,
           "a user that replaces it is shown");
     shown_as("redis://hunter:@h", "valkey://hunter@h:6379");
-    check(!address.user_alone && strcmp(address_display_with_user(&address), address.shown) == 0,
+    check(!address.user_alone && strcmp(address_display_with_user(&address), address.display) == 0,
           "with a ':' it is a user for sure");
 }
 
@@ -141,7 +141,7 @@ static void test_parts(void) {
     check(parses("local:") && address.kind == ADDRESS_LOCAL && !*address.path,
           "local: alone names no directory");
     address_wipe(&address);
-    check(!*address.shown, "address_wipe() leaves nothing");
+    check(!*address.display, "address_wipe() leaves nothing");
 }
 
 static void test_refused(void) {
@@ -221,7 +221,7 @@ static void server_is(const char *url, struct endpoint server, const char *shown
 
     parses(url);
     address_of_server(&address, &server, TRUST_SERVER, &one);
-    check(strcmp(one.shown, shown) == 0 && one.db == db && one.tls == address.tls &&
+    check(strcmp(one.display, shown) == 0 && one.db == db && one.tls == address.tls &&
               strcmp(one.host, server.host) == 0 && !*one.password,
           "a server of a store: %s", shown);
 }
@@ -359,7 +359,7 @@ static void test_password_is_not_shown(void) {
 
         check(kept, "the message for '%.12s...' shows no password", urls[i]);
     }
-    check(parses("redis://u:hunter@h") && !strstr(address.shown, "hunter"),
+    check(parses("redis://u:hunter@h") && !strstr(address.display, "hunter"),
           "nor does what is shown of a good one");
     check(!parses("redis://h:x") && strstr(why.text, "redis://h"),
           "a URL that can hold no password is shown");
@@ -370,7 +370,7 @@ static void test_long_when_encoded(void) {
 
     while (strlen(url) < ADDRESS_URL_BYTES - 1)
         strcat(url, strlen(url) < ADDRESS_URL_BYTES / 2 ? "%20" : "x");
-    check(parses(url) && strcmp(address.shown, url) == 0, "the longest URL is shown whole");
+    check(parses(url) && strcmp(address.display, url) == 0, "the longest URL is shown whole");
     check(!parses(strcat(url, "x")), "one byte more is refused, not cut");
 }
 

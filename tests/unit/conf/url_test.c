@@ -34,10 +34,10 @@ static void take(const char *bytes, size_t length) {
     if (address_parse(url, &address, &why) != DONE) {
         if (why.status != EXIT_CONFIG || !*why.text)
             wrong = "a bad URL has no message";
-    } else if (text_has_control(address.shown) ||
-               (!address.member_count && strchr(address.shown, ' '))) {
+    } else if (text_has_control(address.display) ||
+               (!address.member_count && strchr(address.display, ' '))) {
         wrong = "what is shown has a blank or a control character";
-    } else if (!leads_to(address.shown, &address) ||
+    } else if (!leads_to(address.display, &address) ||
                !leads_to(address_display_with_user(&address), &address)) {
         wrong = "what is shown is another store";
     }

@@ -185,7 +185,7 @@ static void take(const char *data, size_t size) {
                                    .messages = &messages,
                                    .connect = &connect,
                                    .prefix = "",
-                                   .shown = "",
+                                   .display = "",
                                    .store_url = "",
                                    .ttl_ms = 60000,
                                    .json = fates && strchr(fates, 'J'),
