@@ -269,7 +269,7 @@ static bool create_shared_state(struct front *front, struct guard *guard, bool k
 }
 
 enum outcome guard_run(struct loop *loop, const struct guard_job *job,
-                       const struct guard_told **state, struct error *why) {
+                       const struct guard_state **state, struct error *why) {
     struct front front = {.title = job->title, .guard = -1};
     struct guard guard = {.front = getpid(), .loop = loop, .job = job};
     enum outcome outcome;

@@ -105,12 +105,12 @@ void cleanup_spares(struct lock_set *locks, struct loop *loop,
     }
 }
 
-void cleanup_prepare(struct guard_told *state, struct lock_set *locks) {
+void cleanup_prepare(struct guard_state *state, struct lock_set *locks) {
     for (unsigned i = 0; i < locks->all_count; i++)
         locks->all[i].lock.id_copy = state->grants[i].id;
 }
 
-void cleanup_tell(struct guard_told *state, const struct lock_set *locks) {
+void cleanup_tell(struct guard_state *state, const struct lock_set *locks) {
     for (unsigned i = 0; i < locks->all_count; i++) {
         const struct set_member *member = &locks->all[i];
         struct guard_grant *grant = &state->grants[i];
@@ -127,7 +127,7 @@ void cleanup_tell(struct guard_told *state, const struct lock_set *locks) {
 /* Copies GUARD's grants from the shared state into FRONT's lock set. FRONT does not know when their
  * leases end. The request id is copied only where it is needed: if another process may have our
  * token, or to detect that the command has released one of several locks. */
-static void take_over_grants(const struct cleanup *cleanup, const struct guard_told *state) {
+static void take_over_grants(const struct cleanup *cleanup, const struct guard_state *state) {
     for (unsigned i = 0; i < cleanup->locks->all_count; i++) {
         struct set_member *member = &cleanup->locks->all[i];
         struct lock *lock = &member->lock;
@@ -163,7 +163,7 @@ static bool is_still_guards_grant(const struct cleanup *cleanup, struct set_memb
 
 /* Withdraws the acquire requests that GUARD had in flight. */
 static void withdraw_pending_acquires(const struct cleanup *cleanup,
-                                      const struct guard_told *state) {
+                                      const struct guard_state *state) {
     int64_t deadline_ms = connect_deadline_ms(cleanup->connect);
 
     for (unsigned i = 0; i < cleanup->locks->all_count; i++) {
@@ -177,7 +177,7 @@ static void withdraw_pending_acquires(const struct cleanup *cleanup,
 }
 
 /* Releases the locks, or keeps them until `hold_until`. */
-static void release_locks(const struct cleanup *cleanup, const struct guard_told *state,
+static void release_locks(const struct cleanup *cleanup, const struct guard_state *state,
                           int64_t hold_until) {
     struct lock_set *locks = cleanup->locks;
     int64_t left_ms = hold_until > clock_now_ms() ? hold_until - clock_now_ms() : 0;
@@ -200,8 +200,8 @@ static void release_locks(const struct cleanup *cleanup, const struct guard_told
 
 /* Sets the result of the run. If the command had already ended, its own result counts. Otherwise
  * the run is "lost" if GUARD missed its deadline, and "stopped" if GUARD was killed. */
-static void set_run_result(struct run_end *end, const struct guard_told *state) {
-    if (state->over || (state->status_known && !state->overdue))
+static void set_run_result(struct run_end *end, const struct guard_state *state) {
+    if (state->tree_gone || (state->status_known && !state->overdue))
         last_result_set_end(end, state->outcome, state->status);
     else if (state->overdue)
         last_result_set_end(end, "lost", EXIT_NOT_OWNED);
@@ -210,7 +210,7 @@ static void set_run_result(struct run_end *end, const struct guard_told *state) 
 }
 
 /* Says what became of GUARD and of the command. */
-static void report_guard_killed(const struct cleanup *cleanup, const struct guard_told *state,
+static void report_guard_killed(const struct cleanup *cleanup, const struct guard_state *state,
                                 bool dead) {
     enum { SHORT_TTL_MS = 100 }; /* even an idle machine can miss such a deadline */
     const struct messages *messages = cleanup->messages;
@@ -231,7 +231,7 @@ static void report_guard_killed(const struct cleanup *cleanup, const struct guar
 }
 
 /* Warns of a lock that GUARD had, if FRONT could not release it. FRONT does not know its lease. */
-static void warn_if_not_released(const struct cleanup *cleanup, const struct guard_told *state,
+static void warn_if_not_released(const struct cleanup *cleanup, const struct guard_state *state,
                                  struct set_member *member, bool dead) {
     const struct store_event *released = &member->released;
     char kept[sizeof released->why.text + 32] = "not released";
@@ -249,12 +249,12 @@ static void warn_if_not_released(const struct cleanup *cleanup, const struct gua
  * returns that lock, with the reason in *why; else NULL. The check for a lost lock is skipped once
  * `tree_gone` is set: GUARD has decided by then, and may have released a lock itself. */
 static const struct lock *decide_result_and_release(const struct cleanup *cleanup,
-                                                    const struct guard_told *state,
+                                                    const struct guard_state *state,
                                                     int64_t hold_until, struct error *why) {
     struct run_end *recorded = &cleanup->job->result, end;
     const struct lock *lost = NULL;
 
-    if (state->status_known && !state->over)
+    if (state->status_known && !state->tree_gone)
         lost = set_find_lost_sync(cleanup->locks, cleanup->loop,
                                   connect_deadline_ms(cleanup->connect), why);
     if (lost)
@@ -262,25 +262,25 @@ static const struct lock *decide_result_and_release(const struct cleanup *cleanu
     end = *recorded;
     if (lost)
         set_end_lost(cleanup->locks, recorded, &hold_until);
-    if (!state->running && !state->over)
+    if (!state->running && !state->tree_gone)
         set_end_not_started(cleanup->locks, recorded);
     release_locks(cleanup, state, hold_until);
     *recorded = end;
     return lost;
 }
 
-void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told *state) {
+void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_state *state) {
     struct messages of_lost = *cleanup->messages;
     const struct lock *lost = NULL;
     int64_t hold_until = state->hold_until;
-    bool dead = state->over;
+    bool dead = state->tree_gone;
     struct error why;
 
     set_run_result(&cleanup->job->result, state);
     cleanup->job->delay_ms = state->delay_ms;
     if (state->hook_pid)
         tree_exclude_child(cleanup->tree, state->hook_pid);
-    if (!state->over) {
+    if (!state->tree_gone) {
         tree_terminate_privileged(cleanup->tree, GUARD_NAME, state->due_ms);
         tree_kill_except(cleanup->tree, GUARD_NAME, state->due_ms);
         dead = tree_kill(cleanup->tree, clock_after(clock_now_ms(), KILLED_WITHIN_MS));
@@ -319,7 +319,7 @@ static bool on_hook_wait_signal(void *arg, const struct signalfd_siginfo *info) 
     return true;
 }
 
-void cleanup_await_hook(const struct guard_told *state, struct loop *loop,
+void cleanup_await_hook(const struct guard_state *state, struct loop *loop,
                         const struct messages *messages) {
     enum { HOOK_MS = 10000 };
     bool interrupted = state->interrupted;

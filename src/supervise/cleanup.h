@@ -27,19 +27,19 @@ struct cleanup {
 
 /* In GUARD, before the first request: makes each lock copy its request id into the shared state
  * before an acquire is sent, so that FRONT can withdraw it. */
-void cleanup_prepare(struct guard_told *state, struct lock_set *locks);
+void cleanup_prepare(struct guard_state *state, struct lock_set *locks);
 
 /* In GUARD: writes into the shared state which locks GUARD holds. Call it after each acquire or
  * release. */
-void cleanup_tell(struct guard_told *state, const struct lock_set *locks);
+void cleanup_tell(struct guard_state *state, const struct lock_set *locks);
 
 /* In FRONT: kills what is left of the command, and releases the locks, or leaves them for the rest
  * of --hold-for, or pauses them. Sets the result of cleanup->job. */
-void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_told *state);
+void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_state *state);
 
 /* In FRONT, once the locks are released: waits for the command of --on-lost=exec, if there is one,
  * for at most 10 s or until a signal. A service manager kills all that outlives vlock. */
-void cleanup_await_hook(const struct guard_told *state, struct loop *loop,
+void cleanup_await_hook(const struct guard_state *state, struct loop *loop,
                         const struct messages *messages);
 
 /* Withdraws the acquire request `id`, which a process that has died may have sent for `lock`.
