@@ -252,7 +252,7 @@ static void run_front_loop(struct front *front) {
 
 /* ---- forking GUARD ---- */
 
-/* Maps the memory that FRONT and GUARD share, and makes the socket of guard_keep(). FRONT holds
+/* Maps the memory that FRONT and GUARD share, and makes the socket of guard_share_fd(). FRONT holds
  * both ends of the socket. */
 static bool create_shared_state(struct front *front, struct guard *guard, bool keeps) {
     int ends[2] = {-1, -1};
