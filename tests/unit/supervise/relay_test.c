@@ -13,7 +13,8 @@ static enum target_action action(int signo, int stop_signo, enum tree_input inpu
                                             .stop_signo = stop_signo,
                                             .for_group = true};
 
-    return relay_fate(&termination, &(struct signal_target){.input = input, .ignored = ignored});
+    return relay_target_action(&termination,
+                               &(struct signal_target){.input = input, .ignored = ignored});
 }
 
 int main(void) {
@@ -34,8 +35,8 @@ int main(void) {
           "so is a worker that leaves Ctrl-C to its parent");
     check(action(SIGTERM, SIGUSR1, TREE_INPUT_OURS, 0) == TARGET_WAIT,
           "a step that handles SIGTERM gets no --signal");
-    check(relay_fate(&(struct relay_termination){.signo = SIGINT, .stop_signo = SIGTERM},
-                     &(struct signal_target){.is_opaque = true}) == TARGET_LEFTOVER,
+    check(relay_target_action(&(struct relay_termination){.signo = SIGINT, .stop_signo = SIGTERM},
+                              &(struct signal_target){.is_opaque = true}) == TARGET_LEFTOVER,
           "a process that may ignore the signal is not awaited");
     return check_done();
 }
