@@ -69,7 +69,7 @@ void tree_forked(struct tree *tree) {
     setrlimit(RLIMIT_LOCKS, &tagged);
 }
 
-bool tree_has_mark(const struct tree *tree) {
+bool tree_uses_tag(const struct tree *tree) {
     return tree->tag.number != 0;
 }
 

@@ -218,7 +218,7 @@ static void report_guard_killed(const struct cleanup *cleanup, const struct guar
     const char *left =
         dead ? "the whole command was stopped" : "part of the command could not be killed";
 
-    if (dead && tree_has_mark(cleanup->tree))
+    if (dead && tree_uses_tag(cleanup->tree))
         left = "all that could be found of the command was stopped";
     if (state->overdue)
         message_warning(
