@@ -86,7 +86,7 @@ static const char *procfs_problem(int dir) {
     return is_own_pid_namespace(&self) ? NULL : foreign;
 }
 
-enum outcome tree_find_proc(int *proc, struct error *why) {
+enum outcome tree_open_procfs(int *proc, struct error *why) {
     int dir = openat(AT_FDCWD, "/proc", O_PATH | O_DIRECTORY | O_CLOEXEC);
     const char *fault = procfs_problem(dir);
 
@@ -117,7 +117,7 @@ static bool is_procfs_open(const struct tree *tree) {
 void tree_choose_method(struct tree *tree) {
     if (!is_procfs_open(tree)) {
         tree->proc = -1;
-        tree_find_proc(&tree->proc, NULL);
+        tree_open_procfs(&tree->proc, NULL);
     }
     if (tree->proc < 0 || tree->method != TREE_UNTRIED)
         return;

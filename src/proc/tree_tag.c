@@ -39,7 +39,7 @@ static void format_variable_name(const struct tree *tree, char name[VARIABLE_BYT
 /* The tag combines the time and our pid. It must fit into an rlimit, a long, so the upper bits of
  * the time are dropped. Its highest bit is set, so that it cannot equal a limit that a user has
  * chosen. */
-bool tree_adopt(struct tree *tree) {
+bool tree_become_subreaper(struct tree *tree) {
     const uint64_t max = LONG_MAX / 2, highest = max / 2 + 1;
     int64_t now_us;
 
@@ -53,12 +53,12 @@ bool tree_adopt(struct tree *tree) {
     return false;
 }
 
-void tree_forked(struct tree *tree) {
+void tree_after_fork(struct tree *tree) {
     char name[VARIABLE_BYTES];
     struct rlimit tagged;
 
     tree->since_ticks = 0;
-    if (tree_adopt(tree))
+    if (tree_become_subreaper(tree))
         return;
     format_variable_name(tree, name);
     setenv(name, "1", 1);

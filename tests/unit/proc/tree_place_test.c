@@ -107,7 +107,7 @@ static int in_a_namespace(void) {
     struct error why;
     int proc = -7;
 
-    MUST(tree_find_proc(&proc, &why) == FAILED && why.status == EXIT_SYSTEM && proc == -7);
+    MUST(tree_open_procfs(&proc, &why) == FAILED && why.status == EXIT_SYSTEM && proc == -7);
     MUST(strstr(why.text, "another pid namespace"));
     tree_init(&tree, -1);
     tree.unreaped_child = stage_start(orphan_maker);
@@ -200,10 +200,10 @@ static pid_t number_in_proc(void) {
 static int the_same_number(void) {
     int proc;
 
-    tree_find_proc(&proc, NULL);
+    tree_open_procfs(&proc, NULL);
     if (number_in_proc() != getpid())
         return NOT_HERE;
-    MUST(tree_find_proc(&proc, NULL) == FAILED);
+    MUST(tree_open_procfs(&proc, NULL) == FAILED);
     return WELL;
 }
 
@@ -237,7 +237,7 @@ static int numbers_agree(void) {
 
     if (!mount_proc(NULL))
         return NOT_HERE;
-    MUST(tree_find_proc(&proc, NULL) == DONE);
+    MUST(tree_open_procfs(&proc, NULL) == DONE);
     return in_the_child(in_a_namespace_below);
 }
 
@@ -252,7 +252,7 @@ static int false_proc(void) {
     MUST(mount("/proc/self", "/mnt/self", NULL, MS_BIND, NULL) == 0);
     MUST(mount("/mnt", "/proc", NULL, MS_BIND | MS_REC, NULL) == 0);
     MUST(access("/proc/self/status", R_OK) == 0);
-    MUST(tree_find_proc(&proc, &why) == FAILED && strstr(why.text, "no proc file system"));
+    MUST(tree_open_procfs(&proc, &why) == FAILED && strstr(why.text, "no proc file system"));
     MUST(proc == -7 && open("/", O_PATH | O_CLOEXEC) == dup(0) - 1); /* none was left open */
     return WELL;
 }
@@ -264,7 +264,7 @@ static int found_in(const char *options) {
         return NOT_HERE;
     MUST(setresgid(1, 1, 1) == 0 && setresuid(1, 1, 1) == 0);
     MUST(prctl(PR_SET_DUMPABLE, 1) == 0); /* as after an execve: else we are hidden ourselves */
-    MUST(tree_find_proc(&proc, NULL) == DONE);
+    MUST(tree_open_procfs(&proc, NULL) == DONE);
     tree_init(&tree, proc);
     stage_start(orphan_maker);
     MUST(stage_wait(&stage->ready, 2));
@@ -290,7 +290,7 @@ static int covered(void) {
 
     if (!mount_proc(NULL))
         return NOT_HERE;
-    MUST(tree_find_proc(&proc, NULL) == DONE);
+    MUST(tree_open_procfs(&proc, NULL) == DONE);
     tree_init(&tree, proc);
     tree.unreaped_child = stage_start(orphan_maker);
     tree_open_children_file(&tree);
@@ -365,7 +365,7 @@ static int few_descriptors(void) {
 static int one_descriptor(void) {
     int proc;
 
-    MUST(tree_find_proc(&proc, NULL) == DONE && limit_descriptors((rlim_t)proc + 1));
+    MUST(tree_open_procfs(&proc, NULL) == DONE && limit_descriptors((rlim_t)proc + 1));
     tree_init(&tree, proc);
     tree.unreaped_child = stage_start(orphan_maker);
     tree_open_children_file(&tree);
