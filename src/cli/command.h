@@ -19,7 +19,7 @@ struct command {
     const char *summary; /* one line, for completions and as the first sentence of its help */
     const char *text;    /* the other sentences of its help, wrapped when they are printed */
     const char *example; /* a command line */
-    int (*run)(const struct options *options, const struct child_found *found);
+    int (*run)(const struct options *options, const struct startup_state *found);
 };
 
 extern const struct command command_rows[];
@@ -41,30 +41,30 @@ enum outcome command_unknown(const char *name, struct error *why);
  * status. */
 int help_print_overview(void);
 
-int cmd_acquire(const struct options *options, const struct child_found *found);
-int cmd_release(const struct options *options, const struct child_found *found);
-int cmd_extend(const struct options *options, const struct child_found *found);
-int cmd_reacquire(const struct options *options, const struct child_found *found);
-int cmd_owned(const struct options *options, const struct child_found *found);
-int cmd_locked(const struct options *options, const struct child_found *found);
-int cmd_run(const struct options *options, const struct child_found *found);
-int cmd_script(const struct options *options, const struct child_found *found);
-int cmd_status(const struct options *options, const struct child_found *found);
-int cmd_list(const struct options *options, const struct child_found *found);
-int cmd_wait(const struct options *options, const struct child_found *found);
-int cmd_config(const struct options *options, const struct child_found *found);
-int cmd_doctor(const struct options *options, const struct child_found *found);
-int cmd_session(const struct options *options, const struct child_found *found);
-int cmd_break(const struct options *options, const struct child_found *found);
-int cmd_stop(const struct options *options, const struct child_found *found);
-int cmd_forget(const struct options *options, const struct child_found *found);
-int cmd_history(const struct options *options, const struct child_found *found);
-int cmd_pause(const struct options *options, const struct child_found *found);
-int cmd_resume(const struct options *options, const struct child_found *found);
-int cmd_repair(const struct options *options, const struct child_found *found);
-int cmd_crontab(const struct options *options, const struct child_found *found);
-int cmd_help(const struct options *options, const struct child_found *found);
-int cmd_completion(const struct options *options, const struct child_found *found);
-int cmd_version(const struct options *options, const struct child_found *found);
+int cmd_acquire(const struct options *options, const struct startup_state *found);
+int cmd_release(const struct options *options, const struct startup_state *found);
+int cmd_extend(const struct options *options, const struct startup_state *found);
+int cmd_reacquire(const struct options *options, const struct startup_state *found);
+int cmd_owned(const struct options *options, const struct startup_state *found);
+int cmd_locked(const struct options *options, const struct startup_state *found);
+int cmd_run(const struct options *options, const struct startup_state *found);
+int cmd_script(const struct options *options, const struct startup_state *found);
+int cmd_status(const struct options *options, const struct startup_state *found);
+int cmd_list(const struct options *options, const struct startup_state *found);
+int cmd_wait(const struct options *options, const struct startup_state *found);
+int cmd_config(const struct options *options, const struct startup_state *found);
+int cmd_doctor(const struct options *options, const struct startup_state *found);
+int cmd_session(const struct options *options, const struct startup_state *found);
+int cmd_break(const struct options *options, const struct startup_state *found);
+int cmd_stop(const struct options *options, const struct startup_state *found);
+int cmd_forget(const struct options *options, const struct startup_state *found);
+int cmd_history(const struct options *options, const struct startup_state *found);
+int cmd_pause(const struct options *options, const struct startup_state *found);
+int cmd_resume(const struct options *options, const struct startup_state *found);
+int cmd_repair(const struct options *options, const struct startup_state *found);
+int cmd_crontab(const struct options *options, const struct startup_state *found);
+int cmd_help(const struct options *options, const struct startup_state *found);
+int cmd_completion(const struct options *options, const struct startup_state *found);
+int cmd_version(const struct options *options, const struct startup_state *found);
 
 #endif

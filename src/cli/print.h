@@ -27,7 +27,7 @@ void print_begin(struct print *print);
 
 /* Writes what was printed to stdout, and frees it. Returns FAILED/73 if stdout is closed, full, or
  * has no reader; FAILED/71 if there is no memory. */
-enum outcome print_end(struct print *print, const struct child_found *found, struct error *why);
+enum outcome print_end(struct print *print, const struct startup_state *found, struct error *why);
 
 /* Prints the shell code `(exit STATUS)` for a failed `acquire --format shell`, so that the caller's
  * `eval` fails with the same status. */

@@ -22,7 +22,8 @@ int interrupt_status(const struct interrupt *interrupt, const struct loop *loop)
     return loop->output_gone ? EXIT_SIGNAL_BASE + SIGPIPE : EXIT_BUG;
 }
 
-int interrupt_die(int status, const struct child_found *found, const struct loop *loop) {
+int interrupt_reraise_sigint(int status, const struct startup_state *found,
+                             const struct loop *loop) {
     struct sigaction normal = {.sa_handler = SIG_DFL};
     sigset_t mask = loop->mask_found;
 

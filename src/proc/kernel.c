@@ -84,10 +84,10 @@ enum outcome kernel_check(enum kernel_need need, struct error *why) {
 
     if (!call && need == KERNEL_FOR_RUN)
         call = find_refused_run_syscall();
-    return call ? kernel_refuses(call, why) : DONE;
+    return call ? kernel_refusal_error(call, why) : DONE;
 }
 
-enum outcome kernel_refuses(const char *call, struct error *why) {
+enum outcome kernel_refusal_error(const char *call, struct error *why) {
     return error_set(why, FAILED, EXIT_SYSTEM,
                      "the kernel refuses %s: %s: use a sandbox or container that allows this call",
                      call, strerror(errno));

@@ -21,7 +21,7 @@ enum kernel_need {
 enum outcome kernel_check(enum kernel_need need, struct error *why);
 
 /* Sets `why` to say that the kernel has just refused `call` with errno, and returns FAILED/71. */
-enum outcome kernel_refuses(const char *call, struct error *why);
+enum outcome kernel_refusal_error(const char *call, struct error *why);
 
 /* Returns true if the kernel is gVisor's imitation of Linux. */
 bool kernel_is_gvisor(void);

@@ -37,7 +37,7 @@ static enum outcome break_lock(struct revocation *rev, struct error *why) {
     return outcome;
 }
 
-int cmd_break(const struct options *options, const struct child_found *found) {
+int cmd_break(const struct options *options, const struct startup_state *found) {
     struct revocation rev = {.kind = REQ_BREAK,
                              .verb = "break",
                              .done = "broken",

@@ -9,7 +9,7 @@
 #include "cli/completion/completion.h"
 #include "cli/print.h"
 
-int cmd_completion(const struct options *options, const struct child_found *found) {
+int cmd_completion(const struct options *options, const struct startup_state *found) {
     static const struct {
         const char *name;
         void (*put)(FILE *to);

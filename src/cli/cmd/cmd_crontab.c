@@ -35,7 +35,7 @@ static bool is_system_crontab(const char *file) {
 
 /* Reads `file`, or stdin if `file` is NULL. Reads at most one byte more than CRONTAB_MAX_BYTES, so
  * that input that is too large can be detected. */
-static enum outcome read_input(const char *file, const struct child_found *found, char *text,
+static enum outcome read_input(const char *file, const struct startup_state *found, char *text,
                                size_t *length, struct error *why) {
     int fd = file ? open(file, O_RDONLY | O_CLOEXEC | O_NOCTTY) : STDIN_FILENO, error = errno;
     ssize_t got = -1;
@@ -185,7 +185,7 @@ static int print_line_errors(const struct messages *messages,
 /* Reads and converts the crontab. Prints the whole converted crontab, or nothing if there is an
  * error. */
 static enum outcome convert_and_print(const char *file, const struct crontab_params *params,
-                                      const struct child_found *found,
+                                      const struct startup_state *found,
                                       struct crontab_report **reports, struct error *why) {
     char *text = malloc(CRONTAB_MAX_BYTES + 1);
     enum outcome outcome;
@@ -224,7 +224,7 @@ static enum outcome read_setup(struct crontab_setup *setup, const struct options
     return params->undoes ? DONE : crontab_setup_init(setup, options, messages, why);
 }
 
-int cmd_crontab(const struct options *options, const struct child_found *found) {
+int cmd_crontab(const struct options *options, const struct startup_state *found) {
     const char *operand = options->operand_count ? options->operands[0] : "-";
     const char *file = strcmp(operand, "-") != 0 ? operand : NULL;
     struct messages messages = {.quiet = options->value[OPT_QUIET] != NULL};

@@ -49,7 +49,7 @@ static enum outcome extend_lease(struct context *ctx, struct error *why) {
     return send_extend(ctx, ms, why);
 }
 
-int cmd_extend(const struct options *options, const struct child_found *found) {
+int cmd_extend(const struct options *options, const struct startup_state *found) {
     struct error why = {0};
     struct context ctx = {0};
     enum outcome outcome = context_open(&ctx, options, found, false, &why);

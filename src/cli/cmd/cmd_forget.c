@@ -73,7 +73,7 @@ static enum outcome forget_history(struct forget_command *f, struct error *why) 
     return outcome;
 }
 
-int cmd_forget(const struct options *options, const struct child_found *found) {
+int cmd_forget(const struct options *options, const struct startup_state *found) {
     struct forget_command f = {.history.has_run = false};
     struct error why = {0};
     enum outcome outcome = context_open(&f.ctx, options, found, false, &why);

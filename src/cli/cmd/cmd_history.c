@@ -37,7 +37,7 @@ static enum outcome show_history(struct context *ctx, struct error *why) {
     return print_end(&print, ctx->found, why);
 }
 
-int cmd_history(const struct options *options, const struct child_found *found) {
+int cmd_history(const struct options *options, const struct startup_state *found) {
     struct context ctx = {0};
     struct error why = {0};
     enum outcome outcome = context_open(&ctx, options, found, false, &why);

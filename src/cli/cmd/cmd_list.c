@@ -199,7 +199,7 @@ static void print_no_locks(const struct list_command *f, bool runs) {
 }
 
 static enum outcome print_list(struct list_command *f, enum outcome found,
-                               const struct child_found *process, struct error *why) {
+                               const struct startup_state *process, struct error *why) {
     const struct options *options = f->ctx.options;
     const struct list list = {.scan = &f->scan,
                               .store = f->ctx.address.display,
@@ -403,7 +403,7 @@ static enum outcome scan_locks(struct list_command *f, struct error *why) {
 }
 
 /* Prints the locks found so far even if a signal interrupts the scan. */
-int cmd_list(const struct options *options, const struct child_found *found) {
+int cmd_list(const struct options *options, const struct startup_state *found) {
     struct list_command f = {.status = EXIT_DONE};
     struct error why = {0};
     ranking *order = NULL;
@@ -426,7 +426,7 @@ int cmd_list(const struct options *options, const struct child_found *found) {
     if (outcome == DONE && searched == STOPPED) {
         status = interrupt_status(&f.interrupt, &f.ctx.loop);
         context_close(&f.ctx);
-        return interrupt_die(status, found, &f.ctx.loop);
+        return interrupt_reraise_sigint(status, found, &f.ctx.loop);
     }
     status = context_end(&f.ctx, outcome, &why);
     return status ? status : f.status;

@@ -31,7 +31,7 @@ static bool is_callers_file(const struct context *ctx, const struct error *why) 
                      strcmp(ctx->file.name, ctx->name) != 0;
 }
 
-int cmd_owned(const struct options *options, const struct child_found *found) {
+int cmd_owned(const struct options *options, const struct startup_state *found) {
     struct error why = {0};
     struct context ctx = {0};
     enum outcome outcome = context_open(&ctx, options, found, false, &why);

@@ -47,7 +47,7 @@ static enum outcome read_settings(struct session_settings *out, struct context *
     return DONE;
 }
 
-int cmd_session(const struct options *options, const struct child_found *found) {
+int cmd_session(const struct options *options, const struct startup_state *found) {
     struct context ctx = {0};
     struct session_settings settings = {0};
     struct interrupt interrupt = {0};
@@ -73,6 +73,6 @@ int cmd_session(const struct options *options, const struct child_found *found) 
     status = session_serve(&settings, &interrupt.signo);
     context_close(&ctx);
     return interrupt.signo
-               ? interrupt_die(interrupt_status(&interrupt, &ctx.loop), found, &ctx.loop)
+               ? interrupt_reraise_sigint(interrupt_status(&interrupt, &ctx.loop), found, &ctx.loop)
                : status;
 }

@@ -30,7 +30,7 @@ static void put_tls(FILE *to) {
     fprintf(to, "TLS      %s\n", library);
 }
 
-int cmd_version(const struct options *options, const struct child_found *found) {
+int cmd_version(const struct options *options, const struct startup_state *found) {
     struct messages messages = {0};
     struct error why = {0};
     struct print print;

@@ -187,7 +187,7 @@ int64_t doctor_cleanup_deadline_ms(const struct doctor *d);
 
 /* Loads the configuration into `config` and `options`, opens the store, and runs all checks. */
 void doctor_examine(struct doctor *d, struct options *options, struct config *config,
-                    const struct child_found *found);
+                    const struct startup_state *found);
 
 void doctor_check_machine(struct doctor *d);   /* program, kernel */
 void doctor_check_directory(struct doctor *d); /* directory, once the store is open */

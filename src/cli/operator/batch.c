@@ -36,7 +36,7 @@ static bool has_deadline(const struct batch *b) {
 /* ---- finding the locks ---- */
 
 enum outcome batch_open(struct batch *b, const struct options *options,
-                        const struct child_found *found, struct error *why) {
+                        const struct startup_state *found, struct error *why) {
     b->pattern = options->value[OPT_MATCH];
     b->is_plural = options->operand_count != 1;
     if (context_open_without_name(&b->ctx, options, found, why) != DONE)

@@ -43,7 +43,7 @@ struct batch {
 
 /* Begins the command, as context_open() does. *batch must be all zero. */
 enum outcome batch_open(struct batch *batch, const struct options *options,
-                        const struct child_found *found, struct error *why);
+                        const struct startup_state *found, struct error *why);
 
 /* Opens the store, installs the signal handling, and allocates a target of `size` bytes for each
  * lock. If the scan for --match may have missed locks, reports that and sets `status`, but returns

@@ -61,7 +61,7 @@ int question_end_command(struct context *ctx, struct interrupt *interrupt, enum 
     if (outcome != STOPPED)
         return context_end(ctx, outcome, why);
     status = interrupt_status(interrupt, &ctx->loop);
-    interrupt_die(status, ctx->found, &ctx->loop);
+    interrupt_reraise_sigint(status, ctx->found, &ctx->loop);
     context_close(ctx);
     return status;
 }

@@ -46,7 +46,7 @@ struct revocation {
 };
 
 enum outcome revocation_open(struct revocation *rev, const struct options *options,
-                             const struct child_found *found, struct error *why);
+                             const struct startup_state *found, struct error *why);
 
 /* Sends a request and waits for the answer until rev->deadline_ms. The store gets a minimum time to
  * answer even if that deadline is very near or has passed. */

@@ -28,7 +28,7 @@ static void read_back(const char *path, char text[4096]) {
 /* Hands a lock over in `form`; what was printed is in `said`, what GITHUB_ENV holds in `found`. */
 static enum outcome give(enum token_format form, const char *name, struct error *why) {
     struct options options = {0};
-    struct child_found started = {0};
+    struct startup_state started = {0};
     struct context ctx = {.options = &options, .name = name, .prefix = ""};
     struct lock lock = {.token = TOKEN, .ttl_ms = 60000, .fence = 7};
     struct token_output handover;
