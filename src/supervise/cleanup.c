@@ -13,7 +13,8 @@
 #include "lock/turn.h"
 #include "supervise/success.h"
 
-void cleanup_say_kept(const struct messages *of_run, const struct lock *lock, const char *reason) {
+void cleanup_warn_not_released(const struct messages *of_run, const struct lock *lock,
+                               const char *reason) {
     struct messages named = *of_run, *messages = &named;
     const struct lease *lease = &lock->fsm.lease;
     int64_t now_ms = clock_now_ms();
@@ -78,8 +79,9 @@ static bool has_withdrawal(const struct lock_set *locks) {
     return false;
 }
 
-void cleanup_spares(struct lock_set *locks, struct loop *loop,
-                    const struct connect_options *connect, const struct messages *messages) {
+void cleanup_await_spare_withdrawals(struct lock_set *locks, struct loop *loop,
+                                     const struct connect_options *connect,
+                                     const struct messages *messages) {
     int64_t deadline_ms = connect_deadline_ms(connect);
     struct lock_event event;
     struct error why = {.text = "no answer"};
@@ -105,12 +107,12 @@ void cleanup_spares(struct lock_set *locks, struct loop *loop,
     }
 }
 
-void cleanup_prepare(struct guard_state *state, struct lock_set *locks) {
+void cleanup_share_request_ids(struct guard_state *state, struct lock_set *locks) {
     for (unsigned i = 0; i < locks->all_count; i++)
         locks->all[i].lock.id_copy = state->grants[i].id;
 }
 
-void cleanup_tell(struct guard_state *state, const struct lock_set *locks) {
+void cleanup_publish_grants(struct guard_state *state, const struct lock_set *locks) {
     for (unsigned i = 0; i < locks->all_count; i++) {
         const struct set_member *member = &locks->all[i];
         struct guard_grant *grant = &state->grants[i];
@@ -191,8 +193,8 @@ static void release_locks(const struct cleanup *cleanup, const struct guard_stat
             locks->members[i].state = MEMBER_FREE;
     if (job_affects_later_runs(cleanup->job,
                                left_ms)) /* GUARD's deadline is before the lease's end */
-        success_record(locks, cleanup->loop, NULL, cleanup->messages, left_ms,
-                       success_deadline_ms(state->due_ms));
+        success_release_and_record(locks, cleanup->loop, NULL, cleanup->messages, left_ms,
+                                   success_deadline_ms(state->due_ms));
     else
         set_release_sync(locks, cleanup->loop, left_ms, deadline_ms, &why);
     withdraw_pending_acquires(cleanup, state);
@@ -242,7 +244,7 @@ static void warn_if_not_released(const struct cleanup *cleanup, const struct gua
     if (dead)
         snprintf(kept, sizeof kept, "not released: %s", released->why.text);
     member->lock.fsm.lease.ends_ms = held_for ? state->hold_until : CLOCK_NEVER;
-    cleanup_say_kept(cleanup->messages, &member->lock, kept);
+    cleanup_warn_not_released(cleanup->messages, &member->lock, kept);
 }
 
 /* Decides the run's result, and releases the locks so that they record it. If a lock was lost,
@@ -287,8 +289,8 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_state
     }
     take_over_grants(cleanup, state);
     if (state->running)
-        failure_prepare(cleanup->failure, cleanup->job, &cleanup->locks->members->lock,
-                        &hold_until);
+        failure_prepare_pause(cleanup->failure, cleanup->job, &cleanup->locks->members->lock,
+                              &hold_until);
     if (dead || cleanup->job->pause)
         lost = decide_result_and_release(cleanup, state, hold_until, &why);
     /* Print only after the release: stderr may be a full pipe that blocks. */
@@ -305,10 +307,11 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_state
         else if (member->released.outcome == FAILED)
             cleanup_warn_not_withdrawn(cleanup->messages, &member->lock, &member->released.why);
     }
-    failure_tell(cleanup->failure, cleanup->messages, cleanup->locks->members);
+    failure_report_pause(cleanup->failure, cleanup->messages, cleanup->locks->members);
     if (job_is_done_once(cleanup->job))
-        success_check(cleanup->messages, dead ? &set_job_member(cleanup->locks)->released
-                                              : &(struct store_event){.outcome = FAILED});
+        success_warn_if_unrecorded(cleanup->messages,
+                                   dead ? &set_job_member(cleanup->locks)->released
+                                        : &(struct store_event){.outcome = FAILED});
 }
 
 /* A loop_on_signal. Sets *arg if the signal asks vlock to end. */

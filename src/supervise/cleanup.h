@@ -27,11 +27,11 @@ struct cleanup {
 
 /* In GUARD, before the first request: makes each lock copy its request id into the shared state
  * before an acquire is sent, so that FRONT can withdraw it. */
-void cleanup_prepare(struct guard_state *state, struct lock_set *locks);
+void cleanup_share_request_ids(struct guard_state *state, struct lock_set *locks);
 
 /* In GUARD: writes into the shared state which locks GUARD holds. Call it after each acquire or
  * release. */
-void cleanup_tell(struct guard_state *state, const struct lock_set *locks);
+void cleanup_publish_grants(struct guard_state *state, const struct lock_set *locks);
 
 /* In FRONT: kills what is left of the command, and releases the locks, or leaves them for the rest
  * of --hold-for, or pauses them. Sets the result of cleanup->job. */
@@ -50,14 +50,16 @@ enum outcome cleanup_withdraw(const struct lock *lock, const char *id, struct lo
 
 /* With --any: waits until the requests for the locks that were not chosen are withdrawn, and warns
  * if that fails. Call it before the process exits or forks. */
-void cleanup_spares(struct lock_set *locks, struct loop *loop,
-                    const struct connect_options *connect, const struct messages *messages);
+void cleanup_await_spare_withdrawals(struct lock_set *locks, struct loop *loop,
+                                     const struct connect_options *connect,
+                                     const struct messages *messages);
 
 /* Warns that the acquire request for `lock` could not be withdrawn, because of `why`. */
 void cleanup_warn_not_withdrawn(const struct messages *of_run, const struct lock *lock,
                                 const struct error *why);
 
 /* Warns that the lock was not released because of `reason`, and when it expires. */
-void cleanup_say_kept(const struct messages *of_run, const struct lock *lock, const char *reason);
+void cleanup_warn_not_released(const struct messages *of_run, const struct lock *lock,
+                               const char *reason);
 
 #endif

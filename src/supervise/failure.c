@@ -9,8 +9,8 @@
 #include "lock/holder.h"
 #include "lock/pause.h"
 
-void failure_prepare(struct failure *failure, struct job *job, const struct lock *lock,
-                     int64_t *hold_until) {
+void failure_prepare_pause(struct failure *failure, struct job *job, const struct lock *lock,
+                           int64_t *hold_until) {
     char end[LAST_RESULT_END_BYTES], reason[LAST_RESULT_END_BYTES + NOTE_MAX_BYTES + 8];
     struct run_result run = {.status = job->result.status};
     struct token_holder holder = {.pid = 0};
@@ -39,8 +39,8 @@ static bool is_paused(const struct set_member *member) {
              (by->answer.fence == member->lock.fence || pause_is_unfinished(by->answer.holder))));
 }
 
-void failure_tell(const struct failure *failure, const struct messages *of_run,
-                  const struct set_member *member) {
+void failure_report_pause(const struct failure *failure, const struct messages *of_run,
+                          const struct set_member *member) {
     const char *name = member->lock.name;
     const char *risk = holder_pause_risk(&member->released.answer);
     struct messages named = *of_run, *messages = &named;

@@ -19,12 +19,12 @@ struct failure {
 /* Call it once job->result says how the command has ended. If it failed, sets job->pause, and sets
  * *hold_until to the end of the pause. The release then creates the pause, provided that the store
  * still has the run's grant, or the marker that `vlock stop` left for it. */
-void failure_prepare(struct failure *failure, struct job *job, const struct lock *lock,
-                     int64_t *hold_until);
+void failure_prepare_pause(struct failure *failure, struct job *job, const struct lock *lock,
+                           int64_t *hold_until);
 
 /* Call it after the release. If the lock should now be paused, prints how to end the pause, or
  * warns that the lock is not paused. */
-void failure_tell(const struct failure *failure, const struct messages *of_run,
-                  const struct set_member *member);
+void failure_report_pause(const struct failure *failure, const struct messages *of_run,
+                          const struct set_member *member);
 
 #endif

@@ -23,19 +23,21 @@ int64_t success_deadline_ms(int64_t ends_ms);
 /* Releases the locks like set_release_sync(), but retries so that the job's result is recorded. The
  * fence of set_job_member() must be known, and its lease ends at `ends_ms`. `guard` is NULL in
  * FRONT. */
-void success_record(struct lock_set *locks, struct loop *loop, struct guard *guard,
-                    const struct messages *messages, int64_t leave_ms, int64_t ends_ms);
+void success_release_and_record(struct lock_set *locks, struct loop *loop, struct guard *guard,
+                                const struct messages *messages, int64_t leave_ms, int64_t ends_ms);
 
 /* --overlap: releases the lock and records a success (in *result) before the command has run.
  * Returns DONE if the command should run. That includes, with a warning, a release that the store
  * has not confirmed: the other hosts have found the lock busy, and skip this period. */
-enum outcome success_claim(struct lock_set *locks, struct run_end *result, struct loop *loop,
-                           const struct messages *messages, int64_t deadline_ms, struct error *why);
+enum outcome success_record_in_advance(struct lock_set *locks, struct run_end *result,
+                                       struct loop *loop, const struct messages *messages,
+                                       int64_t deadline_ms, struct error *why);
 
 /* Warns unless the reply `released` shows that the success was recorded. */
-void success_check(const struct messages *messages, const struct store_event *released);
+void success_warn_if_unrecorded(const struct messages *messages,
+                                const struct store_event *released);
 
 /* Warns that the success is not recorded, because the command has released the lock itself. */
-void success_missed(const struct messages *messages);
+void success_warn_released_early(const struct messages *messages);
 
 #endif
