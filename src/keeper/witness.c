@@ -67,7 +67,7 @@ void witness_start(struct witness *witness, struct lock_set *locks, const struct
 
 /* Clears the request ids first. If the kill fails, the witness wakes when the socket closes, and
  * finds nothing to withdraw. */
-void witness_end(struct witness *witness) {
+void witness_stop(struct witness *witness) {
     if (!witness->pid)
         return;
     memset(witness->id, 0, IDS_BYTES);

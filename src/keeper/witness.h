@@ -33,6 +33,6 @@ void witness_start(struct witness *witness, struct lock_set *locks, const struct
                    const struct messages *messages);
 
 /* Ends the witness, if there is one. */
-void witness_end(struct witness *witness);
+void witness_stop(struct witness *witness);
 
 #endif

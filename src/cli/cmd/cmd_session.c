@@ -38,7 +38,7 @@ static enum outcome read_settings(struct session_settings *out, struct context *
      * startup. */
     if (settings_wait(options, &wait_ms, why) != DONE || inherited_check(why) != DONE)
         return FAILED;
-    if (alive && keeper_watch(&ctx->loop, alive, &process, &(int){-1}, why) != DONE)
+    if (alive && keeper_watch_process(&ctx->loop, alive, &process, &(int){-1}, why) != DONE)
         return FAILED;
     out->pid = (long)(process > 0 ? process : getpid());
     out->json = options->value[OPT_JSON] != NULL;
