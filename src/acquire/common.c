@@ -15,7 +15,7 @@ enum outcome acquisition_refuse(struct acquisition *acq, enum acquire_refusal ki
 
 enum outcome acquisition_refuse_or_deadlock(struct acquisition *acq, enum acquire_refusal kind) {
     holder_count_down(&acq->holder);
-    return acquisition_refuse(acq, inherited_holder(acq->lock->name, acq->holder.holder)
+    return acquisition_refuse(acq, inherited_find_holder(acq->lock->name, acq->holder.holder)
                                        ? REFUSAL_DEADLOCK
                                        : kind);
 }

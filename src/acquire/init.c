@@ -6,7 +6,7 @@
 #include "lock/token.h"
 
 static bool is_held_by_caller(const char *name, const char *holder) {
-    return inherited_holder(name, holder) != NULL;
+    return inherited_find_holder(name, holder) != NULL;
 }
 
 /* Returns FAILED/64 if the plan needs a feature that the store lacks. */

@@ -1,5 +1,6 @@
-/* inherited_pick.c - decides which of the inherited locks a command means. vlock-acquire(1) has
- * the order of the sources, and tests/tools/nestings.py a model of the result. */
+/* inherited_select_tokens.c - decides which of the inherited locks a command means.
+ * vlock-acquire(1) has the order of the sources, and tests/tools/nestings.py a model of the result.
+ */
 #include <string.h>
 
 #include "conf/settings.h"
@@ -15,30 +16,30 @@ struct inherited *inherited_find(const struct inheritance *all, enum source sour
     return NULL;
 }
 
-static bool matches_name(const struct inherited *entry, const struct wish *wish) {
-    return !*entry->lock.name || strcmp(entry->lock.name, wish->name) == 0;
+static bool matches_name(const struct inherited *entry, const struct token_query *query) {
+    return !*entry->lock.name || strcmp(entry->lock.name, query->name) == 0;
 }
 
 /* Returns true if the query's prefix or store differs from the entry's. Only settings from `level`
  * or higher count. */
-static bool has_other_store_or_prefix(const struct inherited *entry, const struct wish *wish,
-                                      unsigned level) {
+static bool has_other_store_or_prefix(const struct inherited *entry,
+                                      const struct token_query *query, unsigned level) {
     const struct tokenfile *lock = &entry->lock;
 
     return !lock->bare &&
-           ((wish->prefix_level >= level && strcmp(lock->prefix, wish->prefix) != 0) ||
-            (wish->store_level >= level && wish->store && *lock->store &&
-             !address_is_same_store(wish->store, lock->store)));
+           ((query->prefix_level >= level && strcmp(lock->prefix, query->prefix) != 0) ||
+            (query->store_level >= level && query->store && *lock->store &&
+             !address_is_same_store(query->store, lock->store)));
 }
 
 static void add_candidate(struct pick *pick, const struct inherited *entry,
-                          const struct wish *wish) {
+                          const struct token_query *query) {
     for (unsigned i = 0; i < pick->count; i++)
         if (strcmp(pick->tokens[i]->lock.token, entry->lock.token) == 0)
             return;
     if (pick->count < PICK_MAX &&
-        (wish->purpose <= TO_LOOK ? *entry->lock.token || !pick->count : *entry->lock.token) &&
-        (wish->purpose != TO_AWAIT || !entry->may_be_awaited))
+        (query->purpose <= TO_CHECK ? *entry->lock.token || !pick->count : *entry->lock.token) &&
+        (query->purpose != TO_AWAIT || !entry->may_be_awaited))
         pick->tokens[pick->count++] = entry;
 }
 
@@ -58,31 +59,32 @@ static const struct inherited *find_entry_of_variables(const struct inheritance 
 /* Returns the entry to use for VLOCK_TOKEN. If the variables describe another NAME, that is
  * normally the enclosing run with the wanted name and the same token, or NULL. Also sets
  * pick->ttl_is_of_another. */
-static const struct inherited *pick_variable(const struct inheritance *all, const struct wish *wish,
-                                             struct pick *pick) {
+static const struct inherited *pick_variable(const struct inheritance *all,
+                                             const struct token_query *query, struct pick *pick) {
     const struct inherited *variable = inherited_find(all, FROM_VARIABLE, NULL, NULL);
     const struct inherited *run, *described;
     bool is_replaced, has_own_ttl; /* the script has changed the token, or the TTL */
 
     if (!variable || !all->name)
         return variable;
-    run = inherited_find(all, FROM_RUN, wish->name, all->token);
+    run = inherited_find(all, FROM_RUN, query->name, all->token);
     described = find_entry_of_variables(all, variable);
     is_replaced = described && strcmp(described->lock.token, all->token) != 0 &&
                   !inherited_find(all, FROM_RUN, NULL, all->token);
     has_own_ttl = described && described->source == FROM_RUN && described->lock.ttl_ms &&
                   described->lock.ttl_ms != variable->lock.ttl_ms;
-    pick->ttl_is_of_another = !matches_name(variable, wish) && !run && !has_own_ttl;
-    return matches_name(variable, wish) || (is_replaced && !run) ? variable : run;
+    pick->ttl_is_of_another = !matches_name(variable, query) && !run && !has_own_ttl;
+    return matches_name(variable, query) || (is_replaced && !run) ? variable : run;
 }
 
 /* Returns the entry of the CI job's token file for this name, unless the script has set its own
  * token or file. Otherwise returns the entry of VLOCK_TOKEN_FILE, or NULL. */
-static const struct inherited *pick_file(const struct inheritance *all, const struct wish *wish,
+static const struct inherited *pick_file(const struct inheritance *all,
+                                         const struct token_query *query,
                                          const struct inherited *variable) {
     const struct inherited *file = inherited_find(all, FROM_FILE, NULL, NULL);
-    const struct inherited *of_job = inherited_find(all, FROM_JOB, wish->name, NULL);
-    bool has_own = file || (variable && matches_name(variable, wish));
+    const struct inherited *of_job = inherited_find(all, FROM_JOB, query->name, NULL);
+    bool has_own = file || (variable && matches_name(variable, query));
 
     for (const struct inherited *at = all->first; at && file; at = at->next)
         if (at->source == FROM_JOB && strcmp(at->path, file->path) == 0)
@@ -91,21 +93,21 @@ static const struct inherited *pick_file(const struct inheritance *all, const st
 }
 
 /* Adds the candidates of the innermost script or run: the token in its file, and VLOCK_TOKEN. */
-static void add_innermost_tokens(const struct inheritance *all, const struct wish *wish,
+static void add_innermost_tokens(const struct inheritance *all, const struct token_query *query,
                                  struct pick *pick) {
-    const struct inherited *variable = pick_variable(all, wish, pick);
-    const struct inherited *file = pick_file(all, wish, variable);
-    bool is_other = file && (!matches_name(file, wish) ||
-                             has_other_store_or_prefix(file, wish, LEVEL_ENVIRONMENT));
+    const struct inherited *variable = pick_variable(all, query, pick);
+    const struct inherited *file = pick_file(all, query, variable);
+    bool is_other = file && (!matches_name(file, query) ||
+                             has_other_store_or_prefix(file, query, LEVEL_ENVIRONMENT));
     bool is_repeated = file && variable && strcmp(file->lock.token, variable->lock.token) == 0;
-    bool stands_in = !is_repeated && (is_other || (all->name && !wish->spares_variable));
-    bool takes_any = wish->purpose >= TO_REENTER; /* two URLs may lead to one server */
+    bool stands_in = !is_repeated && (is_other || (all->name && !query->spares_variable));
+    bool takes_any = query->purpose >= TO_REENTER; /* two URLs may lead to one server */
 
     pick->file = file;
-    if (file && !file->is_missing && (takes_any ? matches_name(file, wish) : !is_other))
-        add_candidate(pick, file, wish);
+    if (file && !file->is_missing && (takes_any ? matches_name(file, query) : !is_other))
+        add_candidate(pick, file, query);
     if (variable && (!file || stands_in || takes_any))
-        add_candidate(pick, variable, wish);
+        add_candidate(pick, variable, query);
     pick->of_script = (file && file->is_missing && file->source == FROM_FILE) ||
                       (variable && !inherited_find(all, FROM_RUN, NULL, all->token));
 }
@@ -113,15 +115,15 @@ static void add_innermost_tokens(const struct inheritance *all, const struct wis
 /* Adds the tokens of all callers, and sets pick->run. For TO_CHECK, stops adding after the
  * innermost run of this lock: if that run has lost the lock, an outer caller's share must not hide
  * that. */
-static void add_caller_tokens(const struct inheritance *all, const struct wish *wish,
+static void add_caller_tokens(const struct inheritance *all, const struct token_query *query,
                               struct pick *pick) {
     for (const struct inherited *at = all->first; at; at = at->next) {
-        if (at->source < FROM_RUN || !matches_name(at, wish) || !*at->lock.token)
+        if (at->source < FROM_RUN || !matches_name(at, query) || !*at->lock.token)
             continue;
-        if (!pick->run || wish->purpose != TO_LOOK)
-            add_candidate(pick, at, wish);
+        if (!pick->run || query->purpose != TO_CHECK)
+            add_candidate(pick, at, query);
         if (!pick->run && at->source == FROM_RUN &&
-            !has_other_store_or_prefix(at, wish, LEVEL_DEFAULT))
+            !has_other_store_or_prefix(at, query, LEVEL_DEFAULT))
             pick->run = at;
     }
 }
@@ -130,16 +132,17 @@ static void add_caller_tokens(const struct inheritance *all, const struct wish *
  * environment variable contradicts that file and no other token is left, the file is still
  * returned, so that the caller refuses: the step would otherwise run outside the lock of its
  * job. */
-static const struct inherited *pick_reenter_file(const struct wish *wish, struct pick *pick) {
+static const struct inherited *pick_reenter_file(const struct token_query *query,
+                                                 struct pick *pick) {
     const struct inherited *contradicted = NULL;
 
     for (unsigned i = 0; i < pick->count; i++) {
         const struct inherited *at = pick->tokens[i];
-        bool is_named = strcmp(at->lock.name, wish->name) == 0;
+        bool is_named = strcmp(at->lock.name, query->name) == 0;
 
-        if (has_other_store_or_prefix(at, wish, at->path ? LEVEL_CHOSEN : LEVEL_DEFAULT))
+        if (has_other_store_or_prefix(at, query, at->path ? LEVEL_CHOSEN : LEVEL_DEFAULT))
             continue;
-        if (at->path && has_other_store_or_prefix(at, wish, LEVEL_ENVIRONMENT)) {
+        if (at->path && has_other_store_or_prefix(at, query, LEVEL_ENVIRONMENT)) {
             contradicted = at;
         } else if (at->path || is_named || contradicted) {
             pick->of_script = pick->of_script || at->path || at->source == FROM_OUTER;
@@ -149,34 +152,35 @@ static const struct inherited *pick_reenter_file(const struct wish *wish, struct
     return contradicted;
 }
 
-struct pick inherited_pick(const struct inheritance *all, const struct wish *wish) {
+struct pick inherited_select_tokens(const struct inheritance *all,
+                                    const struct token_query *query) {
     const struct inherited *named = inherited_find(all, FROM_OPTION, NULL, NULL);
     struct pick pick = {.count = 0};
 
-    if (named && wish->purpose != TO_AWAIT)
+    if (named && query->purpose != TO_AWAIT)
         return (struct pick){.tokens = {named},
                              .count = 1,
                              .sure = 1,
                              .file = named,
-                             .run = inherited_find(all, FROM_RUN, wish->name, named->lock.token)};
-    add_innermost_tokens(all, wish, &pick);
-    if (wish->purpose >= TO_LOOK)
-        add_caller_tokens(all, wish, &pick);
-    if (wish->purpose == TO_REENTER)
-        pick.file = pick_reenter_file(wish, &pick);
+                             .run = inherited_find(all, FROM_RUN, query->name, named->lock.token)};
+    add_innermost_tokens(all, query, &pick);
+    if (query->purpose >= TO_CHECK)
+        add_caller_tokens(all, query, &pick);
+    if (query->purpose == TO_REENTER)
+        pick.file = pick_reenter_file(query, &pick);
     pick.sure = pick.count;
     /* After `acquire --format shell A`, a script may put the token of B into VLOCK_TOKEN. */
-    for (const struct inherited *at = all->first; at && wish->purpose != TO_AWAIT; at = at->next)
-        if ((at->source == FROM_VARIABLE ? !wish->spares_variable : wish->purpose >= TO_LOOK) &&
-            !at->path && !matches_name(at, wish) && at->lock.fence &&
+    for (const struct inherited *at = all->first; at && query->purpose != TO_AWAIT; at = at->next)
+        if ((at->source == FROM_VARIABLE ? !query->spares_variable : query->purpose >= TO_CHECK) &&
+            !at->path && !matches_name(at, query) && at->lock.fence &&
             token_is_unique(at->lock.token) && !inherited_find(all, FROM_RUN, NULL, at->lock.token))
-            add_candidate(&pick, at, wish);
-    if (wish->purpose <= TO_LOOK && pick.sure && pick.tokens[0] != pick.file) {
+            add_candidate(&pick, at, query);
+    if (query->purpose <= TO_CHECK && pick.sure && pick.tokens[0] != pick.file) {
         const struct inherited *first = pick.tokens[0];
         bool leads = first->path && !first->lock.untrusted;
 
         pick.file =
-            leads && !has_other_store_or_prefix(first, wish, LEVEL_ENVIRONMENT) ? first : NULL;
+            leads && !has_other_store_or_prefix(first, query, LEVEL_ENVIRONMENT) ? first : NULL;
     }
     return pick;
 }

@@ -189,7 +189,7 @@ static bool answer_busy_on_timeout(struct session *s, struct query *query) {
 
 static bool wait_is_over(const struct task *task, const struct answer *found) {
     return found->ttl_ms == 0 || clock_now_ms() >= task->deadline_ms ||
-           inherited_is_run(task->name, found->holder);
+           inherited_is_enclosing_run(task->name, found->holder);
 }
 
 /* Continues a wait whose lock is held: arranges a wake-up near the deadline and, if no other wait

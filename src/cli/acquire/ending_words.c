@@ -32,8 +32,8 @@ static void describe_holder(const struct acquisition *acq, const struct context 
     const struct waiter *first = *acq->result.first_waiter.token ? &acq->result.first_waiter : NULL;
     bool can_reenter = acq->plan.program && !ctx->options->is_script &&
                        conflicts_allow_option(ctx->options, OPT_REENTER);
-    const char *reason =
-        inherited_deadlock(acq->lock->name, acq->holder.holder, can_reenter, !acq->plan.program);
+    const char *reason = inherited_explain_deadlock(acq->lock->name, acq->holder.holder,
+                                                    can_reenter, !acq->plan.program);
     bool has_share =
         holder_is_group(&acq->holder) && strcmp(acq->holder.holder, acq->lock->token) == 0;
     char holder[HOLDER_BYTES], advice[ADVICE_TEXT_BYTES];

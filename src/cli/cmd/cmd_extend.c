@@ -10,7 +10,8 @@ static enum outcome send_extend(struct context *ctx, int64_t ms, struct error *w
     char id[REQUEST_ID_BYTES + 1], holder[HOLDER_BYTES], left[HOLDER_WHEN_BYTES];
     /* Inside `vlock run`, never shorten the lease: the run relies on the expiry that the store last
      * reported to it. */
-    enum request_kind set = inherited_is_run(ctx->name, ctx->token) ? REQ_RENEW : REQ_RESET;
+    enum request_kind set =
+        inherited_is_enclosing_run(ctx->name, ctx->token) ? REQ_RENEW : REQ_RESET;
     enum request_kind kind = ctx->options->value[OPT_REPLACE] ? set : REQ_EXTEND;
     struct request request = {.kind = kind,
                               .token = ctx->token,
@@ -41,7 +42,7 @@ static enum outcome extend_lease(struct context *ctx, struct error *why) {
     if (!duration_parse(given, &ms) || ms == 0)
         return error_set(why, FAILED, EXIT_USAGE, "bad DUR '%s': %s", given,
                          duration_advice(given, false, DURATION_FORM));
-    outcome = context_find_token(ctx, TO_PROLONG, why);
+    outcome = context_find_token(ctx, TO_EXTEND, why);
     if (outcome != DONE)
         return outcome;
     if (context_open_store(ctx, why) != DONE)

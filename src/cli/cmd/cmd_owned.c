@@ -8,7 +8,7 @@
 static enum outcome query_ownership(struct context *ctx, struct error *why) {
     struct request request = {.kind = REQ_PEEK, .token = ctx->token};
     struct answer answer;
-    enum outcome outcome = context_find_token(ctx, TO_LOOK, why);
+    enum outcome outcome = context_find_token(ctx, TO_CHECK, why);
 
     if (outcome != DONE)
         return outcome;
