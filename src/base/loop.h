@@ -43,7 +43,7 @@ typedef bool loop_on_signal(void *arg, const struct signalfd_siginfo *info);
  * its descriptors. */
 enum { POLLSET_MAX_FDS = 256 }; /* a cluster needs one for each primary in use */
 
-struct sleeper {
+struct pollset {
     int64_t deadline_ms; /* when the sleep ends at the latest, or CLOCK_NEVER */
     unsigned count;
     struct pollfd fds[POLLSET_MAX_FDS]; /* the first `count` are in use */
@@ -53,13 +53,13 @@ struct sleeper {
  * POLLSET_MAX_FDS if it was not added. An fd < 0 is not added, because poll(2) rejects more entries
  * than RLIMIT_NOFILE. If the set is full, the wait is kept short instead, and the caller must check
  * the descriptor itself. */
-unsigned sleeper_add(struct sleeper *sleeper, int fd, short events);
+unsigned pollset_add(struct pollset *pollset, int fd, short events);
 
 /* Returns the `revents` of the descriptor at `index`, or 0 if `index` is not in use. */
-short sleeper_revents(const struct sleeper *sleeper, unsigned index);
+short pollset_revents(const struct pollset *pollset, unsigned index);
 
 /* Makes the sleep end at `at_ms` at the latest. */
-void sleeper_until(struct sleeper *sleeper, int64_t at_ms);
+void pollset_wake_by(struct pollset *pollset, int64_t at_ms);
 
 struct loop {
     int signals;         /* the signalfd; -1: signals have their default effect */
@@ -116,8 +116,8 @@ void loop_forked(struct loop *loop);
  * descriptor come together, the signal wins. */
 enum wake loop_wait(struct loop *loop, struct pollfd *fds, unsigned count, int64_t deadline_ms);
 
-/* loop_wait() for the descriptors and the deadline in `sleeper`. Sets their `revents`. */
-enum wake loop_sleep_for(struct loop *loop, struct sleeper *sleeper);
+/* loop_wait() for the descriptors and the deadline in `pollset`. Sets their `revents`. */
+enum wake loop_wait_pollset(struct loop *loop, struct pollset *pollset);
 
 /* Sleeps until the deadline. Returns WAKE_DEADLINE, or WAKE_STOP if the wait ended earlier. */
 enum wake loop_sleep(struct loop *loop, int64_t deadline_ms);

@@ -5,15 +5,15 @@
 #include "lock/holder.h"
 
 enum wake lock_poll_sleep(struct store *store, struct loop *loop, int64_t deadline_ms) {
-    struct sleeper sleeper;
+    struct pollset pollset;
     enum wake wake;
 
-    sleeper.deadline_ms = deadline_ms;
-    sleeper.count = 0;
-    store_before_sleep(store, &sleeper);
-    wake = loop_sleep_for(loop, &sleeper);
+    pollset.deadline_ms = deadline_ms;
+    pollset.count = 0;
+    store_before_sleep(store, &pollset);
+    wake = loop_wait_pollset(loop, &pollset);
     store->hurries = loop->signalled; /* some releases go on after a signal, but not for long */
-    store_after_sleep(store, &sleeper);
+    store_after_sleep(store, &pollset);
     return wake;
 }
 

@@ -120,7 +120,7 @@ static bool is_finished(const struct session *s) {
  * requests. */
 static void sleep_until_event(struct session *s) {
     struct store *store = s->set->store;
-    struct sleeper sleeper = {.deadline_ms = CLOCK_NEVER};
+    struct pollset pollset = {.deadline_ms = CLOCK_NEVER};
     bool listens = s->stage != SESSION_CLOSING && !s->input_ended;
     int64_t now_ms = clock_now_ms(), busy_until_ms = store_busy_until(store);
     /* new requests must wait: see session_can_accept_requests() */
@@ -129,26 +129,26 @@ static void sleep_until_event(struct session *s) {
     enum wake wake;
     unsigned in, out;
 
-    store_before_sleep(store, &sleeper);
-    sleeper_until(&sleeper, timers_next_ms(&s->timers));
+    store_before_sleep(store, &pollset);
+    pollset_wake_by(&pollset, timers_next_ms(&s->timers));
     if (s->stage == SESSION_CLOSING)
-        sleeper_until(&sleeper, final_deadline_ms(s));
-    sleeper_until(&sleeper, session_outage_due_ms(s));
+        pollset_wake_by(&pollset, final_deadline_ms(s));
+    pollset_wake_by(&pollset, session_outage_due_ms(s));
     if (session_has_ready_lines(s) || /* the last flush may have unblocked them */
         (s->stage == SESSION_ENDING && !s->input_is_empty && !waits))
-        sleeper_until(&sleeper, 0);
+        pollset_wake_by(&pollset, 0);
     if (listens && waits)
-        sleeper_until(&sleeper, busy_until_ms);
-    in = sleeper_add(&sleeper, listens ? STDIN_FILENO : -1, POLLRDHUP | (reads ? POLLIN : 0));
-    out = sleeper_add(&sleeper, s->output_gone ? -1 : s->output_fd,
+        pollset_wake_by(&pollset, busy_until_ms);
+    in = pollset_add(&pollset, listens ? STDIN_FILENO : -1, POLLRDHUP | (reads ? POLLIN : 0));
+    out = pollset_add(&pollset, s->output_gone ? -1 : s->output_fd,
                       session_pending_output(s) ? POLLOUT : 0);
-    wake = loop_sleep_for(s->set->loop, &sleeper);
-    store_after_sleep(store, &sleeper);
-    if (sleeper_revents(&sleeper, out) & (POLLERR | POLLHUP | POLLNVAL))
+    wake = loop_wait_pollset(s->set->loop, &pollset);
+    store_after_sleep(store, &pollset);
+    if (pollset_revents(&pollset, out) & (POLLERR | POLLHUP | POLLNVAL))
         s->output_gone = true;
-    if (sleeper_revents(&sleeper, in) & (POLLHUP | POLLRDHUP | POLLERR))
+    if (pollset_revents(&pollset, in) & (POLLHUP | POLLRDHUP | POLLERR))
         s->hung_up = true;
-    if (reads && sleeper_revents(&sleeper, in))
+    if (reads && pollset_revents(&pollset, in))
         session_read_stdin(s);
     else if (s->stage == SESSION_ENDING && !waits && wake != WAKE_STOP &&
              !session_has_ready_lines(s))
@@ -192,7 +192,7 @@ static void run_event_loop(struct session *s) {
 /* Counts the locks that the store may still hold for us. Withdraws unanswered acquires, because the
  * store may still execute them later. */
 static void withdraw_and_count_unreleased(struct session *s) {
-    struct sleeper sleeper = {.deadline_ms = CLOCK_NEVER};
+    struct pollset pollset = {.deadline_ms = CLOCK_NEVER};
 
     for (struct table_entry *entry = table_walk(&s->handles, NULL); entry;
          entry = table_walk(&s->handles, entry)) {
@@ -203,7 +203,7 @@ static void withdraw_and_count_unreleased(struct session *s) {
         if (h->state != HANDLE_IDLE && h->state != HANDLE_LOST)
             handle_count_unreleased(s, h);
     }
-    store_before_sleep(s->set->store, &sleeper);  /* sends the withdrawals */
+    store_before_sleep(s->set->store, &pollset);  /* sends the withdrawals */
     if (s->unreleased_until_ms <= clock_now_ms()) /* all their leases have expired by now */
         s->unreleased = 0;
 }

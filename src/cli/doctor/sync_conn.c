@@ -151,14 +151,14 @@ static enum outcome read_answer(const redisReply *reply, char **answer, struct e
 /* ---- commands ---- */
 
 static enum wake sleep_until(struct sync_conn *conn, int64_t deadline_ms) {
-    struct sleeper sleeper;
+    struct pollset pollset;
     enum wake wake;
 
-    sleeper.deadline_ms = deadline_ms;
-    sleeper.count = 0;
-    wire_before_sleep(conn->wire, &sleeper);
-    wake = loop_sleep_for(conn->loop, &sleeper);
-    wire_after_sleep(conn->wire, &sleeper);
+    pollset.deadline_ms = deadline_ms;
+    pollset.count = 0;
+    wire_before_sleep(conn->wire, &pollset);
+    wake = loop_wait_pollset(conn->loop, &pollset);
+    wire_after_sleep(conn->wire, &pollset);
     return wake;
 }
 

@@ -55,14 +55,14 @@ static void apart(int (*test)(void), int namespaces, const char *sentence) {
         }                                                \
     } while (0)
 
-static void sleeper(void) {
+static void pollset(void) {
     stage_ready(0);
     stage_sleep();
 }
 
 static void orphan_maker(void) {
     setsid();
-    stage_start(sleeper);
+    stage_start(pollset);
     stage_ready(1);
     stage_sleep();
 }
@@ -78,7 +78,7 @@ static bool limit_descriptors(rlim_t max) {
 }
 
 static int strangers(void) {
-    pid_t parent = stage_start(orphan_maker), child = stage_start(sleeper);
+    pid_t parent = stage_start(orphan_maker), child = stage_start(pollset);
 
     MUST(stage_wait(&stage->ready, 3));
     tree_init(&tree, -1);
@@ -148,7 +148,7 @@ static pid_t start_as(pid_t pid) {
     if (fd < 0 || write(fd, text, strlen(text)) < 0)
         return -1;
     close(fd);
-    return stage_start(sleeper);
+    return stage_start(pollset);
 }
 
 /* The first process of a namespace starts the one that has a tree; and strangers to that. */
@@ -160,7 +160,7 @@ static const char *used_again_list(const int *to) {
 
     prctl(PR_SET_CHILD_SUBREAPER, 1);
     tree_init(&tree, -1);
-    pid = stage_start(sleeper);
+    pid = stage_start(pollset);
     stage_wait(&stage->ready, 1);
     tree_choose_method(&tree);
     tree.self = getpid();
@@ -330,7 +330,7 @@ static void of_nobody(void) {
     stage_start(orphan_maker);
     if (setuid(65534) < 0)
         stage->signalled = 1;
-    sleeper();
+    pollset();
 }
 
 /* We are `daemon`, and hidepid hides who is `nobody`; root may not be told. */
@@ -401,7 +401,7 @@ static int traced(void) {
     pid_t pid;
 
     tree_init(&tree, -1);
-    stage_start(sleeper);
+    stage_start(pollset);
     MUST(stage_wait(&stage->ready, 1));
     pid = stage_start(debugger);
     MUST(stage_wait(&stage->ready, 2) && tree_exclude_child(&tree, pid));
