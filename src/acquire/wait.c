@@ -217,7 +217,7 @@ void acquisition_end_wait(struct acquisition *acq, enum outcome outcome, int64_t
                                         ? acq->set.members[i].seen.answer.holder
                                         : acq->holder.holder);
     acq->acquired_ms = clock_now_ms();
-    duration_span(span, acq->acquired_ms - began_ms);
+    duration_format_rounded(span, acq->acquired_ms - began_ms);
     if (outcome != DONE)
         return;
     text_copy(acq->holder.holder, sizeof acq->holder.holder, lock->token, strlen(lock->token));

@@ -132,7 +132,7 @@ bool duration_parse(const char *text, int64_t *ms) {
     return true;
 }
 
-const char *duration_advice(const char *text, bool may_be_zero, const char *form) {
+const char *duration_error_advice(const char *text, bool may_be_zero, const char *form) {
     char zeroed[DURATION_TEXT_BYTES];
     size_t used = 0;
     int64_t ms;
@@ -189,7 +189,7 @@ void duration_format(char text[DURATION_TEXT_BYTES], int64_t ms) {
         format_compound(text, ms);
 }
 
-void duration_span(char text[DURATION_TEXT_BYTES], int64_t ms) {
+void duration_format_rounded(char text[DURATION_TEXT_BYTES], int64_t ms) {
     const struct unit *unit = &units[DAYS];
     int64_t rest_ms;
 

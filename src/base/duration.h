@@ -29,7 +29,7 @@ bool duration_parse(const char *text, int64_t *ms);
  * which is 0 where 0 is not allowed. If the syntax is right, the advice names the valid range.
  * Otherwise returns `form`, the caller's description of the syntax. */
 #define DURATION_FORM "use a number with ms, s, m, h or d, as in 1.5s or 1h30m"
-const char *duration_advice(const char *text, bool may_be_zero, const char *form);
+const char *duration_error_advice(const char *text, bool may_be_zero, const char *form);
 
 /* Returns true if two words look like one DUR that the shell has split, as "5" and "min" do. */
 bool duration_is_split(const char *number, const char *word);
@@ -41,6 +41,6 @@ void duration_format(char text[DURATION_TEXT_BYTES], int64_t ms);
 
 /* Writes `ms` for people, rounded down to its two largest units: 800ms, 4.2s, 25s, 3m12s, 2h5m,
  * 3d4h. A negative value is written as 0s. */
-void duration_span(char text[DURATION_TEXT_BYTES], int64_t ms);
+void duration_format_rounded(char text[DURATION_TEXT_BYTES], int64_t ms);
 
 #endif

@@ -1,7 +1,7 @@
 /* exits.c - the machine-readable names of the exit statuses. */
 #include "base/exits.h"
 
-const char *exit_word(enum exit_status status) {
+const char *exit_status_name(enum exit_status status) {
     switch (status) {
     case EXIT_DONE:
         return "done";

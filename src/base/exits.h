@@ -48,6 +48,6 @@ enum exit_status {
 };
 
 /* Returns the machine-readable name of a status, such as "busy", or "error" if it has no name. */
-const char *exit_word(enum exit_status status);
+const char *exit_status_name(enum exit_status status);
 
 #endif

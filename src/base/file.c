@@ -45,7 +45,7 @@ struct line_buffer {
 /* Appends a chunk to the buffer, and calls `on_line` for each complete line. Returns false if
  * `on_line` wants to stop. */
 static bool feed_chunk(struct line_buffer *buffer, const char *chunk, size_t length,
-                       file_take_line *on_line, void *arg) {
+                       file_line_fn *on_line, void *arg) {
     for (;;) {
         const char *end = memchr(chunk, '\n', length);
         size_t part = end ? (size_t)(end - chunk) : length;
@@ -64,7 +64,7 @@ static bool feed_chunk(struct line_buffer *buffer, const char *chunk, size_t len
     }
 }
 
-bool file_read_lines(int directory, const char *path, file_take_line *on_line, void *arg) {
+bool file_read_lines(int directory, const char *path, file_line_fn *on_line, void *arg) {
     int fd = openat(directory, path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY), error;
     struct line_buffer buffer = {.used = 0};
     ssize_t length = -1;
@@ -82,7 +82,7 @@ bool file_read_lines(int directory, const char *path, file_take_line *on_line, v
     return length >= 0;
 }
 
-char *file_absolute(const char *path, const char *suffix) {
+char *file_absolute_path(const char *path, const char *suffix) {
     char directory[4096] = "", *whole = NULL;
 
     if (*path != '/' && !getcwd(directory, sizeof directory))
@@ -92,7 +92,7 @@ char *file_absolute(const char *path, const char *suffix) {
     return whole;
 }
 
-int file_in_memory(const char *name) {
+int file_create_memfd(const char *name) {
     int fd = memfd_create(name, MFD_CLOEXEC | MFD_NOEXEC_SEAL);
 
     return fd < 0 && errno == EINVAL ? memfd_create(name, MFD_CLOEXEC) : fd;
@@ -201,7 +201,7 @@ static void close_fds_listed_in_proc(const int *keep, unsigned count) {
     close(list.directory);
 }
 
-void file_close_others(const int *keep, unsigned count) {
+void file_close_fds_except(const int *keep, unsigned count) {
     unsigned from = 3;
 
     for (;;) {
@@ -222,7 +222,7 @@ void file_close_others(const int *keep, unsigned count) {
 
 /* Callers read the inherited descriptor instead of reopening the path. That also works for a
  * socket, and for a file that only vlock's parent has permission to open. */
-int file_descriptor_of(const char *path) {
+int file_fd_from_path(const char *path) {
     static const char *const folders[] = {"/dev/fd/", "/proc/self/fd/"};
     unsigned long long number;
 
@@ -230,7 +230,7 @@ int file_descriptor_of(const char *path) {
         return STDIN_FILENO;
     for (size_t i = 0; i < sizeof folders / sizeof *folders; i++)
         if (text_begins(path, folders[i]) &&
-            text_number(path + strlen(folders[i]), INT_MAX, &number))
+            text_parse_number(path + strlen(folders[i]), INT_MAX, &number))
             return (int)number;
     return -1;
 }

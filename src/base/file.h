@@ -1,5 +1,5 @@
 /* file.h - reads and writes small files with a single call, reads others by lines, and lists
- * directories. Only file_absolute() allocates.
+ * directories. Only file_absolute_path() allocates.
  *
  *     char text[512];
  *     if (file_read_small("/proc/self/stat", text, sizeof text) < 0) ... errno ...
@@ -25,20 +25,20 @@ ssize_t file_read_small_at(int directory, const char *path, char *text, size_t s
 enum { FILE_LINE_BYTES = 1024 }; /* with the NUL */
 
 /* Callback that receives one line, without its newline. Returns false to stop reading. */
-typedef bool file_take_line(void *arg, const char *line);
+typedef bool file_line_fn(void *arg, const char *line);
 
 /* Calls `on_line` for each line of the file at `path`, which is relative to the descriptor
  * `directory`. Lines are truncated to FILE_LINE_BYTES, and the last one may lack its newline.
  * Returns false with errno if the file cannot be read. */
-bool file_read_lines(int directory, const char *path, file_take_line *on_line, void *arg);
+bool file_read_lines(int directory, const char *path, file_line_fn *on_line, void *arg);
 
 /* Returns `path` as an absolute path with `suffix` appended. The caller frees the result. Returns
  * NULL with errno if there is no current directory, or no memory. */
-char *file_absolute(const char *path, const char *suffix);
+char *file_absolute_path(const char *path, const char *suffix);
 
 /* Creates an anonymous file in memory with memfd_create(2), and returns its descriptor, or -1 with
  * errno. `name` only labels the file in /proc. */
-int file_in_memory(const char *name);
+int file_create_memfd(const char *name);
 
 enum { FILE_FD_PATH_BYTES = 32 };
 
@@ -72,10 +72,10 @@ struct file_list {
 const char *file_list_next(struct file_list *list);
 
 /* Closes all descriptors except 0, 1, 2 and the `count` descriptors in `keep`. */
-void file_close_others(const int *keep, unsigned count);
+void file_close_fds_except(const int *keep, unsigned count);
 
 /* Returns the number of the descriptor that `path` stands for: "-", /dev/stdin, /dev/fd/N. Returns
  * -1 if `path` names a file. */
-int file_descriptor_of(const char *path);
+int file_fd_from_path(const char *path);
 
 #endif

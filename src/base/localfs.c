@@ -73,7 +73,7 @@ static bool fuse_is_local(dev_t device) {
     return local;
 }
 
-bool localfs_is(int fd, uint32_t *type) {
+bool localfs_is_local(int fd, uint32_t *type) {
     const uint32_t fuse = 0x65735546;
     struct statfs system;
     struct stat status;

@@ -12,7 +12,7 @@
 /* Returns true if the file system of `fd` keeps its files and their flocks in this kernel; false if
  * it does not, or if that is not known. *type becomes its type as statfs(2) gives it, or 0 with
  * errno if fstatfs() failed. */
-bool localfs_is(int fd, uint32_t *type);
+bool localfs_is_local(int fd, uint32_t *type);
 
 /* Returns true if the statfs(2) type is that of tmpfs or ramfs. */
 bool localfs_is_in_memory(uint32_t type);

@@ -9,7 +9,7 @@
  *
  *     struct loop loop;
  *     loop_init(&loop);                        enough to wait for descriptors
- *     loop_take_signals(&loop, on_signal, arg, why);
+ *     loop_catch_signals(&loop, on_signal, arg, why);
  *     ... loop_wait() ...
  *
  * A loop lasts as long as its process.
@@ -62,17 +62,17 @@ short pollset_revents(const struct pollset *pollset, unsigned index);
 void pollset_wake_by(struct pollset *pollset, int64_t at_ms);
 
 struct loop {
-    int signals;         /* the signalfd; -1: signals have their default effect */
-    bool takes_ignored;  /* also catch ignored signals; set before loop_catch_signals() */
-    int timer;           /* the timerfd on CLOCK_BOOTTIME; -1 until it is needed */
-    sigset_t taken;      /* the signals that loop_take_signals() blocked */
-    sigset_t mask_found; /* the signal mask before loop_take_signals() */
+    int signals;          /* the signalfd; -1: signals have their default effect */
+    bool catches_ignored; /* also catch ignored signals; set before loop_catch_signals() */
+    int timer;            /* the timerfd on CLOCK_BOOTTIME; -1 until it is needed */
+    sigset_t taken;       /* the signals that loop_catch_signals() blocked */
+    sigset_t saved_mask;  /* the signal mask before loop_catch_signals() */
     loop_on_signal *on_signal;
     void *arg;
     bool signalled;       /* a signal other than CHLD, WINCH and CONT has arrived */
     bool watch_outputs;   /* end the wait when stdout or stderr has lost its reader */
     bool output_gone;     /* stdout or stderr lost its reader, which ended a wait */
-    int watched;          /* the descriptor of loop_watch_end() or loop_poll_end(), or -1 */
+    int watched;          /* the descriptor of loop_watch_exit() or loop_poll_exit(), or -1 */
     bool watched_gone;    /* the watched process has ended, which ended a wait */
     int64_t next_poll_ms; /* when to read `watched` next, or CLOCK_NEVER if it is not polled */
 };
@@ -86,13 +86,13 @@ void loop_init(struct loop *loop);
  * are dropped. A signal that is currently ignored, as under nohup, stays ignored unless
  * `catches_ignored` is set. A second call only changes the handler. FAILED/71: no descriptor is
  * left, or a system call failed. */
-enum outcome loop_take_signals(struct loop *loop, loop_on_signal *on_signal, void *arg,
-                               struct error *why);
+enum outcome loop_catch_signals(struct loop *loop, loop_on_signal *on_signal, void *arg,
+                                struct error *why);
 
 /* Opens a new signalfd in a child that was created after loop_catch_signals() and still shares its
  * parent's. The new signalfd receives the same signals plus those in `extra`, which arrive even if
  * they are ignored. FAILED/71: a system call failed. */
-enum outcome loop_retake_signals(struct loop *loop, const sigset_t *extra,
+enum outcome loop_reopen_signals(struct loop *loop, const sigset_t *extra,
                                  loop_on_signal *on_signal, void *arg, struct error *why);
 
 /* Sets whether a wait ends when stdout or stderr is a pipe or socket that has lost its reader. */
@@ -101,15 +101,15 @@ void loop_watch_outputs(struct loop *loop, bool watch);
 /* Watches `fd`, which becomes and stays readable when a process exits (a pidfd, for example). The
  * exit ends only one wait with WAKE_STOP, the current or the next one, so that the cleanup after it
  * is not interrupted again. Pass -1 to stop watching. The loop does not close `fd`. */
-void loop_watch_end(struct loop *loop, int fd);
+void loop_watch_exit(struct loop *loop, int fd);
 
 /* Like loop_watch_exit(), for a kernel without pidfds. `stat` is an open /proc/PID/stat, which the
  * loop reads ten times a second. */
-void loop_poll_end(struct loop *loop, int stat);
+void loop_poll_exit(struct loop *loop, int stat);
 
 /* Call it in the child after fork(): drops the parent's timerfd, and stops watching stdout and
  * stderr. The signalfd stays open, because each process reads its own signals from it. */
-void loop_forked(struct loop *loop);
+void loop_after_fork(struct loop *loop);
 
 /* Sleeps until one of the `count` descriptors in `fds` is ready, the deadline has come, or a signal
  * ends the wait. `count` is at most POLLSET_MAX_FDS; an fd < 0 is skipped. If a signal and a

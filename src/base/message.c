@@ -13,7 +13,7 @@
 
 enum {
     WRITE_TIMEOUT_MS = 1000,
-    LINE_BYTES = 4096 /* PIPE_BUF, see output_error(); half of it is enough for any NAME */
+    LINE_BYTES = 4096 /* PIPE_BUF, see output_stderr(); half of it is enough for any NAME */
 };
 
 struct line {
@@ -55,7 +55,7 @@ static size_t format_json_line(const struct messages *messages, char whole[LINE_
     json_write(name, sizeof name, messages->name);
     if (line->why)
         snprintf(status, sizeof status, ",\"status\":%d,\"error\":\"%s\"", line->status,
-                 exit_word(line->why->status));
+                 exit_status_name(line->why->status));
     length =
         (size_t)snprintf(whole, LINE_BYTES,
                          "{\"level\":\"%s\",\"name\":%s%s,\"message\":", line->level, name, status);
@@ -75,10 +75,10 @@ static void print_line(const struct messages *messages, const struct line *line)
 
     text_hide_tokens(whole); /* a user may have passed a token as another argument */
     whole[length++] = line->end ? line->end : '\n'; /* replaces the NUL */
-    if (!messages->carry)
-        output_error(whole, length, WRITE_TIMEOUT_MS);
-    else if (!messages->carry(messages->by, whole, length, !line->droppable))
-        output_error(whole, length, 0);
+    if (!messages->forward)
+        output_stderr(whole, length, WRITE_TIMEOUT_MS);
+    else if (!messages->forward(messages->forward_arg, whole, length, !line->droppable))
+        output_stderr(whole, length, 0);
 }
 
 __attribute__((format(printf, 3, 0))) static void print_formatted(const struct messages *messages,

@@ -21,15 +21,15 @@
  * messages->forward_arg. If the buffer is nearly full, lines that are not `needed` are dropped
  * first. Returns false if that process is gone: the caller then writes the line itself, unless the
  * write would block. */
-typedef bool message_carry(const void *by, const char *bytes, size_t length, bool needed);
+typedef bool message_forward_fn(const void *arg, const char *bytes, size_t length, bool needed);
 
 struct messages {
-    const char *name;     /* NAME of the lock; NULL while there is none */
-    bool quiet;           /* -q: errors and warnings only */
-    int verbose;          /* 1: -v, events too; 2: -vv, the traffic with the server too */
-    bool json;            /* --json: each line is a JSON object, see vlock-output(7) */
-    message_carry *carry; /* passes lines to a writer process; NULL: write directly */
-    const void *by;
+    const char *name;            /* NAME of the lock; NULL while there is none */
+    bool quiet;                  /* -q: errors and warnings only */
+    int verbose;                 /* 1: -v, events too; 2: -vv, the traffic with the server too */
+    bool json;                   /* --json: each line is a JSON object, see vlock-output(7) */
+    message_forward_fn *forward; /* passes lines to a writer process; NULL: write directly */
+    const void *forward_arg;
 };
 
 /* Prints an error, even with -q. */

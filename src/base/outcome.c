@@ -20,12 +20,12 @@ enum outcome error_set(struct error *why, enum outcome outcome, enum exit_status
      * terminal. */
     text_printable(why->text, sizeof why->text, sentence);
     why->status = status;
-    why->cause = status == EXIT_UNREACHABLE ? CAUSE_AWAY : CAUSE_OTHER;
+    why->cause = status == EXIT_UNREACHABLE ? CAUSE_UNREACHABLE : CAUSE_OTHER;
     why->advice = NULL;
     return outcome;
 }
 
-enum outcome error_because(struct error *why, enum error_cause cause, enum outcome outcome) {
+enum outcome error_set_cause(struct error *why, enum error_cause cause, enum outcome outcome) {
     if (why)
         why->cause = cause;
     return outcome;

@@ -32,9 +32,9 @@ enum outcome {
  * text. */
 enum error_cause {
     CAUSE_OTHER,
-    CAUSE_AWAY,         /* the store is unreachable now; default for EXIT_UNREACHABLE */
+    CAUSE_UNREACHABLE,  /* the store is unreachable now; default for EXIT_UNREACHABLE */
     CAUSE_CERTIFICATE,  /* TLS was not set up, because one side does not trust the other */
-    CAUSE_NONSENSE,     /* the server violates the protocol */
+    CAUSE_PROTOCOL,     /* the server violates the protocol */
     CAUSE_LOGIN,        /* the server wants another user or password, or none */
     CAUSE_ACL,          /* the user may not run a command, or touch a key or channel */
     CAUSE_DATABASE,     /* the server has no such database, or the user may not select it */
@@ -42,7 +42,7 @@ enum error_cause {
     CAUSE_FEW_REPLICAS, /* too few replicas are connected, or have acknowledged */
     CAUSE_FULL,         /* the server refuses writes for now: it has no memory, or cannot save */
     CAUSE_TOPOLOGY,     /* the URL is for another kind of server, or forbids that node */
-    CAUSE_STRANGER,     /* the file of this one lock belongs to another user */
+    CAUSE_OTHER_OWNER,  /* the file of this one lock belongs to another user */
     CAUSE_DAMAGE        /* the keys of this one lock hold something that vlock cannot read */
 };
 
@@ -61,7 +61,7 @@ enum outcome error_set(struct error *why, enum outcome outcome, enum exit_status
 
 /* Replaces the cause that error_set() has chosen, and returns `outcome`:
  *
- *     return error_because(why, CAUSE_REPLICA, error_set(why, FAILED, ...)); */
-enum outcome error_because(struct error *why, enum error_cause cause, enum outcome outcome);
+ *     return error_set_cause(why, CAUSE_REPLICA, error_set(why, FAILED, ...)); */
+enum outcome error_set_cause(struct error *why, enum error_cause cause, enum outcome outcome);
 
 #endif

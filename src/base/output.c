@@ -12,7 +12,7 @@
 #include "base/file.h"
 #include "base/loop.h"
 
-bool output_all(int fd, const char *bytes, size_t length) {
+bool output_write_all(int fd, const char *bytes, size_t length) {
     while (length) {
         ssize_t written = write(fd, bytes, length);
         if (written < 0 && errno == EINTR)
@@ -25,7 +25,7 @@ bool output_all(int fd, const char *bytes, size_t length) {
     return true;
 }
 
-int output_open_again(int fd) {
+int output_reopen_nonblocking(int fd) {
     char path[FILE_FD_PATH_BYTES];
     struct stat status;
     int again = -1;
@@ -36,7 +36,7 @@ int output_open_again(int fd) {
     return again >= 0 ? again : fd;
 }
 
-ssize_t output_some(int fd, const char *bytes, size_t length) {
+ssize_t output_write_some(int fd, const char *bytes, size_t length) {
     struct stat status;
     ssize_t written;
 
@@ -59,7 +59,7 @@ static bool write_stream(int fd, const char *bytes, size_t length, int timeout_m
     ssize_t written = 0;
 
     for (; length; bytes += written, length -= (size_t)written) {
-        written = loop_writable(fd, timeout_ms) ? output_some(fd, bytes, length) : 0;
+        written = loop_writable(fd, timeout_ms) ? output_write_some(fd, bytes, length) : 0;
         if (written == 0)
             errno = EAGAIN;
         if (written <= 0)
@@ -75,8 +75,8 @@ static bool write_with_timeout(int fd, const char *bytes, size_t length, int tim
 
     if (fstat(fd, &status) != 0 || /* still write: the message may report this very failure */
         (!S_ISSOCK(status.st_mode) && !S_ISFIFO(status.st_mode) && !S_ISCHR(status.st_mode)))
-        return output_all(fd, bytes, length);
-    again = output_open_again(fd);
+        return output_write_all(fd, bytes, length);
+    again = output_reopen_nonblocking(fd);
     ok = write_stream(again, bytes, length, timeout_ms);
     reason = errno;
     if (again != fd)
@@ -99,6 +99,6 @@ bool output_line(int fd, const char *bytes, size_t length, int timeout_ms) {
     return ok;
 }
 
-bool output_error(const char *bytes, size_t length, int timeout_ms) {
+bool output_stderr(const char *bytes, size_t length, int timeout_ms) {
     return output_line(STDERR_FILENO, bytes, length, timeout_ms);
 }

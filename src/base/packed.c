@@ -24,7 +24,7 @@ struct packed *packed_new(const struct shape *shape, const void *whole) {
     return (struct packed *)copy;
 }
 
-void *packed_open(const struct shape *shape, const struct packed *packed, void *whole) {
+void *packed_unpack(const struct shape *shape, const struct packed *packed, void *whole) {
     const char *from = (const char *)packed;
     size_t done = 0;
 

@@ -23,6 +23,6 @@ struct shape {
 struct packed *packed_new(const struct shape *shape, const void *whole);
 
 /* Restores the struct from `packed` into `whole`, and returns `whole`. */
-void *packed_open(const struct shape *shape, const struct packed *packed, void *whole);
+void *packed_unpack(const struct shape *shape, const struct packed *packed, void *whole);
 
 #endif

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-const char *procfile_stat(const char *text, enum stat_field field) {
+const char *procfile_stat_field(const char *text, enum stat_field field) {
     const char *at = strrchr(text, ')');
 
     for (int number = STAT_STATE; at && number <= (int)field; number++)
@@ -24,10 +24,10 @@ static bool stat_shows_exit(int stat) {
 
     if (pread(stat, text, sizeof text - 1, 0) < 0)
         return errno == ESRCH;
-    if (!procfile_stat(text, STAT_THREADS))
+    if (!procfile_stat_field(text, STAT_THREADS))
         return false;
-    state = *procfile_stat(text, STAT_STATE);
-    threads = strtol(procfile_stat(text, STAT_THREADS), NULL, 10);
+    state = *procfile_stat_field(text, STAT_STATE);
+    threads = strtol(procfile_stat_field(text, STAT_THREADS), NULL, 10);
     return (state == 'Z' && threads == 1) || (state == 'X' && threads == 0);
 }
 

@@ -1,4 +1,4 @@
-/* rename_new.c - calls renameat2(2), for which not every libc has a function. */
+/* rename_noreplace.c - calls renameat2(2), for which not every libc has a function. */
 #include "base/rename_new.h"
 
 #include <errno.h>
@@ -18,7 +18,7 @@ static int rename_by_link(int directory, const char *from, const char *to) {
     return 0;
 }
 
-int rename_new(int directory, const char *from, const char *to) {
+int rename_noreplace(int directory, const char *from, const char *to) {
     if (syscall(SYS_renameat2, directory, from, directory, to, NOREPLACE) == 0)
         return 0;
     if (errno == EEXIST)

@@ -116,7 +116,7 @@ static char *const *skip_launcher_args(const struct launcher *launcher, char *co
     return *words ? words : NULL;
 }
 
-size_t script_plain_length(const char *word) {
+size_t plain_path_length(const char *word) {
     return strchr("-+", *word) ? 0 : strcspn(word, " \t\n\r=:;&|<>$`(){}");
 }
 
@@ -132,9 +132,9 @@ static bool is_plain_path(const char *word, const char *last) {
         else if (strchr("({)}", *at))
             depth += strchr("({", *at) ? 1 : -1;
         else if (!depth && !in_backquotes && !strchr(at == word ? "$" : "$-+", *at) &&
-                 !script_plain_length((const char[]){*at, '\0'}))
+                 !plain_path_length((const char[]){*at, '\0'}))
             return false;
-    return !depth && !in_backquotes && !last[script_plain_length(last)];
+    return !depth && !in_backquotes && !last[plain_path_length(last)];
 }
 
 /* The working directory and the variables that the earlier words of a shell line have set. */
@@ -231,7 +231,7 @@ static bool unwrap_command(struct shell_state *in, char *const *words,
     while (words && *words && extract_program_name(in, *words, name)) {
         launcher = find_launcher(name);
         if (!launcher)
-            return text_is_among(name, "date echo exit false mkdir printf sleep test true");
+            return text_is_in_list(name, "date echo exit false mkdir printf sleep test true");
         words = skip_launcher_args(launcher, words + 1);
         if (launcher->runs == RUNS_SCRIPT)
             return !words || !extract_program_name(in, *words, name);
@@ -241,7 +241,7 @@ static bool unwrap_command(struct shell_state *in, char *const *words,
     return false;
 }
 
-bool script_of_words(char *const argv[], char name[SHELL_NAME_BYTES]) {
+bool script_name_from_argv(char *const argv[], char name[SHELL_NAME_BYTES]) {
     unwrap_command(&(struct shell_state){.directory = "."}, argv, name);
     return *name;
 }
@@ -260,7 +260,7 @@ static bool split_command(const char *at, struct command *command) {
     size_t count = 0, used = 0;
 
     *command->words = NULL;
-    while (shell_next(&at, &token) && token.kind != SHELL_SEPARATOR) {
+    while (shell_next_token(&at, &token) && token.kind != SHELL_SEPARATOR) {
         size_t length = (size_t)(at - token.at);
 
         if (token.kind == SHELL_REDIRECTION && memmem(token.at, length, "<<", 2))
@@ -286,7 +286,7 @@ static struct shell_state *shell_state_before(const char *text, const char *end,
     struct command command;
 
     *in = (struct shell_state){.directory = "."};
-    while (shell_next(&text, &token) && token.at < end)
+    while (shell_next_token(&text, &token) && token.at < end)
         if (strcmp(token.name, "cd") == 0 && split_command(text, &command) && *command.words) {
             append_path(in, in->directory, *command.words);
         } else if (token.kind == SHELL_WORD && memchr(token.at, '=', (size_t)(text - token.at))) {
@@ -296,25 +296,25 @@ static struct shell_state *shell_state_before(const char *text, const char *end,
     return in;
 }
 
-bool program_of_words(char *const argv[], char name[SHELL_NAME_BYTES]) {
+bool program_name_from_argv(char *const argv[], char name[SHELL_NAME_BYTES]) {
     *name = '\0';
     return *argv && extract_program_name(&(struct shell_state){.directory = "."}, *argv, name);
 }
 
-bool program_of_text(const char *text, char name[SHELL_NAME_BYTES]) {
+bool program_name_from_shell(const char *text, char name[SHELL_NAME_BYTES]) {
     const char *begin = shell_next_command(&(const char *){text});
     struct shell_state in;
     struct command command;
 
     if (!begin)
-        return shell_program(text, name); /* cd, test and the like */
+        return shell_first_program(text, name); /* cd, test and the like */
     split_command(begin, &command);
     *name = '\0';
     return *command.words &&
            extract_program_name(shell_state_before(text, begin, &in), *command.words, name);
 }
 
-bool script_of_text(const char *text, char name[SHELL_NAME_BYTES]) {
+bool script_name_from_shell(const char *text, char name[SHELL_NAME_BYTES]) {
     char found[SHELL_NAME_BYTES];
     struct shell_state in;
     struct command command;
@@ -330,5 +330,5 @@ bool script_of_text(const char *text, char name[SHELL_NAME_BYTES]) {
             text_copy(name, SHELL_NAME_BYTES, found, strlen(found));
         goes_on = goes_on && prepares;
     }
-    return *name || program_of_text(text, name);
+    return *name || program_name_from_shell(text, name);
 }

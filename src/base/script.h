@@ -29,20 +29,20 @@
 
 /* Writes the name of the script that `argv` runs, without its directory. Returns false, with `name`
  * empty, if it cannot tell. */
-bool script_of_words(char *const argv[], char name[SHELL_NAME_BYTES]);
+bool script_name_from_argv(char *const argv[], char name[SHELL_NAME_BYTES]);
 
 /* Writes the name of the script that the sh(1) line `text` runs. Skips setup commands such as cd,
  * test, sleep and inline code. If the line has nothing else, writes the name of its first program.
  * Returns false if it cannot tell. */
-bool script_of_text(const char *text, char name[SHELL_NAME_BYTES]);
+bool script_name_from_shell(const char *text, char name[SHELL_NAME_BYTES]);
 
 /* Write the name of the first program, even if it is a wrapper or an interpreter. Return false if
  * they cannot tell. */
-bool program_of_words(char *const argv[], char name[SHELL_NAME_BYTES]);
-bool program_of_text(const char *text, char name[SHELL_NAME_BYTES]);
+bool program_name_from_argv(char *const argv[], char name[SHELL_NAME_BYTES]);
+bool program_name_from_shell(const char *text, char name[SHELL_NAME_BYTES]);
 
 /* Returns the length of the longest prefix of `word` that looks like a plain path. The rest may be
  * an argument or a value, and so a secret. */
-size_t script_plain_length(const char *word);
+size_t plain_path_length(const char *word);
 
 #endif

@@ -86,7 +86,7 @@ static const char *skip_blanks(const char *at) {
     return at;
 }
 
-bool shell_next(const char **at, struct shell_token *token) {
+bool shell_next_token(const char **at, struct shell_token *token) {
     const char *from = skip_blanks(*at), *end;
     const char *arrow = from + (*from == '&' ? 1 : strspn(from, DIGITS));
 
@@ -118,7 +118,7 @@ bool shell_next(const char **at, struct shell_token *token) {
  * quotes does not count. */
 static bool is_shell_word_in(const struct shell_token *word, const char *list) {
     return text_begins(word->at, word->name) && word->at[strlen(word->name)] != '/' &&
-           text_is_among(word->name, list);
+           text_is_in_list(word->name, list);
 }
 
 static bool is_assignment(const char *at) {
@@ -139,7 +139,7 @@ static bool starts_non_command_text(const char *text, const struct shell_token *
 static const char *skip_command(const char *at) {
     struct shell_token token;
 
-    while (shell_next(&at, &token))
+    while (shell_next_token(&at, &token))
         if (token.kind == SHELL_SEPARATOR)
             return at;
     return at + strlen(at);
@@ -158,7 +158,7 @@ static const char *find_program(const char **at, char name[SHELL_NAME_BYTES]) {
     struct shell_token token;
 
     *name = '\0';
-    while (shell_next(at, &token) && !starts_non_command_text(text, &token)) {
+    while (shell_next_token(at, &token) && !starts_non_command_text(text, &token)) {
         if (position == IN_BRACKETS) {
             position = text_begins(token.at, "]]") ? IN_ARGUMENTS : IN_BRACKETS;
         } else if (token.kind == SHELL_SEPARATOR) {
@@ -194,7 +194,7 @@ const char *shell_next_command(const char **at) {
     return find_program(at, name);
 }
 
-bool shell_program(const char *text, char name[SHELL_NAME_BYTES]) {
+bool shell_first_program(const char *text, char name[SHELL_NAME_BYTES]) {
     return shell_next_program(&text, name);
 }
 

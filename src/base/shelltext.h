@@ -29,12 +29,12 @@ struct shell_token {
 
 /* Reads the token at *at, and advances *at past it. Returns false at SHELL_END and
  * SHELL_UNCLEAR. */
-bool shell_next(const char **at, struct shell_token *token);
+bool shell_next_token(const char **at, struct shell_token *token);
 
 /* Writes the name of the first program of `text`: "pg_dump" for `cd /app && X=1 bin/pg_dump shop`.
  * If there are only commands such as cd and test, it is the first of them. Returns false, with
  * `name` empty, if it cannot tell. */
-bool shell_program(const char *text, char name[SHELL_NAME_BYTES]);
+bool shell_first_program(const char *text, char name[SHELL_NAME_BYTES]);
 
 /* Like shell_first_program(), but starts at *at and advances *at past the command of that program.
  * Call it until **at is NUL to get each program once. */

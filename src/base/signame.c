@@ -38,7 +38,7 @@ static bool parse_realtime(const char *name, int *signo) {
     if (!from_end && strncasecmp(name, "RTMIN", 5) != 0)
         return false;
     if (name[5] && (name[5] != (from_end ? '-' : '+') ||
-                    !text_number(name + 6, (unsigned)(SIGRTMAX - FIRST_REALTIME), &step)))
+                    !text_parse_number(name + 6, (unsigned)(SIGRTMAX - FIRST_REALTIME), &step)))
         return false;
     *signo = from_end ? SIGRTMAX - (int)step : FIRST_REALTIME + (int)step;
     return true;
@@ -48,7 +48,7 @@ bool signame_parse(const char *text, int *signo) {
     const char *name = strncasecmp(text, "SIG", 3) == 0 ? text + 3 : text;
     unsigned long long number;
 
-    if (text_number(text, (unsigned)SIGRTMAX, &number)) {
+    if (text_parse_number(text, (unsigned)SIGRTMAX, &number)) {
         if (number == 0 || (number > SIGSYS && number < FIRST_REALTIME))
             return false;
         *signo = (int)number;

@@ -34,7 +34,7 @@ bool terminal_has_colours(int fd) {
     return supports_escapes(fd) && !(refused && *refused);
 }
 
-bool terminal_is_anothers(void) {
+bool terminal_in_background(void) {
     pid_t group = tcgetpgrp(STDERR_FILENO);
 
     return group > 0 && group != getpgrp();
@@ -64,7 +64,7 @@ void live_line_erase(struct live_line *line) {
         return;
     line->shown = false;
     if (tcgetpgrp(STDERR_FILENO) == getpgrp())
-        output_error(bytes, format_erase_sequence(line, bytes, sizeof bytes), WRITE_TIMEOUT_MS);
+        output_stderr(bytes, format_erase_sequence(line, bytes, sizeof bytes), WRITE_TIMEOUT_MS);
 }
 
 bool live_line_show(struct live_line *line, const struct messages *messages, const char *text) {
@@ -74,7 +74,7 @@ bool live_line_show(struct live_line *line, const struct messages *messages, con
     unsigned columns = message_format_to_width(messages, bytes + length, sizeof bytes - length,
                                                text, terminal_columns(STDERR_FILENO) - 1);
 
-    if (!output_error(bytes, strlen(bytes), 0))
+    if (!output_stderr(bytes, strlen(bytes), 0))
         return false;
     line->columns = columns;
     line->shown = true;

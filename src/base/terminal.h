@@ -22,7 +22,7 @@ unsigned terminal_columns(int fd);
 bool terminal_has_colours(int fd);
 
 /* Returns true if stderr is a terminal and another process group is in its foreground. */
-bool terminal_is_anothers(void);
+bool terminal_in_background(void);
 
 /* Returns true if a live line can be drawn: stderr is a terminal with escape sequences, vlock is in
  * its foreground, and neither -v nor --json is set. */

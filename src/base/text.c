@@ -89,7 +89,7 @@ static bool is_invisible(uint32_t point) {
 
 /* An invalid UTF-8 byte from 0x80 to 0x9f counts too: a terminal that does not use UTF-8 may treat
  * it as a C1 control character. */
-bool text_hides(const char *text) {
+bool text_has_invisible(const char *text) {
     for (const unsigned char *s = (const unsigned char *)text; *s;) {
         size_t length = text_utf8_length(s);
 
@@ -102,7 +102,7 @@ bool text_hides(const char *text) {
 
 size_t text_escape(char *to, size_t size, const char *from, bool utf8) {
     const unsigned char *s = (const unsigned char *)from;
-    const char *line_mark = workflow_line_mark(from);
+    const char *line_mark = workflow_find_line_marker(from);
     size_t used = 0;
 
     if (size == 0)
@@ -149,7 +149,7 @@ size_t text_printable(char *to, size_t size, const char *from) {
     return text_escape(to, size, from, locale_is_utf8());
 }
 
-const char *text_cut_mark(unsigned *columns) {
+const char *text_ellipsis(unsigned *columns) {
     bool utf8 = locale_is_utf8();
 
     *columns = utf8 ? 1 : 3;
@@ -280,7 +280,7 @@ bool text_copy(char *to, size_t size, const char *from, size_t length) {
     return fits;
 }
 
-bool text_number(const char *digits, unsigned long long max, unsigned long long *value) {
+bool text_parse_number(const char *digits, unsigned long long max, unsigned long long *value) {
     unsigned long long sum = 0;
 
     if (!digits || !*digits)
@@ -296,7 +296,7 @@ bool text_number(const char *digits, unsigned long long max, unsigned long long 
     return true;
 }
 
-size_t text_decimal(char to[TEXT_DECIMAL_BYTES], uint64_t number) {
+size_t text_format_decimal(char to[TEXT_DECIMAL_BYTES], uint64_t number) {
     char digits[TEXT_DECIMAL_BYTES], *from = digits + sizeof digits;
 
     do
@@ -321,7 +321,7 @@ const char *text_basename(const char *path) {
     return slash ? slash + 1 : path;
 }
 
-bool text_is_among(const char *name, const char *list) {
+bool text_is_in_list(const char *name, const char *list) {
     size_t length = strlen(name);
 
     for (const char *at = list; length && (at = strstr(at, name)) != NULL; at++)

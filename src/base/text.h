@@ -40,7 +40,7 @@ size_t text_printable(char *to, size_t size, const char *from);
 
 /* Returns the marker for truncated text: "…" if the terminal uses UTF-8, else "...". Sets *columns
  * to its width. */
-const char *text_cut_mark(unsigned *columns);
+const char *text_ellipsis(unsigned *columns);
 
 /* Returns how many bytes of `text`, which is safe to show, fit into `columns` columns of a
  * terminal, in whole characters. *used: how many columns they take. */
@@ -71,13 +71,13 @@ bool text_copy(char *to, size_t size, const char *from, size_t length);
 
 /* Parses an unsigned decimal number of at most `max`, without a sign, spaces or trailing
  * characters. Returns false and leaves *value unchanged on anything else, NULL included. */
-bool text_number(const char *digits, unsigned long long max, unsigned long long *value);
+bool text_parse_number(const char *digits, unsigned long long max, unsigned long long *value);
 
 enum { TEXT_DECIMAL_BYTES = 21 }; /* 2^64 has 20 digits */
 
 /* Writes `number` as decimal digits and a NUL, and returns their count. For places where snprintf()
  * costs too much or must not be called. */
-size_t text_decimal(char to[TEXT_DECIMAL_BYTES], uint64_t number);
+size_t text_format_decimal(char to[TEXT_DECIMAL_BYTES], uint64_t number);
 
 /* Returns the hash of `length` bytes: FNV-1a, 64 bits. Do not change it: the files of the local
  * store depend on its values. */
@@ -87,14 +87,14 @@ uint64_t text_hash(const char *bytes, size_t length);
 bool text_begins(const char *s, const char *prefix);
 
 /* Returns true if `name` is one of the space-separated words in `list`. */
-bool text_is_among(const char *name, const char *list);
+bool text_is_in_list(const char *name, const char *list);
 
 /* Returns what follows the last slash of `path`, or all of it. */
 const char *text_basename(const char *path);
 
 /* Returns true if `s` contains a character that a terminal would treat as a control or not
  * display. */
-bool text_hides(const char *s);
+bool text_has_invisible(const char *s);
 
 /* Returns true if `s` looks like a URL, or like the part of a URL with a login: it may hold a
  * password. */

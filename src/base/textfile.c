@@ -63,8 +63,8 @@ static size_t normalize_lines(char *text, size_t length) {
     size_t used = 0, at = 0;
 
     while (at < length) {
-        if ((used == 0 || text[used - 1] == '\n') && text_begins(text + at, TEXTFILE_MARK)) {
-            at += strlen(TEXTFILE_MARK);
+        if ((used == 0 || text[used - 1] == '\n') && text_begins(text + at, TEXTFILE_BOM)) {
+            at += strlen(TEXTFILE_BOM);
         } else if (text[at] == '\r') {
             at += text_begins(text + at, "\r\r\n") ? 3 : text[at + 1] == '\n' ? 2 : 1;
             text[used++] = '\n';
@@ -87,7 +87,7 @@ size_t textfile_decode(char *to, const char *from, size_t length) {
     return normalize_lines(to, length);
 }
 
-char *textfile_line(char **at) {
+char *textfile_next_line(char **at) {
     char *line = *at, *end = line + strcspn(line, "\n");
 
     if (!*line)

@@ -7,7 +7,7 @@
 
 #include <stddef.h>
 
-#define TEXTFILE_MARK "\xef\xbb\xbf" /* the byte order mark, in UTF-8 */
+#define TEXTFILE_BOM "\xef\xbb\xbf" /* the byte order mark, in UTF-8 */
 
 /* The buffer size needed to decode a file of `length` bytes, including the NUL. */
 #define TEXTFILE_BYTES(length) ((length) + (length) / 2 + 2)
@@ -26,7 +26,7 @@ size_t textfile_decode(char *to, const char *from, size_t length);
 
 /* Returns the line at *at in a decoded text, with its LF replaced by a NUL, and advances *at to the
  * next line. Returns NULL at the end. */
-char *textfile_line(char **at);
+char *textfile_next_line(char **at);
 
 /* Trims spaces and tabs from both ends of `line`, in place. Returns the start of the trimmed
  * text. */

@@ -29,7 +29,7 @@ static bool match_passwd_uid(void *arg, const char *line) {
 
     if (end && *line != '+' && *line != '-' &&
         text_copy(digits, sizeof digits, uid + 1, (size_t)(end - uid - 1)) &&
-        text_number(digits, (uid_t)-1, &number) && number == user->uid)
+        text_parse_number(digits, (uid_t)-1, &number) && number == user->uid)
         text_copy(user->name, sizeof user->name, line, (size_t)(password - line));
     return !*user->name;
 }

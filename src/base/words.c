@@ -49,7 +49,7 @@ char **words_read(int fd) {
     return words;
 }
 
-const char *words_value(char *const *words, const char *name) {
+const char *words_getenv(char *const *words, const char *name) {
     size_t length = strcspn(name, "=");
 
     for (; *words; words++)

@@ -8,7 +8,7 @@ char **words_read(int fd);
 
 /* Returns the value of the variable `name` in the environment `words`, or NULL. Ignores the part of
  * `name` from a '=' on. */
-const char *words_value(char *const *words, const char *name);
+const char *words_getenv(char *const *words, const char *name);
 
 unsigned words_count(char *const *words);
 

@@ -22,7 +22,7 @@ static bool is_space(uint32_t point) {
            point == 0x3000;
 }
 
-const char *workflow_line_mark(const char *line) {
+const char *workflow_find_line_marker(const char *line) {
     const unsigned char *s = (const unsigned char *)line;
     size_t length;
 

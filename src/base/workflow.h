@@ -14,6 +14,6 @@
 bool workflow_is_marker(const char *s);
 
 /* If `line` begins with "::" after any white space, returns a pointer to the "::", else NULL. */
-const char *workflow_line_mark(const char *line);
+const char *workflow_find_line_marker(const char *line);
 
 #endif

@@ -69,7 +69,7 @@ static enum outcome read_port(const struct url_parser *r, struct span port, stru
     unsigned long long number;
 
     if (!text_copy(digits, sizeof digits, port.at, port.length) ||
-        !text_number(digits, 65535, &number) || number == 0)
+        !text_parse_number(digits, 65535, &number) || number == 0)
         return address_parse_error(r, "the port is not a number from 1 to 65535");
     snprintf(to->port, sizeof to->port, "%u", (unsigned)number & 0xffffU);
     return DONE;
@@ -229,7 +229,7 @@ enum outcome address_read_database(const struct url_parser *r, struct span digit
     unsigned long long number;
 
     if (!text_copy(text, sizeof text, digits.at, digits.length) ||
-        !text_number(text, INT_MAX, &number))
+        !text_parse_number(text, INT_MAX, &number))
         return address_parse_error(r, "the database is not a number from 0 to 2147483647");
     r->out->db = (unsigned)number;
     return DONE;

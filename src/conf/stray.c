@@ -56,7 +56,7 @@ const char *stray_invisible(const char *value) {
             return "has an accent that is stored apart from its letter: type the letter again";
         text_copy(character, sizeof character, (const char *)at, length);
         at += length;
-        if (length > 1 && (is_unicode_space(point) || text_hides(character)) &&
+        if (length > 1 && (is_unicode_space(point) || text_has_invisible(character)) &&
             !is_needed_joiner_or_selector(before, point, *at))
             return "has an invisible character: type it again";
         before = point;

@@ -28,9 +28,9 @@ _Noreturn static void witness_main(int socket, const struct lock_set *locks,
     title_set(keeper->title, WITNESS_NAME, WITNESS_NAME);
     close(keeper->acquire_fd); /* so that acquire and the keeper see each other's exit */
     close(keeper->keeper_fd);
-    loop_forked(loop);
-    loop_watch_end(loop, -1);
-    loop_take_signals(loop, NULL, NULL, &why);
+    loop_after_fork(loop);
+    loop_watch_exit(loop, -1);
+    loop_catch_signals(loop, NULL, NULL, &why);
     while (loop_wait(loop, &end, 1, CLOCK_NEVER) != WAKE_READY)
         continue;
     for (unsigned i = 0; i < locks->count; i++) {

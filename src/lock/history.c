@@ -114,7 +114,7 @@ static void print_last_run(const struct line_printer *t, const struct run_result
     token_read(run->who, &holder);
     token_read(last_result_author(run), &author);
     holder_format_past(when, run->started_ms, t->zone);
-    duration_span(took, run->duration_ms);
+    duration_format_rounded(took, run->duration_ms);
     last_result_format_end(end, run);
     print_line(t, "last run", "%s, %s, took %s, %s%s%s%s%s%s", holder.host, when, took, end,
                *run->by ? " by " : "", *run->by ? author.host : "", *author.note ? " (" : "",
@@ -170,7 +170,7 @@ static bool format_relative_time(char text[TIME_BYTES], const struct line_printe
     char date[HOLDER_WHEN_BYTES], span[DURATION_TEXT_BYTES];
 
     holder_format_date(date, at_ms, t->zone);
-    duration_span(span, left_ms > 0 ? left_ms : -left_ms);
+    duration_format_rounded(span, left_ms > 0 ? left_ms : -left_ms);
     snprintf(text, TIME_BYTES, left_ms > 0 ? "%s (in %s)" : "%s (%s ago)", date, span);
     return left_ms > 0;
 }
@@ -234,5 +234,5 @@ struct packed *last_result_pack(const struct last_result *history) {
 }
 
 struct last_result *last_result_unpack(const struct packed *packed, struct last_result *out) {
-    return packed_open(&shape, packed, out);
+    return packed_unpack(&shape, packed, out);
 }

@@ -163,7 +163,8 @@ static bool parse_number(const char **at, int64_t *number) {
     unsigned long long value;
 
     if (!parse_field(at, ':', &field, &length) ||
-        !text_copy(digits, sizeof digits, field, length) || !text_number(digits, INT64_MAX, &value))
+        !text_copy(digits, sizeof digits, field, length) ||
+        !text_parse_number(digits, INT64_MAX, &value))
         return false;
     *number = (int64_t)value;
     return true;

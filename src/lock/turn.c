@@ -150,7 +150,7 @@ const struct lock *set_find_lost_sync(struct lock_set *set, struct loop *loop, i
         if (set->members[i].state == MEMBER_HELD)
             lock_change_lease(lock, REQ_RENEW, lock->ttl_ms, lock->id, deadline_ms);
     }
-    loop_take_signals(loop, wake_on_any_signal, NULL, NULL);
+    loop_catch_signals(loop, wake_on_any_signal, NULL, NULL);
     while (is_checking(set)) {
         enum wake wake;
 
@@ -168,6 +168,6 @@ const struct lock *set_find_lost_sync(struct lock_set *set, struct loop *loop, i
             lock_release_outcome(lost, &event.by, why);
         }
     }
-    loop_take_signals(loop, NULL, NULL, NULL);
+    loop_catch_signals(loop, NULL, NULL, NULL);
     return lost;
 }

@@ -122,7 +122,7 @@ static bool is_shell_builtin(const char *name) {
  * Messages end up in mails and logs, so `name` is printed only up to where a secret could begin. */
 static enum outcome explain_not_found(const char *name, int error, struct error *why) {
     const char *reason = strchr(name, '/') ? strerror(error) : "not found in PATH";
-    size_t plain = script_plain_length(name);
+    size_t plain = plain_path_length(name);
     char display[sizeof why->text];
     struct stat here;
 

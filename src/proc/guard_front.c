@@ -274,8 +274,8 @@ enum outcome guard_run(struct loop *loop, const struct guard_job *job,
     struct guard guard = {.front = getpid(), .loop = loop, .job = job};
     enum outcome outcome;
 
-    loop->takes_ignored = true; /* the command may handle them */
-    outcome = loop_take_signals(loop, job->on_signal, job->signal_arg, why);
+    loop->catches_ignored = true; /* the command may handle them */
+    outcome = loop_catch_signals(loop, job->on_signal, job->signal_arg, why);
     if (outcome != DONE)
         return outcome;
     front.signals = loop->signals;

@@ -63,7 +63,7 @@ static void write_queued_lines(struct shared *shared, int timeout_ms) {
         do
             line[length++] = shared->stderr_ring[taken++ % STDERR_RING_BYTES];
         while (taken != put && length < sizeof line && line[length - 1] != '\n');
-        if (!output_error(line, length, timeout_ms))
+        if (!output_stderr(line, length, timeout_ms))
             timeout_ms = 0;
         shared->taken = taken;
     }

@@ -25,7 +25,7 @@ int interrupt_status(const struct interrupt *interrupt, const struct loop *loop)
 int interrupt_reraise_sigint(int status, const struct startup_state *found,
                              const struct loop *loop) {
     struct sigaction normal = {.sa_handler = SIG_DFL};
-    sigset_t mask = loop->mask_found;
+    sigset_t mask = loop->saved_mask;
 
     if (status != EXIT_SIGNAL_BASE + SIGINT)
         return status;

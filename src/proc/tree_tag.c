@@ -33,7 +33,7 @@ enum { PID_BITS = 22, VARIABLE_BYTES = sizeof VARIABLE + TEXT_DECIMAL_BYTES, EXE
 
 static void format_variable_name(const struct tree *tree, char name[VARIABLE_BYTES]) {
     memcpy(name, VARIABLE, sizeof VARIABLE);
-    text_decimal(name + strlen(VARIABLE), tree->tag.number);
+    text_format_decimal(name + strlen(VARIABLE), tree->tag.number);
 }
 
 /* The tag combines the time and our pid. It must fit into an rlimit, a long, so the upper bits of
@@ -101,7 +101,7 @@ static bool parse_limit_line(void *arg, const char *line) {
 }
 
 static uint64_t stat_number(const char *stat, enum stat_field field) {
-    const char *text = procfile_stat(stat, field);
+    const char *text = procfile_stat_field(stat, field);
 
     return text ? strtoull(text, NULL, 10) : 0;
 }

@@ -75,7 +75,7 @@ bool session_has_ready_lines(const struct session *s) {
 /* Writes the error answer for an invalid request line. `id` is NULL if the line has no valid ID. */
 static void answer_bad_request(struct session *s, const char *id, const struct error *why) {
     const struct reply reply = {.status = (int)why->status,
-                                .word = exit_word(why->status),
+                                .word = exit_status_name(why->status),
                                 .message = why->text};
 
     message_note(s->set->messages, "%s", why->text);
@@ -171,7 +171,7 @@ static enum outcome read_ttl_and_wait(const struct session *s, const struct requ
     out->deadline_ms = wait_ms ? clock_after(clock_now_ms(), wait_ms) : 0;
     if (row->verb == VERB_EXTEND && (!duration_parse(options->operands[1], &out->ms) || !out->ms))
         return error_set(why, FAILED, EXIT_USAGE, "bad DUR '%s': %s", options->operands[1],
-                         duration_advice(options->operands[1], false, DURATION_FORM));
+                         duration_error_advice(options->operands[1], false, DURATION_FORM));
     return DONE;
 }
 
@@ -319,8 +319,8 @@ static void process_line(struct session *s, char *line, size_t length) {
     count = split_words(line, words);
     if (count == 0)
         return;
-    if (text_begins(words[0], TEXTFILE_MARK) && words[0][strlen(TEXTFILE_MARK)])
-        words[0] += strlen(TEXTFILE_MARK);
+    if (text_begins(words[0], TEXTFILE_BOM) && words[0][strlen(TEXTFILE_BOM)])
+        words[0] += strlen(TEXTFILE_BOM);
     if (!is_valid_id(s, words[0]))
         error_set(&why, FAILED, EXIT_USAGE,
                   "bad ID: use 1 to %d bytes without spaces, and no '!' in front%s", ID_MAX_BYTES,

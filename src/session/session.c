@@ -211,7 +211,7 @@ static void withdraw_and_count_unreleased(struct session *s) {
 static void warn_unreleased(const struct session *s) {
     char left[DURATION_TEXT_BYTES];
 
-    duration_span(left, s->unreleased_until_ms - clock_now_ms());
+    duration_format_rounded(left, s->unreleased_until_ms - clock_now_ms());
     if (s->unreleased_until_ms == CLOCK_NEVER)
         message_warning(s->set->messages, "%u lock%s could not be released: use vlock break",
                         s->unreleased, s->unreleased == 1 ? "" : "s");
@@ -250,8 +250,8 @@ static void flush_final_output(struct session *s) {
     while (session_pending_output(s) && !s->output_gone && !s->second_signal &&
            loop_wait(s->set->loop, &reader, 1, clock_now_ms() + FINAL_FLUSH_MS) != WAKE_DEADLINE)
         session_flush(s);
-    if (s->output_error)
-        message_warning(s->set->messages, "cannot write to stdout: %s", strerror(s->output_error));
+    if (s->output_stderr)
+        message_warning(s->set->messages, "cannot write to stdout: %s", strerror(s->output_stderr));
     else if (session_pending_output(s) && !s->output_gone)
         message_warning(s->set->messages, "the last answers were not read");
 }
@@ -270,7 +270,7 @@ static int finish_session(struct session *s) {
         return EXIT_UNREACHABLE;
     if (s->lost)
         return EXIT_NOT_OWNED;
-    return s->output_error ? EXIT_CANNOT_WRITE : EXIT_DONE;
+    return s->output_stderr ? EXIT_CANNOT_WRITE : EXIT_DONE;
 }
 
 /* Frees the handles that are left if the store has not answered everything. */
@@ -312,8 +312,8 @@ int session_serve(const struct session_settings *settings, int *signo) {
     note_make_default(s->note, NULL, settings->pid);
     settings->connect->on_outage = session_on_outage;
     settings->connect->on_outage_arg = s;
-    s->output_fd = output_open_again(STDOUT_FILENO);
-    if (loop_take_signals(settings->loop, on_signal, s, &why) == DONE) {
+    s->output_fd = output_reopen_nonblocking(STDOUT_FILENO);
+    if (loop_catch_signals(settings->loop, on_signal, s, &why) == DONE) {
         session_write_ready(s);
         run_event_loop(s);
         status = finish_session(s);

@@ -29,11 +29,11 @@ void cleanup_warn_not_released(const struct messages *of_run, const struct lock 
         return;
     }
     if (lease->ends_ms == CLOCK_NEVER) { /* the lease ends only after we do */
-        duration_span(left, lock->ttl_ms);
+        duration_format_rounded(left, lock->ttl_ms);
         message_warning(messages, "%s: the lock lapses within %s%s", reason, left, then);
         return;
     }
-    duration_span(left, lease->ends_ms > now_ms ? lease->ends_ms - now_ms : 0);
+    duration_format_rounded(left, lease->ends_ms > now_ms ? lease->ends_ms - now_ms : 0);
     message_warning(messages, "%s: the lock lapses in %s%s", reason, left, then);
 }
 
@@ -186,7 +186,7 @@ static void release_locks(const struct cleanup *cleanup, const struct guard_stat
     int64_t deadline_ms = connect_deadline_ms(cleanup->connect);
     struct error why;
 
-    loop_take_signals(cleanup->loop, NULL, NULL, &why); /* no signal stops this */
+    loop_catch_signals(cleanup->loop, NULL, NULL, &why); /* no signal stops this */
     for (unsigned i = 0; i < locks->count && left_ms; i++)
         if (locks->members[i].state == MEMBER_HELD &&
             !is_still_guards_grant(cleanup, &locks->members[i], deadline_ms))
@@ -331,7 +331,7 @@ void cleanup_await_hook(const struct guard_state *state, struct loop *loop,
     if (!state->hook_pid)
         return;
     deadline_ms = clock_now_ms() + HOOK_MS;
-    loop_take_signals(loop, on_hook_wait_signal, &interrupted, NULL);
+    loop_catch_signals(loop, on_hook_wait_signal, &interrupted, NULL);
     while (!interrupted && waitpid(state->hook_pid, NULL, WNOHANG) == 0) {
         if (clock_now_ms() >= deadline_ms) {
             message_warning(messages,
@@ -342,5 +342,5 @@ void cleanup_await_hook(const struct guard_state *state, struct loop *loop,
         }
         loop_sleep(loop, deadline_ms);
     }
-    loop_take_signals(loop, NULL, NULL, NULL);
+    loop_catch_signals(loop, NULL, NULL, NULL);
 }

@@ -109,7 +109,7 @@ void tokenfile_find_leftovers(struct tokenfile_tempfile *tempfile, const struct 
     while ((name = file_list_next(&list)) != NULL) {
         const char *letters = tempfile_name_letters(name, tempfile->base);
 
-        if (letters && !local && !localfs_is(tempfile->directory, &type))
+        if (letters && !local && !localfs_is_local(tempfile->directory, &type))
             return;
         if (!letters)
             continue;

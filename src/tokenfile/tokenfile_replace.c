@@ -120,7 +120,7 @@ enum outcome tokenfile_check_replaceable(int directory, const char *base, const 
 static int rename_if_absent(const struct tokenfile_tempfile *tempfile) {
     int directory = tempfile->directory;
 
-    if (rename_new(directory, tempfile->temporary, tempfile->base) == 0)
+    if (rename_noreplace(directory, tempfile->temporary, tempfile->base) == 0)
         return 0;
     if (errno != EINVAL && errno != ENOSYS)
         return errno;

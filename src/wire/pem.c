@@ -63,7 +63,7 @@ size_t pem_normalize(char *to, const char *from, size_t length, const char **fau
     unsigned blocks = 0;
 
     *end = '\0';
-    while ((line = textfile_line(&text)) != NULL)
+    while ((line = textfile_next_line(&text)) != NULL)
         if (*(line = textfile_trim(line)))
             end = append_line(end, line, &blocks);
     if (blocks)

@@ -56,7 +56,7 @@ static void add_bytes(struct sendbuf *sendbuf, const char *bytes, size_t length)
 
 static void add_resp_header(struct sendbuf *sendbuf, char kind, size_t number) {
     char digits[TEXT_DECIMAL_BYTES];
-    size_t count = text_decimal(digits, number);
+    size_t count = text_format_decimal(digits, number);
 
     add_bytes(sendbuf, &kind, 1);
     add_bytes(sendbuf, digits, count);

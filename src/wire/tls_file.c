@@ -34,12 +34,12 @@ enum outcome tls_file_content_error(const struct tls_file *file, const char *rea
  * available: OpenSSL may still accept the original file. */
 static void replace_copy(struct tls_file *file, const char *text, size_t length) {
     char name[FILE_FD_PATH_BYTES];
-    int fd = file_in_memory("tls");
+    int fd = file_create_memfd("tls");
 
     if (fd < 0)
         return;
     file_fd_path(name, fd);
-    if (!output_all(fd, text, length) || access(name, F_OK) != 0) {
+    if (!output_write_all(fd, text, length) || access(name, F_OK) != 0) {
         close(fd);
         return;
     }
@@ -111,8 +111,8 @@ enum outcome tls_file_open(struct tls_file *file, const char *path, const struct
 /* Appends to the copy. Returns false with errno if that failed. */
 static bool append_to_copy(struct tls_file *file, const char *bytes, size_t size) {
     if (file->copy < 0)
-        file->copy = file_in_memory("tls");
-    if (file->copy < 0 || !output_all(file->copy, bytes, size))
+        file->copy = file_create_memfd("tls");
+    if (file->copy < 0 || !output_write_all(file->copy, bytes, size))
         return false;
     file->length += size;
     return true;

@@ -120,7 +120,7 @@ int main(int argc, char **argv) {
 
     loop_init(&loop);
     if (argc < 5 || address_parse(argv[1], &address, &why) != DONE ||
-        loop_take_signals(&loop, on_signal, &over, &why) != DONE ||
+        loop_catch_signals(&loop, on_signal, &over, &why) != DONE ||
         store_open(&address, &connect, &store, &why) != DONE) {
         fprintf(stderr, "%s\n", why.text);
         return 64;

@@ -139,7 +139,7 @@ int main(int argc, char **argv) {
         return fail(&why);
     w.connect.user = *w.address.user ? w.address.user : NULL;
     w.connect.password = *w.address.password ? w.address.password : NULL;
-    if (loop_take_signals(&w.loop, on_signal, &w, &why) != DONE ||
+    if (loop_catch_signals(&w.loop, on_signal, &w, &why) != DONE ||
         store_open(&w.address, &w.connect, &w.store, &why) != DONE ||
         token_make_id(w.id, &why) != DONE)
         return fail(&why);

@@ -73,7 +73,7 @@ static bool is_systemd_log_file(const struct acquisition *acq, const struct cont
     const char *started = getenv("SYSTEMD_EXEC_PID");
     unsigned long long pid;
 
-    return started && text_number(started, LONG_MAX, &pid) && (long)pid == acq->plan.pid &&
+    return started && text_parse_number(started, LONG_MAX, &pid) && (long)pid == acq->plan.pid &&
            output->st_mtime < ctx->found->began_wall_ms / 1000 - 1;
 }
 

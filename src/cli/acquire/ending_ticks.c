@@ -17,7 +17,7 @@ void acquire_result_warn_clock_ahead(const struct acquisition *acq, const struct
     struct messages messages = plan_job_messages(ctx);
     char ahead[DURATION_TEXT_BYTES];
 
-    duration_span(ahead, ahead_ms);
+    duration_format_rounded(ahead, ahead_ms);
     message_warning(&messages,
                     "this %s begins %s ahead of the store's clock, so a success will not count for "
                     "--once: set the clock of this host, or of the store",
@@ -76,7 +76,7 @@ static void warn_if_once_skipped_tick(const struct acquisition *acq,
     char span[DURATION_TEXT_BYTES];
 
     if (acq->plan.job.period.ends_ms && ahead_ms > JOB_AHEAD_MS) {
-        duration_span(span, ahead_ms);
+        duration_format_rounded(span, ahead_ms);
         message_warning(messages,
                         "not run: the last success is %s ahead of this host's clock: set the "
                         "clock of this host, or of the store",
@@ -84,7 +84,7 @@ static void warn_if_once_skipped_tick(const struct acquisition *acq,
     } else if (ticks_clash(&acq->plan.when, acq->plan.job.when, &acq->past.success, true)) {
         warn_of_schedule_mismatch(acq, messages, true);
     } else if (idle_ms) {
-        duration_span(span, idle_ms);
+        duration_format_rounded(span, idle_ms);
         message_warning(messages,
                         "not run: it came too early for --once '%s', although it is the first try "
                         "in %s: %s%s",
@@ -118,7 +118,7 @@ static void warn_if_hold_for_skipped_tick(const struct acquisition *acq,
     if (!idle_ms || (!acq->past.finished && llabs(began_ms - held->since_ms) > SLACK_MS))
         return;
     duration_format(hold, hold_ms);
-    duration_span(idle, idle_ms);
+    duration_format_rounded(idle, idle_ms);
     message_warning(
         messages,
         "not run: --hold-for %s still keeps the lock, although this is the first try in "

@@ -41,7 +41,7 @@ static enum outcome extend_lease(struct context *ctx, struct error *why) {
 
     if (!duration_parse(given, &ms) || ms == 0)
         return error_set(why, FAILED, EXIT_USAGE, "bad DUR '%s': %s", given,
-                         duration_advice(given, false, DURATION_FORM));
+                         duration_error_advice(given, false, DURATION_FORM));
     outcome = context_find_token(ctx, TO_EXTEND, why);
     if (outcome != DONE)
         return outcome;

@@ -72,7 +72,7 @@ static bool on_lock_error(void *arg, const char *key, const struct error *why) {
 
     if (f->ctx.address.kind != ADDRESS_LOCAL && why->cause != CAUSE_DAMAGE)
         return false;
-    if (why->cause == CAUSE_STRANGER) {
+    if (why->cause == CAUSE_OTHER_OWNER) {
         f->hidden++;
         return true;
     }
@@ -363,7 +363,7 @@ static enum outcome read_late_option(struct list_command *f, struct error *why) 
     if (f->late.enabled && !duration_parse(given[OPT_LATE], &f->late.grace_ms))
         return error_set(
             why, FAILED, EXIT_USAGE, "bad value '%s' in --late: %s", given[OPT_LATE],
-            duration_advice(
+            duration_error_advice(
                 given[OPT_LATE], true,
                 "use a DUR that is long enough for the slowest job to succeed, as in 5h"));
     if (f->late.enabled && given[OPT_OPENMETRICS])
@@ -389,14 +389,14 @@ static enum outcome scan_locks(struct list_command *f, struct error *why) {
                                  .progress = show_progress,
                                  .on_error = on_lock_error,
                                  .arg = f};
-    outcome = loop_take_signals(&f->ctx.loop, interrupt_on_signal, &f->interrupt, why);
+    outcome = loop_catch_signals(&f->ctx.loop, interrupt_on_signal, &f->interrupt, why);
     if (outcome != DONE)
         return outcome;
     loop_watch_outputs(&f->ctx.loop, true);
     outcome = lock_scan_run(&f->scan, why);
     loop_watch_outputs(&f->ctx.loop, false);
     live_line_erase(&f->line);
-    sigprocmask(SIG_SETMASK, &f->ctx.loop.mask_found,
+    sigprocmask(SIG_SETMASK, &f->ctx.loop.saved_mask,
                 /* we hold no lock, so signals may kill us again */
                 NULL);
     return outcome;

@@ -16,7 +16,7 @@
 static bool write_without_blocking(const void *by, const char *bytes, size_t length, bool needed) {
     (void)by;
     (void)needed;
-    output_error(bytes, length, 0);
+    output_stderr(bytes, length, 0);
     return true;
 }
 
@@ -58,7 +58,7 @@ int cmd_session(const struct options *options, const struct startup_state *found
         read_settings(&settings, &ctx, &why) != DONE || context_open_store(&ctx, &why) != DONE)
         return context_end(&ctx, FAILED, &why);
     ctx.messages.json = false; /* --json applies to the answers; stderr stays plain text */
-    ctx.messages.carry = write_without_blocking;
+    ctx.messages.forward = write_without_blocking;
     settings.store = ctx.store;
     settings.files = options->files;
     settings.loop = &ctx.loop;

@@ -83,7 +83,7 @@ static bool has_vlock_run(const char *command, const char *vlock) {
     struct shell_token token;
     bool after_vlock = false, after_option = false;
 
-    while (shell_next(&command, &token)) {
+    while (shell_next_token(&command, &token)) {
         if (after_vlock && strcmp(token.name, "run") == 0)
             return true;
         after_vlock =
@@ -198,7 +198,7 @@ static bool first_hash_starts_comment(const char *command) {
         return true;
     if (hash > command && !strchr(CRONTAB_BLANKS ";&", hash[-1]))
         return false;
-    while (shell_next(&at, &token) && at <= hash)
+    while (shell_next_token(&at, &token) && at <= hash)
         continue;
     return token.kind == SHELL_COMMENT;
 }

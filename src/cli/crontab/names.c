@@ -48,7 +48,7 @@ static size_t make_stem(const struct crontab_job *job, char name[CRONTAB_NAME_BY
     size_t length = 0;
     uint64_t hash;
 
-    shell_program(job->command, program);
+    shell_first_program(job->command, program);
     for (const char *at = program; *at && length < PROGRAM_MAX_BYTES; at++)
         if (isalnum((unsigned char)*at) || (length && strchr("._-", *at)))
             name[length++] = *at;

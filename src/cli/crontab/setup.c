@@ -160,7 +160,7 @@ static enum outcome write_option(FILE *to, enum option option, const char *value
     if (settings_check(option, &setting, why) != DONE)
         return FAILED;
     if (options_takes_path(row))
-        value = path = file_absolute(value, "");
+        value = path = file_absolute_path(value, "");
     if (!value || (path && is_per_process_path(path))) {
         outcome = error_set(why, FAILED, EXIT_CONFIG,
                             "the jobs would not find the file of %s: name a regular file by its "

@@ -48,8 +48,8 @@ static bool is_in_path(const char *name, const char *folders) {
 }
 
 static bool is_common_program(const char *name) {
-    return crontab_is_wrapper_or_interpreter(name) || text_is_among(name, SHELL_WORDS) ||
-           text_is_among(name, TOOLS);
+    return crontab_is_wrapper_or_interpreter(name) || text_is_in_list(name, SHELL_WORDS) ||
+           text_is_in_list(name, TOOLS);
 }
 
 static bool is_program(const char *name) {
@@ -70,8 +70,8 @@ static bool looks_like_command(const char *word, const char *rest) {
         return *rest == '-';
     return crontab_is_script(word) || (capitals && word[capitals] == '=') ||
            crontab_is_wrapper_or_interpreter(word) ||
-           text_is_among(word, ". bundle command curl docker echo exec export find mysqldump "
-                               "pg_dump psql rake rm rsync source umask wget");
+           text_is_in_list(word, ". bundle command curl docker echo exec export find mysqldump "
+                                 "pg_dump psql rake rm rsync source umask wget");
 }
 
 /* For a word that looks_like_command() accepts: returns true if it is also a plausible argument, as
@@ -83,7 +83,7 @@ static bool may_be_argument(const char *word, const char *rest) {
         return word[strlen(word) - 1] == '/';
     return crontab_is_script(word) ||
            (!strchr("-/", *rest) &&
-            text_is_among(word, "command docker exec export find rm rsync service source"));
+            text_is_in_list(word, "command docker exec export find rm rsync service source"));
 }
 
 static bool is_in_home(const char *path, const char *user) {
@@ -97,7 +97,7 @@ static bool is_in_home(const char *path, const char *user) {
 static bool is_shell_syntax(const char *word, const char *rest) {
     return *word == '(' || strcmp(word, "{") == 0 || strcmp(word, "[") == 0 ||
            strcmp(word, "[[") == 0 || (strcmp(word, "cd") == 0 && strpbrk(rest, ";&|")) ||
-           (text_is_among(word, "for if") && strchr(rest, ';'));
+           (text_is_in_list(word, "for if") && strchr(rest, ';'));
 }
 
 enum crontab_first_word crontab_classify_first_word(const char *words) {
@@ -111,17 +111,17 @@ enum crontab_first_word crontab_classify_first_word(const char *words) {
         !first[strspn(first, "ABCDEFGHIJKLMNOPQRSTUVWXYZ-")] /* a sixth field, as MON-FRI */ ||
         !text_is_plain(first, "._-") || crontab_is_script(first))
         return CRONTAB_IS_COMMAND;
-    if (text_is_among(first, "nobody root www-data"))
+    if (text_is_in_list(first, "nobody root www-data"))
         return CRONTAB_IS_USER;
     if (!*next || strchr("-<>|&;#", *next) || isdigit((unsigned char)*next) ||
-        text_is_among(first, SHELL_WORDS " time"))
+        text_is_in_list(first, SHELL_WORDS " time"))
         return CRONTAB_IS_COMMAND;
-    if (is_shell_syntax(next, rest) || text_is_among(first, SURE_ACCOUNTS))
+    if (is_shell_syntax(next, rest) || text_is_in_list(first, SURE_ACCOUNTS))
         return CRONTAB_IS_USER;
-    is_account = text_is_among(first, COMMON_ACCOUNTS) || user_exists(first);
+    is_account = text_is_in_list(first, COMMON_ACCOUNTS) || user_exists(first);
     if (is_common_program(first)) /* `node` is a program, but also the user in Node.js images */
         return is_account && (crontab_is_wrapper_or_interpreter(next) ||
-                              text_is_among(basename(next), "node nodejs"))
+                              text_is_in_list(basename(next), "node nodejs"))
                    ? CRONTAB_IS_USER
                    : CRONTAB_IS_COMMAND;
     if (is_program(first))
@@ -135,7 +135,7 @@ enum crontab_first_word crontab_classify_first_word(const char *words) {
 }
 
 bool crontab_is_shell_word(const char *word) {
-    return *word && strcmp(word, "test") != 0 && text_is_among(word, SHELL_WORDS);
+    return *word && strcmp(word, "test") != 0 && text_is_in_list(word, SHELL_WORDS);
 }
 
 bool crontab_comment_has_user_column(const char *comment) {

@@ -42,7 +42,7 @@ bool info_field(const struct doctor *d, const char *name, char *value, size_t si
 long long info_parse_number(const char *text) {
     unsigned long long value;
 
-    return text_number(text, INT64_MAX, &value) ? (long long)value : -1;
+    return text_parse_number(text, INT64_MAX, &value) ? (long long)value : -1;
 }
 
 long long info_number(const struct doctor *d, const char *name) {

@@ -50,7 +50,7 @@ static void report_recent_start(struct doctor *d) {
 
     if (up_s < 0 || up_s >= (d->restart_grace_ms + 1999) / 1000)
         return;
-    duration_span(left, d->restart_grace_ms + 1000 - up_s * 1000);
+    duration_format_rounded(left, d->restart_grace_ms + 1000 - up_s * 1000);
     doctor_add_finding(d, CHECK_RESTART, RESULT_OK,
                        "the server has just started: new clients wait for up to %s", left);
 }

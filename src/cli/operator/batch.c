@@ -121,7 +121,7 @@ enum outcome batch_find_targets(struct batch *b, size_t size, struct error *why)
                              .deadline_ms = has_deadline(b) ? b->deadline_ms : 0};
 
     if (outcome == DONE)
-        outcome = loop_take_signals(&ctx->loop, interrupt_on_signal, &b->interrupt, why);
+        outcome = loop_catch_signals(&ctx->loop, interrupt_on_signal, &b->interrupt, why);
     if (outcome == DONE && b->pattern) {
         outcome = scan_for_matches(b, &scan, why);
         b->last_reply_ms = clock_now_ms();

@@ -47,7 +47,7 @@ enum outcome question_ask(struct context *ctx, struct interrupt *interrupt, cons
                           const char *otherwise, struct error *why) {
     char text[80];
 
-    if (loop_take_signals(&ctx->loop, interrupt_on_signal, interrupt, why) != DONE)
+    if (loop_catch_signals(&ctx->loop, interrupt_on_signal, interrupt, why) != DONE)
         return FAILED;
     snprintf(text, sizeof text, "%s [y/N]", question);
     message_question(&ctx->messages, text);

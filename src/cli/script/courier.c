@@ -33,7 +33,7 @@ static void write_string_list(FILE *to, char *const *words) {
 /* Writes the state to a new memfd, which replaces our standard input. Returns false and sets errno
  * on failure. */
 static bool write_state_to_memfd(const struct exec_state *state) {
-    int fd = file_in_memory(FILE_NAME);
+    int fd = file_create_memfd(FILE_NAME);
     FILE *to = fd < 0 || dup2(fd, STDIN_FILENO) < 0 ? NULL : fdopen(fd, "w");
     bool done;
 
@@ -53,7 +53,7 @@ static int wait_for_shell_exit(void *arg) {
 
     close(STDOUT_FILENO); /* the shell's $(...) waits until all writers have closed it */
     close(STDERR_FILENO);
-    file_close_others(NULL, 0);
+    file_close_fds_except(NULL, 0);
     for (int waited_ms = 0; waited_ms < MAX_WAIT_MS && kill(*shell, 0) == 0; waited_ms += POLL_MS)
         poll(NULL, 0, POLL_MS);
     return 0;
@@ -86,7 +86,7 @@ enum outcome exec_state_save(const struct exec_state *state, pid_t *helper, stru
 static bool parse_string_list(char ***at, char ***list) {
     unsigned long long count;
 
-    if (!**at || !text_number(**at, words_count(*at + 1), &count))
+    if (!**at || !text_parse_number(**at, words_count(*at + 1), &count))
         return false;
     **at = NULL;
     *list = *at + 1;

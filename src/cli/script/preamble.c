@@ -22,7 +22,7 @@ enum parse_state {
 };
 
 static bool is_word_in_list(const struct shell_token *token, const char *list) {
-    return text_begins(token->at, token->name) && text_is_among(token->name, list);
+    return text_begins(token->at, token->name) && text_is_in_list(token->name, list);
 }
 
 /* Returns true if `word` is an assignment X=VALUE that gives the same result when repeated: it is
@@ -66,7 +66,7 @@ struct preamble preamble_read(const char *path) {
 
     file_read_small(path, text, sizeof text);
     preamble.has_interpreter = text_begins(text, "#!");
-    for (const char *at = text; shell_next(&at, &token);) {
+    for (const char *at = text; shell_next_token(&at, &token);) {
         size_t length = (size_t)(at - token.at);
 
         if (token.kind == SHELL_SEPARATOR && state != UNSAFE)

@@ -59,15 +59,16 @@ static enum stdout_use inspect_process(pid_t pid, const struct stat *output,
     const char *name;
     struct stat file;
 
-    if (process_read(pid, "stat", text, sizeof text) < 0 || !procfile_stat(text, STAT_FLAGS) ||
-        (list.directory = process_open(pid, "fd")) < 0)
+    if (process_read(pid, "stat", text, sizeof text) < 0 ||
+        !procfile_stat_field(text, STAT_FLAGS) || (list.directory = process_open(pid, "fd")) < 0)
         return USE_UNKNOWN;
     memset(process, 0, sizeof *process);
     process->pid = pid;
-    process->is_settled = *procfile_stat(text, STAT_STATE) == 'S';
-    process->parent = (pid_t)strtol(procfile_stat(text, STAT_PARENT), NULL, 10);
-    process->is_fork = strtoul(procfile_stat(text, STAT_FLAGS), NULL, 10) & FORKED_WITHOUT_EXEC ||
-                       (kernel_is_gvisor() && is_fork_on_gvisor(process));
+    process->is_settled = *procfile_stat_field(text, STAT_STATE) == 'S';
+    process->parent = (pid_t)strtol(procfile_stat_field(text, STAT_PARENT), NULL, 10);
+    process->is_fork =
+        strtoul(procfile_stat_field(text, STAT_FLAGS), NULL, 10) & FORKED_WITHOUT_EXEC ||
+        (kernel_is_gvisor() && is_fork_on_gvisor(process));
     while ((name = file_list_next(&list)) != NULL) {
         long fd = strtol(name, NULL, 10);
 

@@ -43,7 +43,7 @@ static void flag_first_difference(struct abridgement *a, const char *other) {
  * `to` is NULL, only measures. */
 static unsigned print_kept_glyphs(FILE *to, const struct abridgement *a) {
     unsigned mark_columns, used = 0;
-    const char *mark = text_cut_mark(&mark_columns);
+    const char *mark = text_ellipsis(&mark_columns);
 
     for (unsigned i = 0; i < a->count; i++) {
         const struct glyph *glyph = &a->all[i];

@@ -24,7 +24,7 @@ static void replace_note_with_remark(struct row *row, const char *remark) {
 
 static void set_duration_cell(struct row *row, enum column column, bool is_known, int64_t ms) {
     if (is_known)
-        duration_span(row->cell[column], ms);
+        duration_format_rounded(row->cell[column], ms);
     else
         set_cell(row, column, "-");
 }

@@ -97,7 +97,7 @@ static void print_wrapped(const struct text_wrap *wrap, const char *lead, char *
     for (; *text; lead = "") {
         /* Escape text that a CI runner would execute as a workflow command at the start of a
          * line. */
-        const char *mark = workflow_line_mark(text), *escape = mark ? "\\x3a" : "";
+        const char *mark = workflow_find_line_marker(text), *escape = mark ? "\\x3a" : "";
         unsigned columns = wrap->columns - (unsigned)strlen(escape), at = indent, word;
         size_t length;
 
@@ -160,7 +160,7 @@ static bool wrap_message(const void *by, const char *bytes, size_t length, bool 
     is_whole = memory_close(&lines);
     if (is_whole) {
         lines.text[lines.length - 1] = bytes[length - 1];
-        output_error(lines.text, lines.length, WRITE_TIMEOUT_MS);
+        output_stderr(lines.text, lines.length, WRITE_TIMEOUT_MS);
     }
     free(lines.text);
     free(text);
@@ -169,5 +169,5 @@ static bool wrap_message(const void *by, const char *bytes, size_t length, bool 
 
 void text_wrap_enable_for_messages(struct messages *messages) {
     if (!messages->json && isatty(STDERR_FILENO))
-        messages->carry = wrap_message;
+        messages->forward = wrap_message;
 }

@@ -261,7 +261,7 @@ static void continue_shard_scan(struct scan_state *s, struct shard_scan *shard) 
 /* If the error affects only one primary of a cluster, records it in `missing` and returns true: the
  * other primaries can still be scanned. */
 static bool record_missing_primary(struct scan_state *s, const struct error *why) {
-    if (!s->has_cluster_map || (why->cause != CAUSE_AWAY && why->cause != CAUSE_TOPOLOGY))
+    if (!s->has_cluster_map || (why->cause != CAUSE_UNREACHABLE && why->cause != CAUSE_TOPOLOGY))
         return false;
     if (!*s->scan->missing.text)
         s->scan->missing = *why;
@@ -380,8 +380,8 @@ static enum outcome handle_replies(struct scan_state *s, struct error *why) {
             continue;
         if (is_shard_scan(s, event.lock) ? !on_batch_reply(s, event.lock->owner, &event)
                                          : !on_peek_reply(s, event.lock->owner, &event))
-            return error_because(why, event.why.cause,
-                                 error_set(why, FAILED, event.why.status, "%s", event.why.text));
+            return error_set_cause(why, event.why.cause,
+                                   error_set(why, FAILED, event.why.status, "%s", event.why.text));
         if (event.outcome == DONE)
             merge_members(&s->scan->members, &event.answer.members);
         if (s->no_memory)

@@ -36,7 +36,7 @@ static bool link_into_place(int dir, int fd, const char *temporary, const char *
 
     file_fd_path(path, fd);
     if (*temporary)
-        result = rename_new(dir, temporary, name);
+        result = rename_noreplace(dir, temporary, name);
     else
         result = linkat(AT_FDCWD, path, dir, name, AT_SYMLINK_FOLLOW);
     return result == 0 || errno == EEXIST || (*temporary && errno == ENOENT);

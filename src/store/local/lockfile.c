@@ -70,8 +70,8 @@ static enum outcome create_file(struct lockfile *file, const struct directory *d
 static enum outcome open_error(const struct lockfile *file, const struct directory *dir, int reason,
                                struct error *why) {
     if (reason == EACCES || reason == EPERM)
-        return error_because(
-            why, CAUSE_STRANGER,
+        return error_set_cause(
+            why, CAUSE_OTHER_OWNER,
             error_set(why, FAILED, EXIT_REFUSED,
                       "cannot open '%s/%s': its owner or mode forbids it: see ls -l, and ask "
                       "the owner",
@@ -114,10 +114,10 @@ static enum outcome check_file(struct lockfile *file, const struct directory *di
     if (!S_ISREG(status.st_mode))
         return open_error(file, dir, EISDIR, why);
     if (dir->own && status.st_uid != geteuid())
-        return error_because(why, CAUSE_STRANGER,
-                             error_set(why, FAILED, EXIT_REFUSED,
-                                       "'%s/%s' belongs to user %u: remove it", dir->path,
-                                       file->name, (unsigned)status.st_uid));
+        return error_set_cause(why, CAUSE_OTHER_OWNER,
+                               error_set(why, FAILED, EXIT_REFUSED,
+                                         "'%s/%s' belongs to user %u: remove it", dir->path,
+                                         file->name, (unsigned)status.st_uid));
     return DONE;
 }
 

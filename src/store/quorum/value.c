@@ -69,7 +69,7 @@ static void set_number(struct value *value, const char *name, uint64_t number) {
     char digits[TEXT_DECIMAL_BYTES] = "";
 
     if (number)
-        text_decimal(digits, number);
+        text_format_decimal(digits, number);
     set_field(value, name, digits);
 }
 
@@ -177,7 +177,7 @@ void value_end_grant(struct value *value, enum loss loss) {
     value->grant.lease = 0;
     set_field(value, "changes", "");
     set_field(value, "changed", "");
-    text_decimal(item + 1, value->grant.fence);
+    text_format_decimal(item + 1, value->grant.fence);
     if (loss)
         prepend_to_list(value, "lost", item, LOSSES);
     if (value_number(value, "settled"))

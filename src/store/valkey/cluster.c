@@ -47,7 +47,7 @@ unsigned cluster_slot_tag(unsigned slot) {
 
     while (!after[slot]) {
         char digits[TEXT_DECIMAL_BYTES];
-        size_t length = text_decimal(digits, tried++);
+        size_t length = text_format_decimal(digits, tried++);
         unsigned found = crc16(digits, length) % CLUSTER_SLOTS;
 
         if (!after[found])
@@ -81,7 +81,7 @@ bool cluster_read_redirect(const char *error, const char *asked_host, struct end
     const char *blank = strrchr(error, ' '), *colon = blank ? strrchr(blank, ':') : NULL;
     unsigned long long port;
 
-    return colon && text_number(colon + 1, MAX_PORT, &port) &&
+    return colon && text_parse_number(colon + 1, MAX_PORT, &port) &&
            make_endpoint(blank + 1, (size_t)(colon - blank - 1), port, asked_host, out);
 }
 
@@ -227,5 +227,5 @@ enum outcome cluster_may_follow(const struct address *url, const struct connect_
               : url->db                ? "but vlock follows a cluster only in database 0"
                                        : "which gets no password that was given for another host",
               right);
-    return error_because(why, CAUSE_TOPOLOGY, FAILED);
+    return error_set_cause(why, CAUSE_TOPOLOGY, FAILED);
 }

@@ -261,7 +261,7 @@ enum attempt_end valkey_identity_fail_attempt(struct valkey_lock *lock, struct e
     if (!may_retry_wrong_server(lock))
         return ATTEMPT_REJECTED;
     why->status = EXIT_UNREACHABLE;
-    why->cause = CAUSE_AWAY;
+    why->cause = CAUSE_UNREACHABLE;
     return ATTEMPT_NOT_SENT;
 }
 

@@ -105,7 +105,8 @@ void valkey_disconnect(struct node *node, const struct error *why) {
     if (node->on.silent || why->cause == CAUSE_REPLICA || valkey_is_wrong_server(node))
         wire_shun(node->wire);
     node->ended.why = *why;
-    node->ended.why.cause = CAUSE_AWAY; /* so that the other requests retry instead of failing */
+    node->ended.why.cause =
+        CAUSE_UNREACHABLE; /* so that the other requests retry instead of failing */
     wire_drop(node->wire);
     valkey_end_connection(node, true, false);
 }

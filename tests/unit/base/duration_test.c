@@ -63,7 +63,7 @@ static void test_parse(void) {
 static void reads(int64_t ms, const char *wanted) {
     char text[DURATION_TEXT_BYTES];
 
-    duration_span(text, ms);
+    duration_format_rounded(text, ms);
     check(strcmp(text, wanted) == 0, "%lld ms read %s", (long long)ms, wanted);
 }
 

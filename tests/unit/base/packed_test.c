@@ -27,7 +27,7 @@ static bool comes_back(size_t first, size_t second) {
     packed = packed_new(&shape, &in);
     if (!packed)
         return false;
-    packed_open(&shape, packed, &out);
+    packed_unpack(&shape, packed, &out);
     free(packed);
     return strcmp(out.first, in.first) == 0 && out.between == in.between &&
            strcmp(out.second, in.second) == 0 && out.last == in.last;

@@ -104,7 +104,7 @@ static const struct row texts[] = {
 static void try_text(const struct row *row) {
     char name[SHELL_NAME_BYTES];
 
-    check(script_of_text(row->text, name) == (*row->script != '\0') &&
+    check(script_name_from_shell(row->text, name) == (*row->script != '\0') &&
               strcmp(name, row->script) == 0,
           "the text '%.*s' has the script '%s'", (int)strcspn(row->text, "\n"), row->text,
           row->script);
@@ -117,7 +117,8 @@ static void try_words(const struct row *row) {
     snprintf(text, sizeof text, "%s", row->text);
     while ((words[count] = strsep(&rest, " ")) != NULL)
         count++;
-    check(script_of_words(words, name) && strcmp(name, row->script) == 0, "so have its words");
+    check(script_name_from_argv(words, name) && strcmp(name, row->script) == 0,
+          "so have its words");
 }
 
 static const char *const names[] = {"job", "nice", "php", "sh", "true"};
@@ -144,9 +145,10 @@ int main(void) {
         try_text(&texts[i]);
     for (size_t i = strlen(text); i + 1 < sizeof text; i++)
         text[i] = i % 2 ? ' ' : 'a';
-    check(script_of_text(text, name) && strcmp(name, "job.php") == 0, "many words do no harm");
+    check(script_name_from_shell(text, name) && strcmp(name, "job.php") == 0,
+          "many words do no harm");
     memset(text + 4, 'a', sizeof text - 5);
-    check(script_of_text(text, name) && strcmp(name, "php") == 0, "nor does a long word");
+    check(script_name_from_shell(text, name) && strcmp(name, "php") == 0, "nor does a long word");
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         unlink(names[i]);
     rmdir(directory);

@@ -51,15 +51,15 @@ int main(void) {
     char name[SHELL_NAME_BYTES], text[1000] = "";
 
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
-        check(shell_program(rows[i].text, name) == (*rows[i].program != '\0') &&
+        check(shell_first_program(rows[i].text, name) == (*rows[i].program != '\0') &&
                   strcmp(name, rows[i].program) == 0,
               "row %zu has the program '%s'", i, rows[i].program);
     memset(text, 'a', SHELL_NAME_BYTES - 1);
-    check(shell_program(text, name) && strcmp(name, text) == 0, "the longest name is read");
+    check(shell_first_program(text, name) && strcmp(name, text) == 0, "the longest name is read");
     memset(text, 'a', sizeof text - 1);
-    check(!shell_program(text, name), "a longer name is not");
+    check(!shell_first_program(text, name), "a longer name is not");
     for (size_t i = 0; i + 2 < sizeof text; i += 2)
         memcpy(text + i, "$(", 2);
-    check(!shell_program(text, name), "deep nesting is not followed");
+    check(!shell_first_program(text, name), "deep nesting is not followed");
     return check_done();
 }

@@ -230,17 +230,17 @@ static void test_the_rest(void) {
     check(text_copy(to, sizeof to, "abcdef", 3) && strcmp(to, "abc") == 0,
           "a copy that fits is whole");
     check(!text_copy(to, sizeof to, "abcdef", 4) && !*to, "a copy that does not fit is empty");
-    check(text_number("18446744073709551615", UINT64_MAX, &number) && number == UINT64_MAX,
+    check(text_parse_number("18446744073709551615", UINT64_MAX, &number) && number == UINT64_MAX,
           "the largest number is read");
-    check(text_number("007", 7, &number) && number == 7 && !text_number("8", 7, &number) &&
-              !text_number("10", 7, &number),
+    check(text_parse_number("007", 7, &number) && number == 7 &&
+              !text_parse_number("8", 7, &number) && !text_parse_number("10", 7, &number),
           "a number is at most what it may be");
-    check(!text_number("18446744073709551616", UINT64_MAX, &number) && number == 7,
+    check(!text_parse_number("18446744073709551616", UINT64_MAX, &number) && number == 7,
           "a larger one is not, and the value stays");
-    check(!text_number("", 9, &number) && !text_number(NULL, 9, &number) &&
-              !text_number("-1", 9, &number) && !text_number("+1", 9, &number) &&
-              !text_number(" 1", 9, &number) && !text_number("1 ", 9, &number) &&
-              !text_number("0x1", 9, &number),
+    check(!text_parse_number("", 9, &number) && !text_parse_number(NULL, 9, &number) &&
+              !text_parse_number("-1", 9, &number) && !text_parse_number("+1", 9, &number) &&
+              !text_parse_number(" 1", 9, &number) && !text_parse_number("1 ", 9, &number) &&
+              !text_parse_number("0x1", 9, &number),
           "a number has no sign, no blanks and nothing behind it");
     check(text_begins("valkey", "val") && text_begins("x", "") && !text_begins("va", "val") &&
               !text_begins(NULL, ""),

@@ -26,7 +26,7 @@ static bool gives(const char *bytes, size_t length, const char *wanted, size_t w
 int main(void) {
     check(GIVES("", "") && GIVES("x", "x") && GIVES("x\n\ny", "x\n\ny"), "plain text stays");
     check(GIVES("w\r\nx\ry\r\r\nz\r\r", "w\nx\ny\nz\n\n"), "each line end becomes LF");
-    check(GIVES(TEXTFILE_MARK "x\r\n" TEXTFILE_MARK "y" TEXTFILE_MARK, "x\ny" TEXTFILE_MARK),
+    check(GIVES(TEXTFILE_BOM "x\r\n" TEXTFILE_BOM "y" TEXTFILE_BOM, "x\ny" TEXTFILE_BOM),
           "a byte order mark is dropped where a line begins");
     check(GIVES("\xff\xfex\0\r\0\n\0", "x\n") && GIVES("\xfe\xff\0x\0\n", "x\n"),
           "UTF-16 with a mark is decoded");

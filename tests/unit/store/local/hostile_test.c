@@ -223,7 +223,7 @@ static void test_stopped_process(struct local *local) {
               clock_now_ms() < start_ms + LOCAL_REPLY_MS,
           "and no longer than one reply may take");
     local->connect.reply_timeout_ms = LOCAL_REPLY_MS;
-    loop_take_signals(&local->loop, stop, NULL, NULL);
+    loop_catch_signals(&local->loop, stop, NULL, NULL);
     raise(SIGUSR1);
     check(local_send(local, "s", request, ID_1) == STOPPED, "a signal ends that wait");
     close(local->loop.timer);

@@ -214,7 +214,7 @@ static void test_signal(void) {
 
     hold(directory, &holder, "sig");
     stand(&waiter, directory, "sig", 1);
-    loop_take_signals(&waiter.loop, stop, NULL, NULL);
+    loop_catch_signals(&waiter.loop, stop, NULL, NULL);
     raise(SIGUSR1);
     check(local_listen(&waiter, "sig", &request, clock_now_ms() + 20000, &notified) == STOPPED,
           "a signal ends the sleep");

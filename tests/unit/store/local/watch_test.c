@@ -259,7 +259,7 @@ static void test_signals(void) {
     bool suspect;
 
     take(&holder, "it", true);
-    if (loop_take_signals(&holder.loop, stop, NULL, &holder.why) != DONE)
+    if (loop_catch_signals(&holder.loop, stop, NULL, &holder.why) != DONE)
         exit(2);
     kill(getpid(), SIGUSR1);
     check(is_calm(&holder, "it", SHORT_MS), "a signal that is no matter does not end the sleep");
