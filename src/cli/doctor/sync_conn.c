@@ -53,9 +53,9 @@ bool sync_conn_has_connected(const struct sync_conn *conn) {
 }
 
 bool sync_conn_next_address(struct sync_conn *conn, int64_t since_ms) {
-    wire_shun(conn->wire);
+    wire_penalize_address(conn->wire);
     wire_drop(conn->wire);
-    return wire_has_another(conn->wire, since_ms);
+    return wire_has_untried_address(conn->wire, since_ms);
 }
 
 bool sync_conn_has_resp3(const struct sync_conn *conn) {
@@ -245,7 +245,7 @@ static enum outcome run_once(struct sync_conn *conn, const char *const words[], 
         outcome = wire_is_open(conn->wire) ? error_set(why, FAILED, EXIT_UNREACHABLE,
                                                        "the server did not answer in time")
                                            : wire_late(conn->wire, why);
-        wire_shun(conn->wire);
+        wire_penalize_address(conn->wire);
         wire_drop(conn->wire);
         return outcome;
     }

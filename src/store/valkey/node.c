@@ -103,7 +103,7 @@ void valkey_end_connection(struct node *node, bool unsure, bool anew) {
 
 void valkey_disconnect(struct node *node, const struct error *why) {
     if (node->on.silent || why->cause == CAUSE_REPLICA || valkey_is_wrong_server(node))
-        wire_shun(node->wire);
+        wire_penalize_address(node->wire);
     node->ended.why = *why;
     node->ended.why.cause =
         CAUSE_UNREACHABLE; /* so that the other requests retry instead of failing */
