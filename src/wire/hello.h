@@ -25,7 +25,7 @@ unsigned hello_build_commands(const struct connect_options *connect, bool withou
                               struct hello_command out[HELLO_COMMANDS]);
 
 /* Returns true if there is a user or a password to log in with. */
-bool hello_logs_in(const struct connect_options *connect);
+bool hello_has_credentials(const struct connect_options *connect);
 
 /* What the reply to a command of the greeting means. */
 enum hello_answer {

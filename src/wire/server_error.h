@@ -14,7 +14,7 @@
  * carried out the command. */
 enum server_fault {
     FAULT_UNKNOWN,      /* not in the table: it may have been carried out */
-    FAULT_LASTING,      /* a retry would fail in the same way */
+    FAULT_PERMANENT,    /* a retry would fail in the same way */
     FAULT_NO_COMMAND,   /* the server does not have the command */
     FAULT_LOGIN,        /* the connection is not logged in, or no longer */
     FAULT_WRONG_TYPE,   /* a key holds something else */
@@ -50,28 +50,28 @@ enum outcome server_error_set_advice(struct error *why, const char *address, con
 
 /* Returns what a key holds instead of a lock ("list", "sorted set"), from the WRONGTYPE error of a
  * script. NULL if `error` is another error or does not name the type. */
-const char *server_error_type(const char *error);
+const char *server_error_key_type(const char *error);
 
 /* Returns true for a WRONGTYPE error, unless it names another key than `key`. */
-bool server_error_is_type_of(const char *error, const char *key);
+bool server_error_is_wrongtype_for(const char *error, const char *key);
 
 /* Returns true if the server could not compile a script, for example because it does not support
  * the '#!lua' line. */
 bool server_error_is_syntax(const char *error);
 
 /* Returns true for an error that is not in the table and was not raised inside a Lua script. */
-bool server_error_is_foreign(const char *error);
+bool server_error_is_unknown_outside_script(const char *error);
 
 /* Returns true for "MOVED SLOT HOST:PORT" and "ASK SLOT HOST:PORT". They repeat no argument, and
  * must not be redacted: a password or a token may be part of a host's name by chance. */
-bool server_error_redirects(const char *error);
+bool server_error_is_redirect(const char *error);
 
 /* Returns true for a transient error: the server cannot serve the request now, but may soon. */
-bool server_error_passes(const char *error);
+bool server_error_is_transient(const char *error);
 
 /* Returns how many bytes of `error` are safe to show: some errors repeat the command's
  * arguments. */
-int server_error_length(const char *error);
+int server_error_safe_length(const char *error);
 
 /* Returns true if `code` ("NOSCRIPT") is the error's code, even if a script passed the error on. */
 bool server_error_is(const char *error, const char *code);

@@ -54,12 +54,12 @@ bool sync_conn_has_connected(const struct sync_conn *conn) {
 
 bool sync_conn_next_address(struct sync_conn *conn, int64_t since_ms) {
     wire_penalize_address(conn->wire);
-    wire_drop(conn->wire);
+    wire_disconnect(conn->wire);
     return wire_has_untried_address(conn->wire, since_ms);
 }
 
 bool sync_conn_has_resp3(const struct sync_conn *conn) {
-    return wire_pushes(conn->wire);
+    return wire_supports_push(conn->wire);
 }
 
 int sync_conn_certificate_days(const struct sync_conn *conn) {
@@ -194,8 +194,8 @@ static enum outcome handle_events(struct sync_conn *conn, const char *const word
     enum outcome outcome = PENDING;
     struct wire_event event;
 
-    while (outcome == PENDING && wire_next(conn->wire, &event, why)) {
-        switch (event.news) {
+    while (outcome == PENDING && wire_next_event(conn->wire, &event, why)) {
+        switch (event.type) {
         case WIRE_OPEN:
             conn->connected = true;
             conn->sent_hello = wire_sent_hello(conn->wire);
@@ -215,7 +215,7 @@ static enum outcome handle_events(struct sync_conn *conn, const char *const word
             break;
         case WIRE_ENDED:
             conn->closed_by_server = event.outcome == UNSURE;
-            if (wire_take_new_hello(conn->wire))
+            if (wire_take_auth_fallback(conn->wire))
                 wire_connect(conn->wire);
             else
                 outcome = FAILED;
@@ -237,23 +237,23 @@ static enum outcome run_once(struct sync_conn *conn, const char *const words[], 
         send_command(conn, words);
     while ((outcome = handle_events(conn, words, answer, why)) == PENDING) {
         if (sleep_until(conn, deadline_ms) == WAKE_STOP) {
-            wire_drop(conn->wire); /* its answer may still come */
+            wire_disconnect(conn->wire); /* its answer may still come */
             return error_set(why, STOPPED, EXIT_UNREACHABLE, "stopped");
         }
         if (clock_now_ms() < deadline_ms)
             continue;
         outcome = wire_is_open(conn->wire) ? error_set(why, FAILED, EXIT_UNREACHABLE,
                                                        "the server did not answer in time")
-                                           : wire_late(conn->wire, why);
+                                           : wire_timeout_error(conn->wire, why);
         wire_penalize_address(conn->wire);
-        wire_drop(conn->wire);
+        wire_disconnect(conn->wire);
         return outcome;
     }
-    if (outcome != FAILED && wire_refused(conn->wire)) {
-        *why = *wire_refused(conn->wire);
+    if (outcome != FAILED && wire_greeting_error(conn->wire)) {
+        *why = *wire_greeting_error(conn->wire);
         free(*answer);
         *answer = NULL;
-        wire_drop(conn->wire);
+        wire_disconnect(conn->wire);
         return FAILED;
     }
     return outcome;

@@ -64,8 +64,9 @@ static void record_identity_result(struct node *node, bool accepted) {
  * separately. */
 static void warn_unchecked(struct node *node, const redisReply *reply) {
     struct valkey *v = node->store;
-    bool wants_login = wire_refused(node->wire) || (reply->type == REDIS_REPLY_ERROR &&
-                                                    server_error_fault(reply->str) == FAULT_LOGIN);
+    bool wants_login =
+        wire_greeting_error(node->wire) ||
+        (reply->type == REDIS_REPLY_ERROR && server_error_fault(reply->str) == FAULT_LOGIN);
 
     if (v->warned || wants_login || valkey_is_wrong_server(node))
         return;
@@ -112,8 +113,8 @@ void valkey_identity_on_reply(struct node *node, const redisReply *reply) {
     struct route *route = &node->store->route;
     struct error why;
 
-    if (reply->type == REDIS_REPLY_ERROR && server_error_passes(reply->str) &&
-        !wire_refused(node->wire)) {
+    if (reply->type == REDIS_REPLY_ERROR && server_error_is_transient(reply->str) &&
+        !wire_greeting_error(node->wire)) {
         server_error_set(&why, node->address->display, route->sentinel ? "INFO" : "CLUSTER",
                          reply->str);
         valkey_disconnect(node, &why);

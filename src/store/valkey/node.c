@@ -107,12 +107,12 @@ void valkey_disconnect(struct node *node, const struct error *why) {
     node->ended.why = *why;
     node->ended.why.cause =
         CAUSE_UNREACHABLE; /* so that the other requests retry instead of failing */
-    wire_drop(node->wire);
+    wire_disconnect(node->wire);
     valkey_end_connection(node, true, false);
 }
 
 int64_t valkey_last_activity_ms(const struct node *node) {
-    int64_t heard_ms = wire_heard_ms(node->wire);
+    int64_t heard_ms = wire_last_read_ms(node->wire);
 
     return node->on.barrier.until_ms > heard_ms ? node->on.barrier.until_ms : heard_ms;
 }

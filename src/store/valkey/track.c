@@ -29,7 +29,7 @@ bool valkey_on_tracking_error(struct node *node, const char *error) {
     if (fault == FAULT_MOVED || fault == FAULT_ASK) /* only this key is elsewhere */
         return false;
     node->on.retry_ms = clock_now_ms() + RETRY_MS;
-    if (server_error_passes(error)) {
+    if (server_error_is_transient(error)) {
         node->on.tracking = false; /* CLIENT TRACKING itself may have been refused */
         return false;
     }
