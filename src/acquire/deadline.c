@@ -2,7 +2,7 @@
 #include "acquire/deadline.h"
 
 #include "base/clock.h"
-#include "lock/life.h"
+#include "lock/lock_fsm.h"
 
 int64_t deadline_after(int64_t wait_ms) {
     return wait_ms ? clock_after(clock_now_ms(), wait_ms) : 0;

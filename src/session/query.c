@@ -10,7 +10,7 @@
 #include "base/text.h"
 #include "inherit/inherited.h"
 #include "lock/holder.h"
-#include "lock/life.h"
+#include "lock/lock_fsm.h"
 #include "lock/report.h"
 #include "session/internal.h"
 

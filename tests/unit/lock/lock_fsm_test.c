@@ -1,6 +1,6 @@
-/* life_test.c - the life of a lock (lock/life.h) under a clock of its own: every order of events up
- * to a depth, and random walks far beyond it, against a store that is a few fields. */
-#include "lock/life.h"
+/* lock_fsm_test.c - the life of a lock (lock/lock_fsm.h) under a clock of its own: every order of
+ * events up to a depth, and random walks far beyond it, against a store that is a few fields. */
+#include "lock/lock_fsm.h"
 
 #include <string.h>
 
