@@ -4,7 +4,7 @@
  * polls. */
 #include "acquire/internal.h"
 #include "base/clock.h"
-#include "lock/history.h"
+#include "lock/last_result.h"
 #include "lock/pause.h"
 
 static bool answer_has_pause(const struct answer *answer) {

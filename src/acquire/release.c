@@ -2,7 +2,7 @@
 #include "acquire/internal.h"
 #include "base/clock.h"
 #include "lock/event_log.h"
-#include "lock/history.h"
+#include "lock/last_result.h"
 #include "lock/turn.h"
 #include "supervise/cleanup.h"
 

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "lock/history.h"
+#include "lock/last_result.h"
 
 void set_init(struct lock_set *set, struct set_member *members, unsigned count,
               enum set_kind kind) {

@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/duration.h"
 #include "base/exits.h"
-#include "lock/history.h"
+#include "lock/last_result.h"
 #include "lock/turn.h"
 #include "supervise/success.h"
 

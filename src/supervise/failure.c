@@ -5,8 +5,8 @@
 
 #include "base/clock.h"
 #include "base/text.h"
-#include "lock/history.h"
 #include "lock/holder.h"
+#include "lock/last_result.h"
 #include "lock/pause.h"
 
 void failure_prepare_pause(struct failure *failure, struct job *job, const struct lock *lock,

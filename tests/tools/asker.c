@@ -14,7 +14,7 @@
 #include "base/clock.h"
 #include "conf/address.h"
 #include "conf/connect.h"
-#include "lock/history.h"
+#include "lock/last_result.h"
 #include "lock/turn.h"
 #include "store/events.h"
 

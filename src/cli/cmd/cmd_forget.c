@@ -5,7 +5,7 @@
 #include "base/text.h"
 #include "cli/command.h"
 #include "cli/operator/question.h"
-#include "lock/history.h"
+#include "lock/last_result.h"
 #include "store/events.h"
 
 #define RISK "the next run with --once is not held back, and any --serial is accepted"

@@ -13,8 +13,8 @@
 #include "cli/context/context.h"
 #include "cli/print.h"
 #include "cli/view/list.h"
-#include "lock/history.h"
 #include "lock/holder.h"
+#include "lock/last_result.h"
 #include "proc/interrupt.h"
 
 struct list_command {

@@ -6,8 +6,8 @@
 
 #include "base/duration.h"
 #include "base/text.h"
-#include "lock/history.h"
 #include "lock/holder.h"
+#include "lock/last_result.h"
 #include "lock/pause.h"
 #include "lock/token.h"
 

@@ -9,7 +9,7 @@
 
 #include "base/clock.h"
 #include "base/text.h"
-#include "lock/history.h"
+#include "lock/last_result.h"
 #include "lock/report.h"
 #include "lock/turn.h"
 

@@ -1,5 +1,5 @@
-/* history.c - describes the last run under a lock. */
-#include "lock/history.h"
+/* last_result.c - describes the last run under a lock. */
+#include "lock/last_result.h"
 
 #include <stdarg.h>
 #include <stdio.h>

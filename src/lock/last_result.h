@@ -1,7 +1,7 @@
-/* history.h - describes for people how the last run under a lock ended (struct last_result). As
+/* last_result.h - describes for people how the last run under a lock ended (struct last_result). As
  * with holder.h, the texts may contain control characters. */
-#ifndef VLOCK_LOCK_HISTORY_H
-#define VLOCK_LOCK_HISTORY_H
+#ifndef VLOCK_LOCK_LAST_RESULT_H
+#define VLOCK_LOCK_LAST_RESULT_H
 
 #include <stdbool.h>
 #include <stddef.h>
