@@ -1,7 +1,7 @@
 /* common.c - small helpers that the other files of src/acquire share. */
 #include "acquire/internal.h"
 #include "lock/holder.h"
-#include "lock/turn.h"
+#include "lock/lock_poll.h"
 
 void acquisition_select_lock(struct acquisition *acq, struct lock *lock) {
     acq->lock = lock;

@@ -3,7 +3,7 @@
 #include "base/clock.h"
 #include "lock/event_log.h"
 #include "lock/last_result.h"
-#include "lock/turn.h"
+#include "lock/lock_poll.h"
 #include "supervise/cleanup.h"
 
 /* Returns the deadline for releasing the locks. If not all locks were acquired, -w also limits the

@@ -6,8 +6,8 @@
 #include "base/duration.h"
 #include "base/text.h"
 #include "lock/holder.h"
+#include "lock/lock_poll.h"
 #include "lock/token.h"
-#include "lock/turn.h"
 #include "proc/ancestors.h"
 #include "supervise/cleanup.h"
 

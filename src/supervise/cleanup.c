@@ -10,7 +10,7 @@
 #include "base/duration.h"
 #include "base/exits.h"
 #include "lock/last_result.h"
-#include "lock/turn.h"
+#include "lock/lock_poll.h"
 #include "supervise/success.h"
 
 void cleanup_warn_not_released(const struct messages *of_run, const struct lock *lock,

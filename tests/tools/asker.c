@@ -15,7 +15,7 @@
 #include "conf/address.h"
 #include "conf/connect.h"
 #include "lock/last_result.h"
-#include "lock/turn.h"
+#include "lock/lock_poll.h"
 #include "store/events.h"
 
 enum { CLIENTS = 32, PATIENCE_MS = 120000, LINE_BYTES = 1024 };

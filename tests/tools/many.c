@@ -15,8 +15,8 @@
 #include "base/clock.h"
 #include "conf/address.h"
 #include "conf/connect.h"
+#include "lock/lock_poll.h"
 #include "lock/token.h"
-#include "lock/turn.h"
 
 enum { NAME_BYTES = 64, MOST = 20000 };
 

@@ -17,8 +17,8 @@
 #include "base/clock.h"
 #include "conf/address.h"
 #include "conf/connect.h"
+#include "lock/lock_poll.h"
 #include "lock/token.h"
-#include "lock/turn.h"
 
 struct watcher {
     struct address address;

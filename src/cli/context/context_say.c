@@ -9,10 +9,10 @@
 #include "conf/settings.h"
 #include "conf/stray.h"
 #include "lock/holder.h"
+#include "lock/lock_poll.h"
 #include "lock/pause.h"
 #include "lock/report.h"
 #include "lock/token.h"
-#include "lock/turn.h"
 
 enum { HINT_BYTES = 512 };
 

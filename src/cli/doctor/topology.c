@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "cli/doctor/doctor.h"
 #include "cli/doctor/sync_conn.h"
-#include "lock/turn.h"
+#include "lock/lock_poll.h"
 
 enum { STORES = 3 }; /* doctor's own, and those of the two clients of the test lock */
 

@@ -9,7 +9,7 @@
 #include "cli/operator/question.h"
 #include "cli/view/survey.h"
 #include "conf/plural.h"
-#include "lock/turn.h"
+#include "lock/lock_poll.h"
 
 enum {
     /* Maximum number of targets in progress, not counting those that wait for a holder. */

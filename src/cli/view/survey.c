@@ -10,8 +10,8 @@
 #include "base/clock.h"
 #include "base/text.h"
 #include "lock/last_result.h"
+#include "lock/lock_poll.h"
 #include "lock/report.h"
-#include "lock/turn.h"
 
 enum {
     MAX_PEEKS = 64, /* peek requests in flight at a time */

@@ -13,7 +13,7 @@
 #include "check.h"
 #include "conf/address.h"
 #include "conf/connect.h"
-#include "lock/turn.h"
+#include "lock/lock_poll.h"
 #include "store/store.h"
 
 static struct address address;

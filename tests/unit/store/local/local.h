@@ -17,7 +17,7 @@
 #include "check.h"
 #include "conf/address.h"
 #include "conf/connect.h"
-#include "lock/turn.h"
+#include "lock/lock_poll.h"
 #include "store/local/record.h"
 #include "store/store.h"
 

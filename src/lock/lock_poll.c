@@ -1,5 +1,5 @@
-/* turn.c - sleeps for a store and the loop together. */
-#include "lock/turn.h"
+/* lock_poll.c - sleeps for a store and the loop together. */
+#include "lock/lock_poll.h"
 
 #include "base/clock.h"
 #include "lock/holder.h"

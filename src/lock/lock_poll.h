@@ -1,4 +1,4 @@
-/* turn.h - blocking calls: they sleep until a lock has an event, or the event loop must stop.
+/* lock_poll.h - blocking calls: they sleep until a lock has an event, or the event loop must stop.
  *
  *     while (...)
  *         switch (lock_poll_next(store, &loop, deadline_ms, &event)) {
@@ -8,8 +8,8 @@
  *         }
  *
  * All instants are CLOCK_BOOTTIME milliseconds. */
-#ifndef VLOCK_LOCK_TURN_H
-#define VLOCK_LOCK_TURN_H
+#ifndef VLOCK_LOCK_LOCK_POLL_H
+#define VLOCK_LOCK_LOCK_POLL_H
 
 #include <stdbool.h>
 #include <stdint.h>
