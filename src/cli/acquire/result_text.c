@@ -1,4 +1,4 @@
-/* ending_words.c - writes the message that explains why the locks were not acquired, and what the
+/* result_text.c - writes the message that explains why the locks were not acquired, and what the
  * user can do. */
 #include <stdio.h>
 #include <string.h>
@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "base/duration.h"
-#include "cli/acquire/ending.h"
+#include "cli/acquire/result.h"
 #include "conf/conflicts.h"
 #include "lock/token.h"
 

@@ -1,11 +1,11 @@
-/* ending.h - turns the result of an acquisition into a message, an exit status and an entry for
+/* result.h - turns the result of an acquisition into a message, an exit status and an entry for
  * --log.
  *
  *     outcome = acquire_result_explain(acq, ctx, acquisition_acquire(acq, why), why);
  *     ... further steps, which may fail ...
  *     status = acquire_result_report(acq, ctx, outcome, why); */
-#ifndef VLOCK_CLI_ACQUIRE_ENDING_H
-#define VLOCK_CLI_ACQUIRE_ENDING_H
+#ifndef VLOCK_CLI_ACQUIRE_RESULT_H
+#define VLOCK_CLI_ACQUIRE_RESULT_H
 
 #include "cli/acquire/plan.h"
 
