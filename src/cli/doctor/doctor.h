@@ -42,7 +42,7 @@
 
 #include "cli/context/context.h"
 #include "cli/doctor/checks.h"
-#include "cli/view/survey.h"
+#include "cli/view/lock_scan.h"
 #include "proc/interrupt.h"
 #include "store/valkey/cluster.h"
 

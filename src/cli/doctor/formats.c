@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "cli/doctor/doctor.h"
-#include "cli/view/survey.h"
+#include "cli/view/lock_scan.h"
 
 #define REASON "vlock cannot use that lock, and leaves its data as it is"
 

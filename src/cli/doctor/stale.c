@@ -6,7 +6,7 @@
 #include "base/text.h"
 #include "cli/doctor/doctor.h"
 #include "cli/doctor/sync_conn.h"
-#include "cli/view/survey.h"
+#include "cli/view/lock_scan.h"
 #include "lock/holder.h"
 
 enum {

@@ -7,7 +7,7 @@
 
 #include "base/clock.h"
 #include "cli/operator/question.h"
-#include "cli/view/survey.h"
+#include "cli/view/lock_scan.h"
 #include "conf/plural.h"
 #include "lock/lock_poll.h"
 

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-#include "cli/view/survey.h"
+#include "cli/view/lock_scan.h"
 
 struct list {
     const struct lock_scan *scan; /* sorted, and without the locks that are not to be printed */

@@ -1,4 +1,4 @@
-/* survey.h - finds all locks of a store, and reads the state of each.
+/* lock_scan.h - finds all locks of a store, and reads the state of each.
  *
  *     struct lock_scan scan = {.store = ..., .pattern = "deploy*", ...};
  *     outcome = lock_scan_run(&scan, &why);
@@ -15,8 +15,8 @@
  * One address may also hide several servers: a proxy routes each request to a shard by its key, and
  * need not reveal that. So the first batch is repeated with many different keys, and each distinct
  * server that replies is scanned. This may still miss a shard, so `sharded` is then set. */
-#ifndef VLOCK_CLI_VIEW_SURVEY_H
-#define VLOCK_CLI_VIEW_SURVEY_H
+#ifndef VLOCK_CLI_VIEW_LOCK_SCAN_H
+#define VLOCK_CLI_VIEW_LOCK_SCAN_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,5 +1,5 @@
-/* survey.c - scans the store in batches, and sends a peek request for each lock found. */
-#include "cli/view/survey.h"
+/* lock_scan.c - scans the store in batches, and sends a peek request for each lock found. */
+#include "cli/view/lock_scan.h"
 
 #include <fnmatch.h>
 #include <stddef.h>
