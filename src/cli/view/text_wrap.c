@@ -1,5 +1,5 @@
-/* sheet.c - wraps a text to the width of the terminal. */
-#include "cli/view/sheet.h"
+/* text_wrap.c - wraps a text to the width of the terminal. */
+#include "cli/view/text_wrap.h"
 
 #include <ctype.h>
 #include <stdarg.h>

@@ -1,8 +1,8 @@
-/* sheet.h - prints text for people, wrapped to the terminal's width if stdout is a terminal.
+/* text_wrap.h - prints text for people, wrapped to the terminal's width if stdout is a terminal.
  *
  * In a pipe or a file, lines are never wrapped, because scripts read them. */
-#ifndef VLOCK_CLI_VIEW_SHEET_H
-#define VLOCK_CLI_VIEW_SHEET_H
+#ifndef VLOCK_CLI_VIEW_TEXT_WRAP_H
+#define VLOCK_CLI_VIEW_TEXT_WRAP_H
 
 #include <stdio.h>
 
