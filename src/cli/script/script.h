@@ -5,7 +5,7 @@
  * This is called the eval line. vlock runs three times:
  *
  *   1. In the eval line, on the script's first pass. vlock inspects the shell through /proc
- *      (shell.h), saves the result (courier.h), and prints `exec vlock script --resume ...`.
+ *      (shell.h), saves the result (exec_state.h), and prints `exec vlock script --resume ...`.
  *   2. In place of the shell, after that exec. vlock works out how the script was started
  *      (restart.h), and runs that command line as `vlock run` would. The new shell gets the
  *      variable VLOCK_SCRIPT (mark.h).

@@ -1,12 +1,12 @@
-/* courier.h - passes state from the vlock in the eval line to the vlock that replaces the shell.
+/* exec_state.h - passes state from the vlock in the eval line to the vlock that replaces the shell.
  *
  * The exec erases the shell's arguments and environment from /proc, so they must be saved first.
  * The printed shell code cannot carry them: options and variables may hold passwords, which `set
  * -x` and ps would show. A temporary file would need a writable directory, and could be left
  * behind. So a helper process keeps a memfd open until the second vlock has read it through /proc.
  * If nobody reads it, the helper exits when the shell does, or after a minute. */
-#ifndef VLOCK_CLI_SCRIPT_COURIER_H
-#define VLOCK_CLI_SCRIPT_COURIER_H
+#ifndef VLOCK_CLI_SCRIPT_EXEC_STATE_H
+#define VLOCK_CLI_SCRIPT_EXEC_STATE_H
 
 #include <sys/types.h>
 

@@ -1,8 +1,8 @@
-/* courier.c - saves the state in a memfd, which is the standard input of the helper process.
+/* exec_state.c - saves the state in a memfd, which is the standard input of the helper process.
  *
  * The file holds a struct shell_process and four string lists. Each list is its length in decimal,
  * followed by its strings, all terminated by NUL. */
-#include "cli/script/courier.h"
+#include "cli/script/exec_state.h"
 
 #include <errno.h>
 #include <fcntl.h>
