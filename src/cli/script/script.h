@@ -8,7 +8,7 @@
  *      (shell.h), saves the result (exec_state.h), and prints `exec vlock script --resume ...`.
  *   2. In place of the shell, after that exec. vlock works out how the script was started
  *      (restart.h), and runs that command line as `vlock run` would. The new shell gets the
- *      variable VLOCK_SCRIPT (mark.h).
+ *      variable VLOCK_SCRIPT (script_var.h).
  *   3. In the eval line, on the second pass. vlock finds VLOCK_SCRIPT, and lets the shell continue.
  *
  * Only step 3 prints code that lets the script continue. A shell that has its own VLOCK_SCRIPT is

@@ -1,4 +1,4 @@
-/* mark.h - VLOCK_SCRIPT, the variable that tells a restarted script which locks it holds.
+/* script_var.h - VLOCK_SCRIPT, the variable that tells a restarted script which locks it holds.
  *
  *     VLOCK_SCRIPT=LIMIT:TAKE:DIRECTORY:LOCK:LOCK...:/PARENT/PID
  *
@@ -9,8 +9,8 @@
  *
  * vlock may be upgraded while a script waits for its lock, so later versions must understand this
  * format. */
-#ifndef VLOCK_CLI_SCRIPT_MARK_H
-#define VLOCK_CLI_SCRIPT_MARK_H
+#ifndef VLOCK_CLI_SCRIPT_SCRIPT_VAR_H
+#define VLOCK_CLI_SCRIPT_SCRIPT_VAR_H
 
 #include <stdbool.h>
 
