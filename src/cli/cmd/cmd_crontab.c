@@ -13,7 +13,7 @@
 #include "base/text.h"
 #include "cli/command.h"
 #include "cli/crontab/convert.h"
-#include "cli/crontab/marks.h"
+#include "cli/crontab/directives.h"
 #include "cli/crontab/setup.h"
 #include "cli/print.h"
 #include "conf/conflicts.h"

@@ -1,5 +1,5 @@
-/* marks.c - recognises the `# vlock:` directives in comments. */
-#include "cli/crontab/marks.h"
+/* directives.c - recognises the `# vlock:` directives in comments. */
+#include "cli/crontab/directives.h"
 
 #include <ctype.h>
 #include <string.h>

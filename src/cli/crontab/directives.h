@@ -1,7 +1,7 @@
-/* marks.h - directives: comments with which a user controls how a job is converted.
+/* directives.h - directives: comments with which a user controls how a job is converted.
  * vlock-crontab(1) and the messages call them marks. */
-#ifndef VLOCK_CLI_CRONTAB_MARKS_H
-#define VLOCK_CLI_CRONTAB_MARKS_H
+#ifndef VLOCK_CLI_CRONTAB_DIRECTIVES_H
+#define VLOCK_CLI_CRONTAB_DIRECTIVES_H
 
 #include <stdbool.h>
 
