@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/file.h"
-#include "base/script.h"
+#include "base/progname.h"
 #include "proc/child_internal.h"
 
 enum { HEAD_BYTES = 4096, LOADER_BYTES = 256 };

@@ -16,7 +16,7 @@ enum outcome plan_read(struct plan *plan, struct context *ctx, struct error *why
 enum outcome plan_init_locks(struct acquisition *acq, struct context *ctx, struct error *why);
 
 /* Returns the name of the first program in a run's command, for plan->program. The result is empty
- * if no name is safe to record (base/script.h). `name` is a buffer for the result. */
+ * if no name is safe to record (base/progname.h). `name` is a buffer for the result. */
 const char *plan_program(const struct options *options, char name[SHELL_NAME_BYTES]);
 
 /* Returns how long to wait for the lock (-w), or 0 for -n. plan_read() has already validated the

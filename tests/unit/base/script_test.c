@@ -1,5 +1,5 @@
 /* script_test.c - the script of a command, and never an argument or inline code. */
-#include "base/script.h"
+#include "base/progname.h"
 
 #include <fcntl.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* script.h - finds the name of the script or program that a command runs, skipping wrappers and
+/* progname.h - finds the name of the script or program that a command runs, skipping wrappers and
  * interpreters.
  *
  *     env QUIET=1 nice php -f scripts/cleanup.php --all              cleanup.php
@@ -19,8 +19,8 @@
  *     '/opt/my tools/back up'                                        back up, if it exists
  *
  * All that vlock records of a command comes from these functions. */
-#ifndef VLOCK_BASE_SCRIPT_H
-#define VLOCK_BASE_SCRIPT_H
+#ifndef VLOCK_BASE_PROGNAME_H
+#define VLOCK_BASE_PROGNAME_H
 
 #include <stdbool.h>
 #include <stddef.h>

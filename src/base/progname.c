@@ -1,5 +1,6 @@
-/* script.c - finds the program that a command runs, by skipping known wrappers and interpreters. */
-#include "base/script.h"
+/* progname.c - finds the program that a command runs, by skipping known wrappers and interpreters.
+ */
+#include "base/progname.h"
 
 #include <limits.h>
 #include <stdio.h>
