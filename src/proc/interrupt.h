@@ -2,8 +2,8 @@
  *
  * The handler only records the signal and stops the wait. The subcommand cleans up in its normal
  * flow, and then gets its exit status from interrupt_status(). */
-#ifndef VLOCK_CLI_INTERRUPT_H
-#define VLOCK_CLI_INTERRUPT_H
+#ifndef VLOCK_PROC_INTERRUPT_H
+#define VLOCK_PROC_INTERRUPT_H
 
 #include <stdbool.h>
 #include <sys/signalfd.h>

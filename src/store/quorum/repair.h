@@ -10,8 +10,8 @@
  * result is what the members themselves have reported.
  *
  * A member that fails once is excluded from then on. So a hung member costs only one timeout. */
-#ifndef VLOCK_CLI_REPAIR_H
-#define VLOCK_CLI_REPAIR_H
+#ifndef VLOCK_STORE_QUORUM_REPAIR_H
+#define VLOCK_STORE_QUORUM_REPAIR_H
 
 #include "base/loop.h"
 #include "conf/connect.h"

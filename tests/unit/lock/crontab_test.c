@@ -141,7 +141,7 @@ static void run(const struct try *try, const struct job *job, struct name *name,
 }
 
 /* Returns true if vlock warns, or the run has warned that keeps it out. The order of the questions
- * is that of cli/acquisition_ticks.c. */
+ * is that of cli/acquire/result_schedule.c. */
 static bool start(const struct try *try, const struct when *when) {
     const struct line *line = &year.crontab->lines[try->job];
     struct name *name = &year.names[year.crontab->has_one_name ? 0 : try->job];
