@@ -1,4 +1,4 @@
-/* rename_noreplace.c - calls renameat2(2), for which not every libc has a function. */
+/* rename_new.c - calls renameat2(2), for which not every libc has a function. */
 #include "base/rename_new.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* rename_noreplace.h - a rename(2) that never replaces a file. */
+/* rename_new.h - a rename(2) that never replaces a file. */
 #ifndef VLOCK_BASE_RENAME_NEW_H
 #define VLOCK_BASE_RENAME_NEW_H
 

@@ -1,4 +1,4 @@
-/* child_internal.h - what child.c, child_search_path.c and child_failure.c share. */
+/* child_internal.h - what child.c, child_path.c and child_failure.c share. */
 #ifndef VLOCK_PROC_CHILD_INTERNAL_H
 #define VLOCK_PROC_CHILD_INTERNAL_H
 
