@@ -21,7 +21,7 @@ bool crontab_is_scheduler(const char *command);
 
 /* Returns true if `command` looks like maintenance that every host needs, such as logrotate. Then
  * writes a name for that maintenance to `task`. */
-bool crontab_find_host_task(const char *command, char task[CRONTAB_TASK_BYTES]);
+bool crontab_find_per_host_maintenance(const char *command, char task[CRONTAB_TASK_BYTES]);
 
 /* Writes a summary of `command` that is enough to recognise it: programs, scripts, paths and plain
  * words. Reports end up in logs, so "..." replaces the parts that often hold a password: options

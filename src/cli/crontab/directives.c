@@ -37,7 +37,7 @@ static bool is_misspelt_directive(const char *words) {
     return nearest.best != NULL;
 }
 
-unsigned crontab_parse_directive(const char *comment) {
+unsigned crontab_parse_directive_comment(const char *comment) {
     const char *rest = skip_fuzzy_prefix(comment, CRONTAB_OVERLAP, GAPS);
 
     if (skip_fuzzy_prefix(comment, CRONTAB_EACH_HOST, GAPS))
@@ -55,7 +55,7 @@ unsigned crontab_find_directives(const char *line) {
     unsigned directives = 0;
 
     for (const char *hash = strchr(line, '#'); hash; hash = strchr(hash + 1, '#'))
-        directives |= crontab_parse_directive(hash);
+        directives |= crontab_parse_directive_comment(hash);
     return directives;
 }
 

@@ -17,7 +17,7 @@ enum crontab_directive {
 
 /* Returns the DIRECTIVE_* value of `comment`, which starts at its '#', or 0 for an ordinary
  * comment. Case and blanks are ignored, and an explanation may follow the directive. */
-unsigned crontab_parse_directive(const char *comment);
+unsigned crontab_parse_directive_comment(const char *comment);
 
 /* Returns the DIRECTIVE_* bits of all trailing comments on a job's line. */
 unsigned crontab_find_directives(const char *line);

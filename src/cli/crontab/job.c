@@ -43,7 +43,7 @@ bool crontab_copy_schedule(const char *line, char when[CRONTAB_LINE_MAX + 1]) {
     return !missing;
 }
 
-bool crontab_has_every_day(const struct schedule *schedule) {
+bool crontab_fires_every_day(const struct schedule *schedule) {
     bool all_days = schedule->values[FIELD_DAY] == 0xfffffffe;
     bool all_weekdays = schedule->values[FIELD_WEEKDAY] == 0x7f;
 

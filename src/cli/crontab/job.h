@@ -41,7 +41,7 @@ const char *crontab_skip_schedule(const char *line);
 bool crontab_copy_schedule(const char *line, char when[CRONTAB_LINE_MAX + 1]);
 
 /* Returns true if the day-of-month and day-of-week fields together match every day. */
-bool crontab_has_every_day(const struct schedule *schedule);
+bool crontab_fires_every_day(const struct schedule *schedule);
 
 /* Returns "vlock", "run-parts" or "anacron" if `command` calls that program, which exempts the job
  * from conversion. Otherwise returns NULL. `own` is another file name that counts as vlock. */

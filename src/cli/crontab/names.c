@@ -11,14 +11,14 @@
 
 enum { PROGRAM_MAX_BYTES = 32, HASH_DIGITS = 6 };
 
-static struct crontab_stem *find_stem(struct crontab_names *names, const char *name,
-                                      size_t length) {
+static struct crontab_base_name *find_or_add_base_name(struct crontab_names *names,
+                                                       const char *name, size_t length) {
     uint64_t key = text_hash(name, length);
 
     for (size_t i = 0; i < names->count; i++)
         if (names->stems[i].key == key)
             return &names->stems[i];
-    names->stems[names->count] = (struct crontab_stem){.key = key};
+    names->stems[names->count] = (struct crontab_base_name){.key = key};
     return &names->stems[names->count++];
 }
 
@@ -26,7 +26,7 @@ static struct crontab_stem *find_stem(struct crontab_names *names, const char *n
 void crontab_name_reserve(struct crontab_names *names, const char *line) {
     const char *end = *line == '#' ? NULL : strstr(line, " -c "), *name = end, *stem_end = NULL;
     unsigned long number;
-    struct crontab_stem *stem;
+    struct crontab_base_name *stem;
 
     while (name && name > line && name[-1] != ' ')
         name--;
@@ -37,13 +37,13 @@ void crontab_name_reserve(struct crontab_names *names, const char *line) {
         return;
     number = *stem_end == '-' ? strtoul(stem_end + 1, NULL, 10) : 1;
     number = number > 1 && number < UINT32_MAX / 2 ? number : 1;
-    stem = find_stem(names, name, (size_t)(stem_end - name));
+    stem = find_or_add_base_name(names, name, (size_t)(stem_end - name));
     if (stem->number < number)
         stem->number = number;
 }
 
 /* Writes PROGRAM-HASH, and returns its length. */
-static size_t make_stem(const struct crontab_job *job, char name[CRONTAB_NAME_BYTES]) {
+static size_t format_base_lock_name(const struct crontab_job *job, char name[CRONTAB_NAME_BYTES]) {
     char program[SHELL_NAME_BYTES], all[sizeof *job];
     size_t length = 0;
     uint64_t hash;
@@ -61,8 +61,8 @@ static size_t make_stem(const struct crontab_job *job, char name[CRONTAB_NAME_BY
 
 void crontab_name_make(struct crontab_names *names, const struct crontab_job *job,
                        char name[CRONTAB_NAME_BYTES]) {
-    size_t length = make_stem(job, name);
-    unsigned long number = ++find_stem(names, name, length)->number;
+    size_t length = format_base_lock_name(job, name);
+    unsigned long number = ++find_or_add_base_name(names, name, length)->number;
 
     if (number > 1)
         length += (size_t)snprintf(name + length, CRONTAB_NAME_BYTES - length, "-%lu", number);

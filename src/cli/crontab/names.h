@@ -14,14 +14,14 @@
 enum { CRONTAB_NAME_BYTES = 80 };
 
 /* Records that the names PROGRAM-HASH, PROGRAM-HASH-2 and so on, up to `number`, are in use. */
-struct crontab_stem {
+struct crontab_base_name {
     uint64_t key; /* text_hash() of PROGRAM-HASH */
     unsigned long number;
 };
 
 struct crontab_names {
     /* Allocated by the caller, with one entry for each call of a function below. */
-    struct crontab_stem *stems;
+    struct crontab_base_name *stems;
     size_t count;
 };
 

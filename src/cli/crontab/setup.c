@@ -62,7 +62,7 @@ static enum outcome find_vlock_path(struct crontab_setup *setup, struct error *w
 
 /* Removes the variables of vlock's settings from the environment, as a cron job will not have them.
  * Variables that select a configuration file or a profile are first turned into options. */
-static void drop_variables(struct job_settings *job) {
+static void unset_vlock_env_variables(struct job_settings *job) {
     const char *base = secure_getenv("XDG_CONFIG_HOME"), *home = getenv("HOME");
     const char **value = job->options.value;
 
@@ -199,7 +199,7 @@ enum outcome crontab_setup_init(struct crontab_setup *setup, const struct option
     struct job_settings job = {.options = *given};
     bool done;
 
-    drop_variables(&job);
+    unset_vlock_env_variables(&job);
     done = config_load(&job.config, &job.options, why) == DONE &&
            find_store(setup, &job, why) == DONE &&
            build_store_options(setup, &job.options, why) == DONE &&

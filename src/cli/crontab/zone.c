@@ -47,7 +47,7 @@ static bool is_zone_independent(const char *when) {
     minutes = schedule.values[FIELD_MINUTE];
     return schedule.follows_clock && ((minutes << 15 | minutes >> 45) & all_minutes) == minutes &&
            schedule.values[FIELD_HOUR] == 0xffffff && schedule.values[FIELD_MONTH] == 0x1ffe &&
-           crontab_has_every_day(&schedule);
+           crontab_fires_every_day(&schedule);
 }
 
 enum outcome crontab_format_once(const struct crontab_zone *zone,

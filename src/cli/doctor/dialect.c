@@ -52,7 +52,7 @@ static const struct cost {
 static enum outcome run_script(struct doctor *d, const char *script, unsigned *number,
                                enum permission *permission) {
     char database[12], *answer;
-    const char *const words[] = {"EVAL", script, "1", d->key, database, d->bell, NULL};
+    const char *const words[] = {"EVAL", script, "1", d->key, database, d->test_channel, NULL};
     struct error why;
     enum outcome outcome;
 
@@ -78,7 +78,7 @@ static void report_refused_features(struct doctor *d, unsigned refused) {
         }
 }
 
-void doctor_check_dialect(struct doctor *d) {
+void doctor_check_script_features(struct doctor *d) {
     enum permission permission;
     unsigned refused;
 

@@ -135,8 +135,8 @@ struct doctor {
     struct node_ids node_ids;               /* of the cluster */
     char name[40];                          /* of the test lock */
     char key[KEY_MAX_BYTES + 1];
-    struct store_lock *lock;         /* the test lock */
-    char bell[STORE_LEFTOVER_BYTES]; /* a channel of doctor's own, in the slot of `key` */
+    struct store_lock *lock;                 /* the test lock */
+    char test_channel[STORE_LEFTOVER_BYTES]; /* a channel of doctor's own, in the slot of `key` */
     unsigned count, capacity;
     struct finding *findings; /* `first_findings`, until that is full */
     struct finding *last;     /* the newest; invalid once findings are removed */
@@ -154,8 +154,8 @@ void doctor_fail(struct doctor *d, enum check check, const struct error *why);
 /* Call it when an operation on the test lock has failed in `check`. If the cause belongs to another
  * check, such as `memory` for a full server, reports the error there once, gives `check` the
  * `result` and `finding`, and returns true. Otherwise adds nothing and returns false. */
-bool doctor_fail_by_cause(struct doctor *d, enum check check, enum result result,
-                          const char *finding, const struct error *why);
+bool doctor_report_under_causing_check(struct doctor *d, enum check check, enum result result,
+                                       const char *finding, const struct error *why);
 
 /* Returns the advice for the error `why`, which occurred in `check`. */
 const char *doctor_remedy(const struct doctor *d, enum check check, const struct error *why);
@@ -166,7 +166,7 @@ void doctor_advise(struct doctor *d, const char *reason, const char *format, ...
 
 /* Appends advice on --map-address to the remedy of d->last, if a Sentinel or a cluster announced
  * the address of d->server. */
-void doctor_advise_map(struct doctor *d);
+void doctor_advise_map_address(struct doctor *d);
 
 /* Returns how many findings of `check` have the result `min`, or a worse one. */
 unsigned doctor_count(const struct doctor *d, enum check check, enum result min);
@@ -202,7 +202,7 @@ void doctor_select_server(struct doctor *d, const struct endpoint *endpoint,
 
 /* Disconnects from d->server, and names it after `endpoint`, which is NULL for a single server. The
  * caller sets d->server->address. */
-void doctor_reset_server(struct doctor *d, const struct endpoint *endpoint);
+void doctor_reset_server_state(struct doctor *d, const struct endpoint *endpoint);
 
 /* Sends PING to d->server, up to `tries` times. Any reply, even an error, is DONE. */
 enum outcome doctor_ping(struct doctor *d, int tries, struct error *why);
@@ -262,7 +262,7 @@ void doctor_close_member(struct doctor *d);
 bool doctor_check_quorum(struct doctor *d);
 
 /* Counts the locks that each member lacks. */
-void doctor_check_repair(struct doctor *d);
+void doctor_check_members_for_missing_locks(struct doctor *d);
 
 void doctor_check_server(struct doctor *d);
 void doctor_check_shard(struct doctor *d);    /* called by doctor_check_server() in a cluster */
@@ -288,17 +288,17 @@ void doctor_check_failover(struct doctor *d, int64_t timeout_ms);
  * then. */
 bool doctor_check_permissions(struct doctor *d);
 
-void doctor_check_dialect(struct doctor *d); /* after the permissions, on d->lock_server */
+void doctor_check_script_features(struct doctor *d); /* after the permissions, on d->lock_server */
 
-/* Called by doctor_check_dialect(). The arguments say whether a script can read the server's run_id
- * and its uptime from INFO. */
+/* Called by doctor_check_script_features(). The arguments say whether a script can read the
+ * server's run_id and its uptime from INFO. */
 void doctor_check_restart(struct doctor *d, bool has_run_id, bool has_start);
 
-void doctor_check_push(struct doctor *d);
+void doctor_check_push_messages(struct doctor *d);
 void doctor_check_round_trip(struct doctor *d);
 /* Acquires, extends, hands off and releases the test lock. Returns true if all of that worked. */
 bool doctor_check_lock(struct doctor *d);
-void doctor_check_stale(struct doctor *d);
+void doctor_check_stale_locks(struct doctor *d);
 
 /* Adds a warning if `why` says that the data of the lock `key` has an unknown format. The check
  * `stale` calls this for each lock that it cannot read. */

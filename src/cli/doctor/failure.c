@@ -10,7 +10,7 @@
 
 #define BOOT_ID "/proc/sys/kernel/random/boot_id"
 
-static bool mentions(const struct error *why, const char *word) {
+static bool error_text_contains(const struct error *why, const char *word) {
     return strstr(why->text, word) != NULL;
 }
 
@@ -22,7 +22,7 @@ static const char *login_remedy(const struct doctor *d, const struct error *why)
 
     if (!connect->password || !*connect->password)
         return "give the password with --password-file or VLOCK_PASSWORD";
-    if (!mentions(why, "WRONGPASS") && why->advice)
+    if (!error_text_contains(why, "WRONGPASS") && why->advice)
         return why->advice;
     if (!connect->user || !*connect->user)
         return "no user is set, so vlock tried the user 'default'. Name the password's user with "
@@ -38,11 +38,11 @@ static const char *tls_remedy(const struct error *why) {
                "the client's certificate and key";
     if (why->status == EXIT_PROTOCOL)
         return "use the server's tls-port, or a URL without TLS";
-    if (mentions(why, "subjectAltName"))
+    if (error_text_contains(why, "subjectAltName"))
         return "connect by a name that the server's certificate has, or issue one for this name";
-    if (mentions(why, "--cacert"))
+    if (error_text_contains(why, "--cacert"))
         return "get the certificate of the CA that signed the server's, and pass it with --cacert";
-    if (mentions(why, "--cert"))
+    if (error_text_contains(why, "--cert"))
         return "pass a valid client certificate from the server's CA with --cert and --key";
     return "correct the server's certificate or TLS settings, as the message says";
 }
@@ -53,18 +53,18 @@ static const char *unreachable_remedy(const struct doctor *d, const struct error
     if (d->url->kind == ADDRESS_UNIX && access(d->url->path, W_OK) != 0 && errno == EACCES)
         return "give this user access to the socket: see unixsocketperm in the server's "
                "configuration";
-    if (d->url->tls && mentions(why, "speak TLS"))
+    if (d->url->tls && error_text_contains(why, "speak TLS"))
         return "check that this is the server's tls-port, and that the server is not frozen";
     /* A TLS port accepts a plain connection, and closes it without a reply. */
-    if (d->url->kind == ADDRESS_TCP && !d->url->tls && mentions(why, "TLS") && server->conn &&
-        !sync_conn_last_reply(server->conn))
+    if (d->url->kind == ADDRESS_TCP && !d->url->tls && error_text_contains(why, "TLS") &&
+        server->conn && !sync_conn_last_reply(server->conn))
         return "if this is the server's tls-port, use valkeys:// in the URL. Otherwise read the "
                "server's log";
     return "check the URL, the network, and that the server runs and is not overloaded";
 }
 
 static const char *system_remedy(const struct error *why) {
-    if (mentions(why, "boot") && access(BOOT_ID, R_OK) != 0)
+    if (error_text_contains(why, "boot") && access(BOOT_ID, R_OK) != 0)
         return "let vlock read " BOOT_ID
                ": mount /proc without subset=pid, or set ProcSubset=all in the systemd unit";
     return check_rows[CHECK_KERNEL].remedy;
@@ -80,7 +80,7 @@ const char *doctor_remedy(const struct doctor *d, enum check check, const struct
                                 : "name the primary: -u URL";
     if (why->cause == CAUSE_LOGIN)
         return login_remedy(d, why);
-    if (why->status == EXIT_UNREACHABLE && mentions(why, "maxclients"))
+    if (why->status == EXIT_UNREACHABLE && error_text_contains(why, "maxclients"))
         return why->advice ? "set a higher maxclients in its configuration, or close idle clients"
                            : "compare connected_clients with maxclients, and check the port";
     if (why->advice)
@@ -119,9 +119,9 @@ static int length_without_advice(const struct error *why) {
 /* A refused login keeps advice that the remedy lacks: on a user in the URL, or a password file. */
 void doctor_fail(struct doctor *d, enum check check, const struct error *why) {
     const char *remedy = doctor_remedy(d, check, why);
-    bool repeats =
-        remedy == why->advice || why->cause == CAUSE_FEW_REPLICAS ||
-        (why->cause == CAUSE_LOGIN && !mentions(why, "URL") && !login_reload_error(d->connect));
+    bool repeats = remedy == why->advice || why->cause == CAUSE_FEW_REPLICAS ||
+                   (why->cause == CAUSE_LOGIN && !error_text_contains(why, "URL") &&
+                    !login_reload_error(d->connect));
 
     doctor_add_finding(d, check, RESULT_FAIL, "%.*s",
                        repeats ? length_without_advice(why) : (int)strlen(why->text), why->text);
@@ -130,7 +130,7 @@ void doctor_fail(struct doctor *d, enum check check, const struct error *why) {
 }
 
 /* Returns the check that the cause of `why` belongs to, or CHECK_COUNT if there is none. */
-static enum check check_of_cause(const struct doctor *d, const struct error *why) {
+static enum check check_id_for_error(const struct doctor *d, const struct error *why) {
     if (d->url->kind == ADDRESS_LOCAL)
         return why->status == EXIT_CANNOT_WRITE ? CHECK_DIRECTORY : CHECK_COUNT;
     if (why->cause == CAUSE_REPLICA)
@@ -138,7 +138,7 @@ static enum check check_of_cause(const struct doctor *d, const struct error *why
     if (why->cause == CAUSE_FEW_REPLICAS)
         return CHECK_REPLICAS;
     if (why->cause == CAUSE_FULL)
-        return mentions(why, "MISCONF") ? CHECK_PERSISTENCE : CHECK_MEMORY;
+        return error_text_contains(why, "MISCONF") ? CHECK_PERSISTENCE : CHECK_MEMORY;
     return why->cause == CAUSE_DATABASE ? CHECK_CONFIG : CHECK_COUNT;
 }
 
@@ -152,9 +152,9 @@ static bool has_error(const struct doctor *d, enum check check) {
     return false;
 }
 
-bool doctor_fail_by_cause(struct doctor *d, enum check check, enum result result,
-                          const char *finding, const struct error *why) {
-    enum check cause = check_of_cause(d, why);
+bool doctor_report_under_causing_check(struct doctor *d, enum check check, enum result result,
+                                       const char *finding, const struct error *why) {
+    enum check cause = check_id_for_error(d, why);
 
     if (cause == CHECK_COUNT)
         return false;

@@ -79,7 +79,7 @@ void doctor_advise(struct doctor *d, const char *reason, const char *format, ...
     va_end(args);
 }
 
-void doctor_advise_map(struct doctor *d) {
+void doctor_advise_map_address(struct doctor *d) {
     struct error remedy;
 
     if (strstr(d->last->found, "--map-address"))

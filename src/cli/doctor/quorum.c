@@ -33,7 +33,7 @@ void doctor_close_member(struct doctor *d) {
     d->lock = NULL;
 }
 
-static bool has_failed(const struct doctor *d, const struct member *member) {
+static bool member_has_failed_check(const struct doctor *d, const struct member *member) {
     for (unsigned i = 0; i < d->count; i++)
         if (d->findings[i].result == RESULT_FAIL &&
             strcmp(d->findings[i].server, member->name) == 0)
@@ -42,7 +42,7 @@ static bool has_failed(const struct doctor *d, const struct member *member) {
 }
 
 /* Returns true, with a finding, if an earlier member is the same server. */
-static bool is_repeated(struct doctor *d, const struct member *member) {
+static bool is_duplicate_member(struct doctor *d, const struct member *member) {
     for (const struct member *earlier = d->members; *member->run_id && earlier < member; earlier++)
         if (strcmp(earlier->run_id, member->run_id) == 0) {
             doctor_add_finding(d, CHECK_QUORUM, RESULT_FAIL, "%s and %s are one server",
@@ -63,7 +63,7 @@ static void report_no_run_id(struct doctor *d, const struct member *member) {
 }
 
 /* Turns the errors of unreachable members into warnings, because the quorum tolerates them. */
-static void downgrade_unreachable(struct doctor *d) {
+static void downgrade_unreachable_to_warnings(struct doctor *d) {
     for (struct finding *f = d->findings; f < d->findings + d->count; f++)
         if (f->result == RESULT_FAIL && f->status == EXIT_UNREACHABLE && *f->server)
             f->result = RESULT_WARN;
@@ -74,9 +74,9 @@ bool doctor_check_quorum(struct doctor *d) {
     bool repeats = false;
 
     for (const struct member *member = d->members; member < d->members + count; member++) {
-        if (is_repeated(d, member))
+        if (is_duplicate_member(d, member))
             repeats = true;
-        else if (member->answers && !has_failed(d, member))
+        else if (member->answers && !member_has_failed_check(d, member))
             usable++;
         if (member->answers && !*member->run_id)
             report_no_run_id(d, member);
@@ -84,7 +84,7 @@ bool doctor_check_quorum(struct doctor *d) {
     if (repeats)
         return false;
     if (usable >= needed)
-        downgrade_unreachable(d);
+        downgrade_unreachable_to_warnings(d);
     doctor_add_finding(d, CHECK_QUORUM,
                        usable == count    ? RESULT_OK
                        : usable >= needed ? RESULT_WARN
@@ -137,7 +137,7 @@ static bool report_missing_locks(struct doctor *d, const struct repair *repair, 
     return member->lacking || member->unreadable.count || repair->left_out >> index & 1;
 }
 
-void doctor_check_repair(struct doctor *d) {
+void doctor_check_members_for_missing_locks(struct doctor *d) {
     static struct repair repair; /* large */
     unsigned count = d->ctx.address.member_count, reported = 0;
     char uncovered[UNCOVERED_BYTES];

@@ -22,7 +22,7 @@ void doctor_close_server(struct checked_server *server) {
     server->knows_replicas = false;
 }
 
-void doctor_reset_server(struct doctor *d, const struct endpoint *endpoint) {
+void doctor_reset_server_state(struct doctor *d, const struct endpoint *endpoint) {
     doctor_close_server(d->server);
     *d->server->name = '\0';
     if (endpoint)
@@ -32,7 +32,7 @@ void doctor_reset_server(struct doctor *d, const struct endpoint *endpoint) {
 
 void doctor_select_server(struct doctor *d, const struct endpoint *endpoint,
                           enum address_trust trust) {
-    doctor_reset_server(d, endpoint);
+    doctor_reset_server_state(d, endpoint);
     address_of_announced(d->url, d->connect->map, endpoint, trust, &d->server->address);
 }
 
@@ -57,7 +57,7 @@ enum outcome doctor_ping(struct doctor *d, int tries, struct error *why) {
 
 bool doctor_fail_server(struct doctor *d, enum check check, const struct error *why) {
     doctor_fail(d, check, why);
-    doctor_advise_map(d);
+    doctor_advise_map_address(d);
     d->missed_server = true;
     return false;
 }

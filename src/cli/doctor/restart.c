@@ -18,26 +18,26 @@ enum { RECONNECT_MS = 5000 };
 
 /* Returns the restart grace that covers a crash of the server's host. Such a crash closes no
  * connection, so a holder notices it only at its next renewal. */
-static int64_t grace_for_crash_ms(int64_t ttl_ms) {
+static int64_t restart_grace_needed_after_crash_ms(int64_t ttl_ms) {
     struct lease lease = {0};
 
     lease_start(&lease, ttl_ms, 0, ttl_ms, false);
     return (lease.renew_at_ms + RECONNECT_MS + 999) / 1000 * 1000;
 }
 
-static void report_grace(struct doctor *d, int64_t ttl_ms) {
+static void report_restart_grace(struct doctor *d, int64_t ttl_ms) {
     static char left[192];
     char grace[DURATION_TEXT_BYTES], needed[DURATION_TEXT_BYTES];
 
     duration_format(grace, d->restart_grace_ms);
-    duration_format(needed, grace_for_crash_ms(ttl_ms));
+    duration_format(needed, restart_grace_needed_after_crash_ms(ttl_ms));
     snprintf(left, sizeof left,
              "without persistence, a crash of the server's host needs restart-grace = %s, "
              "and " SLOW_LOAD,
              needed);
     doctor_add_finding(d, CHECK_RESTART, RESULT_OK,
                        "running jobs keep their locks: new clients wait %s for them", grace);
-    d->last->reason = d->restart_grace_ms < grace_for_crash_ms(ttl_ms)
+    d->last->reason = d->restart_grace_ms < restart_grace_needed_after_crash_ms(ttl_ms)
                           ? left
                           : "that covers a crash of the server's host, but " SLOW_LOAD;
 }
@@ -81,7 +81,7 @@ void doctor_check_restart(struct doctor *d, bool has_run_id, bool has_start) {
         doctor_add_finding(d, CHECK_RESTART, RESULT_OK, "restart-grace is 0");
         doctor_advise(d, NO_WAIT, "remove that setting, unless the server loses no write");
     } else {
-        report_grace(d, ttl_ms);
+        report_restart_grace(d, ttl_ms);
     }
     if (d->restart_grace_ms)
         report_recent_start(d);

@@ -46,31 +46,31 @@ static void check_one_lock(struct doctor *d, const struct scanned_lock *lock, un
     (*stale)++;
 }
 
-static void skip_stale(struct doctor *d, const char *found, const char *remedy) {
+static void skip_stale_lock_check(struct doctor *d, const char *found, const char *remedy) {
     doctor_add_finding(d, CHECK_STALE, RESULT_SKIP, "%s", found);
     doctor_advise(d, NULL, "%s", remedy);
 }
 
 /* Reports that an error has kept some or all locks from being listed. */
-static void skip_after_error(struct doctor *d, const struct error *why) {
+static void skip_stale_check_after_error(struct doctor *d, const struct error *why) {
     if (!d->is_cluster && d->url->kind != ADDRESS_QUORUM &&
         doctor_count(d, CHECK_LOCK, RESULT_FAIL))
-        skip_stale(d, "the locks could not be listed",
-                   "correct the errors, then run vlock doctor again");
+        skip_stale_lock_check(d, "the locks could not be listed",
+                              "correct the errors, then run vlock doctor again");
     else
-        skip_stale(d, why->text, doctor_remedy(d, CHECK_STALE, why));
+        skip_stale_lock_check(d, why->text, doctor_remedy(d, CHECK_STALE, why));
 }
 
 static void report_list_error(struct doctor *d, const struct error *why) {
     if (why->cause == CAUSE_ACL)
-        skip_stale(d, "vlock list is not permitted",
-                   d->is_cluster ? "allow the user +scan +dbsize +cluster|slots"
-                                 : "allow the user +scan +dbsize");
+        skip_stale_lock_check(d, "vlock list is not permitted",
+                              d->is_cluster ? "allow the user +scan +dbsize +cluster|slots"
+                                            : "allow the user +scan +dbsize");
     else
-        skip_after_error(d, why);
+        skip_stale_check_after_error(d, why);
 }
 
-static bool is_large(struct doctor *d) {
+static bool has_too_many_keys_to_scan(struct doctor *d) {
     static const char *const size[] = {"DBSIZE", NULL};
     struct error why;
     char *answer = NULL;
@@ -105,16 +105,18 @@ static void check_all_locks(struct doctor *d, const struct lock_scan *scan) {
     for (unsigned i = 0; i < scan->count && stale < MAX_REPORTED; i++)
         check_one_lock(d, scan->locks[i], &stale);
     if (*scan->missing.text)
-        skip_after_error(d, &scan->missing);
+        skip_stale_check_after_error(d, &scan->missing);
     else if (unread || scan->sharded)
-        skip_stale(d, unread ? "some locks cannot be read" : "some shards may not have been seen",
-                   "vlock list says more");
+        skip_stale_lock_check(d,
+                              unread ? "some locks cannot be read"
+                                     : "some shards may not have been seen",
+                              "vlock list says more");
     else if (!stale)
         doctor_add_finding(d, CHECK_STALE, RESULT_OK, "no lock is stale, of %u", scan->count - own);
     doctor_check_formats(d, scan);
 }
 
-void doctor_check_stale(struct doctor *d) {
+void doctor_check_stale_locks(struct doctor *d) {
     struct lock_scan scan = {.store = d->store,
                              .loop = &d->ctx.loop,
                              .connect = d->connect,
@@ -127,8 +129,8 @@ void doctor_check_stale(struct doctor *d) {
 
     if (!doctor_has_time(d, CHECK_STALE))
         return;
-    if (is_large(d))
-        skip_stale(d, "the server has too many keys", "vlock list --sort held");
+    if (has_too_many_keys_to_scan(d))
+        skip_stale_lock_check(d, "the server has too many keys", "vlock list --sort held");
     else if (lock_scan_run(&scan, &why) == DONE)
         check_all_locks(d, &scan);
     else if (doctor_has_time(d, CHECK_STALE))

@@ -225,8 +225,8 @@ static enum outcome handle_events(struct sync_conn *conn, const char *const word
     return outcome;
 }
 
-static enum outcome run_once(struct sync_conn *conn, const char *const words[], int64_t deadline_ms,
-                             char **answer, struct error *why) {
+static enum outcome send_command_and_wait(struct sync_conn *conn, const char *const words[],
+                                          int64_t deadline_ms, char **answer, struct error *why) {
     bool was_open = wire_is_open(conn->wire);
     enum outcome outcome;
 
@@ -263,10 +263,10 @@ static enum outcome run_once(struct sync_conn *conn, const char *const words[], 
  * HELLO out. */
 static enum outcome run_with_hello_retry(struct sync_conn *conn, const char *const words[],
                                          int64_t deadline_ms, char **answer, struct error *why) {
-    enum outcome outcome = run_once(conn, words, deadline_ms, answer, why);
+    enum outcome outcome = send_command_and_wait(conn, words, deadline_ms, answer, why);
 
     return outcome == FAILED && conn->closed_by_server && conn->sent_hello
-               ? run_once(conn, words, deadline_ms, answer, why)
+               ? send_command_and_wait(conn, words, deadline_ms, answer, why)
                : outcome;
 }
 

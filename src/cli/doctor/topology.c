@@ -13,7 +13,7 @@ enum { STORES = 3 }; /* doctor's own, and those of the two clients of the test l
 
 /* Returns why d->server, a host of a +cluster URL, cannot be used to find the cluster; or NULL if
  * it can. */
-static const char *why_not_a_seed(struct doctor *d) {
+static const char *why_unusable_as_cluster_entry(struct doctor *d) {
     static const char *const words[] = {"CLUSTER", "SLOTS", NULL};
     enum server_mode mode = sync_conn_mode(d->server->conn);
     struct error why;
@@ -28,23 +28,24 @@ static const char *why_not_a_seed(struct doctor *d) {
     return empty ? "knows no node that has a slot" : NULL;
 }
 
-static void select_seed(struct doctor *d, const struct endpoint *seed) {
-    doctor_reset_server(d, seed);
+static void select_cluster_entry_node(struct doctor *d, const struct endpoint *seed) {
+    doctor_reset_server_state(d, seed);
     address_of_server(d->url, seed, TRUST_SERVER_OR_URL, &d->server->address);
 }
 
 /* Returns DONE if the host `seed` knows the cluster, and LOST if it answers but does not. Tries
  * each address of the host's name, and warns of each address that vlock has to skip. */
-static enum outcome try_seed(struct doctor *d, const struct endpoint *seed, struct error *why) {
+static enum outcome try_cluster_entry_node(struct doctor *d, const struct endpoint *seed,
+                                           struct error *why) {
     int64_t since_ms = clock_now_ms();
     enum outcome outcome;
 
-    select_seed(d, seed);
+    select_cluster_entry_node(d, seed);
     do {
         const char *reason;
 
         outcome = doctor_ping(d, 1, why);
-        if (outcome == DONE && (reason = why_not_a_seed(d)))
+        if (outcome == DONE && (reason = why_unusable_as_cluster_entry(d)))
             outcome =
                 error_set(why, LOST, EXIT_UNREACHABLE, "%s %s", d->server->address.display, reason);
         if (outcome == DONE || outcome == STOPPED || why->status != EXIT_UNREACHABLE)
@@ -59,14 +60,14 @@ static enum outcome try_seed(struct doctor *d, const struct endpoint *seed, stru
 /* Connects to the first host of a +cluster URL that knows the cluster. If none does, connects to
  * one that has answered, so that the checks can show what is wrong with it. Each store that doctor
  * opens will wait for the same frozen hosts, so the deadline is extended by that time. */
-static bool reach_seed(struct doctor *d) {
+static bool connect_to_cluster_entry_node(struct doctor *d) {
     const struct endpoint *answered = NULL;
     int64_t begun_ms = clock_now_ms();
     unsigned earlier = d->count;
     struct error why = {.status = EXIT_UNREACHABLE};
 
     for (unsigned i = 0; i < d->url->host_count; i++) {
-        enum outcome outcome = try_seed(d, &d->url->hosts[i], &why);
+        enum outcome outcome = try_cluster_entry_node(d, &d->url->hosts[i], &why);
 
         if (outcome == DONE && d->count > earlier)
             d->deadline_ms += (1 + STORES) * (clock_now_ms() - begun_ms);
@@ -80,16 +81,16 @@ static bool reach_seed(struct doctor *d) {
         d->count--; /* an error takes the place of the last warning */
     if (!answered)
         return doctor_fail_to_connect(d, &why);
-    select_seed(d, answered);
+    select_cluster_entry_node(d, answered);
     return doctor_reach_server(d);
 }
 
-static bool reach_first(struct doctor *d) {
+static bool connect_to_first_server(struct doctor *d) {
     if (d->url->topology == ADDRESS_SENTINEL)
         return doctor_check_sentinels(d);
     if (d->url->topology == ADDRESS_CLUSTER)
-        return reach_seed(d);
-    doctor_reset_server(d, NULL);
+        return connect_to_cluster_entry_node(d);
+    doctor_reset_server_state(d, NULL);
     d->server->address = *d->url;
     memset(d->server->address.password, 0, sizeof d->server->address.password);
     return doctor_reach_server(d);
@@ -121,18 +122,18 @@ static bool is_wrong_url(struct doctor *d) {
 
 /* Sets d->bell. In a cluster, the channel must have the same hash tag as the keys of the test
  * lock. */
-static void set_bell_name(struct doctor *d) {
+static void set_test_channel_name(struct doctor *d) {
     char names[STORE_LEFTOVERS][STORE_LEFTOVER_BYTES];
     const char *tag;
 
     store_leftover_names(d->lock, NULL, names);
     tag = d->is_cluster ? strchr(names[0], '{') : NULL;
-    snprintf(d->bell, sizeof d->bell, "vlock:bell:%s%.*s", d->name,
+    snprintf(d->test_channel, sizeof d->test_channel, "vlock:bell:%s%.*s", d->name,
              tag ? (int)strcspn(tag, "}") + 1 : 0, tag ? tag : "");
 }
 
 bool doctor_find_servers(struct doctor *d) {
-    if (!reach_first(d))
+    if (!connect_to_first_server(d))
         return false;
     if (is_wrong_url(d)) {
         doctor_report_reached(d);
@@ -140,6 +141,6 @@ bool doctor_find_servers(struct doctor *d) {
     }
     d->is_cluster =
         d->url->topology == ADDRESS_CLUSTER || sync_conn_mode(d->lock_server.conn) == MODE_CLUSTER;
-    set_bell_name(d);
+    set_test_channel_name(d);
     return d->is_cluster ? doctor_check_cluster(d) : doctor_report_reached(d);
 }

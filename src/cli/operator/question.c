@@ -18,7 +18,7 @@ bool question_is_possible(const struct context *ctx) {
 
 /* Reads a line from stdin, and returns DONE if it is "y" or "yes". Input that ends without a
  * newline counts as "no". */
-static enum outcome read_answer(struct loop *loop, const char *otherwise, struct error *why) {
+static enum outcome read_confirmation(struct loop *loop, const char *otherwise, struct error *why) {
     struct pollfd in = {.fd = STDIN_FILENO, .events = POLLIN};
     char line[LINE_BYTES] = "", *end;
     size_t length = 0;
@@ -51,7 +51,7 @@ enum outcome question_ask(struct context *ctx, struct interrupt *interrupt, cons
         return FAILED;
     snprintf(text, sizeof text, "%s [y/N]", question);
     message_question(&ctx->messages, text);
-    return read_answer(&ctx->loop, otherwise, why);
+    return read_confirmation(&ctx->loop, otherwise, why);
 }
 
 int question_end_command(struct context *ctx, struct interrupt *interrupt, enum outcome outcome,

@@ -17,6 +17,6 @@ struct preamble {
     bool may_repeat_cd;
 };
 
-struct preamble preamble_read(const char *path);
+struct preamble preamble_analyze_script(const char *path);
 
 #endif

@@ -82,7 +82,7 @@ static enum stdout_use inspect_process(pid_t pid, const struct stat *output,
             else if (fd > STDERR_FILENO)
                 process->is_settled = false;
         } else if (fd > STDERR_FILENO && S_ISREG(file.st_mode) &&
-                   process->file_count < SHELL_FILES) {
+                   process->file_count < SHELL_MAX_OPEN_FILES) {
             process->files[process->file_count].device = file.st_dev;
             process->files[process->file_count++].inode = file.st_ino;
         }
@@ -100,8 +100,8 @@ static enum stdout_use inspect_process(pid_t pid, const struct stat *output,
 /* Calls inspect_process(), and repeats that for up to SETTLE_MS while the process seems to read
  * `output` but has not settled. A shell also holds the read end briefly while it sets up a
  * pipeline. Only a real reader sleeps with the read end open and the write end closed. */
-static enum stdout_use inspect_when_settled(pid_t pid, const struct stat *output,
-                                            struct shell_process *process) {
+static enum stdout_use inspect_process_until_stable(pid_t pid, const struct stat *output,
+                                                    struct shell_process *process) {
     enum stdout_use use = inspect_process(pid, output, process);
 
     for (int ms = 0; use == USE_READS && !process->is_settled && ms < SETTLE_MS; ms++) {
@@ -116,28 +116,28 @@ static enum stdout_use inspect_when_settled(pid_t pid, const struct stat *output
 
 /* Returns true if `output` may belong to a $(...), which is a pipe or, in ksh93, an unlinked
  * file. */
-static bool may_be_captured(const struct stat *output) {
+static bool may_be_command_substitution(const struct stat *output) {
     return !S_ISCHR(output->st_mode) && !(S_ISREG(output->st_mode) && output->st_nlink);
 }
 
 /* Walks up the ancestors that write to our stdout until it finds the one that reads it, and stores
  * that process in shell->process. If no ancestor reads it, stores the last writer, and returns
  * USE_WRITES. */
-static enum stdout_use find_stdout_reader(struct shell *shell) {
+static enum stdout_use inspect_stdout_consumer(struct shell *shell) {
     struct shell_process *process = &shell->process, parent;
     char path[PROCESS_PATH_BYTES];
     struct stat output;
     enum stdout_use use;
 
-    if (fstat(STDOUT_FILENO, &output) != 0 || !may_be_captured(&output))
+    if (fstat(STDOUT_FILENO, &output) != 0 || !may_be_command_substitution(&output))
         return USE_NONE;
-    use = inspect_when_settled(getppid(), &output, process);
+    use = inspect_process_until_stable(getppid(), &output, process);
     shell->is_indirect = use == USE_NONE; /* the parent may be a filter: follow its stdout */
     if (shell->is_indirect && stat(process_path(path, process->pid, "fd/1"), &output) == 0 &&
-        may_be_captured(&output))
+        may_be_command_substitution(&output))
         use = USE_WRITES;
     for (; use == USE_WRITES; *process = parent) {
-        use = inspect_when_settled(process->parent, &output, &parent);
+        use = inspect_process_until_stable(process->parent, &output, &parent);
         if (use == USE_NONE || use == USE_UNKNOWN)
             return USE_WRITES;
         shell->is_indirect = shell->is_indirect || !process->is_fork;
@@ -154,7 +154,7 @@ static enum outcome error_shell_not_visible(struct error *why) {
 enum outcome shell_find(struct shell *shell, struct error *why) {
     static char **argv, **env;
     struct shell_process *process = &shell->process;
-    enum stdout_use use = find_stdout_reader(shell);
+    enum stdout_use use = inspect_stdout_consumer(shell);
 
     if (use == USE_UNKNOWN || (use != USE_NONE && !process_program(process->pid, process->program)))
         return error_shell_not_visible(why);

@@ -8,7 +8,7 @@
 
 #include "base/outcome.h"
 
-enum { SHELL_FILES = 1024 }; /* a shell may inherit all the log files of a web server */
+enum { SHELL_MAX_OPEN_FILES = 1024 }; /* a shell may inherit all the log files of a web server */
 
 /* Contains no pointers, so that it can be copied to another process. */
 struct shell_process {
@@ -22,7 +22,8 @@ struct shell_process {
     struct {
         dev_t device;
         ino_t inode;
-    } files[SHELL_FILES]; /* the regular files that it has open: its script is among them */
+    } files[SHELL_MAX_OPEN_FILES]; /* the regular files that it has open: its script is among them
+                                    */
     char program[PATH_MAX];
 };
 

@@ -18,7 +18,7 @@ struct abridgement {
     unsigned count, max_columns;
 };
 
-static void split_into_glyphs(struct abridgement *a, const char *text) {
+static void split_into_chars(struct abridgement *a, const char *text) {
     for (a->count = 0; *text && a->count < ABRIDGE_BYTES; a->count++) {
         size_t length = text_utf8_length((const unsigned char *)text);
         struct glyph *glyph = &a->all[a->count];
@@ -41,7 +41,7 @@ static void flag_first_difference(struct abridgement *a, const char *other) {
 
 /* Prints the kept characters, with an ellipsis for each gap, and returns their display width. If
  * `to` is NULL, only measures. */
-static unsigned print_kept_glyphs(FILE *to, const struct abridgement *a) {
+static unsigned print_kept_chars(FILE *to, const struct abridgement *a) {
     unsigned mark_columns, used = 0;
     const char *mark = text_ellipsis(&mark_columns);
 
@@ -60,23 +60,24 @@ static unsigned print_kept_glyphs(FILE *to, const struct abridgement *a) {
 }
 
 /* Keeps the character at index `at` if the result still fits. Returns true if it is kept. */
-static bool try_keep_glyph(struct abridgement *a, unsigned at) {
+static bool keep_char_if_it_fits(struct abridgement *a, unsigned at) {
     if (!a->all[at].is_kept) {
         a->all[at].is_kept = true;
-        a->all[at].is_kept = print_kept_glyphs(NULL, a) <= a->max_columns;
+        a->all[at].is_kept = print_kept_chars(NULL, a) <= a->max_columns;
     }
     return a->all[at].is_kept;
 }
 
-static bool is_word_glyph(const struct glyph *glyph) {
+static bool is_word_char(const struct glyph *glyph) {
     return glyph->length > 1 || isalnum((unsigned char)*glyph->bytes);
 }
 
 static void keep_word(struct abridgement *a, unsigned at) {
-    for (unsigned i = at + 1; i < a->count && is_word_glyph(&a->all[i]) && try_keep_glyph(a, i);
-         i++)
+    for (unsigned i = at + 1;
+         i < a->count && is_word_char(&a->all[i]) && keep_char_if_it_fits(a, i); i++)
         continue;
-    for (unsigned i = at; i > 0 && is_word_glyph(&a->all[i - 1]) && try_keep_glyph(a, i - 1); i--)
+    for (unsigned i = at; i > 0 && is_word_char(&a->all[i - 1]) && keep_char_if_it_fits(a, i - 1);
+         i--)
         continue;
 }
 
@@ -89,7 +90,7 @@ unsigned abridge_print(FILE *to, const char *text, unsigned columns, const char 
         fputs(text, to);
         return used;
     }
-    split_into_glyphs(&a, text);
+    split_into_chars(&a, text);
     a.all[a.count - 1].is_distinctive = strstr(text, "://") != NULL;
     for (unsigned i = 0; i < count; i++)
         if (strcmp(text, others[i]) != 0)
@@ -98,11 +99,11 @@ unsigned abridge_print(FILE *to, const char *text, unsigned columns, const char 
      * similar text, so it matters most. */
     for (unsigned i = a.count; i-- > 0;)
         if (a.all[i].is_distinctive)
-            try_keep_glyph(&a, i);
+            keep_char_if_it_fits(&a, i);
     for (unsigned i = a.count; i-- > 0;)
         if (a.all[i].is_distinctive && a.all[i].is_kept)
             keep_word(&a, i);
-    for (unsigned i = 0; i < a.count && try_keep_glyph(&a, i); i++)
+    for (unsigned i = 0; i < a.count && keep_char_if_it_fits(&a, i); i++)
         continue;
-    return print_kept_glyphs(to, &a);
+    return print_kept_chars(to, &a);
 }

@@ -66,7 +66,7 @@ static void add_stopping_remark(struct row *row, const struct answer *answer, un
     append_remark(row, text);
 }
 
-static void add_grace_remark(struct row *row, const struct answer *answer) {
+static void add_grace_period_remark(struct row *row, const struct answer *answer) {
     size_t kept = strlen(row->remark);
     char text[HOLDER_WHO_BYTES];
 
@@ -154,7 +154,7 @@ static void fill_holder_row(struct row *row, const struct answer *answer,
 /* ---- the last run ---- */
 
 /* Sets HOST and NOTE from `name`, which is a process's token or holder name. */
-static void set_host_and_note(struct row *row, const char *name) {
+static void set_host_and_note_from_token(struct row *row, const char *name) {
     struct token_holder holder = {.host = "-"};
 
     token_read(name, &holder);
@@ -173,7 +173,7 @@ static void set_host_remark(struct row *row, const char *what, const char *name,
     text_printable(row->remark, sizeof row->remark, text);
 }
 
-static void set_death_remark(struct row *row, const struct last_result *history) {
+static void set_holder_died_remark(struct row *row, const struct last_result *history) {
     bool is_pause = last_result_is_expired_pause(history);
 
     set_host_remark(row, is_pause ? "a lease expired" : "died", history->dead, is_pause);
@@ -203,7 +203,7 @@ static void fill_last_run_cells(struct row *row, const struct last_result *histo
     const struct run_result *run = &history->last;
     struct token_holder author;
 
-    set_host_and_note(row, history->has_run ? run->who : "");
+    set_host_and_note_from_token(row, history->has_run ? run->who : "");
     if (history->has_run && token_read(run->by, &author)) /* `by` ended the run: show its reason */
         set_cell(row, NOTE, author.note);
     set_age_cell(row, STARTED, history->has_run ? run->started_ms : 0);
@@ -215,10 +215,10 @@ static void fill_last_run_cells(struct row *row, const struct last_result *histo
 
 static void fill_dead_holder_cells(struct row *row, const struct last_result *history) {
     if (row->form == ROW_PLAIN) {
-        set_death_remark(row, history);
+        set_holder_died_remark(row, history);
         return;
     }
-    set_host_and_note(row, history->dead);
+    set_host_and_note_from_token(row, history->dead);
     set_age_cell(row, STARTED, history->died_since_ms);
     set_cell(row, TOOK, "-");
     set_cell(row, RESULT, last_result_is_expired_pause(history) ? "expired" : "died");
@@ -234,12 +234,12 @@ static void show_current_holder(struct row *row, const struct answer *answer,
     struct token_holder holder = {.pid = 0}, former = {.pid = 0};
 
     token_read(holder_display_token(answer), &holder);
-    set_host_and_note(row, holder_display_token(answer));
+    set_host_and_note_from_token(row, holder_display_token(answer));
     if (row->red_column != RESULT || !token_read(last, &former) ||
         strcmp(former.host, holder.host) == 0)
         return;
     if (history->died)
-        set_death_remark(row, history);
+        set_holder_died_remark(row, history);
     else
         set_host_remark(row, "last run", last, false);
 }
@@ -285,5 +285,5 @@ void row_fill(struct row *row, const struct list *list, const struct scanned_loc
     else
         fill_holder_row(row, &answer, lock);
     add_pause_remark(row, &answer, list->runs);
-    add_grace_remark(row, &answer);
+    add_grace_period_remark(row, &answer);
 }

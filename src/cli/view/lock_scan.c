@@ -158,7 +158,7 @@ static void on_primary_found(void *arg, const char *key) {
  * shards of a proxy. The key begins with the scanned prefix, so that the user's ACL allows it. The
  * number comes before the fixed suffix, because some hash functions distribute keys badly if they
  * differ only at the end. */
-static void add_probe_scan(struct scan_state *s, unsigned number) {
+static void add_shard_discovery_scan(struct scan_state *s, unsigned number) {
     char own[24] = "vlock-list", key[KEY_MAX_BYTES + 1];
     struct shard_scan *shard;
 
@@ -199,7 +199,7 @@ static void adapt_batch_size(struct shard_scan *shard) {
 /* Handles the reply to the first batch of `shard`, and makes it the scan responsible for the server
  * that replied. Returns false if another scan already covers that server. The very first scan also
  * starts the probes for other shards. */
-static bool claim_server(struct scan_state *s, struct shard_scan *shard) {
+static bool assign_server_to_scan(struct scan_state *s, struct shard_scan *shard) {
     for (const struct shard_scan *other = s->first; other; other = other->next) {
         if (!other->is_scanner || other->listing.server != shard->listing.server)
             continue;
@@ -220,7 +220,7 @@ static bool claim_server(struct scan_state *s, struct shard_scan *shard) {
         return true;
     shard->listing.shard = NULL;
     for (unsigned i = 1; shard->listing.server && i < PROBE_KEYS; i++)
-        add_probe_scan(s, i);
+        add_shard_discovery_scan(s, i);
     start_shard_scans(s, shard->next);
     return true;
 }
@@ -245,7 +245,7 @@ static void continue_shard_scan(struct scan_state *s, struct shard_scan *shard) 
 
     if (shard->is_scanner) /* do not time the first batch, which includes connecting */
         adapt_batch_size(shard);
-    else if (!claim_server(s, shard))
+    else if (!assign_server_to_scan(s, shard))
         return;
     shard->scanned = listing->next && scanned < listing->keys ? scanned : listing->keys;
     if (listing->next) {
@@ -394,7 +394,7 @@ static enum outcome handle_replies(struct scan_state *s, struct error *why) {
 static enum outcome run_scan_loop(struct scan_state *s, struct error *why) {
     struct lock_scan *scan = s->scan;
 
-    add_probe_scan(s, 0);
+    add_shard_discovery_scan(s, 0);
     start_shard_scans(s, s->first);
     while (s->no_memory || s->pending_batches || s->pending_peeks || s->peeked < scan->count) {
         int64_t now_ms = clock_now_ms();
