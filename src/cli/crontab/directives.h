@@ -15,8 +15,9 @@ enum crontab_directive {
     DIRECTIVE_UNKNOWN = 8   /* it begins with "vlock:", and is none of the others */
 };
 
-/* Returns the DIRECTIVE_* value of `comment`, which starts at its '#', or 0 for an ordinary
- * comment. Case and blanks are ignored, and an explanation may follow the directive. */
+/* Checks whether `comment`, which starts at its '#', is an instruction to vlock such as "# vlock:
+ * overlap". Returns its DIRECTIVE_* value, or 0 for an ordinary comment. Case and blanks are
+ * ignored, and an explanation may follow the instruction. */
 unsigned crontab_parse_directive_comment(const char *comment);
 
 /* Returns the DIRECTIVE_* bits of all trailing comments on a job's line. */

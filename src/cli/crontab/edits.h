@@ -12,9 +12,9 @@
 struct crontab_edits {
     /* Hashes, to compare two lines. */
     uint64_t lock;       /* NAME, and the options that select its store and prefix */
-    uint64_t once;       /* WHEN */
-    uint64_t work;       /* USER, BEFORE, COMMAND and AFTER */
-    bool is_conditional; /* BEFORE has a command, which may keep vlock from starting */
+    uint64_t once;       /* the value of --once */
+    uint64_t work;       /* the user, the command, and the text around the vlock call */
+    bool is_conditional; /* a command precedes vlock, and may keep it from starting */
     bool runs_outside;   /* a host that skips the job still runs a program or truncates a file */
 };
 

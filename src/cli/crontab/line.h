@@ -20,18 +20,21 @@
 #include "cli/crontab/job.h"
 
 enum crontab_form {
-    CRONTAB_FORM_LOCKS,    /* the job holds its lock while it runs */
-    CRONTAB_FORM_OVERLAPS, /* --overlap: the job claims its period, and runs without the lock */
-    CRONTAB_FORM_OLD       /* as 1.1.0 wrote it: `vlock stop` does not end the job */
+    CRONTAB_FORM_LOCKS, /* the job holds its lock while it runs */
+    /* --overlap: the job is marked as started for this period, and runs without the lock. */
+    CRONTAB_FORM_OVERLAPS,
+    CRONTAB_FORM_OLD /* as 1.1.0 wrote it: `vlock stop` does not end the job */
 };
 
 /* A parsed converted line. The pointers point into its text. A user may have added options, and
  * edited NAME and COMMAND. */
 struct crontab_line {
-    const char *call; /* the start of VLOCK */
+    const char *call; /* where vlock's path begins */
     const char *form_at, *form_end;
-    const char *once_at, *once_end; /* 'WHEN' */
-    const char *tail; /* TAIL; NULL if an edit has changed the form of the line's end */
+    const char *once_at, *once_end; /* start and end of the quoted value of --once */
+    /* The text after the quoted command. NULL if a user has edited the end of the line so that it
+     * is no longer recognised. */
+    const char *tail;
     enum crontab_form form;
     bool hides_store; /* it has --hide-store, which 1.1.0 and 1.2.0 did not write */
     char once[CRONTAB_LINE_MAX + 1];

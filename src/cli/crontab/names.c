@@ -42,7 +42,8 @@ void crontab_name_reserve(struct crontab_names *names, const char *line) {
         stem->number = number;
 }
 
-/* Writes PROGRAM-HASH, and returns its length. */
+/* Writes the job's lock name without any suffix: its program and a hash of its schedule, user and
+ * command, as in backup-3fa2c1. Returns the length of the name. */
 static size_t format_base_lock_name(const struct crontab_job *job, char name[CRONTAB_NAME_BYTES]) {
     char program[SHELL_NAME_BYTES], all[sizeof *job];
     size_t length = 0;

@@ -13,9 +13,11 @@
 
 enum { CRONTAB_NAME_BYTES = 80 };
 
-/* Records that the names PROGRAM-HASH, PROGRAM-HASH-2 and so on, up to `number`, are in use. */
+/* A generated lock name consists of the job's program and a hash of the job, as in backup-3fa2c1.
+ * Identical jobs get a suffix: backup-3fa2c1-2, backup-3fa2c1-3. This struct records the highest
+ * suffix in use for one such base name. */
 struct crontab_base_name {
-    uint64_t key; /* text_hash() of PROGRAM-HASH */
+    uint64_t key; /* text_hash() of the base name */
     unsigned long number;
 };
 

@@ -73,12 +73,12 @@ struct checked_server {
     struct address address;
     char name[ENDPOINT_TEXT_BYTES]; /* HOST:PORT in a cluster or behind Sentinels; else empty */
     struct sync_conn *conn;         /* the connection for plain commands, or NULL */
-    char *info;                     /* its answer to INFO, or NULL */
+    char *info;                     /* the server's reply to INFO, or NULL */
     const char *info_refusal;       /* why INFO lacks a field: "is not permitted" */
-    unsigned refused;               /* enum feature: what the user may not do */
+    unsigned refused;               /* FEATURE_* bits that the server's ACL denies to our user */
     bool knows_replicas;            /* Sentinels or the cluster gave the next two fields */
-    unsigned replicas;              /* including those that are down */
-    unsigned max_replicas;          /* the highest number in any shard */
+    unsigned replicas;              /* number of replicas, including those that are down */
+    unsigned max_replicas;          /* the highest number of replicas in any shard */
 };
 
 enum { ID_BYTES = 64 };
@@ -108,7 +108,7 @@ enum feature {
 
 enum {
     INITIAL_FINDINGS = 80, /* enough for one server */
-    TRY_MS = 1200          /* for a connection and its first answer */
+    TRY_MS = 1200          /* timeout for connecting and receiving the first reply */
 };
 
 struct doctor {
@@ -116,30 +116,34 @@ struct doctor {
     const struct address *url; /* the store under examination: that of `ctx`, or `member` */
     const struct connect_options *connect;
     struct store *store;
-    struct member *member; /* one of `members`, or NULL */
+    struct member *member; /* the quorum member being checked now, or NULL */
     struct member members[ADDRESS_MEMBERS];
-    struct interrupt interrupt;        /* the signal that has stopped doctor */
-    int64_t deadline_ms;               /* all checks end by then (CLOCK_BOOTTIME) */
-    int64_t reply_timeout_ms;          /* as configured; doctor may shorten it in `connect` */
-    int64_t restart_grace_ms;          /* as configured; doctor sets it to 0 in `connect` */
-    struct checked_server lock_server; /* has the test lock; no `conn` for a directory */
-    struct checked_server *server;     /* `lock_server`, another primary, or a replica */
-    const char *subject;               /* the server that new findings name, or NULL */
-    bool is_cluster;                   /* by its URL, or by the greeting of its server */
-    bool missed_server;                /* a primary or a member was not examined */
-    struct endpoint *other_primaries;  /* of a cluster, without `lock_server` */
+    struct interrupt interrupt; /* the signal that has stopped doctor */
+    int64_t deadline_ms;        /* all checks end by then (CLOCK_BOOTTIME) */
+    int64_t reply_timeout_ms;   /* as configured; doctor may shorten it in `connect` */
+    int64_t restart_grace_ms;   /* as configured; doctor sets it to 0 in `connect` */
+    /* The server that stores doctor's test lock. Its `conn` is NULL if the store is a directory. */
+    struct checked_server lock_server;
+    /* The server being checked now: `lock_server`, another primary, or a replica. */
+    struct checked_server *server;
+    const char *subject;              /* the server that new findings name, or NULL */
+    bool is_cluster;                  /* the URL or the server's HELLO reply says it is a cluster */
+    bool missed_server;               /* a primary or a member was not examined */
+    struct endpoint *other_primaries; /* a cluster's primaries, except `lock_server` */
     unsigned other_count;
     struct standby *standbys;
     unsigned standby_count;
     const struct endpoint *chosen_sentinel; /* a Sentinel that names `lock_server` */
-    struct node_ids node_ids;               /* of the cluster */
-    char name[40];                          /* of the test lock */
+    struct node_ids node_ids;               /* the IDs of the cluster's nodes */
+    char name[40];                          /* the name of the test lock */
     char key[KEY_MAX_BYTES + 1];
-    struct store_lock *lock;                 /* the test lock */
-    char test_channel[STORE_LEFTOVER_BYTES]; /* a channel of doctor's own, in the slot of `key` */
+    struct store_lock *lock; /* the test lock */
+    /* A pub/sub channel that only doctor uses. In a cluster it is in the same hash slot as
+     * `key`. */
+    char test_channel[STORE_LEFTOVER_BYTES];
     unsigned count, capacity;
-    struct finding *findings; /* `first_findings`, until that is full */
-    struct finding *last;     /* the newest; invalid once findings are removed */
+    struct finding *findings; /* points to `first_findings` until that array is full */
+    struct finding *last;     /* the newest finding; invalid once findings are removed */
     struct finding first_findings[INITIAL_FINDINGS];
 };
 
@@ -189,8 +193,8 @@ int64_t doctor_cleanup_deadline_ms(const struct doctor *d);
 void doctor_examine(struct doctor *d, struct options *options, struct config *config,
                     const struct startup_state *found);
 
-void doctor_check_machine(struct doctor *d);   /* program, kernel */
-void doctor_check_directory(struct doctor *d); /* directory, once the store is open */
+void doctor_check_machine(struct doctor *d);   /* runs the checks `program` and `kernel` */
+void doctor_check_directory(struct doctor *d); /* call it after the store is open */
 
 /* Finds d->lock_server and, in a cluster, d->other_primaries. Returns false, with a finding, if
  * d->lock_server cannot be used at all. */
@@ -200,8 +204,9 @@ bool doctor_find_servers(struct doctor *d);
 void doctor_select_server(struct doctor *d, const struct endpoint *endpoint,
                           enum address_trust trust);
 
-/* Disconnects from d->server, and names it after `endpoint`, which is NULL for a single server. The
- * caller sets d->server->address. */
+/* Closes the connection in d->server, clears what doctor has learned about that server, and sets
+ * d->server->name from `endpoint`. `endpoint` is NULL for a single server. The caller sets
+ * d->server->address. */
 void doctor_reset_server_state(struct doctor *d, const struct endpoint *endpoint);
 
 /* Sends PING to d->server, up to `tries` times. Any reply, even an error, is DONE. */
@@ -261,7 +266,8 @@ void doctor_close_member(struct doctor *d);
  * locks. */
 bool doctor_check_quorum(struct doctor *d);
 
-/* Counts the locks that each member lacks. */
+/* For a quorum store: compares the locks on its servers, and reports how many locks each server is
+ * missing. Changes nothing. */
 void doctor_check_members_for_missing_locks(struct doctor *d);
 
 void doctor_check_server(struct doctor *d);

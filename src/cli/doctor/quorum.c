@@ -138,7 +138,7 @@ static bool report_missing_locks(struct doctor *d, const struct repair *repair, 
 }
 
 void doctor_check_members_for_missing_locks(struct doctor *d) {
-    static struct repair repair; /* large */
+    static struct repair repair; /* static, because it is too large for the stack */
     unsigned count = d->ctx.address.member_count, reported = 0;
     char uncovered[UNCOVERED_BYTES];
     enum outcome outcome;

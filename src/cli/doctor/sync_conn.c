@@ -10,7 +10,7 @@
 #include "wire/server_error.h"
 #include "wire/wire.h"
 
-enum { SERIAL_SELECT, SERIAL_COMMAND }; /* the serials of the commands */
+enum { SERIAL_SELECT, SERIAL_COMMAND }; /* numbers that match replies to commands */
 
 struct sync_conn {
     struct wire *wire;
@@ -237,7 +237,8 @@ static enum outcome send_command_and_wait(struct sync_conn *conn, const char *co
         send_command(conn, words);
     while ((outcome = handle_events(conn, words, answer, why)) == PENDING) {
         if (sleep_until(conn, deadline_ms) == WAKE_STOP) {
-            wire_disconnect(conn->wire); /* its answer may still come */
+            /* Otherwise a late reply could be taken for the next one. */
+            wire_disconnect(conn->wire);
             return error_set(why, STOPPED, EXIT_UNREACHABLE, "stopped");
         }
         if (clock_now_ms() < deadline_ms)

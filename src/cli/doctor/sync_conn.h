@@ -28,7 +28,7 @@ enum outcome sync_conn_command(struct sync_conn *conn, const char *const words[]
 /* What a reply shows about the user's permission to run the command. */
 enum permission {
     PERMISSION_GRANTED,    /* the user may run it, even if the server could not carry it out now */
-    PERMISSION_DENIED,     /* by an ACL, or because the client has not logged in */
+    PERMISSION_DENIED,     /* denied by an ACL, or because the client has not logged in */
     PERMISSION_NO_COMMAND, /* the server, or a proxy, has no such command */
     PERMISSION_UNCLEAR     /* there was no answer, or one that vlock does not know */
 };

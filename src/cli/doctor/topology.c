@@ -9,7 +9,8 @@
 #include "cli/doctor/sync_conn.h"
 #include "lock/lock_poll.h"
 
-enum { STORES = 3 }; /* doctor's own, and those of the two clients of the test lock */
+/* doctor opens the store once for itself, and once for each of the two test clients. */
+enum { STORES = 3 };
 
 /* Returns why d->server, a host of a +cluster URL, cannot be used to find the cluster; or NULL if
  * it can. */

@@ -14,9 +14,9 @@
 enum {
     /* Maximum number of targets in progress, not counting those that wait for a holder. */
     MAX_ACTIVE = 64,
-    MIN_REPLY_WAIT_MS =
-        /* Allow this long after the store's last reply, even if -w has expired. */
-    500,
+    /* A request may wait for its reply until this long after the store's most recent reply, even if
+     * the deadline of -w has passed. */
+    MIN_REPLY_WAIT_MS = 500,
     STOP_GRACE_MS = 2000
 };
 

@@ -23,7 +23,7 @@ struct target {
     struct lock lock;
     char *key;
     batch_step *step; /* handles the next event; NULL if the target is not in progress */
-    bool waits;       /* see batch_set_waiting() */
+    bool waits;       /* the target is waiting for the lock's holder */
     bool has_ended;
 };
 
@@ -31,17 +31,17 @@ struct batch {
     struct context ctx;
     struct interrupt interrupt;
     struct progress progress; /* the command calls progress_begin() and progress_end() */
-    const char *pattern;      /* of --match, or NULL */
+    const char *pattern;      /* the pattern of --match, or NULL */
     bool is_plural;           /* there is a pattern, or more than one NAME */
     bool is_stopped;          /* the command was interrupted, as by a signal */
-    int64_t deadline_ms;      /* of -w, as for lock_acquire(); the command sets it */
+    int64_t deadline_ms;      /* the deadline of -w, as for lock_acquire(); set by the command */
     int64_t last_reply_ms;    /* when the store last replied */
     struct target **targets;  /* in the order of their names */
     unsigned count, open, waiting;
     int status; /* exit status of the first failure; any other failure replaces EXIT_BUSY */
 };
 
-/* Begins the command, as context_open() does. *batch must be all zero. */
+/* Initializes *batch, which must be zeroed, and validates the lock names or the --match pattern. */
 enum outcome batch_open(struct batch *batch, const struct options *options,
                         const struct startup_state *found, struct error *why);
 

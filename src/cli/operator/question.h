@@ -21,8 +21,9 @@ bool question_is_possible(const struct context *ctx);
 enum outcome question_ask(struct context *ctx, struct interrupt *interrupt, const char *question,
                           const char *otherwise, struct error *why);
 
-/* Ends the command like context_end(). If `outcome` is STOPPED, kills the process with the signal
- * that interrupted it instead. */
+/* Closes the context, and returns the exit status. Prints `why` after a failure. If `outcome` is
+ * STOPPED, prints nothing and returns the status for the signal in *interrupt; a SIGINT is raised
+ * again. */
 int question_end_command(struct context *ctx, struct interrupt *interrupt, enum outcome outcome,
                          const struct error *why);
 

@@ -23,26 +23,26 @@
 struct revocation {
     /* The caller sets these four members, and zeroes all others. */
     enum request_kind kind; /* REQ_BREAK or REQ_STOP */
-    const char *verb;       /* "break" */
-    const char *done;       /* "broken" */
+    const char *verb;       /* the action, for messages, such as "break" */
+    const char *done;       /* its past participle, such as "broken" */
     const char *risk;       /* the consequence that revocation_confirm() warns of */
 
     struct context ctx;
-    int64_t deadline_ms; /* `stop`: see acquire/deadline.h */
+    int64_t deadline_ms; /* for `vlock stop`: when to give up; see acquire/deadline.h */
     struct interrupt interrupt;
     uint64_t fence;               /* --fence; 0: not given */
     char by[TOKEN_MAX_BYTES + 1]; /* a token that identifies this process, with the note */
     bool has_note;                /* the note is the user's, not a generated one */
     struct answer seen;           /* the holder that was chosen; ttl_ms 0: the lock is free */
     char description[HOLDER_BYTES + 128]; /* `seen` as text for messages */
-    struct holding
-        other_slots[RUN_LOCKS_MAX]; /* `stop`: the other slots of that holder's run (--take) */
+    /* For `vlock stop`: the other semaphore slots that the same `vlock run` holds. */
+    struct holding other_slots[RUN_LOCKS_MAX];
     unsigned other_slot_count;
-    bool may_be_lost; /* `stop`: a restart or a failover may have lost the stop marker */
-    bool
-        /* `break` ends only a grace period and removes no holder, because the lock is free or has
-         * several holders. */
-        grace_only;
+    /* For `vlock stop`: a server restart or failover may have lost the stop request. */
+    bool may_be_lost;
+    /* `vlock break` ends only a grace period and removes no holder, because the lock is free or has
+     * several holders. */
+    bool grace_only;
 };
 
 enum outcome revocation_open(struct revocation *rev, const struct options *options,

@@ -5,6 +5,7 @@
 
 #include <stdbool.h>
 
+/* What the lines of a script above `eval "$(vlock script ...)"` do. */
 struct preamble {
     bool has_interpreter; /* the file begins with #! */
     /* The eval line was found, and nothing above it can change the arguments or the directory, or

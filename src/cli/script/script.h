@@ -26,16 +26,18 @@
 #define SCRIPT_NO_DIRECTORY \
     "cannot tell in which directory the script began: put the line above cd, or " SCRIPT_USE_RUN
 
-/* If *argv is the `script --resume` command line of step 2, replaces *argv and the environment with
- * those saved in step 1. Otherwise does nothing. FAILED/71 if they cannot be loaded. */
+/* If *argv is the `script --resume` command line that the shell has started with exec, replaces
+ * *argv and the environment with those that the vlock in the script's eval line has saved.
+ * Otherwise does nothing. FAILED/71 if they cannot be loaded. */
 enum outcome script_resume(char ***argv, struct error *why);
 
-/* Returns true if this process has replaced the script's shell (step 2 above). */
+/* Returns true if this process is the `vlock script --resume` that the script's shell has started
+ * with exec, in order to run the script again under the lock. */
 bool script_is_resumed(void);
 
 /* Prints shell code that exits the script with `status`, or returns an interactive shell to its
- * prompt. Does nothing in step 2. Call it before printing the error message: with 2>&1, the message
- * then follows the final `#`, and is not executed. */
+ * prompt. Does nothing if vlock has already replaced the shell with exec. Call it before printing
+ * the error message: with 2>&1, the message then follows the final `#`, and is not executed. */
 void script_print_failure(int status);
 
 /* Call before printing help or the version. If a shell may be about to eval our output, prints code

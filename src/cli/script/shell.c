@@ -175,7 +175,9 @@ enum outcome shell_find(struct shell *shell, struct error *why) {
     shell->env = env = words_read(process_open(process->pid, "environ"));
     if (!argv || !*argv || !env)
         return error_shell_not_visible(why);
-    if (*env && !**env) /* ksh93 has overwritten its cmdline and environ */
+    /* An empty first environment string means that ksh93 has overwritten its arguments and
+     * environment in /proc. Set is_fork, so that the restart does not rely on them. */
+    if (*env && !**env)
         process->is_fork = true;
     return DONE;
 }

@@ -8,12 +8,14 @@
 
 #include "base/outcome.h"
 
-enum { SHELL_MAX_OPEN_FILES = 1024 }; /* a shell may inherit all the log files of a web server */
+/* The maximum number of a shell's open files that are recorded. The limit is high because a shell
+ * that a web server starts may inherit all of the server's log files. */
+enum { SHELL_MAX_OPEN_FILES = 1024 };
 
 /* Contains no pointers, so that it can be copied to another process. */
 struct shell_process {
     pid_t pid, parent;
-    bool is_settled; /* it is asleep, and is not in the middle of setting up a pipe */
+    bool is_settled; /* the process is asleep, and is not setting up a pipe */
     /* The process has forked without an exec, so /proc shows its parent's arguments and
      * environment. It is a subshell, or a fork of bash or ksh that runs a script without a #!
      * line. */
@@ -22,8 +24,7 @@ struct shell_process {
     struct {
         dev_t device;
         ino_t inode;
-    } files[SHELL_MAX_OPEN_FILES]; /* the regular files that it has open: its script is among them
-                                    */
+    } files[SHELL_MAX_OPEN_FILES]; /* the shell's open regular files, including its script */
     char program[PATH_MAX];
 };
 

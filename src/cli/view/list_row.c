@@ -153,7 +153,8 @@ static void fill_holder_row(struct row *row, const struct answer *answer,
 
 /* ---- the last run ---- */
 
-/* Sets HOST and NOTE from `name`, which is a process's token or holder name. */
+/* Sets the cells HOST and NOTE to the host and the note that are encoded in `name`. `name` is the
+ * token or the holder name of a process, not a lock name. */
 static void set_host_and_note_from_token(struct row *row, const char *name) {
     struct token_holder holder = {.host = "-"};
 
@@ -204,7 +205,7 @@ static void fill_last_run_cells(struct row *row, const struct last_result *histo
     struct token_holder author;
 
     set_host_and_note_from_token(row, history->has_run ? run->who : "");
-    if (history->has_run && token_read(run->by, &author)) /* `by` ended the run: show its reason */
+    if (history->has_run && token_read(run->by, &author)) /* an operator ended the run: show why */
         set_cell(row, NOTE, author.note);
     set_age_cell(row, STARTED, history->has_run ? run->started_ms : 0);
     set_duration_cell(row, TOOK, history->has_run, run->duration_ms);

@@ -154,10 +154,10 @@ static void on_primary_found(void *arg, const char *key) {
     add_shard_scan(s, key, MIN_BATCH_KEYS);
 }
 
-/* Adds a scan that is routed by a made-up key; different values of `number` may reach different
- * shards of a proxy. The key begins with the scanned prefix, so that the user's ACL allows it. The
- * number comes before the fixed suffix, because some hash functions distribute keys badly if they
- * differ only at the end. */
+/* Adds a scan that tries to discover another shard behind a proxy. A proxy chooses the shard by the
+ * key of a request, so each scan sends a dummy key that contains `number`. The key begins with the
+ * scanned prefix, so that the user's ACL allows it. The number comes before the fixed suffix,
+ * because some hash functions distribute keys badly if they differ only at the end. */
 static void add_shard_discovery_scan(struct scan_state *s, unsigned number) {
     char own[24] = "vlock-list", key[KEY_MAX_BYTES + 1];
     struct shard_scan *shard;
@@ -203,7 +203,8 @@ static bool assign_server_to_scan(struct scan_state *s, struct shard_scan *shard
     for (const struct shard_scan *other = s->first; other; other = other->next) {
         if (!other->is_scanner || other->listing.server != shard->listing.server)
             continue;
-        /* Two scans reached one primary: a slot has moved, so a primary is missed. */
+        /* Two scans have reached the same primary. So a hash slot has moved, and another primary
+         * will not be scanned. */
         if (s->has_cluster_map)
             error_set(&s->scan->missing, FAILED, EXIT_UNREACHABLE,
                       "slots of the cluster moved during the scan: retry");
@@ -323,8 +324,9 @@ static void free_peek(struct peek_request *peek) {
     peek->holders = NULL;
 }
 
-/* Stores the reply to a peek in its lock. For a group with several holders, first sends a second
- * peek that lists them. Returns false if the whole scan must fail. */
+/* Saves the reply to a state query (peek) in the lock's struct scanned_lock. If the lock has
+ * several holders, first sends a second query that lists them. Returns false if the whole scan must
+ * fail. */
 static bool on_peek_reply(struct scan_state *s, struct peek_request *peek,
                           const struct store_event *event) {
     struct scanned_lock *lock_found = peek->lock_found;
@@ -337,7 +339,9 @@ static bool on_peek_reply(struct scan_state *s, struct peek_request *peek,
     if (event->outcome != DONE)
         return record_missing_primary(s, &event->why) ||
                s->scan->on_error(s->scan->arg, lock_found->key, &event->why);
-    if (!has_holders && event->answer.holding > 1) { /* any holder may be a stop marker */
+    /* If the lock has several holders, list them with a second request, to count how many of them
+     * `vlock stop` is stopping. */
+    if (!has_holders && event->answer.holding > 1) {
         peek->holders = calloc(REPORT_LISTED, sizeof *peek->holders);
         s->no_memory = s->no_memory || !peek->holders;
         if (peek->holders)
@@ -346,7 +350,7 @@ static bool on_peek_reply(struct scan_state *s, struct peek_request *peek,
     }
     lock_found->stopping = stopping;
     lock_found->answer = holder_pack(&event->answer);
-    /* A fence shows that a vlock has acquired the key since the scan, so it is a lock. */
+    /* Only vlock gives a key a fencing number, so a key that has one by now is certainly a lock. */
     lock_found->string = lock_found->string && !event->answer.fence;
     if (s->scan->histories)
         lock_found->history = last_result_pack(&peek->history);

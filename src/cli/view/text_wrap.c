@@ -49,8 +49,9 @@ static enum break_cost break_cost_at(const char *text, size_t at) {
     return isdigit(next) ? COST_PHRASE : base_cost;
 }
 
-/* Returns how many bytes of `text` to print on a line of `room` columns: all if they fit, otherwise
- * up to the last space with the lowest break cost. Returns 0 if not even one word fits. */
+/* Returns how many bytes of `text` to print on a line of `room` columns. If the text does not fit,
+ * breaks it at the last suitable space. A space within a phrase such as "pid 7", or within a date
+ * and time, is used only if there is no better one. Returns 0 if not even one word fits. */
 static size_t find_line_break(const char *text, unsigned room) {
     unsigned used;
     size_t max_bytes = text_fit(text, room, &used);
@@ -141,8 +142,8 @@ void text_wrap_printf(const struct text_wrap *wrap, const char *lead, const char
     free(safe);
 }
 
-/* The `carry` callback of struct messages: writes a message to stderr, wrapped. Returns false if it
- * wrote nothing. Preserves the last byte, because a prompt ends with a space instead of a
+/* The `forward` callback of struct messages: writes a message to stderr, wrapped. Returns false if
+ * it wrote nothing. Preserves the last byte, because a prompt ends with a space instead of a
  * newline. */
 static bool wrap_message(const void *by, const char *bytes, size_t length, bool needed) {
     static const char lead[] = "vlock: ";
