@@ -26,7 +26,7 @@ int64_t clock_after(int64_t start_ms, int64_t span_ms);
 
 /* Adds jitter to a backoff: returns a random time between half of the given time and all of it, at
  * least 1 ms. Clients that fail at the same moment then do not all retry at the same moment. */
-int64_t clock_jitter_ms(int64_t pause_ms);
+int64_t clock_randomize_delay_ms(int64_t pause_ms);
 
 /* Returns the earlier of two instants. */
 int64_t clock_earlier(int64_t a_ms, int64_t b_ms);

@@ -52,7 +52,7 @@ static size_t format_json_line(const struct messages *messages, char whole[LINE_
     char name[6 * NAME_MAX_BYTES + JSON_MIN_BYTES], status[64] = "";
     size_t room, length;
 
-    json_write(name, sizeof name, messages->name);
+    json_string_to_buffer(name, sizeof name, messages->name);
     if (line->why)
         snprintf(status, sizeof status, ",\"status\":%d,\"error\":\"%s\"", line->status,
                  exit_status_name(line->why->status));
@@ -62,7 +62,7 @@ static size_t format_json_line(const struct messages *messages, char whole[LINE_
     if (length + MIN_TEXT_BYTES + strlen(members) + sizeof "}" > LINE_BYTES)
         members = "";
     room = LINE_BYTES - length - strlen(members) - sizeof "}";
-    length += json_write(whole + length, room, line->text);
+    length += json_string_to_buffer(whole + length, room, line->text);
     return (size_t)(stpcpy(stpcpy(whole + length, members), "}") - whole);
 }
 
@@ -151,7 +151,7 @@ void message_store_event(void *messages, const char *text) {
     message_event(messages, "%s", text);
 }
 
-void message_wire(void *messages, const char *text) {
+void message_protocol_trace(void *messages, const char *text) {
     const struct messages *to = messages;
 
     if (to->verbose > 1)
@@ -166,12 +166,12 @@ unsigned message_format_to_width(const struct messages *messages, char *line, si
     size_t length;
 
     format_text_line(messages, whole, text);
-    length = text_fit(whole, columns, &used);
+    length = text_fit_columns(whole, columns, &used);
     while (length + DOTS >= size) /* the text fits the columns, but not the buffer */
-        length = text_fit(whole, --columns, &used);
+        length = text_fit_columns(whole, --columns, &used);
     if (whole[length] && columns > DOTS) {
         dots = DOTS;
-        length = text_fit(whole, columns - dots, &used);
+        length = text_fit_columns(whole, columns - dots, &used);
     }
     memcpy(line, whole, length);
     memset(line + length, '.', dots);

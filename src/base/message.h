@@ -60,9 +60,10 @@ void message_event(const struct messages *messages, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
 /* Callbacks for struct connect_options. message_store_event() prints `text` with -v, and
- * message_wire() prints a line of the protocol trace with -vv. `messages` is a struct messages. */
+ * message_protocol_trace() prints a line of the protocol trace with -vv. `messages` is a struct
+ * messages. */
 void message_store_event(void *messages, const char *text);
-void message_wire(void *messages, const char *text);
+void message_protocol_trace(void *messages, const char *text);
 
 /* Formats `text` as a message, with the "vlock: NAME: " prefix, into `line` (`size` bytes).
  * Truncates it to `columns` terminal columns, and returns the number of columns that it

@@ -51,7 +51,7 @@ static bool is_min_max_pair(const char *typed, const char *candidate) {
            (strncmp(typed, "max-", 4) == 0 && strncmp(candidate, "min-", 4) == 0);
 }
 
-void nearest_try(struct nearest *nearest, const char *candidate) {
+void nearest_try_candidate(struct nearest *nearest, const char *candidate) {
     size_t length = strlen(candidate);
     unsigned found;
 

@@ -1,7 +1,7 @@
 /* nearest.h - finds the word that the user probably meant to type.
  *
  *     struct nearest nearest = {.typed = "aquire", .length = 6};
- *     for each candidate: nearest_try(&nearest, candidate);
+ *     for each candidate: nearest_try_candidate(&nearest, candidate);
  *     nearest.best: "acquire", or NULL
  *
  * A candidate is close if its Damerau-Levenshtein distance (letters missing, added or changed,
@@ -20,6 +20,6 @@ struct nearest {
 };
 
 /* Makes `candidate` the best one if it is close, and closer than the best one before. */
-void nearest_try(struct nearest *nearest, const char *candidate);
+void nearest_try_candidate(struct nearest *nearest, const char *candidate);
 
 #endif

@@ -31,7 +31,7 @@ static int hex_value(char c) {
     return -1;
 }
 
-size_t text_utf8_length(const unsigned char *s) {
+size_t text_utf8_char_length(const unsigned char *s) {
     size_t length = s[0] < 0x80 ? 1 : s[0] < 0xe0 ? 2 : s[0] < 0xf0 ? 3 : 4;
     unsigned char low = s[0] == 0xe0 ? 0xa0 : s[0] == 0xf0 ? 0x90 : 0x80;
     unsigned char high = s[0] == 0xed ? 0x9f : s[0] == 0xf4 ? 0x8f : 0xbf;
@@ -52,7 +52,7 @@ bool text_is_utf8(const char *s) {
     size_t length = 1;
 
     while (*at && length > 0) {
-        length = text_utf8_length(at);
+        length = text_utf8_char_length(at);
         at += length;
     }
     return length > 0;
@@ -91,7 +91,7 @@ static bool is_invisible(uint32_t point) {
  * it as a C1 control character. */
 bool text_has_invisible(const char *text) {
     for (const unsigned char *s = (const unsigned char *)text; *s;) {
-        size_t length = text_utf8_length(s);
+        size_t length = text_utf8_char_length(s);
 
         if (length ? is_invisible(text_code_point(s, length)) : *s >= 0x80 && *s <= 0x9f)
             return true;
@@ -108,7 +108,7 @@ size_t text_escape(char *to, size_t size, const char *from, bool utf8) {
     if (size == 0)
         return 0;
     while (*s) {
-        size_t length = text_utf8_length(s);
+        size_t length = text_utf8_char_length(s);
         bool plain = length == 1 || (length > 1 && utf8);
         size_t bytes = plain ? length : 1; /* these are all copied, or all escaped */
 
@@ -178,13 +178,13 @@ static unsigned display_width(uint32_t point) {
     return 2;
 }
 
-size_t text_fit(const char *text, unsigned columns, unsigned *used) {
+size_t text_fit_columns(const char *text, unsigned columns, unsigned *used) {
     size_t at = 0;
 
     *used = 0;
     while (text[at]) {
         const unsigned char *next = (const unsigned char *)text + at;
-        size_t length = text_utf8_length(next);
+        size_t length = text_utf8_char_length(next);
         unsigned width = length ? display_width(text_code_point(next, length)) : 1;
 
         if (*used + width > columns)

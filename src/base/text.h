@@ -9,12 +9,13 @@
 /* Returns the length in bytes of the UTF-8 sequence at `s`, or 0 if there is none. Overlong forms,
  * surrogates and code points over U+10FFFF are not UTF-8 (RFC 3629, section 4). Never reads past a
  * NUL. */
-size_t text_utf8_length(const unsigned char *s);
+size_t text_utf8_char_length(const unsigned char *s);
 
 /* Returns true if all of `s` is UTF-8. */
 bool text_is_utf8(const char *s);
 
-/* Returns the code point of the UTF-8 sequence at `s`. `length` comes from text_utf8_length(). */
+/* Returns the code point of the UTF-8 sequence at `s`. `length` comes from text_utf8_char_length().
+ */
 uint32_t text_code_point(const unsigned char *s, size_t length);
 
 /* Copies `from` into `to` in a form that is safe to show. It writes each byte of these as \xHH:
@@ -44,7 +45,7 @@ const char *text_ellipsis(unsigned *columns);
 
 /* Returns how many bytes of `text`, which is safe to show, fit into `columns` columns of a
  * terminal, in whole characters. *used: how many columns they take. */
-size_t text_fit(const char *text, unsigned columns, unsigned *used);
+size_t text_fit_columns(const char *text, unsigned columns, unsigned *used);
 
 /* Returns true if `s` holds a control character (0x01 to 0x1f, 0x7f). */
 bool text_has_control(const char *s);

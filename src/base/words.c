@@ -24,7 +24,7 @@ static char **split_at_nuls(const char *bytes, size_t length) {
     return words;
 }
 
-char **words_read(int fd) {
+char **words_read_nul_separated(int fd) {
     size_t length = 0, room = 0;
     char *bytes = NULL, **words;
     ssize_t got = -1;

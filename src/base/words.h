@@ -4,7 +4,7 @@
 
 /* Reads `fd` to its end, and closes it. Returns the strings as a NULL-terminated array, which one
  * free() releases. Returns NULL with errno on failure, or if `fd` is -1. */
-char **words_read(int fd);
+char **words_read_nul_separated(int fd);
 
 /* Returns the value of the variable `name` in the environment `words`, or NULL. Ignores the part of
  * `name` from a '=' on. */

@@ -26,7 +26,7 @@ const char *workflow_find_line_marker(const char *line) {
     const unsigned char *s = (const unsigned char *)line;
     size_t length;
 
-    while ((length = text_utf8_length(s)) > 0 && is_space(text_code_point(s, length)))
+    while ((length = text_utf8_char_length(s)) > 0 && is_space(text_code_point(s, length)))
         s += length;
     return s[0] == ':' && s[1] == ':' ? (const char *)s : NULL;
 }

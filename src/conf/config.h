@@ -42,7 +42,7 @@ struct config {
 enum outcome config_load(struct config *config, struct options *options, struct error *why);
 
 /* Validates only the file `named`, including all its profiles. Fails as config_load() does. */
-enum outcome config_check(const char *named, struct error *why);
+enum outcome config_validate_file(const char *named, struct error *why);
 
 /* Zeroes and frees what config_load() has read. */
 void config_free(struct config *config);

@@ -120,7 +120,7 @@ enum outcome map_merge_sources(const struct options *options, const struct url_s
     while ((next = find_next_weaker_map(options, scope, next.level)).value) {
         char *stronger = sum;
 
-        if (settings_check(OPT_MAP_ADDRESS, &next, why) != DONE) {
+        if (settings_validate_value(OPT_MAP_ADDRESS, &next, why) != DONE) {
             free(sum);
             return FAILED;
         }

@@ -22,7 +22,7 @@ bool map_address(const char *map, struct endpoint *server);
 /* Merges the maps from the configuration files that apply to `scope`, the environment variable and
  * the command line. For each FROM, only the highest-precedence source counts. The caller frees
  * *map, which is NULL if there are no pairs. Unless `sources` is NULL, writes the names of the
- * sources there. Fails as settings_check() does. */
+ * sources there. Fails as settings_validate_value() does. */
 enum outcome map_merge_sources(const struct options *options, const struct url_scope *scope,
                                char **map, char sources[SETTING_SOURCE_BYTES], struct error *why);
 

@@ -36,12 +36,12 @@ static bool is_needed_joiner_or_selector(uint32_t before, uint32_t point, unsign
     return (point == 0x200c || point == 0x200d) && before >= 0x600 && next >= 0x80;
 }
 
-const char *stray_invisible(const char *value) {
+const char *stray_describe_invisible(const char *value) {
     const unsigned char *at = (const unsigned char *)value;
     uint32_t before = 0;
 
     while (*at) {
-        size_t length = text_utf8_length(at);
+        size_t length = text_utf8_char_length(at);
         uint32_t point = length ? text_code_point(at, length) : 0;
         char character[5];
 
@@ -83,7 +83,7 @@ static bool begins_with_curly_quote(const char *value) {
            (unsigned char)value[2] <= 0x9f;
 }
 
-const char *stray_bytes(const char *value) {
+const char *stray_describe_any(const char *value) {
     size_t length = strlen(value);
     char first = *value, last = length ? value[length - 1] : '\0';
 
@@ -96,5 +96,5 @@ const char *stray_bytes(const char *value) {
         if (first == strays[i].byte)
             return strays[i].at_beginning;
     }
-    return has_comment(value) ? STRAY_COMMENT : stray_invisible(value);
+    return has_comment(value) ? STRAY_COMMENT : stray_describe_invisible(value);
 }

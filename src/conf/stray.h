@@ -14,10 +14,10 @@
 #define STRAY_COMMENT "has what looks like a comment: remove the comment"
 
 /* Checks for every kind of stray character. */
-const char *stray_bytes(const char *value);
+const char *stray_describe_any(const char *value);
 
 /* Checks only for what an editor does not show: invisible non-ASCII characters, decomposed letters,
  * and invalid UTF-8. */
-const char *stray_invisible(const char *value);
+const char *stray_describe_invisible(const char *value);
 
 #endif

@@ -127,8 +127,8 @@ static enum outcome parse_request_options(const struct session *s, const struct 
 
     out->files = s->set->files;
     if (outcome != DONE && out->unknown)
-        hint_option(out, row->bit, why);
-    if (outcome != DONE || options_check(out, row->name, row->bit, why) != DONE)
+        hint_unknown_option(out, row->bit, why);
+    if (outcome != DONE || options_reject_unsupported(out, row->name, row->bit, why) != DONE)
         return FAILED;
     if (out->operand_count != row->operands)
         return error_set(why, FAILED, EXIT_USAGE, "usage: ID %s", row->usage);

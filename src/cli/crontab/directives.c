@@ -33,7 +33,7 @@ static bool is_misspelt_directive(const char *words) {
         if (isalpha((unsigned char)*words))
             letters[nearest.length++] = (char)tolower((unsigned char)*words);
     for (size_t i = 0; i < sizeof directives / sizeof *directives; i++)
-        nearest_try(&nearest, directives[i]);
+        nearest_try_candidate(&nearest, directives[i]);
     return nearest.best != NULL;
 }
 

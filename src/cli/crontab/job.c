@@ -144,8 +144,9 @@ static enum outcome read_schedule(const char **at, bool system, struct crontab_j
     bool is_whole = crontab_copy_schedule(*at, job->when);
 
     *at = crontab_skip_schedule(*at);
-    if (stray_invisible(job->when))
-        return error_set(why, FAILED, EXIT_DATA, "its schedule %s", stray_invisible(job->when));
+    if (stray_describe_invisible(job->when))
+        return error_set(why, FAILED, EXIT_DATA, "its schedule %s",
+                         stray_describe_invisible(job->when));
     if (!is_whole || !text_is_plain(job->when, " *?,-/@#~"))
         return refuse_job(why,
                           "it does not begin with a schedule: write five fields, or a name such "

@@ -122,7 +122,7 @@ static enum outcome find_store(struct crontab_setup *setup, const struct job_set
                          "the jobs would find no store, so each host would run them: add -u URL, "
                          "or write 'url = URL' into " CONFIG_OF_SYSTEM " on each host; VLOCK_URL "
                          "is not enough, because BusyBox's cron does not pass it on");
-    if (settings_check(OPT_URL, &url, why) != DONE ||
+    if (settings_validate_value(OPT_URL, &url, why) != DONE ||
         address_parse(url.value, &address, why) != DONE)
         return FAILED;
     outcome = settings_min_replicas(&job->options, &address, &(unsigned){0}, why);
@@ -157,7 +157,7 @@ static enum outcome write_option(FILE *to, enum option option, const char *value
     fprintf(to, " %s", source);
     if (!row->argument)
         return DONE;
-    if (settings_check(option, &setting, why) != DONE)
+    if (settings_validate_value(option, &setting, why) != DONE)
         return FAILED;
     if (options_takes_path(row))
         value = path = file_absolute_path(value, "");

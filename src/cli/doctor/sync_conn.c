@@ -156,9 +156,9 @@ static enum wake sleep_until(struct sync_conn *conn, int64_t deadline_ms) {
 
     pollset.deadline_ms = deadline_ms;
     pollset.count = 0;
-    wire_before_sleep(conn->wire, &pollset);
+    wire_before_poll(conn->wire, &pollset);
     wake = loop_wait_pollset(conn->loop, &pollset);
-    wire_after_sleep(conn->wire, &pollset);
+    wire_after_poll(conn->wire, &pollset);
     return wake;
 }
 

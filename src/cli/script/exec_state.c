@@ -98,7 +98,7 @@ static bool read_state(int fd, struct exec_state *state) {
     static char **words; /* never freed: becomes our argv and environment */
     struct shell *shell = &state->shell;
     bool whole = read(fd, &shell->process, sizeof shell->process) == (ssize_t)sizeof shell->process;
-    char **at = words = words_read(fd);
+    char **at = words = words_read_nul_separated(fd);
 
     return whole && words && parse_string_list(&at, &shell->argv) &&
            parse_string_list(&at, &shell->env) && parse_string_list(&at, &state->argv) &&

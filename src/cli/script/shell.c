@@ -171,8 +171,8 @@ enum outcome shell_find(struct shell *shell, struct error *why) {
             process->program);
     free(argv);
     free(env);
-    shell->argv = argv = words_read(process_open(process->pid, "cmdline"));
-    shell->env = env = words_read(process_open(process->pid, "environ"));
+    shell->argv = argv = words_read_nul_separated(process_open(process->pid, "cmdline"));
+    shell->env = env = words_read_nul_separated(process_open(process->pid, "environ"));
     if (!argv || !*argv || !env)
         return error_shell_not_visible(why);
     /* An empty first environment string means that ksh93 has overwritten its arguments and

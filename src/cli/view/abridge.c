@@ -20,13 +20,13 @@ struct abridgement {
 
 static void split_into_chars(struct abridgement *a, const char *text) {
     for (a->count = 0; *text && a->count < ABRIDGE_BYTES; a->count++) {
-        size_t length = text_utf8_length((const unsigned char *)text);
+        size_t length = text_utf8_char_length((const unsigned char *)text);
         struct glyph *glyph = &a->all[a->count];
         char one[8];
 
         *glyph = (struct glyph){.bytes = text, .length = length ? (unsigned)length : 1};
         text_copy(one, sizeof one, text, glyph->length);
-        text_fit(one, UINT32_MAX, &glyph->columns);
+        text_fit_columns(one, UINT32_MAX, &glyph->columns);
         text += glyph->length;
     }
 }
@@ -86,7 +86,7 @@ unsigned abridge_print(FILE *to, const char *text, unsigned columns, const char 
     struct abridgement a = {.max_columns = columns};
     unsigned used;
 
-    if (!text[text_fit(text, columns, &used)]) {
+    if (!text[text_fit_columns(text, columns, &used)]) {
         fputs(text, to);
         return used;
     }

@@ -54,7 +54,7 @@ static enum break_cost break_cost_at(const char *text, size_t at) {
  * and time, is used only if there is no better one. Returns 0 if not even one word fits. */
 static size_t find_line_break(const char *text, unsigned room) {
     unsigned used;
-    size_t max_bytes = text_fit(text, room, &used);
+    size_t max_bytes = text_fit_columns(text, room, &used);
 
     if (!text[max_bytes])
         return max_bytes;
@@ -69,7 +69,7 @@ static size_t find_line_break(const char *text, unsigned room) {
  * after a separator such as '/' in the second half of the line. */
 static size_t find_break_in_word(const char *text, unsigned room) {
     unsigned used;
-    size_t max_bytes = text_fit(text, room, &used);
+    size_t max_bytes = text_fit_columns(text, room, &used);
 
     for (size_t at = max_bytes; at > max_bytes / 2; at--)
         if (strchr("/-_,?&@", text[at - 1]) ||
@@ -84,7 +84,7 @@ static unsigned first_word_width(char *text) {
     unsigned used;
 
     *end = '\0';
-    text_fit(text, UINT32_MAX, &used);
+    text_fit_columns(text, UINT32_MAX, &used);
     *end = saved;
     return used;
 }

@@ -156,8 +156,8 @@ static int64_t next_retry_time(const struct local_lock *lock) {
     const struct local_wait *wait = &lock->wait;
     int64_t span_ms = retry_interval_ms(lock),
             min_ms = (int64_t)local_store_of(lock)->base.count * EACH_MS;
-    int64_t at_ms =
-        clock_after(wait->answered_ms, clock_jitter_ms(span_ms > min_ms ? span_ms : min_ms));
+    int64_t at_ms = clock_after(wait->answered_ms,
+                                clock_randomize_delay_ms(span_ms > min_ms ? span_ms : min_ms));
 
     at_ms = clock_earlier(at_ms, wait->retry_at_ms);
     if (wait->waiters_ahead >= 0 && wait->waiters_ahead < RANKS)

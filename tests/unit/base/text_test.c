@@ -166,7 +166,7 @@ static void test_locale(void) {
 
 /* How many bytes the character that `s` begins with has. */
 static size_t length_of(const char *s) {
-    return text_utf8_length((const unsigned char *)s);
+    return text_utf8_char_length((const unsigned char *)s);
 }
 
 static void test_utf8_length(void) {

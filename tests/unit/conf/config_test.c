@@ -22,7 +22,7 @@ static void look_at(const struct config_entry *entry) {
     if ((text_has_control(entry->value) && entry->option != OPT_NOTE) ||
         (!*entry->value && entry->option != OPT_PREFIX))
         wrong = "a value that is none";
-    if (settings_check(entry->option, &setting, NULL) != DONE)
+    if (settings_validate_value(entry->option, &setting, NULL) != DONE)
         wrong = "a value that is bad";
     for (const struct config_entry *other = entry->next; other; other = other->next)
         if (other->option == entry->option && !other->profile == !entry->profile &&

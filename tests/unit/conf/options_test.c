@@ -80,7 +80,7 @@ static void test_greedy(void) {
 static const char *near(const char *typed, const char *candidate) {
     struct nearest nearest = {.typed = typed, .length = strlen(typed)};
 
-    nearest_try(&nearest, candidate);
+    nearest_try_candidate(&nearest, candidate);
     return nearest.best;
 }
 
@@ -105,10 +105,10 @@ static void test_nearest(void) {
         check(near(close[i][0], close[i][1]) != NULL, "%s is %s", close[i][0], close[i][1]);
     for (size_t i = 0; i < sizeof far / sizeof *far; i++)
         check(near(far[i][0], far[i][1]) == NULL, "'%s' is not %s", far[i][0], far[i][1]);
-    nearest_try(&nearest, "lock");
-    nearest_try(&nearest, "locked");
+    nearest_try_candidate(&nearest, "lock");
+    nearest_try_candidate(&nearest, "locked");
     check(strcmp(nearest.best, "locked") == 0, "the closest is taken");
-    nearest_try(&nearest, "locker");
+    nearest_try_candidate(&nearest, "locker");
     check(strcmp(nearest.best, "locked") == 0, "the first of several");
 }
 

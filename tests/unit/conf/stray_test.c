@@ -6,7 +6,7 @@
 #include "check.h"
 
 static void expect(const char *value, const char *words) {
-    const char *said = stray_bytes(value);
+    const char *said = stray_describe_any(value);
 
     check(words ? said && strstr(said, words) == said : !said, "%s", words ? words : "nothing");
 }

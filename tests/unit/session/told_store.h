@@ -47,7 +47,7 @@ int64_t clock_earlier(int64_t a_ms, int64_t b_ms) {
     return a_ms < b_ms ? a_ms : b_ms;
 }
 
-int64_t clock_jitter_ms(int64_t pause_ms) {
+int64_t clock_randomize_delay_ms(int64_t pause_ms) {
     return pause_ms;
 }
 

@@ -27,8 +27,8 @@ static enum outcome settle(const char *line, int64_t ttl_ms, struct run_options 
     *out = (struct run_options){.signo = -7};
     *why = (struct error){0};
     if (options_parse(argv, &options, why) != DONE)
-        return options.unknown ? hint_option(&options, FOR_RUN, why) : FAILED;
-    if (options_check(&options, "run", FOR_RUN, why) != DONE ||
+        return options.unknown ? hint_unknown_option(&options, FOR_RUN, why) : FAILED;
+    if (options_reject_unsupported(&options, "run", FOR_RUN, why) != DONE ||
         conflicts_check(&options, why) != DONE)
         return FAILED;
     return run_options_read(out, &options, ttl_ms, why);
