@@ -75,7 +75,7 @@ enum outcome acquisition_release_for_retry(struct acquisition *acq, struct error
         }
     }
     if (acq->plan.guard_state)
-        cleanup_publish_grants(acq->plan.guard_state, &acq->set);
+        cleanup_share_held_locks(acq->plan.guard_state, &acq->set);
     return acq->interrupt.signo ? error_set(why, STOPPED, EXIT_BUSY, "stopped") : outcome;
 }
 

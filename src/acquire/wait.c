@@ -98,7 +98,7 @@ static void apply_lock_event(struct acquisition *acq, struct lock_event *event) 
                                     event->by.outcome == LOST &&
                                     event->by.answer.loss_reason == LOSS_REASON_STOPPED);
     if (acq->plan.guard_state)
-        cleanup_publish_grants(acq->plan.guard_state, &acq->set);
+        cleanup_share_held_locks(acq->plan.guard_state, &acq->set);
 }
 
 enum outcome acquisition_record_loss(struct acquisition *acq, const struct lock_event *event,

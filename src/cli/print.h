@@ -2,9 +2,9 @@
  * error.
  *
  *     struct print print;
- *     print_begin(&print);
- *     fputs("...", print.to);      (print.to is NULL if out of memory; print_end() reports that)
- *     print_end(&print, found, &why)
+ *     print_open_buffer(&print);
+ *     fputs("...", print.to);      (print.to is NULL if out of memory; print_flush_to_stdout()
+ * reports that) print_flush_to_stdout(&print, found, &why)
  *
  * If stdout is a pipe that its reader has closed (`vlock help | head -1`), vlock silently dies of
  * SIGPIPE, as cat(1) does. If vlock was started with SIGPIPE ignored, it prints an error and exits
@@ -23,14 +23,15 @@ struct print {
     struct memory_text memory;
 };
 
-void print_begin(struct print *print);
+void print_open_buffer(struct print *print);
 
 /* Writes what was printed to stdout, and frees it. Returns FAILED/73 if stdout is closed, full, or
  * has no reader; FAILED/71 if there is no memory. */
-enum outcome print_end(struct print *print, const struct startup_state *found, struct error *why);
+enum outcome print_flush_to_stdout(struct print *print, const struct startup_state *found,
+                                   struct error *why);
 
 /* Prints the shell code `(exit STATUS)` for a failed `acquire --format shell`, so that the caller's
  * `eval` fails with the same status. */
-void print_shell_failure(int status);
+void print_shell_exit_command(int status);
 
 #endif

@@ -112,7 +112,7 @@ void cleanup_share_request_ids(struct guard_state *state, struct lock_set *locks
         locks->all[i].lock.id_copy = state->grants[i].id;
 }
 
-void cleanup_publish_grants(struct guard_state *state, const struct lock_set *locks) {
+void cleanup_share_held_locks(struct guard_state *state, const struct lock_set *locks) {
     for (unsigned i = 0; i < locks->all_count; i++) {
         const struct set_member *member = &locks->all[i];
         struct guard_grant *grant = &state->grants[i];

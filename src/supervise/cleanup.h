@@ -31,7 +31,7 @@ void cleanup_share_request_ids(struct guard_state *state, struct lock_set *locks
 
 /* In GUARD: writes into the shared state which locks GUARD holds. Call it after each acquire or
  * release. */
-void cleanup_publish_grants(struct guard_state *state, const struct lock_set *locks);
+void cleanup_share_held_locks(struct guard_state *state, const struct lock_set *locks);
 
 /* In FRONT: kills what is left of the command, and releases the locks, or leaves them for the rest
  * of --hold-for, or pauses them. Sets the result of cleanup->job. */

@@ -23,10 +23,10 @@ int cmd_completion(const struct options *options, const struct startup_state *fo
 
     for (size_t i = 0; i < sizeof shells / sizeof *shells; i++)
         if (strcmp(shell, shells[i].name) == 0) {
-            print_begin(&print);
+            print_open_buffer(&print);
             if (print.to)
                 shells[i].put(print.to);
-            if (print_end(&print, found, &why) != DONE)
+            if (print_flush_to_stdout(&print, found, &why) != DONE)
                 message_error(&messages, &why);
             return (int)why.status;
         }

@@ -192,14 +192,14 @@ static enum outcome convert_and_print(const char *file, const struct crontab_par
     struct print print;
     size_t length = 0;
 
-    print_begin(&print);
+    print_open_buffer(&print);
     outcome = text && print.to ? read_input(file, found, text, &length, why)
                                : error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
     if (outcome == DONE)
         outcome = crontab_convert(text, length, params, print.to, reports, why);
     free(text);
     if (outcome == DONE)
-        return print_end(&print, found, why);
+        return print_flush_to_stdout(&print, found, why);
     memory_close(&print.memory);
     free(print.memory.text);
     return FAILED;

@@ -29,12 +29,12 @@ static enum outcome show_history(struct context *ctx, struct error *why) {
                      ctx->address.display);
     else if (answer.holding)
         message_note(&ctx->messages, "the lock is held or paused now: see 'vlock status'");
-    print_begin(&print);
+    print_open_buffer(&print);
     if (print.to && ctx->messages.json)
         timeline_print_json(print.to, &timeline, ctx->name, ctx->key, ctx->address.display);
     else if (print.to)
         timeline_print_table(print.to, &timeline);
-    return print_end(&print, ctx->found, why);
+    return print_flush_to_stdout(&print, ctx->found, why);
 }
 
 int cmd_history(const struct options *options, const struct startup_state *found) {

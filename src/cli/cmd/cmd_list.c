@@ -211,9 +211,9 @@ static enum outcome print_list(struct list_command *f, enum outcome found,
 
     if (list.late && list.complete && !f->late.jobs)
         return explain_no_scheduled_jobs(f, why);
-    print_begin(&print);
+    print_open_buffer(&print);
     if (!print.to)
-        return print_end(&print, process, why);
+        return print_flush_to_stdout(&print, process, why);
     if (options->value[OPT_JSON])
         list_print_json(print.to, &list);
     else if (options->value[OPT_PLAIN_NAMES])
@@ -224,7 +224,7 @@ static enum outcome print_list(struct list_command *f, enum outcome found,
         list_print_table(print.to, &list);
     else if (list.complete && !list.late && isatty(STDERR_FILENO))
         print_no_locks(f, list.runs);
-    return print_end(&print, process, why);
+    return print_flush_to_stdout(&print, process, why);
 }
 
 /* Warns of each quorum member that did not answer, cannot read a lock, or has a foreign client's

@@ -36,7 +36,7 @@ static enum outcome read_settings(struct session_settings *out, struct context *
         return FAILED;
     /* Every request reads these settings again. Check them now, so that a bad value is reported at
      * startup. */
-    if (settings_wait(options, &wait_ms, why) != DONE || inherited_check(why) != DONE)
+    if (settings_wait(options, &wait_ms, why) != DONE || inherited_check_well_formed(why) != DONE)
         return FAILED;
     if (alive && keeper_watch_process(&ctx->loop, alive, &process, &(int){-1}, why) != DONE)
         return FAILED;

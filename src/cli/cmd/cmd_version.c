@@ -35,7 +35,7 @@ int cmd_version(const struct options *options, const struct startup_state *found
     struct error why = {0};
     struct print print;
 
-    print_begin(&print);
+    print_open_buffer(&print);
     if (print.to)
         fputs("vlock " VLOCK_VERSION "\n", print.to);
     if (print.to && options->verbose) {
@@ -46,7 +46,7 @@ int cmd_version(const struct options *options, const struct startup_state *found
         fputs("tokens   " TOKEN_FORM "\n", print.to);
         fputs("session  protocol " SESSION_PROTOCOL "\n", print.to);
     }
-    if (print_end(&print, found, &why) != DONE)
+    if (print_flush_to_stdout(&print, found, &why) != DONE)
         message_error(&messages, &why);
     return (int)why.status;
 }
