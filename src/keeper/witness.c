@@ -36,8 +36,8 @@ _Noreturn static void witness_main(int socket, const struct lock_set *locks,
     for (unsigned i = 0; i < locks->count; i++) {
         const struct lock *lock = &locks->members[i].lock;
 
-        if (cleanup_withdraw(lock, lock->id_copy, loop, connect_deadline_ms(keeper->connect),
-                             &why) != DONE)
+        if (cleanup_withdraw_acquire(lock, lock->id_copy, loop,
+                                     connect_deadline_ms(keeper->connect), &why) != DONE)
             cleanup_warn_not_withdrawn(messages, lock, &why);
     }
     _exit(EXIT_DONE);

@@ -51,8 +51,8 @@ void cleanup_warn_not_withdrawn(const struct messages *of_run, const struct lock
                                          : "it expires by itself");
 }
 
-enum outcome cleanup_withdraw(const struct lock *lock, const char *id, struct loop *loop,
-                              int64_t deadline_ms, struct error *why) {
+enum outcome cleanup_withdraw_acquire(const struct lock *lock, const char *id, struct loop *loop,
+                                      int64_t deadline_ms, struct error *why) {
     enum { BACKOFF_MS = 250 };
     const struct request request = {.kind = REQ_WITHDRAW,
                                     .token = lock->token,
@@ -79,9 +79,9 @@ static bool has_withdrawal(const struct lock_set *locks) {
     return false;
 }
 
-void cleanup_await_spare_withdrawals(struct lock_set *locks, struct loop *loop,
-                                     const struct connect_options *connect,
-                                     const struct messages *messages) {
+void cleanup_await_unchosen_withdrawals(struct lock_set *locks, struct loop *loop,
+                                        const struct connect_options *connect,
+                                        const struct messages *messages) {
     int64_t deadline_ms = connect_deadline_ms(connect);
     struct lock_event event;
     struct error why = {.text = "no answer"};
@@ -129,7 +129,8 @@ void cleanup_share_held_locks(struct guard_state *state, const struct lock_set *
 /* Copies GUARD's grants from the shared state into FRONT's lock set. FRONT does not know when their
  * leases end. The request id is copied only where it is needed: if another process may have our
  * token, or to detect that the command has released one of several locks. */
-static void take_over_grants(const struct cleanup *cleanup, const struct guard_state *state) {
+static void load_held_locks_from_shared_state(const struct cleanup *cleanup,
+                                              const struct guard_state *state) {
     for (unsigned i = 0; i < cleanup->locks->all_count; i++) {
         struct set_member *member = &cleanup->locks->all[i];
         struct lock *lock = &member->lock;
@@ -149,8 +150,8 @@ static void take_over_grants(const struct cleanup *cleanup, const struct guard_s
 /* Returns true if FRONT may keep the lock for the rest of --hold-for. That request carries no id.
  * So if another process may have our token, this first reads the lock, and compares its fence with
  * that of GUARD's grant. */
-static bool is_still_guards_grant(const struct cleanup *cleanup, struct set_member *member,
-                                  int64_t deadline_ms) {
+static bool is_lock_unchanged_since_acquire(const struct cleanup *cleanup,
+                                            struct set_member *member, int64_t deadline_ms) {
     struct request request = {.kind = REQ_PEEK, .token = member->lock.token};
     struct store_event *peek = &member->released;
 
@@ -173,8 +174,8 @@ static void withdraw_pending_acquires(const struct cleanup *cleanup,
 
         if (!state->grants[i].armed)
             member->released.outcome =
-                cleanup_withdraw(&member->lock, state->grants[i].id, cleanup->loop, deadline_ms,
-                                 &member->released.why);
+                cleanup_withdraw_acquire(&member->lock, state->grants[i].id, cleanup->loop,
+                                         deadline_ms, &member->released.why);
     }
 }
 
@@ -189,7 +190,7 @@ static void release_locks(const struct cleanup *cleanup, const struct guard_stat
     loop_catch_signals(cleanup->loop, NULL, NULL, &why); /* no signal stops this */
     for (unsigned i = 0; i < locks->count && left_ms; i++)
         if (locks->members[i].state == MEMBER_HELD &&
-            !is_still_guards_grant(cleanup, &locks->members[i], deadline_ms))
+            !is_lock_unchanged_since_acquire(cleanup, &locks->members[i], deadline_ms))
             locks->members[i].state = MEMBER_FREE;
     if (job_affects_later_runs(cleanup->job,
                                left_ms)) /* GUARD's deadline is before the lease's end */
@@ -213,14 +214,14 @@ static void set_run_result(struct run_end *end, const struct guard_state *state)
 
 /* Says what became of GUARD and of the command. */
 static void report_guard_killed(const struct cleanup *cleanup, const struct guard_state *state,
-                                bool dead) {
+                                bool is_command_gone) {
     enum { SHORT_TTL_MS = 100 }; /* even an idle machine can miss such a deadline */
     const struct messages *messages = cleanup->messages;
     int64_t ttl_ms = cleanup->locks->members->lock.ttl_ms;
-    const char *left =
-        dead ? "the whole command was stopped" : "part of the command could not be killed";
+    const char *left = is_command_gone ? "the whole command was stopped"
+                                       : "part of the command could not be killed";
 
-    if (dead && tree_uses_tag(cleanup->tree))
+    if (is_command_gone && tree_uses_tag(cleanup->tree))
         left = "all that could be found of the command was stopped";
     if (state->overdue)
         message_warning(
@@ -234,14 +235,14 @@ static void report_guard_killed(const struct cleanup *cleanup, const struct guar
 
 /* Warns of a lock that GUARD had, if FRONT could not release it. FRONT does not know its lease. */
 static void warn_if_not_released(const struct cleanup *cleanup, const struct guard_state *state,
-                                 struct set_member *member, bool dead) {
+                                 struct set_member *member, bool is_command_gone) {
     const struct store_event *released = &member->released;
     char kept[sizeof released->why.text + 32] = "not released";
     bool held_for = state->hold_until > clock_after(clock_now_ms(), member->lock.ttl_ms);
 
-    if (dead && (released->outcome == DONE || released->outcome == LOST))
+    if (is_command_gone && (released->outcome == DONE || released->outcome == LOST))
         return;
-    if (dead)
+    if (is_command_gone)
         snprintf(kept, sizeof kept, "not released: %s", released->why.text);
     member->lock.fsm.lease.ends_ms = held_for ? state->hold_until : CLOCK_NEVER;
     cleanup_warn_not_released(cleanup->messages, &member->lock, kept);
@@ -275,7 +276,7 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_state
     struct messages of_lost = *cleanup->messages;
     const struct lock *lost = NULL;
     int64_t hold_until = state->hold_until;
-    bool dead = state->tree_gone;
+    bool is_command_gone = state->tree_gone;
     struct error why;
 
     set_run_result(&cleanup->job->result, state);
@@ -285,16 +286,16 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_state
     if (!state->tree_gone) {
         tree_terminate_privileged(cleanup->tree, GUARD_NAME, state->due_ms);
         tree_kill_except(cleanup->tree, GUARD_NAME, state->due_ms);
-        dead = tree_kill(cleanup->tree, clock_after(clock_now_ms(), KILLED_WITHIN_MS));
+        is_command_gone = tree_kill(cleanup->tree, clock_after(clock_now_ms(), KILLED_WITHIN_MS));
     }
-    take_over_grants(cleanup, state);
+    load_held_locks_from_shared_state(cleanup, state);
     if (state->running)
         failure_prepare_pause(cleanup->failure, cleanup->job, &cleanup->locks->members->lock,
                               &hold_until);
-    if (dead || cleanup->job->pause)
+    if (is_command_gone || cleanup->job->pause)
         lost = decide_result_and_release(cleanup, state, hold_until, &why);
     /* Print only after the release: stderr may be a full pipe that blocks. */
-    report_guard_killed(cleanup, state, dead);
+    report_guard_killed(cleanup, state, is_command_gone);
     if (lost) {
         of_lost.name = lost->name;
         message_error(&of_lost, &why);
@@ -303,15 +304,15 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_state
         struct set_member *member = &cleanup->locks->all[i];
 
         if (state->grants[i].armed)
-            warn_if_not_released(cleanup, state, member, dead || cleanup->job->pause);
+            warn_if_not_released(cleanup, state, member, is_command_gone || cleanup->job->pause);
         else if (member->released.outcome == FAILED)
             cleanup_warn_not_withdrawn(cleanup->messages, &member->lock, &member->released.why);
     }
     failure_report_pause(cleanup->failure, cleanup->messages, cleanup->locks->members);
     if (job_is_done_once(cleanup->job))
         success_warn_if_unrecorded(cleanup->messages,
-                                   dead ? &set_job_member(cleanup->locks)->released
-                                        : &(struct store_event){.outcome = FAILED});
+                                   is_command_gone ? &set_job_member(cleanup->locks)->released
+                                                   : &(struct store_event){.outcome = FAILED});
 }
 
 /* A loop_on_signal. Sets *arg if the signal asks vlock to end. */

@@ -45,14 +45,14 @@ void cleanup_await_hook(const struct guard_state *state, struct loop *loop,
 /* Withdraws the acquire request `id`, which a process that has died may have sent for `lock`.
  * Returns DONE on success, and also if `id` is incomplete, because no request was sent then. For a
  * lock that never expires, retries until `deadline_ms`. */
-enum outcome cleanup_withdraw(const struct lock *lock, const char *id, struct loop *loop,
-                              int64_t deadline_ms, struct error *why);
+enum outcome cleanup_withdraw_acquire(const struct lock *lock, const char *id, struct loop *loop,
+                                      int64_t deadline_ms, struct error *why);
 
 /* With --any: waits until the requests for the locks that were not chosen are withdrawn, and warns
  * if that fails. Call it before the process exits or forks. */
-void cleanup_await_spare_withdrawals(struct lock_set *locks, struct loop *loop,
-                                     const struct connect_options *connect,
-                                     const struct messages *messages);
+void cleanup_await_unchosen_withdrawals(struct lock_set *locks, struct loop *loop,
+                                        const struct connect_options *connect,
+                                        const struct messages *messages);
 
 /* Warns that the acquire request for `lock` could not be withdrawn, because of `why`. */
 void cleanup_warn_not_withdrawn(const struct messages *of_run, const struct lock *lock,

@@ -38,6 +38,6 @@ void success_warn_if_unrecorded(const struct messages *messages,
                                 const struct store_event *released);
 
 /* Warns that the success is not recorded, because the command has released the lock itself. */
-void success_warn_released_early(const struct messages *messages);
+void success_warn_unrecorded_after_early_release(const struct messages *messages);
 
 #endif

@@ -17,7 +17,7 @@ enum outcome plan_init_locks(struct acquisition *acq, struct context *ctx, struc
 
 /* Returns the name of the first program in a run's command, for plan->program. The result is empty
  * if no name is safe to record (base/progname.h). `name` is a buffer for the result. */
-const char *plan_program(const struct options *options, char name[SHELL_NAME_BYTES]);
+const char *plan_program_name(const struct options *options, char name[SHELL_NAME_BYTES]);
 
 /* Returns how long to wait for the lock (-w), or 0 for -n. plan_read() has already validated the
  * value. */
@@ -29,7 +29,7 @@ struct messages plan_job_messages(const struct context *ctx);
 
 /* If the run has started just before its --once period, sleeps until the period begins. Returns
  * DONE, or STOPPED after a signal. */
-enum outcome plan_sleep_until_period(const struct plan *plan, struct context *ctx,
-                                     struct error *why);
+enum outcome plan_sleep_until_once_period_begins(const struct plan *plan, struct context *ctx,
+                                                 struct error *why);
 
 #endif

@@ -4,7 +4,7 @@
 #include "cli/operator/question.h"
 #include "cli/operator/revocation.h"
 
-static void print_broken(const struct revocation *rev, const struct answer *now) {
+static void print_break_result(const struct revocation *rev, const struct answer *now) {
     const struct messages *messages = &rev->ctx.messages;
     char grace[HOLDER_WHO_BYTES];
 
@@ -33,7 +33,7 @@ static enum outcome break_lock(struct revocation *rev, struct error *why) {
     if (outcome == DONE)
         outcome = revocation_execute(rev, &now, why);
     if (outcome == DONE)
-        print_broken(rev, &now);
+        print_break_result(rev, &now);
     return outcome;
 }
 

@@ -122,8 +122,9 @@ static void print_changes(const struct messages *messages, const struct crontab_
 
 /* Warns if TZ is set here and a converted job has no explicit time zone. In a container, the cron
  * daemon has the same TZ as we do, but does not pass it to its jobs. */
-static void warn_of_zone(const struct messages *messages, const struct crontab_params *params,
-                         const struct crontab_report *reports) {
+static void warn_if_jobs_lack_time_zone(const struct messages *messages,
+                                        const struct crontab_params *params,
+                                        const struct crontab_report *reports) {
     const char *zone = getenv("TZ");
 
     while (reports->line && !reports->lacks_zone)
@@ -138,7 +139,8 @@ static void warn_of_zone(const struct messages *messages, const struct crontab_p
 /* Warns if an already converted line has different store options than this command. The line keeps
  * its old options, because otherwise it would no longer share a lock with the same job on other
  * hosts. */
-static void warn_of_store(const struct messages *messages, const struct crontab_report *reports) {
+static void warn_if_store_options_differ(const struct messages *messages,
+                                         const struct crontab_report *reports) {
     while (reports->line && !reports->lacks_store)
         reports++;
     if (reports->line)
@@ -246,9 +248,9 @@ int cmd_crontab(const struct options *options, const struct startup_state *found
             message_note(&messages,
                          "other locks that a job takes itself get neither -u nor "
                          "--prefix: name the store and the prefix in the job, or in vlock.conf");
-        warn_of_zone(&messages, &setup.params, reports);
+        warn_if_jobs_lack_time_zone(&messages, &setup.params, reports);
         messages.name = file;
-        warn_of_store(&messages, reports);
+        warn_if_store_options_differ(&messages, reports);
         warn_of_moved_locks(&messages, reports);
         status = print_line_errors(&messages, reports);
     } else {

@@ -88,30 +88,33 @@ static bool on_lock_error(void *arg, const char *key, const struct error *why) {
 /* Computes a lock's sort key for --sort. Smaller values come first, and ties are sorted by name. */
 typedef int64_t ranking(const struct answer *answer);
 
-static int64_t by_name(const struct answer *answer) {
+static int64_t rank_by_name(const struct answer *answer) {
     (void)answer;
     return 0;
 }
 
 /* Sorts the lock that has been held longest first, and free locks last. */
-static int64_t by_held(const struct answer *answer) {
+static int64_t rank_by_time_held(const struct answer *answer) {
     int64_t since_ms = holder_since_ms(answer);
 
     return since_ms ? since_ms : INT64_MAX;
 }
 
-static int64_t by_left(const struct answer *answer) {
+static int64_t rank_by_time_left(const struct answer *answer) {
     return answer->ttl_ms;
 }
 
-static int64_t by_waiting(const struct answer *answer) {
+static int64_t rank_by_waiters(const struct answer *answer) {
     return -(int64_t)answer->queue.waiting;
 }
 
 static const struct {
     const char *name;
     ranking *rank;
-} orders[] = {{"name", by_name}, {"held", by_held}, {"left", by_left}, {"waiting", by_waiting}};
+} orders[] = {{"name", rank_by_name},
+              {"held", rank_by_time_held},
+              {"left", rank_by_time_left},
+              {"waiting", rank_by_waiters}};
 
 static int compare_locks(const void *a, const void *b) {
     const struct scanned_lock *first = *(struct scanned_lock *const *)a;
@@ -122,7 +125,7 @@ static int compare_locks(const void *a, const void *b) {
     return strcmp(first->key, second->key);
 }
 
-static bool is_wanted(const struct list_command *f, const struct answer *answer) {
+static bool matches_list_filters(const struct list_command *f, const struct answer *answer) {
     /* List a partly read lock even if it looks free, because it may have waiters that we could not
      * read. Not with --names, whose output cannot mark a lock as partly read. */
     if (answer->doubt == DOUBT_PARTIAL && !f->ctx.options->value[OPT_PLAIN_NAMES])
@@ -155,8 +158,8 @@ static void filter_and_sort(struct list_command *f, ranking *rank) {
 
         if (lock->answer)
             f->partial += holder_unpack(lock->answer, &answer)->doubt == DOUBT_PARTIAL;
-        if (lock->answer &&
-            (f->late.enabled ? check_job_late(f, lock, now_ms) : is_wanted(f, &answer))) {
+        if (lock->answer && (f->late.enabled ? check_job_late(f, lock, now_ms)
+                                             : matches_list_filters(f, &answer))) {
             lock->rank = rank(&answer);
             scan->locks[kept++] = lock;
         } else {
@@ -229,7 +232,7 @@ static enum outcome print_list(struct list_command *f, enum outcome found,
 
 /* Warns of each quorum member that did not answer, cannot read a lock, or has a foreign client's
  * key. */
-static void warn_of_members(struct list_command *f) {
+static void warn_of_quorum_member_problems(struct list_command *f) {
     const struct members *members = &f->scan.members;
 
     for (unsigned i = 0; i < members->count; i++) {
@@ -265,7 +268,7 @@ static void warn_of_unread_locks(struct list_command *f) {
             &f->ctx.messages,
             "%u lock%s could be read only in part, because the cluster is moving %s: retry soon",
             f->partial, f->partial == 1 ? "" : "s", f->partial == 1 ? "its slot" : "their slots");
-    warn_of_members(f);
+    warn_of_quorum_member_problems(f);
 }
 
 /* With --late, reports unreadable locks as errors, because any of them could be an overdue job.
@@ -289,10 +292,10 @@ static void fail_for_unread_locks(struct list_command *f) {
         record_failure(f, &why);
     }
     if (f->ctx.messages.verbose)
-        warn_of_members(f);
+        warn_of_quorum_member_problems(f);
 }
 
-static void report_omissions(struct list_command *f) {
+static void report_unlisted_locks(struct list_command *f) {
     struct error why;
 
     f->hidden += f->scan.unreadable;
@@ -419,7 +422,7 @@ int cmd_list(const struct options *options, const struct startup_state *found) {
         filter_and_sort(&f, order);
         outcome = print_list(&f, searched, found, &why);
     }
-    report_omissions(&f);
+    report_unlisted_locks(&f);
     if (f.late.enabled && f.scan.count && !f.status)
         f.status = EXIT_NO;
     lock_scan_free(&f.scan);
