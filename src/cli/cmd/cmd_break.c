@@ -47,5 +47,5 @@ int cmd_break(const struct options *options, const struct startup_state *found) 
 
     if (outcome == DONE)
         outcome = break_lock(&rev, &why);
-    return question_end_command(&rev.ctx, &rev.interrupt, outcome, &why);
+    return end_interruptible_command(&rev.ctx, &rev.interrupt, outcome, &why);
 }

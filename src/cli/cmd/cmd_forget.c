@@ -76,11 +76,11 @@ static enum outcome forget_history(struct forget_command *f, struct error *why) 
 int cmd_forget(const struct options *options, const struct startup_state *found) {
     struct forget_command f = {.history.has_run = false};
     struct error why = {0};
-    enum outcome outcome = context_open(&f.ctx, options, found, false, &why);
+    enum outcome outcome = context_init(&f.ctx, options, found, false, &why);
 
     if (outcome == DONE)
         outcome = context_open_store(&f.ctx, &why);
     if (outcome == DONE)
         outcome = forget_history(&f, &why);
-    return question_end_command(&f.ctx, &f.interrupt, outcome, &why);
+    return end_interruptible_command(&f.ctx, &f.interrupt, outcome, &why);
 }

@@ -40,7 +40,7 @@ static enum outcome show_history(struct context *ctx, struct error *why) {
 int cmd_history(const struct options *options, const struct startup_state *found) {
     struct context ctx = {0};
     struct error why = {0};
-    enum outcome outcome = context_open(&ctx, options, found, false, &why);
+    enum outcome outcome = context_init(&ctx, options, found, false, &why);
 
     if (outcome == DONE)
         outcome = context_open_store(&ctx, &why);

@@ -413,7 +413,7 @@ int cmd_list(const struct options *options, const struct startup_state *found) {
     enum outcome outcome, searched;
     int status;
 
-    if (context_open_without_name(&f.ctx, options, found, &why) != DONE ||
+    if (context_init_without_name(&f.ctx, options, found, &why) != DONE ||
         check_options(options, &order, &why) != DONE || read_late_option(&f, &why) != DONE ||
         context_open_store(&f.ctx, &why) != DONE)
         return context_end(&f.ctx, FAILED, &why);

@@ -34,7 +34,7 @@ static bool is_error_from_outer_token_file(const struct context *ctx, const stru
 int cmd_owned(const struct options *options, const struct startup_state *found) {
     struct error why = {0};
     struct context ctx = {0};
-    enum outcome outcome = context_open(&ctx, options, found, false, &why);
+    enum outcome outcome = context_init(&ctx, options, found, false, &why);
 
     if (outcome == DONE)
         outcome = query_ownership(&ctx, &why);

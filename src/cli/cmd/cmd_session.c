@@ -54,7 +54,7 @@ int cmd_session(const struct options *options, const struct startup_state *found
     struct error why = {0};
     int status;
 
-    if (context_open_without_name(&ctx, options, found, &why) != DONE ||
+    if (context_init_without_name(&ctx, options, found, &why) != DONE ||
         read_settings(&settings, &ctx, &why) != DONE || context_open_store(&ctx, &why) != DONE)
         return context_end(&ctx, FAILED, &why);
     ctx.messages.json = false; /* --json applies to the answers; stderr stays plain text */

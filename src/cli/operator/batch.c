@@ -39,7 +39,7 @@ enum outcome batch_open(struct batch *b, const struct options *options,
                         const struct startup_state *found, struct error *why) {
     b->pattern = options->value[OPT_MATCH];
     b->is_plural = options->operand_count != 1;
-    if (context_open_without_name(&b->ctx, options, found, why) != DONE)
+    if (context_init_without_name(&b->ctx, options, found, why) != DONE)
         return FAILED;
     if (b->pattern && options->operand_count)
         return error_set(why, FAILED, EXIT_USAGE,
@@ -58,7 +58,7 @@ enum outcome batch_open(struct batch *b, const struct options *options,
                          "each NAME as a word of its own, or use --match PATTERN",
                          name, kind);
     }
-    batch_select(b, NULL);
+    batch_set_current_target(b, NULL);
     return DONE;
 }
 
@@ -144,7 +144,7 @@ enum outcome batch_find_targets(struct batch *b, size_t size, struct error *why)
 
 /* ---- steps ---- */
 
-void batch_select(struct batch *b, const struct target *t) {
+void batch_set_current_target(struct batch *b, const struct target *t) {
     struct context *ctx = &b->ctx;
 
     ctx->messages.name = b->is_plural ? NULL : ctx->options->operands[0];
@@ -190,7 +190,7 @@ static void start_target(struct batch *b, struct target *t, batch_step *first) {
 
     if (t->has_ended)
         return;
-    batch_select(b, t);
+    batch_set_current_target(b, t);
     b->open++;
     t->step = first;
     t->lock.at = store_lock_new(b->ctx.store, t->key, &t->lock);
@@ -209,7 +209,7 @@ static void dispatch_event(struct batch *b, const struct lock_event *event) {
     /* Erase the progress line, because the step may print a message. */
     if (event->news != LOCK_WAITS || !t->waits)
         live_line_erase(&b->progress.live);
-    batch_select(b, t);
+    batch_set_current_target(b, t);
     t->step(b, t, event);
 }
 
@@ -222,7 +222,7 @@ void batch_run(struct batch *b, batch_step *first) {
 
         while (next < b->count && b->open - b->waiting < MAX_ACTIVE && !b->is_stopped)
             start_target(b, b->targets[next++], first);
-        batch_select(b, NULL);
+        batch_set_current_target(b, NULL);
         loop_watch_outputs(&b->ctx.loop, b->waiting && !b->is_stopped);
         wake =
             b->open ? lock_poll_next(b->ctx.store, &b->ctx.loop, until_ms, &event) : WAKE_DEADLINE;
@@ -241,7 +241,7 @@ void batch_run(struct batch *b, batch_step *first) {
 }
 
 int batch_close(struct batch *b, enum outcome outcome, const struct error *why) {
-    int status = question_end_command(&b->ctx, &b->interrupt, outcome, why);
+    int status = end_interruptible_command(&b->ctx, &b->interrupt, outcome, why);
 
     for (unsigned i = 0; i < b->count; i++)
         free(b->targets[i]);

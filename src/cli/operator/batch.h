@@ -57,7 +57,7 @@ void batch_run(struct batch *batch, batch_step *first);
 
 /* Points the context's name, key and messages at `target`. With NULL, messages refer to the command
  * as a whole. */
-void batch_select(struct batch *batch, const struct target *target);
+void batch_set_current_target(struct batch *batch, const struct target *target);
 
 /* Sends a request for the target, limited by the deadline of -w. `next` handles the reply. Resets
  * target->lock, which discards its record of any grant. */
@@ -75,8 +75,8 @@ void batch_defer(struct batch *batch, struct target *target);
 void batch_end_target(struct batch *batch, struct target *target, int status,
                       const struct error *why);
 
-/* Ends the command with question_end_command(), and frees the targets. Returns the exit status,
- * which is batch->status if `outcome` is DONE. */
+/* Ends the command with end_interruptible_command(), and frees the targets. Returns the exit
+ * status, which is batch->status if `outcome` is DONE. */
 int batch_close(struct batch *batch, enum outcome outcome, const struct error *why);
 
 #endif

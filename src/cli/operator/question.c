@@ -54,8 +54,8 @@ enum outcome question_ask(struct context *ctx, struct interrupt *interrupt, cons
     return read_confirmation(&ctx->loop, otherwise, why);
 }
 
-int question_end_command(struct context *ctx, struct interrupt *interrupt, enum outcome outcome,
-                         const struct error *why) {
+int end_interruptible_command(struct context *ctx, struct interrupt *interrupt,
+                              enum outcome outcome, const struct error *why) {
     int status;
 
     if (outcome != STOPPED)

@@ -24,7 +24,7 @@ enum outcome question_ask(struct context *ctx, struct interrupt *interrupt, cons
 /* Closes the context, and returns the exit status. Prints `why` after a failure. If `outcome` is
  * STOPPED, prints nothing and returns the status for the signal in *interrupt; a SIGINT is raised
  * again. */
-int question_end_command(struct context *ctx, struct interrupt *interrupt, enum outcome outcome,
-                         const struct error *why);
+int end_interruptible_command(struct context *ctx, struct interrupt *interrupt,
+                              enum outcome outcome, const struct error *why);
 
 #endif

@@ -5,7 +5,7 @@
  *     revocation_choose_holder()  finds the holder, and checks that the options allow the action
  *     revocation_confirm()        asks the user to confirm, unless --yes or --fence was given
  *     revocation_execute()        sends the break or stop request
- *     question_end_command()
+ *     end_interruptible_command()
  *
  * Only the holder that the user was shown can lose the lock: the store atomically compares that
  * holder's token, and its fence if it has one. If another client has acquired the lock in the
@@ -50,8 +50,8 @@ enum outcome revocation_open(struct revocation *rev, const struct options *optio
 
 /* Sends a request and waits for the answer until rev->deadline_ms. The store gets a minimum time to
  * answer even if that deadline is very near or has passed. */
-enum outcome revocation_request(struct revocation *rev, struct request request, struct answer *out,
-                                struct error *why);
+enum outcome revocation_send_request(struct revocation *rev, struct request request,
+                                     struct answer *out, struct error *why);
 
 /* Queries the lock, and puts the holder to act on in rev->seen. If there is nothing to break or
  * stop, tells the user and returns DONE. Returns FAILED/64 if the holder needs --foreign, or if
