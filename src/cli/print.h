@@ -3,8 +3,8 @@
  *
  *     struct print print;
  *     print_open_buffer(&print);
- *     fputs("...", print.to);      (print.to is NULL if out of memory; print_flush_to_stdout()
- * reports that) print_flush_to_stdout(&print, found, &why)
+ *     fputs("...", print.to);      (print.to is NULL if out of memory; the flush reports that)
+ *     print_flush_to_stdout(&print, found, &why)
  *
  * If stdout is a pipe that its reader has closed (`vlock help | head -1`), vlock silently dies of
  * SIGPIPE, as cat(1) does. If vlock was started with SIGPIPE ignored, it prints an error and exits
@@ -23,6 +23,7 @@ struct print {
     struct memory_text memory;
 };
 
+/* Opens print->to, a stream in memory that collects the output. */
 void print_open_buffer(struct print *print);
 
 /* Writes what was printed to stdout, and frees it. Returns FAILED/73 if stdout is closed, full, or

@@ -10,13 +10,13 @@
 
 struct command_env {
     const struct options *options;
-    const struct url_scope *scope; /* of the store */
+    const struct url_scope *scope; /* the store's address, and which settings apply to it */
     const char *prefix;
     const char *url;              /* the store, if only a token file names it; else NULL */
     const struct lock_set *locks; /* the held locks; VLOCK_NAME is that of set_lead_member() */
     const struct inherited *run;  /* the enclosing run that owns these locks, or NULL */
     const char *lent_slots;       /* if not empty, the value for VLOCK_SLOT */
-    bool is_unheld;               /* --overlap */
+    bool is_unheld;               /* --overlap: the lock was released before the command started */
 };
 
 /* Sets these variables in this process, for the command to inherit. Returns FAILED/71 on

@@ -1,4 +1,5 @@
-/* witness.c - starts and stops the witness process, and has its main function. */
+/* witness.c - starts and stops the witness: a helper process that withdraws acquire's requests if
+ * acquire is killed. */
 #include "keeper/witness.h"
 
 #include <errno.h>
@@ -65,8 +66,8 @@ void witness_start(struct witness *witness, struct lock_set *locks, const struct
         *witness = (struct witness){.pid = pid, .socket = ends[0], .id = id};
 }
 
-/* Clears the request ids first. If the kill fails, the witness wakes when the socket closes, and
- * finds nothing to withdraw. */
+/* Clears the shared request ids before killing the helper process. If the kill fails, the helper
+ * wakes when the socket closes, and then finds no request to withdraw. */
 void witness_stop(struct witness *witness) {
     if (!witness->pid)
         return;

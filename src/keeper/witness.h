@@ -21,18 +21,19 @@
 #include "lock/set.h"
 
 struct witness {
-    pid_t pid;  /* 0: there is none */
-    int socket; /* acquire's end */
+    pid_t pid;  /* the helper process; 0 if it is not running */
+    int socket; /* acquire's end of the socket pair; the helper wakes when it closes */
     char *id;   /* the request ids, in shared memory */
 };
 
-/* Forks the witness. Call it before the first request to the store, and after the loop handles
- * signals. `keeper` supplies the loop, the title and the connection options, even without
- * --keep-alive. If the fork fails, acquire goes on without a witness. */
+/* Forks the helper process (witness) that withdraws our requests if we are killed. Call it before
+ * the first request to the store, and after the loop handles signals. `keeper` supplies the loop,
+ * the title and the connection options, even without --keep-alive. If the fork fails, acquire goes
+ * on without a witness. */
 void witness_start(struct witness *witness, struct lock_set *locks, const struct keeper *keeper,
                    const struct messages *messages);
 
-/* Ends the witness, if there is one. */
+/* Kills and reaps the helper process, if it is running. */
 void witness_stop(struct witness *witness);
 
 #endif

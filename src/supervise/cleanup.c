@@ -1,5 +1,5 @@
-/* cleanup.c - kills the command and releases the lock after GUARD was killed, and waits for the
- * hook. */
+/* cleanup.c - kills the command and releases the lock after the supervising child (GUARD) was
+ * killed, and waits for the --on-lost command. */
 #include "supervise/cleanup.h"
 
 #include <stdio.h>
@@ -126,9 +126,10 @@ void cleanup_share_held_locks(struct guard_state *state, const struct lock_set *
     }
 }
 
-/* Copies GUARD's grants from the shared state into FRONT's lock set. FRONT does not know when their
- * leases end. The request id is copied only where it is needed: if another process may have our
- * token, or to detect that the command has released one of several locks. */
+/* Marks the locks that the killed child held as held in the parent's lock set, from shared memory.
+ * The parent does not know when their leases end. The request id is copied only where it is needed:
+ * if another process may have our token, or to detect that the command has released one of several
+ * locks. */
 static void load_held_locks_from_shared_state(const struct cleanup *cleanup,
                                               const struct guard_state *state) {
     for (unsigned i = 0; i < cleanup->locks->all_count; i++) {
@@ -147,9 +148,9 @@ static void load_held_locks_from_shared_state(const struct cleanup *cleanup,
     }
 }
 
-/* Returns true if FRONT may keep the lock for the rest of --hold-for. That request carries no id.
- * So if another process may have our token, this first reads the lock, and compares its fence with
- * that of GUARD's grant. */
+/* Returns true if the parent may keep the lock for the rest of --hold-for. That request identifies
+ * the holder only by its token. So if another process may have the same token, this first reads the
+ * lock, and compares its fence with the fence that the killed child had acquired. */
 static bool is_lock_unchanged_since_acquire(const struct cleanup *cleanup,
                                             struct set_member *member, int64_t deadline_ms) {
     struct request request = {.kind = REQ_PEEK, .token = member->lock.token};
@@ -164,7 +165,7 @@ static bool is_lock_unchanged_since_acquire(const struct cleanup *cleanup,
     return peek->outcome == LOST && (peek->answer.stopping || member->lock.limit > 1);
 }
 
-/* Withdraws the acquire requests that GUARD had in flight. */
+/* Withdraws the acquire requests that the killed child had in flight. */
 static void withdraw_pending_acquires(const struct cleanup *cleanup,
                                       const struct guard_state *state) {
     int64_t deadline_ms = connect_deadline_ms(cleanup->connect);
@@ -192,8 +193,9 @@ static void release_locks(const struct cleanup *cleanup, const struct guard_stat
         if (locks->members[i].state == MEMBER_HELD &&
             !is_lock_unchanged_since_acquire(cleanup, &locks->members[i], deadline_ms))
             locks->members[i].state = MEMBER_FREE;
-    if (job_affects_later_runs(cleanup->job,
-                               left_ms)) /* GUARD's deadline is before the lease's end */
+    /* If later runs depend on this release, retry it. The parent does not know when the lease ends,
+     * so it retries until the killed child's watchdog deadline (due_ms), which is earlier. */
+    if (job_affects_later_runs(cleanup->job, left_ms))
         success_release_and_record(locks, cleanup->loop, NULL, cleanup->messages, left_ms,
                                    success_deadline_ms(state->due_ms));
     else
@@ -202,7 +204,8 @@ static void release_locks(const struct cleanup *cleanup, const struct guard_stat
 }
 
 /* Sets the result of the run. If the command had already ended, its own result counts. Otherwise
- * the run is "lost" if GUARD missed its deadline, and "stopped" if GUARD was killed. */
+ * the run is "lost" if the supervising child missed its watchdog deadline, and "stopped" if
+ * something else killed that child. */
 static void set_run_result(struct run_end *end, const struct guard_state *state) {
     if (state->tree_gone || (state->status_known && !state->overdue))
         last_result_set_end(end, state->outcome, state->status);
@@ -212,7 +215,8 @@ static void set_run_result(struct run_end *end, const struct guard_state *state)
         last_result_set_end(end, "stopped", EXIT_SIGNAL_BASE + state->killed_by);
 }
 
-/* Says what became of GUARD and of the command. */
+/* Warns that the supervising child (GUARD) was killed, and says whether the whole command could be
+ * stopped. */
 static void report_guard_killed(const struct cleanup *cleanup, const struct guard_state *state,
                                 bool is_command_gone) {
     enum { SHORT_TTL_MS = 100 }; /* even an idle machine can miss such a deadline */
@@ -233,7 +237,8 @@ static void report_guard_killed(const struct cleanup *cleanup, const struct guar
         message_warning(messages, "lock-guard was killed (signal %d): %s", state->killed_by, left);
 }
 
-/* Warns of a lock that GUARD had, if FRONT could not release it. FRONT does not know its lease. */
+/* Warns if the parent could not release a lock that the killed child held. The parent does not know
+ * when the lease ends, so the warning gives an upper bound. */
 static void warn_if_not_released(const struct cleanup *cleanup, const struct guard_state *state,
                                  struct set_member *member, bool is_command_gone) {
     const struct store_event *released = &member->released;
@@ -250,7 +255,8 @@ static void warn_if_not_released(const struct cleanup *cleanup, const struct gua
 
 /* Decides the run's result, and releases the locks so that they record it. If a lock was lost,
  * returns that lock, with the reason in *why; else NULL. The check for a lost lock is skipped once
- * `tree_gone` is set: GUARD has decided by then, and may have released a lock itself. */
+ * `tree_gone` is set: the supervising child has decided the result by then, and may have released a
+ * lock itself. */
 static const struct lock *decide_result_and_release(const struct cleanup *cleanup,
                                                     const struct guard_state *state,
                                                     int64_t hold_until, struct error *why) {

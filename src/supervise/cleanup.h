@@ -1,5 +1,6 @@
-/* cleanup.h - what FRONT does after GUARD (guard.h) has exited or was killed, and the data that
- * GUARD shares with FRONT for that. */
+/* cleanup.h - what the parent process of `vlock run` (FRONT) does after its supervising child
+ * (GUARD, see guard.h) has exited or was killed, and the data that the child shares with the parent
+ * for that. */
 #ifndef VLOCK_SUPERVISE_CLEANUP_H
 #define VLOCK_SUPERVISE_CLEANUP_H
 
@@ -17,28 +18,33 @@ struct cleanup {
     const struct messages *messages;
     const struct connect_options *connect;
     struct loop *loop;
-    struct lock_set *locks; /* FRONT's copy: it has sent no request, and has no connection */
-    struct job *job;        /* the job of these locks, whose result the releases record */
+    /* The parent's copy of the locks: it has sent no request, and has no connection. */
+    struct lock_set *locks;
+    struct job *job; /* the job of these locks, whose result the releases record */
     struct failure *failure;
-    bool ours;         /* no other client has this token */
-    struct tree *tree; /* the processes that FRONT has inherited from GUARD; from a tree_init()
-                          before GUARD was made */
+    bool ours; /* no other client has this token */
+    /* The command's processes, which the parent inherits when the supervising child dies.
+     * tree_init() was called before that child was forked. */
+    struct tree *tree;
 };
 
-/* In GUARD, before the first request: makes each lock copy its request id into the shared state
- * before an acquire is sent, so that FRONT can withdraw it. */
+/* Called in the supervising child (GUARD) before its first request. Makes each lock copy its
+ * request id into shared memory before an acquire is sent, so that the parent can withdraw the
+ * request if the child is killed. */
 void cleanup_share_request_ids(struct guard_state *state, struct lock_set *locks);
 
-/* In GUARD: writes into the shared state which locks GUARD holds. Call it after each acquire or
- * release. */
+/* Called in the supervising child (GUARD) after each acquire or release. Writes into shared memory
+ * which locks it holds, so that the parent can release them if the child is killed. */
 void cleanup_share_held_locks(struct guard_state *state, const struct lock_set *locks);
 
-/* In FRONT: kills what is left of the command, and releases the locks, or leaves them for the rest
- * of --hold-for, or pauses them. Sets the result of cleanup->job. */
+/* Called in the parent (FRONT) after the supervising child was killed. Kills what is left of the
+ * command, and releases the locks, or leaves them for the rest of --hold-for, or pauses them. Sets
+ * the result of cleanup->job. */
 void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_state *state);
 
-/* In FRONT, once the locks are released: waits for the command of --on-lost=exec, if there is one,
- * for at most 10 s or until a signal. A service manager kills all that outlives vlock. */
+/* Called in the parent (FRONT) once the locks are released. Waits for the command of
+ * --on-lost=exec, if there is one, for at most 10 s or until a signal. A service manager kills all
+ * that outlives vlock. */
 void cleanup_await_hook(const struct guard_state *state, struct loop *loop,
                         const struct messages *messages);
 
