@@ -13,7 +13,7 @@
 void acquisition_select_lock(struct acquisition *acq, struct lock *lock);
 
 /* Records a refusal and returns HELD. The reason is REFUSAL_DEADLOCK if the holder in acq->holder
- * is a caller that waits for this process, and `kind` otherwise. */
+ * is an enclosing run or script that waits for this process, and `kind` otherwise. */
 enum outcome acquisition_refuse_or_deadlock(struct acquisition *acq, enum acquire_refusal kind);
 
 /* ---- release.c ---- */
@@ -29,8 +29,8 @@ enum outcome acquisition_release_unused(struct acquisition *acq, struct error *w
 
 /* ---- callers.c ---- */
 
-/* Checks whether a caller holds acq->lock. Returns HELD if one does, and DONE if none does. Call it
- * before any lock is acquired. */
+/* Checks whether an enclosing run or script holds acq->lock. Returns HELD if one does, and DONE if
+ * none does. Call it before any lock is acquired. */
 enum outcome acquisition_refuse_if_caller_holds(struct acquisition *acq, struct error *why);
 
 /* ---- paused.c ---- */
@@ -39,8 +39,9 @@ enum outcome acquisition_refuse_if_caller_holds(struct acquisition *acq, struct 
  * the lock again. */
 int64_t paused_on_holder(struct acquisition *acq);
 
-/* Call it when acq->lock has been acquired. Returns DONE, or HELD if we waited through a pause and
- * another run has completed the --once job since then. */
+/* Checks, after acq->lock has been acquired, whether the --once job still needs to run. Returns
+ * HELD (skip the job) if another run has completed the job since we first found the lock paused by
+ * `vlock pause` or a failure. Otherwise returns DONE. */
 enum outcome paused_on_grant(struct acquisition *acq);
 
 /* Handles the LOCK_RELEASED event of a lock that we released while waiting for a paused one. If the
@@ -85,7 +86,7 @@ enum outcome acquisition_confirm_held(struct acquisition *acq, struct error *why
 
 /* ---- round.c ---- */
 
-/* A batch of acquire requests that are in flight at the same time. */
+/* A round: a batch of acquire requests that are in flight at the same time. */
 struct round {
     /* Called for each lock event. It may call round_end(). */
     void (*on_event)(struct acquisition *acq, struct round *round, const struct lock_event *event,
@@ -98,11 +99,13 @@ struct round {
 /* Sends the acquire requests, and waits until each has been granted, refused or withdrawn. */
 void round_run(struct acquisition *acq, struct round *round, struct error *why);
 
-/* Sets how long future withdrawals of acquire requests may take, from deadline_for_undo(). */
+/* Sets the timeout for withdrawing (cancelling) an acquire request, for every lock of the set. The
+ * timeout is computed by deadline_for_undo(). */
 void round_set_withdraw_timeout(struct acquisition *acq, int64_t deadline_ms);
 
-/* Ends the round with `outcome`, and withdraws the requests that are still pending. After HELD in a
- * round that does not wait, they are left to finish by themselves. */
+/* Ends the round with `outcome`, and withdraws the requests that are still pending. Exception: if
+ * `outcome` is HELD and the round does not wait for busy locks, its requests end at once anyway,
+ * and are not withdrawn. */
 void round_end(struct acquisition *acq, struct round *round, enum outcome outcome);
 
 /* ---- slots.c and any.c ---- */

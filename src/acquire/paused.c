@@ -57,11 +57,12 @@ int64_t paused_on_holder(struct acquisition *acq) {
     return clock_earlier(advance_period_if_paused(acq), release_others_if_paused(acq));
 }
 
-/* With periods, we can advance to the current one without asking the store again: it has granted
- * the lock for an earlier period, so no later period has a success.
- * `--once DUR` has no periods, and DUR may already have elapsed when the first run after the pause
- * ends. The store would then let the next queued run through as well. So we refuse here if a
- * successful run has begun since we first saw the pause. */
+/* Many runs of a job may queue up during a pause, and only one of them should run afterwards. If
+ * --once has calendar periods, the run just moves to the current period: the store has granted the
+ * lock for an earlier period, so no later period has a success. `--once DUR` has no periods, and
+ * DUR may already have elapsed when the first run after the pause ends. The store would then let
+ * the next queued run through as well. So we refuse here if a successful run has begun since we
+ * first saw the pause. */
 enum outcome paused_on_grant(struct acquisition *acq) {
     const struct job *job = &acq->plan.job;
     const struct past_runs *past = &acq->past;

@@ -34,7 +34,9 @@ enum outcome acquisition_classify_failure(struct acquisition *acq, enum outcome 
     if (outcome == HELD && declined)
         return acquisition_refuse(acq, declined == DECLINED_DONE ? REFUSAL_ALREADY_DONE
                                                                  : REFUSAL_SUPERSEDED);
-    /* If another lock was lost, report that loss. A grant of this lock would expire by itself. */
+    /* We gave up this wait because a lock acquired earlier was lost, so report that loss. If the
+     * store has granted us this lock meanwhile, its TTL frees it, so `may_be_held` need not be
+     * set. */
     if (acq->lost && lock->ttl_ms != TTL_NONE)
         return outcome;
     acq->result.may_be_held = lock_end_is_unconfirmed(lock) && (lock->fsm.joins || outcome != HELD);
@@ -88,8 +90,8 @@ int64_t acquisition_record_holder(struct acquisition *acq, const struct answer *
     return poll_ms;
 }
 
-/* Updates the set with `event`, records a `vlock stop`, and informs FRONT of the locks that we now
- * hold. */
+/* Updates the set with `event`, and records whether `vlock stop` has revoked a lock. Publishes the
+ * locks that we now hold to the parent process (FRONT), which releases them if we are killed. */
 static void apply_lock_event(struct acquisition *acq, struct lock_event *event) {
     set_on_event(&acq->set, event);
     if (event->news == LOCK_RELEASED)
@@ -111,8 +113,9 @@ enum outcome acquisition_record_loss(struct acquisition *acq, const struct lock_
     return error_set(why, LOST, EXIT_NOT_OWNED, "lost before the command could start: %s", holder);
 }
 
-/* An error about too few replicas is not printed as progress: it soon ends a wait that has no
- * deadline, and the same text would be printed twice. */
+/* While the store does not answer, its last error is printed as progress. The error "too few
+ * replicas" is left out: it soon ends a wait that has no deadline, and would then be printed
+ * twice. */
 enum wake acquisition_next_event(struct acquisition *acq, struct lock_event *out) {
     const struct error *last = &acq->plan.at->store->last_error;
     enum wake wake;
@@ -176,8 +179,9 @@ static void warn_of_foreign_keys(const struct acquisition *acq) {
                 acq->plan.address->members[i].display);
 }
 
-/* Records how long the run has waited for its other locks since it acquired the job's own lock. The
- * store adds this delay to the start time of a --once success. */
+/* With --once and -l: records how long the run has waited for its other locks after it acquired the
+ * lock that --once applies to. The store adds this delay to the recorded start time of a successful
+ * run. */
 static void record_job_delay(struct acquisition *acq) {
     if (!acq->lock->beside_job)
         acq->job_acquired_ms = acq->acquired_ms;
