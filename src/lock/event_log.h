@@ -63,8 +63,8 @@ void log_entry_from_lock(struct log_entry *entry, const struct lock *lock);
  * a request that was HELD. */
 const char *log_outcome(enum outcome outcome, int status);
 
-/* Returns for how long a lock with this fence has been held, in ms: a fence is the time of its
- * grant. -1 if the fence is 0. */
+/* Returns how many milliseconds ago the lock with the fencing token `fence` was granted, or -1 if
+ * `fence` is 0. A fencing token is the wall-clock time of the grant in microseconds. */
 int64_t log_held_ms(uint64_t fence);
 
 /* Logs `event` for a lock of this process. */

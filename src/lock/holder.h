@@ -45,7 +45,8 @@ const char *holder_pause_risk(const struct answer *answer);
  * it. The cause is then an earlier waiter or a grace period. */
 bool holder_has_room(const struct answer *answer, unsigned limit);
 
-/* Returns true if a grace period, and no holder, has kept a client with this `limit` out. */
+/* Returns true if a client with this `limit` was refused only because of a grace period: the time
+ * after a server restart or data loss in which no lock is granted. */
 bool holder_grace_blocks(const struct answer *answer, unsigned limit);
 
 /* Writes "a grace period until 14:05:00, 3m12s left", and returns `text`. */
@@ -55,21 +56,24 @@ const char *holder_format_grace(char text[HOLDER_WHO_BYTES], const struct answer
 /* Returns a sentence that explains the grace period in `answer`. */
 const char *holder_grace_reason(const struct answer *answer);
 
-/* Writes the holder phrase for a client with this `limit` that was refused. Also mentions a grace
- * period or, if holder_has_room(), the earlier waiter `first` (NULL if not known). */
+/* Describes the holder, as holder_describe() does, for a client with this `limit` that was refused.
+ * Also mentions a grace period or, if holder_has_room(), the earlier waiter `first` (NULL if not
+ * known). */
 void holder_describe_refusal(char *text, size_t size, const struct answer *answer, unsigned limit,
                              const struct waiter *first);
 
-/* Writes one share: "HOST pid PID for SPAN (NOTE), slot 2 of 3, LEFT left, fence N". */
+/* Describes one holder of a shared lock or semaphore: "HOST pid PID for SPAN (NOTE), slot 2 of 3,
+ * LEFT left, fence N". */
 void holder_describe_share(char *text, size_t size, const struct holding *share);
 
-/* Writes the holder phrase for a command whose token does not hold the lock. If the lock is free,
- * the text lists the usual causes, including eviction if `on_server`. */
+/* Describes the holder, as holder_describe() does, for a command whose token does not hold the
+ * lock. If the lock is free, the text lists the usual causes, including eviction if `on_server`. */
 void holder_describe_not_owned(char *text, size_t size, const struct answer *answer,
                                bool on_server);
 
 /* Describes how this process lost its lock, as in "the lock was taken over by web1 pid 7 (NOTE)".
- * `answer` is the answer that was LOST. `expired`: the lease had ended when the store was asked. */
+ * `answer` is the store's reply that reported the loss. `expired`: the lease had ended when the
+ * store was asked. */
 void holder_describe_loss(char *text, size_t size, const struct answer *answer, bool expired);
 
 /* Writes the process that `token` names, as in "web1 pid 7", or else the shortened token. `fenced`:
@@ -83,8 +87,8 @@ void holder_format_name(char *text, size_t size, const char *name);
  * and returns true. A time that is not today has its date. */
 bool holder_format_kept(char text[HOLDER_WHO_BYTES], const struct answer *answer, bool zone);
 
-/* Returns the pid that a token of vlock's own form names. Returns 0 if that process was on this
- * host and has ended: no process has the pid now, or one that started after the token was made. */
+/* Returns holder->pid, or 0 if that process ran on this host and has exited. It has exited if the
+ * pid does not exist, or was reused by a process that started after the token was created. */
 long holder_live_pid(const struct token_holder *holder);
 
 /* Writes an instant of the wall clock in local time: "2026-12-01 02:58:38", with `zone` also
@@ -99,8 +103,9 @@ void holder_format_when(char text[HOLDER_WHEN_BYTES], int64_t wall_ms);
 /* Writes the time that is left of a lease: "42s left", or "never expires" for TTL_NONE. */
 void holder_format_ttl(char text[HOLDER_WHEN_BYTES], int64_t ttl_ms);
 
-/* Like holder_format_ttl(), but if `lives` (see struct answer), writes that the lock is held until
- * its vlock process ends. For a session or a keeper, that is not the process named in the token. */
+/* Like holder_format_ttl(), but if `lives` is set (the holder keeps the lock as long as it is
+ * alive), writes that the lock is held until its vlock process ends. For a session or a keeper,
+ * that is not the process named in the token. */
 void holder_format_expiry(char text[HOLDER_WHEN_BYTES], int64_t ttl_ms, bool lives);
 
 /* Returns true if the lease has expired, but the lock stays held because its process is alive. */
@@ -119,13 +124,16 @@ struct packed *holder_pack(const struct answer *answer);
 /* Expands a copy from holder_pack() into *out, and returns `out`. */
 struct answer *holder_unpack(const struct packed *packed, struct answer *out);
 
-/* Returns true if the lock is held by shares, one or more. */
+/* Returns true if the lock is currently held in shared mode or as a semaphore, even if by only one
+ * holder. */
 bool holder_is_group(const struct answer *answer);
 
-/* Returns true if this holder is being stopped: a stop marker has replaced its token. */
+/* Returns true if this holder is being stopped: `vlock stop` has replaced its token with a
+ * placeholder (the stop marker), which keeps the lock until the holder's command has exited. */
 bool holder_is_stopping(const struct holding *share);
 
-/* Overwrites *answer so that it describes this one share as if it were an exclusive lock. */
+/* Overwrites *answer so that it describes `share`, one holder of a shared lock or semaphore, as if
+ * it held an exclusive lock. */
 void holder_from_share(struct answer *answer, const struct holding *share);
 
 /* Returns the holder's fencing token; 0 if the holder is not a vlock. */
@@ -135,8 +143,8 @@ uint64_t holder_fence(const struct answer *answer);
  * when the holder's token was made; 0 if the token does not tell either. */
 int64_t holder_since_ms(const struct answer *answer);
 
-/* Returns true if the key's value was not written by a vlock, or may not have been. The uncertain
- * case is a group marker on a server whose table of shares is missing. */
+/* Returns true if the lock's holder is, or may be, a client other than vlock. We cannot tell if the
+ * key is marked as a shared lock, but the server has lost the list of its holders. */
 bool holder_is_foreign(const struct answer *answer);
 
 #endif

@@ -35,8 +35,9 @@ int64_t last_result_skip_until_ms(const struct last_result *history);
  * been other work under the same lock, so the job is still due. */
 bool last_result_is_uncounted(const struct last_result *history);
 
-/* Returns true if the holder whose lease expired (`died`) seems to have held the lock to pause a
- * job, rather than to run it. Such a holder need not have crashed. */
+/* Returns true if the holder whose lease expired (history->died) seems to have taken the lock only
+ * to keep a job from running, and not to run it. Such a holder may have let the lease expire on
+ * purpose. */
 bool last_result_is_expired_pause(const struct last_result *history);
 
 /* Calls `line` for each fact, with a label of at most LAST_RESULT_LABEL_COLUMNS:

@@ -11,7 +11,8 @@ enum {
     MOST_SLACK_MS = 250, /* the kernel needs time to end a killed process */
     LEAST_RETRY_MS = 10,
     MOST_RETRY_MS = 1000,
-    ENDLESS_LOOK_MS = 20000 /* the check interval without a TTL; as with the default TTL */
+    /* how often to check a lock without a TTL; equal to the renewal interval of the default TTL */
+    ENDLESS_LOOK_MS = 20000
 };
 
 static int64_t within(int64_t value, int64_t least, int64_t most) {

@@ -59,8 +59,11 @@ int64_t lease_max_outage_ms(int64_t ttl_ms, int64_t kill_after_ms);
  * `kill_after_ms`; about TTL_MAX_MS if there is none. */
 int64_t lease_min_ttl_ms(int64_t outage_ms, int64_t kill_after_ms);
 
-/* These return when the command must get KILL, so that it is gone when the lease ends; when it must
- * get TERM before that; and when KILL is overdue. CLOCK_NEVER for a lease that does not end. */
+/* Three deadlines for a command whose lease is not renewed in time. lease_kill_at() returns the
+ * time to send it SIGKILL, so that it is gone when the lease ends. lease_stop_at() returns the
+ * earlier time to send SIGTERM. lease_overdue_at() returns the time, halfway between SIGKILL and
+ * the end of the lease, at which another process must kill the command if we have not. All return
+ * CLOCK_NEVER for a lease that does not expire. */
 int64_t lease_kill_at(const struct lease *lease);
 int64_t lease_stop_at(const struct lease *lease);
 int64_t lease_overdue_at(const struct lease *lease);

@@ -24,7 +24,7 @@ enum pause_cause {
 struct pause {
     char user[NOTE_MAX_BYTES + 1], host[TOKEN_HOST_BYTES];
     char reason[NOTE_MAX_BYTES + 1]; /* may be empty */
-    bool is_matched;                 /* `pause --match` has made it */
+    bool is_matched;                 /* the pause was created by `vlock pause --match` */
 };
 
 /* Returns true if a token with this PID is that of a pause. */
@@ -40,8 +40,8 @@ enum outcome pause_make_token(char token[TOKEN_MAX_BYTES + 1], enum pause_cause 
 /* Returns how many bytes of a reason fit. */
 size_t pause_reason_room(void);
 
-/* For --pause-unless-done: makes the token of the pause that begins if the holder of the token `of`
- * never reports how its job ended. Fails as pause_make_token() does. */
+/* For --pause-unless-done: makes the token of the pause that begins if the holder, whose token is
+ * `of`, never reports how its job ended. Fails as pause_make_token() does. */
 enum outcome pause_make_unfinished(char token[TOKEN_MAX_BYTES + 1], const char *of,
                                    struct error *why);
 

@@ -34,7 +34,7 @@ enum outcome when_parse(const char *text, struct when *out, struct error *why);
 
 /* Returns the period in which the instant `wall_ms` lies; none for a DUR. It reads no clock, and
  * leaves the environment as it was. A schedule's period has `is_hour`. It is at least
- * JOB_LONGEST_MS long if summer time skips every tick. */
+ * JOB_LONGEST_MS long if daylight saving changes skip every scheduled time. */
 struct period when_period_at(const struct when *when, int64_t wall_ms);
 
 /* Assigns this period to the job, and sets its once_ms to the period's length. */
@@ -44,7 +44,7 @@ static inline void period_assign(struct job *job, struct period period) {
 }
 
 /* Returns the DUR, the length of the word's period at `wall_ms`, or the shortest time between two
- * ticks of the schedule, apart from changes of summer time. */
+ * runs of the schedule, ignoring daylight saving changes. */
 int64_t when_interval_ms(const struct when *when, int64_t wall_ms);
 
 /* Returns the name of the time zone if this machine has no file for it; else NULL. The C library

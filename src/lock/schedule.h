@@ -1,10 +1,10 @@
 /* schedule.h - the five fields of crontab(5), and the instants at which cron(8) runs a job that has
  * them. Such an instant is a tick.
  *
- * At a daylight saving change the ticks are those of Debian's cron. A fixed time that is skipped
- * ticks at the jump, and one that is repeated ticks only the first time. A schedule whose minute or
- * hour begins with '*' ticks whenever the clock shows a matching time: twice in a repeated hour,
- * and never in a skipped one. */
+ * At a daylight saving change the ticks are those of Debian's cron. A job with a fixed time in the
+ * skipped hour runs when the clock jumps, and one in the repeated hour runs only the first time. A
+ * schedule whose minute or hour begins with '*' runs whenever the clock shows a matching time:
+ * twice in a repeated hour, and never in a skipped one. */
 #ifndef VLOCK_LOCK_SCHEDULE_H
 #define VLOCK_LOCK_SCHEDULE_H
 
@@ -34,15 +34,17 @@ enum outcome schedule_reject_systemd(const char *text, struct error *why);
 
 /* ---- the ticks (schedule.c) ---- */
 
-/* Returns the least number of days between two dates with ticks; 0 if no date has one. */
+/* Returns the least number of days between two dates on which the job is scheduled; 0 if it never
+ * is. */
 int schedule_min_days_apart(const struct schedule *schedule);
 
-/* Returns the shortest time between two ticks, apart from changes of summer time. */
+/* Returns the shortest time between two scheduled runs, ignoring daylight saving changes. */
 int64_t schedule_interval_s(const struct schedule *schedule);
 
-/* Return the first tick after `at_s`, and the last one that is not after it. Times are seconds
- * since 1970. The zone is the one that tzset(3) has last read. If summer time skips every tick, the
- * two are at least JOB_LONGEST_MS apart. */
+/* schedule_next_tick() returns the first scheduled time after `at_s`, and schedule_last_tick() the
+ * last one at or before `at_s`. Times are seconds since 1970. The zone is the one that tzset(3) has
+ * last read. If every scheduled time falls into an hour that daylight saving skips, the two results
+ * are at least JOB_LONGEST_MS apart. */
 int64_t schedule_next_tick(const struct schedule *schedule, int64_t at_s);
 int64_t schedule_last_tick(const struct schedule *schedule, int64_t at_s);
 

@@ -120,10 +120,11 @@ struct set_member *set_job_member(const struct lock_set *set) {
 static void on_released(struct set_member *member, const struct store_event *by) {
     struct lock *lock = &member->lock;
 
-    /* If a reset found the lock stopped, release it instead. Do so for any shared lock, because its
-     * answer may describe another share than the one with our stop marker. */
+    /* We tried to let the lock expire later (--hold-for), but `vlock stop` has revoked it, so
+     * release it instead. Do the same for any shared lock that seems lost: the answer may describe
+     * another holder, and so not show that we were stopped. */
     if (lock->leaves_ms && by->outcome == LOST && (by->answer.stopping || lock->limit > 1)) {
-        lock_let_expire(lock, 0, lock->fsm.answer_by_ms); /* only a release ends a stop */
+        lock_let_expire(lock, 0, lock->fsm.answer_by_ms); /* only a release frees a stopped lock */
         return;
     }
     member->state = MEMBER_FREE;
@@ -240,8 +241,8 @@ static void release_member(struct set_member *member, int64_t leave_ms, int64_t 
     member->state = MEMBER_RELEASING;
 }
 
-/* Releases the lead member last: each slot records the run's result, and the store keeps the last
- * one. */
+/* Releases the slot with the highest fencing token last: each slot records the run's result, and
+ * the store keeps the last one. */
 void set_release(struct lock_set *set, int64_t leave_ms, int64_t deadline_ms) {
     struct set_member *last = is_pool(set) ? set_lead_member(set) : &set->members[set->count - 1];
 

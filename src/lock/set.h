@@ -26,7 +26,7 @@ enum { SET_MEMBERS_MAX = 32, SET_SLOTS_BYTES = 256 };
 enum member_state {
     MEMBER_FREE,
     MEMBER_HELD,
-    MEMBER_STOPPED, /* a stop marker holds the lock until we release it */
+    MEMBER_STOPPED, /* `vlock stop` has revoked the lock; it stays blocked until we release it */
     MEMBER_RELEASING
 };
 
@@ -50,7 +50,8 @@ struct lock_set {
     struct set_member *members; /* in the order in which the user has named them */
     unsigned count;             /* at least 1 */
     enum set_kind kind;
-    struct set_member *all; /* the members and the spares. Each keeps its index here */
+    /* all locks, including those of --any that were not chosen; their indexes never change */
+    struct set_member *all;
     unsigned all_count;
 };
 
@@ -63,8 +64,8 @@ void set_choose(struct lock_set *set, struct set_member *member);
 /* Returns true if `member`, an element of set->all, is a lock of --any that has not been chosen. */
 bool set_is_spare(const struct lock_set *set, const struct set_member *member);
 
-/* Resends the withdrawals of spares that the store has not confirmed. It is called after each
- * renewal. */
+/* For --any: resends each request to withdraw from a lock that we did not choose, if the store has
+ * not confirmed it. It is called after each renewal. */
 void set_withdraw_again(struct lock_set *set);
 
 /* Returns how many different locks the set has. */
@@ -74,7 +75,8 @@ unsigned set_count_names(const struct lock_set *set);
  * lead member does, to avoid duplicates. */
 bool set_member_reports(const struct lock_set *set, const struct set_member *member);
 
-/* Returns true if the release of a slot has failed just as that of the slot before it. */
+/* Returns true if the release of a slot has failed with the same outcome as that of the previous
+ * slot, so that it needs no message of its own. */
 bool set_repeats_failure(const struct lock_set *set, const struct set_member *member);
 
 /* Returns the member that represents the run: the first, or with --take the one with the highest
@@ -112,7 +114,8 @@ int64_t set_renews_at_ms(const struct lock_set *set);
 /* Returns true while a renewal is under way. */
 bool set_is_renewing(const struct lock_set *set);
 
-/* For each lock that is HELD, the first calls lock_watch(), and the second renews at once. */
+/* For each lock that is HELD, set_watch() calls lock_watch(), and set_renew_now() renews the lease
+ * at once. */
 void set_watch(struct lock_set *set);
 void set_renew_now(struct lock_set *set);
 
