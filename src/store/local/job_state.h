@@ -44,18 +44,20 @@ struct job_state {
     uint64_t accounted;
     /* text_hash() of the request id of the last skip, so that it counts once */
     uint64_t last_skip_hash;
-    uint64_t preempt_fence;   /* of the last grant to a run with --preempt */
-    uint64_t preempted_fence; /* of the last grant that a run with --preempt has stopped */
+    uint64_t preempt_fence;   /* the fence of the last grant to a run with --preempt */
+    uint64_t preempted_fence; /* the fence of the last grant that --preempt has stopped */
     uint64_t stopped_id;      /* text_hash() of the request id of the last stopped grant */
     uint64_t stopped_fence;   /* of the last stopped grant */
-    /* of a grant that counts as having a result, although none is stored */
+    /* the fence of a grant that is treated as having a result although none is stored, such as a
+     * pause */
     uint64_t reported_fence;
-    /* of an expired grant that REQ_FORGET has excluded from being reported as `died` */
+    /* the fence of an expired grant whose holder must not be reported as dead, because REQ_FORGET
+     * has cleared the history */
     uint64_t lapsed_fence;
     char latest_id[REQUEST_ID_BYTES + 1]; /* request id of the newest --latest waiter */
-    /* that waiter, and the last --latest run that got the lock */
+    /* the newest --latest waiter, and the last --latest run that got the lock */
     struct ranked waiter, granted;
-    /* bell names of --latest waiters, including superseded ones */
+    /* the FIFO names of --latest waiters, including superseded ones */
     char bells[JOB_STATE_BELLS][DOORBELL_NAME_BYTES + 1];
 };
 

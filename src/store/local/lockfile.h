@@ -112,8 +112,9 @@ int lockfile_fd_for_reading(struct lockfile *file, const struct directory *dir);
 /* Returns true if the name, or the directory's path, does not lead to the file any more. */
 bool lockfile_is_gone(const struct lockfile *file, const struct directory *dir);
 
-/* Takes the liveness lock for the holder's `fence`, and for `lock_fence`, which is the record's
- * fence. The two differ only for a share of a group. Returns false if no descriptor or byte-range
+/* Takes the liveness lock, a byte-range lock that shows other processes that the holder is alive.
+ * Locks the byte for the holder's `fence`, and that for `lock_fence`, which is the record's fence.
+ * The two differ only for a shared lock or semaphore. Returns false if no descriptor or byte-range
  * lock is available.
  *
  * The liveness lock lasts until every process that shares file->liveness_fd has closed it.

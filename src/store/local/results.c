@@ -45,8 +45,7 @@ static void account_for_ended_grants(struct local_txn *txn) {
     local_edit_job_state(txn)->accounted = grants > open ? grants - open : 0;
 }
 
-/* Records the result of the requester's share or, without a share, of the exclusive lock's
- * grant. */
+/* Records the result of the current grant: for a shared lock, of the requester's own. */
 static void record_result(struct local_txn *txn, const char *outcome, int status, const char *by) {
     const struct record *record = &txn->record;
     struct job_state *job_state = local_edit_job_state(txn);
