@@ -3,7 +3,7 @@
 #include "lock/holder.h"
 #include "lock/lock_poll.h"
 
-void acquisition_select_lock(struct acquisition *acq, struct lock *lock) {
+void acquisition_set_current_lock(struct acquisition *acq, struct lock *lock) {
     acq->lock = lock;
     acq->plan.messages->name = lock->name;
 }
@@ -13,7 +13,7 @@ enum outcome acquisition_refuse(struct acquisition *acq, enum acquire_refusal ki
     return HELD;
 }
 
-enum outcome acquisition_refuse_or_deadlock(struct acquisition *acq, enum acquire_refusal kind) {
+enum outcome acquisition_record_refusal(struct acquisition *acq, enum acquire_refusal kind) {
     holder_count_down(&acq->holder);
     return acquisition_refuse(acq, inherited_find_holder(acq->lock->name, acq->holder.holder)
                                        ? REFUSAL_DEADLOCK

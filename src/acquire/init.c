@@ -5,7 +5,7 @@
 #include "acquire/acquisition.h"
 #include "lock/token.h"
 
-static bool is_held_by_caller(const char *name, const char *holder) {
+static bool is_held_by_enclosing_run(const char *name, const char *holder) {
     return inherited_find_holder(name, holder) != NULL;
 }
 
@@ -72,7 +72,7 @@ enum outcome acquisition_init_locks(struct acquisition *acq, struct error *why) 
     acq->lock = &acq->set.members->lock;
     acq->plan.job.past = acq->plan.job.once_ms || acq->plan.terms.first_ttl_ms ? &acq->past : NULL;
     acq->plan.job.is_run = acq->plan.program != NULL;
-    acq->plan.terms.is_caller = is_held_by_caller;
+    acq->plan.terms.is_caller = is_held_by_enclosing_run;
     acq->plan.terms.job = &acq->plan.job;
     acq->plan.terms.joins = acq->plan.terms.joins || kind != SET_ALL;
     acq->plan.terms.beside_job = acq->plan.job.once_ms && count > 1;

@@ -10,11 +10,11 @@
 /* ---- common.c ---- */
 
 /* Makes `lock` the current lock (acq->lock), whose name then appears in messages. */
-void acquisition_select_lock(struct acquisition *acq, struct lock *lock);
+void acquisition_set_current_lock(struct acquisition *acq, struct lock *lock);
 
 /* Records a refusal and returns HELD. The reason is REFUSAL_DEADLOCK if the holder in acq->holder
  * is an enclosing run or script that waits for this process, and `kind` otherwise. */
-enum outcome acquisition_refuse_or_deadlock(struct acquisition *acq, enum acquire_refusal kind);
+enum outcome acquisition_record_refusal(struct acquisition *acq, enum acquire_refusal kind);
 
 /* ---- release.c ---- */
 
@@ -31,23 +31,23 @@ enum outcome acquisition_release_unused(struct acquisition *acq, struct error *w
 
 /* Checks whether an enclosing run or script holds acq->lock. Returns HELD if one does, and DONE if
  * none does. Call it before any lock is acquired. */
-enum outcome acquisition_refuse_if_caller_holds(struct acquisition *acq, struct error *why);
+enum outcome acquisition_refuse_if_enclosing_holds(struct acquisition *acq, struct error *why);
 
 /* ---- paused.c ---- */
 
 /* Handles a new answer in acq->holder, which may show that the lock is paused. Returns when to poll
  * the lock again. */
-int64_t paused_on_holder(struct acquisition *acq);
+int64_t paused_update_from_answer(struct acquisition *acq);
 
 /* Checks, after acq->lock has been acquired, whether the --once job still needs to run. Returns
  * HELD (skip the job) if another run has completed the job since we first found the lock paused by
  * `vlock pause` or a failure. Otherwise returns DONE. */
-enum outcome paused_on_grant(struct acquisition *acq);
+enum outcome paused_refuse_if_job_done(struct acquisition *acq);
 
 /* Handles the LOCK_RELEASED event of a lock that we released while waiting for a paused one. If the
  * store has not confirmed the release, marks the lock as held, so that the release is repeated. If
  * `vlock stop` revoked the lock first, changes the event to LOCK_LOST. */
-void paused_on_release(struct lock_event *event);
+void paused_check_release_succeeded(struct lock_event *event);
 
 /* ---- wait.c ---- */
 
@@ -82,7 +82,7 @@ enum outcome acquisition_classify_failure(struct acquisition *acq, enum outcome 
 
 /* Checks after a wait that we still hold the locks acquired earlier, by renewing all but acq->lock.
  * The notification that one was lost might not have arrived yet. */
-enum outcome acquisition_confirm_held(struct acquisition *acq, struct error *why);
+enum outcome acquisition_verify_still_held(struct acquisition *acq, struct error *why);
 
 /* ---- round.c ---- */
 

@@ -70,7 +70,7 @@ enum outcome acquisition_release_for_retry(struct acquisition *acq, struct error
             outcome = FAILED;
         } else if (member->released.outcome == LOST &&
                    member->released.answer.loss_reason == LOSS_REASON_STOPPED) {
-            acquisition_select_lock(acq, &member->lock);
+            acquisition_set_current_lock(acq, &member->lock);
             outcome = lock_release_outcome(&member->lock, &member->released, why);
         }
     }

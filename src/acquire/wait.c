@@ -44,7 +44,7 @@ enum outcome acquisition_classify_failure(struct acquisition *acq, enum outcome 
         return outcome == UNSURE ? FAILED : outcome;
     if (!find_blocking_waiter(acq, &acq->result.first_waiter))
         *acq->result.first_waiter.token = '\0';
-    return acquisition_refuse_or_deadlock(acq, REFUSAL_BUSY);
+    return acquisition_record_refusal(acq, REFUSAL_BUSY);
 }
 
 /* Warns once if `token`, the holder's, belongs to an ancestor of a `vlock script`. The script has
@@ -82,7 +82,7 @@ int64_t acquisition_record_holder(struct acquisition *acq, const struct answer *
     if (!acq->first_position && answer->queue.place >= 0)
         acq->first_position = (unsigned)answer->queue.place + 1;
     set_watch(&acq->set);
-    poll_ms = clock_earlier(progress_on_held(progress, answer), paused_on_holder(acq));
+    poll_ms = clock_earlier(progress_on_held(progress, answer), paused_update_from_answer(acq));
     if (!had_printed && progress->has_printed && acquisition_advise_nested(acq, advice)) {
         live_line_erase(&progress->live);
         message_progress(progress->messages, "%s", advice);
@@ -95,7 +95,7 @@ int64_t acquisition_record_holder(struct acquisition *acq, const struct answer *
 static void apply_lock_event(struct acquisition *acq, struct lock_event *event) {
     set_on_event(&acq->set, event);
     if (event->news == LOCK_RELEASED)
-        paused_on_release(event);
+        paused_check_release_succeeded(event);
     acq->stopped = acq->stopped || (event->news == LOCK_LOST && event->by.news == STORE_ANSWERED &&
                                     event->by.outcome == LOST &&
                                     event->by.answer.loss_reason == LOSS_REASON_STOPPED);
@@ -151,7 +151,7 @@ enum outcome acquisition_await_lock(struct acquisition *acq, struct error *why) 
         }
         if (is_own && event.news == LOCK_ACQUIRED) {
             acq->holder = event.by.answer;
-            return paused_on_grant(acq);
+            return paused_refuse_if_job_done(acq);
         }
         if (is_own && event.news == LOCK_WAITS)
             lock_set_next_poll(lock, acquisition_record_holder(acq, &event.by.answer));
@@ -182,7 +182,7 @@ static void warn_of_foreign_keys(const struct acquisition *acq) {
 /* With --once and -l: records how long the run has waited for its other locks after it acquired the
  * lock that --once applies to. The store adds this delay to the recorded start time of a successful
  * run. */
-static void record_job_delay(struct acquisition *acq) {
+static void record_wait_for_other_locks(struct acquisition *acq) {
     if (!acq->lock->beside_job)
         acq->job_acquired_ms = acq->acquired_ms;
     acq->plan.job.delay_ms = acq->job_acquired_ms ? acq->acquired_ms - acq->job_acquired_ms : 0;
@@ -225,7 +225,7 @@ void acquisition_end_wait(struct acquisition *acq, enum outcome outcome, int64_t
     if (outcome != DONE)
         return;
     text_copy(acq->holder.holder, sizeof acq->holder.holder, lock->token, strlen(lock->token));
-    record_job_delay(acq);
+    record_wait_for_other_locks(acq);
     warn_of_foreign_keys(acq);
     if (acq->holder.result.unrecorded && acq->plan.job.has_serial)
         message_warning(acq->plan.messages,
@@ -239,7 +239,7 @@ void acquisition_end_wait(struct acquisition *acq, enum outcome outcome, int64_t
                       (unsigned long long)lock->fence);
 }
 
-enum outcome acquisition_confirm_held(struct acquisition *acq, struct error *why) {
+enum outcome acquisition_verify_still_held(struct acquisition *acq, struct error *why) {
     int64_t since_ms = clock_now_ms();
     uint64_t unconfirmed = ((uint64_t)1 << acq->set.count) - 1;
     struct lock_event event;
