@@ -177,7 +177,8 @@ static bool format_relative_time(char text[TIME_BYTES], const struct line_printe
 
 /* Prints the lines about --once. A terminal gets each fact only once. Other output also gets the
  * line "--once", which scripts may match. */
-static void print_once(const struct line_printer *t, const struct last_result *history) {
+static void print_once_option_state(const struct line_printer *t,
+                                    const struct last_result *history) {
     int64_t until_ms = last_result_skip_until_ms(history);
     char once[JOB_WHEN_BYTES], when[TIME_BYTES], until[TIME_BYTES];
     const char *state = format_relative_time(until, t, until_ms) ? "done until" : "due since";
@@ -220,7 +221,7 @@ void last_result_print(const struct last_result *history, bool held, bool zone,
     holder_format_past(when, history->success_ms, zone);
     if (history->success_ms)
         print_line(&t, "last success", "%s", when);
-    print_once(&t, history);
+    print_once_option_state(&t, history);
     if (history->skips)
         print_skips(&t, history);
     if (history->superseded_ms)

@@ -15,11 +15,11 @@ enum {
     ENDLESS_LOOK_MS = 20000
 };
 
-static int64_t within(int64_t value, int64_t least, int64_t most) {
+static int64_t clamp(int64_t value, int64_t least, int64_t most) {
     return value < least ? least : value > most ? most : value;
 }
 
-static int64_t span(const struct lease *lease) {
+static int64_t current_lease_length_ms(const struct lease *lease) {
     return lease->span_ms ? lease->span_ms : lease->ttl_ms;
 }
 
@@ -40,7 +40,7 @@ void lease_start(struct lease *lease, int64_t ttl_ms, int64_t asked_ms, int64_t 
 
 void lease_schedule_retry(struct lease *lease, int64_t now_ms) {
     lease->renew_at_ms =
-        clock_after(now_ms, within(lease->ttl_ms / 20, LEAST_RETRY_MS, MOST_RETRY_MS));
+        clock_after(now_ms, clamp(lease->ttl_ms / 20, LEAST_RETRY_MS, MOST_RETRY_MS));
 }
 
 void lease_shorten(struct lease *lease, int64_t now_ms, int64_t left_ms) {
@@ -50,14 +50,14 @@ void lease_shorten(struct lease *lease, int64_t now_ms, int64_t left_ms) {
         return;
     lease_start(&most, left_ms, now_ms, left_ms, false);
     lease->ends_ms = clock_earlier(lease->ends_ms, most.ends_ms);
-    lease->span_ms = clock_earlier(span(lease), left_ms);
+    lease->span_ms = clock_earlier(current_lease_length_ms(lease), left_ms);
 }
 
 int64_t lease_kill_after_ms(const struct lease *lease) {
-    int64_t span_ms = span(lease);
+    int64_t span_ms = current_lease_length_ms(lease);
 
     if (lease->kill_after_ms <= 0)
-        return within(span_ms / 6, 0, MOST_KILL_AFTER_MS);
+        return clamp(span_ms / 6, 0, MOST_KILL_AFTER_MS);
     return span_ms == lease->ttl_ms
                ? lease->kill_after_ms
                : clock_earlier(lease->kill_after_ms, lease_max_kill_after_ms(span_ms));
@@ -76,7 +76,7 @@ int64_t lease_max_outage_ms(int64_t ttl_ms, int64_t kill_after_ms) {
     struct lease lease = {.kill_after_ms = kill_after_ms};
 
     lease_start(&lease, ttl_ms, 0, ttl_ms, false);
-    return within(lease_stop_at(&lease) - lease.renew_at_ms, 0, ttl_ms);
+    return clamp(lease_stop_at(&lease) - lease.renew_at_ms, 0, ttl_ms);
 }
 
 int64_t lease_min_ttl_ms(int64_t outage_ms, int64_t kill_after_ms) {
@@ -97,7 +97,8 @@ int64_t lease_min_ttl_ms(int64_t outage_ms, int64_t kill_after_ms) {
 int64_t lease_kill_at(const struct lease *lease) {
     if (lease->ends_ms == CLOCK_NEVER)
         return CLOCK_NEVER;
-    return lease->ends_ms - within(span(lease) / 20, LEAST_SLACK_MS, MOST_SLACK_MS);
+    return lease->ends_ms -
+           clamp(current_lease_length_ms(lease) / 20, LEAST_SLACK_MS, MOST_SLACK_MS);
 }
 
 int64_t lease_stop_at(const struct lease *lease) {

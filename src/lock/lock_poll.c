@@ -122,7 +122,7 @@ enum outcome set_release_sync(struct lock_set *set, struct loop *loop, int64_t l
     return STOPPED;
 }
 
-static bool is_checking(const struct lock_set *set) {
+static bool has_pending_lease_change(const struct lock_set *set) {
     for (unsigned i = 0; i < set->count; i++)
         if (set->members[i].lock.changes)
             return true;
@@ -151,7 +151,7 @@ const struct lock *set_find_lost_sync(struct lock_set *set, struct loop *loop, i
             lock_change_lease(lock, REQ_RENEW, lock->ttl_ms, lock->id, deadline_ms);
     }
     loop_catch_signals(loop, wake_on_any_signal, NULL, NULL);
-    while (is_checking(set)) {
+    while (has_pending_lease_change(set)) {
         enum wake wake;
 
         if (loop->signalled)

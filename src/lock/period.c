@@ -87,9 +87,9 @@ static struct period period_at(enum period_unit unit, int64_t wall_ms) {
 
 /* Switches the C library to the time zone `zone`; "" keeps the zone of TZ. The library only reads
  * TZ, so this replaces `environ` with a small environment, and returns the real one for
- * leave_zone(). Unlike setenv(3), this cannot fail, leaves no trace, and frees nothing that a DNS
- * lookup thread may be reading. */
-static char **enter_zone(const char *zone) {
+ * restore_time_zone(). Unlike setenv(3), this cannot fail, leaves no trace, and frees nothing that
+ * a DNS lookup thread may be reading. */
+static char **switch_time_zone(const char *zone) {
     static char tz[sizeof "TZ=" + JOB_WHEN_BYTES], *variables[3] = {tz};
     char **real = environ;
 
@@ -105,7 +105,7 @@ static char **enter_zone(const char *zone) {
     return real;
 }
 
-static void leave_zone(char **real) {
+static void restore_time_zone(char **real) {
     if (environ == real)
         return;
     environ = real;
@@ -149,9 +149,9 @@ const char *when_missing_zone(const struct when *when) {
     if (when->kind == WHEN_DURATION || !zone || is_utc_name(zone) || is_posix_tz_rule(zone) ||
         has_zone_file(zone))
         return NULL;
-    real = enter_zone(when->zone);
+    real = switch_time_zone(when->zone);
     has_offset = timezone != 0; /* the C library has found it elsewhere */
-    leave_zone(real);
+    restore_time_zone(real);
     return has_offset ? NULL : name;
 }
 
@@ -243,12 +243,12 @@ struct period when_period_at(const struct when *when, int64_t wall_ms) {
 
     if (when->kind != WHEN_SCHEDULE)
         return when->kind == WHEN_WORD ? period_at(when->unit, wall_ms) : period;
-    real = enter_zone(when->zone);
+    real = switch_time_zone(when->zone);
     period.begins_ms = schedule_last_tick(&when->schedule, wall_ms / 1000) * 1000;
     period.ends_ms = schedule_next_tick(&when->schedule, wall_ms / 1000) * 1000;
     period.date = period_number_at(PERIOD_DAY, period.begins_ms / 1000);
     period.is_hour = true;
-    leave_zone(real);
+    restore_time_zone(real);
     return period;
 }
 

@@ -34,7 +34,7 @@ static const struct field {
 
 enum fault { FAULT_NONE, FAULT_VALUE, FAULT_BACKWARDS, FAULT_STEP };
 
-static bool is_star(const char *text) {
+static bool begins_with_wildcard(const char *text) {
     return *text == '*' || *text == '?';
 }
 
@@ -71,7 +71,7 @@ static int read_value(const struct field *field, const char **at) {
 static enum fault read_range(const struct field *field, const char **at, uint64_t *values) {
     int first = field->min, last = field->max, step = 1;
 
-    if (is_star(*at)) {
+    if (begins_with_wildcard(*at)) {
         ++*at;
     } else {
         first = read_value(field, at);
@@ -138,7 +138,7 @@ static enum outcome refuse_field(enum schedule_field index, const char *word, en
 /* ---- the whole schedule ---- */
 
 /* Returns the fields that a name such as @daily stands for, or NULL. */
-static const char *fields_of_name(const char *name) {
+static const char *expand_schedule_nickname(const char *name) {
     static const char *const all[][2] = {{"@hourly", "0 * * * *"},   {"@daily", "0 0 * * *"},
                                          {"@midnight", "0 0 * * *"}, {"@weekly", "0 0 * * 0"},
                                          {"@monthly", "0 0 1 * *"},  {"@yearly", "0 0 1 1 *"},
@@ -238,7 +238,7 @@ enum outcome schedule_parse(const char *text, struct schedule *out, struct error
 
     split_words(&words, text);
     if (words.count && *words.word[0] == '@') {
-        const char *meant = words.count == 1 ? fields_of_name(words.word[0]) : NULL;
+        const char *meant = words.count == 1 ? expand_schedule_nickname(words.word[0]) : NULL;
 
         if (!meant)
             return error_set(why, FAILED, EXIT_USAGE,
@@ -256,8 +256,10 @@ enum outcome schedule_parse(const char *text, struct schedule *out, struct error
             return refuse_field(i, words.word[i], fault, why);
     }
     *days = (*days | *days >> 7) & 0x7f; /* 7 is Sunday, too */
-    schedule.needs_both_days = is_star(words.word[FIELD_DAY]) || is_star(words.word[FIELD_WEEKDAY]);
-    schedule.follows_clock = is_star(words.word[FIELD_MINUTE]) || is_star(words.word[FIELD_HOUR]);
+    schedule.needs_both_days = begins_with_wildcard(words.word[FIELD_DAY]) ||
+                               begins_with_wildcard(words.word[FIELD_WEEKDAY]);
+    schedule.follows_clock = begins_with_wildcard(words.word[FIELD_MINUTE]) ||
+                             begins_with_wildcard(words.word[FIELD_HOUR]);
     if (!schedule_min_days_apart(&schedule))
         return error_set(why, FAILED, EXIT_USAGE,
                          "the schedule '%s' of --once never ticks: correct its day of month field, "

@@ -38,23 +38,23 @@ void set_withdraw_again(struct lock_set *set) {
     }
 }
 
-static bool is_pool(const struct lock_set *set) {
+static bool is_semaphore_slots(const struct lock_set *set) {
     return set->kind == SET_SLOTS;
 }
 
 unsigned set_count_names(const struct lock_set *set) {
-    return is_pool(set) ? 1 : set->count;
+    return is_semaphore_slots(set) ? 1 : set->count;
 }
 
 bool set_member_reports(const struct lock_set *set, const struct set_member *member) {
-    return !is_pool(set) || member == set_lead_member(set);
+    return !is_semaphore_slots(set) || member == set_lead_member(set);
 }
 
 bool set_repeats_failure(const struct lock_set *set, const struct set_member *member) {
     enum outcome outcome = member->released.outcome;
 
-    return is_pool(set) && member != set->members && outcome != DONE && outcome != LOST &&
-           outcome == member[-1].released.outcome;
+    return is_semaphore_slots(set) && member != set->members && outcome != DONE &&
+           outcome != LOST && outcome == member[-1].released.outcome;
 }
 
 struct lock *set_next_wanted(const struct lock_set *set) {
@@ -73,7 +73,7 @@ struct lock *set_next_wanted(const struct lock_set *set) {
 struct set_member *set_lead_member(const struct lock_set *set) {
     struct set_member *lead = set->members;
 
-    for (unsigned i = 1; is_pool(set) && i < set->count; i++)
+    for (unsigned i = 1; is_semaphore_slots(set) && i < set->count; i++)
         if (set->members[i].lock.fence > lead->lock.fence)
             lead = &set->members[i];
     return lead;
@@ -98,7 +98,7 @@ const char *set_format_slot_list(const unsigned *slots, unsigned count,
 }
 
 const char *set_format_slots(const struct lock_set *set, char text[SET_SLOTS_BYTES]) {
-    unsigned count = is_pool(set) ? set->count : 1, slots[SET_MEMBERS_MAX];
+    unsigned count = is_semaphore_slots(set) ? set->count : 1, slots[SET_MEMBERS_MAX];
 
     for (unsigned i = 0; i < count; i++)
         slots[i] = set->members[i].lock.slot;
@@ -106,7 +106,7 @@ const char *set_format_slots(const struct lock_set *set, char text[SET_SLOTS_BYT
 }
 
 const char *set_format_pool_slots(const struct lock_set *set, char text[SET_SLOTS_BYTES]) {
-    return is_pool(set) ? set_format_slots(set, text) : NULL;
+    return is_semaphore_slots(set) ? set_format_slots(set, text) : NULL;
 }
 
 struct set_member *set_job_member(const struct lock_set *set) {
@@ -207,7 +207,7 @@ void set_renew_now(struct lock_set *set) {
 }
 
 void set_end_lost(const struct lock_set *set, struct run_end *end, int64_t *hold_until) {
-    if (!is_pool(set))
+    if (!is_semaphore_slots(set))
         return;
     *hold_until = 0;
     if (set_has_state(set, MEMBER_STOPPED) || set_has_state(set, MEMBER_FREE))
@@ -215,9 +215,9 @@ void set_end_lost(const struct lock_set *set, struct run_end *end, int64_t *hold
 }
 
 bool set_end_not_started(const struct lock_set *set, struct run_end *end) {
-    if (is_pool(set))
+    if (is_semaphore_slots(set))
         last_result_keep(end);
-    return is_pool(set);
+    return is_semaphore_slots(set);
 }
 
 bool set_has_result(const struct lock_set *set) {
@@ -244,7 +244,8 @@ static void release_member(struct set_member *member, int64_t leave_ms, int64_t 
 /* Releases the slot with the highest fencing token last: each slot records the run's result, and
  * the store keeps the last one. */
 void set_release(struct lock_set *set, int64_t leave_ms, int64_t deadline_ms) {
-    struct set_member *last = is_pool(set) ? set_lead_member(set) : &set->members[set->count - 1];
+    struct set_member *last =
+        is_semaphore_slots(set) ? set_lead_member(set) : &set->members[set->count - 1];
 
     for (unsigned i = 0; i < set->count; i++)
         if (&set->members[i] != last)

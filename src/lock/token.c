@@ -177,7 +177,7 @@ static bool parse_text(const char **at, char end, char *to, size_t size) {
     return parse_field(at, end, &field, &length) && text_percent_decode(to, size, field, length);
 }
 
-static bool parse_parts(const char *token, struct parts *parts) {
+static bool parse_token_fields(const char *token, struct parts *parts) {
     int64_t pid;
 
     if (!text_begins(token, VERSION))
@@ -199,7 +199,7 @@ bool token_read(const char *token, struct token_holder *out) {
     char again[TOKEN_MAX_BYTES + 1];
     /* Accept the token only if formatting its parts gives the same bytes. This rejects other
      * spellings of a number or an escape, and missing or overlong parts. */
-    bool ours = parse_parts(token, &parts) &&
+    bool ours = parse_token_fields(token, &parts) &&
                 write_token(again, &parts, strchr(token, '=') ? FIRST_KEEP : NOTE_KEEP) &&
                 strcmp(again, token) == 0;
 
