@@ -67,7 +67,7 @@ enum outcome hostclock_init(struct hostclock *clock, struct error *why) {
     return strcmp(children, initial_namespace) == 0 ? DONE : find_offset(clock, children, why);
 }
 
-static int64_t floor_ms(int64_t ns) {
+static int64_t ns_to_ms_rounded_down(int64_t ns) {
     return ns / ms_ns - (ns % ms_ns < 0);
 }
 
@@ -77,6 +77,6 @@ void hostclock_read(const struct hostclock *clock, int64_t *our_ms, int64_t *hos
 
     clock_gettime(CLOCK_BOOTTIME, &now);
     now_ns = now.tv_sec * second_ns + now.tv_nsec;
-    *our_ms = floor_ms(now_ns);
-    *host_ms = floor_ms(now_ns - clock->offset_ns);
+    *our_ms = ns_to_ms_rounded_down(now_ns);
+    *host_ms = ns_to_ms_rounded_down(now_ns - clock->offset_ns);
 }

@@ -137,7 +137,7 @@ static void truncate_names_to_fit(const char *const names[NAMES], uint16_t lengt
     }
 }
 
-static struct front build_front(const struct job_state *job_state, uint64_t sequence) {
+static struct front build_front_section(const struct job_state *job_state, uint64_t sequence) {
     const struct last_result *history = &job_state->history;
     struct front front = {.head = {.magic = front_magic, .sequence = sequence},
                           .accounted = job_state->accounted,
@@ -158,7 +158,7 @@ static struct front build_front(const struct job_state *job_state, uint64_t sequ
     return front;
 }
 
-static struct back build_back(const struct job_state *job_state, uint64_t sequence) {
+static struct back build_back_section(const struct job_state *job_state, uint64_t sequence) {
     const struct last_result *history = &job_state->history;
     const struct rank *waiter = &job_state->waiter.rank, *granted = &job_state->granted.rank;
     struct back back = {.head = {.magic = back_magic, .sequence = sequence},
@@ -198,8 +198,8 @@ static uint64_t back_checksum(const char *bytes, size_t names) {
 void job_state_encode(char to[JOB_STATE_BYTES], const struct job_state *job_state,
                       uint64_t sequence) {
     const char *const names[NAMES] = NAMES_OF(job_state);
-    struct front front = build_front(job_state, sequence);
-    struct back back = build_back(job_state, sequence);
+    struct front front = build_front_section(job_state, sequence);
+    struct back back = build_back_section(job_state, sequence);
     size_t in_front = 0, in_back = 0;
     uint16_t lengths[NAMES];
 
@@ -232,7 +232,7 @@ static size_t sum_lengths(const uint16_t lengths[], unsigned count) {
 
 /* Validates every field, because any user with write access may have written it, and `vlock status`
  * prints the outcome. */
-static bool front_is_valid(const struct front *front, const char *bytes) {
+static bool front_section_is_valid(const struct front *front, const char *bytes) {
     size_t length = strnlen(front->outcome, sizeof front->outcome);
     size_t names = sum_lengths(front->lengths, FRONT_NAMES);
 
@@ -243,13 +243,13 @@ static bool front_is_valid(const struct front *front, const char *bytes) {
            front->head.checksum == front_checksum(bytes, names);
 }
 
-static bool read_front(const char *bytes, struct job_state *out) {
+static bool decode_front_section(const char *bytes, struct job_state *out) {
     char *const names[NAMES] = NAMES_OF(out);
     struct last_result *history = &out->history;
     struct front front;
 
     memcpy(&front, bytes, sizeof front);
-    if (!front_is_valid(&front, bytes))
+    if (!front_section_is_valid(&front, bytes))
         return false;
     history->has_run = *front.outcome != '\0';
     history->last.status = front.status;
@@ -272,7 +272,7 @@ static bool read_front(const char *bytes, struct job_state *out) {
     return true;
 }
 
-static bool back_is_valid(const struct back *back, const char *bytes) {
+static bool back_section_is_valid(const struct back *back, const char *bytes) {
     size_t names = sum_lengths(back->lengths, NAMES - FRONT_NAMES);
 
     return back->head.magic == back_magic && back->held_back_ms >= 0 && back->superseded_ms >= 0 &&
@@ -280,15 +280,15 @@ static bool back_is_valid(const struct back *back, const char *bytes) {
            names <= NAMES_BYTES && back->head.checksum == back_checksum(bytes, names);
 }
 
-/* Decodes the back part; call it after read_front(). Bell names are validated, because they become
- * part of a file name. */
-static bool read_back(const char *bytes, struct job_state *out) {
+/* Decodes the back part; call it after decode_front_section(). Bell names are validated, because
+ * they become part of a file name. */
+static bool decode_back_section(const char *bytes, struct job_state *out) {
     char *const names[NAMES] = NAMES_OF(out);
     struct last_result *history = &out->history;
     struct back back;
 
     memcpy(&back, bytes + BACK_AT, sizeof back);
-    if (!back_is_valid(&back, bytes))
+    if (!back_section_is_valid(&back, bytes))
         return false;
     history->held_back_ms = back.held_back_ms;
     history->superseded_ms = back.superseded_ms;
@@ -319,9 +319,9 @@ static bool read_back(const char *bytes, struct job_state *out) {
 
 /* Calls `read_part` for the part at offset `at` in the newer of the two slots, and falls back to
  * the older one if that fails. Skips a part that is newer than `sequence`. */
-static bool read_newer_part(const char *const both[2], size_t at, uint64_t sequence,
-                            bool (*read_part)(const char *, struct job_state *),
-                            struct job_state *out) {
+static bool decode_newer_section_copy(const char *const both[2], size_t at, uint64_t sequence,
+                                      bool (*read_part)(const char *, struct job_state *),
+                                      struct job_state *out) {
     struct head heads[2];
     bool newer;
 
@@ -333,7 +333,7 @@ static bool read_newer_part(const char *const both[2], size_t at, uint64_t seque
 }
 
 void job_state_decode(const char *const both[2], uint64_t sequence, struct job_state *out) {
-    out->exists = read_newer_part(both, 0, sequence, read_front, out);
+    out->exists = decode_newer_section_copy(both, 0, sequence, decode_front_section, out);
     if (out->exists)
-        read_newer_part(both, BACK_AT, sequence, read_back, out);
+        decode_newer_section_copy(both, BACK_AT, sequence, decode_back_section, out);
 }

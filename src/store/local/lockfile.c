@@ -88,7 +88,7 @@ static enum outcome open_error(const struct lockfile *file, const struct directo
                      strerror(reason));
 }
 
-void lockfile_close_data(struct lockfile *file) {
+void lockfile_close_data_fd(struct lockfile *file) {
     if (file->fd >= 0)
         close(file->fd);
     file->fd = -1;
@@ -108,7 +108,7 @@ static enum outcome check_file(struct lockfile *file, const struct directory *di
         return error_set(why, FAILED, EXIT_SYSTEM, "cannot examine '%s/%s': %s", dir->path,
                          file->name, strerror(errno));
     if (!is_same_inode(file, &status))
-        lockfile_unlock_liveness(file); /* the liveness lock was on a different file */
+        lockfile_drop_liveness_lock(file); /* the liveness lock was on a different file */
     file->device = status.st_dev;
     file->inode = status.st_ino;
     if (!S_ISREG(status.st_mode))
@@ -126,7 +126,8 @@ enum name_state { SAME_FILE, GONE, UNREACHABLE };
 
 /* Checks whether the name still refers to the file that was opened last. UNREACHABLE means that the
  * lookup failed, with the reason in errno. */
-static enum name_state check_name(const struct lockfile *file, const struct directory *dir) {
+static enum name_state check_name_refers_to_file(const struct lockfile *file,
+                                                 const struct directory *dir) {
     int fd = file->fd >= 0 ? file->fd : file->liveness_fd, reason;
     struct stat status;
 
@@ -141,7 +142,7 @@ static enum name_state check_name(const struct lockfile *file, const struct dire
 }
 
 bool lockfile_is_gone(const struct lockfile *file, const struct directory *dir) {
-    return check_name(file, dir) == GONE || directory_is_gone(dir);
+    return check_name_refers_to_file(file, dir) == GONE || directory_is_gone(dir);
 }
 
 /* Reopens the lock file through /proc and file->liveness_fd, after opening it by name has failed
@@ -150,8 +151,8 @@ static enum outcome reopen_via_liveness_fd(struct lockfile *file, const struct d
                                            int reason, struct error *why) {
     char path[FILE_FD_PATH_BYTES];
 
-    if (check_name(file, dir) == GONE) {
-        lockfile_unlock_liveness(file);
+    if (check_name_refers_to_file(file, dir) == GONE) {
+        lockfile_drop_liveness_lock(file);
         return open_error(file, dir, reason, why);
     }
     file_fd_path(path, file->liveness_fd);
@@ -171,7 +172,7 @@ static enum outcome open_existing(struct lockfile *file, const struct directory 
         file->read_only = true;
     }
     if (file->fd < 0 && errno == ENOENT) {
-        lockfile_unlock_liveness(file);
+        lockfile_drop_liveness_lock(file);
         return DONE;
     }
     if (file->fd < 0 && file->liveness_fd >= 0 && need != LOCKFILE_CREATE)
@@ -180,7 +181,7 @@ static enum outcome open_existing(struct lockfile *file, const struct directory 
         return open_error(file, dir, errno, why);
     outcome = check_file(file, dir, why);
     if (outcome != DONE)
-        lockfile_close_data(file);
+        lockfile_close_data_fd(file);
     return outcome;
 }
 
@@ -232,7 +233,7 @@ static enum outcome flock_and_check(struct lockfile *file, const struct director
                                     enum lockfile_access need, bool first, struct error *why) {
     enum outcome outcome = take_flock(file, dir, first, why);
 
-    switch (check_name(file, dir)) {
+    switch (check_name_refers_to_file(file, dir)) {
     case SAME_FILE:
         return outcome;
     case GONE:
@@ -271,7 +272,7 @@ enum outcome lockfile_open_and_flock(struct lockfile *file, struct directory *di
     dir->used = true;
     file->obstacle = LOCKFILE_NO_OBSTACLE;
     if (file->read_only && need != LOCKFILE_READ)
-        lockfile_close_data(file);
+        lockfile_close_data_fd(file);
     for (int opened = 0; outcome == DONE && opened < OPEN_TRIES; opened++) {
         if (dir_is_gone) {
             lockfile_close(file);
@@ -324,7 +325,7 @@ static struct flock liveness_byte(uint64_t fence, short type) {
                           .l_len = 1};
 }
 
-bool lockfile_holds_liveness(const struct lockfile *file, uint64_t fence) {
+bool lockfile_has_liveness_lock(const struct lockfile *file, uint64_t fence) {
     return file->liveness_fd >= 0 &&
            (file->liveness_fence == fence || file->liveness_record_fence == fence);
 }
@@ -365,11 +366,11 @@ static bool lock_byte(int fd, uint64_t fence) {
     return fcntl(fd, F_OFD_SETLK, &byte) == 0;
 }
 
-bool lockfile_lock_liveness(struct lockfile *file, const struct directory *dir, uint64_t fence,
-                            uint64_t lock_fence) {
-    if (lockfile_holds_liveness(file, fence))
+bool lockfile_take_liveness_lock(struct lockfile *file, const struct directory *dir, uint64_t fence,
+                                 uint64_t lock_fence) {
+    if (lockfile_has_liveness_lock(file, fence))
         return true;
-    lockfile_unlock_liveness(file);
+    lockfile_drop_liveness_lock(file);
     file->liveness_fd = open_new_description(file, dir);
     if (file->liveness_fd < 0)
         return false;
@@ -378,7 +379,7 @@ bool lockfile_lock_liveness(struct lockfile *file, const struct directory *dir, 
     if (leaves_enough_fds(file->liveness_fd) && lock_byte(file->liveness_fd, fence) &&
         (lock_fence == fence || lock_byte(file->liveness_fd, lock_fence)))
         return true;
-    lockfile_unlock_liveness(file);
+    lockfile_drop_liveness_lock(file);
     return false;
 }
 
@@ -396,7 +397,7 @@ bool lockfile_is_any_holder_alive(int fd) {
 
 /* Unlocks explicitly before closing, because another process may share the open file
  * description. */
-void lockfile_unlock_liveness(struct lockfile *file) {
+void lockfile_drop_liveness_lock(struct lockfile *file) {
     struct flock all = {.l_type = F_UNLCK, .l_whence = SEEK_SET, .l_start = RECORD_BYTES};
 
     if (file->liveness_fd < 0)
@@ -411,5 +412,5 @@ void lockfile_close(struct lockfile *file) {
     if (file->liveness_fd >= 0)
         close(file->liveness_fd);
     file->liveness_fd = -1;
-    lockfile_close_data(file);
+    lockfile_close_data_fd(file);
 }

@@ -118,14 +118,14 @@ bool lockfile_is_gone(const struct lockfile *file, const struct directory *dir);
  * lock is available.
  *
  * The liveness lock lasts until every process that shares file->liveness_fd has closed it.
- * lockfile_close() closes only our descriptor; lockfile_unlock_liveness() unlocks for all these
+ * lockfile_close() closes only our descriptor; lockfile_drop_liveness_lock() unlocks for all these
  * processes. */
-bool lockfile_lock_liveness(struct lockfile *file, const struct directory *dir, uint64_t fence,
-                            uint64_t lock_fence);
-void lockfile_unlock_liveness(struct lockfile *file);
+bool lockfile_take_liveness_lock(struct lockfile *file, const struct directory *dir, uint64_t fence,
+                                 uint64_t lock_fence);
+void lockfile_drop_liveness_lock(struct lockfile *file);
 
 /* Returns true if this process holds the liveness lock for `fence`. */
-bool lockfile_holds_liveness(const struct lockfile *file, uint64_t fence);
+bool lockfile_has_liveness_lock(const struct lockfile *file, uint64_t fence);
 
 /* Returns true if any process, including ours, holds the liveness lock for `fence`, or if the test
  * fails. */
@@ -136,7 +136,7 @@ bool lockfile_is_holder_alive(const struct lockfile *file, uint64_t fence);
 bool lockfile_is_any_holder_alive(int fd);
 
 /* Closes file->fd, but keeps the liveness lock. */
-void lockfile_close_data(struct lockfile *file);
+void lockfile_close_data_fd(struct lockfile *file);
 
 /* Closes both descriptors. lockfile_open_and_flock() can open the file again. */
 void lockfile_close(struct lockfile *file);

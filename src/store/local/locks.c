@@ -50,7 +50,7 @@ void local_switch_open_file(struct local_lock *lock) {
 
     store->open = lock;
     if (before && before != lock && !(before->file.read_only && before->watched.watch))
-        lockfile_close_data(&before->file);
+        lockfile_close_data_fd(&before->file);
 }
 
 bool local_watch_file(struct local_lock *lock) {

@@ -92,7 +92,7 @@ void local_result_record(struct local_txn *txn) {
         return;
     }
     if (end->ending == RUN_NOT_BEGUN) {
-        local_result_count_unused(txn);
+        local_count_unused_grant(txn);
         return;
     }
     record_result(txn, end->outcome, end->status, NULL);
@@ -113,7 +113,7 @@ void local_result_record_lost(struct local_txn *txn, const char *by) {
         record_result(txn, "lost", -1, by);
 }
 
-void local_result_count_unused(struct local_txn *txn) {
+void local_count_unused_grant(struct local_txn *txn) {
     txn->ended += !local_result_is_recorded(txn);
     if (!local_result_is_recorded(txn) && txn->record.job_state.accounted < txn->record.grants)
         local_edit_job_state(txn)->accounted++;
@@ -179,7 +179,7 @@ enum outcome local_result_forget(struct local_txn *txn) {
     if (!txn->held)
         job_state->lapsed_fence = record->fence;
     /* Keep the name of a holder that is being stopped. */
-    local_stop_holder_name(txn, nothing.last.who);
+    local_get_stopped_holder_name(txn, nothing.last.who);
     nothing.last.fence = *nothing.last.who ? record->fence : 0;
     job_state->history = nothing;
     job_state->granted = (struct ranked){0};

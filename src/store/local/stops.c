@@ -20,8 +20,8 @@ static void format_stop_marker(const char *token, uint64_t fence, char marker[MA
 
 /* Returns true if `holder` is the stop marker that replaced the requester's token. `fence` and `id`
  * are those of the holder's grant. */
-static bool is_own_marker(const struct local_txn *txn, const char *holder, uint64_t fence,
-                          const char *id) {
+static bool is_requesters_stop_marker(const struct local_txn *txn, const char *holder,
+                                      uint64_t fence, const char *id) {
     const struct request *request = txn->request;
     bool has_acquire_id =
         request->id && (request->kind == REQ_ACQUIRE || request->kind == REQ_WITHDRAW ||
@@ -39,11 +39,12 @@ bool local_stop_find_marker(struct local_txn *txn) {
     const struct record *record = &txn->record;
 
     if (!txn->group)
-        return txn->held && is_own_marker(txn, record->token, record->fence, record->grant_id);
+        return txn->held &&
+               is_requesters_stop_marker(txn, record->token, record->fence, record->grant_id);
     for (unsigned i = 0; i < txn->group->count; i++) {
         struct share *row = &txn->group->rows[i];
 
-        if (is_own_marker(txn, row->token, row->fence, row->id)) {
+        if (is_requesters_stop_marker(txn, row->token, row->fence, row->id)) {
             txn->share = row;
             txn->ours = false;
             return true;
@@ -72,7 +73,7 @@ void local_stop_holder(struct local_txn *txn, const char *by) {
     if (share)
         shares_save_holder_name(txn->file->fd, txn->group, share, name);
     local_result_record_lost(txn, by);
-    local_event_add_admin(txn);
+    local_event_add_admin_action(txn);
     local_edit_job_state(txn)->stopped_id = text_hash(id, strlen(id));
     txn->record.job_state.stopped_fence = local_fence_of(txn);
     format_stop_marker(token, local_fence_of(txn), marker);
@@ -83,7 +84,7 @@ void local_stop_holder(struct local_txn *txn, const char *by) {
 
 /* Takes the name from the last result: while the stop marker holds the exclusive lock, the last
  * result is that of the stopped run. */
-void local_stop_holder_name(const struct local_txn *txn, char name[TOKEN_MAX_BYTES + 1]) {
+void local_get_stopped_holder_name(const struct local_txn *txn, char name[TOKEN_MAX_BYTES + 1]) {
     const struct record *record = &txn->record;
     const struct run_result *last = &record->job_state.history.last;
     bool is_named = text_begins(record->token, STORE_STOP_MARKER) && last->fence == record->fence;

@@ -183,7 +183,7 @@ static void schedule_retry_by(struct local_lock *lock, int64_t at_ms) {
         local_wake_by(lock, at_ms);
 }
 
-static void on_bell_message(struct local_lock *lock, enum doorbell_message message) {
+static void on_wakeup_message(struct local_lock *lock, enum doorbell_message message) {
     int64_t now_ms = clock_now_ms();
 
     switch (message) {
@@ -200,12 +200,12 @@ static void on_bell_message(struct local_lock *lock, enum doorbell_message messa
 
 static void wake_if_waiting(struct local_lock *lock) {
     if (*lock->wait.id)
-        on_bell_message(lock, DOORBELL_GRANTED);
+        on_wakeup_message(lock, DOORBELL_GRANTED);
 }
 
 /* A doorbell_handler callback: wakes the waiter with this id, or all waiters if `id` is NULL. A
  * message for an unknown id is ignored: see handoff.c. */
-static void dispatch_bell_message(void *arg, enum doorbell_message message, const char *id) {
+static void dispatch_wakeup_message(void *arg, enum doorbell_message message, const char *id) {
     struct local_store *store = arg;
     struct table_entry *entry;
 
@@ -218,12 +218,12 @@ static void dispatch_bell_message(void *arg, enum doorbell_message message, cons
         struct local_lock *lock = LOCAL_LOCK_OF(entry, wait.entry);
 
         if (strcmp(lock->wait.id, id) == 0)
-            on_bell_message(lock, message);
+            on_wakeup_message(lock, message);
     }
 }
 
-void local_wait_read_bell(struct local_store *store) {
-    doorbell_read_messages(&store->bell, dispatch_bell_message, store);
+void local_wait_read_wakeups(struct local_store *store) {
+    doorbell_read_messages(&store->bell, dispatch_wakeup_message, store);
 }
 
 void local_wait_on_file_event(struct local_lock *lock, enum filewatch_event event) {

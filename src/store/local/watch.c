@@ -102,7 +102,7 @@ static bool is_grant_unchanged(struct local_lock *lock) {
         return false;
     if (record.expires_ms && record.expires_ms < hold->ends_ms)
         return false;
-    return record.fence == hold->fence && shares_cut_count(&record) == hold->cuts &&
+    return record.fence == hold->fence && shares_external_change_count(&record) == hold->cuts &&
            text_hash(record.token, strlen(record.token)) == hold->token_hash;
 }
 

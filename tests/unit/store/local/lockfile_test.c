@@ -21,7 +21,7 @@ static void test_replaced(struct directory *dir, mode_t type, const char *what) 
         (type && mknodat(dir->fd, "x", type | 0600, 0) != 0))
         exit(2);
     check(!lockfile_is_holder_alive(&file, FENCE) &&
-              lockfile_lock_liveness(&file, dir, FENCE, FENCE) &&
+              lockfile_take_liveness_lock(&file, dir, FENCE, FENCE) &&
               lockfile_is_holder_alive(&file, FENCE),
           "life is shown on the open file if its name leads to %s", what);
     lockfile_close(&file);
