@@ -45,7 +45,7 @@ void lockfile_init(struct lockfile *file, const char *key) {
         snprintf(file->name, sizeof file->name, "%s", encoded);
 }
 
-/* A atomic_fill_fn callback: writes the record of a free lock. */
+/* An atomic_fill_fn callback: writes the record of a free lock. */
 static bool write_initial_record(int fd, const void *key) {
     return record_create(fd, key);
 }

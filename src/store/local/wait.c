@@ -80,7 +80,7 @@ static bool belongs_to_wait(const struct local_txn *txn) {
            strcmp(wait->id, request->id) == 0;
 }
 
-/* Returns true if the waiter depends on inotify to wake it: it is an REQ_PEEK, or it is first in
+/* Returns true if the waiter depends on inotify to wake it: it is a REQ_PEEK, or it is first in
  * the queue and the holder is alive past its lease. */
 static bool needs_watch(const struct local_wait *wait) {
     return wait->is_peek || (wait->overdue && wait->waiters_ahead == 0);
