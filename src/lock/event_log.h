@@ -65,7 +65,7 @@ const char *log_outcome(enum outcome outcome, int status);
 
 /* Returns how many milliseconds ago the lock with the fencing token `fence` was granted, or -1 if
  * `fence` is 0. A fencing token is the wall-clock time of the grant in microseconds. */
-int64_t log_held_ms(uint64_t fence);
+int64_t fence_age_ms(uint64_t fence);
 
 /* Logs `event` for a lock of this process. */
 void event_log_write_lock(const struct event_log *log, const char *event, int status,

@@ -82,7 +82,7 @@ static void describe_busy_set(const struct acquisition *acq, struct error *why) 
     char text[sizeof why->text];
 
     if (acq->set.kind == SET_ANY) {
-        acquisition_describe_any(&acq->set, text, sizeof text);
+        acquisition_describe_busy_locks(&acq->set, text, sizeof text);
         error_set(why, HELD, EXIT_BUSY, "%s%s", text,
                   acq->result.kind == REFUSAL_DEADLOCK
                       ? ": this command or its shell holds them all, and waiting would deadlock"
