@@ -35,7 +35,7 @@ static bool find_file(const char *name, char file[CHILD_FILE_BYTES], struct stat
     return false;
 }
 
-static void read_head(const char *file, struct head *head) {
+static void read_file_start(const char *file, struct head *head) {
     ssize_t got = file_read_small(file, head->bytes, sizeof head->bytes);
 
     head->length = got > 0 ? (size_t)got : 0;
@@ -47,7 +47,7 @@ static bool is_elf(const struct head *head) {
 
 /* Finds the program that loads this one (PT_INTERP). Only looks for it at the beginning of the
  * file, where it usually is. */
-static bool find_loader(const struct head *head, char loader[LOADER_BYTES]) {
+static bool find_elf_loader(const struct head *head, char loader[LOADER_BYTES]) {
     size_t at = 0, length = 0;
 
     if (head->bytes[EI_CLASS] == ELFCLASS64) {
@@ -101,7 +101,7 @@ static enum outcome cannot_run(struct error *why, const char *name, const char *
 }
 
 /* If a shell would read `name` as NAME=VALUE, returns the length of NAME; otherwise 0. */
-static size_t variable_length(const char *name) {
+static size_t assignment_name_length(const char *name) {
     size_t length = strspn(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_0123456789");
 
     return name[length] == '=' && !strchr("0123456789", *name) ? length : 0;
@@ -130,10 +130,10 @@ static enum outcome explain_not_found(const char *name, int error, struct error 
              name[plain] && name[plain + 1] ? "..." : "");
     if (error != ENOENT)
         return cannot_run(why, display, strerror(error));
-    if (variable_length(name))
+    if (assignment_name_length(name))
         return error_set(why, FAILED, EXIT_NOT_FOUND,
                          "cannot run '%s': %s: to set a variable: -- env %.*s=VALUE CMD", display,
-                         reason, (int)variable_length(name), name);
+                         reason, (int)assignment_name_length(name), name);
     if (is_shell_builtin(name))
         return error_set(why, FAILED, EXIT_NOT_FOUND,
                          "cannot run '%s': it is built into the shell: -- %s -c '%s ...'", name,
@@ -153,7 +153,7 @@ static enum outcome explain_missing_interpreter(const char *name, struct head *h
                                                 struct error *why) {
     char loader[LOADER_BYTES], *end, *interpreter = head->bytes + 2;
 
-    if (is_elf(head) && find_loader(head, loader) && access(loader, F_OK) != 0)
+    if (is_elf(head) && find_elf_loader(head, loader) && access(loader, F_OK) != 0)
         return error_set(why, FAILED, EXIT_CANNOT_EXECUTE,
                          "cannot run '%s': its loader '%s' does not exist: it was built for "
                          "another system",
@@ -177,7 +177,8 @@ static enum outcome explain_missing_interpreter(const char *name, struct head *h
 }
 
 /* Explains an ENOEXEC: the kernel does not know the format of the file. */
-static enum outcome explain_format(const char *name, const struct head *head, struct error *why) {
+static enum outcome explain_unknown_exec_format(const char *name, const struct head *head,
+                                                struct error *why) {
     struct utsname system = {.machine = ""};
     Elf64_Half machine;
 
@@ -200,7 +201,8 @@ static enum outcome explain_format(const char *name, const struct head *head, st
     return cannot_run(why, name, "it is neither a program nor a script that this system can run");
 }
 
-static enum outcome explain_denied(const char *name, const struct stat *found, struct error *why) {
+static enum outcome explain_permission_denied(const char *name, const struct stat *found,
+                                              struct error *why) {
     if (S_ISDIR(found->st_mode))
         return cannot_run(why, name, "it is a directory");
     if (S_ISREG(found->st_mode) && !(found->st_mode & 0111))
@@ -216,10 +218,10 @@ enum outcome child_explain_exec_error(const char *name, int error, struct error 
     if (!find_file(name, file, &found))
         return explain_not_found(name, error, why);
     if (error == EACCES)
-        return explain_denied(name, &found, why);
+        return explain_permission_denied(name, &found, why);
     if (error != ENOENT && error != ENOEXEC)
         return cannot_run(why, name, strerror(error));
-    read_head(file, &head);
+    read_file_start(file, &head);
     return error == ENOENT ? explain_missing_interpreter(name, &head, error, why)
-                           : explain_format(name, &head, why);
+                           : explain_unknown_exec_format(name, &head, why);
 }

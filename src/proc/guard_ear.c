@@ -10,7 +10,8 @@
 #include "proc/guard_internal.h"
 
 /* Queues each received signal for GUARD, until killed. The caller has blocked all signals. */
-_Noreturn static void ear_main(struct shared *shared, const sigset_t *taken, pid_t front) {
+_Noreturn static void signal_listener_main(struct shared *shared, const sigset_t *taken,
+                                           pid_t front) {
     struct pollfd signals = {.events = POLLIN};
     struct signalfd_siginfo info;
 
@@ -33,7 +34,8 @@ _Noreturn static void ear_main(struct shared *shared, const sigset_t *taken, pid
 }
 
 /* FRONT forks the ear, because every child of GUARD counts as a process of the command. */
-void guard_start_ear(struct shared *shared, const struct title *title, const sigset_t *taken) {
+void guard_start_signal_listener(struct shared *shared, const struct title *title,
+                                 const sigset_t *taken) {
     pid_t front = getpid(), pid;
     sigset_t all, before;
 
@@ -44,13 +46,13 @@ void guard_start_ear(struct shared *shared, const struct title *title, const sig
     pid = fork();
     if (pid == 0) {
         title_set(title, "lock-ear", "lock-ear");
-        ear_main(shared, taken, front);
+        signal_listener_main(shared, taken, front);
     }
     shared->ear = pid > 0 ? pid : 0;
     sigprocmask(SIG_SETMASK, &before, NULL);
 }
 
-void guard_kill_ear(struct shared *shared) {
+void guard_kill_signal_listener(struct shared *shared) {
     if (shared->ear <= 0)
         return;
     kill(shared->ear, SIGKILL);

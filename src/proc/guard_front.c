@@ -52,7 +52,7 @@ static int poll_timeout_ms(const struct front *front) {
 static void on_guard_wakeup(const struct front *front) {
     int left_ms = poll_timeout_ms(front);
 
-    guard_start_ear(front->shared, front->title, &front->taken);
+    guard_start_signal_listener(front->shared, front->title, &front->taken);
     guard_flush_stderr(front->shared,
                        left_ms < 0 || left_ms > WRITE_TIMEOUT_MS ? WRITE_TIMEOUT_MS : left_ms);
 }
@@ -114,7 +114,7 @@ static void forward_to_guard(const struct front *front, const struct signalfd_si
 }
 
 /* Tells GUARD whether FRONT is stopped. */
-static void notify_stopped(const struct front *front, bool stopped) {
+static void notify_guard_of_stop_state(const struct front *front, bool stopped) {
     front->shared->stopped = stopped;
     kill(front->guard, GUARD_FRONT_STOPS);
 }
@@ -130,17 +130,17 @@ static void notify_stopped(const struct front *front, bool stopped) {
 static void suspend_front(const struct front *front) {
     sigset_t stops;
 
-    notify_stopped(front, true);
+    notify_guard_of_stop_state(front, true);
     sigemptyset(&stops);
     sigaddset(&stops, SIGTSTP);
     sigprocmask(SIG_UNBLOCK, &stops, NULL); /* FRONT sleeps here until it is continued */
     sigprocmask(SIG_BLOCK, &stops, NULL);
-    notify_stopped(front, false);
+    notify_guard_of_stop_state(front, false);
 }
 
 /* Handles SIGCONT. `fg` has made FRONT's group the terminal's foreground group. If the command's
  * own group was in the foreground before, as with an interactive shell, restores that. */
-static void on_continue(const struct front *front) {
+static void on_sigcont(const struct front *front) {
     pid_t group = front->shared->state.foreground_group;
     int terminal = group ? open("/dev/tty", O_RDWR | O_NOCTTY | O_CLOEXEC) : -1;
 
@@ -149,11 +149,11 @@ static void on_continue(const struct front *front) {
     if (terminal >= 0)
         close(terminal);
     front->shared->state.foreground_group = 0;
-    notify_stopped(front, false);
+    notify_guard_of_stop_state(front, false);
 }
 
 /* Adds GUARD_WAKE and SIGCONT to FRONT's signalfd, and blocks them. */
-static bool subscribe_wake_and_cont(const struct loop *loop) {
+static bool add_wakeup_and_sigcont_to_signalfd(const struct loop *loop) {
     sigset_t set = loop->taken;
 
     sigaddset(&set, GUARD_WAKE);
@@ -180,10 +180,10 @@ static int open_sigtstp_fd(void) {
 
 /* Cleans up after GUARD has ended. Writes GUARD's queued lines only if it exited normally: if it
  * was killed, stopping the command is more urgent. */
-static void finish_after_guard(const struct front *front) {
+static void clean_up_after_guard_exit(const struct front *front) {
     struct shared *shared = front->shared;
 
-    guard_kill_ear(shared);
+    guard_kill_signal_listener(shared);
     if (front->stops >= 0)
         close(front->stops); /* the cleanup may need a free descriptor */
     shared->state.overdue = front->give_up_at_ms != 0;
@@ -242,7 +242,7 @@ static void run_front_loop(struct front *front) {
         if (info.ssi_signo == GUARD_WAKE)
             on_guard_wakeup(front);
         else if (info.ssi_signo == SIGCONT)
-            on_continue(front);
+            on_sigcont(front);
         else if (info.ssi_signo != SIGCHLD)
             forward_to_guard(front, &info);
         else if (reap_children(front))
@@ -281,7 +281,8 @@ enum outcome guard_run(struct loop *loop, const struct guard_job *job,
     front.signals = loop->signals;
     front.taken = loop->taken;
     sigdelset(&front.taken, SIGCHLD);
-    if (!create_shared_state(&front, &guard, job->keeps) || !subscribe_wake_and_cont(loop))
+    if (!create_shared_state(&front, &guard, job->keeps) ||
+        !add_wakeup_and_sigcont_to_signalfd(loop))
         return error_set(why, FAILED, EXIT_SYSTEM, "cannot prepare to start a process: %s",
                          strerror(errno));
     front.stops = open_sigtstp_fd();
@@ -293,7 +294,7 @@ enum outcome guard_run(struct loop *loop, const struct guard_job *job,
     if (front.guard < 0)
         return error_set(why, FAILED, EXIT_SYSTEM, "cannot start a process: %s", strerror(errno));
     run_front_loop(&front);
-    finish_after_guard(&front);
+    clean_up_after_guard_exit(&front);
     *state = &front.shared->state;
     if (!*front.shared->why.text)
         return DONE;

@@ -78,7 +78,7 @@ void guard_flush_stderr(struct shared *shared, int timeout_ms) {
 
 /* Line callback for /proc/PID/status: parses the mask of the signals pending for the whole
  * process. */
-static bool parse_pending_line(void *arg, const char *line) {
+static bool parse_pending_signals_mask(void *arg, const char *line) {
     static const char label[] = "ShdPnd:";
     unsigned long long *pending = arg;
     bool found = text_begins(line, label);
@@ -93,6 +93,6 @@ bool guard_is_signal_pending(pid_t pid, unsigned signo) {
     char path[48];
 
     snprintf(path, sizeof path, "/proc/%ld/status", (long)pid);
-    file_read_lines(AT_FDCWD, path, parse_pending_line, &pending);
+    file_read_lines(AT_FDCWD, path, parse_pending_signals_mask, &pending);
     return pending >> (signo - 1) & 1;
 }

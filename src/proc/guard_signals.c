@@ -47,38 +47,38 @@ enum signal_scope {
 
 /* ---- recent senders of each signal ---- */
 
-static bool is_entry_valid(const struct sender_count *entry, int64_t now_ms) {
+static bool is_recent_sender_entry(const struct sender_count *entry, int64_t now_ms) {
     return entry->count && now_ms - entry->at_ms <= MAX_AGE_MS;
 }
 
 /* Counts one signal from `sender`. Returns true if the table was full, so that the valid entry of
  * another sender was evicted. */
-static bool add_sender(struct signal_senders *evidence, pid_t sender, int64_t at_ms) {
+static bool increment_sender_count(struct signal_senders *evidence, pid_t sender, int64_t at_ms) {
     struct sender_count *to = &evidence->of[0];
     bool out;
 
     for (unsigned i = 0; i < SENDERS; i++) {
         struct sender_count *entry = &evidence->of[i];
-        if (is_entry_valid(entry, at_ms) && entry->sender == sender) {
+        if (is_recent_sender_entry(entry, at_ms) && entry->sender == sender) {
             entry->count++;
             entry->at_ms = at_ms;
             return false;
         }
-        if (!is_entry_valid(entry, at_ms) ||
-            (is_entry_valid(to, at_ms) && entry->at_ms < to->at_ms))
+        if (!is_recent_sender_entry(entry, at_ms) ||
+            (is_recent_sender_entry(to, at_ms) && entry->at_ms < to->at_ms))
             to = entry;
     }
-    out = is_entry_valid(to, at_ms);
+    out = is_recent_sender_entry(to, at_ms);
     *to = (struct sender_count){.sender = sender, .count = 1, .at_ms = at_ms};
     return out;
 }
 
 /* Decrements the count of `sender`. Returns false if the sender has no valid entry. */
-static bool consume_sender(struct signal_senders *evidence, pid_t sender) {
+static bool decrement_sender_count(struct signal_senders *evidence, pid_t sender) {
     int64_t now_ms = clock_now_ms();
 
     for (unsigned i = 0; i < SENDERS; i++)
-        if (is_entry_valid(&evidence->of[i], now_ms) && evidence->of[i].sender == sender) {
+        if (is_recent_sender_entry(&evidence->of[i], now_ms) && evidence->of[i].sender == sender) {
             evidence->of[i].count--;
             return true;
         }
@@ -87,22 +87,23 @@ static bool consume_sender(struct signal_senders *evidence, pid_t sender) {
 
 /* Moves the signals that the ear has queued into `evidence`, except those that are to be
  * ignored. */
-static void collect_ear_signals(struct guard *guard) {
+static void collect_listener_signals(struct guard *guard) {
     struct signal_record record;
 
     while (guard_dequeue_signal(&guard->shared->ear_signals, &record))
-        if (!consume_sender(&guard->evidence->ear_to_ignore[record.signo], record.sender))
-            add_sender(&guard->evidence->ear_signals[record.signo], record.sender, record.at_ms);
+        if (!decrement_sender_count(&guard->evidence->ear_to_ignore[record.signo], record.sender))
+            increment_sender_count(&guard->evidence->ear_signals[record.signo], record.sender,
+                                   record.at_ms);
 }
 
 /* Removes the ear's copies of the signal in `record`, which FRONT received. Returns false if there
  * are none. Removes all copies from that sender, because FRONT may receive several quick signals as
  * one while the ear receives each. A leftover copy would make the next signal to FRONT alone look
  * like one to the group. */
-static bool consume_ear_copies(struct guard *guard, const struct signal_record *record) {
+static bool remove_listener_copies(struct guard *guard, const struct signal_record *record) {
     struct signal_senders *ear_signals = &guard->evidence->ear_signals[record->signo];
 
-    if (!consume_sender(ear_signals, record->sender))
+    if (!decrement_sender_count(ear_signals, record->sender))
         return false;
     for (unsigned i = 0; i < SENDERS; i++)
         if (ear_signals->of[i].sender == record->sender)
@@ -111,16 +112,16 @@ static bool consume_ear_copies(struct guard *guard, const struct signal_record *
 }
 
 /* Arranges for the ear's next copy of this signal from this sender to be ignored. */
-static void ignore_next_ear_copy(struct guard *guard, const struct signal_record *record) {
-    add_sender(&guard->evidence->ear_to_ignore[record->signo], record->sender,
-               clock_now_ms() + EAR_LATE_MS);
+static void ignore_next_listener_copy(struct guard *guard, const struct signal_record *record) {
+    increment_sender_count(&guard->evidence->ear_to_ignore[record->signo], record->sender,
+                           clock_now_ms() + EAR_LATE_MS);
 }
 
 /* Discards the ear's copy of this signal: now if it has arrived, otherwise when it does. */
-static void discard_ear_copy(struct guard *guard, const struct signal_record *record) {
-    collect_ear_signals(guard);
-    if (!consume_ear_copies(guard, record))
-        ignore_next_ear_copy(guard, record);
+static void discard_listener_copy(struct guard *guard, const struct signal_record *record) {
+    collect_listener_signals(guard);
+    if (!remove_listener_copies(guard, record))
+        ignore_next_listener_copy(guard, record);
 }
 
 static bool is_same_process_group(pid_t pid, pid_t other) {
@@ -151,7 +152,8 @@ static bool sleep_within_budget(struct guard *guard) {
  * kernel's task list lock meanwhile, so GUARD calls setpgid(), which waits for that lock. A sender
  * may also signal one process after another (a service manager), so GUARD waits a few milliseconds.
  * If the signal is still pending in the ear, GUARD waits until the ear has queued it. */
-static enum signal_scope scope_from_ear(struct guard *guard, const struct signal_record *record) {
+static enum signal_scope find_scope_from_listener(struct guard *guard,
+                                                  const struct signal_record *record) {
     const struct shared *shared = guard->shared;
     bool idle = true;
 
@@ -162,8 +164,8 @@ static enum signal_scope scope_from_ear(struct guard *guard, const struct signal
         /* The order matters: the ear sets `ear_reading` before it reads a pending signal. */
         idle =
             !guard_is_signal_pending(shared->ear, (unsigned)record->signo) && !shared->ear_reading;
-        collect_ear_signals(guard);
-        if (idle && consume_ear_copies(guard, record))
+        collect_listener_signals(guard);
+        if (idle && remove_listener_copies(guard, record))
             return SCOPE_GROUP;
         if (idle && polls >= MIN_EAR_POLLS)
             return SCOPE_PIDS;
@@ -172,8 +174,8 @@ static enum signal_scope scope_from_ear(struct guard *guard, const struct signal
     }
     /* Timed out. Discard both a copy that the ear has queued and one that is still to come: either
      * would make the next signal to FRONT alone look like one to the group. */
-    consume_ear_copies(guard, record);
-    ignore_next_ear_copy(guard, record);
+    remove_listener_copies(guard, record);
+    ignore_next_listener_copy(guard, record);
     return idle ? SCOPE_PIDS : SCOPE_MAYBE_GROUP;
 }
 
@@ -182,21 +184,21 @@ static enum signal_scope find_signal_scope(struct guard *guard,
                                            const struct signal_record *record) {
     if (record->terminal) {
         if (guard->shared->ear > 0)
-            discard_ear_copy(guard, record);
+            discard_listener_copy(guard, record);
         return SCOPE_GROUP;
     }
-    if (consume_sender(&guard->evidence->guard_signals[record->signo], record->sender)) {
-        discard_ear_copy(guard, record);
+    if (decrement_sender_count(&guard->evidence->guard_signals[record->signo], record->sender)) {
+        discard_listener_copy(guard, record);
         return SCOPE_PIDS;
     }
-    return scope_from_ear(guard, record);
+    return find_scope_from_listener(guard, record);
 }
 
 /* Records a signal that was not forwarded because it seemed to go to the whole group. If GUARD
  * later receives its own copy, the signal was sent by pid, and is forwarded after all. */
 static void record_suppressed_signal(struct guard *guard, const struct signal_record *record) {
-    if (!record->terminal &&
-        add_sender(&guard->evidence->suppressed[record->signo], record->sender, clock_now_ms()))
+    if (!record->terminal && increment_sender_count(&guard->evidence->suppressed[record->signo],
+                                                    record->sender, clock_now_ms()))
         guard->late_signals |= (uint64_t)1
                                << record->signo; /* the evicted one can no longer be matched */
 }
@@ -215,17 +217,17 @@ void guard_record_signal(struct guard *guard, const struct signalfd_siginfo *inf
         guard->shared->front_signals.put; /* for later signals, FRONT wakes GUARD again */
     if (signo == GUARD_WAKE || signo >= SIGNALS || guard_is_from_front(guard, info))
         return;
-    if (consume_sender(&guard->evidence->suppressed[signo], sender))
+    if (decrement_sender_count(&guard->evidence->suppressed[signo], sender))
         guard->late_signals |= (uint64_t)1 << signo;
     else
-        add_sender(&guard->evidence->guard_signals[signo], sender, clock_now_ms());
+        increment_sender_count(&guard->evidence->guard_signals[signo], sender, clock_now_ms());
 }
 
 int guard_next_signal(struct guard *guard, pid_t command, enum guard_destination *destination) {
     struct signal_queue *front_signals = &guard->shared->front_signals;
     struct signal_record record;
 
-    collect_ear_signals(guard);
+    collect_listener_signals(guard);
     *destination = GUARD_TO_COMMAND;
     if (front_signals->taken != guard->handle_up_to &&
         guard_dequeue_signal(front_signals, &record)) {

@@ -24,7 +24,7 @@ int interrupt_status(const struct interrupt *interrupt, const struct loop *loop)
 
 /* If `status` says that SIGINT ended the wait, dies of SIGINT, so that the script around vlock
  * stops, too. Returns `status` otherwise, and for PID 1, which cannot die of it. */
-int interrupt_reraise_sigint(int status, const struct startup_state *found,
+int interrupt_reraise_sigint(int status, const struct startup_state *startup,
                              const struct loop *loop);
 
 #endif

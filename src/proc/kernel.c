@@ -17,7 +17,7 @@ enum { NO_FD = -1, MAX_ERRNO = 4095 };
 
 /* Returns true if a probe call has failed with another errno than `expected`, which Linux gives for
  * its arguments. */
-static bool is_refused(long result, int expected) {
+static bool is_syscall_refused(long result, int expected) {
     return result < 0 && errno != expected;
 }
 
@@ -39,9 +39,9 @@ static const char *find_refused_lock_syscall(void) {
 
     if (clock_gettime(CLOCK_BOOTTIME, &now) != 0 || clock_gettime(CLOCK_REALTIME, &now) != 0)
         return "clock_gettime";
-    if (is_refused(poll(NULL, 0, 0), EINTR))
+    if (is_syscall_refused(poll(NULL, 0, 0), EINTR))
         return "poll";
-    if (is_refused(read(NO_FD, &byte, 1), EBADF))
+    if (is_syscall_refused(read(NO_FD, &byte, 1), EBADF))
         return "read";
     if (is_negative_errno((int)geteuid())) /* the uid selects the directory of local locks */
         return "geteuid";
@@ -63,18 +63,18 @@ static const char *find_refused_run_syscall(void) {
         return "rt_sigaction";
     if (kill(self, 0) != 0)
         return "kill";
-    if (is_refused(waitpid(self, NULL, WNOHANG), ECHILD))
+    if (is_syscall_refused(waitpid(self, NULL, WNOHANG), ECHILD))
         return "wait4";
-    if (is_refused(waitid(P_PID, (id_t)self, &info, WEXITED | WNOHANG), ECHILD))
+    if (is_syscall_refused(waitid(P_PID, (id_t)self, &info, WEXITED | WNOHANG), ECHILD))
         return "waitid";
     /* The calls with which tree.h reads /proc. */
-    if (is_refused(close(NO_FD), EBADF))
+    if (is_syscall_refused(close(NO_FD), EBADF))
         return "close";
-    if (is_refused(fstatat(NO_FD, ".", &file, 0), EBADF))
+    if (is_syscall_refused(fstatat(NO_FD, ".", &file, 0), EBADF))
         return "fstatat";
-    if (is_refused(pread(NO_FD, room, sizeof room, 0), EBADF))
+    if (is_syscall_refused(pread(NO_FD, room, sizeof room, 0), EBADF))
         return "pread";
-    if (is_refused(syscall(SYS_getdents64, NO_FD, room, sizeof room), EBADF))
+    if (is_syscall_refused(syscall(SYS_getdents64, NO_FD, room, sizeof room), EBADF))
         return "getdents64";
     return NULL;
 }

@@ -22,7 +22,7 @@ struct self {
 };
 
 /* Line callback for /proc/self/status: fills a struct self, and stops after NSpid. */
-static bool parse_status_line(void *arg, const char *line) {
+static bool parse_own_pids(void *arg, const char *line) {
     struct self *self = arg;
     char *rest;
 
@@ -81,7 +81,7 @@ static const char *procfs_problem(int dir) {
         return missing;
     if (is_initial_pid_namespace(dir))
         return NULL;
-    if (!file_read_lines(dir, "self/status", parse_status_line, &self))
+    if (!file_read_lines(dir, "self/status", parse_own_pids, &self))
         return errno == ENOENT ? foreign : strerror(errno);
     return is_own_pid_namespace(&self) ? NULL : foreign;
 }
@@ -102,7 +102,7 @@ enum outcome tree_open_procfs(int *proc, struct error *why) {
 
 /* Avoids faccessat(): glibc implements it with faccessat2, which older containers refuse with
  * EPERM. */
-static bool proc_has(const struct tree *tree, const char *path) {
+static bool procfs_path_exists(const struct tree *tree, const char *path) {
     struct stat found;
 
     return fstatat(tree->proc, path, &found, 0) == 0;
@@ -111,7 +111,7 @@ static bool proc_has(const struct tree *tree, const char *path) {
 /* Checks that the descriptor still refers to /proc: its number may have been reused for another
  * file. */
 static bool is_procfs_open(const struct tree *tree) {
-    return tree->proc >= 0 && proc_has(tree, "thread-self");
+    return tree->proc >= 0 && procfs_path_exists(tree, "thread-self");
 }
 
 void tree_choose_method(struct tree *tree) {
@@ -121,7 +121,7 @@ void tree_choose_method(struct tree *tree) {
     }
     if (tree->proc < 0 || tree->method != TREE_UNTRIED)
         return;
-    if (proc_has(tree, "thread-self/children"))
+    if (procfs_path_exists(tree, "thread-self/children"))
         tree->method = TREE_BY_CHILDREN;
     else if (errno == ENOENT)
         tree->method = TREE_BY_SCAN;

@@ -90,7 +90,7 @@ void tree_remove_tag(const struct tree *tree) {
 /* ---- finding the tag in another process ---- */
 
 /* Line callback for /proc/PID/limits: parses the soft limit of file locks. */
-static bool parse_limit_line(void *arg, const char *line) {
+static bool parse_file_locks_limit(void *arg, const char *line) {
     static const char label[] = "Max file locks";
     uint64_t *limit = arg;
     bool found = text_begins(line, label);
@@ -100,7 +100,7 @@ static bool parse_limit_line(void *arg, const char *line) {
     return !found;
 }
 
-static uint64_t stat_number(const char *stat, enum stat_field field) {
+static uint64_t proc_stat_field_as_number(const char *stat, enum stat_field field) {
     const char *text = procfile_stat_field(stat, field);
 
     return text ? strtoull(text, NULL, 10) : 0;
@@ -113,9 +113,12 @@ static bool is_environ_cut_by_exec(int dir, uint64_t bytes) {
     char stat[1024];
 
     return file_read_small_at(dir, "stat", stat, sizeof stat) > 0 &&
-           stat_number(stat, STAT_STARTED) && stat_number(stat, STAT_MEMORY) &&
-           (!stat_number(stat, STAT_CODE) ||
-            stat_number(stat, STAT_ENV_END) - stat_number(stat, STAT_ENV_START) != bytes);
+           proc_stat_field_as_number(stat, STAT_STARTED) &&
+           proc_stat_field_as_number(stat, STAT_MEMORY) &&
+           (!proc_stat_field_as_number(stat, STAT_CODE) ||
+            proc_stat_field_as_number(stat, STAT_ENV_END) -
+                    proc_stat_field_as_number(stat, STAT_ENV_START) !=
+                bytes);
 }
 
 static enum tree_tag_status find_tag_in_environ(const struct tree *tree, int dir) {
@@ -146,7 +149,7 @@ enum tree_tag_status tree_check_tag(const struct tree *tree, int dir, bool waits
     enum tree_tag_status seen;
     uint64_t limit = 0;
 
-    file_read_lines(dir, "limits", parse_limit_line, &limit);
+    file_read_lines(dir, "limits", parse_file_locks_limit, &limit);
     if (limit == tree->tag.number)
         return TREE_TAGGED;
     while ((seen = find_tag_in_environ(tree, dir)) == TREE_TAG_UNREADABLE &&
