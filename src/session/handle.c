@@ -42,7 +42,7 @@ void handle_free_if_unused(struct session *s, struct handle *h) {
     free(h);
 }
 
-struct handle *session_use_handle(struct session *s, const char *name) {
+struct handle *session_find_and_mark_handle_used(struct session *s, const char *name) {
     struct handle *h = handle_find(s, name);
 
     if (h) {

@@ -16,7 +16,7 @@
 
 enum { MAX_WORDS = 32 };
 
-static const struct request_row {
+static const struct request_spec {
     const char *name;
     enum verb verb;
     unsigned bit; /* the LINE_* bit of the options that it accepts */
@@ -113,7 +113,7 @@ static bool is_valid_id(const struct session *s, const char *word) {
            !text_has_control(word) && (!s->set->json || text_is_utf8(word));
 }
 
-static const struct request_row *find_request_row(const char *name, struct error *why) {
+static const struct request_spec *find_request_spec(const char *name, struct error *why) {
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
         if (strcmp(rows[i].name, name) == 0)
             return &rows[i];
@@ -121,7 +121,7 @@ static const struct request_row *find_request_row(const char *name, struct error
     return NULL;
 }
 
-static enum outcome parse_request_options(const struct session *s, const struct request_row *row,
+static enum outcome parse_request_options(const struct session *s, const struct request_spec *row,
                                           char **words, struct options *out, struct error *why) {
     enum outcome outcome = options_parse(words, out, why);
 
@@ -154,7 +154,7 @@ static enum outcome check_name_and_token(const struct session *s, enum verb verb
 }
 
 /* Reads the request's TTL, its wait deadline, and the DUR of an extend. */
-static enum outcome read_ttl_and_wait(const struct session *s, const struct request_row *row,
+static enum outcome read_ttl_and_wait(const struct session *s, const struct request_spec *row,
                                       const struct options *options, struct task *out,
                                       struct error *why) {
     int64_t wait_ms = CLOCK_NEVER;
@@ -190,7 +190,7 @@ static enum outcome read_holder_limit(const struct session *s, const struct opti
     return DONE;
 }
 
-const char *session_pack_string(char **to, const char *text) {
+const char *session_copy_string_and_advance(char **to, const char *text) {
     const char *copy = *to;
 
     if (!text)
@@ -205,7 +205,7 @@ static size_t string_size(const char *text) {
 }
 
 static struct task *make_task(const struct session *s, const char *id,
-                              const struct request_row *row, const struct options *options,
+                              const struct request_spec *row, const struct options *options,
                               struct error *why) {
     const char *first = options->operand_count ? options->operands[0] : "";
     const char *as = options->value[OPT_AS] ? options->value[OPT_AS] : first;
@@ -235,12 +235,12 @@ static struct task *make_task(const struct session *s, const char *id,
     }
     *task = read;
     at = task->text;
-    task->id = session_pack_string(&at, id);
-    task->handle = session_pack_string(&at, as);
-    task->name = session_pack_string(&at, first);
-    task->note = session_pack_string(&at, note);
-    task->token = session_pack_string(&at, token);
-    task->file = session_pack_string(&at, file);
+    task->id = session_copy_string_and_advance(&at, id);
+    task->handle = session_copy_string_and_advance(&at, as);
+    task->name = session_copy_string_and_advance(&at, first);
+    task->note = session_copy_string_and_advance(&at, note);
+    task->token = session_copy_string_and_advance(&at, token);
+    task->file = session_copy_string_and_advance(&at, file);
     return task;
 }
 
@@ -271,7 +271,7 @@ static void begin_request(struct session *s, struct task *task) {
 }
 
 static void process_request(struct session *s, unsigned count, char **words) {
-    const struct request_row *row;
+    const struct request_spec *row;
     const char *id = words[0];
     struct options options;
     struct error why = {0};
@@ -282,7 +282,7 @@ static void process_request(struct session *s, unsigned count, char **words) {
         answer_bad_request(s, id, &why);
         return;
     }
-    row = find_request_row(words[1], &why);
+    row = find_request_spec(words[1], &why);
     if (row && session_find_task(s, id))
         error_set(&why, FAILED, EXIT_USAGE, "the ID '%s' is in use", id);
     else if (row && parse_request_options(s, row, words + 1, &options, &why) == DONE &&

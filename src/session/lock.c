@@ -45,7 +45,7 @@ void handle_retry_release(struct session *s, struct handle *h) {
 /* Finishes a release or withdrawal, and makes the handle IDLE. If the store did not confirm it
  * (`gone` is false), makes the handle ABANDONED instead and schedules a retry, unless the lock was
  * lost, its lease has ended or the session is shutting down. */
-static void reset_or_retry_release(struct session *s, struct handle *h, bool gone) {
+static void finish_or_retry_release(struct session *s, struct handle *h, bool gone) {
     int64_t now_ms = clock_now_ms();
 
     if (h->state != HANDLE_ABANDONED)
@@ -104,7 +104,7 @@ static void on_release_retried(struct session *s, struct handle *h, bool gone) {
         session_answer_word(s, task, EXIT_UNREACHABLE, "unreachable");
     else if (task)
         session_answer_word(s, task, EXIT_BUSY, task->cancelled ? "cancelled" : "ending");
-    reset_or_retry_release(s, h, gone);
+    finish_or_retry_release(s, h, gone);
 }
 
 /* ---- what was released or withdrawn ---- */
@@ -115,7 +115,7 @@ static void answer_cancel(struct session *s, struct handle *h, struct task *task
 }
 
 /* Answers a withdrawn acquire, and the `cancel` that caused the withdrawal, if any. */
-static void on_withdrawn(struct session *s, struct handle *h, bool gone) {
+static void on_acquire_withdrawn(struct session *s, struct handle *h, bool gone) {
     struct task *task = h->task, *canceller = task ? task->canceller : NULL;
 
     h->task = NULL;
@@ -126,13 +126,13 @@ static void on_withdrawn(struct session *s, struct handle *h, bool gone) {
     }
     if (canceller)
         answer_cancel(s, h, canceller, gone);
-    reset_or_retry_release(s, h, gone);
+    finish_or_retry_release(s, h, gone);
 }
 
 /* Answers a release that the store did not confirm with an error, and returns the handle to its
  * previous state, HELD or LOST. */
-static void keep_after_failed_release(struct session *s, struct handle *h,
-                                      const struct store_event *by) {
+static void keep_lock_after_failed_release(struct session *s, struct handle *h,
+                                           const struct store_event *by) {
     struct task *task = h->task;
 
     h->task = NULL;
@@ -163,12 +163,12 @@ static void on_released(struct session *s, struct handle *h, const struct store_
     if (gone)
         session_file_remove(h->grant->file, h->lock.token);
     if (task && task->verb == VERB_ACQUIRE && (task->cancelled || s->stage != SESSION_OPEN)) {
-        on_withdrawn(s, h, gone);
+        on_acquire_withdrawn(s, h, gone);
     } else if (task && task->verb == VERB_ACQUIRE) {
         /* the acquire had to release the handle's lost lock first */
         requeue_acquire(s, h);
     } else if (task && task->verb == VERB_RELEASE && !gone) {
-        keep_after_failed_release(s, h, by);
+        keep_lock_after_failed_release(s, h, by);
     } else {
         s->lost = s->lost || (!task && lost && !h->was_lost && h->lock.fence);
         if (task && task->verb == VERB_RELEASE) {
@@ -178,7 +178,7 @@ static void on_released(struct session *s, struct handle *h, const struct store_
             h->task = NULL;
             answer_cancel(s, h, task, gone);
         }
-        reset_or_retry_release(s, h, gone);
+        finish_or_retry_release(s, h, gone);
     }
 }
 
@@ -275,7 +275,7 @@ void handle_on_lock_event(struct session *s, struct handle *h, const struct lock
         if (h->state == HANDLE_ABANDONED)
             on_release_retried(s, h, event->by.outcome == DONE);
         else
-            on_withdrawn(s, h, event->by.outcome == DONE);
+            on_acquire_withdrawn(s, h, event->by.outcome == DONE);
         return;
     case LOCK_LOST:
         if (h->state == HANDLE_ACQUIRING) /* the client was not answered yet: acquire again */

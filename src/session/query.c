@@ -70,7 +70,8 @@ static void send_query(struct session *s, struct query *query) {
 }
 
 void session_begin_query(struct session *s, struct task *task) {
-    const struct handle *h = task->verb == VERB_OWNED ? session_use_handle(s, task->handle) : NULL;
+    const struct handle *h =
+        task->verb == VERB_OWNED ? session_find_and_mark_handle_used(s, task->handle) : NULL;
     bool holds = h && h->grant && h->state != HANDLE_ABANDONED;
     const char *key = holds ? h->grant->key : "", *token = holds ? h->lock.token : "";
     const char *prefix = h ? "" : s->set->prefix;
@@ -83,8 +84,8 @@ void session_begin_query(struct session *s, struct task *task) {
      * several holders, the store names it only when asked with its token. */
     if (task->verb == VERB_WAIT || task->verb == VERB_ACQUIRE)
         token = enclosing ? enclosing->lock.token : "";
-    if (session_file_token_to_check(task))
-        token = session_file_token_to_check(task);
+    if (session_file_unchecked_old_token(task))
+        token = session_file_unchecked_old_token(task);
     if (task->verb == VERB_ACQUIRE && !*token)
         return;
     if (task->verb == VERB_OWNED && !*token) { /* there is no such lock */
@@ -225,7 +226,7 @@ static void on_query_reply(struct session *s, struct query *query, const struct 
     bool held = found->ttl_ms != 0;
 
     if (task->verb == VERB_ACQUIRE) {
-        bool of_file = session_file_on_token_checked(task, query->request.token, by->outcome);
+        bool of_file = session_file_on_old_token_checked(task, query->request.token, by->outcome);
 
         session_query_cancel(s, task);
         if (!of_file && by->outcome == DONE)

@@ -46,7 +46,7 @@ static void begin_task(struct session *s, struct handle *h) {
         session_answer_word(s, task, EXIT_BUSY, "ending");
     } else if (task->verb == VERB_ACQUIRE && holds) {
         h->task = NULL;
-        handle_answer_in_use(s, h, task);
+        handle_answer_already_in_use(s, h, task);
     } else if (task->verb == VERB_ACQUIRE && was_lost) {
         handle_begin_release(s, h);
     } else if (task->verb == VERB_ACQUIRE && h->state == HANDLE_ABANDONED) {
@@ -111,7 +111,7 @@ void handle_run_queue(struct session *s, struct handle *h) {
 
 /* Returns true if the handle will be holding or acquiring a lock after its queued tasks have
  * run. */
-static bool will_be_in_use(const struct handle *h) {
+static bool is_in_use_after_queued_tasks(const struct handle *h) {
     for (const struct task *task = h->last; task; task = task->prev)
         if (task->verb == VERB_ACQUIRE || task->verb == VERB_RELEASE)
             return task->verb == VERB_ACQUIRE;
@@ -120,14 +120,14 @@ static bool will_be_in_use(const struct handle *h) {
 }
 
 void session_enqueue_task(struct session *s, struct task *task) {
-    struct handle *h = session_use_handle(s, task->handle);
+    struct handle *h = session_find_and_mark_handle_used(s, task->handle);
 
     if (task->verb == VERB_ACQUIRE && s->stage != SESSION_OPEN) {
         session_answer_word(s, task, EXIT_BUSY, "ending");
         return;
     }
-    if (task->verb == VERB_ACQUIRE && h && will_be_in_use(h)) {
-        handle_answer_in_use(s, h, task);
+    if (task->verb == VERB_ACQUIRE && h && is_in_use_after_queued_tasks(h)) {
+        handle_answer_already_in_use(s, h, task);
         return;
     }
     if (task->verb != VERB_ACQUIRE &&

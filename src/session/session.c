@@ -56,7 +56,7 @@ static void enter_closing_stage(struct session *s) {
 
 /* During an outage, extends the closing deadline if the user has set --connect-timeout, so that
  * requests sent before the end of stdin can still wait that long for the server. */
-static void extend_close_deadline(struct session *s) {
+static void extend_close_deadline_during_outage(struct session *s) {
     const struct connect_options *connect = s->set->connect;
     int64_t by_ms =
         clock_after(s->outage.since_ms, connect->connect_timeout_ms + connect->reply_timeout_ms);
@@ -91,7 +91,7 @@ static void update_stage(struct session *s) {
         (s->input_ended && !memchr(s->input, '\n', s->input_length)))
         enter_closing_stage(s);
     if (s->stage == SESSION_CLOSING)
-        extend_close_deadline(s);
+        extend_close_deadline_during_outage(s);
 }
 
 /* Returns the final deadline of a closing session. If a release is still unanswered at close_by_ms,
@@ -250,8 +250,8 @@ static void flush_final_output(struct session *s) {
     while (session_pending_output(s) && !s->output_gone && !s->second_signal &&
            loop_wait(s->set->loop, &reader, 1, clock_now_ms() + FINAL_FLUSH_MS) != WAKE_DEADLINE)
         session_flush(s);
-    if (s->output_stderr)
-        message_warning(s->set->messages, "cannot write to stdout: %s", strerror(s->output_stderr));
+    if (s->output_errno)
+        message_warning(s->set->messages, "cannot write to stdout: %s", strerror(s->output_errno));
     else if (session_pending_output(s) && !s->output_gone)
         message_warning(s->set->messages, "the last answers were not read");
 }
@@ -270,7 +270,7 @@ static int finish_session(struct session *s) {
         return EXIT_UNREACHABLE;
     if (s->lost)
         return EXIT_NOT_OWNED;
-    return s->output_stderr ? EXIT_CANNOT_WRITE : EXIT_DONE;
+    return s->output_errno ? EXIT_CANNOT_WRITE : EXIT_DONE;
 }
 
 /* Frees the handles that are left if the store has not answered everything. */

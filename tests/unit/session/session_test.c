@@ -37,12 +37,12 @@ enum outcome session_file_publish(struct task *task, const char *token, uint64_t
     return task->file && fence % 2 && now_ms % 2 ? PENDING : DONE;
 }
 
-const char *session_file_token_to_check(const struct task *task) {
+const char *session_file_unchecked_old_token(const struct task *task) {
     (void)task;
     return NULL;
 }
 
-bool session_file_on_token_checked(struct task *task, const char *token, enum outcome outcome) {
+bool session_file_on_old_token_checked(struct task *task, const char *token, enum outcome outcome) {
     (void)task;
     (void)token;
     (void)outcome;
