@@ -35,7 +35,7 @@ struct leftover {
 
 /* Returns the random letters at the end of `name` if it is the name of a tempfile for F (`base`),
  * else NULL. */
-static const char *tempfile_name_letters(const char *name, const char *base) {
+static const char *tempfile_random_suffix(const char *name, const char *base) {
     const char *letters;
 
     if (name[0] != '.' || !text_begins(name + 1, base) ||
@@ -107,7 +107,7 @@ void tokenfile_find_leftovers(struct tokenfile_tempfile *tempfile, const struct 
     uint32_t type;
 
     while ((name = file_list_next(&list)) != NULL) {
-        const char *letters = tempfile_name_letters(name, tempfile->base);
+        const char *letters = tempfile_random_suffix(name, tempfile->base);
 
         if (letters && !local && !localfs_is_local(tempfile->directory, &type))
             return;

@@ -56,8 +56,9 @@ static bool is_same_store(const struct tokenfile *one, const struct tokenfile *o
 
 /* Checks whether the file that `fd` has open may be replaced by a token file for `mine`: see
  * tokenfile_prepare(). Copies its token to `token`, if it has one. */
-static enum outcome check_old_content(int fd, const char *path, const struct tokenfile *mine,
-                                      char token[TOKEN_MAX_BYTES + 1], struct error *why) {
+static enum outcome check_old_file_replaceable(int fd, const char *path,
+                                               const struct tokenfile *mine,
+                                               char token[TOKEN_MAX_BYTES + 1], struct error *why) {
     struct tokenfile there;
     const char *fault;
 
@@ -109,7 +110,7 @@ enum outcome tokenfile_check_replaceable(int directory, const char *base, const 
     fd = tokenfile_open_regular(directory, base);
     if (fd < 0)
         return errno == ENOENT ? DONE : tokenfile_explain_unwritable(path, errno, why);
-    outcome = check_old_content(fd, path, mine, token, why);
+    outcome = check_old_file_replaceable(fd, path, mine, token, why);
     close(fd);
     return outcome;
 }
@@ -139,8 +140,8 @@ static int rename_if_absent(const struct tokenfile_tempfile *tempfile) {
 /* Decides whether the existing file, which has another client's `token`, may be replaced. Returns
  * DONE if the token no longer holds the lock, FAILED/65 if it does, and PENDING if the caller must
  * first ask the store. */
-static enum outcome check_old_token(struct tokenfile_tempfile *tempfile, const char *token,
-                                    struct error *why) {
+static enum outcome check_old_token_released(struct tokenfile_tempfile *tempfile, const char *token,
+                                             struct error *why) {
     if (strcmp(tempfile->old_token, token) != 0) {
         stpcpy(tempfile->old_token, token);
         tempfile->old_token_state = OLD_TOKEN_UNKNOWN;
@@ -165,9 +166,9 @@ static enum outcome try_replace(struct tokenfile_tempfile *tempfile, const struc
     *again = false;
     switch (tokenfile_open_locked(tempfile->directory, tempfile->base, &fd)) {
     case OPEN_LOCKED:
-        outcome = check_old_content(fd, tempfile->base, mine, token, why);
+        outcome = check_old_file_replaceable(fd, tempfile->base, mine, token, why);
         if (outcome == DONE && tempfile->shares && *token && strcmp(token, mine->token) != 0)
-            outcome = check_old_token(tempfile, token, why);
+            outcome = check_old_token_released(tempfile, token, why);
         if (outcome == DONE && renameat(tempfile->directory, tempfile->temporary,
                                         tempfile->directory, tempfile->base) != 0)
             outcome = tokenfile_explain_unwritable(tempfile->base, errno, why);
