@@ -20,7 +20,8 @@ struct head {
     size_t length;
 };
 
-/* Finds the file that the user meant. Returns false if there is none. */
+/* Finds the file for the command `name`, in PATH unless the name has a slash. Returns false if
+ * there is none. */
 static bool find_file(const char *name, char file[CHILD_FILE_BYTES], struct stat *found) {
     const char *path = child_search_path();
 
@@ -45,8 +46,8 @@ static bool is_elf(const struct head *head) {
     return head->length >= sizeof(Elf64_Ehdr) && memcmp(head->bytes, ELFMAG, SELFMAG) == 0;
 }
 
-/* Finds the program that loads this one (PT_INTERP). Only looks for it at the beginning of the
- * file, where it usually is. */
+/* Copies the path of an ELF file's dynamic loader (PT_INTERP) to `loader`. Searches only the
+ * beginning of the file, where that path usually is. */
 static bool find_elf_loader(const struct head *head, char loader[LOADER_BYTES]) {
     size_t at = 0, length = 0;
 

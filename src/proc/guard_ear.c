@@ -1,6 +1,6 @@
-/* guard_ear.c - the ear (lock-ear in ps): a process in FRONT's process group that only records the
- * signals it receives. From them, guard_signals.c learns which signals were sent to the whole
- * group. */
+/* guard_ear.c - the signal listener (lock-ear in ps): a process in the main process's group
+ * that only records the signals it receives. From them, guard_signals.c learns which signals were
+ * sent to the whole group. */
 #include <poll.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
@@ -9,7 +9,8 @@
 #include "base/clock.h"
 #include "proc/guard_internal.h"
 
-/* Queues each received signal for GUARD, until killed. The caller has blocked all signals. */
+/* Queues each received signal for the supervisor (GUARD), until killed. The caller has blocked all
+ * signals. */
 _Noreturn static void signal_listener_main(struct shared *shared, const sigset_t *taken,
                                            pid_t front) {
     struct pollfd signals = {.events = POLLIN};
@@ -33,7 +34,8 @@ _Noreturn static void signal_listener_main(struct shared *shared, const sigset_t
     _exit(EXIT_SYSTEM);
 }
 
-/* FRONT forks the ear, because every child of GUARD counts as a process of the command. */
+/* The main process (FRONT) forks the signal listener, because every child of the supervisor (GUARD)
+ * counts as a process of the command. */
 void guard_start_signal_listener(struct shared *shared, const struct title *title,
                                  const sigset_t *taken) {
     pid_t front = getpid(), pid;

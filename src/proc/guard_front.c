@@ -1,5 +1,5 @@
-/* guard_front.c - the code of FRONT: forwards signals, handles Ctrl-Z, writes GUARD's messages, and
- * kills GUARD if it misses its deadline. */
+/* guard_front.c - the code of the main process (FRONT): forwards signals, handles Ctrl-Z, writes
+ * the messages of the supervisor (GUARD), and kills GUARD if it misses its deadline. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -15,9 +15,13 @@
 enum {
     POLL_RETRY_MS = 10,
     WRITE_TIMEOUT_MS = 100,
-    HELD_UP_MS = 300, /* if FRONT wakes this late, it was stopped or suspended, not just busy */
-    RECHECK_MS = 100, /* extra time for GUARD then, which may have been suspended too */
-    DYING_MS = 10     /* wait this long for a killed GUARD, which may hang in the kernel */
+    /* If the main process (FRONT) wakes this late, it was stopped or suspended, not just busy. */
+    HELD_UP_MS = 300,
+    /* After a late wake-up, the supervisor (GUARD) gets this much extra time, as it may have been
+     * suspended too. */
+    RECHECK_MS = 100,
+    /* Wait this long for the killed supervisor (GUARD), which may hang in the kernel. */
+    DYING_MS = 10
 };
 
 struct front {
@@ -25,15 +29,18 @@ struct front {
     const struct title *title;
     pid_t guard;
     int signals;
-    sigset_t taken;        /* the signals to forward, read from `signals` */
-    int stops;             /* signalfd for SIGTSTP, or -1 */
-    int64_t recheck_at_ms; /* GUARD and FRONT were both late: when to check again; or 0 */
-    int64_t give_up_at_ms; /* after killing GUARD: when to stop waiting for it; or 0 */
+    sigset_t taken; /* the signals to forward, read from `signals` */
+    int stops;      /* signalfd for SIGTSTP, or -1 */
+    /* If the main process (FRONT) itself woke up late, when to check the supervisor's deadline
+     * again; otherwise 0. */
+    int64_t recheck_at_ms;
+    /* Once the supervisor (GUARD) was killed, when to stop waiting for its exit; 0 before that. */
+    int64_t give_up_at_ms;
 };
 
-/* Returns the timeout for poll(2). Before guard_start_monitoring(), GUARD does not wake FRONT for a
- * deadline more than FRONT_SLEEP_MS away, so FRONT wakes at that interval to check. (A SIGSTOP of
- * GUARD wakes FRONT through SIGCHLD.) */
+/* Returns the timeout for poll(2). Before guard_start_monitoring(), the supervisor (GUARD) does not
+ * wake the main process (FRONT) for a deadline more than FRONT_SLEEP_MS away, so FRONT wakes at
+ * that interval to check. (A SIGSTOP of GUARD wakes FRONT through SIGCHLD.) */
 static int poll_timeout_ms(const struct front *front) {
     int64_t at_ms = front->shared->state.due_ms, left_ms;
 
@@ -47,8 +54,8 @@ static int poll_timeout_ms(const struct front *front) {
     return left_ms <= 0 ? 0 : left_ms < FRONT_SLEEP_MS ? (int)left_ms : FRONT_SLEEP_MS;
 }
 
-/* Handles GUARD_WAKE, which means that GUARD wants the ear, has set a new deadline, or has queued
- * lines. Writing the lines does not block beyond GUARD's deadline. */
+/* Handles GUARD_WAKE, which means that the supervisor (GUARD) wants the signal listener, has set a
+ * new deadline, or has queued lines. Writing the lines does not block beyond GUARD's deadline. */
 static void on_guard_wakeup(const struct front *front) {
     int left_ms = poll_timeout_ms(front);
 
@@ -57,9 +64,9 @@ static void on_guard_wakeup(const struct front *front) {
                        left_ms < 0 || left_ms > WRITE_TIMEOUT_MS ? WRITE_TIMEOUT_MS : left_ms);
 }
 
-/* Reaps every child that has ended. FRONT may have children that it did not start: PID 1 inherits
- * orphans, and a shell with background jobs may have executed vlock. Returns true once GUARD has
- * ended. */
+/* Reaps every child that has ended. The main process (FRONT) may have children that it did not
+ * start: PID 1 inherits orphans, and a shell with background jobs may have executed vlock. Returns
+ * true once the supervisor (GUARD) has ended. */
 static bool reap_children(const struct front *front) {
     struct shared *shared = front->shared;
     pid_t pid;
@@ -73,7 +80,7 @@ static bool reap_children(const struct front *front) {
         if (pid == shared->ear)
             shared->ear = 0;
         if (pid == shared->state.hook_pid)
-            shared->state.hook_pid = 0; /* another process may get the pid */
+            shared->state.hook_pid = 0; /* the pid may be reused from now on */
     }
     return false;
 }
@@ -84,9 +91,9 @@ static void record_received_signal(const struct front *front, int signo) {
         front->shared->state.asked_to_end |= 1 << signo;
 }
 
-/* Records FRONT's pending signals in the shared memory before they are read. GUARD checks first
- * FRONT's pending signals and then the shared memory. If FRONT were delayed between reading a
- * signal and recording it, GUARD would find it in neither. */
+/* Records the pending signals of the main process (FRONT) in the shared memory before they are
+ * read. The supervisor (GUARD) checks first FRONT's pending signals and then the shared memory. If
+ * FRONT were delayed between reading a signal and recording it, GUARD would find it in neither. */
 static void record_pending_signals(const struct front *front) {
     sigset_t pending;
 
@@ -96,9 +103,10 @@ static void record_pending_signals(const struct front *front) {
                 record_received_signal(front, signo);
 }
 
-/* Queues a signal for GUARD, which decides where it goes (guard_signals.c), and wakes GUARD.
- * Sending the signal itself would not work: the kernel merges it with the same signal if that is
- * still pending in GUARD. The kernel sends a terminal's hangup only to the session leader. */
+/* Queues a signal for the supervisor (GUARD), which decides where it goes (guard_signals.c), and
+ * wakes GUARD. Sending the signal itself would not work: the kernel merges it with the same signal
+ * if that is still pending in GUARD. The kernel sends a terminal's hangup only to the session
+ * leader. */
 static void forward_to_guard(const struct front *front, const struct signalfd_siginfo *info) {
     bool alone = info->ssi_signo == SIGHUP && getsid(0) == getpid();
 
@@ -113,16 +121,16 @@ static void forward_to_guard(const struct front *front, const struct signalfd_si
     kill(front->guard, GUARD_WAKE);
 }
 
-/* Tells GUARD whether FRONT is stopped. */
+/* Tells the supervisor (GUARD) whether the main process (FRONT) is stopped. */
 static void notify_guard_of_stop_state(const struct front *front, bool stopped) {
     front->shared->stopped = stopped;
     kill(front->guard, GUARD_FRONT_STOPS);
 }
 
-/* Handles Ctrl-Z: notifies GUARD, and stops until FRONT is continued. FRONT intercepts SIGTSTP so
- * that a run that is still waiting for the lock does not start its command in a stopped job. (A
- * running command is stopped by the terminal or, if it has its own process group, by GUARD, which
- * goes on renewing.)
+/* Handles Ctrl-Z: notifies the supervisor (GUARD), and stops until the main process (FRONT) is
+ * continued. FRONT intercepts SIGTSTP so that a run that is still waiting for the lock does not
+ * start its command in a stopped job. (A running command is stopped by the terminal or, if it has
+ * its own process group, by GUARD, which goes on renewing.)
  *
  * FRONT leaves the signal pending and unblocks it, so the kernel applies its usual rules: it does
  * not stop a process that no shell could continue, and it drops the signal if a SIGCONT comes
@@ -133,13 +141,14 @@ static void suspend_front(const struct front *front) {
     notify_guard_of_stop_state(front, true);
     sigemptyset(&stops);
     sigaddset(&stops, SIGTSTP);
-    sigprocmask(SIG_UNBLOCK, &stops, NULL); /* FRONT sleeps here until it is continued */
+    /* The main process (FRONT) sleeps here until it is continued. */
+    sigprocmask(SIG_UNBLOCK, &stops, NULL);
     sigprocmask(SIG_BLOCK, &stops, NULL);
     notify_guard_of_stop_state(front, false);
 }
 
-/* Handles SIGCONT. `fg` has made FRONT's group the terminal's foreground group. If the command's
- * own group was in the foreground before, as with an interactive shell, restores that. */
+/* Handles SIGCONT. `fg` has made the main process's group the terminal's foreground group. If the
+ * command's own group was in the foreground before, as with an interactive shell, restores that. */
 static void on_sigcont(const struct front *front) {
     pid_t group = front->shared->state.foreground_group;
     int terminal = group ? open("/dev/tty", O_RDWR | O_NOCTTY | O_CLOEXEC) : -1;
@@ -152,7 +161,7 @@ static void on_sigcont(const struct front *front) {
     notify_guard_of_stop_state(front, false);
 }
 
-/* Adds GUARD_WAKE and SIGCONT to FRONT's signalfd, and blocks them. */
+/* Adds GUARD_WAKE and SIGCONT to the main process's signalfd, and blocks them. */
 static bool add_wakeup_and_sigcont_to_signalfd(const struct loop *loop) {
     sigset_t set = loop->taken;
 
@@ -163,7 +172,8 @@ static bool add_wakeup_and_sigcont_to_signalfd(const struct loop *loop) {
 }
 
 /* Returns a signalfd for SIGTSTP, or -1. If SIGTSTP is ignored, the signalfd has an empty mask. It
- * is still opened, because GUARD later reuses its descriptor: see arm_sigcont_on_exit(). */
+ * is still opened, because the supervisor (GUARD) later reuses its descriptor: see
+ * arm_sigcont_on_exit(). */
 static int open_sigtstp_fd(void) {
     struct sigaction found;
     bool takes = sigaction(SIGTSTP, NULL, &found) == 0 && found.sa_handler != SIG_IGN;
@@ -178,8 +188,8 @@ static int open_sigtstp_fd(void) {
     return fd;
 }
 
-/* Cleans up after GUARD has ended. Writes GUARD's queued lines only if it exited normally: if it
- * was killed, stopping the command is more urgent. */
+/* Cleans up after the supervisor (GUARD) has ended. Writes GUARD's queued lines only if it exited
+ * normally: if it was killed, stopping the command is more urgent. */
 static void clean_up_after_guard_exit(const struct front *front) {
     struct shared *shared = front->shared;
 
@@ -193,8 +203,8 @@ static void clean_up_after_guard_exit(const struct front *front) {
 
 /* ---- GUARD's deadline ---- */
 
-/* Kills GUARD if it is overdue. Returns true if GUARD was killed but does not die: FRONT then stops
- * waiting for it. */
+/* Kills the supervisor (GUARD) if it is overdue. Returns true if GUARD was killed but does not die:
+ * the main process (FRONT) then stops waiting for it. */
 static bool enforce_guard_deadline(struct front *front) {
     int64_t now_ms = clock_now_ms();
     int64_t late_ms = now_ms - front->shared->state.due_ms;
@@ -214,8 +224,8 @@ static bool enforce_guard_deadline(struct front *front) {
     return false;
 }
 
-/* FRONT's main loop; returns when GUARD has ended or was killed. Reads only one signal per poll(),
- * because reading until EAGAIN would cost an extra system call. */
+/* The loop of the main process; returns when the supervisor (GUARD) has ended or was killed. Reads
+ * only one signal per poll(), because reading until EAGAIN would cost an extra system call. */
 static void run_front_loop(struct front *front) {
     while (!enforce_guard_deadline(front)) {
         struct pollfd fds[] = {{.fd = front->signals, .events = POLLIN},
@@ -252,8 +262,8 @@ static void run_front_loop(struct front *front) {
 
 /* ---- forking GUARD ---- */
 
-/* Maps the memory that FRONT and GUARD share, and makes the socket of guard_share_fd(). FRONT holds
- * both ends of the socket. */
+/* Maps the memory that the main process (FRONT) and the supervisor (GUARD) share, and makes the
+ * socket of guard_share_fd(). FRONT holds both ends of the socket. */
 static bool create_shared_state(struct front *front, struct guard *guard, bool keeps) {
     int ends[2] = {-1, -1};
     void *room = mmap(NULL, sizeof(struct shared), PROT_READ | PROT_WRITE,

@@ -1,13 +1,13 @@
 /* guard_signals.c - which of the signals that vlock gets must be sent to the command.
  *
- * A signal that reaches FRONT is meant for the command. If it was sent to the whole process group,
- * the command has it already and would get it twice. A receiver cannot see which other processes
- * got the signal. So GUARD compares FRONT's copy, which names the sender, with the copies that
- * GUARD and the ear got:
+ * A signal that reaches the main process (FRONT) is meant for the command. If it was sent to the
+ * whole process group, the command has it already and would get it twice. A receiver cannot see
+ * which other processes got the signal. So the supervisor (GUARD) compares FRONT's copy, which
+ * names the sender, with the copies that GUARD and the signal listener got:
  *
  *   the terminal sent the signal      it went to the group     (Ctrl-C)
  *   GUARD got one from that sender    it went to single pids   (pidof, killall)
- *   the ear got one from that sender  it went to the group
+ *   only the signal listener got one  it went to the group
  *   neither got one                   it went to FRONT alone
  *
  * A signal that went to the group is not sent if the command is in that group. If the command has a
@@ -15,13 +15,14 @@
  * and leaves it to its child. Every other signal is sent to the command.
  *
  * A copy may arrive late. GUARD is in a session of its own. So a signal that reaches both GUARD and
- * the ear was sent to each of them by pid, and the higher pid gets it later. If GUARD gets its copy
- * after deciding not to send the signal, it sends the signal then. If the ear gets its copy after
- * GUARD has sent the signal, that copy is dropped. So the command never misses a signal, and at
- * worst receives it twice.
+ * the signal listener was sent to each of them by pid, and the higher pid gets it later. If GUARD
+ * gets its copy after deciding not to send the signal, it sends the signal then. If the signal
+ * listener gets its copy after GUARD has sent the signal, that copy is dropped. So the command
+ * never misses a signal, and at worst receives it twice.
  *
- * If a sender signals FRONT and the ear but not GUARD, that looks like a signal to the group. A
- * copy older than one second does not count, as another process may have got the sender's pid. */
+ * If a sender signals FRONT and the signal listener but not GUARD, that looks like a signal to the
+ * group. A copy older than one second does not count, as another process may have got the sender's
+ * pid. */
 #include <poll.h>
 #include <unistd.h>
 
@@ -29,20 +30,25 @@
 #include "proc/guard_internal.h"
 
 enum {
-    MAX_EAR_POLLS = 100,   /* polls of 1 ms each */
-    MIN_EAR_POLLS = 5,     /* polls before GUARD concludes that the ear got no copy */
-    WAIT_WINDOW_MS = 2000, /* within each such window, GUARD waits for the ear ... */
-    MAX_WAIT_MS = 300,     /* ... this long at most, so that a flood of signals cannot prevent the
-                              renewal of the lease */
+    MAX_EAR_POLLS = 100, /* polls of 1 ms each */
+    /* Polls before the supervisor (GUARD) concludes that the signal listener got no copy. */
+    MIN_EAR_POLLS = 5,
+    /* The length of the time window to which MAX_WAIT_MS applies. */
+    WAIT_WINDOW_MS = 2000,
+    /* The longest that the supervisor (GUARD) waits for the signal listener in one window, so that
+     * a flood of signals cannot prevent the renewal of the lease. */
+    MAX_WAIT_MS = 300,
     MAX_AGE_MS = 1000,
-    EAR_LATE_MS = 60000 /* a stopped ear may report a signal this much later */
+    EAR_LATE_MS = 60000 /* a stopped listener may report a signal this much later */
 };
 
-/* Whether a signal that FRONT received was sent to single pids or to the process group. */
+/* Whether a signal that the main process (FRONT) received was sent to single pids or to the process
+ * group. */
 enum signal_scope {
     SCOPE_PIDS,
     SCOPE_GROUP,
-    SCOPE_MAYBE_GROUP /* the ear has this signal, but has not reported its sender in time */
+    /* The signal listener has this signal, but has not reported its sender in time. */
+    SCOPE_MAYBE_GROUP
 };
 
 /* ---- recent senders of each signal ---- */
@@ -85,8 +91,8 @@ static bool decrement_sender_count(struct signal_senders *evidence, pid_t sender
     return false;
 }
 
-/* Moves the signals that the ear has queued into `evidence`, except those that are to be
- * ignored. */
+/* Moves the signals that the signal listener has queued into `evidence`, except those that are to
+ * be ignored. */
 static void collect_listener_signals(struct guard *guard) {
     struct signal_record record;
 
@@ -96,10 +102,10 @@ static void collect_listener_signals(struct guard *guard) {
                                    record.at_ms);
 }
 
-/* Removes the ear's copies of the signal in `record`, which FRONT received. Returns false if there
- * are none. Removes all copies from that sender, because FRONT may receive several quick signals as
- * one while the ear receives each. A leftover copy would make the next signal to FRONT alone look
- * like one to the group. */
+/* Removes the signal listener's copies of the signal in `record`, which the main process (FRONT)
+ * received. Returns false if there are none. Removes all copies from that sender, because FRONT may
+ * receive several quick signals as one while the signal listener receives each. A leftover copy
+ * would make the next signal to FRONT alone look like one to the group. */
 static bool remove_listener_copies(struct guard *guard, const struct signal_record *record) {
     struct signal_senders *ear_signals = &guard->evidence->ear_signals[record->signo];
 
@@ -111,13 +117,14 @@ static bool remove_listener_copies(struct guard *guard, const struct signal_reco
     return true;
 }
 
-/* Arranges for the ear's next copy of this signal from this sender to be ignored. */
+/* Arranges for the signal listener's next copy of this signal from this sender to be ignored. */
 static void ignore_next_listener_copy(struct guard *guard, const struct signal_record *record) {
     increment_sender_count(&guard->evidence->ear_to_ignore[record->signo], record->sender,
                            clock_now_ms() + EAR_LATE_MS);
 }
 
-/* Discards the ear's copy of this signal: now if it has arrived, otherwise when it does. */
+/* Discards the signal listener's copy of this signal: now if it has arrived, otherwise when it
+ * does. */
 static void discard_listener_copy(struct guard *guard, const struct signal_record *record) {
     collect_listener_signals(guard);
     if (!remove_listener_copies(guard, record))
@@ -130,8 +137,8 @@ static bool is_same_process_group(pid_t pid, pid_t other) {
     return group >= 0 && group == getpgid(pid);
 }
 
-/* Sleeps for 1 ms. Returns false if GUARD has waited too long already: the command may then get a
- * signal twice. */
+/* Sleeps for 1 ms. Returns false if the supervisor (GUARD) has waited too long already: the command
+ * may then get a signal twice. */
 static bool sleep_within_budget(struct guard *guard) {
     int64_t now_ms = clock_now_ms();
 
@@ -146,12 +153,14 @@ static bool sleep_within_budget(struct guard *guard) {
     return true;
 }
 
-/* Returns SCOPE_GROUP if the ear has received the signal too, and SCOPE_PIDS if it has not.
+/* Returns SCOPE_GROUP if the signal listener has received the signal too, and SCOPE_PIDS if it has
+ * not.
  *
- * FRONT may get its copy before kill(2) has reached every member of the group. kill(2) holds the
- * kernel's task list lock meanwhile, so GUARD calls setpgid(), which waits for that lock. A sender
- * may also signal one process after another (a service manager), so GUARD waits a few milliseconds.
- * If the signal is still pending in the ear, GUARD waits until the ear has queued it. */
+ * The main process (FRONT) may get its copy before kill(2) has reached every member of the group.
+ * kill(2) holds the kernel's task list lock meanwhile, so the supervisor (GUARD) calls setpgid(),
+ * which waits for that lock. A sender may also signal one process after another (a service
+ * manager), so GUARD waits a few milliseconds. If the signal is still pending in the signal
+ * listener, GUARD waits until the signal listener has queued it. */
 static enum signal_scope find_scope_from_listener(struct guard *guard,
                                                   const struct signal_record *record) {
     const struct shared *shared = guard->shared;
@@ -161,7 +170,8 @@ static enum signal_scope find_scope_from_listener(struct guard *guard,
         return SCOPE_PIDS;
     setpgid(0, 0); /* fails for a session leader, but only after taking the lock */
     for (int polls = 0; polls < MAX_EAR_POLLS; polls++) {
-        /* The order matters: the ear sets `ear_reading` before it reads a pending signal. */
+        /* The order matters: the signal listener sets `ear_reading` before it reads a pending
+         * signal. */
         idle =
             !guard_is_signal_pending(shared->ear, (unsigned)record->signo) && !shared->ear_reading;
         collect_listener_signals(guard);
@@ -172,14 +182,16 @@ static enum signal_scope find_scope_from_listener(struct guard *guard,
         if (!sleep_within_budget(guard))
             break;
     }
-    /* Timed out. Discard both a copy that the ear has queued and one that is still to come: either
-     * would make the next signal to FRONT alone look like one to the group. */
+    /* Timed out. Discard both a copy that the signal listener has queued and one that is still to
+     * come: either would make the next signal to the main process (FRONT) alone look like one to
+     * the group. */
     remove_listener_copies(guard, record);
     ignore_next_listener_copy(guard, record);
     return idle ? SCOPE_PIDS : SCOPE_MAYBE_GROUP;
 }
 
-/* Finds out where the signal was sent, by the table at the head of this file. */
+/* Finds out whether the signal was sent to single pids or to the whole process group. The rules are
+ * in the table at the head of this file. */
 static enum signal_scope find_signal_scope(struct guard *guard,
                                            const struct signal_record *record) {
     if (record->terminal) {
@@ -194,13 +206,14 @@ static enum signal_scope find_signal_scope(struct guard *guard,
     return find_scope_from_listener(guard, record);
 }
 
-/* Records a signal that was not forwarded because it seemed to go to the whole group. If GUARD
- * later receives its own copy, the signal was sent by pid, and is forwarded after all. */
+/* Records a signal that was not forwarded because it seemed to go to the whole group. If the
+ * supervisor (GUARD) later receives its own copy, the signal was sent by pid, and is forwarded
+ * after all. */
 static void record_suppressed_signal(struct guard *guard, const struct signal_record *record) {
     if (!record->terminal && increment_sender_count(&guard->evidence->suppressed[record->signo],
                                                     record->sender, clock_now_ms()))
-        guard->late_signals |= (uint64_t)1
-                               << record->signo; /* the evicted one can no longer be matched */
+        /* The evicted sender can no longer be matched, so forward its signal to be safe. */
+        guard->late_signals |= (uint64_t)1 << record->signo;
 }
 
 /* ---- for the loop of GUARD ---- */
@@ -213,8 +226,8 @@ void guard_record_signal(struct guard *guard, const struct signalfd_siginfo *inf
     pid_t sender = (pid_t)info->ssi_pid;
     unsigned signo = info->ssi_signo;
 
-    guard->handle_up_to =
-        guard->shared->front_signals.put; /* for later signals, FRONT wakes GUARD again */
+    /* For later signals, the main process (FRONT) wakes the supervisor (GUARD) again. */
+    guard->handle_up_to = guard->shared->front_signals.put;
     if (signo == GUARD_WAKE || signo >= SIGNALS || guard_is_from_front(guard, info))
         return;
     if (decrement_sender_count(&guard->evidence->suppressed[signo], sender))

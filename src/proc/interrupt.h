@@ -15,11 +15,12 @@ struct interrupt {
     int signo; /* the signal that ended the wait; 0: none */
 };
 
-/* A loop_on_signal for a process that waits and runs no command yet. `arg` is a struct
- * interrupt. */
+/* Signal callback for the event loop of a process that waits and runs no command yet. `arg` is a
+ * struct interrupt. */
 bool interrupt_on_signal(void *arg, const struct signalfd_siginfo *info);
 
-/* Returns the exit status for a wait that was STOPPED. */
+/* Returns the exit status for an interrupted wait: 128 plus the number of the signal, which is
+ * SIGPIPE if the reader of the output has gone. */
 int interrupt_status(const struct interrupt *interrupt, const struct loop *loop);
 
 /* If `status` says that SIGINT ended the wait, dies of SIGINT, so that the script around vlock

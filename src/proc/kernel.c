@@ -30,8 +30,8 @@ static bool is_negative_errno(int id) {
     return true;
 }
 
-/* The next two functions return the name of a system call that is refused, with errno set; or NULL
- * if all work. */
+/* find_refused_lock_syscall() and find_refused_run_syscall() return the name of a system call that
+ * is refused, with errno set; or NULL if all work. */
 
 static const char *find_refused_lock_syscall(void) {
     struct timespec now;

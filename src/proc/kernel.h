@@ -14,13 +14,15 @@
 
 enum kernel_need {
     KERNEL_FOR_LOCKS, /* the calls needed to request a lock and wait for it */
-    KERNEL_FOR_RUN    /* those, and the calls needed to supervise a command */
+    KERNEL_FOR_RUN    /* the calls for locks, and also those to supervise a command */
 };
 
-/* Returns FAILED/71, with the name of the call, if the kernel refuses one that is needed. */
+/* Fails with exit status 71, with the name of the call, if the kernel refuses one that is
+ * needed. */
 enum outcome kernel_check(enum kernel_need need, struct error *why);
 
-/* Sets `why` to say that the kernel has just refused `call` with errno, and returns FAILED/71. */
+/* Sets `why` to say that the kernel has just refused `call` with errno, and returns FAILED with
+ * exit status 71. */
 enum outcome kernel_refusal_error(const char *call, struct error *why);
 
 /* Returns true if the kernel is gVisor's imitation of Linux. */

@@ -27,7 +27,7 @@ void title_free(struct title *title);
  * shows. The copies keep it. (The original was readable for a moment.) */
 void title_hide_passwords(const struct title *title);
 
-/* In a forked process: sets its name to `name` (/proc/PID/comm; 15 bytes count) and its command
+/* In a forked process: sets its name to `name` (/proc/PID/comm, cut to 15 bytes) and its command
  * line to `line`, cut to the length of the old one. */
 void title_set(const struct title *title, const char *name, const char *line);
 

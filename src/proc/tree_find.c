@@ -17,7 +17,7 @@
 /* Our pids from /proc/self/status, as the pid namespace of that /proc numbers them. */
 struct self {
     long pid, parent;
-    long ns_pid;     /* the last pid in NSpid: that in our own namespace */
+    long ns_pid;     /* the last pid on the NSpid line, which is the one in our own namespace */
     unsigned levels; /* pids in NSpid: one per namespace, from that of /proc to ours */
 };
 
@@ -108,8 +108,8 @@ static bool procfs_path_exists(const struct tree *tree, const char *path) {
     return fstatat(tree->proc, path, &found, 0) == 0;
 }
 
-/* Checks that the descriptor still refers to /proc: its number may have been reused for another
- * file. */
+/* Checks that the descriptor tree->proc still refers to /proc: its number may have been reused for
+ * another file. */
 static bool is_procfs_open(const struct tree *tree) {
     return tree->proc >= 0 && procfs_path_exists(tree, "thread-self");
 }

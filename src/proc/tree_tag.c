@@ -5,9 +5,9 @@
  * may get lost:
  *
  *   the soft limit of file locks   Linux has not enforced it since 2.4. It outlasts `env -i` and a
- *                                  new title, and every user can read it. A vlock inside replaces
- *                                  it, and some sandboxes do not show it.
- *   a variable, LOCK_GUARD_n=1     A vlock inside adds one of its own.
+ *                                  new title, and every user can read it. A nested vlock replaces
+ * it, and some sandboxes do not show it. a variable, LOCK_GUARD_n=1     A nested vlock adds one of
+ * its own.
  *
  * The lock's token cannot serve as the tag, as processes outside the command may have it. Nor can
  * the process group or the session, which the command shares with the script that has started
@@ -36,9 +36,9 @@ static void format_variable_name(const struct tree *tree, char name[VARIABLE_BYT
     text_format_decimal(name + strlen(VARIABLE), tree->tag.number);
 }
 
-/* The tag combines the time and our pid. It must fit into an rlimit, a long, so the upper bits of
- * the time are dropped. Its highest bit is set, so that it cannot equal a limit that a user has
- * chosen. */
+/* The fallback tag, a number that all descendants inherit, combines the time and our pid. It must
+ * fit into an rlimit, a long, so the upper bits of the time are dropped. Its highest bit is set, so
+ * that it cannot equal a limit that a user has chosen. */
 bool tree_become_subreaper(struct tree *tree) {
     const uint64_t max = LONG_MAX / 2, highest = max / 2 + 1;
     int64_t now_us;

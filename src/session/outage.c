@@ -34,7 +34,8 @@ static void end_probe(struct outage *outage) {
     outage->probe.at = NULL;
 }
 
-/* Sends a probe. Its key begins with the prefix, because an ACL may permit no other keys. */
+/* Sends a read-only request to test whether the store is back. Its key begins with the prefix,
+ * because an ACL may permit no other keys. */
 static void begin_probe(struct session *s) {
     const struct request peek = {.kind = REQ_PEEK, .patient = true};
     struct outage *outage = &s->outage;

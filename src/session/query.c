@@ -15,19 +15,21 @@
 #include "session/internal.h"
 
 struct query {
-    struct lock lock; /* is never acquired: its events are LOCK_ANSWERED */
+    struct lock lock; /* never acquired; it only receives the store's replies (LOCK_ANSWERED) */
     struct task *task;
     struct request request;
     struct table_entry by_key; /* in s->waits, once `replied` is set */
-    int64_t held_ms;           /* wait: when the store last said that the lock is held */
-    bool replied;              /* wait: the store has answered */
-    bool listens;              /* wait: this one is subscribed on behalf of all waits for the key */
-    char text[];               /* key, and the token to compare with */
+    int64_t held_ms;           /* when the store last told this `wait` that the lock is held */
+    bool replied;              /* the store has answered this `wait` at least once */
+    /* This `wait` subscribes to the store's notifications, on behalf of all waits for the same
+     * key. */
+    bool listens;
+    char text[]; /* the lock's key, and then the token to compare with the holder's */
 };
 
 #define QUERY_OF(lock_) ((struct query *)((char *)(lock_)-offsetof(struct query, lock)))
 
-/* Returns another wait for the same lock that has found it held; or NULL. */
+/* Returns another `wait` request that is waiting for the same lock, or NULL. */
 static struct query *find_other_waiter(const struct session *s, const struct query *query) {
     struct table_entry *entry = table_first(&s->waits, query->by_key.hash);
 
@@ -80,8 +82,9 @@ void session_begin_query(struct session *s, struct task *task) {
     const struct inherited *enclosing = inherited_find(inherited_all(), FROM_RUN, task->name, NULL);
     struct query *query;
 
-    /* Send the token of an enclosing `vlock run`, to detect a deadlock. If that run is one of
-     * several holders, the store names it only when asked with its token. */
+    /* If this session runs under a `vlock run` of the same lock, send that run's token to detect a
+     * deadlock. If that run is one of several holders, the store names it only when asked with its
+     * token. */
     if (task->verb == VERB_WAIT || task->verb == VERB_ACQUIRE)
         token = enclosing ? enclosing->lock.token : "";
     if (session_file_unchecked_old_token(task))
@@ -153,7 +156,7 @@ static void answer_query(struct session *s, struct query *query, int status, con
     struct task *task = query->task;
     bool busy = task->verb == VERB_WAIT && status == EXIT_BUSY;
     bool shows = task->verb == VERB_STATUS || busy;
-    /* The key of a handle's lock is prefix and NAME. */
+    /* `owned` names a handle, so get the lock's name by removing the prefix from the key. */
     const char *name = task->verb == VERB_OWNED ? query->text + strlen(s->set->prefix) : task->name;
     char message[HOLDER_BYTES];
     const struct reply reply = {.status = status,

@@ -36,7 +36,7 @@ static bool is_refused_by_shutdown(const struct session *s, const struct task *t
            clock_now_ms() >= s->close_by_ms - s->set->connect->reply_timeout_ms / 2;
 }
 
-/* Begins h->task. */
+/* Starts h->task, or answers it at once if the handle's state or a shutdown rules it out. */
 static void begin_task(struct session *s, struct handle *h) {
     bool holds = h->state == HANDLE_HELD, was_lost = h->state == HANDLE_LOST;
     struct task *task = h->task;

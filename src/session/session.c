@@ -82,7 +82,8 @@ static void enter_ending_stage(struct session *s) {
     session_wind_down(s);
 }
 
-/* Goes on to the next stage if there is a reason to. */
+/* Moves the session to SESSION_ENDING after a signal, and to SESSION_CLOSING when the client has
+ * quit or gone, stdin has ended, or only lost locks remain after a signal. */
 static void update_stage(struct session *s) {
     if (s->signo && s->stage == SESSION_OPEN)
         enter_ending_stage(s);
@@ -134,7 +135,7 @@ static void sleep_until_event(struct session *s) {
     if (s->stage == SESSION_CLOSING)
         pollset_wake_by(&pollset, final_deadline_ms(s));
     pollset_wake_by(&pollset, session_outage_due_ms(s));
-    if (session_has_ready_lines(s) || /* the last flush may have unblocked them */
+    if (session_has_ready_lines(s) || /* flushing the output may have made room for more requests */
         (s->stage == SESSION_ENDING && !s->input_is_empty && !waits))
         pollset_wake_by(&pollset, 0);
     if (listens && waits)

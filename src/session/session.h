@@ -38,7 +38,7 @@ struct session_settings {
     struct loop *loop; /* must not handle signals yet */
     const struct messages *messages;
     struct connect_options *connect; /* the store's options; the session sets `on_outage` */
-    const struct setting *files;     /* what the configuration files say, or NULL */
+    const struct setting *files;     /* the settings from the configuration files, or NULL */
     const char *prefix;              /* prepended to every NAME */
     const char *display;             /* the store's URL, safe to print */
     const char *store_url;           /* the store's URL as written to token files */
@@ -55,9 +55,9 @@ struct session_settings {
  * process that loop_watch_exit() watches exits; then releases all locks. After a signal, rejects
  * new acquires and ends once no lock is held. Sets *signo to that signal, or to 0.
  *
- * Returns EXIT_DONE; 79 if a lock was lost and the client sent no request for it afterwards; 69 if
- * a lock could not be released; 71 if out of memory; or EXIT_CANNOT_WRITE if writing to stdout
- * failed. */
+ * Returns the exit status: 0 on success; 79 if a lock was lost and the client sent no request for
+ * it afterwards; 69 if a lock could not be released; 71 if out of memory; or EXIT_CANNOT_WRITE if
+ * writing to stdout failed. */
 int session_serve(const struct session_settings *settings, int *signo);
 
 #endif

@@ -11,9 +11,9 @@
  *   was recorded earlier can hold it, so those files are removed. (A request may still be in the
  *   buffer of a frozen server and acquire the lock later. That lock then expires.)
  *
- * Only files of the same user are considered, and only if their name contains the whole name of F,
- * because a truncated name may belong to another file's tempfile. On a non-local file system
- * nothing is removed, because a flock may be visible on only one machine. */
+ * Only files of the same user are considered, and only if their name contains the token file's
+ * whole name, because a truncated name may belong to another file's tempfile. On a non-local file
+ * system nothing is removed, because a flock may be visible on only one machine. */
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
@@ -33,8 +33,8 @@ struct leftover {
     struct tokenfile content;
 };
 
-/* Returns the random letters at the end of `name` if it is the name of a tempfile for F (`base`),
- * else NULL. */
+/* Returns the random letters at the end of `name` if it is the name of a tempfile for the token
+ * file `base`, else NULL. */
 static const char *tempfile_random_suffix(const char *name, const char *base) {
     const char *letters;
 
@@ -73,8 +73,8 @@ static bool open_leftover(int directory, const char *name, const struct tokenfil
 
     if (fd < 0)
         return false;
-    /* Check the name last: the tempfile may have been renamed to F just before we took the
-     * flock. */
+    /* Check only after taking the flock that `name` still refers to this file: its owner may just
+     * have renamed it to the final token file. */
     if (fstat(fd, &file) == 0 && file.st_uid == geteuid() && try_flock(fd) &&
         file_is_at(directory, name, fd))
         load = tokenfile_load(fd, &out->content, &fault);
@@ -118,8 +118,8 @@ void tokenfile_find_leftovers(struct tokenfile_tempfile *tempfile, const struct 
     }
 }
 
-/* Returns true if the leftover's token does not hold the lock, or equals our own token. The latter
- * happens if the user chose the token, and the leftover is then only a second copy. */
+/* Returns true if the leftover's token does not hold the lock, or equals our own token. The tokens
+ * can be equal if the user chose the token, and the leftover is then only a second copy. */
 static bool can_remove_leftover(const struct leftover *leftover, const struct tokenfile *mine,
                                 const char *holder) {
     const char *token = leftover->content.token;

@@ -115,9 +115,9 @@ enum outcome tokenfile_check_replaceable(int directory, const char *base, const 
     return outcome;
 }
 
-/* Renames the tempfile to F if F does not exist. Returns 0 or errno; EEXIST if F exists. An
- * existing F is not replaced here, because the process that holds its flock may be about to remove
- * it. */
+/* Renames the tempfile to its final name if no file has that name. Returns 0 or errno; EEXIST if
+ * there is such a file. An existing file is not replaced here, because the process that holds its
+ * flock may be about to remove it. */
 static int rename_if_absent(const struct tokenfile_tempfile *tempfile) {
     int directory = tempfile->directory;
 
@@ -138,8 +138,8 @@ static int rename_if_absent(const struct tokenfile_tempfile *tempfile) {
 }
 
 /* Decides whether the existing file, which has another client's `token`, may be replaced. Returns
- * DONE if the token no longer holds the lock, FAILED/65 if it does, and PENDING if the caller must
- * first ask the store. */
+ * DONE if the token no longer holds the lock, and PENDING if the caller must first ask the store.
+ * Fails with exit status 65 if the token still holds the lock. */
 static enum outcome check_old_token_released(struct tokenfile_tempfile *tempfile, const char *token,
                                              struct error *why) {
     if (strcmp(tempfile->old_token, token) != 0) {
@@ -156,7 +156,8 @@ static enum outcome check_old_token_released(struct tokenfile_tempfile *tempfile
                      tempfile->base);
 }
 
-/* Makes one attempt for tokenfile_replace(). Sets *again if a file has appeared at F meanwhile. */
+/* Makes one attempt to rename the tempfile to its final name. Sets *again if another process has
+ * created a file of that name meanwhile. */
 static enum outcome try_replace(struct tokenfile_tempfile *tempfile, const struct tokenfile *mine,
                                 bool *again, struct error *why) {
     char token[TOKEN_MAX_BYTES + 1] = "";
