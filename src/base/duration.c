@@ -28,7 +28,7 @@ static bool is_digit(char c) {
 }
 
 /* Adds the number written in `count` digits, times `unit_ms`, to *ms. */
-static bool add_whole(const char *digits, size_t count, int64_t unit_ms, int64_t *ms) {
+static bool add_integer_part(const char *digits, size_t count, int64_t unit_ms, int64_t *ms) {
     int64_t number = 0;
 
     for (size_t i = 0; i < count; i++) {
@@ -116,7 +116,7 @@ static bool parse_number_and_unit(const char **text, unsigned *next, int64_t *ms
         return false;
     *text = name + length + (name[length] == ' ' && name[length + 1]);
     *next = unit + 1;
-    return add_whole(whole, whole_count, units[unit].ms, ms) &&
+    return add_integer_part(whole, whole_count, units[unit].ms, ms) &&
            add_fraction(fraction, fraction_count, units[unit].ms, ms) && *ms <= DURATION_MAX_MS;
 }
 

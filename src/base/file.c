@@ -44,8 +44,8 @@ struct line_buffer {
 
 /* Appends a chunk to the buffer, and calls `on_line` for each complete line. Returns false if
  * `on_line` wants to stop. */
-static bool feed_chunk(struct line_buffer *buffer, const char *chunk, size_t length,
-                       file_line_fn *on_line, void *arg) {
+static bool split_chunk_into_lines(struct line_buffer *buffer, const char *chunk, size_t length,
+                                   file_line_fn *on_line, void *arg) {
     for (;;) {
         const char *end = memchr(chunk, '\n', length);
         size_t part = end ? (size_t)(end - chunk) : length;
@@ -71,7 +71,7 @@ bool file_read_lines(int directory, const char *path, file_line_fn *on_line, voi
     char chunk[FILE_LINE_BYTES];
 
     while (fd >= 0 && (length = read(fd, chunk, sizeof chunk)) > 0 &&
-           feed_chunk(&buffer, chunk, (size_t)length, on_line, arg))
+           split_chunk_into_lines(&buffer, chunk, (size_t)length, on_line, arg))
         ;
     error = errno;
     if (length == 0 && buffer.used)

@@ -55,7 +55,7 @@ ssize_t output_write_some(int fd, const char *bytes, size_t length) {
 }
 
 /* Writes to a pipe, a terminal or a socket, which may take the bytes in pieces. */
-static bool write_stream(int fd, const char *bytes, size_t length, int timeout_ms) {
+static bool write_pieces_with_timeout(int fd, const char *bytes, size_t length, int timeout_ms) {
     ssize_t written = 0;
 
     for (; length; bytes += written, length -= (size_t)written) {
@@ -77,7 +77,7 @@ static bool write_with_timeout(int fd, const char *bytes, size_t length, int tim
         (!S_ISSOCK(status.st_mode) && !S_ISFIFO(status.st_mode) && !S_ISCHR(status.st_mode)))
         return output_write_all(fd, bytes, length);
     again = output_reopen_nonblocking(fd);
-    ok = write_stream(again, bytes, length, timeout_ms);
+    ok = write_pieces_with_timeout(again, bytes, length, timeout_ms);
     reason = errno;
     if (again != fd)
         close(again);

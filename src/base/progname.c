@@ -147,15 +147,16 @@ struct shell_state {
 };
 
 /* Appends `word` to `text`, with a ~ or a variable at its beginning expanded. */
-static void append_expanded(const struct shell_state *in, char *text, size_t size,
-                            const char *word) {
+static void append_with_variable_expanded(const struct shell_state *shell, char *text, size_t size,
+                                          const char *word) {
     size_t length = strchr("~$", *word) ? strcspn(word, "/") : 0, used = strlen(text);
     const char *name = *word == '~' ? "HOME" : word + strspn(word, "${"), *value = NULL;
     char variable[OPTION_BYTES];
 
     if (length && text_copy(variable, sizeof variable, name, strcspn(name, "}/"))) {
         value = getenv(variable);
-        for (const char *at = in->variables; at < in->variables + in->used; at += strlen(at) + 1)
+        for (const char *at = shell->variables; at < shell->variables + shell->used;
+             at += strlen(at) + 1)
             if (text_begins(at, variable) && at[strlen(variable)] == '=')
                 value = at + strlen(variable) + 1;
     }
@@ -163,38 +164,39 @@ static void append_expanded(const struct shell_state *in, char *text, size_t siz
 }
 
 /* Appends `word` to the directory in `path`, as cd(1) would. */
-static void append_path(const struct shell_state *in, char path[PATH_MAX], const char *word) {
+static void append_path(const struct shell_state *shell, char path[PATH_MAX], const char *word) {
     char expanded[PATH_MAX] = "";
     size_t used;
 
-    append_expanded(in, expanded, sizeof expanded, word);
+    append_with_variable_expanded(shell, expanded, sizeof expanded, word);
     used = *expanded == '/' ? 0 : strlen(path);
     snprintf(path + used, PATH_MAX - used, "/%.*s", PATH_MAX - 2, expanded);
 }
 
-/* If `word` is an assignment (NAME=VALUE), records the variable in `in`. */
-static void record_assignment(struct shell_state *in, const char *word) {
+/* If `word` is an assignment (NAME=VALUE), records the variable in `shell`. */
+static void record_assignment(struct shell_state *shell, const char *word) {
     int length = (int)strcspn(word, "=");
     char entry[COMMAND_BYTES];
 
     if (!word[length])
         return;
-    in->has_value = in->has_value || !text_begins(word, "PATH=");
+    shell->has_value = shell->has_value || !text_begins(word, "PATH=");
     snprintf(entry, sizeof entry, "%.*s=", length, word);
-    append_expanded(in, entry, sizeof entry, word + length + 1);
-    if (text_copy(in->variables + in->used, sizeof in->variables - in->used, entry, strlen(entry)))
-        in->used += strlen(entry) + 1;
+    append_with_variable_expanded(shell, entry, sizeof entry, word + length + 1);
+    if (text_copy(shell->variables + shell->used, sizeof shell->variables - shell->used, entry,
+                  strlen(entry)))
+        shell->used += strlen(entry) + 1;
 }
 
 /* Returns true if `word` names a regular file, relative to in->directory or found through PATH. */
-static bool file_exists(const struct shell_state *in, const char *word) {
-    const char *list = strchr(word, '/') ? NULL : getenv("PATH"), *directory = in->directory;
+static bool file_exists(const struct shell_state *shell, const char *word) {
+    const char *list = strchr(word, '/') ? NULL : getenv("PATH"), *directory = shell->directory;
     char path[PATH_MAX];
     struct stat status;
 
     for (size_t length = strlen(directory);; list += length + (list[length] == ':')) {
         snprintf(path, sizeof path, "%.*s", (int)length, directory);
-        append_path(in, path, word);
+        append_path(shell, path, word);
         if (stat(path, &status) == 0 && S_ISREG(status.st_mode))
             return true;
         if (!list || !*list)
@@ -206,44 +208,44 @@ static bool file_exists(const struct shell_state *in, const char *word) {
 
 /* Writes the basename of the program `word` into `name`. Returns false, with `name` unchanged, if
  * the word may not be a program (and so may be a secret), or is only known after an expansion. */
-static bool extract_program_name(struct shell_state *in, const char *word,
-                                 char name[SHELL_NAME_BYTES]) {
+static bool copy_basename_if_program(struct shell_state *shell, const char *word,
+                                     char name[SHELL_NAME_BYTES]) {
     const char *last = text_basename(word);
     char begin[sizeof "$("] = "";
     bool may_be_value;
 
     /* A path such as $(dirname $0)/job cannot be checked on disk, so its form must suffice. */
-    append_expanded(in, begin, sizeof begin, word);
-    may_be_value = in->has_value && *begin != '`' && strcmp(begin, "$(") != 0;
-    in->has_value = false;
+    append_with_variable_expanded(shell, begin, sizeof begin, word);
+    may_be_value = shell->has_value && *begin != '`' && strcmp(begin, "$(") != 0;
+    shell->has_value = false;
     return *last && strlen(last) < SHELL_NAME_BYTES &&
-           ((!may_be_value && is_plain_path(word, last)) || file_exists(in, word)) &&
+           ((!may_be_value && is_plain_path(word, last)) || file_exists(shell, word)) &&
            text_copy(name, SHELL_NAME_BYTES, last, strlen(last));
 }
 
 /* Skips wrappers and interpreters, and writes the name of the script, or else of the last program
  * identified. Returns true if the command may be mere setup for a later command: inline code, or a
  * program such as sleep. */
-static bool unwrap_command(struct shell_state *in, char *const *words,
-                           char name[SHELL_NAME_BYTES]) {
+static bool find_script_and_check_if_setup(struct shell_state *shell, char *const *words,
+                                           char name[SHELL_NAME_BYTES]) {
     const struct launcher *launcher;
 
     *name = '\0';
-    while (words && *words && extract_program_name(in, *words, name)) {
+    while (words && *words && copy_basename_if_program(shell, *words, name)) {
         launcher = find_launcher(name);
         if (!launcher)
             return text_is_in_list(name, "date echo exit false mkdir printf sleep test true");
         words = skip_launcher_args(launcher, words + 1);
         if (launcher->runs == RUNS_SCRIPT)
-            return !words || !extract_program_name(in, *words, name);
+            return !words || !copy_basename_if_program(shell, *words, name);
         while (words && *words && launcher->runs == RUNS_AFTER_SETTINGS && strchr(*words, '='))
-            record_assignment(in, *words++);
+            record_assignment(shell, *words++);
     }
     return false;
 }
 
 bool script_name_from_argv(char *const argv[], char name[SHELL_NAME_BYTES]) {
-    unwrap_command(&(struct shell_state){.directory = "."}, argv, name);
+    find_script_and_check_if_setup(&(struct shell_state){.directory = "."}, argv, name);
     return *name;
 }
 
@@ -280,31 +282,32 @@ static bool split_command(const char *at, struct command *command) {
     return *token.at != '(';
 }
 
-/* Replays the cd commands and assignments of `text` before `end` into `in`, and returns `in`. */
-static struct shell_state *shell_state_before(const char *text, const char *end,
-                                              struct shell_state *in) {
+/* Replays the cd commands and assignments of `text` before `end` into `shell`, and returns `shell`.
+ */
+static struct shell_state *replay_cd_and_assignments(const char *text, const char *end,
+                                                     struct shell_state *shell) {
     struct shell_token token;
     struct command command;
 
-    *in = (struct shell_state){.directory = "."};
+    *shell = (struct shell_state){.directory = "."};
     while (shell_next_token(&text, &token) && token.at < end)
         if (strcmp(token.name, "cd") == 0 && split_command(text, &command) && *command.words) {
-            append_path(in, in->directory, *command.words);
+            append_path(shell, shell->directory, *command.words);
         } else if (token.kind == SHELL_WORD && memchr(token.at, '=', (size_t)(text - token.at))) {
             split_command(token.at, &command);
-            record_assignment(in, *command.words ? *command.words : "=");
+            record_assignment(shell, *command.words ? *command.words : "=");
         }
-    return in;
+    return shell;
 }
 
 bool program_name_from_argv(char *const argv[], char name[SHELL_NAME_BYTES]) {
     *name = '\0';
-    return *argv && extract_program_name(&(struct shell_state){.directory = "."}, *argv, name);
+    return *argv && copy_basename_if_program(&(struct shell_state){.directory = "."}, *argv, name);
 }
 
 bool program_name_from_shell(const char *text, char name[SHELL_NAME_BYTES]) {
     const char *begin = shell_next_command(&(const char *){text});
-    struct shell_state in;
+    struct shell_state shell;
     struct command command;
 
     if (!begin)
@@ -312,12 +315,13 @@ bool program_name_from_shell(const char *text, char name[SHELL_NAME_BYTES]) {
     split_command(begin, &command);
     *name = '\0';
     return *command.words &&
-           extract_program_name(shell_state_before(text, begin, &in), *command.words, name);
+           copy_basename_if_program(replay_cd_and_assignments(text, begin, &shell), *command.words,
+                                    name);
 }
 
 bool script_name_from_shell(const char *text, char name[SHELL_NAME_BYTES]) {
     char found[SHELL_NAME_BYTES];
-    struct shell_state in;
+    struct shell_state shell;
     struct command command;
     bool goes_on = true;
 
@@ -326,7 +330,8 @@ bool script_name_from_shell(const char *text, char name[SHELL_NAME_BYTES]) {
         bool prepares;
 
         goes_on = split_command(begin, &command);
-        prepares = unwrap_command(shell_state_before(text, begin, &in), command.words, found);
+        prepares = find_script_and_check_if_setup(replay_cd_and_assignments(text, begin, &shell),
+                                                  command.words, found);
         if (*found && (!prepares || !*name))
             text_copy(name, SHELL_NAME_BYTES, found, strlen(found));
         goes_on = goes_on && prepares;

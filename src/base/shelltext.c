@@ -35,7 +35,7 @@ static bool is_quote(char closer) {
     return closer == '"' || closer == '\'';
 }
 
-static void append_name_byte(struct word *word, char *name, char byte) {
+static void append_basename_byte(struct word *word, char *name, char byte) {
     if (word->substitutions)
         return;
     if (byte == '/')
@@ -71,9 +71,9 @@ static const char *read_word(const char *at, char name[SHELL_NAME_BYTES]) {
             word.substitutions += !is_quote(closer);
             at += *at == '$';
         } else if (*at != '\\' || inside == '\'' || !at[1]) {
-            append_name_byte(&word, name, *at);
+            append_basename_byte(&word, name, *at);
         } else if (*++at != '\n') {
-            append_name_byte(&word, name, *at);
+            append_basename_byte(&word, name, *at);
         }
     }
     name[word.length < SHELL_NAME_BYTES ? word.length : 0] = '\0';

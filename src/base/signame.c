@@ -31,7 +31,7 @@ static const struct {
 };
 
 /* Reads RTMIN, RTMIN+N, RTMAX and RTMAX-N. */
-static bool parse_realtime(const char *name, int *signo) {
+static bool parse_realtime_signal(const char *name, int *signo) {
     bool from_end = strncasecmp(name, "RTMAX", 5) == 0;
     unsigned long long step = 0;
 
@@ -59,5 +59,5 @@ bool signame_parse(const char *text, int *signo) {
             *signo = names[i].signo;
             return true;
         }
-    return parse_realtime(name, signo);
+    return parse_realtime_signal(name, signo);
 }

@@ -60,20 +60,20 @@ void table_remove(struct table *table, struct table_entry *entry) {
     table->count--;
 }
 
-static struct table_entry *skip_to_hash(struct table_entry *entry, uint64_t hash) {
+static struct table_entry *find_in_chain_by_hash(struct table_entry *entry, uint64_t hash) {
     while (entry && entry->hash != hash)
         entry = entry->next;
     return entry;
 }
 
 struct table_entry *table_first(const struct table *table, uint64_t hash) {
-    return skip_to_hash(table->buckets ? table->buckets[hash & (table->bucket_count - 1)]
-                                       : table->only,
-                        hash);
+    return find_in_chain_by_hash(table->buckets ? table->buckets[hash & (table->bucket_count - 1)]
+                                                : table->only,
+                                 hash);
 }
 
 struct table_entry *table_next(const struct table_entry *entry) {
-    return skip_to_hash(entry->next, entry->hash);
+    return find_in_chain_by_hash(entry->next, entry->hash);
 }
 
 struct table_entry *table_walk(const struct table *table, const struct table_entry *entry) {

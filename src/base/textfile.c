@@ -59,7 +59,7 @@ static size_t utf16_to_utf8(char *to, const unsigned char *from, size_t length, 
 
 /* Converts line endings to LF and drops byte order marks at line starts, in place. Returns the new
  * length. CR CR LF, from a file that was converted twice, counts as one line ending. */
-static size_t normalize_lines(char *text, size_t length) {
+static size_t normalize_line_endings(char *text, size_t length) {
     size_t used = 0, at = 0;
 
     while (at < length) {
@@ -84,7 +84,7 @@ size_t textfile_decode(char *to, const char *from, size_t length) {
     else
         length = utf16_to_utf8(to, (const unsigned char *)from, length, high);
     to[length] = '\0';
-    return normalize_lines(to, length);
+    return normalize_line_endings(to, length);
 }
 
 char *textfile_next_line(char **at) {

@@ -47,7 +47,7 @@ static unsigned sift_down(struct timers *timers, unsigned index, const struct ti
     }
 }
 
-static void place_in_heap(struct timers *timers, unsigned index, struct timer *timer) {
+static void sift_into_place(struct timers *timers, unsigned index, struct timer *timer) {
     store_in_heap(timers, sift_down(timers, sift_up(timers, index, timer), timer), timer);
 }
 
@@ -57,7 +57,7 @@ static void remove_from_heap(struct timers *timers, struct timer *timer) {
 
     timer->heap_index = 0;
     if (last != timer)
-        place_in_heap(timers, index, last);
+        sift_into_place(timers, index, last);
 }
 
 void timers_set(struct timers *timers, struct timer *timer, int64_t at_ms) {
@@ -69,7 +69,7 @@ void timers_set(struct timers *timers, struct timer *timer, int64_t at_ms) {
             remove_from_heap(timers, timer);
         return;
     }
-    place_in_heap(timers, timer->heap_index ? timer->heap_index : ++timers->count, timer);
+    sift_into_place(timers, timer->heap_index ? timer->heap_index : ++timers->count, timer);
 }
 
 int64_t timers_next_ms(const struct timers *timers) {

@@ -67,7 +67,7 @@ static unsigned count_urls(struct span text) {
 
 /* Returns true if the whitespace at `blank` is in the URL's host part, and not in its credentials,
  * path or query. */
-static bool is_among_hosts(const struct url_parser *r, const char *blank) {
+static bool is_in_host_part(const struct url_parser *r, const char *blank) {
     const char *slashes = strstr(r->url.at, "://");
     const char *hosts = slashes && slashes < blank ? slashes + strlen("://") : NULL;
 
@@ -87,9 +87,9 @@ static const char *explain_whitespace(const struct url_parser *r, const char *bl
     }
     if (!memchr(r->url.at, ':', (size_t)(blank - r->url.at)) && *r->url.at != '/')
         return "write valkey://HOST, and for a quorum one such URL for each server";
-    if (is_among_hosts(r, blank) && !blank[1 + strspn(blank + 1, "0123456789")])
+    if (is_in_host_part(r, blank) && !blank[1 + strspn(blank + 1, "0123456789")])
         return "it holds a space: write HOST:PORT";
-    if (!is_among_hosts(r, blank))
+    if (!is_in_host_part(r, blank))
         return strstr(blank, "://")
                    ? "it holds a space: write %20, or begin each URL of a quorum with its scheme"
                    : "it holds a space: write %20";
@@ -132,8 +132,9 @@ _Static_assert(32 + 3 * sizeof((struct address *)NULL)->user + ADDRESS_HOSTS * E
                "user, hosts and service fit into a URL even if all their bytes are encoded");
 
 /* Writes the URL without the password. Returns false if it is too long. */
-static bool write_url(char url[ADDRESS_URL_BYTES], const char *scheme, const char *user,
-                      const char *host_port, const char *path, const char *query) {
+static bool format_url_without_password(char url[ADDRESS_URL_BYTES], const char *scheme,
+                                        const char *user, const char *host_port, const char *path,
+                                        const char *query) {
     const char *end = url + ADDRESS_URL_BYTES;
     char *at = stpcpy(url, scheme); /* only the path can be too long */
 
@@ -150,8 +151,10 @@ static enum outcome set_display_url(const struct url_parser *r, const char *sche
                                     const char *host_port, const char *query) {
     struct address *a = r->out;
 
-    if (!write_url(a->display, scheme, a->user_alone ? "" : a->user, host_port, a->path, query) ||
-        (a->user_alone && !write_url(a->with_user, scheme, a->user, host_port, a->path, query)))
+    if (!format_url_without_password(a->display, scheme, a->user_alone ? "" : a->user, host_port,
+                                     a->path, query) ||
+        (a->user_alone &&
+         !format_url_without_password(a->with_user, scheme, a->user, host_port, a->path, query)))
         return address_parse_error(r, "it is too long");
     return DONE;
 }
@@ -318,15 +321,16 @@ static enum outcome read_url(struct url_parser *r, const struct scheme *scheme) 
     return FAILED;
 }
 
-/* Builds a corrected URL in `text`: `before`, followed by the URL without its first `skip` bytes.
- * Returns true if the whole URL is safe to print and `text` is a valid URL. */
-static bool build_suggested_url(const struct url_parser *r, const char *before, size_t skip,
-                                char text[GUESS_BYTES]) {
-    struct span rest = span_from(r->url, r->url.at + skip);
+/* Builds a corrected URL in `text`: `before`, followed by the URL without its first
+ * `old_scheme_length` bytes. Returns true if the whole URL is safe to print and `text` is a valid
+ * URL. */
+static bool build_suggested_url(const struct url_parser *r, const char *new_scheme,
+                                size_t old_scheme_length, char text[GUESS_BYTES]) {
+    struct span rest = span_from(r->url, r->url.at + old_scheme_length);
     struct address found;
     struct url_parser parser = {.out = &found};
     const struct scheme *scheme;
-    int length = snprintf(text, GUESS_BYTES, "%s%.*s", before, (int)rest.length, rest.at);
+    int length = snprintf(text, GUESS_BYTES, "%s%.*s", new_scheme, (int)rest.length, rest.at);
 
     if (address_printable_length(r) != r->url.length || span_find(rest, '\'') ||
         length >= GUESS_BYTES)
@@ -348,18 +352,21 @@ static bool scheme_implies_tls(const struct url_parser *r, size_t length) {
            memmem(r->url.at, length, "ssl", 3);
 }
 
-/* Suggests a valid URL for the host or path that begins after `skip` bytes: valkey[s]:// for a
- * host, local: for an existing directory, and unix:// for any other path. */
-static bool suggest_store_url(const struct url_parser *r, size_t skip, char text[GUESS_BYTES]) {
+/* Suggests a valid URL for the host or path that begins after `old_scheme_length` bytes:
+ * valkey[s]:// for a host, local: for an existing directory, and unix:// for any other path. */
+static bool suggest_store_url(const struct url_parser *r, size_t old_scheme_length,
+                              char text[GUESS_BYTES]) {
     struct stat found;
 
     if (!span_begins(r->url, "/"))
-        return build_suggested_url(r, scheme_implies_tls(r, skip) ? "valkeys://" : "valkey://",
-                                   skip, text);
-    return build_suggested_url(r, "local:", skip, text) &&
+        return build_suggested_url(r,
+                                   scheme_implies_tls(r, old_scheme_length) ? "valkeys://"
+                                                                            : "valkey://",
+                                   old_scheme_length, text);
+    return build_suggested_url(r, "local:", old_scheme_length, text) &&
                    stat(text + strlen("local:"), &found) == 0 && S_ISDIR(found.st_mode)
                ? true
-               : build_suggested_url(r, "unix://", skip, text);
+               : build_suggested_url(r, "unix://", old_scheme_length, text);
 }
 
 /* FAILED/78: the URL has no scheme, or an unknown one. The message suggests the URL that was
@@ -368,13 +375,13 @@ static enum outcome bad_scheme_error(const struct url_parser *r) {
     static const char forms[] = "write valkey://HOST (valkeys:// with TLS), unix:///path/to.sock, "
                                 "local: or local:/dir";
     const char *slashes = memmem(r->url.at, r->url.length, "://", 3);
-    size_t skip = slashes ? (size_t)(slashes - r->url.at) + 3 : 0;
+    size_t old_scheme_length = slashes ? (size_t)(slashes - r->url.at) + 3 : 0;
     char meant[GUESS_BYTES], reason[GUESS_BYTES + 64];
     const char *what = slashes ? "unknown scheme" : "no scheme";
 
     if (r->url.length == strlen("local") && span_begins(r->url, "local"))
         return address_parse_error(r, "no scheme: did you mean local:?");
-    if (!suggest_store_url(r, skip, meant)) {
+    if (!suggest_store_url(r, old_scheme_length, meant)) {
         snprintf(reason, sizeof reason, "%s: %s", what, forms);
         return address_parse_error(r, reason);
     }
@@ -395,24 +402,25 @@ static bool have_same_servers(const struct address *ours, const struct address *
     return same;
 }
 
-static bool matches_url(const struct address *ours, const char *url, bool as_store) {
+static bool url_names_same_servers(const struct address *ours, const char *url,
+                                   bool compare_database) {
     struct address other;
-    bool same =
-        address_parse(url, &other, NULL) == DONE && have_same_servers(ours, &other, as_store);
+    bool same = address_parse(url, &other, NULL) == DONE &&
+                have_same_servers(ours, &other, compare_database);
 
     for (unsigned i = 0; same && i < ours->member_count; i++)
-        same = have_same_servers(&ours->members[i], &other.members[i], as_store) &&
-               (as_store || *ours->members[i].password || !*other.members[i].password);
+        same = have_same_servers(&ours->members[i], &other.members[i], compare_database) &&
+               (compare_database || *ours->members[i].password || !*other.members[i].password);
     address_wipe(&other);
     return same;
 }
 
 bool address_is_same_store(const struct address *ours, const char *url) {
-    return matches_url(ours, url, true);
+    return url_names_same_servers(ours, url, true);
 }
 
 bool address_is_same_server(const struct address *ours, const char *url) {
-    return matches_url(ours, url, false);
+    return url_names_same_servers(ours, url, false);
 }
 
 void address_of_server(const struct address *url, const struct endpoint *server,

@@ -7,12 +7,12 @@
 
 #include "conf/address_parts.h"
 
-/* Returns true if `text` contains one of `words`, ignoring case. With `as_name`, the word must be
- * at the start of a parameter name. */
-static bool has_word(struct span text, const char *const *words, bool as_name) {
+/* Returns true if `text` contains one of `words`, ignoring case. With `at_parameter_start`, the
+ * word must be at the start of a parameter name. */
+static bool has_word(struct span text, const char *const *words, bool at_parameter_start) {
     for (; *words; words++)
         for (size_t at = 0, length = strlen(*words); at + length <= text.length; at++)
-            if ((!as_name || (at && strchr("?&;,", text.at[at - 1]))) &&
+            if ((!at_parameter_start || (at && strchr("?&;,", text.at[at - 1]))) &&
                 strncasecmp(text.at + at, *words, length) == 0)
                 return true;
     return false;

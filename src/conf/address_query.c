@@ -264,7 +264,7 @@ enum outcome address_read_query(const struct url_parser *r, struct span query) {
     return DONE;
 }
 
-static const char *single_query_value(const struct address *address, enum option option) {
+static const char *get_own_query_value(const struct address *address, enum option option) {
     uint16_t at = address->query.value_at[option];
 
     return at ? address->query.values + at : NULL;
@@ -272,11 +272,11 @@ static const char *single_query_value(const struct address *address, enum option
 
 const char *address_query_value(const struct address *address, enum option option) {
     bool is_timeout = option == OPT_CONNECT_TIMEOUT || option == OPT_REPLY_TIMEOUT;
-    const char *found = single_query_value(address, option);
+    const char *found = get_own_query_value(address, option);
     int64_t longest_ms = 0, ms;
 
     for (unsigned i = 0; is_timeout && i < address->member_count; i++) {
-        const char *value = single_query_value(&address->members[i], option);
+        const char *value = get_own_query_value(&address->members[i], option);
 
         if (value && duration_parse(value, &ms) && ms > longest_ms) {
             longest_ms = ms;

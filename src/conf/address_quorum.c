@@ -21,8 +21,8 @@ static int compare_servers(const struct address *a, const struct address *b) {
     return order ? order : (int)(strtol(a->port, NULL, 10) - strtol(b->port, NULL, 10));
 }
 
-static enum outcome read_member(const struct url_parser *r, struct span url, unsigned number,
-                                struct address *out) {
+static enum outcome parse_quorum_member_url(const struct url_parser *r, struct span url,
+                                            unsigned number, struct address *out) {
     char source[ADDRESS_URL_BYTES], which[32];
 
     snprintf(which, sizeof which, "URL %u", number);
@@ -99,7 +99,7 @@ enum outcome address_read_quorum(const struct url_parser *r, unsigned count) {
         return error_set(r->why, FAILED, EXIT_SYSTEM, "out of memory");
     quorum->member_count = count;
     for (unsigned i = 0; i < count; i++)
-        if (read_member(r, span_next_word(&rest), i + 1, &quorum->members[i]) != DONE ||
+        if (parse_quorum_member_url(r, span_next_word(&rest), i + 1, &quorum->members[i]) != DONE ||
             insert_sorted(r, quorum->members, i) != DONE)
             return FAILED;
     return set_quorum_display_url(r);

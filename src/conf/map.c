@@ -60,8 +60,9 @@ bool map_address(const char *map, struct endpoint *server) {
 
 /* Returns the applicable map with the highest level below `level`. Its value is NULL if there is
  * none. */
-static struct setting find_next_weaker_map(const struct options *options,
-                                           const struct url_scope *scope, unsigned level) {
+static struct setting find_next_lower_precedence_map(const struct options *options,
+                                                     const struct url_scope *scope,
+                                                     unsigned level) {
     const char *variable = getenv(option_rows[OPT_MAP_ADDRESS].variable);
     const struct setting *file = options->files ? &options->files[OPT_MAP_ADDRESS] : NULL;
 
@@ -117,7 +118,7 @@ enum outcome map_merge_sources(const struct options *options, const struct url_s
 
     if (sources)
         *sources = '\0';
-    while ((next = find_next_weaker_map(options, scope, next.level)).value) {
+    while ((next = find_next_lower_precedence_map(options, scope, next.level)).value) {
         char *stronger = sum;
 
         if (settings_validate_value(OPT_MAP_ADDRESS, &next, why) != DONE) {

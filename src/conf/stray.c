@@ -23,7 +23,7 @@ static const struct {
 
 /* Returns true for Unicode's non-ASCII spaces, except the no-break ones, and for the blank Braille
  * pattern. */
-static bool is_unicode_space(uint32_t point) {
+static bool is_non_ascii_breaking_space(uint32_t point) {
     return point == 0x1680 || (point >= 0x2000 && point <= 0x200a) || point == 0x205f ||
            point == 0x2800 || point == 0x3000;
 }
@@ -56,7 +56,7 @@ const char *stray_describe_invisible(const char *value) {
             return "has an accent that is stored apart from its letter: type the letter again";
         text_copy(character, sizeof character, (const char *)at, length);
         at += length;
-        if (length > 1 && (is_unicode_space(point) || text_has_invisible(character)) &&
+        if (length > 1 && (is_non_ascii_breaking_space(point) || text_has_invisible(character)) &&
             !is_needed_joiner_or_selector(before, point, *at))
             return "has an invisible character: type it again";
         before = point;

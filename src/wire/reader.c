@@ -10,7 +10,7 @@ enum {
     LARGE_FACTOR = 16 /* for a cluster's slot map, which may have 16,384 ranges */
 };
 
-static void *make_array(const redisReadTask *task, size_t elements) {
+static void *make_array_with_depth_limit(const redisReadTask *task, size_t elements) {
     const struct reader *reader = task->privdata;
     unsigned depth = 0;
 
@@ -25,22 +25,22 @@ bool reader_begin(struct reader *reader) {
         return false;
     reader->functions = *reader->reader->fn;
     reader->make_array = reader->functions.createArray;
-    reader->functions.createArray = make_array;
+    reader->functions.createArray = make_array_with_depth_limit;
     reader->reader->fn = &reader->functions;
     reader->reader->privdata = reader;
     reader->reader->maxelements = MAX_ELEMENTS;
     return true;
 }
 
-void reader_allow_large(struct reader *reader, bool wide) {
-    reader->wide = wide;
-    reader->reader->maxelements = wide ? LARGE_FACTOR * MAX_ELEMENTS : MAX_ELEMENTS;
+void reader_allow_large(struct reader *reader, bool allow_large) {
+    reader->allow_large = allow_large;
+    reader->reader->maxelements = allow_large ? LARGE_FACTOR * MAX_ELEMENTS : MAX_ELEMENTS;
 }
 
 bool reader_feed(struct reader *reader, const char *bytes, size_t length) {
     reader->bytes += length;
     return reader->bytes <=
-               (size_t)(reader->wide ? LARGE_FACTOR * MAX_REPLY_BYTES : MAX_REPLY_BYTES) &&
+               (size_t)(reader->allow_large ? LARGE_FACTOR * MAX_REPLY_BYTES : MAX_REPLY_BYTES) &&
            redisReaderFeed(reader->reader, bytes, length) == REDIS_OK;
 }
 

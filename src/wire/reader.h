@@ -12,17 +12,17 @@ struct reader {
     redisReader *reader;
     redisReplyObjectFunctions functions; /* hiredis' own, but with a limit on the depth of arrays */
     void *(*make_array)(const redisReadTask *, size_t);
-    size_t bytes; /* received so far of the current reply */
-    bool wide;    /* see reader_allow_large() */
+    size_t bytes;     /* received so far of the current reply */
+    bool allow_large; /* see reader_allow_large() */
 };
 
 /* Initializes the reader. Returns false if out of memory. `reader` must not move before
  * reader_end(). */
 bool reader_begin(struct reader *reader);
 
-/* Raises the size limits for the next reply if `wide` is true, so that a cluster's slot map fits.
- * Otherwise restores the normal limits. */
-void reader_allow_large(struct reader *reader, bool wide);
+/* Raises the size limits for the next reply if `allow_large` is true, so that a cluster's slot map
+ * fits. Otherwise restores the normal limits. */
+void reader_allow_large(struct reader *reader, bool allow_large);
 
 /* Adds `length` bytes from the server. Returns false if a reply is too long, or without memory. */
 bool reader_feed(struct reader *reader, const char *bytes, size_t length);

@@ -32,7 +32,7 @@ enum outcome tls_file_content_error(const struct tls_file *file, const char *rea
 
 /* Replaces the in-memory copy with `text`. Changes nothing if memfd_create() or /proc is not
  * available: OpenSSL may still accept the original file. */
-static void replace_copy(struct tls_file *file, const char *text, size_t length) {
+static void replace_memfd_copy(struct tls_file *file, const char *text, size_t length) {
     char name[FILE_FD_PATH_BYTES];
     int fd = file_create_memfd("tls");
 
@@ -51,7 +51,7 @@ static void replace_copy(struct tls_file *file, const char *text, size_t length)
 
 /* Reads the `length` bytes of the file from `fd`, and sets file->fault. If the normalized PEM
  * differs from the file, stores it as the in-memory copy. */
-static void normalize_content(struct tls_file *file, int fd, size_t length) {
+static void normalize_pem_whitespace_and_encoding(struct tls_file *file, int fd, size_t length) {
     size_t size = length + PEM_NORMALIZE_BYTES(length), text_length;
     char *bytes = malloc(size), *text;
 
@@ -61,7 +61,7 @@ static void normalize_content(struct tls_file *file, int fd, size_t length) {
     if (pread(fd, bytes, length, 0) == (ssize_t)length) {
         text_length = pem_normalize(text, bytes, length, &file->fault);
         if (!file->fault && (text_length != length || memcmp(text, bytes, length) != 0))
-            replace_copy(file, text, text_length);
+            replace_memfd_copy(file, text, text_length);
     }
     explicit_bzero(bytes, size);
     free(bytes);
@@ -69,14 +69,14 @@ static void normalize_content(struct tls_file *file, int fd, size_t length) {
 
 /* Normalizes a regular file. Ignores errors, because OpenSSL reports them when it opens the
  * file. */
-static void normalize_regular_file(struct tls_file *file) {
+static void normalize_regular_pem_file(struct tls_file *file) {
     int fd = open(file->path, O_RDONLY | O_NONBLOCK | O_CLOEXEC | O_NOCTTY);
     struct stat found;
 
     if (fd < 0)
         return;
     if (fstat(fd, &found) == 0 && found.st_size <= MAX_FILE_BYTES)
-        normalize_content(file, fd, (size_t)found.st_size);
+        normalize_pem_whitespace_and_encoding(file, fd, (size_t)found.st_size);
     close(fd);
 }
 
@@ -95,7 +95,7 @@ enum outcome tls_file_open(struct tls_file *file, const char *path, const struct
 
     file->path = path;
     if (stat(path, &found) != 0 || S_ISREG(found.st_mode)) {
-        normalize_regular_file(file);
+        normalize_regular_pem_file(file);
         return DONE;
     }
     file->fifo = S_ISFIFO(found.st_mode);
@@ -109,7 +109,7 @@ enum outcome tls_file_open(struct tls_file *file, const char *path, const struct
 }
 
 /* Appends to the copy. Returns false with errno if that failed. */
-static bool append_to_copy(struct tls_file *file, const char *bytes, size_t size) {
+static bool append_to_memfd_copy(struct tls_file *file, const char *bytes, size_t size) {
     if (file->copy < 0)
         file->copy = file_create_memfd("tls");
     if (file->copy < 0 || !output_write_all(file->copy, bytes, size))
@@ -119,13 +119,13 @@ static bool append_to_copy(struct tls_file *file, const char *bytes, size_t size
 }
 
 /* Completes the copy, once the file has been read to its end. */
-static enum outcome finish_copy(struct tls_file *file, struct error *why) {
+static enum outcome finish_memfd_copy(struct tls_file *file, struct error *why) {
     if (file->length == 0)
         return tls_file_error(file, "it is empty", why);
     close(file->from);
     file->from = -1;
     file_fd_path(file->name, file->copy);
-    normalize_content(file, file->copy, file->length);
+    normalize_pem_whitespace_and_encoding(file, file->copy, file->length);
     return DONE;
 }
 
@@ -133,7 +133,7 @@ enum outcome tls_file_read(struct tls_file *file, short revents, struct error *w
     while (file->from >= 0) {
         char bytes[CHUNK_BYTES];
         ssize_t got = read(file->from, bytes, sizeof bytes);
-        bool kept = got <= 0 || append_to_copy(file, bytes, (size_t)got);
+        bool kept = got <= 0 || append_to_memfd_copy(file, bytes, (size_t)got);
 
         explicit_bzero(bytes, sizeof bytes);
         if (!kept)
@@ -148,7 +148,7 @@ enum outcome tls_file_read(struct tls_file *file, short revents, struct error *w
         if (got == 0 && file->fifo && file->length == 0 && !(revents & POLLHUP))
             return PENDING; /* no writer has opened it yet */
         if (got == 0)
-            return finish_copy(file, why);
+            return finish_memfd_copy(file, why);
     }
     return DONE;
 }
