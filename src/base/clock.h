@@ -24,7 +24,7 @@ int64_t clock_wall_us(void);
 /* Returns `start_ms` plus `span_ms`. CLOCK_NEVER if either is CLOCK_NEVER or the sum overflows. */
 int64_t clock_after(int64_t start_ms, int64_t span_ms);
 
-/* Adds jitter to a backoff: returns a random time between half of the given time and all of it, at
+/* Adds jitter to a retry delay: returns a random delay between half of `pause_ms` and all of it, at
  * least 1 ms. Clients that fail at the same moment then do not all retry at the same moment. */
 int64_t clock_randomize_delay_ms(int64_t pause_ms);
 

@@ -107,7 +107,7 @@ bool file_write_at(int fd, const void *bytes, size_t length, off_t offset) {
 
     do
         written = pwrite(fd, bytes, length, offset);
-    while (written < 0 && errno == EINTR); /* possible on FUSE */
+    while (written < 0 && errno == EINTR); /* a FUSE file system may return EINTR */
     if (written >= 0 && (size_t)written < length)
         errno = ENOSPC;
     return written >= 0 && (size_t)written == length;
@@ -125,9 +125,9 @@ bool file_append(int fd, const void *bytes, size_t length) {
         return written >= 0;
     end = lseek(fd, 0, SEEK_CUR);
     if (end >= written && fstat(fd, &status) == 0 && S_ISREG(status.st_mode) &&
-        status.st_size == end) /* else another process has appended since */
+        status.st_size == end) /* another process may have appended since */
         (void)!ftruncate(fd, end - written);
-    errno = ENOSPC; /* only a second write would give the real errno */
+    errno = ENOSPC; /* assume a full disk; only another write would give the real errno */
     return false;
 }
 

@@ -22,7 +22,7 @@ ssize_t file_read_small(const char *path, char *text, size_t size);
  * openat(2). */
 ssize_t file_read_small_at(int directory, const char *path, char *text, size_t size);
 
-enum { FILE_LINE_BYTES = 1024 }; /* with the NUL */
+enum { FILE_LINE_BYTES = 1024 }; /* the size of a line's buffer, including the NUL */
 
 /* Callback that receives one line, without its newline. Returns false to stop reading. */
 typedef bool file_line_fn(void *arg, const char *line);
@@ -63,7 +63,7 @@ bool file_is_at(int directory, const char *path, int fd);
 /* An iterator over a directory. It starts at the current offset of the descriptor `directory`. */
 struct file_list {
     int directory;
-    long at, length; /* private, like `entries` */
+    long at, length; /* private: read offset in `entries`, and its number of valid bytes */
     _Alignas(8) char entries[4096];
 };
 

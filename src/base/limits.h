@@ -7,11 +7,11 @@
 #include <stdint.h>
 
 enum {
-    NAME_MAX_BYTES = 512,  /* NAME, without the prefix */
-    KEY_MAX_BYTES = 1024,  /* the prefix and NAME */
-    TOKEN_MAX_BYTES = 512, /* the token is the value of the lock's key */
+    NAME_MAX_BYTES = 512,  /* a lock's name, without the --prefix */
+    KEY_MAX_BYTES = 1024,  /* the --prefix and the name together */
+    TOKEN_MAX_BYTES = 512, /* the token, which identifies a lock's holder */
     NOTE_MAX_BYTES = 128,  /* the text of --note, which is part of the token */
-    REQUEST_ID_BYTES = 32  /* hex digits of 128 random bits */
+    REQUEST_ID_BYTES = 32  /* a request's id: 128 random bits in hex */
 };
 
 /* A lock's limit is the number of clients that may hold it at once: 1 to SLOTS_MAX, or LIMIT_NONE

@@ -41,10 +41,10 @@ typedef bool loop_on_signal(void *arg, const struct signalfd_siginfo *info);
 /* A pollset holds the descriptors and the deadline for the next poll(2). Before each wait, every
  * module adds its own descriptors and deadline. After the wait, each module checks the `revents` of
  * its descriptors. */
-enum { POLLSET_MAX_FDS = 256 }; /* a cluster needs one for each primary in use */
+enum { POLLSET_MAX_FDS = 256 }; /* a cluster needs a socket per primary in use */
 
 struct pollset {
-    int64_t deadline_ms; /* when the sleep ends at the latest, or CLOCK_NEVER */
+    int64_t deadline_ms; /* when poll() must return at the latest, or CLOCK_NEVER */
     unsigned count;
     struct pollfd fds[POLLSET_MAX_FDS]; /* the first `count` are in use */
 };
@@ -58,7 +58,7 @@ unsigned pollset_add(struct pollset *pollset, int fd, short events);
 /* Returns the `revents` of the descriptor at `index`, or 0 if `index` is not in use. */
 short pollset_revents(const struct pollset *pollset, unsigned index);
 
-/* Makes the sleep end at `at_ms` at the latest. */
+/* Moves the pollset's deadline to `at_ms` if that is earlier than its current deadline. */
 void pollset_wake_by(struct pollset *pollset, int64_t at_ms);
 
 struct loop {
@@ -84,14 +84,14 @@ void loop_init(struct loop *loop);
 /* Blocks the signals that end a wait or are forwarded to the command (HUP INT QUIT TERM USR1 USR2
  * WINCH CHLD), and passes each one to `on_signal`, with `arg`. If `on_signal` is NULL, the signals
  * are dropped. A signal that is currently ignored, as under nohup, stays ignored unless
- * `catches_ignored` is set. A second call only changes the handler. FAILED/71: no descriptor is
- * left, or a system call failed. */
+ * `catches_ignored` is set. A second call only changes the handler. Returns FAILED with exit status
+ * 71 if no descriptor is left, or a system call failed. */
 enum outcome loop_catch_signals(struct loop *loop, loop_on_signal *on_signal, void *arg,
                                 struct error *why);
 
 /* Opens a new signalfd in a child that was created after loop_catch_signals() and still shares its
  * parent's. The new signalfd receives the same signals plus those in `extra`, which arrive even if
- * they are ignored. FAILED/71: a system call failed. */
+ * they are ignored. Returns FAILED with exit status 71 if a system call failed. */
 enum outcome loop_reopen_signals(struct loop *loop, const sigset_t *extra,
                                  loop_on_signal *on_signal, void *arg, struct error *why);
 
@@ -112,11 +112,11 @@ void loop_poll_exit(struct loop *loop, int stat);
 void loop_after_fork(struct loop *loop);
 
 /* Sleeps until one of the `count` descriptors in `fds` is ready, the deadline has come, or a signal
- * ends the wait. `count` is at most POLLSET_MAX_FDS; an fd < 0 is skipped. If a signal and a
- * descriptor come together, the signal wins. */
+ * ends the wait. `count` is at most POLLSET_MAX_FDS; an fd < 0 is skipped. If such a signal arrives
+ * while a descriptor is ready, returns WAKE_STOP. */
 enum wake loop_wait(struct loop *loop, struct pollfd *fds, unsigned count, int64_t deadline_ms);
 
-/* loop_wait() for the descriptors and the deadline in `pollset`. Sets their `revents`. */
+/* Calls loop_wait() with the descriptors and the deadline in `pollset`. Sets their `revents`. */
 enum wake loop_wait_pollset(struct loop *loop, struct pollset *pollset);
 
 /* Sleeps until the deadline. Returns WAKE_DEADLINE, or WAKE_STOP if the wait ended earlier. */

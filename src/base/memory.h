@@ -13,7 +13,7 @@ struct memory_text {
     FILE *to;   /* NULL if out of memory; memory_close() then returns false */
     char *text; /* NUL-terminated after memory_close(); the caller always frees it */
     size_t length;
-    size_t capacity; /* private, like `is_truncated` */
+    size_t capacity; /* private: the allocated size of `text` */
     bool is_truncated;
 };
 

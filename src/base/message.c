@@ -13,11 +13,12 @@
 
 enum {
     WRITE_TIMEOUT_MS = 1000,
-    LINE_BYTES = 4096 /* PIPE_BUF, see output_stderr(); half of it is enough for any NAME */
+    /* PIPE_BUF, so that a line is written to a pipe atomically. Any lock name fits into half. */
+    LINE_BYTES = 4096
 };
 
 struct line {
-    const char *level; /* for --json, as are `why`, `members` and `status` */
+    const char *level; /* only --json uses `level`, `why`, `members` and `status` */
     const char *text;
     const struct error *why;
     const char *members;
@@ -74,7 +75,7 @@ static void print_line(const struct messages *messages, const struct line *line)
                                    : format_text_line(messages, whole, line->text);
 
     text_hide_tokens(whole); /* a user may have passed a token as another argument */
-    whole[length++] = line->end ? line->end : '\n'; /* replaces the NUL */
+    whole[length++] = line->end ? line->end : '\n'; /* overwrites the terminating NUL */
     if (!messages->forward)
         output_stderr(whole, length, WRITE_TIMEOUT_MS);
     else if (!messages->forward(messages->forward_arg, whole, length, !line->droppable))
@@ -160,7 +161,7 @@ void message_protocol_trace(void *messages, const char *text) {
 
 unsigned message_format_to_width(const struct messages *messages, char *line, size_t size,
                                  const char *text, unsigned columns) {
-    enum { DOTS = 3 }; /* show that the line was cut */
+    enum { DOTS = 3 }; /* the length of the "..." that ends a truncated line */
     char whole[LINE_BYTES];
     unsigned used, dots = 0;
     size_t length;

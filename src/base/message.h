@@ -24,9 +24,9 @@
 typedef bool message_forward_fn(const void *arg, const char *bytes, size_t length, bool needed);
 
 struct messages {
-    const char *name;            /* NAME of the lock; NULL while there is none */
+    const char *name;            /* the lock's name to print in each line, or NULL */
     bool quiet;                  /* -q: errors and warnings only */
-    int verbose;                 /* 1: -v, events too; 2: -vv, the traffic with the server too */
+    int verbose;                 /* 1 (-v): print events; 2 (-vv): also the server traffic */
     bool json;                   /* --json: each line is a JSON object, see vlock-output(7) */
     message_forward_fn *forward; /* passes lines to a writer process; NULL: write directly */
     const void *forward_arg;

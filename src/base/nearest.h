@@ -14,12 +14,13 @@
 
 struct nearest {
     const char *typed;
-    size_t length;     /* of the typed word; `typed` need not end there */
+    size_t length;     /* length of the word at `typed`, which need not end with a NUL */
     const char *best;  /* the closest candidate (the first in a tie), or NULL */
-    unsigned distance; /* from `typed` to `best` */
+    unsigned distance; /* the edit distance between `typed` and `best` */
 };
 
-/* Makes `candidate` the best one if it is close, and closer than the best one before. */
+/* Stores `candidate` in nearest->best if it is close to the typed word, and closer than every
+ * earlier candidate. */
 void nearest_try_candidate(struct nearest *nearest, const char *candidate);
 
 #endif

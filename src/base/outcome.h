@@ -11,7 +11,7 @@
  *
  *     return error_set(why, UNSURE, EXIT_UNREACHABLE, "no answer from %s", address);
  *
- * Comments abbreviate: "FAILED/71" means FAILED, with exit status 71 (exits.h) in `why`. */
+ * Some comments abbreviate: "FAILED/71" means FAILED, with exit status 71 (exits.h) in `why`. */
 #ifndef VLOCK_BASE_OUTCOME_H
 #define VLOCK_BASE_OUTCOME_H
 

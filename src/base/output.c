@@ -73,7 +73,7 @@ static bool write_with_timeout(int fd, const char *bytes, size_t length, int tim
     int again, reason;
     bool ok;
 
-    if (fstat(fd, &status) != 0 || /* still write: the message may report this very failure */
+    if (fstat(fd, &status) != 0 || /* write anyway: the message may be about this failure */
         (!S_ISSOCK(status.st_mode) && !S_ISFIFO(status.st_mode) && !S_ISCHR(status.st_mode)))
         return output_write_all(fd, bytes, length);
     again = output_reopen_nonblocking(fd);

@@ -12,7 +12,7 @@ struct packed;
 struct shape {
     size_t bytes;
     struct {
-        size_t at, room; /* offset and size; a size of 0 ends the list */
+        size_t at, room; /* the array's offset and size; a size of 0 ends the list */
     } strings[8];        /* the char arrays to compact, by ascending offset */
 };
 

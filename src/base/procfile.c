@@ -31,8 +31,8 @@ static bool stat_shows_exit(int stat) {
     return (state == 'Z' && threads == 1) || (state == 'X' && threads == 0);
 }
 
-/* Reads twice. While another thread calls execve(), a single read may see the old main thread as a
- * zombie although the process lives on. */
+/* Reads /proc/PID/stat twice. While another thread calls execve(), a single read may see the old
+ * main thread as a zombie although the process lives on. */
 bool procfile_has_ended(int stat) {
     for (int reads = 0; reads < 2; reads++)
         if (!stat_shows_exit(stat))

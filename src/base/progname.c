@@ -103,7 +103,8 @@ static char *const *skip_launcher_args(const struct launcher *launcher, char *co
     while (*words && **words == '-') {
         int count;
 
-        if (strcmp(*words, "--") == 0 && launcher->runs != RUNS_SCRIPT) { /* php -- ARGUMENT */
+        /* After "--", an interpreter may get an argument instead of a script: php -- ARG */
+        if (strcmp(*words, "--") == 0 && launcher->runs != RUNS_SCRIPT) {
             words++;
             break;
         }
@@ -141,9 +142,9 @@ static bool is_plain_path(const char *word, const char *last) {
 /* The working directory and the variables that the earlier words of a shell line have set. */
 struct shell_state {
     char directory[PATH_MAX];
-    char variables[COMMAND_BYTES]; /* each NAME=VALUE ends with a NUL; the last one counts */
+    char variables[COMMAND_BYTES]; /* each NAME=VALUE ends with a NUL; a later entry wins */
     size_t used;
-    bool has_value; /* after an assignment: the next word may be the rest of its value */
+    bool has_value; /* the next word may be the rest of an assignment's unquoted value */
 };
 
 /* Appends `word` to `text`, with a ~ or a variable at its beginning expanded. */
@@ -188,7 +189,8 @@ static void record_assignment(struct shell_state *shell, const char *word) {
         shell->used += strlen(entry) + 1;
 }
 
-/* Returns true if `word` names a regular file, relative to in->directory or found through PATH. */
+/* Returns true if `word` names a regular file, relative to shell->directory or found through
+ * PATH. */
 static bool file_exists(const struct shell_state *shell, const char *word) {
     const char *list = strchr(word, '/') ? NULL : getenv("PATH"), *directory = shell->directory;
     char path[PATH_MAX];
@@ -207,7 +209,8 @@ static bool file_exists(const struct shell_state *shell, const char *word) {
 }
 
 /* Writes the basename of the program `word` into `name`. Returns false, with `name` unchanged, if
- * the word may not be a program (and so may be a secret), or is only known after an expansion. */
+ * the word might be something other than a program (such as a password), or is only known after an
+ * expansion. */
 static bool copy_basename_if_program(struct shell_state *shell, const char *word,
                                      char name[SHELL_NAME_BYTES]) {
     const char *last = text_basename(word);
@@ -223,9 +226,9 @@ static bool copy_basename_if_program(struct shell_state *shell, const char *word
            text_copy(name, SHELL_NAME_BYTES, last, strlen(last));
 }
 
-/* Skips wrappers and interpreters, and writes the name of the script, or else of the last program
- * identified. Returns true if the command may be mere setup for a later command: inline code, or a
- * program such as sleep. */
+/* Skips wrappers (env, nice) and interpreters (sh, python) in `words`. Writes the name of the
+ * script into `name`, or else the name of the last program identified. Returns true if the command
+ * may be mere setup for a later command: inline code, or a program such as sleep. */
 static bool find_script_and_check_if_setup(struct shell_state *shell, char *const *words,
                                            char name[SHELL_NAME_BYTES]) {
     const struct launcher *launcher;
@@ -249,7 +252,7 @@ bool script_name_from_argv(char *const argv[], char name[SHELL_NAME_BYTES]) {
     return *name;
 }
 
-/* The words of one command, as far as they fit. */
+/* One shell command, split into words. `words` is NULL-terminated and points into `bytes`. */
 struct command {
     char *words[WORDS_MAX + 1];
     char bytes[COMMAND_BYTES];
@@ -311,7 +314,7 @@ bool program_name_from_shell(const char *text, char name[SHELL_NAME_BYTES]) {
     struct command command;
 
     if (!begin)
-        return shell_first_program(text, name); /* cd, test and the like */
+        return shell_first_program(text, name); /* only builtins such as cd and test */
     split_command(begin, &command);
     *name = '\0';
     return *command.words &&

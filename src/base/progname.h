@@ -36,8 +36,8 @@ bool script_name_from_argv(char *const argv[], char name[SHELL_NAME_BYTES]);
  * Returns false if it cannot tell. */
 bool script_name_from_shell(const char *text, char name[SHELL_NAME_BYTES]);
 
-/* Write the name of the first program, even if it is a wrapper or an interpreter. Return false if
- * they cannot tell. */
+/* These two functions write the name of the command's first program into `name`, even if it is a
+ * wrapper or an interpreter. They return false if the name cannot be determined. */
 bool program_name_from_argv(char *const argv[], char name[SHELL_NAME_BYTES]);
 bool program_name_from_shell(const char *text, char name[SHELL_NAME_BYTES]);
 

@@ -23,7 +23,7 @@ int rename_noreplace(int directory, const char *from, const char *to) {
         return 0;
     if (errno == EEXIST)
         return rename_by_link(directory, from, to);
-    if (errno == EPERM) { /* seccomp? Only a filter returns EPERM for empty paths too */
+    if (errno == EPERM) { /* detect seccomp: only a filter returns EPERM for empty paths too */
         syscall(SYS_renameat2, directory, "", directory, "", NOREPLACE);
         errno = errno == EPERM ? ENOSYS : EPERM;
     }

@@ -23,12 +23,14 @@ static char closing_delimiter(const char *at, char inside) {
     return *at == '(' && inside == ')' ? ')' : '\0';
 }
 
-/* The state of reading one word. */
+/* The parser's state while it reads one shell word and collects the word's basename. */
 struct word {
     char closers[NESTING_MAX + 1]; /* stack of expected closing bytes; [0] is always 0 */
     unsigned depth;
-    unsigned substitutions; /* how many entries of `closers` are not quotes */
-    size_t length;          /* of the name so far; SHELL_NAME_BYTES if it is unknown */
+    unsigned substitutions; /* how many $(...), ${...} and `...` are open */
+    /* bytes of the basename so far; SHELL_NAME_BYTES if it is too long or depends on an
+     * expansion */
+    size_t length;
 };
 
 static bool is_quote(char closer) {
@@ -51,7 +53,8 @@ static bool is_ambiguous_quote(const char *at) {
     return end && end[-1] == '\\';
 }
 
-/* Returns the end of the word at `at`, or NULL if that is unclear. */
+/* Reads the shell word at `at`, and writes its unquoted basename into `name`. Returns the end of
+ * the word, or NULL if a quote or bracket is unclosed, ambiguous or nested too deeply. */
 static const char *read_word(const char *at, char name[SHELL_NAME_BYTES]) {
     struct word word = {.depth = 0};
 

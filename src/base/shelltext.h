@@ -8,20 +8,20 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-enum { SHELL_NAME_BYTES = 256 }; /* the name of a file, and a NUL */
+enum { SHELL_NAME_BYTES = 256 }; /* the longest file name plus its NUL */
 
 enum shell_kind {
     SHELL_END,
     SHELL_UNCLEAR, /* a quote or a bracket that is not closed; nothing follows */
     SHELL_WORD,
-    SHELL_REDIRECTION, /* includes its target word */
+    SHELL_REDIRECTION, /* such as >file; the token includes the file name */
     SHELL_SEPARATOR,   /* one of ; & | ( ) and the line feed */
     SHELL_COMMENT
 };
 
 struct shell_token {
     enum shell_kind kind;
-    const char *at; /* where it begins in the text */
+    const char *at; /* where the token begins in the command line */
     /* For a word: its basename, without quotes. Empty if the basename is too long, or is only known
      * after an expansion. */
     char name[SHELL_NAME_BYTES];

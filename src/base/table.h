@@ -10,11 +10,11 @@
 struct table_entry {
     void *owner;                     /* the struct that the entry is a member of, for the caller */
     uint64_t hash;                   /* text_hash() of the key */
-    struct table_entry *next, *prev; /* in its bucket */
+    struct table_entry *next, *prev; /* the neighbours in the same bucket */
 };
 
 struct table {
-    struct table_entry **buckets; /* NULL: `only` is the one bucket */
+    struct table_entry **buckets; /* NULL while the table is small: `only` is then its one bucket */
     struct table_entry *only;
     unsigned count, bucket_count; /* bucket_count is a power of two */
 };

@@ -87,8 +87,8 @@ static bool is_invisible(uint32_t point) {
     return i < sizeof ranges / sizeof *ranges && point >= ranges[i].first;
 }
 
-/* An invalid UTF-8 byte from 0x80 to 0x9f counts too: a terminal that does not use UTF-8 may treat
- * it as a C1 control character. */
+/* Also returns true for a byte from 0x80 to 0x9f that is not part of valid UTF-8: a terminal that
+ * does not use UTF-8 may treat it as a C1 control character. */
 bool text_has_invisible(const char *text) {
     for (const unsigned char *s = (const unsigned char *)text; *s;) {
         size_t length = text_utf8_char_length(s);
@@ -110,7 +110,7 @@ size_t text_escape(char *to, size_t size, const char *from, bool utf8) {
     while (*s) {
         size_t length = text_utf8_char_length(s);
         bool plain = length == 1 || (length > 1 && utf8);
-        size_t bytes = plain ? length : 1; /* these are all copied, or all escaped */
+        size_t bytes = plain ? length : 1; /* how many bytes to copy or to escape together */
 
         plain = plain && !is_invisible(text_code_point(s, length)) &&
                 (const char *)s != line_mark && !workflow_is_marker((const char *)s);
@@ -139,7 +139,7 @@ static bool locale_is_utf8(void) {
     if (!name)
         return false;
     codeset = strchr(name, '.');
-    codeset = codeset ? codeset + 1 : name; /* on a Mac it is "UTF-8" alone, which ssh passes on */
+    codeset = codeset ? codeset + 1 : name; /* ssh from a Mac sets just "UTF-8" */
     length = strcspn(codeset, "@");
     return (length == 5 && strncasecmp(codeset, "utf-8", length) == 0) ||
            (length == 4 && strncasecmp(codeset, "utf8", length) == 0);

@@ -6,9 +6,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Returns the length in bytes of the UTF-8 sequence at `s`, or 0 if there is none. Overlong forms,
- * surrogates and code points over U+10FFFF are not UTF-8 (RFC 3629, section 4). Never reads past a
- * NUL. */
+/* Returns the length in bytes of the single UTF-8 character at `s`, or 0 if it is not valid.
+ * Overlong forms, surrogates and code points over U+10FFFF are not UTF-8 (RFC 3629, section 4).
+ * Never reads past a NUL. */
 size_t text_utf8_char_length(const unsigned char *s);
 
 /* Returns true if all of `s` is UTF-8. */
@@ -35,8 +35,8 @@ uint32_t text_code_point(const unsigned char *s, size_t length);
  * character or an escape. Returns the length of the text in `to`. */
 size_t text_escape(char *to, size_t size, const char *from, bool utf8);
 
-/* text_escape() for the user's terminal. Whether the terminal is UTF-8 depends on the first of
- * LC_ALL, LC_CTYPE and LANG that is set and not empty. */
+/* Calls text_escape() with the encoding of the user's terminal. Whether the terminal is UTF-8
+ * depends on the first of LC_ALL, LC_CTYPE and LANG that is set and not empty. */
 size_t text_printable(char *to, size_t size, const char *from);
 
 /* Returns the marker for truncated text: "…" if the terminal uses UTF-8, else "...". Sets *columns
@@ -44,7 +44,7 @@ size_t text_printable(char *to, size_t size, const char *from);
 const char *text_ellipsis(unsigned *columns);
 
 /* Returns how many bytes of `text`, which is safe to show, fit into `columns` columns of a
- * terminal, in whole characters. *used: how many columns they take. */
+ * terminal, in whole characters. Sets *used to the number of columns that these bytes occupy. */
 size_t text_fit_columns(const char *text, unsigned columns, unsigned *used);
 
 /* Returns true if `s` holds a control character (0x01 to 0x1f, 0x7f). */

@@ -15,15 +15,15 @@ struct timer {
 };
 
 struct timers {
-    struct timer **heap; /* heap[1] is the earliest */
+    struct timer **heap; /* heap[1] is the earliest timer; heap[0] is unused */
     unsigned count, room;
 };
 
-/* Makes room for `count` timers in total, so that timers_set() cannot fail. Returns false without
+/* Makes room for `count` timers in total, so that timers_set() cannot fail. Returns false if out of
  * memory. */
 bool timers_reserve(struct timers *timers, unsigned count);
 
-/* Sets the timer, or moves it, to `at_ms`. CLOCK_NEVER unsets it. */
+/* Schedules or reschedules `timer` for the time `at_ms`. CLOCK_NEVER cancels the timer. */
 void timers_set(struct timers *timers, struct timer *timer, int64_t at_ms);
 
 /* Returns the instant of the earliest timer; CLOCK_NEVER if none is set. */

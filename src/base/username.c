@@ -14,7 +14,7 @@
 
 struct user {
     uid_t uid;
-    char name[USERNAME_BYTES]; /* empty: not known */
+    char name[USERNAME_BYTES]; /* the user's name; empty if it was not found */
 };
 
 /* Callback for file_read_lines(): copies the name from `line` (NAME:PASSWORD:UID:...) if its UID is
@@ -34,8 +34,8 @@ static bool match_passwd_uid(void *arg, const char *line) {
     return !*user->name;
 }
 
-/* Caches the result. The lock's note and --log both need the name, and reading the file twice would
- * make such a run 2 % slower. */
+/* Caches the user's name. A lock's note and --log both need the name, and reading the file twice
+ * would make such a run 2 % slower. */
 static struct user cached = {.uid = (uid_t)-1};
 
 bool user_name_was_read(void) {

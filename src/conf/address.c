@@ -146,7 +146,8 @@ static bool format_url_without_password(char url[ADDRESS_URL_BYTES], const char 
     return text_copy(at, (size_t)(end - at), query, strlen(query));
 }
 
-/* Sets the address's `display`. If `display` omits the user, also sets `with_user`. */
+/* Writes the printable URL, without the password, into r->out->display. A user without a password
+ * might be a password itself, so it is omitted there, and written only into r->out->with_user. */
 static enum outcome set_display_url(const struct url_parser *r, const char *scheme,
                                     const char *host_port, const char *query) {
     struct address *a = r->out;
@@ -321,7 +322,7 @@ static enum outcome read_url(struct url_parser *r, const struct scheme *scheme) 
     return FAILED;
 }
 
-/* Builds a corrected URL in `text`: `before`, followed by the URL without its first
+/* Builds a corrected URL in `text`: `new_scheme`, followed by the URL without its first
  * `old_scheme_length` bytes. Returns true if the whole URL is safe to print and `text` is a valid
  * URL. */
 static bool build_suggested_url(const struct url_parser *r, const char *new_scheme,
@@ -369,8 +370,8 @@ static bool suggest_store_url(const struct url_parser *r, size_t old_scheme_leng
                : build_suggested_url(r, "unix://", old_scheme_length, text);
 }
 
-/* FAILED/78: the URL has no scheme, or an unknown one. The message suggests the URL that was
- * probably meant. */
+/* Returns FAILED with exit status 78 for a URL with a missing or unknown scheme. The message
+ * suggests the URL that was probably meant. */
 static enum outcome bad_scheme_error(const struct url_parser *r) {
     static const char forms[] = "write valkey://HOST (valkeys:// with TLS), unix:///path/to.sock, "
                                 "local: or local:/dir";
@@ -389,7 +390,8 @@ static enum outcome bad_scheme_error(const struct url_parser *r) {
     return address_parse_error(r, reason);
 }
 
-/* Returns true if both name the same server or servers; `with_db`: and the same database. */
+/* Returns true if the two addresses name the same servers and, if `with_db` is set, the same
+ * database. */
 static bool have_same_servers(const struct address *ours, const struct address *other,
                               bool with_db) {
     bool same = other->kind == ours->kind && other->tls == ours->tls &&

@@ -70,7 +70,7 @@ struct address {
     /* ADDRESS_TCP: `port` and `host` say where to connect, in the format of struct endpoint. They
      * are copied from hosts[0], or set by address_of_server(). */
     char port[6];
-    char host[256]; /* see `port` */
+    char host[256]; /* the host name or IP address to connect to */
     enum address_topology topology;
     enum address_trust trust;
     /* HOST:PORT as announced, set by address_of_announced(); otherwise empty */
@@ -90,8 +90,8 @@ struct address {
 };
 
 /* Parses `url` into *out, ignoring surrounding whitespace. If the URL has none of the forms above,
- * wipes *out and returns FAILED/78 with a message that does not contain the password. After DONE,
- * the caller must call address_free_secrets() or address_wipe(). */
+ * wipes *out and returns FAILED with exit status 78 with a message that does not contain the
+ * password. After DONE, the caller must call address_free_secrets() or address_wipe(). */
 enum outcome address_parse(const char *url, struct address *out, struct error *why);
 
 /* Like address_parse(), but error messages say where the URL comes from. `source` is a phrase such
@@ -134,12 +134,13 @@ bool address_is_same_server(const struct address *address, const char *url);
 /* Returns true if the URL, or that of a member, has a password. */
 bool address_has_password(const struct address *address);
 
-/* Returns the display URL including the user, even one that `display` omits. It is for token
- * files. */
+/* Returns the display URL including the user, even one that `display` omits. Token files store this
+ * form. */
 const char *address_display_with_user(const struct address *address);
 
 /* Replaces the user in `address`, whose URL must already have a user. URLs that are passed to later
- * vlock processes then name the effective user. FAILED/64: the name is too long. */
+ * vlock processes then name the effective user. Returns FAILED with exit status 64 if the name is
+ * too long. */
 enum outcome address_set_user(struct address *address, const char *user, struct error *why);
 
 /* Returns the canonical URL to pass to another vlock process: with the user, the query's options

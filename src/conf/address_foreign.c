@@ -37,7 +37,8 @@ static enum address_topology guess_topology(const struct url_parser *r, struct s
                        "sentinel_master", "sentinelService", "sentinel_service", "redis_sentinel="),
                  true))
         return ADDRESS_SENTINEL;
-    /* for a vlock scheme, keep the parser's message */
+    /* For vlock's own +sentinel scheme, return ADDRESS_ONE so that the parser's error message
+     * stays, unless a '#' or ';' shows another library's syntax. */
     if (has_word(scheme, WORDS("sentinel"), false))
         return !r->scheme || span_find(r->url, '#') || span_find(r->url, ';') ? ADDRESS_SENTINEL
                                                                               : ADDRESS_ONE;

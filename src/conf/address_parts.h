@@ -1,8 +1,8 @@
 /* address_parts.h - parsers for the parts of a store's URL, private to the address*.c files.
  *
  * Each address_read_ function validates one part and decodes it into the parser's `out`. If the
- * part is invalid, it returns FAILED/78, with a message that omits anything that may be a
- * password. */
+ * part is invalid, it returns FAILED with exit status 78, with a message that omits anything that
+ * may be a password. */
 #ifndef VLOCK_CONF_ADDRESS_PARTS_H
 #define VLOCK_CONF_ADDRESS_PARTS_H
 
@@ -23,7 +23,7 @@ struct span {
 
 struct url_parser {
     struct span url;    /* the whole URL */
-    const char *source; /* see address_parse_from() */
+    const char *source; /* the URL's origin for messages ("in VLOCK_URL"), or NULL */
     size_t scheme;      /* length of the scheme with its ':'; 0 while it is unknown */
     struct address *out;
     struct error *why;
@@ -68,7 +68,8 @@ static inline char address_lower(char c) {
     return (char)(c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c);
 }
 
-/* Returns FAILED/78, with a message of `reason` and as much of the URL as is safe to print. */
+/* Returns FAILED with exit status 78, with a message of `reason` and as much of the URL as is safe
+ * to print. */
 enum outcome address_parse_error(const struct url_parser *r, const char *reason);
 
 /* Returns how many leading bytes of the URL are safe to print. If the URL contains an '@', plain or

@@ -177,7 +177,7 @@ static enum outcome read_option_parameter(const struct url_parser *r, const stru
                                           struct span pair, struct span value) {
     struct address_query *query = &r->out->query;
     size_t used = strlen(query->text);
-    char *to = query->values + used + 1; /* a value is shorter than its text */
+    char *to = query->values + used + 1; /* fits: a value is shorter than NAME=VALUE */
     char advice[REASON_BYTES / 2];
     const char *fault = "it is too long, or holds a broken escape";
 

@@ -5,7 +5,8 @@
 
 #include "conf/address_parts.h"
 
-/* Returns FAILED/78. The message never quotes the list of URLs, which may contain passwords. */
+/* Returns FAILED with exit status 78. The message never quotes the list of URLs, which may contain
+ * passwords. */
 static enum outcome quorum_error(const struct url_parser *r, const char *subject,
                                  const char *reason) {
     return error_set(r->why, FAILED, EXIT_CONFIG, "bad quorum%s%s: %s %s", r->source ? " " : "",

@@ -30,15 +30,16 @@ struct config {
     char *files[CONFIG_FILES];      /* the paths of the files that were read; NULL: no such file */
     /* the selected profile's name and source; its value is NULL if there is none */
     struct setting profile;
-    struct config_entry *entries; /* private */
-    /* private: each file's top-level map-address, then each file's for the profile */
+    struct config_entry *entries; /* private: the parsed lines of all files, last line first */
+    /* private: the map-address setting of each file outside any profile, followed by the
+     * map-address setting of each file in the selected profile */
     struct setting maps[2 * CONFIG_FILES];
 };
 
 /* Reads the configuration files into *config, which must be zeroed. If any file exists, points
- * options->files at the merged values. Returns FAILED/78 if a file is unreadable, invalid or unsafe
- * (another user could have written it, or can read a password in it), if no file has the selected
- * profile, or if settings_check_environment() or settings_check_strays() fails. */
+ * options->files at the merged values. Returns FAILED with exit status 78 if a file is unreadable,
+ * invalid or unsafe (another user could have written it, or can read a password in it), if no file
+ * has the selected profile, or if settings_check_environment() or settings_check_strays() fails. */
 enum outcome config_load(struct config *config, struct options *options, struct error *why);
 
 /* Validates only the file `named`, including all its profiles. Fails as config_load() does. */
@@ -52,7 +53,7 @@ void config_free(struct config *config);
 /* One `KEY = VALUE` line, or a `[profile NAME]` header. */
 struct config_entry {
     struct config_entry *next; /* the entry that was read before this one */
-    enum option option;        /* OPTIONS: this is a profile header */
+    enum option option;        /* the line's key, or OPTIONS for a [profile] header */
     unsigned file_index, line; /* the file's index in files[], and the line number */
     const char *profile;       /* NULL: a top-level entry, outside any profile */
     const char *value;
@@ -63,8 +64,8 @@ struct config_entry {
 /* Returns true if the entry belongs to `profile`, or is a top-level entry if `profile` is NULL. */
 bool config_entry_in_profile(const struct config_entry *entry, const char *profile);
 
-/* Reads the file at `path` as files[file_index]. If the file does not exist, returns FAILED/78 if
- * it is `required`, else DONE. */
+/* Reads the file at `path` as files[file_index]. If the file does not exist, returns FAILED with
+ * exit status 78 if it is `required`, else DONE. */
 enum outcome config_read(struct config *config, unsigned file_index, const char *path,
                          bool required, struct error *why);
 

@@ -8,7 +8,7 @@
 
 #include "conf/options.h"
 
-/* Returns FAILED/64 if two options on the command line conflict. */
+/* Returns FAILED with exit status 64 if two options on the command line conflict. */
 enum outcome conflicts_check(const struct options *options, struct error *why);
 
 /* Returns true if `advised` could be added to `options` without a conflict. Check this before a

@@ -8,7 +8,7 @@
 
 /* Call it when options_parse() has set options->unknown. Replaces the message in `why` by one that
  * says what to do. `command` is the bit of the command on the command line, 0 if there is none.
- * Always FAILED/64. */
+ * Always returns FAILED with exit status 64. */
 enum outcome hint_unknown_option(const struct options *options, unsigned command,
                                  struct error *why);
 

@@ -58,8 +58,8 @@ bool map_address(const char *map, struct endpoint *server) {
 
 /* ---- several sources ---- */
 
-/* Returns the applicable map with the highest level below `level`. Its value is NULL if there is
- * none. */
+/* Returns the --map-address setting that applies to this store and has the highest precedence below
+ * `level`. Its value is NULL if there is no such setting. */
 static struct setting find_next_lower_precedence_map(const struct options *options,
                                                      const struct url_scope *scope,
                                                      unsigned level) {

@@ -13,11 +13,12 @@
 
 #define STRAY_COMMENT "has what looks like a comment: remove the comment"
 
-/* Checks for every kind of stray character. */
+/* Returns a description of the first unintended character in `value`, or NULL. Detects quotes or
+ * whitespace at either end, a trailing comment, and invisible characters. */
 const char *stray_describe_any(const char *value);
 
-/* Checks only for what an editor does not show: invisible non-ASCII characters, decomposed letters,
- * and invalid UTF-8. */
+/* Returns a description of the first problem in `value` that an editor does not show, or NULL:
+ * invisible non-ASCII characters, decomposed letters, and invalid UTF-8. */
 const char *stray_describe_invisible(const char *value);
 
 #endif

@@ -19,8 +19,8 @@ struct hello_command {
     const char *log_text; /* the command for the log, without user and password */
 };
 
-/* Writes the commands of the greeting into `out`. Returns their number, 0 to HELLO_COMMANDS.
- * `without_hello`: the server does not know HELLO. */
+/* Writes the commands of the greeting into `out`. Returns their number, 0 to HELLO_COMMANDS. Pass
+ * `without_hello` for a server that does not support HELLO. */
 unsigned hello_build_commands(const struct connect_options *connect, bool without_hello,
                               struct hello_command out[HELLO_COMMANDS]);
 
@@ -31,7 +31,7 @@ bool hello_has_credentials(const struct connect_options *connect);
 enum hello_answer {
     HELLO_FINE,
     HELLO_NO_HELLO, /* the server supports no HELLO or no RESP3: use AUTH instead */
-    HELLO_REFUSED   /* reply->str says why */
+    HELLO_REFUSED   /* the server rejects the login or the connection; reply->str says why */
 };
 
 /* Interprets the reply to a command of the greeting. `command` is its first word. */
@@ -56,8 +56,8 @@ enum outcome hello_explain_refusal(const struct address *address,
                                    const struct connect_options *connect, const char *command,
                                    const char *error, struct error *why);
 
-/* Returns true if the push `reply` answers `command`. In RESP3 a push is the answer to SUBSCRIBE
- * and SSUBSCRIBE. */
+/* Returns true if the push `reply` answers `command`. In RESP3, the server confirms SUBSCRIBE and
+ * SSUBSCRIBE with a push message instead of a normal reply. */
 bool hello_is_subscribe_reply(const char *command, const redisReply *reply);
 
 #endif

@@ -7,12 +7,12 @@
 
 #include <stdbool.h>
 
-/* A command that was sent. */
+/* A command that was sent to the server and is waiting for its reply. */
 struct pending_reply {
     const char *command; /* the command's name; must outlive this entry */
-    void *owner;         /* for the caller; NULL: the command is for the whole connection */
-    unsigned serial;     /* for the owner: which of its commands this is */
-    bool hello;          /* part of the greeting */
+    void *owner;         /* the caller's object that sent the command; NULL if there is none */
+    unsigned serial;     /* a number by which the owner tells its commands apart */
+    bool hello;          /* the command belongs to the login (HELLO or AUTH) */
 };
 
 enum { PENDING_FEW = 16 };

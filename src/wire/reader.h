@@ -10,10 +10,10 @@
 
 struct reader {
     redisReader *reader;
-    redisReplyObjectFunctions functions; /* hiredis' own, but with a limit on the depth of arrays */
+    redisReplyObjectFunctions functions; /* hiredis' callbacks, plus a limit on array nesting */
     void *(*make_array)(const redisReadTask *, size_t);
-    size_t bytes;     /* received so far of the current reply */
-    bool allow_large; /* see reader_allow_large() */
+    size_t bytes;     /* how many bytes of the current reply have arrived */
+    bool allow_large; /* the larger size limits for a cluster's slot map apply */
 };
 
 /* Initializes the reader. Returns false if out of memory. `reader` must not move before
@@ -24,14 +24,15 @@ bool reader_begin(struct reader *reader);
  * fits. Otherwise restores the normal limits. */
 void reader_allow_large(struct reader *reader, bool allow_large);
 
-/* Adds `length` bytes from the server. Returns false if a reply is too long, or without memory. */
+/* Adds `length` bytes from the server. Returns false if a reply is too long, or if out of
+ * memory. */
 bool reader_feed(struct reader *reader, const char *bytes, size_t length);
 
 /* Sets *reply to the next complete reply, which the caller must free; or to NULL if there is none
  * yet. Returns false if the server does not speak a protocol that vlock knows. */
 bool reader_next(struct reader *reader, redisReply **reply);
 
-/* Frees everything. Also works on a reader that never began. */
+/* Frees the parser. Also works on a zeroed reader, without reader_begin(). */
 void reader_end(struct reader *reader);
 
 #endif

@@ -1,7 +1,7 @@
 /* sendbuf.h - the buffer of RESP-encoded commands that wait to be sent.
  *
- * They are wiped once they are sent, as one of them may hold a password. The memory is kept for the
- * next command. */
+ * The commands are zeroed once they are sent, as one of them may hold a password. The memory is
+ * kept for the next command. */
 #ifndef VLOCK_WIRE_SENDBUF_H
 #define VLOCK_WIRE_SENDBUF_H
 
@@ -14,7 +14,7 @@ struct sendbuf {
     size_t room;       /* size of `bytes` */
 };
 
-/* Appends a command of `argc` words with their lengths in bytes. Returns false without memory. */
+/* Appends a command of `argc` words with their lengths in bytes. Returns false if out of memory. */
 bool sendbuf_add(struct sendbuf *sendbuf, unsigned argc, const char **argv, const size_t *lengths);
 
 /* Returns true if there is nothing left to send. */
@@ -23,10 +23,10 @@ bool sendbuf_is_empty(const struct sendbuf *sendbuf);
 /* Marks the next `count` bytes as sent. */
 void sendbuf_mark_sent(struct sendbuf *sendbuf, size_t count);
 
-/* Drops and wipes everything that is left. */
+/* Empties the buffer, including unsent commands, and zeroes its content. */
 void sendbuf_clear(struct sendbuf *sendbuf);
 
-/* sendbuf_clear(), and frees the memory. */
+/* Zeroes the buffer's content, and frees its memory. */
 void sendbuf_free(struct sendbuf *sendbuf);
 
 #endif

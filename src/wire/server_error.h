@@ -13,18 +13,18 @@
 /* What an error reply means for the caller's next step. Unless said otherwise, the server has not
  * carried out the command. */
 enum server_fault {
-    FAULT_UNKNOWN,      /* not in the table: it may have been carried out */
+    FAULT_UNKNOWN,      /* an unknown error: the command may have been executed */
     FAULT_PERMANENT,    /* a retry would fail in the same way */
     FAULT_NO_COMMAND,   /* the server does not have the command */
     FAULT_LOGIN,        /* the connection is not logged in, or no longer */
-    FAULT_WRONG_TYPE,   /* a key holds something else */
+    FAULT_WRONG_TYPE,   /* a key holds a value of the wrong type */
     FAULT_NO_SCRIPT,    /* the server does not know the hash of the script */
     FAULT_NOT_SELECTED, /* retry only after SELECT on the connection */
     FAULT_READ_ONLY,    /* the server is a replica */
     FAULT_FULL,         /* no memory or disk, until somebody repairs the server */
     /* Transient errors, which clear up without intervention: */
     FAULT_BUSY,
-    FAULT_STARTING,  /* loading data, or lost its primary: may have been replaced */
+    FAULT_STARTING,  /* the server is loading its data, or is a replica without a primary */
     FAULT_NO_ANSWER, /* a proxy forwarded the command: it may have been executed */
     FAULT_CLUSTER_DOWN,
     FAULT_TRY_AGAIN,
@@ -40,7 +40,7 @@ enum server_fault server_error_fault(const char *error);
  * is the server's URL for messages, and `request` names the request that failed. Returns FAILED,
  * with the status and the cause from the table: EXIT_UNREACHABLE for transient errors (loading,
  * failing over, too many clients). Returns UNSURE if the error may come from a proxy after the
- * server executed the request. An unknown error gives UNSURE/76. */
+ * server executed the request. An unknown error gives UNSURE with exit status 76. */
 enum outcome server_error_set(struct error *why, const char *address, const char *request,
                               const char *error);
 
@@ -62,8 +62,9 @@ bool server_error_is_syntax(const char *error);
 /* Returns true for an error that is not in the table and was not raised inside a Lua script. */
 bool server_error_is_unknown_outside_script(const char *error);
 
-/* Returns true for "MOVED SLOT HOST:PORT" and "ASK SLOT HOST:PORT". They repeat no argument, and
- * must not be redacted: a password or a token may be part of a host's name by chance. */
+/* Returns true for "MOVED SLOT HOST:PORT" and "ASK SLOT HOST:PORT". These errors quote no argument
+ * of the command. Do not mask passwords or tokens in them: a chance match with the host name would
+ * corrupt the address. */
 bool server_error_is_redirect(const char *error);
 
 /* Returns true for a transient error: the server cannot serve the request now, but may soon. */

@@ -20,7 +20,7 @@
 
 struct tls;
 
-/* Writes which OpenSSL a connection would use, or why there is none. */
+/* tls_describe_library() writes OpenSSL's version into `text`, or why OpenSSL cannot be loaded. */
 enum { TLS_LIBRARY_BYTES = 256 };
 void tls_describe_library(char text[TLS_LIBRARY_BYTES]);
 
@@ -37,25 +37,28 @@ void tls_files_await(const struct connect_options *connect, struct loop *loop, i
 
 /* Loads the TLS files for a new connection, unless they are unchanged since the last load. Never
  * waits, because a lease may need renewal. If a reload fails for any reason, keeps using what was
- * loaded before. FAILED/71: this machine has no OpenSSL; /78: a file cannot be used. */
+ * loaded before. Returns FAILED with exit status 71 if this machine has no OpenSSL; with 78 if a
+ * file cannot be used. */
 enum outcome tls_files_load(const struct connect_options *connect, struct error *why);
 
 /* ---- one connection ---- */
 
 /* Prepares TLS on the connected non-blocking socket `fd`, which the caller keeps and closes.
- * tls_files_load() must have succeeded. FAILED/78: the name of the server is not valid; /71: out of
- * memory. */
+ * tls_files_load() must have succeeded. Returns FAILED with exit status 78 if the name of the
+ * server is not valid; with 71 if out of memory. */
 enum outcome tls_open(int fd, const struct address *address, const struct connect_options *connect,
                       struct tls **out, struct error *why);
 
-/* Continues the handshake. DONE: it is finished. PENDING: poll for tls_events() and call again.
- * FAILED/77: the server could not be verified, or rejected us; /78: the server is a cluster node
- * whose certificate does not match the host in the URL (TRUST_URL); /76: it does not speak TLS;
- * /69: the connection ended during the handshake. */
+/* Continues the handshake. Returns DONE when it is finished, or PENDING if the caller must poll for
+ * tls_events() and call again. Returns FAILED with exit status 77 if the server could not be
+ * verified, or rejected us; with 78 if the server is a cluster node whose certificate does not
+ * match the host in the URL (TRUST_URL); with 76 if it does not speak TLS; with 69 if the
+ * connection ended during the handshake. */
 enum outcome tls_handshake(struct tls *tls, struct error *why);
 
-/* Work like read() and send(): return the number of bytes, 0 at the end, or -1 with errno. EAGAIN:
- * sleep for tls_events(). EPROTO: tls_explain_error() has the message. */
+/* tls_read() and tls_write() work like read() and send(): they return the number of bytes, 0 at end
+ * of file, or -1 with errno. After EAGAIN, poll for tls_events(). After EPROTO, get the message
+ * from tls_explain_error(). */
 ssize_t tls_read(struct tls *tls, void *bytes, size_t size);
 ssize_t tls_write(struct tls *tls, const void *bytes, size_t size);
 
@@ -68,8 +71,8 @@ int tls_certificate_days(const struct tls *tls);
 /* Returns true if there are decrypted bytes to read. poll() does not know about them. */
 bool tls_has_buffered_bytes(const struct tls *tls);
 
-/* Writes into `why` what went wrong in the last call that failed with EPROTO. Always FAILED/76,
- * /77 or /78. */
+/* Writes into `why` what went wrong in the last call that failed with EPROTO. Always returns
+ * FAILED, with exit status 76, 77 or 78. */
 enum outcome tls_explain_error(const struct tls *tls, struct error *why);
 
 /* Frees `tls`, which may be NULL. The socket stays open. */

@@ -49,8 +49,9 @@ static void replace_memfd_copy(struct tls_file *file, const char *text, size_t l
     memcpy(file->name, name, sizeof name);
 }
 
-/* Reads the `length` bytes of the file from `fd`, and sets file->fault. If the normalized PEM
- * differs from the file, stores it as the in-memory copy. */
+/* Reads the `length` bytes of the file from `fd`, and sets file->fault. Converts the text to UTF-8
+ * with LF line endings, without indentation or empty lines. If that changes valid PEM, stores the
+ * result as the in-memory copy for OpenSSL. */
 static void normalize_pem_whitespace_and_encoding(struct tls_file *file, int fd, size_t length) {
     size_t size = length + PEM_NORMALIZE_BYTES(length), text_length;
     char *bytes = malloc(size), *text;
@@ -67,8 +68,8 @@ static void normalize_pem_whitespace_and_encoding(struct tls_file *file, int fd,
     free(bytes);
 }
 
-/* Normalizes a regular file. Ignores errors, because OpenSSL reports them when it opens the
- * file. */
+/* Makes an in-memory copy of a regular PEM file if its encoding or whitespace needs correcting.
+ * Ignores errors, because OpenSSL reports them when it opens the file. */
 static void normalize_regular_pem_file(struct tls_file *file) {
     int fd = open(file->path, O_RDONLY | O_NONBLOCK | O_CLOEXEC | O_NOCTTY);
     struct stat found;
@@ -108,7 +109,8 @@ enum outcome tls_file_open(struct tls_file *file, const char *path, const struct
     return file->from >= 0 ? DONE : tls_file_error(file, strerror(errno), why);
 }
 
-/* Appends to the copy. Returns false with errno if that failed. */
+/* Appends the bytes to the in-memory copy of the file, which it creates if necessary. Returns false
+ * with errno if that failed. */
 static bool append_to_memfd_copy(struct tls_file *file, const char *bytes, size_t size) {
     if (file->copy < 0)
         file->copy = file_create_memfd("tls");
@@ -118,7 +120,7 @@ static bool append_to_memfd_copy(struct tls_file *file, const char *bytes, size_
     return true;
 }
 
-/* Completes the copy, once the file has been read to its end. */
+/* Call it at end of file: closes the source, and cleans up the PEM text in the in-memory copy. */
 static enum outcome finish_memfd_copy(struct tls_file *file, struct error *why) {
     if (file->length == 0)
         return tls_file_error(file, "it is empty", why);

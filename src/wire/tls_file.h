@@ -15,38 +15,40 @@
 #include "base/outcome.h"
 
 struct tls_file {
-    const char *what;  /* for messages: "key" */
+    const char *what;  /* the file's role in messages, such as "key" */
     const char *path;  /* as the user wrote it; NULL: no file */
     const char *fault; /* why the file is not PEM and what to do, or NULL */
     /* The rest is for a file that is copied: */
     int from;      /* the source descriptor; -1 after end of file */
     int copy;      /* the copy in memory, or -1 */
-    size_t length; /* of the copy, in bytes */
-    bool fifo;     /* an empty read may mean that no writer has opened it yet */
-    dev_t device;  /* device and inode: which file it is */
+    size_t length; /* how many bytes were read from the source */
+    bool fifo;     /* the source is a FIFO, so an empty read may mean "no writer yet" */
+    dev_t device;  /* `device` and `inode` identify the source file */
     ino_t inode;
     const struct tls_file *same;   /* another tls_file that reads the same file, or NULL */
-    char name[FILE_FD_PATH_BYTES]; /* of the copy */
+    char name[FILE_FD_PATH_BYTES]; /* the copy's path, /proc/self/fd/N */
 };
 
 /* Initializes `file` without a path. `what` must outlive `file`. */
 void tls_file_init(struct tls_file *file, const char *what);
 
 /* Reads `path` if it is a regular file, else opens it without waiting. If one of the `count` files
- * in `others` is the same file, that one reads it for both. `path` must outlive `file`. FAILED/78:
- * it cannot be opened. */
+ * in `others` is the same file, that one reads it for both. `path` must outlive `file`. Returns
+ * FAILED with exit status 78 if it cannot be opened. */
 enum outcome tls_file_open(struct tls_file *file, const char *path, const struct tls_file *others,
                            size_t count, struct error *why);
 
-/* Reads what has arrived. `revents` is what poll(2) returned for file->from. DONE: the copy is
- * complete. PENDING: sleep until file->from is readable. FAILED/78: the file is empty, longer than
- * 4 MiB or cannot be read; /71: there is no memory for the copy. */
+/* Copies the bytes that are available from file->from into memory, without blocking. `revents` is
+ * what poll(2) returned for file->from. Returns DONE if the copy is complete, or PENDING if the
+ * caller must poll file->from and call again. Returns FAILED with exit status 78 if the file is
+ * empty, longer than 4 MiB or cannot be read; with 71 if there is no memory for the copy. */
 enum outcome tls_file_read(struct tls_file *file, short revents, struct error *why);
 
 /* Returns the name that OpenSSL can open, after tls_file_read() has returned DONE. */
 const char *tls_file_name(const struct tls_file *file);
 
-/* Writes a message such as "cannot use the key 'F': REASON" into `why`, and returns FAILED/78. */
+/* Writes a message such as "cannot use the key 'F': REASON" into `why`, and returns FAILED with
+ * exit status 78. */
 enum outcome tls_file_error(const struct tls_file *file, const char *reason, struct error *why);
 
 /* Like tls_file_error(), for a file whose content OpenSSL rejects. Reports file->fault instead of
