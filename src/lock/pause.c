@@ -54,7 +54,7 @@ enum pause_cause pause_read(const char *token, struct pause *out) {
     end = user + strcspn(user, ":");
     if (out) {
         text_copy(out->user, sizeof out->user, user, (size_t)(end - user));
-        out->is_matched = pause_is_matched(token);
+        out->is_matched = pause_is_from_match_option(token);
         stpcpy(out->host, holder.host);
         stpcpy(out->reason, text_begins(end, ": ") ? end + strlen(": ") : "");
     }

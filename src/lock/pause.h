@@ -3,7 +3,7 @@
  * To a store, to an older vlock and to redis-py, a pause is an exclusive lock with a TTL. It
  * differs from a job only in its token, which has a PID that no process can have. So no --note can
  * make a job look like a pause. These two PIDs and the note "paused by USER[: WHY]" are a stored
- * format, and so is what pause_mark_token() writes.
+ * format, and so is what pause_encode_options_in_token() writes.
  *
  * A pause is never acquired. A holder turns its grant into one: see `pause` in store/job.h. */
 #ifndef VLOCK_LOCK_PAUSE_H

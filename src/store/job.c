@@ -70,7 +70,7 @@ int64_t job_waited_ms(const struct job *job, int64_t now_ms) {
     return job->began_ms && job->began_ms < now_ms ? now_ms - job->began_ms : 0;
 }
 
-bool rank_is_equal(const struct rank *a, const struct rank *b) {
+bool rank_has_same_serial(const struct rank *a, const struct rank *b) {
     return a->has_serial && b->has_serial && a->serial == b->serial;
 }
 

@@ -25,11 +25,11 @@ bool store_is_pause(const char *token) {
     return at && strtoll(at + 1, NULL, 10) >= STORE_FAILURE_PID;
 }
 
-static bool is_marked(const char *token) {
+static bool has_encoded_options(const char *token) {
     return strlen(token) > AT_END && text_begins(token + AT_MARK, MARK);
 }
 
-void pause_mark_token(char *token, bool is_matched, int64_t ttl_ms, int64_t hold_ms) {
+void pause_encode_options_in_token(char *token, bool is_matched, int64_t ttl_ms, int64_t hold_ms) {
     char digits[32];
 
     snprintf(digits, sizeof digits, MARK "%d%014llx", is_matched,
@@ -38,12 +38,12 @@ void pause_mark_token(char *token, bool is_matched, int64_t ttl_ms, int64_t hold
         memcpy(token + AT_MARK, digits, AT_END - AT_MARK);
 }
 
-bool pause_is_matched(const char *token) {
-    return is_marked(token) && token[AT_MATCHED] == '1';
+bool pause_is_from_match_option(const char *token) {
+    return has_encoded_options(token) && token[AT_MATCHED] == '1';
 }
 
-int64_t pause_hold_ms(const char *token, int64_t ttl_ms) {
-    int64_t number = is_marked(token) ? strtoll(token + AT_HOLD, NULL, 16) : 0;
+int64_t pause_hold_for_left_ms(const char *token, int64_t ttl_ms) {
+    int64_t number = has_encoded_options(token) ? strtoll(token + AT_HOLD, NULL, 16) : 0;
 
     return number > 0 && ttl_ms >= number && ttl_ms != TTL_NONE ? ttl_ms - number + 1 : 0;
 }

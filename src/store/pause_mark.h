@@ -14,11 +14,11 @@
 
 /* Marks the token of a pause that will last for `ttl_ms`. `is_matched`: --match creates the pause.
  * `hold_ms`: how much of that time --hold-for would keep the lock anyway. */
-void pause_mark_token(char *token, bool is_matched, int64_t ttl_ms, int64_t hold_ms);
+void pause_encode_options_in_token(char *token, bool is_matched, int64_t ttl_ms, int64_t hold_ms);
 
-bool pause_is_matched(const char *token);
+bool pause_is_from_match_option(const char *token);
 
 /* Returns the remaining --hold-for time of a pause that has `ttl_ms` left; 0 if none remains. */
-int64_t pause_hold_ms(const char *token, int64_t ttl_ms);
+int64_t pause_hold_for_left_ms(const char *token, int64_t ttl_ms);
 
 #endif

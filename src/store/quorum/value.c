@@ -319,7 +319,9 @@ static void add_success(struct value *value, const struct job *job, int64_t sinc
 static const char *format_ranas(const struct value *value, const struct run_end *end,
                                 const char *by, char text[WORD_BYTES]) {
     char tag[EVENT_TAG_DIGITS + 1];
-    int letter = end->is_claim ? CLAIM : by ? (int)event_read_id(value->grant.id, tag) : 0;
+    int letter = end->is_claim ? CLAIM
+                 : by          ? (int)event_decode_acquirer_from_id(value->grant.id, tag)
+                               : 0;
 
     snprintf(text, WORD_BYTES, "%" PRIu64 ",%c", value->grant.fence, letter);
     return letter ? text : "";

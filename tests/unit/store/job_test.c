@@ -71,7 +71,7 @@ static void check_ranks(void) {
           "serials count for more than starts");
     check(rank_is_above(&late, &early_7, 30), "without a serial, the start decides");
     check(!rank_is_above(&late_7, &early_7, 30) && !rank_is_above(&early_7, &late_7, 30) &&
-              rank_is_equal(&early_7, &late_7) && !rank_is_equal(&early, &late),
+              rank_has_same_serial(&early_7, &late_7) && !rank_has_same_serial(&early, &late),
           "with an equal serial, neither outranks the other");
     check(!rank_is_above(&late, &early, 15), "a start that lies ahead outranks nothing");
 }
