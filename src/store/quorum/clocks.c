@@ -14,7 +14,7 @@ static int compare_int64(const void *a, const void *b) {
 
 /* Returns the median of the members' clock offsets. If their number is even, the client's own clock
  * breaks the tie. */
-static int64_t median_us(const struct ballot *b) {
+static int64_t median_clock_offset_us(const struct ballot *b) {
     int64_t clocks_us[ADDRESS_MEMBERS + 1];
     size_t count = 0;
 
@@ -34,7 +34,7 @@ static bool is_near_median(const struct ballot *b, int64_t clock_us, int64_t mid
 /* Network latency makes every member's clock look slow, so use the highest reading near the
  * median. */
 int64_t clocks_time_ms(const struct ballot *b, int64_t now_ms) {
-    int64_t middle_us = median_us(b), best_us = middle_us;
+    int64_t middle_us = median_clock_offset_us(b), best_us = middle_us;
 
     for (unsigned i = 0; i < b->membership->count; i++)
         if (b->membership->members[i].clock_us &&
@@ -44,7 +44,7 @@ int64_t clocks_time_ms(const struct ballot *b, int64_t now_ms) {
 }
 
 bool clocks_disagree(const struct ballot *b) {
-    int64_t middle_us = median_us(b);
+    int64_t middle_us = median_clock_offset_us(b);
     unsigned known = 0, near = 0;
 
     for (unsigned i = 0; i < b->membership->count; i++) {

@@ -123,7 +123,7 @@ void value_copy(struct value *to, const struct value *from) {
 
 /* ---- grants ---- */
 
-bool grant_equals(const struct grant *a, const struct grant *b) {
+bool same_id_and_fence(const struct grant *a, const struct grant *b) {
     return a->fence == b->fence && strcmp(a->id, b->id) == 0;
 }
 
@@ -158,7 +158,7 @@ void value_set_began(struct value *value, int64_t began_ms) {
 /* Returns when the grant with `fence` began: from the field `name` if that has this fence, else
  * from the fence itself. The field may be from an earlier grant, because 0.3.0 does not update
  * it. */
-static int64_t read_began_ms(const struct value *value, const char *name, uint64_t fence) {
+static int64_t read_grant_start_ms(const struct value *value, const char *name, uint64_t fence) {
     char text[WORD_BYTES], *end = NULL;
     bool is_its = strtoull(get_field(value->fields, name, text), &end, 10) == fence && *end == ',';
     uint64_t noted_ms = is_its ? strtoull(end + 1, NULL, 10) : UINT64_MAX;
@@ -167,7 +167,7 @@ static int64_t read_began_ms(const struct value *value, const char *name, uint64
 }
 
 int64_t value_began_ms(const struct value *value) {
-    return read_began_ms(value, "began", value->grant.fence);
+    return read_grant_start_ms(value, "began", value->grant.fence);
 }
 
 void value_end_grant(struct value *value, enum loss loss) {
@@ -200,7 +200,7 @@ enum loss value_find_loss(const struct value *value, uint64_t fence) {
     return LOSS_NONE;
 }
 
-bool value_would_list_loss(const struct value *value, uint64_t fence) {
+bool value_loss_list_covers_fence(const struct value *value, uint64_t fence) {
     char list[WORD_BYTES];
     const char *last = get_field(value->fields, "lost", list);
     unsigned count = 1;
@@ -210,7 +210,7 @@ bool value_would_list_loss(const struct value *value, uint64_t fence) {
     return count < LOSSES || (*last && strtoull(last + 1, NULL, 10) <= fence);
 }
 
-bool value_add_change(struct value *value, uint64_t change) {
+bool value_record_lease_change(struct value *value, uint64_t change) {
     char list[WORD_BYTES], item[CHANGE_DIGITS + 1];
 
     snprintf(item, sizeof item, "%08" PRIx32, (uint32_t)(change ^ change >> 32));
@@ -294,8 +294,8 @@ int64_t value_due_in_ms(const struct value *value, int64_t now_ms) {
     return left_ms <= 0 ? 0 : left_ms < JOB_LONGEST_MS ? left_ms : JOB_LONGEST_MS;
 }
 
-void value_fill_job_past(const struct value *value, const struct job *job, int64_t turned_away_ms,
-                         int64_t now_ms) {
+void value_fill_past_runs(const struct value *value, const struct job *job, int64_t turned_away_ms,
+                          int64_t now_ms) {
     struct success success;
 
     value_read_success(value, &success);
@@ -316,8 +316,8 @@ static void add_success(struct value *value, const struct job *job, int64_t sinc
 }
 
 /* Returns the field `ranas` for the result of the grant; "" for a run that has ended by itself. */
-static const char *format_ranas(const struct value *value, const struct run_end *end,
-                                const char *by, char text[WORD_BYTES]) {
+static const char *format_result_kind_field(const struct value *value, const struct run_end *end,
+                                            const char *by, char text[WORD_BYTES]) {
     char tag[EVENT_TAG_DIGITS + 1];
     int letter = end->is_claim ? CLAIM
                  : by          ? (int)event_decode_acquirer_from_id(value->grant.id, tag)
@@ -353,7 +353,7 @@ bool value_record_result(struct value *value, const struct job *job, const char 
         !set_field(&next, "ran", get_field(value->fields, "who", text)) ||
         !set_field(&next, "started", get_field(value->fields, "began", text)) ||
         !set_field(&next, "by", by ? token_public_part(by) : "") ||
-        !set_field(&next, "ranas", format_ranas(value, end, by, text)) ||
+        !set_field(&next, "ranas", format_result_kind_field(value, end, by, text)) ||
         strlen(next.fields) + RESERVED_BYTES > FIELDS_BYTES) {
         value_mark_stale(value);
         return false;
@@ -373,7 +373,7 @@ void value_forget_results(struct value *value, uint64_t skips, int64_t now_ms) {
     set_number(value, "skipped", skips);
 }
 
-void value_expand_name(const char *kept, size_t length, char name[TOKEN_MAX_BYTES + 1]) {
+void value_expand_holder_name(const char *kept, size_t length, char name[TOKEN_MAX_BYTES + 1]) {
     *name = '\0';
     if (length > 1 && strlen(BLANK_TOKEN) + length <= TOKEN_MAX_BYTES)
         text_copy(stpcpy(name, BLANK_TOKEN), length + 1, kept, length);
@@ -384,7 +384,7 @@ static void read_name(const struct value *value, const char *field,
     char text[WORD_BYTES];
 
     get_field(value->fields, field, text);
-    value_expand_name(text, strlen(text), name);
+    value_expand_holder_name(text, strlen(text), name);
 }
 
 static bool read_result(const struct value *value, struct run_result *out) {
@@ -401,7 +401,8 @@ static bool read_result(const struct value *value, struct run_result *out) {
         return false;
     out->status = (int)number[STATUS];
     out->fence = (uint64_t)number[FENCE];
-    out->started_ms = clamp_to_end(read_began_ms(value, "started", out->fence), number[ENDED]);
+    out->started_ms =
+        clamp_to_end(read_grant_start_ms(value, "started", out->fence), number[ENDED]);
     out->duration_ms = number[ENDED] - out->started_ms;
     read_name(value, "ran", out->who);
     read_name(value, "by", out->by);
@@ -432,6 +433,6 @@ void value_fill_history(const struct value *value, bool runs, struct last_result
     value_read_success(value, &success);
     last_result_set_schedule(out, &success);
     out->died = died != 0;
-    out->died_since_ms = read_began_ms(value, "began", died);
+    out->died_since_ms = read_grant_start_ms(value, "began", died);
     read_name(value, has_expired ? "who" : "dead", out->dead);
 }

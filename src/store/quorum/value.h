@@ -50,7 +50,7 @@ enum loss {
 };
 
 /* Returns true if both are the same grant, or both have ended under the same fence. */
-bool grant_equals(const struct grant *a, const struct grant *b);
+bool same_id_and_fence(const struct grant *a, const struct grant *b);
 
 void value_copy(struct value *to, const struct value *from);
 
@@ -79,10 +79,10 @@ void value_end_grant(struct value *value, enum loss loss);
 enum loss value_find_loss(const struct value *value, uint64_t fence);
 
 /* Returns true if the bounded list `lost` reaches back far enough to include this fence. */
-bool value_would_list_loss(const struct value *value, uint64_t fence);
+bool value_loss_list_covers_fence(const struct value *value, uint64_t fence);
 
 /* Records the id of an extend or a reset. Returns false if the value lists it already. */
-bool value_add_change(struct value *value, uint64_t change);
+bool value_record_lease_change(struct value *value, uint64_t change);
 
 /* Returns true if the bounded list `changes` still has every change after the first `since`. */
 bool value_lists_changes_since(const struct value *value, uint64_t since);
@@ -113,14 +113,14 @@ int64_t value_due_in_ms(const struct value *value, int64_t now_ms);
 
 /* Fills in job->past. `turned_away_ms` is when a run was last skipped, which the members store
  * outside the register. */
-void value_fill_job_past(const struct value *value, const struct job *job, int64_t turned_away_ms,
-                         int64_t now_ms);
+void value_fill_past_runs(const struct value *value, const struct job *job, int64_t turned_away_ms,
+                          int64_t now_ms);
 
 /* Completes *out. The caller has filled in what the members store outside the register: skips, and
  * runs that --once held back. `runs`: the grant still has a lease. */
 void value_fill_history(const struct value *value, bool runs, struct last_result *out);
 
 /* Expands a stored holder name into the token form that stores return ("Names" in store.h). */
-void value_expand_name(const char *kept, size_t length, char name[TOKEN_MAX_BYTES + 1]);
+void value_expand_holder_name(const char *kept, size_t length, char name[TOKEN_MAX_BYTES + 1]);
 
 #endif
