@@ -9,7 +9,7 @@
 /* After this uptime, the Sentinels would have learnt the run id of a restarted primary. */
 enum { RESTARTED_S = SENTINEL_STALE_MS * 2 / 1000 };
 
-static bool is_announced(const struct node *node) {
+static bool has_announced_address(const struct node *node) {
     return *node->announced.host;
 }
 
@@ -19,7 +19,7 @@ void valkey_identity_query(struct node *node) {
     const struct route *route = &node->store->route;
     const char *words[] = {route->sentinel ? "INFO" : "CLUSTER", "SLOTS"};
 
-    if (!is_announced(node))
+    if (!has_announced_address(node))
         return; /* the address is from the URL, so it is trusted */
     if (!route->sentinel && route->node_ids.has_reply && !route->node_ids.count)
         return; /* the trusted node has refused, so there is nothing to compare with */
@@ -28,7 +28,7 @@ void valkey_identity_query(struct node *node) {
     node->on.proof.state = PROOF_ASKED;
 }
 
-bool valkey_identity_awaits_map(const struct node *node) {
+bool valkey_identity_awaits_node_ids(const struct node *node) {
     const struct route *route = &node->store->route;
 
     return node->on.proof.state == PROOF_ASKED && route->mapping && !route->node_ids.has_reply &&
@@ -62,7 +62,7 @@ static void record_identity_result(struct node *node, bool accepted) {
 /* Warns the user, once, that the server refuses the command that checks its identity. Does not warn
  * if the server requires credentials: it then refuses every command, which is reported
  * separately. */
-static void warn_unchecked(struct node *node, const redisReply *reply) {
+static void warn_identity_unchecked(struct node *node, const redisReply *reply) {
     struct valkey *v = node->store;
     bool wants_login =
         wire_greeting_error(node->wire) ||
@@ -93,7 +93,7 @@ static void on_info_reply(struct node *node, const redisReply *info) {
     restarted = service.same_address && proof->server.up_s < RESTARTED_S;
     proof->likely = restarted || identity == IDENTITY_PROMOTED;
     if (identity == IDENTITY_NO_INFO)
-        warn_unchecked(node, info);
+        warn_identity_unchecked(node, info);
     record_identity_result(node, !identity_is_refused(identity));
 }
 
@@ -102,7 +102,7 @@ static void on_cluster_slots_reply(struct node *node, const redisReply *slots) {
     enum identity_match match = cluster_match_node_ids(node_ids, slots);
 
     if (match == MATCH_UNKNOWN && node_ids->count && slots->type == REDIS_REPLY_ERROR)
-        warn_unchecked(node, slots);
+        warn_identity_unchecked(node, slots);
     record_identity_result(node, match != MATCH_NO);
 }
 
@@ -145,7 +145,7 @@ static bool is_outside_cluster(const struct node *node) {
     enum server_mode mode = wire_mode(node->wire);
 
     return !node->store->route.sentinel && (mode == MODE_STANDALONE || mode == MODE_SENTINEL) &&
-           (is_announced(node) || node->store->address->topology == ADDRESS_CLUSTER);
+           (has_announced_address(node) || node->store->address->topology == ADDRESS_CLUSTER);
 }
 
 bool valkey_is_wrong_server(const struct node *node) {
@@ -189,7 +189,7 @@ bool valkey_identity_allows_request(const struct valkey_lock *lock) {
     if (node->on.proof.state == PROOF_ACCEPTED)
         return true;
     /* The identity check is pending. Its reply arrives before the reply to this request. */
-    if (valkey_sends_seen_pause(lock))
+    if (valkey_sends_remembered_pause(lock))
         return false;
     if (store_only_reads(request->kind))
         return true;
@@ -236,7 +236,7 @@ static enum attempt_end reject_unproven_primary(struct node *node, struct error 
 static bool may_retry_wrong_server(const struct valkey_lock *lock) {
     if (valkey_of(lock)->served)
         return true; /* the URL has worked before */
-    if (is_announced(lock->node) && lock->request.patient)
+    if (has_announced_address(lock->node) && lock->request.patient)
         return true; /* the caller can wait for the cluster */
     return lock->inflight.guessed && valkey_route_has_alternative(lock); /* only a fallback node */
 }
@@ -249,7 +249,7 @@ enum attempt_end valkey_identity_fail_attempt(struct valkey_lock *lock, struct e
         return reject_unproven_primary(node, why);
     node->failed_ms = clock_now_ms();
     valkey_route_forget_slots(node);
-    if (is_announced(node)) {
+    if (has_announced_address(node)) {
         error_set(why, FAILED, EXIT_CONFIG, "%s is %s", node->address->display,
                   is_outside_cluster(node) ? "a server that is in no cluster"
                                            : "not a node of this cluster");

@@ -51,7 +51,7 @@ void valkey_identity_on_reply(struct node *node, const redisReply *reply);
 
 /* Returns true while the node's replies must stay unread, because the node ids to compare with have
  * not arrived from a trusted node yet. */
-bool valkey_identity_awaits_map(const struct node *node);
+bool valkey_identity_awaits_node_ids(const struct node *node);
 
 /* Repeats a failed identity check with the Sentinels' latest reports. */
 void valkey_identity_recheck(struct node *node);

@@ -37,7 +37,7 @@ void valkey_watch_key(struct valkey_lock *lock, bool watches) {
     lock->watches_key = watches;
 }
 
-void valkey_set_id(struct valkey_lock *lock, const char *id) {
+void valkey_set_waiter_id(struct valkey_lock *lock, const char *id) {
     struct valkey *v = valkey_of(lock);
 
     if (lock->found_by_id) {
@@ -70,7 +70,7 @@ void valkey_lock_free(struct store_lock *base) {
     struct valkey_lock *lock = (struct valkey_lock *)base;
 
     valkey_lock_drop(base);
-    valkey_set_id(lock, "");
+    valkey_set_waiter_id(lock, "");
     valkey_watch_key(lock, false);
     table_remove(&valkey_of(lock)->by_key, &lock->by_key);
     valkey_node_remove_lock(lock);

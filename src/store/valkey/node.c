@@ -75,7 +75,7 @@ void valkey_send_aux(struct node *node, struct valkey_lock *lock, enum aux_comma
         lock->unanswered++;
 }
 
-bool valkey_in_database(const struct node *node) {
+bool valkey_database_is_selected(const struct node *node) {
     return node->on.selected || !node->store->address->db;
 }
 
@@ -83,7 +83,7 @@ void valkey_select_database(struct node *node, struct valkey_lock *lock, enum au
     char number[16];
     const char *select[] = {"SELECT", number};
 
-    if (valkey_in_database(node))
+    if (valkey_database_is_selected(node))
         return;
     snprintf(number, sizeof number, "%u", node->store->address->db);
     valkey_send_aux(node, lock, aux, 2, select);

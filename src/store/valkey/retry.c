@@ -99,7 +99,8 @@ static void extend_for_failover(struct retry *retry, const struct attempt *attem
 
 /* Returns true if the next attempt will differ from this one, so that no backoff is needed. During
  * a slot migration, switches to fewer keys once that is allowed. */
-static bool try_another_way(struct retry *retry, const struct attempt *attempt, int64_t now_ms) {
+static bool can_retry_without_backoff(struct retry *retry, const struct attempt *attempt,
+                                      int64_t now_ms) {
     if (attempt->end != ATTEMPT_SPLIT)
         return attempt->end == ATTEMPT_MOVED || attempt->end == ATTEMPT_ASK || attempt->other_way;
     if (retry->fewer_keys || now_ms < clock_after(retry->first_ms, retry->fewer_after_ms))
@@ -149,7 +150,7 @@ static enum retry_action retry_withdrawal(struct retry *retry, const struct atte
         retry->hops++;
         return RETRY_RECONNECT;
     }
-    if (try_another_way(retry, attempt, now_ms) && retry->hops < RETRY_HOPS &&
+    if (can_retry_without_backoff(retry, attempt, now_ms) && retry->hops < RETRY_HOPS &&
         (redirected || now_ms < retry->deadline_ms)) {
         retry->hops++;
         return attempt->end == ATTEMPT_TIMED_OUT ? RETRY_RECONNECT : RETRY_NOW;
@@ -205,7 +206,7 @@ enum retry_action retry_next(struct retry *retry, const struct attempt *attempt,
         return retry_login(retry, attempt, now_ms);
     if (retry->outlasts)
         extend_for_failover(retry, attempt, now_ms);
-    another_way = try_another_way(retry, attempt, now_ms);
+    another_way = can_retry_without_backoff(retry, attempt, now_ms);
     if (another_way && retry->hops < RETRY_HOPS && now_ms < retry->give_up_ms) {
         retry->hops++;
         return attempt->end == ATTEMPT_TIMED_OUT ? RETRY_RECONNECT : RETRY_NOW;

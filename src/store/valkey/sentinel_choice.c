@@ -5,7 +5,7 @@
 
 /* With two Sentinels, one is enough, because a true majority would not survive the loss of
  * either. */
-unsigned sentinel_majority(unsigned count) {
+unsigned sentinel_votes_needed(unsigned count) {
     return count == 2 ? 1 : count / 2 + 1;
 }
 
@@ -32,8 +32,9 @@ static bool is_outvoted(const struct sentinel_report *report, const struct senti
     return false;
 }
 
-static bool report_counts(const struct sentinel_report *report,
-                          const struct sentinel_report *reports, unsigned count, int64_t now_ms) {
+static bool report_counts_for_epoch(const struct sentinel_report *report,
+                                    const struct sentinel_report *reports, unsigned count,
+                                    int64_t now_ms) {
     return (report->state == SENTINEL_ANSWERED ||
             (report->heard_ms && now_ms - report->heard_ms < SENTINEL_MEMORY_MS)) &&
            !is_outvoted(report, reports, count);
@@ -68,13 +69,15 @@ struct sentinel_choice sentinel_choose(const struct sentinel_report *reports, un
 
     for (unsigned i = 0; i < count; i++) {
         choice.answered += reports[i].state == SENTINEL_ANSWERED;
-        if (report_counts(&reports[i], reports, count, now_ms) && reports[i].epoch > epoch)
+        if (report_counts_for_epoch(&reports[i], reports, count, now_ms) &&
+            reports[i].epoch > epoch)
             epoch = reports[i].epoch;
     }
     for (unsigned i = 0; i < count; i++) {
         unsigned support = count_supporters(&reports[i], reports, count);
 
-        if (!report_counts(&reports[i], reports, count, now_ms) || reports[i].epoch != epoch)
+        if (!report_counts_for_epoch(&reports[i], reports, count, now_ms) ||
+            reports[i].epoch != epoch)
             continue;
         if (reports[i].failing_over) {
             failing_over = true;
@@ -83,9 +86,9 @@ struct sentinel_choice sentinel_choose(const struct sentinel_report *reports, un
             max_support = support;
         }
     }
-    if (max_support >= sentinel_majority(count))
+    if (max_support >= sentinel_votes_needed(count))
         choice.verdict = SENTINELS_AGREE;
-    else if (choice.answered < sentinel_majority(count))
+    else if (choice.answered < sentinel_votes_needed(count))
         choice.verdict = SENTINELS_TOO_FEW;
     else
         choice.verdict = failing_over ? SENTINELS_FAIL_OVER : SENTINELS_DISAGREE;

@@ -68,7 +68,7 @@ struct sentinel_choice {
 };
 
 /* Returns how many of `count` listed Sentinels are needed. */
-unsigned sentinel_majority(unsigned count);
+unsigned sentinel_votes_needed(unsigned count);
 
 /* Chooses among the reports of all `count` listed Sentinels. */
 struct sentinel_choice sentinel_choose(const struct sentinel_report *reports, unsigned count,

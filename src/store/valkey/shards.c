@@ -58,7 +58,7 @@ static void report_key_per_primary(struct shards *shards, struct listing *listin
     listing->is_shard = left > 0;
 }
 
-bool valkey_shards_wanted(const struct valkey_lock *lock) {
+bool valkey_listing_needs_shards(const struct valkey_lock *lock) {
     const struct listing *listing = lock->request.listing;
 
     return lock->request.kind == REQ_LIST && listing->shard && !lock->inflight.shards_asked &&

@@ -36,7 +36,7 @@ static bool is_renew_or_reset(const struct request *request) {
 /* Returns true if STAGE_ARMED is needed: the request is about to check or change the lease with
  * only the key NAME, and the grant may be armed. Only the process that acquired the lock knows for
  * sure whether it is. */
-static bool may_be_armed(const struct valkey_lock *lock) {
+static bool needs_failure_pause_stage(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
     bool has_acquired = request->id && strcmp(request->id, lock->own.id) == 0;
     bool checks = request->kind == REQ_PEEK && request->token && !request->waiters;
@@ -48,7 +48,7 @@ static bool may_be_armed(const struct valkey_lock *lock) {
 
 /* Returns true if STAGE_PROBE is needed. Only a preempting acquire that is not queued yet can stop
  * a holder. A probe stays valid until the request backs off or reconnects. */
-static bool needs_probe(const struct valkey_lock *lock) {
+static bool needs_replica_probe(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
     const struct stages *stages = &lock->inflight.stages;
 
@@ -64,17 +64,17 @@ void valkey_stage_choose(struct valkey_lock *lock) {
     if (inflight->purpose != PURPOSE_REQUEST)
         return;
     if (!is_renew_or_reset(&lock->request))
-        inflight->stages.at = needs_probe(lock) ? STAGE_PROBE : STAGE_WHOLE;
+        inflight->stages.at = needs_replica_probe(lock) ? STAGE_PROBE : STAGE_WHOLE;
     else if (inflight->stages.at == STAGE_WHOLE && inflight->no_table && *lock->group.marker &&
              !inflight->retry.asking)
         inflight->stages.at = STAGE_SHARES;
-    if (inflight->stages.at == STAGE_WHOLE && may_be_armed(lock))
+    if (inflight->stages.at == STAGE_WHOLE && needs_failure_pause_stage(lock))
         inflight->stages.at = STAGE_ARMED;
     if (inflight->stages.at != STAGE_WHOLE)
         inflight->purpose = PURPOSE_STAGE;
 }
 
-bool valkey_stage_meets_group(const struct valkey_lock *lock) {
+bool valkey_stage_found_shared_lock(const struct valkey_lock *lock) {
     return is_renew_or_reset(&lock->request) && lock->inflight.stages.at == STAGE_WHOLE &&
            lock->inflight.keys == 1 && *lock->group.marker;
 }
@@ -149,7 +149,7 @@ bool valkey_stage_advance(struct valkey_lock *lock, struct store_event *out) {
     bool is_unarmed =
         inflight->stages.at == STAGE_ARMED && out->outcome == LOST && !*out->answer.holder;
 
-    if (out->outcome == LOST && valkey_stage_meets_group(lock))
+    if (out->outcome == LOST && valkey_stage_found_shared_lock(lock))
         inflight->stages.at = STAGE_SHARES;
     else if ((out->outcome != DONE && !is_unarmed) || !advance_stage(lock, &out->answer))
         return false;
