@@ -12,10 +12,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Marks the token of a pause that will last for `ttl_ms`. `is_matched`: --match creates the pause.
- * `hold_ms`: how much of that time --hold-for would keep the lock anyway. */
+/* Encodes two options in the token of a pause that will last for `ttl_ms`. `is_matched`: the pause
+ * is created with --match. `hold_ms`: for how much of that time --hold-for would keep the lock
+ * anyway. */
 void pause_encode_options_in_token(char *token, bool is_matched, int64_t ttl_ms, int64_t hold_ms);
 
+/* Returns true if the pause with this token was created with --match. */
 bool pause_is_from_match_option(const char *token);
 
 /* Returns the remaining --hold-for time of a pause that has `ttl_ms` left; 0 if none remains. */

@@ -19,9 +19,9 @@ static struct peer *find_fullest_queue(struct ballot *b) {
     return best;
 }
 
-/* Returns true if the member has the foreign grant that the request names. Members may have that
- * grant under different fences. So if one has the fence that a break names, each member is sent the
- * break with its own fence. */
+/* Returns true if the member has the grant that the request names, and that grant bypassed the
+ * quorum protocol. Members may have that grant under different fences. So if one has the fence that
+ * a break names, each member is sent the break with its own fence. */
 static bool has_requested_grant(const struct ballot *b, const struct peer *peer) {
     return peer->state == PEER_REPLIED && peer->reply.foreign_key &&
            strcmp(peer->reply.token, b->token) == 0 &&
@@ -29,8 +29,10 @@ static bool has_requested_grant(const struct ballot *b, const struct peer *peer)
             peer->reply.fence == b->request.fence);
 }
 
-/* A listing continues only with the members that have replied to all its earlier steps. Other
- * requests go to members that have not replied, and, if `fenced`, to those with the token. */
+/* Returns true if the request is to be forwarded to this member. A listing continues only with the
+ * members that have replied to all its earlier batches. Other requests go to the members that have
+ * not replied yet. If some member has the requested grant (`fenced`), they also go to all members
+ * with its token. */
 static bool should_forward_to(const struct ballot *b, const struct peer *peer, bool fenced) {
     if (b->request.kind == REQ_LIST)
         return !b->request.listing->next || peer->state == PEER_REPLIED;
@@ -70,7 +72,9 @@ void forward_on_answer(struct ballot *b, unsigned member, const struct store_eve
     struct member_reply *reply = &b->peers[member].reply;
     bool yes = event->outcome == DONE;
 
-    /* If the member refused and had reported no foreign key, its key may be the register's own. */
+    /* After a refusal, the member's key may have been written by the quorum protocol itself. So
+     * count it as another client's key (`foreign_key`) only if the member's previous reply said
+     * so. */
     *reply = (struct member_reply){.yes = yes,
                                    .foreign_key = answer->holding && (yes || reply->foreign_key),
                                    .fenced = answer->fenced,
@@ -110,8 +114,9 @@ static void step_waiter_query(struct ballot *b, const struct round_summary *summ
         ballot_begin_read(b, now_ms);
 }
 
-/* A majority of replies is enough. For a listing, any majority includes every lock that a majority
- * has stored. After a release or a break, the token no longer has a majority. */
+/* Finishes a forwarded request once a majority has replied. That is enough for a listing, because
+ * any majority includes every lock that a majority has stored. It is enough for a release or a
+ * break, because the token then no longer has a majority. */
 void forward_step(struct ballot *b, int64_t now_ms) {
     enum request_kind kind = b->request.kind;
     bool ends = kind == REQ_RELEASE || kind == REQ_BREAK;

@@ -155,9 +155,9 @@ void value_set_began(struct value *value, int64_t began_ms) {
     set_field(value, "began", text);
 }
 
-/* Returns when the grant with `fence` began: from the field `name` if that has this fence, else
- * from the fence itself. The field may be from an earlier grant, because 0.3.0 does not update
- * it. */
+/* Returns when the grant with `fence` began. `name` is a field of the form FENCE,MS. If it has
+ * another fence, the time is derived from `fence`, which is a timestamp. The field may be left from
+ * an earlier grant, because vlock 0.3.0 does not update it. */
 static int64_t read_grant_start_ms(const struct value *value, const char *name, uint64_t fence) {
     char text[WORD_BYTES], *end = NULL;
     bool is_its = strtoull(get_field(value->fields, name, text), &end, 10) == fence && *end == ',';
@@ -267,7 +267,7 @@ static void set_time(struct value *value, const char *name, int64_t time) {
 }
 
 /* Stores the schedule of a success. If its --once text does not fit, omits the text, so that the
- * success looks like one written by 0.3.0. */
+ * success looks like one written by vlock 0.3.0. */
 static void set_schedule_fields(struct value *value, const struct success *success) {
     char when[WORD_BYTES];
 
@@ -315,7 +315,9 @@ static void add_success(struct value *value, const struct job *job, int64_t sinc
     set_schedule_fields(value, &success);
 }
 
-/* Returns the field `ranas` for the result of the grant; "" for a run that has ended by itself. */
+/* Formats the field `ranas`, which says that the result was recorded before the command started
+ * (--overlap), or which kind of command had acquired a broken grant. Returns "" for a run that has
+ * ended normally. */
 static const char *format_result_kind_field(const struct value *value, const struct run_end *end,
                                             const char *by, char text[WORD_BYTES]) {
     char tag[EVENT_TAG_DIGITS + 1];

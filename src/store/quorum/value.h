@@ -31,8 +31,8 @@ enum { FIELDS_BYTES = 3072 };
 struct grant {
     char id[REQUEST_ID_BYTES + 1]; /* the id of its acquire; empty: the grant has ended */
     uint64_t fence;                /* 0: the lock was never granted */
-    /* identifies the lease; changes with each extend and reset. No write with the same number
-     * shortens the lease */
+    /* A number that identifies the current lease, and changes with each extend and reset. A write
+     * with an unchanged number never shortens the lease. */
     uint64_t lease;
 };
 
@@ -49,7 +49,8 @@ enum loss {
     LOSS_RELEASED = 'r' /* by another process that has the token */
 };
 
-/* Returns true if both are the same grant, or both have ended under the same fence. */
+/* Returns true if both are the same grant, or both have ended under the same fence. The lease
+ * numbers may differ. */
 bool same_id_and_fence(const struct grant *a, const struct grant *b);
 
 void value_copy(struct value *to, const struct value *from);
@@ -78,13 +79,15 @@ void value_end_grant(struct value *value, enum loss loss);
  * it. */
 enum loss value_find_loss(const struct value *value, uint64_t fence);
 
-/* Returns true if the bounded list `lost` reaches back far enough to include this fence. */
+/* The value lists only the most recent lost grants. Returns true if that list reaches back to this
+ * fence, so that a grant which is missing from the list was not lost. */
 bool value_loss_list_covers_fence(const struct value *value, uint64_t fence);
 
 /* Records the id of an extend or a reset. Returns false if the value lists it already. */
 bool value_record_lease_change(struct value *value, uint64_t change);
 
-/* Returns true if the bounded list `changes` still has every change after the first `since`. */
+/* The value lists only the most recent extends and resets. Returns true if that list still has all
+ * of them except the first `since`. */
 bool value_lists_changes_since(const struct value *value, uint64_t since);
 
 /* Ends a grant that was never confirmed to its client, and takes it out of the grant count. */
@@ -116,8 +119,9 @@ int64_t value_due_in_ms(const struct value *value, int64_t now_ms);
 void value_fill_past_runs(const struct value *value, const struct job *job, int64_t turned_away_ms,
                           int64_t now_ms);
 
-/* Completes *out. The caller has filled in what the members store outside the register: skips, and
- * runs that --once held back. `runs`: the grant still has a lease. */
+/* Fills in the lock's last result and successes from the value. The caller must already have filled
+ * in the skipped runs, which the members store separately. `runs` is true if the grant's lease is
+ * still running. */
 void value_fill_history(const struct value *value, bool runs, struct last_result *out);
 
 /* Expands a stored holder name into the token form that stores return ("Names" in store.h). */

@@ -159,10 +159,11 @@ static bool needs_holder_token(const struct request *request) {
     return kind == REQ_RENEW || kind == REQ_RELEASE || kind == REQ_EXTEND || kind == REQ_RESET;
 }
 
-/* Returns true if a waiter may send its acquire to a probable but unverified primary. Only a waiter
- * can tell that primary that it has lost the holder. It must do so before the Sentinels verify the
- * primary, or it would race with all newer clients. The answer is not used. After a grant, there is
- * nothing left to report. */
+/* Returns true if a waiter may send its acquire to a server that is probably the primary, but not
+ * verified yet. Only a waiter can tell a restarted primary that the lock had a holder. It must do
+ * so before the Sentinels verify that primary, or newer clients could get the lock first. The
+ * server's answer is not used. Once the server has granted the lock, there is nothing left to tell
+ * it. */
 static bool may_report_lost_holder(const struct valkey_lock *lock) {
     return lock->node->on.proof.likely && lock->request.kind == REQ_ACQUIRE &&
            lock->request.waits && *lock->wait.ticket && lock->inflight.undo != REQ_RELEASE;
@@ -205,7 +206,8 @@ bool valkey_identity_rejects_reply(const struct valkey_lock *lock, bool yes) {
         return !v->route.sentinel; /* in a cluster, another node may have the acquire */
     if (!needs_holder_token(&lock->request))
         return true; /* any server could have given this answer */
-    /* A reclaim gave this server the token, so its YES must not extend the lease. */
+    /* This unverified server knows the token only because we have reclaimed the lock there, so its
+     * YES must not extend the lease. */
     if (yes && lock->own.is_unproven)
         return lock->inflight.purpose != PURPOSE_RECLAIM && lock->request.kind != REQ_RELEASE;
     if (yes)

@@ -38,7 +38,7 @@ struct sentinel_report {
     bool down;         /* it marks `primary` as down */
     bool doubts;       /* it cannot reach `primary` just now, or is replacing it */
     struct endpoint primary;
-    bool tells_run;               /* its answer has the field for `run` */
+    bool tells_run;               /* its answer has a field for the run id, even if empty */
     char run[SENTINEL_RUN_BYTES]; /* the run id of `primary`; empty: it has not learnt one yet */
     char followed[SENTINEL_RUN_BYTES]; /* while `run` is empty: the replication id of a replica
                                           whose link to `primary` is up; empty: none is known */
@@ -67,7 +67,8 @@ struct sentinel_choice {
     int newest; /* which report names the newest primary, even without a majority; -1: none does */
 };
 
-/* Returns how many of `count` listed Sentinels are needed. */
+/* Returns how many of `count` listed Sentinels must agree on the primary: more than half, except
+ * that one of two is enough. */
 unsigned sentinel_votes_needed(unsigned count);
 
 /* Chooses among the reports of all `count` listed Sentinels. */

@@ -14,9 +14,9 @@
  * three expiries to the lease's end time, unless the expiry of NAME matches already. So the end
  * time is written first, and NAME last.
  *
- * An armed grant (struct armed_pause) during a slot migration. Its lease is stored in the fence
- * hash, and NAME outlasts the lease by the length of the pause. So one stage precedes a script that
- * declares only NAME:
+ * A grant with --pause-unless-done (struct armed_pause) during a slot migration. Its lease is
+ * stored in the fence hash, and NAME outlasts the lease by the length of the pause. So one stage
+ * precedes a script that declares only NAME:
  *
  *     STAGE_ARMED     checks or extends the lease in the hash, and returns the pause's length
  *
@@ -34,8 +34,8 @@ static bool is_renew_or_reset(const struct request *request) {
 }
 
 /* Returns true if STAGE_ARMED is needed: the request is about to check or change the lease with
- * only the key NAME, and the grant may be armed. Only the process that acquired the lock knows for
- * sure whether it is. */
+ * only the key NAME, and the grant may have a --pause-unless-done pause. Only the process that
+ * acquired the lock knows for sure whether it has one. */
 static bool needs_failure_pause_stage(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
     bool has_acquired = request->id && strcmp(request->id, lock->own.id) == 0;
@@ -46,8 +46,9 @@ static bool needs_failure_pause_stage(const struct valkey_lock *lock) {
            (!has_acquired || lock->own.unless);
 }
 
-/* Returns true if STAGE_PROBE is needed. Only a preempting acquire that is not queued yet can stop
- * a holder. A probe stays valid until the request backs off or reconnects. */
+/* Returns true if an acquire with --preempt must first check that enough replicas respond
+ * (STAGE_PROBE). Only an acquire that is not queued yet can stop a holder. The check stays valid
+ * until the request backs off or reconnects. */
 static bool needs_replica_probe(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
     const struct stages *stages = &lock->inflight.stages;
