@@ -218,7 +218,7 @@ static void record_suppressed_signal(struct guard *guard, const struct signal_re
 
 /* ---- for the loop of GUARD ---- */
 
-bool guard_is_from_front(const struct guard *guard, const struct signalfd_siginfo *info) {
+bool guard_is_sent_by_main_process(const struct guard *guard, const struct signalfd_siginfo *info) {
     return info->ssi_pid == (uint32_t)guard->front;
 }
 
@@ -228,7 +228,7 @@ void guard_record_signal(struct guard *guard, const struct signalfd_siginfo *inf
 
     /* For later signals, the main process (FRONT) wakes the supervisor (GUARD) again. */
     guard->handle_up_to = guard->shared->front_signals.put;
-    if (signo == GUARD_WAKE || signo >= SIGNALS || guard_is_from_front(guard, info))
+    if (signo == GUARD_WAKE || signo >= SIGNALS || guard_is_sent_by_main_process(guard, info))
         return;
     if (decrement_sender_count(&guard->evidence->suppressed[signo], sender))
         guard->late_signals |= (uint64_t)1 << signo;
