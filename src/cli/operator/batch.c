@@ -48,7 +48,7 @@ enum outcome batch_open(struct batch *b, const struct options *options,
         return error_set(why, FAILED, EXIT_USAGE, "bad --match: use 1 to %d bytes, or '*' for all",
                          NAME_MAX_BYTES);
     for (unsigned i = 0; i < options->operand_count; i++) {
-        const char *name = options->operands[i], *kind = name_looks_like_several(name, true);
+        const char *name = options->operands[i], *kind = classify_multi_lock_name(name, true);
 
         if (settings_check_name(name, EXIT_USAGE, why) != DONE)
             return FAILED;
