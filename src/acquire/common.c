@@ -14,7 +14,7 @@ enum outcome acquisition_refuse(struct acquisition *acq, enum acquire_refusal ki
 }
 
 enum outcome acquisition_record_refusal(struct acquisition *acq, enum acquire_refusal kind) {
-    holder_count_down(&acq->holder);
+    holder_subtract_elapsed_time(&acq->holder);
     return acquisition_refuse(acq, inherited_find_holder(acq->lock->name, acq->holder.holder)
                                        ? REFUSAL_DEADLOCK
                                        : kind);

@@ -22,7 +22,7 @@ static int64_t release_others_if_paused(struct acquisition *acq) {
         return CLOCK_NEVER;
     if (acq->is_paused && !set_has_state(&acq->set, MEMBER_RELEASING)) {
         message_event(acq->plan.messages, "releasing the other locks until the pause has ended");
-        last_result_keep(result);
+        last_result_set_no_run(result);
         set_release(&acq->set, 0, connect_deadline_ms(acq->plan.connect));
         *result = (struct run_end){.outcome = NULL};
     }

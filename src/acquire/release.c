@@ -11,7 +11,8 @@
  * release gets the full timeouts. */
 static int64_t release_deadline_ms(const struct acquisition *acq) {
     const struct lock_terms *terms = &acq->plan.terms;
-    bool is_bound = set_next_wanted(&acq->set) && terms->ttl_ms != TTL_NONE && !terms->first_ttl_ms;
+    bool is_bound =
+        set_next_lock_to_acquire(&acq->set) && terms->ttl_ms != TTL_NONE && !terms->first_ttl_ms;
 
     return deadline_for_undo(is_bound ? acq->deadline_ms : 0, acq->plan.connect);
 }
@@ -26,7 +27,8 @@ enum outcome acquisition_release(struct acquisition *acq, enum outcome outcome,
     if (!set_has_state(set, MEMBER_HELD) && !set_has_state(set, MEMBER_STOPPED) &&
         !set_has_state(set, MEMBER_RELEASING))
         return outcome;
-    if (!(set_next_wanted(set) && set_end_not_started(set, &acq->plan.job.result)) &&
+    if (!(set_next_lock_to_acquire(set) &&
+          set_omit_result_of_unstarted_run(set, &acq->plan.job.result)) &&
         acq->plan.program) {
         int status = outcome == STOPPED ? interrupt_status(&acq->interrupt, acq->plan.loop)
                      : outcome == HELD  ? EXIT_BUSY
@@ -44,7 +46,7 @@ enum outcome acquisition_release(struct acquisition *acq, enum outcome outcome,
         struct error before = acq->result.release_error;
 
         if (released == DONE || released == LOST || /* LOST: the lock is no longer ours */
-            set_repeats_failure(set, member))
+            set_slot_failed_like_previous(set, member))
             continue;
         error_set(&acq->result.release_error, outcome, before.status,
                   "%s; and %s could not be released: %s", before.text,
@@ -82,7 +84,7 @@ enum outcome acquisition_release_for_retry(struct acquisition *acq, struct error
 enum outcome acquisition_release_unused(struct acquisition *acq, struct error *why) {
     enum outcome outcome;
 
-    last_result_keep(&acq->plan.job.result);
+    last_result_set_no_run(&acq->plan.job.result);
     outcome = acquisition_release_for_retry(acq, why);
     acq->plan.job.result = (struct run_end){.outcome = NULL};
     return outcome;

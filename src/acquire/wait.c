@@ -81,8 +81,8 @@ int64_t acquisition_record_holder(struct acquisition *acq, const struct answer *
     warn_if_ancestor_holds(acq, answer->holder);
     if (!acq->first_position && answer->queue.place >= 0)
         acq->first_position = (unsigned)answer->queue.place + 1;
-    set_watch(&acq->set);
-    poll_ms = clock_earlier(progress_on_held(progress, answer), paused_update_from_answer(acq));
+    set_watch_for_loss(&acq->set);
+    poll_ms = clock_earlier(progress_show_holder(progress, answer), paused_update_from_answer(acq));
     if (!had_printed && progress->has_printed && acquisition_advise_nested(acq, advice)) {
         live_line_erase(&progress->live);
         message_progress(progress->messages, "%s", advice);

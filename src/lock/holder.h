@@ -116,7 +116,7 @@ const char *holder_display_token(const struct answer *answer);
 
 /* Brings an answer that was given earlier up to date: subtracts the time since then from what was
  * left of the lease and of the grace period. */
-void holder_count_down(struct answer *answer);
+void holder_subtract_elapsed_time(struct answer *answer);
 
 /* Returns a compact copy of `answer`, which the caller frees; NULL if out of memory. */
 struct packed *holder_pack(const struct answer *answer);

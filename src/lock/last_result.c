@@ -31,7 +31,7 @@ void last_result_set_end(struct run_end *end, const char *outcome, int status) {
                             .ending = classify_ending(outcome, status)};
 }
 
-void last_result_keep(struct run_end *end) {
+void last_result_set_no_run(struct run_end *end) {
     last_result_set_end(end, "busy", -1);
 }
 
@@ -63,7 +63,7 @@ int64_t last_result_skip_until_ms(const struct last_result *history) {
                            : history->once_until_ms;
 }
 
-bool last_result_is_uncounted(const struct last_result *history) {
+bool last_result_is_due_despite_success(const struct last_result *history) {
     return history->due_ms && history->success_ms >= history->due_ms &&
            history->success_ms > history->once_ms;
 }
@@ -193,7 +193,7 @@ static void print_once_option_state(const struct line_printer *t,
     format_relative_time(when, t, history->due_ms);
     if (history->due_ms)
         print_line(t, "due", "%s", when);
-    if (last_result_is_uncounted(history))
+    if (last_result_is_due_despite_success(history))
         print_line(t, "not counted", "the last success, because that run had no --once");
     holder_format_past(when, history->held_back_ms, t->zone);
     if (history->held_back_ms)

@@ -16,7 +16,7 @@ enum { LAST_RESULT_END_BYTES = RUN_OUTCOME_BYTES + 24 };
 void last_result_set_end(struct run_end *end, const char *outcome, int status);
 
 /* Sets *end for a release that records no run: the store keeps the lock's last result. */
-void last_result_keep(struct run_end *end);
+void last_result_set_no_run(struct run_end *end);
 
 /* Returns true if the run has ended by itself, with the status 0. */
 bool last_result_is_success(const struct run_result *run);
@@ -33,7 +33,7 @@ int64_t last_result_skip_until_ms(const struct last_result *history);
 
 /* Returns true if a run without --once has succeeded since the job became due. That run may have
  * been other work under the same lock, so the job is still due. */
-bool last_result_is_uncounted(const struct last_result *history);
+bool last_result_is_due_despite_success(const struct last_result *history);
 
 /* Returns true if the holder whose lease expired (history->died) seems to have taken the lock only
  * to keep a job from running, and not to run it. Such a holder may have let the lease expire on

@@ -21,7 +21,7 @@ enum outcome pause_make_token(char token[TOKEN_MAX_BYTES + 1], enum pause_cause 
     return token_make(token, cause, note_sanitize(note, text), why);
 }
 
-size_t pause_reason_room(void) {
+size_t pause_max_reason_bytes(void) {
     char user[USERNAME_BYTES];
 
     user_name(user, sizeof user);

@@ -38,7 +38,7 @@ enum outcome pause_make_token(char token[TOKEN_MAX_BYTES + 1], enum pause_cause 
                               const char *reason, struct error *why);
 
 /* Returns how many bytes of a reason fit. */
-size_t pause_reason_room(void);
+size_t pause_max_reason_bytes(void);
 
 /* For --pause-unless-done: makes the token of the pause that begins if the holder, whose token is
  * `of`, never reports how its job ended. Fails as pause_make_token() does. */

@@ -34,7 +34,7 @@ void set_withdraw_again(struct lock_set *set) {
 
         if (set_is_spare(set, &set->all[i]) && lock->fsm.state == FSM_WITHDRAWN &&
             lock_end_is_unconfirmed(lock))
-            lock_retry_end(lock, 0);
+            lock_resend_release_or_withdrawal(lock, 0);
     }
 }
 
@@ -46,18 +46,18 @@ unsigned set_count_names(const struct lock_set *set) {
     return is_semaphore_slots(set) ? 1 : set->count;
 }
 
-bool set_member_reports(const struct lock_set *set, const struct set_member *member) {
+bool set_member_prints_messages(const struct lock_set *set, const struct set_member *member) {
     return !is_semaphore_slots(set) || member == set_lead_member(set);
 }
 
-bool set_repeats_failure(const struct lock_set *set, const struct set_member *member) {
+bool set_slot_failed_like_previous(const struct lock_set *set, const struct set_member *member) {
     enum outcome outcome = member->released.outcome;
 
     return is_semaphore_slots(set) && member != set->members && outcome != DONE &&
            outcome != LOST && outcome == member[-1].released.outcome;
 }
 
-struct lock *set_next_wanted(const struct lock_set *set) {
+struct lock *set_next_lock_to_acquire(const struct lock_set *set) {
     struct lock *next = NULL;
 
     for (unsigned i = 0; i < set->count; i++) {
@@ -164,7 +164,7 @@ bool set_has_state(const struct lock_set *set, enum member_state state) {
     return false;
 }
 
-const struct lock *set_first_to_end(const struct lock_set *set) {
+const struct lock *set_first_lock_to_expire(const struct lock_set *set) {
     const struct set_member *first = set->members;
 
     for (unsigned i = 1; i < set->count; i++) {
@@ -194,10 +194,10 @@ bool set_is_renewing(const struct lock_set *set) {
     return false;
 }
 
-void set_watch(struct lock_set *set) {
+void set_watch_for_loss(struct lock_set *set) {
     for (unsigned i = 0; i < set->count; i++)
         if (set->members[i].state == MEMBER_HELD)
-            lock_watch(&set->members[i].lock);
+            lock_watch_for_loss(&set->members[i].lock);
 }
 
 void set_renew_now(struct lock_set *set) {
@@ -206,17 +206,18 @@ void set_renew_now(struct lock_set *set) {
             lock_renew_by(&set->members[i].lock, 0);
 }
 
-void set_end_lost(const struct lock_set *set, struct run_end *end, int64_t *hold_until) {
+void set_adjust_result_after_loss(const struct lock_set *set, struct run_end *end,
+                                  int64_t *hold_until) {
     if (!is_semaphore_slots(set))
         return;
     *hold_until = 0;
     if (set_has_state(set, MEMBER_STOPPED) || set_has_state(set, MEMBER_FREE))
-        last_result_keep(end);
+        last_result_set_no_run(end);
 }
 
-bool set_end_not_started(const struct lock_set *set, struct run_end *end) {
+bool set_omit_result_of_unstarted_run(const struct lock_set *set, struct run_end *end) {
     if (is_semaphore_slots(set))
-        last_result_keep(end);
+        last_result_set_no_run(end);
     return is_semaphore_slots(set);
 }
 

@@ -73,11 +73,11 @@ unsigned set_count_names(const struct lock_set *set);
 
 /* Returns true if this member prints the messages about its lock. Of the slots of --take, only the
  * lead member does, to avoid duplicates. */
-bool set_member_reports(const struct lock_set *set, const struct set_member *member);
+bool set_member_prints_messages(const struct lock_set *set, const struct set_member *member);
 
 /* Returns true if the release of a slot has failed with the same outcome as that of the previous
  * slot, so that it needs no message of its own. */
-bool set_repeats_failure(const struct lock_set *set, const struct set_member *member);
+bool set_slot_failed_like_previous(const struct lock_set *set, const struct set_member *member);
 
 /* Returns the member that represents the run: the first, or with --take the one with the highest
  * fence. */
@@ -94,7 +94,7 @@ const char *set_format_pool_slots(const struct lock_set *set, char text[SET_SLOT
 const char *set_format_slot_list(const unsigned *slots, unsigned count, char text[SET_SLOTS_BYTES]);
 
 /* Returns the lock that must be acquired next; NULL if all are HELD. */
-struct lock *set_next_wanted(const struct lock_set *set);
+struct lock *set_next_lock_to_acquire(const struct lock_set *set);
 
 /* Returns the lock that --once is for. */
 struct set_member *set_job_member(const struct lock_set *set);
@@ -106,7 +106,7 @@ void set_on_event(struct lock_set *set, const struct lock_event *event);
 bool set_has_state(const struct lock_set *set, enum member_state state);
 
 /* Returns the lock whose lease ends first, of those that are HELD if there are any. */
-const struct lock *set_first_to_end(const struct lock_set *set);
+const struct lock *set_first_lock_to_expire(const struct lock_set *set);
 
 /* Returns when the next renewal of a lock that is HELD is due; CLOCK_NEVER. */
 int64_t set_renews_at_ms(const struct lock_set *set);
@@ -114,19 +114,20 @@ int64_t set_renews_at_ms(const struct lock_set *set);
 /* Returns true while a renewal is under way. */
 bool set_is_renewing(const struct lock_set *set);
 
-/* For each lock that is HELD, set_watch() calls lock_watch(), and set_renew_now() renews the lease
- * at once. */
-void set_watch(struct lock_set *set);
+/* For each lock that is HELD, set_watch_for_loss() calls lock_watch_for_loss(), and set_renew_now()
+ * renews the lease at once. */
+void set_watch_for_loss(struct lock_set *set);
 void set_renew_now(struct lock_set *set);
 
 /* Call it if a run has lost a grant, before it releases the others. With --take the other slots are
  * useless then, so this clears *hold_until. If a stop or a break has already recorded the result,
  * it sets *end to keep that result. */
-void set_end_lost(const struct lock_set *set, struct run_end *end, int64_t *hold_until);
+void set_adjust_result_after_loss(const struct lock_set *set, struct run_end *end,
+                                  int64_t *hold_until);
 
 /* Call it if a run ends before it had all its grants, or before its command began. With --take that
  * does not count as a run: sets *end to keep the store's last result, and returns true. */
-bool set_end_not_started(const struct lock_set *set, struct run_end *end);
+bool set_omit_result_of_unstarted_run(const struct lock_set *set, struct run_end *end);
 
 /* After the releases: returns true if one of them has recorded the run's result, or may have. */
 bool set_has_result(const struct lock_set *set);

@@ -39,7 +39,7 @@ void handle_count_unreleased(struct session *s, const struct handle *h) {
 
 void handle_retry_release(struct session *s, struct handle *h) {
     timers_set(&s->timers, &h->timer, CLOCK_NEVER);
-    lock_retry_end(&h->lock, session_reply_deadline_ms(s));
+    lock_resend_release_or_withdrawal(&h->lock, session_reply_deadline_ms(s));
 }
 
 /* Finishes a release or withdrawal, and makes the handle IDLE. If the store did not confirm it

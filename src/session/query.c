@@ -186,7 +186,7 @@ static bool answer_busy_on_timeout(struct session *s, struct query *query) {
     if (task->verb != VERB_WAIT || !task->last_holder ||
         !fsm_wait_ends_busy(task->deadline_ms, query->held_ms, clock_now_ms()))
         return false;
-    holder_count_down(holder_unpack(task->last_holder, &seen));
+    holder_subtract_elapsed_time(holder_unpack(task->last_holder, &seen));
     answer_query(s, query, EXIT_BUSY, "busy", &seen);
     return true;
 }

@@ -180,7 +180,7 @@ void session_run_timers(struct session *s) {
         } else if (h->state == HANDLE_ABANDONED) {
             handle_retry_release(s, h);
         } else {
-            lock_watch(&h->lock);
+            lock_watch_for_loss(&h->lock);
         }
         if (clock_now_ms() >= s->slice_ends_ms)
             return;

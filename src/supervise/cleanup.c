@@ -270,9 +270,9 @@ static const struct lock *decide_result_and_release(const struct cleanup *cleanu
         last_result_set_end(recorded, "lost", EXIT_NOT_OWNED);
     end = *recorded;
     if (lost)
-        set_end_lost(cleanup->locks, recorded, &hold_until);
+        set_adjust_result_after_loss(cleanup->locks, recorded, &hold_until);
     if (!state->running && !state->tree_gone)
-        set_end_not_started(cleanup->locks, recorded);
+        set_omit_result_of_unstarted_run(cleanup->locks, recorded);
     release_locks(cleanup, state, hold_until);
     *recorded = end;
     return lost;

@@ -42,7 +42,7 @@ static void hear(const struct lock_event *event, struct counts *counts) {
     switch (event->news) {
     case LOCK_ACQUIRED:
         counts->held++;
-        lock_watch(lock);
+        lock_watch_for_loss(lock);
         return;
     case LOCK_RENEWED:
         counts->renewed++;

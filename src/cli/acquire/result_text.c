@@ -37,7 +37,7 @@ static void describe_holder(const struct acquisition *acq, const struct context 
     bool has_share =
         holder_is_group(&acq->holder) && strcmp(acq->holder.holder, acq->lock->token) == 0;
     char holder[HOLDER_BYTES], advice[ADVICE_TEXT_BYTES];
-    bool is_covered = lock_is_covered(acq->lock, &acq->holder);
+    bool is_covered = lock_grant_is_exclusive_enough(acq->lock, &acq->holder);
     bool wants_second =
         reason && wants_slot(acq->lock) && is_covered && acq->plan.kind != SET_SLOTS;
 
@@ -127,7 +127,7 @@ static enum outcome append_busy_advice(const struct acquisition *acq, const stru
     if (holder_grace_blocks(&acq->holder, acq->lock->limit) && !acq->holder.grace.is_of_start)
         return error_set(why, HELD, EXIT_BUSY, "%s: if that holder has ended, see 'vlock break'",
                          before.text);
-    if (acquisition_advise_owned(acq, advice) &&
+    if (acquisition_advise_using_held_lock(acq, advice) &&
         (plan_wait_ms(ctx) || strcmp(acq->holder.holder, acq->lock->token) == 0))
         return error_set(why, HELD, EXIT_BUSY, "%s; %s", before.text, advice);
     context_explain_held(ctx, plan_wait_ms(ctx), &acq->holder, before.text, why);

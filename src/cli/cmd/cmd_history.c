@@ -22,7 +22,7 @@ static enum outcome show_history(struct context *ctx, struct error *why) {
     timeline_build(&timeline, &events, &history, &answer);
     if (events.damaged)
         message_warning(&ctx->messages, "a part of the history is damaged, and is left out");
-    if (report_is_unseen(&answer, &history) && !timeline.count)
+    if (report_lock_is_unknown(&answer, &history) && !timeline.count)
         message_note(&ctx->messages,
                      "%s has never seen this lock, or not for a month: check the name, the store "
                      "and the prefix",

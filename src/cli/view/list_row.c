@@ -266,7 +266,7 @@ static void fill_runs_row(struct row *row, const struct answer *answer,
         !(answer->stopping && history.has_run && history.last.fence == answer->fence))
         show_current_holder(row, answer, &history);
     add_stopping_remark(row, answer, lock->stopping);
-    if (late && last_result_is_uncounted(&history))
+    if (late && last_result_is_due_despite_success(&history))
         append_remark(row, "(a run without --once does not count)");
     if (store_omits_history(answer))
         set_cells_unknown(row, HOST, SKIPS);

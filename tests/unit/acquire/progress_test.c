@@ -18,7 +18,7 @@ static int64_t next_s(int64_t waited_s) {
     progress_begin(&progress, &messages, "local:");
     progress.began_ms -= waited_s * 1000;
     progress.next_line_ms = clock_now_ms();
-    progress_on_held(&progress, &answer);
+    progress_show_holder(&progress, &answer);
     return (progress.next_line_ms - progress.began_ms) / 1000;
 }
 

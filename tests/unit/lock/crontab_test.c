@@ -150,7 +150,7 @@ static bool start(const struct try *try, const struct when *when) {
     struct past_runs past = {.began_ms = now_ms, .turned_away_ms = name->turned_away_ms};
     bool warns;
 
-    job.period = ticks_period(when, wall_ms);
+    job.period = ticks_period_for_start_time(when, wall_ms);
     job.once_ms = when->duration_ms + job.period.ends_ms - job.period.begins_ms;
     if (job.period.begins_ms > wall_ms)
         now_ms += job.period.begins_ms - wall_ms;
@@ -162,10 +162,11 @@ static bool start(const struct try *try, const struct when *when) {
     past.success = name->success;
     if (job.once_ms && success_blocks_run(&name->success, &job, now_ms)) {
         name->turned_away_ms = now_ms;
-        return ticks_clash(when, line->once, &past.success, true) ||
+        return ticks_last_success_has_other_schedule(when, line->once, &past.success, true) ||
                ticks_lost_after_ms(&past, past.success.began_ms, when_interval_ms(when, wall_ms));
     }
-    warns = line->once && ticks_clash(when, line->once, &past.success, false);
+    warns =
+        line->once && ticks_last_success_has_other_schedule(when, line->once, &past.success, false);
     if (now_ms >= name->held_until_ms) {
         run(try, &job, name, now_ms);
         name->has_warned = warns;

@@ -22,12 +22,12 @@ int main(void) {
             of[i]->lock.fsm.lease.ends_ms = 1000 + i;
         }
         for (unsigned i = 0; i < LOCKS; i++) {
-            by_key = by_key && set_next_wanted(&set) == &of[i]->lock;
+            by_key = by_key && set_next_lock_to_acquire(&set) == &of[i]->lock;
             of[i]->state = MEMBER_HELD;
         }
-        earliest = earliest && set_first_to_end(&set) == &of[0]->lock;
+        earliest = earliest && set_first_lock_to_expire(&set) == &of[0]->lock;
         of[0]->state = MEMBER_FREE;
-        only_held = only_held && set_first_to_end(&set) == &of[1]->lock;
+        only_held = only_held && set_first_lock_to_expire(&set) == &of[1]->lock;
     }
     check(by_key, "locks are acquired in the order of their keys, however they are named");
     check(earliest, "the lease that ends first counts for the whole set");
