@@ -25,7 +25,7 @@ enum outcome acquisition_release_for_retry(struct acquisition *acq, struct error
 
 /* Like acquisition_release_for_retry(), but has the store keep the lock's last recorded result,
  * because no command has run. */
-enum outcome acquisition_release_unused(struct acquisition *acq, struct error *why);
+enum outcome acquisition_release_without_result(struct acquisition *acq, struct error *why);
 
 /* ---- callers.c ---- */
 
@@ -37,7 +37,7 @@ enum outcome acquisition_refuse_if_enclosing_holds(struct acquisition *acq, stru
 
 /* Handles a new answer in acq->holder, which may show that the lock is paused. Returns when to poll
  * the lock again. */
-int64_t paused_update_from_answer(struct acquisition *acq);
+int64_t paused_track_pause_and_get_poll_time(struct acquisition *acq);
 
 /* Checks, after acq->lock has been acquired, whether the --once job still needs to run. Returns
  * HELD (skip the job) if another run has completed the job since we first found the lock paused by
@@ -47,7 +47,7 @@ enum outcome paused_refuse_if_job_done(struct acquisition *acq);
 /* Handles the LOCK_RELEASED event of a lock that we released while waiting for a paused one. If the
  * store has not confirmed the release, marks the lock as held, so that the release is repeated. If
  * `vlock stop` revoked the lock first, changes the event to LOCK_LOST. */
-void paused_check_release_succeeded(struct lock_event *event);
+void paused_handle_release_of_other_lock(struct lock_event *event);
 
 /* ---- wait.c ---- */
 

@@ -50,7 +50,7 @@ static int64_t advance_period_if_paused(struct acquisition *acq) {
     return clock_now_ms() + period.ends_ms - wall_ms + 1;
 }
 
-int64_t paused_update_from_answer(struct acquisition *acq) {
+int64_t paused_track_pause_and_get_poll_time(struct acquisition *acq) {
     acq->is_paused = answer_has_pause(&acq->holder);
     if (acq->is_paused && !acq->paused_ms)
         acq->paused_ms = acq->holder.asked_ms;
@@ -80,7 +80,7 @@ enum outcome paused_refuse_if_job_done(struct acquisition *acq) {
     return acquisition_refuse(acq, REFUSAL_ALREADY_DONE);
 }
 
-void paused_check_release_succeeded(struct lock_event *event) {
+void paused_handle_release_of_other_lock(struct lock_event *event) {
     if (lock_end_is_unconfirmed(event->lock))
         ((struct set_member *)event->lock)->state = MEMBER_HELD;
     else if (event->by.outcome == LOST && event->by.answer.loss_reason == LOSS_REASON_STOPPED)

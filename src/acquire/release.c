@@ -81,7 +81,7 @@ enum outcome acquisition_release_for_retry(struct acquisition *acq, struct error
     return acq->interrupt.signo ? error_set(why, STOPPED, EXIT_BUSY, "stopped") : outcome;
 }
 
-enum outcome acquisition_release_unused(struct acquisition *acq, struct error *why) {
+enum outcome acquisition_release_without_result(struct acquisition *acq, struct error *why) {
     enum outcome outcome;
 
     last_result_set_no_run(&acq->plan.job.result);

@@ -82,7 +82,8 @@ int64_t acquisition_record_holder(struct acquisition *acq, const struct answer *
     if (!acq->first_position && answer->queue.place >= 0)
         acq->first_position = (unsigned)answer->queue.place + 1;
     set_watch_for_loss(&acq->set);
-    poll_ms = clock_earlier(progress_show_holder(progress, answer), paused_update_from_answer(acq));
+    poll_ms = clock_earlier(progress_show_holder(progress, answer),
+                            paused_track_pause_and_get_poll_time(acq));
     if (!had_printed && progress->has_printed && acquisition_advise_nested(acq, advice)) {
         live_line_erase(&progress->live);
         message_progress(progress->messages, "%s", advice);
@@ -95,7 +96,7 @@ int64_t acquisition_record_holder(struct acquisition *acq, const struct answer *
 static void apply_lock_event(struct acquisition *acq, struct lock_event *event) {
     set_on_event(&acq->set, event);
     if (event->news == LOCK_RELEASED)
-        paused_check_release_succeeded(event);
+        paused_handle_release_of_other_lock(event);
     acq->stopped = acq->stopped || (event->news == LOCK_LOST && event->by.news == STORE_ANSWERED &&
                                     event->by.outcome == LOST &&
                                     event->by.answer.loss_reason == LOSS_REASON_STOPPED);

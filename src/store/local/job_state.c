@@ -9,10 +9,10 @@
 #define OWN_FORM "vl1:"
 
 /* "vlkjrn1" and "vlkjrn2" on a little-endian machine */
-static const uint64_t front_magic = 0x316e726a6b6c76, back_magic = 0x326e726a6b6c76;
+static const uint64_t base_magic = 0x316e726a6b6c76, extension_magic = 0x326e726a6b6c76;
 
 enum { RANDOM_DIGITS = 32, CHECKSUM_BYTES = 8 };
-enum { WHO, BY, WAITER, GRANTED, BLOCKED_BY, SUPERSEDER, DEAD, NAMES, FRONT_NAMES = GRANTED };
+enum { WHO, BY, WAITER, GRANTED, BLOCKED_BY, SUPERSEDER, DEAD, NAMES, BASE_NAMES = GRANTED };
 enum { DIED = 1, WAITER_HAS_SERIAL = 2, GRANTED_HAS_SERIAL = 4 };
 
 #define NAMES_OF(job_state)                                                                    \
@@ -28,7 +28,7 @@ struct head {
     uint64_t sequence;
 };
 
-struct front {
+struct base_section {
     struct head head;
     uint64_t accounted;
     int64_t started_ms;
@@ -42,12 +42,12 @@ struct front {
     uint64_t stopped_id;
     uint64_t stopped_fence;
     int16_t status;
-    uint16_t lengths[FRONT_NAMES];
+    uint16_t lengths[BASE_NAMES];
     char outcome[RUN_OUTCOME_BYTES]; /* empty: there is no result */
     char latest_id[REQUEST_ID_BYTES];
 };
 
-struct back {
+struct extension_section {
     struct head head;
     /* Copies of the front's fields; `latest_id` is a text_hash(). */
     uint64_t fence, skips, latest_id;
@@ -56,17 +56,19 @@ struct back {
     int64_t waiter_us, granted_us;
     uint64_t waiter_serial, granted_serial;
     uint64_t flags;
-    uint16_t lengths[NAMES - FRONT_NAMES];
+    uint16_t lengths[NAMES - BASE_NAMES];
     char bells[JOB_STATE_BELLS][DOORBELL_NAME_BYTES];
 };
 
 enum {
-    BACK_AT = JOB_STATE_BYTES - sizeof(struct back),
-    NAMES_BYTES = BACK_AT - sizeof(struct front)
+    EXTENSION_AT = JOB_STATE_BYTES - sizeof(struct extension_section),
+    NAMES_BYTES = EXTENSION_AT - sizeof(struct base_section)
 };
 
-_Static_assert(sizeof(struct front) == 176 && sizeof(struct back) == 208, "there is no padding");
-_Static_assert(sizeof(struct front) + (size_t)FRONT_NAMES * TOKEN_MAX_BYTES <= JOB_STATE_BYTES,
+_Static_assert(sizeof(struct base_section) == 176 && sizeof(struct extension_section) == 208,
+               "there is no padding");
+_Static_assert(sizeof(struct base_section) + (size_t)BASE_NAMES * TOKEN_MAX_BYTES <=
+                   JOB_STATE_BYTES,
                "the longest names of 0.2.0 fit");
 _Static_assert(2 * TOKEN_MAX_BYTES <= NAMES_BYTES, "the names of a result fit");
 
@@ -137,86 +139,89 @@ static void truncate_names_to_fit(const char *const names[NAMES], uint16_t lengt
     }
 }
 
-static struct front build_front_section(const struct job_state *job_state, uint64_t sequence) {
+static struct base_section build_base_fields(const struct job_state *job_state, uint64_t sequence) {
     const struct last_result *history = &job_state->history;
-    struct front front = {.head = {.magic = front_magic, .sequence = sequence},
-                          .accounted = job_state->accounted,
-                          .started_ms = history->last.started_ms,
-                          .duration_ms = history->last.duration_ms,
-                          .fence = history->last.fence,
-                          .success_ms = history->success_ms,
-                          .skip_ms = history->skip_ms,
-                          .skips = history->skips,
-                          .last_skip_hash = job_state->last_skip_hash,
-                          .preempt_fence = job_state->preempt_fence,
-                          .stopped_id = job_state->stopped_id,
-                          .stopped_fence = job_state->stopped_fence,
-                          .status = (int16_t)history->last.status};
+    struct base_section base = {.head = {.magic = base_magic, .sequence = sequence},
+                                .accounted = job_state->accounted,
+                                .started_ms = history->last.started_ms,
+                                .duration_ms = history->last.duration_ms,
+                                .fence = history->last.fence,
+                                .success_ms = history->success_ms,
+                                .skip_ms = history->skip_ms,
+                                .skips = history->skips,
+                                .last_skip_hash = job_state->last_skip_hash,
+                                .preempt_fence = job_state->preempt_fence,
+                                .stopped_id = job_state->stopped_id,
+                                .stopped_fence = job_state->stopped_fence,
+                                .status = (int16_t)history->last.status};
 
-    memcpy(front.outcome, history->last.outcome, strlen(history->last.outcome));
-    memcpy(front.latest_id, job_state->latest_id, strlen(job_state->latest_id));
-    return front;
+    memcpy(base.outcome, history->last.outcome, strlen(history->last.outcome));
+    memcpy(base.latest_id, job_state->latest_id, strlen(job_state->latest_id));
+    return base;
 }
 
-static struct back build_back_section(const struct job_state *job_state, uint64_t sequence) {
+static struct extension_section build_extension_fields(const struct job_state *job_state,
+                                                       uint64_t sequence) {
     const struct last_result *history = &job_state->history;
     const struct rank *waiter = &job_state->waiter.rank, *granted = &job_state->granted.rank;
-    struct back back = {.head = {.magic = back_magic, .sequence = sequence},
-                        .fence = history->last.fence,
-                        .skips = history->skips,
-                        .latest_id = text_hash(job_state->latest_id, strlen(job_state->latest_id)),
-                        .held_back_ms = history->held_back_ms,
-                        .superseded_ms = history->superseded_ms,
-                        .died_since_ms = history->died_since_ms,
-                        .preempted_fence = job_state->preempted_fence,
-                        .reported_fence = job_state->reported_fence,
-                        .lapsed_fence = job_state->lapsed_fence,
-                        .waiter_us = waiter->start_us,
-                        .granted_us = granted->start_us,
-                        .waiter_serial = waiter->serial,
-                        .granted_serial = granted->serial,
-                        .flags = (history->died ? DIED : 0) |
-                                 (waiter->has_serial ? WAITER_HAS_SERIAL : 0) |
-                                 (granted->has_serial ? GRANTED_HAS_SERIAL : 0)};
+    struct extension_section extension = {.head = {.magic = extension_magic, .sequence = sequence},
+                                          .fence = history->last.fence,
+                                          .skips = history->skips,
+                                          .latest_id = text_hash(job_state->latest_id,
+                                                                 strlen(job_state->latest_id)),
+                                          .held_back_ms = history->held_back_ms,
+                                          .superseded_ms = history->superseded_ms,
+                                          .died_since_ms = history->died_since_ms,
+                                          .preempted_fence = job_state->preempted_fence,
+                                          .reported_fence = job_state->reported_fence,
+                                          .lapsed_fence = job_state->lapsed_fence,
+                                          .waiter_us = waiter->start_us,
+                                          .granted_us = granted->start_us,
+                                          .waiter_serial = waiter->serial,
+                                          .granted_serial = granted->serial,
+                                          .flags = (history->died ? DIED : 0) |
+                                                   (waiter->has_serial ? WAITER_HAS_SERIAL : 0) |
+                                                   (granted->has_serial ? GRANTED_HAS_SERIAL : 0)};
 
     for (unsigned i = 0; i < JOB_STATE_BELLS; i++)
-        memcpy(back.bells[i], job_state->bells[i], strlen(job_state->bells[i]));
-    return back;
+        memcpy(extension.bells[i], job_state->bells[i], strlen(job_state->bells[i]));
+    return extension;
 }
 
 /* Returns the checksum of the front part. `names` is the total length of its names, which follow
  * the struct. In the back part, the names precede the struct. */
-static uint64_t front_checksum(const char *bytes, size_t names) {
-    return text_hash(bytes + CHECKSUM_BYTES, sizeof(struct front) + names - CHECKSUM_BYTES);
+static uint64_t base_section_checksum(const char *bytes, size_t names) {
+    return text_hash(bytes + CHECKSUM_BYTES, sizeof(struct base_section) + names - CHECKSUM_BYTES);
 }
 
-static uint64_t back_checksum(const char *bytes, size_t names) {
-    return text_hash(bytes + BACK_AT + CHECKSUM_BYTES, sizeof(struct back) - CHECKSUM_BYTES) ^
-           text_hash(bytes + BACK_AT - names, names);
+static uint64_t extension_section_checksum(const char *bytes, size_t names) {
+    return text_hash(bytes + EXTENSION_AT + CHECKSUM_BYTES,
+                     sizeof(struct extension_section) - CHECKSUM_BYTES) ^
+           text_hash(bytes + EXTENSION_AT - names, names);
 }
 
 void job_state_encode(char to[JOB_STATE_BYTES], const struct job_state *job_state,
                       uint64_t sequence) {
     const char *const names[NAMES] = NAMES_OF(job_state);
-    struct front front = build_front_section(job_state, sequence);
-    struct back back = build_back_section(job_state, sequence);
-    size_t in_front = 0, in_back = 0;
+    struct base_section base = build_base_fields(job_state, sequence);
+    struct extension_section extension = build_extension_fields(job_state, sequence);
+    size_t base_name_bytes = 0, extension_name_bytes = 0;
     uint16_t lengths[NAMES];
 
     truncate_names_to_fit(names, lengths);
-    memcpy(front.lengths, lengths, sizeof front.lengths);
-    memcpy(back.lengths, lengths + FRONT_NAMES, sizeof back.lengths);
+    memcpy(base.lengths, lengths, sizeof base.lengths);
+    memcpy(extension.lengths, lengths + BASE_NAMES, sizeof extension.lengths);
     memset(to, 0, JOB_STATE_BYTES);
-    memcpy(to, &front, sizeof front);
-    memcpy(to + BACK_AT, &back, sizeof back);
-    for (unsigned i = 0; i < FRONT_NAMES; in_front += lengths[i++])
-        memcpy(to + sizeof front + in_front, names[i], lengths[i]);
-    for (unsigned i = FRONT_NAMES; i < NAMES; in_back += lengths[i++])
-        memcpy(to + BACK_AT - in_back - lengths[i], names[i], lengths[i]);
-    front.head.checksum = front_checksum(to, in_front);
-    back.head.checksum = back_checksum(to, in_back);
-    memcpy(to, &front.head.checksum, CHECKSUM_BYTES);
-    memcpy(to + BACK_AT, &back.head.checksum, CHECKSUM_BYTES);
+    memcpy(to, &base, sizeof base);
+    memcpy(to + EXTENSION_AT, &extension, sizeof extension);
+    for (unsigned i = 0; i < BASE_NAMES; base_name_bytes += lengths[i++])
+        memcpy(to + sizeof base + base_name_bytes, names[i], lengths[i]);
+    for (unsigned i = BASE_NAMES; i < NAMES; extension_name_bytes += lengths[i++])
+        memcpy(to + EXTENSION_AT - extension_name_bytes - lengths[i], names[i], lengths[i]);
+    base.head.checksum = base_section_checksum(to, base_name_bytes);
+    extension.head.checksum = extension_section_checksum(to, extension_name_bytes);
+    memcpy(to, &base.head.checksum, CHECKSUM_BYTES);
+    memcpy(to + EXTENSION_AT, &extension.head.checksum, CHECKSUM_BYTES);
 }
 
 /* ---- reading ---- */
@@ -232,87 +237,89 @@ static size_t sum_lengths(const uint16_t lengths[], unsigned count) {
 
 /* Validates every field, because any user with write access may have written it, and `vlock status`
  * prints the outcome. */
-static bool front_section_is_valid(const struct front *front, const char *bytes) {
-    size_t length = strnlen(front->outcome, sizeof front->outcome);
-    size_t names = sum_lengths(front->lengths, FRONT_NAMES);
+static bool base_fields_are_valid(const struct base_section *base, const char *bytes) {
+    size_t length = strnlen(base->outcome, sizeof base->outcome);
+    size_t names = sum_lengths(base->lengths, BASE_NAMES);
 
-    return front->head.magic == front_magic && length < sizeof front->outcome &&
-           strspn(front->outcome, "abcdefghijklmnopqrstuvwxyz-") == length && front->status >= -1 &&
-           front->status <= UINT8_MAX && front->started_ms >= 0 && front->duration_ms >= 0 &&
-           front->success_ms >= 0 && front->skip_ms >= 0 && names < JOB_STATE_BYTES &&
-           front->head.checksum == front_checksum(bytes, names);
+    return base->head.magic == base_magic && length < sizeof base->outcome &&
+           strspn(base->outcome, "abcdefghijklmnopqrstuvwxyz-") == length && base->status >= -1 &&
+           base->status <= UINT8_MAX && base->started_ms >= 0 && base->duration_ms >= 0 &&
+           base->success_ms >= 0 && base->skip_ms >= 0 && names < JOB_STATE_BYTES &&
+           base->head.checksum == base_section_checksum(bytes, names);
 }
 
-static bool decode_front_section(const char *bytes, struct job_state *out) {
+static bool decode_base_fields(const char *bytes, struct job_state *out) {
     char *const names[NAMES] = NAMES_OF(out);
     struct last_result *history = &out->history;
-    struct front front;
+    struct base_section base;
 
-    memcpy(&front, bytes, sizeof front);
-    if (!front_section_is_valid(&front, bytes))
+    memcpy(&base, bytes, sizeof base);
+    if (!base_fields_are_valid(&base, bytes))
         return false;
-    history->has_run = *front.outcome != '\0';
-    history->last.status = front.status;
-    history->last.started_ms = front.started_ms;
-    history->last.duration_ms = front.duration_ms;
-    history->last.fence = front.fence;
-    history->success_ms = front.success_ms;
-    history->skip_ms = front.skip_ms;
-    history->skips = front.skips;
-    out->accounted = front.accounted;
-    out->last_skip_hash = front.last_skip_hash;
-    out->preempt_fence = front.preempt_fence;
-    out->stopped_id = front.stopped_id;
-    out->stopped_fence = front.stopped_fence;
-    memcpy(history->last.outcome, front.outcome, sizeof front.outcome);
-    memcpy(out->latest_id, front.latest_id, sizeof front.latest_id);
-    bytes += sizeof front;
-    for (unsigned i = 0; i < FRONT_NAMES; bytes += front.lengths[i++])
-        memcpy(names[i], bytes, front.lengths[i]);
+    history->has_run = *base.outcome != '\0';
+    history->last.status = base.status;
+    history->last.started_ms = base.started_ms;
+    history->last.duration_ms = base.duration_ms;
+    history->last.fence = base.fence;
+    history->success_ms = base.success_ms;
+    history->skip_ms = base.skip_ms;
+    history->skips = base.skips;
+    out->accounted = base.accounted;
+    out->last_skip_hash = base.last_skip_hash;
+    out->preempt_fence = base.preempt_fence;
+    out->stopped_id = base.stopped_id;
+    out->stopped_fence = base.stopped_fence;
+    memcpy(history->last.outcome, base.outcome, sizeof base.outcome);
+    memcpy(out->latest_id, base.latest_id, sizeof base.latest_id);
+    bytes += sizeof base;
+    for (unsigned i = 0; i < BASE_NAMES; bytes += base.lengths[i++])
+        memcpy(names[i], bytes, base.lengths[i]);
     return true;
 }
 
-static bool back_section_is_valid(const struct back *back, const char *bytes) {
-    size_t names = sum_lengths(back->lengths, NAMES - FRONT_NAMES);
+static bool extension_fields_are_valid(const struct extension_section *extension,
+                                       const char *bytes) {
+    size_t names = sum_lengths(extension->lengths, NAMES - BASE_NAMES);
 
-    return back->head.magic == back_magic && back->held_back_ms >= 0 && back->superseded_ms >= 0 &&
-           back->died_since_ms >= 0 && back->waiter_us >= 0 && back->granted_us >= 0 &&
-           names <= NAMES_BYTES && back->head.checksum == back_checksum(bytes, names);
+    return extension->head.magic == extension_magic && extension->held_back_ms >= 0 &&
+           extension->superseded_ms >= 0 && extension->died_since_ms >= 0 &&
+           extension->waiter_us >= 0 && extension->granted_us >= 0 && names <= NAMES_BYTES &&
+           extension->head.checksum == extension_section_checksum(bytes, names);
 }
 
-/* Decodes the back part; call it after decode_front_section(). Bell names are validated, because
+/* Decodes the back part; call it after decode_base_fields(). Bell names are validated, because
  * they become part of a file name. */
-static bool decode_back_section(const char *bytes, struct job_state *out) {
+static bool decode_extension_fields(const char *bytes, struct job_state *out) {
     char *const names[NAMES] = NAMES_OF(out);
     struct last_result *history = &out->history;
-    struct back back;
+    struct extension_section extension;
 
-    memcpy(&back, bytes + BACK_AT, sizeof back);
-    if (!back_section_is_valid(&back, bytes))
+    memcpy(&extension, bytes + EXTENSION_AT, sizeof extension);
+    if (!extension_fields_are_valid(&extension, bytes))
         return false;
-    history->held_back_ms = back.held_back_ms;
-    history->superseded_ms = back.superseded_ms;
-    history->died = back.flags & DIED;
-    history->died_since_ms = back.died_since_ms;
-    out->preempted_fence = back.preempted_fence;
-    out->reported_fence = back.reported_fence;
-    out->lapsed_fence = back.lapsed_fence;
-    out->granted.rank =
-        (struct rank){back.granted_us, back.flags & GRANTED_HAS_SERIAL, back.granted_serial};
+    history->held_back_ms = extension.held_back_ms;
+    history->superseded_ms = extension.superseded_ms;
+    history->died = extension.flags & DIED;
+    history->died_since_ms = extension.died_since_ms;
+    out->preempted_fence = extension.preempted_fence;
+    out->reported_fence = extension.reported_fence;
+    out->lapsed_fence = extension.lapsed_fence;
+    out->granted.rank = (struct rank){extension.granted_us, extension.flags & GRANTED_HAS_SERIAL,
+                                      extension.granted_serial};
     for (unsigned i = 0; i < JOB_STATE_BELLS; i++) {
-        memcpy(out->bells[i], back.bells[i], DOORBELL_NAME_BYTES);
+        memcpy(out->bells[i], extension.bells[i], DOORBELL_NAME_BYTES);
         if (strspn(out->bells[i], "0123456789abcdef") != DOORBELL_NAME_BYTES)
             out->bells[i][0] = '\0';
     }
-    bytes += BACK_AT;
-    for (unsigned i = 0; i < NAMES - FRONT_NAMES; i++)
-        memcpy(names[FRONT_NAMES + i], bytes -= back.lengths[i], back.lengths[i]);
-    if (back.latest_id == text_hash(out->latest_id, strlen(out->latest_id)))
-        out->waiter.rank =
-            (struct rank){back.waiter_us, back.flags & WAITER_HAS_SERIAL, back.waiter_serial};
-    if (back.skips != history->skips)
+    bytes += EXTENSION_AT;
+    for (unsigned i = 0; i < NAMES - BASE_NAMES; i++)
+        memcpy(names[BASE_NAMES + i], bytes -= extension.lengths[i], extension.lengths[i]);
+    if (extension.latest_id == text_hash(out->latest_id, strlen(out->latest_id)))
+        out->waiter.rank = (struct rank){extension.waiter_us, extension.flags & WAITER_HAS_SERIAL,
+                                         extension.waiter_serial};
+    if (extension.skips != history->skips)
         history->blocked_by[0] = '\0';
-    if (back.fence != history->last.fence)
+    if (extension.fence != history->last.fence)
         job_state_clear_death(out);
     return true;
 }
@@ -333,7 +340,7 @@ static bool decode_newer_section_copy(const char *const both[2], size_t at, uint
 }
 
 void job_state_decode(const char *const both[2], uint64_t sequence, struct job_state *out) {
-    out->exists = decode_newer_section_copy(both, 0, sequence, decode_front_section, out);
+    out->exists = decode_newer_section_copy(both, 0, sequence, decode_base_fields, out);
     if (out->exists)
-        decode_newer_section_copy(both, BACK_AT, sequence, decode_back_section, out);
+        decode_newer_section_copy(both, EXTENSION_AT, sequence, decode_extension_fields, out);
 }

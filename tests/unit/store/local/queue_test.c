@@ -95,7 +95,7 @@ static void test_order(void) {
         wrong += !join(&play, i, 0, NULL);
     for (int i = 10; i <= 500; i++)
         wrong += !join(&play, i, 0, NULL) || pop(&play) != i - 9;
-    check(wrong == 0 && play.queue.level == 0 && play.queue.next == 500,
+    check(wrong == 0 && play.queue.size_class == 0 && play.queue.next == 500,
           "a queue that is never empty goes round in its area");
     close(play.fd);
 }
@@ -108,8 +108,8 @@ static void test_tickets(void) {
     play_begin(&play);
     check(join(&play, 1, far, NULL) && join(&play, 2, 0, NULL) && play.queue.last_ticket == far + 1,
           "tickets grow, whatever the clock says");
-    check(join(&play, 3, 7, &position) && position == 0 && play.queue.level == 1 &&
-              join(&play, 4, far - 1, &position) && position == 1 && play.queue.level == 0 &&
+    check(join(&play, 3, 7, &position) && position == 0 && play.queue.size_class == 1 &&
+              join(&play, 4, far - 1, &position) && position == 1 && play.queue.size_class == 0 &&
               join(&play, 5, far + 1, &position) && position == 4,
           "an old ticket has its old place");
     check(pop(&play) == 3 && pop(&play) == 4 && pop(&play) == 1 && pop(&play) == 2 &&
@@ -152,7 +152,7 @@ static void test_growth(void) {
     play_begin(&play);
     for (int i = 1; i <= 20; i++)
         wrong += !join(&play, i * 2 - 1, 0, NULL);
-    check(wrong == 0 && play.queue.level == 1 && play.kept == 16,
+    check(wrong == 0 && play.queue.size_class == 1 && play.kept == 16,
           "a full area is left for one twice as large, once the living were found");
     for (int i = 20; i < 40; i++)
         wrong += !join(&play, i * 2, 0, NULL);
@@ -198,7 +198,7 @@ static void test_largest(void) {
     play_begin(&play);
     for (int i = 0; i < MOST; i++)
         wrong += !join(&play, i < MOST / 2 ? i * 2 + 1 : i * 2, 0, NULL);
-    check(wrong == 0 && play.queue.level == RECORD_QUEUE_LEVELS - 1, "16384 may wait");
+    check(wrong == 0 && play.queue.size_class == RECORD_QUEUE_SIZE_CLASSES - 1, "16384 may wait");
     refused = !join(&play, 3, 0, NULL) && errno == EOVERFLOW;
     /* keep_odd() dropped the second half, and the first filled the smaller area. */
     check(refused && play.queue.next - play.queue.first == MOST,
@@ -206,7 +206,7 @@ static void test_largest(void) {
     pop(&play);
     pop(&play);
     wrong += !join(&play, 2, 0, NULL) || !join(&play, 4, 0, NULL) || !join(&play, 1, 0, NULL);
-    check(wrong == 0 && play.queue.level == RECORD_QUEUE_LEVELS - 2,
+    check(wrong == 0 && play.queue.size_class == RECORD_QUEUE_SIZE_CLASSES - 2,
           "when there is room, the living move to a smaller area");
     for (int i = 2; i < MOST / 2; i++)
         wrong += pop(&play) != i * 2 + 1;

@@ -71,7 +71,7 @@ static void test_round_trip(void) {
     record.alive = true;
     record.claims = RECORD_CLAIMS_MAX;
     fill(record.bell, DOORBELL_NAME_BYTES + 1, 'b');
-    record.queue = (struct record_queue){.level = RECORD_QUEUE_LEVELS - 1,
+    record.queue = (struct record_queue){.size_class = RECORD_QUEUE_SIZE_CLASSES - 1,
                                          .first = 77,
                                          .next = 77 + 16384,
                                          .gone = 16384,
@@ -82,9 +82,10 @@ static void test_round_trip(void) {
     check(record_read(fd, &again) == RECORD_GOOD && again.fence == record.fence &&
               again.sequence == record.sequence && again.slot == record.slot &&
               again.expires_ms == INT64_MAX && again.since_ms == -1 && again.alive &&
-              again.claims == RECORD_CLAIMS_MAX && again.queue.level == RECORD_QUEUE_LEVELS - 1 &&
-              again.queue.first == 77 && again.queue.next == 77 + 16384 &&
-              again.queue.gone == 16384 && again.queue.last_ticket == RECORD_TICKET_MAX - 1 &&
+              again.claims == RECORD_CLAIMS_MAX &&
+              again.queue.size_class == RECORD_QUEUE_SIZE_CLASSES - 1 && again.queue.first == 77 &&
+              again.queue.next == 77 + 16384 && again.queue.gone == 16384 &&
+              again.queue.last_ticket == RECORD_TICKET_MAX - 1 &&
               strcmp(again.bell, record.bell) == 0 && strcmp(again.key, record.key) == 0 &&
               strcmp(again.token, record.token) == 0 && strcmp(again.freed, record.freed) == 0 &&
               strcmp(again.host.machine, record.host.machine) == 0 &&
@@ -228,8 +229,8 @@ static void test_forged_lengths(void) {
         if (record_read(fd, &record) != RECORD_GOOD)
             continue;
         believed++;
-        record_has_freed_id(&record, id);
-        record_add_freed_id(&record, id);
+        record_was_released_by_other(&record, id);
+        record_mark_released_by_other(&record, id);
         record_write(fd, &record);
     }
     check(believed > 0 && believed < times, "forged lengths lead nowhere");
@@ -291,7 +292,7 @@ static void test_forged_queue(void) {
                  {GONE_AT, 8, UINT64_MAX},
                  {TICKET_AT, 8, over},
                  {TICKET_AT, 8, UINT64_MAX},
-                 {LEVEL_AT, 4, RECORD_QUEUE_LEVELS},
+                 {LEVEL_AT, 4, RECORD_QUEUE_SIZE_CLASSES},
                  {CLAIMS_AT, 4, RECORD_CLAIMS_MAX + 1}};
     char bytes[RECORD_BYTES], right[SLOT_BYTES];
     unsigned slot;
@@ -323,14 +324,15 @@ static void test_freed_ids(void) {
 
     for (int i = 0; i < RECORD_FREED_IDS + 3; i++) {
         snprintf(one, sizeof one, "%032d", i);
-        record_add_freed_id(&record, one);
+        record_mark_released_by_other(&record, one);
     }
-    check(record_has_freed_id(&record, one), "the newest freed grant is remembered");
+    check(record_was_released_by_other(&record, one), "the newest freed grant is remembered");
     snprintf(one, sizeof one, "%032d", 3);
-    check(record_has_freed_id(&record, one), "so is the oldest that there is room for");
+    check(record_was_released_by_other(&record, one), "so is the oldest that there is room for");
     snprintf(one, sizeof one, "%032d", 2);
-    check(!record_has_freed_id(&record, one), "and the one before it is forgotten");
-    check(!record_has_freed_id(&record, "") && !record_has_freed_id(&record, "00"),
+    check(!record_was_released_by_other(&record, one), "and the one before it is forgotten");
+    check(!record_was_released_by_other(&record, "") &&
+              !record_was_released_by_other(&record, "00"),
           "what is no id was never freed");
 }
 
