@@ -65,7 +65,7 @@ void session_read_stdin(struct session *s) {
 bool session_can_accept_requests(const struct session *s) {
     return s->hung_up || (s->tasks.count < MAX_PENDING_REQUESTS &&
                           session_pending_output(s) < MAX_PENDING_OUTPUT &&
-                          store_busy_until(s->set->store) <= clock_now_ms());
+                          store_backpressure_until_ms(s->set->store) <= clock_now_ms());
 }
 
 bool session_has_ready_lines(const struct session *s) {

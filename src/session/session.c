@@ -123,7 +123,7 @@ static void sleep_until_event(struct session *s) {
     struct store *store = s->set->store;
     struct pollset pollset = {.deadline_ms = CLOCK_NEVER};
     bool listens = s->stage != SESSION_CLOSING && !s->input_ended;
-    int64_t now_ms = clock_now_ms(), busy_until_ms = store_busy_until(store);
+    int64_t now_ms = clock_now_ms(), busy_until_ms = store_backpressure_until_ms(store);
     /* new requests must wait: see session_can_accept_requests() */
     bool waits = busy_until_ms > now_ms;
     bool reads = listens && session_can_accept_requests(s) && s->input_length < INPUT_BYTES;

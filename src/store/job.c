@@ -13,7 +13,7 @@ static bool has_period(const struct success *success, int64_t now_ms) {
     return success->period_ms && success->period_ms - JOB_AHEAD_MS <= now_ms;
 }
 
-int64_t job_began_ms(const struct job *job, int64_t granted_ms, int64_t now_ms) {
+int64_t job_start_to_record_ms(const struct job *job, int64_t granted_ms, int64_t now_ms) {
     return clock_earlier(granted_ms + (job->once_ms ? job->delay_ms : 0), now_ms);
 }
 
@@ -47,7 +47,7 @@ void success_add(struct success *success, const struct job *job, int64_t began_m
               job->when ? strlen(job->when) : 0);
 }
 
-bool success_set_due(struct success *success, const struct job *job, int64_t now_ms) {
+bool success_update_due_time(struct success *success, const struct job *job, int64_t now_ms) {
     int64_t begins_ms = job->period.begins_ms;
 
     if (!job->once_ms || !job->scheduled || begins_ms <= 0 || begins_ms - JOB_AHEAD_MS > now_ms ||
@@ -57,8 +57,8 @@ bool success_set_due(struct success *success, const struct job *job, int64_t now
     return true;
 }
 
-void job_fill_past_runs(const struct job *job, const struct success *success,
-                        int64_t turned_away_ms, bool finished, int64_t now_ms) {
+void job_report_earlier_runs(const struct job *job, const struct success *success,
+                             int64_t turned_away_ms, bool finished, int64_t now_ms) {
     if (job->past)
         *job->past = (struct past_runs){.began_ms = now_ms - job_waited_ms(job, clock_now_ms()),
                                         .turned_away_ms = turned_away_ms,
@@ -74,13 +74,13 @@ bool rank_has_same_serial(const struct rank *a, const struct rank *b) {
     return a->has_serial && b->has_serial && a->serial == b->serial;
 }
 
-bool rank_is_above(const struct rank *a, const struct rank *b, int64_t now_us) {
+bool rank_supersedes(const struct rank *a, const struct rank *b, int64_t now_us) {
     if (a->has_serial && b->has_serial)
         return a->serial > b->serial;
     return a->start_us > b->start_us && a->start_us <= now_us;
 }
 
-void last_result_set_schedule(struct last_result *history, const struct success *success) {
+void last_result_copy_once_schedule(struct last_result *history, const struct success *success) {
     history->once_ms = success->began_ms;
     history->due_ms = success->due_ms;
     memcpy(history->once, success->when, sizeof history->once);

@@ -315,7 +315,7 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_state
             cleanup_warn_not_withdrawn(cleanup->messages, &member->lock, &member->released.why);
     }
     failure_report_pause(cleanup->failure, cleanup->messages, cleanup->locks->members);
-    if (job_is_done_once(cleanup->job))
+    if (job_succeeded_with_once(cleanup->job))
         success_warn_if_unrecorded(cleanup->messages,
                                    is_command_gone ? &set_job_member(cleanup->locks)->released
                                                    : &(struct store_event){.outcome = FAILED});

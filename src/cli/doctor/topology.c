@@ -127,7 +127,7 @@ static void set_test_channel_name(struct doctor *d) {
     char names[STORE_LEFTOVERS][STORE_LEFTOVER_BYTES];
     const char *tag;
 
-    store_leftover_names(d->lock, NULL, names);
+    store_list_auxiliary_names(d->lock, NULL, names);
     tag = d->is_cluster ? strchr(names[0], '{') : NULL;
     snprintf(d->test_channel, sizeof d->test_channel, "vlock:bell:%s%.*s", d->name,
              tag ? (int)strcspn(tag, "}") + 1 : 0, tag ? tag : "");

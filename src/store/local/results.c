@@ -98,8 +98,8 @@ void local_result_record(struct local_txn *txn) {
     record_result(txn, end->outcome, end->status, NULL);
     if (end->ending != RUN_SUCCEEDED)
         return;
-    began_ms = job_began_ms(&txn->request->job, history->last.started_ms,
-                            history->last.started_ms + history->last.duration_ms);
+    began_ms = job_start_to_record_ms(&txn->request->job, history->last.started_ms,
+                                      history->last.started_ms + history->last.duration_ms);
     /* Also replace a stored success that lies in the future, because the clock was wrong then. */
     if (history->success_ms < began_ms || history->success_ms > clock_wall_ms())
         history->success_ms = began_ms;
@@ -153,7 +153,7 @@ void local_result_fill_answer(const struct local_txn *txn, struct last_result *o
                                  once_file.success.began_ms <= clock_wall_ms()))
         out->success_ms = once_file.success.began_ms;
     out->once_until_ms = once_file.success.until_ms;
-    last_result_set_schedule(out, &once_file.success);
+    last_result_copy_once_schedule(out, &once_file.success);
     out->has_serial = once_file.has_serial;
     out->serial = once_file.serial;
 }

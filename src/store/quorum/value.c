@@ -284,7 +284,7 @@ void value_update_due_time(struct value *value, const struct job *job, int64_t n
     struct success success;
 
     value_read_success(value, &success);
-    if (success_set_due(&success, job, now_ms))
+    if (success_update_due_time(&success, job, now_ms))
         set_schedule_fields(value, &success);
 }
 
@@ -299,7 +299,8 @@ void value_fill_past_runs(const struct value *value, const struct job *job, int6
     struct success success;
 
     value_read_success(value, &success);
-    job_fill_past_runs(job, &success, turned_away_ms, value_number(value, "settled") != 0, now_ms);
+    job_report_earlier_runs(job, &success, turned_away_ms, value_number(value, "settled") != 0,
+                            now_ms);
 }
 
 static void add_success(struct value *value, const struct job *job, int64_t since_ms) {
@@ -332,7 +333,7 @@ static const char *format_result_kind_field(const struct value *value, const str
 bool value_record_result(struct value *value, const struct job *job, const char *by,
                          int64_t now_ms) {
     const struct run_end *end = &job->result;
-    uint64_t since_ms = (uint64_t)job_began_ms(job, value_began_ms(value), now_ms);
+    uint64_t since_ms = (uint64_t)job_start_to_record_ms(job, value_began_ms(value), now_ms);
     char text[WORD_BYTES];
     struct value next;
 
@@ -433,7 +434,7 @@ void value_fill_history(const struct value *value, bool runs, struct last_result
     out->success_ms = (int64_t)value_number(value, "success");
     out->once_until_ms = (int64_t)value_number(value, "until");
     value_read_success(value, &success);
-    last_result_set_schedule(out, &success);
+    last_result_copy_once_schedule(out, &success);
     out->died = died != 0;
     out->died_since_ms = read_grant_start_ms(value, "began", died);
     read_name(value, has_expired ? "who" : "dead", out->dead);

@@ -106,7 +106,8 @@ void value_forget_results(struct value *value, uint64_t skips, int64_t now_ms);
 
 void value_read_success(const struct value *value, struct success *out);
 
-/* Updates when the job's next success is due. Call it with each new grant: see success_set_due().
+/* Updates when the job's next success is due. Call it with each new grant: see
+ * success_update_due_time().
  */
 void value_update_due_time(struct value *value, const struct job *job, int64_t now_ms);
 

@@ -49,13 +49,13 @@ static void check_due(void) {
     monthly.period.ends_ms = at(TODAY + 30, 0);
     monthly.scheduled = true;
     success_add(&success, &monthly, at(TODAY, 0));
-    check(!success_set_due(&success, &second, at(TODAY + 1, 0)),
+    check(!success_update_due_time(&success, &second, at(TODAY + 1, 0)),
           "only a schedule says what is due");
     second.scheduled = third.scheduled = true;
-    check(success_set_due(&success, &second, at(TODAY + 1, 0)) &&
+    check(success_update_due_time(&success, &second, at(TODAY + 1, 0)) &&
               success.due_ms == at(TODAY + 1, 0),
           "a job that ticks more often is due sooner");
-    check(!success_set_due(&success, &third, at(TODAY + 2, 0)) &&
+    check(!success_update_due_time(&success, &third, at(TODAY + 2, 0)) &&
               success.due_ms == at(TODAY + 1, 0),
           "a further attempt does not put that off");
 }
@@ -64,16 +64,16 @@ static void check_ranks(void) {
     const struct rank early = {10, false, 0}, late = {20, false, 0};
     const struct rank early_7 = {10, true, 7}, late_6 = {20, true, 6}, late_7 = {20, true, 7};
 
-    check(rank_is_above(&late, &early, 30) && !rank_is_above(&early, &late, 30) &&
-              !rank_is_above(&late, &late, 30),
+    check(rank_supersedes(&late, &early, 30) && !rank_supersedes(&early, &late, 30) &&
+              !rank_supersedes(&late, &late, 30),
           "only a later start outranks");
-    check(rank_is_above(&early_7, &late_6, 30) && !rank_is_above(&late_6, &early_7, 30),
+    check(rank_supersedes(&early_7, &late_6, 30) && !rank_supersedes(&late_6, &early_7, 30),
           "serials count for more than starts");
-    check(rank_is_above(&late, &early_7, 30), "without a serial, the start decides");
-    check(!rank_is_above(&late_7, &early_7, 30) && !rank_is_above(&early_7, &late_7, 30) &&
+    check(rank_supersedes(&late, &early_7, 30), "without a serial, the start decides");
+    check(!rank_supersedes(&late_7, &early_7, 30) && !rank_supersedes(&early_7, &late_7, 30) &&
               rank_has_same_serial(&early_7, &late_7) && !rank_has_same_serial(&early, &late),
           "with an equal serial, neither outranks the other");
-    check(!rank_is_above(&late, &early, 15), "a start that lies ahead outranks nothing");
+    check(!rank_supersedes(&late, &early, 15), "a start that lies ahead outranks nothing");
 }
 
 int main(void) {
