@@ -87,7 +87,7 @@ bool cluster_read_redirect(const char *error, const char *asked_host, struct end
 
 /* Returns true if `range` has the form [FIRST, LAST, PRIMARY, REPLICA...], where each node is
  * [HOST, PORT, ...]. */
-static bool is_range(const redisReply *range) {
+static bool is_valid_slot_range(const redisReply *range) {
     redisReply **part = range->element;
 
     if (range->type != REDIS_REPLY_ARRAY || range->elements < 3 ||
@@ -107,7 +107,7 @@ bool cluster_read_slots(const redisReply *reply, const char *asked_host,
     if (reply->type != REDIS_REPLY_ARRAY)
         return false;
     for (size_t i = 0; i < reply->elements; i++)
-        if (!is_range(reply->element[i]))
+        if (!is_valid_slot_range(reply->element[i]))
             return false;
     for (size_t i = 0; i < reply->elements; i++) {
         redisReply **part = reply->element[i]->element;
@@ -145,7 +145,7 @@ static enum identity_match find_id(const redisReply *reply,
     for (size_t i = 0; i < reply->elements; i++) {
         const redisReply *range = reply->element[i];
 
-        if (!is_range(range))
+        if (!is_valid_slot_range(range))
             return MATCH_UNKNOWN;
         for (size_t j = 2; j < range->elements; j++) {
             const redisReply *node = range->element[j];

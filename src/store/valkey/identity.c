@@ -81,7 +81,7 @@ static void warn_identity_unchecked(struct node *node, const redisReply *reply) 
 }
 
 static void on_info_reply(struct node *node, const redisReply *info) {
-    struct service_facts service = sentinel_facts(node->store->route.sentinel);
+    struct service_facts service = sentinel_reports_for_identity_check(node->store->route.sentinel);
     struct proof *proof = &node->on.proof;
     enum identity identity;
     bool restarted;
@@ -134,7 +134,7 @@ void valkey_identity_recheck(struct node *node) {
 
     if (node->on.proof.state != PROOF_FAILED)
         return;
-    service = sentinel_facts(node->store->route.sentinel);
+    service = sentinel_reports_for_identity_check(node->store->route.sentinel);
     if (identity_is_proven(identity_check_primary(&node->on.proof.server, &service)))
         record_identity_result(node, true);
 }

@@ -17,7 +17,7 @@ static const char *find_info_value(const char *info, const char *head) {
     return at ? at + strlen(head) : "";
 }
 
-static bool has_value(const char *info, const char *head, const char *wanted) {
+static bool info_field_equals(const char *info, const char *head, const char *wanted) {
     const char *value = find_info_value(info, head);
 
     return strcspn(value, "\r\n") == strlen(wanted) &&
@@ -41,7 +41,7 @@ struct server_facts identity_read_info(const char *info) {
     up = find_info_value(info, "\nuptime_in_seconds:");
     if (*up)
         server.up_s = strtoll(up, NULL, 10);
-    server.is_primary = has_value(info, "\nrole:", "master");
+    server.is_primary = info_field_equals(info, "\nrole:", "master");
     copy_id(server.run, find_info_value(info, "\nrun_id:"));
     copy_id(server.history, find_info_value(info, "\nmaster_replid:"));
     copy_id(server.former, find_info_value(info, "\nmaster_replid2:"));
@@ -52,9 +52,9 @@ struct server_facts identity_read_info(const char *info) {
  * previous primary. */
 bool identity_read_replica_info(const char *info, const struct endpoint *primary,
                                 char history[SENTINEL_RUN_BYTES]) {
-    if (!has_value(info, "\nmaster_host:", primary->host) ||
-        !has_value(info, "\nmaster_port:", primary->port) ||
-        !has_value(info, "\nmaster_link_status:", "up"))
+    if (!info_field_equals(info, "\nmaster_host:", primary->host) ||
+        !info_field_equals(info, "\nmaster_port:", primary->port) ||
+        !info_field_equals(info, "\nmaster_link_status:", "up"))
         return false;
     copy_id(history, find_info_value(info, "\nmaster_replid:"));
     return true;

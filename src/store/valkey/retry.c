@@ -33,7 +33,7 @@ void retry_ensure_withdrawal_time(struct retry *retry, int64_t now_ms) {
         retry->give_up_ms = now_ms + RETRY_LAST_WORD_MS;
 }
 
-void retry_extend_for_reply(struct retry *retry, int64_t span_ms, int64_t now_ms) {
+void retry_extend_deadline_for_reply(struct retry *retry, int64_t span_ms, int64_t now_ms) {
     int64_t until_ms = clock_after(now_ms, span_ms);
 
     if (now_ms >= retry->deadline_ms || until_ms <= retry->deadline_ms)
@@ -42,7 +42,7 @@ void retry_extend_for_reply(struct retry *retry, int64_t span_ms, int64_t now_ms
     retry->give_up_ms = until_ms;
 }
 
-void retry_extend_until(struct retry *retry, int64_t until_ms) {
+void retry_extend_deadline_to(struct retry *retry, int64_t until_ms) {
     if (retry->give_up_ms >= until_ms)
         return;
     retry->give_up_ms = until_ms;
@@ -131,8 +131,8 @@ static int64_t jittered_backoff_ms(const struct retry *retry, const struct attem
 /* Decides how to retry a withdrawal. Its tombstone blocks the acquire in whichever order the two
  * arrive, so a second connection can be tried if the first fails. A redirection is followed even
  * past the deadline, because the lock would otherwise stay held for its TTL. */
-static enum retry_action retry_withdrawal(struct retry *retry, const struct attempt *attempt,
-                                          int64_t now_ms) {
+static enum retry_action decide_withdrawal_retry(struct retry *retry, const struct attempt *attempt,
+                                                 int64_t now_ms) {
     bool first = !retry->last_try, redirected = attempt->end == ATTEMPT_MOVED ||
                                                 attempt->end == ATTEMPT_ASK ||
                                                 attempt->end == ATTEMPT_SPLIT;
@@ -162,8 +162,8 @@ static enum retry_action retry_withdrawal(struct retry *retry, const struct atte
 
 /* Retries after refused credentials, because the file with the new ones may be updated a little
  * late. Renewals and releases use the short backoff, as they cannot wait for whole seconds. */
-static enum retry_action retry_login(struct retry *retry, const struct attempt *attempt,
-                                     int64_t now_ms) {
+static enum retry_action decide_login_retry(struct retry *retry, const struct attempt *attempt,
+                                            int64_t now_ms) {
     int64_t span_ms = retry->patient                 ? LOGIN_MS
                       : retry->kind == RETRY_RELEASE ? LOGIN_RELEASE_MS
                                                      : 0;
@@ -199,11 +199,11 @@ enum retry_action retry_next(struct retry *retry, const struct attempt *attempt,
         return RETRY_ANSWER;
     record_attempt(retry, attempt, now_ms);
     if (retry->kind == RETRY_WITHDRAWAL)
-        return retry_withdrawal(retry, attempt, now_ms);
+        return decide_withdrawal_retry(retry, attempt, now_ms);
     if (attempt->end == ATTEMPT_REJECTED || attempt->end == ATTEMPT_GARBLED)
         return give_up(retry);
     if (attempt->end == ATTEMPT_LOGIN)
-        return retry_login(retry, attempt, now_ms);
+        return decide_login_retry(retry, attempt, now_ms);
     if (retry->outlasts)
         extend_for_failover(retry, attempt, now_ms);
     another_way = can_retry_without_backoff(retry, attempt, now_ms);

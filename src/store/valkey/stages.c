@@ -80,7 +80,7 @@ bool valkey_stage_found_shared_lock(const struct valkey_lock *lock) {
            lock->inflight.keys == 1 && *lock->group.marker;
 }
 
-static void record_share(struct valkey_lock *lock, const struct answer *answer) {
+static void save_share_for_last_stage(struct valkey_lock *lock, const struct answer *answer) {
     struct stages *stages = &lock->inflight.stages;
 
     stages->group = lock->group;
@@ -92,7 +92,7 @@ static void record_share(struct valkey_lock *lock, const struct answer *answer) 
     stages->slot = answer->slot;
 }
 
-static void complete_answer(struct valkey_lock *lock, struct answer *answer) {
+static void fill_answer_from_stages(struct valkey_lock *lock, struct answer *answer) {
     const struct stages *stages = &lock->inflight.stages;
 
     lock->group = stages->group;
@@ -135,11 +135,11 @@ static bool advance_stage(struct valkey_lock *lock, struct answer *answer) {
         stages->at = STAGE_SHARERS;
         return true;
     case STAGE_SHARERS:
-        record_share(lock, answer);
+        save_share_for_last_stage(lock, answer);
         stages->at = STAGE_MARKER;
         return true;
     case STAGE_MARKER:
-        complete_answer(lock, answer);
+        fill_answer_from_stages(lock, answer);
         break;
     }
     return false;

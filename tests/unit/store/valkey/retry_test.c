@@ -240,7 +240,7 @@ static enum retry_action heard_out(int64_t sent_ms, enum attempt_end end) {
     struct retry retry = {.patient = true, .deadline_ms = START_MS + 100};
 
     retry_begin(&retry, BUDGET_MS, START_MS);
-    retry_extend_for_reply(&retry, 1000, START_MS + sent_ms);
+    retry_extend_deadline_for_reply(&retry, 1000, START_MS + sent_ms);
     return retry_next(&retry, &(struct attempt){.end = end}, START_MS + 200);
 }
 
