@@ -28,7 +28,7 @@ static int64_t median_clock_offset_us(const struct ballot *b) {
 }
 
 static bool is_near_median(const struct ballot *b, int64_t clock_us, int64_t middle_us) {
-    return llabs(clock_us - middle_us) <= 1000 * timing_slack_ms(b);
+    return llabs(clock_us - middle_us) <= 1000 * timing_lease_tolerance_ms(b);
 }
 
 /* Network latency makes every member's clock look slow, so use the highest reading near the

@@ -8,7 +8,7 @@ enum { LEFTOVER_MS = 100 }; /* once a majority agrees, wait this long for the ot
 
 /* Returns the member that knows the most recent waiter, or NULL if nobody waits. All members have
  * the same queue, except for waiters that they have missed. */
-static struct peer *find_fullest_queue(struct ballot *b) {
+static struct peer *find_member_with_newest_waiter(struct ballot *b) {
     struct peer *best = NULL;
 
     for (struct peer *peer = b->peers; peer < b->peers + b->membership->count; peer++)
@@ -41,7 +41,8 @@ static bool should_forward_to(const struct ballot *b, const struct peer *peer, b
 }
 
 bool forward_begin(struct ballot *b, int64_t now_ms) {
-    const struct peer *queue = b->request.kind == REQ_PEEK ? find_fullest_queue(b) : NULL;
+    const struct peer *queue =
+        b->request.kind == REQ_PEEK ? find_member_with_newest_waiter(b) : NULL;
     bool fenced = false;
 
     if (b->request.kind == REQ_PEEK && !queue)
@@ -103,14 +104,14 @@ static void finish_request(struct ballot *b, enum outcome outcome,
 }
 
 /* Waits for the member that was asked for its waiters. If it fails, reads again to pick another. */
-static void step_waiter_query(struct ballot *b, const struct round_summary *summary,
+static void await_waiter_list(struct ballot *b, const struct round_summary *summary,
                               int64_t now_ms) {
     if (summary->replied)
         b->phase = PHASE_ANSWERED;
     else if (b->tries == b->membership->count && !summary->open)
         ballot_fail(b, FAIL_MEMBER_ERROR, 0);
-    else if (b->tries < b->membership->count && !timing_awaits_pending(b, PATIENCE_MS, now_ms) &&
-             ++b->tries)
+    else if (b->tries < b->membership->count &&
+             !timing_awaits_pending_members(b, PATIENCE_MS, now_ms) && ++b->tries)
         ballot_begin_read(b, now_ms);
 }
 
@@ -125,13 +126,13 @@ void forward_step(struct ballot *b, int64_t now_ms) {
 
     summarize_round(b, &summary);
     if (kind == REQ_PEEK) {
-        step_waiter_query(b, &summary, now_ms);
+        await_waiter_list(b, &summary, now_ms);
     } else if (summary.replied < needed) {
         timing_on_no_majority(b, &summary, now_ms);
     } else if (summary.yes >= needed) {
-        if (!timing_awaits_pending(b, kind == REQ_LIST ? PATIENCE_MS : LEFTOVER_MS, now_ms))
+        if (!timing_awaits_pending_members(b, kind == REQ_LIST ? PATIENCE_MS : LEFTOVER_MS, now_ms))
             finish_request(b, DONE, &summary);
-    } else if (!timing_awaits_pending(b, PATIENCE_MS, now_ms)) {
+    } else if (!timing_awaits_pending_members(b, PATIENCE_MS, now_ms)) {
         if (summary.replied - summary.yes >= needed && !(kind == REQ_BREAK && summary.yes))
             finish_request(b, LOST, &summary);
         else if (ends)

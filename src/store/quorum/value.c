@@ -148,7 +148,7 @@ void value_set_grant(struct value *value, const char *id, const char *token, uin
     set_field(value, "began", "");
 }
 
-void value_set_began(struct value *value, int64_t began_ms) {
+void value_set_grant_start(struct value *value, int64_t began_ms) {
     char text[WORD_BYTES];
 
     snprintf(text, sizeof text, "%" PRIu64 ",%" PRId64, value->grant.fence, began_ms);
@@ -166,7 +166,7 @@ static int64_t read_grant_start_ms(const struct value *value, const char *name, 
     return (int64_t)(noted_ms < fence / 1000 ? noted_ms : fence / 1000);
 }
 
-int64_t value_began_ms(const struct value *value) {
+int64_t value_grant_start_ms(const struct value *value) {
     return read_grant_start_ms(value, "began", value->grant.fence);
 }
 
@@ -237,12 +237,12 @@ void value_withdraw_grant(struct value *value) {
     value_end_grant(value, LOSS_NONE);
 }
 
-void value_mark_stale(struct value *value) {
+void value_mark_result_stale(struct value *value) {
     set_field(value, "stale", "1");
 }
 
 /* Limits a start time to the end time, in case a clock was set back. */
-static int64_t clamp_to_end(int64_t began_ms, int64_t ended_ms) {
+static int64_t clamp_start_to_end_time(int64_t began_ms, int64_t ended_ms) {
     return began_ms < ended_ms ? began_ms : ended_ms;
 }
 
@@ -294,8 +294,8 @@ int64_t value_due_in_ms(const struct value *value, int64_t now_ms) {
     return left_ms <= 0 ? 0 : left_ms < JOB_LONGEST_MS ? left_ms : JOB_LONGEST_MS;
 }
 
-void value_fill_past_runs(const struct value *value, const struct job *job, int64_t turned_away_ms,
-                          int64_t now_ms) {
+void value_report_earlier_runs(const struct value *value, const struct job *job,
+                               int64_t turned_away_ms, int64_t now_ms) {
     struct success success;
 
     value_read_success(value, &success);
@@ -333,7 +333,7 @@ static const char *format_result_kind_field(const struct value *value, const str
 bool value_record_result(struct value *value, const struct job *job, const char *by,
                          int64_t now_ms) {
     const struct run_end *end = &job->result;
-    uint64_t since_ms = (uint64_t)job_start_to_record_ms(job, value_began_ms(value), now_ms);
+    uint64_t since_ms = (uint64_t)job_start_to_record_ms(job, value_grant_start_ms(value), now_ms);
     char text[WORD_BYTES];
     struct value next;
 
@@ -358,7 +358,7 @@ bool value_record_result(struct value *value, const struct job *job, const char 
         !set_field(&next, "by", by ? token_public_part(by) : "") ||
         !set_field(&next, "ranas", format_result_kind_field(value, end, by, text)) ||
         strlen(next.fields) + RESERVED_BYTES > FIELDS_BYTES) {
-        value_mark_stale(value);
+        value_mark_result_stale(value);
         return false;
     }
     value_copy(value, &next);
@@ -405,7 +405,7 @@ static bool read_result(const struct value *value, struct run_result *out) {
     out->status = (int)number[STATUS];
     out->fence = (uint64_t)number[FENCE];
     out->started_ms =
-        clamp_to_end(read_grant_start_ms(value, "started", out->fence), number[ENDED]);
+        clamp_start_to_end_time(read_grant_start_ms(value, "started", out->fence), number[ENDED]);
     out->duration_ms = number[ENDED] - out->started_ms;
     read_name(value, "ran", out->who);
     read_name(value, "by", out->by);

@@ -67,10 +67,10 @@ void value_set_grant(struct value *value, const char *id, const char *token, uin
 
 /* Stores the start time of the grant. Normally the fence is that time in microseconds. Call this
  * after value_set_grant() if it is not, because a clock is or was ahead. */
-void value_set_began(struct value *value, int64_t began_ms);
+void value_set_grant_start(struct value *value, int64_t began_ms);
 
 /* Returns when the last grant began. */
-int64_t value_began_ms(const struct value *value);
+int64_t value_grant_start_ms(const struct value *value);
 
 /* Ends the grant. Unless `loss` is LOSS_NONE, adds it to the list of lost grants. */
 void value_end_grant(struct value *value, enum loss loss);
@@ -94,7 +94,7 @@ bool value_lists_changes_since(const struct value *value, uint64_t since);
 void value_withdraw_grant(struct value *value);
 
 /* Marks the last result as stale: a later holder, such as a foreign client, has left no result. */
-void value_mark_stale(struct value *value);
+void value_mark_result_stale(struct value *value);
 
 /* Records the result of the grant, unless it has one. `by` is the token of the client that broke
  * the grant, or NULL. Returns false, and keeps the previous result, if the new one does not fit. */
@@ -117,8 +117,8 @@ int64_t value_due_in_ms(const struct value *value, int64_t now_ms);
 
 /* Fills in job->past. `turned_away_ms` is when a run was last skipped, which the members store
  * outside the register. */
-void value_fill_past_runs(const struct value *value, const struct job *job, int64_t turned_away_ms,
-                          int64_t now_ms);
+void value_report_earlier_runs(const struct value *value, const struct job *job,
+                               int64_t turned_away_ms, int64_t now_ms);
 
 /* Fills in the lock's last result and successes from the value. The caller must already have filled
  * in the skipped runs, which the members store separately. `runs` is true if the grant's lease is
