@@ -28,7 +28,7 @@ void cleanup_warn_not_released(const struct messages *of_run, const struct lock 
         message_warning(messages, "%s: the lock never expires: use vlock break", reason);
         return;
     }
-    if (lease->ends_ms == CLOCK_NEVER) { /* the lease ends only after we do */
+    if (lease->ends_ms == CLOCK_NEVER) { /* the lease lasts for as long as this process lives */
         duration_format_rounded(left, lock->ttl_ms);
         message_warning(messages, "%s: the lock lapses within %s%s", reason, left, then);
         return;

@@ -11,14 +11,15 @@
 #include "lock/set.h"
 
 struct failure {
-    int64_t pause_ms; /* 0: the run has no such option */
+    int64_t pause_ms; /* how long to pause the lock after a failure; 0: no pause was requested */
     bool is_due;      /* the command has failed, so the user counts on a pause */
     char token[TOKEN_MAX_BYTES + 1];
 };
 
-/* Call it once job->result says how the command has ended. If it failed, sets job->pause, and sets
- * *hold_until to the end of the pause. The release then creates the pause, provided that the store
- * still has the run's grant, or the marker that `vlock stop` left for it. */
+/* Call this once job->result says how the command has ended. If the command failed, sets
+ * job->pause, and sets *hold_until to the end of the pause. The release then creates the pause,
+ * provided that the run still holds the lock, or that the lock still has the marker that `vlock
+ * stop` put in place of the run's token. */
 void failure_prepare_pause(struct failure *failure, struct job *job, const struct lock *lock,
                            int64_t *hold_until);
 

@@ -22,14 +22,15 @@ struct list_command {
     struct lock_scan scan;
     struct interrupt interrupt;
     struct live_line line;
-    unsigned hidden;  /* locks of other users that cannot be read */
-    unsigned partial; /* locks that could be read only in part */
-    unsigned unnamed; /* locks whose names the format cannot hold */
-    int status;       /* exit status of the last failure, such as a damaged lock */
+    unsigned hidden;  /* number of other users' locks that we may not read */
+    unsigned partial; /* number of locks that could be read only in part */
+    /* Number of locks left out because the output format cannot represent their names. */
+    unsigned unnamed;
+    int status; /* exit status of the last failure, such as a damaged lock */
     struct {
         bool enabled;
         int64_t grace_ms; /* the DUR of --late */
-        unsigned jobs;    /* how many locks have a due time */
+        unsigned jobs;    /* number of locks whose job has a schedule, and so can be late */
     } late;               /* --late */
 };
 
