@@ -72,7 +72,7 @@ enum outcome cleanup_withdraw_acquire(const struct lock *lock, const char *id, s
     return DONE;
 }
 
-static bool has_withdrawal(const struct lock_set *locks) {
+static bool is_any_withdrawal_pending(const struct lock_set *locks) {
     for (unsigned i = 0; i < locks->all_count; i++)
         if (locks->all[i].lock.fsm.state == FSM_WITHDRAWING)
             return true;
@@ -89,7 +89,7 @@ void cleanup_await_unchosen_withdrawals(struct lock_set *locks, struct loop *loo
     if (locks->all_count >
         locks->count) /* otherwise no lock was chosen, and every reply was awaited */
         set_withdraw_again(locks);
-    while (locks->all_count > locks->count && has_withdrawal(locks) &&
+    while (locks->all_count > locks->count && is_any_withdrawal_pending(locks) &&
            lock_poll_next(locks->all->lock.at->store, loop, deadline_ms, &event) == WAKE_READY) {
         set_on_event(locks, &event);
         if (event.news == LOCK_WITHDRAWN && event.by.outcome != DONE)
@@ -217,8 +217,8 @@ static void set_run_result(struct run_end *end, const struct guard_state *state)
 
 /* Warns that the supervising child (GUARD) was killed, and says whether the whole command could be
  * stopped. */
-static void report_guard_killed(const struct cleanup *cleanup, const struct guard_state *state,
-                                bool is_command_gone) {
+static void report_supervisor_killed(const struct cleanup *cleanup, const struct guard_state *state,
+                                     bool is_command_gone) {
     enum { SHORT_TTL_MS = 100 }; /* even an idle machine can miss such a deadline */
     const struct messages *messages = cleanup->messages;
     int64_t ttl_ms = cleanup->locks->members->lock.ttl_ms;
@@ -301,7 +301,7 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_state
     if (is_command_gone || cleanup->job->pause)
         lost = decide_result_and_release(cleanup, state, hold_until, &why);
     /* Print only after the release: stderr may be a full pipe that blocks. */
-    report_guard_killed(cleanup, state, is_command_gone);
+    report_supervisor_killed(cleanup, state, is_command_gone);
     if (lost) {
         of_lost.name = lost->name;
         message_error(&of_lost, &why);

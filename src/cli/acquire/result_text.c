@@ -12,13 +12,14 @@
 
 #define NO_UPGRADE "this command or its shell has a share of that lock, which cannot be upgraded; "
 
-static bool wants_slot(const struct lock *lock) {
+static bool uses_numbered_slots(const struct lock *lock) {
     return lock->limit && lock->limit != LIMIT_NONE;
 }
 
 /* Returns advice for a --reenter command that wants more exclusive access than its caller has.
  * `limit` is the caller's maximum number of holders. */
-static const char *advise_matching_limit(char text[static ADVICE_TEXT_BYTES], unsigned limit) {
+static const char *advise_using_callers_lock_mode(char text[static ADVICE_TEXT_BYTES],
+                                                  unsigned limit) {
     if (limit == LIMIT_NONE)
         return NO_UPGRADE "give this command -s, too";
     snprintf(text, ADVICE_TEXT_BYTES, NO_UPGRADE "give this command --slots %u, too", limit);
@@ -39,10 +40,10 @@ static void describe_holder(const struct acquisition *acq, const struct context 
     char holder[HOLDER_BYTES], advice[ADVICE_TEXT_BYTES];
     bool is_covered = lock_grant_is_exclusive_enough(acq->lock, &acq->holder);
     bool wants_second =
-        reason && wants_slot(acq->lock) && is_covered && acq->plan.kind != SET_SLOTS;
+        reason && uses_numbered_slots(acq->lock) && is_covered && acq->plan.kind != SET_SLOTS;
 
     if (reason && !is_covered && ctx->options->value[OPT_REENTER])
-        reason = advise_matching_limit(advice, acq->holder.share_limit);
+        reason = advise_using_callers_lock_mode(advice, acq->holder.share_limit);
     else if (reason && !is_covered)
         reason = acq->lock->limit > 1 ? NO_UPGRADE "take the outer lock with the same --slots"
                                       : NO_UPGRADE "take the outer lock without -s or --slots";
@@ -100,7 +101,7 @@ static void describe_busy_set(const struct acquisition *acq, struct error *why) 
 /* If our acquire request could not be withdrawn, appends to `why` that the lock may have been
  * granted after all. This is normal with a distant server: vlock ends a wait on time, before the
  * answer to the withdrawal can arrive. */
-static enum outcome append_unconfirmed_acquire(const struct acquisition *acq, enum outcome outcome,
+static enum outcome append_may_be_held_warning(const struct acquisition *acq, enum outcome outcome,
                                                struct error *why) {
     const struct lock *lock = acq->lock;
     const struct error before = *why;
@@ -209,12 +210,12 @@ enum outcome acquire_result_explain(const struct acquisition *acq, const struct 
     if (outcome == DONE || outcome == PENDING)
         return outcome;
     if (outcome != HELD)
-        return append_unconfirmed_acquire(acq,
+        return append_may_be_held_warning(acq,
                                           outcome == SPENT || outcome == UNSURE ? FAILED : outcome,
                                           why);
     if (acq->result.kind == REFUSAL_ALREADY_DONE)
         return describe_already_done(acq, why);
     if (acq->result.kind == REFUSAL_SUPERSEDED)
         return describe_superseded(acq, why);
-    return append_unconfirmed_acquire(acq, describe_refusal(acq, ctx, why), why);
+    return append_may_be_held_warning(acq, describe_refusal(acq, ctx, why), why);
 }

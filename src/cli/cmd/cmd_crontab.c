@@ -61,8 +61,9 @@ static enum outcome read_input(const char *file, const struct startup_state *fou
 
 /* Prints `heading` and the jobs whose conversion had the given result. Returns false, and prints
  * nothing, if there are no such jobs. */
-static bool print_job_group(const struct messages *messages, const struct crontab_report *reports,
-                            enum crontab_report_kind kind, const char *heading) {
+static bool print_jobs_with_result(const struct messages *messages,
+                                   const struct crontab_report *reports,
+                                   enum crontab_report_kind kind, const char *heading) {
     bool any = false;
 
     for (const struct crontab_report *at = reports; at->line; at++)
@@ -90,10 +91,11 @@ static void print_conversion_caveats(const struct messages *messages,
                                "job: give each application its own --prefix");
 }
 
-static void print_changes(const struct messages *messages, const struct crontab_setup *setup,
-                          const struct crontab_report *reports) {
-    bool locks = print_job_group(messages, reports, CRONTAB_CONVERTED,
-                                 "these jobs will run on one host only:");
+static void print_conversion_summary(const struct messages *messages,
+                                     const struct crontab_setup *setup,
+                                     const struct crontab_report *reports) {
+    bool locks = print_jobs_with_result(messages, reports, CRONTAB_CONVERTED,
+                                        "these jobs will run on one host only:");
     bool overlaps, updates, restores;
 
     if (locks) {
@@ -101,23 +103,23 @@ static void print_changes(const struct messages *messages, const struct crontab_
         message_note(messages, "a tick is skipped while the last run lasts: if runs are meant to "
                                "overlap, write '" CRONTAB_OVERLAP "' above the job");
     }
-    overlaps =
-        print_job_group(messages, reports, CRONTAB_OVERLAPS,
-                        "these jobs will run once for each tick, on one host, and their runs may "
-                        "overlap:");
+    overlaps = print_jobs_with_result(
+        messages, reports, CRONTAB_OVERLAPS,
+        "these jobs will run once for each tick, on one host, and their runs may "
+        "overlap:");
     if (locks || overlaps)
         print_conversion_caveats(messages, setup);
-    updates =
-        print_job_group(messages, reports, CRONTAB_UPDATED, "these jobs are brought up to date:");
-    restores = print_job_group(messages, reports, CRONTAB_RESTORED,
-                               "these jobs have their original line:");
+    updates = print_jobs_with_result(messages, reports, CRONTAB_UPDATED,
+                                     "these jobs are brought up to date:");
+    restores = print_jobs_with_result(messages, reports, CRONTAB_RESTORED,
+                                      "these jobs have their original line:");
     if (restores)
         message_note(messages, "the store still expects their runs: once no host has the converted "
                                "lines, use 'vlock forget' for each that 'vlock list --runs' shows");
     if (!locks && !overlaps && !updates && !restores)
         message_note(messages, "no job was %s", setup->params.undoes ? "restored" : "converted");
-    print_job_group(messages, reports, CRONTAB_UNCHANGED, "these jobs stay as they are:");
-    print_job_group(messages, reports, CRONTAB_REFUSED, "these jobs cannot be converted:");
+    print_jobs_with_result(messages, reports, CRONTAB_UNCHANGED, "these jobs stay as they are:");
+    print_jobs_with_result(messages, reports, CRONTAB_REFUSED, "these jobs cannot be converted:");
 }
 
 /* Warns if TZ is set here and a converted job has no explicit time zone. In a container, the cron
@@ -150,8 +152,8 @@ static void warn_if_store_options_differ(const struct messages *messages,
                         reports->line);
 }
 
-static void warn_of_moved_locks(const struct messages *messages,
-                                const struct crontab_report *reports) {
+static void warn_if_nested_locks_change_store(const struct messages *messages,
+                                              const struct crontab_report *reports) {
     unsigned first = 0, count = 0;
 
     for (const struct crontab_report *at = reports; at->line; at++)
@@ -208,9 +210,9 @@ static enum outcome convert_and_print(const char *file, const struct crontab_par
 }
 
 /* Fills *setup from the command line and the configuration. */
-static enum outcome read_setup(struct crontab_setup *setup, const struct options *options,
-                               const char *file, const struct messages *messages,
-                               struct error *why) {
+static enum outcome read_conversion_options(struct crontab_setup *setup,
+                                            const struct options *options, const char *file,
+                                            const struct messages *messages, struct error *why) {
     struct crontab_params *params = &setup->params;
 
     /* Do not print a URL given as FILE: it may contain a password. */
@@ -236,14 +238,14 @@ int cmd_crontab(const struct options *options, const struct startup_state *found
     enum outcome outcome;
     int status;
 
-    outcome = read_setup(&setup, options, file, &messages, &why);
+    outcome = read_conversion_options(&setup, options, file, &messages, &why);
     if (outcome == DONE) {
         messages.name = file;
         outcome = convert_and_print(file, &setup.params, found, &reports, &why);
     }
     if (outcome == DONE && reports) {
         messages.name = NULL;
-        print_changes(&messages, &setup, reports);
+        print_conversion_summary(&messages, &setup, reports);
         if (!setup.params.undoes && (options->value[OPT_URL] || options->value[OPT_PREFIX]))
             message_note(&messages,
                          "other locks that a job takes itself get neither -u nor "
@@ -251,7 +253,7 @@ int cmd_crontab(const struct options *options, const struct startup_state *found
         warn_if_jobs_lack_time_zone(&messages, &setup.params, reports);
         messages.name = file;
         warn_if_store_options_differ(&messages, reports);
-        warn_of_moved_locks(&messages, reports);
+        warn_if_nested_locks_change_store(&messages, reports);
         status = print_line_errors(&messages, reports);
     } else {
         message_error(&messages, &why);

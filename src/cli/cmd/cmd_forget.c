@@ -18,7 +18,7 @@ struct forget_command {
     struct events events;
 };
 
-static void warn_history_line(void *arg, const char *label, const char *text) {
+static void print_history_line_as_warning(void *arg, const char *label, const char *text) {
     message_warning(arg, "%s: %s", label, text);
 }
 
@@ -38,7 +38,7 @@ static void print_history(struct forget_command *f, last_result_line_fn *line) {
 }
 
 static enum outcome confirm_forget(struct forget_command *f, struct error *why) {
-    print_history(f, warn_history_line);
+    print_history(f, print_history_line_as_warning);
     if (!question_is_possible(&f->ctx))
         return error_set(why, FAILED, EXIT_USAGE,
                          "there is no terminal to ask on: to forget this, use --yes. Then " RISK);

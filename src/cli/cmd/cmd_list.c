@@ -46,7 +46,7 @@ static void format_count(char *text, size_t size, uint64_t count) {
         snprintf(text, size, "%.1fM", (double)count / 1e6);
 }
 
-static bool show_progress(void *arg, const struct lock_scan *scan) {
+static bool on_scan_progress(void *arg, const struct lock_scan *scan) {
     struct list_command *f = arg;
     char text[160], scanned[24], keys[24];
 
@@ -138,8 +138,8 @@ static bool matches_list_filters(const struct list_command *f, const struct answ
 
 /* Returns true if the lock's job is overdue by more than the DUR of --late. Also counts the locks
  * that have a due time in f->late.jobs. */
-static bool check_job_late(struct list_command *f, const struct scanned_lock *lock,
-                           int64_t now_ms) {
+static bool count_job_and_check_if_late(struct list_command *f, const struct scanned_lock *lock,
+                                        int64_t now_ms) {
     struct last_result history;
     int64_t due_ms = last_result_unpack(lock->history, &history)->due_ms;
 
@@ -159,7 +159,7 @@ static void filter_and_sort(struct list_command *f, ranking *rank) {
 
         if (lock->answer)
             f->partial += holder_unpack(lock->answer, &answer)->doubt == DOUBT_PARTIAL;
-        if (lock->answer && (f->late.enabled ? check_job_late(f, lock, now_ms)
+        if (lock->answer && (f->late.enabled ? count_job_and_check_if_late(f, lock, now_ms)
                                              : matches_list_filters(f, &answer))) {
             lock->rank = rank(&answer);
             scan->locks[kept++] = lock;
@@ -172,8 +172,8 @@ static void filter_and_sort(struct list_command *f, ranking *rank) {
         qsort(scan->locks, kept, sizeof(struct scanned_lock *), compare_locks);
 }
 
-static bool is_complete(const struct list_command *f, enum outcome found) {
-    return found == DONE && !f->status && !f->hidden && !f->partial && !f->scan.unreadable &&
+static bool were_all_locks_read(const struct list_command *f, enum outcome scan_outcome) {
+    return scan_outcome == DONE && !f->status && !f->hidden && !f->partial && !f->scan.unreadable &&
            !*f->scan.damaged && !f->scan.sharded && !*f->scan.missing.text;
 }
 
@@ -193,7 +193,7 @@ static enum outcome explain_no_scheduled_jobs(const struct list_command *f, stru
 
 /* Tells the user that no lock was found. On a server, also mentions --foreign, without which other
  * clients' locks are not listed. */
-static void print_no_locks(const struct list_command *f, bool runs) {
+static void print_no_locks_found(const struct list_command *f, bool runs) {
     bool has_seen_all = f->ctx.address.kind == ADDRESS_LOCAL || f->scan.strings;
 
     message_note(&f->ctx.messages, "no lock%s%s is %s on %s%s", has_seen_all ? "" : " of vlock",
@@ -210,7 +210,7 @@ static enum outcome print_list(struct list_command *f, enum outcome found,
                               .runs = options->value[OPT_RUNS] || f->late.enabled,
                               .late = f->late.enabled,
                               .partial = f->partial > 0,
-                              .complete = is_complete(f, found)};
+                              .complete = were_all_locks_read(f, found)};
     struct print print;
 
     if (list.late && list.complete && !f->late.jobs)
@@ -227,7 +227,7 @@ static enum outcome print_list(struct list_command *f, enum outcome found,
     else if (f->scan.count)
         list_print_table(print.to, &list);
     else if (list.complete && !list.late && isatty(STDERR_FILENO))
-        print_no_locks(f, list.runs);
+        print_no_locks_found(f, list.runs);
     return print_flush_to_stdout(&print, process, why);
 }
 
@@ -253,7 +253,7 @@ static void warn_of_quorum_member_problems(struct list_command *f) {
     }
 }
 
-static void record_failure(struct list_command *f, const struct error *why) {
+static void print_error_and_set_status(struct list_command *f, const struct error *why) {
     message_error(&f->ctx.messages, why);
     f->status = (int)why->status;
 }
@@ -275,7 +275,7 @@ static void warn_of_unread_locks(struct list_command *f) {
 /* With --late, reports unreadable locks as errors, because any of them could be an overdue job.
  * Problems of single quorum members are printed only with -v: a majority knows all jobs, so one
  * unreachable member should not make cron send mail. */
-static void fail_for_unread_locks(struct list_command *f) {
+static void print_errors_for_unread_locks(struct list_command *f) {
     struct error why;
 
     if (f->hidden) {
@@ -283,14 +283,14 @@ static void fail_for_unread_locks(struct list_command *f) {
                   "--late cannot read %u lock%s of other users: run it as a user who can%s",
                   f->hidden, f->hidden == 1 ? "" : "s",
                   f->scan.unreadable ? "" : ", or give a PATTERN for your own jobs");
-        record_failure(f, &why);
+        print_error_and_set_status(f, &why);
     }
     if (f->partial) {
         error_set(&why, FAILED, EXIT_UNREACHABLE,
                   "--late cannot read %u lock%s, because the cluster is moving %s: retry soon",
                   f->partial, f->partial == 1 ? "" : "s",
                   f->partial == 1 ? "its slot" : "their slots");
-        record_failure(f, &why);
+        print_error_and_set_status(f, &why);
     }
     if (f->ctx.messages.verbose)
         warn_of_quorum_member_problems(f);
@@ -301,7 +301,7 @@ static void report_unlisted_locks(struct list_command *f) {
 
     f->hidden += f->scan.unreadable;
     if (f->late.enabled)
-        fail_for_unread_locks(f);
+        print_errors_for_unread_locks(f);
     else
         warn_of_unread_locks(f);
     if (*f->scan.damaged) {
@@ -309,7 +309,7 @@ static void report_unlisted_locks(struct list_command *f) {
                   "the file '%s' does not tell for which lock it is: it is damaged, or another "
                   "version of vlock wrote it: remove it once no command runs under that lock",
                   f->scan.damaged);
-        record_failure(f, &why);
+        print_error_and_set_status(f, &why);
     }
     if (f->unnamed)
         message_note(&f->ctx.messages,
@@ -319,7 +319,7 @@ static void report_unlisted_locks(struct list_command *f) {
     if (*f->scan.missing.text) {
         error_set(&why, FAILED, f->scan.missing.status, "the list may lack locks: %s",
                   f->scan.missing.text);
-        record_failure(f, &why);
+        print_error_and_set_status(f, &why);
     }
     if (f->scan.sharded) {
         error_set(&why, FAILED, EXIT_CONFIG,
@@ -327,7 +327,7 @@ static void report_unlisted_locks(struct list_command *f) {
                   "cluster, or a proxy for shards): for a cluster, use a valkey+cluster:// URL and "
                   "allow +cluster|slots; otherwise list each server by its own address",
                   f->ctx.address.display);
-        record_failure(f, &why);
+        print_error_and_set_status(f, &why);
     }
 }
 
@@ -390,7 +390,7 @@ static enum outcome scan_locks(struct list_command *f, struct error *why) {
                                  .pattern = options->operand_count ? options->operands[0] : "*",
                                  .strings = options->value[OPT_FOREIGN] != NULL,
                                  .histories = needs_runs,
-                                 .progress = show_progress,
+                                 .progress = on_scan_progress,
                                  .on_error = on_lock_error,
                                  .arg = f};
     outcome = loop_catch_signals(&f->ctx.loop, interrupt_on_signal, &f->interrupt, why);

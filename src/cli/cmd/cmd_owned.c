@@ -20,7 +20,7 @@ static enum outcome query_ownership(struct context *ctx, struct error *why) {
 /* Returns true if the error `why` only comes from a VLOCK_TOKEN_FILE left over from a caller: the
  * file is for another lock, or a release has removed it. A missing file counts only if its path is
  * absolute, because a relative path may just be wrong after a `cd`. */
-static bool is_error_from_outer_token_file(const struct context *ctx, const struct error *why) {
+static bool is_error_from_inherited_token_file(const struct context *ctx, const struct error *why) {
     const char *path = inherited_all()->path;
 
     if (!path || ctx->options->value[OPT_TOKEN_FILE])
@@ -44,7 +44,7 @@ int cmd_owned(const struct options *options, const struct startup_state *found) 
         return EXIT_NO;
     }
     /* This just means "not owned": keep the exit status, but print the error only with -v. */
-    if (outcome == FAILED && is_error_from_outer_token_file(&ctx, &why)) {
+    if (outcome == FAILED && is_error_from_inherited_token_file(&ctx, &why)) {
         message_event(&ctx.messages, "%s", why.text);
         context_close(&ctx);
         return (int)why.status;

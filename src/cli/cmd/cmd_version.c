@@ -14,7 +14,7 @@
 #include "wire/tls.h"
 #include "wire/wire.h"
 
-static void put_libc(FILE *to) {
+static void put_libc_version(FILE *to) {
 #ifdef __GLIBC__
     fprintf(to, "libc     glibc %s\n", gnu_get_libc_version());
 #else
@@ -23,7 +23,7 @@ static void put_libc(FILE *to) {
 }
 
 /* Prints which OpenSSL library a TLS connection would use. */
-static void put_tls(FILE *to) {
+static void put_tls_library(FILE *to) {
     char library[TLS_LIBRARY_BYTES];
 
     tls_describe_library(library);
@@ -40,9 +40,9 @@ int cmd_version(const struct options *options, const struct startup_state *found
         fputs("vlock " VLOCK_VERSION "\n", print.to);
     if (print.to && options->verbose) {
         fputs("source   " VLOCK_COMMIT "\n", print.to);
-        put_libc(print.to);
+        put_libc_version(print.to);
         fprintf(print.to, "hiredis  %d.%d.%d\n", HIREDIS_MAJOR, HIREDIS_MINOR, HIREDIS_PATCH);
-        put_tls(print.to);
+        put_tls_library(print.to);
         fputs("tokens   " TOKEN_FORM "\n", print.to);
         fputs("session  protocol " SESSION_PROTOCOL "\n", print.to);
     }
