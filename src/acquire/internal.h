@@ -44,9 +44,10 @@ int64_t paused_track_pause_and_get_poll_time(struct acquisition *acq);
  * `vlock pause` or a failure. Otherwise returns DONE. */
 enum outcome paused_refuse_if_job_done(struct acquisition *acq);
 
-/* Handles the LOCK_RELEASED event of a lock that we released while waiting for a paused one. If the
- * store has not confirmed the release, marks the lock as held, so that the release is repeated. If
- * `vlock stop` revoked the lock first, changes the event to LOCK_LOST. */
+/* While a run with -l waits for a paused lock, it releases its other locks. This function handles
+ * the LOCK_RELEASED event of such a lock. If the store has not confirmed the release, marks the
+ * lock as held, so that the release is repeated. If `vlock stop` revoked the lock first, changes
+ * the event to LOCK_LOST. */
 void paused_handle_release_of_other_lock(struct lock_event *event);
 
 /* ---- wait.c ---- */

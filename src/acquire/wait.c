@@ -47,9 +47,10 @@ enum outcome acquisition_classify_failure(struct acquisition *acq, enum outcome 
     return acquisition_record_refusal(acq, REFUSAL_BUSY);
 }
 
-/* Warns once if `token`, the holder's, belongs to an ancestor of a `vlock script`. The script has
- * then not inherited its caller's VLOCK_* variables (sudo removes them), and would wait for its own
- * caller or be skipped every time. */
+/* Only if this process is a `vlock script`: warns once if the lock is held by one of our ancestor
+ * processes. `token` is the holder's token. This happens if we have not inherited the ancestor's
+ * VLOCK_* variables (sudo removes them). We would then wait for our own ancestor, or be skipped
+ * every time. */
 static void warn_if_ancestor_holds(struct acquisition *acq, const char *token) {
     char here[TOKEN_HOST_BYTES];
     struct token_holder holder;

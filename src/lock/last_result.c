@@ -76,7 +76,7 @@ bool last_result_is_expired_pause(const struct last_result *history) {
 
     if (!history->died ||
         (token_read(history->dead, &dead) && token_read(history->last.who, &last) &&
-         /* a broken holder may have been a pause */
+         /* `vlock break` may have ended a pause instead of a run */
          strcmp(dead.note, last.note) == 0 && !*history->last.by))
         return false;
     has_own_note = *dead.note && !note_looks_default(dead.note);
@@ -127,8 +127,8 @@ static void print_last_run(const struct line_printer *t, const struct run_result
 static void print_missing_result(const struct line_printer *t, const struct last_result *history,
                                  bool held) {
     char who[HOLDER_BYTES], when[HOLDER_WHEN_BYTES];
-    /* Scripts may match the wording of 0.2.0. So if the output is no terminal, keep that wording
-     * when there is a result or a dead holder. */
+    /* Scripts may match the text that vlock 0.2.0 printed. So if the output is not a terminal, keep
+     * that wording when there is a result or a dead holder. */
     bool as_released = !t->zone && (history->has_run || history->died);
     bool is_pause = last_result_is_expired_pause(history);
 

@@ -25,7 +25,8 @@ static int64_t current_lease_length_ms(const struct lease *lease) {
 
 void lease_start(struct lease *lease, int64_t ttl_ms, int64_t asked_ms, int64_t left_ms,
                  bool while_alive) {
-    int64_t least_ms = left_ms < ttl_ms ? left_ms : ttl_ms; /* `extend --replace` made it shorter */
+    /* Less than the TTL is left if `extend --replace` has shortened the lease. */
+    int64_t least_ms = left_ms < ttl_ms ? left_ms : ttl_ms;
 
     lease->ttl_ms = ttl_ms;
     lease->span_ms = least_ms;

@@ -23,9 +23,10 @@ struct lease {
     /* the current lease's length: ttl_ms, or less if it was shortened. The margins before its end
      * are fractions of this */
     int64_t span_ms;
-    int64_t ends_ms;       /* after this another client may hold the lock; CLOCK_NEVER */
-    int64_t kill_after_ms; /* from TERM to KILL; 0: see lease_kill_after_ms(). Set by the caller
-                              before lease_start() */
+    int64_t ends_ms; /* after this another client may hold the lock; CLOCK_NEVER */
+    /* The time from SIGTERM to SIGKILL when the command must be stopped; 0: the default of
+     * lease_kill_after_ms(). The caller sets it before lease_start(). */
+    int64_t kill_after_ms;
 };
 
 /* Starts a lease of `ttl_ms`, or renews it. The store was asked at `asked_ms` and answered that
@@ -42,17 +43,19 @@ void lease_shorten(struct lease *lease, int64_t now_ms, int64_t left_ms);
 /* Schedules the next attempt, soon, after a renewal that failed at `now_ms`. */
 void lease_schedule_retry(struct lease *lease, int64_t now_ms);
 
-/* Returns the time between TERM and KILL, in ms: the lease's kill_after_ms if it is set, else a
- * sixth of the TTL, at most 5 s. */
+/* Returns how long a command that is being stopped has between SIGTERM and SIGKILL, in ms: the
+ * lease's kill_after_ms if it is set, else a sixth of the TTL, at most 5 s. */
 int64_t lease_kill_after_ms(const struct lease *lease);
 
-/* Returns the largest kill_after_ms that fits into a lease of `ttl_ms`; less than 1 if none fits.
- * TERM is then due at half of the TTL. Renewal is due at a third, which leaves a sixth for
- * retries. */
+/* A command whose lease cannot be renewed gets SIGTERM, and kill_after_ms later SIGKILL. Returns
+ * the largest kill_after_ms that a lease of `ttl_ms` allows; less than 1 if there is none. With
+ * that value, renewal begins after a third of the TTL, and can be retried until SIGTERM is sent
+ * after half of the TTL. */
 int64_t lease_max_kill_after_ms(int64_t ttl_ms);
 
-/* Returns the longest store outage that a holder survives, whenever the outage begins: the time
- * from renew_at to stop_at. `kill_after_ms` is as in struct lease. */
+/* Returns the longest store outage that a holder survives, whenever the outage begins. That is the
+ * time from when a renewal is due until the command must get SIGTERM. `kill_after_ms` is the time
+ * from SIGTERM to SIGKILL; 0 selects the default. */
 int64_t lease_max_outage_ms(int64_t ttl_ms, int64_t kill_after_ms);
 
 /* Returns the shortest TTL in whole seconds that survives an outage of `outage_ms` and has room for

@@ -33,8 +33,8 @@ enum member_state {
 struct set_member {
     struct lock lock; /* must be first, so that an event's lock can be cast to its member */
     enum member_state state;
-    /* How its last release has ended, or the answer LOST that has come instead. The outcome is DONE
-     * if there was neither. */
+    /* The store's event for the last release of this lock, or the event that reported the lock as
+     * lost. Its outcome is DONE if neither has happened. */
     struct store_event released;
     struct store_event seen; /* SET_ANY, before set_choose(): the last answer about the holder */
 };
@@ -108,7 +108,7 @@ bool set_has_state(const struct lock_set *set, enum member_state state);
 /* Returns the lock whose lease ends first, of those that are HELD if there are any. */
 const struct lock *set_first_lock_to_expire(const struct lock_set *set);
 
-/* Returns when the next renewal of a lock that is HELD is due; CLOCK_NEVER. */
+/* Returns when the next renewal of any held lock is due, or CLOCK_NEVER if none is. */
 int64_t set_renews_at_ms(const struct lock_set *set);
 
 /* Returns true while a renewal is under way. */
@@ -119,14 +119,16 @@ bool set_is_renewing(const struct lock_set *set);
 void set_watch_for_loss(struct lock_set *set);
 void set_renew_now(struct lock_set *set);
 
-/* Call it if a run has lost a grant, before it releases the others. With --take the other slots are
- * useless then, so this clears *hold_until. If a stop or a break has already recorded the result,
- * it sets *end to keep that result. */
+/* Call it if a run has lost a lock or slot, before it releases the others. Acts only for --take.
+ * Clears *hold_until (--hold-for), because the remaining slots are useless. If a stop or a break
+ * has already recorded the run's result, sets *end so that the releases do not overwrite that
+ * result. */
 void set_adjust_result_after_loss(const struct lock_set *set, struct run_end *end,
                                   int64_t *hold_until);
 
-/* Call it if a run ends before it had all its grants, or before its command began. With --take that
- * does not count as a run: sets *end to keep the store's last result, and returns true. */
+/* Call it if a run ends before it had all its locks or slots, or before its command began. For
+ * --take, that does not count as a run: sets *end so that the releases record no result, and
+ * returns true. Otherwise returns false. */
 bool set_omit_result_of_unstarted_run(const struct lock_set *set, struct run_end *end);
 
 /* After the releases: returns true if one of them has recorded the run's result, or may have. */

@@ -49,7 +49,8 @@ struct base_section {
 
 struct extension_section {
     struct head head;
-    /* Copies of the front's fields; `latest_id` is a text_hash(). */
+    /* Copies of fields of the base section, which reveal whether an older vlock has rewritten only
+     * that section. `latest_id` is a text_hash(). */
     uint64_t fence, skips, latest_id;
     int64_t held_back_ms, superseded_ms, died_since_ms;
     uint64_t preempted_fence, reported_fence, lapsed_fence;
@@ -188,8 +189,8 @@ static struct extension_section build_extension_fields(const struct job_state *j
     return extension;
 }
 
-/* Returns the checksum of the front part. `names` is the total length of its names, which follow
- * the struct. In the back part, the names precede the struct. */
+/* Returns the checksum of the base section. `names` is the total length of its names, which follow
+ * the struct. In the extension section, the names precede the struct. */
 static uint64_t base_section_checksum(const char *bytes, size_t names) {
     return text_hash(bytes + CHECKSUM_BYTES, sizeof(struct base_section) + names - CHECKSUM_BYTES);
 }
@@ -287,8 +288,8 @@ static bool extension_fields_are_valid(const struct extension_section *extension
            extension->head.checksum == extension_section_checksum(bytes, names);
 }
 
-/* Decodes the back part; call it after decode_base_fields(). Bell names are validated, because
- * they become part of a file name. */
+/* Decodes the fields that were added after vlock 0.2.0. Call it after decode_base_fields(). FIFO
+ * names are validated, because they become part of a file name. */
 static bool decode_extension_fields(const char *bytes, struct job_state *out) {
     char *const names[NAMES] = NAMES_OF(out);
     struct last_result *history = &out->history;
@@ -324,8 +325,8 @@ static bool decode_extension_fields(const char *bytes, struct job_state *out) {
     return true;
 }
 
-/* Calls `read_part` for the part at offset `at` in the newer of the two slots, and falls back to
- * the older one if that fails. Skips a part that is newer than `sequence`. */
+/* Calls `read_part` for the section at offset `at` in the newer of the file's two record slots, and
+ * falls back to the older slot if that fails. Skips a section that is newer than `sequence`. */
 static bool decode_newer_section_copy(const char *const both[2], size_t at, uint64_t sequence,
                                       bool (*read_part)(const char *, struct job_state *),
                                       struct job_state *out) {

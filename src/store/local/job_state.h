@@ -3,21 +3,21 @@
  *
  * The job state is stored in each record slot (record.h), after the space for the longest record.
  * One write changes both, so a result is recorded atomically with the release of the lock, and
- * needs no extra disk space. It has two parts; vlock 0.2.0 knows only the front:
+ * needs no extra disk space. It has two sections; vlock 0.2.0 knows only the base:
  *
- *     front   head; numbers, outcome, id; the names (store.h) of the result and the latest waiter
- *     back    four more names; head; numbers. It ends where the slot ends
- *     head    checksum (of the rest of its part), magic, the sequence number of its record
+ *     base       head; numbers, outcome, id; the names of the result and the latest waiter
+ *     extension  four more names; head; numbers. It ends where the slot ends
+ *     head       checksum (of the rest of its section), magic, the sequence number of its record
  *
  * A name is a token whose random part is zeroed (a redacted token). Numbers have a fixed size and
  * native byte order, and include the lengths of the names. If the names do not fit, their notes are
  * truncated, except in the two names of the result.
  *
- * An older vlock does not overwrite the bytes of a slot that it does not know. So for each part we
- * use the valid copy with the higher sequence number, from either slot. The back repeats some
- * numbers of the front, so that we can detect which of its fields are stale after a write by 0.2.0.
- * Who holds the lock never depends on the job state. A part that is damaged or in an unknown format
- * is treated as absent. */
+ * An older vlock does not overwrite the bytes of a slot that it does not know. So for each section
+ * we use the valid copy with the higher sequence number, from either slot. The extension repeats
+ * some numbers of the base, so that we can detect which of its fields are stale after a write by
+ * 0.2.0. Who holds the lock never depends on the job state. A section that is damaged or in an
+ * unknown format is treated as absent. */
 #ifndef VLOCK_STORE_LOCAL_JOB_STATE_H
 #define VLOCK_STORE_LOCAL_JOB_STATE_H
 
@@ -38,9 +38,10 @@ struct ranked {
 
 struct job_state {
     bool exists; /* if false, all fields are zero, and nothing is written */
-    /* without `stale`, and without the fields that come from the once file (once_file.h) */
+    /* The last result. `stale` and the fields from the once file (once_file.h) are not set here. */
     struct last_result history;
-    /* how many of record->grants are covered by a result or were unused (results.c) */
+    /* how many of the lock's grants (record->grants) are covered by a recorded result, or ended
+     * without running a command */
     uint64_t accounted;
     /* text_hash() of the request id of the last skip, so that it counts once */
     uint64_t last_skip_hash;

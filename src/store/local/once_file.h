@@ -6,12 +6,12 @@
  * second hash is appended. The once file also has a copy of the job state (job_state.h), from which
  * a new lock file is initialized.
  *
- *     front   checksum (of the rest), magic, when the last success began, until when the file is
- *             to stay (wall clock, fixed size, native byte order), the key's length; the key
- *     back    checksum (of the rest), magic, numbers, the job state
- *     plan    checksum (of the rest), magic, when the success began that it is about, numbers, WHEN
+ *     base       checksum (of the rest), magic, when the last success began, until when the file is
+ *                to stay (wall clock, fixed size, native byte order), the key's length; the key
+ *     extension  checksum (of the rest), magic, numbers, the job state
+ *     plan       checksum (of the rest), magic, when its success began, numbers, WHEN
  *
- * vlock 0.3.0 does not touch the plan. 0.2.0 reads and overwrites only the front, and deletes the
+ * vlock 0.3.0 does not touch the plan. 0.2.0 reads and overwrites only the base, and deletes the
  * file after the time stored there. Earlier releases ignore all names that begin with a dot.
  *
  * The flock on the lock file serializes the readers and writers of one key. Writing or deleting the

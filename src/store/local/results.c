@@ -184,7 +184,8 @@ enum outcome local_result_forget(struct local_txn *txn) {
     job_state->history = nothing;
     job_state->granted = (struct ranked){0};
     account_for_ended_grants(txn);
-    /* Rewrite the table, or its ended shares would be reported as deaths again. */
+    /* Rewrite the list of holders of a shared lock. Otherwise its expired holders would stay in the
+     * file, and the next request would again report that they died. */
     txn->changed = txn->group_changed = true;
     return DONE;
 }
