@@ -20,7 +20,8 @@
  *     planned   `once`, if due, from and when are about that success: 0.3.0 only carries them along
  *     died      the fence of a grant that has ended with its lease; `dead` is its holder's name
  *     forgot    when the last REQ_FORGET was; `skipped` is how many skips the members had by
- * then */
+ *               then
+ */
 #ifndef VLOCK_STORE_QUORUM_VALUE_H
 #define VLOCK_STORE_QUORUM_VALUE_H
 
@@ -101,7 +102,8 @@ void value_mark_result_stale(struct value *value);
 bool value_record_result(struct value *value, const struct job *job, const char *by,
                          int64_t now_ms);
 
-/* Removes the last result and the successes. The members have counted `skips` so far. */
+/* Removes the last result and the successes from the value. `skips` is the members' current count
+ * of skipped runs, which is recorded so that these skips are no longer reported. */
 void value_forget_results(struct value *value, uint64_t skips, int64_t now_ms);
 
 void value_read_success(const struct value *value, struct success *out);
