@@ -27,8 +27,8 @@ static const char probe[] =
     "  (refusal('SPUBLISH', ARGV[2], 'x') and 4 or 0) + (count and 8 or 0) + (select and 16 or 0) +"
     "  (refusal('PEXPIRETIME', KEYS[1]) and 32 or 0)";
 
-/* Two more bits of that mask: PEXPIRETIME (the fallback for TIME) is refused, and INFO lacks the
- * run id or the uptime. */
+/* Two more bits that the Lua script `probe` may return. EXPIRY_TIME: the server refuses
+ * PEXPIRETIME, the fallback for TIME. START: INFO lacks the run id or the uptime. */
 enum { EXPIRY_TIME = 32, START = 64 };
 
 static const struct cost {
@@ -48,7 +48,8 @@ static const struct cost {
      "each waiter that was killed delays the next one by up to 2 s"},
 };
 
-/* Runs a script on doctor's lock. Sets *number, if the script returns one. */
+/* Runs the Lua `script` with the test lock as its key. Sets *number to the integer that the script
+ * returns, or to 0, and *permission to whether the user may run the script. */
 static enum outcome run_script(struct doctor *d, const char *script, unsigned *number,
                                enum permission *permission) {
     char database[12], *answer;
@@ -72,7 +73,8 @@ static void report_refused_features(struct doctor *d, unsigned refused) {
         refused &= ~(unsigned)FEATURE_TIME;
     }
     for (const struct cost *cost = costs; cost < costs + sizeof costs / sizeof *costs; cost++)
-        if (refused & cost->feature & ~d->lock_server.refused) { /* `acl` has reported the others */
+        /* The check `acl` has already reported the features that the user's ACL denies.. */
+        if (refused & cost->feature & ~d->lock_server.refused) {
             doctor_add_finding(d, CHECK_SERVER, cost->result, "%s", cost->found);
             doctor_advise(d, cost->reason, "%s", cost->result == RESULT_OK ? "" : ASK_PROVIDER);
         }

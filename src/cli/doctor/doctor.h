@@ -53,8 +53,9 @@ struct sentinel;
 
 enum result { RESULT_OK, RESULT_SKIP, RESULT_WARN, RESULT_FAIL };
 
-/* What a remedy changes, if it begins with CONFIG SET or ACL SETUSER. The report then adds the
- * command that saves the change, and says which other servers need it. */
+/* The kind of change that a finding's advice makes, if the advice begins with CONFIG SET or ACL
+ * SETUSER. The report then adds the command that saves the change, and says which other servers
+ * need it. */
 enum change { CHANGE_NONE, CHANGE_SETTING, CHANGE_USER, CHANGE_SENTINEL_USER };
 
 struct finding {
@@ -62,9 +63,10 @@ struct finding {
     enum result result;
     enum exit_status status; /* the exit status for a RESULT_FAIL */
     enum change change;
-    bool out_of_time;                 /* RESULT_WARN: there was no time for the check */
-    const char *reason;               /* why the finding matters, or NULL */
-    char server[ENDPOINT_TEXT_BYTES]; /* the primary or member; empty: the whole store */
+    bool out_of_time;   /* RESULT_WARN: there was no time for the check */
+    const char *reason; /* why the finding matters, or NULL */
+    /* The server that the finding is about; empty if it is about the whole store. */
+    char server[ENDPOINT_TEXT_BYTES];
     char found[1024], remedy[1024];
 };
 
@@ -74,26 +76,29 @@ struct checked_server {
     char name[ENDPOINT_TEXT_BYTES]; /* HOST:PORT in a cluster or behind Sentinels; else empty */
     struct sync_conn *conn;         /* the connection for plain commands, or NULL */
     char *info;                     /* the server's reply to INFO, or NULL */
-    const char *info_refusal;       /* why INFO lacks a field: "is not permitted" */
-    unsigned refused;               /* FEATURE_* bits that the server's ACL denies to our user */
-    bool knows_replicas;            /* Sentinels or the cluster gave the next two fields */
-    unsigned replicas;              /* number of replicas, including those that are down */
-    unsigned max_replicas;          /* the highest number of replicas in any shard */
+    /* Message text for why INFO lacks a field, such as "is not permitted". */
+    const char *info_refusal;
+    unsigned refused; /* FEATURE_* bits that the server's ACL denies to our user */
+    /* True if `replicas` and `max_replicas` are known, from the Sentinels or the cluster. */
+    bool knows_replicas;
+    unsigned replicas;     /* number of replicas, including those that are down */
+    unsigned max_replicas; /* the highest number of replicas in any shard */
 };
 
 enum { ID_BYTES = 64 };
 
 /* A replica that may be promoted. */
 struct standby {
-    bool hidden; /* the Sentinels do not list it, so its priority is not known */
+    bool hidden; /* the Sentinels do not list this replica, so its priority is not known */
     struct endpoint announced;
-    char id[ID_BYTES]; /* its node id, or the run id that a Sentinel gives; empty: not known */
+    /* The replica's cluster node id, or its run id as a Sentinel reports it; empty if unknown. */
+    char id[ID_BYTES];
 };
 
 /* The results for one member of a quorum. */
 struct member {
     char name[ENDPOINT_TEXT_BYTES]; /* HOST:PORT, or the path of its socket */
-    char run_id[64];                /* empty: not known */
+    char run_id[64];                /* the run_id in the member's INFO; empty if unknown */
     bool answers;
 };
 
@@ -107,21 +112,25 @@ enum feature {
 };
 
 enum {
-    INITIAL_FINDINGS = 80, /* enough for one server */
+    INITIAL_FINDINGS = 80, /* enough findings for a store with one server */
     TRY_MS = 1200          /* timeout for connecting and receiving the first reply */
 };
 
 struct doctor {
     struct context ctx;
-    const struct address *url; /* the store under examination: that of `ctx`, or `member` */
+    /* The address of the store being checked: ctx.address, or the address of the current quorum
+     * member. */
+    const struct address *url;
     const struct connect_options *connect;
     struct store *store;
     struct member *member; /* the quorum member being checked now, or NULL */
     struct member members[ADDRESS_MEMBERS];
     struct interrupt interrupt; /* the signal that has stopped doctor */
-    int64_t deadline_ms;        /* all checks end by then (CLOCK_BOOTTIME) */
-    int64_t reply_timeout_ms;   /* as configured; doctor may shorten it in `connect` */
-    int64_t restart_grace_ms;   /* as configured; doctor sets it to 0 in `connect` */
+    int64_t deadline_ms;        /* the deadline for the checks (CLOCK_BOOTTIME) */
+    /* The reply timeout that the user has configured. The checks may use a shorter one. */
+    int64_t reply_timeout_ms;
+    /* The restart grace period that the user has configured. The checks themselves use 0. */
+    int64_t restart_grace_ms;
     /* The server that stores doctor's test lock. Its `conn` is NULL if the store is a directory. */
     struct checked_server lock_server;
     /* The server being checked now: `lock_server`, another primary, or a replica. */
@@ -155,9 +164,9 @@ void doctor_add_finding(struct doctor *d, enum check check, enum result result, 
  * doctor_advise() may replace the remedy. */
 void doctor_fail(struct doctor *d, enum check check, const struct error *why);
 
-/* Call it when an operation on the test lock has failed in `check`. If the cause belongs to another
- * check, such as `memory` for a full server, reports the error there once, gives `check` the
- * `result` and `finding`, and returns true. Otherwise adds nothing and returns false. */
+/* Attributes the error `why`, which occurred during `check`, to the check that covers its cause,
+ * such as `memory` for a full server. If there is such a check, reports the error there once, adds
+ * `result` and `finding` to `check`, and returns true. Otherwise adds nothing and returns false. */
 bool doctor_report_under_causing_check(struct doctor *d, enum check check, enum result result,
                                        const char *finding, const struct error *why);
 
@@ -168,8 +177,8 @@ const char *doctor_remedy(const struct doctor *d, enum check check, const struct
 void doctor_advise(struct doctor *d, const char *reason, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* Appends advice on --map-address to the remedy of d->last, if a Sentinel or a cluster announced
- * the address of d->server. */
+/* Appends a suggestion to use the option --map-address to the advice of the newest finding, if a
+ * Sentinel or a cluster announced the address of d->server. */
 void doctor_advise_map_address(struct doctor *d);
 
 /* Returns how many findings of `check` have the result `min`, or a worse one. */
@@ -194,7 +203,7 @@ void doctor_examine(struct doctor *d, struct options *options, struct config *co
                     const struct startup_state *found);
 
 void doctor_check_machine(struct doctor *d);   /* runs the checks `program` and `kernel` */
-void doctor_check_directory(struct doctor *d); /* call it after the store is open */
+void doctor_check_directory(struct doctor *d); /* needs the store to be open */
 
 /* Finds d->lock_server and, in a cluster, d->other_primaries. Returns false, with a finding, if
  * d->lock_server cannot be used at all. */
@@ -209,16 +218,18 @@ void doctor_select_server(struct doctor *d, const struct endpoint *endpoint,
  * d->server->address. */
 void doctor_reset_server_state(struct doctor *d, const struct endpoint *endpoint);
 
-/* Sends PING to d->server, up to `tries` times. Any reply, even an error, is DONE. */
+/* Sends PING to d->server, up to `tries` times. Returns DONE for any reply, even an error reply. */
 enum outcome doctor_ping(struct doctor *d, int tries, struct error *why);
 
-/* Reports an error of doctor_ping() under `reach`, `tls`, `acl` or `server`. Returns false. */
+/* Reports an error of doctor_ping() as a failure of the check `reach`, `tls`, `acl` or `server`,
+ * whichever fits the cause. Always returns false. */
 bool doctor_fail_to_connect(struct doctor *d, const struct error *why);
 
 /* Connects to d->server and sends PING. Returns false, with a finding, if there is no reply. */
 bool doctor_reach_server(struct doctor *d);
 
-/* Reports that d->server answers. Call it after its identity is checked. Returns true. */
+/* Adds the "ok" finding that d->server answers. Call this after the server's identity was checked.
+ * Always returns true. */
 bool doctor_report_reached(struct doctor *d);
 
 /* These return false, with a finding, if d->server is not the server that the Sentinels or the
@@ -227,7 +238,8 @@ bool doctor_is_expected_primary(struct doctor *d, const struct sentinel *sentine
 bool doctor_is_expected_node(struct doctor *d, const struct endpoint *announced);
 bool doctor_is_expected_standby(struct doctor *d, const struct standby *standby);
 
-/* Adds the failure that keeps d->server from being examined. Returns false. */
+/* Reports the error `why` as a failure of `check`, and records that d->server could not be
+ * examined. Always returns false. */
 bool doctor_fail_server(struct doctor *d, enum check check, const struct error *why);
 
 /* Deletes `keys` on d->lock_server. The array has at most four keys, followed by NULL. */
@@ -244,8 +256,8 @@ bool doctor_is_loopback(const char *host);
 /* Returns the name of the Sentinels' user for an ACL SETUSER in a remedy. */
 const char *doctor_sentinel_user(const struct doctor *d);
 
-/* Checks the Sentinels, and reaches their primary. Returns false, with a finding, if there is none.
- */
+/* Checks the Sentinels, and connects to the primary that they name. Adds a finding and returns
+ * false if they name no primary, or if that primary cannot be used. */
 bool doctor_check_sentinels(struct doctor *d);
 
 /* Checks the cluster through the node d->lock_server, and sets d->other_primaries. Then points
@@ -271,8 +283,10 @@ bool doctor_check_quorum(struct doctor *d);
 void doctor_check_members_for_missing_locks(struct doctor *d);
 
 void doctor_check_server(struct doctor *d);
-void doctor_check_shard(struct doctor *d);    /* called by doctor_check_server() in a cluster */
-void doctor_check_replicas(struct doctor *d); /* called by doctor_check_server() */
+/* Checks the migrating slots, the replicas and the failover time of the cluster primary
+ * d->server. */
+void doctor_check_shard(struct doctor *d);
+void doctor_check_replicas(struct doctor *d); /* checks the replicas of d->server */
 
 /* Copies the cluster node id of d->server. Returns false if CLUSTER NODES does not give it. */
 bool doctor_get_node_id(struct doctor *d, char id[ID_BYTES]);
@@ -285,19 +299,21 @@ void doctor_check_standbys(struct doctor *d);
 /* Returns the configured TTL, or TTL_NONE if it is invalid. */
 int64_t doctor_ttl_ms(const struct doctor *d);
 
-/* Checks that the configured TTL outlasts a failover. `timeout_ms` is the cluster's
- * cluster-node-timeout or the Sentinels' down-after-milliseconds, or less than 1 if it is
- * unknown. */
+/* Checks that the configured TTL outlasts a failover. `detection_ms` is how long a primary must be
+ * silent to count as failed: the cluster's cluster-node-timeout, or the Sentinels'
+ * down-after-milliseconds. It is less than 1 if unknown. */
 void doctor_check_failover(struct doctor *d, int64_t timeout_ms);
 
 /* Returns false if the user lacks a permission that every lock needs. The test lock cannot work
  * then. */
 bool doctor_check_permissions(struct doctor *d);
 
-void doctor_check_script_features(struct doctor *d); /* after the permissions, on d->lock_server */
+/* Checks which commands a Lua script may run on d->lock_server. Call this after
+ * doctor_check_permissions(). */
+void doctor_check_script_features(struct doctor *d);
 
-/* Called by doctor_check_script_features(). The arguments say whether a script can read the
- * server's run_id and its uptime from INFO. */
+/* Reports whether running jobs keep their locks when the server restarts without its data.
+ * `has_run_id` and `has_uptime` say whether a Lua script can read these two values from INFO. */
 void doctor_check_restart(struct doctor *d, bool has_run_id, bool has_start);
 
 void doctor_check_push_messages(struct doctor *d);
@@ -310,7 +326,8 @@ void doctor_check_stale_locks(struct doctor *d);
  * `stale` calls this for each lock that it cannot read. */
 void doctor_report_unknown_format(struct doctor *d, const char *key, const struct error *why);
 
-/* Completes the check `formats`. Call it after the check `stale` has listed the locks. */
+/* Reports the locks and files in `scan` whose data this vlock cannot read, or that there are none.
+ * Call this after the check `stale` has listed the locks. */
 void doctor_check_formats(struct doctor *d, const struct lock_scan *scan);
 
 #endif

@@ -16,7 +16,8 @@ static bool error_text_contains(const struct error *why, const char *word) {
 
 /* ---- advice ---- */
 
-/* WRONGPASS does not say whether the user or the password is wrong. */
+/* Returns the advice for a refused login. The server's WRONGPASS error does not say whether the
+ * user name or the password is wrong. */
 static const char *login_remedy(const struct doctor *d, const struct error *why) {
     const struct connect_options *connect = d->connect;
 
@@ -30,8 +31,8 @@ static const char *login_remedy(const struct doctor *d, const struct error *why)
     return "check the password, and that ACL LIST on the server shows this user as 'on'";
 }
 
-/* All TLS refusals have one cause and status, but each message names the option that it is about.
- */
+/* Returns the advice for a TLS error. The cause and the status do not distinguish the certificate
+ * errors, so this looks for the option that the error message names. */
 static const char *tls_remedy(const struct error *why) {
     if (why->status == EXIT_CONFIG)
         return "correct that option. --cacert names the CA's certificate; --cert and --key name "
@@ -116,7 +117,9 @@ static int length_without_advice(const struct error *why) {
     return (int)(length - advice - strlen(": "));
 }
 
-/* A refused login keeps advice that the remedy lacks: on a user in the URL, or a password file. */
+/* Cuts the advice off the end of the error message if the remedy would repeat it. The message of a
+ * refused login stays whole if it says more than the remedy does: about a user in the URL, or about
+ * a password file that cannot be read. */
 void doctor_fail(struct doctor *d, enum check check, const struct error *why) {
     const char *remedy = doctor_remedy(d, check, why);
     bool repeats = remedy == why->advice || why->cause == CAUSE_FEW_REPLICAS ||

@@ -101,7 +101,8 @@ bool doctor_has_time(struct doctor *d, enum check check) {
     doctor_advise(d, "the store answers slowly",
                   "run vlock doctor again, or on a host nearer to the store");
     if (doctor_count(d, CHECK_LOCK,
-                     RESULT_FAIL)) /* a refused test lock retries until the deadline */
+                     /* The time has probably gone into retrying the failed test lock. */
+                     RESULT_FAIL))
         doctor_advise(d, NULL, "correct the errors, then run vlock doctor again");
     return false;
 }

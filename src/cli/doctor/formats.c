@@ -61,7 +61,7 @@ void doctor_check_formats(struct doctor *d, const struct lock_scan *scan) {
         doctor_advise(d, REASON,
                       "upgrade vlock here, or remove the file once its lock is not in use");
     }
-    /* `stale` reports the locks that were not read. */
+    /* If some locks were not read, do not report "ok". The check `stale` reports those locks. */
     if (!unread && !doctor_count(d, CHECK_FORMATS, RESULT_OK))
         doctor_add_finding(d, CHECK_FORMATS, RESULT_OK,
                            "this vlock understands each lock that it has found");

@@ -15,7 +15,8 @@ struct server_setting {
     const char *refusal; /* why CONFIG GET failed; NULL if `value` is known */
 };
 
-/* Sends INFO to d->server and keeps the reply. Does nothing if there is one already. */
+/* Sends INFO to d->server, and saves the reply in d->server->info. Does nothing if a reply is saved
+ * already. */
 void info_load(struct doctor *d);
 
 /* Copies the value of a field of INFO. Returns false, with an empty `value`, if there is none. */
@@ -24,13 +25,14 @@ bool info_field(const struct doctor *d, const char *name, char *value, size_t si
 /* Returns the number in `text`; -1 if there is none. */
 long long info_parse_number(const char *text);
 
-/* Returns a number of INFO; -1 if there is none. */
+/* Returns the value of the numeric INFO field `name`, or -1 if there is no such field. */
 long long info_number(const struct doctor *d, const char *name);
 
 /* Returns true if INFO says that the server is loading its data. */
 bool info_is_loading(const struct doctor *d);
 
-/* Returns the words for why a reply lacks the wanted value, such as "is not permitted". */
+/* Returns message text that says why a server's reply lacks the wanted value, such as "is not
+ * permitted". */
 const char *info_refusal_text(enum outcome outcome, const char *answer);
 
 /* Returns a setting from the INFO field `info_name`, which may be NULL. If there is no such field,

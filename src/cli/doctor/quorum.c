@@ -103,6 +103,8 @@ bool doctor_check_quorum(struct doctor *d) {
 
 /* ---- the locks that members lack ---- */
 
+/* Progress callback for the comparison of the members' locks. Returns false to stop the comparison
+ * once doctor's deadline has passed. */
 static bool has_time(void *arg, const struct repair *repair) {
     (void)repair;
     return clock_now_ms() < ((struct doctor *)arg)->deadline_ms;

@@ -16,7 +16,8 @@
 
 enum { RECONNECT_MS = 5000 };
 
-/* Returns the restart grace that covers a crash of the server's host. Such a crash closes no
+/* Returns how long a restarted server must hold back new clients (the setting restart-grace), so
+ * that holders can reclaim their locks after a crash of the server's host. Such a crash closes no
  * connection, so a holder notices it only at its next renewal. */
 static int64_t restart_grace_needed_after_crash_ms(int64_t ttl_ms) {
     struct lease lease = {0};
@@ -42,8 +43,9 @@ static void report_restart_grace(struct doctor *d, int64_t ttl_ms) {
                           : "that covers a crash of the server's host, but " SLOW_LOAD;
 }
 
-/* Reports that the server is still in its restart grace. The test lock skips the grace, so it does
- * not show that other clients have to wait. */
+/* Reports it if the server has started so recently that it still holds back new clients (the
+ * setting restart-grace). The test lock ignores that setting, so its success does not show that
+ * other clients have to wait. */
 static void report_recent_start(struct doctor *d) {
     long long up_s = info_number(d, "uptime_in_seconds");
     char left[DURATION_TEXT_BYTES];

@@ -16,13 +16,15 @@ struct sync_conn {
     struct wire *wire;
     struct loop *loop;
     unsigned db;        /* the database, which each new connection must select */
-    char last_push[32]; /* the kind of the last message that was pushed */
+    char last_push[32]; /* the type of the last push message, such as "invalidate" */
     redisReply *reply;  /* the last answer */
     bool connected;
-    bool sent_hello;        /* the last connection has begun with HELLO */
-    bool closes_on_unknown; /* HELLO was left out, because the server had disconnected at it */
-    bool closed_by_server;  /* the server has closed the connection instead of answering the last
-                               command */
+    bool sent_hello; /* the last connection has begun with HELLO */
+    /* The server has closed an earlier connection on receiving HELLO, so this connection was opened
+     * without HELLO. */
+    bool closes_on_unknown;
+    bool closed_by_server; /* the server has closed the connection instead of answering the last
+                              command */
 };
 
 struct sync_conn *sync_conn_new(const struct address *address,
@@ -188,7 +190,9 @@ static void select_database(struct sync_conn *conn) {
         wire_send_words(conn->wire, (struct pending_reply){.serial = SERIAL_SELECT}, 2, argv);
 }
 
-/* Handles what has arrived. Returns PENDING as long as there is no answer. */
+/* Handles the connection's pending events, and sends the command `words` when the connection has
+ * just opened. Returns PENDING until the command's reply has arrived or the connection has
+ * ended. */
 static enum outcome handle_events(struct sync_conn *conn, const char *const words[], char **answer,
                                   struct error *why) {
     enum outcome outcome = PENDING;
@@ -237,7 +241,8 @@ static enum outcome send_command_and_wait(struct sync_conn *conn, const char *co
         send_command(conn, words);
     while ((outcome = handle_events(conn, words, answer, why)) == PENDING) {
         if (sleep_until(conn, deadline_ms) == WAKE_STOP) {
-            /* Otherwise a late reply could be taken for the next one. */
+            /* Disconnect, so that a late reply cannot be taken for the reply to the next
+             * command. */
             wire_disconnect(conn->wire);
             return error_set(why, STOPPED, EXIT_UNREACHABLE, "stopped");
         }
@@ -260,8 +265,8 @@ static enum outcome send_command_and_wait(struct sync_conn *conn, const char *co
     return outcome;
 }
 
-/* Retries once if the connection was closed after HELLO, as some proxies do. The wire then leaves
- * HELLO out. */
+/* Sends the command, and retries once if the server has closed the connection after HELLO, as some
+ * proxies do. The new connection is opened without HELLO. */
 static enum outcome run_with_hello_retry(struct sync_conn *conn, const char *const words[],
                                          int64_t deadline_ms, char **answer, struct error *why) {
     enum outcome outcome = send_command_and_wait(conn, words, deadline_ms, answer, why);
@@ -271,8 +276,10 @@ static enum outcome run_with_hello_retry(struct sync_conn *conn, const char *con
                : outcome;
 }
 
-/* A proxy that disconnects at HELLO also disconnects at any other unknown command. If PING then
- * gets a reply, the server is still there, and the command is reported as unknown. */
+/* Some proxies close the connection instead of rejecting a command that they do not know. If the
+ * server has done that for HELLO and now does it for this command, reconnect and send PING. A reply
+ * to PING shows that the server is still up, so report the command as unknown rather than the
+ * server as unreachable. */
 enum outcome sync_conn_command(struct sync_conn *conn, const char *const words[],
                                int64_t deadline_ms, char **answer, struct error *why) {
     static const char *const ping[] = {"PING", NULL};

@@ -49,8 +49,8 @@ const redisReply *sync_conn_last_reply(const struct sync_conn *conn);
  * none came by `deadline_ms`. */
 bool sync_conn_wait_for_push(struct sync_conn *conn, const char *kind, int64_t deadline_ms);
 
-/* Closes the connection. Returns true if the server's name has an address that was not tried since
- * `since_ms`: the next command goes there. */
+/* Closes the connection. Returns true if the server's host name resolves to another IP address that
+ * has not been tried since `since_ms`. The next command then connects to that address. */
 bool sync_conn_next_address(struct sync_conn *conn, int64_t since_ms);
 
 /* Returns true if a connection was ever established, even if the server then refused or closed
@@ -64,7 +64,7 @@ bool sync_conn_has_resp3(const struct sync_conn *conn);
  * verified. */
 int sync_conn_certificate_days(const struct sync_conn *conn);
 
-/* `conn` may be NULL. */
+/* Closes and frees `conn`, which may be NULL. */
 void sync_conn_free(struct sync_conn *conn);
 
 #endif

@@ -58,9 +58,10 @@ static enum outcome try_cluster_entry_node(struct doctor *d, const struct endpoi
     return outcome;
 }
 
-/* Connects to the first host of a +cluster URL that knows the cluster. If none does, connects to
- * one that has answered, so that the checks can show what is wrong with it. Each store that doctor
- * opens will wait for the same frozen hosts, so the deadline is extended by that time. */
+/* Connects to the first host of a +cluster URL that knows the cluster. If none does, connects to a
+ * host that has at least answered, so that the checks can show what is wrong with it. If hosts had
+ * to be skipped, extends doctor's deadline: each of its later connections to the cluster will wait
+ * just as long for those hosts. */
 static bool connect_to_cluster_entry_node(struct doctor *d) {
     const struct endpoint *answered = NULL;
     int64_t begun_ms = clock_now_ms();
@@ -121,8 +122,8 @@ static bool is_wrong_url(struct doctor *d) {
     return true;
 }
 
-/* Sets d->bell. In a cluster, the channel must have the same hash tag as the keys of the test
- * lock. */
+/* Sets d->test_channel. In a cluster, the channel must have the same hash tag as the keys of the
+ * test lock. */
 static void set_test_channel_name(struct doctor *d) {
     char names[STORE_LEFTOVERS][STORE_LEFTOVER_BYTES];
     const char *tag;
