@@ -59,7 +59,8 @@ unsigned crontab_find_directives(const char *line) {
     return directives;
 }
 
-/* Also accepts schedules that --once rejects, because such jobs are likely to have a directive. */
+/* Also recognises a commented-out job whose schedule --once would reject, because such a job is
+ * likely to have a directive above it. */
 bool crontab_is_disabled_job(const char *comment) {
     const char *at = comment + strspn(comment, GAPS);
     char when[CRONTAB_LINE_MAX + 1];

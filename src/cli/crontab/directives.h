@@ -11,8 +11,8 @@
 enum crontab_directive {
     DIRECTIVE_EACH_HOST = 1,
     DIRECTIVE_OVERLAP = 2,
-    DIRECTIVE_MISSPELT = 4, /* it resembles one of the two directives above */
-    DIRECTIVE_UNKNOWN = 8   /* it begins with "vlock:", and is none of the others */
+    DIRECTIVE_MISSPELT = 4, /* the comment is close to one of the two directives above */
+    DIRECTIVE_UNKNOWN = 8   /* the comment begins with "vlock:", but resembles no directive */
 };
 
 /* Checks whether `comment`, which starts at its '#', is an instruction to vlock such as "# vlock:

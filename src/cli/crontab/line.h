@@ -19,11 +19,13 @@
 #include "cli/crontab/convert.h"
 #include "cli/crontab/job.h"
 
+/* Which options of `vlock run` a converted line has in the place of FORM. */
 enum crontab_form {
     CRONTAB_FORM_LOCKS, /* the job holds its lock while it runs */
     /* --overlap: the job is marked as started for this period, and runs without the lock. */
     CRONTAB_FORM_OVERLAPS,
-    CRONTAB_FORM_OLD /* as 1.1.0 wrote it: `vlock stop` does not end the job */
+    /* The options that vlock 1.1.0 wrote, with which `vlock stop` does not end the job. */
+    CRONTAB_FORM_OLD
 };
 
 /* A parsed converted line. The pointers point into its text. A user may have added options, and
@@ -36,7 +38,7 @@ struct crontab_line {
      * is no longer recognised. */
     const char *tail;
     enum crontab_form form;
-    bool hides_store; /* it has --hide-store, which 1.1.0 and 1.2.0 did not write */
+    bool hides_store; /* the line has --hide-store, which vlock 1.1.0 and 1.2.0 did not write */
     char once[CRONTAB_LINE_MAX + 1];
     char command[CRONTAB_LINE_MAX + 1]; /* empty if `tail` is NULL */
 };
@@ -58,6 +60,7 @@ bool crontab_line_read_edited(const char *raw_line, struct crontab_line *line);
  * whatever text surrounds them. */
 bool crontab_line_seems_converted(const char *raw_line);
 
+/* How the time fields of a converted line compare with the schedule in its --once option. */
 enum crontab_timing {
     CRONTAB_SAME_TICKS,
     /* The time fields fire more often than --once, or cannot be compared with it. */

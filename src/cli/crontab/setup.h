@@ -19,7 +19,7 @@ struct crontab_setup {
     struct crontab_params params; /* the caller sets the fields that are not about the store */
     char display_url[ADDRESS_URL_BYTES]; /* the store's address, for messages */
     bool is_local, has_prefix;
-    char *vlock, *store, owner[USERNAME_BYTES]; /* private */
+    char *vlock, *store, owner[USERNAME_BYTES]; /* used only by setup.c */
 };
 
 /* Fills *setup, which must be zeroed, without contacting the store. Removes the variables of

@@ -74,8 +74,8 @@ static bool looks_like_command(const char *word, const char *rest) {
                                  "pg_dump psql rake rm rsync source umask wget");
 }
 
-/* For a word that looks_like_command() accepts: returns true if it is also a plausible argument, as
- * in `backup docker volumes`, `backup /usr/bin/` or `deploy app.py`. */
+/* Returns true if `word`, although it looks like the start of a command, could also be an argument
+ * of the word before it, as in `backup docker volumes`, `backup /usr/bin/` or `deploy app.py`. */
 static bool may_be_argument(const char *word, const char *rest) {
     if (strchr(word, '='))
         return strchr("-<>|&;#", *rest) != NULL;

@@ -12,7 +12,8 @@
 enum crontab_first_word {
     CRONTAB_IS_COMMAND,
     CRONTAB_MAY_BE_USER, /* the word could be either a user or a command */
-    CRONTAB_IS_USER /* it makes no sense as a command, or is an account followed by a command */
+    /* The word makes no sense as a command, or is an account name followed by a command. */
+    CRONTAB_IS_USER
 };
 
 /* Guesses whether `words`, the text after a job's schedule, begins with a user name or a

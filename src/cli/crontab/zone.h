@@ -18,7 +18,7 @@
 #include "cli/crontab/job.h"
 #include "store/job.h"
 
-/* --zone ZONE, --zone CRON_TZ or --zone CRON_TZ,ZONE */
+/* The parsed value of --zone, which is one of ZONE, CRON_TZ and CRON_TZ,ZONE. */
 struct crontab_zone {
     bool follows;     /* a CRON_TZ= line sets the zone of the jobs after it */
     const char *name; /* the zone of all other jobs, or NULL */
