@@ -15,15 +15,17 @@
 
 struct exec_state {
     struct shell shell;
-    char **argv, **env; /* those of the vlock in the eval line */
+    /* The arguments and environment of the `vlock script` that the script has called. */
+    char **argv, **env;
 };
 
-/* Starts a helper process that keeps the state, and returns its PID in the second parameter.
- * FAILED/71 if a system call fails. */
+/* Saves *state, the arguments and environments of the shell and of this vlock, in a memfd. Starts a
+ * helper process that keeps the memfd open until exec_state_load() reads it after the shell's exec,
+ * and sets *helper to its PID. FAILED/71 if a system call fails. */
 enum outcome exec_state_save(const struct exec_state *state, pid_t *helper, struct error *why);
 
-/* Reads the state from the helper process with the given PID, and kills that process. Call it only
- * once. FAILED/71 if the process is not such a helper. */
+/* Reads the state that exec_state_save() has left with the process `helper`, and kills that
+ * process. Call it only once. FAILED/71 if the process is not such a helper. */
 enum outcome exec_state_load(pid_t helper, struct exec_state *state, struct error *why);
 
 #endif

@@ -8,16 +8,17 @@
 /* What the lines of a script above `eval "$(vlock script ...)"` do. */
 struct preamble {
     bool has_interpreter; /* the file begins with #! */
-    /* The eval line was found, and nothing above it can change the arguments or the directory, or
-     * give a variable a different value when it runs again. */
+    /* The `vlock script` line was found, and nothing above it can change the arguments or the
+     * directory, or give a variable a different value when it runs again. */
     bool is_repeatable;
-    unsigned cd_count; /* number of cd, pushd and popd commands above the eval line */
+    unsigned cd_count; /* number of cd, pushd and popd commands before `vlock script` */
     bool may_hide_cd;  /* a sourced file or a loop may change the directory more often */
-    /* A cd is in braces that close above the eval line, as in a function, so it may run several
-     * times. */
+    /* A cd is in braces that close above the `vlock script` line, as in a function, so it may run
+     * several times. */
     bool may_repeat_cd;
 };
 
+/* Reads the script at `path`, and returns what its lines above the `vlock script` line do. */
 struct preamble preamble_analyze_script(const char *path);
 
 #endif

@@ -27,7 +27,7 @@
     "cannot tell in which directory the script began: put the line above cd, or " SCRIPT_USE_RUN
 
 /* If *argv is the `script --resume` command line that the shell has started with exec, replaces
- * *argv and the environment with those that the vlock in the script's eval line has saved.
+ * *argv and the environment with those that the script's first call of `vlock script` has saved.
  * Otherwise does nothing. FAILED/71 if they cannot be loaded. */
 enum outcome script_resume(char ***argv, struct error *why);
 

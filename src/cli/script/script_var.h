@@ -24,12 +24,13 @@ enum { SCRIPT_VAR_BYTES = 24 * (RUN_LOCKS_MAX + 6) };
 
 /* Writes the environment entry for a child of this process into `entry`. The child's PID is left
  * out, with room to append it. With `pins_directory`, the restarted script must be in our current
- * directory when it reaches the eval line. */
+ * directory when it reaches its `vlock script` line. */
 enum outcome script_var_format(char entry[SCRIPT_VAR_BYTES], const struct options *options,
                                bool pins_directory, struct error *why);
 
-/* Returns the value of VLOCK_SCRIPT in the shell's initial environment if it names that shell's PID
- * and parent. Otherwise returns NULL. */
+/* Returns the value of the variable VLOCK_SCRIPT if vlock has set it for this very shell, which
+ * means that the script has already been restarted under its lock. Otherwise returns NULL. The
+ * value must be in the shell's initial environment, and name the shell's PID and parent. */
 const char *script_var_find(const struct shell *shell);
 
 /* Checks that the value of VLOCK_SCRIPT covers all locks that `options` request, and that the

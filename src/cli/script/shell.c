@@ -182,8 +182,8 @@ enum outcome shell_find(struct shell *shell, struct error *why) {
     return DONE;
 }
 
-/* Checks twice, PIPELINE_MS apart: zsh sleeps briefly while it sets up a pipeline, and then looks
- * like the reader of our output. */
+/* Looks for the shell twice, PIPELINE_MS apart. zsh sleeps briefly while it sets up a pipeline, and
+ * during that time it would be mistaken for the reader of our output. */
 bool shell_captures_stdout(void) {
     struct shell shell = {0};
 
