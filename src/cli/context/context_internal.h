@@ -8,7 +8,9 @@
 
 #include "cli/context/context.h"
 
-/* Joins prefix and NAME, once the prefix is known. Returns FAILED with `status` for a bad key. */
+/* Sets ctx->prefix to `prefix`, and ctx->key to the prefix followed by the lock's name. Returns
+ * FAILED with the exit status `status` if the prefix has a control character or the key is too
+ * long. */
 enum outcome context_make_key(struct context *ctx, const char *prefix, enum exit_status status,
                               struct error *why);
 

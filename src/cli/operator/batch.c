@@ -12,7 +12,8 @@
 #include "lock/lock_poll.h"
 
 enum {
-    /* Maximum number of targets in progress, not counting those that wait for a holder. */
+    /* Maximum number of locks that are processed at a time, not counting those for which the
+     * command is waiting until their holder releases them. */
     MAX_ACTIVE = 64,
     /* A request may wait for its reply until this long after the store's most recent reply, even if
      * the deadline of -w has passed. */

@@ -22,8 +22,9 @@ typedef void batch_step(struct batch *batch, struct target *target, const struct
 struct target {
     struct lock lock;
     char *key;
-    batch_step *step; /* handles the next event; NULL if the target is not in progress */
-    bool waits;       /* the target is waiting for the lock's holder */
+    /* The callback for this lock's next event; NULL if no work on the lock is in progress. */
+    batch_step *step;
+    bool waits; /* the target is waiting for the lock's holder */
     bool has_ended;
 };
 
@@ -36,7 +37,7 @@ struct batch {
     bool is_stopped;          /* the command was interrupted, as by a signal */
     int64_t deadline_ms;      /* the deadline of -w, as for lock_acquire(); set by the command */
     int64_t last_reply_ms;    /* when the store last replied */
-    struct target **targets;  /* in the order of their names */
+    struct target **targets;  /* one for each lock, sorted by name */
     unsigned count, open, waiting;
     int status; /* exit status of the first failure; any other failure replaces EXIT_BUSY */
 };
@@ -50,17 +51,17 @@ enum outcome batch_open(struct batch *batch, const struct options *options,
  * DONE. Returns FAILED/78 if no lock matches, and STOPPED if interrupted. */
 enum outcome batch_find_targets(struct batch *batch, size_t size, struct error *why);
 
-/* Runs the steps of every target that has not ended, starting with `first`. After a signal it
- * starts no more targets, cancels the waits for locks, and gives pending requests a short time to
- * finish. */
+/* Processes every lock of the batch that is not finished yet, starting with the callback `first`.
+ * After a signal it starts on no more locks, cancels the waits for locks, and gives pending
+ * requests a short time to finish. */
 void batch_run(struct batch *batch, batch_step *first);
 
-/* Points the context's name, key and messages at `target`. With NULL, messages refer to the command
- * as a whole. */
+/* Makes the context's name, key and messages refer to the lock `target`. With NULL, messages refer
+ * to the command as a whole. */
 void batch_set_current_target(struct batch *batch, const struct target *target);
 
-/* Sends a request for the target, limited by the deadline of -w. `next` handles the reply. Resets
- * target->lock, which discards its record of any grant. */
+/* Sends a request for the lock `target`, limited by the deadline of -w. The callback `next` handles
+ * the reply. Resets target->lock, which then forgets whether it has acquired the lock. */
 void batch_send(struct batch *batch, struct target *target, struct request request,
                 batch_step *next);
 
@@ -68,10 +69,12 @@ void batch_send(struct batch *batch, struct target *target, struct request reque
  * the limit on targets in progress. */
 void batch_set_waiting(struct batch *batch, struct target *target, bool waits);
 
-/* Stops work on the target without ending it, so that the next batch_run() starts it again. */
+/* Suspends the work on one lock of the batch without marking it as finished, so that the next
+ * batch_run() starts it again. */
 void batch_defer(struct batch *batch, struct target *target);
 
-/* Ends the target. Prints `why` unless that is NULL. */
+/* Marks the work on one lock of the batch as finished, and merges `status` into the command's exit
+ * status. Prints the error `why` unless it is NULL. */
 void batch_end_target(struct batch *batch, struct target *target, int status,
                       const struct error *why);
 

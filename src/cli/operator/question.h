@@ -16,8 +16,8 @@
 bool question_is_possible(const struct context *ctx);
 
 /* Asks `question` on the terminal. Returns DONE for "y" or "yes". Any other answer gives HELD/75,
- * with `otherwise` in the message. Returns STOPPED if a signal arrives, and records the signal in
- * *interrupt. */
+ * with the error message "not confirmed: " followed by `declined_message`. Returns STOPPED if a
+ * signal arrives, and records the signal in *interrupt. */
 enum outcome question_ask(struct context *ctx, struct interrupt *interrupt, const char *question,
                           const char *otherwise, struct error *why);
 

@@ -34,7 +34,7 @@ struct revocation {
     char by[TOKEN_MAX_BYTES + 1]; /* a token that identifies this process, with the note */
     bool has_note;                /* the note is the user's, not a generated one */
     struct answer seen;           /* the holder that was chosen; ttl_ms 0: the lock is free */
-    char description[HOLDER_BYTES + 128]; /* `seen` as text for messages */
+    char description[HOLDER_BYTES + 128]; /* the chosen holder as text for messages */
     /* For `vlock stop`: the other semaphore slots that the same `vlock run` holds. */
     struct holding other_slots[RUN_LOCKS_MAX];
     unsigned other_slot_count;

@@ -10,7 +10,7 @@
 struct list {
     const struct lock_scan *scan; /* sorted, and without the locks that are not to be printed */
     const char *store;            /* the store's address, in a form that is safe to print */
-    bool runs;                    /* --runs, or --late */
+    bool runs;                    /* --runs or --late: show last runs instead of holders */
     bool late;                    /* --late */
     bool partial;                 /* some lock could be read only in part: see struct answer */
     bool complete;                /* the scan has seen all locks */

@@ -28,7 +28,7 @@ enum column {
 enum { CELL_BYTES = 4 * NAME_MAX_BYTES + 1 };
 
 enum row_form {
-    ROW_PLAIN, /* not for a terminal: scripts rely on these cells */
+    ROW_PLAIN, /* the output is not a terminal: scripts rely on these cells */
     ROW_FULL,
     ROW_BRIEF /* for a terminal that has no room for the full form */
 };
@@ -36,9 +36,11 @@ enum row_form {
 /* All strings are already escaped for a terminal. */
 struct row {
     char cell[COLUMNS][CELL_BYTES];
-    char remark[CELL_BYTES];    /* vlock's explanation, which is always printed; or empty */
+    /* Vlock's own comment on the lock, such as "(free)"; may be empty. Unlike the holder's note, it
+     * is never dropped for lack of room. */
+    char remark[CELL_BYTES];
     size_t holder_suffix_bytes; /* length of HOLDER's ":PID +N" suffix, which truncation keeps */
-    const char *colour;         /* of the whole row, or NULL */
+    const char *colour;         /* the escape sequence that colours the whole row, or NULL */
     enum column red_column;     /* the cell to print in red; COLUMNS: none */
     enum row_form form;         /* set by the caller */
     int64_t now_ms;             /* the wall time, set by the caller */

@@ -14,12 +14,12 @@
 #include "lock/report.h"
 
 enum {
-    MAX_PEEKS = 64, /* peek requests in flight at a time */
-    /* Keys used to discover the shards behind a proxy. A shard that has a tenth of all keys is
-     * missed in one of 850 scans. */
+    MAX_PEEKS = 64, /* maximum number of concurrent requests for a lock's state */
+    /* The number of dummy keys that are sent to discover the shards behind a proxy. With this many,
+     * a shard that has a tenth of all keys is missed in one of 850 scans. */
     PROBE_KEYS = 64,
     MIN_BATCH_KEYS = 25,  /* minimum number of keys that one batch examines */
-    MAX_BATCH_KEYS = 800, /* wire/reader.c accepts no longer arrays */
+    MAX_BATCH_KEYS = 800, /* the longest array that wire/reader.c accepts in a reply */
     US_PER_KEY = 4,       /* batch time per key, including the network round trip */
     PROGRESS_MS = 1000,
     PATTERN_BYTES = 2 * KEY_MAX_BYTES + NAME_MAX_BYTES + 2
@@ -29,7 +29,9 @@ enum {
 struct peek_request {
     struct store_lock *store_lock; /* NULL: this entry is unused */
     struct scanned_lock *lock_found;
-    struct holding *holders; /* set only for the second peek, which lists a group's holders */
+    /* Receives the list of holders of a shared lock or semaphore. NULL in the first request for a
+     * lock, which only counts its holders. */
+    struct holding *holders;
     struct last_result history;
 };
 
@@ -39,7 +41,8 @@ struct shard_scan {
     struct shard_scan *next;
     struct store_lock *store_lock; /* NULL: the scan has not started */
     struct listing listing;
-    int64_t begun_us, best_us; /* start of the current batch; shortest batch time so far */
+    /* When the current batch was requested, and the shortest time that a batch has taken so far. */
+    int64_t begun_us, best_us;
     uint64_t scanned;
     bool is_first;
     /* This scan was the first to reach its server, so it continues. Later scans of the same server
@@ -52,13 +55,16 @@ struct scan_state {
     struct lock_scan *scan;
     struct table found;
     struct shard_scan *first, *last;
-    /* The cluster has listed its primaries: each scan after `first` goes to one. */
+    /* True once the cluster has listed its primaries. Each scan after `first` then covers one
+     * primary. */
     bool has_cluster_map;
     struct peek_request peeks[MAX_PEEKS];
-    unsigned peeked, pending_peeks; /* locks for which a peek was sent; peeks in flight */
-    unsigned pending_batches;       /* shard scans with a batch in flight */
-    int64_t next_progress_ms;       /* when to call the `progress` callback next */
-    unsigned capacity;              /* allocated entries of the `locks` array */
+    /* The number of locks whose state was requested, and the number of those requests that await a
+     * reply. */
+    unsigned peeked, pending_peeks;
+    unsigned pending_batches; /* shard scans with a batch in flight */
+    int64_t next_progress_ms; /* when to call the `progress` callback next */
+    unsigned capacity;        /* allocated entries of the `locks` array */
     bool no_memory;
     char begins[KEY_MAX_BYTES + 1], strings[PATTERN_BYTES];
 };

@@ -30,7 +30,7 @@
 
 struct scanned_lock {
     struct table_entry by_key;
-    struct packed *answer;  /* the lock's state; NULL: the peek failed, or was not done in time */
+    struct packed *answer;  /* the lock's state; NULL if it could not be read, or not in time */
     struct packed *history; /* the last result; NULL: not requested */
     int64_t rank;           /* a sort key that the caller may set */
     unsigned stopping;      /* how many of its holders are being stopped */
@@ -44,10 +44,10 @@ struct lock_scan {
     struct loop *loop;
     const struct connect_options *connect;
     const char *prefix;  /* the key prefix that precedes every lock name */
-    const char *pattern; /* NAME must match it: see fnmatch(3) */
+    const char *pattern; /* the fnmatch(3) pattern that lock names must match */
     bool strings;    /* also find all matching string keys, as other clients' locks are strings */
     bool histories;  /* also read the last result of each lock */
-    bool only_names; /* only collect keys: send no peeks, and call neither callback */
+    bool only_names; /* only collect the keys: read no lock's state, and call neither callback */
     int64_t deadline_ms; /* if not 0: retry through an outage, but only until this time */
     /* Called once a second. Returns false to stop the scan. */
     bool (*progress)(void *arg, const struct lock_scan *scan);

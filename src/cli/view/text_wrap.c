@@ -15,8 +15,12 @@
 
 enum {
     WRITE_TIMEOUT_MS = 1000, /* a terminal that was stopped with Ctrl-S blocks writes */
-    MIN_INDENT = 2,          /* of a long word that is shifted left to fit on one line */
-    MIN_TEXT_COLUMNS = 16    /* needed after `lead`; with fewer, the terminal does the wrapping */
+    /* A word that is too long for an indented line is moved to the left, but keeps at least this
+     * indent. */
+    MIN_INDENT = 2,
+    /* Text is wrapped only if the terminal has this many columns left after the line's prefix.
+     * Otherwise the terminal breaks the lines. */
+    MIN_TEXT_COLUMNS = 16
 };
 
 struct text_wrap text_wrap_for_stdout(FILE *to) {

@@ -7,7 +7,9 @@
 #include "store/events.h"
 
 struct timeline {
-    uint64_t unseen, dropped; /* as in struct events */
+    /* The numbers of acquisitions without an event, and of events that the store has dropped: see
+     * struct events. */
+    uint64_t unseen, dropped;
     bool is_quorum;
     unsigned count;
     struct event all[EVENTS_KEPT + 1];
