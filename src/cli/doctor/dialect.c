@@ -84,7 +84,7 @@ void doctor_check_script_features(struct doctor *d) {
     enum permission permission;
     unsigned refused;
 
-    if (!doctor_has_time(d, CHECK_SERVER))
+    if (!doctor_has_time_for_check(d, CHECK_SERVER))
         return;
     if (run_script(d, probe, &refused, &permission) != DONE) {
         doctor_add_finding(d, CHECK_SERVER, RESULT_SKIP, "what a script may do is not known");
@@ -92,7 +92,7 @@ void doctor_check_script_features(struct doctor *d) {
         return;
     }
     report_refused_features(d, refused);
-    doctor_check_restart(d, !(refused & FEATURE_INFO), !(refused & START));
+    doctor_check_locks_survive_restart(d, !(refused & FEATURE_INFO), !(refused & START));
     /* A server that supports "#!lua" may refuse the script for another reason, for example as a
      * replica. */
     if (run_script(d, "#!lua flags=allow-oom\nreturn 0", &refused, &permission) == LOST &&

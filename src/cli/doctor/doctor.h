@@ -162,7 +162,7 @@ void doctor_add_finding(struct doctor *d, enum check check, enum result result, 
 
 /* Adds a RESULT_FAIL with the message and the status of `why`, and a remedy that fits them.
  * doctor_advise() may replace the remedy. */
-void doctor_fail(struct doctor *d, enum check check, const struct error *why);
+void doctor_report_error(struct doctor *d, enum check check, const struct error *why);
 
 /* Attributes the error `why`, which occurred during `check`, to the check that covers its cause,
  * such as `memory` for a full server. If there is such a check, reports the error there once, adds
@@ -171,7 +171,8 @@ bool doctor_report_under_causing_check(struct doctor *d, enum check check, enum 
                                        const char *finding, const struct error *why);
 
 /* Returns the advice for the error `why`, which occurred in `check`. */
-const char *doctor_remedy(const struct doctor *d, enum check check, const struct error *why);
+const char *doctor_remedy_for_error(const struct doctor *d, enum check check,
+                                    const struct error *why);
 
 /* Sets the reason (which may be NULL) and the remedy of d->last. */
 void doctor_advise(struct doctor *d, const char *reason, const char *format, ...)
@@ -179,18 +180,18 @@ void doctor_advise(struct doctor *d, const char *reason, const char *format, ...
 
 /* Appends a suggestion to use the option --map-address to the advice of the newest finding, if a
  * Sentinel or a cluster announced the address of d->server. */
-void doctor_advise_map_address(struct doctor *d);
+void doctor_suggest_map_address_option(struct doctor *d);
 
 /* Returns how many findings of `check` have the result `min`, or a worse one. */
 unsigned doctor_count(const struct doctor *d, enum check check, enum result min);
 
 /* Removes the RESULT_OK findings of `check`, because a later check has disproved them. In a quorum,
  * this affects only the current member. */
-void doctor_retract_ok(struct doctor *d, enum check check);
+void doctor_remove_ok_findings(struct doctor *d, enum check check);
 
 /* Returns true if there is time for another check. If not, adds a warning that `check` was not
  * made. */
-bool doctor_has_time(struct doctor *d, enum check check);
+bool doctor_has_time_for_check(struct doctor *d, enum check check);
 
 /* Returns the deadline (CLOCK_BOOTTIME) for a request that deletes doctor's keys: one second from
  * now, but at most one second after d->deadline_ms. */
@@ -223,24 +224,24 @@ enum outcome doctor_ping(struct doctor *d, int tries, struct error *why);
 
 /* Reports an error of doctor_ping() as a failure of the check `reach`, `tls`, `acl` or `server`,
  * whichever fits the cause. Always returns false. */
-bool doctor_fail_to_connect(struct doctor *d, const struct error *why);
+bool doctor_report_connect_error(struct doctor *d, const struct error *why);
 
 /* Connects to d->server and sends PING. Returns false, with a finding, if there is no reply. */
-bool doctor_reach_server(struct doctor *d);
+bool doctor_connect_and_ping(struct doctor *d);
 
 /* Adds the "ok" finding that d->server answers. Call this after the server's identity was checked.
  * Always returns true. */
-bool doctor_report_reached(struct doctor *d);
+bool doctor_report_server_reachable(struct doctor *d);
 
 /* These return false, with a finding, if d->server is not the server that the Sentinels or the
  * cluster announced at its address. */
 bool doctor_is_expected_primary(struct doctor *d, const struct sentinel *sentinel);
 bool doctor_is_expected_node(struct doctor *d, const struct endpoint *announced);
-bool doctor_is_expected_standby(struct doctor *d, const struct standby *standby);
+bool doctor_is_expected_replica(struct doctor *d, const struct standby *standby);
 
 /* Reports the error `why` as a failure of `check`, and records that d->server could not be
  * examined. Always returns false. */
-bool doctor_fail_server(struct doctor *d, enum check check, const struct error *why);
+bool doctor_report_unusable_server(struct doctor *d, enum check check, const struct error *why);
 
 /* Deletes `keys` on d->lock_server. The array has at most four keys, followed by NULL. */
 void doctor_delete_keys(struct doctor *d, const char *const keys[], int64_t deadline_ms);
@@ -267,7 +268,7 @@ bool doctor_check_cluster(struct doctor *d);
 
 /* Points d->server at `node`, connects, and checks its identity. Returns false, with a finding, if
  * vlock may not connect to that address, or the expected node does not answer there. */
-bool doctor_reach_node(struct doctor *d, const struct endpoint *node);
+bool doctor_connect_to_cluster_node(struct doctor *d, const struct endpoint *node);
 
 /* Makes the member `index` the store under examination, and sets d->lock. Call
  * doctor_close_member() afterwards, even after a failure. */
@@ -285,16 +286,17 @@ void doctor_check_members_for_missing_locks(struct doctor *d);
 void doctor_check_server(struct doctor *d);
 /* Checks the migrating slots, the replicas and the failover time of the cluster primary
  * d->server. */
-void doctor_check_shard(struct doctor *d);
+void doctor_check_shard_of_current_primary(struct doctor *d);
 void doctor_check_replicas(struct doctor *d); /* checks the replicas of d->server */
 
 /* Copies the cluster node id of d->server. Returns false if CLUSTER NODES does not give it. */
 bool doctor_get_node_id(struct doctor *d, char id[ID_BYTES]);
 
-/* Remembers a replica for doctor_check_standbys(), which runs last and has its own time limit. */
-void doctor_add_standby(struct doctor *d, const struct endpoint *announced, const char *id,
-                        bool hidden);
-void doctor_check_standbys(struct doctor *d);
+/* Remembers a replica for doctor_check_promotable_replicas(), which runs last and has its own time
+ * limit. */
+void doctor_add_promotable_replica(struct doctor *d, const struct endpoint *announced,
+                                   const char *id, bool hidden);
+void doctor_check_promotable_replicas(struct doctor *d);
 
 /* Returns the configured TTL, or TTL_NONE if it is invalid. */
 int64_t doctor_ttl_ms(const struct doctor *d);
@@ -302,7 +304,7 @@ int64_t doctor_ttl_ms(const struct doctor *d);
 /* Checks that the configured TTL outlasts a failover. `detection_ms` is how long a primary must be
  * silent to count as failed: the cluster's cluster-node-timeout, or the Sentinels'
  * down-after-milliseconds. It is less than 1 if unknown. */
-void doctor_check_failover(struct doctor *d, int64_t timeout_ms);
+void doctor_check_ttl_outlasts_failover(struct doctor *d, int64_t detection_ms);
 
 /* Returns false if the user lacks a permission that every lock needs. The test lock cannot work
  * then. */
@@ -314,12 +316,12 @@ void doctor_check_script_features(struct doctor *d);
 
 /* Reports whether running jobs keep their locks when the server restarts without its data.
  * `has_run_id` and `has_uptime` say whether a Lua script can read these two values from INFO. */
-void doctor_check_restart(struct doctor *d, bool has_run_id, bool has_start);
+void doctor_check_locks_survive_restart(struct doctor *d, bool has_run_id, bool has_uptime);
 
 void doctor_check_push_messages(struct doctor *d);
 void doctor_check_round_trip(struct doctor *d);
 /* Acquires, extends, hands off and releases the test lock. Returns true if all of that worked. */
-bool doctor_check_lock(struct doctor *d);
+bool doctor_check_test_lock(struct doctor *d);
 void doctor_check_stale_locks(struct doctor *d);
 
 /* Adds a warning if `why` says that the data of the lock `key` has an unknown format. The check
@@ -328,6 +330,6 @@ void doctor_report_unknown_format(struct doctor *d, const char *key, const struc
 
 /* Reports the locks and files in `scan` whose data this vlock cannot read, or that there are none.
  * Call this after the check `stale` has listed the locks. */
-void doctor_check_formats(struct doctor *d, const struct lock_scan *scan);
+void doctor_check_lock_data_formats(struct doctor *d, const struct lock_scan *scan);
 
 #endif

@@ -71,7 +71,8 @@ static const char *system_remedy(const struct error *why) {
     return check_rows[CHECK_KERNEL].remedy;
 }
 
-const char *doctor_remedy(const struct doctor *d, enum check check, const struct error *why) {
+const char *doctor_remedy_for_error(const struct doctor *d, enum check check,
+                                    const struct error *why) {
     if (why->cause == CAUSE_FEW_REPLICAS) /* why->advice is "retry", which doctor has done */
         return d->connect->min_replicas
                    ? "connect its replicas again"
@@ -120,8 +121,8 @@ static int length_without_advice(const struct error *why) {
 /* Cuts the advice off the end of the error message if the remedy would repeat it. The message of a
  * refused login stays whole if it says more than the remedy does: about a user in the URL, or about
  * a password file that cannot be read. */
-void doctor_fail(struct doctor *d, enum check check, const struct error *why) {
-    const char *remedy = doctor_remedy(d, check, why);
+void doctor_report_error(struct doctor *d, enum check check, const struct error *why) {
+    const char *remedy = doctor_remedy_for_error(d, check, why);
     bool repeats = remedy == why->advice || why->cause == CAUSE_FEW_REPLICAS ||
                    (why->cause == CAUSE_LOGIN && !error_text_contains(why, "URL") &&
                     !login_reload_error(d->connect));
@@ -146,7 +147,7 @@ static enum check check_id_for_error(const struct doctor *d, const struct error 
 }
 
 /* Returns true if `check` has an error for the server under examination. */
-static bool has_error(const struct doctor *d, enum check check) {
+static bool check_has_failed_for_server(const struct doctor *d, enum check check) {
     const char *server = d->member ? d->member->name : d->server->name;
 
     for (const struct finding *f = d->findings; f < d->findings + d->count; f++)
@@ -161,9 +162,9 @@ bool doctor_report_under_causing_check(struct doctor *d, enum check check, enum 
 
     if (cause == CHECK_COUNT)
         return false;
-    if (!has_error(d, cause)) {
-        doctor_retract_ok(d, cause);
-        doctor_fail(d, cause, why);
+    if (!check_has_failed_for_server(d, cause)) {
+        doctor_remove_ok_findings(d, cause);
+        doctor_report_error(d, cause, why);
     }
     doctor_add_finding(d, check, result, "%s", finding);
     d->last->status = why->status;

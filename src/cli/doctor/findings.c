@@ -17,7 +17,7 @@ const struct check_row check_rows[CHECK_COUNT] = {
 
 /* Returns the slot for a new finding. If there is no memory, reuses the slot of the last finding
  * that is not an error. */
-static struct finding *add_finding(struct doctor *d) {
+static struct finding *allocate_finding(struct doctor *d) {
     struct finding *more;
     unsigned at = d->count;
 
@@ -39,7 +39,7 @@ static struct finding *add_finding(struct doctor *d) {
 
 void doctor_add_finding(struct doctor *d, enum check check, enum result result, const char *format,
                         ...) {
-    struct finding *finding = d->last = add_finding(d);
+    struct finding *finding = d->last = allocate_finding(d);
     va_list args;
 
     *finding = (struct finding){.check = check, .result = result};
@@ -60,7 +60,7 @@ unsigned doctor_count(const struct doctor *d, enum check check, enum result min)
     return count;
 }
 
-void doctor_retract_ok(struct doctor *d, enum check check) {
+void doctor_remove_ok_findings(struct doctor *d, enum check check) {
     unsigned kept = 0;
 
     for (unsigned i = 0; i < d->count; i++)
@@ -79,7 +79,7 @@ void doctor_advise(struct doctor *d, const char *reason, const char *format, ...
     va_end(args);
 }
 
-void doctor_advise_map_address(struct doctor *d) {
+void doctor_suggest_map_address_option(struct doctor *d) {
     struct error remedy;
 
     if (strstr(d->last->found, "--map-address"))
@@ -93,7 +93,7 @@ int64_t doctor_cleanup_deadline_ms(const struct doctor *d) {
     return clock_after(clock_earlier(clock_now_ms(), d->deadline_ms), CLEANUP_MS);
 }
 
-bool doctor_has_time(struct doctor *d, enum check check) {
+bool doctor_has_time_for_check(struct doctor *d, enum check check) {
     if (!d->interrupt.signo && clock_now_ms() < d->deadline_ms - MIN_CHECK_MS)
         return true;
     doctor_add_finding(d, check, RESULT_WARN, "not checked: there was no time left");

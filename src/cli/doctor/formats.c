@@ -27,7 +27,7 @@ void doctor_report_unknown_format(struct doctor *d, const char *key, const struc
 
 /* Reports the members that cannot read `lock`. A quorum tolerates such a member, so there is no
  * error, only a bit in `members->unreadable`. */
-static void check_members(struct doctor *d, const struct scanned_lock *lock) {
+static void report_members_with_unreadable_lock(struct doctor *d, const struct scanned_lock *lock) {
     struct answer room;
     const struct members *members = &holder_unpack(lock->answer, &room)->members;
 
@@ -46,12 +46,12 @@ static void check_members(struct doctor *d, const struct scanned_lock *lock) {
     }
 }
 
-void doctor_check_formats(struct doctor *d, const struct lock_scan *scan) {
+void doctor_check_lock_data_formats(struct doctor *d, const struct lock_scan *scan) {
     unsigned unread = scan->unreadable + scan->sharded + (*scan->missing.text != '\0');
 
     for (unsigned i = 0; i < scan->count; i++)
         if (scan->locks[i]->answer)
-            check_members(d, scan->locks[i]);
+            report_members_with_unreadable_lock(d, scan->locks[i]);
         else
             unread++;
     if (*scan->damaged) {

@@ -105,7 +105,7 @@ bool doctor_check_quorum(struct doctor *d) {
 
 /* Progress callback for the comparison of the members' locks. Returns false to stop the comparison
  * once doctor's deadline has passed. */
-static bool has_time(void *arg, const struct repair *repair) {
+static bool is_before_deadline(void *arg, const struct repair *repair) {
     (void)repair;
     return clock_now_ms() < ((struct doctor *)arg)->deadline_ms;
 }
@@ -146,19 +146,19 @@ void doctor_check_members_for_missing_locks(struct doctor *d) {
     enum outcome outcome;
     struct error why;
 
-    if (!doctor_has_time(d, CHECK_REPAIR))
+    if (!doctor_has_time_for_check(d, CHECK_REPAIR))
         return;
     repair = (struct repair){.address = &d->ctx.address,
                              .connect = &d->ctx.connect,
                              .loop = &d->ctx.loop,
                              .prefix = d->ctx.prefix,
-                             .progress = has_time,
+                             .progress = is_before_deadline,
                              .arg = d};
     for (unsigned i = 0; i < count; i++)
         repair.left_out |= (unsigned)!d->members[i].answers << i;
     outcome = repair_run(&repair, &why);
     if (outcome == FAILED) {
-        doctor_fail(d, CHECK_REPAIR, &why);
+        doctor_report_error(d, CHECK_REPAIR, &why);
         return;
     }
     for (unsigned i = 0; i < count; i++)

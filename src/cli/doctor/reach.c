@@ -55,14 +55,14 @@ enum outcome doctor_ping(struct doctor *d, int tries, struct error *why) {
     return outcome == LOST ? DONE : outcome;
 }
 
-bool doctor_fail_server(struct doctor *d, enum check check, const struct error *why) {
-    doctor_fail(d, check, why);
-    doctor_advise_map_address(d);
+bool doctor_report_unusable_server(struct doctor *d, enum check check, const struct error *why) {
+    doctor_report_error(d, check, why);
+    doctor_suggest_map_address_option(d);
     d->missed_server = true;
     return false;
 }
 
-bool doctor_fail_to_connect(struct doctor *d, const struct error *why) {
+bool doctor_report_connect_error(struct doctor *d, const struct error *why) {
     enum check check = why->cause == CAUSE_CERTIFICATE ? CHECK_TLS
                        : why->status == EXIT_REFUSED   ? CHECK_ACL
                        : why->status == EXIT_PROTOCOL  ? CHECK_SERVER
@@ -72,17 +72,17 @@ bool doctor_fail_to_connect(struct doctor *d, const struct error *why) {
         check = d->url->tls && why->status != EXIT_UNREACHABLE && why->cause != CAUSE_TOPOLOGY
                     ? CHECK_TLS
                     : CHECK_REACH;
-    return doctor_fail_server(d, check, why);
+    return doctor_report_unusable_server(d, check, why);
 }
 
-bool doctor_report_reached(struct doctor *d) {
+bool doctor_report_server_reachable(struct doctor *d) {
     doctor_add_finding(d, CHECK_REACH, RESULT_OK, "%s answers", d->server->address.display);
     return true;
 }
 
-bool doctor_reach_server(struct doctor *d) {
+bool doctor_connect_and_ping(struct doctor *d) {
     struct error why;
 
     return doctor_ping(d, d->is_cluster ? 1 : TRIES, &why) == DONE ||
-           doctor_fail_to_connect(d, &why);
+           doctor_report_connect_error(d, &why);
 }

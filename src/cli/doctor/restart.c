@@ -46,7 +46,7 @@ static void report_restart_grace(struct doctor *d, int64_t ttl_ms) {
 /* Reports it if the server has started so recently that it still holds back new clients (the
  * setting restart-grace). The test lock ignores that setting, so its success does not show that
  * other clients have to wait. */
-static void report_recent_start(struct doctor *d) {
+static void report_if_server_just_started(struct doctor *d) {
     long long up_s = info_number(d, "uptime_in_seconds");
     char left[DURATION_TEXT_BYTES];
 
@@ -57,7 +57,7 @@ static void report_recent_start(struct doctor *d) {
                        "the server has just started: new clients wait for up to %s", left);
 }
 
-void doctor_check_restart(struct doctor *d, bool has_run_id, bool has_start) {
+void doctor_check_locks_survive_restart(struct doctor *d, bool has_run_id, bool has_uptime) {
     int64_t ttl_ms = doctor_ttl_ms(d);
 
     if (d->member)
@@ -69,7 +69,7 @@ void doctor_check_restart(struct doctor *d, bool has_run_id, bool has_start) {
                       "let scripts read run_id with INFO, or see that the server loses no write");
         return;
     }
-    if (!has_start) {
+    if (!has_uptime) {
         doctor_add_finding(d, CHECK_RESTART, RESULT_SKIP,
                            "INFO tells no script when the server started");
         doctor_advise(d, NO_WAIT, "see that the server loses no write in a restart");
@@ -86,5 +86,5 @@ void doctor_check_restart(struct doctor *d, bool has_run_id, bool has_start) {
         report_restart_grace(d, ttl_ms);
     }
     if (d->restart_grace_ms)
-        report_recent_start(d);
+        report_if_server_just_started(d);
 }

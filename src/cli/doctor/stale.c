@@ -20,14 +20,15 @@ static bool on_lock_error(void *arg, const char *key, const struct error *why) {
     return true;
 }
 
-static bool has_time(void *arg, const struct lock_scan *scan) {
+static bool is_before_deadline(void *arg, const struct lock_scan *scan) {
     (void)scan;
     return clock_now_ms() < ((struct doctor *)arg)->deadline_ms;
 }
 
 /* Warns if `lock` is stale, and counts it in *stale. Another client chose the name, so the advised
  * command contains it only if it is safe to paste into a shell. */
-static void check_one_lock(struct doctor *d, const struct scanned_lock *lock, unsigned *stale) {
+static void warn_if_lock_is_stale(struct doctor *d, const struct scanned_lock *lock,
+                                  unsigned *stale) {
     const char *name = lock->key + strlen(d->ctx.prefix);
     const char *word = text_is_plain(name, "._-/:@%+,=") && *name != '-' ? name : "NAME";
     struct answer room;
@@ -58,7 +59,7 @@ static void skip_stale_check_after_error(struct doctor *d, const struct error *w
         skip_stale_lock_check(d, "the locks could not be listed",
                               "correct the errors, then run vlock doctor again");
     else
-        skip_stale_lock_check(d, why->text, doctor_remedy(d, CHECK_STALE, why));
+        skip_stale_lock_check(d, why->text, doctor_remedy_for_error(d, CHECK_STALE, why));
 }
 
 static void report_list_error(struct doctor *d, const struct error *why) {
@@ -86,7 +87,7 @@ static bool has_too_many_keys_to_scan(struct doctor *d) {
 static void report_sharded_proxy(struct doctor *d) {
     if (doctor_count(d, CHECK_ROLE, RESULT_FAIL))
         return;
-    doctor_retract_ok(d, CHECK_ROLE);
+    doctor_remove_ok_findings(d, CHECK_ROLE);
     doctor_add_finding(d, CHECK_ROLE, RESULT_WARN, "the keys are spread over several servers");
     doctor_advise(
         d, "doctor has seen the settings of one at most, and list may miss locks",
@@ -103,7 +104,7 @@ static void check_all_locks(struct doctor *d, const struct lock_scan *scan) {
         unread += !scan->locks[i]->answer;
     }
     for (unsigned i = 0; i < scan->count && stale < MAX_REPORTED; i++)
-        check_one_lock(d, scan->locks[i], &stale);
+        warn_if_lock_is_stale(d, scan->locks[i], &stale);
     if (*scan->missing.text)
         skip_stale_check_after_error(d, &scan->missing);
     else if (unread || scan->sharded)
@@ -113,7 +114,7 @@ static void check_all_locks(struct doctor *d, const struct lock_scan *scan) {
                               "vlock list says more");
     else if (!stale)
         doctor_add_finding(d, CHECK_STALE, RESULT_OK, "no lock is stale, of %u", scan->count - own);
-    doctor_check_formats(d, scan);
+    doctor_check_lock_data_formats(d, scan);
 }
 
 void doctor_check_stale_locks(struct doctor *d) {
@@ -122,18 +123,18 @@ void doctor_check_stale_locks(struct doctor *d) {
                              .connect = d->connect,
                              .prefix = d->ctx.prefix,
                              .pattern = "*",
-                             .progress = has_time,
+                             .progress = is_before_deadline,
                              .on_error = on_lock_error,
                              .arg = d};
     struct error why;
 
-    if (!doctor_has_time(d, CHECK_STALE))
+    if (!doctor_has_time_for_check(d, CHECK_STALE))
         return;
     if (has_too_many_keys_to_scan(d))
         skip_stale_lock_check(d, "the server has too many keys", "vlock list --sort held");
     else if (lock_scan_run(&scan, &why) == DONE)
         check_all_locks(d, &scan);
-    else if (doctor_has_time(d, CHECK_STALE))
+    else if (doctor_has_time_for_check(d, CHECK_STALE))
         report_list_error(d, &why);
     if (scan.sharded && !d->is_cluster)
         report_sharded_proxy(d);

@@ -54,7 +54,7 @@ bool sync_conn_has_connected(const struct sync_conn *conn) {
     return conn->connected;
 }
 
-bool sync_conn_next_address(struct sync_conn *conn, int64_t since_ms) {
+bool sync_conn_switch_to_next_address(struct sync_conn *conn, int64_t since_ms) {
     wire_penalize_address(conn->wire);
     wire_disconnect(conn->wire);
     return wire_has_untried_address(conn->wire, since_ms);
@@ -64,7 +64,7 @@ bool sync_conn_has_resp3(const struct sync_conn *conn) {
     return wire_supports_push(conn->wire);
 }
 
-int sync_conn_certificate_days(const struct sync_conn *conn) {
+int sync_conn_certificate_days_left(const struct sync_conn *conn) {
     return wire_certificate_days(conn->wire);
 }
 
@@ -83,7 +83,7 @@ const redisReply *sync_conn_last_reply(const struct sync_conn *conn) {
 /* ---- answers ---- */
 
 /* Returns true if the server's error says that an ACL forbids something. */
-static bool is_forbidden(const char *text) {
+static bool is_acl_error(const char *text) {
     return strstr(text, "NOPERM") || strstr(text, "ACL failure") ||
            strstr(text, "executing the script can't");
 }
@@ -110,7 +110,7 @@ enum permission permission_from_reply(enum outcome outcome, const char *answer) 
 
     if (outcome != LOST)
         return outcome == DONE ? PERMISSION_GRANTED : PERMISSION_UNCLEAR;
-    if (is_forbidden(answer) || server_error_is(answer, "NOAUTH"))
+    if (is_acl_error(answer) || server_error_is(answer, "NOAUTH"))
         return PERMISSION_DENIED;
     for (size_t i = 0; i < sizeof later / sizeof *later; i++)
         if (server_error_is(answer, later[i]))
@@ -137,7 +137,8 @@ static void write_reply(FILE *to, const redisReply *reply) {
     }
 }
 
-static enum outcome read_answer(const redisReply *reply, char **answer, struct error *why) {
+static enum outcome convert_reply_to_text(const redisReply *reply, char **answer,
+                                          struct error *why) {
     struct memory_text lines;
 
     if (memory_open(&lines))
@@ -215,7 +216,7 @@ static enum outcome handle_events(struct sync_conn *conn, const char *const word
             freeReplyObject(conn->reply);
             conn->reply = event.reply;
             if (event.sent.serial == SERIAL_COMMAND)
-                outcome = read_answer(event.reply, answer, why);
+                outcome = convert_reply_to_text(event.reply, answer, why);
             break;
         case WIRE_ENDED:
             conn->closed_by_server = event.outcome == UNSURE;

@@ -51,7 +51,7 @@ bool sync_conn_wait_for_push(struct sync_conn *conn, const char *kind, int64_t d
 
 /* Closes the connection. Returns true if the server's host name resolves to another IP address that
  * has not been tried since `since_ms`. The next command then connects to that address. */
-bool sync_conn_next_address(struct sync_conn *conn, int64_t since_ms);
+bool sync_conn_switch_to_next_address(struct sync_conn *conn, int64_t since_ms);
 
 /* Returns true if a connection was ever established, even if the server then refused or closed
  * it. */
@@ -62,7 +62,7 @@ bool sync_conn_has_resp3(const struct sync_conn *conn);
 
 /* Returns for how many days the server's certificate is valid; -1: there is none, or it was not
  * verified. */
-int sync_conn_certificate_days(const struct sync_conn *conn);
+int sync_conn_certificate_days_left(const struct sync_conn *conn);
 
 /* Closes and frees `conn`, which may be NULL. */
 void sync_conn_free(struct sync_conn *conn);

@@ -54,7 +54,7 @@ static enum outcome try_cluster_entry_node(struct doctor *d, const struct endpoi
         doctor_add_finding(d, CHECK_REACH, RESULT_WARN, "%s", why->text);
         doctor_advise(d, "vlock must try another host of the URL first",
                       "bring that node back into the cluster, or take it out of the URL");
-    } while (sync_conn_next_address(d->server->conn, since_ms));
+    } while (sync_conn_switch_to_next_address(d->server->conn, since_ms));
     return outcome;
 }
 
@@ -76,15 +76,15 @@ static bool connect_to_cluster_entry_node(struct doctor *d) {
         if (outcome == DONE)
             return true;
         if (outcome == STOPPED || why.status != EXIT_UNREACHABLE)
-            return doctor_fail_to_connect(d, &why);
+            return doctor_report_connect_error(d, &why);
         answered = outcome == LOST ? &d->url->hosts[i] : answered;
     }
     if (!answered || answered == &d->url->hosts[d->url->host_count - 1])
         d->count--; /* an error takes the place of the last warning */
     if (!answered)
-        return doctor_fail_to_connect(d, &why);
+        return doctor_report_connect_error(d, &why);
     select_cluster_entry_node(d, answered);
-    return doctor_reach_server(d);
+    return doctor_connect_and_ping(d);
 }
 
 static bool connect_to_first_server(struct doctor *d) {
@@ -95,12 +95,12 @@ static bool connect_to_first_server(struct doctor *d) {
     doctor_reset_server_state(d, NULL);
     d->server->address = *d->url;
     memset(d->server->address.password, 0, sizeof d->server->address.password);
-    return doctor_reach_server(d);
+    return doctor_connect_and_ping(d);
 }
 
 /* Returns true, with a finding, if the URL is for another kind of server. The finding is the
  * store's own error, because that names the right URL. */
-static bool is_wrong_url(struct doctor *d) {
+static bool is_url_for_other_kind_of_server(struct doctor *d) {
     const struct address *url = d->url;
     const struct request peek = {.kind = REQ_PEEK};
     enum server_mode mode = sync_conn_mode(d->server->conn);
@@ -118,7 +118,7 @@ static bool is_wrong_url(struct doctor *d) {
         return false;
     if (lock_request_sync(d->lock, &d->ctx.loop, &peek, d->deadline_ms, &answer, &why) == DONE)
         return false;
-    doctor_fail(d, CHECK_ROLE, &why);
+    doctor_report_error(d, CHECK_ROLE, &why);
     return true;
 }
 
@@ -137,12 +137,12 @@ static void set_test_channel_name(struct doctor *d) {
 bool doctor_find_servers(struct doctor *d) {
     if (!connect_to_first_server(d))
         return false;
-    if (is_wrong_url(d)) {
-        doctor_report_reached(d);
+    if (is_url_for_other_kind_of_server(d)) {
+        doctor_report_server_reachable(d);
         return false;
     }
     d->is_cluster =
         d->url->topology == ADDRESS_CLUSTER || sync_conn_mode(d->lock_server.conn) == MODE_CLUSTER;
     set_test_channel_name(d);
-    return d->is_cluster ? doctor_check_cluster(d) : doctor_report_reached(d);
+    return d->is_cluster ? doctor_check_cluster(d) : doctor_report_server_reachable(d);
 }
