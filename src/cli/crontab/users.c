@@ -33,7 +33,7 @@ static bool is_executable(const char *path) {
     return stat(path, &file) == 0 && S_ISREG(file.st_mode) && file.st_mode & S_IXUSR;
 }
 
-static bool is_in_path(const char *name, const char *folders) {
+static bool is_program_in_search_path(const char *name, const char *folders) {
     char path[PATH_MAX];
 
     for (const char *at = folders; at && *at; at += *at == ':') {
@@ -53,8 +53,9 @@ static bool is_common_program(const char *name) {
 }
 
 static bool is_program(const char *name) {
-    return is_common_program(name) || is_in_path(name, getenv("PATH")) ||
-           is_in_path(name, "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
+    return is_common_program(name) || is_program_in_search_path(name, getenv("PATH")) ||
+           is_program_in_search_path(
+               name, "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
 }
 
 /* Returns true if `word` is much more likely the beginning of a command than an argument. */
