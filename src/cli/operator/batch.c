@@ -89,7 +89,8 @@ static enum outcome scan_for_matches(struct batch *b, struct lock_scan *scan, st
     return DONE;
 }
 
-static enum outcome add_target(struct batch *b, size_t size, const char *name, struct error *why) {
+static enum outcome add_lock_to_batch(struct batch *b, size_t size, const char *name,
+                                      struct error *why) {
     size_t length = strlen(b->ctx.prefix) + strlen(name);
     struct target *t;
 
@@ -129,10 +130,10 @@ enum outcome batch_find_targets(struct batch *b, size_t size, struct error *why)
     }
     b->targets = calloc(named + scan.count + 1, sizeof(struct target *));
     for (unsigned i = 0; i < named + scan.count && outcome == DONE; i++)
-        outcome =
-            add_target(b, size,
-                       named ? ctx->options->operands[i] : scan.locks[i]->key + strlen(ctx->prefix),
-                       why);
+        outcome = add_lock_to_batch(b, size,
+                                    named ? ctx->options->operands[i]
+                                          : scan.locks[i]->key + strlen(ctx->prefix),
+                                    why);
     lock_scan_free(&scan);
     if (b->count)
         qsort(b->targets, b->count, sizeof(struct target *), compare_targets);
@@ -186,7 +187,7 @@ void batch_end_target(struct batch *b, struct target *t, int status, const struc
     t->has_ended = true;
 }
 
-static void start_target(struct batch *b, struct target *t, batch_step *first) {
+static void start_processing_lock(struct batch *b, struct target *t, batch_step *first) {
     static const struct error no_memory = {.status = EXIT_SYSTEM, .text = "out of memory"};
 
     if (t->has_ended)
@@ -201,7 +202,7 @@ static void start_target(struct batch *b, struct target *t, batch_step *first) {
         batch_end_target(b, t, EXIT_SYSTEM, &no_memory);
 }
 
-static void dispatch_event(struct batch *b, const struct lock_event *event) {
+static void dispatch_event_to_lock(struct batch *b, const struct lock_event *event) {
     struct target *t = (struct target *)event->lock;
 
     if (event->by.news == STORE_ANSWERED && event->by.outcome != FAILED &&
@@ -222,7 +223,7 @@ void batch_run(struct batch *b, batch_step *first) {
         enum wake wake;
 
         while (next < b->count && b->open - b->waiting < MAX_ACTIVE && !b->is_stopped)
-            start_target(b, b->targets[next++], first);
+            start_processing_lock(b, b->targets[next++], first);
         batch_set_current_target(b, NULL);
         loop_watch_outputs(&b->ctx.loop, b->waiting && !b->is_stopped);
         wake =
@@ -230,7 +231,7 @@ void batch_run(struct batch *b, batch_step *first) {
         if (wake == WAKE_DEADLINE)
             return;
         if (wake == WAKE_READY) {
-            dispatch_event(b, &event);
+            dispatch_event_to_lock(b, &event);
         } else if (!b->is_stopped) {
             b->is_stopped = true;
             until_ms = clock_now_ms() + STOP_GRACE_MS;

@@ -18,7 +18,8 @@ bool question_is_possible(const struct context *ctx) {
 
 /* Reads a line from stdin, and returns DONE if it is "y" or "yes". Input that ends without a
  * newline counts as "no". */
-static enum outcome read_confirmation(struct loop *loop, const char *otherwise, struct error *why) {
+static enum outcome read_confirmation(struct loop *loop, const char *declined_message,
+                                      struct error *why) {
     struct pollfd in = {.fd = STDIN_FILENO, .events = POLLIN};
     char line[LINE_BYTES] = "", *end;
     size_t length = 0;
@@ -40,18 +41,18 @@ static enum outcome read_confirmation(struct loop *loop, const char *otherwise, 
         fputc('\n', stderr); /* the next message needs a line of its own */
     if (end && (strcasecmp(line, "y") == 0 || strcasecmp(line, "yes") == 0))
         return DONE;
-    return error_set(why, HELD, EXIT_BUSY, "not confirmed: %s", otherwise);
+    return error_set(why, HELD, EXIT_BUSY, "not confirmed: %s", declined_message);
 }
 
 enum outcome question_ask(struct context *ctx, struct interrupt *interrupt, const char *question,
-                          const char *otherwise, struct error *why) {
+                          const char *declined_message, struct error *why) {
     char text[80];
 
     if (loop_catch_signals(&ctx->loop, interrupt_on_signal, interrupt, why) != DONE)
         return FAILED;
     snprintf(text, sizeof text, "%s [y/N]", question);
     message_question(&ctx->messages, text);
-    return read_confirmation(&ctx->loop, otherwise, why);
+    return read_confirmation(&ctx->loop, declined_message, why);
 }
 
 int end_interruptible_command(struct context *ctx, struct interrupt *interrupt,

@@ -19,7 +19,7 @@ bool question_is_possible(const struct context *ctx);
  * with the error message "not confirmed: " followed by `declined_message`. Returns STOPPED if a
  * signal arrives, and records the signal in *interrupt. */
 enum outcome question_ask(struct context *ctx, struct interrupt *interrupt, const char *question,
-                          const char *otherwise, struct error *why);
+                          const char *declined_message, struct error *why);
 
 /* Closes the context, and returns the exit status. Prints `why` after a failure. If `outcome` is
  * STOPPED, prints nothing and returns the status for the signal in *interrupt; a SIGINT is raised
