@@ -56,7 +56,7 @@ static enum parse_state next_parse_state(enum parse_state state, const struct sh
     return is_word_in_list(word, " : echo printf umask ") ? IN_TEXT : UNSAFE;
 }
 
-struct preamble preamble_analyze_script(const char *path) {
+struct preamble preamble_analyze_lines_before_vlock_call(const char *path) {
     static char text[TEXT_BYTES];
     struct preamble preamble = {0};
     enum parse_state state = AT_COMMAND;

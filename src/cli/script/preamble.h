@@ -19,6 +19,6 @@ struct preamble {
 };
 
 /* Reads the script at `path`, and returns what its lines above the `vlock script` line do. */
-struct preamble preamble_analyze_script(const char *path);
+struct preamble preamble_analyze_lines_before_vlock_call(const char *path);
 
 #endif

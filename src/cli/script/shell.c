@@ -41,7 +41,7 @@ static bool is_read_end(int directory, const char *name, long fd) {
 /* Returns true if the process has forked without an exec. gVisor does not report the process flags,
  * so compare auxiliary vectors: each exec randomizes the addresses in the vector, so only a plain
  * fork has the same vector as its parent. */
-static bool is_fork_on_gvisor(const struct shell_process *process) {
+static bool has_same_auxv_as_parent(const struct shell_process *process) {
     char own[AUXV_BYTES], parents[AUXV_BYTES];
     ssize_t length = process_read(process->pid, "auxv", own, sizeof own);
 
@@ -68,7 +68,7 @@ static enum stdout_use inspect_process(pid_t pid, const struct stat *output,
     process->parent = (pid_t)strtol(procfile_stat_field(text, STAT_PARENT), NULL, 10);
     process->is_fork =
         strtoul(procfile_stat_field(text, STAT_FLAGS), NULL, 10) & FORKED_WITHOUT_EXEC ||
-        (kernel_is_gvisor() && is_fork_on_gvisor(process));
+        (kernel_is_gvisor() && has_same_auxv_as_parent(process));
     while ((name = file_list_next(&list)) != NULL) {
         long fd = strtol(name, NULL, 10);
 
