@@ -229,8 +229,8 @@ static void fill_dead_holder_cells(struct row *row, const struct last_result *hi
 
 /* Shows the current holder in HOST and NOTE. If the last run failed on another host, a remark names
  * that host, so that the failure is not attributed to the current holder. */
-static void show_current_holder(struct row *row, const struct answer *answer,
-                                const struct last_result *history) {
+static void set_host_and_note_to_current_holder(struct row *row, const struct answer *answer,
+                                                const struct last_result *history) {
     const char *last = history->died ? history->dead : history->last.who;
     struct token_holder holder = {.pid = 0}, former = {.pid = 0};
 
@@ -264,7 +264,7 @@ static void fill_runs_row(struct row *row, const struct answer *answer,
      * already has its host and the reason for the stop. */
     if (answer->ttl_ms && !paused && row->form != ROW_PLAIN &&
         !(answer->stopping && history.has_run && history.last.fence == answer->fence))
-        show_current_holder(row, answer, &history);
+        set_host_and_note_to_current_holder(row, answer, &history);
     add_stopping_remark(row, answer, lock->stopping);
     if (late && last_result_is_due_despite_success(&history))
         append_remark(row, "(a run without --once does not count)");

@@ -296,8 +296,8 @@ static bool on_batch_reply(struct scan_state *s, struct shard_scan *shard,
 
 /* ---- peek requests ---- */
 
-static void send_peek(struct scan_state *s, struct peek_request *peek,
-                      struct scanned_lock *lock_found) {
+static void request_lock_state(struct scan_state *s, struct peek_request *peek,
+                               struct scanned_lock *lock_found) {
     static struct waiter none;
     const struct request request = {.kind = REQ_PEEK,
                                     .waiters = &none,
@@ -315,15 +315,15 @@ static void send_peek(struct scan_state *s, struct peek_request *peek,
     store_begin(peek->store_lock, &request, connect_deadline_ms(s->scan->connect));
 }
 
-static void send_more_peeks(struct scan_state *s) {
+static void request_more_lock_states(struct scan_state *s) {
     if (s->scan->only_names)
         s->peeked = s->scan->count;
     for (unsigned i = 0; i < MAX_PEEKS && s->peeked < s->scan->count && !s->no_memory; i++)
         if (!s->peeks[i].store_lock)
-            send_peek(s, &s->peeks[i], s->scan->locks[s->peeked++]);
+            request_lock_state(s, &s->peeks[i], s->scan->locks[s->peeked++]);
 }
 
-static void free_peek(struct peek_request *peek) {
+static void free_state_request(struct peek_request *peek) {
     store_lock_free(peek->store_lock);
     peek->store_lock = NULL;
     free(peek->holders);
@@ -333,14 +333,14 @@ static void free_peek(struct peek_request *peek) {
 /* Saves the reply to a state query (peek) in the lock's struct scanned_lock. If the lock has
  * several holders, first sends a second query that lists them. Returns false if the whole scan must
  * fail. */
-static bool on_peek_reply(struct scan_state *s, struct peek_request *peek,
-                          const struct store_event *event) {
+static bool on_lock_state_reply(struct scan_state *s, struct peek_request *peek,
+                                const struct store_event *event) {
     struct scanned_lock *lock_found = peek->lock_found;
     bool has_holders = peek->holders != NULL;
     unsigned stopping =
         has_holders ? report_count_stopping(&event->answer, peek->holders) : event->answer.stopping;
 
-    free_peek(peek);
+    free_state_request(peek);
     s->pending_peeks--;
     if (event->outcome != DONE)
         return record_missing_primary(s, &event->why) ||
@@ -351,7 +351,7 @@ static bool on_peek_reply(struct scan_state *s, struct peek_request *peek,
         peek->holders = calloc(REPORT_LISTED, sizeof *peek->holders);
         s->no_memory = s->no_memory || !peek->holders;
         if (peek->holders)
-            send_peek(s, peek, lock_found);
+            request_lock_state(s, peek, lock_found);
         return true;
     }
     lock_found->stopping = stopping;
@@ -374,7 +374,7 @@ static bool is_shard_scan(const struct scan_state *s, const struct store_lock *a
     return false;
 }
 
-static void merge_members(struct members *all, const struct members *reply) {
+static void merge_quorum_member_status(struct members *all, const struct members *reply) {
     all->count = reply->count;
     all->silent |= reply->silent & ~reply->unreadable;
     all->unreadable |= reply->unreadable;
@@ -389,11 +389,11 @@ static enum outcome handle_replies(struct scan_state *s, struct error *why) {
         if (event.news != STORE_ANSWERED)
             continue;
         if (is_shard_scan(s, event.lock) ? !on_batch_reply(s, event.lock->owner, &event)
-                                         : !on_peek_reply(s, event.lock->owner, &event))
+                                         : !on_lock_state_reply(s, event.lock->owner, &event))
             return error_set_cause(why, event.why.cause,
                                    error_set(why, FAILED, event.why.status, "%s", event.why.text));
         if (event.outcome == DONE)
-            merge_members(&s->scan->members, &event.answer.members);
+            merge_quorum_member_status(&s->scan->members, &event.answer.members);
         if (s->no_memory)
             return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
         event = (struct store_event){0};
@@ -411,7 +411,7 @@ static enum outcome run_scan_loop(struct scan_state *s, struct error *why) {
 
         if (handle_replies(s, why) != DONE)
             return FAILED;
-        send_more_peeks(s);
+        request_more_lock_states(s);
         if (s->no_memory)
             return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
         if (now_ms >= s->next_progress_ms) {
@@ -465,7 +465,7 @@ enum outcome lock_scan_run(struct lock_scan *scan, struct error *why) {
     build_scan_pattern(s);
     outcome = run_scan_loop(s, why);
     for (unsigned i = 0; i < MAX_PEEKS; i++)
-        free_peek(&s->peeks[i]);
+        free_state_request(&s->peeks[i]);
     for (struct shard_scan *shard = s->first, *next; shard; shard = next) {
         next = shard->next;
         store_lock_free(shard->store_lock);
