@@ -143,7 +143,7 @@ static void warn_if_jobs_lack_time_zone(const struct messages *messages,
  * hosts. */
 static void warn_if_store_options_differ(const struct messages *messages,
                                          const struct crontab_report *reports) {
-    while (reports->line && !reports->lacks_store)
+    while (reports->line && !reports->has_other_store)
         reports++;
     if (reports->line)
         message_warning(messages,
@@ -157,7 +157,7 @@ static void warn_if_nested_locks_change_store(const struct messages *messages,
     unsigned first = 0, count = 0;
 
     for (const struct crontab_report *at = reports; at->line; at++)
-        if (at->moves_locks && !count++)
+        if (at->stops_passing_store && !count++)
             first = at->line;
     if (count)
         message_warning(

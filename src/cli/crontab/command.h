@@ -26,6 +26,6 @@ bool crontab_find_per_host_maintenance(const char *command, char task[CRONTAB_TA
 /* Writes a summary of `command` that is enough to recognise it: programs, scripts, paths and plain
  * words. Reports end up in logs, so "..." replaces the parts that often hold a password: options
  * and their values, variables, quoted text, and most of a URL. */
-void crontab_outline(const char *command, char outline[CRONTAB_OUTLINE_BYTES]);
+void crontab_summarize_command(const char *command, char outline[CRONTAB_OUTLINE_BYTES]);
 
 #endif

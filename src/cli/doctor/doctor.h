@@ -183,7 +183,7 @@ void doctor_advise(struct doctor *d, const char *reason, const char *format, ...
 void doctor_suggest_map_address_option(struct doctor *d);
 
 /* Returns how many findings of `check` have the result `min`, or a worse one. */
-unsigned doctor_count(const struct doctor *d, enum check check, enum result min);
+unsigned doctor_count_findings(const struct doctor *d, enum check check, enum result min);
 
 /* Removes the RESULT_OK findings of `check`, because a later check has disproved them. In a quorum,
  * this affects only the current member. */

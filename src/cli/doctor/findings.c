@@ -52,7 +52,7 @@ void doctor_add_finding(struct doctor *d, enum check check, enum result result, 
     va_end(args);
 }
 
-unsigned doctor_count(const struct doctor *d, enum check check, enum result min) {
+unsigned doctor_count_findings(const struct doctor *d, enum check check, enum result min) {
     unsigned count = 0;
 
     for (unsigned i = 0; i < d->count; i++)
@@ -100,9 +100,9 @@ bool doctor_has_time_for_check(struct doctor *d, enum check check) {
     d->last->out_of_time = true;
     doctor_advise(d, "the store answers slowly",
                   "run vlock doctor again, or on a host nearer to the store");
-    if (doctor_count(d, CHECK_LOCK,
-                     /* The time has probably gone into retrying the failed test lock. */
-                     RESULT_FAIL))
+    if (doctor_count_findings(d, CHECK_LOCK,
+                              /* The time has probably gone into retrying the failed test lock. */
+                              RESULT_FAIL))
         doctor_advise(d, NULL, "correct the errors, then run vlock doctor again");
     return false;
 }

@@ -11,7 +11,7 @@
 enum { MAX_REPORTED = 5 };
 
 void doctor_report_unknown_format(struct doctor *d, const char *key, const struct error *why) {
-    unsigned reported = doctor_count(d, CHECK_FORMATS, RESULT_OK);
+    unsigned reported = doctor_count_findings(d, CHECK_FORMATS, RESULT_OK);
 
     if (why->status != EXIT_PROTOCOL)
         return;
@@ -33,7 +33,7 @@ static void report_members_with_unreadable_lock(struct doctor *d, const struct s
 
     for (unsigned i = 0; i < members->count; i++) {
         if (!(members->unreadable >> i & 1) ||
-            doctor_count(d, CHECK_FORMATS, RESULT_OK) > MAX_REPORTED)
+            doctor_count_findings(d, CHECK_FORMATS, RESULT_OK) > MAX_REPORTED)
             continue;
         d->subject = d->members[i].name;
         doctor_add_finding(d, CHECK_FORMATS, RESULT_WARN,
@@ -62,7 +62,7 @@ void doctor_check_lock_data_formats(struct doctor *d, const struct lock_scan *sc
                       "upgrade vlock here, or remove the file once its lock is not in use");
     }
     /* If some locks were not read, do not report "ok". The check `stale` reports those locks. */
-    if (!unread && !doctor_count(d, CHECK_FORMATS, RESULT_OK))
+    if (!unread && !doctor_count_findings(d, CHECK_FORMATS, RESULT_OK))
         doctor_add_finding(d, CHECK_FORMATS, RESULT_OK,
                            "this vlock understands each lock that it has found");
 }

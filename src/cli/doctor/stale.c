@@ -55,7 +55,7 @@ static void skip_stale_lock_check(struct doctor *d, const char *found, const cha
 /* Reports that an error has kept some or all locks from being listed. */
 static void skip_stale_check_after_error(struct doctor *d, const struct error *why) {
     if (!d->is_cluster && d->url->kind != ADDRESS_QUORUM &&
-        doctor_count(d, CHECK_LOCK, RESULT_FAIL))
+        doctor_count_findings(d, CHECK_LOCK, RESULT_FAIL))
         skip_stale_lock_check(d, "the locks could not be listed",
                               "correct the errors, then run vlock doctor again");
     else
@@ -85,7 +85,7 @@ static bool has_too_many_keys_to_scan(struct doctor *d) {
 }
 
 static void report_sharded_proxy(struct doctor *d) {
-    if (doctor_count(d, CHECK_ROLE, RESULT_FAIL))
+    if (doctor_count_findings(d, CHECK_ROLE, RESULT_FAIL))
         return;
     doctor_remove_ok_findings(d, CHECK_ROLE);
     doctor_add_finding(d, CHECK_ROLE, RESULT_WARN, "the keys are spread over several servers");

@@ -31,7 +31,7 @@ enum outcome script_var_format(char entry[SCRIPT_VAR_BYTES], const struct option
 /* Returns the value of the variable VLOCK_SCRIPT if vlock has set it for this very shell, which
  * means that the script has already been restarted under its lock. Otherwise returns NULL. The
  * value must be in the shell's initial environment, and name the shell's PID and parent. */
-const char *script_var_find(const struct shell *shell);
+const char *script_var_get_if_shell_was_restarted(const struct shell *shell);
 
 /* Checks that the value of VLOCK_SCRIPT covers all locks that `options` request, and that the
  * script is in the pinned directory, if any. FAILED/64 if not. */

@@ -196,13 +196,13 @@ static void test_outlines(void) {
     char outline[CRONTAB_OUTLINE_BYTES], many[CRONTAB_LINE_MAX] = "job";
 
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
-        crontab_outline(rows[i][0], outline);
+        crontab_summarize_command(rows[i][0], outline);
         if (!check(strcmp(outline, rows[i][1]) == 0, "outlines %s", rows[i][0]))
             printf("# %s\n", outline);
     }
     for (size_t at = strlen(many); at + sizeof " word" < sizeof many; at += strlen(" word"))
         memcpy(many + at, " word", sizeof " word");
-    crontab_outline(many, outline);
+    crontab_summarize_command(many, outline);
     check(strstr(outline, "word ...") != NULL, "a long command is cut");
 }
 
