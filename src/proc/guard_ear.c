@@ -21,15 +21,15 @@ _Noreturn static void signal_listener_main(struct shared *shared, const sigset_t
     if (getppid() != front)
         _exit(EXIT_SYSTEM);
     while (signals.fd >= 0 && poll(&signals, 1, -1) > 0) {
-        shared->ear_reading = true;
+        shared->listener_reading = true;
         if (read(signals.fd, &info, sizeof info) != sizeof info)
             break;
         if (info.ssi_signo < SIGNALS)
-            guard_enqueue_signal(&shared->ear_signals,
+            guard_enqueue_signal(&shared->listener_signals,
                                  &(struct signal_record){.signo = (int)info.ssi_signo,
                                                          .sender = (pid_t)info.ssi_pid,
                                                          .at_ms = clock_now_ms()});
-        shared->ear_reading = false;
+        shared->listener_reading = false;
     }
     _exit(EXIT_SYSTEM);
 }
@@ -41,7 +41,7 @@ void guard_start_signal_listener(struct shared *shared, const struct title *titl
     pid_t front = getpid(), pid;
     sigset_t all, before;
 
-    if (shared->ear > 0 || !shared->ear_wanted)
+    if (shared->listener_pid > 0 || !shared->listener_wanted)
         return;
     sigfillset(&all);
     sigprocmask(SIG_SETMASK, &all, &before);
@@ -50,14 +50,14 @@ void guard_start_signal_listener(struct shared *shared, const struct title *titl
         title_set(title, "lock-ear", "lock-ear");
         signal_listener_main(shared, taken, front);
     }
-    shared->ear = pid > 0 ? pid : 0;
+    shared->listener_pid = pid > 0 ? pid : 0;
     sigprocmask(SIG_SETMASK, &before, NULL);
 }
 
 void guard_kill_signal_listener(struct shared *shared) {
-    if (shared->ear <= 0)
+    if (shared->listener_pid <= 0)
         return;
-    kill(shared->ear, SIGKILL);
-    waitpid(shared->ear, NULL, 0);
-    shared->ear = 0;
+    kill(shared->listener_pid, SIGKILL);
+    waitpid(shared->listener_pid, NULL, 0);
+    shared->listener_pid = 0;
 }

@@ -49,14 +49,14 @@ static int poll_timeout_ms(const struct front *front) {
     else if (front->recheck_at_ms)
         at_ms = front->recheck_at_ms;
     if (at_ms == CLOCK_NEVER)
-        return front->shared->ear_wanted ? -1 : FRONT_SLEEP_MS;
+        return front->shared->listener_wanted ? -1 : FRONT_SLEEP_MS;
     left_ms = at_ms - clock_now_ms();
     return left_ms <= 0 ? 0 : left_ms < FRONT_SLEEP_MS ? (int)left_ms : FRONT_SLEEP_MS;
 }
 
 /* Handles GUARD_WAKE, which means that the supervisor (GUARD) wants the signal listener, has set a
  * new deadline, or has queued lines. Writing the lines does not block beyond GUARD's deadline. */
-static void on_guard_wakeup(const struct front *front) {
+static void serve_supervisor_requests(const struct front *front) {
     int left_ms = poll_timeout_ms(front);
 
     guard_start_signal_listener(front->shared, front->title, &front->taken);
@@ -67,7 +67,7 @@ static void on_guard_wakeup(const struct front *front) {
 /* Reaps every child that has ended. The main process (FRONT) may have children that it did not
  * start: PID 1 inherits orphans, and a shell with background jobs may have executed vlock. Returns
  * true once the supervisor (GUARD) has ended. */
-static bool reap_children(const struct front *front) {
+static bool reap_and_check_supervisor_exit(const struct front *front) {
     struct shared *shared = front->shared;
     pid_t pid;
     int status;
@@ -77,8 +77,8 @@ static bool reap_children(const struct front *front) {
             shared->state.killed_by = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
             return true;
         }
-        if (pid == shared->ear)
-            shared->ear = 0;
+        if (pid == shared->listener_pid)
+            shared->listener_pid = 0;
         if (pid == shared->state.hook_pid)
             shared->state.hook_pid = 0; /* the pid may be reused from now on */
     }
@@ -107,7 +107,8 @@ static void record_pending_signals(const struct front *front) {
  * wakes GUARD. Sending the signal itself would not work: the kernel merges it with the same signal
  * if that is still pending in GUARD. The kernel sends a terminal's hangup only to the session
  * leader. */
-static void forward_to_guard(const struct front *front, const struct signalfd_siginfo *info) {
+static void forward_signal_to_supervisor(const struct front *front,
+                                         const struct signalfd_siginfo *info) {
     bool alone = info->ssi_signo == SIGHUP && getsid(0) == getpid();
 
     record_received_signal(front, (int)info->ssi_signo);
@@ -122,7 +123,7 @@ static void forward_to_guard(const struct front *front, const struct signalfd_si
 }
 
 /* Tells the supervisor (GUARD) whether the main process (FRONT) is stopped. */
-static void notify_guard_of_stop_state(const struct front *front, bool stopped) {
+static void notify_supervisor_of_stop_state(const struct front *front, bool stopped) {
     front->shared->stopped = stopped;
     kill(front->guard, GUARD_FRONT_STOPS);
 }
@@ -135,16 +136,16 @@ static void notify_guard_of_stop_state(const struct front *front, bool stopped) 
  * FRONT leaves the signal pending and unblocks it, so the kernel applies its usual rules: it does
  * not stop a process that no shell could continue, and it drops the signal if a SIGCONT comes
  * first. */
-static void suspend_front(const struct front *front) {
+static void suspend_main_process(const struct front *front) {
     sigset_t stops;
 
-    notify_guard_of_stop_state(front, true);
+    notify_supervisor_of_stop_state(front, true);
     sigemptyset(&stops);
     sigaddset(&stops, SIGTSTP);
     /* The main process (FRONT) sleeps here until it is continued. */
     sigprocmask(SIG_UNBLOCK, &stops, NULL);
     sigprocmask(SIG_BLOCK, &stops, NULL);
-    notify_guard_of_stop_state(front, false);
+    notify_supervisor_of_stop_state(front, false);
 }
 
 /* Handles SIGCONT. `fg` has made the main process's group the terminal's foreground group. If the
@@ -158,7 +159,7 @@ static void on_sigcont(const struct front *front) {
     if (terminal >= 0)
         close(terminal);
     front->shared->state.foreground_group = 0;
-    notify_guard_of_stop_state(front, false);
+    notify_supervisor_of_stop_state(front, false);
 }
 
 /* Adds GUARD_WAKE and SIGCONT to the main process's signalfd, and blocks them. */
@@ -190,7 +191,7 @@ static int open_sigtstp_fd(void) {
 
 /* Cleans up after the supervisor (GUARD) has ended. Writes GUARD's queued lines only if it exited
  * normally: if it was killed, stopping the command is more urgent. */
-static void clean_up_after_guard_exit(const struct front *front) {
+static void clean_up_after_supervisor_exit(const struct front *front) {
     struct shared *shared = front->shared;
 
     guard_kill_signal_listener(shared);
@@ -205,7 +206,7 @@ static void clean_up_after_guard_exit(const struct front *front) {
 
 /* Kills the supervisor (GUARD) if it is overdue. Returns true if GUARD was killed but does not die:
  * the main process (FRONT) then stops waiting for it. */
-static bool enforce_guard_deadline(struct front *front) {
+static bool kill_supervisor_if_overdue(struct front *front) {
     int64_t now_ms = clock_now_ms();
     int64_t late_ms = now_ms - front->shared->state.due_ms;
 
@@ -226,8 +227,8 @@ static bool enforce_guard_deadline(struct front *front) {
 
 /* The loop of the main process; returns when the supervisor (GUARD) has ended or was killed. Reads
  * only one signal per poll(), because reading until EAGAIN would cost an extra system call. */
-static void run_front_loop(struct front *front) {
-    while (!enforce_guard_deadline(front)) {
+static void run_main_process_loop(struct front *front) {
+    while (!kill_supervisor_if_overdue(front)) {
         struct pollfd fds[] = {{.fd = front->signals, .events = POLLIN},
                                {.fd = front->stops, .events = POLLIN}};
         struct signalfd_siginfo info;
@@ -239,23 +240,23 @@ static void run_front_loop(struct front *front) {
             fds[0].revents = POLLIN; /* read() still works without poll() */
             fds[1].revents = 0;
             ready = 1;
-            if (reap_children(front))
+            if (reap_and_check_supervisor_exit(front))
                 return;
         }
         if (ready <= 0)
             continue;
         if (fds[1].revents)
-            suspend_front(front);
+            suspend_main_process(front);
         record_pending_signals(front);
         if (!fds[0].revents || read(front->signals, &info, sizeof info) != sizeof info)
             continue;
         if (info.ssi_signo == GUARD_WAKE)
-            on_guard_wakeup(front);
+            serve_supervisor_requests(front);
         else if (info.ssi_signo == SIGCONT)
             on_sigcont(front);
         else if (info.ssi_signo != SIGCHLD)
-            forward_to_guard(front, &info);
-        else if (reap_children(front))
+            forward_signal_to_supervisor(front, &info);
+        else if (reap_and_check_supervisor_exit(front))
             return;
     }
 }
@@ -303,8 +304,8 @@ enum outcome guard_run(struct loop *loop, const struct guard_job *job,
         guard_process_main(&guard);
     if (front.guard < 0)
         return error_set(why, FAILED, EXIT_SYSTEM, "cannot start a process: %s", strerror(errno));
-    run_front_loop(&front);
-    clean_up_after_guard_exit(&front);
+    run_main_process_loop(&front);
+    clean_up_after_supervisor_exit(&front);
     *state = &front.shared->state;
     if (!*front.shared->why.text)
         return DONE;

@@ -30,16 +30,16 @@
 #include "proc/guard_internal.h"
 
 enum {
-    MAX_EAR_POLLS = 100, /* polls of 1 ms each */
+    MAX_LISTENER_POLLS = 100, /* polls of 1 ms each */
     /* Polls before the supervisor (GUARD) concludes that the signal listener got no copy. */
-    MIN_EAR_POLLS = 5,
+    MIN_LISTENER_POLLS = 5,
     /* The length of the time window to which MAX_WAIT_MS applies. */
     WAIT_WINDOW_MS = 2000,
     /* The longest that the supervisor (GUARD) waits for the signal listener in one window, so that
      * a flood of signals cannot prevent the renewal of the lease. */
     MAX_WAIT_MS = 300,
     MAX_AGE_MS = 1000,
-    EAR_LATE_MS = 60000 /* a stopped listener may report a signal this much later */
+    LISTENER_LATE_MS = 60000 /* a stopped listener may report a signal this much later */
 };
 
 /* Whether a signal that the main process (FRONT) received was sent to single pids or to the process
@@ -96,9 +96,10 @@ static bool decrement_sender_count(struct signal_senders *evidence, pid_t sender
 static void collect_listener_signals(struct guard *guard) {
     struct signal_record record;
 
-    while (guard_dequeue_signal(&guard->shared->ear_signals, &record))
-        if (!decrement_sender_count(&guard->evidence->ear_to_ignore[record.signo], record.sender))
-            increment_sender_count(&guard->evidence->ear_signals[record.signo], record.sender,
+    while (guard_dequeue_signal(&guard->shared->listener_signals, &record))
+        if (!decrement_sender_count(&guard->evidence->listener_to_ignore[record.signo],
+                                    record.sender))
+            increment_sender_count(&guard->evidence->listener_signals[record.signo], record.sender,
                                    record.at_ms);
 }
 
@@ -106,29 +107,32 @@ static void collect_listener_signals(struct guard *guard) {
  * received. Returns false if there are none. Removes all copies from that sender, because FRONT may
  * receive several quick signals as one while the signal listener receives each. A leftover copy
  * would make the next signal to FRONT alone look like one to the group. */
-static bool remove_listener_copies(struct guard *guard, const struct signal_record *record) {
-    struct signal_senders *ear_signals = &guard->evidence->ear_signals[record->signo];
+static bool remove_signal_from_listener_records(struct guard *guard,
+                                                const struct signal_record *record) {
+    struct signal_senders *listener_signals = &guard->evidence->listener_signals[record->signo];
 
-    if (!decrement_sender_count(ear_signals, record->sender))
+    if (!decrement_sender_count(listener_signals, record->sender))
         return false;
     for (unsigned i = 0; i < SENDERS; i++)
-        if (ear_signals->of[i].sender == record->sender)
-            ear_signals->of[i].count = 0;
+        if (listener_signals->of[i].sender == record->sender)
+            listener_signals->of[i].count = 0;
     return true;
 }
 
 /* Arranges for the signal listener's next copy of this signal from this sender to be ignored. */
-static void ignore_next_listener_copy(struct guard *guard, const struct signal_record *record) {
-    increment_sender_count(&guard->evidence->ear_to_ignore[record->signo], record->sender,
-                           clock_now_ms() + EAR_LATE_MS);
+static void ignore_next_signal_at_listener(struct guard *guard,
+                                           const struct signal_record *record) {
+    increment_sender_count(&guard->evidence->listener_to_ignore[record->signo], record->sender,
+                           clock_now_ms() + LISTENER_LATE_MS);
 }
 
 /* Discards the signal listener's copy of this signal: now if it has arrived, otherwise when it
  * does. */
-static void discard_listener_copy(struct guard *guard, const struct signal_record *record) {
+static void discard_duplicate_signal_at_listener(struct guard *guard,
+                                                 const struct signal_record *record) {
     collect_listener_signals(guard);
-    if (!remove_listener_copies(guard, record))
-        ignore_next_listener_copy(guard, record);
+    if (!remove_signal_from_listener_records(guard, record))
+        ignore_next_signal_at_listener(guard, record);
 }
 
 static bool is_same_process_group(pid_t pid, pid_t other) {
@@ -139,7 +143,7 @@ static bool is_same_process_group(pid_t pid, pid_t other) {
 
 /* Sleeps for 1 ms. Returns false if the supervisor (GUARD) has waited too long already: the command
  * may then get a signal twice. */
-static bool sleep_within_budget(struct guard *guard) {
+static bool sleep_1ms_unless_waited_too_long(struct guard *guard) {
     int64_t now_ms = clock_now_ms();
 
     if (now_ms - guard->waits_from_ms > WAIT_WINDOW_MS) {
@@ -161,32 +165,32 @@ static bool sleep_within_budget(struct guard *guard) {
  * which waits for that lock. A sender may also signal one process after another (a service
  * manager), so GUARD waits a few milliseconds. If the signal is still pending in the signal
  * listener, GUARD waits until the signal listener has queued it. */
-static enum signal_scope find_scope_from_listener(struct guard *guard,
-                                                  const struct signal_record *record) {
+static enum signal_scope check_if_sent_to_group_via_listener(struct guard *guard,
+                                                             const struct signal_record *record) {
     const struct shared *shared = guard->shared;
     bool idle = true;
 
-    if (shared->ear <= 0 || !is_same_process_group(guard->front, shared->ear))
+    if (shared->listener_pid <= 0 || !is_same_process_group(guard->front, shared->listener_pid))
         return SCOPE_PIDS;
     setpgid(0, 0); /* fails for a session leader, but only after taking the lock */
-    for (int polls = 0; polls < MAX_EAR_POLLS; polls++) {
-        /* The order matters: the signal listener sets `ear_reading` before it reads a pending
+    for (int polls = 0; polls < MAX_LISTENER_POLLS; polls++) {
+        /* The order matters: the signal listener sets `listener_reading` before it reads a pending
          * signal. */
-        idle =
-            !guard_is_signal_pending(shared->ear, (unsigned)record->signo) && !shared->ear_reading;
+        idle = !guard_is_signal_pending(shared->listener_pid, (unsigned)record->signo) &&
+               !shared->listener_reading;
         collect_listener_signals(guard);
-        if (idle && remove_listener_copies(guard, record))
+        if (idle && remove_signal_from_listener_records(guard, record))
             return SCOPE_GROUP;
-        if (idle && polls >= MIN_EAR_POLLS)
+        if (idle && polls >= MIN_LISTENER_POLLS)
             return SCOPE_PIDS;
-        if (!sleep_within_budget(guard))
+        if (!sleep_1ms_unless_waited_too_long(guard))
             break;
     }
     /* Timed out. Discard both a copy that the signal listener has queued and one that is still to
      * come: either would make the next signal to the main process (FRONT) alone look like one to
      * the group. */
-    remove_listener_copies(guard, record);
-    ignore_next_listener_copy(guard, record);
+    remove_signal_from_listener_records(guard, record);
+    ignore_next_signal_at_listener(guard, record);
     return idle ? SCOPE_PIDS : SCOPE_MAYBE_GROUP;
 }
 
@@ -195,15 +199,15 @@ static enum signal_scope find_scope_from_listener(struct guard *guard,
 static enum signal_scope find_signal_scope(struct guard *guard,
                                            const struct signal_record *record) {
     if (record->terminal) {
-        if (guard->shared->ear > 0)
-            discard_listener_copy(guard, record);
+        if (guard->shared->listener_pid > 0)
+            discard_duplicate_signal_at_listener(guard, record);
         return SCOPE_GROUP;
     }
     if (decrement_sender_count(&guard->evidence->guard_signals[record->signo], record->sender)) {
-        discard_listener_copy(guard, record);
+        discard_duplicate_signal_at_listener(guard, record);
         return SCOPE_PIDS;
     }
-    return find_scope_from_listener(guard, record);
+    return check_if_sent_to_group_via_listener(guard, record);
 }
 
 /* Records a signal that was not forwarded because it seemed to go to the whole group. If the

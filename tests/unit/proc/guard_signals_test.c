@@ -41,7 +41,7 @@ static void suspend_front(pid_t pid) {
 
 static void begin(void) {
     memset(shared, 0, sizeof *shared);
-    shared->ear = ear;
+    shared->listener_pid = ear;
     guard = (struct guard){.shared = shared, .front = ear, .self = getpid(), .evidence = &evidence};
     evidence = (struct signal_evidence){0};
 }
@@ -60,7 +60,7 @@ static void front_gets(int signo, pid_t sender, bool terminal) {
 }
 
 static void ear_gets(int signo, pid_t sender, int64_t ago_ms) {
-    guard_enqueue_signal(&shared->ear_signals,
+    guard_enqueue_signal(&shared->listener_signals,
                          &(struct signal_record){.signo = signo,
                                                  .sender = sender,
                                                  .at_ms = clock_now_ms() - ago_ms});
