@@ -20,10 +20,10 @@ static int detect_utf16_byte_order(const unsigned char *bytes, size_t length) {
     for (size_t at = 0; at + 1 < length; at += 2)
         if (!bytes[at] != !bytes[at + 1])
             small[bytes[at] != 0]++;
-    for (int high = 0; high < 2; high++)
-        if ((bytes[high] == 0xfe && bytes[!high] == 0xff) ||
-            (!bytes[high] && small[high] > length / 4))
-            return high;
+    for (int high_byte_index = 0; high_byte_index < 2; high_byte_index++)
+        if ((bytes[high_byte_index] == 0xfe && bytes[!high_byte_index] == 0xff) ||
+            (!bytes[high_byte_index] && small[high_byte_index] > length / 4))
+            return high_byte_index;
     return NOT_UTF16;
 }
 
@@ -37,16 +37,17 @@ static size_t encode_utf8(char *to, uint32_t point) {
     return length;
 }
 
-static uint32_t read_utf16_unit(const unsigned char *bytes, int high) {
-    return (uint32_t)bytes[high] << 8 | bytes[!high];
+static uint32_t read_utf16_unit(const unsigned char *bytes, int high_byte_index) {
+    return (uint32_t)bytes[high_byte_index] << 8 | bytes[!high_byte_index];
 }
 
-static size_t utf16_to_utf8(char *to, const unsigned char *from, size_t length, int high) {
+static size_t utf16_to_utf8(char *to, const unsigned char *from, size_t length,
+                            int high_byte_index) {
     size_t used = 0;
 
     for (size_t at = 0; at < length; at += 2) {
-        uint32_t point = at + 1 < length ? read_utf16_unit(from + at, high) : 0;
-        uint32_t next = at + 3 < length ? read_utf16_unit(from + at + 2, high) : 0;
+        uint32_t point = at + 1 < length ? read_utf16_unit(from + at, high_byte_index) : 0;
+        uint32_t next = at + 3 < length ? read_utf16_unit(from + at + 2, high_byte_index) : 0;
 
         if ((point & 0xfc00) == 0xd800 && (next & 0xfc00) == 0xdc00) {
             point = 0x10000 + ((point & 0x3ff) << 10 | (next & 0x3ff));
@@ -77,12 +78,12 @@ static size_t normalize_line_endings(char *text, size_t length) {
 }
 
 size_t textfile_decode(char *to, const char *from, size_t length) {
-    int high = detect_utf16_byte_order((const unsigned char *)from, length);
+    int high_byte_index = detect_utf16_byte_order((const unsigned char *)from, length);
 
-    if (high == NOT_UTF16)
+    if (high_byte_index == NOT_UTF16)
         memcpy(to, from, length);
     else
-        length = utf16_to_utf8(to, (const unsigned char *)from, length, high);
+        length = utf16_to_utf8(to, (const unsigned char *)from, length, high_byte_index);
     to[length] = '\0';
     return normalize_line_endings(to, length);
 }

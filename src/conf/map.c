@@ -77,7 +77,7 @@ static struct setting find_next_lower_precedence_map(const struct options *optio
     return file ? *file : (struct setting){.value = NULL};
 }
 
-static bool has_pair_for(const char *map, const struct endpoint *server) {
+static bool map_has_entry_for_server(const char *map, const struct endpoint *server) {
     struct endpoint from, to;
 
     while (read_pair(next_pair(&map), &from, &to))
@@ -96,7 +96,7 @@ static char *merge_maps(const char *weaker, const char *stronger) {
     if (!sum)
         return NULL;
     while (read_pair(pair = next_pair(&weaker), &from, &to))
-        if (!has_pair_for(stronger, &from))
+        if (!map_has_entry_for_server(stronger, &from))
             at = stpcpy(mempcpy(at, pair.at, pair.length), " ");
     stpcpy(at, stronger);
     return sum;

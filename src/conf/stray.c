@@ -30,7 +30,8 @@ static bool is_non_ascii_breaking_space(uint32_t point) {
 
 /* Returns true if the invisible character `point` is needed to render the characters next to it.
  * Emoji need variation selectors and joiners, and scripts such as Persian need joiners. */
-static bool is_needed_joiner_or_selector(uint32_t before, uint32_t point, unsigned char next) {
+static bool is_invisible_part_of_emoji_or_word(uint32_t before, uint32_t point,
+                                               unsigned char next) {
     if (point >= 0xfe00 && point <= 0xfe0f)
         return before >= 0x2000;
     return (point == 0x200c || point == 0x200d) && before >= 0x600 && next >= 0x80;
@@ -57,7 +58,7 @@ const char *stray_describe_invisible(const char *value) {
         text_copy(character, sizeof character, (const char *)at, length);
         at += length;
         if (length > 1 && (is_non_ascii_breaking_space(point) || text_has_invisible(character)) &&
-            !is_needed_joiner_or_selector(before, point, *at))
+            !is_invisible_part_of_emoji_or_word(before, point, *at))
             return "has an invisible character: type it again";
         before = point;
     }

@@ -6,7 +6,7 @@
 #include "session/internal.h"
 
 static struct handle *find_handle_by_acquire_id(const struct session *s, const char *id) {
-    struct table_entry *entry = table_first(&s->grants, text_hash(id, strlen(id)));
+    struct table_entry *entry = table_first(&s->cancellable_handles, text_hash(id, strlen(id)));
 
     for (; entry; entry = table_next(entry))
         if (strcmp(((const struct handle *)entry->owner)->grant->id, id) == 0)
@@ -31,8 +31,8 @@ void session_on_id_reused(struct session *s, const char *id) {
 }
 
 /* Takes a task that has not begun out of its queue, and answers it. */
-static void cancel_queued(struct session *s, struct handle *h, struct task *task,
-                          struct task *canceller) {
+static void cancel_queued_task(struct session *s, struct handle *h, struct task *task,
+                               struct task *canceller) {
     handle_remove_task(h, task);
     session_answer_word(s, task, EXIT_BUSY, "cancelled");
     session_answer_cancel(s, canceller, EXIT_DONE, "cancelled", h->text);
@@ -53,7 +53,7 @@ void session_cancel(struct session *s, struct task *task) {
         if (h->state == HANDLE_ACQUIRING)
             handle_cancel_acquire(s, h);
     } else if (h && h->task != other) {
-        cancel_queued(s, h, other, task);
+        cancel_queued_task(s, h, other, task);
     } else if (grant) {
         handle_make_uncancellable(s, grant);
         grant->used_by_client = true;

@@ -31,7 +31,7 @@ struct handle *handle_new(struct session *s, const char *name) {
 
 void handle_make_uncancellable(struct session *s, struct handle *h) {
     if (h->cancellable)
-        table_remove(&s->grants, &h->by_id);
+        table_remove(&s->cancellable_handles, &h->by_id);
     h->cancellable = false;
 }
 

@@ -69,7 +69,7 @@ static void log_release(struct session *s, const struct handle *h, int status) {
 }
 
 /* Logs a successful release, and removes the lock's token file if it has one. */
-static void record_released(struct session *s, const struct handle *h) {
+static void log_release_and_remove_token_file(struct session *s, const struct handle *h) {
     log_release(s, h, EXIT_DONE);
     session_file_remove(h->grant->file, h->lock.token);
 }
@@ -90,7 +90,7 @@ static void on_release_retried(struct session *s, struct handle *h, bool gone) {
     bool waits = task && !task->cancelled && s->stage == SESSION_OPEN;
 
     if (gone)
-        record_released(s, h);
+        log_release_and_remove_token_file(s, h);
     if (waits && (gone || now_ms >= h->unreleased_until_ms)) {
         requeue_acquire(s, h);
         return;

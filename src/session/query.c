@@ -198,7 +198,8 @@ static bool wait_is_over(const struct task *task, const struct answer *found) {
 
 /* Continues a wait whose lock is held: arranges a wake-up near the deadline and, if no other wait
  * for this lock has done so, subscribes to notifications. */
-static void keep_waiting(struct session *s, struct query *query, const struct answer *found) {
+static void schedule_next_wait_check(struct session *s, struct query *query,
+                                     const struct answer *found) {
     if (!query->replied) {
         query->listens = !find_other_waiter(s, query);
         table_add(&s->waits, &query->by_key);
@@ -229,7 +230,8 @@ static void on_query_reply(struct session *s, struct query *query, const struct 
     bool held = found->ttl_ms != 0;
 
     if (task->verb == VERB_ACQUIRE) {
-        bool of_file = session_file_on_old_token_checked(task, query->request.token, by->outcome);
+        bool of_file =
+            session_file_record_if_old_token_reply(task, query->request.token, by->outcome);
 
         session_query_cancel(s, task);
         if (!of_file && by->outcome == DONE)
@@ -256,7 +258,7 @@ static void on_query_reply(struct session *s, struct query *query, const struct 
         return;
     case VERB_WAIT:
         if (!wait_is_over(task, found) && s->stage == SESSION_OPEN)
-            keep_waiting(s, query, found);
+            schedule_next_wait_check(s, query, found);
         else if (!wait_is_over(task, found))
             session_query_abort(s, task, EXIT_BUSY, "ending");
         else if (held)

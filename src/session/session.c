@@ -105,7 +105,7 @@ static int64_t final_deadline_ms(const struct session *s) {
     return s->close_by_ms;
 }
 
-static bool is_finished(const struct session *s) {
+static bool session_can_exit(const struct session *s) {
     if (s->no_memory)
         return true;
     if (s->stage == SESSION_ENDING && !s->input_is_empty)
@@ -171,7 +171,7 @@ static void warn_unidentified_server(struct session *s) {
 static void run_event_loop(struct session *s) {
     struct lock_event event;
 
-    while (!is_finished(s)) {
+    while (!session_can_exit(s)) {
         while (lock_next(s->set->store, &event)) {
             session_on_lock_event(s, &event);
             if (event.news == LOCK_LOST) /* report a loss at once, before the other events */
@@ -183,7 +183,7 @@ static void run_event_loop(struct session *s) {
         session_process_lines(s);
         update_stage(s);
         session_flush(s);
-        if (!is_finished(s))
+        if (!session_can_exit(s))
             sleep_until_event(s);
     }
 }
@@ -328,7 +328,7 @@ int session_serve(const struct session_settings *settings, int *signo) {
     free_handles(s);
     table_free(&s->tasks);
     table_free(&s->handles);
-    table_free(&s->grants);
+    table_free(&s->cancellable_handles);
     table_free(&s->waits);
     timers_free(&s->timers);
     free(s->details);

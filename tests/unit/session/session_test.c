@@ -42,7 +42,8 @@ const char *session_file_unchecked_old_token(const struct task *task) {
     return NULL;
 }
 
-bool session_file_on_old_token_checked(struct task *task, const char *token, enum outcome outcome) {
+bool session_file_record_if_old_token_reply(struct task *task, const char *token,
+                                            enum outcome outcome) {
     (void)task;
     (void)token;
     (void)outcome;
@@ -201,7 +202,7 @@ static void take(const char *data, size_t size) {
     session_close_output(s);
     table_free(&s->tasks);
     table_free(&s->handles);
-    table_free(&s->grants);
+    table_free(&s->cancellable_handles);
     timers_free(&s->timers);
     timers_free(&told.store.due);
     free(s);
