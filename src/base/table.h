@@ -14,7 +14,9 @@ struct table_entry {
 };
 
 struct table {
-    struct table_entry **buckets; /* NULL while the table is small: `only` is then its one bucket */
+    /* The array of buckets. NULL while the table is small and keeps all entries in the single
+     * bucket `only`. */
+    struct table_entry **buckets;
     struct table_entry *only;
     unsigned count, bucket_count; /* bucket_count is a power of two */
 };

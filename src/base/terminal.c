@@ -12,7 +12,8 @@
 enum {
     DEFAULT_COLUMNS = 80,
     LIVE_BYTES = 1024,
-    WRITE_TIMEOUT_MS = 100 /* for a terminal that was stopped (Ctrl-S) */
+    /* Time limit for a write, which blocks if the terminal was stopped with Ctrl-S. */
+    WRITE_TIMEOUT_MS = 100
 };
 
 unsigned terminal_columns(int fd) {

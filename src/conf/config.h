@@ -31,8 +31,9 @@ struct config {
     /* the selected profile's name and source; its value is NULL if there is none */
     struct setting profile;
     struct config_entry *entries; /* private: the parsed lines of all files, last line first */
-    /* private: the map-address setting of each file outside any profile, followed by the
-     * map-address setting of each file in the selected profile */
+    /* Private. The values of map-address, two for each configuration file: maps[i] is from the top
+     * level of file i, and maps[CONFIG_FILES + i] from that file's section for the selected
+     * profile. */
     struct setting maps[2 * CONFIG_FILES];
 };
 

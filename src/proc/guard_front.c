@@ -24,15 +24,17 @@ enum {
     DYING_MS = 10
 };
 
+/* The private state of the main process. */
 struct front {
     struct shared *shared;
     const struct title *title;
-    pid_t guard;
+    pid_t guard; /* the supervisor */
     int signals;
-    sigset_t taken; /* the signals to forward, read from `signals` */
-    int stops;      /* signalfd for SIGTSTP, or -1 */
-    /* If the main process (FRONT) itself woke up late, when to check the supervisor's deadline
-     * again; otherwise 0. */
+    /* the signals that are read from the signalfd `signals` and forwarded */
+    sigset_t taken;
+    int stops; /* signalfd for SIGTSTP, or -1 */
+    /* If the main process itself woke up late: the time at which to check the supervisor's deadline
+     * again. Otherwise 0. */
     int64_t recheck_at_ms;
     /* Once the supervisor (GUARD) was killed, when to stop waiting for its exit; 0 before that. */
     int64_t give_up_at_ms;
@@ -54,8 +56,10 @@ static int poll_timeout_ms(const struct front *front) {
     return left_ms <= 0 ? 0 : left_ms < FRONT_SLEEP_MS ? (int)left_ms : FRONT_SLEEP_MS;
 }
 
-/* Handles GUARD_WAKE, which means that the supervisor (GUARD) wants the signal listener, has set a
- * new deadline, or has queued lines. Writing the lines does not block beyond GUARD's deadline. */
+/* Runs in the main process when the supervisor has woken it with GUARD_WAKE. Forks the signal
+ * listener process (guard_ear.c) if the supervisor has asked for that, and writes the supervisor's
+ * queued messages to stderr, without blocking beyond the supervisor's deadline. (A wake-up for a
+ * new deadline needs no work here: the loop rereads the deadline.) */
 static void serve_supervisor_requests(const struct front *front) {
     int left_ms = poll_timeout_ms(front);
 

@@ -126,8 +126,9 @@ static void ignore_next_signal_at_listener(struct guard *guard,
                            clock_now_ms() + LISTENER_LATE_MS);
 }
 
-/* Discards the signal listener's copy of this signal: now if it has arrived, otherwise when it
- * does. */
+/* The signal listener process may have received the same signal as the main process. Discards the
+ * listener's record of it, now or when it arrives, so that the record is not matched with a later
+ * signal. */
 static void discard_duplicate_signal_at_listener(struct guard *guard,
                                                  const struct signal_record *record) {
     collect_listener_signals(guard);

@@ -4,10 +4,11 @@
  * The tag is a number that no other run has. A process inherits it in two places, because either
  * may get lost:
  *
- *   the soft limit of file locks   Linux has not enforced it since 2.4. It outlasts `env -i` and a
- *                                  new title, and every user can read it. A nested vlock replaces
- * it, and some sandboxes do not show it. a variable, LOCK_GUARD_n=1     A nested vlock adds one of
- * its own.
+ * - The soft limit of file locks (RLIMIT_LOCKS), which Linux has not enforced since 2.4. The limit
+ *   survives `env -i` and a change of the process title, and every user can read it. But a nested
+ *   vlock replaces it, and some sandboxes do not show it.
+ * - An environment variable, LOCK_GUARD_n=1, where n is the tag. A nested vlock keeps this variable
+ *   and adds one of its own.
  *
  * The lock's token cannot serve as the tag, as processes outside the command may have it. Nor can
  * the process group or the session, which the command shares with the script that has started
@@ -36,9 +37,8 @@ static void format_variable_name(const struct tree *tree, char name[VARIABLE_BYT
     text_format_decimal(name + strlen(VARIABLE), tree->tag.number);
 }
 
-/* The fallback tag, a number that all descendants inherit, combines the time and our pid. It must
- * fit into an rlimit, a long, so the upper bits of the time are dropped. Its highest bit is set, so
- * that it cannot equal a limit that a user has chosen. */
+/* Makes this process a child subreaper. If the kernel refuses, chooses a number (the tag) that all
+ * descendants will inherit, so that they can still be recognized. */
 bool tree_become_subreaper(struct tree *tree) {
     const uint64_t max = LONG_MAX / 2, highest = max / 2 + 1;
     int64_t now_us;
@@ -48,6 +48,9 @@ bool tree_become_subreaper(struct tree *tree) {
     if (prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == 0)
         return true;
     now_us = clock_now_us();
+    /* The tag combines the time and our pid. It must fit into an rlimit, a long, so the upper bits
+     * of the time are dropped. Its highest bit is set, so that it cannot equal a limit that a user
+     * has chosen. */
     tree->tag.number = (((uint64_t)now_us << PID_BITS | (uint64_t)getpid()) & max) | highest;
     tree->tag.since_ticks = (uint64_t)now_us / 1000 / STAT_TICK_MS;
     return false;

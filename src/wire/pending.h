@@ -18,8 +18,9 @@ struct pending_reply {
 enum { PENDING_FEW = 16 };
 
 struct pending {
-    struct pending_reply few[PENDING_FEW]; /* inline storage, enough for one lock */
-    struct pending_reply *more;            /* heap storage once `few` is too small, or NULL */
+    /* Storage for the first entries, so that the commands of a single lock need no allocation. */
+    struct pending_reply few[PENDING_FEW];
+    struct pending_reply *more; /* heap storage once `few` is too small, or NULL */
     unsigned first, count, room;
 };
 

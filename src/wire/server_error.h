@@ -24,8 +24,9 @@ enum server_fault {
     FAULT_FULL,         /* no memory or disk, until somebody repairs the server */
     /* Transient errors, which clear up without intervention: */
     FAULT_BUSY,
-    FAULT_STARTING,  /* the server is loading its data, or is a replica without a primary */
-    FAULT_NO_ANSWER, /* a proxy forwarded the command: it may have been executed */
+    FAULT_STARTING, /* the server is loading its data, or is a replica without a primary */
+    /* a proxy forwarded the command but got no reply, so the command may have been executed */
+    FAULT_NO_ANSWER,
     FAULT_CLUSTER_DOWN,
     FAULT_TRY_AGAIN,
     /* Redirects to another node of the cluster: */
