@@ -9,7 +9,8 @@
 
 #define SEPARATORS ADDRESS_WHITESPACE ","
 
-/* Returns the next pair and advances *map past it. The span is empty at the end of the map. */
+/* Returns the next FROM=TO pair of a --map-address value, and advances *map past the pair. Returns
+ * an empty span at the end of the value. */
 static struct span next_pair(const char **map) {
     const char *at = *map + strspn(*map, SEPARATORS);
 

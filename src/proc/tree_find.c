@@ -17,8 +17,10 @@
 /* Our pids from /proc/self/status, as the pid namespace of that /proc numbers them. */
 struct self {
     long pid, parent;
-    long ns_pid;     /* the last pid on the NSpid line, which is the one in our own namespace */
-    unsigned levels; /* pids in NSpid: one per namespace, from that of /proc to ours */
+    long ns_pid; /* the last pid on the NSpid line, which is the one in our own namespace */
+    /* The number of pids on the NSpid line: one for each pid namespace, from the namespace of this
+     * /proc down to our own. */
+    unsigned levels;
 };
 
 /* Line callback for /proc/self/status: fills a struct self, and stops after NSpid. */

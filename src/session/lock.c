@@ -42,9 +42,10 @@ void handle_retry_release(struct session *s, struct handle *h) {
     lock_resend_release_or_withdrawal(&h->lock, session_reply_deadline_ms(s));
 }
 
-/* Finishes a release or withdrawal, and makes the handle IDLE. If the store did not confirm it
- * (`gone` is false), makes the handle ABANDONED instead and schedules a retry, unless the lock was
- * lost, its lease has ended or the session is shutting down. */
+/* Finishes a release, or the withdrawal of an acquire, and makes the handle IDLE. If the store did
+ * not confirm that the lock is free (`gone` is false), makes the handle ABANDONED instead and
+ * schedules a retry, unless the lock was lost, its lease has ended or the session is shutting
+ * down. */
 static void finish_or_retry_release(struct session *s, struct handle *h, bool gone) {
     int64_t now_ms = clock_now_ms();
 

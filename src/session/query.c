@@ -18,9 +18,10 @@ struct query {
     struct lock lock; /* never acquired; it only receives the store's replies (LOCK_ANSWERED) */
     struct task *task;
     struct request request;
-    struct table_entry by_key; /* in s->waits, once `replied` is set */
-    int64_t held_ms;           /* when the store last told this `wait` that the lock is held */
-    bool replied;              /* the store has answered this `wait` at least once */
+    /* The entry in the hash table s->waits. It is in that table once `replied` is true. */
+    struct table_entry by_key;
+    int64_t held_ms; /* when the store last told this `wait` that the lock is held */
+    bool replied;    /* the store has answered this `wait` at least once */
     /* This `wait` subscribes to the store's notifications, on behalf of all waits for the same
      * key. */
     bool listens;
@@ -177,8 +178,8 @@ static void answer_query(struct session *s, struct query *query, int status, con
     free_query(s, query);
 }
 
-/* Answers a timed-out wait with `busy`, based on the store's last reply. Returns false if the query
- * is not a timed-out wait, or if that reply is too old. */
+/* Answers a `wait` request that has timed out with `busy`, based on the store's last reply. Returns
+ * false, without answering, if the query is not such a request, or if that reply is too old. */
 static bool answer_busy_on_timeout(struct session *s, struct query *query) {
     const struct task *task = query->task;
     struct answer seen;
