@@ -93,7 +93,7 @@ static void test_refusals(void) {
         {"*-02~03", "OnCalendar="},
         {"Mon..Fri", "OnCalendar="},
         {"Sat,Sun", "OnCalendar="},
-        {"weekly", "OnCalendar=: write the same times as in a crontab, as in '0 0 * * mon'"},
+        {"weekly", "write 'week', or a crontab's schedule, as in '0 0 * * mon'"},
         {"OnCalendar=quarterly", "as in '0 0 1 */3 *'"},
         {"60 4 * * *", "bad minute field '60'"},
         {"4294967296 4 * * *", "bad minute field"},
