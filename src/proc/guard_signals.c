@@ -30,8 +30,9 @@
 #include "proc/guard_internal.h"
 
 enum {
-    MAX_LISTENER_POLLS = 100, /* polls of 1 ms each */
-    /* Polls before the supervisor (GUARD) concludes that the signal listener got no copy. */
+    MAX_LISTENER_POLLS = 100, /* the most 1 ms waits for the signal listener, per signal */
+    /* The number of 1 ms waits after which the supervisor (GUARD) may conclude that the signal
+     * listener has not received the same signal. */
     MIN_LISTENER_POLLS = 5,
     /* The length of the time window to which MAX_WAIT_MS applies. */
     WAIT_WINDOW_MS = 2000,
@@ -119,7 +120,7 @@ static bool remove_signal_from_listener_records(struct guard *guard,
     return true;
 }
 
-/* Arranges for the signal listener's next copy of this signal from this sender to be ignored. */
+/* Arranges for the signal listener's next report of this signal and sender to be ignored. */
 static void ignore_next_signal_at_listener(struct guard *guard,
                                            const struct signal_record *record) {
     increment_sender_count(&guard->evidence->listener_to_ignore[record->signo], record->sender,
@@ -161,7 +162,7 @@ static bool sleep_1ms_unless_waited_too_long(struct guard *guard) {
 /* Returns SCOPE_GROUP if the signal listener has received the signal too, and SCOPE_PIDS if it has
  * not.
  *
- * The main process (FRONT) may get its copy before kill(2) has reached every member of the group.
+ * The main process (FRONT) may get the signal before kill(2) has reached the rest of the group.
  * kill(2) holds the kernel's task list lock meanwhile, so the supervisor (GUARD) calls setpgid(),
  * which waits for that lock. A sender may also signal one process after another (a service
  * manager), so GUARD waits a few milliseconds. If the signal is still pending in the signal
@@ -212,7 +213,7 @@ static enum signal_scope find_signal_scope(struct guard *guard,
 }
 
 /* Records a signal that was not forwarded because it seemed to go to the whole group. If the
- * supervisor (GUARD) later receives its own copy, the signal was sent by pid, and is forwarded
+ * supervisor (GUARD) later gets the signal too, the signal was sent by pid, and is forwarded
  * after all. */
 static void record_suppressed_signal(struct guard *guard, const struct signal_record *record) {
     if (!record->terminal && increment_sender_count(&guard->evidence->suppressed[record->signo],

@@ -12,7 +12,7 @@
 #include "proc/child.h"
 
 struct interrupt {
-    int signo; /* the signal that ended the wait; 0: none */
+    int signo; /* the signal that ended the wait, or 0 if no signal did */
 };
 
 /* Signal callback for the event loop of a process that waits and runs no command yet. `arg` is a
