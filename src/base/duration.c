@@ -83,7 +83,7 @@ static bool matches_unit(const struct unit *unit, const char *text, size_t lengt
 
 /* Returns the index of the unit named at `text`, looking only at units[first] and smaller ones;
  * UNITS if there is none. */
-static unsigned find_unit(const char *text, size_t length, unsigned first) {
+static unsigned find_unit_from_index(const char *text, size_t length, unsigned first) {
     while (first < UNITS && !matches_unit(&units[first], text, length))
         first++;
     return first;
@@ -111,7 +111,7 @@ static bool parse_number_and_unit(const char **text, unsigned *next, int64_t *ms
     is_bare = *next == 0 && !*name; /* a lone number means seconds */
     name += *name == ' ';
     length = strcspn(name, "0123456789. ");
-    unit = is_bare ? SECONDS : find_unit(name, length, *next);
+    unit = is_bare ? SECONDS : find_unit_from_index(name, length, *next);
     if (unit == UNITS)
         return false;
     *text = name + length + (name[length] == ' ' && name[length + 1]);
@@ -154,7 +154,7 @@ const char *duration_error_advice(const char *text, bool may_be_zero, const char
 
 bool duration_is_split(const char *number, const char *word) {
     return *number && !number[strspn(number, "0123456789.")] && strlen(word) > 1 &&
-           find_unit(word, strlen(word), 0) < UNITS;
+           find_unit_from_index(word, strlen(word), 0) < UNITS;
 }
 
 /* Writes whole days, hours and minutes, then the rest in seconds. */

@@ -165,7 +165,8 @@ static void append_with_variable_expanded(const struct shell_state *shell, char 
 }
 
 /* Appends `word` to the directory in `path`, as cd(1) would. */
-static void append_path(const struct shell_state *shell, char path[PATH_MAX], const char *word) {
+static void resolve_path_like_cd(const struct shell_state *shell, char path[PATH_MAX],
+                                 const char *word) {
     char expanded[PATH_MAX] = "";
     size_t used;
 
@@ -198,7 +199,7 @@ static bool file_exists(const struct shell_state *shell, const char *word) {
 
     for (size_t length = strlen(directory);; list += length + (list[length] == ':')) {
         snprintf(path, sizeof path, "%.*s", (int)length, directory);
-        append_path(shell, path, word);
+        resolve_path_like_cd(shell, path, word);
         if (stat(path, &status) == 0 && S_ISREG(status.st_mode))
             return true;
         if (!list || !*list)
@@ -295,7 +296,7 @@ static struct shell_state *replay_cd_and_assignments(const char *text, const cha
     *shell = (struct shell_state){.directory = "."};
     while (shell_next_token(&text, &token) && token.at < end)
         if (strcmp(token.name, "cd") == 0 && split_command(text, &command) && *command.words) {
-            append_path(shell, shell->directory, *command.words);
+            resolve_path_like_cd(shell, shell->directory, *command.words);
         } else if (token.kind == SHELL_WORD && memchr(token.at, '=', (size_t)(text - token.at))) {
             split_command(token.at, &command);
             record_assignment(shell, *command.words ? *command.words : "=");

@@ -167,8 +167,8 @@ static bool sleep_1ms_unless_waited_too_long(struct guard *guard) {
  * which waits for that lock. A sender may also signal one process after another (a service
  * manager), so GUARD waits a few milliseconds. If the signal is still pending in the signal
  * listener, GUARD waits until the signal listener has queued it. */
-static enum signal_scope check_if_sent_to_group_via_listener(struct guard *guard,
-                                                             const struct signal_record *record) {
+static enum signal_scope ask_listener_whether_sent_to_group(struct guard *guard,
+                                                            const struct signal_record *record) {
     const struct shared *shared = guard->shared;
     bool idle = true;
 
@@ -198,8 +198,8 @@ static enum signal_scope check_if_sent_to_group_via_listener(struct guard *guard
 
 /* Finds out whether the signal was sent to single pids or to the whole process group. The rules are
  * in the table at the head of this file. */
-static enum signal_scope find_signal_scope(struct guard *guard,
-                                           const struct signal_record *record) {
+static enum signal_scope detect_if_sent_to_group_or_pids(struct guard *guard,
+                                                         const struct signal_record *record) {
     if (record->terminal) {
         if (guard->shared->listener_pid > 0)
             discard_duplicate_signal_at_listener(guard, record);
@@ -209,7 +209,7 @@ static enum signal_scope find_signal_scope(struct guard *guard,
         discard_duplicate_signal_at_listener(guard, record);
         return SCOPE_PIDS;
     }
-    return check_if_sent_to_group_via_listener(guard, record);
+    return ask_listener_whether_sent_to_group(guard, record);
 }
 
 /* Records a signal that was not forwarded because it seemed to go to the whole group. If the
@@ -250,7 +250,7 @@ int guard_next_signal(struct guard *guard, pid_t command, enum guard_destination
     *destination = GUARD_TO_COMMAND;
     if (front_signals->taken != guard->handle_up_to &&
         guard_dequeue_signal(front_signals, &record)) {
-        enum signal_scope scope = find_signal_scope(guard, &record);
+        enum signal_scope scope = detect_if_sent_to_group_or_pids(guard, &record);
 
         if (scope != SCOPE_PIDS || record.hang_up)
             guard->for_group |= (uint64_t)1 << record.signo;

@@ -147,7 +147,8 @@ static enum tree_tag_status find_tag_in_environ(const struct tree *tree, int dir
     return length == 0 && is_environ_cut_by_exec(dir, bytes) ? TREE_TAG_UNREADABLE : TREE_UNTAGGED;
 }
 
-enum tree_tag_status tree_check_tag(const struct tree *tree, int dir, bool wait_for_exec) {
+enum tree_tag_status tree_check_descendant_tag(const struct tree *tree, int dir,
+                                               bool wait_for_exec) {
     int64_t until_ms = wait_for_exec ? clock_now_ms() + EXEC_MS : 0;
     enum tree_tag_status seen;
     uint64_t limit = 0;

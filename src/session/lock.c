@@ -27,7 +27,7 @@ static int64_t latest_expiry_ms(const struct handle *h) {
     return ends_ms;
 }
 
-void handle_count_unreleased(struct session *s, const struct handle *h) {
+void session_record_unreleased_lock(struct session *s, const struct handle *h) {
     int64_t ends_ms = latest_expiry_ms(h);
 
     if (h->was_lost)
@@ -52,7 +52,7 @@ static void finish_or_retry_release(struct session *s, struct handle *h, bool go
     if (h->state != HANDLE_ABANDONED)
         h->unreleased_until_ms = latest_expiry_ms(h);
     if (!gone && s->stage != SESSION_OPEN)
-        handle_count_unreleased(s, h);
+        session_record_unreleased_lock(s, h);
     if (gone || s->stage != SESSION_OPEN || h->was_lost || now_ms >= h->unreleased_until_ms) {
         handle_reset_to_idle(s, h);
         return;

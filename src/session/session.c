@@ -202,7 +202,7 @@ static void withdraw_and_count_unreleased(struct session *s) {
         if (h->state == HANDLE_ACQUIRING && h->lock.fsm.state == FSM_ACQUIRING)
             lock_cancel(&h->lock);
         if (h->state != HANDLE_IDLE && h->state != HANDLE_LOST)
-            handle_count_unreleased(s, h);
+            session_record_unreleased_lock(s, h);
     }
     store_before_sleep(s->set->store, &pollset);  /* sends the withdrawals */
     if (s->unreleased_until_ms <= clock_now_ms()) /* all their leases have expired by now */

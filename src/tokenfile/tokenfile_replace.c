@@ -42,7 +42,7 @@ static int predict_rename_error(int directory, const char *base, const struct st
 }
 
 /* Returns true if both files name the same store, or if either names none. */
-static bool is_same_store(const struct tokenfile *one, const struct tokenfile *other) {
+static bool is_same_or_unnamed_store(const struct tokenfile *one, const struct tokenfile *other) {
     struct address address;
     bool same;
 
@@ -83,7 +83,7 @@ static enum outcome check_old_file_replaceable(int fd, const char *path,
                          "the token file '%s' is for the lock '%s%s', so it stays as it is: name "
                          "another file, or remove it",
                          path, there.prefix, there.name);
-    if (!is_same_store(mine, &there))
+    if (!is_same_or_unnamed_store(mine, &there))
         return error_set(why, FAILED, EXIT_DATA,
                          "the token file '%s' is for another store, so it stays as it is: name "
                          "another file, or remove it",
