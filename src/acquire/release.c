@@ -38,7 +38,7 @@ enum outcome acquisition_release(struct acquisition *acq, enum outcome outcome,
     }
     loop_catch_signals(acq->plan.loop, NULL, NULL,
                        &other); /* another signal must not abort the release */
-    loop_watch_exit(acq->plan.loop, -1);
+    loop_stop_on_process_exit(acq->plan.loop, -1);
     set_release_sync(set, acq->plan.loop, 0, release_deadline_ms(acq), &other);
     for (unsigned i = 0; i < set->count; i++) {
         const struct set_member *member = &set->members[i];

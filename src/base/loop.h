@@ -69,10 +69,11 @@ struct loop {
     sigset_t saved_mask;  /* the signal mask before loop_catch_signals() */
     loop_on_signal *on_signal;
     void *arg;
-    bool signalled;       /* a signal other than CHLD, WINCH and CONT has arrived */
-    bool watch_outputs;   /* end the wait when stdout or stderr has lost its reader */
-    bool output_gone;     /* stdout or stderr lost its reader, which ended a wait */
-    int watched;          /* the descriptor of loop_watch_exit() or loop_poll_exit(), or -1 */
+    bool signalled;     /* a signal other than CHLD, WINCH and CONT has arrived */
+    bool watch_outputs; /* end the wait when stdout or stderr has lost its reader */
+    bool output_gone;   /* stdout or stderr lost its reader, which ended a wait */
+    int watched; /* the descriptor of loop_stop_on_process_exit() or loop_poll_for_process_exit(),
+                    or -1 */
     bool watched_gone;    /* the watched process has ended, which ended a wait */
     int64_t next_poll_ms; /* when to read `watched` next, or CLOCK_NEVER if it is not polled */
 };
@@ -101,11 +102,11 @@ void loop_watch_outputs(struct loop *loop, bool watch);
 /* Watches `fd`, which becomes and stays readable when a process exits (a pidfd, for example). The
  * exit ends only one wait with WAKE_STOP, the current or the next one, so that the cleanup after it
  * is not interrupted again. Pass -1 to stop watching. The loop does not close `fd`. */
-void loop_watch_exit(struct loop *loop, int fd);
+void loop_stop_on_process_exit(struct loop *loop, int fd);
 
-/* Like loop_watch_exit(), for a kernel without pidfds. `stat` is an open /proc/PID/stat, which the
- * loop reads ten times a second. */
-void loop_poll_exit(struct loop *loop, int stat);
+/* Like loop_stop_on_process_exit(), for a kernel without pidfds. `stat` is an open /proc/PID/stat,
+ * which the loop reads ten times a second. */
+void loop_poll_for_process_exit(struct loop *loop, int stat);
 
 /* Call it in the child after fork(): drops the parent's timerfd, and stops watching stdout and
  * stderr. The signalfd stays open, because each process reads its own signals from it. */

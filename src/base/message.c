@@ -93,8 +93,8 @@ __attribute__((format(printf, 3, 0))) static void print_formatted(const struct m
     print_line(messages, &line);
 }
 
-void message_error_with(const struct messages *messages, const struct error *why, int status,
-                        const char *members) {
+void message_error_with_json(const struct messages *messages, const struct error *why, int status,
+                             const char *members) {
     print_line(messages, &(struct line){.level = "error",
                                         .text = why->text,
                                         .why = why,
@@ -103,7 +103,7 @@ void message_error_with(const struct messages *messages, const struct error *why
 }
 
 void message_error(const struct messages *messages, const struct error *why) {
-    message_error_with(messages, why, (int)why->status, NULL);
+    message_error_with_json(messages, why, (int)why->status, NULL);
 }
 
 void message_note(const struct messages *messages, const char *format, ...) {

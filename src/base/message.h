@@ -37,8 +37,8 @@ void message_error(const struct messages *messages, const struct error *why);
 
 /* Like message_error(), but for --json reports `status` as the exit status instead of why->status,
  * and appends the JSON `members`, such as ",\"fence\":7". */
-void message_error_with(const struct messages *messages, const struct error *why, int status,
-                        const char *members);
+void message_error_with_json(const struct messages *messages, const struct error *why, int status,
+                             const char *members);
 
 /* Prints something that the user should know but that is no error. Silent with -q. */
 void message_note(const struct messages *messages, const char *format, ...)

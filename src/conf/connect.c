@@ -49,7 +49,7 @@ static bool has_same_tls(const struct connect_options *one, const struct connect
            is_same_path(one->cert, other->cert) && is_same_path(one->key, other->key);
 }
 
-void connect_propagate_options(const struct connect_options *connect) {
+void connect_copy_to_sentinels_and_members(const struct connect_options *connect) {
     struct connect_options *sentinel = connect->sentinel, copy = *connect;
 
     for (unsigned i = 0; connect->quorum && i < connect->quorum->member_count; i++) {

@@ -30,7 +30,7 @@ _Noreturn static void witness_main(int socket, const struct lock_set *locks,
     close(keeper->acquire_fd); /* so that acquire and the keeper see each other's exit */
     close(keeper->keeper_fd);
     loop_after_fork(loop);
-    loop_watch_exit(loop, -1);
+    loop_stop_on_process_exit(loop, -1);
     loop_catch_signals(loop, NULL, NULL, &why);
     while (loop_wait(loop, &end, 1, CLOCK_NEVER) != WAKE_READY)
         continue;

@@ -52,8 +52,8 @@ struct session_settings {
 };
 
 /* Serves requests until stdin ends, stdout loses its reader, the client sends `quit`, or the
- * process that loop_watch_exit() watches exits; then releases all locks. After a signal, rejects
- * new acquires and ends once no lock is held. Sets *signo to that signal, or to 0.
+ * process that loop_stop_on_process_exit() watches exits; then releases all locks. After a signal,
+ * rejects new acquires and ends once no lock is held. Sets *signo to that signal, or to 0.
  *
  * Returns the exit status: 0 on success; 79 if a lock was lost and the client sent no request for
  * it afterwards; 69 if a lock could not be released; 71 if out of memory; or EXIT_CANNOT_WRITE if
