@@ -44,8 +44,8 @@ _Noreturn static void witness_main(int socket, const struct lock_set *locks,
     _exit(EXIT_DONE);
 }
 
-void witness_start(struct witness *witness, struct lock_set *locks, const struct keeper *keeper,
-                   const struct messages *messages) {
+void witness_fork_cleanup_helper(struct witness *witness, struct lock_set *locks,
+                                 const struct keeper *keeper, const struct messages *messages) {
     char *id = mmap(NULL, IDS_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     int ends[2];
     pid_t pid;
@@ -68,7 +68,7 @@ void witness_start(struct witness *witness, struct lock_set *locks, const struct
 
 /* Clears the shared request ids before killing the helper process. If the kill fails, the helper
  * wakes when the socket closes, and then finds no request to withdraw. */
-void witness_stop(struct witness *witness) {
+void witness_kill_cleanup_helper(struct witness *witness) {
     if (!witness->pid)
         return;
     memset(witness->id, 0, IDS_BYTES);

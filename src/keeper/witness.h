@@ -2,11 +2,11 @@
  * before it has handed the token over. Nobody could release that lock, and it would never expire.
  *
  *   acquire                                 witness
- *   witness_start()   fork -------------->  leaves the process group, and sleeps
+ *   starts the helper fork -------------->  leaves the process group, and sleeps
  *   sends requests; each id is in
  *     memory that both share
  *   hands the token over, or gives up
- *   witness_stop()    kill -------------->  ends
+ *   ends the helper   kill -------------->  ends
  *   or is killed      end of the socket ->  withdraws the request with that id
  *
  * In `vlock run`, FRONT does the same for GUARD (cleanup.h). A lock with a TTL gets no witness,
@@ -30,10 +30,10 @@ struct witness {
  * the first request to the store, and after the loop handles signals. `keeper` supplies the loop,
  * the title and the connection options, even without --keep-alive. If the fork fails, acquire goes
  * on without a witness. */
-void witness_start(struct witness *witness, struct lock_set *locks, const struct keeper *keeper,
-                   const struct messages *messages);
+void witness_fork_cleanup_helper(struct witness *witness, struct lock_set *locks,
+                                 const struct keeper *keeper, const struct messages *messages);
 
 /* Kills and reaps the helper process, if it is running. */
-void witness_stop(struct witness *witness);
+void witness_kill_cleanup_helper(struct witness *witness);
 
 #endif

@@ -126,12 +126,13 @@ void cleanup_share_held_locks(struct guard_state *state, const struct lock_set *
     }
 }
 
-/* Marks the locks that the killed child held as held in the parent's lock set, from shared memory.
- * The parent does not know when their leases end. The request id is copied only where it is needed:
- * if another process may have our token, or to detect that the command has released one of several
- * locks. */
-static void load_held_locks_from_shared_state(const struct cleanup *cleanup,
-                                              const struct guard_state *state) {
+/* Reads from shared memory which locks the killed child held, and sets them to MEMBER_HELD in the
+ * parent's lock set. The parent does not know when their leases end. The id of the child's acquire
+ * request tells that acquisition from others with the same token. It is copied in two cases only:
+ * another process may have our token, or the run has several locks, one of which the command may
+ * have released. */
+static void load_held_locks_from_shared_memory(const struct cleanup *cleanup,
+                                               const struct guard_state *state) {
     for (unsigned i = 0; i < cleanup->locks->all_count; i++) {
         struct set_member *member = &cleanup->locks->all[i];
         struct lock *lock = &member->lock;
@@ -278,7 +279,8 @@ static const struct lock *decide_result_and_release(const struct cleanup *cleanu
     return lost;
 }
 
-void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_state *state) {
+void cleanup_after_supervisor_killed(const struct cleanup *cleanup,
+                                     const struct guard_state *state) {
     struct messages of_lost = *cleanup->messages;
     const struct lock *lost = NULL;
     int64_t hold_until = state->hold_until;
@@ -294,7 +296,7 @@ void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_state
         tree_kill_except(cleanup->tree, GUARD_NAME, state->due_ms);
         is_command_gone = tree_kill(cleanup->tree, clock_after(clock_now_ms(), KILLED_WITHIN_MS));
     }
-    load_held_locks_from_shared_state(cleanup, state);
+    load_held_locks_from_shared_memory(cleanup, state);
     if (state->running)
         failure_prepare_pause(cleanup->failure, cleanup->job, &cleanup->locks->members->lock,
                               &hold_until);

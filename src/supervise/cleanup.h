@@ -22,7 +22,8 @@ struct cleanup {
     struct lock_set *locks;
     struct job *job; /* the job of these locks, whose result the releases record */
     struct failure *failure;
-    bool ours; /* no other client has this token */
+    /* True if no other client has this run's token. */
+    bool ours;
     /* The command's processes, which the parent inherits when the supervising child dies.
      * tree_init() was called before that child was forked. */
     struct tree *tree;
@@ -40,7 +41,8 @@ void cleanup_share_held_locks(struct guard_state *state, const struct lock_set *
 /* Called in the parent (FRONT) after the supervising child was killed. Kills what is left of the
  * command, and releases the locks, or leaves them for the rest of --hold-for, or pauses them. Sets
  * the result of cleanup->job. */
-void cleanup_after_guard(const struct cleanup *cleanup, const struct guard_state *state);
+void cleanup_after_supervisor_killed(const struct cleanup *cleanup,
+                                     const struct guard_state *state);
 
 /* Called in the parent (FRONT) once the locks are released. Waits for the command of
  * --on-lost=exec, if there is one, for at most 10 s or until a signal. A service manager kills all

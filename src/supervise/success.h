@@ -20,9 +20,11 @@
  * and a minute from now. */
 int64_t success_deadline_ms(int64_t ends_ms);
 
-/* Releases the locks like set_release_sync(), but retries so that the job's result is recorded. The
- * fence of set_job_member() must be known, and its lease ends at `ends_ms`. `guard` is NULL if the
- * parent process calls this after its supervising child was killed. */
+/* Releases the locks like set_release_sync(), but retries so that the job's result is recorded. If
+ * `leave_ms` is not 0, the locks stay held for that much longer (--hold-for or a pause). `ends_ms`
+ * is the time at which the lease ends, and limits the retries. The fencing number of
+ * set_job_member() must be known. `guard` is NULL if the parent process calls this after its
+ * supervising child was killed. */
 void success_release_and_record(struct lock_set *locks, struct loop *loop, struct guard *guard,
                                 const struct messages *messages, int64_t leave_ms, int64_t ends_ms);
 

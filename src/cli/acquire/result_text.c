@@ -161,7 +161,8 @@ bool acquire_result_has_lower_serial(const struct acquisition *acq) {
            acq->plan.job.has_serial && answer->declined.serial > acq->plan.job.serial;
 }
 
-static enum outcome describe_superseded(const struct acquisition *acq, struct error *why) {
+static enum outcome describe_superseded_by_newer_run(const struct acquisition *acq,
+                                                     struct error *why) {
     char who[HOLDER_WHO_BYTES] = "another run", note[NOTE_MAX_BYTES + 4] = "";
     const struct answer *answer = &acq->holder;
     struct token_holder named = {.pid = 0};
@@ -216,6 +217,6 @@ enum outcome acquire_result_explain(const struct acquisition *acq, const struct 
     if (acq->result.kind == REFUSAL_ALREADY_DONE)
         return describe_already_done(acq, why);
     if (acq->result.kind == REFUSAL_SUPERSEDED)
-        return describe_superseded(acq, why);
+        return describe_superseded_by_newer_run(acq, why);
     return append_may_be_held_warning(acq, describe_refusal(acq, ctx, why), why);
 }
