@@ -58,7 +58,7 @@ struct address_query {
 struct address {
     char display[ADDRESS_URL_BYTES]; /* the canonical URL without the password, safe to print */
     enum address_kind kind;
-    bool tls;        /* ADDRESS_TCP only */
+    bool tls;        /* connect with TLS; only for ADDRESS_TCP */
     bool user_alone; /* the URL has a user but no ':', so the "user" may be a password */
     bool user_set;   /* address_set_user() has replaced the user */
     unsigned db;     /* number of the database; 0 if the URL names none */
@@ -76,17 +76,17 @@ struct address {
     /* HOST:PORT as announced, set by address_of_announced(); otherwise empty */
     char announced[ENDPOINT_TEXT_BYTES];
     bool mapped;         /* --map-address has replaced the announced `host` and `port` */
-    unsigned host_count; /* ADDRESS_TCP: at least 1 */
+    unsigned host_count; /* entries in `hosts`; at least 1 for ADDRESS_TCP */
     struct endpoint hosts[ADDRESS_HOSTS]; /* the URL's hosts, sorted, without duplicates */
     char service[256];                    /* ADDRESS_SENTINEL: the name of the primary, decoded */
-    char user[256];                       /* from the URL, decoded; empty: none */
+    char user[256];                       /* decoded from the URL; empty if absent */
     /* ADDRESS_UNIX: the socket. ADDRESS_LOCAL: the directory, or empty for the user's default
      * directory. The path is absolute and has no trailing slash. */
     char path[4096];
     /* `display` with the user included; set only if `user_alone` */
     char with_user[ADDRESS_URL_BYTES];
     struct address_query query;
-    char password[PASSWORD_MAX_BYTES + 1]; /* from the URL, decoded; empty: none */
+    char password[PASSWORD_MAX_BYTES + 1]; /* decoded from the URL; empty if absent */
 };
 
 /* Parses `url` into *out, ignoring surrounding whitespace. If the URL has none of the forms above,
