@@ -19,10 +19,11 @@ int64_t deadline_for_request(int64_t deadline_ms, const struct connect_options *
     request->will_wait = deadline_ms != 0;
     request->patient = deadline_ms != CLOCK_NEVER && deadline_can_wait(deadline_ms);
     return request->patient ? clock_after(deadline_ms, FSM_GRACE_MS)
-                            : deadline_for_undo(deadline_ms, connect);
+                            : deadline_for_release_or_withdrawal(deadline_ms, connect);
 }
 
-int64_t deadline_for_undo(int64_t deadline_ms, const struct connect_options *connect) {
+int64_t deadline_for_release_or_withdrawal(int64_t deadline_ms,
+                                           const struct connect_options *connect) {
     int64_t late_ms = clock_now_ms() + DEADLINE_LATE_MS, max_ms = connect_deadline_ms(connect);
 
     return deadline_ms ? clock_earlier(deadline_ms > late_ms ? deadline_ms : late_ms, max_ms)

@@ -28,6 +28,7 @@ int64_t deadline_for_request(int64_t deadline_ms, const struct connect_options *
 
 /* Returns the deadline for a request that undoes an earlier one, such as a release or a withdrawal.
  * The request gets at least DEADLINE_LATE_MS, unless the connection's timeouts end sooner. */
-int64_t deadline_for_undo(int64_t deadline_ms, const struct connect_options *connect);
+int64_t deadline_for_release_or_withdrawal(int64_t deadline_ms,
+                                           const struct connect_options *connect);
 
 #endif

@@ -101,7 +101,7 @@ struct round {
 void round_run(struct acquisition *acq, struct round *round, struct error *why);
 
 /* Sets the timeout for withdrawing (cancelling) an acquire request, for every lock of the set. The
- * timeout is computed by deadline_for_undo(). */
+ * timeout is computed by deadline_for_release_or_withdrawal(). */
 void round_set_withdraw_timeout(struct acquisition *acq, int64_t deadline_ms);
 
 /* Ends the round with `outcome`, and withdraws the requests that are still pending. Exception: if

@@ -14,7 +14,7 @@ static int64_t release_deadline_ms(const struct acquisition *acq) {
     bool is_bound =
         set_next_lock_to_acquire(&acq->set) && terms->ttl_ms != TTL_NONE && !terms->first_ttl_ms;
 
-    return deadline_for_undo(is_bound ? acq->deadline_ms : 0, acq->plan.connect);
+    return deadline_for_release_or_withdrawal(is_bound ? acq->deadline_ms : 0, acq->plan.connect);
 }
 
 enum outcome acquisition_release(struct acquisition *acq, enum outcome outcome,

@@ -15,7 +15,8 @@ static bool has_pending_requests(const struct lock_set *set) {
  * the store has removed its requests. */
 void round_set_withdraw_timeout(struct acquisition *acq, int64_t deadline_ms) {
     int64_t by_ms =
-        deadline_for_undo(acq->plan.terms.ttl_ms == TTL_NONE ? 0 : deadline_ms, acq->plan.connect);
+        deadline_for_release_or_withdrawal(acq->plan.terms.ttl_ms == TTL_NONE ? 0 : deadline_ms,
+                                           acq->plan.connect);
 
     for (unsigned i = 0; i < acq->set.count; i++)
         acq->set.members[i].lock.fsm.withdraw_ms = by_ms - clock_now_ms();

@@ -29,7 +29,7 @@ struct event_log {
     const struct messages *messages; /* where to warn; NULL: nobody would read it */
     bool stdout_taken;               /* a program reads stdout, so log lines for it go to stderr */
     bool hurried;                    /* leases depend on this process: never wait for a reader */
-    int kept; /* the descriptor that event_log_detach() duplicated; 0: none */
+    int kept; /* the descriptor that event_log_prepare_for_daemon() duplicated; 0: none */
 };
 
 /* A member that is 0 or NULL is written as null, except `status`, `wait_ms` and `hold_ms`: there -1
@@ -77,6 +77,6 @@ void event_log_write(const struct event_log *log, const struct log_entry *entry)
  * `process` does. If the log is such a descriptor, duplicates it into log->kept, which must stay
  * open. Returns false, and turns the log off, if the duplicate could keep a reader waiting for
  * EOF. */
-bool event_log_detach(struct event_log *log, pid_t process);
+bool event_log_prepare_for_daemon(struct event_log *log, pid_t process);
 
 #endif

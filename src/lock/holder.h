@@ -50,8 +50,8 @@ bool holder_has_room(const struct answer *answer, unsigned limit);
 bool holder_grace_blocks(const struct answer *answer, unsigned limit);
 
 /* Writes "a grace period until 14:05:00, 3m12s left", and returns `text`. */
-const char *holder_format_grace(char text[HOLDER_WHO_BYTES], const struct answer *answer,
-                                bool zone);
+const char *holder_format_server_grace_period(char text[HOLDER_WHO_BYTES],
+                                              const struct answer *answer, bool zone);
 
 /* Returns a sentence that explains the grace period in `answer`. */
 const char *holder_grace_reason(const struct answer *answer);

@@ -28,12 +28,12 @@ size_t pause_max_reason_bytes(void) {
     return NOTE_MAX_BYTES - strlen(PAUSED_BY ": ") - strlen(user);
 }
 
-enum outcome pause_make_unfinished(char token[TOKEN_MAX_BYTES + 1], const char *of,
-                                   struct error *why) {
+enum outcome pause_make_token_for_unfinished_job(char token[TOKEN_MAX_BYTES + 1],
+                                                 const char *holder_token, struct error *why) {
     char reason[sizeof UNFINISHED + NOTE_MAX_BYTES + 4];
     struct token_holder holder = {.pid = 0};
 
-    token_read(of, &holder);
+    token_read(holder_token, &holder);
     snprintf(reason, sizeof reason, UNFINISHED "%s%s", *holder.note ? " by " : "", holder.note);
     return pause_make_token(token, PAUSE_FAILURE, reason, why);
 }
@@ -61,8 +61,8 @@ enum pause_cause pause_read(const char *token, struct pause *out) {
     return (enum pause_cause)holder.pid;
 }
 
-enum outcome pause_make_hold(char token[TOKEN_MAX_BYTES + 1], int64_t hold_ms, int64_t age_ms,
-                             struct error *why) {
+enum outcome pause_make_token_after_resume(char token[TOKEN_MAX_BYTES + 1], int64_t hold_ms,
+                                           int64_t age_ms, struct error *why) {
     int64_t seconds = (hold_ms + age_ms + 500) / 1000;
     char note[NOTE_MAX_BYTES + 1] = "resumed";
 

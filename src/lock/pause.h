@@ -41,11 +41,11 @@ enum outcome pause_make_token(char token[TOKEN_MAX_BYTES + 1], enum pause_cause 
 size_t pause_max_reason_bytes(void);
 
 /* For --pause-unless-done: makes the token of the pause that begins if the holder, whose token is
- * `of`, never reports how its job ended. Fails as pause_make_token() does. */
-enum outcome pause_make_unfinished(char token[TOKEN_MAX_BYTES + 1], const char *of,
-                                   struct error *why);
+ * `holder_token`, never reports how its job ended. Fails as pause_make_token() does. */
+enum outcome pause_make_token_for_unfinished_job(char token[TOKEN_MAX_BYTES + 1],
+                                                 const char *holder_token, struct error *why);
 
-/* Returns true if pause_make_unfinished() made the token. */
+/* Returns true if pause_make_token_for_unfinished_job() made the token. */
 bool pause_is_unfinished(const char *token);
 
 /* Returns the cause of the pause with this token, or PAUSE_NONE if it is no pause. Fills in *out,
@@ -54,8 +54,8 @@ enum pause_cause pause_read(const char *token, struct pause *out);
 
 /* Makes the token that holds a lock after a resume, for the `hold_ms` that remain of its
  * --hold-for. The lock was granted `age_ms` ago. Fails as pause_make_token() does. */
-enum outcome pause_make_hold(char token[TOKEN_MAX_BYTES + 1], int64_t hold_ms, int64_t age_ms,
-                             struct error *why);
+enum outcome pause_make_token_after_resume(char token[TOKEN_MAX_BYTES + 1], int64_t hold_ms,
+                                           int64_t age_ms, struct error *why);
 
 /* Returns the word for JSON and metrics. */
 const char *pause_cause_name(enum pause_cause cause);

@@ -185,7 +185,7 @@ static enum outcome parse_schedule(const char *text, struct when *when, struct e
         at = zone + strcspn(zone, SPACES);
         text_copy(when->zone, sizeof when->zone, zone, (size_t)(at - zone));
         at += strspn(at, SPACES);
-        if (schedule_reject_systemd(at, why) != DONE)
+        if (schedule_reject_systemd_syntax(at, why) != DONE)
             return FAILED;
         if (!*when->zone || !looks_like_schedule(at))
             return error_set(why, FAILED, EXIT_USAGE,
@@ -193,7 +193,7 @@ static enum outcome parse_schedule(const char *text, struct when *when, struct e
                              "quotes, as in 'CRON_TZ=Europe/Berlin 0 4 * * *'",
                              text);
         when->zone_from = "--once";
-    } else if (schedule_reject_systemd(at, why) != DONE) {
+    } else if (schedule_reject_systemd_syntax(at, why) != DONE) {
         return FAILED;
     } else if (!looks_like_schedule(at)) {
         return refuse_value(text, why);
@@ -208,7 +208,7 @@ static enum outcome parse_schedule(const char *text, struct when *when, struct e
     return schedule_parse(at, &when->schedule, why);
 }
 
-enum outcome when_parse(const char *text, struct when *out, struct error *why) {
+enum outcome when_parse_once_argument(const char *text, struct when *out, struct error *why) {
     const int64_t longest_ms = (int64_t)30 * DAY_S * 1000;
     struct when when = {.unit = parse_unit(text), .zone_from = "TZ"};
 

@@ -30,7 +30,7 @@ struct when {
 /* Parses a DUR above 0 and up to 30d, a word, or a schedule. A schedule may have the prefix
  * CRON_TZ=ZONE or TZ=ZONE; without one it has the zone of the variable CRON_TZ, else of TZ. Returns
  * FAILED/64 for all else. */
-enum outcome when_parse(const char *text, struct when *out, struct error *why);
+enum outcome when_parse_once_argument(const char *text, struct when *out, struct error *why);
 
 /* Returns the period in which the instant `wall_ms` lies; none for a DUR. It reads no clock, and
  * leaves the environment as it was. A schedule's period has `is_hour`. It is at least

@@ -30,7 +30,7 @@ enum outcome schedule_parse(const char *text, struct schedule *out, struct error
 
 /* Returns FAILED/64, with advice, if `text` has the syntax of systemd's OnCalendar=; else DONE. No
  * valid schedule has that syntax. */
-enum outcome schedule_reject_systemd(const char *text, struct error *why);
+enum outcome schedule_reject_systemd_syntax(const char *text, struct error *why);
 
 /* ---- the ticks (schedule.c) ---- */
 

@@ -195,7 +195,7 @@ static bool is_systemd_calendar_word(const char *word, bool is_only) {
             (dash && !strchr(word, ',') && strchr(dash + 1, '-')));
 }
 
-enum outcome schedule_reject_systemd(const char *text, struct error *why) {
+enum outcome schedule_reject_systemd_syntax(const char *text, struct error *why) {
     static const char *const all[][2] = {
         {"minutely", "* * * * *"},       {"hourly", "@hourly"},   {"daily", "@daily"},
         {"weekly", "0 0 * * mon"},       {"monthly", "@monthly"}, {"quarterly", "0 0 1 */3 *"},

@@ -17,7 +17,7 @@ static void print_break_result(const struct revocation *rev, const struct answer
         return;
     if (now->grace.left_ms)
         message_note(messages, "still blocked by %s: 'vlock break' without --fence ends that",
-                     holder_format_grace(grace, now, false));
+                     holder_format_server_grace_period(grace, now, false));
     else if (rev->seen.grace.left_ms)
         message_warning(messages,
                         "the grace period has ended: the earlier holder may still be running");

@@ -72,7 +72,7 @@ static void add_grace_period_remark(struct row *row, const struct answer *answer
 
     if (answer->grace.left_ms)
         snprintf(row->remark + kept, sizeof row->remark - kept, "%s(blocked by %s)",
-                 kept ? " " : "", holder_format_grace(text, answer, false));
+                 kept ? " " : "", holder_format_server_grace_period(text, answer, false));
 }
 
 /* If the lock is paused, appends a remark that describes the pause. Clears NOTE unless

@@ -327,9 +327,9 @@ static bool decode_extension_fields(const char *bytes, struct job_state *out) {
 
 /* Calls `read_part` for the section at offset `at` in the newer of the file's two record slots, and
  * falls back to the older slot if that fails. Skips a section that is newer than `sequence`. */
-static bool decode_newer_section_copy(const char *const both[2], size_t at, uint64_t sequence,
-                                      bool (*read_part)(const char *, struct job_state *),
-                                      struct job_state *out) {
+static bool decode_section_from_newest_slot(const char *const both[2], size_t at, uint64_t sequence,
+                                            bool (*read_part)(const char *, struct job_state *),
+                                            struct job_state *out) {
     struct head heads[2];
     bool newer;
 
@@ -341,7 +341,7 @@ static bool decode_newer_section_copy(const char *const both[2], size_t at, uint
 }
 
 void job_state_decode(const char *const both[2], uint64_t sequence, struct job_state *out) {
-    out->exists = decode_newer_section_copy(both, 0, sequence, decode_base_fields, out);
+    out->exists = decode_section_from_newest_slot(both, 0, sequence, decode_base_fields, out);
     if (out->exists)
-        decode_newer_section_copy(both, EXTENSION_AT, sequence, decode_extension_fields, out);
+        decode_section_from_newest_slot(both, EXTENSION_AT, sequence, decode_extension_fields, out);
 }

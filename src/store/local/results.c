@@ -57,7 +57,7 @@ static void record_result(struct local_txn *txn, const char *outcome, int status
     snprintf(last->outcome, sizeof last->outcome, "%s", outcome);
     last->started_ms = since_ms < 0 ? 0 : clock_earlier(since_ms, now_ms);
     last->duration_ms = now_ms - last->started_ms;
-    last->fence = local_fence_of(txn);
+    last->fence = local_current_grant_fence(txn);
     job_state_redact_token(txn->share ? txn->share->token : record->token, last->who);
     job_state_redact_token(by, last->by);
     job_state->history.has_run = true;
@@ -88,7 +88,8 @@ void local_result_record(struct local_txn *txn) {
         return;
     if (!end->outcome) {
         if (txn->request->kind == REQ_RELEASE || txn->request->job.pause)
-            local_event_add(txn, EVENT_ACQUIRE, txn->request->token, local_fence_of(txn));
+            local_event_add(txn, EVENT_ACQUIRE, txn->request->token,
+                            local_current_grant_fence(txn));
         return;
     }
     if (end->ending == RUN_NOT_BEGUN) {

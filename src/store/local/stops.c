@@ -53,12 +53,12 @@ bool local_stop_find_marker(struct local_txn *txn) {
     return false;
 }
 
-void local_stop_set_stopped_fence(struct local_txn *txn, bool lasts) {
+void local_stop_set_stopped_fence(struct local_txn *txn, bool marker_exists) {
     const struct job_state *job_state = &txn->record.job_state;
     const char *id = txn->request->id;
 
-    if (lasts)
-        txn->stopped_fence = local_fence_of(txn);
+    if (marker_exists)
+        txn->stopped_fence = local_current_grant_fence(txn);
     else if (id && job_state->stopped_id == text_hash(id, strlen(id)))
         txn->stopped_fence = job_state->stopped_fence;
 }
@@ -75,8 +75,8 @@ void local_stop_holder(struct local_txn *txn, const char *by) {
     local_result_record_lost(txn, by);
     local_event_add_admin_action(txn);
     local_edit_job_state(txn)->stopped_id = text_hash(id, strlen(id));
-    txn->record.job_state.stopped_fence = local_fence_of(txn);
-    format_stop_marker(token, local_fence_of(txn), marker);
+    txn->record.job_state.stopped_fence = local_current_grant_fence(txn);
+    format_stop_marker(token, local_current_grant_fence(txn), marker);
     memcpy(token, marker, sizeof marker);
     txn->ours = false;
     txn->changed = txn->group_changed = true;

@@ -61,7 +61,7 @@ void local_watch_read_events(struct local_store *store) {
 void local_watch_on_answer(const struct local_txn *txn, enum outcome outcome) {
     const struct record *record = &txn->record;
     struct local_hold *hold = &txn->lock->hold;
-    int64_t expires_ms = local_expiry_of(txn);
+    int64_t expires_ms = local_current_grant_expiry(txn);
 
     *hold = (struct local_hold){.fence = outcome == DONE ? record->fence : 0,
                                 .ends_ms = expires_ms ? expires_ms : CLOCK_NEVER};

@@ -70,7 +70,7 @@ static struct year {
 static struct when parsed(const char *text) {
     struct when when;
 
-    if (when_parse(text, &when, NULL) != DONE)
+    if (when_parse_once_argument(text, &when, NULL) != DONE)
         abort();
     return when;
 }

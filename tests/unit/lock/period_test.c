@@ -31,7 +31,7 @@ static int64_t utc(const char *text) {
 static enum period_unit unit_of(const char *word) {
     struct when when = {.unit = PERIOD_NONE};
 
-    when_parse(word, &when, NULL);
+    when_parse_once_argument(word, &when, NULL);
     return when.unit;
 }
 
@@ -194,7 +194,7 @@ static bool is_missing(const char *zone, const char *text) {
     struct when when;
 
     setenv("TZ", zone, 1);
-    return when_parse(text, &when, NULL) == DONE && when_missing_zone(&when);
+    return when_parse_once_argument(text, &when, NULL) == DONE && when_missing_zone(&when);
 }
 
 static void test_missing_zone(void) {

@@ -29,7 +29,7 @@ static int64_t utc(const char *text) {
 static struct period period_of(const char *text, int64_t wall_ms) {
     struct when when = {.kind = WHEN_DURATION};
 
-    when_parse(text, &when, NULL);
+    when_parse_once_argument(text, &when, NULL);
     return when_period_at(&when, wall_ms);
 }
 
@@ -118,12 +118,13 @@ static void test_refusals(void) {
     struct when when;
 
     for (size_t i = 0; i < sizeof all / sizeof *all; i++)
-        if (!check(when_parse(all[i][0], &when, &why) == FAILED && why.status == EXIT_USAGE &&
-                       strstr(why.text, all[i][1]),
+        if (!check(when_parse_once_argument(all[i][0], &when, &why) == FAILED &&
+                       why.status == EXIT_USAGE && strstr(why.text, all[i][1]),
                    "a refusal says: %s", all[i][1]))
             printf("# %s: %s\n", all[i][0], why.text);
     snprintf(text, sizeof text, "%*s", JOB_WHEN_BYTES, "@daily");
-    check(when_parse(text, &when, &why) == FAILED && when_parse(text + 1, &when, &why) == DONE,
+    check(when_parse_once_argument(text, &when, &why) == FAILED &&
+              when_parse_once_argument(text + 1, &when, &why) == DONE,
           "WHEN is at most as long as a store keeps it");
 }
 
@@ -160,7 +161,7 @@ static void test_intervals(void) {
     struct when when;
 
     for (size_t i = 0; i < sizeof all / sizeof *all; i++)
-        check(when_parse(all[i].text, &when, NULL) == DONE &&
+        check(when_parse_once_argument(all[i].text, &when, NULL) == DONE &&
                   when_interval_ms(&when, utc("2027-01-05 12:00")) == all[i].ms,
               "the interval of '%s'", all[i].text);
 }
@@ -313,7 +314,7 @@ static void test_like_cron(const char *zone, const char *change, struct fuzz *fu
     for (unsigned i = 0; i < rounds(40, 400) && more >= 0; i++) {
         struct line line = random_line(fuzz);
         struct when when;
-        bool taken = when_parse(line.text, &when, NULL) == DONE;
+        bool taken = when_parse_once_argument(line.text, &when, NULL) == DONE;
 
         if (taken != has_any_day(&line)) {
             printf("# '%s' is %s\n", line.text, taken ? "taken" : "refused");

@@ -15,7 +15,7 @@ static void take(const char *bytes, size_t length) {
     struct error why;
     struct when when;
 
-    if (!text || when_parse(text, &when, &why) != DONE) {
+    if (!text || when_parse_once_argument(text, &when, &why) != DONE) {
         if (text && why.status != EXIT_USAGE)
             wrong = "a refusal is no usage error";
     } else if (when_interval_ms(&when, at_ms) <= 0) {
