@@ -23,8 +23,9 @@
 #include "lock/token.h"
 
 struct event_log {
-    const char *path;                /* NULL: there is no log */
-    mode_t mode;                     /* of a new file; 0: what the umask leaves */
+    const char *path; /* NULL: there is no log */
+    /* the permissions of a new log file; 0: the default under the umask */
+    mode_t mode;
     const char *store;               /* the store's address, in a form that is safe to display */
     const struct messages *messages; /* where to warn; NULL: nobody would read it */
     bool stdout_taken;               /* a program reads stdout, so log lines for it go to stderr */
@@ -37,20 +38,21 @@ struct event_log {
 struct log_entry {
     const char *event; /* "run", "acquire", "release", "break", "stop", "pause", "resume", "lost" */
     const char *name, *key;
-    const char *token;   /* the holder's: its host, pid and note are written, not the token */
-    int status;          /* the exit status */
-    const char *outcome; /* a word, see log_outcome() */
-    int64_t wait_ms;     /* how long it waited for the lock */
-    unsigned place;      /* its initial position in the queue */
-    int64_t hold_ms;     /* how long the lock was held */
-    int64_t ttl_ms;      /* or TTL_NONE */
+    const char *token;          /* the holder's token; only its host, pid and note are logged */
+    int status;                 /* the exit status */
+    const char *outcome;        /* a word from log_outcome(), such as "done" or "busy" */
+    int64_t wait_ms;            /* how long the command waited for the lock */
+    unsigned place;             /* the command's initial position in the queue */
+    int64_t hold_ms;            /* how long the lock was held */
+    int64_t ttl_ms;             /* the lock's time to live, or TTL_NONE */
     const struct lock_fsm *fsm; /* the source of the renewal statistics */
     uint64_t fence;
     unsigned limit, slot; /* LIMIT_NONE is written as null, too */
     const char *slots;    /* all slots of --take, as in "1,3" */
     const char *command;  /* the program that ran, without its arguments */
 
-    const uint64_t *serial, *greater_serial; /* the --serial; the one that superseded it */
+    /* the value of this run's --serial, and that of the run which superseded it */
+    const uint64_t *serial, *greater_serial;
 
     const struct answer *held_by; /* the answer that made the request end as "busy" */
 };

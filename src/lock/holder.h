@@ -49,11 +49,13 @@ bool holder_has_room(const struct answer *answer, unsigned limit);
  * after a server restart or data loss in which no lock is granted. */
 bool holder_grace_blocks(const struct answer *answer, unsigned limit);
 
-/* Writes "a grace period until 14:05:00, 3m12s left", and returns `text`. */
+/* Writes "a grace period until 14:05:00, 3m12s left", and returns `text`. A grace period is the
+ * time after a server restart or data loss in which no lock is granted. */
 const char *holder_format_server_grace_period(char text[HOLDER_WHO_BYTES],
                                               const struct answer *answer, bool zone);
 
-/* Returns a sentence that explains the grace period in `answer`. */
+/* Returns a sentence that explains why the server grants no lock for now: it has just started, or
+ * it may have lost a holder. */
 const char *holder_grace_reason(const struct answer *answer);
 
 /* Describes the holder, as holder_describe() does, for a client with this `limit` that was refused.

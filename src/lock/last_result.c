@@ -120,7 +120,8 @@ static void print_last_run(const struct line_printer *t, const struct run_result
                *run->by ? " by " : "", *run->by ? author.host : "", *author.note ? " (" : "",
                author.note, *author.note ? ")" : "");
     holder_format_name(who, sizeof who, run->who);
-    if (*run->by) /* that process may still be running */
+    /* If another client ended the run, name the former holder, which may still be running. */
+    if (*run->by)
         print_line(t, "taken from", "%s", who);
 }
 

@@ -23,7 +23,7 @@ struct lease {
     /* the current lease's length: ttl_ms, or less if it was shortened. The margins before its end
      * are fractions of this */
     int64_t span_ms;
-    int64_t ends_ms; /* after this another client may hold the lock; CLOCK_NEVER */
+    int64_t ends_ms; /* when the lease ends, and another client may get the lock; or CLOCK_NEVER */
     /* The time from SIGTERM to SIGKILL when the command must be stopped; 0: the default of
      * lease_kill_after_ms(). The caller sets it before lease_start(). */
     int64_t kill_after_ms;

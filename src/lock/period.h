@@ -21,15 +21,15 @@ enum period_unit { PERIOD_NONE, PERIOD_HOUR, PERIOD_DAY, PERIOD_WEEK, PERIOD_MON
 struct when {
     enum when_kind kind;
     int64_t duration_ms;       /* WHEN_DURATION; otherwise 0 */
-    enum period_unit unit;     /* WHEN_WORD */
-    struct schedule schedule;  /* WHEN_SCHEDULE */
+    enum period_unit unit;     /* for WHEN_WORD: hour, day, week or month */
+    struct schedule schedule;  /* for WHEN_SCHEDULE: the parsed crontab fields */
     char zone[JOB_WHEN_BYTES]; /* from a schedule's prefix or from CRON_TZ; "": use TZ */
     const char *zone_from;     /* for messages: "--once", "CRON_TZ" or "TZ" */
 };
 
-/* Parses a DUR above 0 and up to 30d, a word, or a schedule. A schedule may have the prefix
- * CRON_TZ=ZONE or TZ=ZONE; without one it has the zone of the variable CRON_TZ, else of TZ. Returns
- * FAILED/64 for all else. */
+/* Parses the argument of --once: a duration above 0 and up to 30d, one of the words hour, day, week
+ * and month, or a crontab schedule. A schedule may have the prefix CRON_TZ=ZONE or TZ=ZONE; without
+ * one it has the zone of the variable CRON_TZ, else of TZ. Returns FAILED/64 for any other text. */
 enum outcome when_parse_once_argument(const char *text, struct when *out, struct error *why);
 
 /* Returns the period in which the instant `wall_ms` lies; none for a DUR. It reads no clock, and
@@ -43,8 +43,9 @@ static inline void period_assign(struct job *job, struct period period) {
     job->once_ms = period.ends_ms - period.begins_ms;
 }
 
-/* Returns the DUR, the length of the word's period at `wall_ms`, or the shortest time between two
- * runs of the schedule, ignoring daylight saving changes. */
+/* Returns the interval between runs that --once allows: for a duration, that duration; for hour,
+ * day, week or month, the length of that period at `wall_ms`; for a schedule, the shortest time
+ * between two runs, ignoring daylight saving changes. */
 int64_t when_interval_ms(const struct when *when, int64_t wall_ms);
 
 /* Returns the name of the time zone if this machine has no file for it; else NULL. The C library

@@ -20,7 +20,9 @@ enum {
     RANDOM_BYTES = 16,
     RANDOM_DIGITS = 2 * RANDOM_BYTES,
     HOST_MAX_BYTES = 64, /* after percent-encoding */
-    DISPLAY_DIGITS = 8   /* of RANDOM or of a foreign token */
+    /* How many characters token_shorten() shows at most: of the token's random part or, if vlock
+     * did not create the token, of its beginning. */
+    DISPLAY_DIGITS = 8
 };
 
 /* The parts of a token, decoded. */

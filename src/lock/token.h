@@ -66,9 +66,9 @@ static inline bool token_is_unique(const char *token) {
 }
 
 /* Writes the first characters of a token and "...": enough for people to tell two tokens apart,
- * never enough to use the token. Of a vlock token it shows 8 digits of RANDOM, of a foreign token 8
- * bytes, but at most a quarter. The caller must make the bytes of a foreign token harmless before
- * printing them. */
+ * never enough to use the token. Of a token that vlock created, it shows 8 digits of the random
+ * part. Of any other token it shows 8 bytes, but at most a quarter of the token; the caller must
+ * replace control characters in these before printing them. */
 void token_shorten(char text[TOKEN_SHORT_BYTES], const char *token);
 
 #endif

@@ -124,18 +124,20 @@ bool lockfile_take_liveness_lock(struct lockfile *file, const struct directory *
                                  uint64_t lock_fence);
 void lockfile_drop_liveness_lock(struct lockfile *file);
 
-/* Returns true if this process holds the liveness lock for `fence`. */
+/* Returns true if this process holds the byte-range lock (liveness lock) which shows that the
+ * holder with the fencing token `fence` is alive. */
 bool lockfile_has_liveness_lock(const struct lockfile *file, uint64_t fence);
 
-/* Returns true if any process, including ours, holds the liveness lock for `fence`, or if the test
- * fails. */
+/* Returns true if the holder with the fencing token `fence` is alive: some process, possibly ours,
+ * holds its byte-range lock (liveness lock). Also returns true if the test fails. */
 bool lockfile_is_holder_alive(const struct lockfile *file, uint64_t fence);
 
-/* Returns true if any process holds a liveness lock on the file, for any fence, or if the test
- * fails. That process may have lost the lock without knowing it yet. */
+/* Returns true if any current or former holder is alive: some process holds a byte-range lock
+ * (liveness lock) on the file, for any fencing token. That process may have lost the lock without
+ * knowing it yet. Also returns true if the test fails. */
 bool lockfile_is_any_holder_alive(int fd);
 
-/* Closes file->fd, but keeps the liveness lock. */
+/* Closes file->fd, but keeps the byte-range lock that shows that we are alive. */
 void lockfile_close_data_fd(struct lockfile *file);
 
 /* Closes both descriptors. lockfile_open_and_flock() can open the file again. */
