@@ -7,17 +7,17 @@
 enum { CRONTAB_OUTLINE_BYTES = 160, CRONTAB_TASK_BYTES = 32 };
 
 /* Returns true for a program that starts one of its arguments, as nice does. */
-bool crontab_is_wrapper(const char *name);
+bool crontab_is_wrapper_program(const char *name);
 
 /* Returns true for a wrapper such as nice, and for an interpreter such as python. */
 bool crontab_is_wrapper_or_interpreter(const char *name);
 
 /* Returns true if `path` has the extension of a script, such as .sh or .py. */
-bool crontab_is_script(const char *path);
+bool crontab_has_script_extension(const char *path);
 
 /* Returns true if `command` is a framework's scheduler, such as `artisan schedule:run`. A scheduler
  * starts only the tasks due in the current minute, so a skipped run loses those tasks. */
-bool crontab_is_scheduler(const char *command);
+bool crontab_is_framework_scheduler(const char *command);
 
 /* Returns true if `command` looks like maintenance that every host needs, such as logrotate. Then
  * writes a name for that maintenance to `task`. */
@@ -26,6 +26,6 @@ bool crontab_find_per_host_maintenance(const char *command, char task[CRONTAB_TA
 /* Writes a summary of `command` that is enough to recognise it: programs, scripts, paths and plain
  * words. Reports end up in logs, so "..." replaces the parts that often hold a password: options
  * and their values, variables, quoted text, and most of a URL. */
-void crontab_summarize_command(const char *command, char outline[CRONTAB_OUTLINE_BYTES]);
+void crontab_summarize_command(const char *command, char summary[CRONTAB_OUTLINE_BYTES]);
 
 #endif

@@ -61,7 +61,7 @@ unsigned crontab_find_directives(const char *line) {
 
 /* Also recognises a commented-out job whose schedule --once would reject, because such a job is
  * likely to have a directive above it. */
-bool crontab_is_disabled_job(const char *comment) {
+bool crontab_is_commented_out_job(const char *comment) {
     const char *at = comment + strspn(comment, GAPS);
     char when[CRONTAB_LINE_MAX + 1];
     struct schedule schedule;

@@ -25,6 +25,6 @@ unsigned crontab_find_directives(const char *line);
 
 /* Returns true if `comment` is a commented-out job. Directives above it belong to that job, and not
  * to the next active one. */
-bool crontab_is_disabled_job(const char *comment);
+bool crontab_is_commented_out_job(const char *comment);
 
 #endif

@@ -15,7 +15,9 @@ struct crontab_edits {
     uint64_t once;       /* the value of --once */
     uint64_t work;       /* the user, the command, and the text around the vlock call */
     bool is_conditional; /* a command precedes vlock, and may keep it from starting */
-    bool runs_outside;   /* a host that skips the job still runs a program or truncates a file */
+    /* True if a part of the line outside the vlock call runs a program or truncates a file. That
+     * happens even on a host that skips the job. */
+    bool runs_outside;
 };
 
 /* Fills *edits from `raw_line`. Returns false if the line does not have the format above. With

@@ -72,14 +72,14 @@ static bool calls_program(const char *command, const char *program) {
         if (shell_next_program(&at, name)) {
             if (strcmp(name, program) == 0)
                 return true;
-            starts = starts || crontab_is_wrapper(name);
+            starts = starts || crontab_is_wrapper_program(name);
         }
     return starts && mentions_program(command, program);
 }
 
 /* Returns true if `command` contains `vlock [OPTION...] run` anywhere, even as the arguments of an
  * unknown wrapper. */
-static bool has_vlock_run(const char *command, const char *vlock) {
+static bool command_calls_vlock_run(const char *command, const char *vlock) {
     struct shell_token token;
     bool after_vlock = false, after_option = false;
 
@@ -98,7 +98,7 @@ const char *crontab_find_exempt_program(const char *command, const char *own) {
     const char *const names[] = {"vlock", "valkey-lock", own};
 
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-        if (calls_program(command, names[i]) || has_vlock_run(command, names[i]))
+        if (calls_program(command, names[i]) || command_calls_vlock_run(command, names[i]))
             return "vlock";
     if (calls_program(command, "run-parts"))
         return "run-parts";

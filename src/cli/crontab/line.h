@@ -40,7 +40,8 @@ struct crontab_line {
     enum crontab_form form;
     bool hides_store; /* the line has --hide-store, which vlock 1.1.0 and 1.2.0 did not write */
     char once[CRONTAB_LINE_MAX + 1];
-    char command[CRONTAB_LINE_MAX + 1]; /* empty if `tail` is NULL */
+    /* The job's command, without its quotes. Empty if the end of the line was not recognised. */
+    char command[CRONTAB_LINE_MAX + 1];
 };
 
 /* Writes the converted form of `raw_line`, the line from which `job` was read. */
@@ -78,12 +79,14 @@ bool crontab_line_has_store_options(const struct crontab_line *line, const char 
 /* Returns the schedule in line->once, skipping a leading CRON_TZ= or TZ=. */
 const char *crontab_line_once_schedule(const struct crontab_line *line);
 
-/* Writes `raw_line` with the given `form` and value of --once, and adds --hide-store if it is
- * missing. */
+/* Writes an updated copy of the already converted `raw_line`. `form` selects its `vlock run`
+ * options (with or without --overlap), and `once` is the new value of --once. Adds --hide-store if
+ * it is missing. */
 void crontab_line_rewrite(FILE *to, const char *raw_line, const struct crontab_line *line,
                           enum crontab_form form, const char *once);
 
-/* Writes the line as it was before the conversion. line->tail must not be NULL. */
+/* Writes the line as it was before the conversion. The text after the quoted command must have been
+ * recognised, that is, line->tail must not be NULL. */
 void crontab_line_write_original(FILE *to, const char *raw_line, const struct crontab_line *line);
 
 #endif

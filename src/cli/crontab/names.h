@@ -22,7 +22,8 @@ struct crontab_base_name {
 };
 
 struct crontab_names {
-    /* Allocated by the caller, with one entry for each call of a function below. */
+    /* The base names in use. The caller allocates this array, with room for one entry per call of
+     * crontab_name_reserve() or crontab_name_make(). */
     struct crontab_base_name *stems;
     size_t count;
 };

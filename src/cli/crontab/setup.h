@@ -22,10 +22,10 @@ struct crontab_setup {
     char *vlock, *store, owner[USERNAME_BYTES]; /* used only by setup.c */
 };
 
-/* Fills *setup, which must be zeroed, without contacting the store. Removes the variables of
- * vlock's settings from the environment, and warns about those that the jobs will lack. FAILED/78
- * if no store is configured, or if an option cannot be written in a crontab. FAILED/64 for an
- * invalid option. */
+/* Determines the path of vlock and the store options to write into the converted lines, without
+ * contacting the store. *setup must be zeroed. Removes the variables of vlock's settings from the
+ * environment, and warns about those that the jobs will lack. FAILED/78 if no store is configured,
+ * or if an option cannot be written in a crontab. FAILED/64 for an invalid option. */
 enum outcome crontab_setup_init(struct crontab_setup *setup, const struct options *given,
                                 const struct messages *messages, struct error *why);
 

@@ -19,9 +19,10 @@
 #define COMMON_ACCOUNTS                                                                          \
     "admin apache app deploy deployer django forge git http jenkins mastodon munin mysql nginx " \
     "node odoo pi rails redis tomcat vagrant web webapp www"
-/* Names that always mean a user if an operand follows: no job calls such a program that way. */
-#define SURE_ACCOUNTS "azureuser centos debian ec2-user postgres ubuntu"
-#define SHELL_WORDS \
+/* If a job begins with one of these names and another word follows, the name is taken as a user
+ * name. These are common accounts, and are not used as commands in cron jobs. */
+#define UNAMBIGUOUS_USER_NAMES "azureuser centos debian ec2-user postgres ubuntu"
+#define SHELL_KEYWORDS_AND_BUILTINS \
     "case cd command echo eval exec export for if printf set source test ulimit umask until while"
 #define TOOLS                                                                                      \
     "asdf cat chmod chown cp curl find logrotate mail make mise mv nvm pyenv rake rbenv rm rsync " \
@@ -48,8 +49,8 @@ static bool is_program_in_search_path(const char *name, const char *folders) {
 }
 
 static bool is_common_program(const char *name) {
-    return crontab_is_wrapper_or_interpreter(name) || text_is_in_list(name, SHELL_WORDS) ||
-           text_is_in_list(name, TOOLS);
+    return crontab_is_wrapper_or_interpreter(name) ||
+           text_is_in_list(name, SHELL_KEYWORDS_AND_BUILTINS) || text_is_in_list(name, TOOLS);
 }
 
 static bool is_program(const char *name) {
@@ -63,13 +64,13 @@ static bool looks_like_command(const char *word, const char *rest) {
     size_t capitals = strspn(word, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_0123456789");
 
     if (strchr(word, '/'))
-        return strstr(word, "bin/") || crontab_is_script(word) ||
+        return strstr(word, "bin/") || crontab_has_script_extension(word) ||
                (*word == '/' && is_executable(word)) || (capitals && word[capitals] == '=');
     if (!*rest || strchr("<>|&;#", *rest))
-        return crontab_is_script(word);
+        return crontab_has_script_extension(word);
     if (strcmp(word, "test") == 0)
         return *rest == '-';
-    return crontab_is_script(word) || (capitals && word[capitals] == '=') ||
+    return crontab_has_script_extension(word) || (capitals && word[capitals] == '=') ||
            crontab_is_wrapper_or_interpreter(word) ||
            text_is_in_list(word, ". bundle command curl docker echo exec export find mysqldump "
                                  "pg_dump psql rake rm rsync source umask wget");
@@ -82,12 +83,12 @@ static bool may_be_argument(const char *word, const char *rest) {
         return strchr("-<>|&;#", *rest) != NULL;
     if (strchr(word, '/'))
         return word[strlen(word) - 1] == '/';
-    return crontab_is_script(word) ||
+    return crontab_has_script_extension(word) ||
            (!strchr("-/", *rest) &&
             text_is_in_list(word, "command docker exec export find rm rsync service source"));
 }
 
-static bool is_in_home(const char *path, const char *user) {
+static bool is_in_home_directory(const char *path, const char *user) {
     char home[sizeof "/home//" + USERNAME_BYTES];
 
     snprintf(home, sizeof home, "/home/%s/", user);
@@ -110,14 +111,14 @@ enum crontab_first_word crontab_classify_first_word(const char *words) {
         !text_copy(next, sizeof next, second, strcspn(second, CRONTAB_BLANKS)) ||
         !(isalpha((unsigned char)*first) || *first == '_') ||
         !first[strspn(first, "ABCDEFGHIJKLMNOPQRSTUVWXYZ-")] /* a sixth field, as MON-FRI */ ||
-        !text_is_plain(first, "._-") || crontab_is_script(first))
+        !text_is_plain(first, "._-") || crontab_has_script_extension(first))
         return CRONTAB_IS_COMMAND;
     if (text_is_in_list(first, "nobody root www-data"))
         return CRONTAB_IS_USER;
     if (!*next || strchr("-<>|&;#", *next) || isdigit((unsigned char)*next) ||
-        text_is_in_list(first, SHELL_WORDS " time"))
+        text_is_in_list(first, SHELL_KEYWORDS_AND_BUILTINS " time"))
         return CRONTAB_IS_COMMAND;
-    if (is_shell_syntax(next, rest) || text_is_in_list(first, SURE_ACCOUNTS))
+    if (is_shell_syntax(next, rest) || text_is_in_list(first, UNAMBIGUOUS_USER_NAMES))
         return CRONTAB_IS_USER;
     is_account = text_is_in_list(first, COMMON_ACCOUNTS) || user_exists(first);
     if (is_common_program(first)) /* `node` is a program, but also the user in Node.js images */
@@ -129,14 +130,14 @@ enum crontab_first_word crontab_classify_first_word(const char *words) {
         return is_account && looks_like_command(next, rest) ? CRONTAB_MAY_BE_USER
                                                             : CRONTAB_IS_COMMAND;
     if (looks_like_command(next, rest))
-        return (is_account && !may_be_argument(next, rest)) || is_in_home(next, first)
+        return (is_account && !may_be_argument(next, rest)) || is_in_home_directory(next, first)
                    ? CRONTAB_IS_USER
                    : CRONTAB_MAY_BE_USER;
     return is_account || strchr("/~$.", *next) ? CRONTAB_MAY_BE_USER : CRONTAB_IS_COMMAND;
 }
 
-bool crontab_is_shell_word(const char *word) {
-    return *word && strcmp(word, "test") != 0 && text_is_in_list(word, SHELL_WORDS);
+bool crontab_is_shell_keyword_or_builtin(const char *word) {
+    return *word && strcmp(word, "test") != 0 && text_is_in_list(word, SHELL_KEYWORDS_AND_BUILTINS);
 }
 
 bool crontab_comment_has_user_column(const char *comment) {

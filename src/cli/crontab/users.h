@@ -26,6 +26,6 @@ bool crontab_comment_has_user_column(const char *comment);
 
 /* Returns true if `word`, found in the user field, is a shell keyword or builtin such as `cd`, and
  * so begins a command. `test` is excepted, as it may be an account. */
-bool crontab_is_shell_word(const char *word);
+bool crontab_is_shell_keyword_or_builtin(const char *word);
 
 #endif

@@ -74,8 +74,10 @@ struct finding {
 struct checked_server {
     struct address address;
     char name[ENDPOINT_TEXT_BYTES]; /* HOST:PORT in a cluster or behind Sentinels; else empty */
-    struct sync_conn *conn;         /* the connection for plain commands, or NULL */
-    char *info;                     /* the server's reply to INFO, or NULL */
+    /* The blocking connection on which doctor sends commands such as INFO and CONFIG GET, or
+     * NULL. */
+    struct sync_conn *conn;
+    char *info; /* the server's reply to INFO, or NULL */
     /* Message text for why INFO lacks a field, such as "is not permitted". */
     const char *info_refusal;
     unsigned refused; /* FEATURE_* bits that the server's ACL denies to our user */
@@ -137,7 +139,7 @@ struct doctor {
     struct checked_server *server;
     const char *subject;              /* the server that new findings name, or NULL */
     bool is_cluster;                  /* the URL or the server's HELLO reply says it is a cluster */
-    bool missed_server;               /* a primary or a member was not examined */
+    bool missed_server;               /* a primary or a quorum member was not examined */
     struct endpoint *other_primaries; /* a cluster's primaries, except `lock_server` */
     unsigned other_count;
     struct standby *standbys;
@@ -270,10 +272,10 @@ bool doctor_check_cluster(struct doctor *d);
  * vlock may not connect to that address, or the expected node does not answer there. */
 bool doctor_connect_to_cluster_node(struct doctor *d, const struct endpoint *node);
 
-/* Makes the member `index` the store under examination, and sets d->lock. Call
- * doctor_close_member() afterwards, even after a failure. */
-enum outcome doctor_open_member(struct doctor *d, unsigned index, struct error *why);
-void doctor_close_member(struct doctor *d);
+/* Makes server number `index` of the quorum the store that the following checks examine, and sets
+ * d->lock. Call doctor_close_quorum_member() afterwards, even after a failure. */
+enum outcome doctor_open_quorum_member(struct doctor *d, unsigned index, struct error *why);
+void doctor_close_quorum_member(struct doctor *d);
 
 /* Checks the quorum as a whole, after its members were checked. Returns true if it can grant
  * locks. */

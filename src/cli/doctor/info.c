@@ -65,14 +65,15 @@ const char *info_refusal_text(enum outcome outcome, const char *answer) {
                                                  : "was refused";
 }
 
-struct server_setting info_get_setting(struct doctor *d, const char *info_name, const char *name) {
-    const char *const words[] = {"CONFIG", "GET", name, NULL};
+struct server_setting info_get_setting(struct doctor *d, const char *info_field_name,
+                                       const char *config_name) {
+    const char *const words[] = {"CONFIG", "GET", config_name, NULL};
     struct server_setting setting = {.refusal = NULL};
     enum outcome outcome;
     struct error why;
     char *answer, *end;
 
-    if (info_name && info_field(d, info_name, setting.value, sizeof setting.value) &&
+    if (info_field_name && info_field(d, info_field_name, setting.value, sizeof setting.value) &&
         *setting.value)
         return setting;
     outcome = sync_conn_command(d->server->conn, words, d->deadline_ms, &answer, &why);

@@ -35,9 +35,10 @@ bool info_is_loading(const struct doctor *d);
  * permitted". */
 const char *info_refusal_text(enum outcome outcome, const char *answer);
 
-/* Returns a setting from the INFO field `info_name`, which may be NULL. If there is no such field,
- * reads the setting `name` with CONFIG GET. */
-struct server_setting info_get_setting(struct doctor *d, const char *info_name, const char *name);
+/* Returns a server setting from the INFO field `info_field_name`. If that is NULL, or the field is
+ * missing or empty, sends CONFIG GET `config_name` instead. */
+struct server_setting info_get_setting(struct doctor *d, const char *info_field_name,
+                                       const char *config_name);
 
 /* Reports `check` as skipped because the setting `name` is unknown. `good` is the recommended
  * value. */

@@ -7,7 +7,7 @@
 #include "cli/doctor/doctor.h"
 #include "store/quorum/repair.h"
 
-enum outcome doctor_open_member(struct doctor *d, unsigned index, struct error *why) {
+enum outcome doctor_open_quorum_member(struct doctor *d, unsigned index, struct error *why) {
     d->member = &d->members[index];
     d->url = &d->ctx.address.members[index];
     d->connect = &d->ctx.connect.members[index];
@@ -23,7 +23,7 @@ enum outcome doctor_open_member(struct doctor *d, unsigned index, struct error *
     return d->lock ? DONE : error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
 }
 
-void doctor_close_member(struct doctor *d) {
+void doctor_close_quorum_member(struct doctor *d) {
     doctor_close_server(&d->lock_server);
     store_close(d->store);
     d->member = NULL;

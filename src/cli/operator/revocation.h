@@ -38,10 +38,11 @@ struct revocation {
     /* For `vlock stop`: the other semaphore slots that the same `vlock run` holds. */
     struct holding other_slots[RUN_LOCKS_MAX];
     unsigned other_slot_count;
-    /* For `vlock stop`: a server restart or failover may have lost the stop request. */
+    /* True if a server restart or failover may have lost the request of this `vlock stop`. */
     bool may_be_lost;
-    /* `vlock break` ends only a grace period and removes no holder, because the lock is free or has
-     * several holders. */
+    /* True if this `vlock break` removes no holder, and only ends the lock's grace period (a time
+     * during which the lock is not granted). That is the case if the lock is free or has several
+     * holders. */
     bool grace_only;
 };
 

@@ -81,16 +81,17 @@ enum outcome exec_state_save(const struct exec_state *state, pid_t *helper, stru
     return DONE;
 }
 
-/* Sets *list to the string list at *at, and advances *at past it. Overwrites the entry with the
- * list's length by NULL, which terminates the previous list. */
-static bool parse_string_list(char ***at, char ***list) {
+/* Parses one list at *cursor: a count, followed by that many strings. Points *list_out at the first
+ * string, and advances *cursor past the last. Overwrites the count with NULL, which terminates the
+ * previous list. */
+static bool parse_string_list(char ***cursor, char ***list_out) {
     unsigned long long count;
 
-    if (!**at || !text_parse_number(**at, words_count(*at + 1), &count))
+    if (!**cursor || !text_parse_number(**cursor, words_count(*cursor + 1), &count))
         return false;
-    **at = NULL;
-    *list = *at + 1;
-    *at = *list + count;
+    **cursor = NULL;
+    *list_out = *cursor + 1;
+    *cursor = *list_out + count;
     return true;
 }
 

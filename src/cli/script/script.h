@@ -36,8 +36,9 @@ enum outcome script_resume(char ***argv, struct error *why);
 bool script_is_resumed(void);
 
 /* Prints shell code that exits the script with `status`, or returns an interactive shell to its
- * prompt. Does nothing if vlock has already replaced the shell with exec. Call it before printing
- * the error message: with 2>&1, the message then follows the final `#`, and is not executed. */
+ * prompt. Does nothing if vlock has already replaced the shell with exec. The printed code ends
+ * with `#`. Call this before printing the error message: if 2>&1 sends the message to eval too, the
+ * shell then reads it as a comment. */
 void script_print_failure(int status);
 
 /* Call before printing help or the version. If a shell may be about to eval our output, prints code

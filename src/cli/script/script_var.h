@@ -22,9 +22,9 @@
 
 enum { SCRIPT_VAR_BYTES = 24 * (RUN_LOCKS_MAX + 6) };
 
-/* Writes the environment entry for a child of this process into `entry`. The child's PID is left
- * out, with room to append it. With `pins_directory`, the restarted script must be in our current
- * directory when it reaches its `vlock script` line. */
+/* Writes "VLOCK_SCRIPT=..." for a child of this process into `entry`. The child's PID is left out,
+ * with room to append it. With `pins_directory`, the value includes a hash of our current
+ * directory, and script_var_check() later fails if the restarted script is in another directory. */
 enum outcome script_var_format(char entry[SCRIPT_VAR_BYTES], const struct options *options,
                                bool pins_directory, struct error *why);
 

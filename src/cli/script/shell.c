@@ -31,11 +31,11 @@ enum stdout_use { USE_UNKNOWN, USE_NONE, USE_WRITES, USE_READS };
 
 /* Returns true if `fd` is the read end of a pipe, judging by the permission bits of its link in
  * /proc/PID/fd. Some sandboxes set all bits: then any descriptor above stderr counts. */
-static bool is_read_end(int directory, const char *name, long fd) {
+static bool is_pipe_read_end(int proc_fd_dir, const char *fd_as_text, long fd) {
     struct stat link;
 
-    return fstatat(directory, name, &link, AT_SYMLINK_NOFOLLOW) == 0 && link.st_mode & S_IRUSR &&
-           (!(link.st_mode & S_IWUSR) || fd > STDERR_FILENO);
+    return fstatat(proc_fd_dir, fd_as_text, &link, AT_SYMLINK_NOFOLLOW) == 0 &&
+           link.st_mode & S_IRUSR && (!(link.st_mode & S_IWUSR) || fd > STDERR_FILENO);
 }
 
 /* Returns true if the process has forked without an exec. gVisor does not report the process flags,
@@ -75,7 +75,7 @@ static enum stdout_use inspect_process(pid_t pid, const struct stat *output,
         if (*name == '.' || fstatat(list.directory, name, &file, 0) != 0)
             continue;
         if (file.st_dev == output->st_dev && file.st_ino == output->st_ino) {
-            if (S_ISFIFO(file.st_mode) && is_read_end(list.directory, name, fd))
+            if (S_ISFIFO(file.st_mode) && is_pipe_read_end(list.directory, name, fd))
                 reads = true;
             else if (fd == STDOUT_FILENO)
                 writes = true;
@@ -164,7 +164,9 @@ enum outcome shell_find(struct shell *shell, struct error *why) {
         return error_set(why, FAILED, EXIT_USAGE,
                          "no shell evaluates this command, so nothing is locked: in a script, "
                          "write " SCRIPT_LINE);
-    if (!process_is_shell(process->program, true)) /* also refuses a shell run by an emulator */
+    /* This test also refuses a shell that runs under a CPU emulator such as qemu-user, because
+     * /proc then shows the emulator as the program. */
+    if (!process_is_shell(process->program, true))
         return error_set(
             why, FAILED, EXIT_USAGE,
             "'%s' is no shell that can start again, so nothing is locked: " SCRIPT_USE_RUN,

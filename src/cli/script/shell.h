@@ -15,7 +15,10 @@ enum { SHELL_MAX_OPEN_FILES = 1024 };
 /* Contains no pointers, so that it can be copied to another process. */
 struct shell_process {
     pid_t pid, parent;
-    bool is_settled; /* the process is asleep, and is not setting up a pipe */
+    /* True if the process is asleep, and has no extra write descriptor (above stderr) for our
+     * stdout. Otherwise it may still be setting up a pipeline, and its descriptors may be about to
+     * change. */
+    bool is_settled;
     /* The process has forked without an exec, so /proc shows its parent's arguments and
      * environment. It is a subshell, or a fork of bash or ksh that runs a script without a #!
      * line. */

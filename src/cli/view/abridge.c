@@ -13,12 +13,12 @@ struct glyph {
     bool is_kept;
 };
 
-struct abridgement {
+struct shortened_text {
     struct glyph all[ABRIDGE_BYTES];
     unsigned count, max_columns;
 };
 
-static void split_into_chars(struct abridgement *a, const char *text) {
+static void split_into_chars(struct shortened_text *a, const char *text) {
     for (a->count = 0; *text && a->count < ABRIDGE_BYTES; a->count++) {
         size_t length = text_utf8_char_length((const unsigned char *)text);
         struct glyph *glyph = &a->all[a->count];
@@ -31,7 +31,7 @@ static void split_into_chars(struct abridgement *a, const char *text) {
     }
 }
 
-static void flag_first_difference(struct abridgement *a, const char *other) {
+static void flag_first_difference(struct shortened_text *a, const char *other) {
     unsigned at = 0;
 
     while (at + 1 < a->count && strncmp(a->all[at].bytes, other, a->all[at].length) == 0)
@@ -41,7 +41,7 @@ static void flag_first_difference(struct abridgement *a, const char *other) {
 
 /* Prints the kept characters, with an ellipsis for each gap, and returns their display width. If
  * `to` is NULL, only measures. */
-static unsigned print_kept_chars(FILE *to, const struct abridgement *a) {
+static unsigned print_kept_chars(FILE *to, const struct shortened_text *a) {
     unsigned mark_columns, used = 0;
     const char *mark = text_ellipsis(&mark_columns);
 
@@ -60,7 +60,7 @@ static unsigned print_kept_chars(FILE *to, const struct abridgement *a) {
 }
 
 /* Keeps the character at index `at` if the result still fits. Returns true if it is kept. */
-static bool keep_char_if_it_fits(struct abridgement *a, unsigned at) {
+static bool keep_char_if_shortened_text_fits(struct shortened_text *a, unsigned at) {
     if (!a->all[at].is_kept) {
         a->all[at].is_kept = true;
         a->all[at].is_kept = print_kept_chars(NULL, a) <= a->max_columns;
@@ -72,18 +72,18 @@ static bool is_word_char(const struct glyph *glyph) {
     return glyph->length > 1 || isalnum((unsigned char)*glyph->bytes);
 }
 
-static void keep_word(struct abridgement *a, unsigned at) {
+static void keep_word_in_shortened_text(struct shortened_text *a, unsigned at) {
     for (unsigned i = at + 1;
-         i < a->count && is_word_char(&a->all[i]) && keep_char_if_it_fits(a, i); i++)
+         i < a->count && is_word_char(&a->all[i]) && keep_char_if_shortened_text_fits(a, i); i++)
         continue;
-    for (unsigned i = at; i > 0 && is_word_char(&a->all[i - 1]) && keep_char_if_it_fits(a, i - 1);
-         i--)
+    for (unsigned i = at;
+         i > 0 && is_word_char(&a->all[i - 1]) && keep_char_if_shortened_text_fits(a, i - 1); i--)
         continue;
 }
 
 unsigned abridge_print(FILE *to, const char *text, unsigned columns, const char *const others[],
                        unsigned count) {
-    struct abridgement a = {.max_columns = columns};
+    struct shortened_text a = {.max_columns = columns};
     unsigned used;
 
     if (!text[text_fit_columns(text, columns, &used)]) {
@@ -99,11 +99,11 @@ unsigned abridge_print(FILE *to, const char *text, unsigned columns, const char 
      * similar text, so it matters most. */
     for (unsigned i = a.count; i-- > 0;)
         if (a.all[i].is_distinctive)
-            keep_char_if_it_fits(&a, i);
+            keep_char_if_shortened_text_fits(&a, i);
     for (unsigned i = a.count; i-- > 0;)
         if (a.all[i].is_distinctive && a.all[i].is_kept)
-            keep_word(&a, i);
-    for (unsigned i = 0; i < a.count && keep_char_if_it_fits(&a, i); i++)
+            keep_word_in_shortened_text(&a, i);
+    for (unsigned i = 0; i < a.count && keep_char_if_shortened_text_fits(&a, i); i++)
         continue;
     return print_kept_chars(to, &a);
 }

@@ -90,7 +90,8 @@ static void add_pause_remark(struct row *row, const struct answer *answer, bool 
 
 /* ---- the holder ---- */
 
-static void fill_holder_cells(struct row *row, const struct answer *answer, bool has_stop) {
+static void fill_holder_cells(struct row *row, const struct answer *answer,
+                              bool any_holder_is_stopping) {
     struct token_holder holder = {.host = "-"};
     char who[TOKEN_HOST_BYTES + 40], suffix[40] = "";
     int64_t since_ms = holder_since_ms(answer);
@@ -123,7 +124,7 @@ static void fill_holder_cells(struct row *row, const struct answer *answer, bool
         set_cell(row, LEFT, "never");
         row->red_column = LEFT;
     } else if (answer->lives) { /* held while its process lives, so the TTL would mislead */
-        set_cell(row, LEFT, holder_is_overdue(answer) || !has_stop ? "overdue" : "-");
+        set_cell(row, LEFT, holder_is_overdue(answer) || !any_holder_is_stopping ? "overdue" : "-");
         row->red_column = LEFT;
     }
 }

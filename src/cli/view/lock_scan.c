@@ -35,7 +35,8 @@ struct peek_request {
     struct last_result history;
 };
 
-/* The scan of the server to which `key` is routed. */
+/* The state of the key scan on one server. A cluster or proxy chooses the server by a request's
+ * key, so the member `key` determines which server is scanned. */
 struct shard_scan {
     struct scan_state *state;
     struct shard_scan *next;

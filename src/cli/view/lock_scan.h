@@ -61,7 +61,9 @@ struct lock_scan {
     bool sharded;           /* the store has several shards, and some may have been missed */
     struct error missing;   /* why a cluster primary was not scanned; empty if all were */
     struct members members; /* quorum only: the status of the members, merged from all replies */
-    unsigned unreadable;    /* `unreadable` and `damaged` are copied from struct listing */
+    /* For a store in a directory: `unreadable` counts other users' files that could not be read,
+     * and `damaged` names a damaged file, or is empty. */
+    unsigned unreadable;
     char damaged[256];
 };
 

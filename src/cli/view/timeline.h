@@ -7,8 +7,9 @@
 #include "store/events.h"
 
 struct timeline {
-    /* The numbers of acquisitions without an event, and of events that the store has dropped: see
-     * struct events. */
+    /* `unseen` counts the acquisitions that ended without a recorded event since the newest event.
+     * `dropped` counts the events that the store has discarded between an old failure, which it
+     * keeps, and the newer events. */
     uint64_t unseen, dropped;
     bool is_quorum;
     unsigned count;
@@ -16,12 +17,12 @@ struct timeline {
 };
 
 /* Fills *out with the stored `events`, plus the events that can only be derived from the lock's
- * state: deaths that the store has not recorded yet, and the last run if there are no stored
+ * state: holder deaths that the store has not recorded yet, and the last run if there are no stored
  * events, as on a quorum. */
 void timeline_build(struct timeline *out, const struct events *events,
                     const struct last_result *history, const struct answer *now);
 
-/* Returns true for a death, and for a run that has not succeeded. */
+/* Returns true if `event` says that a lock holder died, or that a run ended without success. */
 bool timeline_is_failure(const struct event *event);
 
 void timeline_print_table(FILE *to, const struct timeline *timeline);
