@@ -225,7 +225,8 @@ static enum outcome read_conversion_options(struct crontab_setup *setup,
     params->system =
         options->value[OPT_SYSTEM] || (file && !params->no_system && is_system_crontab(file));
     params->undoes = options->value[OPT_UNDO] != NULL;
-    return params->undoes ? DONE : crontab_setup_init(setup, options, messages, why);
+    return params->undoes ? DONE
+                          : crontab_setup_find_vlock_and_store(setup, options, messages, why);
 }
 
 int cmd_crontab(const struct options *options, const struct startup_state *found) {

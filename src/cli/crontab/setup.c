@@ -194,8 +194,10 @@ static enum outcome build_store_options(struct crontab_setup *setup, const struc
     return outcome;
 }
 
-enum outcome crontab_setup_init(struct crontab_setup *setup, const struct options *given,
-                                const struct messages *messages, struct error *why) {
+enum outcome crontab_setup_find_vlock_and_store(struct crontab_setup *setup,
+                                                const struct options *given,
+                                                const struct messages *messages,
+                                                struct error *why) {
     struct job_settings job = {.options = *given};
     bool done;
 

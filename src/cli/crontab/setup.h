@@ -26,8 +26,9 @@ struct crontab_setup {
  * contacting the store. *setup must be zeroed. Removes the variables of vlock's settings from the
  * environment, and warns about those that the jobs will lack. FAILED/78 if no store is configured,
  * or if an option cannot be written in a crontab. FAILED/64 for an invalid option. */
-enum outcome crontab_setup_init(struct crontab_setup *setup, const struct options *given,
-                                const struct messages *messages, struct error *why);
+enum outcome crontab_setup_find_vlock_and_store(struct crontab_setup *setup,
+                                                const struct options *given,
+                                                const struct messages *messages, struct error *why);
 
 /* Frees *setup, also after a failure. */
 void crontab_setup_free(struct crontab_setup *setup);
