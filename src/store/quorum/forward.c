@@ -73,9 +73,9 @@ void forward_on_answer(struct ballot *b, unsigned member, const struct store_eve
     struct member_reply *reply = &b->peers[member].reply;
     bool yes = event->outcome == DONE;
 
-    /* After a refusal, the member's key may have been written by the quorum protocol itself. So
-     * count it as another client's key (`foreign_key`) only if the member's previous reply said
-     * so. */
+    /* A member that has refused the forwarded request reports the current holder, but not whether
+     * that holder used the quorum protocol. In that case `foreign_key` stays true only if it was
+     * true in the member's previous reply. */
     *reply = (struct member_reply){.yes = yes,
                                    .foreign_key = answer->holding && (yes || reply->foreign_key),
                                    .fenced = answer->fenced,
@@ -96,7 +96,7 @@ static void finish_request(struct ballot *b, enum outcome outcome,
             peer->reply.foreign_key)
             like = &peer->reply;
     if (like)
-        foreign_set_answer(b, summary, like);
+        foreign_report_holder_in_answer(b, summary, like);
     else
         answer_from_newest(b, summary);
     b->outcome = outcome;

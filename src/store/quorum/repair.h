@@ -43,8 +43,9 @@ struct repair {
     void *arg;
 
     /* the progress */
-    unsigned pass;        /* 0 while the members list their locks */
-    unsigned done, total; /* of this pass */
+    unsigned pass; /* 0 while the members list their locks */
+    /* how many locks this pass has checked so far, and how many it has to check */
+    unsigned done, total;
 
     /* the result */
     unsigned locks, copied;

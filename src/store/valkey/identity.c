@@ -184,7 +184,8 @@ bool valkey_identity_allows_request(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
 
     if (needs_holder_token(request) || request->kind == REQ_WITHDRAW)
-        return true; /* it changes only what is ours */
+        /* such a request can change only our own grant or queue entry */
+        return true;
     if (valkey_is_wrong_server(node))
         return may_report_lost_holder(lock);
     if (node->on.proof.state == PROOF_ACCEPTED)

@@ -41,7 +41,8 @@ struct proof {
     } state;
     int64_t failed_ms;
     struct server_facts server; /* with Sentinels: the server's reply to INFO */
-    bool likely;                /* it looks like the primary after a restart or a failover */
+    /* the server is probably the primary, just after a restart or a failover */
+    bool likely;
 };
 
 /* The first function sends the identity query on a new connection, if its address was announced.

@@ -18,8 +18,8 @@ static bool reports_healthy_primary(const struct sentinel_report *report) {
     return report->state == SENTINEL_ANSWERED && !report->failing_over && !report->down;
 }
 
-static bool is_outvoted(const struct sentinel_report *report, const struct sentinel_report *reports,
-                        unsigned count) {
+static bool is_down_and_outvoted(const struct sentinel_report *report,
+                                 const struct sentinel_report *reports, unsigned count) {
     for (unsigned i = 0; report->down && i < count; i++) {
         unsigned votes = 0;
 
@@ -37,7 +37,7 @@ static bool report_counts_for_epoch(const struct sentinel_report *report,
                                     int64_t now_ms) {
     return (report->state == SENTINEL_ANSWERED ||
             (report->heard_ms && now_ms - report->heard_ms < SENTINEL_MEMORY_MS)) &&
-           !is_outvoted(report, reports, count);
+           !is_down_and_outvoted(report, reports, count);
 }
 
 /* Returns true if `report` counts as a vote for the primary in `named`. A Sentinel that is failing

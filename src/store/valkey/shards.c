@@ -65,7 +65,7 @@ bool valkey_listing_needs_shards(const struct valkey_lock *lock) {
            valkey_of(lock)->route.follows && !cluster_has_hash_tag(listing->begins);
 }
 
-bool valkey_shards_read(struct valkey_lock *lock, const redisReply *reply) {
+bool valkey_list_primaries_from_reply(struct valkey_lock *lock, const redisReply *reply) {
     struct shards *shards = calloc(1, sizeof *shards);
     bool read = shards &&
                 cluster_read_slots(reply, lock->node->server.host, record_primary, shards) &&

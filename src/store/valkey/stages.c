@@ -59,7 +59,7 @@ static bool needs_replica_probe(const struct valkey_lock *lock) {
             stages->probed_ms < lock->inflight.retry.resume_ms);
 }
 
-void valkey_stage_choose(struct valkey_lock *lock) {
+void valkey_choose_next_script_stage(struct valkey_lock *lock) {
     struct inflight *inflight = &lock->inflight;
 
     if (inflight->purpose != PURPOSE_REQUEST)
