@@ -78,20 +78,21 @@ static const struct launcher *find_launcher(const char *name) {
     return NULL;
 }
 
-/* Returns how many words the option `word` takes up, 1 or 2; 0 if it is not known. */
-static int count_option_words(const char *options, const char *word) {
+/* Returns how many words of argv the option `word` occupies: 2 if its value is the next word, else
+ * 1. Returns 0 if the option is not in `known_options`, the `options` of a struct launcher. */
+static int count_argv_words_of_option(const char *known_options, const char *word) {
     size_t length = strcspn(word, "=");
 
-    if (list_has_word(options, word, length, "="))
+    if (list_has_word(known_options, word, length, "="))
         return word[length] ? 1 : 2;
-    if (list_has_word(options, word, length, ""))
+    if (list_has_word(known_options, word, length, ""))
         return word[length] ? 0 : 1;
     for (const char *at = word + 1; *at; at++) {
         const char letter[] = {'-', *at};
 
-        if (list_has_word(options, letter, sizeof letter, "="))
+        if (list_has_word(known_options, letter, sizeof letter, "="))
             return at[1] ? 1 : 2;
-        if (!list_has_word(options, letter, sizeof letter, ""))
+        if (!list_has_word(known_options, letter, sizeof letter, ""))
             return 0;
     }
     return word[1] ? 1 : 0;
@@ -108,7 +109,7 @@ static char *const *skip_launcher_args(const struct launcher *launcher, char *co
             words++;
             break;
         }
-        count = count_option_words(launcher->options, *words);
+        count = count_argv_words_of_option(launcher->options, *words);
         if (!count || !words[count - 1])
             return NULL;
         words += count;

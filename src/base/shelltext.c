@@ -47,7 +47,7 @@ static void append_basename_byte(struct word *word, char *name, char byte) {
 }
 
 /* Returns true for $'...\'...', which bash and dash end at different places. */
-static bool is_ambiguous_quote(const char *at) {
+static bool quote_ends_differently_in_bash_and_dash(const char *at) {
     const char *end = text_begins(at, "$'") ? strchr(at + 2, '\'') : NULL;
 
     return end && end[-1] == '\\';
@@ -61,7 +61,7 @@ static const char *read_word(const char *at, char name[SHELL_NAME_BYTES]) {
     for (; *at && (word.depth || !strchr(" \t<>" SEPARATORS, *at)); at++) {
         char inside = word.closers[word.depth], closer = closing_delimiter(at, inside);
 
-        if (!is_quote(inside) && is_ambiguous_quote(at))
+        if (!is_quote(inside) && quote_ends_differently_in_bash_and_dash(at))
             return NULL;
         if (inside != '\'' && (*at == '$' || *at == '`'))
             word.length = SHELL_NAME_BYTES;

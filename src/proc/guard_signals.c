@@ -60,12 +60,13 @@ static bool is_recent_sender_entry(const struct sender_count *entry, int64_t now
 
 /* Counts one signal from `sender`. Returns true if the table was full, so that the valid entry of
  * another sender was evicted. */
-static bool increment_sender_count(struct signal_senders *evidence, pid_t sender, int64_t at_ms) {
-    struct sender_count *to = &evidence->of[0];
-    bool out;
+static bool count_signal_and_check_if_evicted(struct signal_senders *senders, pid_t sender,
+                                              int64_t at_ms) {
+    struct sender_count *to = &senders->of[0];
+    bool evicted;
 
     for (unsigned i = 0; i < SENDERS; i++) {
-        struct sender_count *entry = &evidence->of[i];
+        struct sender_count *entry = &senders->of[i];
         if (is_recent_sender_entry(entry, at_ms) && entry->sender == sender) {
             entry->count++;
             entry->at_ms = at_ms;
@@ -75,9 +76,9 @@ static bool increment_sender_count(struct signal_senders *evidence, pid_t sender
             (is_recent_sender_entry(to, at_ms) && entry->at_ms < to->at_ms))
             to = entry;
     }
-    out = is_recent_sender_entry(to, at_ms);
+    evicted = is_recent_sender_entry(to, at_ms);
     *to = (struct sender_count){.sender = sender, .count = 1, .at_ms = at_ms};
-    return out;
+    return evicted;
 }
 
 /* Decrements the count of `sender`. Returns false if the sender has no valid entry. */
@@ -100,8 +101,8 @@ static void collect_listener_signals(struct guard *guard) {
     while (guard_dequeue_signal(&guard->shared->listener_signals, &record))
         if (!decrement_sender_count(&guard->evidence->listener_to_ignore[record.signo],
                                     record.sender))
-            increment_sender_count(&guard->evidence->listener_signals[record.signo], record.sender,
-                                   record.at_ms);
+            count_signal_and_check_if_evicted(&guard->evidence->listener_signals[record.signo],
+                                              record.sender, record.at_ms);
 }
 
 /* Removes the signal listener's copies of the signal in `record`, which the main process (FRONT)
@@ -123,8 +124,8 @@ static bool remove_signal_from_listener_records(struct guard *guard,
 /* Arranges for the signal listener's next report of this signal and sender to be ignored. */
 static void ignore_next_signal_at_listener(struct guard *guard,
                                            const struct signal_record *record) {
-    increment_sender_count(&guard->evidence->listener_to_ignore[record->signo], record->sender,
-                           clock_now_ms() + LISTENER_LATE_MS);
+    count_signal_and_check_if_evicted(&guard->evidence->listener_to_ignore[record->signo],
+                                      record->sender, clock_now_ms() + LISTENER_LATE_MS);
 }
 
 /* The signal listener process may have received the same signal as the main process. Discards the
@@ -216,8 +217,9 @@ static enum signal_scope detect_if_sent_to_group_or_pids(struct guard *guard,
  * supervisor (GUARD) later gets the signal too, the signal was sent by pid, and is forwarded
  * after all. */
 static void record_suppressed_signal(struct guard *guard, const struct signal_record *record) {
-    if (!record->terminal && increment_sender_count(&guard->evidence->suppressed[record->signo],
-                                                    record->sender, clock_now_ms()))
+    if (!record->terminal &&
+        count_signal_and_check_if_evicted(&guard->evidence->suppressed[record->signo],
+                                          record->sender, clock_now_ms()))
         /* The evicted sender can no longer be matched, so forward its signal to be safe. */
         guard->late_signals |= (uint64_t)1 << record->signo;
 }
@@ -239,7 +241,8 @@ void guard_record_signal(struct guard *guard, const struct signalfd_siginfo *inf
     if (decrement_sender_count(&guard->evidence->suppressed[signo], sender))
         guard->late_signals |= (uint64_t)1 << signo;
     else
-        increment_sender_count(&guard->evidence->guard_signals[signo], sender, clock_now_ms());
+        count_signal_and_check_if_evicted(&guard->evidence->guard_signals[signo], sender,
+                                          clock_now_ms());
 }
 
 int guard_next_signal(struct guard *guard, pid_t command, enum guard_destination *destination) {
