@@ -86,7 +86,8 @@ void holder_format_process(char text[HOLDER_WHO_BYTES], const char *token, bool 
 void holder_format_name(char *text, size_t size, const char *name);
 
 /* If --hold-for keeps the lock although its command has ended, writes "kept by HOST until 14:05:00"
- * and returns true. A time that is not today has its date. */
+ * and returns true. A time that is not today has its date. If `zone` is true, the time zone's
+ * abbreviation follows the time. Returns false, and writes nothing, for any other holder. */
 bool holder_format_kept(char text[HOLDER_WHO_BYTES], const struct answer *answer, bool zone);
 
 /* Returns holder->pid, or 0 if that process ran on this host and has exited. It has exited if the

@@ -9,11 +9,11 @@
 
 /* Returns true if `success` has a plausible period. A period too far in the future was recorded
  * while the store's clock was wrong, and must not block the job until that day. */
-static bool has_period(const struct success *success, int64_t now_ms) {
+static bool has_plausible_period(const struct success *success, int64_t now_ms) {
     return success->period_ms && success->period_ms - JOB_AHEAD_MS <= now_ms;
 }
 
-int64_t job_start_to_record_ms(const struct job *job, int64_t granted_ms, int64_t now_ms) {
+int64_t job_success_start_ms(const struct job *job, int64_t granted_ms, int64_t now_ms) {
     return clock_earlier(granted_ms + (job->once_ms ? job->delay_ms : 0), now_ms);
 }
 
@@ -23,7 +23,7 @@ bool success_blocks_run(const struct success *success, const struct job *job, in
 
     if (!period->ends_ms)
         return success->began_ms && age_ms < job->once_ms && age_ms > -job->once_ms;
-    if (has_period(success, now_ms) &&
+    if (has_plausible_period(success, now_ms) &&
         (period->is_hour ? success->period_ms >= period->begins_ms : success->date >= period->date))
         return true;
     return success->began_ms && !success->had_period && age_ms >= -JOB_AHEAD_MS &&
@@ -32,7 +32,7 @@ bool success_blocks_run(const struct success *success, const struct job *job, in
 
 void success_add(struct success *success, const struct job *job, int64_t began_ms) {
     const struct period *period = &job->period;
-    bool had_one = has_period(success, began_ms);
+    bool had_one = has_plausible_period(success, began_ms);
 
     success->began_ms = began_ms;
     success->had_period = period->ends_ms != 0;

@@ -19,9 +19,9 @@
 /* Writes the contents of the file. Returns false with errno. */
 typedef bool atomic_fill_fn(int fd, const void *arg);
 
-/* Creates the file `name` in `dir`, with the directory's group and mode. Returns 0 or errno. After
- * 0, open the file by name and be prepared to retry: another process may have created it first, or
- * may have deleted our temporary file. */
+/* Creates the file `name` in `dir`, with the directory's group and mode. Returns 0 or errno, never
+ * a descriptor. After 0, open the file by name and be prepared to retry: another process may have
+ * created it first, or may have deleted our temporary file. */
 int atomic_create_file(const struct directory *dir, const char *name, atomic_fill_fn *fill,
                        const void *arg);
 

@@ -99,8 +99,8 @@ void local_result_record(struct local_txn *txn) {
     record_result(txn, end->outcome, end->status, NULL);
     if (end->ending != RUN_SUCCEEDED)
         return;
-    began_ms = job_start_to_record_ms(&txn->request->job, history->last.started_ms,
-                                      history->last.started_ms + history->last.duration_ms);
+    began_ms = job_success_start_ms(&txn->request->job, history->last.started_ms,
+                                    history->last.started_ms + history->last.duration_ms);
     /* Also replace a stored success that lies in the future, because the clock was wrong then. */
     if (history->success_ms < began_ms || history->success_ms > clock_wall_ms())
         history->success_ms = began_ms;

@@ -333,7 +333,7 @@ static const char *format_result_kind_field(const struct value *value, const str
 bool value_record_result(struct value *value, const struct job *job, const char *by,
                          int64_t now_ms) {
     const struct run_end *end = &job->result;
-    uint64_t since_ms = (uint64_t)job_start_to_record_ms(job, value_grant_start_ms(value), now_ms);
+    uint64_t since_ms = (uint64_t)job_success_start_ms(job, value_grant_start_ms(value), now_ms);
     char text[WORD_BYTES];
     struct value next;
 

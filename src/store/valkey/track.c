@@ -23,7 +23,7 @@ void valkey_track_key(struct valkey_lock *lock, enum aux_command aux) {
     valkey_watch_key(lock, true);
 }
 
-bool valkey_on_tracking_error(struct node *node, const char *error) {
+bool valkey_give_up_tracking_if_refused(struct node *node, const char *error) {
     enum server_fault fault = server_error_fault(error);
 
     if (fault == FAULT_MOVED || fault == FAULT_ASK) /* only this key is elsewhere */
