@@ -94,8 +94,9 @@ static bool command_calls_vlock_run(const char *command, const char *vlock) {
     return false;
 }
 
-const char *crontab_find_exempt_program(const char *command, const char *own) {
-    const char *const names[] = {"vlock", "valkey-lock", own};
+const char *crontab_find_program_that_prevents_conversion(const char *command,
+                                                          const char *vlock_file_name) {
+    const char *const names[] = {"vlock", "valkey-lock", vlock_file_name};
 
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         if (calls_program(command, names[i]) || command_calls_vlock_run(command, names[i]))

@@ -44,8 +44,10 @@ bool crontab_copy_schedule(const char *line, char when[CRONTAB_LINE_MAX + 1]);
 bool crontab_fires_every_day(const struct schedule *schedule);
 
 /* Returns "vlock", "run-parts" or "anacron" if `command` calls that program, which exempts the job
- * from conversion. Otherwise returns NULL. `own` is another file name that counts as vlock. */
-const char *crontab_find_exempt_program(const char *command, const char *own);
+ * from conversion. Otherwise returns NULL. `vlock_file_name` is another file name that counts as
+ * vlock. */
+const char *crontab_find_program_that_prevents_conversion(const char *command,
+                                                          const char *vlock_file_name);
 
 /* Parses `line`, which must not begin with a blank. With `system`, a user name follows the
  * schedule. FAILED/65 if the job cannot be converted safely. The error message never quotes the

@@ -81,8 +81,9 @@ static void keep_word_in_shortened_text(struct shortened_text *a, unsigned at) {
         continue;
 }
 
-unsigned abridge_print(FILE *to, const char *text, unsigned columns, const char *const others[],
-                       unsigned count) {
+unsigned abridge_print_keeping_differences(FILE *to, const char *text, unsigned columns,
+                                           const char *const texts_to_differ_from[],
+                                           unsigned count) {
     struct shortened_text a = {.max_columns = columns};
     unsigned used;
 
@@ -93,8 +94,8 @@ unsigned abridge_print(FILE *to, const char *text, unsigned columns, const char 
     split_into_chars(&a, text);
     a.all[a.count - 1].is_distinctive = strstr(text, "://") != NULL;
     for (unsigned i = 0; i < count; i++)
-        if (strcmp(text, others[i]) != 0)
-            flag_first_difference(&a, others[i]);
+        if (strcmp(text, texts_to_differ_from[i]) != 0)
+            flag_first_difference(&a, texts_to_differ_from[i]);
     /* Keep the differences from right to left: a late one distinguishes the text from a very
      * similar text, so it matters most. */
     for (unsigned i = a.count; i-- > 0;)

@@ -11,9 +11,10 @@ enum { ABRIDGE_BYTES = 1024 }; /* maximum size of a text, including its NUL */
 
 /* Prints `text`, shortened to at most `columns` columns, and returns the width printed. `text` must
  * already be safe for a terminal. Priority goes to the words at which `text` first differs from
- * each of the `count` texts in `others`, and to the last word of a URL. The remaining room is
- * filled from the start of the text. */
-unsigned abridge_print(FILE *to, const char *text, unsigned columns, const char *const others[],
-                       unsigned count);
+ * each of the `count` texts in `texts_to_differ_from`, and to the last word of a URL. The remaining
+ * room is filled from the start of the text. */
+unsigned abridge_print_keeping_differences(FILE *to, const char *text, unsigned columns,
+                                           const char *const texts_to_differ_from[],
+                                           unsigned count);
 
 #endif
