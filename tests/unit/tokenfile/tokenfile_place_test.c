@@ -250,13 +250,14 @@ static void test_unlock(struct play *play) {
     loop_init(&other.loop);
     play_write("f", "token\n", 6);
     check(play_open(play, "f", 0) == DONE && play_open(&other, "f", 0) == FAILED &&
-              (tokenfile_unlock(&play->hold), true) && play_open(&other, "f", 0) == DONE &&
-              strcmp(play->hold.path, "f") == 0 && fcntl(play->hold.fd, F_GETFD) >= 0,
+              (tokenfile_unlock_keep_open(&play->hold), true) &&
+              play_open(&other, "f", 0) == DONE && strcmp(play->hold.path, "f") == 0 &&
+              fcntl(play->hold.fd, F_GETFD) >= 0,
           "who only reads lets others have the file, and keeps it open");
     check(tokenfile_remove(&other.hold, &other.why) == DONE && access("f", F_OK) != 0,
           "and they may remove it");
     tokenfile_close(&play->hold);
-    tokenfile_unlock(&play->hold);
+    tokenfile_unlock_keep_open(&play->hold);
     check(play->hold.fd == -1, "unlocking nothing does nothing");
     close(other.loop.timer);
 }
