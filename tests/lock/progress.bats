@@ -17,6 +17,7 @@ teardown() {
     [ -n "${BATS_TEST_COMPLETED-}" ] || show_terminal
     close_terminal
     end_keepers
+    [ -z "${HOLDER_PIDS-}" ] || kill $HOLDER_PIDS
     end_processes
 }
 
@@ -39,7 +40,8 @@ raw() { grep -qaPz -- "$1" "$TTY/screen"; }
 # hold: $K is taken, for long, by a process of its own.
 hold() { # for another process than this shell, whose own runs would get further advice
     sleep 600 >/dev/null 2>&1 3>&- &
-    HOLDER_PID=$!
+    HOLDER_PID=$! HOLDER_PIDS+=" $!"
+    disown $HOLDER_PID
     take -t 1h --note why --keep-alive=$HOLDER_PID "$K"
 }
 
