@@ -2,7 +2,7 @@
  * that answers as it is told, under a clock of its own.
  *
  * An input is a file of session_corpus: its first line is what the store answers, one letter for
- * each request (see loss_reason()), again from the front when it is over; the others are what the
+ * each request (see fate()), again from the front when it is over; the others are what the
  * program writes to the session. What must hold, whatever the input is:
  *
  *   - there are as many answers as requests, and each has six columns;
@@ -203,6 +203,8 @@ static void take(const char *data, size_t size) {
     table_free(&s->tasks);
     table_free(&s->handles);
     table_free(&s->cancellable_handles);
+    table_free(&s->waits);
+    free(s->details);
     timers_free(&s->timers);
     timers_free(&told.store.due);
     free(s);
