@@ -177,7 +177,8 @@ class Client:
             self.record.calls.append(call)
 
         def released_vlock():
-            command = [os.environ["SOAK_WAITER"], *self.crowd.options, "run", "-w", f"{seconds}s", name, "true"]
+            command = [os.environ["SOAK_WAITER"], *self.crowd.options, "run", "-t", f"{TTL}s", "-w", f"{seconds}s",
+                       name, "true"]
             return subprocess.run(command, env=self.crowd.env, capture_output=True, timeout=HANG).returncode == 0
 
         def redis_py():
