@@ -71,11 +71,11 @@ static bool loses_file(const char *key) {
 static bool is_tiny;
 
 /* Stands in for the system's. A file system of one block has no reserve of unused files. */
-int fstatfs(int fd, struct statfs *room) {
-    int result = statfs(directory, room);
+int fstatfs(int fildes, struct statfs *buf) {
+    int result = statfs(directory, buf);
 
-    (void)fd;
-    room->f_blocks = is_tiny ? 1 : room->f_blocks;
+    (void)fildes;
+    buf->f_blocks = is_tiny ? 1 : buf->f_blocks;
     return result;
 }
 
