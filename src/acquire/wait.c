@@ -134,6 +134,13 @@ enum wake acquisition_next_event(struct acquisition *acq, struct lock_event *out
     return wake;
 }
 
+/* Returns true if the only client in our way is this process itself. Nobody else has the token that
+ * we generated, so the store has an earlier grant or queue entry of ours that we have given up. */
+static bool is_blocked_by_own_request(const struct acquisition *acq) {
+    return !acq->plan.token_given && !acq->lock->adopted && !acq->holder.grace.left_ms &&
+           !acq->holder.declined.why && strcmp(acq->holder.holder, acq->lock->token) == 0;
+}
+
 enum outcome acquisition_await_lock(struct acquisition *acq, struct error *why) {
     struct lock *lock = acq->lock;
     enum outcome outcome = STOPPED;
@@ -166,6 +173,11 @@ enum outcome acquisition_await_lock(struct acquisition *acq, struct error *why) 
             loop_watch_outputs(acq->plan.loop, false);
         }
     }
+    if (outcome == HELD && is_blocked_by_own_request(acq))
+        outcome = error_set(why, FAILED, EXIT_UNREACHABLE,
+                            "the store still has an earlier request of this command, as after a "
+                            "restart from a snapshot: try again when 'vlock status' shows the lock "
+                            "as free");
     return acquisition_classify_failure(acq, outcome);
 }
 

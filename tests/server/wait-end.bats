@@ -3,6 +3,7 @@
 
 load ../lib/helpers
 load ../lib/queues
+load ../lib/holders
 load ../lib/session
 
 setup_file() { export SERVER=valkey STORE=valkey; }
@@ -107,6 +108,30 @@ handed_off() {
 }
 
 @test "a lock that is handed off while a replica is missing is 69, not busy" { in_time handed_off; }
+
+# The snapshot has the run's first lock, which the run has released since to wait for a pause of the second.
+own_grant_returns() {
+    own_server
+    take -t 10m "$K"
+    STARTED=${EPOCHREALTIME/./}
+    asks_for run run -t 10m -w "$1" -E 0 -l "a-$K" -l "$K" -- touch ran
+    until_true 30 eval "wait_for_it $K 1 || is_late $1"
+    cli save
+    gives 0 release --token "$TOKEN" --pause 1h "$K"
+    until_true 30 eval "is_free a-$K || is_late $1"
+    stop_server
+    start_again
+    until_true 30 eval "shows $K .paused || is_late $1"
+    "$VLOCK_BIN" resume "$K" || is_late "$1"
+    all_end_with_69 "$1"
+    [ -n "$LATE" ] || has err.run 'the store still has an earlier request of this command'
+    [ ! -e ran ]
+    stop_server
+}
+
+@test "a wait behind the run's own grant, which a snapshot has brought back, is 69, not busy" {
+    in_time own_grant_returns
+}
 
 stop_unanswered() {
     own_server
