@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""history.py OLD NEW: what the events of `vlock history` cost. OLD is a release build without them, such as 1.2.0.
+"""history.py OLD NEW: the time of a run and of `list --runs`, and the server's memory for a history, in two programs.
 
 Times are medians, and the two programs take turns. Each has a server and a directory (in TMPDIR) of its own. A
 directory keeps only 1,000 free locks, so `list` has that many there. Needs valkey-server.
@@ -53,32 +53,32 @@ def memory(servers):
     return [sum(one.ask("MEMORY", "USAGE", key, "SAMPLES", 0) for key in one.ask("KEYS", "*")) for one in servers]
 
 
-def row(title, both, goal):
+def row(title, both):
     old, new = (f"{one:,} B" if isinstance(one, int) else f"{one:.2f} ms" for one in both)
-    print(f"| {title} | {old} | {new} | {both[1] / both[0]:.2f} | {goal} |", flush=True)
+    print(f"| {title} | {old} | {new} | {both[1] / both[0]:.2f} |", flush=True)
 
 
 def on_servers(servers):
     urls = [f"valkey://127.0.0.1:{server.port}" for server in servers]
     runs(1, urls)
-    row("server: a name that is used once", memory(servers), "1.25")
+    row("server: a name that is used once", memory(servers))
     runs(1, urls, fails=True)
-    row("server: a run", runs(RUNS, urls), "1.05")
-    row("server: a lock with a full history", memory(servers), "8,192 B")
+    row("server: a run", runs(RUNS, urls))
+    row("server: a lock with a full history", memory(servers))
     for server in servers:
         server.ask("EVAL", MULTIPLY, 1, "{job-1}:vlock:fence", LOCKS)
-    row(f"server: `list --runs`, {LOCKS:,} such locks", lists(urls, LOCKS), "1.00")
+    row(f"server: `list --runs`, {LOCKS:,} such locks", lists(urls, LOCKS))
 
 
 def in_directories(urls):
-    row("directory: a run", runs(RUNS, urls), "1.05")
+    row("directory: a run", runs(RUNS, urls))
     firsts = [runs(1, urls, f"job-{number}") for number in range(2, LOCAL_LOCKS + 1)]
-    row("directory: the first run of a name", [statistics.median(its) for its in zip(*firsts)], "")
-    row(f"directory: `list --runs`, {LOCAL_LOCKS:,} locks", lists(urls, LOCAL_LOCKS), "1.00")
+    row("directory: the first run of a name", [statistics.median(its) for its in zip(*firsts)])
+    row(f"directory: `list --runs`, {LOCAL_LOCKS:,} locks", lists(urls, LOCAL_LOCKS))
 
 
 def main():
-    print("| | old | new | new / old | goal, at most |\n| --- |" + " --: |" * 4)
+    print("| | old | new | new / old |\n| --- |" + " --: |" * 3)
     with tempfile.TemporaryDirectory(prefix="vlock-bench.") as folder:
         rigs = [rig.Replicated(folder, replicas=0) for _ in PROGRAMS]
         try:

@@ -1,5 +1,5 @@
 #!/bin/sh
-# measure.sh [VLOCK [ROUNDS]]: prints two tables of docs/performance.md. The first has what it costs to run a
+# measure.sh [VLOCK [ROUNDS]]: prints tables for docs/performance.md. The first has what it costs to run a
 # program that does nothing under a free lock: with flock(1), vlock (default: build/release/vlock), the
 # static/vlock beside it, redis-py's Lock, etcdctl lock and consul lock. Every round runs each of them once,
 # in a new order (rounds.c). The second has the time of a hand-off.
