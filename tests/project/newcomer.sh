@@ -1,7 +1,7 @@
 #!/bin/sh
 # newcomer.sh: does what the README says, to the letter: "Install, run, test" and "Use it" on this machine,
 # and the build by hand of docs/install.md. It installs vlock, so it is for a fresh root: roots.sh runs it
-# there.
+# there. It reports how many packages each of the README's two scripts has installed, and how long it took.
 set -eu
 cd "$(dirname "$0")/../.."
 
@@ -11,9 +11,16 @@ follow() {
     [ -n "$1" ] || { echo "the README has lost its commands"; exit 1; }
     sh -eux -c "$1"
 }
+packages() { dpkg-query -W | wc -l; }
+# measure TITLE COMMANDS: follows them. The report goes to standard error.
+measure() {
+    before=$(packages) begun=$(date +%s)
+    follow "$2"
+    echo "measured: $1: $(($(packages) - before)) packages, $(($(date +%s) - begun)) s" >&2
+}
 
 first=$(commands 'Install, run, test')
-follow "$(echo "$first" | grep -v '^sh tests/run.sh$')" | tee "$HOME/log"
+measure 'the quick start' "$(echo "$first" | grep -v '^sh tests/run.sh$')" | tee "$HOME/log"
 [ "$(tail -n 1 "$HOME/log")" = 'it works' ]
 
 source=$PWD
@@ -29,7 +36,5 @@ vlock help >/dev/null
 [ -e /usr/local/share/man/man1/vlock.1 ]
 
 cd "$source"
+measure 'the tests' "$(echo "$first" | grep '^sh tests/run.sh$')"
 follow "$(commands 'From source' docs/install.md)"
-
-# Here two files stand for all tests: it is the set-up that differs from one machine to the next.
-follow "$(echo "$first" | grep '^sh tests/run.sh$') help.bats interop.bats"

@@ -107,6 +107,7 @@ try() {
     done
     mkdir "$root$home/vlock"
     tar -c --exclude=./build --exclude=./.git . | tar -x --no-same-owner -C "$root$home/vlock"
+    chmod 700 "$root$home" # as in a new account: other users cannot enter the checkout
     [ "$user" = root ] || chroot "$root" chown -R newcomer:newcomer "$home/vlock"
     status=0
     unshare --mount --pid --fork --kill-child sh "$work/enter.sh" "$root" "$user" "$@" \
@@ -121,7 +122,7 @@ try() {
         status=1
     else
         say "ok      $release, $user: $*"
-        grep -e '^-- vlock: ' -e ' passed, ' "$work/$release-$user.log" | sed 's/^/    /' || :
+        grep -e '^-- vlock: ' -e '^measured: ' -e ' passed, ' "$work/$release-$user.log" | sed 's/^/    /' || :
     fi
     return "$status"
 }
