@@ -21,7 +21,7 @@ static struct local *const one = &all[0];
 static struct last_result history;
 static int next_id = 100;
 
-static const struct job once = {.result = {"done", 0, RUN_SUCCEEDED}, .once_ms = DAY_MS};
+static const struct job once = {.result = {"done", 0, RUN_SUCCEEDED, false}, .once_ms = DAY_MS};
 
 static const struct directory *dir_of(const struct local *local) {
     return &((struct local_store *)local->store)->dir;
@@ -108,7 +108,7 @@ static bool is_listed(void) {
 static void test_history_outlasts_file(void) {
     struct last_result before;
 
-    check(run("k", once) && run("k", (struct job){.result = {"done", 3, RUN_FAILED}}) &&
+    check(run("k", once) && run("k", (struct job){.result = {"done", 3, RUN_FAILED, false}}) &&
               is_declined("k", once, DECLINED_DONE) &&
               ask("k", REQ_ACQUIRE, 1, (struct job){0}) == DONE,
           "a job succeeds, fails, is held back, and is acquired for a moment");

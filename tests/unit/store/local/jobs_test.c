@@ -32,14 +32,15 @@ static enum outcome end_with(int number, int status, int64_t once_ms) {
     return send_as(one, number,
                    (struct request){.kind = REQ_RELEASE,
                                     .job = {.result = {"done", status,
-                                                       status ? RUN_FAILED : RUN_SUCCEEDED},
+                                                       status ? RUN_FAILED : RUN_SUCCEEDED, false},
                                             .once_ms = once_ms}});
 }
 
 static bool run(const char *key, const char *token, int64_t once_ms) {
     struct request request = {.token = token,
                               .ttl_ms = DAY_MS,
-                              .job = {.result = {"done", 0, RUN_SUCCEEDED}, .once_ms = once_ms}};
+                              .job = {.result = {"done", 0, RUN_SUCCEEDED, false},
+                                      .once_ms = once_ms}};
 
     if (local_send(one, key, request, 1) != DONE)
         return false;
