@@ -11,7 +11,7 @@
 #include "cli/doctor/info.h"
 #include "lock/lease.h"
 
-#define SLOW_LOAD "a slow load of a snapshot uses the grace up"
+#define SLOW_LOAD "a slow load of a snapshot needs more time"
 #define NO_WAIT   "a new client may take a lock before its holder has reclaimed it"
 
 enum { RECONNECT_MS = 5000 };
@@ -33,8 +33,8 @@ static void report_restart_grace(struct doctor *d, int64_t ttl_ms) {
     duration_format(grace, d->restart_grace_ms);
     duration_format(needed, restart_grace_needed_after_crash_ms(ttl_ms));
     snprintf(left, sizeof left,
-             "without persistence, a crash of the server's host needs restart-grace = %s, "
-             "and " SLOW_LOAD,
+             "only if the server has no persistence: a crash of the server's host needs "
+             "restart-grace = %s, and " SLOW_LOAD,
              needed);
     doctor_add_finding(d, CHECK_RESTART, RESULT_OK,
                        "running jobs keep their locks: new clients wait %s for them", grace);
