@@ -48,7 +48,7 @@ setup_file() { start_store valkey; }
     chmod 600 pw
     cp "$TESTS/lib/helpers.bash" ca
     VLOCK_TOKEN_FILE=f gives 0 -u "$STORE_URL" --prefix p: --cacert ca run "$K" -- env
-    hides VLOCK_TOKEN_FILE
+    not grep ^VLOCK_TOKEN_FILE= <<<"$output"
     grep -qx "VLOCK_URL=$STORE_URL" <<<"$output"
     grep -qx 'VLOCK_PREFIX=p:' <<<"$output"
     grep -qx "VLOCK_CACERT=$PWD/ca" <<<"$output"
