@@ -86,13 +86,15 @@ builds() {
 @test "with glibc 2.31 and the headers of Debian 11, it supervises a command and keeps a lock alive" {
     [ -e "$TESTS/../build/hiredis/hiredis.h" ] || skip 'there is no source of hiredis here'
     grep -qx ID=debian /etc/os-release || skip 'the libraries are fetched on Debian only'
+    root=$(mktemp -d) # not below the test's own directory: a test runs the program as another user
     # shellcheck disable=SC2016 # of the shell inside
     sh -euc '. "$0"; private_apt deb bullseye main; unpack_packages libc6 libc6-dev linux-libc-dev libssl-dev libssl1.1
-        cp -a "$scratch/unpacked" root' "$TESTS/../packaging/lib.sh" || skip 'not fetched: the libraries of Debian 11'
-    find root -lname '/*' | while read -r link; do ln -sfn "$PWD/root$(readlink "$link")" "$link"; done
-    libraries=$PWD/root/lib/$(gcc -dumpmachine)
-    more=$PWD/root/usr/lib/$(gcc -dumpmachine)
-    builds -DCMAKE_SYSROOT="$PWD/root" \
+        cp -aT "$scratch/unpacked" "$1"' "$TESTS/../packaging/lib.sh" "$root" || skip 'not fetched: the libraries of Debian 11'
+    chmod 755 "$root"
+    find "$root" -lname '/*' | while read -r link; do ln -sfn "$root$(readlink "$link")" "$link"; done
+    libraries=$root/lib/$(gcc -dumpmachine)
+    more=$root/usr/lib/$(gcc -dumpmachine)
+    builds -DCMAKE_SYSROOT="$root" \
         "-DCMAKE_EXE_LINKER_FLAGS=-B$more -L$more -Wl,-rpath,$libraries:$more,--dynamic-linker,$libraries/ld-2.31.so"
     build/vlock version -v | grep -x 'libc  *glibc 2.31'
     VLOCK_BIN=$PWD/build/vlock again "$TESTS/run/supervise-tree.bats"
@@ -102,6 +104,7 @@ builds() {
     [ "$status" -eq 0 ]
     gives 0 release --token-file token job
     await_keepers
+    rm -r "$root"
 }
 
 @test "with VLOCK_SHARED_HIREDIS and no shared hiredis, CMake fails instead of taking a copy" {
