@@ -47,7 +47,8 @@ logged() { diff log <(printf '%s\n' "$@"); }
 # has_taken_signal PID: no signal waits for it any more, and it sleeps again or has ended.
 has_taken_signal() {
     local pending
-    is_over "$1" || { status_field "$1" ShdPnd pending && ((16#$pending == 0)) && state_is "$1" S; }
+    status_field "$1" ShdPnd pending || pending=0 # gVisor has no such line
+    is_over "$1" || { ((16#$pending == 0)) && state_is "$1" S; }
 }
 
 # second_copy NAME COMMAND...: starts COMMAND, as $SECOND, and waits until it waits for the lock NAME.
