@@ -29,7 +29,11 @@ waits() { until_true 30 shows "$K" ".waiting == $1" || is_so "$K" false; }
     rm hold.A
     goes 3 A
     has err.A "after a failure, until"
-    has err.A "(exit 3 of build 7): repair or roll back with 'vlock run --during-pause $K -- CMD'"
+    if on_quorum; then # it has no --during-pause
+        has err.A "(exit 3 of build 7): to end the pause, run 'vlock resume $K'"
+    else
+        has err.A "(exit 3 of build 7): repair or roll back with 'vlock run --during-pause $K -- CMD'"
+    fi
     paused_after 'done' 3
     waits 1
     served_are A
