@@ -475,7 +475,7 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
 @test "--preempt does not stop the pause that a run with that option has left by release --pause" {
     [[ $STORE != quorum* ]] || skip 'a quorum has no --preempt'
     observe "$VLOCK_BIN" run --preempt "$K" -- "$VLOCK_BIN" release --pause 1h "$K"
-    gives 75 run --preempt -w 50ms "$K" -- true
+    gives_in_time 75 run --preempt -w 50ms "$K" -- true
     is_so "$K" .paused
 }
 
