@@ -11,11 +11,11 @@ setup_file() { start_store "$(store_of_this_file)"; }
 
 status_is() { "$VLOCK_BIN" status --json "${2:-$K}" | jq -e "$1" >/dev/null; }
 
-# answered STATUS KEYS: vlock forget on a terminal. What that shows is in `screen`.
+# answered STATUS KEYS: vlock forget on a terminal that is too wide to wrap a line. What that shows is in `screen`.
 answered() {
     rm -f keys screen
     mkfifo keys
-    SHELL=/bin/sh setpriv --pdeathsig KILL script -qefc "exec '$VLOCK_BIN' forget -q $K" /dev/null \
+    SHELL=/bin/sh setpriv --pdeathsig KILL script -qefc "stty cols 200; exec '$VLOCK_BIN' forget -q $K" /dev/null \
         <keys >screen 2>&1 3>&- &
     exec 7>keys
     until_true 20 has screen 'forget it? [y/N]'
