@@ -32,6 +32,7 @@ for _, key in ipairs(redis.call('KEYS', '*')) do
 end
 return found"""
 SHOWN = 5  # findings of each kind
+AROUND, BEFORE = 40, 5  # for each of them: at most so many other events, from so many seconds before it
 # All that is promised while an older program takes part.
 BESIDE_OLDER = ("overlaps", "fences out of order")
 BLIND = 77  # the exit status
@@ -93,6 +94,20 @@ def note_leftovers(crowd, topology):
     remains(find, record.stalls)
 
 
+def surroundings(record, entries):
+    """The other turns and calls on the locks of a finding, and the faults, during it and shortly before."""
+    def names_of(it):
+        return {*it.names, getattr(it, "name", "")} - {""}
+    timed = [it for it in entries if not isinstance(it, str)]
+    if not timed:
+        return []
+    names = set().union(*map(names_of, timed))
+    began, ended = min(it.began for it in timed) - BEFORE, max(it.ended for it in timed)
+    others = [it for it in record.turns + record.calls if names & names_of(it) and it not in timed]
+    near = (it for it in others + record.faults if began <= it.ended and it.began <= ended)
+    return sorted(near, key=lambda it: it.began)[-AROUND:]
+
+
 def report_crowd(title, record):
     """Prints the findings and the counts. Returns the number of findings that count, and the verdict."""
     verdict, total = soak_judge.verdict(record), 0
@@ -100,6 +115,7 @@ def report_crowd(title, record):
         total += len(findings) * (rule in BESIDE_OLDER or not record.mixed)
         for entries in findings[:SHOWN]:
             print(f"{title}: {rule}:", *(it if isinstance(it, str) else describe(it) for it in entries), sep="\n    ")
+            print("  around it:", *map(describe, surroundings(record, entries)), sep="\n    ")
     granted = collections.Counter(turn.kind for turn in record.turns if turn.granted is not None)
     print(f"{title}: granted: {listed(granted)}; calls: {listed(call.verb for call in record.calls)}")
     explained = (f"{rule}: {listed(why)}" for rule, why in verdict.explained.items() if why)
