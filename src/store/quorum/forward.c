@@ -29,10 +29,10 @@ static bool has_requested_grant(const struct ballot *b, const struct peer *peer)
             peer->reply.fence == b->request.fence);
 }
 
-/* Returns true if the request is to be forwarded to this member. A listing continues only with the
- * members that have replied to all its earlier batches. Other requests go to the members that have
- * not replied yet. If some member has the requested grant (`fenced`), they also go to all members
- * with its token. */
+/* Returns true if the request is to be forwarded to this member. A listing continues with the
+ * members that have replied to its last batch. The others count as failed, so they are retried
+ * while no majority has replied. Other requests go to the members that have not replied yet. If
+ * some member has the requested grant (`fenced`), they also go to all members with its token. */
 static bool should_forward_to(const struct ballot *b, const struct peer *peer, bool fenced) {
     if (b->request.kind == REQ_LIST)
         return !b->request.listing->next || peer->state == PEER_REPLIED;
@@ -61,7 +61,8 @@ bool forward_begin(struct ballot *b, int64_t now_ms) {
         if (queue ? peer == queue : should_forward_to(b, peer, fenced)) {
             ballot_send_to(b, i, PEER_DO_FORWARD, now_ms);
         } else if (queue || b->request.kind == REQ_LIST) {
-            peer->state = PEER_IDLE;
+            peer->failed = !queue;
+            peer->state = queue ? PEER_IDLE : PEER_UNREACHABLE;
             peer->action = PEER_DO_DROP;
         }
     }
