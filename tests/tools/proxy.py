@@ -150,7 +150,7 @@ class Connection:
             wait.register(self.server, selectors.EVENT_READ, self.from_server)
             self.up, self.down = b"", b""
             while True:
-                for key, _ in wait.select():
+                for key, _ in wait.select(None if self.held is None else 0.02):
                     data = self.receive(key.fileobj)
                     if not data and key.data == self.from_client and self.held is not None:
                         return self.go_late()
