@@ -31,7 +31,7 @@ static bool has_requested_grant(const struct ballot *b, const struct peer *peer)
 
 /* Returns true if the request is to be forwarded to this member. A listing continues with the
  * members that have replied to its last batch. The others count as failed, so they are retried
- * while no majority has replied. Other requests go to the members that have not replied yet. If
+ * if a majority needs them. Other requests go to the members that have not replied yet. If
  * some member has the requested grant (`fenced`), they also go to all members with its token. */
 static bool should_forward_to(const struct ballot *b, const struct peer *peer, bool fenced) {
     if (b->request.kind == REQ_LIST)
