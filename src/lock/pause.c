@@ -44,6 +44,10 @@ bool pause_is_unfinished(const char *token) {
     return pause_read(token, &pause) == PAUSE_FAILURE && text_begins(pause.reason, UNFINISHED);
 }
 
+bool pause_is_left_by_grant(const struct answer *answer, uint64_t fence) {
+    return pause_is_unfinished(answer->holder) && (!fence || fence >= answer->fence);
+}
+
 enum pause_cause pause_read(const char *token, struct pause *out) {
     struct token_holder holder;
     const char *user = holder.note + strlen(PAUSED_BY), *end;

@@ -14,6 +14,7 @@
 
 #include "lock/token.h"
 #include "store/pause_mark.h"
+#include "store/store.h"
 
 enum pause_cause {
     PAUSE_NONE = 0,
@@ -47,6 +48,11 @@ enum outcome pause_make_token_for_unfinished_job(char token[TOKEN_MAX_BYTES + 1]
 
 /* Returns true if pause_make_token_for_unfinished_job() made the token. */
 bool pause_is_unfinished(const char *token);
+
+/* Returns true if `answer` shows such a pause, and no grant has come after the one with `fence`, so
+ * that the pause is the one which that grant has left. A `fence` of 0 means that it is not known.
+ */
+bool pause_is_left_by_grant(const struct answer *answer, uint64_t fence);
 
 /* Returns the cause of the pause with this token, or PAUSE_NONE if it is no pause. Fills in *out,
  * which may be NULL. */
