@@ -207,6 +207,17 @@ class Judging(unittest.TestCase):
         self.finds(None, lost(1, 3, options=("--preempt",)), later)
         self.finds("false losses", lost(1, 3, options=("--latest",)), later)
 
+    def test_a_waiter_of_an_older_vlock_explains_a_refusal_only_if_it_was_seen_holding(self):
+        waiter, look = refused(1, 8, wait=7, note="w"), call("status", 3, holders=(9,), waiters=("w",))
+
+        def older(ended):
+            return Call("foreign", "a", 1, ended, 75, said="released_vlock")
+        self.finds(None, waiter, older(8), look)
+        self.finds("false refusals", waiter, older(8))
+        self.finds("false refusals", waiter, look)
+        self.finds("false refusals", waiter, older(4), look)
+        self.finds("false refusals", waiter, older(8), call("status", 3, holders=(9,)))
+
     def test_refusals(self):
         late = refused(3, 3.1)
         self.finds("false refusals", late)

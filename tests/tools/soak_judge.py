@@ -484,13 +484,22 @@ class Judge:
             return (other.serial or 0) > turn.serial and not self.must_forget(name, other, turn)
         return RANKED & set(other.options) and self.may_last_until(other, name) >= turn.began
 
+    def older_holders(self, turn, name):
+        """The waiters of 1.3.0 that `status` has shown as the holder, while this turn was in the queue.
+        The record lacks their fences, so such a holder is one with a fence that no turn has."""
+        known = {it.fences.get(name) for it in self.turns[name]}
+        looks = [it for it in self.calls[name] if turn.note in it.waiters and set(it.holders) - known]
+        return [it for it in self.calls[name] if it.verb == "foreign" and it.said == "released_vlock" and
+                any(it.began < look.began and look.ended < it.ended for look in looks)]
+
     def was_in_use(self, turn, others):
         """A waiter must also get a lock that has become free for good, long before the wait ends."""
         away = {it.effect for it in self.faults(AWAY, turn.names, turn.began, turn.ended)}
         ends = ((self.may_last_until(it, name), it.ttl) for it, name in others if not self.stands_aside(it, turn, name))
         pauses = ((self.may_block_until(name, it), turn.ttl) for name in turn.names for it in self.pausers(name)
                   if it.began < turn.ended and DURING not in turn.options)
-        for until, ttl in itertools.chain(ends, pauses):
+        older = ((it.ended, turn.ttl) for name in turn.names for it in self.older_holders(turn, name))
+        for until, ttl in itertools.chain(ends, pauses, older):
             # A waiter cannot know if a server that has restarted has lost the holder, and waits for its lease.
             in_grace = OUTAGE in away and IN_GRACE in turn.said
             rest = max(turn.ttl, ttl) if in_grace else turn.ttl if away else CLAIM / 2
