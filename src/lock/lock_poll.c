@@ -28,12 +28,11 @@ enum wake lock_poll_next(struct store *store, struct loop *loop, int64_t deadlin
     return WAKE_READY;
 }
 
-enum outcome lock_request_sync(struct store_lock *lock, struct loop *loop,
-                               const struct request *request, int64_t deadline_ms,
-                               struct answer *out, struct error *why) {
+enum outcome lock_await_answer_sync(struct store_lock *lock, struct loop *loop, int64_t linger_ms,
+                                    struct answer *out, struct error *why) {
     struct store_event event = {0};
+    int64_t stop_ms = CLOCK_NEVER;
 
-    store_begin(lock, request, deadline_ms);
     for (;;) {
         while (store_next(lock->store, &event)) {
             if (event.lock != lock || event.news != STORE_ANSWERED)
@@ -44,11 +43,20 @@ enum outcome lock_request_sync(struct store_lock *lock, struct loop *loop,
                 *why = event.why;
             return event.outcome;
         }
-        if (lock_poll_sleep(lock->store, loop, CLOCK_NEVER) == WAKE_STOP) {
+        if (lock_poll_sleep(lock->store, loop, stop_ms) == WAKE_STOP)
+            stop_ms = clock_earlier(stop_ms, clock_now_ms() + linger_ms);
+        if (clock_now_ms() >= stop_ms) {
             store_cancel(lock);
             return error_set(why, STOPPED, EXIT_UNREACHABLE, "stopped while waiting for an answer");
         }
     }
+}
+
+enum outcome lock_request_sync(struct store_lock *lock, struct loop *loop,
+                               const struct request *request, int64_t deadline_ms,
+                               struct answer *out, struct error *why) {
+    store_begin(lock, request, deadline_ms);
+    return lock_await_answer_sync(lock, loop, 0, out, why);
 }
 
 enum wake lock_listen_sync(struct store_lock *lock, struct loop *loop,

@@ -29,7 +29,7 @@ enum wake lock_poll_next(struct store *store, struct loop *loop, int64_t deadlin
  * handles the events of the store itself. */
 enum wake lock_poll_sleep(struct store *store, struct loop *loop, int64_t deadline_ms);
 
-/* The next three functions drop the events of other locks, so use them only in a process that holds
+/* The next four functions drop the events of other locks, so use them only in a process that holds
  * no other lock. */
 
 /* Sends `request` for `lock`, which is not held, and waits for the answer. Returns the outcome of
@@ -38,6 +38,11 @@ enum wake lock_poll_sleep(struct store *store, struct loop *loop, int64_t deadli
 enum outcome lock_request_sync(struct store_lock *lock, struct loop *loop,
                                const struct request *request, int64_t deadline_ms,
                                struct answer *out, struct error *why);
+
+/* Like lock_request_sync(), for a request that the caller has begun. If the loop must stop, the
+ * answer still gets `linger_ms` to arrive. */
+enum outcome lock_await_answer_sync(struct store_lock *lock, struct loop *loop, int64_t linger_ms,
+                                    struct answer *out, struct error *why);
 
 /* Sleeps until the store signals that `request` is worth sending again (store_listen()), and
  * returns WAKE_READY. Also returns at `deadline_ms`, or if the loop must stop. */

@@ -35,3 +35,62 @@ setup_file() { start_store "$(server_of_this_file)"; }
     VLOCK_TOKEN=$TOKEN gives 0 run --owned "$K" -- true
     says "cannot tell the lock's TTL" ' -t'
 }
+
+PERSISTENCE=(--appendonly yes --appendfsync always)
+
+# acquire_and_stop_server: the file `token` holds $K with --pause-unless-done, on a server that is now down.
+acquire_and_stop_server() {
+    own_server "${PERSISTENCE[@]}"
+    gives 0 acquire --pause-unless-done 1d -t 1h --token-file token "$K"
+    stop_server
+}
+
+@test "release -w outlasts an outage in silence, but VLOCK_WAIT and a configured wait do not make it wait" {
+    acquire_and_stop_server
+    cp token copy
+    background "$VLOCK_BIN" release -w 1h --connect-timeout 1s --token-file token "$K"
+    releaser=$!
+    until_true 30 sits_waiting "$releaser"
+    install -m 600 /dev/stdin conf <<<'wait = 1h'
+    gives 69 release --config conf --token-file copy "$K"
+    VLOCK_WAIT=1h gives 69 release --token-file copy "$K"
+    gives 69 release -w 2s --token-file copy "$K"
+    says 'may be paused'
+    start_again "${PERSISTENCE[@]}"
+    ends 0 "$releaser"
+    [ ! -s err ]
+    [ ! -e token ]
+    is_free "$K"
+}
+
+@test "a signal ends the retries of release -w, which keeps the token file and names the risk" {
+    acquire_and_stop_server
+    for option in --if-held --pause=1h; do
+        background "$VLOCK_BIN" release -w none $option --token-file token "$K"
+        until_true 30 sits_waiting $!
+        kill -TERM $!
+        ends 143 $!
+        has err 'be paused'
+        [ -s token ]
+    done
+}
+
+@test "the recipe for a deploy of several steps ends on Ctrl-C without a release, even if its step exits with 0" {
+    load ../lib/recipes
+    mkdir bin
+    ln -s "$VLOCK_BIN" bin/vlock
+    # shellcheck disable=SC2016 # of the shell inside
+    install /dev/stdin bin/make <<<$'#!/bin/sh\ntrap "exit 0" INT; echo "$1" >>made; while :; do sleep 0.05; done'
+    recipe 'A deploy of several steps' >script
+    for shell in sh bash; do
+        rm -f made
+        VLOCK_TTL=1h TMPDIR=$PWD PATH=$PWD/bin:$PATH background setsid $shell script
+        until_true 30 test -s made
+        kill -INT -- -$!
+        ends 130 $!
+        await_keepers
+        [ "$(<made)" = migrate ]
+        is_held deploy
+        gives 0 break --yes deploy
+    done
+}
