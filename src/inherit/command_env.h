@@ -17,6 +17,8 @@ struct command_env {
     const struct inherited *run;  /* the enclosing run that owns these locks, or NULL */
     const char *lent_slots;       /* if not empty, the value for VLOCK_SLOT */
     bool is_unheld;               /* --overlap: the lock was released before the command started */
+    unsigned traits;              /* without `run`: this run's bits of enum run_trait */
+    bool may_release_early;       /* with `run`: see struct step */
 };
 
 /* Sets these variables in this process, for the command to inherit. Returns FAILED/71 on
