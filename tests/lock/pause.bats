@@ -541,6 +541,26 @@ pause_behind_job() {
     is_so "$K-replaced" '.pause.note == "other" and .ttl_ms <= 600000'
 }
 
+@test "if two locks keep losing their pauses, pause waits for each twice, and then exits with 75" {
+    enter A0 "$K-A"
+    enter B0 "$K-B"
+    background "$VLOCK_BIN" pause --for 1h "$K"-{A,B}
+    PAUSER=$!
+    until_true 30 shows "$K-A" '.waiting == 1'
+    leave A0
+    for turn in A1:B0 B1:A1 A2:B1; do # the job that gets in, and the one that pause waits for meanwhile
+        until_true 30 shows "$K-${turn:3:1}" '.waiting == 1'
+        ages "$K-${turn:0:1}"
+        gives 0 resume "$K-${turn:0:1}"
+        enter "${turn%:*}" "$K-${turn:0:1}"
+        leave "${turn#*:}"
+    done
+    ends 75 "$PAUSER"
+    grep "$K-A: not paused: .*longer --for" err
+    is_so "$K-B" .paused
+    leave A2
+}
+
 @test "a pause that gives up on one lock still renews the others" {
     enter S "$K-slow"
     began=$(date +%s)
