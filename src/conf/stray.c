@@ -99,3 +99,45 @@ const char *stray_describe_any(const char *value) {
     }
     return has_comment(value) ? STRAY_COMMENT : stray_describe_invisible(value);
 }
+
+/* ---- a token in the wrong place ---- */
+
+static bool contains_vlock_token(const char *text) {
+    const char *token = strstr(text, "vl1:");
+
+    return token && strspn(token + strlen("vl1:"), "0123456789abcdef") == 32;
+}
+
+static bool is_token_file_content(const char *text) {
+    return strstr(text, "version=") && strstr(text, "token=");
+}
+
+const char *stray_describe_formatted_token(const char *text) {
+    if (strstr(text, "VLOCK_TOKEN="))
+        return "holds the variables that acquire --format has printed: load them into the "
+               "environment, as eval does for --format shell";
+    return strstr(text, "\"token\":") ? "holds the JSON that acquire --format has printed: put "
+                                        "only its field 'token' into VLOCK_TOKEN"
+                                      : NULL;
+}
+
+const char *stray_describe_token(const char *value) {
+    const char *stray = stray_describe_formatted_token(value);
+
+    if (is_token_file_content(value))
+        return "holds the content of a token file: name that file with --token-file or "
+               "VLOCK_TOKEN_FILE instead";
+    if (stray || (stray = stray_describe_any(value)))
+        return stray;
+    return contains_vlock_token(value) && !text_begins(value, "vl1:")
+               ? "has other text before the token: remove all that comes before 'vl1:'"
+               : NULL;
+}
+
+const char *stray_describe_token_as_path(const char *path) {
+    if (stray_describe_formatted_token(path))
+        return stray_describe_formatted_token(path);
+    if (is_token_file_content(path))
+        return "holds the content of a token file: give the file's path instead";
+    return contains_vlock_token(path) ? "holds a token, not a path: use VLOCK_TOKEN for it" : NULL;
+}

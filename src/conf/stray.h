@@ -21,4 +21,15 @@ const char *stray_describe_any(const char *value);
  * invisible non-ASCII characters, decomposed letters, and invalid UTF-8. */
 const char *stray_describe_invisible(const char *value);
 
+/* Like stray_describe_any(), for a value that should be a token. Also recognises a token file's
+ * content, and the output of `acquire --format`. */
+const char *stray_describe_token(const char *value);
+
+/* For a value that should be the path of a token file: returns a description if it has a token of
+ * vlock in it instead, or NULL. A message must not quote such a value. */
+const char *stray_describe_token_as_path(const char *path);
+
+/* Returns a description if `text` is the output of `acquire --format`, or NULL. */
+const char *stray_describe_formatted_token(const char *text);
+
 #endif

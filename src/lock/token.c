@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/text.h"
+#include "conf/stray.h"
 
 #define VERSION    TOKEN_FORM ":"
 #define HEX_DIGITS "0123456789abcdef"
@@ -106,6 +107,9 @@ enum outcome token_check(const char *token, struct error *why) {
         return error_set(why, FAILED, EXIT_USAGE, "bad --token: " TOKEN_IS_MARKER);
     if (*token && strlen(token) <= TOKEN_MAX_BYTES && !text_has_control(token))
         return DONE;
+    if (stray_describe_token(token))
+        return error_set(why, FAILED, EXIT_USAGE, "bad --token: it %s",
+                         stray_describe_token(token));
     return error_set(why, FAILED, EXIT_USAGE, "bad --token: 1 to %d bytes, no control characters",
                      TOKEN_MAX_BYTES);
 }

@@ -3,6 +3,7 @@
 
 #include "cli/command.h"
 #include "cli/context/context.h"
+#include "conf/stray.h"
 
 /* Returns DONE if our token holds the lock, and LOST if it does not or there is no token. */
 static enum outcome query_ownership(struct context *ctx, struct error *why) {
@@ -23,7 +24,7 @@ static enum outcome query_ownership(struct context *ctx, struct error *why) {
 static bool is_error_from_inherited_token_file(const struct context *ctx, const struct error *why) {
     const char *path = inherited_all()->path;
 
-    if (!path || ctx->options->value[OPT_TOKEN_FILE])
+    if (!path || stray_describe_any(path) || ctx->options->value[OPT_TOKEN_FILE])
         return false;
     return why->status == EXIT_NO_TOKEN
                ? *path == '/'
