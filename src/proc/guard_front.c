@@ -90,6 +90,7 @@ static bool reap_and_check_supervisor_exit(const struct front *front) {
 }
 
 static void record_received_signal(const struct front *front, int signo) {
+    front->shared->unrelayed |= 1U << signo;
     front->shared->got |= 1U << signo;
     if (guard_is_termination_signal(signo))
         front->shared->state.asked_to_end |= 1 << signo;
@@ -116,6 +117,7 @@ static void forward_signal_to_supervisor(const struct front *front,
     bool alone = info->ssi_signo == SIGHUP && getsid(0) == getpid();
 
     record_received_signal(front, (int)info->ssi_signo);
+    front->shared->reading.ssi_signo = 0;
     if (guard_is_termination_signal((int)info->ssi_signo))
         front->shared->state.interrupted = front->shared->state.hook_pid != 0;
     guard_enqueue_signal(&front->shared->front_signals,
@@ -252,8 +254,10 @@ static void run_main_process_loop(struct front *front) {
         if (fds[1].revents)
             suspend_main_process(front);
         record_pending_signals(front);
-        if (!fds[0].revents || read(front->signals, &info, sizeof info) != sizeof info)
+        if (!fds[0].revents ||
+            read(front->signals, &front->shared->reading, sizeof info) != sizeof info)
             continue;
+        info = front->shared->reading;
         if (info.ssi_signo == GUARD_WAKE)
             serve_supervisor_requests(front);
         else if (info.ssi_signo == SIGCONT)

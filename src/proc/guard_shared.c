@@ -89,11 +89,15 @@ static bool parse_pending_signals_mask(void *arg, const char *line) {
     return !found;
 }
 
-bool guard_is_signal_pending(pid_t pid, unsigned signo) {
+uint64_t guard_pending_signals(pid_t pid) {
     unsigned long long pending = 0;
     char path[48];
 
     snprintf(path, sizeof path, "/proc/%ld/status", (long)pid);
     file_read_lines(AT_FDCWD, path, parse_pending_signals_mask, &pending);
-    return pending >> (signo - 1) & 1;
+    return pending;
+}
+
+bool guard_is_signal_pending(pid_t pid, unsigned signo) {
+    return guard_pending_signals(pid) >> (signo - 1) & 1;
 }

@@ -263,6 +263,7 @@ int guard_next_signal(struct guard *guard, pid_t command, enum guard_destination
             *destination = GUARD_NOWHERE;
             record_suppressed_signal(guard, &record);
         }
+        guard->shared->unrelayed &= ~(1U << record.signo);
         return record.signo;
     }
     guard->late_signals |= guard_take_overflowed_signals(front_signals);
@@ -270,6 +271,7 @@ int guard_next_signal(struct guard *guard, pid_t command, enum guard_destination
         uint64_t bit = (uint64_t)1 << signo;
         if (guard->late_signals & bit) {
             guard->late_signals &= ~bit;
+            guard->shared->unrelayed &= ~(unsigned)bit;
             return signo;
         }
     }
