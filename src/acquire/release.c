@@ -49,11 +49,11 @@ enum outcome acquisition_release(struct acquisition *acq, enum outcome outcome,
             set_slot_failed_like_previous(set, member))
             continue;
         error_set(&acq->result.release_error, outcome, before.status,
-                  "%s; and %s could not be released: %s", before.text,
+                  "%s; and %s could not be released%s: %s", before.text,
                   set->kind == SET_SLOTS ? "a slot"
                   : set->count > 1       ? member->lock.name
                                          : "the lock",
-                  other.text);
+                  acq->plan.job.unless ? ", so it may become paused" : "", other.text);
     }
     return outcome;
 }

@@ -47,8 +47,9 @@ void cleanup_warn_not_withdrawn(const struct messages *of_run, const struct lock
         "the request for the lock could not be withdrawn: %s: if it was acquired after all, %s",
         why->text,
         lock->ttl_ms == TTL_NONE ? "it may never expire: see 'vlock status', and 'vlock break'"
-        : lock->job && lock->job->unless ? "it becomes a pause when it expires: see 'vlock status'"
-                                         : "it expires by itself");
+        : lock->job && lock->job->unless
+            ? "it may become paused (--pause-unless-done): see 'vlock status'"
+            : "it expires by itself");
 }
 
 enum outcome cleanup_withdraw_acquire(const struct lock *lock, const char *id, struct loop *loop,

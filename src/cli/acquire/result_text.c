@@ -114,8 +114,10 @@ static enum outcome append_may_be_held_warning(const struct acquisition *acq, en
     return error_set(why, outcome, before.status, "%s%s: if it was acquired after all, it %s%s",
                      before.text,
                      outcome == HELD ? "; the last request for the lock has no answer yet" : "",
-                     *ttl ? "expires in "
-                          : "may never expire: see 'vlock status', and 'vlock break'",
+                     acq->plan.job.unless
+                         ? "may become paused (--pause-unless-done): see 'vlock status' in "
+                     : *ttl ? "expires in "
+                            : "may never expire: see 'vlock status', and 'vlock break'",
                      ttl);
 }
 
