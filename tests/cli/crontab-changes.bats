@@ -362,3 +362,46 @@ each_form() {
         [ "$output$stderr" = "$edited" ]
     done
 }
+
+@test "two jobs that lock the same file get a warning, and are converted as usual" {
+    WITH=-q first='@daily flock /run/a.lock flock ~/b.lock run-one full'
+    converts 0 "$first"
+    converted=$output
+    for command in {'/usr/bin/flock -xn','nice flock -w 1.5 -E 0','flock --timeout=5 --','lckdo -w','setlock -n'}' /run/a.lock b' \
+        "sh -c 'flock \"/run/a.lock\" -c b'" 'lockrun --lockfile=/run/a.lock -- b' 'cd /run/ && flock ./a.lock b' \
+        '(flock -n 9 || exit; b) 9>> /run/a.lock' 'flock '{'"$HOME"/',}'b.lock b' 'run-one full'; do
+        converts 0 "@hourly $command"
+        [ -z "$stderr" ]
+        alone=$output
+        converts 0 "$first" "@hourly $command"
+        prints "$converted"$'\n'"$alone"
+        says 'line 2: it shares the file of flock' 'with line 1,' ' -l'
+        converts 0 "$output"
+        says 'line 2: it shares the file of flock'
+    done
+    grep -Fx "## $(cut -d "'" -f 2 <<<"$stderr")" "$TESTS/../docs/cron.md"
+    WITH='-q --system' converts 0 '@daily ann flock /a b # vlock: each host' '@daily bob flock /a c'
+    says 'line 2: it shares the file of flock'
+}
+
+@test "jobs get no warning about flock if their files differ, or if none of them is converted" {
+    WITH=-q converts 0 '@daily flock -w 5 '{/a,/b,'"$HOME"/'{a,b}}'/lock job' '@daily cd /'{c,d}' && flock lock job' \
+        '@daily (flock 9; job) 9>/'{e,f} '@daily ls /a/lock # flock /a/lock' '#@daily flock /a/lock job' \
+        '@daily flock /g '{a,b}' # vlock: each host' '@daily flock'{,' -n',' 9'} '@daily run-one php '{a,b}
+    [ -z "$stderr" ]
+    converts 0 '@daily flock /a '{b,c}
+    WITH='-q --undo' converts 0 "$output"
+    [ -z "$stderr" ]
+}
+
+@test "with the advised -l, jobs that shared a flock file hold a common lock, and the warning ends" {
+    unset VLOCK_RESTART_GRACE
+    store=local:$PWD/locks
+    echo "'$VLOCK_BIN' -u '$store' locked disk && echo \$1" >job
+    gives 0 crontab -u "$store" < <(printf '%s\n' '@daily flock file sh job '{a,b})
+    edited=$(sed '1s/ -n -E 0 / -q -l disk /; 2s/ -n -E 0 / -q -w 1s -E 0 -l disk /' <<<"$output")
+    gives 0 crontab -q -u "$store" <<<"$edited"
+    [ "$output$stderr" = "$edited" ]
+    observe env LOGNAME=ann sh -c "${edited//@daily \//\/}"
+    [ "$output$stderr" = $'a\nb' ]
+}

@@ -3,8 +3,9 @@
 #define VLOCK_CLI_CRONTAB_COMMAND_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
-enum { CRONTAB_OUTLINE_BYTES = 160, CRONTAB_TASK_BYTES = 32 };
+enum { CRONTAB_OUTLINE_BYTES = 160, CRONTAB_TASK_BYTES = 32, CRONTAB_LOCK_FILES_MAX = 3 };
 
 /* Returns true for a program that starts one of its arguments, as nice does. */
 bool crontab_is_wrapper_program(const char *name);
@@ -22,6 +23,9 @@ bool crontab_is_framework_scheduler(const char *command);
 /* Returns true if `command` looks like maintenance that every host needs, such as logrotate. Then
  * writes a name for that maintenance to `task`. */
 bool crontab_find_per_host_maintenance(const char *command, char task[CRONTAB_TASK_BYTES]);
+
+/* Writes a hash for each file that `line` locks with flock(1) or a similar wrapper. */
+void crontab_find_lock_files(const char *line, uint64_t files[CRONTAB_LOCK_FILES_MAX]);
 
 /* Writes a summary of `command` that is enough to recognise it: programs, scripts, paths and plain
  * words. Reports end up in logs, so "..." replaces the parts that often hold a password: options

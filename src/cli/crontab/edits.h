@@ -9,6 +9,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cli/crontab/command.h"
+
 struct crontab_edits {
     /* Hashes, to compare two lines. */
     uint64_t lock;       /* NAME, and the options that select its store and prefix */
@@ -18,6 +20,8 @@ struct crontab_edits {
     /* True if a part of the line outside the vlock call runs a program or truncates a file. That
      * happens even on a host that skips the job. */
     bool runs_outside;
+    bool has_only_own_lock;                          /* the line is converted, and has no -l */
+    uint64_t lock_files[CRONTAB_LOCK_FILES_MAX + 1]; /* of crontab_find_lock_files(), then 0 */
 };
 
 /* Fills *edits from `raw_line`. Returns false if the line does not have the format above. With
