@@ -27,7 +27,7 @@ jobs:
           persist-credentials: false
       - run: sh packaging/publish.sh check "$GITHUB_REF_NAME"
       - run: sh packaging/release.sh
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: dist
           path: |
@@ -47,7 +47,7 @@ jobs:
       attestations: write
     steps:
       - uses: actions/checkout@v5 # keeps the token, for the push of vX
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           name: dist
           path: build/dist

@@ -32,7 +32,7 @@ jobs:
         env:
           VLOCK_TEST_SEED: ${{ inputs.seed }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: findings
           path: |
