@@ -158,6 +158,7 @@ fi
 : "${GITHUB_SERVER_URL:?}" "${GITHUB_REPOSITORY:?}" "${GH_TOKEN:?}"
 home=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY
 export GH_HOST="${GITHUB_SERVER_URL#*://}"
+export GH_ENTERPRISE_TOKEN="${GH_ENTERPRISE_TOKEN:-$GH_TOKEN}" # gh ignores GH_TOKEN for an Enterprise Server
 export GH_REPO="$GH_HOST/$GITHUB_REPOSITORY"
 check_remote_tag
 read_releases

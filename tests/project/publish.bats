@@ -18,7 +18,7 @@ start_github() {
     unset "${!GH_@}" "${!GIT_@}"
     export GITHUB_SERVER_URL=https://$HOST GITHUB_REPOSITORY=Team/Locks GITHUB_ACTOR=someone
     export GITHUB_OUTPUT=$PWD/outputs VLOCK_REGISTRY=$HOST VLOCK_IMAGE_BASE=$HOST/base:1
-    export GH_TOKEN=sesame GH_ENTERPRISE_TOKEN=sesame GH_NO_UPDATE_NOTIFIER=1 GH_TELEMETRY=false
+    export GH_TOKEN=sesame GH_NO_UPDATE_NOTIFIER=1 GH_TELEMETRY=false
     export SSL_CERT_FILE=$CERTS/ca.crt CURL_CA_BUNDLE=$CERTS/ca.crt no_proxy=127.0.0.1 NO_PROXY=127.0.0.1
     export GIT_{AUTHOR,COMMITTER}_{NAME=a,EMAIL=a@example.org}
     git init -q --bare origin.git
@@ -216,7 +216,7 @@ has_changed_nothing() { not grep -v '^GET \|^HEAD \|^POST /api/graphql' github/r
 @test "v1 does not move to a release that was published by hand, without its files" {
     start_github
     tag_version 1.4.0
-    gh release create v1.4.0 --repo "$HOST/Team/Locks" --notes 'by hand'
+    GH_ENTERPRISE_TOKEN=$GH_TOKEN gh release create v1.4.0 --repo "$HOST/Team/Locks" --notes 'by hand'
     for name in draft image finish; do
         step 1 $name v1.4.0
         says 'published without SHA256SUMS'
