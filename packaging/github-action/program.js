@@ -2,7 +2,8 @@
 //
 //   1. the file that the input `program` names;
 //   2. bin/ beside this file. A wrong checksum there is an error, and never leads to a download;
-//   3. the static program from the release of the action's own repository.
+//   3. the static program from the release of the action's own repository, if that repository is
+//      known to be on the job's server.
 //
 // The program is put into a folder of RUNNER_TEMP, which the runner empties after the job. Later
 // steps and post.js use it from there, so they need neither the network nor the workspace.
@@ -21,6 +22,7 @@ const MACHINES = { x64: "x86_64", arm64: "aarch64" };
 const ADVICE = "use the tag of a release, or give the path of a vlock as the input 'program'";
 const ATTEMPTS = 3, BACKOFF_MS = 1000, TIMEOUT_MS = 120000;
 const TAR_BLOCK = 512;
+const SOURCE = path.join(__dirname, "..", "..");
 
 function sha256(bytes) {
     return createHash("sha256").update(bytes).digest("hex");
@@ -73,20 +75,54 @@ function fromBin(folder) {
     return file;
 }
 
+// Returns the text of a file in the source tree around the action, "" if it cannot be read.
+function readSource(name) {
+    try {
+        return readFileSync(path.join(SOURCE, name), "utf8");
+    } catch {
+        return "";
+    }
+}
+
+// GitHub's runner fetches an action from the job's server. Those of Gitea and Forgejo fetch it from
+// any server, and no variable says from which. GITEA_TOKEN and the like do not identify them,
+// because a job on GitHub may have those too.
+function isGiteaOrForgejo() {
+    return Object.keys(process.env).some((name) =>
+        /^(GITEA|FORGEJO)_ACTIONS(_RUNNER_VERSION)?$/.test(name) && process.env[name]);
+}
+
+// Returns whether the runner has cloned the action from `url`. It gives the job either the clone,
+// or (Forgejo) a work tree whose file .git names a folder that is called after the hash of the URL.
+function isClonedFrom(url) {
+    const [, origin = ""] = /^\[remote "origin"\][^[]*?^\s*url = (\S+)/m
+        .exec(readSource(".git/config")) ?? [];
+    const normalize = (text) => text.replace(/\/\/[^/]*@/, "//").replace(/\.git$/, "");
+    const hash = sha256(url);
+
+    return normalize(origin) === normalize(url) ||
+        readSource(".git").includes(`/${hash.slice(0, 2)}/${hash.slice(2)}/worktrees/`);
+}
+
 // Returns the URL of the release's folder, and the name of the tarball for this machine. The
 // version comes from the source around the action, because its ref may be a branch or a commit.
 function releaseOfAction() {
     const { GITHUB_SERVER_URL: server, GITHUB_ACTION_REPOSITORY: repository } = process.env;
-    const source = path.join(__dirname, "..", "..", "CMakeLists.txt");
     const [, version] = /^project\(vlock VERSION ([\d.]+)/m
-        .exec(existsSync(source) ? readFileSync(source, "utf8") : "") ?? [];
+        .exec(readSource("CMakeLists.txt")) ?? [];
 
     if (!server || !repository || !version)
         throw new Error(`'${path.join(__dirname, "bin")}' is missing: ${ADVICE}`);
     if (!MACHINES[process.arch])
         throw new Error(`no release has a program for ${process.arch}: build vlock, and give its ` +
                         "path as the input 'program'");
-    const folder = new URL(`${server}/${repository}/releases/download/v${version}/`);
+    const home = `${server.replace(/\/$/, "")}/${repository}`;
+
+    if (isGiteaOrForgejo() && !isClonedFrom(home))
+        throw new Error("the runner does not show that the action came from this server, where " +
+                        `${repository} may belong to anybody, so nothing is downloaded: give the ` +
+                        "path of a vlock as the input 'program'");
+    const folder = new URL(`${home}/releases/download/v${version}/`);
 
     folder.username = folder.password = "";
     return { folder, name: `vlock-static-${version}-linux-${MACHINES[process.arch]}` };
