@@ -323,6 +323,16 @@ PIPELINE=project/.gitlab-ci.yml
     deployed 'make deploy under staging'{,}
 }
 
+@test "gitlab-ci-local: after a failed unit test, the recipes for several jobs neither lock nor deploy" {
+    with gitlab-ci-local rsync
+    for title in 'One lock over several GitLab jobs' 'A GitLab matrix'; do
+        { recipe "$title" && printf '%s\n' '  when: on_success' 'unit: {script: ["false"]}'; } >$PIPELINE
+        begin_gitlab
+        finishes 1 'FAIL  unit'
+        [ ! -s log ]
+    done
+}
+
 @test "gitlab-ci-local: each environment of a matrix has its own lock, and releases it after a failure" {
     with gitlab-ci-local rsync
     recipe 'A GitLab matrix' >$PIPELINE
