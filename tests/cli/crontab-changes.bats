@@ -1,31 +1,31 @@
 #!/usr/bin/env bats
-# vlock crontab: marks, the way back, a second conversion, users, zones, and what the report points out.
+# vlock crontab: 'vlock:' comments (marks), --undo, converting again, user fields, time zones, and warnings.
 # shellcheck disable=SC2016 # for the shell of a job
 # bats file_tags=cpu
 
 load ../lib/helpers
 
-# converts STATUS LINE...: converts these lines with the options in $WITH.
-converts() {
+# convert_lines STATUS LINE...: converts these lines with the options in $OPTIONS, and expects STATUS.
+convert_lines() {
     unset VLOCK_RESTART_GRACE
     # shellcheck disable=SC2086 # words
-    TZ=${ZONE-} gives "$1" crontab -u local: ${WITH-} < <(printf '%s\n' "${@:2}")
+    TZ=${ZONE-} gives "$1" crontab -u local: ${OPTIONS-} < <(printf '%s\n' "${@:2}")
 }
 
-# as_1_1_0 WHEN NAME COMMAND: the line that this release wrote
-as_1_1_0() {
+# line_from_1_1_0 WHEN NAME COMMAND: prints the converted line that vlock 1.1.0 wrote.
+line_from_1_1_0() {
     echo "$1 /usr/bin/vlock run -n -E 0 --leave-children --on-lost warn -u local: --once '$1' $2 -c '$3'"
 }
 
-# once_of N: the value of --once in that line of the output, from 0
-once_of() { sed -n "s/.* --once '\([^']*\)'.*/\1/p" <<<"${lines[$1]}"; }
+# once_value_of_line N: prints the value of --once in line N of the output, counted from 0.
+once_value_of_line() { sed -n "s/.* --once '\([^']*\)'.*/\1/p" <<<"${lines[$1]}"; }
 
 @test "random crontabs are converted and restored, byte for byte" {
     python3 -B "$TESTS/tools/crontabs.py" "$VLOCK_BIN" "${CRONTAB_SEED:-1}" "$(rounds 25 500)"
 }
 
-@test "a marked job and a scheduler may overlap, keep their names, and are listed" {
-    converts 0 '@daily job' '# vlock: overlap' '@daily job' '@daily job # VLOCK: Overlap, for the queue' \
+@test "a job marked 'vlock: overlap' and a framework's scheduler get --overlap, keep their lock names, and are listed" {
+    convert_lines 0 '@daily job' '# vlock: overlap' '@daily job' '@daily job # VLOCK: Overlap, for the queue' \
         '* * * * * cd /app && php artisan schedule:run>>/dev/null' '* * * * * sh -c "bin/magento cron:run"' \
         '* * * * * php artisan schedule:run-failed >schedule:run'
     [ "$(grep -n -e ' --overlap ' <<<"$output" | cut -d: -f1 | xargs)" = '3 4 5 6' ]
@@ -34,34 +34,34 @@ once_of() { sed -n "s/.* --once '\([^']*\)'.*/\1/p" <<<"${lines[$1]}"; }
 }
 
 @test "a converted line that was edited is still checked, and --undo says that it cannot restore it" {
-    converts 0 '0 4 * * * echo a'
+    convert_lines 0 '0 4 * * * echo a'
     line=$output
     for edit in 's/--leave-children/--wait-children/' 's|/[^ ]*/vlock run|vlock run|' 's/ -E 0//' "s/-c 'echo a'/-- echo a/"; do
         edited=$(sed "$edit" <<<"$line")
-        converts 0 "$edited"
+        convert_lines 0 "$edited"
         prints "$edited"
-        converts 65 "${edited/#0 4/0 5}"
+        convert_lines 65 "${edited/#0 4/0 5}"
         says 'time fields differ'
         gives 65 crontab --undo <<<"$edited"
         says 'restore it by hand'
     done
-    converts 65 "${line/echo a/date +%F}"
+    convert_lines 65 "${line/echo a/date +%F}"
     says 'without a backslash'
 }
 
-@test "a wrapper is no user, cd is none either, and a user in a line of 1.1.0 is pointed out" {
-    converts 0 '0 4 * * * rbenv exec ruby x' '0 4 * * * xvfb-run python3 x' '0 4 * * * mail root </x'
+@test "a wrapper or cd is not taken for a user name, and a user name inside a command of 1.1.0 gets a warning" {
+    convert_lines 0 '0 4 * * * rbenv exec ruby x' '0 4 * * * xvfb-run python3 x' '0 4 * * * mail root </x'
     gives 65 crontab -u local:/x --system <<<'0 4 * * * cd /a && b'
     says 'leave out --system'
-    converts 0 "$(as_1_1_0 @daily deploy-123456 'deploy /a/b')"
+    convert_lines 0 "$(line_from_1_1_0 @daily deploy-123456 'deploy /a/b')"
     says 'seems to begin with a user'
 }
 
 @test "a second conversion brings the lines of 1.1.0 up to date, and keeps names and edits" {
-    one=$(as_1_1_0 @daily 'my-name' job) two=$(as_1_1_0 '* * * * *' php-123456 'php artisan schedule:run')
+    one=$(line_from_1_1_0 @daily 'my-name' job) two=$(line_from_1_1_0 '* * * * *' php-123456 'php artisan schedule:run')
     one="${one/ run / run --max-runtime 1h } >/dev/null"
     by_hand='@daily vlock run -n -E 0 --on-lost warn --once @daily a -- b'
-    converts 0 "$one" "$two" '# vlock: overlap' "$one" "$by_hand"
+    convert_lines 0 "$one" "$two" '# vlock: overlap' "$one" "$by_hand"
     prints "${one/warn/stop-if-taken --hide-store}
 ${two/--leave-children --on-lost warn/--overlap --hide-store}
 # vlock: overlap
@@ -69,56 +69,56 @@ ${one/--leave-children --on-lost warn/--overlap --hide-store}
 $by_hand"
     says 'brought up to date' "'vlock stop' ends it now"
     hides 'other options'
-    WITH='-q --prefix shop:' converts 0 "$two"
+    OPTIONS='-q --prefix shop:' convert_lines 0 "$two"
     says 'line 1 was converted with other options' --undo
 }
 
-@test "a second conversion hides the store in each older form, and it and --undo warn that locks move" {
+@test "converting an older line again adds --hide-store, and warns, as --undo does, that the job's own locks change store" {
     for form in '--leave-children --on-lost '{warn,'stop-if-taken --on-lost=warn'} --overlap; do
         old="@daily /usr/bin/vlock run -n -E 0 $form -u local: --prefix shop: --once '@daily' mine -c 'a --hide-store b'"
         new='--leave-children --on-lost stop-if-taken'
         [ "$form" != --overlap ] || new=$form
         new=${old/$form/$new --hide-store}
-        WITH=-q converts 0 "$new" "$old" "$old"
+        OPTIONS=-q convert_lines 0 "$new" "$old" "$old"
         prints "$new"$'\n'"$new"$'\n'"$new"
         says 'line 2 and others: ' 'move back'
-        WITH='-q --undo' converts 0 "$new" "$old"
+        OPTIONS='-q --undo' convert_lines 0 "$new" "$old"
         prints $'@daily a --hide-store b\n@daily a --hide-store b'
         says 'line 2: ' 'move back'
     done
 }
 
 @test "each conversion with -u or --prefix says that the other locks of a job do not get them" {
-    WITH='--prefix shop:' converts 0 '@daily job'
+    OPTIONS='--prefix shop:' convert_lines 0 '@daily job'
     says 'other locks that a job takes itself'
-    WITH='--prefix shop:' converts 0 "$output"
+    OPTIONS='--prefix shop:' convert_lines 0 "$output"
     says 'other locks that a job takes itself'
-    WITH=--undo converts 0 "$output"
+    OPTIONS=--undo convert_lines 0 "$output"
     hides 'other locks'
 }
 
-@test "an edited line of 1.2.0 gets a warning until it hides the store, and a line by hand stays" {
+@test "an edited line of 1.2.0 without --hide-store gets a warning, and a hand-written line gets none" {
     old="@daily vlock run -n -E 0 --leave-children --on-lost stop-if-taken --on-lost=warn --once '@daily' a -c 'b'"
-    WITH=-q converts 0 "$old"
+    OPTIONS=-q convert_lines 0 "$old"
     prints "$old"
     says 'add --hide-store'
     by_hand=${old/ --on-lost=warn/}
     for line in "${old/ run / run --hide-store }" "${by_hand/vlock//bin/vlock}"; do
-        WITH=-q converts 0 "$line"
+        OPTIONS=-q convert_lines 0 "$line"
         [ "$output$stderr" = "$line" ]
     done
 }
 
 @test "a line of 1.1.0 that would become too long stays, and is an error" {
-    line=$(as_1_1_0 @daily job '')
-    line=$(as_1_1_0 @daily job "$(printf 'a%.0s' $(seq $((998 - ${#line}))))")
-    converts 65 "$line"
+    line=$(line_from_1_1_0 @daily job '')
+    line=$(line_from_1_1_0 @daily job "$(printf 'a%.0s' $(seq $((998 - ${#line}))))")
+    convert_lines 65 "$line"
     prints "$line"
     says 'line 1: it is not brought up to date'
 }
 
 @test "--undo needs no store, restores a line of 1.1.0, and reports one that it cannot read" {
-    line=$(as_1_1_0 '0 4 * * *' job-123456 job)
+    line=$(line_from_1_1_0 '0 4 * * *' job-123456 job)
     gives 0 crontab --undo <<<"${line/ \/usr/ root /usr} # why"
     prints '0 4 * * * root job # why'
     says 'line 1: job'
@@ -127,59 +127,59 @@ $by_hand"
     says 'line 1: ' 'by hand'
 }
 
-@test "a mark that cannot act on a line with vlock gets a warning" {
-    WITH=-q converts 0 '# vlock: each host' '@daily vlock run --once @daily a -- b' \
+@test "a 'vlock:' mark on a hand-written vlock line gets a warning that it has no effect" {
+    OPTIONS=-q convert_lines 0 '# vlock: each host' '@daily vlock run --once @daily a -- b' \
         '@daily vlock run --once @daily a -- b # vlock: overlap' '@daily vlock list # vlock: each host'
     says 'line 2: its mark has no effect' 'line 3: its mark has no effect'
     hides 'line 4'
 }
 
-@test "a comment that only begins as a mark does gets a warning, and changes nothing" {
-    converts 0 '@daily job'
+@test "an unknown 'vlock:' comment gets a warning, and does not change the conversion" {
+    convert_lines 0 '@daily job'
     line=$output
     for comment in '# vlock: '{'converted by ansible','no overlap','overlapping runs are skipped','one host',}; do
-        WITH=-q converts 0 "$comment" "@daily job $comment"
+        OPTIONS=-q convert_lines 0 "$comment" "@daily job $comment"
         prints "$comment"$'\n'"$line $comment"
         says 'line 1: its comment' 'line 2: its comment'
-        WITH=--undo converts 0 "$comment" "$line"
+        OPTIONS=--undo convert_lines 0 "$comment" "$line"
         prints "$comment"$'\n@daily job'
     done
 }
 
-@test "a misspelt mark is an error, its job stays, and an equal job keeps its number" {
+@test "a misspelt mark is an error, its job is not converted, and an identical later job keeps its suffix -2" {
     for mark in '# vlock: each-host' '#VLOCK : overlaps' '## vlock: every host, why' '# vlock: overlap=no' $'#\xc2\xa0vlock: each host'; do
-        WITH=-q converts 65 "$mark" '@daily job' '@daily job'
+        OPTIONS=-q convert_lines 65 "$mark" '@daily job' '@daily job'
         says "line 1: its comment begins with 'vlock:'"
         [ "${lines[1]}" = '@daily job' ]
         [[ ${lines[2]} == *' job-212397-2-'* ]]
-        converts 65 "@daily job $mark"
+        convert_lines 65 "@daily job $mark"
         prints "@daily job $mark"
     done
-    converts 0 '# vlock runs these: all' '# see vlock: it locks'
+    convert_lines 0 '# vlock runs these: all' '# see vlock: it locks'
 }
 
 @test "a converted line whose time fields differ from its --once is an error" {
-    line=$(as_1_1_0 '0 0 * * *' job job)
-    for WITH in -q --undo; do
-        converts 65 '' "0 5${line#0 0}"
+    line=$(line_from_1_1_0 '0 0 * * *' job job)
+    for OPTIONS in -q --undo; do
+        convert_lines 65 '' "0 5${line#0 0}"
         says "line 2: its time fields differ from its --once '0 0 * * *'"
         prints $'\n'"0 5${line#0 0}"
-        converts 0 "@daily ${line#'0 0 * * * '}"
+        convert_lines 0 "@daily ${line#'0 0 * * * '}"
     done
 }
 
-@test "a converted line with further tries gets a warning and is brought up to date, but is not restored" {
+@test "a line whose time fields fire more often than its --once is updated with a warning, and --undo refuses it" {
     while IFS='|' read -r wanted fields once; do
-        line=$(as_1_1_0 "$once" job job)
+        line=$(line_from_1_1_0 "$once" job job)
         line=$fields${line#"$once"}
-        WITH=--undo converts 65 "$line"
+        OPTIONS=--undo convert_lines 65 "$line"
         prints "$line"
-        WITH=-q converts "$wanted" "$line"
+        OPTIONS=-q convert_lines "$wanted" "$line"
         says 'time fields differ'
         ((wanted)) || line=${line/warn/stop-if-taken --hide-store}
         prints "$line"
         [[ $once == @(day|CRON_TZ*) ]] || continue
-        WITH='--zone UTC' converts 0 "$line"
+        OPTIONS='--zone UTC' convert_lines 0 "$line"
         prints "$line"
     done <<'END'
 0|0,20,40 4 * * *|0 4 * * *
@@ -194,9 +194,9 @@ $by_hand"
 END
 }
 
-@test "jobs that belong to each host are pointed out, also with -q" {
+@test "maintenance jobs that every host needs, such as logrotate, get a warning even with -q" {
     while IFS='|' read -r what command; do
-        WITH=-q converts 0 "@daily $command"
+        OPTIONS=-q convert_lines 0 "@daily $command"
         if [ "$what" ]; then says "line 1: $what usually belongs to each host"; else [ -z "$stderr" ]; fi
     done <<'END'
 certbot|perl -e 'sleep 1' && certbot -q renew
@@ -212,185 +212,185 @@ END
 }
 
 @test "without a prefix, the report says that two applications share a job" {
-    converts 0 '@daily job'
+    convert_lines 0 '@daily job'
     says 'two applications' --prefix
-    WITH='--prefix shop:' converts 0 '@daily job'
+    OPTIONS='--prefix shop:' convert_lines 0 '@daily job'
     [[ $stderr != *'two applications'* ]]
     install -Dm 600 /dev/stdin .config/vlock/vlock.conf <<<'prefix = shop:'
-    converts 0 '@daily job'
+    convert_lines 0 '@daily job'
     [[ $stderr != *'two applications'* ]]
 }
 
-@test "a file that clearly has users is copied and refused, until an option says what it is" {
+@test "a crontab with user names is copied unchanged with status 65, unless --system or --no-system is given" {
     for words in 'deploy cd /srv && rake' 'ubuntu /home/ubuntu/job' 'postgres pg_dump shop' 'kim (cd /a; b)' \
         'deploy '{/usr/bin/job,'php artisan a','RAILS_ENV=production job',./job.sh} 'kim [ -x a ] && a' \
         'app test -x a && a' 'node node app.js' 'git cd /srv && git gc' 'root job' 'kim /home/kim/job.sh'; do
-        converts 65 '@daily /bin/job' "@reboot $words"
+        convert_lines 65 '@daily /bin/job' "@reboot $words"
         prints $'@daily /bin/job\n'"@reboot $words"
         says 'line 2: a user seems to follow' --system --no-system
-        WITH=--system converts 0 "@daily $words"
+        OPTIONS=--system convert_lines 0 "@daily $words"
         [[ $output == "@daily ${words%% *} /"*" run -n "* ]]
-        WITH=--no-system converts 0 "@daily $words"
+        OPTIONS=--no-system convert_lines 0 "@daily $words"
         [[ $output == "@daily /"*" run -n "* ]]
     done
-    WITH='--system --no-system' converts 64 ''
+    OPTIONS='--system --no-system' convert_lines 64 ''
 }
 
 @test "a word that may be a user gets a warning, or is a user if the rest of the file says so" {
     for words in 'deploy '{production,/srv,/usr/bin/,app.py,STAGE=live,'docker all','if needed'} 'bin job' \
         'cronwrap '{/srv/job,/usr/bin/job,'php artisan a',./job.sh}; do
-        WITH=-q converts 0 "@daily $words" "@hourly $words"
+        OPTIONS=-q convert_lines 0 "@daily $words" "@hourly $words"
         says "line 2: '${words%% *}' is taken for a command" --system --no-system
         [[ $output == "@daily /"*" -c '$words'" ]]
     done
-    converts 65 '# m h dom mon dow user	command' '@daily kim /srv/job'
-    converts 65 "$(as_1_1_0 @daily job job | sed 's/ / kim /')" '@daily kim job'
+    convert_lines 65 '# m h dom mon dow user	command' '@daily kim /srv/job'
+    convert_lines 65 "$(line_from_1_1_0 @daily job job | sed 's/ / kim /')" '@daily kim job'
 }
 
 @test "usual commands are not taken for users" {
-    WITH=-q converts 0 '# m h dom mon dow command' '@daily '{'php /srv/a.php','nice /usr/bin/job','node /srv/a.js'} \
+    OPTIONS=-q convert_lines 0 '# m h dom mon dow command' '@daily '{'php /srv/a.php','nice /usr/bin/job','node /srv/a.js'} \
         '@daily '{'cd /a/bin/ && b','wp cron event run','nginx -s reload','backup --all','backup.sh /usr/bin/'} \
         '@daily '{'echo cd a','rake db:sync A=1','mytool test','mytool start now','deploy >log','node /bin/node-red','ls /usr/bin/'}
     [ -z "$stderr" ]
 }
 
 @test "--zone is written into each --once, also behind TZ= and CRON_TZ=, and changes no name" {
-    WITH='-q --zone CET-1' converts 0 '@daily job' TZ=UTC '0 4 * * * a' CRON_TZ=JST-9 '* * * * * b'
-    [ "$(once_of 0), $(once_of 2), $(once_of 4)" = 'CRON_TZ=CET-1 @daily, CRON_TZ=CET-1 0 4 * * *, CRON_TZ=CET-1 * * * * *' ]
+    OPTIONS='-q --zone CET-1' convert_lines 0 '@daily job' TZ=UTC '0 4 * * * a' CRON_TZ=JST-9 '* * * * * b'
+    [ "$(once_value_of_line 0), $(once_value_of_line 2), $(once_value_of_line 4)" = 'CRON_TZ=CET-1 @daily, CRON_TZ=CET-1 0 4 * * *, CRON_TZ=CET-1 * * * * *' ]
     [[ ${lines[0]} == *' job-212397-"$LOGNAME" '* ]]
     says 'line 4: its CRON_TZ is not the zone of --zone' 'use --zone CRON_TZ,CET-1'
     line=${lines[0]}
-    converts 0 "$line"
+    convert_lines 0 "$line"
     prints "$line"
-    WITH='--zone UTC' converts 0 "$line"
+    OPTIONS='--zone UTC' convert_lines 0 "$line"
     prints "${line/CET-1/UTC}"
 }
 
-@test "--zone CRON_TZ follows those lines, and a zone behind a comma is for the other jobs" {
+@test "--zone CRON_TZ takes the zone from CRON_TZ= lines, and --zone CRON_TZ,ZONE gives ZONE to the other jobs" {
     tab=('@daily a' 'CRON_TZ="JST-9"' '@daily b' CRON_TZ= '@daily c' TZ=UTC '@daily d' CRON_TZ=No/Where '@daily e')
-    WITH='--zone CRON_TZ' converts 65 "${tab[@]}"
-    [ "$(once_of 0), $(once_of 2), $(once_of 4), $(once_of 6)" = '@daily, CRON_TZ=JST-9 @daily, @daily, ' ]
+    OPTIONS='--zone CRON_TZ' convert_lines 65 "${tab[@]}"
+    [ "$(once_value_of_line 0), $(once_value_of_line 2), $(once_value_of_line 4), $(once_value_of_line 6)" = '@daily, CRON_TZ=JST-9 @daily, @daily, ' ]
     says 'line 7 is not converted' '--zone CRON_TZ,ZONE' 'does not know the zone of line 8'
-    WITH='--zone CRON_TZ,CET-1' converts 0 "${tab[@]:0:7}"
-    [ "$(once_of 0), $(once_of 2), $(once_of 6)" = 'CRON_TZ=CET-1 @daily, CRON_TZ=JST-9 @daily, CRON_TZ=CET-1 @daily' ]
+    OPTIONS='--zone CRON_TZ,CET-1' convert_lines 0 "${tab[@]:0:7}"
+    [ "$(once_value_of_line 0), $(once_value_of_line 2), $(once_value_of_line 6)" = 'CRON_TZ=CET-1 @daily, CRON_TZ=JST-9 @daily, CRON_TZ=CET-1 @daily' ]
 }
 
-@test "a zone that is not known is 64" {
+@test "an unknown --zone exits with 64" {
     for zone in '' No/Where 'CET-1 x' "CET-1'" 'CRON_TZ,' CRON_TZ=CET-1; do
         gives 64 crontab -u local: --zone "$zone" </dev/null
         says 'of --zone'
     done
 }
 
-@test "TZ gets a warning while a line has no zone" {
-    ZONE=JST-9 WITH=-q converts 0 '@daily job'
+@test "TZ in the environment gets a warning unless each converted line names a zone" {
+    ZONE=JST-9 OPTIONS=-q convert_lines 0 '@daily job'
     says 'TZ is set here' '--zone JST-9'
-    ZONE=JST-9 WITH='-q --zone JST-9' converts 0 "$output"
+    ZONE=JST-9 OPTIONS='-q --zone JST-9' convert_lines 0 "$output"
     [ -z "$stderr" ]
-    ZONE=JST-9 WITH=-q converts 0 "$output"
+    ZONE=JST-9 OPTIONS=-q convert_lines 0 "$output"
     [ -z "$stderr" ]
 }
 
 @test "a comment behind CRON_TZ gets a warning" {
-    WITH='-q --zone CRON_TZ' converts 0 'CRON_TZ=JST-9 # Tokyo' '@daily job'
+    OPTIONS='-q --zone CRON_TZ' convert_lines 0 'CRON_TZ=JST-9 # Tokyo' '@daily job'
     says 'line 1: cronie takes its comment'
 }
 
 @test "a job that is commented out keeps its mark, and the mark of a deleted job gets a warning" {
-    converts 0 '@daily job'
-    line=$output WITH=-q
+    convert_lines 0 '@daily job'
+    line=$output OPTIONS=-q
     for mark in '# vlock: '{'each host',overlap}; do
         for off in '#0 5 * * mon a' '## @reboot a' ' # 0~9 * * * * root a' "# $line"; do
-            converts 0 "$mark" "$off" "$line"
+            convert_lines 0 "$mark" "$off" "$line"
             [ "${lines[2]}$stderr" = "$line" ]
         done
-        converts 0 "$mark" '#@daily old' '@daily job' '@daily next'
+        convert_lines 0 "$mark" '#@daily old' '@daily job' '@daily next'
         [ "${lines[2]}" = "$line" ]
         says 'line 3: the mark above it'
         hides 'line 4'
-        converts 0 "$mark" '# @kim knows why' '# 2 of 3 hosts need this job' '# * * * * * * *' "$line"
+        convert_lines 0 "$mark" '# @kim knows why' '# 2 of 3 hosts need this job' '# * * * * * * *' "$line"
         [[ ${lines[4]} != "$line" && ! $stderr ]]
-        converts 0 "$mark" '' "$line"
+        convert_lines 0 "$mark" '' "$line"
         says 'line 3: a mark above an empty line'
     done
 }
 
 # Prints a converted line in each form that a release has written, and each with another path of vlock.
-each_form() {
+print_line_in_each_form() {
     printf "@daily %s -u local: --once '@daily' mine -c 'dump a'\n" \
         {/bin/,}'vlock run -n -E 0 '{--overlap,'--leave-children --on-lost '{warn,'stop-if-taken '{--on-lost=warn,--hide-store}}}
 }
 
-@test "a copied line with the same name is an error if a job is lost, and gets a warning if one may be" {
-    first=$(as_1_1_0 @daily mine 'dump b') WITH=-q
+@test "two lines with one lock name are an error if a job would never run, and get a warning if it may be skipped" {
+    first=$(line_from_1_1_0 @daily mine 'dump b') OPTIONS=-q
     while read -r line; do
-        converts 65 "$first" "$line"
+        convert_lines 65 "$first" "$line"
         says 'line 2: its lock has the same name as that of line 1'
         [ "${lines[1]}" = "$line" ]
-    done < <(each_form)
+    done < <(print_line_in_each_form)
     line=${first/dump b/dump a}
-    converts 65 "$first" "${line/mine/--max-runtime 1h -q mine}"
-    WITH=--system converts 65 "${line/ / ann }" "${line/ / bob }"
+    convert_lines 65 "$first" "${line/mine/--max-runtime 1h -q mine}"
+    OPTIONS=--system convert_lines 65 "${line/ / ann }" "${line/ / bob }"
     for copy in "${line//daily/hourly}" "${line/ / test -e a \&\& }" $'VLOCK_PREFIX=b:\n'"$line"; do
-        converts 0 "$first" "$copy"
+        convert_lines 0 "$first" "$copy"
         says 'may be skipped'
     done
     for copy in "$first # again" "${line/mine/other}" "${line/-u/--prefix b: -u}" "${line/-u/-Pb -u}" \
         "$line # vlock: each host" "#$line"; do
-        converts 0 "$first" "$copy"
+        convert_lines 0 "$first" "$copy"
         hides 'same name'
     done
-    WITH=--undo converts 0 "$first" "$line"
+    OPTIONS=--undo convert_lines 0 "$first" "$line"
 }
 
-@test "what a host would do outside -c, although it skips the job, gets a warning" {
-    WITH=-q
+@test "a command or redirection outside the quotes of -c gets a warning, because every host runs it" {
+    OPTIONS=-q
     while read -r line; do
-        converts 0 "$line && upload"
+        convert_lines 0 "$line && upload"
         says 'line 1: a command or'
-    done < <(each_form)
-    converts 0 '@daily job'
+    done < <(print_line_in_each_form)
+    convert_lines 0 '@daily job'
     line=$output
     for edited in "$line"{';b',' | b',' & b',' >a',' 2> a',' || a; b',' || (a) && b'} "@daily "{'a;','cd /a && b |'}"${line#@daily}"; do
-        converts 0 "$edited"
+        convert_lines 0 "$edited"
         prints "$edited"
         says 'outside the quotes'
     done
     for edited in "$line"{';',' &',' # a; b',' >>a 2>&1',' > /dev/null',' || a | b >c',' || { a; b; }'} \
         "@daily "{nice,'cd /a &&','. /env;'}"${line#@daily}"; do
-        converts 0 "$edited"
+        convert_lines 0 "$edited"
         [ "$output$stderr" = "$edited" ]
     done
 }
 
 @test "two jobs that lock the same file get a warning, and are converted as usual" {
-    WITH=-q first='@daily flock /run/a.lock flock ~/b.lock run-one full'
-    converts 0 "$first"
+    OPTIONS=-q first='@daily flock /run/a.lock flock ~/b.lock run-one full'
+    convert_lines 0 "$first"
     converted=$output
     for command in {'/usr/bin/flock -xn','nice flock -w 1.5 -E 0','flock --timeout=5 --','lckdo -w','setlock -n'}' /run/a.lock b' \
         "sh -c 'flock \"/run/a.lock\" -c b'" 'lockrun --lockfile=/run/a.lock -- b' 'cd /run/ && flock ./a.lock b' \
         '(flock -n 9 || exit; b) 9>> /run/a.lock' 'flock '{'"$HOME"/',}'b.lock b' 'run-one full'; do
-        converts 0 "@hourly $command"
+        convert_lines 0 "@hourly $command"
         [ -z "$stderr" ]
         alone=$output
-        converts 0 "$first" "@hourly $command"
+        convert_lines 0 "$first" "@hourly $command"
         prints "$converted"$'\n'"$alone"
         says 'line 2: it shares the file of flock' 'with line 1,' ' -l'
-        converts 0 "$output"
+        convert_lines 0 "$output"
         says 'line 2: it shares the file of flock'
     done
     grep -Fx "## $(cut -d "'" -f 2 <<<"$stderr")" "$TESTS/../docs/cron.md"
-    WITH='-q --system' converts 0 '@daily ann flock /a b # vlock: each host' '@daily bob flock /a c'
+    OPTIONS='-q --system' convert_lines 0 '@daily ann flock /a b # vlock: each host' '@daily bob flock /a c'
     says 'line 2: it shares the file of flock'
 }
 
 @test "jobs get no warning about flock if their files differ, or if none of them is converted" {
-    WITH=-q converts 0 '@daily flock -w 5 '{/a,/b,'"$HOME"/'{a,b}}'/lock job' '@daily cd /'{c,d}' && flock lock job' \
+    OPTIONS=-q convert_lines 0 '@daily flock -w 5 '{/a,/b,'"$HOME"/'{a,b}}'/lock job' '@daily cd /'{c,d}' && flock lock job' \
         '@daily (flock 9; job) 9>/'{e,f} '@daily ls /a/lock # flock /a/lock' '#@daily flock /a/lock job' \
         '@daily flock /g '{a,b}' # vlock: each host' '@daily flock'{,' -n',' 9'} '@daily run-one php '{a,b}
     [ -z "$stderr" ]
-    converts 0 '@daily flock /a '{b,c}
-    WITH='-q --undo' converts 0 "$output"
+    convert_lines 0 '@daily flock /a '{b,c}
+    OPTIONS='-q --undo' convert_lines 0 "$output"
     [ -z "$stderr" ]
 }
 

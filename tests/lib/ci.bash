@@ -1,7 +1,7 @@
 # ci.bash - the GitHub action, and single jobs of GitHub and GitLab (tools/github.py, tools/gitlab.py).
 # shellcheck shell=bash disable=SC2034,SC2154 # variables of the suites and of helpers.bash
 
-# make_action: the action with a folder bin, in $ACTION, with its program in $PROGRAM.
+# make_action: copies the action to $ACTION, and puts vlock into its folder bin/ as $PROGRAM.
 make_action() {
     local arch
     export ACTION=$BATS_FILE_TMPDIR/action PROGRAM
@@ -13,10 +13,12 @@ make_action() {
     cp "$VLOCK_BIN" "$PROGRAM"
     sum_up
 }
+
+# sum_up: writes the checksum of $PROGRAM to the SHA256SUMS beside it.
 sum_up() { (cd "${PROGRAM%/*}" && sha256sum "${PROGRAM##*/}" >SHA256SUMS); }
 
-# make_release: the action without a folder bin, in the source tree ./source of the version 7.8.9, and that version's
-# release of OWNER/vlock below ./served. Sets ACTION, and TARBALL to the file with the program.
+# make_release: copies the action, without bin/, into ./source, which has the version 7.8.9. Writes the release files
+# of that version below ./served/OWNER/vlock. Sets ACTION, and sets TARBALL to the archive with the program.
 make_release() {
     local name
     name=vlock-static-7.8.9-linux-$(uname -m)
@@ -31,13 +33,15 @@ make_release() {
     tar --format=gnu --sort=name -c "$name" | gzip -1 >"$TARBALL"
     sum_up_release
 }
+
+# sum_up_release: writes the checksum of $TARBALL to the SHA256SUMS beside it.
 sum_up_release() { (cd "${TARBALL%/*}" && sha256sum "${TARBALL##*/}" >SHA256SUMS); }
 
 # downloads: how often tools/release_server.py was asked for the tarball. Each download is two requests.
 downloads() { echo $(($(grep -c '^GET .*\.tar\.gz ' requests) / 2)); }
 
-# job COMMAND [INPUT=VALUE...]: begins a job of two steps, the action and COMMAND. Its id is in
-# $JOB, its log in `out`.
+# job COMMAND [INPUT=VALUE...]: starts a GitHub job in the background, whose steps are the action and COMMAND.
+# Its PID is in $JOB, and its log in ./out.
 job() {
     command -v node >/dev/null || skip 'there is no node here'
     find_python
@@ -50,10 +54,10 @@ job() {
 # A step that lasts until there is a file `go`.
 LASTS='touch begun; until [ -e go ]; do sleep 0.1; done'
 
-# found FILTER: what the runner has found, in job.json
+# found FILTER: applies a jq filter to job.json, which has the job's variables, outputs, state and workflow commands.
 found() { jq -r "$1" job.json; }
 
-# shows TEXT...: the log of the job holds each TEXT.
+# shows TEXT...: the log of the job contains each TEXT.
 shows() {
     local text
     for text; do has out "$text" || { echo "the log lacks: $text"; cat out; return 1; }; done
@@ -73,7 +77,8 @@ fails() {
 # is_left_alone: nobody holds $K, nobody waits for it, and there is no token file.
 is_left_alone() { is_free "$K" && wait_for_it "$K" 0 && [ -z "$(find temp -name 'vlock-*')" ]; }
 
-# gitlab LINE... [-- VARIABLE=VALUE...]: a job whose script has these LINEs; makes its two scripts.
+# gitlab LINE... [-- VARIABLE=VALUE...]: writes ./script and ./after_script for a GitLab job that locks $K and
+# runs these LINEs.
 gitlab() {
     printf '%s\n' "$@" | grep -x -- -- >/dev/null || set -- "$@" --
     mkdir -p bin
@@ -83,13 +88,13 @@ gitlab() {
         VLOCK_NAME="$K" VLOCK_TTL=10m
 }
 
-# bash_reads STATUS FILE: a bash with this standard input ends with STATUS.
+# bash_reads STATUS FILE: feeds FILE to bash, as GitLab's runner does, and expects STATUS.
 bash_reads() {
     observe bash <"$2"
     [ "$status" -eq "$1" ]
 }
 
-# no_token_left: nothing is left of a GitLab job.
+# no_token_left: the GitLab job has removed its token file and its other temporary files.
 no_token_left() { [ -z "$(ls -A builds/project.tmp)" ]; }
 
 # in_workflow: makes a workflow of the steps on stdin.

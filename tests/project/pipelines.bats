@@ -1,8 +1,8 @@
 #!/usr/bin/env bats
-# What the action and the GitLab jobs add to the plain lock of one job (integrations.bats): one lock
-# over several jobs, limits, the newest waiter, and the inputs for a login. The tests start each job
-# themselves, in orders that act and gitlab-ci-local (runners.bats) do not give: after a cancel, as a retry,
-# or beside another run.
+# The GitHub action and the GitLab template: one lock over several jobs, slots and shared locks, --latest and
+# --serial, and credentials. integrations.bats tests the lock of a single job. These tests start each job
+# themselves, so that they can cancel it, retry it, or run it beside another pipeline, which act and
+# gitlab-ci-local (runners.bats) cannot do.
 # bats file_tags=once
 
 load ../lib/helpers
@@ -21,14 +21,14 @@ teardown() {
     await_keepers
 }
 
-# passes COMMAND [INPUT=VALUE...]: a job for the lock $K succeeds.
-passes() {
+# job_succeeds COMMAND [INPUT=VALUE...]: runs a GitHub job that locks $K and runs COMMAND, and expects success.
+job_succeeds() {
     job "$1" name="$K" "${@:2}"
     ends 0 "$JOB"
 }
 
-# apart FOLDER COMMAND...: runs COMMAND in a folder of its own, as on another runner.
-apart() {
+# in_folder FOLDER COMMAND...: runs COMMAND in a folder of its own, as on another runner.
+in_folder() {
     mkdir -p "$1"
     cd "$1" || return
     "${@:2}"
@@ -51,10 +51,10 @@ apart() {
 
 # --- GitHub ----------------------------------------------------------------------------------
 
-@test "github: a run holds a lock over its jobs, which pass on nothing, on a server and on local:" {
+@test "github: a workflow run holds a lock over several jobs without passing outputs, on a server and on local:" {
     mkdir -m 700 locks
     for VLOCK_URL in "$STORE_URL" "local:$PWD/locks"; do
-        passes '"$VLOCK_BIN" owned "$VLOCK_NAME"' mode=acquire ttl=10m prefix=ci:
+        job_succeeds '"$VLOCK_BIN" owned "$VLOCK_NAME"' mode=acquire ttl=10m prefix=ci:
         vlock status --json "ci:$K"
         [ "$(jq -r .holder.note <<<"$output")" = https://github.example/shop/web/actions/runs/815/attempts/1 ]
         fence=$(jq .fence <<<"$output")
@@ -62,21 +62,21 @@ apart() {
         [ "$(jq .ttl_ms <<<"$output")" -gt 60000 ]
         [ "$(found .outputs.acquired)" = true ]
         not grep vl1: job.json out
-        passes 'env -u VLOCK_URL "$VLOCK_BIN" run -n --reenter "$VLOCK_NAME" -- printenv VLOCK_TOKEN' \
+        job_succeeds 'env -u VLOCK_URL "$VLOCK_BIN" run -n --reenter "$VLOCK_NAME" -- printenv VLOCK_TOKEN' \
             mode=check prefix=ci:
         shows :github-actions:
         [ "$(found .env.VLOCK_FENCE)" = "$fence" ]
         gives 0 locked "ci:$K"
-        passes true mode=release prefix=ci:
+        job_succeeds true mode=release prefix=ci:
         gives 1 locked "ci:$K"
-        passes true mode=check prefix=ci: optional=true
+        job_succeeds true mode=check prefix=ci: optional=true
         not has out 'use it there'
     done
     is_left_alone
 }
 
-@test "github: no other server, repository, run or scope checks or releases the lock" {
-    passes true mode=acquire ttl=10m
+@test "github: a job of another server, repository, run or scope can neither check nor release a run's lock" {
+    job_succeeds true mode=acquire ttl=10m
     for other in GITHUB_SERVER_URL=https://other.example GITHUB_REPOSITORY=shop/app GITHUB_RUN_ID=816; do
         (
             export "${other?}"
@@ -87,9 +87,9 @@ apart() {
     job 'touch begun' name="$K" mode=check scope=other
     fails "$K is not held by this run"
     [ ! -e begun ]
-    passes true mode=release scope=other optional=true
+    job_succeeds true mode=release scope=other optional=true
     [ "$(found .outputs.acquired)" = false ]
-    passes true mode=release
+    job_succeeds true mode=release
     is_left_alone
 }
 
@@ -98,47 +98,47 @@ apart() {
     mkdir -m 700 locks
     for VLOCK_URL in "$STORE_URL" "local:$PWD/locks"; do
         export VLOCK_URL
-        passes true mode=acquire ttl=10m
+        job_succeeds true mode=acquire ttl=10m
         job true name="$K" mode=acquire ttl=10m
         until_true 30 has out 'waiting, 1st of 1'
         pgrep -afx "$PROGRAM .*acquire .*" >arguments
         not has arguments vl1:
         kill -INT "$JOB"
         fails "$K was not acquired" 'the step was cancelled' "its own 'scope'"
-        passes true mode=release
+        job_succeeds true mode=release
         gives 0 locked "$K"
-        passes true mode=release
+        job_succeeds true mode=release
         gives 1 locked "$K"
     done
 }
 
-@test "github: legs of a matrix that give up do not free the lock of the leg that works" {
-    passes true mode=acquire ttl=10m
+@test "github: matrix jobs that give up waiting do not release the lock that another matrix job holds" {
+    job_succeeds true mode=acquire ttl=10m
     job true name="$K" mode=acquire ttl=10m wait=0
     fails "$K is busy" 'a leg of a matrix' "its own 'scope'"
-    passes true mode=acquire ttl=10m wait=0 optional=true
+    job_succeeds true mode=acquire ttl=10m wait=0 optional=true
     for _ in 1 2; do
-        passes true mode=release
+        job_succeeds true mode=release
         [ "$(found '.obeyed[] | .[0:2] | join(" ")')" = "warning title=$K stays held" ]
         is_held "$K"
     done
-    passes true mode=release
+    job_succeeds true mode=release
     gives 0 list --names
     [[ $output != *"$K"* && $output != *gave-up* ]]
 }
 
 # bats test_tags=all
-@test "github: a leg that gives up spares one that still waits, and releases at once free the lock" {
+@test "github: if two matrix jobs give up and a third gets the lock, only the last of their three releases frees it" {
     take -t 10m "$K"
-    apart 1 job true name="$K" mode=acquire ttl=10m
+    in_folder 1 job true name="$K" mode=acquire ttl=10m
     first=$JOB
     until_true 30 wait_for_it "$K" 1
-    for _ in 1 2; do passes true mode=acquire ttl=10m wait=0 optional=true; done
+    for _ in 1 2; do job_succeeds true mode=acquire ttl=10m wait=0 optional=true; done
     gives 0 release --token "$TOKEN" "$K"
     ends 0 "$first"
     legs=()
     for leg in 1 2 3; do
-        apart $leg job true name="$K" mode=release
+        in_folder $leg job true name="$K" mode=release
         legs+=("$JOB")
     done
     for leg in "${legs[@]}"; do ends 0 "$leg"; done
@@ -147,62 +147,63 @@ apart() {
 }
 
 # bats test_tags=all
-@test "github and gitlab: on a quorum, too, a leg frees no lock of another" {
+@test "github and gitlab: on a quorum, a matrix job does not release the lock of another matrix job" {
     start_quorum --members 3
     export VLOCK_URL=$RIG_URL
     unset VLOCK_CACERT
-    passes true mode=acquire ttl=10m
+    job_succeeds true mode=acquire ttl=10m
     fence=$(found .outputs.fence)
-    for _ in 1 2; do passes true mode=acquire ttl=10m wait=0 optional=true; done
+    for _ in 1 2; do job_succeeds true mode=acquire ttl=10m wait=0 optional=true; done
     not has out 'may release it'
-    for _ in 1 2; do passes true mode=release; done
+    for _ in 1 2; do job_succeeds true mode=release; done
     gives 0 locked "$K"
-    passes true mode=release fence="$fence"
-    leg 1 a 0 lock VLOCK_URL="$RIG_URL"
-    leg 2 b 79 unlock VLOCK_URL="$RIG_URL"
-    leg 1 a 0 unlock VLOCK_URL="$RIG_URL"
+    job_succeeds true mode=release fence="$fence"
+    run_matrix_job 1 a 0 lock VLOCK_URL="$RIG_URL"
+    run_matrix_job 2 b 79 unlock VLOCK_URL="$RIG_URL"
+    run_matrix_job 1 a 0 unlock VLOCK_URL="$RIG_URL"
     gives 1 locked "$K"
 }
 
-@test "github: with the input fence a step accepts only that acquisition" {
+@test "github: with the input fence, check and release fail unless the lock has that fencing token" {
     cli flushall
-    passes true mode=acquire ttl=10m
+    job_succeeds true mode=acquire ttl=10m
     fence=$(found .outputs.fence)
     for mode in check release; do
         job true name="$K" mode=$mode fence=$((fence - 1))
         fails "$K is not held by this run" 'another fence'
     done
-    passes true mode=check fence="$fence"
+    job_succeeds true mode=check fence="$fence"
     job true name="$K" mode=release fence=
     fails "$K is not held by this run" 'this part did not acquire it'
-    passes true mode=release fence="$fence"
+    job_succeeds true mode=release fence="$fence"
     is_left_alone
-    has_no_flags
+    has_no_helper_locks
 }
 
-has_no_flags() { gives 0 list --names && [[ $output != *vlock-in-use-* && $output != *vlock-leg-* ]]; }
+# has_no_helper_locks: none of the locks by which the action coordinates jobs (flags.js) is left.
+has_no_helper_locks() { gives 0 list --names && [[ $output != *vlock-in-use-* && $output != *vlock-leg-* ]]; }
 
-@test "github: a release whose fence was withheld frees the lock, but not under a job that works" {
+@test "github: a release with an empty input fence frees the lock, unless the job that acquired it still runs" {
     cli flushall
-    apart 1 job "$LASTS" name="$K" mode=acquire ttl=10m
+    in_folder 1 job "$LASTS" name="$K" mode=acquire ttl=10m
     first=$JOB
     until_true 30 test -e 1/begun
     job true name="$K" mode=release fence=
     fails "$K is not held by this run"
     touch 1/go
     ends 0 "$first"
-    passes true mode=release fence=
+    job_succeeds true mode=release fence=
     shows 'is released without its fence'
-    passes 'rm temp/vlock-*' mode=acquire ttl=10m wait=0 # the post step can do nothing
+    job_succeeds 'rm temp/vlock-*' mode=acquire ttl=10m wait=0 # the post step can do nothing
     job true name="$K" mode=check fence=
     fails "$K is not held by this run" 'contains a secret'
-    passes true mode=release fence=
+    job_succeeds true mode=release fence=
     is_left_alone
-    has_no_flags
+    has_no_helper_locks
 }
 
-@test "github: a leg of a matrix waits while another leg runs, and fails when that has left it the lock" {
-    apart 1 job "$LASTS" name="$K" mode=acquire ttl=10m matrix=a
+@test "github: a matrix job waits while another one runs, and fails when that one ends with the lock still held" {
+    in_folder 1 job "$LASTS" name="$K" mode=acquire ttl=10m matrix=a
     first=$JOB
     until_true 30 test -e 1/begun
     job true name="$K" mode=acquire ttl=10m matrix=b scope=b
@@ -210,32 +211,32 @@ has_no_flags() { gives 0 list --names && [[ $output != *vlock-in-use-* && $outpu
     touch 1/go
     ends 0 "$first"
     fails "$K would wait for its own run"
-    passes true mode=release
+    job_succeeds true mode=release
     is_left_alone
 }
 
 # bats test_tags=all
-@test "github: a leg waits for the same leg of another call, and for a leg of another job" {
-    passes true mode=acquire ttl=10m matrix=a
+@test "github: a matrix job keeps waiting if the holder belongs to another workflow call or another matrix" {
+    job_succeeds true mode=acquire ttl=10m matrix=a
     for other in 'lock a' 'other b'; do
         GITHUB_JOB=${other% *} job true name="$K" mode=acquire ttl=10m matrix="${other#* }" scope=b wait=5s
         fails "$K is busy"
     done
-    passes true mode=release
+    job_succeeds true mode=release
 }
 
 @test "github: a later attempt acquires or releases the lock that an earlier one has left" {
-    passes true mode=acquire ttl=10m
+    job_succeeds true mode=acquire ttl=10m
     GITHUB_RUN_ATTEMPT=2 job true name="$K" mode=check
     fails "$K is not held by this run" 're-run all jobs'
-    GITHUB_RUN_ATTEMPT=3 passes true mode=acquire ttl=10m wait=0
+    GITHUB_RUN_ATTEMPT=3 job_succeeds true mode=acquire ttl=10m wait=0
     shows 'released the lock of attempt 1'
-    GITHUB_RUN_ATTEMPT=4 passes true mode=release fence="$(found .outputs.fence)"
+    GITHUB_RUN_ATTEMPT=4 job_succeeds true mode=release fence="$(found .outputs.fence)"
     is_left_alone
 }
 
-@test "github: a job fails if the run's lock is lost meanwhile, and the release frees no successor" {
-    passes true mode=acquire ttl=10m
+@test "github: a job fails if the run's lock is broken, and the later release leaves the next holder alone" {
+    job_succeeds true mode=acquire ttl=10m
     job '"$VLOCK_BIN" break --yes "$VLOCK_NAME"' name="$K" mode=check
     fails "$K was lost"
     take -t 10m "$K"
@@ -246,14 +247,14 @@ has_no_flags() { gives 0 list --names && [[ $output != *vlock-in-use-* && $outpu
 
 # bats test_tags=all
 @test "github: a job may acquire and release the lock of the run in two steps" {
-    passes 'INPUT_MODE=release INPUT_NAME=$VLOCK_NAME GITHUB_STATE=state node "$ACTION/main.js"' \
+    job_succeeds 'INPUT_MODE=release INPUT_NAME=$VLOCK_NAME GITHUB_STATE=state node "$ACTION/main.js"' \
         mode=acquire ttl=10m
     shows "$K: released"
     is_free "$K"
 }
 
 # bats test_tags=all
-@test "github: the post step releases a run's lock that its step could not hand over" {
+@test "github: if the step is killed just after it has acquired the lock of a run, the post step releases it" {
     take -t 10m "$K"
     job true name="$K" mode=acquire ttl=10m
     until_true 30 wait_for_it "$K" 1
@@ -268,32 +269,32 @@ has_no_flags() { gives 0 list --names && [[ $output != *vlock-in-use-* && $outpu
     is_left_alone
 }
 
-# refuses TITLE TEXT INPUT=VALUE...
-refuses() {
+# job_is_refused TITLE TEXT INPUT=VALUE...: a job with these inputs fails with that error, and leaves $K free.
+job_is_refused() {
     job true name="$K" "${@:3}"
     fails "$1" "$2"
     is_left_alone
 }
 
 # bats test_tags=all
-@test "github: bad inputs take nothing" {
-    refuses vlock "'mode' is 'toString'" mode=toString
-    refuses vlock "set the input 'ttl'" mode=acquire
-    refuses vlock "set the input 'ttl'" mode=acquire ttl=none
-    refuses vlock "remove the input 'note'" mode=acquire ttl=1m note=mine
-    refuses vlock "set the input 'mode'" scope=a
-    refuses vlock 'use true or false' shared=yes
-    refuses vlock 'is for the modes check and release' fence=1
-    refuses vlock 'use the output of the acquire' mode=release fence=latest
-    GITHUB_RUN_ATTEMPT='' refuses vlock 'GITHUB_RUN_ATTEMPT is not set' mode=acquire ttl=1m
-    refuses "$K was not acquired" --serial serial=v1 optional=true
-    refuses "$K was not acquired" --slots slots=0 optional=true
-    refuses "$K was not acquired" --shared slots=2 shared=true
+@test "github: invalid inputs fail the step, and leave the lock free" {
+    job_is_refused vlock "'mode' is 'toString'" mode=toString
+    job_is_refused vlock "set the input 'ttl'" mode=acquire
+    job_is_refused vlock "set the input 'ttl'" mode=acquire ttl=none
+    job_is_refused vlock "remove the input 'note'" mode=acquire ttl=1m note=mine
+    job_is_refused vlock "set the input 'mode'" scope=a
+    job_is_refused vlock 'use true or false' shared=yes
+    job_is_refused vlock 'is for the modes check and release' fence=1
+    job_is_refused vlock 'use the output of the acquire' mode=release fence=latest
+    GITHUB_RUN_ATTEMPT='' job_is_refused vlock 'GITHUB_RUN_ATTEMPT is not set' mode=acquire ttl=1m
+    job_is_refused "$K was not acquired" --serial serial=v1 optional=true
+    job_is_refused "$K was not acquired" --slots slots=0 optional=true
+    job_is_refused "$K was not acquired" --shared slots=2 shared=true
 }
 
-@test "github: an optional lock lets the job go on if others have it, not if the store refuses" {
+@test "github: with optional, the job continues if the lock is busy, but fails if the password is wrong" {
     take -t 10m "$K"
-    passes 'touch begun' wait=0 optional=true
+    job_succeeds 'touch begun' wait=0 optional=true
     [ -e begun ]
     [ "$(found '[.outputs.acquired, .outputs.fence, .env, .obeyed] | tojson')" = '["false",null,{},[]]' ]
     shows 'going on without the lock: held by '
@@ -302,14 +303,14 @@ refuses() {
     fails "$K was not acquired"
 }
 
-@test "github: user and CA serve the step, later steps and the post step; the CA as text or path" {
+@test "github: the inputs user and cacert (a path or PEM text) also apply to later steps and the post step" {
     cli acl setuser ci on '>sesame' '~*' '&*' +@all
     cp "$CERTS/ca.crt" .
     unset VLOCK_CACERT
     job true name="$K"
     fails "$K was not acquired" certificate
     for ca in ca.crt "$(<ca.crt)"; do
-        passes 'cd / && [ "$VLOCK_USER" = ci ] && VLOCK_PASSWORD=sesame "$VLOCK_BIN" owned "$VLOCK_NAME"' \
+        job_succeeds 'cd / && [ "$VLOCK_USER" = ci ] && VLOCK_PASSWORD=sesame "$VLOCK_BIN" owned "$VLOCK_NAME"' \
             user=ci password=sesame cacert="$ca"
         shows "$K: released"
         is_left_alone
@@ -317,40 +318,40 @@ refuses() {
 }
 
 @test "github: jobs with slots have a number each, and one more finds the lock busy" {
-    apart 1 job "echo \$VLOCK_SLOT >slot; echo \$VLOCK_SLOT_INDEX >index; $LASTS" name="$K" slots=2
+    in_folder 1 job "echo \$VLOCK_SLOT >slot; echo \$VLOCK_SLOT_INDEX >index; $LASTS" name="$K" slots=2
     first=$JOB
     until_true 30 test -e 1/begun
-    passes true slots=2 mode=acquire ttl=10m
+    job_succeeds true slots=2 mode=acquire ttl=10m
     [ "$(<1/slot) $(found .outputs.slot) $(found .env.VLOCK_SLOT)" = '1 2 2' ]
     [ "$(<1/index) $(found .env.VLOCK_SLOT_INDEX)" = '0 1' ]
     job true name="$K" slots=2 wait=0
     fails "$K is busy" 'slots are taken'
-    passes '"$VLOCK_BIN" run --owned --slots 2 "$VLOCK_NAME" -- true' mode=check
-    passes true mode=release
+    job_succeeds '"$VLOCK_BIN" run --owned --slots 2 "$VLOCK_NAME" -- true' mode=check
+    job_succeeds true mode=release
     touch 1/go
     ends 0 "$first"
     is_left_alone
 }
 
 # bats test_tags=all
-@test "github: a job shares the lock with a reader, and a writer does not" {
+@test "github: while a reader holds the lock, a job with shared gets it, and a job without shared finds it busy" {
     take -t 10m --shared "$K"
-    passes '"$VLOCK_BIN" owned "$VLOCK_NAME" && [ -z "${VLOCK_SLOT+set}" ]' shared=true wait=0
+    job_succeeds '"$VLOCK_BIN" owned "$VLOCK_NAME" && [ -z "${VLOCK_SLOT+set}" ]' shared=true wait=0
     job true name="$K" wait=0
     fails "$K is busy"
     gives 0 owned --token "$TOKEN" "$K"
 }
 
-@test "github: of the jobs with latest only the newest goes on waiting" {
+@test "github: with latest, a waiting job gives up when a newer job begins to wait" {
     take -t 10m "$K"
-    apart 1 job true name="$K" latest=true optional=true
+    in_folder 1 job true name="$K" latest=true optional=true
     first=$JOB
     until_true 30 wait_for_it "$K" 1
     job true name="$K" latest=true
     second=$JOB
     ends 0 "$first"
     [ "$(jq -r .outputs.acquired 1/job.json)" = false ]
-    apart 3 job true name="$K" latest=true
+    in_folder 3 job true name="$K" latest=true
     third=$JOB JOB=$second
     fails "$K went to a newer job"
     gives 0 release --token "$TOKEN" "$K"
@@ -358,17 +359,17 @@ refuses() {
     is_left_alone
 }
 
-@test "github: with serial no older build gets the lock after a newer one, and a re-run goes on" {
+@test "github: with serial, an older build is refused after a newer one, and a re-run of the newer one is accepted" {
     job '"$VLOCK_BIN" break --yes "$K"; "$VLOCK_BIN" run --reenter "$K" -- true; echo $? >status' name="$K" serial=41
     fails "$K was lost"
     [ "$(<status)" = 79 ]
     job 'touch begun' name="$K" serial=40
     fails "$K went to a newer job" 40 41
     [ ! -e begun ]
-    passes true serial=40 mode=acquire ttl=10m optional=true
+    job_succeeds true serial=40 mode=acquire ttl=10m optional=true
     [ "$(found .outputs.acquired)" = false ]
-    for attempt in 1 2; do GITHUB_RUN_ATTEMPT=$attempt passes true serial=41 mode=acquire ttl=10m wait=0; done
-    GITHUB_RUN_ATTEMPT=2 passes true mode=release
+    for attempt in 1 2; do GITHUB_RUN_ATTEMPT=$attempt job_succeeds true serial=41 mode=acquire ttl=10m wait=0; done
+    GITHUB_RUN_ATTEMPT=2 job_succeeds true mode=release
     is_left_alone
 }
 
@@ -417,8 +418,9 @@ refuses() {
     [ ! -e builds/project/ran ]
 }
 
-# pipeline_script PIPELINE JOB [VARIABLE=VALUE...] [-- LINE...]: makes the script of that job of the recipe.
-pipeline_script() {
+# write_job_script PIPELINE JOB [VARIABLE=VALUE...] [-- LINE...]: writes ./script for JOB of the recipe
+# "One lock over several GitLab jobs". PIPELINE is the number of the pipeline. LINEs replace the script of the job.
+write_job_script() {
     local pipeline=$1 name=$2 variables=()
     if [ ! -e pipeline.yml ]; then
         recipe 'One lock over several GitLab jobs' | without_login |
@@ -433,40 +435,40 @@ pipeline_script() {
     PIPELINE=$pipeline python "$TESTS/tools/gitlab.py" pipeline.yml "$name" "${@:2}" -- "${variables[@]}"
 }
 
-# pipeline_job PIPELINE STATUS JOB [VARIABLE=VALUE...]
-pipeline_job() {
-    pipeline_script "$1" "${@:3}"
+# run_pipeline_job PIPELINE STATUS JOB [VARIABLE=VALUE...]: runs JOB of the recipe, and expects STATUS.
+run_pipeline_job() {
+    write_job_script "$1" "${@:3}"
     bash_reads "$2" script
 }
 
-@test "gitlab: two pipelines of the recipe deploy in turn, and a job that is retried alone does not" {
-    pipeline_job 1 0 lock
+@test "gitlab: two pipelines deploy one after the other, and a deploy job that is retried after the release fails" {
+    run_pipeline_job 1 0 lock
     not grep vl1:[0-9a-f] <<<"$output$stderr"
     vlock status --json staging
     [ "$(jq -r .holder.note <<<"$output")" = shop/web/-/pipelines/1 ]
     [ "$(xargs <builds/project/vlock.env)" = "VLOCK_FENCE=$(jq .fence <<<"$output") VLOCK_ACQUIRED=true" ]
-    pipeline_script 2 lock
+    write_job_script 2 lock
     mv script waits
     second_copy staging bash waits
-    pipeline_job 2 79 unlock
-    pipeline_job 1 79 unlock VLOCK_SCOPE=other
-    pipeline_job 1 0 deploy
+    run_pipeline_job 2 79 unlock
+    run_pipeline_job 1 79 unlock VLOCK_SCOPE=other
+    run_pipeline_job 1 0 deploy
     wait_for_it staging 1
-    pipeline_job 1 0 unlock
+    run_pipeline_job 1 0 unlock
     ends 0 "$SECOND"
-    pipeline_job 1 79 deploy
+    run_pipeline_job 1 79 deploy
     says 'this pipeline does not hold the lock: retry the job that acquires it'
-    pipeline_job 1 79 unlock
-    pipeline_job 2 0 deploy
-    pipeline_job 2 0 unlock
+    run_pipeline_job 1 79 unlock
+    run_pipeline_job 2 0 deploy
+    run_pipeline_job 2 0 unlock
     logged 'make deploy under staging'{,}
     is_free staging
 }
 
-@test "gitlab: the jobs of a pipeline's lock say that the variables for a pause do not apply, and go on" {
+@test "gitlab: with a lock over several jobs, the VLOCK_PAUSE_* variables cause a warning and no pause" {
     for variable in VLOCK_PAUSE_UNLESS_DONE=1d VLOCK_PAUSE_ON_FAILURE=true; do
         for name in lock deploy unlock; do
-            pipeline_job 1 0 $name VLOCK_NAME="$K" $variable
+            run_pipeline_job 1 0 $name VLOCK_NAME="$K" $variable
             says 'neither VLOCK_PAUSE_UNLESS_DONE nor VLOCK_PAUSE_ON_FAILURE applies'
         done
         is_free "$K"
@@ -474,128 +476,129 @@ pipeline_job() {
 }
 
 @test "gitlab: a failed step pauses a pipeline's lock with release --pause, and the last job leaves that pause" {
-    pipeline_job 1 0 lock VLOCK_NAME="$K"
+    run_pipeline_job 1 0 lock VLOCK_NAME="$K"
     advice=$(grep -o '|| { vlock release --pause[^`]*' "$TESTS/../docs/ci.md")
-    pipeline_script 1 deploy VLOCK_NAME="$K" -- "vlock run --owned \"\$VLOCK_NAME\" -- false $advice"
+    write_job_script 1 deploy VLOCK_NAME="$K" -- "vlock run --owned \"\$VLOCK_NAME\" -- false $advice"
     bash_reads 1 script
-    pipeline_job 1 79 unlock VLOCK_NAME="$K"
+    run_pipeline_job 1 79 unlock VLOCK_NAME="$K"
     gives 75 run -n "$K" -- true
     says 'after a failure'
 }
 
 @test "gitlab: with --serial no older pipeline gets the lock after a newer one" {
-    own=(VLOCK_NAME="$K" 'VLOCK_OPTIONS=--serial $CI_PIPELINE_IID')
-    pipeline_script 41 .vlock "${own[@]}" -- 'vlock run --reenter "$VLOCK_NAME" -- true'
+    settings=(VLOCK_NAME="$K" 'VLOCK_OPTIONS=--serial $CI_PIPELINE_IID')
+    write_job_script 41 .vlock "${settings[@]}" -- 'vlock run --reenter "$VLOCK_NAME" -- true'
     bash_reads 0 script
     bash_reads 0 after_script
-    pipeline_job 40 75 lock "${own[@]}"
+    run_pipeline_job 40 75 lock "${settings[@]}"
     says 40 41
-    for name in lock unlock; do pipeline_job 42 0 $name "${own[@]}"; done
-    pipeline_script 41 .vlock "${own[@]}" -- 'touch ran'
+    for name in lock unlock; do run_pipeline_job 42 0 $name "${settings[@]}"; done
+    write_job_script 41 .vlock "${settings[@]}" -- 'touch ran'
     bash_reads 75 script
     [ ! -e builds/project/ran ]
 }
 
-# leg NUMBER VALUES STATUS JOB [VARIABLE=VALUE...]: a job of `parallel:matrix`, for the lock $K
-leg() { pipeline_job 1 "$3" "$4" VLOCK_NAME="$K" CI_NODE_INDEX="$1" "CI_JOB_NAME=$4: [$2]" "${@:5}"; }
+# run_matrix_job NUMBER VALUES STATUS JOB [VARIABLE=VALUE...]: runs JOB for the lock $K as job NUMBER of a
+# `parallel:matrix`, with these matrix VALUES, and expects STATUS.
+run_matrix_job() { run_pipeline_job 1 "$3" "$4" VLOCK_NAME="$K" CI_NODE_INDEX="$1" "CI_JOB_NAME=$4: [$2]" "${@:5}"; }
 
-@test "gitlab: a leg of a matrix is told what to do, and does not free the lock of another" {
-    leg 1 a 0 lock
-    leg 2 b 75 lock VLOCK_OPTIONAL=true
+@test "gitlab: a second matrix job for the same lock is advised to set VLOCK_SCOPE, and cannot release the lock" {
+    run_matrix_job 1 a 0 lock
+    run_matrix_job 2 b 75 lock VLOCK_OPTIONAL=true
     says VLOCK_SCOPE
-    leg 2 b 79 unlock
+    run_matrix_job 2 b 79 unlock
     says 'another leg has acquired the lock'
-    leg 1 a 0 unlock
+    run_matrix_job 1 a 0 unlock
     is_free "$K"
 }
 
-@test "gitlab: a leg that would wait for its own pipeline fails at once" {
-    leg 1 a 0 lock VLOCK_SCOPE=a
+@test "gitlab: a matrix job that would deadlock with its own pipeline fails at once" {
+    run_matrix_job 1 a 0 lock VLOCK_SCOPE=a
     cat pipeline.yml - <<<'other: {needs: [lock]} # job: lock' >builds/project/.gitlab-ci.yml
-    leg 2 b 75 lock VLOCK_SCOPE=b
+    run_matrix_job 2 b 75 lock VLOCK_SCOPE=b
     says 'its release cannot start before this job has ended'
-    leg 1 a 0 unlock VLOCK_SCOPE=a
+    run_matrix_job 1 a 0 unlock VLOCK_SCOPE=a
     is_free "$K"
 }
 
 # bats test_tags=all
-@test "gitlab: a job waits for another of its pipeline only if needs may let that one be released" {
-    leg 1 a 0 lock VLOCK_SCOPE=a
+@test "gitlab: a job waits for a holder in its own pipeline only if 'needs' may let the release run first" {
+    run_matrix_job 1 a 0 lock VLOCK_SCOPE=a
     cp pipeline.yml builds/project/.gitlab-ci.yml
     for chain in "$(recipe 'A GitLab matrix')" 'other: {needs: ["lock: [a]"]}' 'include: {project: shop/ci}'; do
         echo "$chain" >builds/project/more.yml
-        pipeline_script 1 lock VLOCK_NAME="$K" CI_NODE_INDEX=2 'CI_JOB_NAME=lock: [b]' VLOCK_SCOPE=b
+        write_job_script 1 lock VLOCK_NAME="$K" CI_NODE_INDEX=2 'CI_JOB_NAME=lock: [b]' VLOCK_SCOPE=b
         mv script waits
         second_copy "$K" bash waits
         until_true 30 has second.out "$K: another job of this pipeline holds the lock: waiting"
-        leg 1 a 0 unlock VLOCK_SCOPE=a
+        run_matrix_job 1 a 0 unlock VLOCK_SCOPE=a
         ends 0 "$SECOND"
-        leg 2 b 0 unlock VLOCK_SCOPE=b
-        leg 1 a 0 lock VLOCK_SCOPE=a
+        run_matrix_job 2 b 0 unlock VLOCK_SCOPE=b
+        run_matrix_job 1 a 0 lock VLOCK_SCOPE=a
     done
-    leg 1 a 0 unlock VLOCK_SCOPE=a
+    run_matrix_job 1 a 0 unlock VLOCK_SCOPE=a
     rm builds/project/more.yml
-    pipeline_job 1 0 lock VLOCK_NAME="$K" VLOCK_SCOPE=a
-    pipeline_script 1 lock VLOCK_NAME="$K" VLOCK_SCOPE=b
+    run_pipeline_job 1 0 lock VLOCK_NAME="$K" VLOCK_SCOPE=a
+    write_job_script 1 lock VLOCK_NAME="$K" VLOCK_SCOPE=b
     for shell in bash dash 'busybox sh'; do
         observe sh -c "$shell" < <(sed '1s/set -o pipefail; //' script)
         [ "$status" -eq 75 ]
         says 'its release cannot start'
     done
-    pipeline_job 1 0 unlock VLOCK_NAME="$K" VLOCK_SCOPE=a
+    run_pipeline_job 1 0 unlock VLOCK_NAME="$K" VLOCK_SCOPE=a
     is_free "$K"
 }
 
 # bats test_tags=all
-@test "gitlab: the jobs of one lock need not have the same matrix, nor all of them one" {
+@test "gitlab: the lock is released even if the lock and unlock jobs have different matrices, or only one has a matrix" {
     for other in '2 a' '1 a,1h'; do
-        leg 1 a 0 lock
-        leg 3 c 0 deploy
-        leg "${other% *}" "${other#* }" 0 unlock
+        run_matrix_job 1 a 0 lock
+        run_matrix_job 3 c 0 deploy
+        run_matrix_job "${other% *}" "${other#* }" 0 unlock
     done
-    leg 2 b 0 lock
-    pipeline_job 1 0 unlock VLOCK_NAME="$K"
-    pipeline_job 1 0 lock VLOCK_NAME="$K"
-    leg 2 b 0 unlock
-    for number in 1 2; do leg $number $number 0 lock VLOCK_SCOPE=$number 'VLOCK_OPTIONS=--slots 2'; done
-    for number in 1 2; do leg $number $number 0 unlock VLOCK_SCOPE=$number; done
+    run_matrix_job 2 b 0 lock
+    run_pipeline_job 1 0 unlock VLOCK_NAME="$K"
+    run_pipeline_job 1 0 lock VLOCK_NAME="$K"
+    run_matrix_job 2 b 0 unlock
+    for number in 1 2; do run_matrix_job $number $number 0 lock VLOCK_SCOPE=$number 'VLOCK_OPTIONS=--slots 2'; done
+    for number in 1 2; do run_matrix_job $number $number 0 unlock VLOCK_SCOPE=$number; done
     is_free "$K"
 }
 
-@test "gitlab: a job that is retried behind its own lock is told what to do, and that works" {
-    pipeline_job 1 0 lock VLOCK_NAME="$K"
-    pipeline_job 1 75 lock VLOCK_NAME="$K"
+@test "gitlab: a retried lock job fails while its pipeline holds the lock, and succeeds after the advised release" {
+    run_pipeline_job 1 0 lock VLOCK_NAME="$K"
+    run_pipeline_job 1 75 lock VLOCK_NAME="$K"
     says 'run the job that releases the lock, and retry again'
-    for name in unlock lock unlock; do pipeline_job 1 0 $name VLOCK_NAME="$K"; done
+    for name in unlock lock unlock; do run_pipeline_job 1 0 $name VLOCK_NAME="$K"; done
 }
 
 @test "gitlab: a top-level VLOCK_WAIT wins over the default of the template" {
-    pipeline_script 1 lock
+    write_job_script 1 lock
     sed -i 's/^  VLOCK_TTL: 1h/&\n  VLOCK_WAIT: 0s/' pipeline.yml
     take -t 10m "$K"
-    pipeline_job 1 75 lock VLOCK_NAME="$K"
-    pipeline_script 1 .vlock VLOCK_NAME="$K" -- true
+    run_pipeline_job 1 75 lock VLOCK_NAME="$K"
+    write_job_script 1 .vlock VLOCK_NAME="$K" -- true
     bash_reads 75 script
     gitlab 'printenv VLOCK_WAIT >wait' -- VLOCK_OPTIONS=-n VLOCK_OPTIONAL=true
     bash_reads 0 script
     [ "$(<builds/project/wait)" = 30m ]
 }
 
-@test "gitlab: each job has the fence and the slot of its own lock, whichever the pipeline passes on" {
+@test "gitlab: VLOCK_FENCE and VLOCK_SLOT describe the job's own lock, even if the pipeline passes other values" {
     passed=(VLOCK_NAME="$K" VLOCK_FENCE=7 VLOCK_SLOT=9) show='echo "${VLOCK_FENCE-none} ${VLOCK_SLOT-none}" >seen'
     take -t 10m --slots 2 --note '{"token":"vl1:' "$K"
-    pipeline_job 1 0 lock "${passed[@]}" 'VLOCK_OPTIONS=--slots 2'
+    run_pipeline_job 1 0 lock "${passed[@]}" 'VLOCK_OPTIONS=--slots 2'
     vlock status --json "$K"
     fence=$(jq '.holders[] | select(.slot == 2).fence' <<<"$output")
-    pipeline_script 1 deploy "${passed[@]}" -- "$show"
+    write_job_script 1 deploy "${passed[@]}" -- "$show"
     for shell in bash 'busybox sh'; do
         $shell <script
         [ "$(<builds/project/seen)" = "$fence 2" ]
     done
-    pipeline_script 2 .vlock "${passed[@]}" 'VLOCK_OPTIONS=-n --slots 2' VLOCK_OPTIONAL=true -- "$show"
+    write_job_script 2 .vlock "${passed[@]}" 'VLOCK_OPTIONS=-n --slots 2' VLOCK_OPTIONAL=true -- "$show"
     bash_reads 0 script
     [ "$(<builds/project/seen)" = 'none none' ]
-    pipeline_script 1 .vlock "${passed[@]}" VLOCK_NAME="$K-2" -- "$show" 'vlock status --json "$VLOCK_NAME" >status'
+    write_job_script 1 .vlock "${passed[@]}" VLOCK_NAME="$K-2" -- "$show" 'vlock status --json "$VLOCK_NAME" >status'
     bash_reads 0 script
     bash_reads 0 after_script
     [ "$(<builds/project/seen)" = "$(jq .fence builds/project/status) 9" ]
@@ -603,34 +606,34 @@ leg() { pipeline_job 1 "$3" "$4" VLOCK_NAME="$K" CI_NODE_INDEX="$1" "CI_JOB_NAME
 
 # bats test_tags=all
 @test "gitlab: a pipeline's lock needs a TTL, and its slot goes to the later jobs" {
-    pipeline_job 1 1 lock VLOCK_NAME="$K" VLOCK_TTL=
+    run_pipeline_job 1 1 lock VLOCK_NAME="$K" VLOCK_TTL=
     says 'must cover all jobs'
     for pipeline in 1 2; do
-        pipeline_job $pipeline 0 lock VLOCK_NAME="$K" 'VLOCK_OPTIONS=--slots 2'
+        run_pipeline_job $pipeline 0 lock VLOCK_NAME="$K" 'VLOCK_OPTIONS=--slots 2'
         grep -qx VLOCK_SLOT=$pipeline builds/project/vlock.env
     done
-    pipeline_job 1 0 unlock VLOCK_NAME="$K"
-    pipeline_script 2 deploy VLOCK_NAME="$K" -- 'vlock run --owned --slots 2 "$VLOCK_NAME" -- true'
+    run_pipeline_job 1 0 unlock VLOCK_NAME="$K"
+    write_job_script 2 deploy VLOCK_NAME="$K" -- 'vlock run --owned --slots 2 "$VLOCK_NAME" -- true'
     bash_reads 0 script
-    pipeline_job 2 0 unlock VLOCK_NAME="$K"
+    run_pipeline_job 2 0 unlock VLOCK_NAME="$K"
     is_free "$K"
 }
 
-@test "gitlab: an optional job goes on if others have the lock, not if the store is away" {
-    own=(VLOCK_NAME="$K" VLOCK_OPTIONAL=true VLOCK_WAIT=0)
-    pipeline_job 1 0 lock "${own[@]}"
-    pipeline_job 2 75 lock VLOCK_NAME="$K" VLOCK_WAIT=0
-    pipeline_job 2 0 lock "${own[@]}"
+@test "gitlab: an optional job continues if the lock is busy, but fails if the store is unreachable" {
+    settings=(VLOCK_NAME="$K" VLOCK_OPTIONAL=true VLOCK_WAIT=0)
+    run_pipeline_job 1 0 lock "${settings[@]}"
+    run_pipeline_job 2 75 lock VLOCK_NAME="$K" VLOCK_WAIT=0
+    run_pipeline_job 2 0 lock "${settings[@]}"
     [ "$(<builds/project/vlock.env)" = VLOCK_ACQUIRED=false ]
-    pipeline_script 2 deploy "${own[@]}" -- '[ "$VLOCK_ACQUIRED" = false ]'
+    write_job_script 2 deploy "${settings[@]}" -- '[ "$VLOCK_ACQUIRED" = false ]'
     bash_reads 0 script
-    pipeline_job 2 0 unlock "${own[@]}"
-    pipeline_job 2 69 deploy "${own[@]}" "VLOCK_URL=unix://$PWD/none"
+    run_pipeline_job 2 0 unlock "${settings[@]}"
+    run_pipeline_job 2 69 deploy "${settings[@]}" "VLOCK_URL=unix://$PWD/none"
     for acquired in false true; do
-        gitlab 'printenv VLOCK_ACQUIRED >acquired' -- "${own[@]}"
+        gitlab 'printenv VLOCK_ACQUIRED >acquired' -- "${settings[@]}"
         bash_reads 0 script
         bash_reads 0 after_script
         [ "$(<builds/project/acquired)" = $acquired ]
-        [ $acquired = true ] || pipeline_job 1 0 unlock VLOCK_NAME="$K"
+        [ $acquired = true ] || run_pipeline_job 1 0 unlock VLOCK_NAME="$K"
     done
 }

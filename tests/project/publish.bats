@@ -32,7 +32,7 @@ teardown() {
     end_processes
 }
 
-# commit_version VERSION
+# commit_version VERSION: commits a CMakeLists.txt and a CHANGELOG.md for VERSION.
 commit_version() {
     echo "project(vlock VERSION $1 LANGUAGES C" >repo/CMakeLists.txt
     printf '%s\n' '# Changelog' '' '## 99.0.0 - 2030-01-01' 'Later.' '' "## $1 - 2027-01-01" '' \
@@ -42,8 +42,9 @@ commit_version() {
     git -C repo commit -q --allow-empty -m "$1"
 }
 
-# make_files VERSION: repo/build/dist as release.sh leaves it, but the program only has the name of its machine.
-make_files() {
+# make_release_files VERSION: fills repo/build/dist as release.sh does. Each program is a text file that
+# names its architecture.
+make_release_files() {
     local machine top dist=$PWD/repo/build/dist
     rm -rf "$dist"
     sh repo/packaging/source.sh "$dist"
@@ -58,53 +59,53 @@ make_files() {
     mkdir "$dist/github-action"
 }
 
-# tag_version VERSION: what a maintainer and the job `build` do
+# tag_version VERSION: commits VERSION, pushes its tag, and makes the release files.
 tag_version() {
     commit_version "$1"
     git -C repo tag -a -m "vlock $1" "v$1"
     git -C repo push -q origin "v$1"
-    make_files "$1"
+    make_release_files "$1"
 }
 
-# step STATUS STEP TAG
-step() {
+# publish_step STATUS STEP TAG: runs publish.sh, which must exit with STATUS and must not print the token.
+publish_step() {
     observe sh repo/packaging/publish.sh "${@:2}"
     [ "$status" -eq "$1" ]
     hides sesame
 }
 
-# release VERSION: all but the image
-release() {
+# publish_version VERSION: tags and publishes VERSION, without a container image.
+publish_version() {
     tag_version "$1"
-    step 0 draft "v$1"
-    step 0 finish "v$1"
+    publish_step 0 draft "v$1"
+    publish_step 0 finish "v$1"
 }
 
-# on_github FILTER: what jq makes of the releases
-on_github() { jq -r "$1" github/releases.json; }
-commit_of() { git -C origin.git rev-parse --quiet --verify "$1^{commit}"; }
-has_changed_nothing() { not grep -v '^GET \|^HEAD \|^POST /api/graphql' github/requests; }
+# query_releases FILTER: applies a jq filter to the server's list of releases.
+query_releases() { jq -r "$1" github/releases.json; }
+remote_commit_of() { git -C origin.git rev-parse --quiet --verify "$1^{commit}"; }
+github_got_no_writes() { not grep -v '^GET \|^HEAD \|^POST /api/graphql' github/requests; }
 
 @test "a release is a draft until it has all files, and then is published with its notes and the tag v1" {
     start_github
     tag_version 1.4.0
-    step 0 draft v1.4.0
-    [ "$(on_github '.[] | "\(.tag_name) \(.draft) \(.name)"')" = 'v1.4.0 true vlock 1.4.0' ]
-    not commit_of v1
-    step 0 finish v1.4.0
-    [ "$(on_github '.[] | "\(.tag_name) \(.draft) \(.make_latest)"')" = 'v1.4.0 false true' ]
-    [ "$(on_github '[.[].assets[].name] | sort | join(" ")')" = \
+    publish_step 0 draft v1.4.0
+    [ "$(query_releases '.[] | "\(.tag_name) \(.draft) \(.name)"')" = 'v1.4.0 true vlock 1.4.0' ]
+    not remote_commit_of v1
+    publish_step 0 finish v1.4.0
+    [ "$(query_releases '.[] | "\(.tag_name) \(.draft) \(.make_latest)"')" = 'v1.4.0 false true' ]
+    [ "$(query_releases '[.[].assets[].name] | sort | join(" ")')" = \
         "SHA256SUMS vlock-1.4.0.tar.gz $(echo vlock-static-1.4.0-linux-{aarch64,x86_64}.tar.gz)" ]
-    [ "$(on_github '.[].body')" = "$(printf '%s\n' \
+    [ "$(query_releases '.[].body')" = "$(printf '%s\n' \
         "See [Upgrading](https://$HOST/Team/Locks/blob/v1.4.0/docs/upgrading.md#steps) and [this](https://example.org/a)." \
         '' '### Added' '' '- A thing.')" ]
-    [ "$(commit_of v1)" = "$(commit_of v1.4.0)" ]
+    [ "$(remote_commit_of v1)" = "$(remote_commit_of v1.4.0)" ]
 }
 
 @test "the manual's commands download and verify a release, and stop at a damaged or missing file" {
     command -v curl >/dev/null || skip 'there is no curl here'
     start_github
-    release 1.4.0
+    publish_version 1.4.0
     sed -n '/^## From a release/,/^#/s/^    //p' "$TESTS/../docs/install.md" |
         sed "s|^repository=.*|repository=https://$HOST/Team/Locks|; s|^version=.*|version=1.4.0|" >download
     grep -q "^repository=https://$HOST" download
@@ -120,36 +121,36 @@ has_changed_nothing() { not grep -v '^GET \|^HEAD \|^POST /api/graphql' github/r
     [ "$status" -ne 0 ]
 }
 
-@test "the steps of CONTRIBUTING.md push a right tag with its branch, and no wrong one" {
+@test "the release steps of CONTRIBUTING.md push the tag and its branch, or nothing if the version is wrong" {
     start_github
     commit_version 1.4.0
     steps=$(sed -n '/^   ```sh/,/^   ```$/{/```/d;p}' "$TESTS/../CONTRIBUTING.md")
     not env -C repo VERSION=1.5.0 sh -c "$steps"
     [ -z "$(git -C origin.git for-each-ref)" ]
     env -C repo VERSION=1.4.0 sh -c "$steps"
-    [ "$(commit_of v1.4.0)" = "$(commit_of main)" ]
+    [ "$(remote_commit_of v1.4.0)" = "$(remote_commit_of main)" ]
 }
 
 @test "a tag is refused unless it fits the commit, the version and the changelog" {
     start_github
     tag_version 1.4.0
-    step 0 check v1.4.0
+    publish_step 0 check v1.4.0
     [ "${lines[-1]}" = '- A thing.' ]
     for tag in v1 1.4.0 v1.4.0-rc1 ''; do
-        step 1 draft "$tag"
+        publish_step 1 draft "$tag"
         says 'write vX.Y.Z'
     done
     git -C repo tag v1.5.0
-    step 1 draft v1.5.0
+    publish_step 1 draft v1.5.0
     says 'CMakeLists.txt has the version 1.4.0'
     sed -i 's/^## 1.4.0 /## 1.4.01 /' repo/CHANGELOG.md
-    step 1 draft v1.4.0
+    publish_step 1 draft v1.4.0
     says 'CHANGELOG.md has no section'
     commit_version 1.4.0
-    step 1 draft v1.4.0
+    publish_step 1 draft v1.4.0
     says 'not on the commit that is checked out'
     rm -rf repo/.git
-    step 1 check v1.4.0
+    publish_step 1 check v1.4.0
     says 'no git checkout'
     [ ! -s github/requests ]
 }
@@ -157,59 +158,59 @@ has_changed_nothing() { not grep -v '^GET \|^HEAD \|^POST /api/graphql' github/r
 @test "damaged files, missing files and those of another commit are refused" {
     start_github
     commit_version 1.4.0
-    make_files 1.4.0
+    make_release_files 1.4.0
     mv repo/build/dist earlier
     tag_version 1.4.0
-    step 1 draft v1.4.0 earlier
+    publish_step 1 draft v1.4.0 earlier
     says 'another commit'
     echo >>repo/build/dist/vlock-1.4.0.tar.gz
-    step 1 draft v1.4.0
+    publish_step 1 draft v1.4.0
     says 'missing or damaged'
     sed -i '/ vlock-1.4.0.tar.gz/d' repo/build/dist/SHA256SUMS
-    step 1 draft v1.4.0
+    publish_step 1 draft v1.4.0
     says 'lacks vlock-1.4.0.tar.gz'
-    has_changed_nothing
+    github_got_no_writes
 }
 
 @test "a tag that was moved or deleted during the build is not published" {
     start_github
     tag_version 1.4.0
-    step 0 draft v1.4.0
+    publish_step 0 draft v1.4.0
     git -C repo push -q -f origin "$(git -C repo commit-tree -m other 'HEAD^{tree}'):refs/tags/v1.4.0"
-    step 1 finish v1.4.0
+    publish_step 1 finish v1.4.0
     says 'on the server, the tag v1.4.0 is not on this commit'
     git -C origin.git tag -d v1.4.0
-    step 1 finish v1.4.0
-    [ "$(on_github '.[].draft')" = true ]
+    publish_step 1 finish v1.4.0
+    [ "$(query_releases '.[].draft')" = true ]
     git -C repo push -q origin HEAD:refs/tags/v1.4.0 # not annotated
-    step 0 finish v1.4.0
+    publish_step 0 finish v1.4.0
 }
 
 @test "after a failed upload nothing is published, and a second run completes the release" {
     start_github
     tag_version 1.4.0
-    step 1 finish v1.4.0
+    publish_step 1 finish v1.4.0
     says 'there is no draft'
     echo 'uploads.*aarch64' >github/refuse
-    step 1 draft v1.4.0
-    step 1 finish v1.4.0
-    [ "$(on_github 'all(.draft)')" = true ]
-    not commit_of v1
+    publish_step 1 draft v1.4.0
+    publish_step 1 finish v1.4.0
+    [ "$(query_releases 'all(.draft)')" = true ]
+    not remote_commit_of v1
     rm github/refuse
-    step 0 draft v1.4.0
-    step 0 draft v1.4.0
-    step 0 finish v1.4.0
-    [ "$(on_github '.[] | "\(.draft) \(.assets | length)"')" = 'false 4' ]
+    publish_step 0 draft v1.4.0
+    publish_step 0 draft v1.4.0
+    publish_step 0 finish v1.4.0
+    [ "$(query_releases '.[] | "\(.draft) \(.assets | length)"')" = 'false 4' ]
 }
 
-@test "a second run changes nothing of a published release, also if GitHub does not list it" {
+@test "a second run leaves a published release unchanged, even if the request for the list of releases fails" {
     start_github
-    release 1.4.0
+    publish_version 1.4.0
     : >github/requests
-    for name in draft image finish; do step 0 $name v1.4.0; done
+    for name in draft image finish; do publish_step 0 $name v1.4.0; done
     echo '^GET .*/releases$' >github/refuse
-    for name in draft image finish; do step 1 $name v1.4.0; done
-    has_changed_nothing
+    for name in draft image finish; do publish_step 1 $name v1.4.0; done
+    github_got_no_writes
     [ ! -e outputs ]
 }
 
@@ -218,40 +219,40 @@ has_changed_nothing() { not grep -v '^GET \|^HEAD \|^POST /api/graphql' github/r
     tag_version 1.4.0
     GH_ENTERPRISE_TOKEN=$GH_TOKEN gh release create v1.4.0 --repo "$HOST/Team/Locks" --notes 'by hand'
     for name in draft image finish; do
-        step 1 $name v1.4.0
+        publish_step 1 $name v1.4.0
         says 'published without SHA256SUMS'
     done
-    not commit_of v1
+    not remote_commit_of v1
 }
 
 @test "the tag of a major version and the latest release only move forward" {
     start_github
-    for version in 1.9.0 1.10.0 1.9.1; do release $version; done
-    [ "$(commit_of v1)" = "$(commit_of v1.10.0)" ]
+    for version in 1.9.0 1.10.0 1.9.1; do publish_version $version; done
+    [ "$(remote_commit_of v1)" = "$(remote_commit_of v1.10.0)" ]
     tag_version 1.99.0
-    step 0 draft v1.99.0
-    for version in 10.0.0 1.10.1; do release $version; done
-    [ "$(commit_of v1) $(commit_of v10)" = "$(commit_of v1.10.1) $(commit_of v10.0.0)" ]
-    [ "$(on_github '[.[] | select(.make_latest == "true").tag_name] | join(" ")')" = 'v1.9.0 v1.10.0 v10.0.0' ]
+    publish_step 0 draft v1.99.0
+    for version in 10.0.0 1.10.1; do publish_version $version; done
+    [ "$(remote_commit_of v1) $(remote_commit_of v10)" = "$(remote_commit_of v1.10.1) $(remote_commit_of v10.0.0)" ]
+    [ "$(query_releases '[.[] | select(.make_latest == "true").tag_name] | join(" ")')" = 'v1.9.0 v1.10.0 v10.0.0' ]
     git -C repo switch -q --detach v1.10.0
-    step 0 finish v1.10.0
-    [ "$(commit_of v1)" = "$(commit_of v1.10.1)" ]
+    publish_step 0 finish v1.10.0
+    [ "$(remote_commit_of v1)" = "$(remote_commit_of v1.10.1)" ]
 }
 
 @test "if the server refuses to move v1, the release stays published, and the advised command moves it" {
     start_github
     tag_version 1.4.0
-    step 0 draft v1.4.0
+    publish_step 0 draft v1.4.0
     printf '#!/bin/sh\nexit 1\n' | install /dev/stdin origin.git/hooks/pre-receive
-    step 1 finish v1.4.0
-    [ "$(on_github '.[].draft')" = false ]
+    publish_step 1 finish v1.4.0
+    [ "$(query_releases '.[].draft')" = false ]
     rm origin.git/hooks/pre-receive
     (cd repo && sh -c "${stderr##*was not moved: run }")
-    [ "$(commit_of v1)" = "$(commit_of v1.4.0)" ]
+    [ "$(remote_commit_of v1)" = "$(remote_commit_of v1.4.0)" ]
 }
 
-# push_base ARCHITECTURE...: a base image in our registry, whose only file has the name of its architecture
-push_base() {
+# push_base_image ARCHITECTURE...: pushes a base image to the test's registry. Its only file names its architecture.
+push_base_image() {
     local architecture container
     command -v buildah >/dev/null || skip 'there is no buildah here'
     ((EUID == 0)) || skip 'buildah needs root here'
@@ -269,14 +270,14 @@ push_base() {
 }
 
 # bats test_tags=all
-@test "the image has each machine's program on that machine's base, and its digest is the output" {
+@test "the image has the right program and base for each architecture, and the step outputs its digest" {
     start_github
-    push_base amd64 arm64
+    push_base_image amd64 arm64
     tag_version 1.4.0
-    step 0 image v1.4.0
+    publish_step 0 image v1.4.0
     digest=$(sha256sum <github/store/team%2Flocks%2Fmanifests%2F1.4.0)
     [ "$(<outputs)" = "name=$HOST/team/locks"$'\n'"digest=sha256:${digest%% *}" ]
-    step 0 image v1.4.0
+    publish_step 0 image v1.4.0
     [ "$(sha256sum <github/store/team%2Flocks%2Fmanifests%2F1.4.0)" = "$digest" ]
     for pair in amd64:x86_64 arm64:aarch64; do
         container=$(buildah from --pull-always --arch "${pair%:*}" "$HOST/team/locks:1.4.0")
@@ -284,22 +285,22 @@ push_base() {
         [ "$(<"$root/base-file"):$(<"$root/usr/bin/vlock")" = "$pair" ]
         [ "$(stat -c '%a %u' "$root"/usr{,/bin/vlock} | uniq)" = '755 0' ]
         ls "$root"/usr/share/doc/valkey-lock/{copyright,licenses/Apache-2.0}
-        buildah inspect --type container "$container" | jq -e --arg commit "$(commit_of v1.4.0)" '.OCIv1.config |
+        buildah inspect --type container "$container" | jq -e --arg commit "$(remote_commit_of v1.4.0)" '.OCIv1.config |
             .Entrypoint == ["vlock"] and .Cmd == null and .Labels["org.opencontainers.image.revision"] == $commit'
     done
     not grep -rl "sesame\|$(printf someone:sesame | base64)" run images outputs
 }
 
 # bats test_tags=all
-@test "no image is pushed if the base lacks a machine, and a refused push has no output" {
+@test "no image is pushed if the base image lacks an architecture, and a refused push outputs no digest" {
     start_github
-    push_base amd64
+    push_base_image amd64
     tag_version 1.4.0
     observe sh repo/packaging/publish.sh image v1.4.0
     [ "$status" -ne 0 ]
     says arm64
     not grep team/locks github/requests
-    push_base amd64 arm64
+    push_base_image amd64 arm64
     echo '^PUT /v2/team/locks/manifests/1.4.0' >github/refuse
     observe sh repo/packaging/publish.sh image v1.4.0
     [ "$status" -ne 0 ]

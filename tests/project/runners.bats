@@ -25,8 +25,9 @@ teardown() {
     await_keepers
 }
 
-# with PROGRAM...: a project for that runner in ./project. Its `make` is a witness.
-with() {
+# make_project_for PROGRAM...: creates the repository ./project, or skips the test if a PROGRAM is missing.
+# `make` only logs its calls (`witness` in recipes.bash).
+make_project_for() {
     local program
     mkdir -p bin project/.github/workflows
     PATH=$PWD/bin:$TESTS/../build/runners/bin:$PATH
@@ -43,7 +44,7 @@ with() {
     cli flushall >/dev/null # the recipes choose the names
 }
 
-commit() {
+commit_project() {
     local files
     mapfile -t files < <(find project -name '*.yml' ! -name vlock.yml)
     without_login -i "${files[@]}"
@@ -52,9 +53,9 @@ commit() {
     : >log
 }
 
-# begin_act [OPTION...]: begins the workflow, as $RUNNER. Its jobs run on this machine, and its log is in `out`.
-begin_act() {
-    commit
+# start_act [OPTION...]: starts the workflow on this machine. The PID of act is in $RUNNER, and its log in ./out.
+start_act() {
+    commit_project
     background "${OFFLINE[@]}" env -u VLOCK_URL DOCKER_HOST="unix://$PWD/none" ACT_DISABLE_VERSION_CHECK=1 \
         act push -C project -W .github/workflows/push.yml -P ubuntu-latest=-self-hosted --no-cache-server \
         --container-daemon-socket - --action-offline-mode \
@@ -63,15 +64,15 @@ begin_act() {
     RUNNER=$!
 }
 
-# begin_gitlab [JOB]: the same for a new pipeline, or for one job of the last one.
-begin_gitlab() {
-    commit
+# start_gitlab [JOB]: like start_act, for a new GitLab pipeline, or for one JOB of the last pipeline.
+start_gitlab() {
+    commit_project
     background "${OFFLINE[@]}" env -C project -u VLOCK_URL NO_COLOR=1 gitlab-ci-local --shell-isolation "$@"
     RUNNER=$!
 }
 
-# finishes STATUS [TEXT...]: the runner ends with STATUS, has printed each TEXT, and has left no lock.
-finishes() {
+# runner_exits_with STATUS [TEXT...]: the runner ends with STATUS, has printed each TEXT, and has left no lock.
+runner_exits_with() {
     ends "$1" "$RUNNER" || { cat out err; return 1; }
     cat err >>out
     shows "${@:2}"
@@ -79,8 +80,8 @@ finishes() {
     prints ''
 }
 
-# finishes_paused TEXT...: the runner fails, has printed each TEXT, and has left a pause. Ends that pause.
-finishes_paused() {
+# runner_fails_and_pauses TEXT...: the runner fails, has printed each TEXT, and has left a pause. Ends that pause.
+runner_fails_and_pauses() {
     ends 1 "$RUNNER" || { cat out err; return 1; }
     cat err >>out
     shows "$@"
@@ -89,68 +90,68 @@ finishes_paused() {
     gives 0 resume deploy
 }
 
-# deployed LINE...: `make` has run once for each LINE, in any order. Different locks may overlap.
-deployed() { diff <(grep -vx overlap log | sort) <(printf '%s\n' "$@" | sort); }
+# logged_in_any_order LINE...: `make` has run once for each LINE, in any order. Different locks may overlap.
+logged_in_any_order() { diff <(grep -vx overlap log | sort) <(printf '%s\n' "$@" | sort); }
 
 # --- GitHub ----------------------------------------------------------------------------------
 
-PUSH=project/.github/workflows/push.yml
-CALLED=project/.github/workflows/deploy.yml
+PUSH_WORKFLOW=project/.github/workflows/push.yml
+REUSABLE_WORKFLOW=project/.github/workflows/deploy.yml
 
-# with_matrix JOB...: gives those jobs of the workflow a matrix.
-with_matrix() {
+# add_matrix JOB...: gives those jobs of the workflow a matrix.
+add_matrix() {
     local job
     for job; do
-        sed -i "s/^  $job:\$/&\n    strategy: {fail-fast: false, matrix: {target: [staging, production]}}/" $PUSH
+        sed -i "s/^  $job:\$/&\n    strategy: {fail-fast: false, matrix: {target: [staging, production]}}/" $PUSH_WORKFLOW
     done
 }
 
-# with_fence: passes the fence on, as the manual of 0.3.0 advised.
-with_fence() {
+# pass_fence_between_jobs: gives the output `fence` of the job `lock` to the later jobs as an input.
+pass_fence_between_jobs() {
     sed -i 's/^  lock:$/&\n    outputs: {fence: "${{ steps.lock.outputs.fence }}"}/
         s/^.*mode: acquire/        id: lock\n&/
-        s/mode: \(check\|release\)/&, fence: "${{ needs.lock.outputs.fence }}"/' $PUSH
+        s/mode: \(check\|release\)/&, fence: "${{ needs.lock.outputs.fence }}"/' $PUSH_WORKFLOW
 }
 
 @test "act: a job waits for the lock, alone and in a matrix, and pauses it after a failure" {
-    with act
-    { recipe 'GitHub Actions' && echo '- run: vlock run --owned deploy -- make deploy'; } | in_workflow >$PUSH
+    make_project_for act
+    { recipe 'GitHub Actions' && echo '- run: vlock run --owned deploy -- make deploy'; } | in_workflow >$PUSH_WORKFLOW
     take -t 10m deploy
     touch fail-deploy
-    begin_act
+    start_act
     until_true 30 wait_for_it deploy 1
     gives 0 release --token "$TOKEN" deploy
-    finishes_paused 'deploy is paused'
+    runner_fails_and_pauses 'deploy is paused'
     logged 'make deploy under deploy'
     rm fail-deploy
-    with_matrix job
-    sed -i 's/^ *name: deploy/&\n          serial: ${{ github.run_number }}/' $PUSH
-    begin_act
-    finishes 0
+    add_matrix job
+    sed -i 's/^ *name: deploy/&\n          serial: ${{ github.run_number }}/' $PUSH_WORKFLOW
+    start_act
+    runner_exits_with 0
     logged 'make deploy under deploy'{,}
-    sed -i 's/\(name:\|--owned\) deploy/&-${{ matrix.target }}/' $PUSH
-    begin_act
-    finishes 0
-    deployed 'make deploy under deploy-'{staging,production}
+    sed -i 's/\(name:\|--owned\) deploy/&-${{ matrix.target }}/' $PUSH_WORKFLOW
+    start_act
+    runner_exits_with 0
+    logged_in_any_order 'make deploy under deploy-'{staging,production}
 }
 
 @test "act: a job holds two locks by two steps, and a third step for one of them fails at once" {
-    with act
+    make_project_for act
     {
         for name in database deploy; do recipe 'GitHub Actions' | sed "s/name: deploy/name: $name/; /pause-unless/d"; done
         echo '- run: vlock owned database && vlock owned deploy'
         echo '- run: vlock run --owned database -- vlock run --owned deploy -- make one'
         echo '- run: vlock run --reenter deploy -- vlock run --reenter database -- make two'
         recipe 'GitHub Actions' | sed 's/name: deploy/name: database/'
-    } | in_workflow >$PUSH
-    begin_act
-    finishes 1 'database is held by this job already' 'database: released' 'deploy: released'
+    } | in_workflow >$PUSH_WORKFLOW
+    start_act
+    runner_exits_with 1 'database is held by this job already' 'database: released' 'deploy: released'
     logged 'make one under deploy' 'make two under database'
 }
 
-# with_release: the action has no program. Its release is served in the network namespace in which act will run.
-with_release() {
-    with act ip nsenter
+# serve_release: makes an action without bin/, and serves its release in the network namespace in which act will run.
+serve_release() {
+    make_project_for act ip nsenter
     make_release
     find_python
     rm bin/vlock
@@ -163,109 +164,109 @@ with_release() {
 }
 
 @test "act: the action downloads its release once in a job, and later steps call that vlock" {
-    with_release
+    serve_release
     {
         for name in database deploy; do recipe 'GitHub Actions' | sed "s/name: deploy/name: $name/"; done
         echo '- run: case $(command -v vlock) in "$RUNNER_TEMP"/*) ;; *) exit 1 ;; esac'
         echo "- run: rm -r $PWD/served && vlock run --owned deploy -- make deploy"
-    } | in_workflow >$PUSH
-    begin_act --env GITHUB_SERVER_URL="$(<url)"
-    finishes 0 'database: released' 'deploy: released'
+    } | in_workflow >$PUSH_WORKFLOW
+    start_act --env GITHUB_SERVER_URL="$(<url)"
+    runner_exits_with 0 'database: released' 'deploy: released'
     logged 'make deploy under deploy'
     [ "$(downloads)" = 1 ]
     not grep -iE 'token-of-the-job|^authorization:' requests
     kill "$SERVER"
 }
 
-@test "act: a download that is cut, wrong or missing fails the step, and the input program helps" {
-    with_release
-    { recipe 'GitHub Actions' && echo '- run: vlock run --owned deploy -- make deploy'; } | in_workflow >$PUSH
+@test "act: a truncated, damaged or missing download fails the step, and with the input program the step succeeds" {
+    serve_release
+    { recipe 'GitHub Actions' && echo '- run: vlock run --owned deploy -- make deploy'; } | in_workflow >$PUSH_WORKFLOW
     touch "$TARBALL.cut"
-    begin_act --env GITHUB_SERVER_URL="$(<url)"
-    finishes 1 'cannot download' "the input 'program'"
+    start_act --env GITHUB_SERVER_URL="$(<url)"
+    runner_exits_with 1 'cannot download' "the input 'program'"
     [ "$(downloads)" = 3 ]
     rm "$TARBALL.cut"
     echo more >>"$TARBALL"
-    begin_act --env GITHUB_SERVER_URL="$(<url)"
-    finishes 1 'was not run: SHA256SUMS has another checksum'
+    start_act --env GITHUB_SERVER_URL="$(<url)"
+    runner_exits_with 1 'was not run: SHA256SUMS has another checksum'
     rm "$TARBALL"
-    begin_act --env GITHUB_SERVER_URL="$(<url)"
-    finishes 1 'HTTP status 404' "the input 'program'"
+    start_act --env GITHUB_SERVER_URL="$(<url)"
+    runner_exits_with 1 'HTTP status 404' "the input 'program'"
     gives 0 status --json deploy
     [ "$(jq .fence <<<"$output")" = null ]
-    sed -i "s|^\( *\)name: deploy|&\n\1program: $VLOCK_BIN|" $PUSH
-    begin_act --env GITHUB_SERVER_URL="$(<url)"
-    finishes 0
+    sed -i "s|^\( *\)name: deploy|&\n\1program: $VLOCK_BIN|" $PUSH_WORKFLOW
+    start_act --env GITHUB_SERVER_URL="$(<url)"
+    runner_exits_with 0
     logged 'make deploy under deploy'
     kill "$SERVER"
 }
 
 @test "act: several jobs hold one lock, also with the fence and a matrix, and release it after a failure" {
-    with act
-    recipe 'One lock over several GitHub jobs' >$PUSH
+    make_project_for act
+    recipe 'One lock over several GitHub jobs' >$PUSH_WORKFLOW
     touch fail-deploy
-    begin_act
-    finishes 1 'staging: released'
+    start_act
+    runner_exits_with 1 'staging: released'
     mv fail-deploy hold-deploy
-    with_fence
-    with_matrix deploy
-    begin_act
+    pass_fence_between_jobs
+    add_matrix deploy
+    start_act
     until_true 30 test -e held
     is_held staging
     rm held
-    finishes 0
-    deployed 'make deploy under staging'{,}
+    runner_exits_with 0
+    logged_in_any_order 'make deploy under staging'{,}
 }
 
 @test "act: without if: always(), the lock of several jobs stays held after a failure" {
-    with act
-    recipe 'One lock over several GitHub jobs' | sed '/if: always()/d' >$PUSH
+    make_project_for act
+    recipe 'One lock over several GitHub jobs' | sed '/if: always()/d' >$PUSH_WORKFLOW
     touch fail-deploy
-    begin_act
+    start_act
     ends 1 "$RUNNER"
     logged 'make deploy under staging'
     is_held staging
 }
 
-@test "act: the environments of a matrix do not wait for each other, or take turns on one lock" {
-    with act
+@test "act: matrix jobs with their own locks do not wait for each other, and those with one lock run in turn" {
+    make_project_for act
     recipe 'A GitHub matrix' | awk '/^# .github/ { file = "project/" $2 } { print >file }'
     take -t 10m production
-    begin_act
+    start_act
     until_true 30 has out 'staging: released'
     until_true 30 wait_for_it production 1
     gives 0 release --token "$TOKEN" production
-    finishes 0
+    runner_exits_with 0
     logged 'make deploy TARGET=staging under staging' 'make deploy TARGET=production under production'
-    sed -i 's/{name: /{name: all, scope: /' $CALLED
+    sed -i 's/{name: /{name: all, scope: /' $REUSABLE_WORKFLOW
     touch hold-deploy
-    begin_act
+    start_act
     until_true 30 test -e held
     until_true 30 has out 'waiting, 1st of 1'
     rm held
-    finishes 0
+    runner_exits_with 0
     not has log overlap
-    deployed 'make deploy TARGET='{staging,production}' under all'
+    logged_in_any_order 'make deploy TARGET='{staging,production}' under all'
 }
 
-@test "act: a matrix that would wait for itself fails at once, with or without a scope" {
-    with act
+@test "act: a matrix whose jobs would deadlock on one lock fails at once, with or without a scope" {
+    make_project_for act
     for scope in '' ', scope: "${{ matrix.target }}"'; do
-        recipe 'One lock over several GitHub jobs' | sed "s/name: staging/&$scope/" >$PUSH
-        with_matrix lock deploy unlock
-        begin_act
-        finishes 1 'would wait for its own run'
+        recipe 'One lock over several GitHub jobs' | sed "s/name: staging/&$scope/" >$PUSH_WORKFLOW
+        add_matrix lock deploy unlock
+        start_act
+        runner_exits_with 1 'would wait for its own run'
         [ ! -s log ]
     done
 }
 
-@test "act: a matrix whose legs pass on one fence is told so, and leaves no lock" {
-    with act
-    recipe 'One lock over several GitHub jobs' | sed 's/name: staging/name: "${{ matrix.target }}"/' >$PUSH
-    with_matrix lock deploy unlock
-    with_fence
-    begin_act
-    finishes 1 "overwrite each other's outputs" 'is released without its fence'
+@test "act: matrix jobs that share one fence output fail with an explanation, and the locks are released" {
+    make_project_for act
+    recipe 'One lock over several GitHub jobs' | sed 's/name: staging/name: "${{ matrix.target }}"/' >$PUSH_WORKFLOW
+    add_matrix lock deploy unlock
+    pass_fence_between_jobs
+    start_act
+    runner_exits_with 1 "overwrite each other's outputs" 'is released without its fence'
 }
 
 # --- GitLab ----------------------------------------------------------------------------------
@@ -273,94 +274,94 @@ with_release() {
 PIPELINE=project/.gitlab-ci.yml
 
 @test "gitlab-ci-local: a job waits for the lock, alone and in a matrix, and pauses it after a failure" {
-    with gitlab-ci-local rsync
+    make_project_for gitlab-ci-local rsync
     { recipe 'GitLab CI' && echo '  before_script: ["true"]'; } >$PIPELINE
-    begin_gitlab
-    finishes 1 'the job did not hold the lock'
+    start_gitlab
+    runner_exits_with 1 'the job did not hold the lock'
     [ ! -s log ]
     sed -i 's/\["true"\]/[!reference [.vlock, before_script]]/' $PIPELINE
     take -t 10m deploy
     touch fail-deploy
-    begin_gitlab
+    start_gitlab
     until_true 30 wait_for_it deploy 1
     gives 0 release --token "$TOKEN" deploy
-    finishes_paused 'deploy: paused for 1d'
+    runner_fails_and_pauses 'deploy: paused for 1d'
     logged 'make deploy under deploy'
     rm fail-deploy
     { recipe 'GitLab CI' && echo '  parallel: {matrix: [{TARGET: [staging, production]}]}'; } |
         sed 's/^    VLOCK_NAME.*/&\n    VLOCK_OPTIONS: --serial $CI_PIPELINE_IID/' >$PIPELINE
-    begin_gitlab
-    finishes 0
+    start_gitlab
+    runner_exits_with 0
     logged 'make deploy under deploy'{,}
     sed -i 's/\(VLOCK_NAME:\|--owned\) deploy/&-$TARGET/' $PIPELINE
-    begin_gitlab
-    finishes 0
-    deployed 'make deploy under deploy-'{staging,production}
+    start_gitlab
+    runner_exits_with 0
+    logged_in_any_order 'make deploy under deploy-'{staging,production}
 }
 
 @test "gitlab-ci-local: several jobs hold one lock, also with a matrix, and release it after a failure" {
-    with gitlab-ci-local rsync
+    make_project_for gitlab-ci-local rsync
     recipe 'One lock over several GitLab jobs' >$PIPELINE
     touch hold-deploy
-    begin_gitlab
+    start_gitlab
     until_true 30 test -e held
     is_held staging
     rm held
-    finishes 0
+    runner_exits_with 0
     logged 'make deploy under staging'
     touch fail-deploy
-    begin_gitlab
-    finishes 1 'PASS  unlock'
+    start_gitlab
+    runner_exits_with 1 'PASS  unlock'
     echo '  when: on_success' >>$PIPELINE
-    begin_gitlab
+    start_gitlab
     ends 1 "$RUNNER"
     is_held staging
     gives 0 break --yes staging
     rm fail-deploy
     sed -i 's/^deploy:/&\n  parallel: {matrix: [{TARGET: [a, b]}]}/' $PIPELINE
-    begin_gitlab
-    finishes 0
-    deployed 'make deploy under staging'{,}
+    start_gitlab
+    runner_exits_with 0
+    logged_in_any_order 'make deploy under staging'{,}
 }
 
 @test "gitlab-ci-local: after a failed unit test, the recipes for several jobs neither lock nor deploy" {
-    with gitlab-ci-local rsync
+    make_project_for gitlab-ci-local rsync
     for title in 'One lock over several GitLab jobs' 'A GitLab matrix'; do
         { recipe "$title" && printf '%s\n' '  when: on_success' 'unit: {script: ["false"]}'; } >$PIPELINE
-        begin_gitlab
-        finishes 1 'FAIL  unit'
+        start_gitlab
+        runner_exits_with 1 'FAIL  unit'
         [ ! -s log ]
     done
 }
 
 @test "gitlab-ci-local: each environment of a matrix has its own lock, and releases it after a failure" {
-    with gitlab-ci-local rsync
+    make_project_for gitlab-ci-local rsync
     recipe 'A GitLab matrix' >$PIPELINE
     take -t 10m production
-    begin_gitlab
+    start_gitlab
     until_true 30 is_held staging
     until_true 30 wait_for_it production 1
     gives 0 release --token "$TOKEN" production
-    finishes 0
-    deployed 'make deploy TARGET=staging under staging' 'make deploy TARGET=production under production'
+    runner_exits_with 0
+    logged_in_any_order 'make deploy TARGET=staging under staging' 'make deploy TARGET=production under production'
     touch fail-deploy
-    begin_gitlab
-    finishes 1 'PASS  unlock: [staging]' 'PASS  unlock: [production]'
+    start_gitlab
+    runner_exits_with 1 'PASS  unlock: [staging]' 'PASS  unlock: [production]'
 }
 
-@test "gitlab-ci-local: a matrix that would wait for itself fails at once, also behind another holder" {
-    with gitlab-ci-local rsync
+@test "gitlab-ci-local: a matrix whose jobs would deadlock on one lock fails as soon as one of them gets it" {
+    make_project_for gitlab-ci-local rsync
     for variable in VLOCK_SCOPE TARGET; do
         recipe 'One lock over several GitLab jobs' |
             sed "s/^  stage: .*/&\n  parallel: {matrix: [{$variable: [a, b]}]}/" >$PIPELINE
         take -t 10m staging
-        begin_gitlab
+        start_gitlab
         until_true 30 wait_for_it staging 2
         gives 0 release --token "$TOKEN" staging
         ends 1 "$RUNNER"
         has err 'staging: another job of this pipeline holds the lock, and its release cannot start'
         [ ! -s log ]
-        begin_gitlab unlock
-        finishes 1
+        start_gitlab unlock
+        runner_exits_with 1
     done
 }

@@ -23,11 +23,11 @@ import uuid
 from pathlib import Path
 
 CERTS, TOKEN = sys.argv[1:]
-PAGE = 2  # releases on one page of the list, so that a client must follow the links
-ONE_AT_A_TIME = threading.Lock()
+PAGE_SIZE = 2  # releases on one page of the list, so that a client must follow the links
+REQUEST_LOCK = threading.Lock()
 
 
-def stored(*names):
+def path_of(*names):
     return Path("store", urllib.parse.quote("/".join(map(str, names)), safe=""))
 
 
@@ -58,7 +58,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         url = urllib.parse.urlsplit(self.path)
         self.body, self.query = self.read_body(), dict(urllib.parse.parse_qsl(url.query))
         self.home = "https://" + self.headers["Host"]
-        with ONE_AT_A_TIME:
+        with REQUEST_LOCK:
             self.releases = json.loads(Path("releases.json").read_text())
             status, body, headers = self.route(urllib.parse.unquote(url.path))
             Path("releases.json").write_text(json.dumps(self.releases))
@@ -85,39 +85,40 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return 401, {"message": "Bad credentials"}, {"WWW-Authenticate": 'Basic realm="test"'}
         releases = "/api/v3/repos/[^/]+/[^/]+/releases"
         for pattern, action in (
-                (f"GET {releases}", self.list_releases), (f"POST {releases}", self.create),
-                (f"GET {releases}/tags/(.+)", self.by_tag), (f"(GET|PATCH|DELETE) {releases}/(\\d+)", self.by_id),
-                ("POST /uploads/(\\d+)", self.upload), ("POST /api/graphql", self.graphql),
+                (f"GET {releases}", self.list_releases), (f"POST {releases}", self.create_release),
+                (f"GET {releases}/tags/(.+)", self.release_by_tag),
+                (f"(GET|PATCH|DELETE) {releases}/(\\d+)", self.release_by_id),
+                ("POST /uploads/(\\d+)", self.upload_asset), ("POST /api/graphql", self.graphql),
                 ("GET /[^/]+/[^/]+/releases/download/([^/]+)/(.+)", self.download),
                 ("GET /v2/", lambda: (200, {}, {})),
                 ("(POST|PATCH|PUT) /v2/(.+)/blobs/uploads/(.*)", self.upload_blob),
-                ("(GET|HEAD|PUT) /v2/(.+)/(blobs|manifests)/(.+)", self.content)):
+                ("(GET|HEAD|PUT) /v2/(.+)/(blobs|manifests)/(.+)", self.blob_or_manifest)):
             if (match := re.fullmatch(pattern, f"{self.command} {path}")) and (answer := action(*match.groups())):
                 return answer
         return 404, {"message": "Not Found"}, {}
 
-    def find(self, **wanted):
+    def find_release(self, **wanted):
         return next((release for release in self.releases if wanted.items() <= release.items()), None)
 
     def list_releases(self):
         page = int(self.query.get("page", 1))
         link = f'<{self.home}{self.path.partition("?")[0]}?page={page + 1}>; rel="next"'
-        more = {"Link": link} if page * PAGE < len(self.releases) else {}
-        return 200, self.releases[(page - 1) * PAGE:page * PAGE], more
+        more = {"Link": link} if page * PAGE_SIZE < len(self.releases) else {}
+        return 200, self.releases[(page - 1) * PAGE_SIZE:page * PAGE_SIZE], more
 
-    def create(self):
+    def create_release(self):
         number = max((release.get("id", 0) for release in self.releases), default=0) + 1
         self.releases.append({
             **json.loads(self.body), "id": number, "assets": [], "html_url": f"{self.home}/releases/{number}",
             "url": f"{self.home}{self.path}/{number}", "upload_url": f"{self.home}/uploads/{number}{{?name,label}}"})
         return 201, self.releases[-1], {}
 
-    def by_tag(self, tag):
-        release = self.find(tag_name=tag, draft=False)  # as on GitHub, this finds no draft
+    def release_by_tag(self, tag):
+        release = self.find_release(tag_name=tag, draft=False)  # as on GitHub, this finds no draft
         return release and (200, release, {})
 
-    def by_id(self, method, number):
-        release = self.find(id=int(number))
+    def release_by_id(self, method, number):
+        release = self.find_release(id=int(number))
         if release and method == "DELETE":
             self.releases.remove(release)
             return 204, b"", {}
@@ -125,44 +126,44 @@ class Handler(http.server.BaseHTTPRequestHandler):
             release.update(json.loads(self.body))
         return release and (200, release, {})
 
-    def upload(self, number):
+    def upload_asset(self, number):
         asset = {"name": self.query["name"], "state": "uploaded", "size": len(self.body)}
-        stored(number, asset["name"]).write_bytes(self.body)
-        self.find(id=int(number))["assets"].append(asset)
+        path_of(number, asset["name"]).write_bytes(self.body)
+        self.find_release(id=int(number))["assets"].append(asset)
         return 201, asset, {}
 
     def download(self, tag, name):
-        release = self.find(tag_name=tag, draft=False)
-        if release and stored(release["id"], name).exists():
-            return 200, stored(release["id"], name).read_bytes(), {}
+        release = self.find_release(tag_name=tag, draft=False)
+        if release and path_of(release["id"], name).exists():
+            return 200, path_of(release["id"], name).read_bytes(), {}
 
     def graphql(self):
         """gh asks here whether a tag exists, and for the draft of a tag."""
         request = json.loads(self.body)
         if "ref(" in request["query"]:
             return 200, {"data": {"repository": {"ref": {"id": "tag"}}}}, {}
-        release = self.find(tag_name=request["variables"]["tagName"])
+        release = self.find_release(tag_name=request["variables"]["tagName"])
         found = release and {"databaseId": release["id"], "isDraft": release["draft"]}
         return 200, {"data": {"repository": {"release": found}}}, {}
 
     def upload_blob(self, method, name, upload):
         upload = upload or uuid.uuid4().hex
-        with stored(upload).open("ab") as blob:
+        with path_of(upload).open("ab") as blob:
             blob.write(self.body)
         if method != "PUT":
             return 202, b"", {"Location": f"/v2/{name}/blobs/uploads/{upload}"}
-        stored(upload).rename(stored(name, "blobs", digest_of(stored(upload).read_bytes())))
+        path_of(upload).rename(path_of(name, "blobs", digest_of(path_of(upload).read_bytes())))
         return 201, b"", {}
 
-    def content(self, method, name, kind, reference):
+    def blob_or_manifest(self, method, name, kind, reference):
         if method == "PUT":
             for each in reference, digest_of(self.body):
-                stored(name, kind, each).write_bytes(self.body)
-                stored(name, kind, each, "type").write_text(self.headers["Content-Type"])
+                path_of(name, kind, each).write_bytes(self.body)
+                path_of(name, kind, each, "type").write_text(self.headers["Content-Type"])
             return 201, b"", {"Docker-Content-Digest": digest_of(self.body)}
-        if stored(name, kind, reference).exists():
-            data = stored(name, kind, reference).read_bytes()
-            form = stored(name, kind, reference, "type").read_text() if kind == "manifests" else "binary/octet-stream"
+        if path_of(name, kind, reference).exists():
+            data = path_of(name, kind, reference).read_bytes()
+            form = path_of(name, kind, reference, "type").read_text() if kind == "manifests" else "binary/octet-stream"
             return 200, data, {"Content-Type": form, "Docker-Content-Digest": digest_of(data)}
 
 

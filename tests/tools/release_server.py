@@ -28,12 +28,13 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.wfile.write(body)
 
 
-class Front(Handler):
+class RedirectHandler(Handler):
     def do_GET(self):
-        self.answer(302, [("Location", f"http://127.0.0.1:{files.server_port}{self.path}"), ("Content-Length", "0")])
+        location = f"http://127.0.0.1:{file_server.server_port}{self.path}"
+        self.answer(302, [("Location", location), ("Content-Length", "0")])
 
 
-class Files(Handler):
+class FileHandler(Handler):
     def do_GET(self):
         file, cut, busy = (pathlib.Path(sys.argv[1] + self.path + end) for end in ("", ".cut", ".busy"))
         if busy.exists():
@@ -46,7 +47,8 @@ class Files(Handler):
             self.answer(404)
 
 
-front, files = (http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) for handler in (Front, Files))
-threading.Thread(target=files.serve_forever, daemon=True).start()
-pathlib.Path("url").write_text(f"http://127.0.0.1:{front.server_port}\n")
-front.serve_forever()
+redirect_server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), RedirectHandler)
+file_server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), FileHandler)
+threading.Thread(target=file_server.serve_forever, daemon=True).start()
+pathlib.Path("url").write_text(f"http://127.0.0.1:{redirect_server.server_port}\n")
+redirect_server.serve_forever()

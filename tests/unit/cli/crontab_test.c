@@ -32,52 +32,54 @@ static bool is_copied(const char *text) {
            strcmp(result + strlen(text), "\n") == 0;
 }
 
-/* Returns how much of `text` fits into a line of the output. */
-static int shown(const char *text) {
+/* Returns how much of `text` fits into the title of a check. */
+static int title_length(const char *text) {
     size_t length = strcspn(text, "#\n");
 
     return length < 60 ? (int)length : 60;
 }
 
-static void expect(const char *text, const char *wanted) {
-    if (!check(convert(text) && strcmp(result, wanted) == 0, "converts %.*s", shown(text), text))
+static void expect_conversion(const char *text, const char *wanted) {
+    if (!check(convert(text) && strcmp(result, wanted) == 0, "converts %.*s", title_length(text),
+               text))
         printf("# %s", result);
-    check(convert(wanted) && strcmp(result, wanted) == 0, "and a second time changes nothing");
+    check(convert(wanted) && strcmp(result, wanted) == 0, "a second conversion changes nothing");
 }
 
 static void expect_report(const char *text, enum crontab_report_kind kind, const char *words) {
     check((kind == CRONTAB_CONVERTED ? convert(text) : is_copied(text)) && reports->line &&
               reports->kind == kind && strstr(reports->text, words) &&
               !strstr(reports->text, "secret"),
-          "%.*s: %s", shown(text), text, words);
+          "%.*s: %s", title_length(text), text, words);
 }
 
 /* The hashes must never change: hosts with different releases would both run the job. */
-static void test_lines(void) {
-    expect("0 4 * * * cd /app && pg_dump shop > /backup/shop.sql",
-           "0 4 * * * " RUN " --once '0 4 * * *' pg_dump-a4101e-\"$LOGNAME\" -c "
-           "'cd /app && pg_dump shop > /backup/shop.sql'\n");
-    expect("@daily job", DAILY "job-212397-\"$LOGNAME\" -c 'job'\n");
-    expect(" \t@daily\t\tjob \t# it's a # b\n",
-           " \t@daily\t\t" RUN
-           " --once '@daily' job-212397-\"$LOGNAME\" -c 'job' \t# it's a # b\n");
-    expect("@daily job\n@daily job # again\n",
-           DAILY "job-212397-\"$LOGNAME\" -c 'job'\n" DAILY
-                 "job-212397-2-\"$LOGNAME\" -c 'job' # again\n");
-    expect("@daily job\n" DAILY "job-212397-2-\"$LOGNAME\" -c 'edited'\n", DAILY
-           "job-212397-3-\"$LOGNAME\" -c 'job'\n" DAILY "job-212397-2-\"$LOGNAME\" -c 'edited'\n");
-    expect("@daily $JOB 'a\tb' \\%;#",
-           DAILY "job-467453-\"$LOGNAME\" -c '$JOB '\\''a\tb'\\'' \\%;';#\n");
+static void test_converted_lines(void) {
+    expect_conversion("0 4 * * * cd /app && pg_dump shop > /backup/shop.sql",
+                      "0 4 * * * " RUN " --once '0 4 * * *' pg_dump-a4101e-\"$LOGNAME\" -c "
+                      "'cd /app && pg_dump shop > /backup/shop.sql'\n");
+    expect_conversion("@daily job", DAILY "job-212397-\"$LOGNAME\" -c 'job'\n");
+    expect_conversion(" \t@daily\t\tjob \t# it's a # b\n",
+                      " \t@daily\t\t" RUN
+                      " --once '@daily' job-212397-\"$LOGNAME\" -c 'job' \t# it's a # b\n");
+    expect_conversion("@daily job\n@daily job # again\n",
+                      DAILY "job-212397-\"$LOGNAME\" -c 'job'\n" DAILY
+                            "job-212397-2-\"$LOGNAME\" -c 'job' # again\n");
+    expect_conversion("@daily job\n" DAILY "job-212397-2-\"$LOGNAME\" -c 'edited'\n",
+                      DAILY "job-212397-3-\"$LOGNAME\" -c 'job'\n" DAILY
+                            "job-212397-2-\"$LOGNAME\" -c 'edited'\n");
+    expect_conversion("@daily $JOB 'a\tb' \\%;#",
+                      DAILY "job-467453-\"$LOGNAME\" -c '$JOB '\\''a\tb'\\'' \\%;';#\n");
     params.system = true;
-    expect("@daily\twww-data\tjob",
-           "@daily\twww-data\t" RUN " --once '@daily' job-09d7e5 -c 'job'\n");
+    expect_conversion("@daily\twww-data\tjob",
+                      "@daily\twww-data\t" RUN " --once '@daily' job-09d7e5 -c 'job'\n");
     expect_report("@daily /bin/job secret", CRONTAB_REFUSED, "no user");
     expect_report("@daily root", CRONTAB_REFUSED, "no command");
     expect_report("@daily root run-parts /a", CRONTAB_UNCHANGED, "run-parts");
     params.system = false;
 }
 
-static void test_left(void) {
+static void test_unchanged_lines(void) {
     static const char *const rows[][2] = {
         {"@reboot job", "@reboot"},
         {"# vlock: each host\n@daily job %", "comment"},
@@ -113,11 +115,11 @@ static void test_left(void) {
         expect_report(others[i], CRONTAB_CONVERTED, "-");
     check(convert("# vlock: each host\n@daily a\n@daily b") && reports[1].line == 3 &&
               reports[1].kind == CRONTAB_CONVERTED,
-          "the comment is for one job");
+          "a mark applies only to the next job");
     expect_report("0 4 */2 * 1 job", CRONTAB_CONVERTED, "both day fields");
 }
 
-static void test_refused(void) {
+static void test_refused_lines(void) {
     static const char *const rows[][2] = {{"61 * * * * job", "minute"},
                                           {"0 0 30 2 * job", "never"},
                                           {"@often job", "@often"},
@@ -179,7 +181,7 @@ static void test_zones(void) {
     }
 }
 
-static void test_outlines(void) {
+static void test_command_summaries(void) {
     static const char *const rows[][2] = {
         {"cd /app && php artisan queue:prune >>/dev/null 2>&1",
          "cd /app && php artisan queue:prune"},
@@ -197,7 +199,7 @@ static void test_outlines(void) {
 
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         crontab_summarize_command(rows[i][0], outline);
-        if (!check(strcmp(outline, rows[i][1]) == 0, "outlines %s", rows[i][0]))
+        if (!check(strcmp(outline, rows[i][1]) == 0, "summarizes %s", rows[i][0]))
             printf("# %s\n", outline);
     }
     for (size_t at = strlen(many); at + sizeof " word" < sizeof many; at += strlen(" word"))
@@ -206,23 +208,25 @@ static void test_outlines(void) {
     check(strstr(outline, "word ...") != NULL, "a long command is cut");
 }
 
-static void test_own_store(void) {
+static void test_store_in_user_config(void) {
     params.owner = "ann";
     params.home = "/home/ann";
     check(convert("HOME=/home/ann\n@daily job"), "the user's store is found in the same HOME");
-    check(!convert("HOME=/\n@daily job") && why.status == EXIT_CONFIG, "and not in another");
+    check(!convert("HOME=/\n@daily job") && why.status == EXIT_CONFIG,
+          "a job with another HOME is refused");
     params.system = true;
-    check(convert("@daily ann job"), "it is found by the same user");
-    check(!convert("@daily bob job") && why.status == EXIT_CONFIG, "and not by another");
+    check(convert("@daily ann job"), "a system job of the same user is accepted");
+    check(!convert("@daily bob job") && why.status == EXIT_CONFIG,
+          "a job of another user is refused");
 }
 
 int main(void) {
-    test_lines();
-    test_left();
-    test_refused();
+    test_converted_lines();
+    test_unchanged_lines();
+    test_refused_lines();
     test_zones();
-    test_outlines();
-    test_own_store();
+    test_command_summaries();
+    test_store_in_user_config();
     free(result);
     free(reports);
     return check_done();
