@@ -10,7 +10,7 @@ import unittest
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "tools"))
 from soak import BLIND, report  # noqa: E402
 from soak_judge import DURING, IN_GRACE, MAY_GO_BACK, MAY_REPEAT, NO_MATCH, NOT_PAUSED, RULES, verdict  # noqa: E402
-from soak_record import (AMNESIA, ANY, CUT, DATA_LOSS, EMPTY, FAILOVER, HARMLESS, MOVING,  # noqa: E402
+from soak_record import (AMNESIA, ANY, CUT, DATA_LOSS, EMPTY, FAILOVER, GROUP_SIGNALS, HARMLESS, MOVING,  # noqa: E402
                          NO_REPLICA, OUTAGE, SILENCE, YOUNG, Call, Fault, Record, Turn, load, save)
 
 
@@ -420,6 +420,31 @@ class Judging(unittest.TestCase):
         success = held(1, 2, 1, armed="succeeds")
         self.finds(None, success, held(3, 4, 2), call("foreign", 5))
         self.finds("revived pauses", success, call("status", 8, paused=True))
+
+    def test_an_interrupted_job_that_exits_with_0_must_not_free_an_armed_lock(self):
+        for deed in GROUP_SIGNALS:
+            job = {"armed": "succeeds", "deed": deed, "signalled_at": 2, "interrupted": True}
+            for sign in held(8, 9, 2), call("status", 8), call("foreign", 8):
+                self.finds("broken pauses", held(1, 2, 1, **job), sign)
+                self.finds("broken pauses", held(1, 2, 1, **job), sign, mixed=True)
+                self.finds(None, held(1, 2, 1, program="older", **job), sign, mixed=True)
+                self.finds(None, held(1, 2, 1, **job), sign, *restart(5))
+                self.finds(None if deed == "group-hup" else "broken pauses",
+                           held(1, 2, 1, ended=7.5, **job), sign, (2, 7.4))
+            self.finds(None, held(1, 2, 1, **job), refused(3, 4), call("status", 8, paused=True))
+
+    def test_a_signal_after_the_job_has_finished_may_free_or_pause_an_armed_lock(self):
+        for deed in GROUP_SIGNALS:
+            job, paused = {"armed": "succeeds", "deed": deed}, call("status", 8, paused=True)
+            for sign in held(8, 9, 2), call("status", 8), paused:
+                self.finds(None, held(1, 2, 1, signalled_at=2.05, **job), sign)
+            self.finds("revived pauses", held(1, 2, 1, **job), paused)  # the signal was never sent
+
+    def test_a_signal_to_the_process_group_explains_only_its_own_exit_status(self):
+        for deed, number in GROUP_SIGNALS.items():
+            for status in -number, 128 + number:
+                self.finds(None, refused(1, 2, status=status, deed=deed))
+            self.finds("failures", refused(1, 2, status=137, deed=deed))
 
     def test_a_waiter_that_forgets_the_pause(self):
         story = operate("pause", 1), held(8, 9, 3, began=2, wait=8, note="w"), *restart(5)

@@ -4,6 +4,7 @@
 # such a step of $VLOCK_BIN under its first lock, and answers "stepped STATUS FENCE".
 # Whoever is in here holds a kernel lock for each NAME in the MODE of flock(1), and so does everything
 # that it starts. Each of up to three slots has one more. It says "crowded NAME" if such a lock is taken.
+# With a DEED such as group-hup, it traps INT, TERM and HUP: it prints "interrupted", and exits with 0.
 dir=$1 deed=$2 mode=$3
 shift 3
 exec 8>>"$dir/$1"
@@ -25,6 +26,7 @@ deaf) (trap '' TERM && exec setsid sleep 600) & ;;
 daemon) (setsid sleep 600 &) ;;
 esac >/dev/null 2>&1
 echo "in ${VLOCK_SLOT:-0} ${VLOCK_FENCES:-$1=$VLOCK_FENCE}"
+case $deed in group-*) trap 'echo interrupted; exit 0' INT TERM HUP ;; esac
 while read -r word status; do
     # shellcheck disable=SC2016 # of the script
     case $word in

@@ -14,7 +14,7 @@ import urllib.parse
 
 import redis
 from rig import LOGIN
-from soak_record import ANY, CONNECT, FREEZE, KILL_AFTER, STOP_WAIT, Call, Turn, now
+from soak_record import ANY, CONNECT, FREEZE, GROUP_SIGNALS, KILL_AFTER, STOP_WAIT, Call, Turn, now
 
 SECTION = os.path.join(os.path.dirname(os.path.abspath(__file__)), "section.sh")
 TAGS = ("{a}", "{b}", "{c}")  # each name begins with one; in a cluster they are on three shards
@@ -25,7 +25,7 @@ ENDLESS_CLAIM_MS = 30000      # see vlock-protocol(7)
 
 # What becomes of a run, and how often. The first ones are for section.sh, the others for disturb().
 DEEDS = {"plain": 30, "stray": 3, "deaf": 2, "daemon": 3, "front": 4, "guard": 4, "both": 1, "group": 1,
-         "term": 3, "freeze": 2}
+         "term": 3, "freeze": 2, **dict.fromkeys(GROUP_SIGNALS, 1)}
 FEATURES = {"shares", "stop", "latest", "once", "endless", "periods", "serial", "login", "stop a share", "schedules",
             "equal serials", "repair", "take", "pauses", "during", "steps", "armed"}
 # A program that refuses these options lacks these features.
@@ -105,12 +105,21 @@ def disturb(pid, deed):
                 os.kill(victim, signal.SIGKILL)
         elif deed == "group":
             os.killpg(pid, signal.SIGKILL)
+        elif deed in GROUP_SIGNALS:
+            os.killpg(pid, GROUP_SIGNALS[deed])
         elif deed == "term":
             os.kill(pid, signal.SIGTERM)
         elif deed == "freeze":
             os.kill(pid, signal.SIGSTOP)
             time.sleep(FREEZE)
             os.kill(pid, signal.SIGCONT)
+
+
+def let_children_trap_signals():
+    """A shell cannot trap a signal that it inherits as ignored, as under nohup. A handler is not inherited."""
+    for number in GROUP_SIGNALS.values():
+        if signal.getsignal(number) == signal.SIG_IGN:
+            signal.signal(number, lambda *_: None)
 
 
 def slots_of(answer):
@@ -228,6 +237,7 @@ class Client:
         while not child.over and now() < turn.began + seconds + HANG:
             line = child.line(min(deed_at, ask_at, now() + HANG) - now())
             if line is None and now() >= deed_at:
+                turn.signalled_at = now() if turn.deed in GROUP_SIGNALS else None
                 disturb(child.process.pid, turn.deed)
                 deed_at = math.inf
             elif line is None and now() >= ask_at:
@@ -239,6 +249,8 @@ class Client:
                 step.ended, step.status, step.fence = now(), *(int(it or 0) for it in line.split(" ")[1:])
                 self.record.calls.append(step)
                 step, ask_at = None, now()
+            elif line == "interrupted":
+                turn.interrupted = True
             elif line == "here":
                 turn.held_until, ask_at = asked, now() + beat(seconds)
             elif line is not None and line.startswith("in "):
@@ -617,12 +629,21 @@ class Worker:
 
     def deploy_armed(self):
         """A deploy with --pause-unless-done succeeds, fails, is killed, or never releases, while others wait."""
-        name, client, seconds = self.fresh_name(), self.client, self.rand.uniform(0.7, 2)
-        way = self.rand.choice(["run", "run", "acquire", "keeper"])
-        fields = {"ttl": TTL, "wait": 8, "armed": self.rand.choice(["succeeds", "fails", "fails"])}
+        way, seconds = self.rand.choice(["run", "run", "acquire", "keeper"]), self.rand.uniform(0.7, 2)
+        fields = {"armed": self.rand.choice(["succeeds", "fails", "fails"])}
         if way == "run" and fields["armed"] == "fails":
             fields.update(fails=True, deed=self.rand.choice(["plain", "front", "guard", "both", "group"]),
                           after=self.rand.uniform(0, seconds))
+        self.deploy_while_others_wait(way, seconds, **fields)
+
+    def interrupt_armed_deploy(self):
+        """A deploy with --pause-unless-done gets INT, TERM or HUP, and exits with 0. Some signals come too late."""
+        seconds = self.rand.uniform(0.7, 2)
+        self.deploy_while_others_wait("run", seconds, armed="succeeds", deed=self.rand.choice(list(GROUP_SIGNALS)),
+                                      after=self.rand.uniform(0.1, seconds + 0.5))
+
+    def deploy_while_others_wait(self, way, seconds, **fields):
+        name, client, fields = self.fresh_name(), self.client, {"ttl": TTL, "wait": 8, **fields}
 
         def operator():
             if way == "run":
@@ -698,13 +719,15 @@ SCENES = {Worker.contend: (10, None), Worker.share: (10, "shares"), Worker.take_
           Worker.deploy: (4, "serial"), Worker.come_late: (2, "login"), Worker.stop_a_slot: (1, "stop a share"),
           Worker.stop_a_share: (2, "stop a share"), Worker.do_old_job: (4, "once"),
           Worker.do_on_one_disk: (5, "schedules"), Worker.build_matrix: (1, "equal serials"),
-          Worker.fail_and_repair: (1, "pauses"), Worker.pause_many: (1, "pauses"), Worker.deploy_armed: (1, "armed")}
+          Worker.fail_and_repair: (1, "pauses"), Worker.pause_many: (1, "pauses"), Worker.deploy_armed: (1, "armed"),
+          Worker.interrupt_armed_deploy: (1, "armed")}
 # These last long enough to meet a fault in their middle, and cost little. Each has workers of its own.
 LONG_SCENES = [{Worker.hold_long: (2, None), Worker.nest: (1, "steps"), Worker.step_long: (1, "steps")},
                {Worker.share_long: (3, "shares"), Worker.take_alone: (1, None)},
                {Worker.relay: (1, None), Worker.do_once_slowly: (1, "once")},
                {Worker.fail_and_repair: (3, "pauses"), Worker.pause_long: (2, "pauses"),
-                Worker.pause_many: (1, "pauses"), Worker.deploy_armed: (3, "armed")}]
+                Worker.pause_many: (1, "pauses"), Worker.deploy_armed: (3, "armed"),
+                Worker.interrupt_armed_deploy: (3, "armed")}]
 
 
 class Crowd:
@@ -735,6 +758,7 @@ class Crowd:
 
     def start(self, seed, workers):
         """A small crowd also has fewer workers for the long scenes, which then share the tags."""
+        let_children_trap_signals()
         few = min(workers, len(TAGS))
         roles = workers * [(SCENES, TAGS)] + [(scenes, TAGS[i::few]) for scenes in LONG_SCENES for i in range(few)]
         for i, (scenes, tags) in enumerate(roles):

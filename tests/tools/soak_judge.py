@@ -14,8 +14,8 @@ import itertools
 import math
 import signal
 
-from soak_record import (AMNESIA, CONNECT, CUT, DATA_LOSS, EMPTY, FAILOVER, FREEZE, KILL_AFTER, MOVING, NO_REPLICA,
-                         OUTAGE, SILENCE, STOP_WAIT, YOUNG, Call, merged)
+from soak_record import (AMNESIA, CONNECT, CUT, DATA_LOSS, EMPTY, FAILOVER, FREEZE, GROUP_SIGNALS, KILL_AFTER, MOVING,
+                         NO_REPLICA, OUTAGE, SILENCE, STOP_WAIT, YOUNG, Call, merged)
 
 MOST_STALLED = 0.2  # a second, or a call with the second before its end, is not judged if stalls fill more of it
 LEAST_SHARE = 0.9   # a soak is blind if it has judged less of its calls, or of its time
@@ -29,7 +29,10 @@ PAUSING_TTL = 10   # of the grant that `vlock pause` turns into its pause
 RECLAIM_TRIPS = 2  # what a reclaim adds to a request: itself, and the request again
 DETOUR_TRIPS = 3   # what a new connection may add to a request: Sentinels or redirections, and the script
 
+HUP_WINDOW = 5  # HANG_UP_MS in src/supervise/relay.c: a command that runs this long after HUP can still succeed
+
 KILLS = {"front", "guard", "both", "group"}
+SIGNAL_SENT_BY = {**dict.fromkeys(KILLS, signal.SIGKILL), "term": signal.SIGTERM, **GROUP_SIGNALS}
 STATUSES = {"run": {0, 3, 75, 79}, "acquire": {0, 75, 79}, "keeper": {0, 75, 79}, "session": {0, 75, 79},
             "status": {0}, "owned": {0, 1}, "reacquire": {0, 79}, "release": {0, 79}, "break": {0, 79},
             "stop": {0, 75, 79}, "list": {0}, "forget": {0}, "repair": {0}, "partial repair": {69},
@@ -264,12 +267,21 @@ class Judge:
         return [it for it in self.calls[name] if it.verb == "resume" and it.ended > pauser.began and
                 (it.name or isinstance(pauser, Call) and not pauser.name)]
 
+    def must_count_as_interrupted(self, turn):
+        """True if a signal has ended the command, and vlock must know that. vlock 1.4.0 can miss it. After a long
+        stall, a command can seem to have survived its HUP."""
+        if turn.deed == "group-hup" and turn.signalled_at is not None and \
+                self.too_slow(turn.signalled_at, turn.ended, HUP_WINDOW, 1):
+            return False
+        return turn.interrupted and turn.program == "new"
+
     def promised(self, name, pauser):
         """The span in which only runs with --during-pause may have the lock. After a failure there is no gap."""
         if isinstance(pauser, Call):
             since = pauser.ended if pauser.status == 0 else math.inf
         elif pauser.armed:
-            since = pauser.granted if pauser.armed == "fails" and pauser.granted is not None else math.inf
+            has_failed = pauser.armed == "fails" or self.must_count_as_interrupted(pauser)
+            since = pauser.granted if has_failed and pauser.granted is not None else math.inf
         else:
             has_failed = pauser.status in (3, 79) if pauser.kind == "run" else pauser.released
             since = pauser.granted if has_failed else math.inf
@@ -280,7 +292,9 @@ class Judge:
         """The store may lose a resume. A waiter undoes one that it has missed, or that came before it was back.
         A resume ends the pause of --pause-unless-done only once that has begun, and a success must leave none."""
         armed = getattr(pauser, "armed", "")
-        if armed == "succeeds" and pauser.released and not self.may_miss(name, pauser.ended) and \
+        # After a signal a pause is always allowed: vlock may get the signal before it sees that the command has ended.
+        has_succeeded = armed == "succeeds" and pauser.signalled_at is None and not pauser.interrupted
+        if has_succeeded and pauser.released and not self.may_miss(name, pauser.ended) and \
                 not self.faults({FAILOVER, DATA_LOSS}, [name], pauser.began, pauser.ended):
             return pauser.ended
         for call in self.resumes(name, pauser):
@@ -597,7 +611,7 @@ class Judge:
             readers = [it for it in turns if it.limit > 1 and it.granted is not None]
             for look in self.calls[name] if readers else ():
                 for place, writer in enumerate(map(by_note.get, look.waiters)):
-                    if not writer or writer.limit > 1 or len(writer.names) > 1 or writer.deed in KILLS | {"term"}:
+                    if not writer or writer.limit > 1 or len(writer.names) > 1 or writer.deed in SIGNAL_SENT_BY:
                         continue
                     for reader in readers:
                         behind = reader.began > look.ended or reader.note in look.waiters[place + 1:]
@@ -645,7 +659,7 @@ class Judge:
         """A 69 while the store was whole or a wait could go on, a status that nothing explains, or a hang."""
         for it in self.record.turns + self.record.calls:
             verb, deed = getattr(it, "verb", None) or it.kind, getattr(it, "deed", "")
-            signals = {signal.SIGKILL} if deed in KILLS else {signal.SIGTERM} if deed == "term" else ()
+            signals = [SIGNAL_SENT_BY[deed]] if deed in SIGNAL_SENT_BY else []
             if verb == "nested" or it.status in STATUSES[verb]:
                 continue
             if it.status == 69:

@@ -8,6 +8,7 @@ import dataclasses
 import json
 import math
 import re
+import signal
 import time
 
 START = time.monotonic()
@@ -17,6 +18,9 @@ CONNECT = 5        # the default of --connect-timeout, for which a release or a 
 FREEZE = 0.5       # for how long the deed "freeze" stops a vlock
 RESTART_GRACE = 1  # the default, which all clients have
 ANY = math.inf     # the limit of --shared
+
+# These deeds send a signal to the process group of a run, whose command traps it and exits with 0.
+GROUP_SIGNALS = {"group-int": signal.SIGINT, "group-term": signal.SIGTERM, "group-hup": signal.SIGHUP}
 
 # What a fault does to clients.
 OUTAGE = "outage"          # requests fail or wait, and connections break
@@ -100,6 +104,8 @@ class Turn:
     released: bool = False     # it was told that the lock is released, without a warning
     pauses: bool = False       # it has --pause-on-failure, or ends with release --pause
     armed: str = ""            # with --pause-unless-done: its job "succeeds", or "fails" in some way
+    signalled_at: float = None  # when one of GROUP_SIGNALS was sent, which may be after the command has finished
+    interrupted: bool = False   # the command's trap has run, so a signal arrived before the command had finished
 
     @property
     def has_parts(self):
