@@ -2,9 +2,9 @@
  * as a line of JSON. It decides nothing: oracle.py does that.
  *
  *     CLIENT KEY VERB [FIELD=VALUE]...    a request; the fields are those of struct request
- *     CLIENT - close                      the client ends without a word, as if it was killed
+ *     CLIENT - close                      the client disconnects, as if it was killed
  *
- * CLIENT is a number below CLIENTS. Each client has a store of its own, and so its own connection.
+ * CLIENT is a number below MAX_CLIENTS. Each client has its own store and connection.
  * It uses one KEY until it is closed. With events=1 that store `writes_events`. */
 #include <inttypes.h>
 #include <stdio.h>
@@ -18,19 +18,19 @@
 #include "lock/lock_poll.h"
 #include "store/events.h"
 
-enum { CLIENTS = 32, PATIENCE_MS = 120000, LINE_BYTES = 1024 };
+enum { MAX_CLIENTS = 32, TIMEOUT_MS = 120000, LINE_BYTES = 1024 };
 
 struct client {
     struct store *store;
     struct store_lock *lock;
     char key[LINE_BYTES], line[LINE_BYTES]; /* the store keeps pointers into both */
     struct request request;
-    struct underlying_pause under;
+    struct underlying_pause underlying_pause;
     struct armed_pause unless;
 };
 
-static struct holding holders[CLIENTS];
-static struct waiter waiters[CLIENTS];
+static struct holding holders[MAX_CLIENTS];
+static struct waiter waiters[MAX_CLIENTS];
 static struct last_result history;
 static struct events events;
 
@@ -44,8 +44,9 @@ static const char *const OUTCOMES[] = {
     [DONE] = "DONE",     [HELD] = "HELD",       [LOST] = "LOST",       [SPENT] = "SPENT",
     [UNSURE] = "UNSURE", [STOPPED] = "STOPPED", [PENDING] = "PENDING", [FAILED] = "FAILED"};
 
-/* Returns the value of the field `name` among `words`, which ends with NULL; or NULL. */
-static const char *text_of(char *const words[], const char *name) {
+/* Returns the value of NAME=VALUE in the NULL-terminated array `words`, or NULL if it is
+ * missing. */
+static const char *text_field(char *const words[], const char *name) {
     size_t length = strlen(name);
 
     for (; *words; words++)
@@ -54,52 +55,52 @@ static const char *text_of(char *const words[], const char *name) {
     return NULL;
 }
 
-static int64_t number_of(char *const words[], const char *name) {
-    const char *text = text_of(words, name);
+static int64_t number_field(char *const words[], const char *name) {
+    const char *text = text_field(words, name);
 
     return text ? strtoll(text, NULL, 10) : 0;
 }
 
-static struct job job_of(char *const words[]) {
-    return (struct job){.skips = number_of(words, "skips"),
-                        .pause = text_of(words, "pause"),
-                        .ahead = number_of(words, "ahead"),
-                        .ends_stop = number_of(words, "ends_stop"),
-                        .once_ms = number_of(words, "once_ms"),
-                        .period = {.begins_ms = number_of(words, "begins_ms"),
-                                   .ends_ms = number_of(words, "ends_ms"),
-                                   .date = number_of(words, "date"),
-                                   .is_hour = number_of(words, "is_hour")},
-                        .when = text_of(words, "when"),
-                        .scheduled = number_of(words, "scheduled"),
-                        .latest = number_of(words, "latest"),
-                        .preempts = number_of(words, "preempts"),
-                        .has_serial = text_of(words, "serial"),
-                        .serial = (uint64_t)number_of(words, "serial"),
-                        .began_ms = number_of(words, "began_ms")};
+static struct job parse_job(char *const words[]) {
+    return (struct job){.skips = number_field(words, "skips"),
+                        .pause = text_field(words, "pause"),
+                        .ahead = number_field(words, "ahead"),
+                        .ends_stop = number_field(words, "ends_stop"),
+                        .once_ms = number_field(words, "once_ms"),
+                        .period = {.begins_ms = number_field(words, "begins_ms"),
+                                   .ends_ms = number_field(words, "ends_ms"),
+                                   .date = number_field(words, "date"),
+                                   .is_hour = number_field(words, "is_hour")},
+                        .when = text_field(words, "when"),
+                        .scheduled = number_field(words, "scheduled"),
+                        .latest = number_field(words, "latest"),
+                        .preempts = number_field(words, "preempts"),
+                        .has_serial = text_field(words, "serial"),
+                        .serial = (uint64_t)number_field(words, "serial"),
+                        .began_ms = number_field(words, "began_ms")};
 }
 
-static struct request request_of(char *const words[]) {
-    struct request request = {.token = text_of(words, "token"),
-                              .id = text_of(words, "id"),
-                              .ttl_ms = number_of(words, "ttl_ms"),
-                              .fence = (uint64_t)number_of(words, "fence"),
-                              .waits = number_of(words, "waits"),
-                              .limit = (unsigned)number_of(words, "limit"),
-                              .author = text_of(words, "author"),
-                              .resumes = number_of(words, "resumes"),
-                              .by = text_of(words, "by"),
-                              .job = job_of(words)};
+static struct request parse_request(char *const words[]) {
+    struct request request = {.token = text_field(words, "token"),
+                              .id = text_field(words, "id"),
+                              .ttl_ms = number_field(words, "ttl_ms"),
+                              .fence = (uint64_t)number_field(words, "fence"),
+                              .waits = number_field(words, "waits"),
+                              .limit = (unsigned)number_field(words, "limit"),
+                              .author = text_field(words, "author"),
+                              .resumes = number_field(words, "resumes"),
+                              .by = text_field(words, "by"),
+                              .job = parse_job(words)};
 
-    if (text_of(words, "outcome"))
-        last_result_set_end(&request.job.result, text_of(words, "outcome"),
-                            (int)number_of(words, "status"));
+    if (text_field(words, "outcome"))
+        last_result_set_end(&request.job.result, text_field(words, "outcome"),
+                            (int)number_field(words, "status"));
     while (request.kind < REQ_PEEK && strcmp(VERBS[request.kind], words[2]) != 0)
         request.kind++;
     if (request.kind == REQ_PEEK) {
         request.holders = holders;
         request.waiters = waiters;
-        request.holders_room = request.room = CLIENTS;
+        request.holders_room = request.room = MAX_CLIENTS;
         request.history = &history;
         request.events = &events;
     }
@@ -146,24 +147,25 @@ static void print_events(void) {
     printf(",\"unseen\":%" PRIu64 ",\"dropped\":%" PRIu64 ",\"damaged\":%u,\"events\":[",
            events.unseen, events.dropped, events.damaged);
     for (unsigned i = 0; i < events.count; i++) {
-        const struct event *one = &events.all[i];
+        const struct event *event = &events.all[i];
 
         printf("%s[\"%s\",%" PRIu64 ",\"%s\",%d,\"%s\",%" PRIu64 ",\"%s\",%" PRId64 "]",
-               i ? "," : "", event_words[one->kind], one->of.fence, one->of.who, one->of.status,
-               one->of.outcome, one->unseen, one->user, one->of.started_ms + one->of.duration_ms);
+               i ? "," : "", event_words[event->kind], event->of.fence, event->of.who,
+               event->of.status, event->of.outcome, event->unseen, event->user,
+               event->of.started_ms + event->of.duration_ms);
     }
     printf("]");
 }
 
 static void print_peek(const struct answer *answer) {
     printf(",\"holders\":[");
-    for (unsigned i = 0; i < answer->holding && i < CLIENTS; i++)
+    for (unsigned i = 0; i < answer->holding && i < MAX_CLIENTS; i++)
         printf("%s{\"token\":\"%s\",\"fence\":%" PRIu64 ",\"since_ms\":%" PRId64
                ",\"limit\":%u,\"slot\":%u}",
                i ? "," : "", holders[i].token, holders[i].fence, holders[i].since_ms,
                holders[i].limit, holders[i].slot);
     printf("],\"waiters\":[");
-    for (unsigned i = 0; i < answer->queue.waiting && i < CLIENTS; i++)
+    for (unsigned i = 0; i < answer->queue.waiting && i < MAX_CLIENTS; i++)
         printf("%s{\"token\":\"%s\",\"limit\":%u}", i ? "," : "", waiters[i].token,
                waiters[i].limit);
     printf("],\"pause_ms\":%" PRId64, answer->pause_ms);
@@ -171,11 +173,11 @@ static void print_peek(const struct answer *answer) {
     print_events();
 }
 
-static void ask(struct client *client, struct loop *loop) {
+static void send_and_print_answer(struct client *client, struct loop *loop) {
     struct answer answer = {0};
     struct error why = {0};
     enum outcome outcome = lock_request_sync(client->lock, loop, &client->request,
-                                             clock_now_ms() + PATIENCE_MS, &answer, &why);
+                                             clock_now_ms() + TIMEOUT_MS, &answer, &why);
 
     if (outcome == HELD && client->request.waits && !answer.declined.why)
         store_listen(client->lock, &client->request);
@@ -195,9 +197,9 @@ static void ask(struct client *client, struct loop *loop) {
     puts("}");
 }
 
-static bool serve(struct client *client, const struct address *address, struct loop *loop) {
-    static const struct connect_options connect = {.connect_timeout_ms = PATIENCE_MS,
-                                                   .reply_timeout_ms = PATIENCE_MS};
+static bool handle_line(struct client *client, const struct address *address, struct loop *loop) {
+    static const struct connect_options connect = {.connect_timeout_ms = TIMEOUT_MS,
+                                                   .reply_timeout_ms = TIMEOUT_MS};
     char *words[32] = {strtok(client->line, " \n")};
     struct error why;
 
@@ -208,7 +210,7 @@ static bool serve(struct client *client, const struct address *address, struct l
     if (strcmp(words[2], "close") == 0) {
         store_close(client->store);
         client->store = NULL;
-        client->under = (struct underlying_pause){.ends_ms = 0};
+        client->underlying_pause = (struct underlying_pause){.ends_ms = 0};
         return puts("{}") >= 0;
     }
     if (!client->store) {
@@ -217,20 +219,21 @@ static bool serve(struct client *client, const struct address *address, struct l
         snprintf(client->key, sizeof client->key, "%s", words[1]);
         client->lock = store_lock_new(client->store, client->key, NULL);
     }
-    client->request = request_of(words);
-    client->request.job.during = number_of(words, "during") ? &client->under : NULL;
-    if (text_of(words, "unless")) {
-        client->unless.ms = number_of(words, "unless_ms");
-        snprintf(client->unless.token, sizeof client->unless.token, "%s", text_of(words, "unless"));
+    client->request = parse_request(words);
+    client->request.job.during = number_field(words, "during") ? &client->underlying_pause : NULL;
+    if (text_field(words, "unless")) {
+        client->unless.ms = number_field(words, "unless_ms");
+        snprintf(client->unless.token, sizeof client->unless.token, "%s",
+                 text_field(words, "unless"));
         client->request.job.unless = &client->unless;
     }
-    client->store->writes_events = number_of(words, "events");
-    ask(client, loop);
+    client->store->writes_events = number_field(words, "events");
+    send_and_print_answer(client, loop);
     return true;
 }
 
 int main(int argc, char **argv) {
-    static struct client clients[CLIENTS];
+    static struct client clients[MAX_CLIENTS];
     static struct address address;
     char line[LINE_BYTES];
     struct error why;
@@ -240,16 +243,16 @@ int main(int argc, char **argv) {
         return 64;
     loop_init(&loop);
     while (fgets(line, sizeof line, stdin)) {
-        struct client *client = &clients[strtoul(line, NULL, 10) % CLIENTS];
+        struct client *client = &clients[strtoul(line, NULL, 10) % MAX_CLIENTS];
 
         if (client->store)
             store_cancel(client->lock);
         memcpy(client->line, line, sizeof line);
-        if (!serve(client, &address, &loop))
+        if (!handle_line(client, &address, &loop))
             return 71;
         fflush(stdout);
     }
-    for (unsigned i = 0; i < CLIENTS; i++)
+    for (unsigned i = 0; i < MAX_CLIENTS; i++)
         store_close(clients[i].store);
     return 0;
 }

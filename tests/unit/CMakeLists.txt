@@ -1,6 +1,6 @@
 # Each *_test.c is a program of its own, named after its path: lock/lease_test.c is
 # unit_lock_lease_test. Status 0 when all is well. tests/run.sh runs them all.
-# What takes any input has its inputs beside it: lock/x_test.c those in lock/x_corpus. See corpus.h.
+# A fuzz test has its sample inputs next to it: lock/x_corpus for lock/x_test.c. See corpus.h.
 file(GLOB_RECURSE corpora RELATIVE "${CMAKE_CURRENT_SOURCE_DIR}" LIST_DIRECTORIES true "*_corpus")
 list(FILTER corpora INCLUDE REGEX "_corpus$")
 if(VLOCK_SANITIZE MATCHES "fuzzer") # libFuzzer has a main() of its own
@@ -30,7 +30,7 @@ foreach(corpus IN LISTS corpora)
     string(REPLACE "/" "_" name "${name}")
     target_compile_definitions("${name}" PRIVATE CORPUS="${CMAKE_CURRENT_SOURCE_DIR}/${corpus}")
 endforeach()
-# What watch.bats, many.bats, oracle.bats and quorum-rules.bats drive.
+# The helper programs of watch.bats, many.bats, oracle.bats and quorum-rules.bats.
 foreach(tool watcher many asker members)
     add_executable("${tool}" "${CMAKE_CURRENT_SOURCE_DIR}/../tools/${tool}.c")
     target_link_libraries("${tool}" PRIVATE vlock_core)

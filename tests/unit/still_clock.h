@@ -32,7 +32,7 @@ static inline void stop_the_clock(void) {
     clock_is_still = true;
 }
 
-/* The clock shows the true time again. */
+/* Lets the clock run again, from the real time. */
 static inline void start_the_clock(void) {
     clock_is_still = false;
 }

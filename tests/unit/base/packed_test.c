@@ -1,4 +1,5 @@
-/* packed_test.c - a packed struct comes back whole, wherever its strings are. */
+/* packed_test.c - packing and unpacking a struct preserves all its members, for strings of any
+ * length. */
 #include "base/packed.h"
 
 #include <stdlib.h>
@@ -17,7 +18,7 @@ static const struct shape shape = {sizeof(struct sample),
                                    {SHAPE_STRING(struct sample, first),
                                     SHAPE_STRING(struct sample, second)}};
 
-static bool comes_back(size_t first, size_t second) {
+static bool survives_round_trip(size_t first, size_t second) {
     struct sample in = {.between = -7, .last = 513}, out;
     struct packed *packed;
 
@@ -34,11 +35,11 @@ static bool comes_back(size_t first, size_t second) {
 }
 
 int main(void) {
-    unsigned wrong = 0;
+    unsigned failures = 0;
 
     for (size_t first = 0; first < 9; first++)
         for (size_t second = 0; second < 5; second++)
-            wrong += !comes_back(first, second);
-    check(wrong == 0, "strings of every length come back, and the members around them");
+            failures += !survives_round_trip(first, second);
+    check(failures == 0, "strings of every length come back, and the members around them");
     return check_done();
 }

@@ -1,4 +1,5 @@
-/* script_test.c - the script of a command, and never an argument or inline code. */
+/* script_test.c - finding the name of the script that a command runs. The result must never be an
+ * argument or inline code, which may hold a secret. */
 #include "base/progname.h"
 
 #include <fcntl.h>
@@ -8,12 +9,12 @@
 
 #include "check.h"
 
-struct row {
+struct test_case {
     const char *text, *script;
 };
 
-/* These are tried as a text, and as words. */
-static const struct row commands[] = {
+/* Each of these is tested both as shell text and as an argv array. */
+static const struct test_case simple_commands[] = {
     {"/usr/bin/job secret", "job"},
     {"php artisan secret", "artisan"},
     {"/usr/bin/php8.2 -q -d a=secret -dsecret -f /srv/cron.php secret", "cron.php"},
@@ -56,7 +57,7 @@ static const struct row commands[] = {
     {"/opt/a-b/c++/job secret", "job"},
 };
 
-static const struct row texts[] = {
+static const struct test_case shell_only_cases[] = {
     {"cd /app && A=secret php 'artisan' secret >>log 2>&1", "artisan"},
     {"cd /app || exit 1; sleep 5; exec python3 \"$HOME\"/job.py", "job.py"},
     {"test -x /usr/bin/certbot -a \\! -d /run/systemd/system && perl -e 'sleep int(rand(43200))' "
@@ -101,34 +102,35 @@ static const struct row texts[] = {
     {"${BIN:-/usr/bin}/job secret", "job"},
 };
 
-static void try_text(const struct row *row) {
+static void check_shell_text(const struct test_case *test_case) {
     char name[SHELL_NAME_BYTES];
 
-    check(script_name_from_shell(row->text, name) == (*row->script != '\0') &&
-              strcmp(name, row->script) == 0,
-          "the text '%.*s' has the script '%s'", (int)strcspn(row->text, "\n"), row->text,
-          row->script);
+    check(script_name_from_shell(test_case->text, name) == (*test_case->script != '\0') &&
+              strcmp(name, test_case->script) == 0,
+          "the text '%.*s' has the script '%s'", (int)strcspn(test_case->text, "\n"),
+          test_case->text, test_case->script);
 }
 
-static void try_words(const struct row *row) {
+static void check_argv(const struct test_case *test_case) {
     char name[SHELL_NAME_BYTES], text[200], *words[30], *rest = text;
     size_t count = 0;
 
-    snprintf(text, sizeof text, "%s", row->text);
+    snprintf(text, sizeof text, "%s", test_case->text);
     while ((words[count] = strsep(&rest, " ")) != NULL)
         count++;
-    check(script_name_from_argv(words, name) && strcmp(name, row->script) == 0,
-          "so have its words");
+    check(script_name_from_argv(words, name) && strcmp(name, test_case->script) == 0,
+          "the same command as an argv array has the same script");
 }
 
-static const char *const names[] = {"job", "nice", "php", "sh", "true"};
+static const char *const installed_programs[] = {"job", "nice", "php", "sh", "true"};
 
-/* After an assignment, only a program that exists has a name. */
+/* Creates dummy programs in PATH. After VAR=VALUE, a word counts as the name only if such a program
+ * exists. */
 static void install_programs(char *directory) {
     if (!mkdtemp(directory) || chdir(directory) != 0)
         abort();
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-        close(creat(names[i], 0700));
+    for (size_t i = 0; i < sizeof installed_programs / sizeof *installed_programs; i++)
+        close(creat(installed_programs[i], 0700));
     setenv("PATH", directory, 1);
 }
 
@@ -137,20 +139,21 @@ int main(void) {
     char directory[] = "/tmp/vlock-script-XXXXXX";
 
     install_programs(directory);
-    for (size_t i = 0; i < sizeof commands / sizeof *commands; i++) {
-        try_text(&commands[i]);
-        try_words(&commands[i]);
+    for (size_t i = 0; i < sizeof simple_commands / sizeof *simple_commands; i++) {
+        check_shell_text(&simple_commands[i]);
+        check_argv(&simple_commands[i]);
     }
-    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
-        try_text(&texts[i]);
+    for (size_t i = 0; i < sizeof shell_only_cases / sizeof *shell_only_cases; i++)
+        check_shell_text(&shell_only_cases[i]);
     for (size_t i = strlen(text); i + 1 < sizeof text; i++)
         text[i] = i % 2 ? ' ' : 'a';
     check(script_name_from_shell(text, name) && strcmp(name, "job.php") == 0,
           "many words do no harm");
     memset(text + 4, 'a', sizeof text - 5);
-    check(script_name_from_shell(text, name) && strcmp(name, "php") == 0, "nor does a long word");
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-        unlink(names[i]);
+    check(script_name_from_shell(text, name) && strcmp(name, "php") == 0,
+          "an overlong script name gives the interpreter's name");
+    for (size_t i = 0; i < sizeof installed_programs / sizeof *installed_programs; i++)
+        unlink(installed_programs[i]);
     rmdir(directory);
     return check_done();
 }

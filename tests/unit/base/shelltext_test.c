@@ -1,4 +1,5 @@
-/* shelltext_test.c - the first program of a command line, and never one of its arguments. */
+/* shelltext_test.c - finding the first program of a shell command line. The result must never be an
+ * argument, which may hold a secret. */
 #include "base/shelltext.h"
 
 #include <string.h>
@@ -57,7 +58,7 @@ int main(void) {
     memset(text, 'a', SHELL_NAME_BYTES - 1);
     check(shell_first_program(text, name) && strcmp(name, text) == 0, "the longest name is read");
     memset(text, 'a', sizeof text - 1);
-    check(!shell_first_program(text, name), "a longer name is not");
+    check(!shell_first_program(text, name), "a name above the maximum length is refused");
     for (size_t i = 0; i + 2 < sizeof text; i += 2)
         memcpy(text + i, "$(", 2);
     check(!shell_first_program(text, name), "deep nesting is not followed");

@@ -1,6 +1,6 @@
-/* when_test.c - any bytes as the value of --once (lock/period.h). An input is a file of
- * when_corpus. It is refused as a usage error, or it has an interval and, unless it is a DUR, a
- * period around each instant. */
+/* when_test.c - fuzzes the value of --once (lock/period.h), with inputs from when_corpus. A value
+ * must either be refused as a usage error, or have an interval. Unless it is a duration, its period
+ * at a given time must contain that time. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -22,7 +22,8 @@ static void take(const char *bytes, size_t length) {
         wrong = "there is no interval";
     } else if (when.kind != WHEN_DURATION && !strstr(text, "..") &&
                when.zone[*when.zone == ':'] != '/') {
-        period = when_period_at(&when, at_ms); /* it opens no file beyond the zones */
+        /* The condition above keeps this from opening files outside the zoneinfo directory. */
+        period = when_period_at(&when, at_ms);
         if (period.begins_ms > at_ms || period.ends_ms <= at_ms)
             wrong = "an instant is not in its period";
     }

@@ -1,66 +1,69 @@
-/* job_test.c - the rules of store/job.h. */
+/* job_test.c - when a success blocks a run, when a job is due, and which run supersedes another
+ * (store/job.h). */
 #include "store/job.h"
 
 #include "check.h"
 
 enum { HOUR_MS = 3600000, TODAY = 20000 };
 
-static int64_t at(int64_t date, int64_t hours) {
+static int64_t time_ms(int64_t date, int64_t hours) {
     return (date * 24 + hours) * HOUR_MS;
 }
 
-/* The job of a day, in a zone that is `east` hours ahead of UTC. */
-static struct job daily(int64_t date, int64_t east) {
-    return (struct job){.once_ms = at(1, 0),
-                        .period = {at(date, -east), at(date + 1, -east), date, false}};
+/* Returns a job with --once day on this date, in a zone that is `utc_offset` hours ahead of UTC. */
+static struct job daily_job(int64_t date, int64_t utc_offset) {
+    return (struct job){.once_ms = time_ms(1, 0),
+                        .period = {time_ms(date, -utc_offset), time_ms(date + 1, -utc_offset), date,
+                                   false}};
 }
 
-static bool waits(const struct success *success, struct job job, int64_t now_ms) {
+static bool is_skipped(const struct success *success, struct job job, int64_t now_ms) {
     return success_blocks_run(success, &job, now_ms);
 }
 
-static void check_periods(void) {
-    const struct job today = daily(TODAY, 0), hours = {.once_ms = at(0, 20)};
-    const struct job wrong = daily(TODAY + 900, 0);
+static void test_success_blocks_only_its_period(void) {
+    const struct job today = daily_job(TODAY, 0), hours = {.once_ms = time_ms(0, 20)};
+    const struct job far_future = daily_job(TODAY + 900, 0);
     struct success success = {0};
 
-    check(!waits(&success, today, at(TODAY, 2)), "the first run is not held back");
-    success_add(&success, &today, at(TODAY + 1, 1));
-    check(!waits(&success, daily(TODAY + 1, 0), at(TODAY + 1, 2)),
+    check(!is_skipped(&success, today, time_ms(TODAY, 2)), "the first run is not held back");
+    success_add(&success, &today, time_ms(TODAY + 1, 1));
+    check(!is_skipped(&success, daily_job(TODAY + 1, 0), time_ms(TODAY + 1, 2)),
           "a run that is granted in the next period has not done that period's work");
-    check(waits(&success, daily(TODAY, -10), at(TODAY + 1, 2)) &&
-              waits(&success, daily(TODAY - 1, 0), at(TODAY + 1, 2)),
+    check(is_skipped(&success, daily_job(TODAY, -10), time_ms(TODAY + 1, 2)) &&
+              is_skipped(&success, daily_job(TODAY - 1, 0), time_ms(TODAY + 1, 2)),
           "the same date in another zone is held back, and so is an earlier one");
-    success_add(&success, &hours, at(TODAY + 2, 2));
-    check(waits(&success, daily(TODAY + 2, 0), at(TODAY + 2, 3)) &&
-              !waits(&success, daily(TODAY + 3, 0), at(TODAY + 3, 0)),
+    success_add(&success, &hours, time_ms(TODAY + 2, 2));
+    check(is_skipped(&success, daily_job(TODAY + 2, 0), time_ms(TODAY + 2, 3)) &&
+              !is_skipped(&success, daily_job(TODAY + 3, 0), time_ms(TODAY + 3, 0)),
           "a success without a period counts for the period in which it began");
-    success_add(&success, &wrong, at(TODAY + 900, 2));
-    check(!waits(&success, daily(TODAY + 3, 0), at(TODAY + 3, 0)),
+    success_add(&success, &far_future, time_ms(TODAY + 900, 2));
+    check(!is_skipped(&success, daily_job(TODAY + 3, 0), time_ms(TODAY + 3, 0)),
           "a success under a wrong clock of the store holds nobody back");
-    success_add(&success, &today, at(TODAY, 2));
-    check(success.date == TODAY, "and the next success replaces its period");
+    success_add(&success, &today, time_ms(TODAY, 2));
+    check(success.date == TODAY, "the next success replaces a period that a wrong clock has set");
 }
 
-static void check_due(void) {
-    struct job monthly = daily(TODAY, 0), second = daily(TODAY + 1, 0), third = daily(TODAY + 2, 0);
+static void test_schedule_sets_due_time(void) {
+    struct job monthly = daily_job(TODAY, 0), second = daily_job(TODAY + 1, 0),
+               third = daily_job(TODAY + 2, 0);
     struct success success = {0};
 
-    monthly.period.ends_ms = at(TODAY + 30, 0);
+    monthly.period.ends_ms = time_ms(TODAY + 30, 0);
     monthly.scheduled = true;
-    success_add(&success, &monthly, at(TODAY, 0));
-    check(!success_update_due_time(&success, &second, at(TODAY + 1, 0)),
+    success_add(&success, &monthly, time_ms(TODAY, 0));
+    check(!success_update_due_time(&success, &second, time_ms(TODAY + 1, 0)),
           "only a schedule says what is due");
     second.scheduled = third.scheduled = true;
-    check(success_update_due_time(&success, &second, at(TODAY + 1, 0)) &&
-              success.due_ms == at(TODAY + 1, 0),
+    check(success_update_due_time(&success, &second, time_ms(TODAY + 1, 0)) &&
+              success.due_ms == time_ms(TODAY + 1, 0),
           "a job that ticks more often is due sooner");
-    check(!success_update_due_time(&success, &third, at(TODAY + 2, 0)) &&
-              success.due_ms == at(TODAY + 1, 0),
-          "a further attempt does not put that off");
+    check(!success_update_due_time(&success, &third, time_ms(TODAY + 2, 0)) &&
+              success.due_ms == time_ms(TODAY + 1, 0),
+          "a further attempt does not postpone the due time");
 }
 
-static void check_ranks(void) {
+static void test_greater_serial_or_later_start_supersedes(void) {
     const struct rank early = {10, false, 0}, late = {20, false, 0};
     const struct rank early_7 = {10, true, 7}, late_6 = {20, true, 6}, late_7 = {20, true, 7};
 
@@ -77,8 +80,8 @@ static void check_ranks(void) {
 }
 
 int main(void) {
-    check_periods();
-    check_due();
-    check_ranks();
+    test_success_blocks_only_its_period();
+    test_schedule_sets_due_time();
+    test_greater_serial_or_later_start_supersedes();
     return check_done();
 }

@@ -1,5 +1,5 @@
-/* group.h - what the tests of groups on the local store share. The lock is always "k". A client has
- * a number, of which its token and its id are made. */
+/* group.h - helpers for the tests of shared locks on the local store. The lock is always "k". A
+ * client's token and id are derived from its number. */
 #ifndef VLOCK_TESTS_LOCAL_GROUP_H
 #define VLOCK_TESTS_LOCAL_GROUP_H
 
@@ -7,16 +7,16 @@
 
 static char directory[256];
 
-static inline void open_all(struct local *all, int count) {
+static inline void open_clients(struct local *clients, int count) {
     for (int i = 0; i < count; i++)
-        if (local_open(&all[i], directory) != DONE)
+        if (local_open(&clients[i], directory) != DONE)
             exit(2);
 }
 
-/* Closes them, and empties the directory. */
-static inline void close_all(struct local *all, int count) {
+/* Closes the clients, and empties the lock directory. */
+static inline void close_clients(struct local *clients, int count) {
     for (int i = 0; i < count; i++)
-        local_close(&all[i]);
+        local_close(&clients[i]);
     local_remove(directory);
     mkdir(directory, 0700);
 }
@@ -28,11 +28,11 @@ static inline enum outcome send_as(struct local *local, int number, struct reque
     return local_send(local, "k", request, number);
 }
 
-static inline enum outcome share(struct local *local, int number, unsigned limit) {
+static inline enum outcome acquire_share(struct local *local, int number, unsigned limit) {
     return send_as(local, number, (struct request){.kind = REQ_ACQUIRE, .limit = limit});
 }
 
-static inline enum outcome queue_for(struct local *local, int number, unsigned limit) {
+static inline enum outcome acquire_or_queue(struct local *local, int number, unsigned limit) {
     return send_as(local, number,
                    (struct request){.kind = REQ_ACQUIRE, .limit = limit, .waits = true});
 }
@@ -41,17 +41,17 @@ static inline enum outcome renew(struct local *local, int number) {
     return send_as(local, number, (struct request){.kind = REQ_RENEW, .ttl_ms = 2 * WAIT_TTL_MS});
 }
 
-static inline bool holds(struct local *local, int number) {
+static inline bool is_holder(struct local *local, int number) {
     return local_ask(local, REQ_PEEK, "k", token_of(number), NOBODYS, 0) == DONE;
 }
 
-static inline unsigned holding(struct local *local) {
+static inline unsigned count_holders(struct local *local) {
     return local_ask(local, REQ_PEEK, "k", NULL, NOBODYS, 0) == DONE ? local->answer.holding
                                                                      : UINT_MAX;
 }
 
-/* The lease of this client is over. */
-static inline void run_out(struct local *local, int number) {
+/* Makes this client's lease expire, and waits until it has. */
+static inline void expire_lease(struct local *local, int number) {
     if (local_ask(local, REQ_RESET, "k", token_of(number), NOBODYS, 1) != DONE)
         exit(2);
     local_sleep_until(clock_now_ms() + 3);

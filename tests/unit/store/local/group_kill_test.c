@@ -1,134 +1,150 @@
-/* group_kill_test.c - a process that changes a group, killed before, within and after each of its
- * writes: every other share stays as it was. */
+/* group_kill_test.c - kills a process before, during and after each of its writes to a shared lock.
+ * The shares of all other holders must stay intact. */
 #include "still_clock.h"
 #include "store/local/group.h"
 
 #include "base/file.h"
 
-enum { OTHERS = 3, ACTOR = 9, WAITER = 7, LIMIT = OTHERS + 1, STOPS_MAX = 2000, UNTRACED = 9 };
+enum {
+    OTHER_HOLDERS = 3,
+    VICTIM = 9,
+    WAITER = 7,
+    LIMIT = OTHER_HOLDERS + 1,
+    STOPS_MAX = 2000,
+    EXIT_NO_PTRACE = 9
+};
 
 typedef bool action(struct local *local);
 
-static struct local all[2];
-static struct holding before[OTHERS];
+static struct local clients[2];
+static struct holding holders_before[OTHER_HOLDERS];
 
-static unsigned list(struct holding holders[LIMIT + 1]) {
+static unsigned list_holders(struct holding holders[LIMIT + 1]) {
     const struct request peek = {.kind = REQ_PEEK, .holders = holders, .holders_room = LIMIT + 1};
 
-    return local_send(all, "k", peek, NOBODYS) == DONE ? all->answer.holding : 0;
+    return local_send(clients, "k", peek, NOBODYS) == DONE ? clients->answer.holding : 0;
 }
 
-/* Three others share the lock. If the actor does, too, a further client waits. */
-static void begin(bool actor_holds) {
+/* Lets three clients share the lock. With `victim_holds`, the client to be killed takes the last
+ * slot, and another one waits. */
+static void set_up_holders(bool victim_holds) {
     struct holding holders[LIMIT + 1];
 
-    open_all(all, 2);
-    for (int i = 0; i < OTHERS; i++)
-        share(all, i, LIMIT);
-    if (list(holders) != OTHERS || (actor_holds && (share(all, ACTOR, LIMIT) != DONE ||
-                                                    queue_for(&all[1], WAITER, LIMIT) != HELD)))
+    open_clients(clients, 2);
+    for (int i = 0; i < OTHER_HOLDERS; i++)
+        acquire_share(clients, i, LIMIT);
+    if (list_holders(holders) != OTHER_HOLDERS ||
+        (victim_holds && (acquire_share(clients, VICTIM, LIMIT) != DONE ||
+                          acquire_or_queue(&clients[1], WAITER, LIMIT) != HELD)))
         exit(2);
-    memcpy(before, holders, sizeof before);
+    memcpy(holders_before, holders, sizeof holders_before);
 }
 
-/* The others have what they had, and the last slot has one holder at most. */
-static bool is_well(void) {
+/* Returns true if the other holders' shares are unchanged, and the last slot has at most one
+ * holder. */
+static bool other_shares_are_intact(void) {
     struct holding now[LIMIT + 1];
-    unsigned count = list(now);
-    bool well = count == OTHERS || count == LIMIT;
+    unsigned count = list_holders(now);
+    bool ok = count == OTHER_HOLDERS || count == LIMIT;
 
-    for (int i = 0; well && i < OTHERS; i++)
-        well = now[i].fence == before[i].fence && now[i].slot == before[i].slot &&
-               now[i].since_ms == before[i].since_ms && now[i].ttl_ms <= before[i].ttl_ms &&
-               strcmp(now[i].token, before[i].token) == 0;
-    return well;
+    for (int i = 0; ok && i < OTHER_HOLDERS; i++)
+        ok = now[i].fence == holders_before[i].fence && now[i].slot == holders_before[i].slot &&
+             now[i].since_ms == holders_before[i].since_ms &&
+             now[i].ttl_ms <= holders_before[i].ttl_ms &&
+             strcmp(now[i].token, holders_before[i].token) == 0;
+    return ok;
 }
 
-/* The waiter gets the last slot. */
-static bool goes_on(void) {
-    release(all, "k", ACTOR);
-    return queue_for(&all[1], WAITER, LIMIT) == DONE && all[1].answer.slot == LIMIT &&
-           share(all, ACTOR, LIMIT) == HELD && renew(all, 0) == DONE;
+/* Releases the killed client's share. Returns true if the waiter then gets that slot. */
+static bool waiter_gets_last_slot(void) {
+    release(clients, "k", VICTIM);
+    return acquire_or_queue(&clients[1], WAITER, LIMIT) == DONE &&
+           clients[1].answer.slot == LIMIT && acquire_share(clients, VICTIM, LIMIT) == HELD &&
+           renew(clients, 0) == DONE;
 }
 
-static void act(action *body) {
+static void run_traced(action *body) {
     struct local local;
 
-    open_all(&local, 1);
+    open_clients(&local, 1);
     if (ptrace(PTRACE_TRACEME, 0, NULL, NULL) != 0)
-        _exit(UNTRACED);
+        _exit(EXIT_NO_PTRACE);
     raise(SIGSTOP);
     _exit(body(&local) ? 0 : 1);
 }
 
-static void test_kills(const char *what, action *body, bool actor_holds) {
-    bool killed = true, well = true;
+static void test_kill_at_any_syscall_keeps_other_shares(const char *what, action *body,
+                                                        bool victim_holds) {
+    bool killed = true, ok = true;
     int status = 0;
 
-    for (int stops = 1; killed && well && stops < STOPS_MAX; stops++) {
+    for (int stops = 1; killed && ok && stops < STOPS_MAX; stops++) {
         pid_t child;
 
-        begin(actor_holds);
+        set_up_holders(victim_holds);
         child = fork();
         if (child == 0)
-            act(body);
+            run_traced(body);
         killed = local_kill_at(child, stops, &status);
-        well = is_well() && goes_on();
-        close_all(all, 2);
+        ok = other_shares_are_intact() && waiter_gets_last_slot();
+        close_clients(clients, 2);
     }
-    if (WIFEXITED(status) && WEXITSTATUS(status) == UNTRACED)
+    if (WIFEXITED(status) && WEXITSTATUS(status) == EXIT_NO_PTRACE)
         check_skip(what, "nothing can be traced here");
     else
-        check(well && !killed && WIFEXITED(status) && WEXITSTATUS(status) == 0,
+        check(ok && !killed && WIFEXITED(status) && WEXITSTATUS(status) == 0,
               "killed at any system call while it %s, a process harms no other share", what);
 }
 
 /* The parts of the file that a change of the group writes, in the order of the writes. */
 enum { PARTS = 4 };
-static const off_t places[PARTS] = {SHARES_FIRST_AT, SHARES_SECOND_AT, 0, SLOT_BYTES};
+static const off_t part_offsets[PARTS] = {SHARES_FIRST_AT, SHARES_SECOND_AT, 0, SLOT_BYTES};
 
 static void read_parts(int fd, char parts[PARTS][SLOT_BYTES]) {
     memset(parts, 0, (size_t)PARTS * SLOT_BYTES);
     for (int i = 0; i < PARTS; i++)
-        if (pread(fd, parts[i], SLOT_BYTES, places[i]) < 0)
+        if (pread(fd, parts[i], SLOT_BYTES, part_offsets[i]) < 0)
             exit(2);
 }
 
-/* Undoes the change, and does it again byte by byte. */
-static void test_tears(const char *what, action *body, bool actor_holds) {
+/* Undoes the writes of `body`, and replays them byte by byte. Checks the other shares after each
+ * byte. */
+static void test_torn_write_keeps_other_shares(const char *what, action *body, bool victim_holds) {
     static char old[PARTS][SLOT_BYTES], new[PARTS][SLOT_BYTES];
     unsigned torn = 0;
-    bool well;
+    bool ok;
     int fd;
 
-    begin(actor_holds);
+    set_up_holders(victim_holds);
     fd = open_lock_file();
     read_parts(fd, old);
-    well = body(all);
+    ok = body(clients);
     read_parts(fd, new);
     for (int i = 0; i < PARTS; i++)
-        well = well && file_write_at(fd, old[i], SLOT_BYTES, places[i]);
+        ok = ok && file_write_at(fd, old[i], SLOT_BYTES, part_offsets[i]);
     for (int i = 0; i < PARTS; i++)
-        for (int at = 0; well && at < SLOT_BYTES; at++)
+        for (int at = 0; ok && at < SLOT_BYTES; at++)
             if (old[i][at] != new[i][at]) {
-                well = file_write_at(fd, &new[i][at], 1, places[i] + at) && is_well();
+                ok = file_write_at(fd, &new[i][at], 1, part_offsets[i] + at) &&
+                     other_shares_are_intact();
                 torn++;
             }
-    check(well && torn > 0 && goes_on(), "nor killed within a write while it %s", what);
+    check(ok && torn > 0 && waiter_gets_last_slot(),
+          "killed within a write while it %s, a process harms no other share", what);
     close(fd);
-    close_all(all, 2);
+    close_clients(clients, 2);
 }
 
-static bool joins(struct local *local) {
-    return share(local, ACTOR, LIMIT) == DONE;
+static bool victim_acquires(struct local *local) {
+    return acquire_share(local, VICTIM, LIMIT) == DONE;
 }
 
-static bool renews(struct local *local) {
-    return renew(local, ACTOR) == DONE;
+static bool victim_renews(struct local *local) {
+    return renew(local, VICTIM) == DONE;
 }
 
-static bool hands_off(struct local *local) {
-    return send_as(local, ACTOR,
+static bool victim_releases(struct local *local) {
+    return send_as(local, VICTIM,
                    (struct request){.kind = REQ_RELEASE,
                                     .job.result = {.outcome = "done", .ending = RUN_SUCCEEDED}}) ==
            DONE;
@@ -138,15 +154,18 @@ int main(void) {
     static const struct {
         const char *what;
         action *body;
-        bool actor_holds;
-    } cases[] = {{"joins", joins, false}, {"renews", renews, true}, {"hands off", hands_off, true}};
+        bool victim_holds;
+    } cases[] = {{"joins", victim_acquires, false},
+                 {"renews", victim_renews, true},
+                 {"hands off", victim_releases, true}};
 
     signal(SIGPIPE, SIG_IGN);
-    stop_the_clock(); /* no claim runs out by itself */
+    stop_the_clock(); /* so that no hand-off expires on a slow machine */
     local_make(directory);
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        test_kills(cases[i].what, cases[i].body, cases[i].actor_holds);
-        test_tears(cases[i].what, cases[i].body, cases[i].actor_holds);
+        test_kill_at_any_syscall_keeps_other_shares(cases[i].what, cases[i].body,
+                                                    cases[i].victim_holds);
+        test_torn_write_keeps_other_shares(cases[i].what, cases[i].body, cases[i].victim_holds);
     }
     local_remove(directory);
     return check_done();

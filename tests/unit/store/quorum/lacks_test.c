@@ -8,7 +8,7 @@
 static const struct {
     const char *what;
     struct request request;
-} requests[] = {
+} unsupported_requests[] = {
     {"a stop", {.kind = REQ_STOP, .token = "t"}},
     {"a recovery", {.kind = REQ_RECOVER, .token = "t", .ttl_ms = 1, .fence = 1}},
     {"the call of another quorum", {.kind = REQ_CALL}},
@@ -21,7 +21,7 @@ static const struct {
 int main(void) {
     static struct address address;
     static struct connect_options members[3], connect = {.members = members};
-    struct store_lock *lock, *dropped, *freed;
+    struct store_lock *lock, *cancelled, *freed;
     struct store *store = NULL;
     struct store_event event;
 
@@ -29,18 +29,18 @@ int main(void) {
         store_open(&address, &connect, &store, NULL) != DONE)
         return 1;
     lock = store_lock_new(store, "job", NULL);
-    dropped = store_lock_new(store, "job", NULL);
-    for (size_t i = 0; i < sizeof requests / sizeof *requests; i++) {
+    cancelled = store_lock_new(store, "job", NULL);
+    for (size_t i = 0; i < sizeof unsupported_requests / sizeof *unsupported_requests; i++) {
         freed = store_lock_new(store, "job", NULL);
-        store_begin(freed, &requests[i].request, CLOCK_NEVER);
-        store_begin(lock, &requests[i].request, CLOCK_NEVER);
-        store_begin(dropped, &requests[i].request, CLOCK_NEVER);
-        store_cancel(dropped);
+        store_begin(freed, &unsupported_requests[i].request, CLOCK_NEVER);
+        store_begin(lock, &unsupported_requests[i].request, CLOCK_NEVER);
+        store_begin(cancelled, &unsupported_requests[i].request, CLOCK_NEVER);
+        store_cancel(cancelled);
         store_lock_free(freed);
         check(store_next(store, &event) && event.lock == lock && event.news == STORE_ANSWERED &&
                   event.outcome == FAILED && event.why.status == EXIT_USAGE &&
                   !store_next(store, &event),
-              "%s is refused with 64, once", requests[i].what);
+              "%s is refused with 64, once", unsupported_requests[i].what);
     }
     store_close(store);
     address_wipe(&address);

@@ -9,9 +9,9 @@ enum { NOW_MS = 100000 };
 
 /* Chooses among reports that are written as words: the primary's letter and the epoch, then '!' if
  * the Sentinel is failing over, or 'v' if it marks the primary as down. An answer to an earlier
- * question ends in '?', or in '~' if it is older than the memory. "-" is a Sentinel that has never
- * answered. Returns the letter of the chosen primary, or the verdict. */
-static const char *choose(const char *words, int *newest) {
+ * question ends in '?', or in '~' if it is older than SENTINEL_MEMORY_MS. "-" is a Sentinel that
+ * has never answered. Returns the letter of the chosen primary, or the verdict. */
+static const char *choose_primary(const char *words, int *newest) {
     static const char *const verdicts[] = {[SENTINELS_TOO_FEW] = "too few",
                                            [SENTINELS_FAIL_OVER] = "failover",
                                            [SENTINELS_DISAGREE] = "disagreement"};
@@ -43,77 +43,80 @@ static const char *choose(const char *words, int *newest) {
                                              : verdicts[choice.verdict];
 }
 
-static void check_cases(void) {
+static void test_reports_give_expected_choice(void) {
     static const struct {
-        const char *words, *result, *sentence;
+        const char *words, *result, *title;
     } cases[] = {
         {"a0", "a", "a single Sentinel decides"},
         {"- a0", "a", "one of two is enough"},
         {"a0 - a0", "a", "two of three are enough"},
-        {"a0 - -", "too few", "one of three is not"},
-        {"a0 a0 - -", "too few", "nor are two of four"},
+        {"a0 - -", "too few", "one of three is too few"},
+        {"a0 a0 - -", "too few", "two of four are too few"},
         {"a0 a0 - a0 -", "a", "three of five are enough"},
         {"- - -", "too few", "no answer names nothing"},
         {"a0 a0 b1", "b", "the highest epoch wins over the number"},
         {"a0! a0! a0!", "failover", "a primary that is down is not chosen"},
         {"a0! a0 -", "failover", "a Sentinel that replaces the primary does not support it"},
-        {"a0! a0 a0", "a", "but it does not outvote a majority"},
+        {"a0! a0 a0", "a", "one Sentinel that is failing over does not outvote a majority"},
         {"a1! a0 a0", "failover", "after the promotion the old primary is never chosen"},
         {"a1! b1 -", "b", "the leader supports the primary that it has promoted"},
-        {"a0! b1 -", "b", "so does a Sentinel that has not heard of it"},
+        {"a0! b1 -", "b", "a failing-over Sentinel in the old epoch supports the new primary"},
         {"a0 b0 -", "disagreement", "two primaries in one epoch need a third answer"},
-        {"a0 b0 b0", "b", "which decides"},
+        {"a0 b0 b0", "b", "a third answer decides between two primaries in one epoch"},
         {"a0? a0? a0", "too few", "earlier answers make no majority"},
-        {"b1? a0 a0", "b", "but an earlier answer keeps the others from leading back"},
-        {"a1!? a0 a0", "failover", "so does that of a leader"},
+        {"b1? a0 a0", "b", "an earlier answer with a higher epoch rules out the old primary"},
+        {"a1!? a0 a0", "failover", "an earlier answer of the leader rules out the old primary"},
         {"b1v a0 a0", "a", "a higher epoch yields to a majority if its own primary is down"},
-        {"b1v? a0 a0", "a", "also in an earlier answer"},
-        {"b1v a0 -", "disagreement", "it is not chosen while that majority may come"},
-        {"b1v a0", "b", "one of two is no such majority"},
-        {"b1v a0v a0", "disagreement", "nor is one that doubts its own primary"},
-        {"b1v b1 a0 a0 a0", "b", "it stands while one Sentinel reaches that primary"},
+        {"b1v? a0 a0", "a", "an earlier answer whose primary is down yields to a majority"},
+        {"b1v a0 -", "disagreement",
+         "a primary that is down is not chosen while a majority may outvote it"},
+        {"b1v a0", "b", "one of two Sentinels does not outvote a higher epoch"},
+        {"b1v a0v a0", "disagreement",
+         "a majority that doubts its own primary does not outvote a higher epoch"},
+        {"b1v b1 a0 a0 a0", "b", "a higher epoch wins while one Sentinel reaches its primary"},
         {"a1v a0 a0", "a", "one Sentinel that cannot reach the primary changes nothing"},
-        {"b1~ a0 a0", "a", "until it is forgotten"},
+        {"b1~ a0 a0", "a", "an earlier answer is ignored once it is too old"},
     };
     int newest;
 
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
-        check(strcmp(choose(cases[i].words, &newest), cases[i].result) == 0, "%s (%s: %s)",
-              cases[i].sentence, cases[i].words, cases[i].result);
-    choose("- b1 -", &newest);
+        check(strcmp(choose_primary(cases[i].words, &newest), cases[i].result) == 0, "%s (%s: %s)",
+              cases[i].title, cases[i].words, cases[i].result);
+    choose_primary("- b1 -", &newest);
     check(newest == 1, "the newest primary is known without a majority");
-    choose("a1! a0 a0", &newest);
+    choose_primary("a1! a0 a0", &newest);
     check(newest == -1, "a deposed primary is not the newest");
 }
 
 /* Every combination of what three Sentinels can say during a failover from a to b. */
-static void check_failover(void) {
-    static const char *const says[] = {"-", "a0", "a0?", "a0!", "a1!", "a1!?", "b1", "b1?"};
-    enum { SAYS = sizeof says / sizeof *says };
-    unsigned backwards = 0, stuck = 0, by_order = 0;
+static void test_failover_never_leads_back_to_old_primary(void) {
+    static const char *const answers[] = {"-", "a0", "a0?", "a0!", "a1!", "a1!?", "b1", "b1?"};
+    enum { ANSWER_COUNT = sizeof answers / sizeof *answers };
+    unsigned chose_old = 0, missed_new = 0, order_dependent = 0;
 
-    for (unsigned i = 0; i < SAYS * SAYS * SAYS; i++) {
-        const char *x = says[i % SAYS], *y = says[i / SAYS % SAYS], *z = says[i / SAYS / SAYS];
+    for (unsigned i = 0; i < ANSWER_COUNT * ANSWER_COUNT * ANSWER_COUNT; i++) {
+        const char *x = answers[i % ANSWER_COUNT], *y = answers[i / ANSWER_COUNT % ANSWER_COUNT],
+                   *z = answers[i / ANSWER_COUNT / ANSWER_COUNT];
         char words[32], result[16];
         unsigned missing = 0;
         int newest;
 
         snprintf(words, sizeof words, "%s %s %s", x, y, z);
-        snprintf(result, sizeof result, "%s", choose(words, &newest));
+        snprintf(result, sizeof result, "%s", choose_primary(words, &newest));
         for (const char *at = words; *at; at++)
             missing += *at == '-' || *at == '?';
-        backwards += strchr(words, '1') && strcmp(result, "a") == 0;
-        stuck += strchr(words, 'b') && missing <= 1 && strcmp(result, "b") != 0;
+        chose_old += strchr(words, '1') && strcmp(result, "a") == 0;
+        missed_new += strchr(words, 'b') && missing <= 1 && strcmp(result, "b") != 0;
         snprintf(words, sizeof words, "%s %s %s", z, x, y);
-        by_order += strcmp(result, choose(words, &newest)) != 0;
+        order_dependent += strcmp(result, choose_primary(words, &newest)) != 0;
     }
-    check(backwards == 0, "once a Sentinel has shown the new epoch, the old primary is not chosen");
-    check(stuck == 0, "once one has named the new primary, any two answers choose it");
-    check(by_order == 0, "the order of the Sentinels does not matter");
+    check(chose_old == 0, "once a Sentinel has shown the new epoch, the old primary is not chosen");
+    check(missed_new == 0, "once one has named the new primary, any two answers choose it");
+    check(order_dependent == 0, "the order of the Sentinels does not matter");
 }
 
 int main(void) {
-    check_cases();
-    check_failover();
+    test_reports_give_expected_choice();
+    test_failover_never_leads_back_to_old_primary();
     return check_done();
 }
