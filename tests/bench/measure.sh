@@ -18,17 +18,17 @@ rounds=${2:-200}
 server=$(command -v valkey-server || command -v redis-server) ||
     die "there is no valkey-server and no redis-server here"
 
-memory=/dev/shm # etcd writes and syncs its data: to memory, as the others keep theirs there
+memory=/dev/shm # etcd syncs its data to files; keep them in memory, for a fair comparison
 [ -w $memory ] || memory=/tmp
 work=$(mktemp -d $memory/vlock-bench.XXXXXX)
 pids=
-end() {
+clean_up() {
     # shellcheck disable=SC2086 # a list of pids
     [ -z "$pids" ] || kill $pids 2>/dev/null || :
     wait
     rm -rf "$work"
 }
-trap end EXIT
+trap clean_up EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM HUP
 
@@ -39,13 +39,13 @@ next_port() {
     while grep -q "$(printf ':%04X ' $port)" /proc/net/tcp; do port=$((port + 1)); done
 }
 
-serve() {
+start_server() {
     "$@" >>"$work/log" 2>&1 &
     pids="$pids $!"
 }
 
-# works COMMAND...: COMMAND succeeds, once the server that it needs has started.
-works() {
+# retry COMMAND...: repeats COMMAND for up to 15 s, until its server has started and it succeeds.
+retry() {
     last=$(($(date +%s) + 15))
     until timeout 5 "$@" >>"$work/log" 2>&1; do
         [ "$(date +%s)" -lt $last ] || return 1
@@ -60,10 +60,10 @@ start_valkey() {
     valkey=$port tcp=valkey://127.0.0.1:$port
     next_port
     tls=valkeys://127.0.0.1:$port
-    serve "$server" --port $valkey --bind 127.0.0.1 --unixsocket "$work/socket" --dir "$work" \
+    start_server "$server" --port $valkey --bind 127.0.0.1 --unixsocket "$work/socket" --dir "$work" \
         --save '' --appendonly no --tls-port $port --tls-auth-clients no \
         --tls-cert-file "$work/cert" --tls-key-file "$work/key"
-    works "$vlock" -u "$tcp" run lock true
+    retry "$vlock" -u "$tcp" run lock true
 }
 
 # find_redis_py: sets `python`; another python3 may come before Debian's in PATH.
@@ -79,11 +79,11 @@ start_etcd() {
     next_port
     etcd=http://127.0.0.1:$port
     next_port
-    serve etcd --data-dir "$work/etcd" --initial-cluster "default=http://127.0.0.1:$port" \
+    start_server etcd --data-dir "$work/etcd" --initial-cluster "default=http://127.0.0.1:$port" \
         --listen-peer-urls "http://127.0.0.1:$port" \
         --initial-advertise-peer-urls "http://127.0.0.1:$port" \
         --listen-client-urls "$etcd" --advertise-client-urls "$etcd"
-    works etcdctl --endpoints "$etcd" lock lock true
+    retry etcdctl --endpoints "$etcd" lock lock true
 }
 
 start_consul() {
@@ -93,14 +93,14 @@ start_consul() {
     next_port
     set -- -server-port $port
     next_port
-    serve consul agent -dev -bind 127.0.0.1 -client 127.0.0.1 -http-port $consul "$@" \
+    start_server consul agent -dev -bind 127.0.0.1 -client 127.0.0.1 -http-port $consul "$@" \
         -serf-lan-port $port -serf-wan-port -1 -dns-port -1 -grpc-port -1
-    works consul lock -http-addr "127.0.0.1:$consul" lock true
+    retry consul lock -http-addr "127.0.0.1:$consul" lock true
 }
 
-# hand_offs FILE LOCKER...: ten commands queue behind a holder. Appends to FILE the microseconds from each
+# time_hand_offs FILE LOCKER...: ten commands queue behind a holder. Appends to FILE the microseconds from each
 # of them to the next.
-hand_offs() (
+time_hand_offs() (
     file=$work/$1
     shift
     "$@" sleep 0.6 &
@@ -185,9 +185,9 @@ awk -F '\t' 'NR > 1 {
 }' "$work/result"
 
 for _ in $(seq $(((rounds + 9) / 10))); do
-    hand_offs 'flock(1)' flock "$work/file"
-    hand_offs 'vlock, local' "$vlock" -q -u "local:$work/locks" run lock
-    hand_offs 'vlock, TCP' "$vlock" -q -u "$tcp" run lock
+    time_hand_offs 'flock(1)' flock "$work/file"
+    time_hand_offs 'vlock, local' "$vlock" -q -u "local:$work/locks" run lock
+    time_hand_offs 'vlock, TCP' "$vlock" -q -u "$tcp" run lock
 done
 say ''
 say '| one hand-off | median | times flock |'

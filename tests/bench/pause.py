@@ -20,19 +20,19 @@ VLOCK = os.path.realpath(sys.argv[1])
 RUNS = int(sys.argv[2]) if len(sys.argv) > 2 else 7
 STORES = {"local": None, "server": lambda folder: rig.Replicated(folder, replicas=0), "cluster": rig.Cluster,
           "quorum": rig.Quorum}
-SIZES, GOAL = (100, 1000), 12
+SIZES, MAX_RATIO = (100, 1000), 12
 COMMANDS = {"pause": ["--for", "1h"], "resume": []}
 
 
-def run_ms(url, command, size, *which):
+def time_command_ms(url, command, size, *selection):
     began = time.perf_counter()
-    done = subprocess.run([VLOCK, command, "-u", url, *COMMANDS[command], *which], capture_output=True, text=True)
+    done = subprocess.run([VLOCK, command, "-u", url, *COMMANDS[command], *selection], capture_output=True, text=True)
     assert done.returncode == 0 and f"{size} of {size}" in done.stderr, done.stderr[-1000:]
     return 1000 * (time.perf_counter() - began)
 
 
-def start(store, size, cleanup):
-    """Returns the URL of a store that knows so many locks."""
+def start_store(store, size, cleanup):
+    """Starts a store, creates `size` locks in it, and returns its URL."""
     folder = cleanup.enter_context(tempfile.TemporaryDirectory(prefix="vlock-bench."))
     url = f"local:{folder}"
     if STORES[store]:
@@ -40,24 +40,24 @@ def start(store, size, cleanup):
         cleanup.callback(topology.stop)
         url = topology.url()
     for command in COMMANDS:
-        run_ms(url, command, size, *(f"job-{number}" for number in range(size)))
+        time_command_ms(url, command, size, *(f"job-{number}" for number in range(size)))
     return url
 
 
 def main():
-    missed = False
+    missed_goal = False
     print("| store | command | 100 locks, ms | 1,000 locks, ms | ratio |\n| --- | --- | --: | --: | --: |")
     for store in os.environ.get("BENCH_STORES", " ".join(STORES)).split():
         times = {(size, command): [] for size in SIZES for command in COMMANDS}
         with contextlib.ExitStack() as cleanup:
-            urls = {size: start(store, size, cleanup) for size in SIZES}
+            urls = {size: start_store(store, size, cleanup) for size in SIZES}
             for size, command in RUNS * list(times):
-                times[size, command].append(run_ms(urls[size], command, size, "--match", "job-*"))
+                times[size, command].append(time_command_ms(urls[size], command, size, "--match", "job-*"))
         for command in COMMANDS:
-            few, many = (statistics.median(times[size, command]) for size in SIZES)
-            print(f"| {store} | {command} | {few:.0f} | {many:.0f} | {many / few:.1f} |", flush=True)
-            missed = missed or (command == "pause" and many > GOAL * few)
-    return missed
+            small_ms, large_ms = (statistics.median(times[size, command]) for size in SIZES)
+            print(f"| {store} | {command} | {small_ms:.0f} | {large_ms:.0f} | {large_ms / small_ms:.1f} |", flush=True)
+            missed_goal = missed_goal or (command == "pause" and large_ms > MAX_RATIO * small_ms)
+    return missed_goal
 
 
 if __name__ == "__main__":

@@ -27,41 +27,42 @@ SECONDS = float(sys.argv[3]) if len(sys.argv) > 3 else 5
 NPM_PREFIX = os.path.join(HERE, "../../build/redlock")
 PACKAGES = ["redlock@5.0.0-beta.2", "ioredis@5.4.1"]
 CLIENTS = 6
-HOLD_S = 0.002
+HOLD_SECONDS = 0.002
 
 
-def table(*heads):
-    print("\n| " + " | ".join(heads) + " |\n| --- |" + " --: |" * (len(heads) - 1))
+def print_table_header(*headings):
+    print("\n| " + " | ".join(headings) + " |\n| --- |" + " --: |" * (len(headings) - 1))
 
 
-def row(*cells):
+def print_row(*cells):
     print("| " + " | ".join(map(str, cells)) + " |", flush=True)
 
 
-def scripts_for(quorum, session, request):
-    """How many scripts the request has the first member run."""
-    def count():
+def count_scripts_for(quorum, session, request):
+    """Returns how many scripts the first member runs for this request."""
+    def scripts_run():
         time.sleep(0.01)
         stats = quorum.each("INFO", "commandstats")[0].splitlines()
         return sum(int(line.split("=")[1].split(",")[0]) for line in stats if line.startswith("cmdstat_eval"))
-    before = count()
-    ask(session, request)
-    return count() - before
+    before = scripts_run()
+    send_request(session, request)
+    return scripts_run() - before
 
 
-def round_trips(quorum):
-    table("before CMD starts", "connections", "round trips")
+def measure_round_trips(quorum):
+    print_table_header("before CMD starts", "connections", "round trips")
     for title, url in [("one server", quorum.plain_url(quorum.primary())), ("a quorum of five", quorum.url())]:
-        trips.measure(VLOCK, "-u", url, "job")  # the servers get the scripts
-        row(title, *trips.measure(VLOCK, "-u", url, "job"))
-    table("requests to each member", "acquire", "renewal", "release")
+        trips.measure(VLOCK, "-u", url, "job")  # warm up the servers' script caches
+        print_row(title, *trips.measure(VLOCK, "-u", url, "job"))
+    print_table_header("requests to each member", "acquire", "renewal", "release")
     with subprocess.Popen([VLOCK, "session", "-q", "-u", quorum.url()], stdin=subprocess.PIPE,
                           stdout=subprocess.PIPE, text=True) as session:
-        row("a session", *(scripts_for(quorum, session, f"{verb} job") for verb in ("acquire", "reacquire", "release")))
+        print_row("a session",
+                  *(count_scripts_for(quorum, session, f"{verb} job") for verb in ("acquire", "reacquire", "release")))
 
 
-def times_ms(vlock, url, name):
-    """Of one acquire, of one run until CMD has written a line, and of that whole run."""
+def time_acquire_and_run_ms(vlock, url, name):
+    """Returns the times of an acquire, of a run until its command prints a line, and of that whole run."""
     began = time.perf_counter()
     subprocess.run([vlock, "acquire", "-u", url, "-t", "1s", f"{name}-a"], check=True, stdout=subprocess.DEVNULL)
     acquired = time.perf_counter()
@@ -73,8 +74,9 @@ def times_ms(vlock, url, name):
     return [1000 * span for span in (acquired - began, started - acquired, time.perf_counter() - acquired)]
 
 
-def frozen(quorum):
-    """The cases take turns, so that a change of the machine's load meets them all."""
+def measure_frozen_members(quorum):
+    """Times vlock with all members up and with two frozen. The cases alternate, so changes in load affect them
+    equally."""
     nodes = quorum.nodes()
     cases = {"all up": [], "the first two frozen": nodes[:2], "the last two frozen": nodes[3:]}
     samples = {(program, title): [] for program in PROGRAMS for title in cases}
@@ -83,17 +85,19 @@ def frozen(quorum):
             if members:
                 quorum.freeze(*members)
             for i, (program, vlock) in itertools.product(range(10), PROGRAMS.items()):
-                samples[program, title].append(times_ms(vlock, quorum.url(), f"{program}-{turn}-{number}-{i}"))
+                samples[program,
+                        title].append(time_acquire_and_run_ms(vlock, quorum.url(), f"{program}-{turn}-{number}-{i}"))
             if members:
                 quorum.revive(*members)
             quorum.each("PING")
     medians = {title: [statistics.median(column) for column in zip(*rows)] for title, rows in samples.items()}
-    table("five members", "acquire", "run, until CMD starts", "run, whole")
+    print_table_header("five members", "acquire", "run, until CMD starts", "run, whole")
     for title, figures in medians.items():
-        row(", ".join(title), *(f"{ms:.1f} ms ({ms / up:.2f})" for ms, up in zip(figures, medians["vlock", "all up"])))
+        print_row(", ".join(title),
+                  *(f"{ms:.1f} ms ({ms / up:.2f})" for ms, up in zip(figures, medians["vlock", "all up"])))
 
 
-def ask(client, request):
+def send_request(client, request):
     client.stdin.write(f"t {request}\n")
     client.stdin.flush()
     while (line := client.stdout.readline()).startswith("!") or line.split()[2:3] == ["waiting"]:
@@ -102,58 +106,59 @@ def ask(client, request):
         raise SystemExit(f"'{request}' was answered '{line.strip()}'")
 
 
-def contend(title, command, name):
-    """Each client is a process, which asks again as soon as it has released."""
+def measure_contention(title, command, name):
+    """Prints throughput and fairness for client processes that acquire the lock again as soon as they have released
+    it."""
     clients = [subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
                for _ in range(CLIENTS)]
-    waits, inside, overlaps = [[] for _ in clients], [], []
+    waits, holders, overlaps = [[] for _ in clients], [], []
 
-    def work(client, own):
+    def acquire_repeatedly(client, client_waits):
         while (asked := time.perf_counter()) < end:
-            ask(client, f"acquire {name}")
-            own.append((time.perf_counter(), time.perf_counter() - asked))
-            inside.append(client)
-            time.sleep(HOLD_S)
-            overlaps.extend(inside[1:])
-            inside.remove(client)
-            ask(client, f"release {name}")
+            send_request(client, f"acquire {name}")
+            client_waits.append((time.perf_counter(), time.perf_counter() - asked))
+            holders.append(client)
+            time.sleep(HOLD_SECONDS)
+            overlaps.extend(holders[1:])
+            holders.remove(client)
+            send_request(client, f"release {name}")
 
-    for client in clients * 200:  # Node compiles what it runs often
-        ask(client, f"acquire {name}-warm")
-        ask(client, f"release {name}-warm")
+    for client in clients * 200:  # warm up Node's JIT compiler
+        send_request(client, f"acquire {name}-warm")
+        send_request(client, f"release {name}-warm")
     end = time.perf_counter() + SECONDS
-    threads = [threading.Thread(target=work, args=pair) for pair in zip(clients, waits)]
+    threads = [threading.Thread(target=acquire_repeatedly, args=pair) for pair in zip(clients, waits)]
     for thread in threads:
         thread.start()
     for thread in threads:
         thread.join()
     for client in clients:
         client.communicate()
-    grants = [sum(at < end for at, _ in own) for own in waits]
-    spans = sorted(1000 * span for own in waits for _, span in own)
-    row(title, f"{sum(grants) / SECONDS:.0f}", f"{min(grants)} to {max(grants)}",
-        f"{spans[len(spans) * 99 // 100]:.0f} ms", f"{spans[-1]:.0f} ms", len(overlaps))
+    grants = [sum(at < end for at, _ in client_waits) for client_waits in waits]
+    spans = sorted(1000 * span for client_waits in waits for _, span in client_waits)
+    print_row(title, f"{sum(grants) / SECONDS:.0f}", f"{min(grants)} to {max(grants)}",
+              f"{spans[len(spans) * 99 // 100]:.0f} ms", f"{spans[-1]:.0f} ms", len(overlaps))
 
 
-def contention(quorum):
+def compare_with_redlock(quorum):
     subprocess.run(["npm", "install", "--silent", "--ignore-scripts", "--prefix", NPM_PREFIX, *PACKAGES], check=True)
     redlock = ["node", f"{HERE}/redlock_client.js", os.path.abspath(f"{NPM_PREFIX}/node_modules")]
-    table(f"{CLIENTS} clients, each holds for {HOLD_S * 1000:.0f} ms", "grants a second", "grants of a client",
-          "wait, 99 %", "longest wait", "overlaps")
+    print_table_header(f"{CLIENTS} clients, each holds for {HOLD_SECONDS * 1000:.0f} ms", "grants a second",
+                       "grants of a client", "wait, 99 %", "longest wait", "overlaps")
     for program, vlock in PROGRAMS.items():
-        contend(f"{program} session", [vlock, "session", "-q", "-t", "2s", "-u", quorum.url()], program)
-    contend("redlock, with its own retries", [*redlock, "0", *quorum.url().split()], "slow")
+        measure_contention(f"{program} session", [vlock, "session", "-q", "-t", "2s", "-u", quorum.url()], program)
+    measure_contention("redlock, with its own retries", [*redlock, "0", *quorum.url().split()], "slow")
     for ms in ("10", "50", "200"):
-        contend(f"redlock, asked again after {ms} ms", [*redlock, ms, *quorum.url().split()], f"after-{ms}")
+        measure_contention(f"redlock, asked again after {ms} ms", [*redlock, ms, *quorum.url().split()], f"after-{ms}")
 
 
 def main():
     with tempfile.TemporaryDirectory(prefix="vlock-bench.") as folder:
         quorum = rig.Quorum(folder)
         try:
-            round_trips(quorum)
-            frozen(quorum)
-            contention(quorum)
+            measure_round_trips(quorum)
+            measure_frozen_members(quorum)
+            compare_with_redlock(quorum)
         finally:
             quorum.stop()
 

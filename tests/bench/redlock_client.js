@@ -1,6 +1,6 @@
-// redlock_client.js MODULES RETRY_MS URL...: npm's redlock behind the words of `vlock session`, for quorum.py.
+// redlock_client.js MODULES RETRY_MS URL...: wraps npm's redlock in the protocol of `vlock session`, for quorum.py.
 // It answers "TAG acquire NAME" and "TAG release NAME" on stdin.
-// With RETRY_MS 0 the library retries by itself, and keeps a minority meanwhile. Otherwise each attempt that fails
+// With RETRY_MS 0 the library retries by itself, and keeps its partial locks. Otherwise each attempt that fails
 // is undone, and the next follows about RETRY_MS later.
 const [modules, retry, ...urls] = process.argv.slice(2);
 const Redis = require(`${modules}/ioredis`);

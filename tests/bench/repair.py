@@ -15,11 +15,11 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../
 import rig  # noqa: E402
 
 VLOCK = os.path.realpath(sys.argv[1])
-COUNTS = [int(word) for word in sys.argv[2:]] or [10000, 100000]
-MULTIPLY = "for i = ARGV[1], ARGV[2] do redis.call('COPY', KEYS[1], '{job-' .. i .. '}:vlock:fence') end"
+LOCK_COUNTS = [int(word) for word in sys.argv[2:]] or [10000, 100000]
+COPY_RECORD_SCRIPT = "for i = ARGV[1], ARGV[2] do redis.call('COPY', KEYS[1], '{job-' .. i .. '}:vlock:fence') end"
 
 
-def fill(quorum, count):
+def fill_two_members(quorum, count):
     """The first two members get `count` copies of a job that has succeeded, and the third is empty."""
     quorum.each("FLUSHALL")
     quorum.cut_off(quorum.servers[2])
@@ -27,24 +27,24 @@ def fill(quorum, count):
     quorum.join(quorum.servers[2])
     for server in quorum.servers[:2]:
         for first in range(1, count, 10000):
-            server.ask("EVAL", MULTIPLY, 1, "{job-0}:vlock:fence", first, min(first + 10000, count) - 1)
-    time.sleep(2)  # a newer write might be on its way, and would get a second look
+            server.ask("EVAL", COPY_RECORD_SCRIPT, 1, "{job-0}:vlock:fence", first, min(first + 10000, count) - 1)
+    time.sleep(2)  # repair reads a recently written lock twice, which would distort the time
 
 
-def servers_s(quorum):
+def server_cpu_s(quorum):
     return sum(float(server.info("cpu")[f"used_cpu_{kind}"]) for server in quorum.servers for kind in ("user", "sys"))
 
 
 def measure(quorum, title, count, copies):
-    before = servers_s(quorum)
+    before = server_cpu_s(quorum)
     done = subprocess.run(["time", "-f", "%e %U %S %M", VLOCK, "repair", "--json", "-u", quorum.url()], check=True,
                           capture_output=True, text=True)
     took, user, system, peak = map(float, done.stderr.split())
     report = json.loads(done.stdout)
     if (report["locks"], report["copied"], quorum.servers[2].ask("DBSIZE")) != (count, copies, count):
         raise SystemExit(f"the repair is not complete: {done.stdout}")
-    print(f"| {count:,} locks, {title} | {took:.1f} s | {user + system:.2f} s | {servers_s(quorum) - before:.1f} s | "
-          f"{peak / 1024:.1f} MiB |", flush=True)
+    print(f"| {count:,} locks, {title} | {took:.1f} s | {user + system:.2f} s | "
+          f"{server_cpu_s(quorum) - before:.1f} s | {peak / 1024:.1f} MiB |", flush=True)
 
 
 def main():
@@ -52,8 +52,8 @@ def main():
     with tempfile.TemporaryDirectory(prefix="vlock-bench.") as folder:
         quorum = rig.Quorum(folder, members=3)
         try:
-            for count in COUNTS:
-                fill(quorum, count)
+            for count in LOCK_COUNTS:
+                fill_two_members(quorum, count)
                 measure(quorum, "one member empty", count, count)
                 measure(quorum, "none missing", count, 0)
         finally:

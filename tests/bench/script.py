@@ -20,19 +20,19 @@ SCRIPTS = {"plain": "", "locked": 'eval "$(vlock script job) exit 1"',
            "floor": 'eval "$(/bin/true)"; [ "$VLOCK_NAME" ] || exec vlock run job -- "$SHELL" "$0"'}
 
 
-def time_ms(words, env):
+def time_ms(argv, env):
     began = time.perf_counter()
-    _, status = os.waitpid(os.posix_spawn(words[0], words, env), 0)
-    assert status == 0, words
+    _, status = os.waitpid(os.posix_spawn(argv[0], argv, env), 0)
+    assert status == 0, argv
     return (time.perf_counter() - began) * 1000
 
 
-def compare(shell, url, folder):
-    """Returns the median times of the run, the line and the floor."""
+def median_times_ms(shell, url, folder):
+    """Returns the median times of a script under `vlock run`, one that uses `vlock script`, and the baseline."""
     env = {"PATH": folder, "HOME": folder, "SHELL": shell, "VLOCK_URL": url}
     cases = [[shell, f"{folder}/{name}"] for name in SCRIPTS]
     cases[0][:0] = VLOCK, "run", "job", "--"
-    rounds = [[time_ms(words, env) for words in cases] for _ in range(RUNS)]
+    rounds = [[time_ms(argv, env) for argv in cases] for _ in range(RUNS)]
     return map(statistics.median, zip(*rounds))
 
 
@@ -44,8 +44,8 @@ def measure(folder, server_url):
     print("| an empty script | under `vlock run` | with the line | ratio | floor |\n| --- | --: | --: | --: | --: |")
     for store, url in ("local", f"local:{folder}/locks"), ("TCP", server_url):
         for shell in "dash", "bash":
-            run, line, floor = compare(shutil.which(shell), url, folder)
-            print(f"| {shell}, {store} | {run:.1f} ms | {line:.1f} ms | {line / run:.1f} | {floor / run:.1f} |")
+            run, line, baseline = median_times_ms(shutil.which(shell), url, folder)
+            print(f"| {shell}, {store} | {run:.1f} ms | {line:.1f} ms | {line / run:.1f} | {baseline / run:.1f} |")
 
 
 def main():

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""dialect.py DIR DIALECT PORT: makes the real server at PORT refuse what a server refuses that cannot
-be installed here. See DIALECTS. Listens on a free port of the loopback, which it writes to DIR/port.
-DIR/log has the first word of each command, and `connection` for each connection.
+"""dialect.py DIR DIALECT PORT: a proxy that makes the real server at PORT imitate the restrictions of another product
+(see DIALECTS). It listens on a free loopback port, which it writes to DIR/port. DIR/log gets the name of each command,
+and `connection` for each connection.
 
-A command that is refused becomes one that the server refuses, so replies and pushes keep their order.
-Each script gets another table `redis`, which refuses what no script may run. Dragonfly has Lua 5.4:
-there each script runs a second time, in replay.lua, which gives the answer."""
+A forbidden command is replaced by one that the real server rejects, so replies and pushes keep their order. Each script
+gets a wrapper for the table `redis`, which rejects the commands that are forbidden in scripts. Dragonfly has Lua 5.4,
+so for it each script runs a second time in replay.lua, which gives the reply."""
 import contextlib
 import hashlib
 import os
@@ -18,7 +18,7 @@ import resp
 
 NOT_IN_SCRIPTS = "ERR This Redis command is not allowed from script"
 DIALECTS = {
-    # From its source. It selects a database in a script only if the connection has that one already.
+    # Dragonfly, according to its source. A script may SELECT only the database that the connection already uses.
     "dragonfly": {"dragonfly": True, "no_run_id": True,
                   "in_scripts": {"SELECT other": "ERR SELECT is not allowed in regular EXEC/EVAL",
                                  "PUBSUB SHARDNUMSUB": "ERR PUBSUB SHARDNUMSUB is not supported in non cluster mode"}},
@@ -33,12 +33,12 @@ DIALECTS = {
     "no-hello": {"commands": ["HELLO"]},
     "redict": {"info": "redict_version:7.3.6"},
     "no-uptime": {"no_uptime": True},
-    # An INFO of constants.
+    # A server whose INFO always shows zeros for run_id and uptime.
     "zeros": {"zeros": True},
 }
 
-# The last argument is the database that the connection has selected.
-BEFORE = """
+# Lua code that is put before each script. The proxy appends the connection's database as the last argument.
+SCRIPT_PROLOGUE = """
 local real, selected, declared = redis, table.remove(ARGV), {}
 for _, key in ipairs(KEYS) do declared[key] = true end
 local keyless = {SELECT = 1, TIME = 1, INFO = 1, PUBSUB = 1, PUBLISH = 1, SPUBLISH = 1, SCAN = 1, DBSIZE = 1,
@@ -91,7 +91,7 @@ function redis.call(...)
 end
 local function script()
 """
-AFTER = """
+SCRIPT_EPILOGUE = """
 end
 if not dragonfly then return script() end
 local fine = pcall(script)
@@ -99,29 +99,29 @@ return {'to be replayed', sha, literal({keys = KEYS, arguments = ARGV, calls = c
 """
 
 DIR, DIALECT, PORT = sys.argv[1], DIALECTS[sys.argv[2]], int(sys.argv[3])
-HASHES = {}  # of a client's script: that of the script that the server got instead
-TEXTS = {}  # of a client's script, by its hash
-LUA_IS_BUSY = threading.Lock()
+WRAPPED_SHA_BY_SHA = {}  # maps the hash of a client's script to the hash of its wrapped form on the server
+SCRIPT_BY_SHA = {}  # the original text of each client script
+LUA_MUTEX = threading.Lock()
 
 
-def refusal(text):
+def command_failing_with(text):
     return [b"EVAL", b"return {err = ARGV[1]}", b"0", text.encode()]
 
 
-def wrapped(text):
+def wrap_script(text):
     first, rest = text.split(b"\n", 1) if text.startswith(b"#!") else (b"", text)
     refused = ", ".join(f"[{name!r}] = {error!r}" for name, error in DIALECT.get("in_scripts", {}).items())
     names = ("dragonfly", "no_run_id", "no_uptime", "zeros")
     traits = ", ".join(str(DIALECT.get(name, False)).lower() for name in names)
     sha = hashlib.sha1(text).hexdigest()
-    whole = first + f"\nlocal sha, refused, {', '.join(names)} = '{sha}', {{{refused}}}, {traits}".encode()
-    whole += BEFORE.encode() + rest + AFTER.encode()
-    TEXTS[sha.encode()] = text
-    HASHES[sha.encode()] = hashlib.sha1(whole).hexdigest().encode()
-    return whole
+    wrapped_script = first + f"\nlocal sha, refused, {', '.join(names)} = '{sha}', {{{refused}}}, {traits}".encode()
+    wrapped_script += SCRIPT_PROLOGUE.encode() + rest + SCRIPT_EPILOGUE.encode()
+    SCRIPT_BY_SHA[sha.encode()] = text
+    WRAPPED_SHA_BY_SHA[sha.encode()] = hashlib.sha1(wrapped_script).hexdigest().encode()
+    return wrapped_script
 
 
-def translated(words, database):
+def translate_command(words, database):
     name = words[0].upper().decode()
     if name == "INFO" and "info" in DIALECT:
         script = f"return '{DIALECT['info']}\\r\\n' .. redis.call('INFO', unpack(ARGV))"
@@ -129,21 +129,22 @@ def translated(words, database):
     if name in DIALECT.get("commands", ()):
         return [b"SELECT", b"-1"] if name == "SELECT" else [words[0] + b"?"]
     if name == "EVAL" and DIALECT.get("dragonfly") and words[1].startswith(b"#!"):
-        return refusal("ERR user_script:2: unexpected symbol near '#'")
+        return command_failing_with("ERR user_script:2: unexpected symbol near '#'")
     if name == "EVAL":
-        return [words[0], wrapped(words[1]), *words[2:], database]
+        return [words[0], wrap_script(words[1]), *words[2:], database]
     if name == "EVALSHA":
-        return [words[0], HASHES.get(words[1], b"0" * 40), *words[2:], database]
+        return [words[0], WRAPPED_SHA_BY_SHA.get(words[1], b"0" * 40), *words[2:], database]
     return words
 
 
-def replayed(lua, reply):
-    """Returns the bytes of a reply. In place of the notes of a script, that is the answer of replay.lua."""
+def replay_if_needed(lua, reply):
+    """Returns the bytes to send to the client. If the reply holds a script's recorded calls, replay.lua computes
+    them."""
     if reply.kind != b"*" or not reply.value or reply.value[0] != b"to be replayed":
         return reply.raw
-    _, sha, notes, _ = reply.value
-    texts = [TEXTS[sha], sha, b"_\r\n" if reply.raw.endswith(b"_\r\n") else b"$-1\r\n", notes]
-    with LUA_IS_BUSY:
+    _, sha, recorded_calls, _ = reply.value
+    texts = [SCRIPT_BY_SHA[sha], sha, b"_\r\n" if reply.raw.endswith(b"_\r\n") else b"$-1\r\n", recorded_calls]
+    with LUA_MUTEX:
         while True:
             lua.stdin.write(b"".join(b"%d\n%s" % (len(text), text) for text in texts))
             lua.stdin.flush()
@@ -153,27 +154,27 @@ def replayed(lua, reply):
             texts = [hashlib.sha1(text).hexdigest().encode()]
 
 
-def pass_replies(server, client, lua):
-    """Goes on after the client has gone, so that its last scripts are replayed, too."""
+def forward_replies(server, client, lua):
+    """Forwards the server's replies. Continues after the client has gone, so that its last scripts are replayed too."""
     with server.makefile("rb") as stream, contextlib.suppress(EOFError, OSError):
-        while data := replayed(lua, resp.read(stream)) if lua else stream.read1():
+        while data := replay_if_needed(lua, resp.read(stream)) if lua else stream.read1():
             with contextlib.suppress(OSError):
                 client.sendall(data)
     with contextlib.suppress(OSError):
         client.shutdown(socket.SHUT_RDWR)
 
 
-def serve(client, log, lua):
+def serve_client(client, log, lua):
     with client, socket.create_connection(("127.0.0.1", PORT)) as server, client.makefile("rb") as stream:
         for link in client, server:
             link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        replies = threading.Thread(target=pass_replies, args=(server, client, lua), daemon=True)
+        replies = threading.Thread(target=forward_replies, args=(server, client, lua), daemon=True)
         replies.start()
         database = b"0"
         try:
             while words := resp.read(stream).value:
                 log.write(words[0].upper() + b"\n")
-                words = translated(words, database)
+                words = translate_command(words, database)
                 if words[0].upper() == b"SELECT" and 0 <= int(words[1]) < 16:
                     database = words[1]
                 server.sendall(resp.encode(words))
@@ -188,7 +189,7 @@ def serve(client, log, lua):
 
 def main():
     lua = None
-    if DIALECT.get("dragonfly"):  # it ends with its input
+    if DIALECT.get("dragonfly"):  # the Lua process exits when its stdin is closed
         lua = subprocess.Popen(["lua5.4", os.path.join(os.path.dirname(__file__), "replay.lua")],
                                stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     listener = socket.create_server(("127.0.0.1", 0), backlog=128)
@@ -200,7 +201,7 @@ def main():
         while True:
             client, _ = listener.accept()
             log.write(b"connection\n")
-            threading.Thread(target=serve, args=(client, log, lua), daemon=True).start()
+            threading.Thread(target=serve_client, args=(client, log, lua), daemon=True).start()
 
 
 main()

@@ -1,26 +1,25 @@
-"""A network with distance and jitter, in front of servers on loopback.
+"""A TCP proxy that adds latency and jitter, in front of servers on loopback.
 
-A server listens at Network.BEHIND. The network listens at 127.0.0.1 on the same port, so the addresses
-that nodes and Sentinels announce lead through it. Each connection is a link with a distance of its own.
-A link keeps the order of its bytes, and delivers what was sent before an end has closed.
-"""
+A server listens at Network.BACKEND_HOST. The proxy listens at 127.0.0.1 on the same port, so the addresses that nodes
+and Sentinels announce lead through it. Each connection has its own random latency. It keeps the order of its bytes, and
+delivers all data that was sent before a close."""
 import asyncio
 import collections
 import random
 import socket
 import threading
 
-MOST_DISTANCE = 0.15  # seconds that a link adds to a round trip
-MOST_JITTER = 0.03    # and to each write, in each direction
-LONGEST_TRIP = MOST_DISTANCE + 2 * MOST_JITTER
+MAX_LATENCY = 0.15  # the most seconds that a connection adds to a round trip
+MAX_JITTER = 0.03    # the most seconds of further random delay for each write, in each direction
+LONGEST_TRIP = MAX_LATENCY + 2 * MAX_JITTER
 
 
-class End(asyncio.Protocol):
-    """One end of a link. `under_way` has what it will be sent: (when, bytes), and None for the close."""
+class DelayedEndpoint(asyncio.Protocol):
+    """One side of a proxied connection. `in_flight` queues (due time, bytes) for it, where None stands for a close."""
 
     def __init__(self, delay):
-        self.delay, self.other, self.transport = delay, None, None
-        self.loop, self.under_way = asyncio.get_running_loop(), collections.deque()
+        self.delay, self.peer, self.transport = delay, None, None
+        self.loop, self.in_flight = asyncio.get_running_loop(), collections.deque()
 
     def connection_made(self, transport):
         self.transport = transport
@@ -28,32 +27,32 @@ class End(asyncio.Protocol):
         self.deliver()
 
     def data_received(self, data):
-        self.other.send(data)
+        self.peer.send(data)
 
     def connection_lost(self, _):
-        self.other.send(None)
+        self.peer.send(None)
 
     def send(self, data):
-        self.under_way.append((self.loop.time() + self.delay(), data))
-        if len(self.under_way) == 1 and self.transport:
+        self.in_flight.append((self.loop.time() + self.delay(), data))
+        if len(self.in_flight) == 1 and self.transport:
             self.deliver()
 
     def deliver(self):
-        while self.under_way and self.under_way[0][0] <= self.loop.time():
-            data = self.under_way.popleft()[1]
+        while self.in_flight and self.in_flight[0][0] <= self.loop.time():
+            data = self.in_flight.popleft()[1]
             if data is None:
                 self.transport.close()
             elif not self.transport.is_closing():
                 self.transport.write(data)
-        if self.under_way:
-            self.loop.call_at(self.under_way[0][0], self.deliver)
+        if self.in_flight:
+            self.loop.call_at(self.in_flight[0][0], self.deliver)
 
 
 class Network:
-    BEHIND = "127.0.0.2"
+    BACKEND_HOST = "127.0.0.2"
 
     def __init__(self, seed):
-        self.rand, self.listeners, self.joining = random.Random(seed), {}, set()
+        self.rand, self.listeners, self.connect_tasks = random.Random(seed), {}, set()
         self.loop = asyncio.new_event_loop()
         threading.Thread(target=self.loop.run_forever, daemon=True).start()
 
@@ -74,7 +73,7 @@ class Network:
 
     async def _refuse(self, port):
         if self.loop.remove_reader(self.listeners[port]):
-            # Two sockets with this option may bind one port as long as neither listens.
+            # Clear SO_REUSEADDR: with it, another socket could bind this port while nobody listens.
             self.listeners[port].setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 0)
             self.listeners[port].shutdown(socket.SHUT_RD)
 
@@ -83,18 +82,19 @@ class Network:
             client = self.listeners[port].accept()[0]
         except (BlockingIOError, ConnectionError):
             return
-        task = self.loop.create_task(self._join(client, port))
-        self.joining.add(task)  # the loop keeps no task alive
-        task.add_done_callback(self.joining.discard)
+        task = self.loop.create_task(self._connect_to_server(client, port))
+        self.connect_tasks.add(task)  # asyncio keeps only weak references to tasks
+        task.add_done_callback(self.connect_tasks.discard)
 
-    async def _join(self, client, port):
-        distance = self.rand.choice([0, 1, 1]) * self.rand.uniform(0, MOST_DISTANCE)
-        jitter = self.rand.uniform(0, MOST_JITTER)
-        near, far = (End(lambda: distance / 2 + self.rand.uniform(0, jitter)) for _ in range(2))
-        near.other, far.other = far, near
+    async def _connect_to_server(self, client, port):
+        latency = self.rand.choice([0, 1, 1]) * self.rand.uniform(0, MAX_LATENCY)
+        jitter = self.rand.uniform(0, MAX_JITTER)
+        client_side, server_side = (DelayedEndpoint(lambda: latency / 2 + self.rand.uniform(0, jitter))
+                                    for _ in range(2))
+        client_side.peer, server_side.peer = server_side, client_side
         try:
-            await self.loop.create_connection(lambda: far, self.BEHIND, port)
+            await self.loop.create_connection(lambda: server_side, self.BACKEND_HOST, port)
         except OSError:
-            client.close()  # as a tunnel does
+            client.close()  # the server is down: accept and then close, as a tunnel does
         else:
-            await self.loop.connect_accepted_socket(lambda: near, client)
+            await self.loop.connect_accepted_socket(lambda: client_side, client)

@@ -12,7 +12,7 @@ import subprocess
 import sys
 
 NAMES = ["shop-a", "shop-b", "mail-a"]
-HOUR_MS, BUSY = 3600000, 75
+HOUR_MS, EXIT_BUSY = 3600000, 75
 Pause = collections.namedtuple("Pause", "hours cause is_matched")
 
 
@@ -21,17 +21,17 @@ def expect(what, got, wanted):
         sys.exit("\n".join(log[-30:] + [f"{what}: vlock says {got}, the rule says {wanted}"]))
 
 
-def vlock(statuses, *words):
+def run_vlock(allowed_statuses, *words):
     done = subprocess.run([sys.argv[1], *words], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120)
     if "--json" not in words:
         log.append(f"vlock {' '.join(words)}\n{done.stderr}")
-    if done.returncode not in statuses:
-        expect(f"the status of {words}", done.returncode, statuses)
+    if done.returncode not in allowed_statuses:
+        expect(f"the status of {words}", done.returncode, allowed_statuses)
     return done.stdout
 
 
-def choose():
-    """Returns some locks, and the words that name them."""
+def random_locks():
+    """Returns some lock names, and the arguments that select them: the names themselves, or --match."""
     if rand.random() < 0.5:
         pattern = rand.choice(["shop-*", "*-a"])
         return fnmatch.filter(NAMES, pattern), ["--match", pattern]
@@ -39,59 +39,59 @@ def choose():
     return names, names
 
 
-def begin(name, *pause):
+def record_pause(name, *pause):
     pauses[name] = Pause(*pause)
     events[name].append("pause")
 
 
 def step_pause(hours):
-    names, words = choose()
+    names, words = random_locks()
     flags, status = rand.choice([[], ["--no-replace"]]), 0
     for name in names:
         if name in pauses and "--match" in words and not pauses[name].is_matched:
-            seen["spared"] += 1
+            coverage["spared"] += 1
         elif name in pauses and flags:
-            seen["refused"] += 1
-            status = BUSY
+            coverage["refused"] += 1
+            status = EXIT_BUSY
         else:
-            seen["replaced" if name in pauses else "paused"] += 1
-            begin(name, hours, "manual", "--match" in words)
-    vlock([status], "pause", "--for", f"{hours}h", *flags, *words)
+            coverage["replaced" if name in pauses else "paused"] += 1
+            record_pause(name, hours, "manual", "--match" in words)
+    run_vlock([status], "pause", "--for", f"{hours}h", *flags, *words)
 
 
 def step_resume(_):
-    names, words = choose()
+    names, words = random_locks()
     for name in names:
         if name in pauses and (pauses[name].is_matched or "--match" not in words):
-            seen["resumed"] += 1
+            coverage["resumed"] += 1
             del pauses[name]
             events[name].append("resume")
-    vlock([0], "resume", *words)
+    run_vlock([0], "resume", *words)
 
 
-def step_during(hours):
+def step_run_during_pause(hours):
     name, status = rand.choice(NAMES), rand.choice([0, 3])
-    seen["during"] += name in pauses
+    coverage["during"] += name in pauses
     events[name].append("run")
     if status and (name not in pauses or pauses[name].hours < hours):
-        begin(name, hours, "failure", False)
+        record_pause(name, hours, "failure", False)
     elif status and pauses[name].is_matched:
-        begin(name, pauses[name].hours, "failure", False)
-    vlock([status], "run", "-n", "--during-pause", "--pause-on-failure", f"{hours}h", name, "-c", f"exit {status}")
+        record_pause(name, pauses[name].hours, "failure", False)
+    run_vlock([status], "run", "-n", "--during-pause", "--pause-on-failure", f"{hours}h", name, "-c", f"exit {status}")
 
 
-def step_release(hours):
+def step_release_with_pause(hours):
     name = rand.choice([name for name in NAMES if name not in pauses] or NAMES)
-    token = vlock([BUSY if name in pauses else 0], "acquire", "-n", "-t", "1h", name).strip()
+    token = run_vlock([EXIT_BUSY if name in pauses else 0], "acquire", "-n", "-t", "1h", name).strip()
     if name not in pauses:
-        seen["released"] += 1
+        coverage["released"] += 1
         events[name].append("acquire")
-        begin(name, hours, "failure", False)
-        vlock([0], "release", "--pause", f"{hours}h", "--token", token, name)
+        record_pause(name, hours, "failure", False)
+        run_vlock([0], "release", "--pause", f"{hours}h", "--token", token, name)
 
 
-def compare(name):
-    status, history = (json.loads(vlock([0, BUSY], verb, "--json", name)) for verb in ("status", "history"))
+def compare_with_model(name):
+    status, history = (json.loads(run_vlock([0, EXIT_BUSY], verb, "--json", name)) for verb in ("status", "history"))
     expect(f"the pause of {name}", status["pause"] and (round(status["ttl_ms"] / HOUR_MS), status["pause"]["cause"]),
            pauses[name][:2] if name in pauses else None)
     expect(f"the events of {name}", [one["event"] for one in history["events"][:20]], events[name][::-1][:20])
@@ -100,15 +100,15 @@ def compare(name):
 
 def main():
     for name in NAMES:
-        vlock([0], "run", name, "--", "true")
+        run_vlock([0], "run", name, "--", "true")
     steps = int(sys.argv[3])
     for hours in rand.sample(range(1, steps + 1), steps):
-        rand.choice(2 * [step_pause, step_resume, step_release] + [step_pause, step_during])(hours)
+        rand.choice(2 * [step_pause, step_resume, step_release_with_pause] + [step_pause, step_run_during_pause])(hours)
         for name in NAMES:
-            compare(name)
-    print(json.dumps(seen, sort_keys=True))
+            compare_with_model(name)
+    print(json.dumps(coverage, sort_keys=True))
 
 
-rand, seen, log = random.Random(sys.argv[2]), collections.Counter(), []
+rand, coverage, log = random.Random(sys.argv[2]), collections.Counter(), []
 pauses, events = {}, {name: ["run"] for name in NAMES}
 main()

@@ -1,18 +1,16 @@
 #!/usr/bin/env python3
-"""pickers.py VLOCK NAME ROUNDS [--seed N] [--patience SECONDS] [--far TOPOLOGY]: a crowd of runs with --any and mixed
-lists wants the locks NAME.0 to NAME.3 in the store of VLOCK_URL, beside plain runs, kills and pauses.
+"""pickers.py VLOCK NAME ROUNDS [--seed N] [--patience SECONDS] [--far TOPOLOGY]: a stress test of `run --any`. Runs
+with random lists compete for the locks NAME.0 to NAME.3 in the store of VLOCK_URL, among plain runs, kills and pauses.
 
-In each round a few things happen at once. No command ends by itself, so the crowd must then come to rest: whoever
-still waits finds each lock of its list in use or paused. Leases outlast the patience, so a grant that was not given
-back keeps the crowd from its rest. It plays ROUNDS, and on until it has seen each thing happen. Exits 0 if
+Each round does a few actions at once. No command ends by itself, so the state must then settle: a client may still wait
+only if each lock of its list is held or paused. Leases are longer than --patience, so a leaked grant fails the test. It
+runs at least ROUNDS rounds, and until each situation has occurred. Exits with 0 if
+- no lock had two commands at a time, or a command and a pause;
+- each run got a lock of its list, and ended with the expected status;
+- the state settled after each round, and all locks are free in the end.
 
-  - no lock had two commands at a time, or a command and a pause;
-  - each run got a lock of its list, and has ended as it should;
-  - the crowd came to rest after each round, and all locks are free in the end.
-
-The seed decides the deeds, and the machine their races. With --far it starts servers of its own, behind distance
-and jitter. The primary of `sentinel` is then killed now and then.
-"""
+The seed fixes the actions, but not their timing. With --far it starts its own servers, behind latency and jitter. The
+primary of `sentinel` is then killed now and then."""
 import argparse
 import collections
 import contextlib
@@ -29,27 +27,28 @@ import time
 import distance
 import rig
 
-LOCKS, MOST_RUNS, FAILOVER_ROUNDS = 4, 10, 6
-PATIENT = ["--connect-timeout", "60s", "--reply-timeout", "60s"]
-# It says who it is, and stays inside until it reads its exit status.
-CMD = ["sh", "-c", 'echo $$ "$VLOCK_NAME"; read -r status; exit "${status:-0}"']
-KINDS = {"any": [], "plain": [], "hasty": ["-n"], "failing": ["--pause-on-failure", "1h"]}
-WANTED = ["any", "plain", "failing", "served after a wait", "killed inside", "killed outside", "pause", "resume"]
+LOCKS, MAX_RUNS, FAILOVER_ROUNDS = 4, 10, 6
+LONG_TIMEOUTS = ["--connect-timeout", "60s", "--reply-timeout", "60s"]
+# The job prints its PID and its lock, and runs until it reads its exit status from stdin.
+JOB_COMMAND = ["sh", "-c", 'echo $$ "$VLOCK_NAME"; read -r status; exit "${status:-0}"']
+OPTIONS_BY_KIND = {"any": [], "plain": [], "hasty": ["-n"], "failing": ["--pause-on-failure", "1h"]}
+REQUIRED_COVERAGE = ["any", "plain", "failing", "served after a wait", "killed inside", "killed outside", "pause",
+                     "resume"]
 TOPOLOGIES = {"server": (rig.Replicated, {"replicas": 0}), "sentinel": (rig.Sentinel, {}),
               "cluster": (rig.Cluster, {}), "quorum": (rig.Quorum, {})}
 
 
-class Finding(Exception):
+class Violation(Exception):
     pass
 
 
-def lives(pid):
+def is_alive(pid):
     with contextlib.suppress(OSError), open(f"/proc/{pid}/stat") as stat:
         return stat.read().rsplit(") ", 1)[1][0] not in "ZX"
     return False
 
 
-def guard_of(pid):
+def guard_pid(pid):
     with contextlib.suppress(OSError), open(f"/proc/{pid}/task/{pid}/children") as children:
         for child in children.read().split():
             with open(f"/proc/{child}/comm") as comm:
@@ -71,165 +70,167 @@ class Client:
         return f"{self.kind} {self.process.pid} of {','.join(self.names)}"
 
 
-class Crowd:
-    """The mutex is held except in sleep(). So a client's thread sees whole deeds."""
+class StressTest:
+    """The main thread holds the mutex except in sleep(), so the clients' threads never see a half-done action."""
 
     def __init__(self, options):
         self.options, self.rand = options, random.Random(options.seed)
         self.names = [f"{options.name}.{number}" for number in range(LOCKS)]
-        self.clients, self.paused, self.findings, self.seen = [], set(), [], collections.Counter()
+        self.clients, self.paused, self.violations, self.coverage = [], set(), [], collections.Counter()
         self.mutex = threading.Condition()
 
     def command(self, verb, *words):
-        return [self.options.vlock, verb, *PATIENT, *words]
+        return [self.options.vlock, verb, *LONG_TIMEOUTS, *words]
 
     def status(self, name):
         return subprocess.run(self.command("status", "--json", name), stdout=subprocess.PIPE, text=True).stdout
 
     def sleep(self, seconds):
         self.mutex.wait(seconds)
-        if self.findings:
-            raise Finding(self.findings[0])
+        if self.violations:
+            raise Violation(self.violations[0])
 
-    def inside(self, name):
-        return [client for client in self.clients if client.lock == name and lives(client.pid)]
+    def holders_of(self, name):
+        return [client for client in self.clients if client.lock == name and is_alive(client.pid)]
 
-    def check(self, name):
-        if len(self.inside(name)) + (name in self.paused) > 1:
-            self.findings.append(f"overlap in {name}: {self.inside(name)}{' and a pause' * (name in self.paused)}")
+    def check_no_overlap(self, name):
+        if len(self.holders_of(name)) + (name in self.paused) > 1:
+            self.violations.append(
+                f"overlap in {name}: {self.holders_of(name)}{' and a pause' * (name in self.paused)}")
 
-    def follow(self, client):
+    def watch_client(self, client):
         words = client.process.stdout.readline().split()
         if words:
             with self.mutex:
                 client.pid, client.lock = int(words[0]), words[1]
                 if client.lock not in client.names:
-                    self.findings.append(f"{client} has got {client.lock}")
-                self.check(client.lock)
-                self.seen.update([client.kind] + ["served after a wait"] * client.has_waited)
+                    self.violations.append(f"{client} has got {client.lock}")
+                self.check_no_overlap(client.lock)
+                self.coverage.update([client.kind] + ["served after a wait"] * client.has_waited)
         errors, status = client.process.stderr.read(), client.process.wait()
         with self.mutex:
             self.clients.remove(client)
-            self.judge_end(client, status, errors)
+            self.check_exit_status(client, status, errors)
 
-    def judge_end(self, client, status, errors):
+    def check_exit_status(self, client, status, errors):
         if (client.kind, status) in (("pause", 0), ("failing", 3)):
             self.paused.add(client.lock or client.names[0])
-            self.check(client.lock or client.names[0])
-            self.seen["pause"] += client.kind == "pause"
+            self.check_no_overlap(client.lock or client.names[0])
+            self.coverage["pause"] += client.kind == "pause"
         elif not (client.is_killed or client.is_leaving and status == 0 or (client.kind, status) == ("hasty", 75)):
-            self.findings.append(f"{client} has ended with {status}: {errors}")
+            self.violations.append(f"{client} has ended with {status}: {errors}")
 
     def start(self, kind, names, *words):
         self.clients.append(Client(kind, names, self.command(*words)))
-        threading.Thread(target=self.follow, args=[self.clients[-1]], daemon=True).start()
+        threading.Thread(target=self.watch_client, args=[self.clients[-1]], daemon=True).start()
 
-    def pick(self, test):
-        found = [client for client in self.clients if not client.is_leaving and test(client)]
+    def pick_client(self, predicate):
+        found = [client for client in self.clients if not client.is_leaving and predicate(client)]
         return self.rand.choice(found) if found else None
 
-    # ---- deeds ----
+    # ---- random actions ----
 
-    def arrive(self):
-        if len(self.clients) < MOST_RUNS:
-            kind = self.rand.choice([*KINDS, "any", "any", "any"])
+    def start_random_run(self):
+        if len(self.clients) < MAX_RUNS:
+            kind = self.rand.choice([*OPTIONS_BY_KIND, "any", "any", "any"])
             names = self.rand.sample(self.names, 1 if kind == "plain" else self.rand.randint(2, LOCKS))
-            which = names if kind == "plain" else ["--any", ",".join(names)]
-            self.start(kind, names, "run", "-t", "1h", *KINDS[kind], *which, "--", *CMD)
+            lock_arguments = names if kind == "plain" else ["--any", ",".join(names)]
+            self.start(kind, names, "run", "-t", "1h", *OPTIONS_BY_KIND[kind], *lock_arguments, "--", *JOB_COMMAND)
 
-    def leave(self):
-        if client := self.pick(lambda client: client.lock):
+    def finish_random_job(self):
+        if client := self.pick_client(lambda client: client.lock):
             client.is_leaving = True
-            with contextlib.suppress(BrokenPipeError):  # follow() tells why
+            with contextlib.suppress(BrokenPipeError):  # watch_client() reports an early exit
                 print(3 if client.kind == "failing" else 0, file=client.process.stdin, flush=True)
 
     def kill(self):
-        """Not what may leave a pause: the crowd would not know whether there is one."""
-        if client := self.pick(lambda client: client.kind not in ("failing", "pause")):
+        """Kills a random client. Spares those that may pause a lock, because the test could not tell if they did."""
+        if client := self.pick_client(lambda client: client.kind not in ("failing", "pause")):
             client.is_leaving = client.is_killed = True
             how, pid = self.rand.choice(["term", "front", "guard"]), client.process.pid
             with contextlib.suppress(ProcessLookupError):
-                os.kill(how == "guard" and guard_of(pid) or pid, signal.SIGTERM if how == "term" else signal.SIGKILL)
-            self.seen["killed inside" if client.lock else "killed outside"] += 1
+                os.kill(how == "guard" and guard_pid(pid) or pid, signal.SIGTERM if how == "term" else signal.SIGKILL)
+            self.coverage["killed inside" if client.lock else "killed outside"] += 1
 
     def pause(self):
         name = self.rand.choice(self.names)
-        if name not in self.paused and not self.pick(lambda client: client.kind == "pause"):
+        if name not in self.paused and not self.pick_client(lambda client: client.kind == "pause"):
             self.start("pause", [name], "pause", "--for", "1h", name)
 
     def resume(self):
-        """Only at rest, when no further pause is on its way."""
+        """Resumes a random paused lock. Call it only between rounds, when no pause request is in flight."""
         name = self.rand.choice(sorted(self.paused))
         self.paused.remove(name)
         done = subprocess.run(self.command("resume", name), stderr=subprocess.PIPE, text=True)
         if done.returncode:
-            raise Finding(f"resume {name} has ended with {done.returncode}: {done.stderr}")
-        self.seen["resume"] += 1
+            raise Violation(f"resume {name} has ended with {done.returncode}: {done.stderr}")
+        self.coverage["resume"] += 1
 
     # ---- rounds ----
 
-    def unrest(self):
-        """Returns what has yet to happen, or None."""
+    def pending_change(self):
+        """Describes a change that must still happen before the state has settled, or returns None."""
         for client in self.clients:
             if client.is_leaving or client.kind == "hasty" and not client.lock:
                 return f"{client} does not end"
             if client.kind == "pause" and client.names[0] in self.paused:
                 return f"{client} waits for a pause"
             for name in [] if client.lock else client.names:
-                if name not in self.paused and not self.inside(name):
+                if name not in self.paused and not self.holders_of(name):
                     return f"{name} is idle while {client} waits"
         return None
 
-    def left_over(self):
+    def find_leftover_lock(self):
         for name in self.names:
             status = json.loads(self.status(name))
             if status["held"] or status["waiting"]:
                 return f"{name} is not free in the end"
         return None
 
-    def outwait(self, trouble):
+    def wait_until_gone(self, find_problem):
         deadline = time.monotonic() + self.options.patience
-        while found := trouble():
+        while found := find_problem():
             if time.monotonic() > deadline:
-                raise Finding(found)
+                raise Violation(found)
             self.sleep(0.005)
 
-    def play_round(self):
+    def run_round(self):
         if self.rand.random() < 0.4 * len(self.paused):
             self.resume()
-        deeds = 6 * [self.arrive] + 4 * [self.leave] + 2 * [self.kill] + [self.pause]
-        for deed in self.rand.choices(deeds, k=self.rand.randint(2, 6)):
-            deed()
+        actions = 6 * [self.start_random_run] + 4 * [self.finish_random_job] + 2 * [self.kill] + [self.pause]
+        for action in self.rand.choices(actions, k=self.rand.randint(2, 6)):
+            action()
             self.sleep(self.rand.choice([0, 0, 0.002, 0.01, distance.LONGEST_TRIP if self.options.far else 0.02]))
-        self.outwait(self.unrest)
+        self.wait_until_gone(self.pending_change)
         for client in self.clients:
             client.has_waited = not client.lock
 
-    def play(self, after_round):
-        while self.seen["rounds"] < self.options.rounds or min(self.seen[what] for what in WANTED) < 2:
-            self.play_round()
-            self.seen["rounds"] += 1
-            after_round(self.seen["rounds"])
+    def run_all_rounds(self, after_round):
+        while self.coverage["rounds"] < self.options.rounds or \
+                min(self.coverage[what] for what in REQUIRED_COVERAGE) < 2:
+            self.run_round()
+            self.coverage["rounds"] += 1
+            after_round(self.coverage["rounds"])
         while self.clients or self.paused:
-            (self.resume if self.paused else self.leave)()
-            self.outwait(self.unrest)
-        self.outwait(self.left_over)
+            (self.resume if self.paused else self.finish_random_job)()
+            self.wait_until_gone(self.pending_change)
+        self.wait_until_gone(self.find_leftover_lock)
         self.sleep(0)
 
-    def judge(self, after_round=lambda _: None):
+    def run_and_report(self, after_round=lambda _: None):
         with self.mutex:
             try:
-                self.play(after_round)
-            except Finding as finding:
-                return f"{finding}\n" + "".join(map(self.status, self.names))
+                self.run_all_rounds(after_round)
+            except Violation as violation:
+                return f"{violation}\n" + "".join(map(self.status, self.names))
             finally:
-                print(f"seed {self.options.seed}: {dict(self.seen)}", flush=True)
+                print(f"seed {self.options.seed}: {dict(self.coverage)}", flush=True)
                 for client in self.clients:
                     client.process.kill()
         return 0
 
 
-def judge_far(options):
+def run_with_latency(options):
     def fail_over(rounds):
         if options.far == "sentinel" and rounds % FAILOVER_ROUNDS == 0:
             old = topology.primary()
@@ -241,7 +242,7 @@ def judge_far(options):
         topology = build(folder, network=distance.Network(options.seed), **settings)
         try:
             os.environ["VLOCK_URL"] = topology.url()
-            return Crowd(options).judge(fail_over)
+            return StressTest(options).run_and_report(fail_over)
         finally:
             topology.stop()
 
@@ -254,7 +255,7 @@ def main():
     parser.add_argument("--patience", type=float, default=60)
     parser.add_argument("--far", choices=TOPOLOGIES)
     options = parser.parse_args()
-    sys.exit(judge_far(options) if options.far else Crowd(options).judge())
+    sys.exit(run_with_latency(options) if options.far else StressTest(options).run_and_report())
 
 
 main()

@@ -1,7 +1,7 @@
 """resp.py - reads and writes RESP2 and RESP3 on a stream, for the tools that stand between client and server."""
 import collections
 
-# raw: its bytes. kind: the first of them. value: a number, a string of bytes, a list of values, or None.
+# One RESP message. raw: its bytes. kind: its type byte. value: a number, bytes, a list of values, or None.
 Frame = collections.namedtuple("Frame", "raw kind value")
 
 

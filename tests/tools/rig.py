@@ -4,10 +4,10 @@
     rig.py DIR replicated|sentinel|cluster|quorum [--tls] [--password] [--shards N] [--replicas N]
            [--members N] [--durable] [--program SERVER] [--conf LINE]...
 
-As a program it starts the servers, writes shell variables to DIR/env, and takes orders from
-lib/topologies.bash. An order is a public method of the topology. A node is named by its port.
+As a program it starts the servers, writes shell variables to DIR/env, and serves requests from
+lib/topologies.bash. A request names a public method of the topology. A node is named by its port.
 
-The servers die with the thread that started them. They are patient, so a busy machine causes no
+The servers die with the thread that started them. Their timeouts are long, so a busy machine causes no
 failover: failover() shortens the timeouts only while it waits for a failure to be noticed. The rig
 reaches the servers through their unix sockets as the user `rig`, which replicas and Sentinels use, too.
 So a test may change the default user, and with --tls no port speaks plain text.
@@ -28,9 +28,9 @@ import time
 
 LOGIN = ("rig", "rig-secret")
 PASSWORD, SENTINEL_PASSWORD, SERVICE = "data-secret", "sentinel-secret", "locks"
-PATIENT_MS, HASTY_MS = 25000, 1000
+LONG_TIMEOUT_MS, SHORT_TIMEOUT_MS = 25000, 1000
 SLOTS = 16384
-CLOCK_AHEAD = """
+CLOCK_SHIM_SOURCE = """
 #include <sys/syscall.h>
 #include <sys/time.h>
 #include <unistd.h>
@@ -42,7 +42,7 @@ int gettimeofday(struct timeval *now, void *zone) {
 """
 
 
-class Refusal(Exception):
+class ErrorReply(Exception):
     """An error reply."""
 
 
@@ -51,12 +51,12 @@ def slot_of(key):
     return binascii.crc_hqx(tag[1] if tag else os.fsencode(key), 0) % SLOTS
 
 
-def encode(words):
+def encode_command(words):
     words = [os.fsencode(str(word)) for word in words]
     return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
 
 
-def decode(stream):
+def read_reply(stream):
     line = stream.readline()
     if not line:
         raise ConnectionError("closed")
@@ -66,30 +66,30 @@ def decode(stream):
     if kind == b"$":
         return os.fsdecode(stream.read(int(rest) + 2)[:-2])
     if kind == b"*":
-        return [decode(stream) for _ in range(int(rest))]
-    return Refusal(rest) if kind == b"-" else int(rest) if kind == b":" else rest
+        return [read_reply(stream) for _ in range(int(rest))]
+    return ErrorReply(rest) if kind == b"-" else int(rest) if kind == b":" else rest
 
 
-def pairs(words):
+def pairs_to_dict(words):
     return dict(zip(words[::2], words[1::2]))
 
 
-def until(fact, what, seconds=180):
-    """Waits until fact() returns something true, and returns that. The bound is against hanging."""
-    end, pause, last = time.monotonic() + seconds, 0.01, ""
-    while time.monotonic() < end:
+def wait_until(condition, what, seconds=180):
+    """Polls until condition() returns a true value, and returns it. The timeout only guards against a hang."""
+    deadline, delay, last_error = time.monotonic() + seconds, 0.01, ""
+    while time.monotonic() < deadline:
         try:
-            if found := fact():
+            if found := condition():
                 return found
-        except (OSError, Refusal) as error:
-            last = f" ({error})"
-        time.sleep(pause)
-        pause = min(pause * 1.3, 0.1)
-    raise TimeoutError(f"never came true: {what}{last}")
+        except (OSError, ErrorReply) as error:
+            last_error = f" ({error})"
+        time.sleep(delay)
+        delay = min(delay * 1.3, 0.1)
+    raise TimeoutError(f"never came true: {what}{last_error}")
 
 
 def claim_port(port, directory):
-    """Returns false if another suite of the run has the port: see claim_port in lib/stores.bash."""
+    """Reserves the port. Returns false if another test suite has reserved it: see claim_port in lib/stores.bash."""
     if not (temporary := os.environ.get("VLOCK_TEST_TEMPORARY")):
         return True
     claim = os.path.join(temporary, f"port-{port}")
@@ -103,11 +103,11 @@ def claim_port(port, directory):
 
 
 def free_ports(directory):
-    """Ports below those that the kernel hands out, so that a killed node finds its port free again."""
+    """Yields free ports below the ephemeral range, so that a killed node finds its port still free when it restarts."""
     for port in random.SystemRandom().sample(range(10000, 32000), 1000):
-        with socket.socket() as trial:
+        with socket.socket() as probe:
             try:
-                trial.bind(("127.0.0.1", port))
+                probe.bind(("127.0.0.1", port))
             except OSError:
                 continue
         if claim_port(port, directory):
@@ -119,14 +119,14 @@ class Node:
 
     def __init__(self, directory, port, program, *flags):
         self.port, self.id, self.process = port, os.urandom(20).hex(), None
-        self.dir, self.killed = os.path.join(directory, str(port)), None
+        self.dir, self.killed_at = os.path.join(directory, str(port)), None
         self.command = ["setpriv", "--pdeathsig", "KILL", program, f"{self.dir}/conf", *flags]
         os.mkdir(self.dir)
 
     def __str__(self):
         return str(self.port)
 
-    def write(self, name, lines):
+    def append_lines(self, name, lines):
         with open(f"{self.dir}/{name}", "a") as file:
             file.writelines(line + "\n" for line in lines)
 
@@ -135,7 +135,7 @@ class Node:
             self.process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def await_start(self):
-        until(lambda: self.is_dead() or self.ask("PING"), f"{self} starts")
+        wait_until(lambda: self.is_dead() or self.ask("PING"), f"{self} starts")
         if self.is_dead():
             with open(f"{self.dir}/log") as log:
                 raise ChildProcessError(log.read())
@@ -143,31 +143,31 @@ class Node:
     def is_dead(self):
         return self.process is None or self.process.poll() is not None
 
-    def runs(self):
+    def is_running(self):
         if self.is_dead():
             return False
         with open(f"/proc/{self.process.pid}/stat") as stat:
             return stat.read().rpartition(") ")[2][0] not in "TtZ"
 
-    def ask_all(self, *requests):
+    def send_pipeline(self, *requests):
         """Sends the requests on one new connection, and returns the last reply."""
-        with socket.socket(socket.AF_UNIX) as link:
-            link.settimeout(60)
-            link.connect(f"{self.dir}/sock")
-            link.sendall(b"".join(map(encode, [("AUTH", *LOGIN), *requests])))
-            with link.makefile("rb") as stream:
-                reply = [decode(stream) for _ in range(len(requests) + 1)][-1]
-        if isinstance(reply, Refusal):
+        with socket.socket(socket.AF_UNIX) as connection:
+            connection.settimeout(60)
+            connection.connect(f"{self.dir}/sock")
+            connection.sendall(b"".join(map(encode_command, [("AUTH", *LOGIN), *requests])))
+            with connection.makefile("rb") as stream:
+                reply = [read_reply(stream) for _ in range(len(requests) + 1)][-1]
+        if isinstance(reply, ErrorReply):
             raise reply
         return reply
 
     def ask(self, *words):
-        return self.ask_all(words)
+        return self.send_pipeline(words)
 
     def info(self, section):
         return dict(line.split(":", 1) for line in self.ask("INFO", section).splitlines() if ":" in line)
 
-    def follows(self):
+    def primary_port(self):
         """The port of its primary, or None."""
         role = self.ask("ROLE")
         return role[2] if role[0] == "slave" else None
@@ -180,7 +180,7 @@ class Replicated:
                  network=None):
         """tls: the directory of make_certificates (lib/stores.bash). conf: more lines for each server.
         network: a distance.Network, through which all clients and nodes then reach each node."""
-        self.network, self.host = network, network.BEHIND if network else "127.0.0.1"
+        self.network, self.host = network, network.BACKEND_HOST if network else "127.0.0.1"
         self.dir, self.tls, self.password, self.program = directory, tls, password, program
         self.shard_count, self.replica_count, self.conf = shards, replicas, conf
         self.servers, self.watchers, self.ports = [], [], free_ports(directory)
@@ -201,36 +201,39 @@ class Replicated:
 
     def _new_node(self, password, *flags):
         node = Node(self.dir, self._new_port(), self.program, *flags)
-        node.write("conf", [f"bind {self.host}", f'dir "{node.dir}"', f'unixsocket "{node.dir}/sock"',
-                            "user %s on >%s ~* &* +@all" % LOGIN, f"port {0 if self.tls else node}"])
+        node.append_lines("conf", [f"bind {self.host}", f'dir "{node.dir}"', f'unixsocket "{node.dir}/sock"',
+                                   "user %s on >%s ~* &* +@all" % LOGIN, f"port {0 if self.tls else node}"])
         if self.password:
-            node.write("conf", [f"user default on >{password} ~* &* +@all"])
+            node.append_lines("conf", [f"user default on >{password} ~* &* +@all"])
         if self.tls:
-            node.write("conf", [f"tls-port {node}", "tls-replication yes", "tls-auth-clients no",
-                                f'tls-ca-cert-file "{self.tls}/ca.crt"', f'tls-cert-file "{self.tls}/server.crt"',
-                                f'tls-key-file "{self.tls}/server.key"'])
+            node.append_lines("conf",
+                              [f"tls-port {node}", "tls-replication yes", "tls-auth-clients no",
+                               f'tls-ca-cert-file "{self.tls}/ca.crt"', f'tls-cert-file "{self.tls}/server.crt"',
+                               f'tls-key-file "{self.tls}/server.key"'])
         return node
 
     def _start(self):
         self.servers = [self._new_node(PASSWORD) for _ in range(self.shard_count * (1 + self.replica_count))]
-        self._arrange()
+        self._configure_roles()
         for node in self.servers:
-            node.write("conf", ['save ""', "repl-diskless-sync no", "repl-timeout 600", "enable-debug-command local",
-                                f"masteruser {LOGIN[0]}", f"masterauth {LOGIN[1]}", *self.conf])
+            node.append_lines("conf",
+                              ['save ""', "repl-diskless-sync no", "repl-timeout 600", "enable-debug-command local",
+                               f"masteruser {LOGIN[0]}", f"masterauth {LOGIN[1]}", *self.conf])
         for group in self.servers[:self.shard_count], self.servers[self.shard_count:]:
             for node in group:
                 node.start()
             for node in group:
                 node.await_start()
-        until(self._is_whole, "the servers have found each other")
+        wait_until(self._is_healthy, "the servers have found each other")
 
-    def _arrange(self):
+    def _configure_roles(self):
         self.leader = self.servers[0]
         for node in self.servers[1:]:
-            node.write("conf", [f"replicaof 127.0.0.1 {self.leader}"])
+            node.append_lines("conf", [f"replicaof 127.0.0.1 {self.leader}"])
 
-    def _is_whole(self):
-        """A primary calls a replica online before that has loaded its data, so the replicas are asked, too."""
+    def _is_healthy(self):
+        """True if all replicas are in sync. Asks them too: a primary shows a replica as online while it is still
+        loading."""
         return all(self._has_all_replicas(node) for node in self.primaries()) and \
             all(node.info("replication").get("master_link_status", "up") == "up" for node in self.servers)
 
@@ -240,8 +243,8 @@ class Replicated:
     def _node(self, port):
         return {node.port: node for node in self.servers + self.watchers}[int(str(port))]
 
-    def _running(self):
-        return [node for node in self.servers if node.runs()]
+    def _running_servers(self):
+        return [node for node in self.servers if node.is_running()]
 
     def _url(self, kind, nodes, path=""):
         host = "localhost" if self.tls else "127.0.0.1"
@@ -251,7 +254,7 @@ class Replicated:
         for node in self.servers + self.watchers:
             self.kill(node)
 
-    # --- who is who ---
+    # --- addresses and roles ---
 
     def url(self):
         """The URL of the topology, without a login."""
@@ -272,7 +275,7 @@ class Replicated:
     def replicas(self, key=""):
         """The running replicas of the primary that has the key."""
         port = self.primary(key).port
-        return [node for node in self._running() if node.follows() == port]
+        return [node for node in self._running_servers() if node.primary_port() == port]
 
     def pid(self, port):
         return self._node(port).process.pid
@@ -284,7 +287,7 @@ class Replicated:
 
     def each(self, *words):
         """Sends a command to every running server, also to the replicas."""
-        return [node.ask(*words) for node in self._running()]
+        return [node.ask(*words) for node in self._running_servers()]
 
     def cli(self, *words):
         return self.primary().ask(*words)
@@ -294,10 +297,10 @@ class Replicated:
         primary = self.primary(key)
         offset = int(primary.info("replication")["master_repl_offset"])
 
-        def has_all(node):
+        def has_caught_up(node):
             info = node.info("replication")
             return info["master_link_status"] != "up" or int(info["slave_repl_offset"]) >= offset
-        until(lambda: all(map(has_all, self.replicas(key))), "the replicas have caught up")
+        wait_until(lambda: all(map(has_caught_up, self.replicas(key))), "the replicas have caught up")
 
     # --- faults ---
 
@@ -306,17 +309,18 @@ class Replicated:
             if not node.is_dead():
                 node.process.kill()
                 node.process.wait()
-                node.killed = time.monotonic()
+                node.killed_at = time.monotonic()
                 if self.network:
                     self.network.refuse(node.port)
 
     def freeze(self, *ports):
         for node in map(self._node, ports):
             node.process.send_signal(signal.SIGSTOP)
-            until(lambda: not node.runs(), f"{node} stops")
+            wait_until(lambda: not node.is_running(), f"{node} stops")
 
     def revive(self, *ports):
-        """Thaws a frozen node, and starts a dead one again. That one has lost its keys, unless it is durable."""
+        """Resumes frozen nodes, and restarts dead ones. A restarted node is empty, unless it has an append-only
+        file."""
         for node in map(self._node, ports):
             if node.is_dead():
                 if os.path.exists(f"{node.dir}/dump.rdb"):
@@ -334,10 +338,10 @@ class Replicated:
     def detach(self, *ports):
         """Cuts a replica off from its primary until heal(). It still answers, and may be promoted."""
         for node in map(self._node, ports):
-            node.ask_all(("CONFIG", "SET", "masteruser", "nobody"), ("CLIENT", "KILL", "TYPE", "master"))
+            node.send_pipeline(("CONFIG", "SET", "masteruser", "nobody"), ("CLIENT", "KILL", "TYPE", "master"))
 
     def patience(self, ms):
-        """Sets the time after which a silent primary is replaced, where that happens by itself."""
+        """Sets the timeout after which an unresponsive primary is replaced. Does nothing without automatic failover."""
 
     def failover(self, how, key=""):
         """Replaces the key's primary, and returns the new one. how: planned, kill or freeze.
@@ -351,27 +355,27 @@ class Replicated:
 
     def replace(self, port):
         """Has a replica take the place of this primary, which may be dead or frozen. Returns the new one."""
-        return self.promote(next(node for node in self._running() if node is not self._node(port)))
+        return self.promote(next(node for node in self._running_servers() if node is not self._node(port)))
 
     def promote(self, port):
-        """Makes this replica the primary, whatever it lacks. The old primary is not told."""
+        """Makes this replica the primary, even if it lacks some writes. The old primary is not told."""
         old, self.leader = self.leader, self._node(port)
         self.leader.ask("REPLICAOF", "NO", "ONE")
-        self._gather(node for node in self._running() if node is not old)
+        self._attach_to_primary(node for node in self._running_servers() if node is not old)
         return self.leader
 
-    def _gather(self, nodes):
+    def _attach_to_primary(self, nodes):
         primary = self.primary()
         for node in nodes:
-            if node is not primary and node.follows() != primary.port:
+            if node is not primary and node.primary_port() != primary.port:
                 node.ask("REPLICAOF", "127.0.0.1", primary)
 
     def heal(self):
         """Ends every fault, and waits until each primary has all its replicas."""
         self.revive(*self.servers, *self.watchers)
         self.each("CONFIG", "SET", "masteruser", LOGIN[0])
-        self.patience(PATIENT_MS)
-        until(lambda: self._gather(self.servers) or self._is_whole(), "the topology is whole again")
+        self.patience(LONG_TIMEOUT_MS)
+        wait_until(lambda: self._attach_to_primary(self.servers) or self._is_healthy(), "the topology is whole again")
 
 
 class Sentinel(Replicated):
@@ -382,33 +386,33 @@ class Sentinel(Replicated):
         super()._start()
         self.watchers = [self._new_node(SENTINEL_PASSWORD, "--sentinel") for _ in range(3)]
         for node in self.watchers:
-            node.write("conf", ["sentinel " + line for line in [
+            node.append_lines("conf", ["sentinel " + line for line in [
                 f"myid {node.id}", f"monitor {SERVICE} 127.0.0.1 {self.leader} 2",
-                f"down-after-milliseconds {SERVICE} {PATIENT_MS}", f"failover-timeout {SERVICE} 6000",
+                f"down-after-milliseconds {SERVICE} {LONG_TIMEOUT_MS}", f"failover-timeout {SERVICE} 6000",
                 f"parallel-syncs {SERVICE} 9", f"auth-user {SERVICE} {LOGIN[0]}", f"auth-pass {SERVICE} {LOGIN[1]}",
                 f"sentinel-user {LOGIN[0]}", f"sentinel-pass {LOGIN[1]}",
                 *(f"known-replica {SERVICE} 127.0.0.1 {other}" for other in self.servers[1:]),
                 *(f"known-sentinel {SERVICE} 127.0.0.1 {it} {it.id}" for it in self.watchers if it is not node)]])
             node.start()
         self.revive(*self.watchers)
-        until(self._is_whole, "the Sentinels know the servers")
+        wait_until(self._is_healthy, "the Sentinels know the servers")
 
-    def _views(self):
-        return [pairs(node.ask("SENTINEL", "MASTER", SERVICE)) for node in self.watchers if node.runs()]
+    def _sentinel_views(self):
+        return [pairs_to_dict(node.ask("SENTINEL", "MASTER", SERVICE)) for node in self.watchers if node.is_running()]
 
-    def _agreed(self):
+    def _agreed_primary(self):
         """The primary, if every running Sentinel names the same one and sees nothing wrong with it."""
-        views = {(view["port"], view["flags"]) for view in self._views()}
+        views = {(view["port"], view["flags"]) for view in self._sentinel_views()}
         port, flags = views.pop()
         return not views and flags == "master" and self._node(port)
 
-    def _is_whole(self):
-        return super()._is_whole() and (not self.watchers or self._agreed())
+    def _is_healthy(self):
+        return super()._is_healthy() and (not self.watchers or self._agreed_primary())
 
-    def _gather(self, nodes):
-        """Not during a failover: that would demote the new primary before the Sentinels have seen it."""
-        if not any("failover_in_progress" in view["flags"] for view in self._views()):
-            super()._gather(nodes)
+    def _attach_to_primary(self, nodes):
+        """Attaches the nodes to the primary, except during a failover, where that would demote the new primary."""
+        if not any("failover_in_progress" in view["flags"] for view in self._sentinel_views()):
+            super()._attach_to_primary(nodes)
 
     def url(self):
         return self._url("+sentinel", self.sentinels(), "/" + SERVICE)
@@ -417,7 +421,7 @@ class Sentinel(Replicated):
         return sorted(self.watchers, key=str)
 
     def primary(self, key=""):
-        views = [view for view in self._views() if "failover_in_progress" not in view["flags"]]
+        views = [view for view in self._sentinel_views() if "failover_in_progress" not in view["flags"]]
         if views:
             self.leader = self._node(max(views, key=lambda view: int(view["config-epoch"]))["port"])
         return self.leader
@@ -425,45 +429,48 @@ class Sentinel(Replicated):
     def revive(self, *ports):
         super().revive(*ports)
         for node in set(map(self._node, ports)) & set(self.watchers):
-            # A Sentinel that has stood still does nothing for the tilt period, by default 30 s.
+            # After a freeze, a Sentinel stays passive in TILT mode for 30 s by default. Shorten that.
             node.ask("SENTINEL", "DEBUG", "tilt-period", 1000)
 
     def patience(self, ms):
         for node in self.watchers:
-            if node.runs():
+            if node.is_running():
                 node.ask("SENTINEL", "SET", SERVICE, "down-after-milliseconds", ms)
 
     def shut_down(self, port):
         """Stops this primary, which first waits until its replicas have all its writes."""
         node = self._node(port)
         with contextlib.suppress(ConnectionError):
-            node.ask_all(("CONFIG", "SET", "shutdown-timeout", 600), ("SHUTDOWN",))
+            node.send_pipeline(("CONFIG", "SET", "shutdown-timeout", 600), ("SHUTDOWN",))
         node.process.wait()
         if self.network:
             self.network.refuse(node.port)
 
     def replace(self, port, ordered=False):
-        """ordered: by SENTINEL FAILOVER, even if the primary is down."""
+        """Has the Sentinels replace this primary. With `ordered`, uses SENTINEL FAILOVER even if the primary is
+        down."""
         old = self._node(port)
-        ordered = ordered or old.runs()
+        ordered = ordered or old.is_running()
 
         def is_replaced():
             if ordered and all(view["port"] == str(old) and "failover_in_progress" not in view["flags"] and
-                               (view["flags"] == "master" or not old.runs()) for view in self._views()):
-                next(node for node in self.watchers if node.runs()).ask("SENTINEL", "FAILOVER", SERVICE)
-            views = self._views()
-            for node, view in zip(filter(Node.runs, self.watchers), views):
-                if node in hasty and view["port"] != str(old):  # or it might give up on the new primary, too
-                    node.ask("SENTINEL", "SET", SERVICE, "down-after-milliseconds", PATIENT_MS)
-                    hasty.remove(node)
+                               (view["flags"] == "master" or not old.is_running()) for view in self._sentinel_views()):
+                next(node for node in self.watchers if node.is_running()).ask("SENTINEL", "FAILOVER", SERVICE)
+            views = self._sentinel_views()
+            for node, view in zip(filter(Node.is_running, self.watchers), views):
+                # Restore the long timeout, or this Sentinel might mark the new primary as down too.
+                if node in with_short_timeout and view["port"] != str(old):
+                    node.ask("SENTINEL", "SET", SERVICE, "down-after-milliseconds", LONG_TIMEOUT_MS)
+                    with_short_timeout.remove(node)
             return all(view["port"] != str(old) for view in views)
-        hasty = set() if ordered else set(self.watchers)
+        with_short_timeout = set() if ordered else set(self.watchers)
         if not ordered:
-            # Sentinels promote no replica that had lost its primary for ten such times before they missed it.
-            dead_ms = (time.monotonic() - old.killed) * 1000 if old.is_dead() and old.killed else 0
-            self.patience(max(HASTY_MS, min(int(dead_ms / 2), PATIENT_MS)))
-        until(is_replaced, f"the Sentinels replace {old}")
-        self.patience(PATIENT_MS)
+            # Sentinels do not promote a replica that has been disconnected for ten times down-after-milliseconds. So
+            # scale that timeout with the time for which the primary has been dead.
+            dead_ms = (time.monotonic() - old.killed_at) * 1000 if old.is_dead() and old.killed_at else 0
+            self.patience(max(SHORT_TIMEOUT_MS, min(int(dead_ms / 2), LONG_TIMEOUT_MS)))
+        wait_until(is_replaced, f"the Sentinels replace {old}")
+        self.patience(LONG_TIMEOUT_MS)
         return self.primary()
 
     def promote(self, port):
@@ -478,52 +485,54 @@ class Sentinel(Replicated):
         return new
 
     def _await_priorities(self, nodes, priority):
-        for watcher in filter(Node.runs, self.watchers):
+        for watcher in filter(Node.is_running, self.watchers):
             watcher.ask("SENTINEL", "DEBUG", "info-period", 200)
-        for watcher in filter(Node.runs, self.watchers):
-            until(lambda: all(view["slave-priority"] == priority
-                              for view in map(pairs, watcher.ask("SENTINEL", "REPLICAS", SERVICE))
-                              if self._node(view["port"]) in nodes), "the Sentinels know the priorities")
+        for watcher in filter(Node.is_running, self.watchers):
+            wait_until(lambda: all(view["slave-priority"] == priority
+                                   for view in map(pairs_to_dict, watcher.ask("SENTINEL", "REPLICAS", SERVICE))
+                                   if self._node(view["port"]) in nodes), "the Sentinels know the priorities")
             watcher.ask("SENTINEL", "DEBUG", "info-period", 10000)
 
 
 class Cluster(Replicated):
-    """Shards with equal ranges of slots. Each node starts with a file that names all others."""
+    """A cluster whose shards have equal slot ranges. Each node starts with a nodes.conf that lists all the others."""
 
     def __init__(self, directory, shards=3, replicas=1, **options):
-        self.moves = {}
+        self.migrations = {}
         super().__init__(directory, shards=shards, replicas=replicas, **options)
 
-    def _arrange(self):
+    def _configure_roles(self):
         count, lines = self.shard_count, {}
         for i, node in enumerate(self.servers):
             bus, shard = self._new_port(), i % count
             role = f"master - 0 0 {i + 1} connected {SLOTS * i // count}-{SLOTS * (i + 1) // count - 1}" \
                 if i < count else f"slave {self.servers[shard].id} 0 0 {shard + 1} connected"
             lines[node] = f"{node.id} 127.0.0.1:{node}@{bus},,shard-id={self.servers[shard].id} ", role
-            node.write("conf", ["cluster-enabled yes", f"cluster-port {bus}", f"cluster-node-timeout {PATIENT_MS}",
-                                "cluster-replica-validity-factor 0", "cluster-allow-replica-migration no",
-                                "cluster-announce-ip 127.0.0.1", f"tls-cluster {'yes' if self.tls else 'no'}"])
+            node.append_lines("conf",
+                              ["cluster-enabled yes", f"cluster-port {bus}", f"cluster-node-timeout {LONG_TIMEOUT_MS}",
+                               "cluster-replica-validity-factor 0", "cluster-allow-replica-migration no",
+                               "cluster-announce-ip 127.0.0.1", f"tls-cluster {'yes' if self.tls else 'no'}"])
         for node in self.servers:
-            node.write("nodes.conf", [who + "myself," * (it is node) + role for it, (who, role) in lines.items()])
-            node.write("nodes.conf", [f"vars currentEpoch {count} lastVoteEpoch 0"])
+            node.append_lines("nodes.conf",
+                              [who + "myself," * (it is node) + role for it, (who, role) in lines.items()])
+            node.append_lines("nodes.conf", [f"vars currentEpoch {count} lastVoteEpoch 0"])
 
-    def _owners(self, witness):
+    def _slot_owners(self, observer):
         """The ranges of slots as this node sees them: (first, last, primary)."""
         by_id = {node.id: node for node in self.servers}
-        return sorted((first, last, by_id[owner[2]]) for first, last, owner, *_ in witness.ask("CLUSTER", "SLOTS"))
+        return sorted((first, last, by_id[owner[2]]) for first, last, owner, *_ in observer.ask("CLUSTER", "SLOTS"))
 
-    def _agrees(self):
-        nodes = self._running()
+    def _nodes_agree(self):
+        nodes = self._running_servers()
         return all("cluster_state:ok" in node.ask("CLUSTER", "INFO") for node in nodes) and \
-            len({tuple(self._owners(node)) for node in nodes}) == 1
+            len({tuple(self._slot_owners(node)) for node in nodes}) == 1
 
-    def _is_whole(self):
-        return self._agrees() and super()._is_whole() and \
+    def _is_healthy(self):
+        return self._nodes_agree() and super()._is_healthy() and \
             not any("fail" in node.ask("CLUSTER", "NODES") for node in self.servers)
 
-    def _gather(self, nodes):
-        """The nodes find their primaries by themselves."""
+    def _attach_to_primary(self, nodes):
+        """Does nothing: cluster nodes find their primaries by themselves."""
 
     def url(self):
         return self._url("+cluster", sorted(self.servers[:self.shard_count], key=str))
@@ -533,68 +542,72 @@ class Cluster(Replicated):
 
     def primary(self, key=""):
         slot = slot_of(key)
-        return next(node for first, last, node in self._owners(self._running()[0]) if first <= slot <= last)
+        return next(node
+                    for first, last, node in self._slot_owners(self._running_servers()[0]) if first <= slot <= last)
 
     def primaries(self):
-        return list(dict.fromkeys(node for _, _, node in self._owners(self._running()[0])))
+        return list(dict.fromkeys(node for _, _, node in self._slot_owners(self._running_servers()[0])))
 
     def slot(self, key):
         return slot_of(key)
 
-    def name_on(self, port, stem):
-        """A name that begins with the stem, and whose slot this primary has."""
-        ranges = [(first, last) for first, last, node in self._owners(self._running()[0]) if node is self._node(port)]
-        return next(name for name in (f"{stem}-{n}" for n in itertools.count())
+    def name_on(self, port, prefix):
+        """Returns a lock name that starts with `prefix`, and whose slot is on this primary."""
+        ranges = [(first, last)
+                  for first, last, node in self._slot_owners(self._running_servers()[0]) if node is self._node(port)]
+        return next(name for name in (f"{prefix}-{n}" for n in itertools.count())
                     if any(first <= slot_of(name) <= last for first, last in ranges))
 
     def cli(self, *words):
         """A command with a key goes to the node that has the key, any other to every running primary."""
         try:
-            key = self._running()[0].ask("COMMAND", "GETKEYS", *words)[0]
-        except (Refusal, IndexError):
-            replies = [node.ask(*words) for node in self.primaries() if node.runs()]
+            key = self._running_servers()[0].ask("COMMAND", "GETKEYS", *words)[0]
+        except (ErrorReply, IndexError):
+            replies = [node.ask(*words) for node in self.primaries() if node.is_running()]
             if all(isinstance(reply, int) for reply in replies):
                 return sum(replies)
             return replies[0] if replies[0] == "OK" else [reply for reply in replies if reply]
         try:
             return self.primary(key).ask(*words)
-        except Refusal as refusal:
-            if not str(refusal).startswith("ASK "):
+        except ErrorReply as error_reply:
+            if not str(error_reply).startswith("ASK "):
                 raise
-        return self.moves[slot_of(key)][1].ask_all(["ASKING"], words)
+        return self.migrations[slot_of(key)][1].send_pipeline(["ASKING"], words)
 
     def patience(self, ms):
         self.each("CONFIG", "SET", "cluster-node-timeout", ms)
 
     def replace(self, port):
         old = self._node(port)
-        heirs = [node for node in self._running() if node.follows() == old.port]
-        if old.runs():
-            return self._take_over(heirs[0])
-        self.patience(HASTY_MS)
-        new = until(lambda: next((node for node in heirs if not node.follows()), None), f"{old} is replaced")
-        self.patience(PATIENT_MS)
-        until(self._agrees, "the nodes agree")
+        candidates = [node for node in self._running_servers() if node.primary_port() == old.port]
+        if old.is_running():
+            return self._take_over(candidates[0])
+        self.patience(SHORT_TIMEOUT_MS)
+        new = wait_until(lambda: next((node for node in candidates if not node.primary_port()), None),
+                         f"{old} is replaced")
+        self.patience(LONG_TIMEOUT_MS)
+        wait_until(self._nodes_agree, "the nodes agree")
         return new
 
     def promote(self, port):
         return self._take_over(self._node(port), "TAKEOVER")
 
-    def _take_over(self, heir, *how):
-        """A node gives a planned failover up after 5 s. The nodes vote again after some node timeouts."""
+    def _take_over(self, replica, *how):
+        """Repeats CLUSTER FAILOVER until the replica is the primary. An attempt times out after 5 s. The nodes vote
+        again only after a few node timeouts, so a retry shortens that timeout."""
         for seconds_left in range(180, -1, -6):
             try:
-                if heir.follows():
-                    heir.ask("CLUSTER", "FAILOVER", *how)
-                until(lambda: not heir.follows(), f"{heir} takes over", 6)
+                if replica.primary_port():
+                    replica.ask("CLUSTER", "FAILOVER", *how)
+                wait_until(lambda: not replica.primary_port(), f"{replica} takes over", 6)
                 break
-            except (TimeoutError, Refusal):
+            except (TimeoutError, ErrorReply):
                 if not seconds_left:
                     raise
-                self.patience(2 * HASTY_MS)
-        self.patience(PATIENT_MS)
-        until(self._agrees, "the nodes agree")
-        return heir
+                self.patience(2 * SHORT_TIMEOUT_MS)
+        self.patience(LONG_TIMEOUT_MS)
+        wait_until(self._nodes_agree, "the nodes agree")
+        return replica
 
     def begin_move(self, key):
         """Begins to migrate the key's slot to the next primary, and returns that one. No key moves yet."""
@@ -602,25 +615,25 @@ class Cluster(Replicated):
         target = primaries[(primaries.index(source) + 1) % len(primaries)]
         target.ask("CLUSTER", "SETSLOT", slot, "IMPORTING", source.id)
         source.ask("CLUSTER", "SETSLOT", slot, "MIGRATING", target.id)
-        self.moves[slot] = source, target
+        self.migrations[slot] = source, target
         return target
 
     def unmoved(self, key):
         """The keys of the migrating slot that are still at the source."""
-        return sorted(self.moves[slot_of(key)][0].ask("CLUSTER", "GETKEYSINSLOT", slot_of(key), 100000))
+        return sorted(self.migrations[slot_of(key)][0].ask("CLUSTER", "GETKEYSINSLOT", slot_of(key), 100000))
 
     def move_key(self, key):
-        source, target = self.moves[slot_of(key)]
+        source, target = self.migrations[slot_of(key)]
         source.ask("MIGRATE", self.host, target, key, 0, 60000, "AUTH2", *LOGIN)
 
     def end_move(self, key):
         """Moves the remaining keys one by one, and gives the slot to the target."""
         while keys := self.unmoved(key):
             self.move_key(keys[0])
-        source, target = self.moves.pop(slot_of(key))
-        for node in dict.fromkeys([target, source, *filter(Node.runs, self.primaries())]):
+        source, target = self.migrations.pop(slot_of(key))
+        for node in dict.fromkeys([target, source, *filter(Node.is_running, self.primaries())]):
             node.ask("CLUSTER", "SETSLOT", slot_of(key), "NODE", target.id)
-        until(self._agrees, "the nodes agree")
+        wait_until(self._nodes_agree, "the nodes agree")
 
     def move(self, key):
         target = self.begin_move(key)
@@ -629,26 +642,26 @@ class Cluster(Replicated):
 
     def heal(self):
         super().heal()
-        for slot in list(self.moves):
+        for slot in list(self.migrations):
             self.end_move(next(str(n) for n in itertools.count() if slot_of(str(n)) == slot))
 
 
 class Quorum(Replicated):
-    """Servers that know nothing of each other. nodes() has them in vlock's order."""
+    """Independent servers without replication. nodes() returns them in the order in which vlock sorts them."""
 
     def __init__(self, directory, members=5, durable=False, conf=(), **options):
         """durable: a member that was killed comes back with its keys."""
         conf = [*conf, "appendonly yes", "appendfsync always"] if durable else conf
         super().__init__(directory, shards=members, replicas=0, conf=conf, **options)
 
-    def _arrange(self):
+    def _configure_roles(self):
         self.servers.sort(key=lambda node: node.port)
 
-    def _is_whole(self):
+    def _is_healthy(self):
         return True
 
-    def _gather(self, nodes):
-        """No member follows another."""
+    def _attach_to_primary(self, nodes):
+        """Does nothing: the members of a quorum do not replicate."""
 
     def _set_port(self, node, port):
         node.ask("CONFIG", "SET", "tls-port" if self.tls else "port", port)
@@ -657,7 +670,7 @@ class Quorum(Replicated):
         return " ".join(map(self.plain_url, self.servers))
 
     def primary(self, key=""):
-        return self._running()[0]
+        return self._running_servers()[0]
 
     def primaries(self):
         return self.servers
@@ -672,7 +685,7 @@ class Quorum(Replicated):
 
     def having(self, key):
         """The running members on which the key exists."""
-        return [node for node in self._running() if node.ask("EXISTS", key)]
+        return [node for node in self._running_servers() if node.ask("EXISTS", key)]
 
     def restart(self, *ports):
         self.kill(*ports)
@@ -696,10 +709,10 @@ class Quorum(Replicated):
         os.rename(f"{self._node(port).dir}/snapshot", f"{self._node(port).dir}/appendonlydir")
 
     def set_clock(self, port, seconds):
-        """Restarts the member with a clock that is so far ahead."""
+        """Restarts the member with a clock that is `seconds` ahead."""
         node = self._node(port)
         subprocess.run(["gcc", "-shared", "-fPIC", f"-DSECONDS={seconds}", "-o", f"{node.dir}/ahead.so", "-xc", "-"],
-                       input=CLOCK_AHEAD.encode(), check=True)
+                       input=CLOCK_SHIM_SOURCE.encode(), check=True)
         node.command = ["env", f"LD_PRELOAD={node.dir}/ahead.so", *node.command]
         self.restart(node)
 
@@ -711,7 +724,7 @@ class Quorum(Replicated):
 
     def join(self, *ports):
         for node in map(self._node, ports):
-            until(lambda: not self._set_port(node, node.port), f"{node} listens again")
+            wait_until(lambda: not self._set_port(node, node.port), f"{node} listens again")
 
     def heal(self):
         self.revive(*self.servers)
@@ -721,28 +734,28 @@ class Quorum(Replicated):
 TOPOLOGIES = {"replicated": Replicated, "sentinel": Sentinel, "cluster": Cluster, "quorum": Quorum}
 
 
-def as_text(reply):
+def format_reply(reply):
     """A reply as valkey-cli prints it into a pipe."""
     if isinstance(reply, list):
-        return "\n".join(map(as_text, reply))
+        return "\n".join(map(format_reply, reply))
     return "" if reply is None else str(reply)
 
 
-def obey(rig, link):
+def serve_request(rig, connection):
     """Reads the number of words and the words, each ended by NUL. Answers with a status digit and text."""
     data = b""
     while not data or data.count(b"\0") <= int(data.partition(b"\0")[0]):
-        if not (more := link.recv(65536)):
+        if not (more := connection.recv(65536)):
             return
         data += more
-    order, *words = map(os.fsdecode, data.split(b"\0")[1:-1])
+    method, *words = map(os.fsdecode, data.split(b"\0")[1:-1])
     try:
-        answer = "0" + as_text(getattr(rig, order.replace("-", "_"))(*words))
-    except Refusal as refusal:  # valkey-cli, too, prints an error reply and succeeds
-        answer = ("0" if order in ("cli", "on") else "1") + str(refusal)
+        answer = "0" + format_reply(getattr(rig, method.replace("-", "_"))(*words))
+    except ErrorReply as error_reply:  # valkey-cli, too, prints an error reply and succeeds
+        answer = ("0" if method in ("cli", "on") else "1") + str(error_reply)
     except Exception as error:
         answer = f"1{error!r}"
-    link.sendall(os.fsencode(answer))
+    connection.sendall(os.fsencode(answer))
 
 
 def main():
@@ -759,19 +772,19 @@ def main():
     parser.add_argument("--conf", action="append")
     options = vars(parser.parse_args())
     rig = TOPOLOGIES[options.pop("topology")](**options)
-    # Not 127.0.0.1: there a vlock of another test may still try this port, which its proxy has had.
-    orders = socket.create_server(("127.0.0.2", 0))
+    # Avoid 127.0.0.1: a vlock of another test may still connect to this port there, if its proxy used it before.
+    listener = socket.create_server(("127.0.0.2", 0))
     first = rig.primary()
-    variables = {"RIG_PORT": orders.getsockname()[1], "RIG_URL": rig.url(), "SERVICE": SERVICE,
+    variables = {"RIG_PORT": listener.getsockname()[1], "RIG_URL": rig.url(), "SERVICE": SERVICE,
                  "RIG_PASSWORD": PASSWORD * rig.password, "SENTINEL_PASSWORD": SENTINEL_PASSWORD * rig.password,
                  "PORT": first.port, "SOCK": f"{first.dir}/sock", "SERVER_PID": first.process.pid}
     with open(f"{rig.dir}/env.new", "w") as file:
         file.writelines(f"export {name}={shlex.quote(str(value))}\n" for name, value in variables.items())
     os.rename(f"{rig.dir}/env.new", f"{rig.dir}/env")
     while True:
-        with orders.accept()[0] as link:
+        with listener.accept()[0] as connection:
             try:
-                obey(rig, link)
+                serve_request(rig, connection)
             except ConnectionError:  # the test was ended
                 pass
 

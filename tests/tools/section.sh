@@ -1,9 +1,9 @@
 #!/bin/sh
-# section.sh DIR DEED MODE NAME...: what vlock guards in the soak. It says "in", answers each line of
+# section.sh DIR DEED MODE NAME...: the job that the soak runs under vlock. It prints "in", answers each line of
 # its input with "here", and exits with N at the line "exit N". At the lines "reenter" and "script" it runs
 # such a step of $VLOCK_BIN under its first lock, and answers "stepped STATUS FENCE".
-# Whoever is in here holds a kernel lock for each NAME in the MODE of flock(1), and so does everything
-# that it starts. Each of up to three slots has one more. It says "crowded NAME" if such a lock is taken.
+# To detect overlaps, the job and its children hold a flock(1) lock in MODE for each NAME, and one for
+# each of up to three slots. It prints "crowded NAME" if another job holds such a lock.
 # With a DEED such as group-hup, it traps INT, TERM and HUP: it prints "interrupted", and exits with 0.
 dir=$1 deed=$2 mode=$3
 shift 3
@@ -28,7 +28,7 @@ esac >/dev/null 2>&1
 echo "in ${VLOCK_SLOT:-0} ${VLOCK_FENCES:-$1=$VLOCK_FENCE}"
 case $deed in group-*) trap 'echo interrupted; exit 0' INT TERM HUP ;; esac
 while read -r word status; do
-    # shellcheck disable=SC2016 # of the script
+    # shellcheck disable=SC2016 # the generated script expands these
     case $word in
     reenter)
         fence=$("$VLOCK_BIN" run -q --reenter "$1" -- printenv VLOCK_FENCE)

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""sharers.py VLOCK URL NAME SECONDS [--port PORT] [--old VLOCK] [--peer VLOCK]: a crowd of runs with all kinds of
-limit and size wants one lock, for SECONDS and until enough was seen to judge by. Runs are killed at any
+"""sharers.py VLOCK URL NAME SECONDS [--port PORT] [--old VLOCK] [--peer VLOCK]: a stress test in which exclusive,
+shared and --slots runs compete for one lock, for SECONDS and until each case has occurred. Runs are killed at any
 moment, superseded and stopped.
 
 PORT is that of the server that has the lock. With it, redis-py's Lock takes part, and in the second half the
@@ -24,15 +24,15 @@ import sys
 import threading
 import time
 
-WORKERS, TTL, LONG, REST = 8, 6, 300, 0.02
-# It says who it is, and stays inside until its input ends or it gets SIGKILL.
-CMD = ["sh", "-c", 'trap "" TERM; echo $$ "$VLOCK_FENCE" "$VLOCK_SLOT" && exec cat']
-STATUSES = {"latest": (0, 75), "preempt": (0, 75, 79)}
-Inside = collections.namedtuple("Inside", "kind limit pid fence slots")
-TAKES = {"2 of 4 slots": (4, 2), "3 of 4 slots": (4, 3), "3 of 3 slots": (3, 3)}
+WORKERS, TTL, TIMEOUT_SECONDS, IDLE_SECONDS = 8, 6, 300, 0.02
+# The job prints its PID, fencing token and slots, and runs until its stdin is closed or it gets SIGKILL.
+JOB_COMMAND = ["sh", "-c", 'trap "" TERM; echo $$ "$VLOCK_FENCE" "$VLOCK_SLOT" && exec cat']
+ALLOWED_STATUSES = {"latest": (0, 75), "preempt": (0, 75, 79)}
+Holder = collections.namedtuple("Holder", "kind limit pid fence slots")
+LIMIT_AND_TAKE_BY_KIND = {"2 of 4 slots": (4, 2), "3 of 4 slots": (4, 3), "3 of 3 slots": (3, 3)}
 
 
-def lives(pid):
+def is_alive(pid):
     try:
         with open(f"/proc/{pid}/stat") as stat:
             return stat.read().rsplit(") ", 1)[1][0] not in "ZX"
@@ -40,64 +40,65 @@ def lives(pid):
         return False
 
 
-def guards_of(pid):
+def guard_pids(pid):
     with contextlib.suppress(OSError), open(f"/proc/{pid}/task/{pid}/children") as children:
-        return [int(child) for child in children.read().split() if name_of(child) == "lock-guard"]
+        return [int(child) for child in children.read().split() if process_name(child) == "lock-guard"]
     return []
 
 
-def name_of(pid):
+def process_name(pid):
     with open(f"/proc/{pid}/comm") as comm:
         return comm.read().strip()
 
 
-class Witness:
-    """Counts who is inside. A command is inside until the kernel says that it has ended."""
+class HolderTracker:
+    """Checks the current holders against their limits. A command counts as a holder until its process has ended."""
 
     def __init__(self):
-        self.mutex, self.inside, self.troubles = threading.Lock(), [], []
-        self.seen = collections.Counter()
+        self.mutex, self.holders, self.violations = threading.Lock(), [], []
+        self.coverage = collections.Counter()
 
-    def enter(self, one):
+    def add_holder(self, holder):
         with self.mutex:
-            self.inside = [other for other in self.inside + [one] if lives(other.pid)]
-            slots = [slot for other in self.inside for slot in other.slots]
-            shares = sum(max(1, len(other.slots)) for other in self.inside)
-            if any(shares > other.limit for other in self.inside):
-                self.troubles.append(f"a limit is passed: {self.inside}")
-            if len(set(slots)) < len(slots) or len({other.fence for other in self.inside}) < len(self.inside):
-                self.troubles.append(f"two have one slot or fence: {self.inside}")
-            size = TAKES[one.kind][1] if one.kind in TAKES else "slots" in one.kind
-            if len(one.slots) != size or one.slots != sorted(one.slots) or not all(
-                    1 <= slot <= one.limit for slot in one.slots):
-                self.troubles.append(f"a wrong slot: {one}")
-            self.seen[one.kind] += 1
-            self.seen["together"] += len(self.inside) > 1
+            self.holders = [other for other in self.holders + [holder] if is_alive(other.pid)]
+            slots = [slot for other in self.holders for slot in other.slots]
+            shares = sum(max(1, len(other.slots)) for other in self.holders)
+            if any(shares > other.limit for other in self.holders):
+                self.violations.append(f"a limit is passed: {self.holders}")
+            if len(set(slots)) < len(slots) or len({other.fence for other in self.holders}) < len(self.holders):
+                self.violations.append(f"two have one slot or fence: {self.holders}")
+            size = LIMIT_AND_TAKE_BY_KIND[holder.kind][1] \
+                if holder.kind in LIMIT_AND_TAKE_BY_KIND else "slots" in holder.kind
+            if len(holder.slots) != size or holder.slots != sorted(holder.slots) or not all(
+                    1 <= slot <= holder.limit for slot in holder.slots):
+                self.violations.append(f"a wrong slot: {holder}")
+            self.coverage[holder.kind] += 1
+            self.coverage["together"] += len(self.holders) > 1
 
-    def leave(self, one):
+    def remove_holder(self, holder):
         with self.mutex:
-            self.inside.remove(one)
+            self.holders.remove(holder)
 
     def count(self, what):
         with self.mutex:
-            self.seen[what] += 1
+            self.coverage[what] += 1
 
 
-class Crowd:
+class StressTest:
     def __init__(self, options):
-        self.options, self.witness, self.is_over, self.is_calm = options, Witness(), False, True
+        self.options, self.tracker, self.is_over, self.checks_order = options, HolderTracker(), False, True
         self.kinds = {"plain": (1, []), "several": (1, ["-l", options.name + "-too"]), "shared": (math.inf, ["-s"]),
                       "latest": (1, ["--latest"]), "preempt": (1, ["--preempt"]),
-                      **{f"{n} slots": (n, ["--slots", str(n)]) for n in (2, 3, 4)},
-                      **{kind: (n, ["--slots", str(n), "--take", str(k)]) for kind, (n, k) in TAKES.items()}}
+                      **{f"{n} slots": (n, ["--slots", str(n)]) for n in (2, 3, 4)}, **{kind: (
+                          n, ["--slots", str(n), "--take", str(k)]) for kind, (n, k) in LIMIT_AND_TAKE_BY_KIND.items()}}
         self.choices = list(self.kinds) + ["shared", "shared", "3 slots", "3 slots"]
         if options.old:
             self.kinds["old"] = (1, [])
             self.choices += ["old", "old", "plain"]
-        # The others wait out the lease of a run that is killed whole, or is old and stopped. That takes a long test.
+        # Killing both processes of a run, or stopping an old vlock, blocks the lock for a TTL. Only long tests do that.
         self.is_long = options.seconds >= 2 * TTL
-        self.deeds = 80 * [None] + 6 * ["front", "guard", "term", "stop", "stop"] + ["both"] * self.is_long
-        self.fences, self.queues, self.rest = {}, [], REST
+        self.actions = 80 * [None] + 6 * ["front", "guard", "term", "stop", "stop"] + ["both"] * self.is_long
+        self.fences, self.queues, self.idle_seconds = {}, [], IDLE_SECONDS
         self.server = None
         if options.port:
             import redis
@@ -110,116 +111,119 @@ class Crowd:
 
     def start(self, kind, note):
         vlock = self.vlock
-        if kind in TAKES:
+        if kind in LIMIT_AND_TAKE_BY_KIND:
             vlock[0] = self.options.vlock
-        if kind == "old":  # It knows one server only.
+        if kind == "old":  # the old release supports only a single server
             vlock = [self.options.old, "-q", "-u",
                      f"redis://127.0.0.1:{self.options.port}" if self.server else self.options.url]
-        return subprocess.Popen(
-            [*vlock, "run", "-w", f"{LONG}s", "-t", f"{TTL}s", "--connect-timeout", "60s", "--reply-timeout", "60s",
-             "--note", note, *self.kinds[kind][1], self.options.name, "--", *CMD],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        return subprocess.Popen([*vlock, "run", "-w", f"{TIMEOUT_SECONDS}s",
+                                 "-t", f"{TTL}s", "--connect-timeout", "60s", "--reply-timeout", "60s",
+                                 "--note", note, *self.kinds[kind][1], self.options.name, "--", *JOB_COMMAND],
+                                stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
 
-    def disturb(self, run, deed):
-        victims = [run.pid] * (deed != "guard") + (guards_of(run.pid) if deed in ("guard", "both") else [])
+    def kill_run(self, run, action):
+        victims = [run.pid] * (action != "guard") + (guard_pids(run.pid) if action in ("guard", "both") else [])
         for pid in victims:
             with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGTERM if deed == "term" else signal.SIGKILL)
-        self.witness.count("kills")
+                os.kill(pid, signal.SIGTERM if action == "term" else signal.SIGKILL)
+        self.tracker.count("kills")
 
     def stop(self, fence):
         status = subprocess.run([*self.vlock, "stop", "--yes", "-w", "200ms", "--fence", fence, self.options.name],
                                 stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL).returncode
         if status in (0, 75):
-            self.witness.count("stops")
+            self.tracker.count("stops")
 
-    def run(self, kind, note, deed):
-        if deed == "stop" and (self.kinds[kind][0] > 1 and kind not in TAKES or kind == "old" and not self.is_long):
-            deed = None
+    def run(self, kind, note, action):
+        if action == "stop" and (self.kinds[kind][0] > 1 and kind not in LIMIT_AND_TAKE_BY_KIND or
+                                 kind == "old" and not self.is_long):
+            action = None
         run = self.start(kind, note)
-        if deed not in (None, "stop") and random.random() < 0.5:  # at any moment, as a rule while it waits
+        if action not in (None, "stop") and random.random() < 0.5:  # kill it early, usually while it still waits
             time.sleep(random.uniform(0, 0.05))
-            self.disturb(run, deed)
+            self.kill_run(run, action)
         words = run.stdout.readline().replace(",", " ").split()
         entered = time.monotonic()
         if words:
-            self.witness.enter(Inside(kind, self.kinds[kind][0], int(words[0]), int(words[1]),
-                                      [int(slot) for slot in words[2:]]))
-            if self.is_calm and kind not in TAKES:  # those may give their place up
+            self.tracker.add_holder(Holder(kind, self.kinds[kind][0], int(words[0]), int(words[1]),
+                                           [int(slot) for slot in words[2:]]))
+            # A run with --take may give up its place in the queue.
+            if self.checks_order and kind not in LIMIT_AND_TAKE_BY_KIND:
                 self.fences[note] = int(words[1])
             time.sleep(random.choice([0, 0.01, 0.03, 0.08]))
-            if deed == "stop":
+            if action == "stop":
                 self.stop(words[1])
-            elif deed:
-                self.disturb(run, deed)
-                time.sleep(0.05)  # the command must not end by itself
+            elif action:
+                self.kill_run(run, action)
+                time.sleep(0.05)  # let the signal end the command before its stdin is closed
         errors = run.communicate()[1]
         was_starved = run.returncode == 79 and time.monotonic() - entered > TTL / 3
-        if run.returncode not in STATUSES.get(kind, [0]) and not deed and not was_starved:
-            self.witness.troubles.append(f"a run ({kind}) has ended with {run.returncode}: {errors}")
+        if run.returncode not in ALLOWED_STATUSES.get(kind, [0]) and not action and not was_starved:
+            self.tracker.violations.append(f"a run ({kind}) has ended with {run.returncode}: {errors}")
 
-    def work(self, worker):
+    def run_jobs(self, worker):
         for number in range(sys.maxsize):
             if self.is_over:
                 return
             kind = random.choice(self.choices)
-            self.run(kind, f"{kind.split()[0]}.{worker}.{number}", random.choice(self.deeds))
-            time.sleep(random.uniform(0, self.rest))
+            self.run(kind, f"{kind.split()[0]}.{worker}.{number}", random.choice(self.actions))
+            time.sleep(random.uniform(0, self.idle_seconds))
 
-    def work_foreign(self, _):
-        lock, one = self.server.lock(self.options.name, timeout=LONG, sleep=0.01), Inside("foreign", 1, "self", 0, [])
+    def lock_with_redis_py(self, _):
+        lock, holder = self.server.lock(self.options.name, timeout=TIMEOUT_SECONDS, sleep=0.01), \
+            Holder("foreign", 1, "self", 0, [])
         while not self.is_over:
             if lock.acquire(blocking_timeout=0.2):
-                self.witness.enter(one)
+                self.tracker.add_holder(holder)
                 time.sleep(0.03)
-                self.witness.leave(one)
+                self.tracker.remove_holder(holder)
                 lock.release()
                 time.sleep(0.3)
 
-    def look(self):
+    def sample_queue(self):
         shown = subprocess.run([*self.vlock, "status", "--json", self.options.name], stdout=subprocess.PIPE)
         self.queues.append([waiter["note"] for waiter in json.loads(shown.stdout or "{}").get("waiters", [])])
 
-    def cut(self):
-        # A client that polls gets its turn only when the lock is free. So the others rest until it has.
-        self.rest = min(1.3 * self.rest, 5) if self.witness.seen["foreign"] < 2 else REST
+    def cut_connections(self):
+        # redis-py polls, and gets the lock only if nobody waits. So slow the other clients down until it has had it.
+        self.idle_seconds = min(1.3 * self.idle_seconds, 5) if self.tracker.coverage["foreign"] < 2 else IDLE_SECONDS
         for client in self.server.client_list():
             if client["name"].startswith("vlock") and random.random() < 0.5:
-                self.witness.seen["cuts"] += self.server.client_kill_filter(_id=client["id"])
+                self.tracker.coverage["cuts"] += self.server.client_kill_filter(_id=client["id"])
 
-    def neighbours(self):
-        """The pairs of waiters that stood behind each other, and have both got the lock."""
+    def adjacent_waiters(self):
+        """Returns the pairs of waiters that were adjacent in the queue, and that both got the lock."""
         queues = [[note for note in queue if note in self.fences] for queue in self.queues]
         return {pair for queue in queues for pair in zip(queue, queue[1:])}
 
-    def knows_the_order(self):
-        pairs = self.neighbours()
+    def has_enough_queue_samples(self):
+        pairs = self.adjacent_waiters()
         mixed = [pair for pair in pairs if sorted(note.split(".")[0] for note in pair) == ["old", "plain"]]
         return len(pairs) >= 20 and (len(mixed) >= 3 or not self.options.old)
 
-    def saw_all(self):
+    def has_full_coverage(self):
         wanted = [*self.kinds, "together", "kills", "stops"] + ["foreign", "cuts"] * bool(self.server)
-        return all(self.witness.seen[what] >= 2 for what in wanted)
+        return all(self.tracker.coverage[what] >= 2 for what in wanted)
 
-    def go_on(self, act, has_enough):
-        """For half of the time, and until there is enough."""
+    def run_phase(self, action, has_enough):
+        """Repeats action() for half of the test's duration, and then until has_enough() is true."""
         began = time.monotonic()
-        while not self.witness.troubles and (time.monotonic() < began + self.options.seconds / 2 or not has_enough()):
-            if time.monotonic() > began + LONG:
-                self.witness.troubles.append("the crowd does not get on")
+        while not self.tracker.violations and (time.monotonic() < began + self.options.seconds / 2 or not has_enough()):
+            if time.monotonic() > began + TIMEOUT_SECONDS:
+                self.tracker.violations.append("the crowd does not get on")
             time.sleep(random.uniform(0.05, 0.3))
-            act()
+            action()
 
-    def judge(self):
-        pairs = self.neighbours()
+    def final_checks(self):
+        pairs = self.adjacent_waiters()
         wrong = [pair for pair in pairs if self.fences[pair[0]] > self.fences[pair[1]]]
-        print(f"{dict(self.witness.seen)}; {len(wrong)} of {len(pairs)} neighbours changed places")
-        # A waiter that does not confirm its claim in time is passed over: on a busy machine that can happen.
+        print(f"{dict(self.tracker.coverage)}; {len(wrong)} of {len(pairs)} neighbours changed places")
+        # Allow a few swaps: on a busy machine, a waiter may confirm its hand-off too late and be skipped.
         if len(wrong) > 1 + len(pairs) / 50:
-            self.witness.troubles.append(f"the order was not kept: {wrong}")
+            self.tracker.violations.append(f"the order was not kept: {wrong}")
         if subprocess.run([*self.vlock, "run", "-w", "60s", self.options.name, "--", "true"]).returncode:
-            self.witness.troubles.append("the lock was never given back")
-        return "\n".join(self.witness.troubles[:10]) or 0
+            self.tracker.violations.append("the lock was never given back")
+        return "\n".join(self.tracker.violations[:10]) or 0
 
 
 def main():
@@ -227,19 +231,19 @@ def main():
     for name, kind in (("vlock", str), ("url", str), ("name", str), ("seconds", float), ("--port", int), ("--old", str),
                        ("--peer", str)):
         parser.add_argument(name, type=kind)
-    crowd = Crowd(parser.parse_args())
-    threading.excepthook = lambda failure: crowd.witness.troubles.append(repr(failure.exc_value))
+    test = StressTest(parser.parse_args())
+    threading.excepthook = lambda failure: test.tracker.violations.append(repr(failure.exc_value))
     threads = [threading.Thread(target=work, args=[number], daemon=True)
-               for number, work in enumerate([crowd.work] * WORKERS + [crowd.work_foreign] * bool(crowd.server))]
+               for number, work in enumerate([test.run_jobs] * WORKERS + [test.lock_with_redis_py] * bool(test.server))]
     for thread in threads:
         thread.start()
-    crowd.go_on(crowd.look, crowd.knows_the_order)
-    crowd.is_calm = False
-    crowd.go_on(crowd.cut if crowd.server else lambda: None, crowd.saw_all)
-    crowd.is_over = True
+    test.run_phase(test.sample_queue, test.has_enough_queue_samples)
+    test.checks_order = False
+    test.run_phase(test.cut_connections if test.server else lambda: None, test.has_full_coverage)
+    test.is_over = True
     for thread in threads:
         thread.join()
-    sys.exit(crowd.judge())
+    sys.exit(test.final_checks())
 
 
 main()

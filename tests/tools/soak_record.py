@@ -1,9 +1,8 @@
-"""What a soak writes down. The crowd and the faults fill the record, and the judge reads nothing else.
+"""The record of a soak test. The clients and the fault injector write it, and the judge reads nothing else.
 
-Instants are those of now(). A beginning is noted before the thing begins, and an end after it has ended.
-So a slow machine makes a span longer than the truth, never shorter. Only the span of a hold is noted
-from within: the client has surely relied on its lock from `granted` to `held_until`.
-"""
+All times come from now(). A start time is taken before the event starts, and an end time after it has ended. So a slow
+machine can make a recorded interval longer than the real one, but never shorter. The exception is the time for which a
+lock is held: the client has certainly relied on its lock from `granted` to `held_until`."""
 import dataclasses
 import json
 import math
@@ -11,36 +10,36 @@ import re
 import signal
 import time
 
-START = time.monotonic()
+START_TIME = time.monotonic()
 KILL_AFTER = 0.2   # the --kill-after of each run, and the --grace of each session
 STOP_WAIT = 2      # the -w of each stop
-CONNECT = 5        # the default of --connect-timeout, for which a release or a step waits for the server
-FREEZE = 0.5       # for how long the deed "freeze" stops a vlock
-RESTART_GRACE = 1  # the default, which all clients have
-ANY = math.inf     # the limit of --shared
+CONNECT_TIMEOUT = 5        # the default --connect-timeout: how long a release or a step waits for the server
+FREEZE_SECONDS = 0.5       # how long a run with the deed "freeze" stays stopped by SIGSTOP
+RESTART_GRACE = 1  # the default --restart-grace, which all clients use
+UNLIMITED = math.inf     # the maximum number of holders with --shared
 
 # These deeds send a signal to the process group of a run, whose command traps it and exits with 0.
 GROUP_SIGNALS = {"group-int": signal.SIGINT, "group-term": signal.SIGTERM, "group-hup": signal.SIGHUP}
 
-# What a fault does to clients.
+# The effects that an injected fault can have on clients.
 OUTAGE = "outage"          # requests fail or wait, and connections break
-SILENCE = "silence"        # requests wait
-CUT = "cut"                # connections break, but new ones work
-NO_REPLICA = "no replica"  # an outage, but only with --min-replicas
-MOVING = "moving"          # a slot migrates: holders go on, and nobody else gets in
-FAILOVER = "failover"      # the writes of this span may be lost, unless replicas have acknowledged them
-DATA_LOSS = "data loss"    # the writes of this span may be lost
-AMNESIA = "amnesia"        # results may be lost, but no grant whose lease still runs
-EMPTY = "empty"            # all earlier results are lost; the DATA_LOSS beside it tells of the grants
-YOUNG = "young"            # the one server is back from a restart, and its restart-grace has not ended
-HARMLESS = "harmless"      # no client may notice
+UNRESPONSIVE = "silence"        # the server does not answer, but connections stay open
+DISCONNECT = "cut"                # connections break, but new ones work
+NO_REPLICA = "no replica"  # a replica is down, which is an outage only for clients with --min-replicas
+SLOT_MIGRATION = "moving"          # a cluster slot migrates: holders can renew, but nobody can acquire
+FAILOVER = "failover"      # writes during the fault may be lost, unless replicas have acknowledged them
+DATA_LOSS = "data loss"    # writes during the fault may be lost
+RESULTS_LOST = "amnesia"        # job results may be lost, but held locks are not
+EMPTY_RESTART = "empty"            # all earlier job results are lost; a separate DATA_LOSS fault covers held locks
+IN_RESTART_GRACE = "young"            # the single server has restarted, and is still in its restart grace period
+HARMLESS = "harmless"      # the fault must not affect any client
 
 # These messages report no trouble with the store.
-ROUTINE = re.compile("the command exited but left|superseded|was not run")
+ROUTINE_MESSAGES = re.compile("the command exited but left|superseded|was not run")
 
 
 def now():
-    return time.monotonic() - START
+    return time.monotonic() - START_TIME
 
 
 @dataclasses.dataclass
@@ -49,9 +48,9 @@ class Fault:
     effect: str
     began: float
     ended: float = math.inf
-    tags: tuple = ()  # it hits the names that begin with one of these; none: all names
+    tags: tuple = ()  # the name prefixes of the affected locks; empty if all locks are affected
 
-    def hits(self, name):
+    def affects_lock(self, name):
         return not self.tags or name.startswith(self.tags)
 
 
@@ -63,44 +62,44 @@ class Call:
     name: str
     began: float
     ended: float = math.inf
-    status: int = None    # None: it did not end
-    said: str = ""        # its warnings and errors
-    fence: int = None     # the grant that it is about
-    holders: tuple = ()   # status: the fences of the holders
-    waiters: tuple = ()   # status: the notes of the waiters, in order
-    paused: bool = False  # status: there is a pause, perhaps beneath a run
-    unread: bool = False  # status: the lock is held, and it has said that it could read only a part
-    names: tuple = ()     # pause, resume: its locks. With --match, `name` is empty, as for a list
-    wait: float = 0       # for how long it must go on trying
+    status: int = None    # the exit status, or None if the command hung
+    said: str = ""        # the warnings and errors that it printed
+    fence: int = None     # the fencing token of the grant that it acts on
+    holders: tuple = ()   # from `vlock status`: the fencing tokens of the holders
+    waiters: tuple = ()   # from `vlock status`: the --note of each waiter, in queue order
+    paused: bool = False  # from `vlock status`: the lock is paused, even if a run with --during-pause holds it
+    unread: bool = False  # from `vlock status`: the lock is held, and the output is marked as partial
+    names: tuple = ()     # the locks of a pause or a resume; with --match, `name` is empty
+    wait: float = 0       # the seconds for which it must keep retrying
 
 
 @dataclasses.dataclass(eq=False)
 class Turn:
-    """One client's try for its locks, from the request to the release."""
+    """One client's attempt to acquire its locks, from the request to the release."""
     kind: str             # run, acquire, keeper, session, or step: an acquire with a run --reenter under it
     names: tuple
     began: float
     ended: float = math.inf
     note: str = ""
     program: str = "new"
-    ttl: float = 4        # math.inf: -t none
+    ttl: float = 4        # in seconds; math.inf stands for -t none
     wait: float = 0
     limit: float = 1
     options: tuple = ()
     serial: int = None
-    period: tuple = (0, 0)     # --once: the least and the greatest number that the period of its start may have
-    started: float = math.inf  # --latest: by then vlock has surely begun to work
-    deed: str = "plain"   # what its command leaves behind, or what the soak does to its processes
-    status: int = None    # of the run, or of the acquire
-    outcome: str = ""     # the word of --log
+    period: tuple = (0, 0)     # with --once: the earliest and the latest period in which it may have started
+    started: float = math.inf  # with --latest: a time by which vlock had certainly started
+    deed: str = "plain"   # how the run is disturbed: see DEED_WEIGHTS in soak_crowd.py
+    status: int = None    # the exit status of the run or the acquire
+    outcome: str = ""     # the outcome that --log has reported
     said: str = ""
     fences: dict = dataclasses.field(default_factory=dict)
     slots: tuple = ()
     granted: float = None
     held_until: float = None
-    crowded: tuple = ()   # the names whose kernel lock its command has found taken
+    crowded: tuple = ()   # the locks whose flock(1) file the command found locked by another holder
     lost: float = None    # when it was told that it has lost the lock
-    lease_until: float = None  # acquire: its lease lasts at least until then
+    lease_until: float = None  # for an acquire: the earliest time at which its lease can expire
     released: bool = False     # it was told that the lock is released, without a warning
     pauses: bool = False       # it has --pause-on-failure, or ends with release --pause
     armed: str = ""            # with --pause-unless-done: its job "succeeds", or "fails" in some way
@@ -108,33 +107,34 @@ class Turn:
     interrupted: bool = False   # the command's trap has run, so a signal arrived before the command had finished
 
     @property
-    def has_parts(self):
-        """It may hold a lock or a slot while it asks for another."""
+    def acquires_several(self):
+        """True if the client may hold one lock or slot while it waits for another."""
         return len(self.names) > 1 or "--take" in self.options
 
     @property
-    def warned(self):
-        return not all(map(ROUTINE.search, self.said.splitlines()))
+    def has_warned(self):
+        return not all(map(ROUTINE_MESSAGES.search, self.said.splitlines()))
 
 
 @dataclasses.dataclass
 class Record:
-    """What one crowd has done, and what has happened to its store and to the machine."""
-    mixed: bool = False   # half of its clients are an older program
+    """What one group of clients has done, with the faults of its store and the stalls of the machine."""
+    mixed: bool = False   # half of the clients run an older vlock
     sure: bool = False    # its clients have --min-replicas with all replicas
     trips: int = 1        # the round trips of a renewal that meets no fault
     trip: float = 0       # the longest time that the network adds to a round trip
     turns: list = dataclasses.field(default_factory=list)
     calls: list = dataclasses.field(default_factory=list)
     faults: list = dataclasses.field(default_factory=list)
-    stalls: list = dataclasses.field(default_factory=list)  # (began, ended): the soak or a server ran late
-    still_held: list = dataclasses.field(default_factory=list)    # names, when all leases have ended
-    endless_keys: list = dataclasses.field(default_factory=list)  # keys without expiry, at that time
-    processes: list = dataclasses.field(default_factory=list)     # those that were left behind
+    stalls: list = dataclasses.field(default_factory=list)  # (began, ended) of each stall of the machine
+    # Locks still held after all leases should have expired.
+    still_held: list = dataclasses.field(default_factory=list)
+    endless_keys: list = dataclasses.field(default_factory=list)  # keys without an expiry at the end of the soak
+    processes: list = dataclasses.field(default_factory=list)     # processes still running at the end of the soak
 
 
 def merged(spans):
-    """The same instants as sorted spans that do not touch."""
+    """Merges overlapping (began, ended) intervals, and returns them sorted."""
     result = []
     for began, ended in sorted(spans):
         if result and began <= result[-1][1]:
@@ -144,29 +144,30 @@ def merged(spans):
     return result
 
 
-def given(entry):
+def non_default_fields(entry):
     """The fields that do not have their default."""
     return {field.name: round(value, 6) if isinstance(value, float) else value for field in dataclasses.fields(entry)
             if (value := getattr(entry, field.name)) not in (field.default, {}) or field.name == "status"}
 
 
 def describe(entry):
-    """One line for a fault, a call or a turn."""
+    """Formats a fault, a call or a turn as one line."""
     return " ".join(f"{name}={value:.2f}" if isinstance(value, float) else f"{name}={value!r}"
-                    for name, value in given(entry).items())
+                    for name, value in non_default_fields(entry).items())
 
 
-LISTS = {"fault": Fault, "call": Call, "turn": Turn}
+EVENT_CLASSES = {"fault": Fault, "call": Call, "turn": Turn}
 
 
 def save(path, records):
     """Writes a line of JSON, [crowd, kind, fields], for each crowd and then for each event, in the order of time."""
     lines = []
     for title, record in records.items():
-        facts = given(dataclasses.replace(record, turns=[], calls=[], faults=[], stalls=[]))
+        facts = non_default_fields(dataclasses.replace(record, turns=[], calls=[], faults=[], stalls=[]))
         lines.append((-1, [title, "record", facts]))
         lines += [(span[0], [title, "stall", [round(it, 6) for it in span]]) for span in merged(record.stalls)]
-        lines += [(it.began, [title, kind, given(it)]) for kind in LISTS for it in getattr(record, kind + "s")]
+        lines += [(it.began, [title, kind, non_default_fields(it)]) for kind in EVENT_CLASSES
+                  for it in getattr(record, kind + "s")]
     with open(path, "w") as file:
         file.writelines(json.dumps(line) + "\n" for _, line in sorted(lines, key=lambda it: it[0]))
 
@@ -181,6 +182,6 @@ def load(path):
             elif kind == "stall":
                 records[title].stalls.append(tuple(fields))
             else:
-                getattr(records[title], kind + "s").append(
-                    LISTS[kind](**{name: tuple(it) if isinstance(it, list) else it for name, it in fields.items()}))
+                getattr(records[title], kind + "s").append(EVENT_CLASSES[kind](
+                    **{name: tuple(it) if isinstance(it, list) else it for name, it in fields.items()}))
     return records

@@ -28,14 +28,14 @@ VOLATILE = [
     (r"(\bpid\"?[ :]|\bHOST:)\d+", r"\1PID"),
     (r"\b(Valkey|Redis|valkey|redis) \d+(?:\.\d+)+", "SERVER"),
 ]
-END = "\x1e"  # the shell prints a command's status between two of these
+STATUS_DELIMITER = "\x1e"  # the shell prints a command's status between two of these
 PRELUDE = """
 await() { for _ in $(seq 3000); do "$@" >/dev/null 2>&1 && return; sleep 0.1; done; return 1; }
 transcript_end() { local status=$?; printf '\\036%d\\036' $status; return $status; }
 """
 
 
-def parse(text):
+def parse_transcript(text):
     """Returns pairs of a command and the output that is shown for it."""
     steps, lines = [], iter(text.splitlines())
     for line in lines:
@@ -47,14 +47,14 @@ def parse(text):
         command = line[2:]
         while command.endswith("\\"):
             command += "\n" + next(lines)
-        document = re.search(r"(?<!<)<<['\"]?(\w+)", command)
-        while document and not command.endswith("\n" + document[1]):
+        here_document = re.search(r"(?<!<)<<['\"]?(\w+)", command)
+        while here_document and not command.endswith("\n" + here_document[1]):
             command += "\n" + next(lines)
         steps.append([command, ""])
     return steps
 
 
-def run(commands, at_terminal):
+def run_commands(commands, at_terminal):
     """Returns pairs of output and status, for the commands that the shell has finished."""
     reader, writer = pty.openpty() if at_terminal else os.pipe()
     if at_terminal:
@@ -66,42 +66,43 @@ def run(commands, at_terminal):
     os.close(writer)
     shell.stdin.write(script.encode())
     shell.stdin.close()
-    heard = b""
+    output = b""
     try:  # a background process may keep the output open, so count the commands
-        while heard.count(END.encode()) < 2 * len(commands) and (more := os.read(reader, 65536)):
-            heard += more
-    except OSError:  # the end of a terminal
+        while output.count(STATUS_DELIMITER.encode()) < 2 * len(commands) and (more := os.read(reader, 65536)):
+            output += more
+    except OSError:  # a closed terminal gives EIO instead of end of file
         pass
     shell.wait()
-    parts = heard.decode(errors="replace").replace("\r\n", "\n").split(END)
+    parts = output.decode(errors="replace").replace("\r\n", "\n").split(STATUS_DELIMITER)
     return list(zip(parts[::2], map(int, parts[1::2])))
 
 
-def masked(text):
+def mask_volatile_text(text):
     text = " ".join(text.split())
     for pattern, word in VOLATILE:
         text = re.sub(pattern, word, text)
     return text
 
 
-def is_like(shown, found):
-    return re.fullmatch(".*".join(re.escape(part.strip()) for part in masked(shown).split("...")), masked(found))
+def output_matches(expected, actual):
+    return re.fullmatch(".*".join(re.escape(part.strip()) for part in mask_volatile_text(expected).split("...")),
+                        mask_volatile_text(actual))
 
 
 def main():
-    steps = parse(sys.stdin.read())
+    steps = parse_transcript(sys.stdin.read())
     if not steps:
         sys.exit("the transcript has no command")
     commands = [command for command, _ in steps]
-    results = run(commands, "--no-terminal" not in sys.argv)
-    faults = [f"the shell ended at: {command}" for command in commands[len(results):][:1]]
-    for (command, shown), (found, status), following in zip(steps, results, commands[1:] + [""]):
-        print(f"$ {command}\n{found}", end="")
-        if not is_like(shown, found):
-            faults.append(f"$ {command}\nthe page shows:\n{shown}but it printed:\n{found}")
-        elif status and not shown.strip(". \n") and not following.startswith("echo $?"):
-            faults.append(f"$ {command}\nfailed with status {status}, and the page does not show that")
-    sys.exit("".join(f"\nWRONG: {fault}" for fault in faults) or 0)
+    results = run_commands(commands, "--no-terminal" not in sys.argv)
+    errors = [f"the shell ended at: {command}" for command in commands[len(results):][:1]]
+    for (command, expected), (actual, status), following in zip(steps, results, commands[1:] + [""]):
+        print(f"$ {command}\n{actual}", end="")
+        if not output_matches(expected, actual):
+            errors.append(f"$ {command}\nthe page shows:\n{expected}but it printed:\n{actual}")
+        elif status and not expected.strip(". \n") and not following.startswith("echo $?"):
+            errors.append(f"$ {command}\nfailed with status {status}, and the page does not show that")
+    sys.exit("".join(f"\nWRONG: {fault}" for fault in errors) or 0)
 
 
 main()

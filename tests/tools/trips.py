@@ -12,10 +12,10 @@ import tempfile
 CMD = "/bin/true"
 
 
-def count(calls):
+def count_round_trips(calls):
     connections = trips = 0
-    heard = {}  # for each socket: the round trips that were over when it last connected or received
-    sent = {}  # for each socket: the round trip of its last request
+    completed_trips = {}  # for each socket: how many round trips were complete when it last connected or received
+    request_trip = {}  # for each socket: the number of the round trip that its last request belongs to
     for line in calls:
         if f'execve("{CMD}"' in line:
             return connections, trips
@@ -24,26 +24,27 @@ def count(calls):
             continue
         name, fd, result = call[1], call[2], int(call[3])
         if name == "connect" and "AF_INET" in line and "EISCONN" not in line and "EALREADY" not in line:
-            if result < 0 or fd not in heard:  # a second connect() only asks how the first has ended
+            if result < 0 or fd not in completed_trips:  # a second connect() only asks how the first has ended
                 connections += 1
-                heard[fd] = trips
-        elif fd in heard and result > 0 and name in ("recvfrom", "read"):
-            heard[fd] = sent[fd]
-            trips = max(trips, sent[fd])
-        elif fd in heard and result > 0:
-            sent[fd] = heard[fd] + 1
+                completed_trips[fd] = trips
+        elif fd in completed_trips and result > 0 and name in ("recvfrom", "read"):
+            completed_trips[fd] = request_trip[fd]
+            trips = max(trips, request_trip[fd])
+        elif fd in completed_trips and result > 0:
+            request_trip[fd] = completed_trips[fd] + 1
     raise SystemExit("CMD did not start")
 
 
-def whole_calls(log):
-    """The lines of strace, without the process id. It splits a call in two if another process comes between."""
-    begun = {}
+def join_split_calls(log):
+    """Yields the lines of strace without their PIDs. Joins the halves of a call that strace has printed as
+    unfinished."""
+    unfinished = {}
     for line in log:
         pid, call = line.rstrip().split(None, 1)
         if call.endswith("<unfinished ...>") and not call.startswith("execve"):
-            begun[pid] = call
+            unfinished[pid] = call
         else:
-            yield begun.pop(pid, "") + call
+            yield unfinished.pop(pid, "") + call
 
 
 def measure(vlock, *arguments):
@@ -51,7 +52,7 @@ def measure(vlock, *arguments):
         subprocess.run(["strace", "-f", "-qq", "-y", "-o", log.name, "-E", "ASAN_OPTIONS=detect_leaks=0", "-e",
                         "trace=execve,connect,sendto,sendmsg,write,writev,recvfrom,read",
                         vlock, "-q", "run", *arguments, "--", CMD], check=True)
-        return count(whole_calls(log))
+        return count_round_trips(join_split_calls(log))
 
 
 if __name__ == "__main__":
