@@ -9,7 +9,7 @@
 /* Call it when options_parse() has set options->unknown. Replaces the message in `why` by one that
  * says what to do. `command` is the bit of the command on the command line, 0 if there is none.
  * Always returns FAILED with exit status 64. */
-enum outcome hint_unknown_option(const struct options *options, unsigned command,
+enum outcome hint_unknown_option(const struct options *options, option_uses command,
                                  struct error *why);
 
 /* Call it when a command line is rejected and names no vlock command. If the line looks like a
@@ -18,6 +18,6 @@ void hint_flock_syntax(const struct options *options, struct error *why);
 
 /* Returns the hint for another tool's option, whose name without dashes is the `length` bytes at
  * `name`. Returns NULL if no hint applies to any of `commands`. */
-const char *hint_lookup(const char *name, size_t length, unsigned commands);
+const char *hint_lookup(const char *name, size_t length, option_uses commands);
 
 #endif

@@ -19,7 +19,7 @@ enum { MAX_WORDS = 32 };
 static const struct request_spec {
     const char *name;
     enum verb verb;
-    unsigned bit; /* the LINE_* bit that marks the options which this request accepts */
+    option_uses bit; /* the LINE_* bit that marks the options which this request accepts */
     unsigned operands;
     const char *usage;
 } rows[] = {
