@@ -21,6 +21,8 @@ enum outcome error_set(struct error *why, enum outcome outcome, enum exit_status
     text_printable(why->text, sizeof why->text, sentence);
     why->status = status;
     why->cause = status == EXIT_UNREACHABLE ? CAUSE_UNREACHABLE : CAUSE_OTHER;
+    why->detail = DETAIL_NONE;
+    why->advises_map = false;
     why->advice = NULL;
     return outcome;
 }
@@ -29,4 +31,17 @@ enum outcome error_set_cause(struct error *why, enum error_cause cause, enum out
     if (why)
         why->cause = cause;
     return outcome;
+}
+
+enum outcome error_set_detail(struct error *why, enum error_detail detail, enum outcome outcome) {
+    if (why)
+        why->detail = detail;
+    return outcome;
+}
+
+void error_copy_detail(struct error *why, const struct error *quoted) {
+    if (!why)
+        return;
+    why->detail = quoted->detail;
+    why->advises_map = quoted->advises_map;
 }

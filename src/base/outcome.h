@@ -15,6 +15,8 @@
 #ifndef VLOCK_BASE_OUTCOME_H
 #define VLOCK_BASE_OUTCOME_H
 
+#include <stdbool.h>
+
 #include "base/exits.h"
 
 enum outcome {
@@ -46,9 +48,30 @@ enum error_cause {
     CAUSE_DAMAGE        /* the keys of this one lock hold something that vlock cannot read */
 };
 
+/* The exact cause, where errors with the same error_cause need different advice. Only `vlock
+ * doctor` reads it, so a new value cannot change which requests are retried. */
+enum error_detail {
+    DETAIL_NONE,
+    DETAIL_WRONG_LOGIN,    /* the user or the password is wrong; the server does not say which */
+    DETAIL_URL_USER_ALONE, /* the URL has a user and no password, so the user may be the password */
+    DETAIL_SUBSCRIBE_DENIED,  /* the ACL denies the command SUBSCRIBE */
+    DETAIL_COMMAND_DENIED,    /* the ACL denies another command, rather than a key or channel */
+    DETAIL_CANNOT_SAVE,       /* the server cannot write to its disk */
+    DETAIL_MAX_CLIENTS,       /* the server says that it has too many clients */
+    DETAIL_PLAIN_CLOSED,      /* a TCP connection without TLS was closed before any reply */
+    DETAIL_HANDSHAKE_CLOSED,  /* the connection was closed during the TLS handshake */
+    DETAIL_HANDSHAKE_TIMEOUT, /* the TLS handshake did not end in time */
+    DETAIL_NAME_MISMATCH,     /* the server's certificate is for another name */
+    DETAIL_UNKNOWN_CA,        /* no trusted CA has signed the server's certificate */
+    DETAIL_CLIENT_CERT,       /* the client's certificate is missing or was refused */
+    DETAIL_NO_BOOT_ID         /* the kernel's boot id cannot be read */
+};
+
 struct error {
     enum exit_status status; /* the exit status of vlock if no caller handles the error */
     enum error_cause cause;
+    enum error_detail detail;
+    bool advises_map;   /* the text already advises --map-address */
     const char *advice; /* a static "what to do" text for a server's error, or NULL */
     char text[1024];    /* "what happened: what to do", without NAME and full stop */
 };
@@ -63,5 +86,12 @@ enum outcome error_set(struct error *why, enum outcome outcome, enum exit_status
  *
  *     return error_set_cause(why, CAUSE_REPLICA, error_set(why, FAILED, ...)); */
 enum outcome error_set_cause(struct error *why, enum error_cause cause, enum outcome outcome);
+
+/* Like error_set_cause(), for the detail. */
+enum outcome error_set_detail(struct error *why, enum error_detail detail, enum outcome outcome);
+
+/* Copies `detail` and `advises_map` from `quoted`. Call it after an error_set() whose message
+ * quotes that error. */
+void error_copy_detail(struct error *why, const struct error *quoted);
 
 #endif

@@ -469,6 +469,7 @@ void address_of_announced(const struct address *url, const char *map, const stru
 void address_append_map_advice(const struct address *address, struct error *why) {
     size_t used = strlen(why->text);
 
+    why->advises_map |= address->mapped || *address->announced;
     if (address->mapped)
         snprintf(why->text + used, sizeof why->text - used, "; check --map-address");
     else if (*address->announced)

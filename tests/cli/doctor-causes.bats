@@ -56,6 +56,33 @@ advises() {
     advises tls 'client certificate'
 }
 
+@test "a certificate for another name, a frozen TLS port and a full server each get their own advice" {
+    serve --tls
+    tls=(-u "valkeys://localhost:$TLS_PORT" --cacert "$CERTS/ca.crt")
+    examine "${tls[@]}" --sni elsewhere.test
+    advises tls 'connect by a name'
+    freeze "$SERVER_PID"
+    vlock doctor --json "${tls[@]}"
+    kill -CONT "$SERVER_PID"
+    advises reach 'not frozen'
+    exec {only_client}<>"/dev/tcp/127.0.0.1/$PORT"
+    printf 'config set maxclients 1\r\n' >&"$only_client"
+    read -ru "$only_client"
+    examine
+    advises reach 'set a higher maxclients'
+    examine "${tls[@]}"
+    advises reach 'compare connected_clients'
+}
+
+@test "words in the name of a socket or a file do not change the advice" {
+    examine -u "unix://$PWD/maxclients"
+    advises reach 'check the URL'
+    serve --tls
+    cp "$CERTS/client.crt" subjectAltName
+    examine -u "valkeys://localhost:$TLS_PORT" --cacert subjectAltName
+    advises tls 'the certificate of the CA'
+}
+
 @test "a refused test lock is explained once, under the check of its cause" {
     serve
     examine -u "$VLOCK_URL/99"

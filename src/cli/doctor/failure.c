@@ -10,10 +10,6 @@
 
 #define BOOT_ID "/proc/sys/kernel/random/boot_id"
 
-static bool error_text_contains(const struct error *why, const char *word) {
-    return strstr(why->text, word) != NULL;
-}
-
 /* ---- advice ---- */
 
 /* Returns the advice for a refused login. The server's WRONGPASS error does not say whether the
@@ -23,7 +19,7 @@ static const char *login_remedy(const struct doctor *d, const struct error *why)
 
     if (!connect->password || !*connect->password)
         return "give the password with --password-file or VLOCK_PASSWORD";
-    if (!error_text_contains(why, "WRONGPASS") && why->advice)
+    if (why->detail != DETAIL_WRONG_LOGIN && why->advice)
         return why->advice;
     if (!connect->user || !*connect->user)
         return "no user is set, so vlock tried the user 'default'. Name the password's user with "
@@ -31,19 +27,17 @@ static const char *login_remedy(const struct doctor *d, const struct error *why)
     return "check the password, and that ACL LIST on the server shows this user as 'on'";
 }
 
-/* Returns the advice for a TLS error. The cause and the status do not distinguish the certificate
- * errors, so this looks for the option that the error message names. */
 static const char *tls_remedy(const struct error *why) {
     if (why->status == EXIT_CONFIG)
         return "correct that option. --cacert names the CA's certificate; --cert and --key name "
                "the client's certificate and key";
     if (why->status == EXIT_PROTOCOL)
         return "use the server's tls-port, or a URL without TLS";
-    if (error_text_contains(why, "subjectAltName"))
+    if (why->detail == DETAIL_NAME_MISMATCH)
         return "connect by a name that the server's certificate has, or issue one for this name";
-    if (error_text_contains(why, "--cacert"))
+    if (why->detail == DETAIL_UNKNOWN_CA)
         return "get the certificate of the CA that signed the server's, and pass it with --cacert";
-    if (error_text_contains(why, "--cert"))
+    if (why->detail == DETAIL_CLIENT_CERT)
         return "pass a valid client certificate from the server's CA with --cert and --key";
     return "correct the server's certificate or TLS settings, as the message says";
 }
@@ -54,10 +48,10 @@ static const char *unreachable_remedy(const struct doctor *d, const struct error
     if (d->url->kind == ADDRESS_UNIX && access(d->url->path, W_OK) != 0 && errno == EACCES)
         return "give this user access to the socket: see unixsocketperm in the server's "
                "configuration";
-    if (d->url->tls && error_text_contains(why, "speak TLS"))
+    if (d->url->tls && why->detail == DETAIL_HANDSHAKE_TIMEOUT)
         return "check that this is the server's tls-port, and that the server is not frozen";
     /* A TLS port accepts a plain connection, and closes it without a reply. */
-    if (d->url->kind == ADDRESS_TCP && !d->url->tls && error_text_contains(why, "TLS") &&
+    if (d->url->kind == ADDRESS_TCP && !d->url->tls && why->detail == DETAIL_PLAIN_CLOSED &&
         server->conn && !sync_conn_last_reply(server->conn))
         return "if this is the server's tls-port, use valkeys:// in the URL. Otherwise read the "
                "server's log";
@@ -65,7 +59,7 @@ static const char *unreachable_remedy(const struct doctor *d, const struct error
 }
 
 static const char *system_remedy(const struct error *why) {
-    if (error_text_contains(why, "boot") && access(BOOT_ID, R_OK) != 0)
+    if (why->detail == DETAIL_NO_BOOT_ID && access(BOOT_ID, R_OK) != 0)
         return "let vlock read " BOOT_ID
                ": mount /proc without subset=pid, or set ProcSubset=all in the systemd unit";
     return check_rows[CHECK_KERNEL].remedy;
@@ -82,9 +76,10 @@ const char *doctor_remedy_for_error(const struct doctor *d, enum check check,
                                 : "name the primary: -u URL";
     if (why->cause == CAUSE_LOGIN)
         return login_remedy(d, why);
-    if (why->status == EXIT_UNREACHABLE && error_text_contains(why, "maxclients"))
-        return why->advice ? "set a higher maxclients in its configuration, or close idle clients"
-                           : "compare connected_clients with maxclients, and check the port";
+    if (why->detail == DETAIL_MAX_CLIENTS)
+        return "set a higher maxclients in its configuration, or close idle clients";
+    if (why->detail == DETAIL_HANDSHAKE_CLOSED)
+        return "compare connected_clients with maxclients, and check the port";
     if (why->advice)
         return why->advice;
     if (why->cause == CAUSE_TOPOLOGY)
@@ -124,7 +119,7 @@ static int length_without_advice(const struct error *why) {
 void doctor_report_error(struct doctor *d, enum check check, const struct error *why) {
     const char *remedy = doctor_remedy_for_error(d, check, why);
     bool repeats = remedy == why->advice || why->cause == CAUSE_FEW_REPLICAS ||
-                   (why->cause == CAUSE_LOGIN && !error_text_contains(why, "URL") &&
+                   (why->cause == CAUSE_LOGIN && why->detail != DETAIL_URL_USER_ALONE &&
                     !login_reload_error(d->connect));
 
     doctor_add_finding(d, check, RESULT_FAIL, "%.*s",
@@ -142,7 +137,7 @@ static enum check check_id_for_error(const struct doctor *d, const struct error 
     if (why->cause == CAUSE_FEW_REPLICAS)
         return CHECK_REPLICAS;
     if (why->cause == CAUSE_FULL)
-        return error_text_contains(why, "MISCONF") ? CHECK_PERSISTENCE : CHECK_MEMORY;
+        return why->detail == DETAIL_CANNOT_SAVE ? CHECK_PERSISTENCE : CHECK_MEMORY;
     return why->cause == CAUSE_DATABASE ? CHECK_CONFIG : CHECK_COUNT;
 }
 

@@ -82,8 +82,6 @@ void doctor_advise(struct doctor *d, const char *reason, const char *format, ...
 void doctor_suggest_map_address_option(struct doctor *d) {
     struct error remedy;
 
-    if (strstr(d->last->found, "--map-address"))
-        return;
     error_set(&remedy, FAILED, d->last->status, "%s", d->last->remedy);
     address_append_map_advice(&d->server->address, &remedy);
     doctor_advise(d, d->last->reason, "%s", remedy.text);

@@ -57,7 +57,8 @@ enum outcome doctor_ping(struct doctor *d, int tries, struct error *why) {
 
 bool doctor_report_unusable_server(struct doctor *d, enum check check, const struct error *why) {
     doctor_report_error(d, check, why);
-    doctor_suggest_map_address_option(d);
+    if (!why->advises_map)
+        doctor_suggest_map_address_option(d);
     d->missed_server = true;
     return false;
 }

@@ -390,9 +390,11 @@ static enum outcome handle_replies(struct scan_state *s, struct error *why) {
         if (event.news != STORE_ANSWERED)
             continue;
         if (is_shard_scan(s, event.lock) ? !on_batch_reply(s, event.lock->owner, &event)
-                                         : !on_lock_state_reply(s, event.lock->owner, &event))
-            return error_set_cause(why, event.why.cause,
-                                   error_set(why, FAILED, event.why.status, "%s", event.why.text));
+                                         : !on_lock_state_reply(s, event.lock->owner, &event)) {
+            error_set(why, FAILED, event.why.status, "%s", event.why.text);
+            error_copy_detail(why, &event.why);
+            return error_set_cause(why, event.why.cause, FAILED);
+        }
         if (event.outcome == DONE)
             merge_quorum_member_status(&s->scan->members, &event.answer.members);
         if (s->no_memory)
