@@ -351,6 +351,18 @@ uses_every_command() {
     stop_server
 }
 
+@test "restart: the note on the grace follows the persistence that doctor has found" {
+    serve --appendfsync always
+    unset VLOCK_RESTART_GRACE
+    examine
+    found restart ok 'keep their locks'
+    not found restart ok crash
+    cli config set appendonly no
+    examine
+    found restart ok 'needs restart-grace = 25s, and a slow load of a snapshot'
+    not found restart ok 'if the server'
+}
+
 @test "restart: says that jobs keep their locks, and what the grace does not cover" {
     serve
     unset VLOCK_RESTART_GRACE
@@ -359,7 +371,7 @@ uses_every_command() {
     grep -qx 'ok    restart     running jobs keep their locks: new clients wait 1s for them' <<<"$output"
     examine
     found restart ok "a crash of the server's host needs restart-grace = 25s"
-    found restart ok 'a slow load of a snapshot'
+    found restart ok 'for locks that are not yet on disk'
     examine --restart-grace 25s
     found restart ok 'that covers a crash'
     examine --restart-grace 25s -t 3m

@@ -11,8 +11,9 @@
 #include "cli/doctor/info.h"
 #include "lock/lease.h"
 
-#define SLOW_LOAD "a slow load of a snapshot needs more time"
-#define NO_WAIT   "a new client may take a lock before its holder has reclaimed it"
+#define COVERS_CRASH "that covers a crash of the server's host"
+#define SLOW_LOAD    "a slow load of a snapshot needs more time"
+#define NO_WAIT      "a new client may take a lock before its holder has reclaimed it"
 
 enum { RECONNECT_MS = 5000 };
 
@@ -26,21 +27,31 @@ static int64_t restart_grace_needed_after_crash_ms(int64_t ttl_ms) {
     return (lease.renew_at_ms + RECONNECT_MS + 999) / 1000 * 1000;
 }
 
+/* Returns what the restart grace does not cover with this server's persistence, or NULL. */
+static const char *describe_grace_limits(const struct doctor *d, int64_t ttl_ms) {
+    static char text[192];
+    char needed[DURATION_TEXT_BYTES];
+    int64_t needed_ms = restart_grace_needed_after_crash_ms(ttl_ms);
+    enum aof_state aof = d->server->aof;
+
+    if (aof == AOF_SYNCED)
+        return NULL;
+    if (d->restart_grace_ms >= needed_ms)
+        return aof == AOF_ON ? COVERS_CRASH : COVERS_CRASH ", but " SLOW_LOAD;
+    duration_format(needed, needed_ms);
+    snprintf(text, sizeof text, "%sa crash of the server's host needs restart-grace = %s%s",
+             aof == AOF_UNKNOWN ? "if the server has no persistence, " : "", needed,
+             aof == AOF_ON ? " for locks that are not yet on disk" : ", and " SLOW_LOAD);
+    return text;
+}
+
 static void report_restart_grace(struct doctor *d, int64_t ttl_ms) {
-    static char left[192];
-    char grace[DURATION_TEXT_BYTES], needed[DURATION_TEXT_BYTES];
+    char grace[DURATION_TEXT_BYTES];
 
     duration_format(grace, d->restart_grace_ms);
-    duration_format(needed, restart_grace_needed_after_crash_ms(ttl_ms));
-    snprintf(left, sizeof left,
-             "only if the server has no persistence: a crash of the server's host needs "
-             "restart-grace = %s, and " SLOW_LOAD,
-             needed);
     doctor_add_finding(d, CHECK_RESTART, RESULT_OK,
                        "running jobs keep their locks: new clients wait %s for them", grace);
-    d->last->reason = d->restart_grace_ms < restart_grace_needed_after_crash_ms(ttl_ms)
-                          ? left
-                          : "that covers a crash of the server's host, but " SLOW_LOAD;
+    d->last->reason = describe_grace_limits(d, ttl_ms);
 }
 
 /* Reports it if the server has started so recently that it still holds back new clients (the
