@@ -186,9 +186,12 @@ uses_every_command() {
 }
 
 @test "acl: a user with just the rule that doctor advises can run every command of vlock" {
-    # repair needs a quorum, crontab contacts no store, and script asks what run asks.
-    [ "$(commands_on_locks | grep -vx 'repair\|crontab\|script' | sort | xargs)" = \
-        'acquire break config doctor extend forget history list locked owned pause reacquire release resume run session status stop wait' ]
+    # repair needs a quorum, crontab contacts no store, and script asks what run asks. The helpers
+    # examine and take call doctor and acquire.
+    for command in $(commands_on_locks | grep -vx 'repair\|crontab\|script\|doctor\|acquire'); do
+        declare -f uses_every_command | grep -E "(gives [0-9]+|VLOCK_BIN\") $command\b" ||
+            { echo "uses_every_command does not call $command" && false; }
+    done
     export VLOCK_USER=ci VLOCK_PASSWORD=pw
     for setup in 'valkey 2 ci:' 'redis 0' 'old-redis 1 ci:'; do
         read -r server database prefix <<<"$setup"
