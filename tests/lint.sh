@@ -7,6 +7,7 @@ set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../packaging/lib.sh"
 cd "$here/.."
+have apt-get || provide() { :; } # a linter that is missing then fails with its name
 
 # every PATTERN: the files of the project with such a name
 every() { find .ci cmake completions packaging src tests -type f -name "$1" | sort; }

@@ -343,6 +343,13 @@ has() {
     [[ "${parts[*]}" == *"$2"* ]]
 }
 
+# link_programs_except DIR REGEX: fills DIR with links to the system's programs, except those whose whole name
+# matches REGEX. With PATH=DIR, those programs seem not to be installed. Files that DIR has already stay.
+link_programs_except() {
+    mkdir -p "$1"
+    printf '%s\n' /usr/bin/* /usr/sbin/* | grep -vE "/($2)\$" | xargs ln -s -t "$1" 2>/dev/null || :
+}
+
 # find_python: sets PYTHON to one that can import redis (another may come first in PATH).
 find_python() {
     local known=$BATS_RUN_TMPDIR/python

@@ -180,6 +180,7 @@ stub() { printf '#!/bin/sh\n%s\n' "$2" | install -D /dev/stdin "$1"; }
 
 # checkout: run.sh and what it calls, on a system without hiredis. The build fails at once.
 checkout() {
+    unset VLOCK_TEST_SERVER
     setup_system
     mkdir tests
     cp -R "$TESTS"/{run.sh,lint.sh,lib} tests
@@ -216,8 +217,9 @@ checkout() {
 
 @test "run.sh --dry-run says what it would install and download, and changes nothing" {
     checkout
-    on_system sh tests/run.sh --dry-run
-    announces 'install: gcc ' 'from the backports' valkey-server 'the source of hiredis' "to be written: $PWD/build"
+    link_programs_except system 'valkey-.*'
+    PATH=$PWD/system on_system sh tests/run.sh --dry-run
+    announces redis-server 'install: gcc ' 'from the backports' valkey-server 'the source of hiredis' "to be written: $PWD/build"
     hides 'Redis 6.0'
     [ ! -s log ]
     on_system sh tests/run.sh --dry-run --all
@@ -241,6 +243,54 @@ checkout() {
     [ -e built ] || [[ $stderr == *'would read /etc/vlock/vlock.conf'* ]]
     [ ! -s log ]
     [ ! -e private.conf ]
+}
+
+@test "a named file installs and downloads only what the quick run does, unless --all is given" {
+    checkout
+    for option in --packages --dry-run; do
+        on_system sh tests/run.sh $option
+        quick=$output
+        on_system sh tests/run.sh $option list.bats packages.bats builds.bats
+        prints "$quick"
+    done
+    on_system sh tests/run.sh --all --dry-run list.bats
+    announces clang gVisor
+}
+
+@test "the quick run installs no server if a Valkey is in PATH, although dpkg does not know it" {
+    checkout
+    stub bin/valkey-server :
+    stub bin/valkey-cli :
+    on_system sh tests/run.sh --dry-run
+    announces 'install: gcc '
+    hides valkey-server redis-server backports
+}
+
+@test "if there is no server and the backports fail, the quick run installs Redis" {
+    checkout
+    install -D /dev/null build/hiredis/hiredis.h
+    echo 'private_apt() { return 100; }' >>packaging/lib.sh
+    link_programs_except system '(valkey|redis)-.*'
+    PATH=$PWD/system on_system sh -c '! sh tests/run.sh 3>&-'
+    announces 'from the backports' valkey-server 'the tests use Redis' 'install:' redis-server
+    grep 'apt-get .* install .* redis-server redis-tools$' log
+}
+
+@test "without apt, run.sh names the missing programs, and accepts Valkey or Redis" {
+    checkout
+    stub bin/pkg-config :
+    link_programs_except bin 'apt.*|dpkg.*|make|strace|pgrep|(valkey|redis)-.*'
+    observe env PATH="$PWD/bin" sh tests/run.sh
+    [ "$status" -eq 1 ]
+    says 'missing: make pgrep strace valkey-server valkey-cli:'
+    for program in make strace pgrep redis-server redis-cli; do stub bin/$program :; done
+    observe env PATH="$PWD/bin" sh tests/run.sh --dry-run
+    [ "$status/$stderr" = 0/ ]
+    announces 'the tests use Redis'
+    for program in valkey-server valkey-cli; do stub bin/$program :; done
+    observe env PATH="$PWD/bin" sh tests/run.sh --dry-run
+    [ "$status/$stderr" = 0/ ]
+    hides Redis
 }
 
 @test "without apt, quickstart.sh names what is missing, and builds when all is there" {

@@ -80,7 +80,7 @@ count_of() {
 repository() {
     mkdir -p repo/tests/{lib,project,unit} repo/packaging bin
     cp "$TESTS"/{run.sh,CMakeLists.txt} repo/tests
-    cp "$TESTS"/lib/{one.sh,leaks.supp,processes.sh,helpers.bash,stores.bash} repo/tests/lib
+    cp "$TESTS"/lib/{one.sh,leaks.supp,processes.sh,programs.sh,helpers.bash,stores.bash} repo/tests/lib
     cat >repo/packaging/lib.sh <<'SH'
 say() { printf '%s\n' "$*"; }
 die() { say "$*" >&2 && exit 1; }
@@ -278,6 +278,36 @@ TEXT
     echo '# changed' >>repo/tests/lib/stores.bash
     runs VLOCK_TEST_BUILDS=release MENDED=yes --resume
     [ "$(logged)/$last" = "$everything/7 passed, 0 failed" ]
+}
+
+@test "a named file that passes without the further packages does not count for --resume" {
+    repository
+    put good.bats '' good
+    runs VLOCK_TEST_BUILDS=release good.bats
+    runs VLOCK_TEST_BUILDS=release --resume good.bats
+    [ "$(logged)" = 'full: yes,release good' ]
+}
+
+@test "a named file says which program it lacks, even if the test hides the error or is skipped" {
+    repository
+    link_programs_except bin 'zsh|fish|mksh'
+    put shells.bats '' hidden 'env zsh -c : 2>/dev/null'
+    put shells.bats '' skipped 'skip "there is no fish here"'
+    runs PATH="$PWD/bin" VLOCK_TEST_BUILDS=release shells.bats
+    [ "$status/$last" = '1/1 passed, 1 failed, 1 skipped' ]
+    grep -x 'skipped: there is no fish here' <<<"$output"
+    grep -x 'not installed, and named by these tests: fish zsh' <<<"$output"
+    grep 'probably not needed here:.* mksh' <<<"$output"
+}
+
+@test "if Valkey cannot be installed, the quick run says so, and Redis also serves under Valkey's names" {
+    repository
+    link_programs_except bin 'valkey-.*'
+    echo 'provide() { case $* in *valkey*) exit 100 ;; esac; }' >>repo/packaging/lib.sh
+    put server.bats quick server '[ "$VLOCK_TEST_SERVER" = redis ]' 'valkey-server --version | grep ^Redis'
+    runs PATH="$PWD/bin"
+    [[ $output == *'the tests use Redis'* ]]
+    [ "$last" = '3 passed, 0 failed' ]
 }
 
 @test "only --search has a seed, and after a finding it says how to use that seed again" {
