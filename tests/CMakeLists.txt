@@ -23,7 +23,7 @@
 #   long    takes long, so its suite begins first
 #   cpu     computes most of the time with --all or --search, so its suite gets a processor there
 #   same    the same on every store, so it runs on the base store only. With the tag `server` beside it,
-#           it runs on the further stores only, as it cannot happen on this machine's own
+#           it runs on the further stores only, because its case cannot occur on the local store
 # How often a race is tried: rounds() in lib/helpers.bash and in unit/check.h.
 add_subdirectory(unit)
 
@@ -37,11 +37,12 @@ if(NOT build IN_LIST builds)
 endif()
 list(GET builds 0 first)
 
-set(SUITES_PER_PROCESSOR 7) # as run.sh counts
+set(SUITES_PER_PROCESSOR 7) # must match the default of VLOCK_TEST_JOBS in run.sh
 
-# job(NAME FILE LABELS COST TAGS [STORE FILTERS]): CTest begins with the highest COST. Suites that compute
-# come first, because later the small ones would never leave a whole processor free.
-function(job name file labels cost tags)
+# add_job(NAME FILE LABELS COST TAGS [STORE FILTERS]): registers one test with CTest, which starts the highest COST
+# first. CPU-bound suites get the highest, because later the small suites would never leave a whole processor
+# free.
+function(add_job name file labels cost tags)
     set(processors 1)
     if("long" IN_LIST tags)
         math(EXPR cost "${cost} + 100000")
@@ -53,25 +54,25 @@ function(job name file labels cost tags)
     add_test(NAME "${build}/${name}" WORKING_DIRECTORY "${CMAKE_SOURCE_DIR}"
         COMMAND sh "${CMAKE_CURRENT_SOURCE_DIR}/lib/one.sh" "${CMAKE_BINARY_DIR}" "${name}" "${file}" ${ARGN})
     set_tests_properties("${build}/${name}" PROPERTIES LABELS "${labels}" COST ${cost} PROCESSORS ${processors})
-    if(name STREQUAL soak.bats) # beside other suites it is blind
+    if(name STREQUAL soak.bats) # the soak judges no calls while the machine is busy
         set_tests_properties("${build}/${name}" PROPERTIES RUN_SERIAL ON COST 0)
     endif()
 endfunction()
 
-set(computing_units "simulation_test$")
+set(cpu_bound_units "simulation_test$")
 if(NOT run STREQUAL search AND NOT (run STREQUAL rest AND build STREQUAL first)) # the quick run has those
     get_directory_property(units DIRECTORY unit BUILDSYSTEM_TARGETS)
     list(FILTER units INCLUDE REGEX "^unit_")
     foreach(unit IN LISTS units)
         set(tags "")
-        if(unit MATCHES "${computing_units}")
+        if(unit MATCHES "${cpu_bound_units}")
             set(tags cpu)
         endif()
-        job(${unit} "${CMAKE_CURRENT_BINARY_DIR}/unit/${unit}" unit 1 "${tags}")
+        add_job(${unit} "${CMAKE_CURRENT_BINARY_DIR}/unit/${unit}" unit 1 "${tags}")
     endforeach()
 endif()
 
-# What the sanitizers would see in these, they see on another store or in another suite.
+# These jobs skip the sanitizer build, because another store or suite covers the same code there.
 set(not_for_asan "^(counters@valkey(-tls)?|session@valkey-tls|surroundings@.*|terminal@.*)$")
 string(APPEND not_for_asan "|@.*(newest-|dragonfly|serverless|enterprise|cluster-|sentinel-)")
 
@@ -79,9 +80,9 @@ string(APPEND not_for_asan "|@.*(newest-|dragonfly|serverless|enterprise|cluster
 # line "also on". A test runs if it has all that one filter asks for. Without a filter, none runs.
 function(choose_filters suite store)
     string(REPLACE "!" "" name "${suite}@${store}")
-    set(is_usual OFF)
+    set(is_ci_store OFF)
     if(store MATCHES "^(base|valkey)$|!$")
-        set(is_usual ON)
+        set(is_ci_store ON)
     endif()
     set(is_for_search OFF)
     if(build STREQUAL asan AND name MATCHES "@(cluster|sentinel|quorum)$" AND NOT suite STREQUAL contract)
@@ -98,7 +99,7 @@ function(choose_filters suite store)
         set(filters search)
     elseif(run STREQUAL all AND NOT is_for_search)
         set(filters !search)
-    elseif(run STREQUAL all OR NOT is_usual OR (build STREQUAL asan AND NOT store STREQUAL base))
+    elseif(run STREQUAL all OR NOT is_ci_store OR (build STREQUAL asan AND NOT store STREQUAL base))
         set(filters "")
     elseif(run STREQUAL rest AND build STREQUAL asan)
         set(filters asan)
@@ -134,17 +135,17 @@ endfunction()
 function(read_tag_sets file)
     file(READ "${file}" text)
     string(REGEX MATCHALL "\n(# bats [a-z]+_tags=[a-z,]*|@test )" lines "${text}")
-    set(of_file "")
-    set(of_test "")
+    set(file_tags "")
+    set(test_tags "")
     set(sets "")
     foreach(line IN LISTS lines)
         if(line MATCHES "file_tags=(.*)")
-            set(of_file "${CMAKE_MATCH_1}")
+            set(file_tags "${CMAKE_MATCH_1}")
         elseif(line MATCHES "test_tags=(.*)")
-            set(of_test "${CMAKE_MATCH_1}")
+            set(test_tags "${CMAKE_MATCH_1}")
         else()
-            list(APPEND sets ",${of_file},${of_test},")
-            set(of_test "")
+            list(APPEND sets ",${file_tags},${test_tags},")
+            set(test_tags "")
         endif()
     endforeach()
     list(REMOVE_DUPLICATES sets)
@@ -186,7 +187,7 @@ foreach(file IN LISTS suites)
             string(REGEX REPLACE "@base$" "" name "${suite}@${store}")
             string(REPLACE "," ";" tags "${chosen}")
             list(JOIN filters " " filters)
-            job(${name}.bats "${file}" "suite;${folder}" ${cost} "${tags}" ${store} "${filters}")
+            add_job(${name}.bats "${file}" "suite;${folder}" ${cost} "${tags}" ${store} "${filters}")
         endif()
     endforeach()
 endforeach()

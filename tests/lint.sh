@@ -9,25 +9,25 @@ here=$(cd "$(dirname "$0")" && pwd)
 cd "$here/.."
 have apt-get || provide() { :; } # a linter that is missing then fails with its name
 
-# every PATTERN: the files of the project with such a name
-every() { find .ci cmake completions packaging src tests -type f -name "$1" | sort; }
-# checked PATTERN: those of them that are not exempt
-checked() { every "$1" | grep -vxFf tests/lint.exempt || :; }
+# all_files PATTERN: prints the project's files whose names match PATTERN.
+all_files() { find .ci cmake completions packaging src tests -type f -name "$1" | sort; }
+# files_to_lint PATTERN: prints those files, except the ones in lint.exempt.
+files_to_lint() { all_files "$1" | grep -vxFf tests/lint.exempt || :; }
 
-# Each version of clang formats in its own way, and finds other things.
-pinned() { have "$1" || { say "left out $1: this system has no such version" && return 1; }; }
+# Versions of clang's tools give different results, so a linter is skipped if its pinned version is missing.
+has_pinned_version() { have "$1" || { say "left out $1: this system has no such version" && return 1; }; }
 
 lint_clang_format() {
-    pinned clang-format-14 || return 0
-    every '*.[ch]' | xargs clang-format-14 --dry-run --Werror
+    has_pinned_version clang-format-14 || return 0
+    all_files '*.[ch]' | xargs clang-format-14 --dry-run --Werror
 }
 
 lint_shellcheck() {
-    { echo .ci/run && checked '*.sh' && checked '*.bash' && checked '*.bats'; } |
+    { echo .ci/run && files_to_lint '*.sh' && files_to_lint '*.bash' && files_to_lint '*.bats'; } |
         xargs shellcheck -x -P SCRIPTDIR
 }
 
-lint_flake8() { checked '*.py' | xargs flake8 --max-line-length 120; }
+lint_flake8() { files_to_lint '*.py' | xargs flake8 --max-line-length 120; }
 
 # Each form of a script is read as it is sent (cmake/embed.cmake), in build/lint. Not every script
 # uses all that prelude.lua, state.lua and plain.lua define, nor all of names.lua and free.lua.
@@ -40,23 +40,23 @@ lint_luacheck() {
 }
 
 # A node that is not Debian's does not look where Debian's eslint has its modules.
-lint_eslint() { checked '*.js' | NODE_PATH=/usr/share/nodejs xargs eslint -f unix; }
+lint_eslint() { files_to_lint '*.js' | NODE_PATH=/usr/share/nodejs xargs eslint -f unix; }
 
-# Debian has no package of it.
+# Debian has no package of actionlint, so it is downloaded.
 lint_actionlint() {
     have actionlint || sh packaging/get-actionlint.sh || { say "left out actionlint" && return 0; }
     PATH=$PATH:$PWD/build/actionlint/bin actionlint .github/workflows/*.yml
 }
 
-# It reads the compile commands and the generated headers of the build dev.
+# clang-tidy needs the compile commands and the generated headers of the dev build.
 lint_clang_tidy() {
-    pinned clang-tidy-14 || return 0
+    has_pinned_version clang-tidy-14 || return 0
     # shellcheck disable=SC2046 # package names hold no blanks
     provide need gcc libc6-dev make cmake pkg-config libssl-dev $(sh packaging/get-source.sh --packages) &&
         sh packaging/get-source.sh && cmake --preset dev >/dev/null &&
         cmake --build --preset dev --target vlock_core >/dev/null || return
-    # Without carets, it does not count the warnings that it has left out.
-    checked '*.c' |
+    # -fno-caret-diagnostics also turns off the count of suppressed warnings.
+    files_to_lint '*.c' |
         xargs -P "$(nproc)" -n 2 clang-tidy-14 --quiet --extra-arg=-fno-caret-diagnostics -p build/dev
 }
 

@@ -1,7 +1,7 @@
 #!/bin/sh
 # smoke.sh PROGRAM: the test that plain `ctest` runs. It tries the main job on locks in a temporary
 # directory, and needs no server, no network, no root, and no package beyond a shell.
-# shellcheck disable=SC2016 # of the shells inside
+# shellcheck disable=SC2016 # the inner shell expands the variables
 set -eu
 program=$(realpath "$1")
 for name in $(env | sed -n 's/^\(VLOCK_[A-Z_]*\)=.*/\1/p'); do unset "$name"; done

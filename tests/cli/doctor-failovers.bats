@@ -4,8 +4,8 @@
 load ../lib/helpers
 load ../lib/doctor
 
-# connected PORT COUNT: that primary has so many replicas now.
-connected() { rig on "$1" info replication | grep -q "^connected_slaves:$2"; }
+# has_connected_replicas PORT COUNT: succeeds if COUNT replicas are connected to the primary at PORT.
+has_connected_replicas() { rig on "$1" info replication | grep -q "^connected_slaves:$2"; }
 
 @test "a server that is still loading is reported as that, and not as one without persistence" {
     start_server valkey --appendonly yes --enable-debug-command yes
@@ -24,7 +24,7 @@ connected() { rig on "$1" info replication | grep -q "^connected_slaves:$2"; }
     found persistence ok appendonly
 }
 
-@test "cluster: an open slot, a TTL that is too short, and a replica that is down" {
+@test "cluster: doctor warns of a migrating slot, of a TTL too short for a failover, and of a replica that is down" {
     fit cluster --shards 2
     K=$(rig name-on "$PORT" "$K")
     target=$(rig begin-move "$K")
@@ -41,7 +41,7 @@ connected() { rig on "$1" info replication | grep -q "^connected_slaves:$2"; }
     found replicas ok 'min-replicas-to-write stops all locking while one server is down'
     rig each config set min-replicas-to-write 0
     rig kill "$(rig replicas "$K")"
-    until_true 30 connected "$target" 0
+    until_true 30 has_connected_replicas "$target" 0
     examine
     found replicas warn '0 of 1 replica is connected'
     examine_for replicas --min-replicas 1 --prefix "{$(rig name-on "$PORT" other)}"
@@ -49,18 +49,18 @@ connected() { rig on "$1" info replication | grep -q "^connected_slaves:$2"; }
     hides 'use --min-replicas 0' 'lower --min-replicas'
 }
 
-@test "sentinel: --min-replicas must count a replica that is never promoted, or is down" {
+@test "sentinel: doctor warns if --min-replicas leaves out a replica, even one that is down or is never promoted" {
     fit sentinel
-    spare=$(rig replicas | tail -1)
-    rig on "$spare" config set replica-priority 0
+    never_promoted=$(rig replicas | tail -1)
+    rig on "$never_promoted" config set replica-priority 0
     examine --min-replicas 1
     fits replicas 1
     found replicas warn '--min-replicas 2, which counts all replicas'
     examine --min-replicas 2
     fits '' 0
     found sentinel ok 'until the dead server is back'
-    rig kill "$spare"
-    until_true 30 connected "$PORT" 1
+    rig kill "$never_promoted"
+    until_true 30 has_connected_replicas "$PORT" 1
     examine --min-replicas 1
     fits replicas 1
     found replicas warn 'there are 2 replicas, 1 of them connected'
@@ -70,13 +70,13 @@ connected() { rig on "$1" info replication | grep -q "^connected_slaves:$2"; }
 }
 
 # bats test_tags=all
-@test "cluster: shards with different numbers of replicas, none, and a user who may not see them" {
+@test "cluster: doctor warns of shards with unequal or no replicas, and skips what the user may not read" {
     fit cluster --shards 2 --replicas 2
     rig each config set min-replicas-to-write 0
-    gone=$(rig replicas | tail -1)
-    id=$(rig on "$gone" cluster myid)
-    rig kill "$gone"
-    until_true 30 connected "$PORT" 1
+    dead_replica=$(rig replicas | tail -1)
+    id=$(rig on "$dead_replica" cluster myid)
+    rig kill "$dead_replica"
+    until_true 30 has_connected_replicas "$PORT" 1
     examine --min-replicas 1
     found replicas warn 'CLUSTER FORGET'
     rig each cluster forget "$id"

@@ -4,11 +4,11 @@
 load ../lib/helpers
 load ../lib/doctor
 
-OF_A_SERVER=(server role acl eviction memory persistence replicas clients idle clock)
+PER_SERVER_CHECKS=(server role acl eviction memory persistence replicas clients idle clock)
 
 # --- Sentinel --------------------------------------------------------------------------------
 
-@test "sentinel: each Sentinel, the primary, the TTL, and a URL that lists too few" {
+@test "sentinel: a healthy set passes; a short TTL, an unlisted or a dead Sentinel warns; a lost majority fails" {
     fit sentinel --password
     read -r s1 s2 s3 <<<"$(rig sentinels | xargs)"
     examine
@@ -36,11 +36,11 @@ OF_A_SERVER=(server role acl eviction memory persistence replicas clients idle c
     examine
     fits sentinel 69
     found sentinel fail 'only 1 of 3'
-    unchecked reach push lock 'round trip' restart stale formats "${OF_A_SERVER[@]}"
+    unchecked reach push lock 'round trip' restart stale formats "${PER_SERVER_CHECKS[@]}"
 }
 
 # bats test_tags=all
-@test "sentinel: one that disagrees or is frozen, logins, an ACL and its remedy, wrong URLs" {
+@test "sentinel: doctor reports wrong URLs, refused logins, missing permissions, and a dissenting or frozen Sentinel" {
     start_server valkey
     other=$PORT
     fit sentinel --password
@@ -81,14 +81,14 @@ OF_A_SERVER=(server role acl eviction memory persistence replicas clients idle c
 
 # --- Cluster ---------------------------------------------------------------------------------
 
-@test "cluster: every primary is examined, by either URL, and nothing is left" {
+@test "cluster: with a cluster URL or a plain one, doctor examines every primary and leaves no key behind" {
     fit cluster
     read -r p1 p2 p3 <<<"$(rig primaries | xargs)"
     examine
     fits '' 0
     unchecked
     found cluster ok '3 primaries'
-    for check in reach "${OF_A_SERVER[@]}"; do is_about "$check" ok "$p1" "$p2" "$p3"; done
+    for check in reach "${PER_SERVER_CHECKS[@]}"; do is_about "$check" ok "$p1" "$p2" "$p3"; done
     for port in "$p2" "$p3"; do
         rig on "$port" config set maxmemory 1gb maxmemory-policy allkeys-lru
     done
@@ -109,7 +109,7 @@ OF_A_SERVER=(server role acl eviction memory persistence replicas clients idle c
 }
 
 # bats test_tags=all
-@test "cluster: the advised rule is enough, and each primary has its own users" {
+@test "cluster: the advised ACL rule lets vlock work, and a permission that one primary lacks is reported for it" {
     fit cluster --password
     read -r p1 p2 p3 <<<"$(rig primaries | xargs)"
     rig each acl setuser ci on '>pw'
@@ -139,7 +139,7 @@ OF_A_SERVER=(server role acl eviction memory persistence replicas clients idle c
 }
 
 # bats test_tags=all
-@test "cluster: a plain URL that may not follow, slots without a primary, wrong URLs" {
+@test "cluster: doctor fails for a URL that does not fit the server, and for slots without a primary" {
     fit cluster --password
     examine -u "valkey://localhost:$PORT"
     [ "$status" -eq 78 ]
@@ -158,7 +158,7 @@ OF_A_SERVER=(server role acl eviction memory persistence replicas clients idle c
 }
 
 # bats test_tags=all
-@test "cluster: no finding is lost among those of many primaries" {
+@test "cluster: with eight primaries, the report has a finding for each of them" {
     start_cluster --shards 8 --replicas 0
     examine -u "$RIG_URL"
     # shellcheck disable=SC2046 # ports
@@ -189,7 +189,7 @@ OF_A_SERVER=(server role acl eviction memory persistence replicas clients idle c
 # --- replicas --------------------------------------------------------------------------------
 
 # bats test_tags=all
-@test "replicas: --min-replicas is compared with the server" {
+@test "replicas: --min-replicas below the number of replicas gives a warning, and above it an error" {
     start_replicated --conf 'appendonly yes'
     use_rig
     examine --min-replicas 2
@@ -206,7 +206,7 @@ OF_A_SERVER=(server role acl eviction memory persistence replicas clients idle c
 
 # --- hosted servers --------------------------------------------------------------------------
 
-@test "server: what a hosted server allows no script is named, with its cost" {
+@test "server: doctor names each command that a hosted server denies to scripts, and the consequence" {
     start_dialect_store serverless
     examine -u "$STORE_URL"
     [ "$status" -eq 1 ]
@@ -231,7 +231,7 @@ OF_A_SERVER=(server role acl eviction memory persistence replicas clients idle c
     [ "$(cli info keyspace | grep -c ^db)" = 0 ]
 }
 
-@test "restart: only a server that tells its scripts when it started is called safe" {
+@test "restart: the check passes only if scripts can read the server's run id and uptime" {
     export VLOCK_RESTART_GRACE=1h
     start_server valkey --appendonly yes
     start_dialect enterprise
@@ -248,14 +248,14 @@ OF_A_SERVER=(server role acl eviction memory persistence replicas clients idle c
     not found restart ok
 }
 
-@test "Redict is called by its name" {
+@test "server: a Redict server is reported as Redict, with its own version" {
     start_server redis
     start_dialect redict
     examine -u "$DIALECT_URL"
     found server ok 'Redict 7.3.6'
 }
 
-@test "restart: a young cluster and a young primary behind Sentinels are fit" {
+@test "restart: a cluster or a Sentinel primary that is still in its restart grace passes" {
     for topology in sentinel cluster; do
         fit "$topology"
         examine --restart-grace 1h
@@ -264,7 +264,7 @@ OF_A_SERVER=(server role acl eviction memory persistence replicas clients idle c
     done
 }
 
-@test "acl: a user without TIME has locks, unless it lacks PEXPIRETIME, too" {
+@test "acl: a user without TIME gets a warning, and one who also lacks PEXPIRETIME gets an error" {
     start_server valkey --appendonly yes
     export VLOCK_URL=valkey://127.0.0.1:$PORT VLOCK_USER=ci VLOCK_PASSWORD=pw
     cli acl setuser ci on '>pw' '~*' '&*' +@all -time
@@ -278,7 +278,7 @@ OF_A_SERVER=(server role acl eviction memory persistence replicas clients idle c
     found acl fail 'lacks: time'
 }
 
-@test "a user that is confined to one database is fit, and another database is an error" {
+@test "acl: a user who is confined to one database passes there, and fails on another database" {
     start_newest valkey --appendonly yes
     [ "$(cli acl setuser ci on '>pw' '~*' '&*' +@all db=3)" = OK ]
     export VLOCK_USER=ci VLOCK_PASSWORD=pw

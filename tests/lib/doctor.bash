@@ -2,8 +2,8 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2154 # observe sets status and output
 
-# doctor [OPTION...]: vlock doctor, until the machine is not too busy for it: it takes some seconds at
-# most, and finds fault with a server that answers slowly.
+# doctor [OPTION...]: runs vlock doctor. It tries again while the report shows a timeout, because doctor allows
+# itself only a few seconds, which a busy machine may exceed.
 doctor() {
     for _ in {1..40}; do
         vlock doctor "$@"
@@ -12,14 +12,14 @@ doctor() {
     done
 }
 
-# examine [OPTION...]: the same, as JSON. Whatever is not well has its remedy.
+# examine [OPTION...]: runs `doctor --json`, and fails unless each finding that is not ok has a remedy.
 examine() {
     doctor --json "$@"
     jq -e 'all(.checks[]; .result == "ok" or (.remedy | length > 0))' <<<"$output" >/dev/null
 }
 
-# examine_for CHECK [OPTION...]: as JSON, where the test wants something else to run out of time.
-# Again only while doctor says that it had no time for CHECK, or that it reached no server in time.
+# examine_for CHECK [OPTION...]: runs vlock doctor --json, for a test that expects a timeout in another check.
+# It tries again only if doctor had no time for CHECK, or reached no server in time.
 examine_for() {
     for _ in {1..40}; do
         vlock doctor --json "${@:2}"
@@ -27,7 +27,8 @@ examine_for() {
     done
 }
 
-# found CHECK RESULT [TEXT]: the report has such a finding, which says TEXT in one of its texts.
+# found CHECK RESULT [TEXT]: fails unless the report has such a finding, with TEXT in its message, reason or
+# remedy.
 found() {
     jq -e --arg check "$1" --arg result "$2" --arg text "${3-}" '.checks[] |
         select(.check == $check and .result == $result) |
@@ -35,7 +36,8 @@ found() {
         { echo "no finding: $*"; return 1; }
 }
 
-# fits CHECK STATUS: nothing is wrong but CHECK, which decides the status
+# fits CHECK STATUS: fails unless doctor has exited with STATUS, and CHECK is the only check with a warning or
+# an error. An empty CHECK means that there is none.
 fits() {
     [ "$status" -eq "$2" ]
     [ "$(jq .status <<<"$output")" = "$2" ]
@@ -43,28 +45,29 @@ fits() {
         sort -u)" = "$1" ]
 }
 
-# unchecked CHECK...: the report names these checks, and no others, as not made.
+# unchecked CHECK...: fails unless the report lists exactly these checks as not made.
 unchecked() {
     [ "$(jq -r '.unchecked_checks[]' <<<"$output" | sort)" = "$(printf '%s\n' "$@" | sort)" ]
     [ "$(jq .unchecked <<<"$output")" = $# ]
 }
 
-# fit TOPOLOGY [OPTION...]: one that doctor finds nothing wrong with.
+# fit TOPOLOGY [OPTION...]: starts a topology whose settings pass all of doctor's checks.
 fit() {
     start_rig "$@" --conf 'appendonly yes' --conf 'min-replicas-to-write 1' \
         --conf 'min-replicas-max-lag 600'
     use_rig
-    [ "$1" != cluster ] || export VLOCK_TTL=2m # the rig's nodes are patient
+    [ "$1" != cluster ] || export VLOCK_TTL=2m # must outlast the rig's long cluster-node-timeout
 }
 
-# is_about CHECK RESULT PORT...: such findings name these primaries, and no others.
+# is_about CHECK RESULT PORT...: fails unless the findings with this CHECK and RESULT name exactly these
+# servers.
 is_about() {
     [ "$(jq -r --arg check "$1" --arg result "$2" \
         '.checks[] | select(.check == $check and .result == $result).server' <<<"$output" |
         sed 's/.*://' | sort -u)" = "$(printf '%s\n' "${@:3}" | sort)" ]
 }
 
-# remedy_of CHECK: sets REMEDY to the words of its first advice.
+# remedy_of CHECK: sets the array REMEDY to the words of the first remedy for CHECK.
 # shellcheck disable=SC2034 # for the suites
 remedy_of() {
     read -ra REMEDY < <(jq -r --arg check "$1" '.checks[] | select(.check == $check).remedy // empty' \

@@ -1,13 +1,12 @@
-# helpers.bash - what every suite needs: the runner, and with stores.bash real servers and facts about
-# a key.
+# helpers.bash - the functions that every suite uses to run vlock, check its output and wait for processes. It
+# also loads stores.bash, which starts servers.
 #
 #     gives 75 acquire -n "$K"     runs vlock, fails unless it ends with 75
 #     says "busy"                  fails unless vlock's stderr holds each of these texts
-#     until_true 5 cmd             waits for a fact, never for a time
+#     until_true 5 cmd             repeats cmd until it succeeds; use it instead of sleep
 #
-# Whatever runs beside a test (servers, proxies, vlocks in the background) dies with the process
-# that started it, an interrupted one included: the kernel sees to that (setpriv --pdeathsig).
-# So none of it may be started from a subshell.
+# The kernel kills a test's servers, proxies and background commands when their parent ends, even after an
+# interrupt (setpriv --pdeathsig). So do not start them from a subshell.
 # shellcheck shell=bash
 
 bats_require_minimum_version 1.8.0
@@ -25,7 +24,7 @@ export VLOCK_BIN
 # Some tests start vlock as another user, who may be unable to enter the checkout. In that case VLOCK_BIN
 # becomes a copy that every user can run, with links to the rest of the build directory beside it. bats
 # removes the copy with its other files, and the directories of the tests stay closed.
-open_program_to_all() {
+make_program_runnable_by_all() {
     local build=${VLOCK_BIN%/*} name=${VLOCK_BIN##*/} open
     ((EUID == 0)) && [ -x "$VLOCK_BIN" ] || return 0
     ! setpriv --reuid 65534 --regid 65534 --clear-groups test -x "$VLOCK_BIN" 2>/dev/null || return 0
@@ -38,9 +37,9 @@ open_program_to_all() {
     fi
     VLOCK_BIN=$open/$name
 }
-[ -n "${BATS_TEST_TMPDIR-}" ] || open_program_to_all # once for a file: its tests inherit the result
+[ -n "${BATS_TEST_TMPDIR-}" ] || make_program_runnable_by_all # once for a file: its tests inherit the result
 
-# Nothing of the caller's environment decides what a test sees.
+# Removes the caller's variables that would change vlock's behaviour, and sets fixed defaults.
 clean_environment() {
     local name
     for name in "${!VLOCK_@}" "${!XDG_@}" "${!GITHUB_@}" NO_COLOR CI_JOB_URL BUILDKITE_BUILD_URL \
@@ -56,13 +55,13 @@ clean_environment() {
 }
 clean_environment
 
-# trace_less: bats notes where it is before each command, in every function: half a millisecond each,
-# a sixth of what all tests cost. Within functions it need not: the place of a failure is noted here.
+# trace_less: turns off bats' tracing inside functions. Tracing costs half a millisecond for each command, which
+# is a sixth of the time of all tests. record_failure_location shows where a test failed instead.
 trace_less() {
     set +T
-    trap 'note_failure $? || bats_error_trap' ERR
+    trap 'record_failure_location $? || bats_error_trap' ERR
 }
-note_failure() { # STATUS
+record_failure_location() { # STATUS
     local i file
     ((BASH_SUBSHELL == 0)) && [ -z "${FAILED_AT-}" ] || return "$1"
     for ((i = 1; i < ${#FUNCNAME[@]}; i++)); do
@@ -74,7 +73,7 @@ note_failure() { # STATUS
     return "$1"
 }
 
-# A name of its own for each test, a mark for its processes, and the store of the file if it has one.
+# Gives each test its own lock name ($K), a TEST_MARK that identifies its processes, and the suite's store.
 setup() {
     trace_less
     clean_environment
@@ -88,48 +87,47 @@ setup() {
     fi
 }
 
-# bats (1.8) ends the countdown of BATS_TEST_TIMEOUT with a signal. If a test is over before the countdown
-# has set its trap for that, the sleep of the countdown lives on, and bats waits for its end.
+# Waits until bats' timeout process can be cancelled. bats 1.8 cancels it with a signal. If a test ends before
+# that process has set its trap, its sleep keeps running, and bats waits for the whole BATS_TEST_TIMEOUT.
 await_countdown() {
-    local pid=${BATS_killer_pid:-${killer_pid:-0}} # the second where the test has failed
-    until { has_child "$pid" && catches_abort "$pid"; } || is_no_more "$pid"; do pause 0.01; done
+    local pid=${BATS_killer_pid:-${killer_pid:-0}} # bats uses the second name after a failure
+    until { has_child "$pid" && has_cancel_trap "$pid"; } || is_no_more "$pid"; do pause 0.01; done
 }
-# Before it has its sleep, the traps are those that it was born with.
+# Until the timeout process has started its sleep, /proc shows only the traps that it has inherited.
 has_child() {
     local child='' children=/proc/$1/task/$1/children
     [ ! -e "$children" ] || { read -r child <"$children" || :; } 2>/dev/null
     [ ! -e "$children" ] || [ -n "$child" ]
 }
-catches_abort() { # SIGABRT, or SIGTERM since bats 1.13
+has_cancel_trap() { # SIGABRT, or SIGTERM since bats 1.13
     local caught
     status_field "$1" SigCgt caught || { state_is "$1" S; return; } # gVisor has no such line
     ((16#$caught & (1 << 5 | 1 << 14)))
 }
 
-# status_field PID NAME VARIABLE: sets it to what /proc/PID/status says, without a process for that.
+# status_field PID NAME VARIABLE: sets VARIABLE to the field NAME of /proc/PID/status, without forking.
 status_field() {
     local text=''
     { IFS= read -rd '' text <"/proc/$1/status" || :; } 2>/dev/null
     [[ $text =~ $'\n'"$2":$'\t'([^$'\n']*) ]] && printf -v "$3" %s "${BASH_REMATCH[1]}"
 }
 
-# A test that failed leaves nothing running, stopped or frozen; of one that passed nothing is left, or
-# one.sh says so. A teardown() of a suite's own ends with this.
+# Kills all processes of a test that has failed. A test that passes must end its own, which one.sh checks. If a
+# suite defines its own teardown(), that must call this function last.
 end_processes() {
     await_countdown
     [ -z "${BATS_TEST_COMPLETED-}" ] || return 0
     printf %s "${FAILED_AT-}"
     export -n TEST_MARK
-    disown -a # the shell has nothing to say about their end
+    disown -a # so that bash prints no "Killed" messages
     cd /
-    end_marked "$TEST_MARK" "$BATS_TEST_TMPDIR"
+    kill_marked_processes "$TEST_MARK" "$BATS_TEST_TMPDIR"
 }
 teardown() { end_processes; }
 
-# keepers: prints the pids of this test's keepers (acquire --keep-alive). A keeper is nobody's child.
-# One that is slow, or waits to reconnect, may not hear of a release before the server ends. It then
-# tries to release the lock for the rest of the lease. So a keeper must end before its server does:
-# await it where it is under test, and end it where it only holds a lock for the test.
+# keepers: prints the PIDs of this test's keepers, the daemons of acquire --keep-alive. A keeper must end before
+# its server does: if it misses the release, it keeps trying to release the lock until the lease ends. Call
+# await_keepers if the keeper is under test, and end_keepers if it only holds a lock for the test.
 keepers() {
     local pid
     for pid in $(pgrep -x lock-keeper); do
@@ -143,13 +141,14 @@ end_keepers() {
     for pid in $(keepers); do kill -KILL "$pid" 2>/dev/null || :; done
 }
 
-# rounds FEW MANY: how often something is tried that goes wrong only now and then: FEW times by
-# default, MANY with run.sh --all. The sanitizers see in FEW what they can see, and are slow.
+# rounds FEW MANY: prints how often to repeat a test of a race: MANY with run.sh --all, and otherwise FEW. The
+# sanitizer build always gets FEW, because it is slow and more rounds show it nothing new.
 rounds() {
     if [ -n "${VLOCK_TEST_FULL-}" ] && [[ $VLOCK_BIN != */asan/* ]]; then echo "$2"; else echo "$1"; fi
 }
 
-# again FILE [WRAPPER...]: passes the tests of that file, with the variables that the caller has changed. That is
+# again FILE [WRAPPER...]: runs the suite FILE in a nested bats, with the caller's variables. The variables of
+# the outer bats are removed first, because they would confuse the inner one.
 # bats inside bats, which must see nothing of the outer one.
 again() (
     unset "${!BATS_@}"
@@ -159,13 +158,13 @@ again() (
 
 # --- running ---------------------------------------------------------------------------------
 
-# Runs a command as bats' `run --separate-stderr` does, with fewer processes: $status, $output
-# and ${lines[@]} (stdout), $stderr; shown if the test fails. A command that hangs ends with 124 (or
-# 137).
+# observe CMD...: runs CMD, and sets $status, $output, ${lines[@]} and $stderr. It is like bats' `run
+# --separate-stderr`, but forks less, and shows the results if the test fails. A command that hangs is killed,
+# which gives status 124 or 137.
 observe() {
     local errors=${BATS_TEST_TMPDIR-$BATS_FILE_TMPDIR}.stderr
     status=0
-    # Not exec: bash would take a SIGINT that its child died of for one to itself.
+    # `|| exit` keeps the subshell alive. If bash's own child died of SIGINT, bash would interrupt itself.
     output=$(timeout -k 5 300 "$@" 2>"$errors" || exit $?) || status=$?
     IFS= read -rd '' stderr <"$errors" || :
     while [[ $stderr == *$'\n' ]]; do stderr=${stderr%$'\n'}; done
@@ -178,7 +177,8 @@ observe() {
 
 vlock() { observe "$VLOCK_BIN" "$@"; }
 
-# gives STATUS ARG...: vlock ARG... ends with STATUS. Notes when a lock became free (queues.bash).
+# gives STATUS ARG...: runs vlock ARG..., and fails unless it exits with STATUS. For `release`, it also stores
+# the time in FREED_MS, which queues.bash reads.
 gives() {
     local wanted=$1
     shift
@@ -188,8 +188,8 @@ gives() {
     [ "$status" -eq "$wanted" ] || { echo "wanted status $wanted"; return 1; }
 }
 
-# waits_out STATUS COMMAND ARG...: gives, with a short -w. On a slow machine that may end before the
-# store has answered (69), so it is made longer until the store has.
+# waits_out STATUS COMMAND ARG...: like `gives`, but adds a short -w. If the wait ends before the store has
+# answered (status 69), it tries again with a longer one.
 waits_out() {
     local wait
     for wait in 50ms 500ms 5s 50s; do
@@ -199,14 +199,14 @@ waits_out() {
     [ "$status" -eq "$1" ] || { echo "wanted status $1"; return 1; }
 }
 
-# take ARG...: acquires, and keeps the token in $TOKEN.
+# take ARG...: runs vlock acquire ARG..., which must succeed, and stores the token in $TOKEN.
 take() {
     gives 0 -q acquire "$@"
     TOKEN=$output
     [ -n "$TOKEN" ]
 }
 
-# says TEXT...: the last command's stderr holds every TEXT.
+# says TEXT...: fails unless the last command's stderr contains every TEXT.
 says() {
     local text
     for text; do
@@ -214,7 +214,7 @@ says() {
     done
 }
 
-# hides TEXT...: neither stdout nor stderr of the last command holds any TEXT.
+# hides TEXT...: fails if the last command's stdout or stderr contains any TEXT.
 hides() {
     local text
     for text; do
@@ -222,24 +222,24 @@ hides() {
     done
 }
 
-# prints TEXT: the last command's stdout is TEXT, not a byte of trailing white space aside.
+# prints TEXT: fails unless the last command's stdout is exactly TEXT, apart from final newlines.
 prints() { [ "$output" = "$1" ] || { echo "wanted stdout: $1"; return 1; }; }
 
-# until_true SECONDS CMD...: waits until CMD succeeds. SECONDS is more than enough on a machine with
-# nothing else to do, and a bound against hanging alone: a slow machine is given ten times that.
+# until_true SECONDS CMD...: repeats CMD until it succeeds. Choose SECONDS generously for an idle machine. The
+# real limit is ten times as long, so that only a hang fails the test.
 until_true() {
-    local last=$((SECONDS + 10 * $1)) ms=15 span
+    local deadline=$((SECONDS + 10 * $1)) ms=15 delay_s
     shift
     until "$@"; do
-        ((SECONDS <= last)) || { echo "never came true: $*"; return 1; }
-        # What takes long is looked at less and less often: others are at work here, too.
-        printf -v span 0.%03d $ms
-        pause "$span"
+        ((SECONDS <= deadline)) || { echo "never came true: $*"; return 1; }
+        # Poll less and less often, to leave the processors to the other suites.
+        printf -v delay_s 0.%03d $ms
+        pause "$delay_s"
         ((ms >= 150)) || ((ms += ms / 2))
     done
 }
 
-# pause SECONDS: as sleep, without a process of its own: nobody writes to this pipe.
+# pause SECONDS: sleeps without forking, by reading with a timeout from a pipe that nobody writes to.
 pause() {
     local pipe=$BATS_RUN_TMPDIR/pause
     [ -p "$pipe" ] || mkfifo "$pipe"
@@ -247,14 +247,14 @@ pause() {
     read -rt "$1" -u "$PAUSE" || :
 }
 
-# not CMD...: CMD fails, and not because it is missing or cannot be run.
+# not CMD...: succeeds if CMD fails, unless CMD was not found or could not be executed.
 not() {
     local result=0
     "$@" || result=$?
     ((result != 0 && result != 126 && result != 127))
 }
 
-# without FILE...: removes what an earlier one has said, if there was one: that is worth no process.
+# without FILE...: removes the files. To save a process, it starts rm only if one of them exists.
 without() {
     local file
     for file; do
@@ -262,22 +262,22 @@ without() {
     done
 }
 
-# background CMD...: starts CMD with its usual signals; its id is in $!. Output goes to files
-# `out` and `err` in the test's directory unless it is redirected.
+# background CMD...: starts CMD in the background with default signal handling; its PID is in $!. Its stdout and
+# stderr go to the files `out` and `err` in the current directory.
 background() {
     without out err
     setpriv --pdeathsig KILL env --default-signal=HUP,INT,QUIT,PIPE "$@" >out 2>err 3>&- &
 }
 
-# sits_waiting PID: this vlock has its signals in hand (SIGTERM is blocked, for a signalfd) and
-# sleeps.
+# sits_waiting PID: succeeds if this vlock sleeps and is ready for signals, which it shows by blocking SIGTERM
+# for its signalfd.
 sits_waiting() {
     local blocked
     status_field "$1" SigBlk blocked && ((16#$blocked & 1 << 14)) && state_is "$1" S
 }
 
-# is_over PID: it has ended. A dead child that this shell has not taken note of counts, too: while
-# it runs nothing but its own commands, it can miss that for minutes.
+# is_over PID: succeeds if the process has ended. A zombie counts as ended, because bash may not reap a child
+# for minutes while it runs only builtins.
 is_over() {
     local stat
     kill -0 "$1" 2>/dev/null || return 0
@@ -286,7 +286,7 @@ is_over() {
     [ "${stat%% *}" = Z ]
 }
 
-# is_no_more PID: it has ended, whether its parent (init) has noticed or not.
+# is_no_more PID: succeeds if the process is gone or is a zombie.
 is_no_more() { ! [ -e "/proc/$1" ] || state_is "$1" Z; }
 
 # state_is PID LETTERS: the process is in one of these states, as ps shows them
@@ -295,11 +295,12 @@ state_is() {
     status_field "$1" State state && [[ $state == [$2]* ]]
 }
 
-# freeze PID: SIGSTOP, and it has stopped. (A process that is running now goes on for a moment.)
+# freeze PID: sends SIGSTOP, and waits until the process has really stopped.
 freeze() { kill -STOP "$1" && until_true 30 state_is "$1" Tt; }
 
-# lose_host PID: both processes of this run die, and neither releases. The end of one wakes the other, even
-# if that is frozen. So the one that dies second is left without a file descriptor to reach the store.
+# lose_host PID: simulates a crash of the host: kills this `vlock run` and its guard so that neither releases
+# the lock. The guard's death wakes vlock even if it is stopped, so prlimit first keeps it from opening the
+# store.
 lose_host() {
     freeze "$1"
     prlimit --pid "$1" --nofile=0
@@ -308,8 +309,9 @@ lose_host() {
     wait "$1" || :
 }
 
-# plight PID: what it and all that descends from it are doing, for who reads why a test failed.
-plight() {
+# print_process_states PID: prints the state, signals and system call of the process and its children, to help
+# explain a failure.
+print_process_states() {
     local pid
     echo "what $1 was doing:"
     for pid in "$1" $(pgrep -P "$1"); do
@@ -320,11 +322,12 @@ plight() {
             cut -c1-150
     done 2>/dev/null
 }
+plight() { print_process_states "$@"; } # the name that run/guard.bats uses
 
-# ends STATUS PID: the background command ends by itself, with STATUS.
+# ends STATUS PID: waits for the background command, and fails unless it exits with STATUS.
 ends() {
     if ! until_true 30 is_over "$2"; then
-        plight "$2"
+        print_process_states "$2"
         kill -KILL "$2" || true # it may have ended meanwhile
     fi
     status=0
@@ -336,9 +339,9 @@ ends() {
     }
 }
 
-# has FILE TEXT: FILE exists and holds TEXT.
+# has FILE TEXT: succeeds if FILE exists and contains TEXT.
 has() {
-    local parts=() # between NULs, which no variable can hold
+    local parts=() # split at NUL bytes, which a variable cannot contain
     { mapfile -td '' parts <"$1" || :; } 2>/dev/null
     [[ "${parts[*]}" == *"$2"* ]]
 }
@@ -350,7 +353,7 @@ link_programs_except() {
     printf '%s\n' /usr/bin/* /usr/sbin/* | grep -vE "/($2)\$" | xargs ln -s -t "$1" 2>/dev/null || :
 }
 
-# find_python: sets PYTHON to one that can import redis (another may come first in PATH).
+# find_python: sets PYTHON to an interpreter that has the module redis. The first one in PATH may lack it.
 find_python() {
     local known=$BATS_RUN_TMPDIR/python
     export PYTHON
@@ -366,7 +369,7 @@ find_python() {
 }
 python() { find_python && "$PYTHON" "$@"; }
 
-# The commands of vlock, and those among them that work on a lock.
+# These print vlock's commands: all, those that use a store, and those that take the name of a lock.
 commands() { "$VLOCK_BIN" completion zsh | sed -n "/names=(/,/^    )/s/^ *'\([a-z]*\):.*/\1/p"; }
 commands_on_locks() { commands | grep -vx 'help\|completion\|version'; }
 commands_with_name() { commands_on_locks | grep -vx 'script\|session\|list\|doctor\|config\|repair\|crontab'; }

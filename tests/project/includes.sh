@@ -1,38 +1,40 @@
 #!/bin/sh
-# includes.sh: in src/ includes point one way. A file includes its own folder and those to its left:
+# includes.sh: checks the layers of src/. A file may include headers of its own folder, and of the folders
+# that come before it in this list.
 set -eu
 folders='base proc conf wire store lock tokenfile inherit supervise keeper acquire session cli'
-# Beside that: an internal.h is for its own folder; a folder of store for itself and store.c, and
-# store/valkey also for doctor, which finds the servers as the store does;
-# store/quorum/repair.h for cli; the
-# scripts for store; hiredis for that and wire. Paths are written from src. install_name.h,
-# which CMake writes, is for all.
+# Further rules:
+# - An internal.h is private to its folder.
+# - A subfolder of store is private to itself and store.c. Doctor may also include store/valkey, to find
+#   servers as the store does, and cli may include store/quorum/repair.h.
+# - Only store may include the Lua scripts, and only wire and store/valkey may include hiredis.
+# - Every file may include install_name.h, which CMake writes. All other paths are relative to src.
 cd "$(dirname "$0")/../../src"
 grep -rnE --include='*.[ch]' '^ *# *include *("|<hiredis)' . | awk -v folders="$folders" '
-    function say(what) { print $0 ": " what; bad = 1 }
+    function report(what) { print $0 ": " what; bad = 1 }
     function folder(path) { return sub(/\/[^\/]*$/, "", path) ? path : "" }
-    function place(path) { sub(/\/.*/, "", path); return at[path] }
-    BEGIN { count = split(folders, name, " "); for (i = 1; i <= count; i++) at[name[i]] = i }
+    function layer_of(path) { sub(/\/.*/, "", path); return layer_number[path] }
+    BEGIN { count = split(folders, name, " "); for (i = 1; i <= count; i++) layer_number[name[i]] = i }
     {
         split($0, part, /[:"<>]/)
         from = part[1]; sub(/^\.\//, "", from)
         to = part[4]
         if (to ~ /^hiredis\//) {
-            if (from !~ /^(wire|store\/valkey)\//) say("hiredis is for wire and store/valkey")
+            if (from !~ /^(wire|store\/valkey)\//) report("hiredis is for wire and store/valkey")
         } else if (to ~ /^script(s|_constants)\.h$/) {
-            if (from !~ /^store\//) say("the scripts are for store")
+            if (from !~ /^store\//) report("the scripts are for store")
         } else if (to == "install_name.h" || folder(from) == folder(to)) {
             next
         } else if (to ~ /internal\.h$/) {
-            say("is for its own folder")
+            report("is for its own folder")
         } else if (to ~ /^store\/valkey\// && from ~ /^cli\/doctor\//) {
             next
         } else if (to == "store/quorum/repair.h" && from ~ /^cli\//) {
             next
         } else if (to ~ /^store\/.*\// && from != "store/store.c") {
-            say("is for its own folder and store.c")
-        } else if (from != "main.c" && (!place(from) || !place(to) || place(from) < place(to))) {
-            say("points to the right")
+            report("is for its own folder and store.c")
+        } else if (from != "main.c" && (!layer_of(from) || !layer_of(to) || layer_of(from) < layer_of(to))) {
+            report("points to the right")
         }
     }
     END { exit bad }'

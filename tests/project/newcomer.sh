@@ -5,30 +5,30 @@
 set -eu
 cd "$(dirname "$0")/../.."
 
-# commands TITLE [PAGE]: those in the section with this title, without their comments
-commands() { sed -n "/^## $1\$/,/^## /{s/  *# .*//; s/^    //p}" "${2:-README.md}"; }
-follow() {
+# section_commands TITLE [PAGE]: prints the commands in the section TITLE, without their comments.
+section_commands() { sed -n "/^## $1\$/,/^## /{s/  *# .*//; s/^    //p}" "${2:-README.md}"; }
+run_commands() {
     [ -n "$1" ] || { echo "the README has lost its commands"; exit 1; }
     sh -eux -c "$1"
 }
-packages() { dpkg-query -W | wc -l; }
-# measure TITLE COMMANDS: follows them. The report goes to standard error.
-measure() {
-    before=$(packages) begun=$(date +%s)
-    follow "$2"
-    echo "measured: $1: $(($(packages) - before)) packages, $(($(date +%s) - begun)) s" >&2
+count_packages() { dpkg-query -W | wc -l; }
+# run_and_measure TITLE COMMANDS: runs COMMANDS, and prints their duration and the number of new packages to stderr.
+run_and_measure() {
+    before=$(count_packages) begun=$(date +%s)
+    run_commands "$2"
+    echo "measured: $1: $(($(count_packages) - before)) packages, $(($(date +%s) - begun)) s" >&2
 }
 
-first=$(commands 'Install, run, test')
-measure 'the quick start' "$(echo "$first" | grep -v '^sh tests/run.sh$')" | tee "$HOME/log"
+install_commands=$(section_commands 'Install, run, test')
+run_and_measure 'the quick start' "$(echo "$install_commands" | grep -v '^sh tests/run.sh$')" | tee "$HOME/log"
 [ "$(tail -n 1 "$HOME/log")" = 'it works' ]
 
 source=$PWD
 mkdir "$HOME/project"
 cd "$HOME/project"
 printf 'deploy:\n\t@echo deployed under $$VLOCK_NAME\n' >Makefile
-used=$(cd "$source" && commands 'Use it')
-follow "$used" | tee log
+usage_commands=$(cd "$source" && section_commands 'Use it')
+run_commands "$usage_commands" | tee log
 [ "$(grep -c 'deployed under deploy' log)" -eq 3 ]
 sudo vlock config | grep -F valkey://locks.example
 sudo rm /etc/vlock/vlock.conf
@@ -36,5 +36,5 @@ vlock help >/dev/null
 [ -e /usr/local/share/man/man1/vlock.1 ]
 
 cd "$source"
-measure 'the tests' "$(echo "$first" | grep '^sh tests/run.sh$')"
-follow "$(commands 'From source' docs/install.md)"
+run_and_measure 'the tests' "$(echo "$install_commands" | grep '^sh tests/run.sh$')"
+run_commands "$(section_commands 'From source' docs/install.md)"

@@ -1,20 +1,19 @@
 #!/bin/sh
-# roots.sh [RELEASE[/USER]...] [-- COMMAND...]: the set-up as a newcomer meets it. Makes minimal
+# roots.sh [RELEASE[/USER]...] [-- COMMAND...]: tests the set-up on fresh systems. Makes minimal
 # roots of Debian releases (default: bookworm trixie) with debootstrap, from the mirror that this
 # machine's apt knows, and runs COMMAND (default: sh tests/project/newcomer.sh) in a copy of this checkout
 # there: as root, and as a user with sudo and umask 002 (USER: `root` or `user`, default both), each in
 # a fresh root. A user must not have to call sudo more than once to build and once to test, except to
 # install vlock itself.
 #
-# Nothing is left: what runs in a root ends with its pid namespace, its mounts with its mount
-# namespace, and the roots are removed.
+# Each root has its own PID and mount namespaces, so no process or mount outlives it. The roots are removed.
 #
 #   VLOCK_TEST_ROOTS  the absolute path of a directory that keeps what debootstrap made, which saves most
 #                     of a minute for each release. Runs may share it at the same time. run.sh sets it
 #                     to a directory of its own.
 #
-# The last line counts. Status 77, with the reason as the last line, where it cannot be done: it needs
-# root, debootstrap and namespaces.
+# The last line has the totals. The script needs root, debootstrap and namespaces; without them, it prints the
+# reason and exits with 77.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../../packaging/lib.sh"
@@ -32,12 +31,12 @@ done
 [ -n "$releases" ] || releases='bookworm trixie'
 [ $# -gt 0 ] || set -- sh tests/project/newcomer.sh
 
-cannot() { say "$*"; exit 77; }
-[ "$(id -u)" -eq 0 ] || cannot 'only root can make a root'
-have debootstrap || cannot 'debootstrap is not installed'
-[ "$(. /etc/os-release && say "$ID")" = debian ] || cannot 'the mirror is taken from a Debian'
-unshare --mount --pid --fork true 2>/dev/null || cannot 'no namespaces can be made here'
-uri=$(mirror) || cannot "apt's configuration names no mirror: run apt-get update"
+exit_skipped() { say "$*"; exit 77; }
+[ "$(id -u)" -eq 0 ] || exit_skipped 'only root can make a root'
+have debootstrap || exit_skipped 'debootstrap is not installed'
+[ "$(. /etc/os-release && say "$ID")" = debian ] || exit_skipped 'the mirror is taken from a Debian'
+unshare --mount --pid --fork true 2>/dev/null || exit_skipped 'no namespaces can be made here'
+uri=$(mirror) || exit_skipped "apt's configuration names no mirror: run apt-get update"
 
 work=$(mktemp -d /tmp/vlock-roots.XXXXXX)
 trap 'rm -rf "$work"' EXIT
@@ -47,11 +46,11 @@ trap 'exit 143' TERM
 bases=${VLOCK_TEST_ROOTS:-$work}
 mkdir -p "$bases"
 
-# How this machine's apt reaches the network, for the apt of a root.
+# Prints this machine's network settings for apt, such as proxies, for use inside a root.
 apt_settings() { apt-config dump | grep '^Acquire::' || :; }
 
-# base RELEASE: a root without anything but what Debian calls required, and apt and sudo.
-base() {
+# make_base_root RELEASE: creates a root with only Debian's required packages, apt and sudo, unless it exists.
+make_base_root() {
     [ ! -e "$bases/$1" ] || return 0
     rm -rf --one-file-system "$bases/$1.new"
     # debootstrap mounts /proc there, and leaves it mounted if it is killed.
@@ -64,7 +63,7 @@ base() {
         return 1
     }
     apt_settings >"$bases/$1.new/etc/apt/apt.conf.d/99-as-on-the-host"
-    # A fresh machine has not asked its mirror for anything yet.
+    # Remove apt's package lists, which a fresh machine does not have.
     rm -rf "$bases/$1.new/var/lib/apt/lists"/*
     chroot "$bases/$1.new" useradd -m -s /bin/bash newcomer
     echo 'newcomer ALL=(ALL) NOPASSWD: ALL' >"$bases/$1.new/etc/sudoers.d/newcomer"
@@ -89,12 +88,12 @@ unset TMPDIR
 if [ "$user" = root ]; then
     exec chroot "$root" sh -c 'umask 022; cd /root/vlock; exec "$@"' sh "$@"
 fi
-# --: or su takes the options of the command for its own.
+# Without the --, su would parse the command's options.
 exec chroot "$root" su -c 'umask 002; cd ~/vlock; exec "$0" "$@"' -- newcomer "$@"
 ENTER
 
-# try RELEASE USER COMMAND...: in a copy of the release's root.
-try() {
+# run_in_fresh_root RELEASE USER COMMAND...: runs COMMAND as USER in a new copy of the release's root, and prints the result.
+run_in_fresh_root() {
     release=$1 user=$2 root=$work/$1-$2
     shift 2
     case $user in
@@ -112,13 +111,13 @@ try() {
     status=0
     unshare --mount --pid --fork --kill-child sh "$work/enter.sh" "$root" "$user" "$@" \
         >"$work/$release-$user.log" 2>&1 </dev/null || status=$?
-    calls=$(grep 'COMMAND=' "$root/var/log/sudo.log" 2>/dev/null | grep -vc 'cmake --install\|/etc/vlock\|vlock config') || :
+    sudo_calls=$(grep 'COMMAND=' "$root/var/log/sudo.log" 2>/dev/null | grep -vc 'cmake --install\|/etc/vlock\|vlock config') || :
     rm -rf --one-file-system "$root"
     if [ "$status" -ne 0 ]; then
         say "FAILED  $release, $user: $* (status $status)"
         tail -n 40 "$work/$release-$user.log" | sed 's/^/    /'
-    elif [ "${calls:-0}" -gt 2 ]; then
-        say "FAILED  $release, $user: $*: sudo was called $calls times"
+    elif [ "${sudo_calls:-0}" -gt 2 ]; then
+        say "FAILED  $release, $user: $*: sudo was called $sudo_calls times"
         status=1
     else
         say "ok      $release, $user: $*"
@@ -134,13 +133,13 @@ for wanted in $releases; do
         */*) users=${wanted#*/} ;;
         *) users='root user' ;;
     esac
-    if ! { flock 9 && base "$release"; } 9>"$bases/$release.lock"; then
+    if ! { flock 9 && make_base_root "$release"; } 9>"$bases/$release.lock"; then
         say "FAILED  $release: debootstrap"
         failed=$((failed + 1))
         continue
     fi
     for user in $users; do
-        if try "$release" "$user" "$@"; then passed=$((passed + 1)); else failed=$((failed + 1)); fi
+        if run_in_fresh_root "$release" "$user" "$@"; then passed=$((passed + 1)); else failed=$((failed + 1)); fi
     done
 done
 say "$passed passed, $failed failed"
