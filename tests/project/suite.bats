@@ -303,7 +303,6 @@ TEXT
 @test "if Valkey cannot be installed, the quick run says so, and Redis also serves under Valkey's names" {
     repository
     link_programs_except bin 'valkey-.*'
-    echo 'provide() { case $* in *valkey*) exit 100 ;; esac; }' >>repo/packaging/lib.sh
     put server.bats quick server '[ "$VLOCK_TEST_SERVER" = redis ]' 'valkey-server --version | grep ^Redis'
     runs PATH="$PWD/bin"
     [[ $output == *'the tests use Redis'* ]]
