@@ -189,7 +189,7 @@ uses_every_command() {
     # repair needs a quorum, crontab contacts no store, and script asks what run asks. The helpers
     # examine and take call doctor and acquire.
     for command in $(commands_on_locks | grep -vx 'repair\|crontab\|script\|doctor\|acquire'); do
-        declare -f uses_every_command | grep -E "(gives [0-9]+|VLOCK_BIN\") $command\b" ||
+        declare -f uses_every_command | grep -E "((gives|waits_out) [0-9]+|VLOCK_BIN\") $command\b" ||
             { echo "uses_every_command does not call $command" && false; }
     done
     export VLOCK_USER=ci VLOCK_PASSWORD=pw
