@@ -1,40 +1,54 @@
--- An accept for `vlock repair`, whose value is another client's. store/quorum/copy.h says why it is
--- safe. KEEP is all the time for which the hash is kept. The value has five numbers before it:
---       SINCE     the lease ARG_MS counts from this instant of the member's clock. 0: no lease
---       MARGIN    so many of its last ms may be too much
---       SKIPS SKIPPED RESTED   these fields of the hash are raised to so much
--- Returns true if the member has stored the value.
+-- Stores a lock's state that `vlock repair` copies to this quorum member from the other members.
+--
+-- Reads: the member's clock, and the Paxos state that register.lua has parsed.
+-- Writes: the lock's key, the Paxos value and promise, and the statistics of skipped jobs.
+-- Relies on: register.accept() to refuse an outdated version. store/quorum/copy.h explains why
+-- copying is safe.
+--
+-- In the request, five numbers precede the value:
+--       SINCE    the time, by this member's clock, from which the TTL counts; 0: there is no lease
+--       MARGIN   the copy is refused if at most this many ms of the TTL are left
+--       SKIPS SKIPPED RESTED   minimum values for the hash fields of these names
+-- The request's KEEP is the whole TTL of the hash. Other requests add the default, KEPT, to it.
+
+-- Handles a copy request like a Paxos accept. Returns true if the member has stored the value.
 local function accept_copy(lock, request, register)
-  local keys, version, promise = lock.keys, request.version, register.promise
-  local since, margin, skips, skipped, held_back, value, its_id =
+  local keys, version, old_promise = lock.keys, request.version, register.promise
+  local lease_start_ms, margin_ms, skip_count, last_skip_ms, last_once_skip_ms, value, grant_id =
     string.match(request.value, '^(%d+) (%d+) (%d+) (%d+) (%d+) (%d+ (%S+) .*)$')
-  local is_over = its_id ~= '-' and since == '0'
+  local is_lease_expired = grant_id ~= '-' and lease_start_ms == '0'
 
-  if since ~= '0' then
-    request.ms = request.ms - (now() - since)
-    if now() < tonumber(since) or request.ms <= tonumber(margin) then return false end
-  elseif is_over then
+  if lease_start_ms ~= '0' then
+    request.ttl_ms = request.ttl_ms - (now() - lease_start_ms)
+    if now() < tonumber(lease_start_ms) or request.ttl_ms <= tonumber(margin_ms) then
+      return false
+    end
+  elseif is_lease_expired then
     if lock.held then return false end
-    request.ms = 1
+    request.ttl_ms = 1
   end
-  request.value, request.keep = value, request.keep - KEPT
+  request.value, request.retention_ms = value, request.retention_ms - KEPT
   if not register.accept() then return false end
-  if is_over then lock.put(false) end
+  if is_lease_expired then lock.put(false) end
 
-  -- The ballot's client may know this member under another seat. If the member has not seen that
-  -- ballot, it promises the next one, which is nobody's.
-  local seat = string.sub(promise, 1, 31) == string.sub(version, 1, 31) and
+  -- A promise stores this member's index in the client's server list. The value's original writer
+  -- may use another index than `vlock repair`, and would take a mismatch for a server that is
+  -- listed twice. So keep the stored index if this ballot was already promised. Otherwise promise
+  -- the next higher ballot, which no client uses.
+  local member_index = string.sub(old_promise, 1, 31) == string.sub(version, 1, 31) and
     string.match(lock.promise, ' (%d) ')
   local next_ballot = string.format('%s%015.0f0000000000', string.sub(version, 1, 16),
                                     math.min(string.sub(version, 17, 31) + 1, 1e15 - 1))
-  keys.write(call, 'HSET', 'promise', seat and version .. ' ' .. seat .. ' 0' or
+  keys.write(call, 'HSET', 'promise', member_index and version .. ' ' .. member_index .. ' 0' or
                next_ballot .. ' 0 0')
 
-  local function raise_to(field, own, least)
-    if tonumber(least) > (tonumber(own) or 0) then keys.write(try, 'HSET', field, least) end
+  local function set_if_greater(field, old_value, new_value)
+    if tonumber(new_value) > (tonumber(old_value) or 0) then
+      keys.write(try, 'HSET', field, new_value)
+    end
   end
-  raise_to('skips', lock.skips, skips)
-  raise_to('skipped', lock.skipped, skipped)
-  raise_to('rested', lock.held_back, held_back)
+  set_if_greater('skips', lock.skip_count, skip_count)
+  set_if_greater('skipped', lock.last_skip_ms, last_skip_ms)
+  set_if_greater('rested', lock.last_once_skip_ms, last_once_skip_ms)
   return true
 end

@@ -1,104 +1,116 @@
--- Remembers the holders whose leases have ended without a release. The fence hash:
---       who   a text, 'GRANTS NAME' of the last grant. An older vlock writes none, but raises
---             `grants`. A group expires with its table, so it has 'GRANTS NAME FENCE' of a share
---             that would then count, or 'GRANTS NOBODY', which `vlock pause` writes, too
---       died  a text, 'FENCE NAME' of such a holder, until the next result or release
+-- Detects and records dead holders: those whose lease has expired without a release.
 --
--- A roster is a list of the grants that have no event yet: 'FENCE NAME', or CLAIM. That of a group
--- is a second text in the pieces behind `who`. An older vlock does not read so far, and removes
--- them when it changes the group. So the roster never names a sharer that has left.
+-- Reads and writes these long strings (names.lua) in the fence hash, and logs events (events.lua):
+--       who   'GRANTS NAME': the lock's grant count and the name of its last holder. Older vlock
+--             versions raise the count without writing `who`, so a different count invalidates it.
+--             For a shared lock, whose list of holders expires with it, `who` is
+--             'GRANTS NAME FENCE' of one holder that would then count as dead.
+--             'GRANTS NOBODY' means that no holder would; a paused lock has that value, too
+--       died  'FENCE NAME' of the last dead holder, until the next job result or release
+-- A shared lock may store a list of its unfinished holders in the pieces that follow `who`. Each
+-- entry is 'FENCE NAME', or UNCONFIRMED_ENTRY for a hand-off that the waiter has not confirmed.
+--
+-- Relies on: every release, break and stop to delete the field `grant`. Also on older vlock
+-- versions to delete the list when they rewrite `who`, so that it never has a holder that has left.
 local function deaths_of(lock)
-  local CLAIM = '0 CLAIM'
-  local texts, deaths = texts_of(lock.keys), {}
+  local UNCONFIRMED_ENTRY = '0 CLAIM'
+  local long_strings, dead_holders = texts_of(lock.keys), {}
 
-  local function roster_of(shares)
-    local roster = {}
-    for _, it in ipairs(shares) do
-      if it.state == 'c' then
-        roster[#roster + 1] = CLAIM
-      elseif it.state == 'h' and string.sub(it.token, 1, #STOP) ~= STOP then
-        roster[#roster + 1] = it.fence .. ' ' .. name_of(it.token)
+  -- Returns 'FENCE NAME' for each holder of a shared lock that is still working (state h), and
+  -- UNCONFIRMED_ENTRY for each unconfirmed hand-off (state c). Omits finished and stopped holders.
+  local function format_holder_entries(shares)
+    local entries = {}
+    for _, share in ipairs(shares) do
+      if share.state == 'c' then
+        entries[#entries + 1] = UNCONFIRMED_ENTRY
+      elseif share.state == 'h' and string.sub(share.token, 1, #STOP) ~= STOP then
+        entries[#entries + 1] = share.fence .. ' ' .. name_from_token(share.token)
       end
     end
-    return roster
+    return entries
   end
 
-  -- Returns the roster of the leases that have ended by themselves and are not noted yet. If that
-  -- was stored, also returns how many pieces stand before it. A release, a break and a stop remove
-  -- `grant`.
-  local function find_lapsed()
-    if lock.head then return roster_of(lock.head.lapsed) end
+  -- Returns a list of the holders whose lease has expired and who are not yet recorded as dead. If
+  -- the list was read from the hash, also returns how many pieces of the field `who` precede it.
+  local function find_expired_holders()
+    if lock.head then return format_holder_entries(lock.head.expired_shares) end
     local is_held = lock.held and not lock.has_lapsed
     if is_held or not lock.grant or not lock.grants or lock.settled == lock.grants then
       return {}
     end
-    local who, roster = texts.read('who'), {}
-    local count, name, fence = string.match(who, '^(%d+) (%S+) ?(%d*)$')
-    if count ~= lock.grants then name, fence = '-', '' end
+    local last_holder, entries = long_strings.read('who'), {}
+    local grant_count, name, fence = string.match(last_holder, '^(%d+) (%S+) ?(%d*)$')
+    if grant_count ~= lock.grants then name, fence = '-', '' end
     if name == 'NOBODY' or fence ~= '' then
-      for text in string.gmatch(texts.read('who', count_pieces(who)), '%d+ %S+') do
-        roster[#roster + 1] = text
+      for entry in string.gmatch(long_strings.read('who', count_pieces(last_holder)), '%d+ %S+') do
+        entries[#entries + 1] = entry
       end
     end
-    if roster[1] then return roster, count_pieces(who) end
+    if entries[1] then return entries, count_pieces(last_holder) end
     if name == 'NOBODY' or lock.claim and fence == '' then return {} end
-    local text = (fence ~= '' and fence or lock.last or 0) .. ' ' .. name
-    return lock.died and texts.read('died') == text and {} or {text}
+    local entry = (fence ~= '' and fence or lock.last or 0) .. ' ' .. name
+    return lock.died and long_strings.read('died') == entry and {} or {entry}
   end
 
-  local function without_claims(roster)
-    local held = {}
-    for _, text in ipairs(roster) do
-      if text ~= CLAIM then held[#held + 1] = text end
+  local function filter_confirmed(entries)
+    local confirmed_entries = {}
+    for _, entry in ipairs(entries) do
+      if entry ~= UNCONFIRMED_ENTRY then confirmed_entries[#confirmed_entries + 1] = entry end
     end
-    return held
+    return confirmed_entries
   end
 
-  -- Returns the deaths that note() would record, and how many grants it would account for.
-  function deaths.unnoted()
-    local roster = find_lapsed()
-    return without_claims(roster), #roster
+  -- Returns the dead holders that are not recorded yet, without writing anything. Also returns the
+  -- number of expired leases, which includes hand-offs that were never confirmed.
+  function dead_holders.list_unrecorded()
+    local entries = find_expired_holders()
+    return filter_confirmed(entries), #entries
   end
 
-  -- Tells whose token the marker of a stop has replaced, if that was the last grant's.
-  function deaths.tell_stopped()
-    local count, name = string.match(texts.read('who'), '^(%d+) (%S+)$')
-    if count and count == lock.grants and lock.is_fenced(lock.held) then
+  -- Adds the name of the holder that is being stopped to the reply, if it is known. The client
+  -- cannot get the name from the lock's key, where a stop marker has replaced the holder's token.
+  function dead_holders.tell_stopped()
+    local grant_count, name = string.match(long_strings.read('who'), '^(%d+) (%S+)$')
+    if grant_count and grant_count == lock.grants and lock.is_fenced(lock.held) then
       lock.tell('whose', name)
     end
   end
 
-  function deaths.note()
-    local roster, before = find_lapsed()
-    for at, text in ipairs(roster) do
-      local fence, name = string.match(text, '^(%S+) (%S+)$')
-      if text == CLAIM then
-        events_of(lock).note_unused()
-      elseif texts.write('died', text) then
-        lock.died = text
-        events_of(lock).note('died', false, fence, '- -', name or '-', #roster - at)
+  -- Records each holder whose lease has expired as dead, in the field `died` and in the event log.
+  function dead_holders.note()
+    local entries, pieces_before_list = find_expired_holders()
+    for index, entry in ipairs(entries) do
+      local fence, name = string.match(entry, '^(%S+) (%S+)$')
+      if entry == UNCONFIRMED_ENTRY then
+        events_of(lock).count_unused_grant()
+      elseif long_strings.write('died', entry) then
+        lock.died = entry
+        events_of(lock).record_grant_end('died', false, fence, '- -', name or '-', #entries - index)
       end
     end
-    if before then texts.erase('who', before) end
+    if pieces_before_list then long_strings.delete('who', pieces_before_list) end
   end
 
-  function deaths.forget()
-    texts.erase('died')
+  -- Deletes the record of the last dead holder.
+  function dead_holders.forget()
+    long_strings.delete('died')
     lock.died = false
   end
 
-  -- Notes the shares that would die if the lock expired now. Without any, its end is no death.
-  function deaths.note_group(shares)
-    local roster = roster_of(shares)
-    local held = without_claims(roster)
-    local fence, name = string.match(held[#held] or '', '^(%S+) (%S+)$')
-    local who = (lock.grants or 0) .. ' ' .. (name and name .. ' ' .. fence or 'NOBODY')
-    if #roster == (name and 1 or 0) then return texts.write('who', who) end
-    local all, kept = table.concat(roster, ' '), count_pieces(who)
-    if lock.keys.write(try, 'HSET', pieces('who', who, 1, pieces('who', all, kept + 1))) then
-      texts.erase('who', kept + count_pieces(all))
+  -- Saves the names of the current holders, so that they can be reported as dead if the lock
+  -- expires. With an empty list, the expiry of the lock will not be reported as a death.
+  function dead_holders.save_current_holders(shares)
+    local entries = format_holder_entries(shares)
+    local confirmed_entries = filter_confirmed(entries)
+    local fence, name = string.match(confirmed_entries[#confirmed_entries] or '', '^(%S+) (%S+)$')
+    local last_holder = (lock.grants or 0) .. ' ' .. (name and name .. ' ' .. fence or 'NOBODY')
+    if #entries == (name and 1 or 0) then return long_strings.write('who', last_holder) end
+    local list_text, pieces_before_list = table.concat(entries, ' '), count_pieces(last_holder)
+    if lock.keys.write(try, 'HSET', split_into_fields(
+      'who', last_holder, 1, split_into_fields('who', list_text, pieces_before_list + 1))) then
+      long_strings.delete('who', pieces_before_list + count_pieces(list_text))
     end
   end
 
-  return deaths
+  return dead_holders
 end

@@ -1,40 +1,57 @@
--- What clients that know no register have done to a lock at a member of a quorum: vlock 0.2.0,
--- which runs the scripts for one server on each member, and other programs. The fence hash:
---       adopted   the last fence that a client of 0.2.0 has recorded in its second round
+-- Detects what foreign clients have done to a lock on a quorum member. A client is foreign if it
+-- bypasses Paxos: another program, or vlock 0.2.0, which runs single-server scripts on each member.
 --
--- `runs`: the key is the register's own. `its_id`, `its_fence`: the register's grant. `in_lease`:
--- the lease that the register has written has not ended yet.
-local function foreign_of(lock, runs, its_id, its_fence, in_lease)
-  local grant, fenced = lock.grant, lock.held and lock.is_fenced(lock.held)
-  local same_fence = lock.last == its_fence
+-- Reads: the lock's key and fence hash, as member.lua has loaded them. The field `adopted` is the
+-- last fencing token that vlock 0.2.0 has recorded for the whole quorum.
+-- Writes: nothing.
+-- Relies on: the single-server scripts to change the field `grant` whenever the holder changes.
 
-  -- A script for one server may have handed the lock off to the caller. Nobody else relies on that.
-  local is_claim = fenced and lock.claim
-  local is_callers_claim = is_claim and grant == id
-  -- An extend by 0.2.0 copies a grant to a member that lacks it, but without its id.
-  local is_copy = fenced and not grant
-  -- A release or a break by such a script changes `grant`. So does an acquire once the lease has
-  -- ended, but that also changes the fence. An extend by such a script does not move UNTIL.
-  local was_replaced = its_id ~= '-' and grant ~= its_id and not (fenced and same_fence)
+-- Compares the lock's key with the holder that Paxos has stored (`stored_id`, `stored_fence`).
+-- `is_held_by_paxos`: the key belongs to that holder. `has_time_left`: its lease has not expired.
+local function detect_foreign_writes(lock, is_held_by_paxos, stored_id, stored_fence, has_time_left)
+  local grant_id, holder_has_fence = lock.grant, lock.held and lock.is_fenced(lock.held)
+  local is_same_fence = lock.last == stored_fence
 
-  -- has_key    the key is there, and the register has not written it
-  -- has_ended  such a client has ended the register's grant
-  local foreign = {has_key = lock.held and not runs and not is_callers_claim,
-                   has_ended = was_replaced and (in_lease or not grant and same_fence)}
+  -- A single-server script may have handed the lock off to this client. No other client relies on
+  -- that key, so this client may overwrite it.
+  local is_unconfirmed_handoff = holder_has_fence and lock.claim
+  local is_handoff_to_client = is_unconfirmed_handoff and grant_id == id
+  -- When vlock 0.2.0 extends a lease, it copies the key to members that lack it, without the id.
+  local was_copied_by_extend = holder_has_fence and not grant_id
+  -- A different request id means that a single-server script has released or broken the lock, or
+  -- has acquired it after the lease expired. Only an acquire also changes the fencing token.
+  local was_holder_replaced =
+    stored_id ~= '-' and grant_id ~= stored_id and not (holder_has_fence and is_same_fence)
 
-  -- Returns true if the register may write this grant, or a free lock if `new_id` is -.
-  function foreign.allows(new_id, fence)
-    if is_copy and lock.held == token and lock.last == fence then foreign.has_key = false end
-    if new_id == '-' then return true end
-    if foreign.has_ended and new_id == its_id and fence == its_fence then return false end
-    return not foreign.has_key and tonumber(lock.adopted or 0) < tonumber(fence)
+  -- owns_key         the lock's key exists, and was not written through Paxos
+  -- has_ended_grant  the lock of the stored holder was released or broken outside of Paxos. This is
+  --                  possible after the stored expiry time too, which a foreign extend leaves as is
+  local foreign_client = {
+    owns_key = lock.held and not is_held_by_paxos and not is_handoff_to_client,
+    has_ended_grant = was_holder_replaced and (has_time_left or not grant_id and is_same_fence)}
+
+  -- Returns true if storing this holder does not conflict with what a foreign client has done.
+  -- A `new_grant_id` of '-' means a release, which is always allowed.
+  function foreign_client.allows_write(new_grant_id, fence)
+    if was_copied_by_extend and lock.held == token and lock.last == fence then
+      foreign_client.owns_key = false
+    end
+    if new_grant_id == '-' then return true end
+    if foreign_client.has_ended_grant and new_grant_id == stored_id and fence == stored_fence then
+      return false
+    end
+    return not foreign_client.owns_key and tonumber(lock.legacy_fence or 0) < tonumber(fence)
   end
 
-  function foreign.signs()
-    local released = lock.freed_ids and string.find(lock.freed_ids, its_id, 1, true)
-    return (foreign.has_key and (is_copy and 'sc' or is_claim and 'sh' or 's') or '') ..
-      (foreign.has_ended and (released and 'er' or 'e') or '')
+  -- Returns the flag letters for the reply:
+  --       s  a foreign client has set the lock's key (sc: by an extend, sh: by a hand-off)
+  --       e  a foreign client has ended the stored holder's lease (er: by a release)
+  function foreign_client.reply_flags()
+    local was_released = lock.released_ids and string.find(lock.released_ids, stored_id, 1, true)
+    return (foreign_client.owns_key and
+      (was_copied_by_extend and 'sc' or is_unconfirmed_handoff and 'sh' or 's') or '') ..
+      (foreign_client.has_ended_grant and (was_released and 'er' or 'e') or '')
   end
 
-  return foreign
+  return foreign_client
 end

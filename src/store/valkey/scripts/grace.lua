@@ -1,85 +1,101 @@
--- The grace period: a pause that protects a holder whose grant the server may have lost. Other
--- pauses only keep the order of the waiters or give foreign clients a chance, and last BACK_MS at
--- most. queue.grace() sets the field `grace` to the end of the pause. vlock 1.0.0 does not, so only
--- its length tells one of its grace periods from the other pauses.
+-- The grace period: a time in which the lock is not granted, because the server may have lost the
+-- key of a holder that is still running. It ends early once those holders have reclaimed the lock.
 --
--- It ends early when the holders that it protects are back. The fence hash:
---       awaited  'FENCE SHARES', the latest state that a waiter knew: the last fence, and how many
---                shares there were; 0 for an exclusive holder, or if that is not known
---       back     'FENCE SHARES RUN' of what was put back in that run of the server: the greatest
---                fence, and how many shares; 0 for the whole lock
+-- Reads and writes these fields of the fence hash:
+--       pause    until when the lock is not granted, for whatever reason
+--       grace    the same time, if the reason is a grace period
+--       awaited  'FENCE SHARES': the highest fencing token that a waiter has seen, and how many
+--                holders then shared the lock (0: it was exclusive, or the number is unknown)
+--       back     'FENCE SHARES RUN': the highest reclaimed fencing token, the number of reclaimed
+--                shares (0: an exclusive lock), and the server's run id at that time
+-- Relies on: all other queue pauses lasting at most BACK_MS. vlock 1.0.0 does not write `grace`, so
+-- its grace periods are recognized by their length.
 local function grace_of(lock)
-  local keys, grace = lock.keys, {}
+  local keys, grace_period = lock.keys, {}
 
-  -- Returns for how many ms the grace period still lasts, or nil.
-  function grace.left()
-    local ends = tonumber(lock.pause or '')
-    local left = ends and now() > 0 and ends - now() or 0
-    local is_marked = left > 0 and (tonumber(try('HGET', keys.fences, 'grace') or '') or 0) > now()
-    return (is_marked or left > BACK_MS) and left or nil
+  -- Returns the remaining time of the grace period in ms, or nil if there is none.
+  function grace_period.left()
+    local ends_ms = tonumber(lock.pause or '')
+    local left_ms = ends_ms and now() > 0 and ends_ms - now() or 0
+    local is_marked_as_grace =
+      left_ms > 0 and (tonumber(try('HGET', keys.fences, 'grace') or '') or 0) > now()
+    return (is_marked_as_grace or left_ms > BACK_MS) and left_ms or nil
   end
 
-  function grace.tell()
-    local left = grace.left()
-    if left then lock.tell('grace', digits(left) .. ' ' .. digits(now() + left)) end
+  -- Adds the remaining time and the end time of the grace period to the reply, if there is one.
+  function grace_period.tell()
+    local left_ms = grace_period.left()
+    if left_ms then lock.tell('grace', digits(left_ms) .. ' ' .. digits(now() + left_ms)) end
   end
 
-  -- Ends the grace period unless it lasts longer than until `shown`, which an operator was told.
-  -- `boot` stays, so that the waiters that are back do not begin it again.
-  function grace.stop(shown)
-    if not grace.left() or tonumber(lock.pause) > tonumber(shown) then return false end
+  -- Ends the grace period for an operator, unless it now ends later than the operator was shown.
+  -- Returns true on success. Keeps the field `boot`, which stops waiters from starting a new period
+  -- for the same server restart.
+  function grace_period.stop(expected_end_ms)
+    if not grace_period.left() or tonumber(lock.pause) > tonumber(expected_end_ms) then
+      return false
+    end
     keys.write(call, 'HDEL', 'pause', 'grace')
     lock.pause = nil
     return true
   end
 
-  local function read(text)
-    local fence, shares, run = string.match(text or '', '^(%d+) (%d+) ?(%x*)$')
-    return tonumber(fence or 0), tonumber(shares or 0), run
+  -- Parses a fencing token, a number of holders and an optional run id. The numbers default to 0.
+  local function parse_fence_and_count(text)
+    local fence, share_count, run_id = string.match(text or '', '^(%d+) (%d+) ?(%x*)$')
+    return tonumber(fence or 0), tonumber(share_count or 0), run_id
   end
-  local function awaited() return read(try('HGET', keys.fences, 'awaited')) end
-  function grace.back() return read(try('HGET', keys.fences, 'back')) end
-
-  -- Whoever has the whole lock shows that all earlier grants have ended. A share is reclaimed once
-  -- in a run, so counting them is enough, unless one is later than the waiter's knowledge.
-  local function are_all_back()
-    local fence, shares = awaited()
-    local greatest, count, run = grace.back()
-    if fence == 0 or run ~= server_run() then return false end
-    if count == 0 then return greatest >= fence end
-    return shares > 0 and count >= shares and greatest <= fence
+  local function read_expected_holders()
+    return parse_fence_and_count(try('HGET', keys.fences, 'awaited'))
+  end
+  function grace_period.read_reclaimed_holders()
+    return parse_fence_and_count(try('HGET', keys.fences, 'back'))
   end
 
-  -- Leaves only the time for which the server is young, or in which other waiters come back.
-  -- Returns that time if it has shortened the period.
-  local function settle()
-    local young = young_for(lock.terms) or 0
-    local left = math.max(young, LOST_MS)
-    if (grace.left() or 0) <= left or not are_all_back() then return nil end
-    lock.pause = digits(now() + left)
-    keys.write(try, 'HSET', 'pause', lock.pause, 'grace', digits(now() + young))
-    return left
+  -- Returns true if all holders that the server had lost have reclaimed the lock. One exclusive
+  -- holder is enough, because all earlier holders must have ended. Shared holders are counted, as
+  -- each reclaims only once per restart. The count proves nothing if one is newer than expected.
+  local function have_all_holders_reclaimed()
+    local expected_fence, expected_count = read_expected_holders()
+    local reclaimed_fence, reclaimed_count, run_id = grace_period.read_reclaimed_holders()
+    if expected_fence == 0 or run_id ~= server_run() then return false end
+    if reclaimed_count == 0 then return reclaimed_fence >= expected_fence end
+    return expected_count > 0 and reclaimed_count >= expected_count and
+      reclaimed_fence <= expected_fence
   end
 
-  -- Notes whom the period protects, if there is one.
-  function grace.await(fence, shares)
-    if not grace.left() then return end
-    local known, count = awaited()
-    if fence > known or fence == known and shares > count then
-      keys.write(try, 'HSET', 'awaited', digits(fence) .. ' ' .. digits(shares))
+  -- Shortens the grace period once all holders have reclaimed the lock. It still covers the
+  -- server's restart grace, and at least LOST_MS for waiters to reconnect. Returns the new
+  -- remaining time in ms, or nil if nothing has changed.
+  local function shorten_if_all_reclaimed()
+    local restart_grace_ms = young_for(lock.terms) or 0
+    local left_ms = math.max(restart_grace_ms, LOST_MS)
+    if (grace_period.left() or 0) <= left_ms or not have_all_holders_reclaimed() then return nil end
+    lock.pause = digits(now() + left_ms)
+    keys.write(try, 'HSET', 'pause', lock.pause, 'grace', digits(now() + restart_grace_ms))
+    return left_ms
+  end
+
+  -- Records which holders the grace period waits for, unless newer ones are already recorded.
+  function grace_period.await(fence, share_count)
+    if not grace_period.left() then return end
+    local stored_fence, stored_count = read_expected_holders()
+    if fence > stored_fence or fence == stored_fence and share_count > stored_count then
+      keys.write(try, 'HSET', 'awaited', digits(fence) .. ' ' .. digits(share_count))
     end
-    settle()
+    shorten_if_all_reclaimed()
   end
 
-  -- Notes that the grant with this fence was put back. Returns as settle() does.
-  function grace.note_back(fence, is_share)
-    local greatest, count, run = grace.back()
-    if run ~= server_run() then greatest, count = 0, 0 end
-    local text = string.format('%.0f %.0f %s', math.max(greatest, fence),
-                               is_share and count + 1 or 0, server_run())
-    keys.write(try, 'HSET', 'back', text)
-    return settle()
+  -- Records that the holder with this fencing token has reclaimed the lock. If that shortens the
+  -- grace period, returns the new remaining time in ms.
+  function grace_period.record_reclaim(fence, is_shared)
+    local highest_fence, reclaimed_count, run_id = grace_period.read_reclaimed_holders()
+    if run_id ~= server_run() then highest_fence, reclaimed_count = 0, 0 end
+    local field_value = string.format('%.0f %.0f %s', math.max(highest_fence, fence),
+                                      is_shared and reclaimed_count + 1 or 0, server_run())
+    keys.write(try, 'HSET', 'back', field_value)
+    return shorten_if_all_reclaimed()
   end
 
-  return grace
+  return grace_period
 end

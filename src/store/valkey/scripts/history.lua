@@ -1,49 +1,66 @@
--- Tells a peek how the runs of a lock have gone, and forgets that.
+-- Reports or deletes a lock's job history: the last result and success, skipped jobs, dead holders
+-- and the event log.
+--
+-- Reads: the fields of the fence hash that result.lua, once.lua, skips.lua, latest.lua, deaths.lua
+-- and events.lua describe.
+-- Writes: only in forget(), which deletes the history and resets the counter `settled`.
+-- Relies on: `grants` counting all acquisitions, and `settled` those that need no further result.
 local function history_of(lock)
-  local keys, texts, history = lock.keys, texts_of(lock.keys), {}
+  local keys, long_strings, history = lock.keys, texts_of(lock.keys), {}
 
-  -- Returns how many grants are under way without a result.
-  local function count_open()
-    if lock.head then return lock.head.count - lock.head.finished end
+  -- Returns the number of current holders that have not recorded a job result yet.
+  local function count_unfinished_holders()
+    if lock.head then return lock.head.count - lock.head.finished_count end
     if lock.has_lapsed then return 0 end
-    local is_open = lock.held and lock.is_fenced(lock.held) and lock.settled ~= lock.grants and
-      texts.read('who') ~= tostring(lock.grants) .. ' NOBODY'
-    return (is_open or grants_of(lock).is_unconfirmed()) and 1 or 0
+    local is_job_running = lock.held and lock.is_fenced(lock.held) and
+      lock.settled ~= lock.grants and long_strings.read('who') ~= tostring(lock.grants) .. ' NOBODY'
+    return (is_job_running or grants_of(lock).has_unconfirmed_handoff()) and 1 or 0
   end
 
-  local function tell_text(fact, text)
-    if text and text ~= '' then lock.tell(fact, text) end
+  -- Adds a name-value pair to the reply, unless the value is missing or empty.
+  local function tell_text(name, value)
+    if value and value ~= '' then lock.tell(name, value) end
   end
 
-  -- Each grant that is neither settled nor still under way has ended without a result.
+  -- Adds the job history to the reply, and also the event log if the request asks for it.
   function history.tell()
-    local success, skips, skipped, rested, once, lasts, serial, outrun, plan = unpack(try(
+    local last_success_ms, skip_count, last_skip_ms, last_once_skip_ms, once_success_ms,
+      until_field, max_serial, has_superseded_job, schedule = unpack(try(
       'HMGET', keys.fences, 'success', 'skips', 'skipped', 'rested', 'once', 'until', 'serial',
       'outrun1', 'plan') or {})
-    local stale = (tonumber(lock.grants) or 0) - (tonumber(lock.settled) or 0) > count_open()
-    local of, until_ms = string.match(lasts or '', '^(%d+) (%d+)$')
-    local count, behind = string.match(skips and texts.read('behind') or '', '^(%d+) (%S+)$')
-    lock.tell('history', table.concat({stale and 1 or 0, success or 0, skips or 0, skipped or 0,
-                                       rested or 0, of == once and until_ms or 0}, ' '))
-    if plan then once_of(lock).tell() end
-    tell_text('result', lock.settled and texts.read('result'))
-    tell_text('behind', count == skips and behind)
-    tell_text('outrun', outrun and texts.read('outrun'))
-    tell_text('granted', serial)
-    local dead, lapsed = deaths_of(lock).unnoted()
-    tell_text('died', dead[#dead] or lock.died and texts.read('died'))
-    if lock.terms.events then events_of(lock).tell(count_open() + lapsed, dead) end
+    -- The last result is outdated if a later holder has ended without recording one.
+    local is_result_stale =
+      (tonumber(lock.grants) or 0) - (tonumber(lock.settled) or 0) > count_unfinished_holders()
+    local skip_from_ms, skip_until_ms = string.match(until_field or '', '^(%d+) (%d+)$')
+    local skip_number, blocking_holder =
+      string.match(skip_count and long_strings.read('behind') or '', '^(%d+) (%S+)$')
+    lock.tell('history', table.concat({
+      is_result_stale and 1 or 0, last_success_ms or 0, skip_count or 0, last_skip_ms or 0,
+      last_once_skip_ms or 0, skip_from_ms == once_success_ms and skip_until_ms or 0}, ' '))
+    if schedule then once_of(lock).tell() end
+    tell_text('result', lock.settled and long_strings.read('result'))
+    tell_text('behind', skip_number == skip_count and blocking_holder)
+    tell_text('outrun', has_superseded_job and long_strings.read('outrun'))
+    tell_text('granted', max_serial)
+    local dead_holders, expired_count = deaths_of(lock).list_unrecorded()
+    tell_text('died', dead_holders[#dead_holders] or lock.died and long_strings.read('died'))
+    if lock.terms.events then
+      events_of(lock).add_to_reply(count_unfinished_holders() + expired_count, dead_holders)
+    end
   end
 
+  -- Deletes the job history and the event log. Current holders can still record their results.
   function history.forget()
     keys.write(call, 'HDEL', 'success', 'once', 'until', 'period', 'plan', 'rested', 'serial',
                'skips', 'skipped')
     for _, field in ipairs({'result', 'behind', 'newest', 'outrun', 'died', 'when'}) do
-      texts.erase(field)
+      long_strings.delete(field)
     end
-    events_of(lock).forget(count_open())
-    local grants = tonumber(lock.grants)
-    if grants then keys.write(call, 'HSET', 'settled', digits(grants - count_open())) end
+    events_of(lock).delete_all(count_unfinished_holders())
+    local grant_count = tonumber(lock.grants)
+    if grant_count then
+      keys.write(call, 'HSET', 'settled', digits(grant_count - count_unfinished_holders()))
+    end
   end
 
   return history

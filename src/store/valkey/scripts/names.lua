@@ -1,50 +1,57 @@
--- What the fence hash keeps of past runs: their names, and texts that have such names in them.
+-- Helpers for a lock's history: derives a holder's public name from its token, and stores long
+-- strings in the fence hash (the hash with the lock's metadata: see state.lua).
 --
--- A text is cut into the fields TEXT1, TEXT2, ..., of which the last is shorter than PIECE_BYTES.
--- One longer value would end the compact encoding of the hash, which would then take four times the
--- memory.
+-- Reads and writes: a long string FIELD, split across the hash fields FIELD1, FIELD2 and so on.
+-- Relies on: the last piece being shorter than PIECE_BYTES, which shows where the string ends.
+
+-- The maximum size of one piece. A longer value would make the server give up the compact encoding
+-- of the hash, which would then take four times the memory.
 local PIECE_BYTES = 64
 
--- Returns what a token of vlock tells about its process, without the secret; '-' for another one.
-local function name_of(of)
-  local secret, name = string.match(of or '', '^vl1:(%x+):(%d+:%d+:[^:%s]*:[^:%s]*)$')
+-- Returns the holder's public name: its token without the prefix and the secret random part.
+-- Returns '-' if the token is missing or is not in vlock's format.
+local function name_from_token(holder_token)
+  local secret, name = string.match(holder_token or '', '^vl1:(%x+):(%d+:%d+:[^:%s]*:[^:%s]*)$')
   return secret and #secret == 32 and name or '-'
 end
 
--- Returns the fields and values of a text from the piece `at` on, and then the other arguments.
-local function pieces(field, text, at, ...)
-  if #text < PIECE_BYTES then return field .. at, text, ... end
-  return field .. at, string.sub(text, 1, PIECE_BYTES),
-    pieces(field, string.sub(text, PIECE_BYTES + 1), at + 1, ...)
+-- Splits `text` into field-value pairs for HSET, with the fields numbered from `piece_number`.
+-- Returns these pairs, followed by the extra arguments.
+local function split_into_fields(field, text, piece_number, ...)
+  if #text < PIECE_BYTES then return field .. piece_number, text, ... end
+  return field .. piece_number, string.sub(text, 1, PIECE_BYTES),
+    split_into_fields(field, string.sub(text, PIECE_BYTES + 1), piece_number + 1, ...)
 end
 
 local function count_pieces(text) return math.floor(#text / PIECE_BYTES) + 1 end
 
+-- Returns the functions that read, write and delete strings that are split across hash fields.
 local function texts_of(keys)
-  local texts = {}
+  local long_strings = {}
 
-  -- Reads the text that begins behind the first `kept` pieces.
-  function texts.read(field, kept)
-    local text, at = '', 0
-    while #text == at * PIECE_BYTES do
-      at = at + 1
-      text = text .. (try('HGET', keys.fences, field .. (kept or 0) + at) or '')
+  -- Joins the pieces of `field`, skipping the first `pieces_to_skip`. Returns '' if there are none.
+  function long_strings.read(field, pieces_to_skip)
+    local text, pieces_read = '', 0
+    while #text == pieces_read * PIECE_BYTES do
+      pieces_read = pieces_read + 1
+      text = text .. (try('HGET', keys.fences, field .. (pieces_to_skip or 0) + pieces_read) or '')
     end
     return text
   end
 
-  -- Removes the pieces behind the first `kept`.
-  function texts.erase(field, kept)
-    local at = kept or 0
-    repeat at = at + 1 until keys.write(try, 'HDEL', field .. at) ~= 1
+  -- Deletes all pieces of `field` except the first `pieces_to_keep`.
+  function long_strings.delete(field, pieces_to_keep)
+    local piece_number = pieces_to_keep or 0
+    repeat piece_number = piece_number + 1 until keys.write(try, 'HDEL', field .. piece_number) ~= 1
   end
 
-  -- More fields and values may follow. Returns false if the server refuses.
-  function texts.write(field, text, ...)
-    if not keys.write(try, 'HSET', pieces(field, text, 1, ...)) then return false end
-    texts.erase(field, count_pieces(text))
+  -- Replaces the string in `field`. Extra arguments are more field-value pairs for the same HSET.
+  -- Returns false if the server refuses the write.
+  function long_strings.write(field, text, ...)
+    if not keys.write(try, 'HSET', split_into_fields(field, text, 1, ...)) then return false end
+    long_strings.delete(field, count_pieces(text))
     return true
   end
 
-  return texts
+  return long_strings
 end

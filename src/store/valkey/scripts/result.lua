@@ -1,56 +1,71 @@
--- Records the last result of a lock. No write in here is needed for the lock itself, so each may
--- fail. The fence hash:
---       result   a text, 'FENCE ENDED STATUS OUTCOME WHO BY'
---       success  when the last success began
+-- Records the result of the job that holds the lock.
 --
--- `group` is that of group.lua, if the script has one.
+-- Reads these named arguments, and those of once.lua:
+--       result='STATUS OUTCOME'  the job's exit status, and a word for how it has ended
+--       success   the job has succeeded
+--       delay=MS  the job counts as started this long after it got the lock
+--       unused    the job has not started, because another of its locks was busy
+-- Writes an event (events.lua), the counter `settled` (state.lua), and in the fence hash:
+--       result   a long string (names.lua), 'FENCE ENDED STATUS OUTCOME WHO BY'. WHO is the name of
+--                the holder, and BY the name of the client that has broken or stopped its lock
+--       success  the start time of the last successful job
+-- Relies on: being called before the lock is released. Mutual exclusion does not depend on these
+-- fields, so the script continues if they cannot be written.
+
+-- Returns the functions that record job results. `group` is needed only if the lock is shared.
 local function results_of(lock, group)
   local keys, terms, results = lock.keys, lock.terms, {}
 
-  -- Shares end in any order, so the success of one may have begun before the last.
-  local function success_fields(began)
-    local last = lock.share and tonumber(try('HGET', keys.fences, 'success') or '')
-    if last and last > tonumber(began) then return end
-    if terms.once then return 'success', began, once_of(lock).fields(began) end
-    return 'success', began
+  -- Returns the field-value pairs that record a successful job. Returns nothing if another holder
+  -- of a shared lock started later and has already recorded its success.
+  local function success_fields(started_ms)
+    local last_success_ms = lock.share and tonumber(try('HGET', keys.fences, 'success') or '')
+    if last_success_ms and last_success_ms > tonumber(started_ms) then return end
+    if terms.once then
+      return 'success', started_ms, once_of(lock).prepare_success_fields(started_ms)
+    end
+    return 'success', started_ms
   end
 
-  -- Records `ending`, which is 'STATUS OUTCOME', for the grant of the token `of`, unless that grant
-  -- has a result. Returns false if it cannot.
-  function results.note(ending, of, by, is_success)
-    local share, grants = lock.share, lock.grants
-    if not share and not (lock.grant and lock.is_fenced(of)) then return false end
-    if share and share.state == 'r' or not share and grants and lock.settled == grants then
+  -- Records `result` ('STATUS OUTCOME') for the holder, unless it already has a result. Pass
+  -- `operator_token` if another client is breaking or stopping the lock. Returns false on failure.
+  function results.note(result, holder_token, operator_token, is_success)
+    local share, grant_count = lock.share, lock.grants
+    if not share and not (lock.grant and lock.is_fenced(holder_token)) then return false end
+    if share and share.state == 'r' or
+      not share and grant_count and lock.settled == grant_count then
       return true
     end
     local now_ms = now()
-    local fence, open = share and share.fence or lock.last, share and group.finish() or 0
-    local granted = math.floor((tonumber(fence) or 0) / 1000)
-    local began = digits(math.min(granted + (tonumber(terms.delay or '') or 0), now_ms))
-    local text = table.concat({fence or 0, digits(now_ms), ending, name_of(of), name_of(by)}, ' ')
-    local settled = digits((tonumber(grants) or 0) - open)
-    local more = is_success and {success_fields(began)} or {}
+    local fence, unfinished_count =
+      share and share.fence or lock.last, share and group.mark_share_finished() or 0
+    -- A fencing token is also the time at which the lock was acquired, in microseconds.
+    local acquired_ms = math.floor((tonumber(fence) or 0) / 1000)
+    local started_ms = digits(math.min(acquired_ms + (tonumber(terms.delay or '') or 0), now_ms))
+    local result_line = table.concat({
+      fence or 0, digits(now_ms), result, name_from_token(holder_token),
+      name_from_token(operator_token)}, ' ')
+    local finished_count = digits((tonumber(grant_count) or 0) - unfinished_count)
+    local extra_fields = is_success and {success_fields(started_ms)} or {}
     if now_ms == 0 then return false end
-    if not texts_of(keys).write('result', text, 'settled', settled, unpack(more)) then
+    if not texts_of(keys).write('result', result_line, 'settled', finished_count,
+                                unpack(extra_fields)) then
       return false
     end
-    lock.settled = settled
-    events_of(lock).note('run', not by, fence, ending, name_of(of))
+    lock.settled = finished_count
+    events_of(lock).record_grant_end('run', not operator_token, fence, result,
+                                     name_from_token(holder_token))
     if lock.died then deaths_of(lock).forget() end
     if is_success then keys.write(try, 'PEXPIRE', keys.kept) end
     return true
   end
 
-  -- Records the result that the holder has sent.
-  -- Terms: result='STATUS OUTCOME'
-  --        success  the run has succeeded; and see once.lua
-  --        delay=MS the success began so long after the grant
-  --        unused   the run has found another of its locks busy. It has not begun, so the last
-  --                 result stays.
+  -- Records the result that this client has sent, and sets BIT_UNRECORDED in the reply on failure.
+  -- If the job has never started (the argument `unused`), keeps the previous result instead.
   function results.note_own()
     if terms.unused then
-      events_of(lock).note_unused()
-      return grants_of(lock).note_unused()
+      events_of(lock).count_unused_grant()
+      return grants_of(lock).count_unused_grant()
     end
     if results.note(terms.result, token, nil, terms.success) then return end
     lock.set_bit(BIT_UNRECORDED)

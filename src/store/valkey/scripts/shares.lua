@@ -1,150 +1,175 @@
--- Reads the table of a group. Only a twin has this part. Its last two keys are
---       the shares   sorted set: the tokens, by the end of their leases (ms, or +inf)
---       the sharers  hash, whose fields but the last kind are the head of the table:
---           group     the marker that the table belongs to
---           count     how many shares there are
---           limits    how many of them have each limit: 'LIMIT:COUNT ...'; the limit 0 is none
---           slots     a character for each slot number: x if it is in use, else a dot
---           finished  how many shares have a result already
---           cuts      how often a share has lapsed, was shortened, or was ended by another process
---           lapsed    what `cuts` became when a share that was held last lapsed, or GONE
---                     once a share was reclaimed; may be missing
---           run       the server's run in which a waiter last came; may be missing
---           @TOKEN    'ID LIMIT FENCE SLOT STATE EXTENDS'. STATE is c for a claim, h for a share
---                     that is held, r for one that has a result. The TOKEN of a share that is
---                     being stopped is the marker of that stop, and its EXTENDS is the name
---                     of its holder
--- A table that is not whole counts for nothing. The marker is then an unknown holder.
+-- Reads the holders of a shared lock or semaphore. Each holder has a share, with its own token,
+-- lease and fencing token. All shares form a group, and the lock's key holds the group's marker
+-- instead of a token. Only the group variant of a script includes this part.
 --
--- `lock.head` is nil unless the lock has a group with a whole table. It does not count the shares
--- that have lapsed, which are in `head.lapsed`. The share of the caller's token becomes
--- `lock.share`.
+-- Reads the script's last two keys:
+--       shares   a sorted set of the holders' tokens, scored by expiry time (ms, or +inf)
+--       sharers  a hash with these header fields:
+--           group     the marker of the group that these keys belong to
+--           count     the number of shares
+--           limits    'LIMIT:COUNT ...': how many holders have each holder limit; 0 is unlimited
+--           slots     one character for each semaphore slot: x if it is in use, else a dot
+--           finished  the number of shares that have a job result
+--           cuts      the number of revocations: times that a share expired, was shortened, or was
+--                     ended by a process other than its holder
+--           lapsed    optional: the value of `cuts` after the last expiry of a held share, or GONE
+--                     after a share was reclaimed
+--           run       optional: the server's run id when a client last joined the queue
+--       and with one row for each share:
+--           @TOKEN    'ID LIMIT FENCE SLOT STATE EXTENDS'. STATE is c (handed off, not confirmed),
+--                     h (held) or r (has a result). EXTENDS has the ids of the last extends. While
+--                     a holder is being stopped, TOKEN is the stop marker and EXTENDS is its name
+-- Writes: nothing on the server. Sets `lock.head` to the header, whose counts exclude expired
+-- shares, and `lock.share` to the share of this client's token.
+-- Relies on: both keys agreeing with each other and with the marker. Otherwise `lock.head` is nil,
+-- and the lock counts as held by an unknown client.
 local function shares_of(lock)
-  local ends, rows = KEYS[#KEYS - 1], KEYS[#KEYS]
-  local shares = {ends = ends, rows = rows}
+  -- `rows` is the key of the hash that has one field for each holder.
+  local expiries_key, rows = KEYS[#KEYS - 1], KEYS[#KEYS]
+  local shares = {expiries_key = expiries_key, rows_key = rows}
   if #KEYS < KEY_WAITERS + 2 then
     lock.keys.mark, lock.keys.queue, lock.keys.waiters = nil, nil, nil
   end
 
-  -- Returns the token at this rank, and the end of its lease.
-  function shares.ranked(at)
-    local found = try('ZRANGE', ends, at, at, 'WITHSCORES') or {}
-    return found[1], tonumber(found[2]) or math.huge
+  -- Returns the token and the expiry time of the holder at `rank`. Rank 0 expires first.
+  function shares.token_at_rank(rank)
+    local token_and_score = try('ZRANGE', expiries_key, rank, rank, 'WITHSCORES') or {}
+    return token_and_score[1], tonumber(token_and_score[2]) or math.huge
   end
 
-  function shares.left_until(end_ms) return end_ms == math.huge and -1 or end_ms - now() end
-  function shares.longest() return shares.left_until(select(2, shares.ranked(-1))) end
+  -- Converts an expiry time to a TTL in ms. As with PTTL, -1 means no expiry.
+  function shares.ttl_until(expiry_ms) return expiry_ms == math.huge and -1 or expiry_ms - now() end
+  function shares.longest_ttl() return shares.ttl_until(select(2, shares.token_at_rank(-1))) end
 
-  local function read_share(of, end_ms)
-    local its, limit, fence, slot, state, extends = string.match(
-      of and try('HGET', rows, '@' .. of) or '', '^(%S+) (%d+) (%d+) (%d+) (%l) (%S*)$')
-    return its and {token = of, ends = end_ms, id = its, limit = tonumber(limit), fence = fence,
-                    slot = tonumber(slot), state = state, extends = extends}
+  local function read_share(holder_token, expiry_ms)
+    local request_id, limit, fence, slot, state, extend_ids = string.match(
+      holder_token and try('HGET', rows, '@' .. holder_token) or '',
+      '^(%S+) (%d+) (%d+) (%d+) (%l) (%S*)$')
+    return request_id and {
+      token = holder_token, expiry_ms = expiry_ms, id = request_id, limit = tonumber(limit),
+      fence = fence, slot = tonumber(slot), state = state, extend_ids = extend_ids}
   end
 
-  -- Counts a share in (1) or out (-1), in the script's own copy of the head.
-  function shares.tally(head, it, change)
-    local count = (head.limits[it.limit] or 0) + change
-    head.count, head.limits[it.limit] = head.count + change, count > 0 and count or nil
-    if it.state == 'r' then head.finished = head.finished + change end
-    if it.slot == 0 then return end
-    head.slots = string.sub(head.slots, 1, it.slot - 1) .. (change > 0 and 'x' or '.') ..
-      string.sub(head.slots, it.slot + 1)
+  -- Updates the counters and the slot map in `header` for a holder that is added (`delta` is 1) or
+  -- removed (-1). Writes nothing to the server.
+  function shares.adjust_counts(header, share, delta)
+    local count_with_limit = (header.count_by_limit[share.limit] or 0) + delta
+    header.count, header.count_by_limit[share.limit] =
+      header.count + delta, count_with_limit > 0 and count_with_limit or nil
+    if share.state == 'r' then header.finished_count = header.finished_count + delta end
+    if share.slot == 0 then return end
+    header.slot_map = string.sub(header.slot_map, 1, share.slot - 1) ..
+      (delta > 0 and 'x' or '.') .. string.sub(header.slot_map, share.slot + 1)
   end
 
-  local function read_head()
-    local found = try('HMGET', rows, 'group', 'count', 'limits', 'slots', 'finished', 'cuts',
-                      'lapsed', 'run') or {}
-    local top, sum = shares.ranked(-1), 0
-    local head = {marker = found[1], count = tonumber(found[2]), limits = {}, slots = found[4],
-                  finished = tonumber(found[5]), cuts = tonumber(found[6]),
-                  lapse_cuts = tonumber(found[7]), run = found[8], lapsed = {}}
-    for limit, count in string.gmatch(found[3] or '', '(%d+):(%d+)') do
-      head.limits[tonumber(limit)], sum = tonumber(count), sum + tonumber(count)
+  -- Reads the counters of the shared lock. Expired holders are subtracted from them, and listed in
+  -- `expired_shares`. Returns nil if the stored data is missing or inconsistent.
+  local function read_header()
+    local values = try('HMGET', rows, 'group', 'count', 'limits', 'slots', 'finished', 'cuts',
+                       'lapsed', 'run') or {}
+    local last_token, total_count = shares.token_at_rank(-1), 0
+    local header = {
+      marker = values[1], count = tonumber(values[2]), count_by_limit = {}, slot_map = values[4],
+      finished_count = tonumber(values[5]), revocations = tonumber(values[6]),
+      revocations_at_last_expiry = tonumber(values[7]), run_id = values[8], expired_shares = {}}
+    for limit, count in string.gmatch(values[3] or '', '(%d+):(%d+)') do
+      header.count_by_limit[tonumber(limit)], total_count =
+        tonumber(count), total_count + tonumber(count)
     end
-    if head.marker ~= lock.held or not (top and head.slots and head.finished and head.cuts) or
-      head.count ~= sum or head.count ~= call('ZRANK', ends, top) + 1 or
-      #string.gsub(head.slots, '%.', '') ~= sum - (head.limits[0] or 0) then
+    if header.marker ~= lock.held or
+      not (last_token and header.slot_map and header.finished_count and header.revocations) or
+      header.count ~= total_count or header.count ~= call('ZRANK', expiries_key, last_token) + 1 or
+      #string.gsub(header.slot_map, '%.', '') ~= total_count - (header.count_by_limit[0] or 0) then
       return nil
     end
-    while head.count > 0 do
-      local it = read_share(shares.ranked(#head.lapsed))
-      if not it then return nil end
-      if it.ends > now() then break end
-      head.lapsed[#head.lapsed + 1] = it
-      shares.tally(head, it, -1)
+    while header.count > 0 do
+      local share = read_share(shares.token_at_rank(#header.expired_shares))
+      if not share then return nil end
+      if share.expiry_ms > now() then break end
+      header.expired_shares[#header.expired_shares + 1] = share
+      shares.adjust_counts(header, share, -1)
     end
-    return head
+    return header
   end
 
-  function shares.at(rank) return read_share(shares.ranked(rank)) end
+  function shares.read_at_rank(rank) return read_share(shares.token_at_rank(rank)) end
 
-  -- Returns the shares from one rank to another.
-  function shares.between(from, to)
-    local list, all = {}, call('ZRANGE', ends, from, to, 'WITHSCORES')
-    for at = 1, #all, 2 do
-      list[#list + 1] = read_share(all[at], tonumber(all[at + 1]) or math.huge)
+  -- Returns the shares in an inclusive range of ranks, ordered by expiry time.
+  function shares.read_range(first_rank, last_rank)
+    local share_list, reply = {}, call('ZRANGE', expiries_key, first_rank, last_rank, 'WITHSCORES')
+    for index = 1, #reply, 2 do
+      share_list[#share_list + 1] =
+        read_share(reply[index], tonumber(reply[index + 1]) or math.huge)
     end
-    return list
+    return share_list
   end
 
-  -- Returns the share of a token, unless it has none or that has lapsed.
-  function shares.find(of)
-    local at = lock.head and try('ZRANK', ends, of)
-    return at and at >= #lock.head.lapsed and shares.at(at)
+  -- Returns the share that `holder_token` holds, or a false value if it has none or it has expired.
+  function shares.find_by_token(holder_token)
+    local rank = lock.head and try('ZRANK', expiries_key, holder_token)
+    return rank and rank >= #lock.head.expired_shares and shares.read_at_rank(rank)
   end
 
-  -- Makes `it` the caller's share.
-  function shares.own(it) lock.share, lock.ours, lock.grant = it, true, it.id end
+  -- Makes the rest of the script treat `share` as held by the requesting client.
+  function shares.set_own_share(share) lock.share, lock.ours, lock.grant = share, true, share.id end
 
-  -- Returns the smallest limit among the holders; 0: none.
-  function shares.smallest()
-    local least = 0
-    for limit in pairs(lock.head.limits) do
-      if least == 0 or (limit ~= 0 and limit < least) then least = limit end
+  -- Returns the strictest limit on the number of holders that any holder has set; 0 if none has.
+  function shares.smallest_limit()
+    local min_limit = 0
+    for limit in pairs(lock.head.count_by_limit) do
+      if min_limit == 0 or (limit ~= 0 and limit < min_limit) then min_limit = limit end
     end
-    return least
+    return min_limit
   end
 
-  local function described(it)
-    local left = digits(shares.left_until(it.ends))
-    -- After the stop by an older vlock, EXTENDS still has ids.
-    local is_named = string.sub(it.token, 1, #STOP) == STOP and string.find(it.extends, ':')
-    return table.concat({it.fence, left, it.limit, it.slot, it.token}, ' ') ..
-      (is_named and ' ' .. it.extends or '')
+  -- Returns 'FENCE TTL LIMIT SLOT TOKEN', followed by the holder's name if it is being stopped.
+  local function format_share(share)
+    local ttl_ms = digits(shares.ttl_until(share.expiry_ms))
+    -- Stopping a holder stores its name in `extend_ids`, but older vlock versions leave the request
+    -- ids there. Only a name contains a colon.
+    local has_holder_name =
+      string.sub(share.token, 1, #STOP) == STOP and string.find(share.extend_ids, ':')
+    return table.concat({share.fence, ttl_ms, share.limit, share.slot, share.token}, ' ') ..
+      (has_holder_name and ' ' .. share.extend_ids or '')
   end
 
-  function shares.tell_holders(room)
-    local list, from = {}, #lock.head.lapsed
-    for at, it in ipairs(room > 0 and shares.between(from, from + room - 1) or {}) do
-      list[at] = described(it)
+  -- Adds a list of up to `max_holders` current holders to the reply.
+  function shares.tell_holders(max_holders)
+    local lines, first_rank = {}, #lock.head.expired_shares
+    for index, share in ipairs(
+      max_holders > 0 and shares.read_range(first_rank, first_rank + max_holders - 1) or {}) do
+      lines[index] = format_share(share)
     end
-    lock.tell('holders', list)
+    lock.tell('holders', lines)
   end
 
-  -- As lock.answer(), but about the caller's share, or else about the one that ends first.
+  -- Builds the script's reply. For a shared lock it describes one holder: this client if it is a
+  -- holder, and otherwise the holder whose lease expires first.
   function shares.answer(verdict, ...)
-    local head, share = lock.head, lock.share
-    local named = head and head.count > 0 and (share or read_share(shares.ranked(#head.lapsed)))
-    local most = named and shares.longest()
-    if named then
-      local numbers = {head.count, shares.smallest(), digits(most), digits(head.cuts)}
-      lock.tell('group', table.concat(numbers, ' '))
-      lock.tell('share', described(named))
+    local header, own_share = lock.head, lock.share
+    local reported_share = header and header.count > 0 and
+      (own_share or read_share(shares.token_at_rank(#header.expired_shares)))
+    local longest_ttl_ms = reported_share and shares.longest_ttl()
+    if reported_share then
+      local group_summary =
+        {header.count, shares.smallest_limit(), digits(longest_ttl_ms), digits(header.revocations)}
+      lock.tell('group', table.concat(group_summary, ' '))
+      lock.tell('share', format_share(reported_share))
     end
     local reply = lock.answer(verdict, ...)
-    if named then
-      reply[AT_LEFT] = share and shares.left_until(share.ends) or most
-    elseif head and head.count == 0 then -- the marker outlasts the shares
+    if reported_share then
+      reply[AT_LEFT] = own_share and shares.ttl_until(own_share.expiry_ms) or longest_ttl_ms
+    elseif header and header.count == 0 then
+      -- All holders have expired, so report the lock as free although its key still exists.
       reply[AT_LEFT], reply[AT_VALUE] = -2, ''
     end
     return reply
   end
 
   if lock.is_marked(GROUP) then
-    lock.head, lock.ours = read_head(), false
-    local it = shares.find(token)
-    if it then shares.own(it) end
+    lock.head, lock.ours = read_header(), false
+    local own_share = shares.find_by_token(token)
+    if own_share then shares.set_own_share(own_share) end
   end
   return shares
 end

@@ -1,78 +1,92 @@
--- The queue at a member of a quorum. No member hands a lock off: it rings the first waiter, which
--- then has its turn to ask. A waiter that lets its turn pass loses its place. The fence hash:
---       turn      'ID MS': since when the lock has been free for the first waiter
-local TURN_MS = 2000
+-- The queue of waiters on a quorum member. One member cannot hand the lock off by itself. Instead
+-- it notifies the first waiter, which then has a limited time (its turn) to acquire the lock.
+--
+-- Reads and writes the queue (waiters.lua), and this field of the fence hash:
+--       turn   'ID MS': the request id of the first waiter, and when its turn began
+-- Relies on: the client to choose its ticket (its sort key), so that all members have the same
+-- order. Mutual exclusion does not depend on the queue.
 
-local function turns_of(lock, request, is_taken)
-  local keys, queue, now_ms, first = lock.keys, queue_of(lock), now(), nil
-  local waits = request.ticket ~= '0'
-  -- place  how many wait before the caller; -1: it has no place
-  -- left   what is left of the first waiter's turn
-  local turns = {place = -1, left = 0}
+local TURN_MS = 2000 -- the first waiter is dropped if it leaves the lock free for this long
 
-  local function find_place() turns.place = waits and try('ZRANK', keys.queue, id) or -1 end
+local function open_wait_queue(lock, request, is_lock_held)
+  local keys, queue, now_ms, first_waiter = lock.keys, queue_of(lock), now(), nil
+  local wants_to_wait = request.ticket ~= '0'
+  -- own_position  the number of waiters ahead of this client, or -1 if it is not in the queue
+  -- turn_left_ms  how long the first waiter still has to acquire the free lock
+  local wait_queue = {own_position = -1, turn_left_ms = 0}
 
-  local function give_turn(it)
+  local function update_own_position()
+    wait_queue.own_position = wants_to_wait and try('ZRANK', keys.queue, id) or -1
+  end
+
+  -- Starts the time in which the waiter `it` may acquire the lock, and notifies it unless it polls.
+  local function start_turn(it)
     lock.turn = it.id .. ' ' .. digits(now_ms)
     keys.write(try, 'HSET', 'turn', lock.turn)
     if it.kind == 'b' then queue.ring(it, 'granted', '') end
   end
 
-  local function join()
-    local line = string.format('%s %.0f %s %s 1 %s', request.bell == '-' and 'p' or 'b', now_ms,
-                               ARGV[ARG_MS], request.bell, token)
-    if try('HSET', keys.waiters, id, line) and
+  local function join_queue()
+    local waiter_entry = string.format(
+      '%s %.0f %s %s 1 %s', request.channel_id == '-' and 'p' or 'b', now_ms, ARGV[ARG_MS],
+      request.channel_id, token)
+    if try('HSET', keys.waiters, id, waiter_entry) and
       not try('ZADD', keys.queue, 'NX', request.ticket, id) then
       try('HDEL', keys.waiters, id)
     end
     try('PEXPIRE', keys.waiters, QUEUE_MS)
     try('PEXPIRE', keys.queue, QUEUE_MS)
-    find_place()
+    update_own_position()
   end
 
-  -- Gives the caller its place. Returns true if another waiter comes first.
-  function turns.look_ahead()
-    first = queue.first()
-    if first and first.id == id and not is_taken() and first.kind == 'b' then
-      turns.place = waits and 0 or -1 -- it is about to leave the queue
-    elseif waits then
-      join()
+  -- Adds this client to the queue if it wants to wait, and drops a first waiter that has left the
+  -- lock free for too long. Returns true if another waiter is ahead of this client.
+  function wait_queue.join_and_check_if_behind()
+    first_waiter = queue.first()
+    if first_waiter and first_waiter.id == id and not is_lock_held() and
+      first_waiter.kind == 'b' then
+      -- This client is first and is about to get the lock, so its entry need not be refreshed.
+      wait_queue.own_position = wants_to_wait and 0 or -1
+    elseif wants_to_wait then
+      join_queue()
     end
-    while first and first.id ~= id and turns.place ~= 0 do
-      if is_taken() then return true end
-      if string.match(lock.turn or '', '^%S+') ~= first.id then give_turn(first) end
-      local left = (string.match(lock.turn, '%d+$') or 0) + TURN_MS - now_ms
-      if left > 0 then
-        turns.left = math.min(left, TURN_MS)
+    while first_waiter and first_waiter.id ~= id and wait_queue.own_position ~= 0 do
+      if is_lock_held() then return true end
+      if string.match(lock.turn or '', '^%S+') ~= first_waiter.id then start_turn(first_waiter) end
+      local turn_left_ms = (string.match(lock.turn, '%d+$') or 0) + TURN_MS - now_ms
+      if turn_left_ms > 0 then
+        wait_queue.turn_left_ms = math.min(turn_left_ms, TURN_MS)
         return true
       end
-      first = queue.forget(first.id) and queue.first()
-      find_place()
+      first_waiter = queue.forget(first_waiter.id) and queue.first()
+      update_own_position()
     end
-    first = nil
+    first_waiter = nil
     return false
   end
 
-  -- Returns the id of the waiter that look_ahead() has found before the caller, or nil.
-  function turns.first_id() return first and string.match(first.id, '^%x+$') end
-
-  -- Lets the caller leave. Tells the first waiter if it is new in that place, or if this call
-  -- `has_freed` the lock.
-  function turns.tell_next(has_freed)
-    local at = request.leaves and try('ZRANK', keys.queue, id)
-    if at then queue.forget(id) end
-    if not has_freed and at ~= 0 then return end
-    if is_taken() then return queue.ring_first(math.max(lock.left(), 0)) end
-    local it = queue.first()
-    if it then give_turn(it) end
+  -- Returns the request id of the first waiter if it was found to be ahead of this client, or nil.
+  function wait_queue.first_waiter_id()
+    return first_waiter and string.match(first_waiter.id, '^%x+$')
   end
 
-  -- Returns how many wait, and the last ticket.
-  function turns.tail()
-    local last = queue.tail()
-    if not last or not last[1] then return 0, 0 end
-    return (try('ZRANK', keys.queue, last[1]) or 0) + 1, last[2]
+  -- Removes this client from the queue if the request asks for that. Then notifies the first
+  -- waiter, if it has just become first or this request has released the lock.
+  function wait_queue.leave_and_notify_next(has_released_lock)
+    local old_position = request.leaves_queue and try('ZRANK', keys.queue, id)
+    if old_position then queue.forget(id) end
+    if not has_released_lock and old_position ~= 0 then return end
+    if is_lock_held() then return queue.ring_first(math.max(lock.left(), 0)) end
+    local next_waiter = queue.first()
+    if next_waiter then start_turn(next_waiter) end
   end
 
-  return turns
+  -- Returns the number of waiters, and the ticket (the score in the sorted set) of the last one.
+  function wait_queue.length_and_last_ticket()
+    local last_entry = queue.tail()
+    if not last_entry or not last_entry[1] then return 0, 0 end
+    return (try('ZRANK', keys.queue, last_entry[1]) or 0) + 1, last_entry[2]
+  end
+
+  return wait_queue
 end
