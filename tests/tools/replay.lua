@@ -1,59 +1,63 @@
--- replay.lua - runs scripts in Lua 5.4, as Dragonfly does, for dialect.py.
+-- replay.lua - runs vlock's scripts in Lua 5.4, as Dragonfly does. dialect.py uses it to imitate that server.
 --
--- Only the server can run a script atomically. So its Lua 5.1 has run the script first, and has noted each
--- command with its reply. Here the script runs again and gets these replies, and the client gets this run's
--- answer. If this run sends other commands, or fails where the first did not, the server's keys are not
--- those that Dragonfly would have. Then this script and every later one fails with that difference, because
--- a client may not read the answer, or may only warn of it.
+-- Only a real server can run a script atomically. So the server first runs the script in its Lua 5.1, and records each
+-- command with its reply. This program runs the script again with the recorded replies, and the client gets the result.
+-- If the replay sends other commands, or fails where the server did not, Dragonfly would have stored other data. This
+-- script and all later ones then fail with that mismatch, because a client may ignore a single error.
 --
--- Reads texts, each after a line with its length. For a run these are the script, its SHA1, the
--- connection's nil, and the notes. Writes RESP arrays: `reply BYTES`, or `sha1 TEXT`, which asks for a text.
+-- Reads: strings from stdin, each after a line with its length. A request has four: the script, its SHA1, the RESP
+-- encoding of nil on the client's connection, and the recording.
+-- Writes: RESP arrays to stdout. `reply BYTES` is the result, and `sha1 TEXT` asks dialect.py for the hash of TEXT.
+-- Relies on: the recording being a Lua table with `keys`, `arguments`, `calls` and `fine` (the script has succeeded).
 
-local function receive()
+local function read_string()
   local length = io.read('l') or os.exit()
   return io.read(tonumber(length))
 end
 
-local function bulk(text) return '$' .. #text .. '\r\n' .. text .. '\r\n' end
-local function send(kind, text) io.write('*2\r\n', bulk(kind), bulk(text)):flush() end
+local function bulk_string(text) return '$' .. #text .. '\r\n' .. text .. '\r\n' end
+local function send_message(kind, text) io.write('*2\r\n', bulk_string(kind), bulk_string(text)):flush() end
 
--- A float stays one, also if it is whole. A list has the length that # tells, also if it has a nil.
-local function encoded(value, null)
+-- Encodes a Lua value in RESP as Dragonfly does. Unlike Redis, it does not convert a float to an integer, and does not
+-- truncate an array at its first nil.
+local function encode_resp(value, null_reply)
   if value == true then return ':1\r\n' end
-  if not value then return null end
-  if type(value) == 'string' then return bulk(value) end
+  if not value then return null_reply end
+  if type(value) == 'string' then return bulk_string(value) end
   if math.type(value) == 'integer' then return ':' .. value .. '\r\n' end
   if math.type(value) == 'float' then
     local text = string.format('%.17g', value)
-    return null == '_\r\n' and ',' .. text .. '\r\n' or bulk(text)
+    return null_reply == '_\r\n' and ',' .. text .. '\r\n' or bulk_string(text)
   end
   if value.err then return '-' .. value.err:gsub('^%-', ''):gsub('[\r\n]', '') .. '\r\n' end
   if value.ok then return '+' .. value.ok .. '\r\n' end
-  local parts = {}
-  for at = 1, #value do parts[at] = encoded(value[at], null) end
-  return '*' .. #parts .. '\r\n' .. table.concat(parts)
+  local elements = {}
+  for index = 1, #value do elements[index] = encode_resp(value[index], null_reply) end
+  return '*' .. #elements .. '\r\n' .. table.concat(elements)
 end
 
-local notes, sent, difference -- of this run: the notes, and how many commands it has sent
+-- `recording` and `command_count` are reset for each script. `first_mismatch` is kept, so that later scripts fail too.
+local recording, command_count, first_mismatch
 
-local function differs(what)
-  if difference then return end
-  difference = 'Lua 5.4 differs from 5.1: ' .. what
-  io.stderr:write(difference, '\n')
+local function report_mismatch(description)
+  if first_mismatch then return end
+  first_mismatch = 'Lua 5.4 differs from 5.1: ' .. description
+  io.stderr:write(first_mismatch, '\n')
 end
 
 local redis = {}
 
 function redis.pcall(...)
-  local words = table.pack(...)
-  for at = 1, words.n do
-    words[at] = math.type(words[at]) and string.format('%.17g', words[at]) or tostring(words[at])
+  local arguments = table.pack(...)
+  for index = 1, arguments.n do
+    arguments[index] = math.type(arguments[index]) and string.format('%.17g', arguments[index]) or
+      tostring(arguments[index])
   end
-  sent = sent + 1
-  local command, noted = table.concat(words, ' '), notes.calls[sent] or {'nothing'}
-  if command == noted[1] then return noted[2] end
-  differs('it runs ' .. command .. ' instead of ' .. noted[1])
-  error(difference, 0)
+  command_count = command_count + 1
+  local command, recorded_call = table.concat(arguments, ' '), recording.calls[command_count] or {'nothing'}
+  if command == recorded_call[1] then return recorded_call[2] end
+  report_mismatch('it runs ' .. command .. ' instead of ' .. recorded_call[1])
+  error(first_mismatch, 0)
 end
 
 function redis.call(...)
@@ -63,13 +67,14 @@ function redis.call(...)
 end
 
 function redis.sha1hex(text)
-  send('sha1', tostring(text))
-  return receive()
+  send_message('sha1', tostring(text))
+  return read_string()
 end
 
 function redis.error_reply(text) return {err = text} end
 
--- Dragonfly has kept `unpack`. Debian's build has functions of 5.1 in `math` that Dragonfly's lacks.
+-- Give scripts the globals of Dragonfly's Lua: add `unpack`, and remove the deprecated `math` functions that Debian's
+-- Lua 5.4 still has.
 local globals = {redis = redis, unpack = table.unpack}
 for name in ('assert error ipairs math next pairs pcall select string table tonumber tostring type'):gmatch('%S+') do
   globals[name] = _G[name]
@@ -79,23 +84,28 @@ setmetatable(globals, {
   __index = function(_, name) error("Script attempted to access nonexistent global variable '" .. name .. "'", 2) end,
   __newindex = function(_, name) error("Script attempted to create global variable '" .. name .. "'", 2) end})
 
-local compiled = {}
+local compiled_by_sha = {}
 
-local function run(text, sha)
-  compiled[sha] = compiled[sha] or assert(load('\n' .. text, '@user_script', 't', globals))
-  rawset(globals, 'KEYS', notes.keys)
-  rawset(globals, 'ARGV', notes.arguments)
-  return compiled[sha]()
+local function run_script(text, sha)
+  compiled_by_sha[sha] = compiled_by_sha[sha] or assert(load('\n' .. text, '@user_script', 't', globals))
+  rawset(globals, 'KEYS', recording.keys)
+  rawset(globals, 'ARGV', recording.arguments)
+  return compiled_by_sha[sha]()
 end
 
 while true do
-  local text, sha, null = receive(), receive(), receive()
-  notes, sent = assert(load('return ' .. receive(), 'notes', 't', {inf = math.huge}))(), 0
-  local fine, reply = pcall(run, text, sha)
-  if not fine and (notes.fine or notes.calls[sent + 1]) then differs(tostring(reply)) end
-  if notes.calls[sent + 1] then differs('it does not run ' .. notes.calls[sent + 1][1]) end
-  if difference or not fine then
-    reply = {err = 'ERR Error running script (call to ' .. sha .. '): @user_script:2: ' .. (difference or reply)}
+  local text, sha, null_reply = read_string(), read_string(), read_string()
+  recording, command_count = assert(load('return ' .. read_string(), 'notes', 't', {inf = math.huge}))(), 0
+  local succeeded, reply = pcall(run_script, text, sha)
+  if not succeeded and (recording.fine or recording.calls[command_count + 1]) then
+    report_mismatch(tostring(reply))
   end
-  send('reply', encoded(reply, null))
+  if recording.calls[command_count + 1] then
+    report_mismatch('it does not run ' .. recording.calls[command_count + 1][1])
+  end
+  if first_mismatch or not succeeded then
+    reply = {err = 'ERR Error running script (call to ' .. sha .. '): @user_script:2: ' ..
+      (first_mismatch or reply)}
+  end
+  send_message('reply', encode_resp(reply, null_reply))
 end
