@@ -386,6 +386,7 @@ static enum outcome scan_locks(struct list_command *f, struct error *why) {
     f->scan = (struct lock_scan){.store = f->ctx.store,
                                  .loop = &f->ctx.loop,
                                  .connect = &f->ctx.connect,
+                                 .address = &f->ctx.address,
                                  .prefix = f->ctx.prefix,
                                  .pattern = options->operand_count ? options->operands[0] : "*",
                                  .strings = options->value[OPT_FOREIGN] != NULL,

@@ -95,11 +95,8 @@ static bool grow_locks(struct scan_state *s) {
     return larger != NULL;
 }
 
-/* The `found` callback of struct listing: adds `key` to the result if it matches the pattern and is
- * not there yet. */
-static void on_key_found(void *arg, const char *key) {
-    const struct shard_scan *shard = arg;
-    struct scan_state *s = shard->state;
+/* Adds `key` to the result if it matches the pattern and is not there yet. */
+static void add_key(struct scan_state *s, const char *key, bool is_only_string) {
     struct lock_scan *scan = s->scan;
     uint64_t hash = text_hash(key, strlen(key));
     struct scanned_lock *lock;
@@ -114,10 +111,57 @@ static void on_key_found(void *arg, const char *key) {
         return;
     }
     memcpy(lock->key, key, strlen(key));
-    lock->string = shard->listing.strings != NULL;
+    lock->string = is_only_string;
     lock->by_key = (struct table_entry){.owner = lock, .hash = hash};
     table_add(&s->found, &lock->by_key);
     scan->locks[scan->count++] = lock;
+}
+
+/* The `found` callback of struct listing. */
+static void on_key_found(void *arg, const char *key) {
+    const struct shard_scan *shard = arg;
+
+    add_key(shard->state, key, shard->listing.strings != NULL);
+}
+
+/* For a pattern without a wildcard on a server: adds that lock if a scan would find it. Returns
+ * PENDING if a scan is needed after all. That is also so if the key cannot be read: only a scan
+ * tells a damaged lock from an application's key, and reports a part of a cluster as missing. */
+static enum outcome look_up_single_name(struct scan_state *s, struct error *why) {
+    static struct waiter none;
+    struct lock_scan *scan = s->scan;
+    struct last_result history;
+    const struct request peek = {.kind = REQ_PEEK, .waiters = &none, .history = &history};
+    struct store_lock *at;
+    struct answer answer;
+    enum outcome outcome;
+    bool has_key, has_record;
+
+    if (!scan->address || scan->address->kind == ADDRESS_LOCAL ||
+        strcmp(s->begins + strlen(scan->prefix), scan->pattern) != 0 ||
+        !(at = store_lock_new(scan->store, s->begins, NULL)))
+        return PENDING;
+    outcome =
+        lock_request_sync(at, scan->loop, &peek, connect_deadline_ms(scan->connect), &answer, why);
+    store_lock_free(at);
+    if (outcome == STOPPED)
+        return STOPPED;
+    if (outcome != DONE && why->cause == CAUSE_UNREACHABLE &&
+        scan->address->topology != ADDRESS_CLUSTER)
+        return FAILED;
+    if (outcome != DONE || answer.doubt || answer.members.strangers)
+        return PENDING;
+    scan->scanned = 1;
+    scan->members.count = answer.members.count;
+    scan->members.silent = answer.members.silent & ~answer.members.unreadable;
+    has_key = answer.ttl_ms != 0;
+    answer.ttl_ms = 0;
+    if (answer.grace.is_of_start)
+        answer.grace.left_ms = 0;
+    has_record = !report_lock_is_unknown(&answer, &history);
+    if (has_record || (has_key && scan->strings))
+        add_key(s, s->begins, !has_record);
+    return DONE;
 }
 
 /* ---- scanning in batches ---- */
@@ -406,8 +450,12 @@ static enum outcome handle_replies(struct scan_state *s, struct error *why) {
 
 static enum outcome run_scan_loop(struct scan_state *s, struct error *why) {
     struct lock_scan *scan = s->scan;
+    enum outcome outcome = look_up_single_name(s, why);
 
-    add_shard_discovery_scan(s, 0);
+    if (outcome == PENDING)
+        add_shard_discovery_scan(s, 0);
+    else if (outcome != DONE)
+        return outcome;
     start_shard_scans(s, s->first);
     while (s->no_memory || s->pending_batches || s->pending_peeks || s->peeked < scan->count) {
         int64_t now_ms = clock_now_ms();

@@ -9,6 +9,8 @@
  * less than a millisecond. Each server has one batch in flight at a time, alongside the peek
  * requests for the locks already found.
  *
+ * A pattern without a wildcard needs no scan: that one lock is read directly.
+ *
  * A cluster lists its primaries, and each primary is scanned. If one fails, the others are still
  * scanned, and `missing` holds the error.
  *
@@ -24,6 +26,7 @@
 #include "base/loop.h"
 #include "base/outcome.h"
 #include "base/table.h"
+#include "conf/address.h"
 #include "conf/connect.h"
 #include "lock/holder.h"
 #include "store/store.h"
@@ -43,8 +46,9 @@ struct lock_scan {
     struct store *store;
     struct loop *loop;
     const struct connect_options *connect;
-    const char *prefix;  /* the key prefix that precedes every lock name */
-    const char *pattern; /* the fnmatch(3) pattern that lock names must match */
+    const struct address *address; /* the store; NULL: always scan */
+    const char *prefix;            /* the key prefix that precedes every lock name */
+    const char *pattern;           /* the fnmatch(3) pattern that lock names must match */
     bool strings;    /* also find all matching string keys, as other clients' locks are strings */
     bool histories;  /* also read the last result of each lock */
     bool only_names; /* only collect the keys: read no lock's state, and call neither callback */
