@@ -386,7 +386,8 @@ static enum outcome bad_scheme_error(const struct url_parser *r) {
         snprintf(reason, sizeof reason, "%s: %s", what, forms);
         return address_parse_error(r, reason);
     }
-    snprintf(reason, sizeof reason, "%s: did you mean %s?", what, meant);
+    snprintf(reason, sizeof reason, "%s: did you mean %s?%s", what, meant,
+             text_begins(meant, "unix://") ? " For a directory, write local:/DIR" : "");
     return address_parse_error(r, reason);
 }
 

@@ -111,9 +111,11 @@ static enum outcome append_may_be_held_warning(const struct acquisition *acq, en
         return outcome;
     if (lock->ttl_ms != TTL_NONE)
         duration_format(ttl, lock->first_ttl_ms > lock->ttl_ms ? lock->first_ttl_ms : lock->ttl_ms);
-    return error_set(why, outcome, before.status, "%s%s: if it was acquired after all, it %s%s",
+    return error_set(why, outcome, before.status, "%s%s if it was acquired after all, it %s%s",
                      before.text,
-                     outcome == HELD ? "; the last request for the lock has no answer yet" : "",
+                     outcome == HELD ? "; the last request for the lock has no answer yet:"
+                     : before.detail == DETAIL_PLAIN_CLOSED ? "; otherwise,"
+                                                            : ":",
                      acq->plan.job.unless
                          ? "may become paused (--pause-unless-done): see 'vlock status' in "
                      : *ttl ? "expires in "

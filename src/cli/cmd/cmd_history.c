@@ -24,7 +24,7 @@ static enum outcome show_history(struct context *ctx, struct error *why) {
         message_warning(&ctx->messages, "a part of the history is damaged, and is left out");
     if (report_lock_is_unknown(&answer, &history) && !timeline.count)
         message_note(&ctx->messages,
-                     "%s has never seen this lock, or not for a month: check the name, the store "
+                     "%s has never seen this lock, or not for 36 days: check the name, the store "
                      "and the prefix",
                      ctx->address.display);
     else if (answer.holding)
