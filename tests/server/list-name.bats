@@ -8,7 +8,8 @@ setup_file() { start_store "${VLOCK_TEST_STORE:-valkey}"; }
 
 # list_as_json OPTION PATTERN: the list, without the values that change with time or count the scanned keys.
 list_as_json() {
-    "$VLOCK_BIN" list --json "$@" | jq -ce 'del(.scanned, .at) | walk(if type == "number" then . > 0 else . end)'
+    "$VLOCK_BIN" list --json "$@" | jq -ce 'del(.scanned, .at, .locks[].pause.until) |
+        walk(if type == "number" then . > 0 else . end)'
 }
 
 @test "a plain name gives the same list as a pattern for it, whatever its key holds" {
