@@ -32,6 +32,10 @@ generate() {
 generate completions/vlock.bash "$vlock" completion bash
 generate completions/_vlock "$vlock" completion zsh
 generate completions/vlock.fish "$vlock" completion fish
+generate docs/reference.md sh packaging/reference.sh "$vlock"
+for page in docs/*.md; do
+    [ "$page" = docs/reference.md ] || generate "$page" sh packaging/contents.sh "$page"
+done
 
 # Times and PIDs differ in each drawing, so a picture is replaced only if its words have changed.
 words_of() { sed -E 's/[0-9.]+(ms|s|m)?//g' "$1" | tr -d ' '; }

@@ -1,0 +1,42 @@
+#!/usr/bin/env bats
+# The guide to the seven commands, and the generated parts of docs/.
+# also on: valkey
+# bats file_tags=once
+
+load ../lib/helpers
+load ../lib/transcripts
+
+setup_file() { start_store "$(store_of_this_file)"; }
+
+# is_current FILE COMMAND...: the file is what the command prints.
+is_current() {
+    "${@:2}" >generated
+    diff "$1" generated || { echo "$1 is stale: run sh packaging/generate.sh" && return 1; }
+}
+
+@test "the transcripts of the seven commands and of two locks are what vlock prints" {
+    transcript docs/commands.md 'From acquire to release' | replay
+    transcript docs/commands.md 'Two locks in two variables' | replay
+    for name in deploy db cache; do is_free $name; done
+}
+
+# bats test_tags=same,quick
+@test "the reference and the guides' lists of contents are current" {
+    is_current "$TESTS/../docs/reference.md" sh "$TESTS/../packaging/reference.sh" "$VLOCK_BIN"
+    for page in "$TESTS"/../docs/*.md; do
+        [[ $page == */reference.md ]] || is_current "$page" sh "$TESTS/../packaging/contents.sh" "$page"
+    done
+}
+
+# bats test_tags=same
+@test "the reference has each command, each option of the completions, and each public variable of vlock(1)" {
+    {
+        commands | sed 's/^/## vlock /'
+        "$VLOCK_BIN" completion zsh | sed -n 's/.*\(--[a-z-]*\)[=}'"'"']*\[.*/\1/p'
+        grep -o 'VLOCK_[A-Z_]*[A-Z]' "$TESTS/../man/vlock.1" | grep -v KEEPER
+    } | sort -u >words
+    [ "$(wc -l <words)" -ge 120 ]
+    while read -r word; do
+        grep -qwF -e "$word" "$TESTS/../docs/reference.md" || { echo "missing: $word" && return 1; }
+    done <words
+}
