@@ -1,7 +1,8 @@
 # checkout.bash - a git checkout of the files under test, including the changes that are not committed.
 # shellcheck shell=bash
 
-# make_checkout FOLDER: the same files always give the same commit, of 2026-01-02.
+# make_checkout FOLDER: copies the source into a new git repository in FOLDER. The author and date are fixed, so the
+# same files always give the same commit.
 make_checkout() {
     command -v git >/dev/null || skip 'there is no git here'
     mkdir -p "$1"

@@ -1,7 +1,7 @@
 # clock.bash - programs and servers with another wall clock.
 # shellcheck shell=bash
 
-# shifted SECONDS CMD...: all that CMD starts has a wall clock that is so far ahead.
+# shifted SECONDS CMD...: runs CMD and its children with the wall clock SECONDS ahead.
 shifted() {
     local library=$BATS_FILE_TMPDIR/shift.so
     [ -e "$library" ] || gcc -shared -fPIC -o "$library" -xc - <<'C'

@@ -8,8 +8,9 @@ needs_cron() {
     unshare --mount --net --pid --fork --mount-proc true || skip 'no namespaces can be made here'
 }
 
-# write_host: ./host CRON HOME [VLOCK] makes a host, and then runs the script that is on stdin here.
-write_host() {
+# write_host_script: writes the script `./host CRON HOME [VLOCK]`, which sets up the mounts of a simulated host.
+# This function's stdin is appended to the script.
+write_host_script() {
     install -D /dev/stdin sbin/sendmail <<'SH'
 #!/bin/sh
 echo "$(sed -n '1,/^$/{/^To:/p;d}; p' | tr '\n' '|')" >>/run/home/mail
@@ -37,7 +38,8 @@ SH
     cat >>host
 }
 
-# start_host CRON WORLD [VLOCK]: the hosts of a world share their files and their mail.
+# start_host CRON SCENARIO [VLOCK]: starts a simulated host. Hosts with the same CRON and SCENARIO share their home
+# directory and their mail.
 start_host() {
     local home=$1-$2
     install -dm 777 "$home" "$home/app"

@@ -2,8 +2,8 @@
 # cannot be installed (tools/dialect.py). Part of helpers.bash.
 # shellcheck shell=bash
 
-# start_newest valkey|redis [ARG...]: as start_server, with conda-forge's newest
-# (packaging/get-newest-servers.sh). Where there is none, the tests are left out.
+# start_newest valkey|redis [ARG...]: like start_server, with the newest version from conda-forge
+# (packaging/get-newest-servers.sh). Skips the test if that is not installed.
 start_newest() {
     local programs=$TESTS/../build/newest/$1/bin
     [ -x "$programs/$1-server" ] || skip "there is no newest $1 here"

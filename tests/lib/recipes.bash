@@ -1,12 +1,12 @@
-# recipes.bash - the recipes of docs/, for the tests that run them as they stand.
+# recipes.bash - helpers that extract the code examples (recipes) from docs/ and run them unchanged.
 
 # recipe TITLE: the fenced code in the section with this title, without its transcripts (transcripts.bash)
 recipe() {
     sed -sn "/^## $1\$/,/^## /{/^\`\`\`console/,/^\`\`\`\$/d; /^\`\`\`/,/^\`\`\`\$/{/^\`\`\`/d; p}}" "$TESTS"/../docs/*.md | grep .
 }
 
-# without_login [OPTION...] [FILE...]: a sed that moves a recipe for CI to the suite's store, which has no TLS, user or
-# prefix. ../project/task-guides.bats runs the logins as they stand.
+# without_login [OPTION...] [FILE...]: runs sed to adapt a CI recipe to the suite's store, which has no TLS, user or
+# prefix. ../project/task-guides.bats tests the recipes with their credentials.
 without_login() {
     sed -E -e "s|valkeys://locks.example|$STORE_URL|" \
         -e '/^ *(export )?(user|prefix|VLOCK_(USER|PREFIX|CACERT|PASSWORD_FILE))[:=]/d' "$@"
@@ -18,10 +18,11 @@ read_yaml() {
     "$PYTHON" -c 'import json, sys, yaml; json.dump(yaml.safe_load(sys.stdin), sys.stdout)' | jq -r "$1"
 }
 
-# witness PROGRAM...: makes steps that show an overlap. A step writes its name, its arguments and its
-# lock to ./log, after a line `overlap` if another step is running. If there is a file ./fail-ARG for
-# its first argument, it fails with 3. If there is ./hold-ARG, it renames that to ./held, and runs
-# until that is gone: SIGTERM only makes it create ./asked, as if it had much to clean up.
+# witness PROGRAM...: writes mock programs that detect overlapping runs. Each appends its name, arguments and lock
+# to ./log, after a line `overlap` if another one is running.
+# With ARG as its first argument, it exits with 3 if ./fail-ARG exists. If ./hold-ARG exists, it renames that file
+# to ./held and runs until ./held is removed. On SIGTERM it creates ./asked and keeps running, like a job with a
+# slow cleanup.
 witness() {
     local program
     for program; do
@@ -41,20 +42,21 @@ SH
     done
 }
 
-# logged LINE...: the steps have written these lines, and no others.
+# logged LINE...: ./log consists of exactly these lines.
 logged() { diff log <(printf '%s\n' "$@"); }
 
-# has_taken_signal PID: no signal waits for it any more, and it sleeps again or has ended.
+# has_taken_signal PID: the process has no pending signal and is asleep again, or has exited.
 has_taken_signal() {
     local pending
     status_field "$1" ShdPnd pending || pending=0 # gVisor has no such line
     is_over "$1" || { ((16#$pending == 0)) && state_is "$1" S; }
 }
 
-# second_copy NAME COMMAND...: starts COMMAND, as $SECOND, and waits until it waits for the lock NAME.
+# second_copy NAME COMMAND...: starts COMMAND in the background, and waits until it is queued for the lock NAME.
+# Sets SECOND to its PID.
 second_copy() {
     setpriv --pdeathsig KILL "${@:2}" >second.out 2>&1 3>&- &
-    # shellcheck disable=SC2034 # for the suites
+    # shellcheck disable=SC2034 # read by the suites
     SECOND=$!
     until_true 30 has_waiter "$1"
 }

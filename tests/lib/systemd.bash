@@ -1,9 +1,8 @@
-# systemd.bash - the installed systemd as a private user manager, for one test.
+# systemd.bash - runs the installed systemd as a private user manager for one test.
 #
-# The manager has a control group, mounts, processes and a network of its own. It reads only the units
-# in ./units, so no unit of the machine takes part. In there the test's directory is /run/test, ./bin is
-# /usr/local/sbin, and locks.example is a server that the test reaches through $VLOCK_URL. ./vlock.conf names it
-# to the units, in place of the machine's file.
+# The manager has its own cgroup, and its own mount, PID and network namespaces. It reads only the units in ./units.
+# Inside, the test's directory is /run/test, ./bin is /usr/local/sbin, and ./vlock.conf points the units to the
+# server locks.example. The test reaches the same server through $VLOCK_URL.
 # shellcheck shell=bash
 
 SYSTEMD=/lib/systemd/systemd
@@ -45,7 +44,7 @@ shift
 "$@" &
 wait
 SH
-    # shellcheck disable=SC2016 # for the shell inside
+    # shellcheck disable=SC2016 # an inner shell expands the quoted code
     setpriv --pdeathsig KILL sh -c 'echo $$ >"$0/cgroup.procs" && exec "$@"' "$GROUP" \
         unshare "${NAMESPACES[@]}" --fork --mount-proc --kill-child sh -e boot $SYSTEMD \
         "$server-server" --bind 127.0.0.1 --save '' --logfile server.log --unixsocket "$PWD/sock" "$@" >boot.log 2>&1 3>&- &
@@ -55,7 +54,7 @@ SH
     INIT=$(pgrep -P $HOST)
     export VLOCK_URL=unix://$PWD/sock SOCK=$PWD/sock SERVER_KIND=$server
     until_true 30 test -S sock
-    until_true 30 ctl is-active -q default.target 2>/dev/null
+    until_true 30 user_systemctl is-active -q default.target 2>/dev/null
 }
 
 # Ends the manager and all that it has started. A teardown() begins with this.
@@ -68,11 +67,12 @@ end_systemd() {
     [ -z "${GROUP-}" ] || until_true 30 find "$GROUP" -depth -type d -exec rmdir {} + 2>/dev/null
 }
 
-# inside COMMAND...: runs it in the manager's namespaces.
-inside() { nsenter -t "${INIT:?}" "${NAMESPACES[@]}" env -u DBUS_SESSION_BUS_ADDRESS XDG_RUNTIME_DIR=/run/user "$@"; }
-ctl() { inside systemctl --user "$@"; }
+# in_systemd_namespaces COMMAND...: runs COMMAND in the namespaces of the test's systemd.
+in_systemd_namespaces() { nsenter -t "${INIT:?}" "${NAMESPACES[@]}" env -u DBUS_SESSION_BUS_ADDRESS XDG_RUNTIME_DIR=/run/user "$@"; }
+user_systemctl() { in_systemd_namespaces systemctl --user "$@"; }
 
-# while_frozen COMMAND...: runs it while no process of the manager can run. SIGKILL still ends them.
+# while_frozen COMMAND...: runs COMMAND while systemd and all its units are frozen. SIGKILL still ends frozen
+# processes.
 while_frozen() {
     [ -e "$GROUP/cgroup.freeze" ] || skip 'this kernel cannot freeze a control group'
     echo 1 >"$GROUP/cgroup.freeze"
@@ -81,13 +81,13 @@ while_frozen() {
     echo 0 >"$GROUP/cgroup.freeze"
 }
 
-# property UNIT NAME...: prints the values on one line, in this order.
-property() {
+# unit_property UNIT NAME...: prints the values on one line, in this order.
+unit_property() {
     local all name values=()
-    all=$'\n'$(ctl show "$1" "${@/#/--property=}")
+    all=$'\n'$(user_systemctl show "$1" "${@/#/--property=}")
     for name in "${@:2}"; do
         [[ $all =~ $'\n'$name=([^$'\n']*) ]] && values+=("${BASH_REMATCH[1]}")
     done
     echo "${values[*]}"
 }
-has_ended() { [[ $(property "$1" ActiveState) == @(inactive|failed) ]]; }
+unit_has_ended() { [[ $(unit_property "$1" ActiveState) == @(inactive|failed) ]]; }

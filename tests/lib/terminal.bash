@@ -1,16 +1,16 @@
-# terminal.bash - a shell at a terminal of its own, and somebody who types (tools/terminal.py).
+# terminal.bash - runs a shell on a pseudo-terminal, and types into it (tools/terminal.py).
 #
-#     open_terminal                  an interactive bash that runs in the test's directory
-#     enter ./locked sleep 60        types this and presses Enter
-#     press key C                    one of terminal.py's orders: presses Ctrl-C
-#     prompt_is 130                  the shell is ready for the next command; the last ended so
-#     shows Stopped                  the terminal shows this
+#     open_terminal                  starts an interactive bash in the test's directory
+#     enter ./locked sleep 60        types this line and presses Enter
+#     press key C                    sends a command to terminal.py: this one presses Ctrl-C
+#     prompt_is 130                  waits for the next prompt, and checks the last exit status
+#     shows Stopped                  waits until the terminal shows this text
 #
-# Prompts hold the status of the last command. A test that opens one closes it: close_terminal.
+# The prompt contains the last exit status. A test that opens a terminal must call close_terminal.
 # shellcheck shell=bash
 
-# write_starters: ./locked CMD... runs CMD under $K with vlock's options $OPTIONS, its own id in
-# `front`; ./bare CMD... runs it without vlock. ./cmd, for CMD, counts signals: see there.
+# write_starters: writes three scripts. `./locked CMD...` runs CMD under the lock $K with $OPTIONS, and `./bare
+# CMD...` runs it without vlock. Both write their PID to ./front. ./cmd is a CMD that logs signals.
 write_starters() {
     find_python
     cat >locked <<'SH'
@@ -23,8 +23,8 @@ SH
 echo $$ >front.new && mv front.new front
 exec "$@"
 SH
-    # Adds each signal it gets to `got`, until there is a file `end`; then it ends with 5. In `id`
-    # its pid. An argument is one more thing to do at first, in Python.
+    # ./cmd writes its PID to ./id, and logs the signals that it receives to ./got. It exits with 5 once ./end
+    # exists. Each argument is Python code that it runs first.
     cat >cmd <<PY
 #!$PYTHON
 import os, signal, sys, time
@@ -49,7 +49,7 @@ PY
     rm -f front id got end
 }
 
-# open_terminal [CMD...]: CMD, or an interactive bash, as leader of its session on a terminal.
+# open_terminal [CMD...]: starts CMD (default: an interactive bash) as the session leader of a new terminal.
 open_terminal() {
     write_starters
     TTY=$(mktemp -d "$BATS_TEST_TMPDIR/tty-XXXX")
@@ -76,23 +76,28 @@ close_terminal() {
     TERMINAL_PID=
 }
 
-# show_terminal: what it showed, for a test that fails
+# show_terminal: prints the screen and the terminal's processes, to help debug a failed test.
 show_terminal() {
     [ -z "${TTY-}" ] || { echo "the terminal:"; head -c 4000 "$TTY/screen" "$TTY/err"; }
     [ -z "${TTY-}" ] || ps -o pid,ppid,pgid,tpgid,stat,args -s "$(<"$TTY/leader")" || true
 }
 
+# press COMMAND...: sends a command to tools/terminal.py, such as `key C` for Ctrl-C.
 press() { echo "$*" >"$TTY/keys"; }
 
+# prompts: prints how many prompts the shell has shown.
 prompts() { grep -aoE '<[0-9]+> ' "$TTY/screen" | wc -l; }
 
+# enter WORD...: types a command line and presses Enter.
 enter() {
     PROMPTS=$(prompts)
     press "enter $*"
 }
 
+# prompted: the shell has shown a new prompt since the last command was typed.
 prompted() { (($(prompts) > PROMPTS)); }
 
+# prompt_is STATUS: waits for the next prompt, and checks that the last command exited with STATUS.
 prompt_is() {
     local last
     until_true 10 prompted
@@ -101,10 +106,10 @@ prompt_is() {
     PROMPTS=$(prompts)
 }
 
+# shows TEXT: waits until TEXT appears on the terminal.
 shows() { until_true 10 has "$TTY/screen" "$1"; }
 
-# look: the terminal's foreground process group is in $TTY/foreground, its settings in
-# $TTY/settings.
+# look: saves the terminal's foreground process group to $TTY/foreground, and its settings to $TTY/settings.
 look() {
     LOOKS=$((${LOOKS-0} + 1))
     press "look $LOOKS"
@@ -114,8 +119,8 @@ look() {
 # got_is 'NUMBERS': CMD got these signals, in this order
 got_is() { grep -qsx "$1" got; }
 
-# once_only NUMBERS: CMD got these signals, each once: also after all that may still be on its
-# way has come, for which two more are sent, one after the other.
+# once_only NUMBERS: checks that ./cmd received each of these signals exactly once. USR1 and USR2 are sent
+# afterwards, so that a duplicate still in transit would arrive before them.
 once_only() {
     got_in_the_end "$1"
     kill -USR1 "$(<front)"
@@ -124,15 +129,18 @@ once_only() {
     got_in_the_end "${1:+$1 }10 12"
 }
 
+# got_in_the_end NUMBERS: waits until ./cmd has received exactly these signals, in this order.
 got_in_the_end() {
     until_true 10 got_is "$1" || { echo "CMD got $(<got)" && return 1; }
 }
 
 # times_got NUMBER: how often CMD got this signal so far
 times_got() { grep -osw "$1" got | wc -l; }
+
+# got_more NUMBER COUNT: ./cmd has received the signal NUMBER more than COUNT times.
 got_more() { (($(times_got "$1") > $2)); }
 
-# reaches NUMBER CMD...: CMD sends this signal, and it arrives.
+# reaches NUMBER SENDER...: runs the command SENDER, and waits until ./cmd receives the signal NUMBER.
 reaches() {
     local before
     before=$(times_got "$1")
@@ -140,20 +148,20 @@ reaches() {
     until_true 10 got_more "$1" "$before"
 }
 
-# reaches_once NUMBER CMD...: CMD sends this signal, neither USR1 nor USR2, to the group of a vlock that is
-# listening. It arrives once. The guard waits 100 ms for the ear, so it may arrive twice if these two
-# have been kept from a processor for that long.
+# reaches_once NUMBER SENDER...: SENDER sends the signal NUMBER (not USR1 or USR2) to vlock's process group. Checks
+# that ./cmd receives it only once. The guard waits 100 ms for lock-ear to report a group signal, so a duplicate is
+# accepted if those two were starved of CPU for that long.
 reaches_once() {
     local most=$(($(times_got "$1") + 1))
     reaches "$@"
-    reaches 10 kill -USR1 "$(<front)" # behind all that may still be on its way
+    reaches 10 kill -USR1 "$(<front)" # arrives after any duplicate still in transit
     reaches 12 kill -USR2 "$(<front)"
-    (($(helpers_waited_ms) < 100)) || most=$((most + 1))
+    (($(scheduler_delay_ms) < 100)) || most=$((most + 1))
     not got_more "$1" "$most" || { echo "CMD got $(<got)" && return 1; }
 }
 
-# helpers_waited_ms: how long the guard and the ear have waited for a processor, as the kernel counts
-helpers_waited_ms() {
+# scheduler_delay_ms: prints how long lock-guard and lock-ear have waited for a CPU, from /proc/PID/schedstat.
+scheduler_delay_ms() {
     local pid ns sum=0
     for pid in $(pgrep -P "$(<front)"); do
         ! read -r _ ns _ <"/proc/$pid/schedstat" || sum=$((sum + ns))
@@ -161,11 +169,11 @@ helpers_waited_ms() {
     echo $((sum / 1000000))
 }
 
-# listening: a run that has lasted is watched for signals to its whole process group
+# listening: the run has started lock-ear, the process that detects signals sent to the whole process group.
 listening() { pgrep -g "$(<front)" lock-ear >ears; }
 
-# renewed TIMES: watches the lease of $K until it was renewed so often. On a server only: the
-# lease of a local lock does not run out while its holder lives.
+# renewed TIMES: waits until the lease of $K has been renewed TIMES times. Does nothing on the local store, where a
+# lease does not expire while its holder lives.
 renewed() {
     local before=0 left
     on_server || return 0

@@ -61,6 +61,7 @@ stop_rig() {
     RIG_PORT=
 }
 
+# use_rig: exports the URL, CA and passwords of the running topology as VLOCK_* variables.
 use_rig() {
     export VLOCK_URL=$RIG_URL
     [ -z "$RIG_CACERT" ] || export VLOCK_CACERT=$RIG_CACERT
@@ -69,7 +70,8 @@ use_rig() {
         export VLOCK_SENTINEL_PASSWORD=$SENTINEL_PASSWORD
 }
 
-# rig ORDER [WORD...]: prints the answer, a line for each item.
+# rig COMMAND [ARG...]: sends a command to tools/rig.py, which controls the test's servers, and prints the reply,
+# one item per line.
 rig() {
     local LC_ALL=C link answer
     exec {link}<>"/dev/tcp/127.0.0.2/$RIG_PORT"
@@ -80,11 +82,12 @@ rig() {
     [ "$answer" = 0 ] || printf '%s\n' "${answer:1}"
 }
 
+# on_rig: the test uses a topology of several servers (start_rig).
 on_rig() { [ -n "${RIG_PORT-}" ]; }
 
-# start_topology STORE: the part of start_store for these stores. The seed of cluster-plain and of
-# cluster-tls is one replica. The stores with TLS have the password in their URL, and their Sentinels
-# ask for none: a store is only a URL and a CA.
+# start_topology STORE: implements start_store for clusters, Sentinels and quorums. cluster-plain and cluster-tls
+# use one replica as their seed. A test store consists only of a URL and a CA, so the TLS stores have the password
+# in the URL, and their Sentinels require none.
 start_topology() {
     case ${1%-newest-*} in
     cluster) start_cluster && STORE_URL=$RIG_URL ;;
@@ -101,6 +104,6 @@ start_topology() {
     *) return 1 ;;
     esac || return
     STORE_URL=${STORE_URL/:\/\//://${RIG_PASSWORD:+:$RIG_PASSWORD@}}
-    # shellcheck disable=SC2034 # for setup()
+    # shellcheck disable=SC2034 # read by setup()
     STORE_CACERT=$RIG_CACERT
 }

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
-# The file with a lock's events. lock/history.bats and lock/oracle.bats have the events themselves.
+# The file in which the local store keeps a lock's history. lock/history.bats and lock/oracle.bats test the events
+# themselves.
 
 load ../lib/helpers
 
@@ -9,87 +10,87 @@ setup() {
     cd "$BATS_TEST_TMPDIR" || return 1
     export K=name VLOCK_URL=local:$PWD/locks
     EVENTS=locks/.events-$K
-    runs first
+    run_with_note first
 }
 
-runs() {
+run_with_note() {
     gives 0 run --note "$1" "$K" -- true
     [ -z "$stderr" ]
 }
 
-# Without events, the command shows the last result, which has no user.
-notes_are() {
+# Rows without a user are ignored: they are the last result, which `history` shows if there are no events.
+history_notes_are() {
     gives 0 history --json "$K"
     [ "$(jq -r '[.events[] | select(.user).note] | join(" ")' <<<"$output")" = "$*" ]
 }
 
-other_names() { for n in {1..20}; do "$VLOCK_BIN" run "other$n" -- true; done; }
+run_other_locks() { for n in {1..20}; do "$VLOCK_BIN" run "other$n" -- true; done; }
 
 # bats test_tags=asan
-@test "a damaged file tells nothing, and the next event begins it again" {
+@test "a damaged events file reads as an empty history, and the next event starts a new one" {
     for damage in 'truncate -s 70' 'truncate -s 0' 'sed -i s/first/wrong/' 'shred -n 1 -s 100K'; do
         $damage "$EVENTS"
-        notes_are
-        runs first
-        notes_are first
+        history_notes_are
+        run_with_note first
+        history_notes_are first
     done
 }
 
-@test "whatever else has the file's name fails no run, and is not written to" {
+@test "a link, FIFO or directory in place of the events file is not written to, and the run succeeds" {
     echo precious >precious
     for other in 'ln -s ../precious' 'ln -s ../absent' 'ln precious' mkfifo mkdir; do
         rm "$EVENTS"
         $other "$EVENTS"
-        runs next
-        notes_are
+        run_with_note next
+        history_notes_are
     done
     [ "$(cat precious)" = precious ]
     [ ! -e absent ]
 }
 
-@test "an event that is too large for ulimit -f leaves the earlier ones" {
+@test "when the events file reaches ulimit -f, the earlier events are kept" {
     note=$(printf '漢%.0s' {1..40})
     (
         ulimit -f 8
-        for n in {1..20}; do runs "$note"; done
+        for n in {1..20}; do run_with_note "$note"; done
     )
     gives 0 history --json "$K"
     jq -e '.unseen > 0 and .unseen + (.events | length) == 21 and .events[-1].note == "first"' <<<"$output"
 }
 
-@test "a step that was not written leaves no event" {
+@test "a release that fails with a write error records no event" {
     strace -o /dev/null true || skip 'nothing can be traced here'
     take --note second -t 1h "$K"
     export ASAN_OPTIONS=${ASAN_OPTIONS-}:detect_leaks=0 # the leak check does not work under strace
     observe strace -o trace -e inject=pwrite64:error=EIO:when=1 "$VLOCK_BIN" release --token "$TOKEN" "$K"
     [ "$status" -eq 73 ]
-    notes_are first
+    history_notes_are first
 }
 
-@test "the events go with the lock's file, whoever has removed that" {
+@test "deleting a lock's file also discards its events" {
     rm "locks/$K"
-    notes_are
-    runs second
-    notes_are second
+    history_notes_are
+    run_with_note second
+    history_notes_are second
     rm "locks/$K"
-    other_names
+    run_other_locks
     [ ! -e "$EVENTS" ]
 }
 
-@test "the events of a lock without a result keep its file, until they are old" {
+@test "cleanup keeps the file of a lock with events but no result, until the events are old" {
     K=acquired
     take --note only -t 1h "$K"
     gives 0 release --token "$TOKEN" "$K"
-    other_names
-    notes_are only
+    run_other_locks
+    history_notes_are only
     touch -d '40 days ago' "locks/.events-$K"
     rm locks/other*
-    other_names
+    run_other_locks
     [ ! -e "locks/$K" ]
     [ ! -e "locks/.events-$K" ]
 }
 
-@test "forget leaves no note in the file" {
+@test "forget erases the notes from the events file" {
     gives 0 forget --yes "$K"
     not grep -q first "$EVENTS"
 }

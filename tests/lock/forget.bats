@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# vlock forget: what a store knows of a lock's runs goes, and nothing else.
+# vlock forget removes the recorded results of a lock's runs, and nothing else.
 # also on: valkey! quorum! cluster sentinel dragonfly
 
 load ../lib/helpers
@@ -9,10 +9,11 @@ export BATS_TEST_NAME_PREFIX
 
 setup_file() { start_store "$(store_of_this_file)"; }
 
-status_is() { "$VLOCK_BIN" status --json "${2:-$K}" | jq -e "$1" >/dev/null; }
+status_json_has() { "$VLOCK_BIN" status --json "${2:-$K}" | jq -e "$1" >/dev/null; }
 
-# answered STATUS KEYS: vlock forget on a terminal that is too wide to wrap a line. What that shows is in `screen`.
-answered() {
+# answer_forget_prompt STATUS KEYS: runs vlock forget on a wide terminal, types KEYS at its prompt, and expects
+# STATUS. The terminal's output is in ./screen.
+answer_forget_prompt() {
     rm -f keys screen
     mkfifo keys
     SHELL=/bin/sh setpriv --pdeathsig KILL script -qefc "stty cols 200; exec '$VLOCK_BIN' forget -q $K" /dev/null \
@@ -28,12 +29,12 @@ answered() {
     for name in "$K" "$K-other"; do gives 0 run --once 1h --note first "$name" -- true; done
     gives 0 forget --yes "$K"
     says 'forgotten: last run: ' 'exit 0 (first)' 'forgotten: last success: ' '--once: was done until'
-    status_is '[.last_run, .last_success] == [null, null]'
+    status_json_has '[.last_run, .last_success] == [null, null]'
     gives 0 run --once 1h "$K" -- echo ran
     prints ran
     gives 0 run --once 1h "$K-other" -- echo ran
     prints ''
-    status_is '.last_run.note == "first"' "$K-other"
+    status_json_has '.last_run.note == "first"' "$K-other"
 }
 
 @test "forget touches neither the holder nor the fence" {
@@ -43,7 +44,7 @@ answered() {
     fence=$("$VLOCK_BIN" status --json "$K" | jq .fence)
     gives 0 forget -q --yes "$K"
     [ -z "$stderr" ]
-    status_is ".fence == $fence and .last_run == null and (.skips // 0) == 0"
+    status_json_has ".fence == $fence and .last_run == null and (.skips // 0) == 0"
     gives 0 release --token "$TOKEN" "$K"
     gives 0 run "$K" -- printenv VLOCK_FENCE
     ((output > fence))
@@ -55,10 +56,10 @@ answered() {
     gives 3 run --note first "$K" -- sh -c 'exit 3'
     gives 64 forget "$K" </dev/null
     says 'exit 3 (first)' --yes
-    answered 75 n
+    answer_forget_prompt 75 n
     has screen 'exit 3 (first)'
     has screen 'nothing was forgotten'
-    status_is '.last_run.status == 3'
-    answered 0 y
-    status_is '.last_run == null'
+    status_json_has '.last_run.status == 3'
+    answer_forget_prompt 0 y
+    status_json_has '.last_run == null'
 }

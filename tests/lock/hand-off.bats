@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# A hand-off that fails is no acquisition, and no holder that has died.
+# A failed hand-off counts neither as an acquisition nor as the death of a holder.
 # also on: valkey
 # bats file_tags=quick
 
@@ -9,17 +9,17 @@ load ../lib/holders
 
 setup_file() { start_store "$(store_of_this_file)"; }
 
-@test "a hand-off that the server may not announce is not counted" {
+@test "a hand-off that an ACL forbids publishing is not counted as an acquisition" {
     on_server || skip 'only a server refuses that'
     cli acl setuser mute on '>pw' '~*' resetchannels +@all
-    local mute=redis://mute:pw@127.0.0.1:$PORT
-    enter A -u "$mute" "$K"
+    local no_publish_url=redis://mute:pw@127.0.0.1:$PORT
+    enter A -u "$no_publish_url" "$K"
     line_up B "$K"
     until_true 10 all_listen "$K" 1
     stop_them B
     leave A
     is_so "$K" '.acquisitions == 1 and .last_run.stale == false'
-    gives 75 -u "$mute" acquire -n "$K" # tries the same hand-off
+    gives 75 -u "$no_publish_url" acquire -n "$K" # tries the same hand-off
     is_so "$K" '.acquisitions == 1 and .last_run.stale == false'
     [ "$(cli hget "$(beside "$K" fence)" fence)" = "$(variable A VLOCK_FENCE)" ]
     [ "$(cli hexists "$(beside "$K" fence)" grant)" = 0 ]
@@ -29,7 +29,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
     leave B
 }
 
-@test "a hand-off that its waiter does not take up is not counted" {
+@test "a hand-off that the waiter never confirms is not counted as an acquisition" {
     enter A "$K"
     line_up B -t 2s "$K"
     stop_them B

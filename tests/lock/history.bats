@@ -12,20 +12,20 @@ export BATS_TEST_NAME_PREFIX
 
 setup_file() { start_store "$(store_of_this_file)"; }
 
-# tells FILTER: it is true of the history of $K.
-tells() {
+# history_json_has FILTER: the jq FILTER is true of `vlock history --json $K`.
+history_json_has() {
     gives 0 history --json "$K"
     jq -e --arg user "$(id -un)" --arg host "$HOSTNAME" "$1" <<<"$output"
 }
 
-# events_are EVENT:NOTE...: newest first, and no grant is missing.
+# events_are EVENT:NOTE...: the history of $K is exactly these events, newest first, and every grant has an event.
 events_are() {
-    tells '[.unseen, .events[].unseen] | add == 0'
+    history_json_has '[.unseen, .events[].unseen] | add == 0'
     [ "$(jq -r '[.events[] | "\(.event):\(.note)"] | join(" ")' <<<"$output")" = "$*" ]
 }
 
 # bats test_tags=asan
-@test "a run and an acquire have their host, user, note, fence and result, and no token" {
+@test "history shows the host, user, note, fence and result of each run and acquire, but no token" {
     gives 3 run --note one "$K" -c 'printenv VLOCK_FENCE; exit 3'
     fence=$output
     take --note two -t 1h "$K"
@@ -34,7 +34,7 @@ events_are() {
     gives 0 run --note three --once 1h "$K" -- true
     gives 0 run --once 1h "$K" -- true
     events_are run:three acquire:two run:one
-    tells "all(.events[]; .user == \$user and .host == \$host and .duration_ms >= 0 and .started) and
+    history_json_has "all(.events[]; .user == \$user and .host == \$host and .duration_ms >= 0 and .started) and
         (.events[2] | .fence == $fence and .status == 3)"
     hides "${TOKEN:4:8}"
     gives 0 history "$K"
@@ -42,7 +42,7 @@ events_are() {
     [ -z "$stderr" ]
 }
 
-@test "an incident shows who has deployed, stopped, rolled back and resumed" {
+@test "history shows who deployed, stopped, rolled back and resumed during an incident" {
     enter A --note deploy --pause-on-failure 1h "$K"
     gives 0 stop --yes --note bad "$K"
     goes 79 A
@@ -55,11 +55,11 @@ events_are() {
     goes 79 B
     events_are break:hung run:again break:early pause:window resume:mended run:rollback 'pause:lost, exit 79 of deploy' \
         stop:bad run:deploy
-    # shellcheck disable=SC2016 # of jq
-    tells 'all(.events[]; .user == $user and .host == $host)'
+    # shellcheck disable=SC2016 # variables of jq
+    history_json_has 'all(.events[]; .user == $user and .host == $host)'
 }
 
-@test "release --pause is the end of an acquire, and a pause" {
+@test "release --pause records a failed acquire and a pause in the history" {
     take --note build -t 1h "$K"
     gives 0 release --pause 1h --token "$TOKEN" "$K"
     gives 0 history "$K"
@@ -68,7 +68,7 @@ events_are() {
     events_are pause:longer pause:build acquire:build
 }
 
-@test "a holder that has died is one event, before and after the next grant" {
+@test "history has one 'died' event for a dead holder, before and after the next grant" {
     for form in --slots=1 --shared; do
         take $form --note gone -t 1h "$K"
         gives 0 extend --replace --token "$TOKEN" "$K" 1ms
@@ -81,11 +81,11 @@ events_are() {
     done
 }
 
-# share NOTE...: each gets a share, whose token is in the file of that name.
-share() { for note; do gives 0 acquire --shared --note "$note" -t 1h --token-file "$note" "$K"; done; }
+# acquire_shares NOTE...: acquires one share of $K for each NOTE, with the token file ./NOTE.
+acquire_shares() { for note; do gives 0 acquire --shared --note "$note" -t 1h --token-file "$note" "$K"; done; }
 
-# lapse NOTE...: their leases end, usually with no request between the first end and the last.
-lapse() {
+# expire_shares NOTE...: makes these shares expire at about the same time, and waits until $K is free.
+expire_shares() {
     for note; do gives 0 extend --replace --token-file "$note" "$K" 2s; done
     until_true 30 gives 1 locked "$K"
     [ "$STORE" != valkey ] || until_true 30 has_no_key
@@ -93,45 +93,45 @@ lapse() {
 has_no_key() { [ "$(cli exists "$K")" = 0 ]; }
 
 # bats test_tags=asan
-@test "each holder of a group that dies as a whole is one event" {
+@test "when all shares of a lock expire together, each holder gets its own 'died' event" {
     local long
     long=$(printf 'c%.0s' {1..60})
-    share a b "$long" d
+    acquire_shares a b "$long" d
     gives 0 release --token-file b "$K"
-    lapse a "$long" d
+    expire_shares a "$long" d
     events_are died:{d,"$long",a} acquire:b
-    tells 'all(.events[]; .fence)'
+    history_json_has 'all(.events[]; .fence)'
     gives 0 run --note next "$K" -- true
     events_are run:next died:{d,"$long",a} acquire:b
 }
 
 @test "of more than 20 dead sharers, the last 20 are shown" {
-    share {1..23}
-    lapse {1..23}
-    tells '[.events[] | select(.event == "died").note | tonumber] | unique | length == 20'
+    acquire_shares {1..23}
+    expire_shares {1..23}
+    history_json_has '[.events[] | select(.event == "died").note | tonumber] | unique | length == 20'
     gives 0 run "$K" -- true
-    tells '[.events[].event] == ["run"] + [range(19) | "died"]'
+    history_json_has '[.events[].event] == ["run"] + [range(19) | "died"]'
 }
 
 # bats test_tags=same,server
-@test "a sharer's death is kept however many finished shares outlast it" {
+@test "the death of a shared holder is recorded even if over 20 --hold-for shares have later leases" {
     [ "$STORE" = valkey ] || skip "a directory keeps the table of a group"
     gives 0 run --shared --hold-for 30m "$K" -- true
-    share a b
+    acquire_shares a b
     for _ in {1..21}; do gives 0 run --shared --hold-for 2h "$K" -- true; done
     cli pexpire "$K" 1
     until_true 30 has_no_key
-    tells '[.events[:3][] | .event] == ["died", "died", "run"]'
+    history_json_has '[.events[:3][] | .event] == ["died", "died", "run"]'
     gives 0 run "$K" -- true
-    tells '[.events[] | select(.event == "died").note] == ["b", "a"] and ([.events[].unseen] | add == 0)'
+    history_json_has '[.events[] | select(.event == "died").note] == ["b", "a"] and ([.events[].unseen] | add == 0)'
 }
 
-@test "a share that 1.2.0 has released is no death" {
+@test "a share released by 1.2.0 is not recorded as a death" {
     use_release "$PAUSING"
-    share a b
+    acquire_shares a b
     old gives 0 release --token-file a "$K"
-    lapse b
-    tells '[.events[].note] == ["b"]'
+    expire_shares b
+    history_json_has '[.events[].note] == ["b"]'
 }
 
 @test "the last failure outlasts 20 successes, and status points to it" {
@@ -141,7 +141,7 @@ has_no_key() { [ "$(cli exists "$K")" = 0 ]; }
     gives 1 run --note second "$K" -- false
     for n in {1..43}; do "$VLOCK_BIN" run --note "$n" "$K" -- true; done
     events_are run:{43..24} run:second
-    tells '.dropped == 23'
+    history_json_has '.dropped == 23'
     gives 0 status "$K"
     [[ $output == *"failed "*"see 'vlock history $K'"* ]]
     gives 1 run --note third "$K" -- false
@@ -155,7 +155,7 @@ has_no_key() { [ "$(cli exists "$K")" = 0 ]; }
     events_are
 }
 
-@test "waiters that are handed the lock in vain leave no trace" {
+@test "waiters that --once skips after the hand-off add no event" {
     enter A --once 1h --note job "$K"
     line_up B --once 1h "$K"
     line_up C --once 1h "$K"
@@ -163,20 +163,20 @@ has_no_key() { [ "$(cli exists "$K")" = 0 ]; }
     events_are run:job
 }
 
-@test "a session and 1.2.0 leave no event, and their grants are counted" {
+@test "acquisitions by a session or by 1.2.0 appear in the history only as a count" {
     use_release "$PAUSING"
     gives 0 run --note before "$K" -- true
     old gives 1 run "$K" -- false
     gives 0 session <<<"1 acquire -n $K"$'\n'"2 release $K"
-    tells '.unseen == 2 and (.events | length) == 1'
+    history_json_has '.unseen == 2 and (.events | length) == 1'
     gives 0 run "$K" -- true
-    tells '[.unseen, .events[].unseen] == [0, 2, 0]'
+    history_json_has '[.unseen, .events[].unseen] == [0, 2, 0]'
     gives 0 history "$K"
     [[ ${lines[2]} == *'2 grants without an event'* ]]
 }
 
 # bats test_tags=asan,same
-@test "a note stays text, and the table fits each terminal" {
+@test "history escapes control characters in a note, and its table fits terminals of 40 to 120 columns" {
     gives 1 run --note $'\e[2J漢字 '"$(printf 'long %.0s' {1..20})" "$K" -- false
     gives 0 history "$K"
     hides $'\e'
@@ -187,7 +187,7 @@ has_no_key() { [ "$(cli exists "$K")" = 0 ]; }
     done
 }
 
-@test "a damaged history fails no lock, and heals" {
+@test "a damaged history does not fail a run, and the next event is recorded again" {
     [ "$STORE" = valkey ] || skip 'it writes to one server'
     gives 0 run "$K" -- true
     for state in nonsense '3 9 0' '99999999999999999999 1 1' '5 1 99999999'; do
@@ -195,6 +195,6 @@ has_no_key() { [ "$(cli exists "$K")" = 0 ]; }
         gives 0 history "$K"
         gives 0 run --note "$state" "$K" -- true
         [ -z "$stderr" ]
-        tells ".events[0].note == \"$state\""
+        history_json_has ".events[0].note == \"$state\""
     done
 }

@@ -5,12 +5,13 @@
 
 load ../lib/helpers
 
-export BATS_TEST_TIMEOUT=3600 # all rounds take minutes of a processor, which the other suites share
+export BATS_TEST_TIMEOUT=3600 # the full run needs minutes of CPU, shared with other suites
 
 setup_file() { start_server valkey; }
 
-# on_both_stores STEPS [jobs|pauses]: both agree with the oracle, and so have taken the same steps.
-on_both_stores() {
+# check_both_stores_against_oracle STEPS [jobs|pauses]: runs STEPS random operations on the local store and on a
+# server. Both must match the oracle and each other.
+check_both_stores_against_oracle() {
     local asker=${VLOCK_BIN%/*}/tests/unit/asker seed=${ORACLE_SEED:-1}
     export VLOCK_TEST_SOCKET=$SOCK
     mkdir -m 0700 locks
@@ -20,34 +21,34 @@ on_both_stores() {
     cmp local.json server.json
 }
 
-# happened WHAT...: the steps have had each of these several times.
-happened() { jq -e '[.[$ARGS.positional[]] >= 5] | all' local.json --args "$@"; }
+# cases_were_covered CASE...: each CASE occurred at least five times in the random run.
+cases_were_covered() { jq -e '[.[$ARGS.positional[]] >= 5] | all' local.json --args "$@"; }
 
 # bats test_tags=quick
-@test "random steps with mixed limits: none is broken, no waiter overtaken or left waiting" {
-    on_both_stores "$(rounds 4000 50000)"
-    happened shares 'plain grants' 'lost replies' withdraw death expiry foreign break \
+@test "random operations with mixed slot limits never exceed a limit, overtake a waiter or leave one waiting" {
+    check_both_stores_against_oracle "$(rounds 4000 50000)"
+    cases_were_covered shares 'plain grants' 'lost replies' withdraw death expiry foreign break \
         'steps with a group and a queue'
 }
 
-@test "random steps with results, skips, --once, --latest, --serial, --preempt, stops and forget" {
-    on_both_stores "$(rounds 4000 30000)" jobs
-    happened shares 'already done' superseded outranked preempted stop 'end stop' 'lost replies' \
+@test "random operations with results, --once, --latest, --serial, --preempt, stop and forget match the oracle" {
+    check_both_stores_against_oracle "$(rounds 4000 30000)" jobs
+    cases_were_covered shares 'already done' superseded outranked preempted stop 'end stop' 'lost replies' \
         'stops of shares' 'stops of what is only kept' died forget 'equal serials' unused \
         unseen 'old failures'
 }
 
-@test "random steps with pauses, runs during them, resumes, and --pause-unless-done" {
-    on_both_stores "$(rounds 3000 30000)" pauses
-    happened pause during resume 'pause after stop' 'releases into a pause' 'died during a pause' \
+@test "random operations with pause, --during-pause, resume and --pause-unless-done match the oracle" {
+    check_both_stores_against_oracle "$(rounds 3000 30000)" pauses
+    cases_were_covered pause during resume 'pause after stop' 'releases into a pause' 'died during a pause' \
         'pauses that end too soon' 'resumes beside a run' 'lost replies' 'armed releases' \
         'armed leases that end' 'armed stops' 'two pauses beneath a run'
 }
 
-@test "random commands that pause and resume several locks, by name and with --match" {
+@test "random pause and resume commands on several locks, by name and with --match, match the oracle" {
     for url in "local:$PWD/locks" "unix://$SOCK"; do
         VLOCK_URL=$url python "$TESTS/tools/oracle_pauses.py" "$VLOCK_BIN" "${ORACLE_SEED:-1}" "$(rounds 120 2000)" \
             >local.json 3>&-
-        happened paused replaced spared refused resumed during released
+        cases_were_covered paused replaced spared refused resumed during released
     done
 }

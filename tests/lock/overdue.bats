@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # When a job is due, as list --late, status, JSON and the metrics tell it.
 # also on: valkey! cluster sentinel quorum
-# shellcheck disable=SC2016 # for jq, and the shell inside
+# shellcheck disable=SC2016 # jq or an inner shell expands the quoted code
 
 load ../lib/helpers
 
@@ -12,11 +12,11 @@ setup_file() { start_store "$(store_of_this_file)"; }
 
 has_line() { grep -qE "^$1\$" <<<"$output" || { echo "no line: $1"; return 1; }; }
 
-# A zone in which the day is 12 or 13 hours old.
-at_noon() { export TZ=NOON$((EPOCHSECONDS / 3600 % 24 - 12)); }
+# Sets TZ to a zone in which it is now between 12:00 and 13:00.
+set_zone_to_noon() { export TZ=NOON$((EPOCHSECONDS / 3600 % 24 - 12)); }
 
-@test "--late shows the jobs that have been due for longer, also while they run, until they succeed" {
-    at_noon
+@test "list --late DUR shows a job that is overdue by more than DUR until it succeeds, even while it runs" {
+    set_zone_to_noon
     gives 3 run --once @daily "$K-failed" -- sh -c 'exit 3'
     gives 0 run --once @daily "$K-done" true
     gives 3 run --once day "$K-word" -- sh -c 'exit 3'
@@ -34,7 +34,7 @@ at_noon() { export TZ=NOON$((EPOCHSECONDS / 3600 % 24 - 12)); }
     jq -e '.complete and .locks == []' <<<"$output"
 }
 
-@test "--late fails if it has checked no job" {
+@test "list --late exits with 78 if no job with a schedule matches" {
     gives 0 run --once 1h "$K-span" true
     gives 0 run --once @daily "$K-retired" true
     gives 0 forget --yes "$K-retired"
@@ -45,28 +45,28 @@ at_noon() { export TZ=NOON$((EPOCHSECONDS / 3600 % 24 - 12)); }
     gives 64 list --late 1h --openmetrics
 }
 
-@test "on a terminal status says once what --once was, and once when the job is due" {
-    at_noon
-    shown() { output=$(script -qec "exec '$VLOCK_BIN' status $1" /dev/null | tr -d '\r'); }
+@test "on a terminal, status prints the --once value and the due time without repeating either" {
+    set_zone_to_noon
+    status_on_terminal() { output=$(script -qec "exec '$VLOCK_BIN' status $1" /dev/null | tr -d '\r'); }
     gives 0 run --once @daily "$K" true
-    shown "$K"
+    status_on_terminal "$K"
     has_line '  once +@daily'
     has_line "  due +$(date -d tomorrow +%F) 00:00:00 .*"
     [ "$(grep -cE 'once|due|until' <<<"$output")" -eq 2 ]
     gives 0 run --once day "$K-word" true
-    shown "$K-word"
+    status_on_terminal "$K-word"
     has_line "  once +day, done until $(date -d tomorrow +%F) 00:00:00 .*"
     [ "$(grep -cE 'once|due|until' <<<"$output")" -eq 1 ]
     gives 3 run --once @daily "$K-failed" -- sh -c 'exit 3'
-    shown "$K-failed"
+    status_on_terminal "$K-failed"
     has_line "  due +$(date +%F) 00:00:00 .* ago\)"
     [ "$(grep -cE 'once|due|until' <<<"$output")" -eq 1 ]
     gives 0 status "$K"
     has_line '  --once +is done until .*'
 }
 
-@test "status, JSON and the metrics tell the WHEN of the last success, and when the next is due" {
-    at_noon
+@test "status, JSON and the metrics show the schedule of the last success, and when the next run is due" {
+    set_zone_to_noon
     due=$(date -d 'tomorrow 04:00' +%s)
     gives 0 run --once $'0\t4 * * *' "$K" true
     gives 0 status "$K"

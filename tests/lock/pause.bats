@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# vlock pause and resume: nobody gets the lock, nobody loses it, and the history stays as it is.
+# vlock pause and resume: a pause blocks new holders, does not interrupt the current one, and keeps the last result.
 # also on: valkey cluster sentinel old-redis dragonfly quorum
 
 load ../lib/helpers
@@ -11,25 +11,25 @@ export BATS_TEST_NAME_PREFIX
 
 setup_file() { start_store "$(store_of_this_file)"; }
 
-# is_quiet: the command has said nothing, except that the tests' server has no persistence.
-is_quiet() { [[ -z $output && ( -z $stderr || $stderr == "vlock: $K: a crash of the server "*' into its file' ) ]]; }
+# printed_nothing: the last command printed nothing, except perhaps the warning that the server has no persistence.
+printed_nothing() { [[ -z $output && ( -z $stderr || $stderr == "vlock: $K: a crash of the server "*' into its file' ) ]]; }
 
-waits() { until_true 30 shows "$K" ".waiting == $1" || is_so "$K" false; }
+await_waiters() { until_true 30 shows "$K" ".waiting == $1" || is_so "$K" false; }
 
-# pause_later ARG...: a pause that has to wait. Its id is in $PAUSER.
-pause_later() {
+# start_pause ARG...: starts `vlock pause ARG... $K` in the background, and sets PAUSE_PID.
+start_pause() {
     background "$VLOCK_BIN" pause "$@" "$K"
-    PAUSER=$!
+    PAUSE_PID=$!
 }
 
 # bats test_tags=quick
-@test "a pause keeps everybody out, and says by whom, why and until when" {
+@test "a paused lock cannot be acquired, and commands show who paused it, why and until when" {
     gives 0 run "$K" -- true
     gives 0 pause --for 8h --note 'disk "swap"' --log log "$K"
-    is_quiet
+    printed_nothing
     phrase="paused by $(id -un) on $HOSTNAME until *(disk \"swap\")"
     for asks in "run -n $K true" "acquire -n $K" "wait -n $K" "status $K" "list $K" "list --runs $K"; do
-        # shellcheck disable=SC2086 # words
+        # shellcheck disable=SC2086 # split into words on purpose
         vlock $asks
         [[ $output$stderr == *$phrase* ]]
         [[ $status == 75 || $asks == status* || $asks == list* ]]
@@ -47,15 +47,15 @@ pause_later() {
     is_so "$K" '(.held or .paused | not) and .pause == null'
 }
 
-@test "a waiter hears of the pause with its first answer, and resume lets the waiters in, in order" {
+@test "a waiter reports the pause at once, and after resume the waiters acquire in order" {
     gives 0 pause --for 1h "$K"
     arrive A -w 1s "$K"
     until_true 30 is_over "${WAITER[A]}"
-    has err.A 'waiting' || not has err.A 'paused by' # another wait says nothing for 2 s
+    has err.A 'waiting' || not has err.A 'paused by' # an ordinary wait prints nothing for 2 s
     arrive B "$K"
-    waits 1
+    await_waiters 1
     arrive C "$K"
-    waits 2
+    await_waiters 2
     until_true 30 has err.C 'paused by'
     gives 0 resume "$K"
     says 'resumed, 2 waiting'
@@ -68,17 +68,17 @@ pause_later() {
 @test "a pause waits for the holder, and goes ahead of the waiters" {
     enter H "$K"
     arrive A "$K"
-    waits 1
+    await_waiters 1
     arrive B "$K"
-    waits 2
+    await_waiters 2
     gives 75 pause -n --for 1h "$K"
     waits_out 75 pause --for 1h "$K"
-    pause_later --for 1h
-    waits 3
+    start_pause --for 1h
+    await_waiters 3
     if on_quorum; then leave H A B; else leave H; fi
-    ends 0 "$PAUSER"
+    ends 0 "$PAUSE_PID"
     is_so "$K" .paused
-    on_quorum || { served_are H && waits 2; }
+    on_quorum || { served_are H && await_waiters 2; }
     gives 0 resume "$K"
     on_quorum || leave A B
     served_are H A B
@@ -89,12 +89,12 @@ pause_later() {
     enter A --slots 2 "$K"
     enter B --slots 2 "$K"
     line_up C --slots 2 "$K"
-    pause_later --for 1h
-    waits 2
+    start_pause --for 1h
+    await_waiters 2
     leave A
     is_so "$K" '.holding == 1 and .waiting == 2'
     leave B
-    ends 0 "$PAUSER"
+    ends 0 "$PAUSE_PID"
     gives 75 run -n --slots 2 "$K" -- true
     says 'paused by'
     served_are A B
@@ -102,18 +102,18 @@ pause_later() {
     leave C
 }
 
-@test "a second pause changes the time and the note, also if both have waited" {
+@test "a second pause replaces the duration and note of the first, even if both had to wait" {
     enter H "$K"
-    pause_later --for 2h
-    first=$PAUSER
-    waits 1
-    pause_later --for 2h
-    waits 2
+    start_pause --for 2h
+    first=$PAUSE_PID
+    await_waiters 1
+    start_pause --for 2h
+    await_waiters 2
     leave H
     ends 0 "$first"
-    ends 0 "$PAUSER"
+    ends 0 "$PAUSE_PID"
     arrive A "$K"
-    waits 1
+    await_waiters 1
     gives 0 pause -n --for 10m --note shorter "$K"
     says 'this replaces a pause'
     is_so "$K" '.pause.note == "shorter" and .ttl_ms <= 600000 and .waiting == 1'
@@ -122,7 +122,7 @@ pause_later() {
     leave A
 }
 
-@test "of several pauses that come together and do not wait, none fails" {
+@test "several concurrent pause -n commands on one lock all succeed" {
     for _ in {1..5}; do
         pids=()
         for _ in 1 2 3; do
@@ -145,31 +145,31 @@ pause_later() {
     leave H
 }
 
-@test "neither a pause, nor its end in any way, changes the history" {
-    history_now() { "$VLOCK_BIN" status --json "$K" | jq -c '[.last_run, .last_success, .died, .dead_holder, .skips]'; }
-    leaves_history() {
+@test "a pause leaves the last result unchanged, whether it is resumed, broken or expires" {
+    last_result_json() { "$VLOCK_BIN" status --json "$K" | jq -c '[.last_run, .last_success, .died, .dead_holder, .skips]'; }
+    check_pause_keeps_result() {
         local before end
-        before=$(history_now)
+        before=$(last_result_json)
         for end in "resume" "break --yes" "pause --for 1ms"; do
             gives 0 pause --for 1h "$K"
-            [ "$(history_now)" = "$before" ]
-            # shellcheck disable=SC2086 # words
+            [ "$(last_result_json)" = "$before" ]
+            # shellcheck disable=SC2086 # split into words on purpose
             gives 0 $end "$K"
             gives 0 wait "$K"
-            [ "$(history_now)" = "$before" ]
+            [ "$(last_result_json)" = "$before" ]
         done
     }
     gives 3 run "$K" -- sh -c 'exit 3'
-    leaves_history
+    check_pause_keeps_result
     take -t 10m "$K"
     gives 0 release --token "$TOKEN" "$K"
     is_so "$K" '.last_run.stale and (.died | not)'
-    leaves_history
+    check_pause_keeps_result
     take -t 10m "$K"
     gives 0 extend --replace --token "$TOKEN" "$K" 1ms
     gives 0 wait "$K"
     is_so "$K" .died
-    leaves_history
+    check_pause_keeps_result
 }
 
 @test "stop leaves a pause alone" {
@@ -180,14 +180,14 @@ pause_later() {
     is_so "$K" '.paused and (.stopping | not)'
 }
 
-@test "list --late says that an overdue job is paused, and keeps its status" {
+@test "list --late shows that an overdue job is paused, and still exits with 1" {
     gives 1 run --once '0 0 1 1 *' "$K" -- false
     gives 0 pause --for 1h --note why "$K"
     gives 1 list --late 1ms "$K"
     [[ ${lines[1]} == "$K  paused "*'paused by'*'(why)' ]]
 }
 
-@test "a pause needs an end, warns of a name that is new, and does not wait for its own caller" {
+@test "pause requires --for, warns about an unknown lock, and refuses to wait for its own caller" {
     refused 'add --for DUR' pause "$K"
     refused "'none'" pause --for none "$K"
     gives 0 pause -q --for 1h "$K"
@@ -202,18 +202,18 @@ pause_later() {
     leave H
 }
 
-@test "a pause that is given up leaves no place in the queue" {
+@test "a waiting pause that gets SIGTERM leaves the queue and pauses nothing" {
     enter H "$K"
-    pause_later --for 1h
-    waits 1
-    kill "$PAUSER"
-    ends 143 "$PAUSER"
+    start_pause --for 1h
+    await_waiters 1
+    kill "$PAUSE_PID"
+    ends 143 "$PAUSE_PID"
     has err 'nothing is paused'
     leave H
     is_so "$K" '(.held | not) and .waiting == 0'
 }
 
-@test "both commands warn if no store is named" {
+@test "pause and resume warn if no store is configured" {
     [ "$STORE" = local ] || skip 'no store is used'
     unset VLOCK_URL
     gives 0 pause --for 1m "$K"
@@ -226,7 +226,7 @@ pause_later() {
 
 fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
 
-@test "a pause that shortens a failure's warns even with -q, and --no-replace refuses" {
+@test "shortening the pause of a failed job warns even with -q, and is refused with --no-replace" {
     fail_job
     gives 75 pause -q --no-replace --for 1h "$K"
     says 'already paused' 'after a failure'
@@ -238,7 +238,7 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
     is_so "$K" '.ttl_ms <= 600000'
 }
 
-@test "at a terminal, a pause shortens a failure's with a warning and without a question" {
+@test "on a terminal, shortening the pause of a failed job warns but does not prompt" {
     for yes in '' --yes; do
         fail_job
         observe env SHELL=/bin/sh script -qec "'$VLOCK_BIN' pause $yes --for 1h $K" /dev/null <<<n
@@ -248,14 +248,14 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
     done
 }
 
-@test "a pause that waits while the job fails leaves the longer pause of that failure" {
+@test "a pause that was waiting when the job failed does not shorten the job's longer --pause-on-failure" {
     enter H --pause-on-failure 1d "$K"
-    pause_later --for 1h
-    waits 1
+    start_pause --for 1h
+    await_waiters 1
     echo 1 >exit.H
     rm hold.H
     goes 1 H
-    ends 0 "$PAUSER"
+    ends 0 "$PAUSE_PID"
     is_so "$K" '.pause.cause == "failure" and .ttl_ms > 3600000'
 }
 
@@ -277,14 +277,14 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
     says 'kept by'
 }
 
-@test "a pause waits for the command under --hold-for, and no longer" {
+@test "a pause waits for the command of a --hold-for run, but not for the rest of the hold" {
     gives 0 run "$K" -- true
     enter H --hold-for 20h "$K"
     gives 75 pause -n --for 3d "$K"
-    pause_later --for 3d
-    waits 1
+    start_pause --for 3d
+    await_waiters 1
     leave H
-    ends 0 "$PAUSER"
+    ends 0 "$PAUSE_PID"
     is_so "$K" .paused
 }
 
@@ -298,7 +298,7 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
 
 # ---- many locks ----
 
-@test "of several locks the free ones are paused at once, and the busy ones in any order" {
+@test "pause with several names pauses the free locks at once, and each busy lock when it is released" {
     enter A "$K-a"
     enter B "$K-b"
     gives 75 pause -n --for 1h "$K"-{a,b,d}
@@ -318,7 +318,7 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
     for name in "$K"-{a,b,c,d}; do gives 1 locked "$name"; done
 }
 
-@test "a window of --match neither replaces nor ends any other pause" {
+@test "pause --match and resume --match leave manual pauses and pauses after a failure unchanged" {
     for name in "$K-job" "other-$K"; do gives 0 run "$name" -- true; done
     fail_job "$K-failed"
     gives 0 pause --for 1h --note --match "$K-broken"
@@ -335,7 +335,7 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
     is_so "$K-failed" '.pause.cause == "failure"'
 }
 
-@test "--match covers more locks than are asked about at a time, under a prefix" {
+@test "--match pauses and resumes 70 locks under a prefix, which is more than one batch" {
     export VLOCK_PREFIX=$K:
     gives 0 pause --for 1h job{1..70}
     gives 0 resume job{1..70}
@@ -360,7 +360,7 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
     is_so good .paused
 }
 
-@test "words that were hardly meant as names are refused, or get a note" {
+@test "pause and resume refuse or warn about a NAME that looks like a duration or a pattern" {
     refused 'use --for' pause "$K" 2h
     refused 'write 5min' pause --for 5 min "$K"
     refused 'named twice' pause --for 1h "$K" "$K"
@@ -376,21 +376,21 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
     hides --match
 }
 
-@test "under a run with --during-pause, resume names that run, and pause waits for it" {
+@test "during a --during-pause run, resume exits with 75 and names the run, and pause waits for it" {
     ! on_quorum || skip 'a quorum has no --during-pause'
     gives 0 pause --for 1h "$K" "$K-other"
     enter R --during-pause --note rollback "$K"
     gives 75 resume "$K" "$K-other"
     says 'not resumed' rollback
     gives 1 locked "$K-other"
-    pause_later --for 2h
-    waits 1
+    start_pause --for 2h
+    await_waiters 1
     leave R
-    ends 0 "$PAUSER"
+    ends 0 "$PAUSE_PID"
     is_so "$K" '.paused and .ttl_ms > 3600000'
 }
 
-@test "resume --match fails for a run during a pause only if it would end that pause" {
+@test "resume --match exits with 75 for a --during-pause run only if pause --match made that pause" {
     ! on_quorum || skip 'a quorum has no --during-pause'
     fail_job "$K-failed"
     gives 0 run "$K-job" -- true
@@ -407,7 +407,7 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
     is_so "$K-failed" '.pause.cause == "failure"'
 }
 
-@test "a hold outlasts a run with --during-pause" {
+@test "the remaining --hold-for time survives a pause with a --during-pause run in it" {
     ! on_quorum || skip 'a quorum has no --during-pause'
     gives 0 run --hold-for 20h "$K" -- true
     gives 0 pause --for 3d --match "$K"
@@ -424,9 +424,9 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
         [ $ttl != none ] || ! on_quorum || continue
         gives 0 acquire -t $ttl --note 'build 7' --token-file token "$K"
         arrive $ttl "$K"
-        waits 1
+        await_waiters 1
         gives 0 release --pause 1d --token-file token "$K"
-        is_quiet
+        printed_nothing
         [ ! -e token ]
         gives 0 release --if-held --pause 1m --token-file token "$K"
         is_so "$K" '.pause.cause == "failure" and .pause.note == "build 7" and .ttl_ms > 80000000 and .waiting == 1'
@@ -435,7 +435,7 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
     done
 }
 
-@test "release --pause says so if the lock is gone, and leaves a share as it is" {
+@test "release --pause reports a lock that is no longer held, and is refused for a share" {
     gives 79 release --pause 1d --token gone "$K"
     gives 0 release -q --if-held --pause 1d --token gone "$K"
     says 'is not paused'
@@ -457,13 +457,13 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
     is_so "$K" '.paused and .ttl_ms > 80000000'
 }
 
-@test "the pause of a release inside a run outlasts that run, which keeps its status" {
+@test "release --pause inside a run leaves a pause that outlasts the run, and the run keeps its exit status" {
     gives 3 run "$K" -- sh -c '"$0" release --pause 1d "$VLOCK_NAME"; exit 3' "$VLOCK_BIN"
-    is_quiet
+    printed_nothing
     is_so "$K" '.paused and .ttl_ms > 80000000'
 }
 
-@test "release --pause turns the stop of its lock into the pause" {
+@test "release --pause on a lock that is being stopped still pauses it" {
     ! on_quorum || skip 'a quorum has no stop'
     take -t 10m "$K"
     background "$VLOCK_BIN" stop --yes "$K"
@@ -472,14 +472,14 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
     is_so "$K" '.pause.cause == "failure"'
 }
 
-@test "--preempt does not stop the pause that a run with that option has left by release --pause" {
+@test "--preempt does not end a pause that an earlier --preempt run left with release --pause" {
     [[ $STORE != quorum* ]] || skip 'a quorum has no --preempt'
     observe "$VLOCK_BIN" run --preempt "$K" -- "$VLOCK_BIN" release --pause 1h "$K"
     gives_in_time 75 run --preempt -w 50ms "$K" -- true
     is_so "$K" .paused
 }
 
-@test "pause does not wait for a hold whose result is forgotten" {
+@test "pause does not wait for --hold-for, even after forget has removed the run's result" {
     [[ $STORE != quorum* ]] || skip 'only the result tells a quorum that the command has ended'
     gives 0 run --hold-for 1h "$K" -- true
     gives 0 forget --yes "$K"
@@ -487,32 +487,33 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
     is_so "$K" .paused
 }
 
-# ---- the window lasts ----
+# ---- renewing pauses during a long wait ----
 
-# ages NAME: its pause of an hour is three seconds old.
-ages() { until_true 30 shows "$1" '.paused and .ttl_ms < 3597000'; }
-is_renewed() { is_so "$1" ".paused and (.pause.until | sub(\"[.].*\"; \"Z\") | fromdate) >= $2 + 3598"; }
+# await_pause_3s_old NAME: waits until the one-hour pause of NAME is three seconds old.
+await_pause_3s_old() { until_true 30 shows "$1" '.paused and .ttl_ms < 3597000'; }
+pause_lasts_hour_from() { is_so "$1" ".paused and (.pause.until | sub(\"[.].*\"; \"Z\") | fromdate) >= $2 + 3598"; }
 
-# pause_behind_job ARG...: pauses locks, of which $K-slow is held by the run S. The id is in $PAUSER.
+# pause_behind_job ARG...: starts the run S on $K-slow, and then `vlock pause ARG...`, which has to wait for it.
+# Sets PAUSE_PID.
 pause_behind_job() {
     enter S "$K-slow"
     background "$VLOCK_BIN" pause "$@"
-    PAUSER=$!
+    PAUSE_PID=$!
     until_true 30 shows "$K-slow" '.waiting == 1'
 }
 
-@test "after a slow job, each pause lasts for the whole of --for, and is one event" {
+@test "after waiting for a slow job, pause renews its other locks to the full --for, without a second event" {
     gives 0 run "$K-free" -- true
     gives 0 run --hold-for 30m "$K-kept" -- true
     gives 0 pause --for 1h "$K-spared"
     pause_behind_job --for 1h --log log --match "$K-*"
-    ages "$K-free"
-    ages "$K-kept"
+    await_pause_3s_old "$K-free"
+    await_pause_3s_old "$K-kept"
     ended=$(date +%s)
     leave S
-    ends 0 "$PAUSER"
+    ends 0 "$PAUSE_PID"
     has err 'locks paused: 4 of 4'
-    for name in "$K"-{free,kept,slow}; do is_renewed "$name" "$ended"; done
+    for name in "$K"-{free,kept,slow}; do pause_lasts_hour_from "$name" "$ended"; done
     is_so "$K-spared" '.ttl_ms < 3597000'
     [ "$(wc -l <log)" = 4 ]
     gives 0 history --json "$K-free"
@@ -522,22 +523,22 @@ pause_behind_job() {
     is_so "$K-kept" '(.paused | not) and .ttl_ms > 1500000 and .ttl_ms < 1797000'
 }
 
-@test "a pause that has ended meanwhile is made again after the job that got in, and another's stays" {
+@test "while pause waits for a slow job, a lock that was resumed is paused again, and a replaced pause is kept" {
     pause_behind_job --for 1h "$K"-{ended,replaced,slow}
-    ages "$K-ended"
-    ages "$K-replaced"
+    await_pause_3s_old "$K-ended"
+    await_pause_3s_old "$K-replaced"
     gives 0 resume "$K-ended"
     enter J "$K-ended"
     gives 0 pause --for 10m --note other "$K-replaced"
     leave S
     until_true 30 shows "$K-ended" '.waiting == 1'
-    ages "$K-slow"
+    await_pause_3s_old "$K-slow"
     ended=$(date +%s)
     leave J
-    ends 0 "$PAUSER"
+    ends 0 "$PAUSE_PID"
     has err "$K-ended: its pause ended during the wait"
     has err "$K-replaced: stays paused"
-    for name in "$K"-{ended,slow}; do is_renewed "$name" "$ended"; done
+    for name in "$K"-{ended,slow}; do pause_lasts_hour_from "$name" "$ended"; done
     is_so "$K-replaced" '.pause.note == "other" and .ttl_ms <= 600000'
 }
 
@@ -545,17 +546,17 @@ pause_behind_job() {
     enter A0 "$K-A"
     enter B0 "$K-B"
     background "$VLOCK_BIN" pause --for 1h "$K"-{A,B}
-    PAUSER=$!
+    PAUSE_PID=$!
     until_true 30 shows "$K-A" '.waiting == 1'
     leave A0
     for turn in A1:B0 B1:A1 A2:B1; do # the job that gets in, and the one that pause waits for meanwhile
         until_true 30 shows "$K-${turn:3:1}" '.waiting == 1'
-        ages "$K-${turn:0:1}"
+        await_pause_3s_old "$K-${turn:0:1}"
         gives 0 resume "$K-${turn:0:1}"
         enter "${turn%:*}" "$K-${turn:0:1}"
         leave "${turn#*:}"
     done
-    ends 75 "$PAUSER"
+    ends 75 "$PAUSE_PID"
     grep "$K-A: not paused: .*longer --for" err
     is_so "$K-B" .paused
     leave A2
@@ -566,47 +567,47 @@ pause_behind_job() {
     began=$(date +%s)
     gives 75 pause -w 4s --for 1h "$K"-{free,slow}
     says 'locks paused: 1 of 2'
-    is_renewed "$K-free" $((began + 5))
+    pause_lasts_hour_from "$K-free" $((began + 5))
     leave S
 }
 
-@test "a pause is renewed after a run during it" {
+@test "pause waits for a --during-pause run to finish before it renews that lock's pause" {
     ! on_quorum || skip 'a quorum has no --during-pause'
     pause_behind_job --for 1h "$K"-{free,slow}
-    ages "$K-free"
+    await_pause_3s_old "$K-free"
     enter R --during-pause "$K-free"
     leave S
     until_true 30 shows "$K-free" '.waiting == 1'
     ended=$(date +%s)
     leave R
-    ends 0 "$PAUSER"
-    is_renewed "$K-free" "$ended"
+    ends 0 "$PAUSE_PID"
+    pause_lasts_hour_from "$K-free" "$ended"
 }
 
-# ---- what is said ----
+# ---- messages ----
 
-@test "each busy error says whether the lock is paused, and until when beneath a run" {
-    # busy_is FILTER COMMAND...
-    busy_is() {
+@test "each JSON busy error has the fields paused, pause and during_pause_until" {
+    # busy_error_has FILTER COMMAND...: each COMMAND exits with 75, and the jq FILTER is true of its JSON error.
+    busy_error_has() {
         for command in "${@:2}"; do
-            # shellcheck disable=SC2086 # words
+            # shellcheck disable=SC2086 # split into words on purpose
             gives 75 --json $command
             jq -se "last | .error == \"busy\" and .holder and has(\"pause\") and has(\"during_pause_until\") and $1" <<<"$stderr"
         done
     }
     asks=("run -n $K true" "acquire -n $K" "wait -n $K" "pause --no-replace -n --for 1h $K")
     enter A "$K"
-    busy_is '.paused == false and .pause == null and .during_pause_until == null' "${asks[@]}"
+    busy_error_has '.paused == false and .pause == null and .during_pause_until == null' "${asks[@]}"
     leave A
     gives 0 pause --for 1h "$K"
-    busy_is '.paused and .pause.cause == "manual" and .during_pause_until == null' "${asks[@]}"
+    busy_error_has '.paused and .pause.cause == "manual" and .during_pause_until == null' "${asks[@]}"
     ! on_quorum || return 0
     enter R --during-pause "$K"
-    busy_is '.paused == false and .during_pause_until' "${asks[@]}" "resume $K"
+    busy_error_has '.paused == false and .during_pause_until' "${asks[@]}" "resume $K"
     leave R
 }
 
-@test "an operator's command says when it cuts --note, and a job's command does not" {
+@test "pause, resume, break and stop warn when they truncate --note, but run does not" {
     local user room long
     user=$(id -un) room=$((116 - ${#user})) long=$(printf 'x%.0s' {1..129})
     gives 0 run -q --note "$long" "$K" -- true
@@ -620,10 +621,10 @@ pause_behind_job() {
     hides 'is cut'
     for command in resume 'break --yes' 'stop --yes'; do
         [[ $command != stop* ]] || ! on_quorum || continue
-        # shellcheck disable=SC2086 # words
+        # shellcheck disable=SC2086 # split into words on purpose
         gives 0 $command -q --note "$long" "$K"
         says '--note is cut' 'only 128 are kept'
-        # shellcheck disable=SC2086 # words
+        # shellcheck disable=SC2086 # split into words on purpose
         gives 0 $command -q --note "${long:1}" "$K"
         hides 'is cut'
     done

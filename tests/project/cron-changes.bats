@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
-# Three hosts with Debian's cron, whose daemons have a TZ: jobs that overlap, a stop, the way back, and --zone.
+# Converted crontabs on three hosts whose Debian cron runs with a TZ: overlapping jobs, vlock stop, --undo and
+# --zone.
 # bats file_tags=all,once,long
 
 load ../lib/helpers
@@ -7,7 +8,8 @@ load ../lib/crons
 
 ZONE=NPT-5:45
 
-# write_jobs WHEN: each run of the first two jobs lasts until the second tick has come.
+# write_jobs WHEN: writes the crontabs with the schedule WHEN. The first two jobs keep running until their second
+# start.
 write_jobs() {
     sed "s/^@/$1/" >./jobs <<'TAB'
 MAILTO=ann
@@ -20,14 +22,15 @@ TZ=JST-9
 @	echo tick >>marked-back
 TAB
     echo "$1  root	echo tick >>undone " >system
-    # shellcheck disable=SC2016 # for that script
+    # shellcheck disable=SC2016 # an inner shell expands the quoted code
     echo 'echo began >>"$1"; until [ "$(wc -l <"$1")" -ge 2 ]; do sleep 1; done' >debian-after/artisan
 }
 
-# A host converts twice. In between, one line gets the form of 1.1.0, and one a mark.
-write_changing_host() {
+# Each host converts its crontab twice. In between, one line is changed to the format of 1.1.0, and one is marked
+# `each host`.
+write_reconverting_host() {
     echo "$ZONE" >zone
-    write_host <<'SH'
+    write_host_script <<'SH'
 convert() { /run/vlock crontab -q -u unix:///run/store/sock "$@"; }
 tabs=/var/spool/cron/crontabs
 mkdir $tabs
@@ -43,11 +46,12 @@ until [ -e /run/home/over ] && ps -e --no-headers >/run/left && [ "$(wc -l </run
 SH
 }
 
-count() { grep -c "${2-}" "debian-after/$1"; }
-has_lines() { [ -e "debian-after/$1" ] && (($(count "$1") >= $2)); }
+count_lines() { grep -c "${2-}" "debian-after/$1"; }
+has_lines() { [ -e "debian-after/$1" ] && (($(count_lines "$1") >= $2)); }
 
-# stops_job TICK: once all hosts have tried that tick, a stop ends the job.
-stops_job() {
+# stop_job_after_tick TICK: waits until all hosts have tried the job for the TICK-th time, and then ends it with
+# vlock stop.
+stop_job_after_tick() {
     until_true 15 has_lines stopped "$1"
     gives 0 -u "unix://$SOCK" list --names 'flock-*'
     name=$output
@@ -57,20 +61,20 @@ stops_job() {
 }
 has_skips() { "$VLOCK_BIN" -u "unix://$SOCK" status --json "$1" | jq -e ".skips >= $2" >/dev/null; }
 
-@test "no tick is lost to a long run or to the daemon's zone, a stop ends a job, and a restored job runs on each host" {
+@test "converted cron jobs miss no tick despite long runs and cron's TZ, can be stopped, and run on every host after --undo" {
     needs_cron
     first=$(((EPOCHSECONDS + 20) / 60 * 60 + 60)) HOSTS=()
-    both() { echo "$(TZ=$ZONE date -d @$first "+%-$1"),$(TZ=$ZONE date -d @$((first + 60)) "+%-$1")"; }
+    field_of_both_ticks() { echo "$(TZ=$ZONE date -d @$first "+%-$1"),$(TZ=$ZONE date -d @$((first + 60)) "+%-$1")"; }
     mkdir debian-after
-    write_jobs "$(both M) $(both H) * * *"
-    write_changing_host
+    write_jobs "$(field_of_both_ticks M) $(field_of_both_ticks H) * * *"
+    write_reconverting_host
     start_server valkey --unixsocketperm 777
     chmod 755 "${SOCK%/*}"
     for _ in 1 2 3; do start_host debian after "$VLOCK_BIN"; done
     for i in "${!HOSTS[@]}"; do until_true 3 has "said$i" ready || { cat "said$i" && false; }; done
     ((EPOCHSECONDS < first - 1)) || skip 'the machine is too slow to start the crons before their first tick'
-    stops_job 1
-    stops_job 2
+    stop_job_after_tick 1
+    stop_job_after_tick 2
     until_true 15 has_lines undone 6
     touch debian-after/over
     for host in "${HOSTS[@]}"; do
@@ -78,8 +82,8 @@ has_skips() { "$VLOCK_BIN" -u "unix://$SOCK" status --json "$1" | jq -e ".skips 
         wait "$host"
     done
     grep -r '' debian-after
-    [ "$(count marked) $(count schedule:run) $(count mail 'it has failed')" = '2 2 2' ]
-    [ "$(count zone)" = 2 ]
-    [ "$(count stopped began) $(count stopped) $(count mail 'stopping the command') $(count mail)" = '2 2 2 4' ]
-    [ "$(count marked-back) $(count undone)" = '6 6' ]
+    [ "$(count_lines marked) $(count_lines schedule:run) $(count_lines mail 'it has failed')" = '2 2 2' ]
+    [ "$(count_lines zone)" = 2 ]
+    [ "$(count_lines stopped began) $(count_lines stopped) $(count_lines mail 'stopping the command') $(count_lines mail)" = '2 2 2 4' ]
+    [ "$(count_lines marked-back) $(count_lines undone)" = '6 6' ]
 }

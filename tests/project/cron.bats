@@ -39,7 +39,7 @@ TAB
 
 # write_converting_host: a host with VLOCK converts its crontabs first.
 write_converting_host() {
-    write_host <<'SH'
+    write_host_script <<'SH'
 convert() { if [ -n "$vlock" ]; then /run/vlock crontab -u unix:///run/store/sock "$@"; else cat; fi; }
 echo 'date -ud @0 "+%Y" >>script' >/run/percent
 tabs=/var/spool/cron/crontabs
@@ -65,10 +65,10 @@ done
 SH
 }
 
-# effects FOLDER: each line of each file
-effects() { (cd "$1" && grep -r '' . | sort); }
+# dump_files FOLDER: prints every line of every file in FOLDER, sorted.
+dump_files() { (cd "$1" && grep -r '' . | sort); }
 
-@test "three hosts leave the files and send the mail that one did, and run each job once for each tick" {
+@test "three hosts with a converted crontab run each job once per tick, with the same files and mail as one host" {
     needs_cron
     busybox --list | grep -qx crond || skip 'there is no BusyBox with crond here'
     first=$(((EPOCHSECONDS + 20) / 60 * 60 + 60)) HOSTS=()
@@ -87,8 +87,8 @@ effects() { (cd "$1" && grep -r '' . | sort); }
         wait "$host"
     done
     for cron in $CRONS; do
-        effects "$cron-before" | tee before
-        effects "$cron-after" | diff before -
+        dump_files "$cron-before" | tee before
+        dump_files "$cron-after" | diff before -
         for line in app/directory:/run/home/app 'pipe:ONE TWO' 'percent:100% 1970' 'variable:1 2' background:late \
             script:1970 users:root users:worker 'bash:a b' 'mail:To: ann|to stdout|to stderr|' 'mail:To: bob|from bash|'; do
             [ "$(grep -cxF "./$line" before)" = 2 ]

@@ -1,12 +1,13 @@
 #!/usr/bin/env bats
-# docs/flock.md: both columns of its table, and the messages that lead there.
+# Runs the flock and vlock columns of the table in docs/flock.md, and tests the errors that point to that page.
 # bats file_tags=once
 
 load ../lib/helpers
 load ../lib/recipes
 
-# side TOOL LINE: a folder with a script of that line. The job tells how it is locked.
-side() {
+# write_script_for TOOL LINE: writes TOOL/script, which runs LINE, and TOOL/job, which prints whether a writer and a
+# reader could take the lock.
+write_script_for() {
     install -dm 700 "$1" "$1/locks"
     printf '#!/bin/bash\n%s\n' "$2" | install /dev/stdin "$1/script"
     install /dev/stdin "$1/job" <<SH
@@ -22,8 +23,8 @@ exit \$STATUS
 SH
 }
 
-# result TOOL: the output and the status of its script. cat awaits a background process.
-result() (
+# run_script_of TOOL: prints the output and status of TOOL/script. The pipe to cat waits for background processes.
+run_script_of() (
     cd "$1" || exit
     { VLOCK_URL=local:$PWD/locks ./script 2>errors && echo 0 >status || echo $? >status; } | cat
     echo "status $(<status)"
@@ -31,70 +32,70 @@ result() (
 
 is_unlocked() { not "$VLOCK_BIN" -u "local:$PWD/vlock/locks" locked job; }
 
-# agree: both scripts give the same result, which is then in ./found.
-agree() {
-    result flock >found
-    result vlock | diff found -
+# scripts_agree: both scripts give the same result, which is then in ./found.
+scripts_agree() {
+    run_script_of flock >found
+    run_script_of vlock | diff found -
 }
 
-# both_wait: neither job begins before its lock is released.
-both_wait() {
+# both_wait_for_release: neither job begins before its lock is released.
+both_wait_for_release() {
     local first second
-    result flock >found 3>&- 8>&- &
+    run_script_of flock >found 3>&- 8>&- &
     first=$!
-    result vlock >other 3>&- 8>&- &
+    run_script_of vlock >other 3>&- 8>&- &
     second=$!
     until_true 30 grep -qE -- "-> FLOCK .*:$(stat -c %i flock/job.lock) " /proc/locks
     VLOCK_URL=local:$PWD/vlock/locks until_true 30 has_waiter job
     [ ! -s found ]
     [ ! -s other ]
-    let_go
+    release_both_locks
     wait $first $second
     diff found other
 }
 
-hold() {
+hold_both_locks() {
     exec 8>flock/job.lock
     flock 8
     take -u "local:$PWD/vlock/locks" -t 10m job
 }
 
-let_go() {
+release_both_locks() {
     flock -u 8
     gives 0 -u "local:$PWD/vlock/locks" release --token "$TOKEN" job
 }
 
-@test "the lines of flock and of vlock agree, with the lock free and with it held" {
+@test "each flock command in the table behaves like its vlock equivalent, on a free and on a held lock" {
     mkdir bin
     ln -s "$VLOCK_BIN" bin/vlock
     export PATH=$PWD/bin:$PATH STATUS
     sed -n '/^## The usual lines/,/^## /s/^| [^|]* | `\(.*\)` | `\(.*\)` |$/\1\t\2/p' "$TESTS/../docs/flock.md" |
         sed 's/\\|/|/g' >rows
     [ "$(wc -l <rows)" -eq 11 ]
-    while IFS=$'\t' read -ru 7 theirs ours; do
-        echo "$theirs"
-        side flock "$theirs"
-        side vlock "$ours"
+    while IFS=$'\t' read -ru 7 flock_line vlock_line; do
+        echo "$flock_line"
+        write_script_for flock "$flock_line"
+        write_script_for vlock "$vlock_line"
         STATUS=3
-        agree
+        scripts_agree
         has found 'a writer gets 75'
         [ ! -s vlock/errors ]
-        [[ $ours != *BASHPID* ]] || await_keepers
+        [[ $vlock_line != *BASHPID* ]] || await_keepers
         is_unlocked
         STATUS=0
-        hold
-        if [[ $theirs == *' -'[nw]' '* ]]; then
-            agree
+        hold_both_locks
+        if [[ $flock_line == *' -'[nw]' '* ]]; then
+            scripts_agree
             not has found writer
-            let_go
+            release_both_locks
         else
-            both_wait
+            both_wait_for_release
         fi
         await_keepers
     done 7<rows
 }
 
-@test "a block keeps the variables and the set -e of its script, in bash and in sh" {
+@test "the documented locked block keeps the script's variables and set -e, in bash and in sh" {
     mkdir bin
     ln -s "$VLOCK_BIN" bin/vlock
     export PATH=$PWD/bin:$PATH VLOCK_URL=local:$PWD/locks
@@ -108,7 +109,7 @@ let_go() {
     done
 }
 
-@test "a line of flock is told where its counterpart is" {
+@test "flock's arguments given to vlock are refused with a pointer to docs/flock.md" {
     for line in '-n 9' 9 '-u 9' '-w 5 200' '-s 9' '-x 9' '-xn 9' '--unlock 9' '--timeout 5 9' '-o /tmp/x true' \
         '-n job.lock true' './x -c true' '/tmp/x ls -l'; do
         read -ra words <<<"$line"

@@ -19,7 +19,7 @@ setup_file() { start_store valkey; }
     has screen '    sh tests/run.sh'
 }
 
-@test "the README's steps share a lock by a file and by a variable" {
+@test "the README's example of sharing a lock between steps prints what it shows" {
     transcript README.md 'Share a lock between steps' | TMPDIR=$PWD replay
     gives 1 locked deploy
 }
@@ -46,7 +46,7 @@ setup_file() { start_store valkey; }
         sed "s|valkey-cli|$SERVER_KIND-cli -s $SOCK|" | replay --no-terminal
 }
 
-@test "the user can be confined to a prefix" {
+@test "the documented ACL key pattern confines the user to a prefix" {
     start_server valkey
     keys=$(grep -o '^`~locks:[^`]*' "$TESTS/../docs/server.md" | tr -d '`')
     recipe 'A user for vlock' | sed "s|valkey-cli -h locks.example|$SERVER_KIND-cli -s $SOCK|; s|~\*|$keys|" | sh
@@ -77,7 +77,7 @@ setup_file() { start_store valkey; }
     transcript docs/flock.md 'What differs' | replay
 }
 
-@test "doctor and the metrics count the members of a quorum, which refuses what its page lists" {
+@test "the transcript of quorum.md is accurate, and a quorum refuses the options that the page lists" {
     start_quorum --members 3
     export VLOCK_URL=$RIG_URL
     transcript docs/quorum.md 'Check the members' | replay

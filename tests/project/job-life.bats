@@ -4,7 +4,7 @@
 # That cron has mounts, processes and a network of its own, so it sees no crontab of the machine. In there the
 # test's directory is /run/test, sendmail writes to ./mail, and the test sets the clock.
 # bats file_tags=all,once,long
-# shellcheck disable=SC2016 # for the shells inside
+# shellcheck disable=SC2016 # an inner shell expands the quoted code
 
 load ../lib/helpers
 load ../lib/recipes
@@ -12,9 +12,9 @@ load ../lib/recipes
 CRON=/usr/sbin/cron
 NAMESPACES=(--mount --net --pid)
 
-# The wall clock is ahead by the seconds in ./ahead. cron sleeps only for a moment, and notes the minute whose jobs
-# it has started.
-make_clock() {
+# Builds a preload library that advances the wall clock by the seconds in ./ahead. It also shortens cron's sleeps,
+# and writes the last minute that cron has processed to ./served.
+build_fake_clock() {
     gcc -shared -fPIC -o clock.so -xc - <<'C'
 #define _GNU_SOURCE
 #include <errno.h>
@@ -68,7 +68,7 @@ C
 start_cron() {
     [ -x $CRON ] || skip 'there is no cron here'
     unshare "${NAMESPACES[@]}" --fork --mount-proc true 2>/dev/null || skip 'this user cannot make namespaces'
-    make_clock
+    build_fake_clock
     mkdir bin
     cp "$VLOCK_BIN" bin/vlock
     printf '#!/bin/sh\ncat >>/run/test/mail\n' | install /dev/stdin sendmail
@@ -105,7 +105,7 @@ SH
     [ -e booted ] || skip "cron cannot have a place of its own here: $(tail -1 boot.log)"
     INIT=$(pgrep -P $HOST)
     until_true 30 test -S sock
-    at "$1"
+    run_cron_at "$1"
 }
 
 teardown() {
@@ -113,135 +113,135 @@ teardown() {
     end_processes
 }
 
-# set_clock 'DAY TIME': a day of a month that begins on a Monday.
+# set_clock 'DAY TIME': sets the fake clock to that day of April 2030, in which day 01 is a Monday.
 set_clock() {
     NOW=$(date -ud "2030-04-$1:01" +%s)
     echo $((NOW - EPOCHSECONDS)) >ahead.new
     mv ahead.new ahead
 }
 
-has_served() { [ -s served ] && (($(<served) >= NOW / 60)); }
+cron_processed_minute() { [ -s served ] && (($(<served) >= NOW / 60)); }
 has_no_job() { ! pgrep -P "$INIT" -ix cron >/dev/null; }
 
-# at 'DAY TIME'...: sets the clock to each, and waits until cron's jobs of that minute have ended. ./log and ./mail
-# have what happened meanwhile.
-at() {
+# run_cron_at 'DAY TIME'...: sets the clock to each time in turn, and waits for cron's jobs of that minute. ./log
+# and ./mail then have their runs and mail.
+run_cron_at() {
     local time
     : >log
     : >mail
     for time; do
         set_clock "$time"
-        until_true 30 has_served
+        until_true 30 cron_processed_minute
         until_true 30 has_no_job
     done
     cat log mail
 }
 
-# ran LINE...: these were the runs, and nothing was mailed.
-ran() {
+# jobs_ran LINE...: the job log is exactly these lines, and cron sent no mail.
+jobs_ran() {
     [ "$(<log)" = "$(printf '%s\n' "$@")" ]
     [ ! -s mail ]
 }
 
-# typed CODE: an operator's shell runs it without a failure.
-typed() {
+# run_as_operator CODE: runs the shell CODE in cron's namespaces, and checks that it succeeds.
+run_as_operator() {
     observe nsenter -t "$INIT" "${NAMESPACES[@]}" \
         env -i HOME=/run/test PATH=/usr/local/bin:/usr/bin:/bin sh -ec "cd; $1"
     [ "$status" -eq 0 ]
 }
 
-# installs SCRIPT: the crontab has the alert, and the nightly job as this script of sed changes it. cron notices a
-# change by the second of its time.
-installs() {
+# install_crontab SED_SCRIPT: installs the alert and the nightly job, edited by SED_SCRIPT. It sets the file's
+# mtime, by which cron detects a change.
+install_crontab() {
     { recipe 'A nightly job with three tries' | sed "$1" && recipe 'One alert for all jobs, by mail'; } >table
-    typed 'crontab table; touch /var/spool/cron/crontabs /var/spool/cron/crontabs/root -d @'"$NOW"
+    run_as_operator 'crontab table; touch /var/spool/cron/crontabs /var/spool/cron/crontabs/root -d @'"$NOW"
 }
 
 @test "the README's crontab finds vlock in /usr/local/bin, and starts its job" {
     start_cron '01 04:10'
     cp bin/backup bin/sync-orders
     sed -n '/^```cron/,/^```$/{/^```/d; p}' "$TESTS/../README.md" >table
-    typed 'crontab table; touch /var/spool/cron/crontabs /var/spool/cron/crontabs/root -d @'"$NOW"
-    at '01 04:15' '01 04:20' '01 04:30'
-    ran 'Mon 04:15 sync' 'Mon 04:30 sync'
+    run_as_operator 'crontab table; touch /var/spool/cron/crontabs /var/spool/cron/crontabs/root -d @'"$NOW"
+    run_cron_at '01 04:15' '01 04:20' '01 04:30'
+    jobs_ran 'Mon 04:15 sync' 'Mon 04:30 sync'
 }
 
 @test "a job is installed, changed, run by hand, paused, renamed and retired, and the alert is always right" {
     start_cron '01 04:10'
-    typed "vlock run --once @yearly another -- true" # or the alert would say that it has no job
+    run_as_operator "vlock run --once @yearly another -- true" # or the alert would say that it has no job
 
     echo '# a line with extra tries runs at its first try, unless its period has a success'
-    installs ''
-    at '01 04:20'
-    ran 'Mon 04:20 backup'
-    typed "$(recipe 'Retire a job')"
-    typed "$(recipe 'Install a job')"
+    install_crontab ''
+    run_cron_at '01 04:20'
+    jobs_ran 'Mon 04:20 backup'
+    run_as_operator "$(recipe 'Retire a job')"
+    run_as_operator "$(recipe 'Install a job')"
     [ -z "$stderr" ]
-    at '01 04:40' '01 12:00' '02 04:00' '02 04:20' '02 12:00'
-    ran 'Tue 04:00 backup'
+    run_cron_at '01 04:40' '01 12:00' '02 04:00' '02 04:20' '02 12:00'
+    jobs_ran 'Tue 04:00 backup'
 
     echo '# less often'
-    installs 's/4 \* \* \*/4 * * sun/g'
-    at '03 04:00' '03 12:00'
+    install_crontab 's/4 \* \* \*/4 * * sun/g'
+    run_cron_at '03 04:00' '03 12:00'
     has mail backup
-    typed "$(recipe 'Change its schedule')"
-    at '03 18:00' '06 12:00' '07 04:00' '07 04:20' '07 12:00'
-    ran 'Sun 04:00 backup'
+    run_as_operator "$(recipe 'Change its schedule')"
+    run_cron_at '03 18:00' '06 12:00' '07 04:00' '07 04:20' '07 12:00'
+    jobs_ran 'Sun 04:00 backup'
 
     echo '# more often, and it fails'
-    installs ''
+    install_crontab ''
     touch broken
-    at '08 04:00' '08 04:20' '08 04:40'
+    run_cron_at '08 04:00' '08 04:20' '08 04:40'
     has mail 'other periods'
-    at '08 12:00'
+    run_cron_at '08 12:00'
     grep '^backup .* exit 1 ' mail
 
     echo '# by hand'
     rm broken
-    typed "$(recipe 'Run a job by hand' | sed "s/--once '.*'//")"
-    at '08 18:00'
+    run_as_operator "$(recipe 'Run a job by hand' | sed "s/--once '.*'//")"
+    run_cron_at '08 18:00'
     grep '^backup .* exit 0 .* does not count' mail
-    typed "$(recipe 'Run a job by hand')"
+    run_as_operator "$(recipe 'Run a job by hand')"
     has log 'Mon 18:00 backup'
-    at '09 00:00'
-    ran
+    run_cron_at '09 00:00'
+    jobs_ran
 
     echo '# a pause that is forgotten'
-    typed "$(recipe 'Pause a job' | sed 1q)"
-    at '09 04:00' '09 04:20' '09 04:40'
-    ran
-    at '09 12:00'
+    run_as_operator "$(recipe 'Pause a job' | sed 1q)"
+    run_cron_at '09 04:00' '09 04:20' '09 04:40'
+    jobs_ran
+    run_cron_at '09 12:00'
     grep '^backup .*paused.*disk swap' mail
-    at '10 00:01'
-    typed 'vlock status backup'
+    run_cron_at '10 00:01'
+    run_as_operator 'vlock status backup'
     grep '^backup: free' <<<"$output"
     not grep died <<<"$output"
-    typed "$(recipe 'Run a job by hand')"
+    run_as_operator "$(recipe 'Run a job by hand')"
 
     echo '# a pause that is resumed, or broken'
     for day in 10 11; do
-        at "$day 00:02"
-        typed "$(recipe 'Pause a job' | sed 1q)"
+        run_cron_at "$day 00:02"
+        run_as_operator "$(recipe 'Pause a job' | sed 1q)"
         [ -z "$stderr" ]
-        at "$day 04:00"
-        ran
-        if ((day == 10)); then typed "$(recipe 'Pause a job' | sed 1d)"; else typed 'vlock break --yes backup'; fi
-        at "$day 04:20" "$day 12:00"
-        ran "$(date -d "2030-04-$day" +%a) 04:20 backup"
+        run_cron_at "$day 04:00"
+        jobs_ran
+        if ((day == 10)); then run_as_operator "$(recipe 'Pause a job' | sed 1d)"; else run_as_operator 'vlock break --yes backup'; fi
+        run_cron_at "$day 04:20" "$day 12:00"
+        jobs_ran "$(date -d "2030-04-$day" +%a) 04:20 backup"
     done
 
     echo '# renamed'
-    at '12 04:00'
-    installs 's/ backup -- / shop-backup -- /'
-    typed "$(recipe 'Rename a job')"
-    at '12 04:20' '12 12:00' '13 04:00' '13 12:00'
-    ran 'Sat 04:00 shop-backup'
+    run_cron_at '12 04:00'
+    install_crontab 's/ backup -- / shop-backup -- /'
+    run_as_operator "$(recipe 'Rename a job')"
+    run_cron_at '12 04:20' '12 12:00' '13 04:00' '13 12:00'
+    jobs_ran 'Sat 04:00 shop-backup'
 
     echo '# retired'
-    installs /backup/d
-    at '14 04:00' '14 12:00'
+    install_crontab /backup/d
+    run_cron_at '14 04:00' '14 12:00'
     has mail shop-backup
-    typed "$(recipe 'Retire a job' | sed 's/backup/shop-&/')"
-    at '14 18:00' '15 04:00' '15 12:00'
-    ran
+    run_as_operator "$(recipe 'Retire a job' | sed 's/backup/shop-&/')"
+    run_cron_at '14 18:00' '15 04:00' '15 12:00'
+    jobs_ran
 }

@@ -19,7 +19,7 @@ load ../lib/helpers
 
 @test "the smoke test fails for a program that does nothing, or takes no lock" {
     echo 'exit 0' | install /dev/stdin idle
-    # shellcheck disable=SC2016 # of the script
+    # shellcheck disable=SC2016 # an inner shell expands the quoted code
     echo '[ "$2" != --nonblock ] || { touch ran; exit 75; }; exec "$REAL" "$@"' | install /dev/stdin careless
     observe sh "$TESTS/smoke.sh" idle
     [ "$status" -eq 1 ]

@@ -19,8 +19,9 @@ configure() {
         -DVLOCK_HIREDIS_SOURCE="$TESTS/../build/hiredis"
 }
 
-# does_main_job SOURCE: installed from there, and with that folder gone
-does_main_job() {
+# builds_and_locks SOURCE: builds and installs SOURCE, deletes it, and checks that the installed vlock knows its
+# commit and can lock.
+builds_and_locks() {
     configure "$1"
     cmake --build build -j 2
     cmake --install build --prefix "$PWD/usr" >/dev/null
@@ -48,7 +49,7 @@ does_main_job() {
     [ "$(tar -tf "first/$name.tar.gz" | cut -d / -f 1 | uniq)" = "$name" ]
 }
 
-@test "the tarball knows its commit, also inside a packager's own repository, and is not packed again" {
+@test "an unpacked tarball keeps its commit ID inside a packager's git repository, and source.sh refuses to repack it" {
     sh "$CHECKOUT/packaging/source.sh" .
     tar -xf vlock-*.tar.gz
     mv vlock-*/ source
@@ -62,14 +63,14 @@ does_main_job() {
 }
 
 # bats test_tags=all,long,cpu
-@test "the tarball builds, knows its version and commit, and does the main job" {
+@test "the tarball builds a vlock that reports its version and commit, and can lock" {
     sh "$CHECKOUT/packaging/source.sh" .
     tar -xf vlock-*.tar.gz
-    does_main_job vlock-*/
+    builds_and_locks vlock-*/
 }
 
 # bats test_tags=all,long,cpu
-@test "so does a clone by URL" {
+@test "a git clone builds a vlock that reports its version and commit, and can lock" {
     git clone -q "file://$CHECKOUT" clone
-    does_main_job clone
+    builds_and_locks clone
 }

@@ -10,7 +10,8 @@ load ../lib/transcripts
 
 declare -gA MACHINE
 
-# start_machine NAME: its root has the home ./NAME. All machines join the network of the first.
+# start_machine NAME: starts a simulated machine, where root's home is ./NAME. All machines share the network
+# namespace of the first.
 start_machine() {
     local network=(unshare --net)
     [ -z "${NETWORK-}" ] || network=(nsenter "--net=$NETWORK")
@@ -19,13 +20,13 @@ start_machine() {
         sh -e machine "$1" >"$1.log" 2>&1 </dev/null 3>&- &
     MACHINE[$1]=$!
     NETWORK=${NETWORK:-/proc/$!/ns/net}
-    until_true 30 is_up_or_over "$1"
+    until_true 30 machine_up_or_exited "$1"
     cat "$1.log"
     [ -e "$1.up" ]
 }
-is_up_or_over() { [ -e "$1.up" ] || is_over "${MACHINE[$1]}"; }
+machine_up_or_exited() { [ -e "$1.up" ] || is_over "${MACHINE[$1]}"; }
 
-write_machine() {
+write_machine_script() {
     cp "$TESTS/tools/transcript.py" .
     install -D "$VLOCK_BIN" bin/vlock
     install /dev/stdin bin/scp <<'SH'
@@ -68,62 +69,64 @@ while :; do sleep 1000 & wait; done
 SH
 }
 
-# on NAME COMMAND...: runs the command as root on that machine.
-on() {
+# on_machine NAME COMMAND...: runs the command as root on that machine.
+on_machine() {
     local ns=/proc/${MACHINE[$1]}/ns
     nsenter "--mount=$ns/mnt" "--uts=$ns/uts" "--net=$ns/net" "--pid=$ns/pid_for_children" \
         env -i -C "/run/test/$1" "HOME=/run/test/$1" PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C.UTF-8 \
         "${@:2}" 3>&-
 }
 
-# follow TITLE NAME: runs the section's commands on that machine. replay_on NAME [VARIABLE...]: as replay, there.
-follow() { recipe "$1" | on "$2" bash -e; }
-replay_on() { on "$1" env "${@:2}" python3 /run/test/transcript.py; }
+# run_section_on TITLE NAME: runs the commands of that section of the docs on the machine NAME.
+run_section_on() { recipe "$1" | on_machine "$2" bash -e; }
 
-# cron_starts NAME: the machine's cron runs the job's line now, and has seen it end. A period of --once that began
-# during the test would let the job run twice, so the job's hour is moved away.
-cron_starts() {
-    on "$1" sed -i "s/^30 2 \* \* \*/@reboot/; s/'30 2 /'30 $HOUR /; s|send-report\$|&; echo \$? >/run/lock/ended|" /etc/cron.d/shop
-    on "$1" sh -ec 'install -dm 777 /run/lock; rm -f /run/lock/ended /run/crond.reboot; cron'
-    until_true 30 on "$1" test -s /run/lock/ended
-    on "$1" sh -c 'kill -KILL "$(cat /run/crond.pid)"'
-    ENDED=$(on "$1" cat /run/lock/ended)
+# replay_on NAME [VARIABLE=VALUE...]: checks the transcript on stdin on the machine NAME.
+replay_on() { on_machine "$1" env "${@:2}" python3 /run/test/transcript.py; }
+
+# run_cron_job_on NAME: makes that machine's cron run the job now, and sets JOB_STATUS. The --once schedule is moved
+# to a distant hour, so that no new period begins during the test.
+run_cron_job_on() {
+    on_machine "$1" sed -i "s/^30 2 \* \* \*/@reboot/; s/'30 2 /'30 $HOUR /; s|send-report\$|&; echo \$? >/run/lock/ended|" /etc/cron.d/shop
+    on_machine "$1" sh -ec 'install -dm 777 /run/lock; rm -f /run/lock/ended /run/crond.reboot; cron'
+    until_true 30 on_machine "$1" test -s /run/lock/ended
+    on_machine "$1" sh -c 'kill -KILL "$(cat /run/crond.pid)"'
+    JOB_STATUS=$(on_machine "$1" cat /run/lock/ended)
 }
 
-@test "the page leads from nothing to a job that runs once on two hosts, and to a login from CI" {
+@test "following setup.md gives a cron job that runs once across two hosts, and a working login from CI" {
     needs_cron
     [ -e /etc/valkey/valkey.conf ] || skip "there is no Debian's valkey-server here"
     grep -qw overlay /proc/filesystems || skip 'there is no overlay file system here'
-    write_machine
+    write_machine_script
     for name in node1 web1 web2 ci1; do start_machine $name; done
 
-    follow 'Create the certificates and passwords' node1
-    follow 'Configure the server' node1
+    run_section_on 'Create the certificates and passwords' node1
+    run_section_on 'Configure the server' node1
     transcript docs/setup.md 'Check the server' | replay_on node1
-    follow 'Check the server' node1
+    run_section_on 'Check the server' node1
     for name in web1 web2; do
-        follow 'Configure each host' $name
-        [ "$(on $name sh -c 'cd /etc/vlock && stat -c "%n %U:%G %a" *' | xargs)" = \
+        run_section_on 'Configure each host' $name
+        [ "$(on_machine $name sh -c 'cd /etc/vlock && stat -c "%n %U:%G %a" *' | xargs)" = \
             'ca.crt root:root 644 password root:vlock 640 vlock.conf root:root 644' ]
         transcript docs/setup.md 'Check each host' | replay_on $name
-        follow 'Add the cron job' $name
+        run_section_on 'Add the cron job' $name
     done
 
     transcript docs/setup.md 'Try a lock from both hosts' 1 | sed 's/60/3600/; $a$ await vlock locked demo' | replay_on web1
     transcript docs/setup.md 'Try a lock from both hosts' 2 | replay_on web2
-    on web2 vlock stop --yes demo
+    on_machine web2 vlock stop --yes demo
 
     HOUR=$((($(date -u +%-H) + 12) % 24))
     for name in web1 web2; do
-        cron_starts $name
-        [ "$ENDED" = 0 ]
+        run_cron_job_on $name
+        [ "$JOB_STATUS" = 0 ]
     done
     [ "$(<reports)" = 'shop on web1' ]
-    on node1 systemctl restart valkey-server # a crash, after which the history must be there
+    on_machine node1 systemctl restart valkey-server # a crash, after which the history must be there
     transcript docs/setup.md 'Add the cron job' | sed "s/'30 2 /'30 $HOUR /" | replay_on web2
-    on web2 rm /etc/vlock/vlock.conf
-    cron_starts web2
-    [ "$ENDED" = 78 ]
+    on_machine web2 rm /etc/vlock/vlock.conf
+    run_cron_job_on web2
+    [ "$JOB_STATUS" = 78 ]
     [ "$(<reports)" = 'shop on web1' ]
 
     cp node1/locks/ca.crt ci1
@@ -132,8 +135,8 @@ cron_starts() {
     wait "${MACHINE[@]}" || true
 }
 
-@test "the page's user has the commands of the user in docs/server.md" {
-    granted() { recipe "$1" | grep -oE ' [+&~][a-z|:*]+' | sort; }
-    [ "$(granted 'Configure the server' | wc -l)" -ge 25 ]
-    diff <(granted 'Configure the server') <(granted 'A user for vlock')
+@test "the ACL user of setup.md has the same permissions as the one in server.md" {
+    acl_rules_in() { recipe "$1" | grep -oE ' [+&~][a-z|:*]+' | sort; }
+    [ "$(acl_rules_in 'Configure the server' | wc -l)" -ge 25 ]
+    diff <(acl_rules_in 'Configure the server') <(acl_rules_in 'A user for vlock')
 }

@@ -7,15 +7,16 @@ load ../lib/queues
 load ../lib/crowds
 load ../lib/recipes
 
-# block TITLE LANGUAGE: that code of that section. /etc/vlock is the test's directory.
-block() {
+# code_block TITLE LANGUAGE: prints the LANGUAGE code blocks of the section TITLE, with /etc/vlock replaced by the
+# test's directory.
+code_block() {
     sed -sn "/^## $1\$/,/^## /{/^\`\`\`$2/,/^\`\`\`\$/{/^\`\`\`/d; p}}" "$TESTS"/../docs/*.md |
         sed "s|/etc/vlock|$PWD|g" | grep .
 }
 
-# The hosts nodeN.example and sentinelN.example are ours. The servers have the user of
-# vlock-protocol(7), which may also list, and no default user.
-prepare() {
+# Maps nodeN.example and sentinelN.example to the test's servers. Creates the ACL user of vlock-protocol(7), plus
+# SCAN and DBSIZE, and disables the default user.
+prepare_example_hosts() {
     local rule
     mkdir bin
     rig nodes | awk '{ print "node" NR ".example", $1 }' >hosts
@@ -36,10 +37,10 @@ SH
     while read -r _ port; do rig on "$port" acl setuser default off; done <hosts
 }
 
-# follow TITLE: adds the section's settings to vlock.conf, and runs its commands.
-follow() {
-    block "$1" ini | sed -f <(sed 's|\(.*\) \(.*\)|s/\1/127.0.0.1:\2/|' hosts) >>vlock.conf
-    observe sh -ec "$(block "$1" sh)"
+# apply_section TITLE: adds the section's settings to vlock.conf, and runs its commands.
+apply_section() {
+    code_block "$1" ini | sed -f <(sed 's|\(.*\) \(.*\)|s/\1/127.0.0.1:\2/|' hosts) >>vlock.conf
+    observe sh -ec "$(code_block "$1" sh)"
     [ "$status" -eq 0 ]
     [ "$(sort -u <<<"$output")" = OK ]
 }
@@ -58,43 +59,43 @@ has_every_permission() {
     hides 'ACL SETUSER' NOPERM
 }
 
-@test "A cluster" {
+@test "with the recipe 'A cluster', a holder and a waiter survive a slot migration" {
     start_cluster
-    prepare
-    follow 'A cluster'
+    prepare_example_hosts
+    apply_section 'A cluster'
     restart_all
     has_every_permission
     hides '+cluster|'
-    hold -t 12s
+    start_holder -t 12s
     stand A
     gives 0 list --names
     prints "$K"
     rig begin-move "$K"
     for key in $(rig unmoved "$K"); do rig move-key "$key"; done
-    sees_renewal
+    await_renewal
     rig end-move "$K"
-    let_go
+    finish_holder
     all_served H A
 }
 
-@test "Set up the members" {
+@test "with the recipe 'Set up the members', a quorum keeps working when one member dies" {
     start_quorum --members 3
-    prepare
-    follow 'Set up the members'
+    prepare_example_hosts
+    apply_section 'Set up the members'
     has_every_permission
     json_has '[.checks[] | select(.check == "quorum").result] == ["ok"]'
-    hold
+    start_holder
     rig kill "$PORT"
     serve_later A
-    let_go
+    finish_holder
     served_somehow H A
 }
 
-# The jobs have run while one member was away. The wait is left out, as no short lease is running.
-@test "Restart or replace a member" {
+# The jobs run while one member is down. The recipe's sleep is skipped, because no short lease is active.
+@test "the recipe 'Restart or replace a member', applied to each member, keeps all locks and results" {
     start_quorum --members 3
-    prepare
-    block 'Set up the members' ini | sed -f <(sed 's|\(.*\) \(.*\)|s/\1/127.0.0.1:\2/|' hosts) >vlock.conf
+    prepare_example_hosts
+    code_block 'Set up the members' ini | sed -f <(sed 's|\(.*\) \(.*\)|s/\1/127.0.0.1:\2/|' hosts) >vlock.conf
     rig each config rewrite
     rig kill "$PORT"
     gives 0 run --once month once -- true
@@ -102,7 +103,7 @@ has_every_permission() {
     rig revive "$PORT"
     gives 0 list --runs --json
     before=$(jq -c '[.locks[] | [.name, .held, .fence, .last_run]]' <<<"$output")
-    # shellcheck disable=SC2016 # of the shell inside
+    # shellcheck disable=SC2016 # an inner shell expands the quoted code
     operator='sleep() { :; }; ssh() { if [ "$3" = stop ]; then rig kill "$port"; else rig revive "$port"; fi; }'
     for node in 2 3 1; do
         port=$(sed -n "s/^node$node.example //p" hosts) RIG_PORT=$RIG_PORT PATH=${VLOCK_BIN%/*}:$PATH \
@@ -116,7 +117,7 @@ has_every_permission() {
     gives 75 run -n kept -- true
 }
 
-@test "Move to another store" {
+@test "the recipe 'Move to another store' holds the lock on both the old and the new store" {
     start_quorum --members 3
     mkdir -m 700 old
     witness backup.sh
@@ -133,18 +134,18 @@ has_every_permission() {
     [ "$(VLOCK_URL=local:$PWD/configured sh -c "$(recipe 'Move to another store')")" = "local:$PWD/configured" ]
 }
 
-@test "Sentinel" {
+@test "with the recipe 'Sentinel', a holder and a waiter survive a failover" {
     start_sentinel
-    prepare
-    follow Sentinel
+    prepare_example_hosts
+    apply_section Sentinel
     rig each config rewrite
     restart_all
     has_every_permission
-    hold
+    start_holder
     stand A
     rig failover planned
-    is_renewed
-    let_go
+    holder_restores_lease
+    finish_holder
     all_served H A
     for port in $(rig sentinels); do
         rig on "$port" acl log >refusals
@@ -152,11 +153,11 @@ has_every_permission() {
     done
 }
 
-@test "Acknowledged replicas" {
+@test "with the recipe 'Acknowledged replicas', a run exits with 69 when a replica is down" {
     start_replicated
-    prepare
+    prepare_example_hosts
     printf '%s\n' "url = $RIG_URL" 'user = vlock' "password-file = $PWD/password" >vlock.conf
-    follow 'Acknowledged replicas'
+    apply_section 'Acknowledged replicas'
     restart_all
     has_every_permission
     gives 0 run "$K" true
@@ -165,59 +166,59 @@ has_every_permission() {
 }
 
 # The replicas are frozen until the primary waits for them, so they lack the lock until then.
-@test "A planned failover behind Sentinels" {
+@test "the recipe 'A planned failover behind Sentinels' keeps the lock although the replicas lag" {
     start_sentinel --conf 'shutdown-timeout 600'
-    prepare
-    follow Sentinel
+    prepare_example_hosts
+    apply_section Sentinel
     mapfile -t replicas < <(rig replicas)
     rig freeze "${replicas[@]}"
-    hold -t 10m
+    start_holder -t 10m
     stand A
-    background sh -ec "$(block 'A planned failover behind Sentinels' sh)"
+    background sh -ec "$(code_block 'A planned failover behind Sentinels' sh)"
     until_true 60 grep -q 'Waiting for replicas' "$RIG/$PORT/log"
     rig revive "${replicas[@]}"
     until_true 60 eval '[ "$(rig primary)" != "$PORT" ]'
     gives 75 run -n "$K" true
-    let_go
+    finish_holder
     all_served H A
 }
 
-@test "A planned failover in a cluster" {
+@test "the recipe 'A planned failover in a cluster' keeps the holder and the waiter" {
     start_cluster
-    prepare
-    follow 'A cluster'
+    prepare_example_hosts
+    apply_section 'A cluster'
     K=$(rig name-on "$PORT" "$K")
-    hold
+    start_holder
     stand A
-    sh -ec "$(block 'A planned failover in a cluster' sh)"
+    sh -ec "$(code_block 'A planned failover in a cluster' sh)"
     until_true 60 eval '[ "$(rig primary "$K")" != "$PORT" ]'
-    is_renewed
-    let_go
+    holder_restores_lease
+    finish_holder
     all_served H A
 }
 
-@test "Tunnels, NAT and containers" {
+@test "the recipe 'Tunnels, NAT and containers' reaches a node that announces an unreachable address" {
     start_cluster --shards 2 --replicas 0
     other=$(rig primaries | tail -1)
     rig each config set cluster-preferred-endpoint-type hostname
     rig on "$other" config set cluster-announce-hostname 127.0.0.2
     until_true 30 eval 'rig on "$PORT" cluster slots | grep -qx 127.0.0.2'
-    block 'Tunnels, NAT and containers' ini | sed "s/10.0.0.1:6379/127.0.0.2:$other/; s/7001/$other/" >vlock.conf
+    code_block 'Tunnels, NAT and containers' ini | sed "s/10.0.0.1:6379/127.0.0.2:$other/; s/7001/$other/" >vlock.conf
     VLOCK_CONFIG=$PWD/vlock.conf gives 0 -u "$(rig plain-url "$PORT")" run "$(rig name-on "$other" job)" true
 }
 
-@test "A login that expires" {
+@test "with the recipe 'A login that expires', a holder and a waiter survive a password change" {
     start_cluster
-    prepare
-    follow 'A cluster'
-    hold
+    prepare_example_hosts
+    apply_section 'A cluster'
+    start_holder
     stand A
     printf '#!/bin/sh\necho second-secret\n' >bin/print-token
     chmod +x bin/print-token
-    sh -c "$(block 'A login that expires' sh)"
+    sh -c "$(code_block 'A login that expires' sh)"
     rig each acl setuser vlock resetpass '>second-secret'
     rig each client kill user vlock
-    is_renewed
-    let_go
+    holder_restores_lease
+    finish_holder
     all_served H A
 }

@@ -7,7 +7,7 @@ load ../lib/transcripts
 
 setup_file() { start_store local; }
 
-@test "a transcript may differ in hosts, users, times, PIDs and fences, and leave text out" {
+@test "replay ignores differences in hosts, users, times, PIDs and fences, and accepts ... for omitted text" {
     replay <<'TEXT'
 $ vlock -q acquire -t 10m \
     --token-file token deploy
@@ -28,7 +28,7 @@ $ echo $?
 TEXT
 }
 
-@test "other words, other numbers, hidden output, a hidden failure and an early end are found" {
+@test "replay fails on different words or numbers, unexpected output, an unshown failure or an early exit" {
     not replay <<<$'$ echo held\nfree'
     not replay <<<$'$ echo exit 1\nexit 0'
     not replay <<<$'$ echo one two\none ... three'
@@ -38,17 +38,17 @@ TEXT
     not replay </dev/null
 }
 
-@test "the output goes to a terminal, or on request to a pipe" {
+@test "replay runs commands on a terminal, or with --no-terminal on a pipe" {
     replay <<<'$ test -t 2'
     replay --no-terminal <<<'$ test ! -t 2'
 }
 
-@test "a test replays each section that has a transcript" {
+@test "every transcript in the docs is replayed by some test" {
     cd "$TESTS/.."
     awk '/^```/ { fenced = !fenced } !fenced && sub(/^#+ /, "") { title = $0 }
         $0 == "```console" { print FILENAME, title }' README.md docs/*.md | uniq >"$BATS_TEST_TMPDIR/sections"
     while read -r page title; do
-        # A suite that runs a whole page says so at its head.
+        # A suite that replays a whole page declares that in its header comment.
         grep -qF -e "transcript $page '$title'" -e "transcript $page \"$title\"" -e "# replays all of $page" \
             tests/*/*.bats || { echo "no test has: transcript $page '$title'"; return 1; }
     done <"$BATS_TEST_TMPDIR/sections"

@@ -9,8 +9,9 @@ load ../lib/recipes
 
 BUILD=$TESTS/../build
 
-# each FUNCTION PROGRAM...: calls the function for this system's server, and for each of these that is there.
-each() {
+# for_each_server FUNCTION PROGRAM...: calls FUNCTION with $PROGRAM set to the system's server, each given server
+# and the newest ones, if installed.
+for_each_server() {
     for PROGRAM in "$(command -v "${VLOCK_TEST_SERVER:-valkey}-server")" "${@:2}" \
         "$BUILD"/newest/{valkey/bin/valkey,redis/bin/redis}-server; do
         echo "--- $PROGRAM"
@@ -18,34 +19,36 @@ each() {
     done
 }
 
-admin() { "${VLOCK_TEST_SERVER:-valkey}-cli" -s "$PWD/sock" "$@"; }
-answers() { admin ping >/dev/null 2>&1; }
-accepts() { [ "$(admin "$@")" = OK ]; }
+admin_cli() { "${VLOCK_TEST_SERVER:-valkey}-cli" -s "$PWD/sock" "$@"; }
+server_replies() { admin_cli ping >/dev/null 2>&1; }
+server_accepts() { [ "$(admin_cli "$@")" = OK ]; }
 
-# configure LINE...; serve [OPTION]; stop
-configure() { printf '%s\n' "unixsocket \"$PWD/sock\"" "$@" >server.conf; }
-serve() {
+# write_server_conf LINE...: writes ./server.conf with a unix socket and these lines.
+write_server_conf() { printf '%s\n' "unixsocket \"$PWD/sock\"" "$@" >server.conf; }
+start_configured_server() {
     background "$PROGRAM" "$PWD/server.conf" "$@" >/dev/null
     server=$!
-    until_true 30 answers
+    until_true 30 server_replies
 }
-stop() {
+stop_configured_server() {
     kill "$server"
     wait "$server"
 }
 
-# follow TITLE: runs the section's commands against the server. The other lines are settings.
-follow() {
-    export -f admin
-    recipe "$1" | grep -v '^[a-z-]* = ' | sed 's/valkey-cli -h [^ ]*\( -p 26379\)\?/admin/' | bash -e
+# run_section TITLE: runs the commands of that section of the docs against the server, skipping its vlock.conf
+# lines.
+run_section() {
+    export -f admin_cli
+    recipe "$1" | grep -v '^[a-z-]* = ' | sed 's/valkey-cli -h [^ ]*\( -p 26379\)\?/admin_cli/' | bash -e
 }
 
-# take_advice CHECK OPTION...: one remedy of doctor is enough.
-take_advice() {
+# apply_doctors_remedy CHECK OPTION...: runs the ACL SETUSER command that doctor suggests for CHECK, and checks that
+# a run then works.
+apply_doctors_remedy() {
     examine "${@:2}"
     remedy_of "$1"
     [ "${REMEDY[*]:0:2}" = 'ACL SETUSER' ]
-    accepts "${REMEDY[@]}"
+    server_accepts "${REMEDY[@]}"
     gives 0 run -n "${@:2}" job -- true
 }
 
@@ -54,29 +57,29 @@ check_server() {
     export VLOCK_URL=unix://$PWD/sock VLOCK_USER=vlock VLOCK_PASSWORD_FILE=password
     for line in "aclfile \"$PWD/users.acl\"" ''; do
         : >users.acl
-        configure 'port 0' 'save ""' "$line"
-        serve
-        follow 'A user for vlock'
-        stop
-        serve
+        write_server_conf 'port 0' 'save ""' "$line"
+        start_configured_server
+        run_section 'A user for vlock'
+        stop_configured_server
+        start_configured_server
         gives 0 run job -- "$VLOCK_BIN" list
-        [ -z "$line" ] || stop
+        [ -z "$line" ] || stop_configured_server
     done
     examine
     found acl ok 'may do all'
-    [ "$({ follow 'A cluster' && follow 'Acknowledged replicas'; } | sort -u)" = OK ]
+    [ "$({ run_section 'A cluster' && run_section 'Acknowledged replicas'; } | sort -u)" = OK ]
 
     rule=$(sed -n '/^ACL SETUSER vlock on/,/^\.Ed/{/^\.Ed/q; p}' "$TESTS/../man/vlock-protocol.7" | tr '\n' ' ')
-    if admin info server | grep -q ^redis_version:6; then # as the page says
+    if admin_cli info server | grep -q ^redis_version:6; then # as the page says
         rule="$(sed -E 's/resetchannels|&vlock:\*|\+(spublish|ssubscribe|pubsub\|shardnumsub)//g' <<<"$rule") +hello"
     fi
     read -ra rule <<<"${rule/PASSWORD/$(<password)}"
-    accepts "${rule[@]}"
+    server_accepts "${rule[@]}"
     gives 0 run job -- true
 
-    accepts acl setuser vlock reset on ">$(<password)"
-    take_advice acl
-    stop
+    server_accepts acl setuser vlock reset on ">$(<password)"
+    apply_doctors_remedy acl
+    stop_configured_server
 }
 
 check_sentinel() {
@@ -84,32 +87,32 @@ check_sentinel() {
     port=$(python -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
     export VLOCK_URL=valkey+sentinel://127.0.0.1:$port/locks VLOCK_SENTINEL_USER=vlock \
         VLOCK_SENTINEL_PASSWORD_FILE=sentinel-password
-    configure 'bind 127.0.0.1' "port $port" 'acl-pubsub-default allchannels' \
+    write_server_conf 'bind 127.0.0.1' "port $port" 'acl-pubsub-default allchannels' \
         "sentinel monitor locks 127.0.0.1 $PORT 1"
-    serve --sentinel
-    [ "$(follow Sentinel | sort -u)" = OK ]
-    stop
-    serve --sentinel
+    start_configured_server --sentinel
+    [ "$(run_section Sentinel | sort -u)" = OK ]
+    stop_configured_server
+    start_configured_server --sentinel
     gives 0 run -n job -- true
     examine
     hides 'ACL SETUSER' NOPERM
 
     for lacks in -@all -sentinel resetchannels; do
-        accepts acl setuser vlock allchannels +@all "$lacks"
-        take_advice sentinel
+        server_accepts acl setuser vlock allchannels +@all "$lacks"
+        apply_doctors_remedy sentinel
     done
-    accepts acl setuser vlock -@all '+sentinel|master' +subscribe
+    server_accepts acl setuser vlock -@all '+sentinel|master' +subscribe
     examine
     found sentinel ok 'ACL SETUSER vlock +sentinel|info-cache'
-    accepts acl setuser vlock '+sentinel|info-cache'
-    stop
+    server_accepts acl setuser vlock '+sentinel|info-cache'
+    stop_configured_server
 }
 
-@test "A user for vlock works after a restart, with and without an ACL file, and so do the other rules" {
-    each check_server "$OLD_REDIS"
+@test "the documented ACL rules work on each server version, and survive a restart with or without an ACL file" {
+    for_each_server check_server "$OLD_REDIS"
 }
 
-@test "the user of the Sentinels works after a restart, and so does doctor's advice for it" {
+@test "the documented Sentinel ACL user survives a restart, and doctor's ACL advice for it works" {
     start_server valkey
-    each check_sentinel "$BUILD/newest/redis-6.2/bin/redis-server"
+    for_each_server check_sentinel "$BUILD/newest/redis-6.2/bin/redis-server"
 }

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
-# A crowd with --any and mixed lists, beside plain runs, kills and pauses (tools/pickers.py).
+# Stress test: many runs with --any and different lists, mixed with ordinary runs, kills and pauses
+# (tools/pickers.py).
 # also on: valkey cluster quorum
 
 load ../lib/helpers
@@ -9,37 +10,39 @@ export BATS_TEST_NAME_PREFIX
 
 setup_file() { start_store "$(store_of_this_file)"; }
 
-# crowd PROGRAM ROUNDS [OPTION...]
-crowd() { python "$TESTS/tools/pickers.py" "$1" "$K" "${@:2}" 3>&-; }
+# stress_any PROGRAM ROUNDS [OPTION...]: runs the stress test with PROGRAM as vlock.
+stress_any() { python "$TESTS/tools/pickers.py" "$1" "$K" "${@:2}" 3>&-; }
 
-# faulty LINE: makes ./faulty, a vlock that first does LINE with each word of its arguments.
-faulty() {
+# write_faulty_vlock LINE: writes ./faulty, a wrapper of vlock that first runs the shell code LINE on each argument
+# ($word).
+write_faulty_vlock() {
     [ "$STORE" = local ] || skip 'the judge is the same on each store'
     printf '%s\n' '#!/bin/sh' "for word; do shift; $1; set -- \"\$@\" \"\$word\"; done" \
         "exec '$VLOCK_BIN' \"\$@\"" >faulty
     chmod +x faulty
 }
 
-@test "no lock has two users, and none is idle while a run waits for it" {
-    crowd "$VLOCK_BIN" "$(rounds 30 400)"
+@test "under many --any runs, no lock has two holders, and none is idle while a run waits for it" {
+    stress_any "$VLOCK_BIN" "$(rounds 30 400)"
 }
 
-# Each has a prefix of its own. Under a common one, a pause that no resume reaches could be found first.
-@test "the judge finds runs that ignore the others" {
-    faulty '[ "$word" != --any ] || export VLOCK_PREFIX=other$$:'
-    run crowd ./faulty 10000
+# Each faulty run gets its own prefix. With a common prefix, the test could fail on a stuck pause before it sees an
+# overlap.
+@test "the stress test detects a faulty vlock whose runs overlap" {
+    write_faulty_vlock '[ "$word" != --any ] || export VLOCK_PREFIX=other$$:'
+    run stress_any ./faulty 10000
     echo "$output"
     [[ $status == 1 && $output == *'overlap in'* ]]
 }
 
-@test "the judge finds runs that wait for only one lock of their list" {
-    faulty 'word=${word%%,*}'
-    run crowd ./faulty 10000 --patience 2
+@test "the stress test detects a faulty vlock that waits for only the first lock of its list" {
+    write_faulty_vlock 'word=${word%%,*}'
+    run stress_any ./faulty 10000 --patience 2
     [[ $status == 1 && $output =~ 'is idle while'|'does not end'|'waits for a pause' ]]
 }
 
 # bats test_tags=all
-@test "the same holds with distance and jitter" {
+@test "the --any stress test also passes with network latency and jitter" {
     [ "$STORE" != local ] || skip 'a directory has no distance'
-    crowd "$VLOCK_BIN" 30 --far "${STORE/valkey/server}"
+    stress_any "$VLOCK_BIN" 30 --far "${STORE/valkey/server}"
 }

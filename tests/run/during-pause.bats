@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
-# run --during-pause: it is alone, and the pause is back afterwards, however it ends.
+# run --during-pause holds a paused lock exclusively. However the run ends, the pause is restored.
 # also on: valkey cluster sentinel old-redis dragonfly
-# shellcheck disable=SC2016 # of the shell inside
+# shellcheck disable=SC2016 # an inner shell expands the quoted code
 
 load ../lib/helpers
 load ../lib/queues
@@ -12,22 +12,22 @@ export BATS_TEST_NAME_PREFIX ALONE=yes
 
 setup_file() { start_store "$(store_of_this_file)"; }
 
-# paused [NOTE]: $K is paused for an hour.
-paused() {
+# pause_for_an_hour [NOTE]: pauses $K, and saves its status in ./before.
+pause_for_an_hour() {
     gives 0 pause --for 1h --note "${1-disk swap}" "$K"
     "$VLOCK_BIN" status --json "$K" >before
 }
 
-# is_back: with the same author and note, and with no more time.
-is_back() {
+# pause_is_restored: $K is paused again with the same user and note, and the pause was not extended.
+pause_is_restored() {
     until_true 30 shows "$K" .paused || is_so "$K" false
     is_so "$K" "$(<before)"' as $was | (.pause | del(.until)) == ($was.pause | del(.until)) and
         .ttl_ms <= $was.ttl_ms + 2 and .ttl_ms > 1800000'
     [ ! -e overlaps ]
 }
 
-# dies LABEL: as with its host. Its lease is then cut short.
-dies() {
+# crash_and_expire LABEL: kills the run as if its host had crashed, and makes its lease expire.
+crash_and_expire() {
     lose_host "${WAITER[$1]}"
     rm "hold.$1"
     flock alone true
@@ -35,8 +35,8 @@ dies() {
 }
 
 # bats test_tags=asan
-@test "it starts at once with a new fence, records its result, and the waiters keep their order" {
-    paused
+@test "a --during-pause run starts at once with a new fence and records its result, and the waiters keep their order" {
+    pause_for_an_hour
     line_up A "$K"
     line_up B "$K"
     enter R --during-pause -n "$K"
@@ -48,7 +48,7 @@ dies() {
     rm hold.R
     goes 3 R
     [ ! -s err.R ]
-    is_back
+    pause_is_restored
     is_so "$K" '.last_run.status == 3 and (.died or .last_run.stale | not) and .waiting == 2'
     gives 0 resume "$K"
     leave A B
@@ -57,13 +57,13 @@ dies() {
 }
 
 # bats test_tags=asan
-@test "the longest note comes back whole" {
-    paused "$(printf 'ü %.0s' {1..60})"
+@test "a pause note of maximum length is restored intact after the run" {
+    pause_for_an_hour "$(printf 'ü %.0s' {1..60})"
     gives 0 run --during-pause "$K" -- true
-    is_back
+    pause_is_restored
 }
 
-@test "without a pause it is an ordinary run, which enters a pause that begins while it waits" {
+@test "--during-pause waits normally for a held lock, and starts if a pause begins meanwhile" {
     gives 0 run --during-pause "$K" -- true
     is_free "$K"
     enter A --pause-on-failure 1h "$K"
@@ -80,7 +80,7 @@ dies() {
     served_are A R B
 }
 
-@test "a pause that waits for a plain run begins when that is stopped, ahead of the waiters" {
+@test "a waiting pause begins when the holder is stopped, and a --during-pause run goes ahead of the waiters" {
     enter D "$K"
     line_up A "$K"
     background "$VLOCK_BIN" pause --for 1d "$K"
@@ -97,20 +97,20 @@ dies() {
     served_are D R A
 }
 
-@test "two of them take turns" {
-    paused
+@test "two --during-pause runs run one after the other" {
+    pause_for_an_hour
     line_up A "$K"
     enter R --during-pause "$K"
     line_up S --during-pause "$K"
     leave R S
-    is_back
+    pause_is_restored
     gives 0 resume "$K"
     leave A
     served_are R S A
 }
 
-@test "the pause is back after a kill, a stop, a break, a release, and a command that cannot start" {
-    paused
+@test "the pause is restored after a --during-pause run is killed, stopped, broken, released or fails to start" {
+    pause_for_an_hour
     line_up A "$K"
     for end in front guard stop break release; do
         enter $end --during-pause "$K"
@@ -121,16 +121,16 @@ dies() {
         *) gives 0 $end --yes "$K" ;;
         esac
         until_true 30 is_over "${WAITER[$end]}"
-        is_back
+        pause_is_restored
     done
     gives 127 run --during-pause "$K" -- ./missing
-    is_back
+    pause_is_restored
     not was_served A
     gives 0 resume "$K"
     leave A
 }
 
-@test "a break stops it also during the pause of a failure, and resume names it" {
+@test "a --during-pause run after a failure blocks resume, and a break stops the run but keeps the pause" {
     gives 1 run --pause-on-failure 1h "$K" -- false
     enter R --during-pause --note rollback "$K"
     gives 75 resume "$K"
@@ -140,23 +140,23 @@ dies() {
     is_so "$K" '.pause.cause == "failure"'
 }
 
-@test "after the death of its host, the pause is back when its lease ends" {
-    paused
+@test "if the host of a --during-pause run dies, the pause is restored when the run's lease expires" {
+    pause_for_an_hour
     enter R --during-pause -t 2h "$K"
-    dies R
-    is_back
+    crash_and_expire R
+    pause_is_restored
     is_so "$K" .died
     line_up A "$K"
     enter S --during-pause "$K"
-    dies S
-    is_back
+    crash_and_expire S
+    pause_is_restored
     gives 0 resume "$K"
     gets_in A
     is_so "$K" .died
     leave A
 }
 
-@test "a pause that runs out leaves the lock to the run" {
+@test "a --during-pause run keeps the lock when the pause expires" {
     gives 0 pause --for 2s "$K"
     enter R --during-pause -t 1h "$K"
     line_up A "$K"
@@ -167,17 +167,17 @@ dies() {
     is_free "$K"
 }
 
-@test "with --pause-on-failure, the later end wins" {
-    paused
+@test "when a --during-pause run fails with --pause-on-failure, the pause that ends later is kept" {
+    pause_for_an_hour
     gives 1 run --during-pause --pause-on-failure 10m "$K" -- false
     says 'to end the pause'
-    is_back
+    pause_is_restored
     gives 1 run --during-pause --pause-on-failure 5h "$K" -- false
     is_so "$K" '.pause.cause == "failure" and .ttl_ms > 3600000'
 }
 
 # bats test_tags=asan
-@test "its failure outlasts the end of a window, and keeps a hold" {
+@test "the pause left by a failed --during-pause run survives resume --match, and keeps the --hold-for time" {
     gives 0 run --hold-for 1h "$K" -- true
     gives 0 pause --for 3h --match "$K"
     gives 1 run --during-pause --pause-on-failure 2h "$K" -- false
@@ -188,33 +188,33 @@ dies() {
     is_so "$K" '(.paused | not) and .ttl_ms > 1800000 and .ttl_ms < 3700000'
 }
 
-@test "under it, a script locks itself, and the lease can be extended and renewed" {
-    paused
+@test "vlock script, extend and reacquire work inside a --during-pause run" {
+    pause_for_an_hour
     echo 'eval "$("$VLOCK_BIN" script -n "$K") exit 1"
         "$VLOCK_BIN" extend "$K" 2h && "$VLOCK_BIN" reacquire -t 5h "$K" && "$VLOCK_BIN" status --json "$K"' >script
     gives 0 run --during-pause "$K" -- sh script
     jq -e '.ttl_ms > 14400000 and .during_pause_until != null' <<<"$output"
-    is_back
+    pause_is_restored
 }
 
-@test "a lost reply to any of its requests leaves one run, and the pause" {
+@test "if a reply to a --during-pause run is lost, the command runs once and the pause is restored" {
     [ "$STORE" = valkey ] || skip 'it needs a proxy in front of one server'
     start_proxy
-    paused
-    gives 0 run --during-pause "$K" -- true # the server learns the scripts
+    pause_for_an_hour
+    gives 0 run --during-pause "$K" -- true # loads the Lua scripts into the server's cache
     for scene in 'during= 0' 'result= 0' 'pause= 3'; do
         rule "cut ${scene% *} rst"
         gives "${scene#* }" run -u "$PROXY_URL" --during-pause --pause-on-failure 1m "$K" -c "echo ran; exit ${scene#* }"
         prints ran
         has "$PROXY/log" fired
-        is_back
+        pause_is_restored
     done
 }
 
-@test "a failed run that has missed the reply to its pause keeps its status, although a rollback has begun" {
+@test "a failed run whose pause reply is lost keeps its exit status, even if a --during-pause run has started" {
     [ "$STORE" = valkey ] || skip 'it needs a proxy in front of one server'
     start_proxy
-    gives 1 run --pause-on-failure 1h "$K-first" -- false # the server learns the scripts
+    gives 1 run --pause-on-failure 1h "$K-first" -- false # caches the Lua scripts on the server
     rule 'hold pause='
     background "$VLOCK_BIN" run -u "$PROXY_URL" -t 1h --pause-on-failure 1h "$K" -c 'exit 3' 2>said
     failed=$!

@@ -7,23 +7,24 @@ load ../lib/helpers
 
 export BATS_TEST_TIMEOUT=3600
 
-# Sets SANDBOX, which runs a command there. Only SIGKILL ends a sandbox that has frozen.
-need_gvisor() { # SECONDS
+# need_gvisor SECONDS: sets SANDBOX to a command prefix that runs under gVisor, or skips the test. The timeout uses
+# SIGKILL, since nothing else ends a frozen sandbox.
+need_gvisor() {
     SANDBOX=(timeout -s KILL "$1" "$TESTS/../build/gvisor/runsc" --root "$PWD/state" --network=none --ignore-cgroups
         'do' env --default-signal TMPDIR=/tmp sh -c '"$@"; exit' sh) # the shell reaps orphans
     ! grep -q __asan_init "$VLOCK_BIN" || skip 'the sanitizers need calls of their own'
     "${SANDBOX[@]}" true </dev/null || skip 'runsc cannot start here (packaging/get-runsc.sh)'
 }
 
-# inside: observes the script on standard input, with the lock in a directory.
-inside() {
+# run_in_gvisor: runs the script on stdin under gVisor with a local store, and checks that it succeeds.
+run_in_gvisor() {
     cat >scene
     need_gvisor 240
     VLOCK_URL=local:$PWD/locks observe "${SANDBOX[@]}" bash -e scene </dev/null
     [ "$status" -eq 0 ]
 }
 
-passes() { # SUITE
+suite_passes_in_gvisor() { # SUITE
     need_gvisor 3000
     run again "$TESTS/$1.bats" "${SANDBOX[@]}" </dev/null
     echo "$output"
@@ -31,14 +32,14 @@ passes() { # SUITE
 }
 
 @test "in an orphaned group, as under cron, the guard gets its own session, and nothing freezes" {
-    inside <<'SH'
+    run_in_gvisor <<'SH'
 setsid -w "$VLOCK_BIN" run "$K" -- sh -c 'until [ $(ps -o sid= $PPID) = $PPID ]; do sleep 0.05; done; echo ran'
 SH
     prints ran
 }
 
-@test "what commands leave behind brings their caller no SIGHUP" {
-    inside <<'SH'
+@test "stopping a command's leftover processes sends no SIGHUP to vlock's caller" {
+    run_in_gvisor <<'SH'
 trap 'echo hung up' HUP
 sleep 3000 &
 kill -STOP $!
@@ -51,7 +52,7 @@ SH
 }
 
 @test "a cancelled run stops a background process that ignores the signal" {
-    inside <<'SH'
+    run_in_gvisor <<'SH'
 mkfifo ready
 echo '(trap "" TERM; echo >ready; exec sleep 3000) & exec sleep 3000' >job
 for signal in INT TERM; do
@@ -65,8 +66,8 @@ SH
     [ "${lines[*]}" = '130 143' ]
 }
 
-@test "without a terminal, vlock does not stop with its command" {
-    inside <<'SH'
+@test "without a terminal, vlock keeps running when its command gets SIGSTOP" {
+    run_in_gvisor <<'SH'
 "$VLOCK_BIN" run --max-runtime 3s "$K" -- sh -c 'kill -STOP $$' &
 while state=$(ps -o state= $!); do [ "$state" != T ]; sleep 0.05; done
 wait $! || echo $?
@@ -74,8 +75,8 @@ SH
     prints 124
 }
 
-@test "a script's line finds its shell behind a fork of that shell" {
-    inside <<'SH'
+@test "vlock script finds the script's shell when it is called through a shell function" {
+    run_in_gvisor <<'SH'
 echo 'v() { "$VLOCK_BIN" "$@" || return; }; eval "$(v script "$K") exit 1"; v owned "$K" && echo locked' >job
 for shell in dash bash mksh; do $shell job; done
 SH
@@ -83,7 +84,7 @@ SH
 }
 
 @test "a token file and a lock's file can be made again after they were removed" {
-    inside <<'SH'
+    run_in_gvisor <<'SH'
 for round in 1 2; do
     "$VLOCK_BIN" acquire -t 10m --token-file token "$K"
     "$VLOCK_BIN" release --token-file token "$K"
@@ -94,12 +95,12 @@ SH
     [ "${lines[*]}" = '1 2' ]
 }
 
-@test "what a command leaves behind is stopped" { passes run/supervise-tree; }
+@test "under gVisor, a command's leftover processes are stopped" { suite_passes_in_gvisor run/supervise-tree; }
 
-@test "a run that is killed leaves nothing" { passes run/supervise-kill; }
+@test "under gVisor, a killed run leaves no process behind" { suite_passes_in_gvisor run/supervise-kill; }
 
-@test "a lost lock stops the command" { passes run/supervise-lost; }
+@test "a lost lock stops the command" { suite_passes_in_gvisor run/supervise-lost; }
 
-@test "the limits of a run hold" { passes run/supervise-limits; }
+@test "the time limits of a run are enforced" { suite_passes_in_gvisor run/supervise-limits; }
 
-@test "a keeper lasts as long as its process" { passes lock/keepalive; }
+@test "under gVisor, a keeper holds the lock as long as its process lives" { suite_passes_in_gvisor lock/keepalive; }

@@ -3,14 +3,14 @@
 
 load ../lib/helpers
 
-settings() { grep '^VLOCK_' | grep -vE '^VLOCK_(NAME|TOKEN|FENCE|TTL|HELD|TERMS)=' | sort; }
+setting_variables() { grep '^VLOCK_' | grep -vE '^VLOCK_(NAME|TOKEN|FENCE|TTL|HELD|TERMS)=' | sort; }
 
-@test "no option, file or profile sets or removes a variable of the command" {
+@test "with --hide-store, options and profiles do not change the VLOCK_* settings that the command inherits" {
     printf '%s\n' '[profile jobs]' "url = local:$PWD/locks" 'password = of-file' 'wait = 1m' 'cacert = /ca' |
         install -m 600 /dev/stdin conf
     export VLOCK_URL=local:$PWD/other VLOCK_PASSWORD=of-caller VLOCK_WAIT=1h
     gives 0 run --hide-store --config conf -P jobs --prefix shop: --user ann --insecure job -- env
-    diff <(env | settings) <(settings <<<"$output")
+    diff <(env | setting_variables) <(setting_variables <<<"$output")
     gives 0 -u "local:$PWD/locks" list -a --names
     prints shop:job
 }
@@ -19,7 +19,7 @@ settings() { grep '^VLOCK_' | grep -vE '^VLOCK_(NAME|TOKEN|FENCE|TTL|HELD|TERMS)
     VLOCK_URL=local:$PWD/locks gives 0 run --hide-store job -- "$VLOCK_BIN" run -n --reenter job -- "$VLOCK_BIN" owned job
 }
 
-@test "owned, extend and release find the lock of the run, but other commands and other locks do not" {
+@test "with --hide-store, owned, extend and release still find the run's lock, but other commands use the caller's store" {
     echo "url = local:$PWD/other" | install -m 600 /dev/stdin conf
     cat >job <<'END'
 for verb in owned reacquire; do "$VLOCK_BIN" $verb "$VLOCK_NAME"; done

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
-# The newest run wins: --serial, the order of starts, and what a run owes to a holder that it stops.
+# The newest run wins: --serial, --latest by start time, and how a --preempt run waits for the holder that it stops.
 # also on: valkey! cluster sentinel dragonfly
-# shellcheck disable=SC2016 # for the shell inside
+# shellcheck disable=SC2016 # an inner shell expands the quoted code
 
 load ../lib/helpers
 load ../lib/queues
@@ -12,10 +12,10 @@ export BATS_TEST_NAME_PREFIX
 
 setup_file() { start_store "$(store_of_this_file)"; }
 
-@test "a smaller serial is superseded, with both numbers; an equal one, and none, run" {
+@test "a run with a smaller --serial is superseded and told both numbers, but one with an equal or no serial runs" {
     gives 0 run --serial 12 --log log "$K" true
     for how in run 'run -n' 'run --preempt' acquire 'acquire -n'; do
-        # shellcheck disable=SC2046,SC2086 # words
+        # shellcheck disable=SC2046,SC2086 # split into words on purpose
         gives 75 $how --serial 11 "$K" $([[ $how == acquire* ]] || echo true)
         says superseded 'serial is 12, and this one 11'
     done
@@ -35,7 +35,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
     for serial in 9007199254740993 -1 1.5 v7 ''; do refused 'bad --serial' run --serial="$serial" "$K" true; done
 }
 
-@test "a serial outranks a later start, and --preempt stops no greater one" {
+@test "a smaller serial is superseded even if it starts later or uses --preempt" {
     enter holder --preempt --serial 5 "$K"
     gives 75 run --preempt --serial 4 "$K" true
     line_up nine --serial 9 "$K"
@@ -45,7 +45,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
 }
 
 # bats test_tags=same,server
-@test "a run that gets through last, after an outage, is still the older one" {
+@test "a --latest run that an outage has delayed is superseded by a run that started after it" {
     on_server || skip 'a directory is never away'
     start_server valkey
     export VLOCK_URL=unix://$SOCK
@@ -57,13 +57,13 @@ setup_file() { start_store "$(store_of_this_file)"; }
     has err.old 'began later'
 }
 
-@test "a run that has stopped the holder waits for the hand-off beyond -w" {
+@test "a --preempt run that has stopped the holder keeps waiting for the lock after -w ends" {
     for wait in 1 8 64; do
         K=$K+
         without served err.new
         STUBBORN=1 enter old --preempt -t 1h --kill-after 10m "$K"
         arrive new --preempt -w ${wait}s "$K"
-        # The first line of a wait comes after two seconds.
+        # vlock prints its first 'waiting' line after two seconds.
         until_true 20 eval 'has err.new waiting || is_over "${WAITER[new]}"'
         ((wait < 2)) || pause $wait
         is_over "${WAITER[new]}" || break
@@ -78,7 +78,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
     leave new
 }
 
-@test "behind -t none, a run that has stopped the holder gives up at the end of -w" {
+@test "a --preempt run gives up at the end of -w if the stopped holder has -t none" {
     STUBBORN=1 enter old --preempt -t none --kill-after 10m "$K"
     waits_out 75 run --preempt "$K" true
     rm hold.old
@@ -120,7 +120,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
     served_are a1 a2 a3 a4 plain c
 }
 
-@test "a run with a serial warns whoever has superseded it" {
+@test "a --serial run that is superseded by a --latest run warns, even with -q" {
     enter holder "$K"
     line_up build -q -E 0 --serial 6 "$K"
     arrive later --latest "$K"
@@ -129,7 +129,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
     leave holder later
 }
 
-@test "a step whose token has lost a lock with a serial does not run, whether that is free or busy" {
+@test "--reenter exits with 79 if its token has lost a lock with a serial, whether the lock is now free or busy" {
     take -t 1h --serial 5 "$K"
     VLOCK_TOKEN=$TOKEN gives 0 run --reenter "$K" true
     gives 0 break --yes "$K"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # vlock run --once --overlap: claims the period, and runs CMD without the lock.
 # also on: valkey quorum
-# shellcheck disable=SC2016 # for the shell inside
+# shellcheck disable=SC2016 # an inner shell expands the quoted code
 # bats file_tags=quick
 
 load ../lib/helpers
@@ -13,14 +13,14 @@ export BATS_TEST_NAME_PREFIX
 
 setup_file() { start_store "$(store_of_this_file)"; }
 
-@test "the command has its input, output and status, and a failure is not repeated" {
+@test "--overlap passes on the command's input, output and status, and does not retry a failure in the same period" {
     gives 3 run -n -E 0 --overlap --once 1h "$K" -c 'cat; echo err >&2; exit 3' <<<out
     [ "$output $stderr" = 'out err' ]
     gives 0 run -n -E 0 --overlap --once 1h "$K" -- touch again
     [ ! -e again ]
 }
 
-@test "the lock is free while the command runs, so the next period runs beside it" {
+@test "with --overlap the lock is free while the command runs, so the next period's run can start" {
     grow --overlap --once 1h -- plain
     is_free "$K"
     gives 0 run -n --overlap --once 1h "$K" -- echo again
@@ -36,7 +36,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
     lives plain
 }
 
-@test "of eight runs at once, one has the period" {
+@test "of eight concurrent --overlap runs, exactly one runs the command" {
     pids=()
     for _ in {1..8}; do
         "$VLOCK_BIN" run -q --overlap --once 1h "$K" -c 'echo ran >>log' 3>&- &
@@ -46,7 +46,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
     [ "$(<log)" = ran ]
 }
 
-@test "a lock that is held keeps the command from starting, and leaves the period open" {
+@test "a held lock blocks an --overlap run without using up the period" {
     take -t 10m "$K"
     gives 75 run -n --overlap --once 1h "$K" -- echo ran
     gives 0 release --token "$TOKEN" "$K"
@@ -54,7 +54,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
     prints ran
 }
 
-@test "--max-runtime and the death of the guard still stop the command, and the claim stands" {
+@test "with --overlap, --max-runtime and a killed guard still stop the command, and the period stays done" {
     gives 124 run --overlap --once 1h --max-runtime 100ms "$K-slow" -- sleep 300
     grow --overlap --once 1h -- plain
     take -t 10m "$K"
@@ -77,7 +77,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
     [ ! -s err ]
 }
 
-@test "--overlap is refused without --once, and with what needs the lock" {
+@test "--overlap is refused without --once, and with -l or --on-lost" {
     gives 64 run --overlap "$K" -- true
     says 'add --once'
     gives 64 run --overlap --once 1h -l other "$K" -- true

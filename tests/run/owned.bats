@@ -1,7 +1,8 @@
 #!/usr/bin/env bats
-# A step runs under the lock of its token, or not at all: run --owned and run --token-file.
+# run --owned and run --token-file run a command (a step) under a lock that the given token already holds, or not at
+# all.
 # also on: valkey cluster sentinel quorum!
-# shellcheck disable=SC2016,SC2030,SC2031 # of the shell inside; each test has its own variables
+# shellcheck disable=SC2016,SC2030,SC2031 # an inner shell expands the quoted code; each test has its own variables
 # bats file_tags=quick,both
 
 load ../lib/helpers
@@ -9,14 +10,14 @@ load ../lib/trees
 
 setup_file() { start_store "$(store_of_this_file)"; }
 
-# job [OPTION...]: acquires $K into the file `token`, and its token into $TOKEN.
-job() {
+# acquire_with_token_file [OPTION...]: acquires $K into the file `token`, and its token into $TOKEN.
+acquire_with_token_file() {
     gives 0 acquire -t 1h --token-file token "$@" "$K"
     TOKEN=$(sed -n 's/^token=//p' token)
 }
 
-# each_form STATUS CMD...: a step ends with STATUS, however it is given the token.
-each_form() {
+# each_token_form_gives STATUS CMD...: runs CMD as a step with each way of passing the token, and expects STATUS.
+each_token_form_gives() {
     local wanted=$1
     shift
     gives "$wanted" run --token-file token "$K" -- "$@"
@@ -29,25 +30,25 @@ each_form() {
 
 # bats test_tags=asan
 @test "a step runs under its token's lock, says nothing, and leaves the lock held" {
-    job
-    each_form 4 sh -c '[ "$VLOCK_TOKEN" = "$0" ] && "$VLOCK_BIN" run --owned "$K" -- sh -c "exit 4"' "$TOKEN"
+    acquire_with_token_file
+    each_token_form_gives 4 sh -c '[ "$VLOCK_TOKEN" = "$0" ] && "$VLOCK_BIN" run --owned "$K" -- sh -c "exit 4"' "$TOKEN"
     gives 0 run --token-file token "$K" -- printenv VLOCK_TTL
     prints 1h
     [ -z "$stderr" ]
     gives 0 release --token-file token "$K"
 }
 
-@test "after its lease has ended a step does not start, whether the lock is held, was held, or is free" {
-    job
+@test "a step with an expired token exits with 79, whether the lock is now free or held by another" {
+    acquire_with_token_file
     gives 0 extend --token-file token --replace "$K" 10ms
     until_true 30 is_free "$K"
-    each_form 79 touch ran
+    each_token_form_gives 79 touch ran
     says 'not run' 'it is free'
     gives 0 acquire -t 1h --token-file other "$K"
-    each_form 79 touch ran
+    each_token_form_gives 79 touch ran
     says 'held by'
     gives 0 release --token-file other "$K"
-    each_form 79 touch ran
+    each_token_form_gives 79 touch ran
     [ ! -e ran ]
     is_free "$K"
 }
@@ -60,7 +61,7 @@ each_form() {
     VLOCK_TOKEN_FILE=missing gives 66 run --owned "$K" -- touch ran
     says "'missing' is missing"
     gives 66 run "$K-outer" -- "$VLOCK_BIN" run --owned "$K" -- touch ran
-    job
+    acquire_with_token_file
     gives 65 run --token-file token "$K-other" -- touch ran
     VLOCK_TOKEN_FILE=token gives 66 run --owned "$K-other" -- touch ran
     gives 65 run --token-file token --prefix other: "$K" -- touch ran
@@ -68,11 +69,11 @@ each_form() {
     [ ! -e ran ]
 }
 
-@test "beside --token-file no other token counts, but the command still finds the script's other locks" {
-    job
+@test "with --token-file, inherited tokens for the same lock are ignored, but those for other locks still work" {
+    acquire_with_token_file
     cp token stale
     gives 0 release --token-file token "$K"
-    job
+    acquire_with_token_file
     VLOCK_TOKEN=$TOKEN VLOCK_TOKEN_FILE=token gives 79 run --token-file stale "$K" -- touch ran
     gives 79 run --token-file token "$K" -- "$VLOCK_BIN" run --token-file stale "$K" -- touch ran
     [ ! -e ran ]
@@ -82,7 +83,7 @@ each_form() {
 }
 
 @test "the token file gives the step its store and prefix, unless others can write it" {
-    job --prefix ci:
+    acquire_with_token_file --prefix ci:
     unset VLOCK_URL
     gives 0 run --token-file token "$K" -- "$VLOCK_BIN" owned "$K"
     [ -z "$stderr" ]
@@ -93,11 +94,11 @@ each_form() {
 
 @test "a break stops the step, and a release waits for its end" {
     for end in 'break --yes' 'release --token-file token'; do
-        job
+        acquire_with_token_file
         without began
         supervised "$VLOCK_BIN" run --token-file token "$K" -- sh -c 'setsid sleep 300 & echo $! >child; : >began; wait'
         until_true 30 test -e began
-        # shellcheck disable=SC2086 # words
+        # shellcheck disable=SC2086 # split into words on purpose
         gives 0 $end "$K"
         [[ $end == break* ]] || is_no_more "$(<child)"
         ends 79 "$FRONT"
@@ -115,8 +116,8 @@ each_form() {
 }
 
 # bats test_tags=same
-@test "options that need a lock of the run's own are refused under the name that was typed" {
-    job
+@test "--once, --hold-for and -l are refused with --owned or --token-file, and the error names the option as typed" {
+    acquire_with_token_file
     gives 64 run --token-file token --once day "$K" -- touch ran
     says '--once and --token-file'
     gives 64 run --owned --hold-for 1h "$K" -- touch ran

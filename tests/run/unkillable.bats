@@ -12,7 +12,7 @@ setup_file() { start_store valkey; }
     install -m 4755 "$(command -v setpriv)" rooted
     chmod 777 .
     "${nobody[@]}" ./rooted --reuid 0 true || skip 'no setuid programs here'
-    # shellcheck disable=SC2016 # of the shell inside
+    # shellcheck disable=SC2016 # an inner shell expands the quoted code
     background "${nobody[@]}" "$VLOCK_BIN" run -t 1h "$K" -- sh -c '
         ./rooted --reuid 0 sh -c "echo \$\$; exec sleep 600" &
         wait'

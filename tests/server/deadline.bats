@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
-# -w counts for every request of a command: it outlasts an outage, and ends before the timeouts.
+# -w applies to every request of a command: vlock retries through an outage until -w ends, and -w overrides longer
+# timeouts.
 
 load ../lib/helpers
 load ../lib/queues
@@ -26,7 +27,7 @@ setup_file() { start_store valkey; }
     pids=()
     for words in "stop --yes $K" "wait $K" "run --slots 3 --take 2 $K true" "acquire --any $K,b"; do
         for wait in 10ms 300ms; do
-            # shellcheck disable=SC2086 # words
+            # shellcheck disable=SC2086 # split into words on purpose
             background "$VLOCK_BIN" --connect-timeout 1h --reply-timeout 1h -w $wait $words
             pids+=($!)
         done
@@ -35,7 +36,7 @@ setup_file() { start_store valkey; }
     kill -CONT "$SERVER_PID"
 }
 
-@test "it also ends the try of a free lock, after the lookups" {
+@test "-w also ends an acquire --any whose request for a free lock gets no reply" {
     start_proxy
     rule 'hold user='
     gives 69 -u "$PROXY_URL" --connect-timeout 1h --reply-timeout 1h acquire -w 1s --any "$K,b"

@@ -1,13 +1,13 @@
 #!/usr/bin/env bats
-# A firewall forgets idle connections without a word. The servers are up, and take new connections.
+# A firewall silently drops idle connections. The servers stay up and accept new connections.
 # also on: cluster! sentinel! quorum!
-# shellcheck disable=SC2016 # of the shell inside
+# shellcheck disable=SC2016 # an inner shell expands the quoted code
 # bats file_tags=once
 
 load ../lib/helpers
 
-# apart FUNCTION: calls it in a network of its own, which has a store.
-apart() {
+# in_network_namespace FUNCTION: calls FUNCTION in a new network namespace with its own store.
+in_network_namespace() {
     unshare -n ip rule add sport 1 blackhole || skip 'this needs a network namespace, and ip'
     { declare -f && declare -p BATS_TEST_TMPDIR BATS_FILE_TMPDIR; } >functions
     VLOCK_TEST_STORE=${VLOCK_TEST_STORE:-valkey} unshare -n bash -ec '. ./functions
@@ -21,8 +21,8 @@ apart() {
 
 connections() { ss -Htnop state established | grep -E '"(vlock|lock-[a-z]+)"'; }
 
-# forget_connections: drops all packets of the connections that vlock has now.
-forget_connections() {
+# blackhole_connections: drops all packets of the connections that vlock has now.
+blackhole_connections() {
     local from to
     connections >open
     while read -r _ _ from to _; do
@@ -31,8 +31,8 @@ forget_connections() {
     done <open
 }
 
-# The kernel probes an idle connection within a minute, and not only after hours.
-are_probed() { connections >open && not grep -Ev 'timer:\(keepalive,[0-9.]+(sec|ms)' open; }
+# Each connection of vlock has a TCP keepalive timer of under a minute, instead of the default of hours.
+have_tcp_keepalive() { connections >open && not grep -Ev 'timer:\(keepalive,[0-9.]+(sec|ms)' open; }
 
 holders_release() {
     local wait='touch "$1"; until [ -e end ]; do sleep 0.05; done' pids=() owner
@@ -50,8 +50,8 @@ holders_release() {
     "$VLOCK_BIN" acquire "${slow[@]}" --keep-alive=$owner keeper >token
     until_true 30 test -e run -a -e several -a -e once
     until_true 30 eval '[ "$(grep -c acquired answers)" = 9 ]'
-    until_true 30 are_probed
-    forget_connections
+    until_true 30 have_tcp_keepalive
+    blackhole_connections
     touch end
     for pid in "${pids[@]}"; do
         wait "$pid"
@@ -61,6 +61,6 @@ holders_release() {
     prints ''
 }
 
-@test "a run, a keeper and a session release their locks although their connections were forgotten" {
-    apart holders_release
+@test "a run, a keeper and a session release their locks after a firewall has dropped their connections" {
+    in_network_namespace holders_release
 }

@@ -9,8 +9,9 @@ setup_file() { start_cluster --replicas 0; }
 
 key_of() { if [ "$1" = lock ]; then echo "$K"; else beside "$K" "$1"; fi; }
 
-# at WHAT WORD...: runs the command WORD, with that key as its first argument, on the key's node.
-at() {
+# on_node_of_key WHAT COMMAND [ARG...]: runs COMMAND on the key WHAT (lock, shares, ...), on whichever node has it
+# now.
+on_node_of_key() {
     local key
     key=$(key_of "$1")
     if rig unmoved "$K" | grep -qxF "$key"; then
@@ -20,7 +21,7 @@ at() {
     fi
 }
 
-split() {
+migrate_only() {
     local what
     SOURCE=$(rig primary "$K")
     TARGET=$(rig begin-move "$K")
@@ -35,29 +36,29 @@ split() {
         K=$stem-${moved// /-}
         gives 0 -q acquire -t 10m --slots 3 --token A "$K"
         gives 0 -q acquire -t 10m --slots 3 --token B "$K"
-        # shellcheck disable=SC2086 # words
-        split $moved
+        # shellcheck disable=SC2086 # split into words on purpose
+        migrate_only $moved
         gives_in_time 0 reacquire --token B -t 1h "$K"
         gives_in_time 79 reacquire --token X -t 2h "$K"
-        for what in lock shares sharers; do (($(at $what pttl) > 3500000)); done
+        for what in lock shares sharers; do (($(on_node_of_key $what pttl) > 3500000)); done
         rig end-move "$K"
         is_so "$K" '[.holders[].ttl_ms > 3000000] == [false, true]'
     done
 }
 
-renewals() { grep -c '< renew: verdict 1' "err.$1" || :; }
-has_renewed() { (($(renewals "$1") >= $2)); }
+renewal_count() { grep -c '< renew: verdict 1' "err.$1" || :; }
+has_renewed() { (($(renewal_count "$1") >= $2)); }
 
-@test "a run keeps its share in a slot that is half moved, and notices that it is gone" {
+@test "a run renews its share in a half-migrated slot, and notices when the share is deleted" {
     use_rig
     enter A -vv -t 1h --shared "$K"
     enter B -vv -t 1h --shared "$K"
     until_true 30 has err.A 'CLIENT CACHING'
-    split shares lock
+    migrate_only shares lock
     until_true 30 has_renewed A 6 # three scripts make one renewal
-    at shares zrem "$(variable B VLOCK_TOKEN)"
+    on_node_of_key shares zrem "$(variable B VLOCK_TOKEN)"
     goes 79 B
-    at lock del
+    on_node_of_key lock del
     goes 79 A
     rig end-move "$K"
 }

@@ -1,18 +1,18 @@
 #!/usr/bin/env bats
-# A group while its slot moves, through a failover, and with --min-replicas.
+# A shared lock (a group) during a slot migration, during a failover, and with --min-replicas.
 # bats file_tags=all
 
 load ../lib/helpers
 load ../lib/queues
 load ../lib/holders
 
-start() {
+use_topology() {
     export STORE=$1
     start_rig "$@"
     use_rig
 }
 
-share() { gives_in_time 0 -q acquire -n -t 10m --token "$1" "${@:2}" "$K"; }
+acquire_share() { gives_in_time 0 -q acquire -n -t 10m --token "$1" "${@:2}" "$K"; }
 move_keys() {
     local what
     for what; do
@@ -21,8 +21,8 @@ move_keys() {
 }
 
 @test "while its slot moves, a share is extended, shown and released on the node that has its keys" {
-    start cluster --replicas 0
-    for token in A B C; do share $token --slots 3; done
+    use_topology cluster --replicas 0
+    for token in A B C; do acquire_share $token --slots 3; done
     line_up W "$K"
     rig begin-move "$K"
     gives 0 extend --token A "$K" 1m
@@ -39,8 +39,8 @@ move_keys() {
     leave W
 }
 
-@test "while its slot moves, a sharer renews, and learns that its group has ended" {
-    start cluster --replicas 0
+@test "during a slot migration, a shared run renews its lease and notices a break" {
+    use_topology cluster --replicas 0
     enter A -vv -t 1h --shared "$K"
     enter B -t 1h --shared "$K"
     rig begin-move "$K"
@@ -53,9 +53,9 @@ move_keys() {
     is_free "$K"
 }
 
-# survives TOPOLOGY: a failover keeps the holders, the limit and the waiter.
-survives() {
-    start "$1"
+# check_failover TOPOLOGY: a failover keeps the holders, the limit and the waiter.
+check_failover() {
+    use_topology "$1"
     export VLOCK_MIN_REPLICAS=1
     enter A -w 10m -t 5m --slots 2 "$K"
     gives_in_time 0 acquire -t none --slots 2 --format json --token B "$K"
@@ -72,5 +72,5 @@ survives() {
     leave C
 }
 
-@test "a group outlasts a failover in a cluster, with --min-replicas" { survives cluster; }
-@test "a group outlasts a failover through Sentinel, with --min-replicas" { survives sentinel; }
+@test "a semaphore keeps its holders and waiter through a cluster failover, with --min-replicas" { check_failover cluster; }
+@test "a semaphore keeps its holders and waiter through a Sentinel failover, with --min-replicas" { check_failover sentinel; }

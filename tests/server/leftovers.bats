@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What a lock leaves on a server: results that outlast a long month, and no marker or table for ever.
+# What a lock leaves on a server: results are kept for over a month, and no marker or table of shares stays forever.
 # also on: redis old-redis
 
 load ../lib/helpers
@@ -7,8 +7,8 @@ load ../lib/queues
 
 setup_file() { start_store "$(server_of_this_file)"; }
 
-# endless OPTION...: a run without a TTL in the background, once its command has begun.
-endless() {
+# start_run_without_ttl OPTION...: starts a `run -t none` ($RUN), and waits until its command runs.
+start_run_without_ttl() {
     setpriv --pdeathsig KILL "$VLOCK_BIN" run -t none "$@" "$K" -- sh -c ': >began; exec sleep 600' 3>&- &
     RUN=$!
     until_true 30 test -e began
@@ -20,17 +20,17 @@ endless() {
 }
 
 @test "a stopped run frees its lock, although the fence hash was gone before the stop" {
-    endless
+    start_run_without_ttl
     cli del "$(beside "$K" fence)" >/dev/null
     vlock stop --yes -w 0 "$K"
     [[ $status == @(0|75) ]]
-    cli client kill type normal >/dev/null # a holder that cannot be told looks when it connects anew
+    cli client kill type normal >/dev/null # without tracking, a holder checks its lock on reconnect
     wait "$RUN" || [ $? = 79 ]
     [ "$(cli exists "$K")" = 0 ]
 }
 
-@test "a sharer without a TTL whose marker was deleted leaves no table" {
-    endless --shared
+@test "a shared run with -t none removes the table of shares if the lock's key was deleted" {
+    start_run_without_ttl --shared
     [ "$(cli exists "$(beside "$K" shares)" "$(beside "$K" sharers)")" = 2 ]
     cli del "$K" >/dev/null
     cli client kill type normal >/dev/null
@@ -38,7 +38,7 @@ endless() {
     [ "$(cli exists "$(beside "$K" shares)" "$(beside "$K" sharers)")" = 0 ]
 }
 
-@test "a stop takes a grant that the first vlock has not counted for one under which work goes on" {
+@test "stop treats a grant that the first release of vlock did not count as still running" {
     gives 0 run "$K" -- true
     gives 0 acquire -t 1h "$K"
     cli hincrby "$(beside "$K" fence)" grants -1 >/dev/null

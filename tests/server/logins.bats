@@ -17,20 +17,20 @@ teardown() {
     end_processes
 }
 
-# user_with PASSWORD: the user `app` has this password alone.
-user_with() { cli acl setuser app reset on ">$1" '~*' '&*' +@all >/dev/null; }
-letters() { head -c "$1" /dev/zero | tr '\0' "${2-t}"; }
+# set_app_password PASSWORD: makes PASSWORD the only password of the user `app`.
+set_app_password() { cli acl setuser app reset on ">$1" '~*' '&*' +@all >/dev/null; }
+repeat_char() { head -c "$1" /dev/zero | tr '\0' "${2-t}"; }
 
 # --- long passwords --------------------------------------------------------------------------
 
-@test "a password of 16384 bytes works from every source, and a longer one is 78" {
-    cli acl setuser default '>of-default' # so the server limits what it takes before a login
+@test "a password of 16384 bytes works from every source, and a longer one exits with 78" {
+    cli acl setuser default '>of-default' # enables the server's size limit for unauthenticated requests
     export SERVER_PASSWORD=of-default
     url=valkey://app@127.0.0.1:$PORT
-    user_with "$(letters 16384 /)"
+    set_app_password "$(repeat_char 16384 /)"
     for size in 16384 16385; do
         wanted=$((size == 16384 ? 1 : 78))
-        password=$(letters $size /)
+        password=$(repeat_char $size /)
         echo "$password" >file
         printf '%s\r\n' "$password" | iconv -t UTF-16 >wide
         (umask 077 && printf 'url = %s\npassword = %s\n' "$url" "$password" >conf)
@@ -46,57 +46,57 @@ letters() { head -c "$1" /dev/zero | tr '\0' "${2-t}"; }
     cli acl setuser default nopass
 }
 
-@test "a server that repeats the beginning of a long password does not get it shown" {
+@test "the beginning of a long password is masked if the server echoes it in an error" {
     start_server valkey --rename-command HELLO '' --rename-command AUTH ''
-    VLOCK_PASSWORD=$(letters 2000) vlock -vv -u "valkey://127.0.0.1:$PORT" locked "$K"
+    VLOCK_PASSWORD=$(repeat_char 2000) vlock -vv -u "valkey://127.0.0.1:$PORT" locked "$K"
     says 'unknown command'
     hides tttttttt
 }
 
 # --- passwords that expire -------------------------------------------------------------------
 
-with_token() {
+use_password_file() {
     printf first >token
-    user_with first
+    set_app_password first
     cli acl log reset >/dev/null
     export VLOCK_USER=app VLOCK_PASSWORD_FILE=token
 }
 
-replace_token() { printf second >token.new && mv token.new token; }
-refusals() { cli acl log | sed -n '/^count$/{n;p}' | awk '{ n += $1 } END { print n + 0 }'; }
-was_refused() { [ "$(refusals)" -ge "$1" ]; }
+update_password_file() { printf second >token.new && mv token.new token; }
+failed_login_count() { cli acl log | sed -n '/^count$/{n;p}' | awk '{ n += $1 } END { print n + 0 }'; }
+has_failed_logins() { [ "$(failed_login_count)" -ge "$1" ]; }
 
-# expire: the password changes, and the server closes all its connections.
-expire() {
-    user_with second
+# rotate_server_password: changes the password of `app` on the server, and closes that user's connections.
+rotate_server_password() {
+    set_app_password second
     cli client kill user app >/dev/null
 }
 
-# is_renewed NAME: its holder, whose TTL is 60s, has set that anew.
-is_renewed() {
+# holder_restores_lease NAME: shortens the lease of NAME, and waits until its holder (TTL 60s) renews it.
+holder_restores_lease() {
     cli pexpire "$1" 30000 >/dev/null
     until_true 25 ttl_between "$1" 31000 60000
 }
 
 # Starts a holder with a waiter behind it, a keeper and a session.
-everybody() {
+start_all_kinds_of_client() {
     supervised "$VLOCK_BIN" run -t 60s "$K" -- sh -c ': >there; until [ -e end ]; do sleep 0.1; done'
     until_true 30 test -e there
     background "$VLOCK_BIN" run -t 60s "$K" -- touch served
     WAITER=$!
     until_true 30 waits_in_line "$K" 1
     background sleep 300
-    KEPT_FOR=$!
-    gives 0 -q acquire --keep-alive=$KEPT_FOR -t 60s --token-file F "$K-kept"
+    OWNER_PID=$!
+    gives 0 -q acquire --keep-alive=$OWNER_PID -t 60s --token-file F "$K-kept"
     session -t 60s
     asks 0 acquired acquire "$K-session"
 }
 
-everybody_goes_on() {
-    for name in "$K" "$K-kept" "$K-session"; do is_renewed "$name"; done
+all_clients_keep_working() {
+    for name in "$K" "$K-kept" "$K-session"; do holder_restores_lease "$name"; done
     asks 0 released release "$K-session"
     hangs_up 0
-    kill "$KEPT_FOR"
+    kill "$OWNER_PID"
     until_true 30 is_free "$K-kept"
     [ ! -e served ]
     : >end
@@ -105,85 +105,85 @@ everybody_goes_on() {
     [ -e served ]
 }
 
-@test "holder, waiter, keeper and session go on with the next password of their file" {
-    with_token
-    everybody
-    replace_token
-    expire
-    everybody_goes_on
+@test "a holder, waiter, keeper and session reread their password file after the password changes" {
+    use_password_file
+    start_all_kinds_of_client
+    update_password_file
+    rotate_server_password
+    all_clients_keep_working
 }
 
-@test "... also if the file is late" {
-    with_token
-    everybody
-    expire
-    until_true 30 was_refused 8
-    replace_token
-    everybody_goes_on
+@test "clients keep their locks if the password file is updated only after some failed logins" {
+    use_password_file
+    start_all_kinds_of_client
+    rotate_server_password
+    until_true 30 has_failed_logins 8
+    update_password_file
+    all_clients_keep_working
 }
 
-guard_is_killed() {
-    with_token
+rotate_password_and_kill_guard() {
+    use_password_file
     supervised "$VLOCK_BIN" run --connect-timeout 30s -t 10m "$K" -- sh -c ': >there; exec sleep 300'
     until_true 30 test -e there
     guard=$(guard_of "$FRONT")
     freeze "$guard"
     "$@"
-    expire
+    rotate_server_password
     kill -KILL "$guard"
 }
 
 @test "after SIGKILL of the guard, the lock is released with the next password" {
-    guard_is_killed replace_token
+    rotate_password_and_kill_guard update_password_file
     ends 137 "$FRONT"
     is_free "$K"
 }
 
-@test "... also if that file is late" {
-    guard_is_killed :
-    until_true 30 was_refused 1
-    replace_token
+@test "after SIGKILL of the guard, the release retries until the password file is updated" {
+    rotate_password_and_kill_guard :
+    until_true 30 has_failed_logins 1
+    update_password_file
     ends 137 "$FRONT"
     is_free "$K"
 }
 
 @test "a password file that is missing or empty for a while leaves the last password in use" {
-    with_token
+    use_password_file
     session -t 60s
     asks 0 acquired acquire "$K"
-    for spoil in 'rm token' 'touch token'; do
-        $spoil
+    for damage in 'rm token' 'touch token'; do
+        $damage
         cli client kill user app
-        is_renewed "$K"
+        holder_restores_lease "$K"
     done
     hangs_up 0
-    [ "$(refusals)" -eq 0 ]
+    [ "$(failed_login_count)" -eq 0 ]
 }
 
 @test "a refused login names the password file that could not be read again" {
-    for spoil in "rm token|token' again, so the old password was used: No such file" ": >token|token' is empty"; do
-        with_token
+    for damage in "rm token|token' again, so the old password was used: No such file" ": >token|token' is empty"; do
+        use_password_file
         supervised "$VLOCK_BIN" run -t 10m "$K" -- \
             sh -c ': >there; while [ -e there ]; do sleep 0.05; done'
         until_true 30 test -e there
-        eval "${spoil%|*}"
-        expire
+        eval "${damage%|*}"
+        rotate_server_password
         rm there
         ends 0 "$FRONT"
-        has err "${spoil#*|}"
+        has err "${damage#*|}"
         not has err 'check user and password'
         cli del "$K"
     done
 }
 
-@test "a keeper finds a password file again that was named by a descriptor" {
-    with_token
+@test "a keeper rereads a password file that was given as /dev/fd/N" {
+    use_password_file
     background sleep 300
     process=$!
     gives 0 acquire --password-file /dev/fd/7 --keep-alive=$process -t 60s --token-file F "$K" 7<token
-    replace_token
-    expire
-    is_renewed "$K"
+    update_password_file
+    rotate_server_password
+    holder_restores_lease "$K"
     kill $process
     until_true 30 is_free "$K"
 }
@@ -191,7 +191,7 @@ guard_is_killed() {
 # --- the URLs of redis-py --------------------------------------------------------------------
 
 @test "redis-py and vlock find the same lock behind a URL" {
-    user_with 'se cr&t@'
+    set_app_password 'se cr&t@'
     login='username=app&password=se+cr%26t@'
     for url in "redis://127.0.0.1:$PORT/1/?db=2&$login" "unix://app:se%20cr&t%40@$SOCK?db=3" \
         "unix://$SOCK?$login&db=4&socket_timeout=30&health_check_interval=30" \
@@ -205,12 +205,12 @@ sys.exit(not redis.from_url(sys.argv[1]).lock(sys.argv[2]).locked())' "$url" "$K
     done
 }
 
-@test "a password in a query is shown and written nowhere" {
-    user_with hunter2
+@test "a password in the URL's query is never printed or written to a file" {
+    set_app_password hunter2
     export VLOCK_URL="valkey://127.0.0.1:$PORT?password=hunter2&username=app"
     for command in config 'config --json' doctor "acquire -t 60s --log log --token-file F $K" \
         "status $K" list; do
-        # shellcheck disable=SC2086 # words
+        # shellcheck disable=SC2086 # split into words on purpose
         vlock -vv $command
         hides hunter2
     done
@@ -227,7 +227,7 @@ sys.exit(not redis.from_url(sys.argv[1]).lock(sys.argv[2]).locked())' "$url" "$K
     says 'others can read this password'
 }
 
-@test "a parameter counts like its option, unless that is at least as strong as the URL" {
+@test "a URL parameter acts like its option, unless the option is set with the same or higher precedence" {
     url="valkeys://localhost:$TLS_PORT?ssl_ca_certs=$CERTS/client.crt"
     gives 77 -u "$url" locked "$K"
     gives 0 -u "$url" --cacert "$CERTS/ca.crt" run "$K" -- "$VLOCK_BIN" locked "$K"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
-# A server loses a pause: a waiter that has seen it puts it back, and no pause that has ended.
+# When a server loses a pause, a waiter that has seen the pause restores it. A pause that has ended is not restored.
 # also on: redis
-# shellcheck disable=SC2086 # $form has words
+# shellcheck disable=SC2086 # $form is split into words
 
 load ../lib/helpers
 load ../lib/queues
@@ -10,14 +10,14 @@ load ../lib/session
 
 setup_file() { start_store "$(server_of_this_file)"; }
 
-restart() { stop_server && start_again; }
+restart_server() { stop_server && start_again; }
 make_pause() { gives 0 pause --for 8h --note kept "${1-$K}"; }
-is_kept() { until_true 30 shows "${1-$K}" '.pause.note == "kept" and .ttl_ms > 25200000 and .ttl_ms <= 28800000'; }
-has_its_place() { (($(grep -c '< acquire: verdict' "err.$1") >= 2)); }
-waits() { line_up "$1" -qvv "${@:2}" "$K" && until_true 30 has_its_place "$1"; }
+await_restored_pause() { until_true 30 shows "${1-$K}" '.pause.note == "kept" and .ttl_ms > 25200000 and .ttl_ms <= 28800000'; }
+has_queue_ticket() { (($(grep -c '< acquire: verdict' "err.$1") >= 2)); }
+queue_waiter() { line_up "$1" -qvv "${@:2}" "$K" && until_true 30 has_queue_ticket "$1"; }
 
-# resumes LABEL: that waiter has stayed out, and gets in after a resume.
-resumes() {
+# resume_admits_waiter LABEL: the waiter LABEL has not got the lock yet, and gets it after `vlock resume`.
+resume_admits_waiter() {
     not was_served "$1"
     gives 0 resume "$K"
     gets_in "$1"
@@ -26,27 +26,27 @@ resumes() {
 }
 
 # bats test_tags=asan
-@test "a waiter puts the pause back after each loss, status says so, and resume ends it" {
+@test "a waiter restores a pause after each data loss, status says so, and resume ends it" {
     own_server
     for form in '' '--slots 2' --any; do
         make_pause
         token=$(value_of "$K")
-        waits W $form
-        for loss in restart restart 'cli flushall'; do
+        queue_waiter W $form
+        for loss in restart_server restart_server 'cli flushall'; do
             $loss
-            is_kept
+            await_restored_pause
             until_true 30 all_listen "$K" 1
         done
         [ "$(value_of "$K")" = "$token" ]
         gives 0 status "$K"
         [[ $output == *'a waiter has put it back'* ]]
         for key in $(cli keys '*'); do [ "$(cli pttl "$key")" != -1 ]; done
-        resumes W
+        resume_admits_waiter W
         is_so "$K" '.died | not'
     done
 }
 
-@test "so do wait, a session, and a run with -l" {
+@test "vlock wait, a session and a run with -l also restore a pause that a restart has lost" {
     own_server
     for name in "$K" "$K-session" "$K-wait"; do make_pause "$name"; done
     arrive W -l "$K" -l "$K-free"
@@ -57,40 +57,40 @@ resumes() {
     session
     tell 1 acquire "$K-session"
     until_true 30 wait_for_it "$K-session" 1
-    restart {TO}>&-
-    for name in "$K" "$K-session" "$K-wait"; do is_kept "$name"; done
+    restart_server {TO}>&-
+    for name in "$K" "$K-session" "$K-wait"; do await_restored_pause "$name"; done
     not is_over $waiter
     gives 0 resume "$K-wait"
     ends 0 $waiter
-    resumes W
+    resume_admits_waiter W
 }
 
-@test "a waiter does not put the pause in place of a foreign client that came after the loss" {
+@test "a waiter does not overwrite a foreign client's lock to restore a pause" {
     own_server
     make_pause
-    waits W
+    queue_waiter W
     kill -STOP "$(guard_of_run W)"
-    restart
+    restart_server
     cli set "$K" program nx px 600000
     kill -CONT "$(guard_of_run W)"
     until_true 30 wait_for_it "$K" 1
     [ "$(value_of "$K")" = program ]
     cli del "$K"
-    is_kept
-    resumes W
+    await_restored_pause
+    resume_admits_waiter W
 }
 
-@test "the snapshot has an earlier holder, an earlier pause, or the job that has failed since" {
+@test "a waiter restores the pause over a snapshot with an earlier holder, an earlier pause or the failed job" {
     own_server
     take -t 1h "$K"
     cli save
     gives 0 release --token "$TOKEN" "$K"
     for _ in holder pause; do
         make_pause
-        waits W
-        restart
-        is_kept
-        resumes W
+        queue_waiter W
+        restart_server
+        await_restored_pause
+        resume_admits_waiter W
         gives 0 pause --for 1h "$K"
         cli save
     done
@@ -100,21 +100,21 @@ resumes() {
     echo 3 >exit.H
     rm hold.H
     goes 3 H
-    waits W
-    restart
+    queue_waiter W
+    restart_server
     until_true 30 shows "$K" '.pause.cause == "failure"'
-    resumes W
+    resume_admits_waiter W
 }
 
-@test "a late waiter does not undo a resume, whether or not a job has run since" {
+@test "a waiter that reconnects late does not restore a pause that was resumed" {
     own_server
     for saves in : 'cli save'; do
         make_pause
-        for label in A B C; do waits $label; done
+        for label in A B C; do queue_waiter $label; done
         stop_them B C
         $saves
-        restart
-        is_kept
+        restart_server
+        await_restored_pause
         kill "${WAITER[A]}"
         goes 143 A
         gives 0 resume "$K"
@@ -127,19 +127,19 @@ resumes() {
     done
 }
 
-@test "a holder that came after a resume keeps its lock, whoever is back first" {
+@test "a holder that acquired after a resume keeps its lock through a restart, even if a stale waiter reconnects first" {
     own_server
     for form in '' '--slots 2'; do
         for first in W H; do
             rm -f served
             make_pause
             line_up H -t 1h $form "$K"
-            waits W
+            queue_waiter W
             stop_them W
             gives 0 resume "$K"
             gets_in H
             stop_them H
-            restart
+            restart_server
             go_on $first
             until_true 30 is_held "$K"
             go_on W H
@@ -153,55 +153,55 @@ resumes() {
     done
 }
 
-@test "the pause beneath a run comes back, and that run keeps its lock" {
+@test "after a restart, a --during-pause run keeps its lock and the pause is restored" {
     own_server
     make_pause
     enter H --during-pause -t 1h "$K"
-    waits W
+    queue_waiter W
     stop_them H
-    restart
-    is_kept
+    restart_server
+    await_restored_pause
     gives 75 run -n --during-pause "$K" -- true
     go_on H
     until_true 30 shows "$K" ".holders[0].fence == $(variable H VLOCK_FENCE)"
     leave H
-    is_kept
-    resumes W
+    await_restored_pause
+    resume_admits_waiter W
 }
 
-@test "a client that has got the lock before the waiter is back keeps it, and the pause follows" {
+@test "a client that acquires before the waiter reconnects keeps the lock, and the pause is restored afterwards" {
     own_server
     make_pause
-    waits W
+    queue_waiter W
     stop_them W
-    restart
+    restart_server
     for _ in 1 2 3; do gives 0 run "$K" -- true; done
     enter N "$K"
     go_on W
     until_true 30 wait_for_it "$K" 1
     leave N
-    is_kept
-    resumes W
+    await_restored_pause
+    resume_admits_waiter W
 }
 
-@test "without INFO, a snapshot does not shorten the pause either" {
+@test "a waiter restores the full pause over an older snapshot even without INFO" {
     own_server --user default on nopass '~*' '&*' +@all -info
     gives 0 pause --for 1h "$K"
     cli save
     make_pause
-    waits W
+    queue_waiter W
     stop_server
     start_again --user default on nopass '~*' '&*' +@all -info
-    is_kept
-    resumes W
+    await_restored_pause
+    resume_admits_waiter W
 }
 
-@test "a resume calls all waiters, so that none keeps the pause in mind" {
+@test "resume notifies all waiters, so that none restores the pause later" {
     own_server
     make_pause
-    waits W
+    queue_waiter W
     background "$SERVER_KIND-cli" -s "$SOCK" ssubscribe vlock:come:0
     until_true 30 has out vlock:come:0
-    resumes W
+    resume_admits_waiter W
     until_true 30 has out "come $K"
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
-# The scripts by themselves on the nodes of a cluster, as vlock-protocol(7) says under CLUSTERS: with
-# bells of a slot, and with fewer keys while the slot moves.
+# Calls the Lua scripts directly on cluster nodes, as in CLUSTERS of vlock-protocol(7): with shard channels in the
+# lock's slot, and with fewer keys during a slot migration.
 # also on: redis newest-valkey newest-redis
 
 load ../lib/helpers
@@ -18,10 +18,10 @@ setup_file() {
     VLOCK_TEST_SERVER=${kind#newest-} start_cluster --replicas 0
 }
 
-# send PORT [asking] SCRIPT KEYS TOKEN ID MS WORDS [ARG...]: runs the script on $K with so many keys.
-# Prints the answer in one line, with blanks between its parts. `lasting` in place of `asking` gives the
-# lock ten minutes in the same transaction, because the claim of a hand-off has only two seconds.
-send() {
+# run_script PORT [asking|lasting] SCRIPT KEY_COUNT TOKEN ID MS WORDS [ARG...]: runs SCRIPT on $K, and prints the
+# reply on one line. `asking` sends ASKING first. `lasting` extends the lock to ten minutes in the same transaction,
+# because a hand-off expires after two seconds.
+run_script() {
     local port=$1 before='' after='' first=1 keys stem
     case $2 in
     asking) before=ASKING first=2 && shift ;;
@@ -37,10 +37,10 @@ send() {
     } | "$SERVER-cli" -p "$port" | tail -n +$first | paste -sd' '
 }
 
-# answers PATTERN ARG...: the answer to `send ARG...` matches.
-answers() {
+# script_reply_matches PATTERN ARG...: the reply to `run_script ARG...` matches the glob PATTERN.
+script_reply_matches() {
     local answer
-    answer=$(send "${@:2}")
+    answer=$(run_script "${@:2}")
     # shellcheck disable=SC2053 # a pattern
     [[ $answer == $1 ]] || { echo "${*:2}: $answer" && return 1; }
 }
@@ -48,12 +48,12 @@ answers() {
 # hold_with_waiter: A holds $K on the node $SOURCE. B waits, and its messages go to the file `rung`.
 hold_with_waiter() {
     BELL="0123456789abcdef{$(tag_of "$K")}" SOURCE=$(rig primary "$K")
-    answers '1 * A 10 * boot *' "$SOURCE" acquire 5 A a 600000 '' 0 '' 0 '' 0 - 0
+    script_reply_matches '1 * A 10 * boot *' "$SOURCE" acquire 5 A a 600000 '' 0 '' 0 '' 0 - 0
     : >rung
     setpriv --pdeathsig KILL "$SERVER-cli" -p "$SOURCE" ssubscribe "vlock:bell:$BELL" >rung 2>&1 3>&- &
     LISTENER=$!
     until_true 30 has rung ssubscribe
-    answers '0 * A 2 * 0  1' "$SOURCE" acquire 5 B b 600000 bell 0 '' 0 '' 0 "$BELL" 0
+    script_reply_matches '0 * A 2 * 0  1' "$SOURCE" acquire 5 B b 600000 bell 0 '' 0 '' 0 "$BELL" 0
 }
 
 end_listener() {
@@ -61,26 +61,26 @@ end_listener() {
     wait "$LISTENER" || :
 }
 
-@test "a release rings the bell of the slot, whatever the name" {
+@test "a release notifies the waiter on a channel in the lock's slot, whatever braces the name has" {
     for K in "$K" "$K}b" "{}$K"; do
         hold_with_waiter
-        answers '1 * A 2 1 * B 1' "$SOURCE" peek 5 '' '' 0 '' 9
-        answers '1 *' "$SOURCE" lasting release 5 A a 0 ''
+        script_reply_matches '1 * A 2 1 * B 1' "$SOURCE" peek 5 '' '' 0 '' 9
+        script_reply_matches '1 *' "$SOURCE" lasting release 5 A a 0 ''
         until_true 30 has rung 'granted b'
-        answers '1 * B 10 boot *' "$SOURCE" confirm 2 B b 600000 ''
-        answers '1 * -2  0' "$SOURCE" break 5 B '' 0 ''
+        script_reply_matches '1 * B 10 boot *' "$SOURCE" confirm 2 B b 600000 ''
+        script_reply_matches '1 * -2  0' "$SOURCE" break 5 B '' 0 ''
         end_listener
     done
 }
 
-@test "at the source, a release and a break with two keys free the lock and leave the queue alone" {
+@test "on a migration's source node, release and break with two keys free the lock and keep the queue" {
     for script in release break; do
         K=$K-$script
         hold_with_waiter
         rig begin-move "$K" >/dev/null
-        answers 'TRYAGAIN *' "$SOURCE" "$script" 5 A '' 0 ''
-        answers '0 * A 2' "$SOURCE" "$script" 2 X '' 0 ''
-        answers '1 * -2  0' "$SOURCE" "$script" 2 A '' 0 ''
+        script_reply_matches 'TRYAGAIN *' "$SOURCE" "$script" 5 A '' 0 ''
+        script_reply_matches '0 * A 2' "$SOURCE" "$script" 2 X '' 0 ''
+        script_reply_matches '1 * -2  0' "$SOURCE" "$script" 2 A '' 0 ''
         rig end-move "$K"
         is_free "$K"
         line_is "$K" b
@@ -89,23 +89,23 @@ end_listener() {
     done
 }
 
-@test "a lock is renewed and shown on either node, and no key is made that has yet to move" {
+@test "during a migration a lock is renewed and read on either node, without creating unmigrated keys on the target" {
     K="$K}b"
     hold_with_waiter
     target=$(rig begin-move "$K")
-    answers '1 0 * A 0' "$SOURCE" renew 1 A a 700000 ''
+    script_reply_matches '1 0 * A 0' "$SOURCE" renew 1 A a 700000 ''
     rig move-key "$K"
-    answers 'TRYAGAIN *' "$target" asking renew 2 A a 800000 ''
-    answers 'ASK *' "$SOURCE" renew 1 A a 800000 ''
-    answers '1 0 * A 0' "$target" asking renew 1 A a 800000 ''
-    answers '0 0 * A 0' "$target" asking renew 1 X a 900000 ''
-    answers '1 0 * A 0' "$target" asking reset 1 A '' 800000 ''
-    answers '1 0 * A 0 0  0' "$target" asking peek 1 '' '' 0 '' 9
-    answers '1 0 -2  0 0 *' "$SOURCE" list 0 '' '' 0 0 1000 "$K"
+    script_reply_matches 'TRYAGAIN *' "$target" asking renew 2 A a 800000 ''
+    script_reply_matches 'ASK *' "$SOURCE" renew 1 A a 800000 ''
+    script_reply_matches '1 0 * A 0' "$target" asking renew 1 A a 800000 ''
+    script_reply_matches '0 0 * A 0' "$target" asking renew 1 X a 900000 ''
+    script_reply_matches '1 0 * A 0' "$target" asking reset 1 A '' 800000 ''
+    script_reply_matches '1 0 * A 0 0  0' "$target" asking peek 1 '' '' 0 '' 9
+    script_reply_matches '1 0 -2  0 0 *' "$SOURCE" list 0 '' '' 0 0 1000 "$K"
     rig move-key "$(beside "$K" fence)"
-    answers '1 [1-9]* A 10 boot *' "$target" asking renew 2 A a 800000 ''
-    answers '1 *' "$target" asking release 2 A '' 0 tell
-    answers '1 0 -2  0' "$target" asking peek 1 '' '' 0 ''
+    script_reply_matches '1 [1-9]* A 10 boot *' "$target" asking renew 2 A a 800000 ''
+    script_reply_matches '1 *' "$target" asking release 2 A '' 0 tell
+    script_reply_matches '1 0 -2  0' "$target" asking peek 1 '' '' 0 ''
     rig end-move "$K" # MIGRATE refuses a key that is at the target already
     line_is "$K" b
     end_listener
@@ -118,7 +118,7 @@ share_and_move() {
     rig begin-move "$K" >/dev/null
 }
 
-@test "at the source, a share is extended and ended in each way, also the only one of its group" {
+@test "on a migration's source node, a share can be extended, released, broken and stopped, even the last one" {
     local name=$K shares
     for shares in 1 2; do
         for end in release break stop-break; do
@@ -137,7 +137,7 @@ share_and_move() {
     done
 }
 
-@test "at the source, a run with the only share of a group is stopped, and the lock is free" {
+@test "on a migration's source node, stopping the run with the only share frees the lock" {
     use_rig
     enter A --slots 2 -t 10m "$K"
     rig begin-move "$K" >/dev/null
@@ -147,24 +147,24 @@ share_and_move() {
     is_free "$K"
 }
 
-@test "the table of a group still expires after the stop of its only share" {
+@test "the table of shares keeps its TTL after the only share is stopped" {
     use_rig
     take --slots 2 -t 10m "$K"
     gives 75 stop --yes -w 0 "$K"
     [ "$(cli pttl "$(beside "$K" shares)")" -gt 0 ]
 }
 
-@test "a withdrawal whose five keys are at the source may delete them" {
+@test "a withdrawal frees the lock during a migration if all five keys are still on the source node" {
     hold_with_waiter
     end_listener
-    answers '1 *' "$SOURCE" acquire 5 A a 600000 again 1 '' 0 '' 0 - 0
+    script_reply_matches '1 *' "$SOURCE" acquire 5 A a 600000 again 1 '' 0 '' 0 - 0
     rig begin-move "$K" >/dev/null
-    answers '1 * -2  0' "$SOURCE" withdraw 5 A a 0 ''
+    script_reply_matches '1 * -2  0' "$SOURCE" withdraw 5 A a 0 ''
     rig end-move "$K"
     is_free "$K"
 }
 
-@test "the page's rule for a user, with what it adds for a cluster, is enough while a slot moves" {
+@test "the cluster ACL rule in vlock-protocol(7) is enough during a slot migration" {
     local page=$TESTS/../man/vlock-protocol.7 rule
     read -rd '' -a rule < <(sed -n '/^ACL SETUSER vlock/,/^\.Ed/{/^ /p}; s/^\.It Li \(+asking\|+scan\)/\1/p' "$page") || :
     rig each acl setuser vlock on nopass resetchannels -@all "${rule[@]}"

@@ -1,14 +1,14 @@
 #!/usr/bin/env bats
-# What status, list and resume say while a cluster cannot show a whole lock: never that all is well.
+# While a cluster can read only part of a lock, status, list and resume must report that instead of a false success.
 
 load ../lib/helpers
 load ../lib/queues
 load ../lib/holders
 
-# For a status alone: with so little time, the message may be that the store has not answered.
-briefly() { gives "$1" "${@:2}" --reply-timeout 500ms --connect-timeout 500ms; }
+# Check only the exit status after this: with such short timeouts, the message may be about a timeout.
+gives_with_short_timeouts() { gives "$1" "${@:2}" --reply-timeout 500ms --connect-timeout 500ms; }
 
-@test "list --late fails while a job's slot moves or its shard is down, and status does for a split share" {
+@test "list --late exits with 69 during a slot migration or a shard outage, and status does if a share's keys are split" {
     start_cluster --replicas 0
     use_rig
     other=$(rig name-on "$(rig primaries | grep -vx "$(rig primary "$K")" | head -n 1)" other)
@@ -29,15 +29,15 @@ briefly() { gives "$1" "${@:2}" --reply-timeout 500ms --connect-timeout 500ms; }
     rig move-key "$K"
     gives 69 status "$K"
     says 'the cluster is moving the key'
-    briefly 69 list --late 1h
+    gives_with_short_timeouts 69 list --late 1h
     rig end-move "$K"
     gives 0 list --late 1h
 
     rig kill "$(rig primary "$K")"
-    briefly 69 list --late 1h
+    gives_with_short_timeouts 69 list --late 1h
 }
 
-@test "resume fails while a moving slot hides the pause beneath a run" {
+@test "resume exits with 69 if a slot migration hides the pause of a --during-pause run" {
     start_cluster --replicas 0
     use_rig
     gives 0 pause --for 1h "$K"
@@ -72,7 +72,7 @@ briefly() { gives "$1" "${@:2}" --reply-timeout 500ms --connect-timeout 500ms; }
 @test "a step inside a run has the run's fence while the slot moves" {
     start_cluster --replicas 0
     use_rig
-    # shellcheck disable=SC2016 # of the shell inside
+    # shellcheck disable=SC2016 # an inner shell expands the quoted code
     background "$VLOCK_BIN" run -t 1h "$K" -c 'printenv VLOCK_FENCE >outer
         until [ -e moved ]; do sleep 0.05; done
         "$VLOCK_BIN" run --reenter "$VLOCK_NAME" -- printenv VLOCK_FENCE >inner; : >stepped'
@@ -87,7 +87,7 @@ briefly() { gives "$1" "${@:2}" --reply-timeout 500ms --connect-timeout 500ms; }
     ends 0 $holder
 }
 
-@test "a step that begins under an acquire while the slot moves has its fence, and outlasts the move" {
+@test "a --reenter step that starts during a slot migration gets the acquire's fence, and survives the migration" {
     start_cluster --replicas 0
     use_rig
     gives 0 acquire -t 1h --token-file token "$K"
@@ -106,7 +106,7 @@ briefly() { gives "$1" "${@:2}" --reply-timeout 500ms --connect-timeout 500ms; }
     done
 }
 
-@test "such a step notices a later grant to the same token" {
+@test "a step that began during a slot migration notices a later grant to the same token" {
     start_cluster --replicas 0
     use_rig
     gives 0 acquire -t 1h --token mine --token-file token "$K"

@@ -9,10 +9,10 @@ load ../lib/holders
 setup_file() { export SERVER=valkey STORE=valkey; }
 
 DURABLE=(--appendonly yes --appendfsync always)
-AGAIN='the next run with --once may run the command again'
+RERUN_WARNING='the next run with --once may run the command again'
 
-# A's command ends while the server is down, and A has tried for longer than another release would.
-succeeds_in_outage() {
+# The command of the run A succeeds while the server is down. Returns when A reports that it is still retrying.
+finish_job_during_outage() {
     own_server "${DURABLE[@]}"
     enter A --once 1h -t 10m --connect-timeout 1 "$K"
     stop_server
@@ -20,49 +20,49 @@ succeeds_in_outage() {
     until_true 30 has err.A 'has not confirmed the success yet'
 }
 
-takes_writes() { [ "$(cli set probe 1 2>&1)" = OK ]; }
+server_accepts_writes() { [ "$(cli set probe 1 2>&1)" = OK ]; }
 
-is_done() {
+success_is_recorded() {
     is_free "$K"
     gives 0 run -n --once 1h "$K" touch again
     [ ! -e again ]
 }
 
-@test "a success is recorded when the server is back, whatever signal the command has got" {
-    succeeds_in_outage
+@test "a success during an outage is recorded when the server is back, despite a SIGUSR1" {
+    finish_job_during_outage
     kill -USR1 "${WAITER[A]}"
     start_again "${DURABLE[@]}"
     goes 0 A
-    not has err.A "$AGAIN"
-    is_done
+    not has err.A "$RERUN_WARNING"
+    success_is_recorded
 }
 
-@test "if lock-guard is killed meanwhile, the other process records the success" {
-    succeeds_in_outage
+@test "if lock-guard is killed during the outage, the main process records the success" {
+    finish_job_during_outage
     kill -KILL "$(guard_of_run A)"
     start_again "${DURABLE[@]}"
     goes 0 A
-    not has err.A "$AGAIN"
-    is_done
+    not has err.A "$RERUN_WARNING"
+    success_is_recorded
 }
 
-@test "a success outlasts a server that refuses writes for a while, and all locks of the job are released" {
+@test "a --once success is recorded and all locks are released after the server has refused writes for a while" {
     own_server
     enter A --once 1h -t 10m -l "$K-disk" "$K"
     cli config set save '3600 1' >/dev/null
     mkdir "$(cli config get dir | tail -n 1)/dump.rdb"
     cli bgsave >/dev/null
-    until_true 30 not takes_writes
+    until_true 30 not server_accepts_writes
     rm hold.A
     until_true 30 has err.A 'has not confirmed the success yet'
     cli config set save '' >/dev/null
     goes 0 A
-    not has err.A "$AGAIN"
+    not has err.A "$RERUN_WARNING"
     is_free "$K-disk"
-    is_done
+    success_is_recorded
 }
 
-@test "another lock of the job is released if the server has refused that just before it took the success" {
+@test "an extra -l lock is still released if the server refuses its first release with MISCONF" {
     own_server
     start_proxy
     VLOCK_URL=$PROXY_URL enter A --once 1h -t 10m -l "$K-disk" "$K"
@@ -71,22 +71,22 @@ is_done() {
     has "$PROXY/log" fired
     is_free "$K-disk"
     not has err.A 'could not be released'
-    is_done
+    success_is_recorded
 }
 
-@test "SIGTERM ends the attempts, with a warning and the status of the command" {
-    succeeds_in_outage
+@test "SIGTERM ends the attempts to record a success, with a warning and the command's status" {
+    finish_job_during_outage
     kill -TERM "${WAITER[A]}"
     goes 0 A
-    has err.A "$AGAIN"
+    has err.A "$RERUN_WARNING"
     has err.A 'could not be released'
 }
 
 # bats test_tags=all,long
-@test "the attempts end after a minute, and for a failure at once" {
-    succeeds_in_outage
+@test "in an outage, vlock tries for a minute to record a success, but does not wait to record a failure" {
+    finish_job_during_outage
     goes 0 A
-    has err.A "$AGAIN"
+    has err.A "$RERUN_WARNING"
     start_again
     echo 3 >exit.B
     enter B --once 1h -t 10m --connect-timeout 1 "$K-other"
@@ -98,14 +98,14 @@ is_done() {
 
 @test "a release whose reply is lost warns only if the server has lost the success, too" {
     own_server
-    gives 0 run other true # the server learns the scripts
+    gives 0 run other true # loads the Lua scripts into the server's cache
     start_proxy
     enter A -u "$PROXY_URL" --once 1h -t 10m "$K"
     rule cut result=0 rst
     leave A
     has "$PROXY/log" fired
     [ ! -s err.A ]
-    is_done
+    success_is_recorded
 
     enter B -u "$PROXY_URL" --once 1h -t 10m --reply-timeout 10m "$K-lost"
     rule hold result=0
@@ -115,12 +115,12 @@ is_done() {
     cli client kill type normal >/dev/null
     kill -KILL "$PROXY_PID"
     until_true 30 is_over "$PROXY_PID" # it has the port until then
-    proxy_again
+    restart_proxy
     goes 0 B
-    has err.B "$AGAIN"
+    has err.B "$RERUN_WARNING"
 }
 
-proxy_again() {
+restart_proxy() {
     background "$PYTHON" "$TESTS/tools/proxy.py" "${PROXY_URL#*//}" "127.0.0.1:$PORT" "$PROXY"
 }
 
@@ -136,12 +136,12 @@ proxy_again() {
     until_true 30 has err.B 'has not confirmed the success yet'
     kill -TERM "${WAITER[B]}"
     goes 0 B
-    has err.B "$AGAIN"
+    has err.B "$RERUN_WARNING"
     rig heal
     goes 0 A
-    not has err.A "$AGAIN"
+    not has err.A "$RERUN_WARNING"
     rig promote "$replica"
     VLOCK_URL=$(rig url)
     export VLOCK_URL
-    is_done
+    success_is_recorded
 }

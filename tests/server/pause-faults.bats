@@ -7,16 +7,17 @@ load ../lib/holders
 
 setup_file() { start_store valkey; }
 
-# proxied: a proxy in front of a server that has the scripts.
-proxied() {
+# start_proxy_with_cached_scripts: loads the pause and resume scripts into the server's cache, and starts a proxy.
+start_proxy_with_cached_scripts() {
     gives 0 pause --for 1h "$K"
     gives 0 resume "$K"
     start_proxy
 }
 
-# resume_late: a resume whose look at the pause is answered once $PROXY/go exists. Its id is in $RESUMER.
-resume_late() {
-    proxied
+# start_delayed_resume: pauses $K and starts `vlock resume` ($RESUMER). The proxy withholds its first reply until
+# $PROXY/go exists.
+start_delayed_resume() {
+    start_proxy_with_cached_scripts
     gives 0 pause --for 1h "$K"
     rule hold "$K"
     background "$VLOCK_BIN" -u "$PROXY_URL" resume --reply-timeout 10m "$K"
@@ -24,8 +25,8 @@ resume_late() {
     until_true 30 has "$PROXY/log" fired
 }
 
-@test "resume leaves a job alone that has got the lock since resume saw the pause" {
-    resume_late
+@test "a delayed resume does not affect a job that has acquired the lock meanwhile" {
+    start_delayed_resume
     gives 0 resume "$K"
     take -t 10m "$K"
     touch "$PROXY/go"
@@ -33,8 +34,8 @@ resume_late() {
     held_by "$K" "$TOKEN"
 }
 
-@test "resume leaves a newer pause alone" {
-    resume_late
+@test "a delayed resume does not end a pause that was made meanwhile" {
+    start_delayed_resume
     gives 0 pause --for 2h "$K"
     touch "$PROXY/go"
     ends 79 "$RESUMER"
@@ -42,7 +43,7 @@ resume_late() {
 }
 
 @test "resume names a run with --during-pause that has begun since resume saw the pause" {
-    resume_late
+    start_delayed_resume
     enter R --during-pause "$K"
     touch "$PROXY/go"
     ends 75 "$RESUMER"
@@ -58,7 +59,7 @@ resume_late() {
 }
 
 @test "-w bounds each request of pause" {
-    proxied
+    start_proxy_with_cached_scripts
     for request in 1 ahead pause=; do
         rule hold $request
         gives 69 -u "$PROXY_URL" pause -w 300ms --connect-timeout 1h --reply-timeout 1h --for 1h "$K-$request"
@@ -68,7 +69,7 @@ resume_late() {
 }
 
 @test "a pause that is interrupted in its last request does not claim that nothing is paused" {
-    proxied
+    start_proxy_with_cached_scripts
     rule hold pause=
     background "$VLOCK_BIN" -u "$PROXY_URL" pause --reply-timeout 10m --for 1h "$K"
     pauser=$!
@@ -80,7 +81,7 @@ resume_late() {
 }
 
 @test "release --pause succeeds after a lost reply" {
-    proxied
+    start_proxy_with_cached_scripts
     take -t 10m "$K"
     rule cut pause= rst
     gives 0 -u "$PROXY_URL" release --pause 1d --token "$TOKEN" "$K"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# --preempt and --latest on a server that is far, whose clock is set back, or that lacks a replica.
+# --preempt and --latest with delayed replies, a server clock that is set back, or a missing replica.
 
 load ../lib/helpers
 load ../lib/queues
@@ -8,45 +8,46 @@ load ../lib/holders
 setup_file() { start_store valkey; }
 
 microseconds() { echo $((${EPOCHREALTIME//[.,]/} + ${1-0} * 1000)); } # [MS FROM NOW]
-is_after() { (($(microseconds) > $1)); }
+clock_is_after() { (($(microseconds) > $1)); }
 
-# stops_old: `new` has stopped `old`, and then its -w has ended.
-stops_old() {
+# preempt_and_outlast_wait: starts the run `new`, which preempts `old`, and returns after the -w of `new` has
+# passed.
+preempt_and_outlast_wait() {
     arrive new --preempt -w 2s --reply-timeout 10m "$K"
     until_true 20 has err.old 'stopping the command'
-    until_true 20 is_after "$(microseconds 2100)"
+    until_true 20 clock_is_after "$(microseconds 2100)"
 }
 
-takes_over() {
+new_run_takes_over() {
     rm hold.old
     goes 79 old
     gets_in new
     leave new
 }
 
-@test "a run that hears only after -w that it has stopped the holder waits for the hand-off" {
+@test "a --preempt run waits for the hand-off even if the reply to its stop arrives after -w" {
     STUBBORN=1 enter old --preempt -t 1h --kill-after 10m "$K"
     start_proxy
     rule hold preempt
-    VLOCK_URL=$PROXY_URL stops_old
+    VLOCK_URL=$PROXY_URL preempt_and_outlast_wait
     touch "$PROXY/go"
-    takes_over
+    new_run_takes_over
 }
 
-@test "a run that has stopped the holder also waits while the free lock rests" {
+@test "a --preempt run that has stopped the holder also waits beyond -w for a queue pause" {
     STUBBORN=1 enter old --preempt -t 1h --kill-after 10m "$K"
-    stops_old
+    preempt_and_outlast_wait
     cli hset "{$K}:vlock:fence" pause $(($(microseconds 3000) / 1000))
-    takes_over
+    new_run_takes_over
 }
 
-@test "a start that the server has noted before its clock was set back supersedes no later run" {
+@test "after the server's clock is set back, an earlier --latest run does not supersede a later one" {
     enter old -t 1h --latest "$K"
     read -r id _ name < <(cli hget "{$K}:vlock:fence" newest1)
     ahead=$(microseconds 2000)
     cli hset "{$K}:vlock:fence" newest1 "$id $ahead  $name"
     line_up new --latest "$K"
-    until_true 20 is_after "$ahead"
+    until_true 20 clock_is_after "$ahead"
     leave old
     gets_in new
     leave new

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# On a quorum the client, not a script, checks that a break meets the grant that the user was shown.
+# On a quorum the client, not a Lua script, checks that `break` removes the same grant that its prompt showed.
 
 load ../lib/helpers
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
-# What the simulation of a quorum (unit/store/quorum) rests on: its members are like the real ones, and it
-# notices a rule that is missing.
+# Validates the quorum simulation (unit/store/quorum): its model members behave like real ones, and it fails if a
+# protocol rule is removed.
 # also on: redis old-redis newest-valkey newest-redis dragonfly
 # bats file_tags=quick
 
@@ -16,7 +16,7 @@ BATS_TEST_TIMEOUT=14400
 
 setup_file() { start_store "${VLOCK_TEST_STORE:-valkey}"; }
 
-@test "the model member tells what the real scripts tell" {
+@test "the simulated member gives the same replies as the real Lua scripts" {
     run "${VLOCK_BIN%/*}/tests/unit/members" "$STORE_URL" 1 "$(rounds 2400 24000)"
     echo "$output"
     [ "$status" -eq 0 ]
@@ -24,7 +24,7 @@ setup_file() { start_store "${VLOCK_TEST_STORE:-valkey}"; }
 }
 
 # bats test_tags=search,once,same,long,cpu
-@test "the simulation fails without each rule" {
+@test "the simulation fails when any one protocol rule is removed" {
     [ "${VLOCK_TEST_STORE:-valkey}" = valkey ] || skip 'the store has no part in it'
     python "$TESTS/tools/without_rules.py" "$PWD" 3>&-
 }

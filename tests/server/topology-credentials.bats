@@ -1,20 +1,21 @@
 #!/usr/bin/env bats
-# Stores of several servers: which certificate a server that the URL does not name must have, and
-# what token files, CMD and the keeper get of such a store.
+# Clusters and Sentinels: which certificate a discovered server needs, and which settings are passed to token files,
+# the command and the keeper.
 # shellcheck disable=SC2016 # the commands of `run` expand their own variables
 
 load ../lib/helpers
 
-# certify NAMES PORT...: these servers show a certificate of the CA for NAMES, a subjectAltName.
-certify() {
+# install_certificate NAMES PORT...: these servers show a certificate of the CA for NAMES, a subjectAltName.
+install_certificate() {
     local file=$PWD/${1//[^a-z0-9]/}.crt port
     openssl x509 -req -in "$CERTS/server.csr" -CA "$CERTS/ca.crt" -CAkey "$CERTS/ca.key" -days 2 \
         -CAcreateserial -out "$file" -extfile <(echo "subjectAltName=$1")
     for port in "${@:2}"; do rig on "$port" config set tls-cert-file "$file"; done
 }
 
-# gets_no_login PORT STATUS ARG...: vlock ends so, and has sent that server no password.
-gets_no_login() {
+# sends_no_password_to PORT STATUS ARG...: vlock ARG... exits with STATUS, and sends no password to the server on
+# PORT.
+sends_no_password_to() {
     rig on "$1" acl setuser default resetpass '>another'
     rig on "$1" acl log reset
     gives "${@:2}"
@@ -27,41 +28,41 @@ gets_no_login() {
     use_rig
     gives 0 --cacert <(cat "$CERTS/ca.crt") run "$K" -- true
     primary=$(rig primary)
-    certify DNS:localhost "$primary"
-    gets_no_login "$primary" 77 run -n "$K" -- true
+    install_certificate DNS:localhost "$primary"
+    sends_no_password_to "$primary" 77 run -n "$K" -- true
     says "(primary 127.0.0.1:$primary)" DNS:localhost replica-announce-ip --map-address
     hides --sni # the Sentinels would need that name, too
     gives 0 --sni localhost run "$K" -- true
     gives 0 --map-address "127.0.0.1:$primary=localhost" run "$K" -- true
-    certify IP:127.0.0.1 "$primary"
-    gets_no_login "$primary" 77 --map-address 127.0.0.1=localhost run -n "$K" -- true
+    install_certificate IP:127.0.0.1 "$primary"
+    sends_no_password_to "$primary" 77 --map-address 127.0.0.1=localhost run -n "$K" -- true
     says "as 'localhost'"
 }
 
-@test "a node's certificate may be for the node or the URL; from a plain URL for that alone" {
+@test "a cluster node's certificate may name the node or the URL's host, but with a plain URL only the URL's host" {
     start_cluster --tls --password --replicas 0
     use_rig
     node=$(rig primary "$K")
     seed=$(rig primaries | grep -vx "$node" | head -1)
     plain=valkeys://localhost:$seed
     cluster=valkeys+cluster://localhost:$seed
-    certify DNS:localhost "$node"
+    install_certificate DNS:localhost "$node"
     gives 0 -u "$plain" --cacert <(cat "$CERTS/ca.crt") run "$K" -- true
     gives 0 -u "$cluster" run "$K" -- true
-    gets_no_login "$node" 78 -u "$plain" --insecure run -n "$K" -- true
+    sends_no_password_to "$node" 78 -u "$plain" --insecure run -n "$K" -- true
 
-    certify IP:127.0.0.1 "$node"
+    install_certificate IP:127.0.0.1 "$node"
     gives 0 -u "$cluster" run "$K" -- true
-    gets_no_login "$node" 78 -u "$plain" run -n "$K" -- true
+    sends_no_password_to "$node" 78 -u "$plain" run -n "$K" -- true
     says "$cluster"
-    gets_no_login "$node" 77 -u "$cluster" --sni localhost run -n "$K" -- true
+    sends_no_password_to "$node" 77 -u "$cluster" --sni localhost run -n "$K" -- true
 
-    certify DNS:elsewhere.test "$node"
-    gets_no_login "$node" 77 -u "$cluster" run -n "$K" -- true
+    install_certificate DNS:elsewhere.test "$node"
+    sends_no_password_to "$node" 77 -u "$cluster" run -n "$K" -- true
     says "(node 127.0.0.1:$node)" cluster-announce-hostname
 }
 
-@test "token file, CMD and keeper have the sorted URL, both logins and --min-replicas" {
+@test "the sorted Sentinel URL, both passwords and --min-replicas are passed on to the command and the keeper as needed" {
     start_sentinel --password
     sorted=$(rig sentinels | sort -n | sed 's/^/127.0.0.1:/' | paste -sd,)
     reversed=$(rig sentinels | sort -rn | sed 's/^/127.0.0.1:/' | paste -sd,)

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
-# A wait ends as busy only if the store says so at its end. Otherwise it is 69, which -E 0 does not hide.
+# A wait that times out reports "busy" only if the store confirms that at the end. Otherwise it exits with 69
+# (unreachable), even with -E 0.
 
 load ../lib/helpers
 load ../lib/queues
@@ -8,18 +9,19 @@ load ../lib/session
 
 setup_file() { export SERVER=valkey STORE=valkey; }
 
-# asks_for LABEL ARG...: starts vlock, and returns once it has heard that the lock is held. A slow
-# machine may let the wait end first, so the callers try again with a longer one.
-asks_for() {
+# start_waiter LABEL ARG...: starts vlock ARG..., and returns after its first reply. On a slow machine its -w may
+# end first, so callers retry with a longer one.
+start_waiter() {
     declare -gA PID
     setpriv --pdeathsig KILL "$VLOCK_BIN" -vv "${@:2}" >"out.$1" 2>"err.$1" 3>&- &
     PID[$1]=$!
-    until_true 30 has_heard "$1"
+    until_true 30 got_reply_or_exited "$1"
 }
-has_heard() { (($(grep -c '< \(acquire\|peek\): verdict' "err.$1") >= 1)) || is_over "${PID[$1]}"; }
+got_reply_or_exited() { (($(grep -c '< \(acquire\|peek\): verdict' "err.$1") >= 1)) || is_over "${PID[$1]}"; }
 
-# in_time FUNCTION: calls it with a -w that is longer each time, until its fault has come in time.
-in_time() {
+# retry_with_longer_wait FUNCTION: calls FUNCTION with increasing -w values, until it injects its fault before the
+# wait ends.
+retry_with_longer_wait() {
     local wait
     for wait in 3 12 50; do
         LATE=''
@@ -28,12 +30,12 @@ in_time() {
     done
     return 1
 }
-# is_late WAIT: less than a second and a half of it may be left.
-is_late() { ((${EPOCHREALTIME/./} - STARTED > ($1 * 1000 - 1500) * 1000)) && LATE=1; }
+# wait_nearly_over WAIT: succeeds and sets LATE if less than 1.5 s of the WAIT seconds may be left.
+wait_nearly_over() { ((${EPOCHREALTIME/./} - STARTED > ($1 * 1000 - 1500) * 1000)) && LATE=1; }
 
 all_end_with_69() { # WAIT
     local label
-    is_late "$1" || :
+    wait_nearly_over "$1" || :
     for label in "${!PID[@]}"; do
         if [ -n "$LATE" ]; then
             wait "${PID[$label]}" || :
@@ -44,19 +46,20 @@ all_end_with_69() { # WAIT
     PID=()
 }
 
-# everybody_waits WAIT: each kind of wait for $K. The session's are `acquire` and `wait`.
-everybody_waits() {
+# start_all_kinds_of_waiter WAIT: starts run, run -l, acquire, wait and two session requests for $K, all with -w
+# WAIT.
+start_all_kinds_of_waiter() {
     STARTED=${EPOCHREALTIME/./}
     session
     tell acquire acquire -w "$1" "$K"
     tell wait wait -w "$1" "$K"
-    asks_for run run -w "$1" -E 0 "$K" touch ran
-    asks_for several run -w "$1" -E 0 -l "a-$K" -l "$K" -- touch ran
-    asks_for acquire acquire -w "$1" -E 0 "$K"
-    asks_for wait wait -w "$1" -E 0 "$K"
+    start_waiter run run -w "$1" -E 0 "$K" touch ran
+    start_waiter several run -w "$1" -E 0 -l "a-$K" -l "$K" -- touch ran
+    start_waiter acquire acquire -w "$1" -E 0 "$K"
+    start_waiter wait wait -w "$1" -E 0 "$K"
 }
 
-session_says() { # STATUS
+session_replies_with() { # STATUS
     hear acquire
     [ -n "$LATE" ] || [ "$status" = "$1" ]
     hear wait
@@ -65,24 +68,26 @@ session_says() { # STATUS
     wait "$SESSION" || :
 }
 
-frozen_meanwhile() {
+freeze_server_during_wait() {
     own_server
     take -t 10m "$K"
-    everybody_waits "$1"
-    # Without -v a wait has no reason of its own to ask again.
+    start_all_kinds_of_waiter "$1"
+    # Also test without -v, where a waiter sends no requests for progress messages.
     setpriv --pdeathsig KILL "$VLOCK_BIN" run -q -w "$1" -E 0 "$K" touch ran 2>err.quiet 3>&- &
     PID[quiet]=$!
-    until_true 30 eval "wait_for_it $K 5 || is_late $1"
+    until_true 30 eval "wait_for_it $K 5 || wait_nearly_over $1"
     freeze "$SERVER_PID"
     all_end_with_69 "$1"
     kill -CONT "$SERVER_PID"
-    session_says 69
+    session_replies_with 69
     [ ! -e ran ]
 }
 
-@test "a wait that ends while the server is silent is 69, in every command" { in_time frozen_meanwhile; }
+@test "every command exits with 69 if its wait ends while the server is not responding" {
+    retry_with_longer_wait freeze_server_during_wait
+}
 
-handed_off() {
+hand_off_without_replica() {
     start_replicated --replicas 1
     use_rig
     for name in run several acquire session; do take -t 10m --token first "$K-$name"; done
@@ -90,10 +95,10 @@ handed_off() {
     STARTED=${EPOCHREALTIME/./}
     session
     tell acquire acquire -w "$1" "$K-session"
-    asks_for run run -w "$1" -E 0 "$K-run" touch ran
-    asks_for several run -w "$1" -E 0 -l "$K-several" -l "z-$K" -- touch ran
-    asks_for acquire acquire -w "$1" -E 0 "$K-acquire"
-    until_true 30 eval "wait_for_it $K-session 1 || is_late $1"
+    start_waiter run run -w "$1" -E 0 "$K-run" touch ran
+    start_waiter several run -w "$1" -E 0 -l "$K-several" -l "z-$K" -- touch ran
+    start_waiter acquire acquire -w "$1" -E 0 "$K-acquire"
+    until_true 30 eval "wait_for_it $K-session 1 || wait_nearly_over $1"
     rig kill "$(rig replicas)"
     for name in run several acquire session; do gives 0 release --token first "$K-$name"; done
     all_end_with_69 "$1"
@@ -107,45 +112,50 @@ handed_off() {
     [ ! -e ran ]
 }
 
-@test "a lock that is handed off while a replica is missing is 69, not busy" { in_time handed_off; }
+@test "a waiter that is handed the lock while a required replica is down exits with 69, not 75" {
+    retry_with_longer_wait hand_off_without_replica
+}
 
-# The snapshot has the run's first lock, which the run has released since to wait for a pause of the second.
-own_grant_returns() {
+# The run releases its first lock to wait for a pause of the second. A restart then restores the first from a
+# snapshot.
+restore_own_grant_from_snapshot() {
     own_server
     take -t 10m "$K"
     STARTED=${EPOCHREALTIME/./}
-    asks_for run run -t 10m -w "$1" -E 0 -l "a-$K" -l "$K" -- touch ran
-    until_true 30 eval "wait_for_it $K 1 || is_late $1"
+    start_waiter run run -t 10m -w "$1" -E 0 -l "a-$K" -l "$K" -- touch ran
+    until_true 30 eval "wait_for_it $K 1 || wait_nearly_over $1"
     cli save
     gives 0 release --token "$TOKEN" --pause 1h "$K"
-    until_true 30 eval "is_free a-$K || is_late $1"
+    until_true 30 eval "is_free a-$K || wait_nearly_over $1"
     stop_server
     start_again
-    until_true 30 eval "shows $K .paused || is_late $1"
-    "$VLOCK_BIN" resume "$K" || is_late "$1"
+    until_true 30 eval "shows $K .paused || wait_nearly_over $1"
+    "$VLOCK_BIN" resume "$K" || wait_nearly_over "$1"
     all_end_with_69 "$1"
     [ -n "$LATE" ] || has err.run 'the store still has an earlier request of this command'
     [ ! -e ran ]
     stop_server
 }
 
-@test "a wait behind the run's own grant, which a snapshot has brought back, is 69, not busy" {
-    in_time own_grant_returns
+@test "a run blocked by its own old grant, restored from a snapshot, exits with 69, not 75" {
+    retry_with_longer_wait restore_own_grant_from_snapshot
 }
 
-stop_unanswered() {
+freeze_server_during_stop() {
     own_server
     take -t 10m "$K"
     STARTED=${EPOCHREALTIME/./}
-    asks_for stop stop --yes -w "$1" "$K"
-    until_true 30 eval "has err.stop stopping: || is_late $1"
+    start_waiter stop stop --yes -w "$1" "$K"
+    until_true 30 eval "has err.stop stopping: || wait_nearly_over $1"
     freeze "$SERVER_PID"
     all_end_with_69 "$1"
 }
 
-@test "a stop whose server falls silent is 69" { in_time stop_unanswered; }
+@test "vlock stop exits with 69 if the server stops responding" {
+    retry_with_longer_wait freeze_server_during_stop
+}
 
-@test "a wait behind a holder is still busy, and counts as one skip" {
+@test "a wait that times out behind a real holder exits with 75, and counts as one skip" {
     own_server
     take -t 10m "$K"
     gives_in_time 75 run -q -w 1.2 "$K" true
