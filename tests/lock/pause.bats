@@ -78,7 +78,8 @@ start_pause() {
     if on_quorum; then leave H A B; else leave H; fi
     ends 0 "$PAUSE_PID"
     is_so "$K" .paused
-    on_quorum || { served_are H && await_waiters 2; }
+    on_quorum || served_are H
+    on_quorum || await_waiters 2
     gives 0 resume "$K"
     on_quorum || leave A B
     served_are H A B

@@ -117,7 +117,7 @@ crash_and_expire() {
         case $end in
         front) kill -KILL "${WAITER[$end]}" ;;
         guard) kill -KILL "$(guard_of_run $end)" ;;
-        release) gives 0 release --token "$(variable $end VLOCK_TOKEN)" "$K" && rm hold.$end ;;
+        release) gives 0 release --token "$(variable $end VLOCK_TOKEN)" "$K"; rm hold.$end ;;
         *) gives 0 $end --yes "$K" ;;
         esac
         until_true 30 is_over "${WAITER[$end]}"

@@ -108,7 +108,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
 @test "runs with an equal serial all run in order, and a greater one supersedes them all" {
     enter a1 --preempt --serial 1 "$K"
     for label in a2 a3 a4; do line_up $label --preempt --serial 1 "$K"; done
-    for label in a1 a2 a3; do gets_in $label && leave $label; done
+    for label in a1 a2 a3; do gets_in $label; leave $label; done
     gets_in a4
     for label in b1 b2 b3; do line_up $label --serial 2 "$K"; done
     line_up plain "$K"
