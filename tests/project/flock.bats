@@ -41,9 +41,9 @@ scripts_agree() {
 # both_wait_for_release: neither job begins before its lock is released.
 both_wait_for_release() {
     local first second
-    run_script_of flock >found 3>&- 8>&- &
+    run_script_of flock >found 3>&- &
     first=$!
-    run_script_of vlock >other 3>&- 8>&- &
+    run_script_of vlock >other 3>&- &
     second=$!
     until_true 30 grep -qE -- "-> FLOCK .*:$(stat -c %i flock/job.lock) " /proc/locks
     VLOCK_URL=local:$PWD/vlock/locks until_true 30 has_waiter job
@@ -54,14 +54,18 @@ both_wait_for_release() {
     diff found other
 }
 
+# The process that takes the flock must stay alive. In a PID namespace, /proc/locks omits a lock whose process has
+# exited, and also the waiters for that lock.
 hold_both_locks() {
-    exec 8>flock/job.lock
-    flock 8
+    background flock -F flock/job.lock sleep 3000
+    FLOCK_HOLDER=$!
+    until_true 30 not flock -n flock/job.lock true
     take -u "local:$PWD/vlock/locks" -t 10m job
 }
 
 release_both_locks() {
-    flock -u 8
+    kill "$FLOCK_HOLDER"
+    ends 143 "$FLOCK_HOLDER"
     gives 0 -u "local:$PWD/vlock/locks" release --token "$TOKEN" job
 }
 
