@@ -148,6 +148,17 @@ has_no_key() { [ "$(cli exists "$K")" = 0 ]; }
     events_are run:third run:{43..25}
 }
 
+@test "the death of a holder is kept as the last failure after more than 20 successes" {
+    for form in --slots=1 --shared; do
+        take $form --note gone -t 1h "$K"
+        gives 0 extend --replace --token "$TOKEN" "$K" 1ms
+        until_true 30 shows "$K" .died
+        for n in {1..21}; do "$VLOCK_BIN" run --note "$n" "$K" -- true; done
+        events_are run:{21..2} died:gone
+        gives 0 forget --yes "$K"
+    done
+}
+
 @test "forget removes a history that has no run" {
     take -t 1h "$K"
     gives 0 release --token "$TOKEN" "$K"
