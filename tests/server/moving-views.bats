@@ -121,3 +121,23 @@ gives_with_short_timeouts() { gives "$1" "${@:2}" --reply-timeout 500ms --connec
     rm hold.S
     goes 79 S
 }
+
+@test "a slot migration hides a bare token's TTL: a step renews for it afterwards, and --recover exits with 69" {
+    start_cluster --replicas 0
+    use_rig
+    take -t 2h "$K"
+    export VLOCK_TOKEN=$TOKEN
+    gives 0 extend --replace "$K" 10m
+    rig begin-move "$K" >/dev/null
+    rig move-key "$K"
+    enter S --owned "$K"
+    rig end-move "$K"
+    leave S
+    ttl_between "$K" 3600000 7200000
+    gives 0 extend --replace "$K" 1ms
+    until_true 30 is_free "$K"
+    rig begin-move "$K" >/dev/null
+    gives 69 reacquire --recover "$K"
+    rig end-move "$K"
+    gives 0 reacquire --recover "$K"
+}
