@@ -93,7 +93,7 @@ assert_not_examined() {
     cli cluster addslotsrange 0 16383
     until_true 30 eval 'cli cluster info | grep -q state:ok'
     examine -u "valkey+cluster://127.0.0.1:$PORT"
-    is_about reach ok "$PORT"
+    findings_name_servers reach ok "$PORT"
     found lock ok
 }
 
@@ -127,7 +127,7 @@ assert_not_examined() {
     fit sentinel
     rig failover planned
     until_true 60 eval 'examine && found sentinel ok names && not found sentinel warn'
-    is_about reach ok "$(rig primary)"
+    findings_name_servers reach ok "$(rig primary)"
 }
 
 # bats test_tags=all

@@ -31,7 +31,7 @@ has_connected_replicas() { rig on "$1" info replication | grep -q "^connected_sl
     examine
     fits cluster 1
     found cluster warn "slot $(rig slot "$K") is open"
-    is_about cluster warn "$PORT" "$target"
+    findings_name_servers cluster warn "$PORT" "$target"
     rig end-move "$K"
     examine -t 60s
     fits cluster 1
@@ -45,7 +45,7 @@ has_connected_replicas() { rig on "$1" info replication | grep -q "^connected_sl
     examine
     found replicas warn '0 of 1 replica is connected'
     examine_for replicas --min-replicas 1 --prefix "{$(rig name-on "$PORT" other)}"
-    is_about replicas fail "$target"
+    findings_name_servers replicas fail "$target"
     hides 'use --min-replicas 0' 'lower --min-replicas'
 }
 
@@ -81,7 +81,7 @@ has_connected_replicas() { rig on "$1" info replication | grep -q "^connected_sl
     found replicas warn 'CLUSTER FORGET'
     rig each cluster forget "$id"
     examine --min-replicas 1
-    is_about replicas ok "$PORT"
+    findings_name_servers replicas ok "$PORT"
     found replicas warn '--min-replicas 2, which counts all replicas'
     examine_for replicas --min-replicas 2
     found replicas fail 'give each shard 2 replicas'

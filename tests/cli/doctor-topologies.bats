@@ -15,7 +15,7 @@ PER_SERVER_CHECKS=(server role acl eviction memory persistence replicas clients 
     fits '' 0
     unchecked
     for port in "$s1" "$s2" "$s3"; do found sentinel ok "$port names 127.0.0.1:$PORT"; done
-    is_about eviction ok "$PORT"
+    findings_name_servers eviction ok "$PORT"
     [ "$(cli dbsize)" = 0 ]
     hides "$RIG_PASSWORD" "$SENTINEL_PASSWORD"
     VLOCK_TTL=50s examine
@@ -57,7 +57,7 @@ PER_SERVER_CHECKS=(server role acl eviction memory persistence replicas clients 
     for port in "$s1" "$s2" "$s3"; do rig on "$port" acl setuser finder on ">$SENTINEL_PASSWORD"; done
     examine --sentinel-user finder
     fits sentinel 77
-    remedy_of sentinel
+    read_remedy sentinel
     for port in "$s1" "$s2" "$s3"; do [ "$(rig on "$port" "${REMEDY[@]}")" = OK ]; done
     examine --sentinel-user finder
     fits '' 0
@@ -88,13 +88,13 @@ PER_SERVER_CHECKS=(server role acl eviction memory persistence replicas clients 
     fits '' 0
     unchecked
     found cluster ok '3 primaries'
-    for check in reach "${PER_SERVER_CHECKS[@]}"; do is_about "$check" ok "$p1" "$p2" "$p3"; done
+    for check in reach "${PER_SERVER_CHECKS[@]}"; do findings_name_servers "$check" ok "$p1" "$p2" "$p3"; done
     for port in "$p2" "$p3"; do
         rig on "$port" config set maxmemory 1gb maxmemory-policy allkeys-lru
     done
     examine -u "$(rig plain-url "$(rig replicas)")" --prefix 'a}'
     fits eviction 1
-    is_about eviction warn "$p2" "$p3"
+    findings_name_servers eviction warn "$p2" "$p3"
     doctor --prefix '{locks}:'
     [ "$(grep -c '^warn  eviction' <<<"$output")" = 1 ]
     grep -qE "^ +on: 127.0.0.1:($p2|$p3), 127.0.0.1:($p2|$p3)\$" <<<"$output"
@@ -103,8 +103,8 @@ PER_SERVER_CHECKS=(server role acl eviction memory persistence replicas clients 
     rig kill "$p2"
     examine
     [ "$status" -eq 69 ]
-    is_about reach fail "$p2"
-    is_about eviction warn "$p3"
+    findings_name_servers reach fail "$p2"
+    findings_name_servers eviction warn "$p3"
     jq -e '.unchecked_checks | index("eviction")' <<<"$output"
 }
 
@@ -116,17 +116,17 @@ PER_SERVER_CHECKS=(server role acl eviction memory persistence replicas clients 
     export VLOCK_USER=ci VLOCK_PASSWORD=pw VLOCK_PREFIX=ci: VLOCK_MIN_REPLICAS=1
     examine
     [ "$status" -eq 77 ]
-    remedy_of acl
+    read_remedy acl
     for permission in +asking '+cluster|slots' +wait; do [[ " ${REMEDY[*]} " == *" $permission "* ]]; done
     rig each "${REMEDY[@]}"
     examine
-    is_about acl ok "$p1" "$p2" "$p3"
+    findings_name_servers acl ok "$p1" "$p2" "$p3"
     found lock ok
     found cluster skip '+cluster|info'
     gives 0 run "$K" -- "$VLOCK_BIN" list
     rig on "$p3" acl setuser ci -asking
     examine
-    is_about acl warn "$p3"
+    findings_name_servers acl warn "$p3"
     found acl warn 'while its slot migrates'
     rig each acl setuser ci +asking '-cluster|slots'
     for prefix in 'ci:{a}' 'ci:{b}' 'ci:{c}'; do # one on each primary
@@ -162,7 +162,7 @@ PER_SERVER_CHECKS=(server role acl eviction memory persistence replicas clients 
     start_cluster --shards 8 --replicas 0
     examine -u "$RIG_URL"
     # shellcheck disable=SC2046 # ports
-    is_about persistence warn $(rig primaries)
+    findings_name_servers persistence warn $(rig primaries)
     found stale ok
 }
 
@@ -173,14 +173,14 @@ PER_SERVER_CHECKS=(server role acl eviction memory persistence replicas clients 
         examine
         fits tls 1
         # shellcheck disable=SC2046 # ports
-        is_about tls warn $(rig primaries)
+        findings_name_servers tls warn $(rig primaries)
         [ "$topology" = cluster ] || continue
         other=$(rig primaries | tail -1)
         rig on "$other" config set tls-cert-file "$CERTS/elsewhere.crt" \
             tls-key-file "$CERTS/elsewhere.key"
         examine -u "$(rig plain-url "$(rig replicas)")"
         [ "$status" -eq 78 ]
-        is_about reach fail "$other"
+        findings_name_servers reach fail "$other"
         found reach fail valkeys+cluster://
         stop_rig
     done

@@ -59,17 +59,17 @@ fit() {
     [ "$1" != cluster ] || export VLOCK_TTL=2m # must outlast the rig's long cluster-node-timeout
 }
 
-# is_about CHECK RESULT PORT...: fails unless the findings with this CHECK and RESULT name exactly these
+# findings_name_servers CHECK RESULT PORT...: fails unless the findings with this CHECK and RESULT name exactly these
 # servers.
-is_about() {
+findings_name_servers() {
     [ "$(jq -r --arg check "$1" --arg result "$2" \
         '.checks[] | select(.check == $check and .result == $result).server' <<<"$output" |
         sed 's/.*://' | sort -u)" = "$(printf '%s\n' "${@:3}" | sort)" ]
 }
 
-# remedy_of CHECK: sets the array REMEDY to the words of the first remedy for CHECK.
+# read_remedy CHECK: sets the array REMEDY to the words of the first remedy for CHECK.
 # shellcheck disable=SC2034 # for the suites
-remedy_of() {
+read_remedy() {
     read -ra REMEDY < <(jq -r --arg check "$1" '.checks[] | select(.check == $check).remedy // empty' \
         <<<"$output")
 }

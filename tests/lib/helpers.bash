@@ -101,12 +101,12 @@ has_child() {
 }
 has_cancel_trap() { # SIGABRT, or SIGTERM since bats 1.13
     local caught
-    status_field "$1" SigCgt caught || { state_is "$1" S; return; } # gVisor has no such line
+    read_proc_status_field "$1" SigCgt caught || { state_is "$1" S; return; } # gVisor has no such line
     ((16#$caught & (1 << 5 | 1 << 14)))
 }
 
-# status_field PID NAME VARIABLE: sets VARIABLE to the field NAME of /proc/PID/status, without forking.
-status_field() {
+# read_proc_status_field PID NAME VARIABLE: sets VARIABLE to the field NAME of /proc/PID/status, without forking.
+read_proc_status_field() {
     local text=''
     { IFS= read -rd '' text <"/proc/$1/status" || :; } 2>/dev/null
     [[ $text =~ $'\n'"$2":$'\t'([^$'\n']*) ]] && printf -v "$3" %s "${BASH_REMATCH[1]}"
@@ -273,7 +273,7 @@ background() {
 # for its signalfd.
 sits_waiting() {
     local blocked
-    status_field "$1" SigBlk blocked && ((16#$blocked & 1 << 14)) && state_is "$1" S
+    read_proc_status_field "$1" SigBlk blocked && ((16#$blocked & 1 << 14)) && state_is "$1" S
 }
 
 # is_over PID: succeeds if the process has ended. A zombie counts as ended, because bash may not reap a child
@@ -292,16 +292,16 @@ is_no_more() { ! [ -e "/proc/$1" ] || state_is "$1" Z; }
 # state_is PID LETTERS: the process is in one of these states, as ps shows them
 state_is() {
     local state
-    status_field "$1" State state && [[ $state == [$2]* ]]
+    read_proc_status_field "$1" State state && [[ $state == [$2]* ]]
 }
 
 # freeze PID: sends SIGSTOP, and waits until the process has really stopped.
 freeze() { kill -STOP "$1" && until_true 30 state_is "$1" Tt; }
 
-# lose_host PID: simulates a crash of the host: kills this `vlock run` and its guard so that neither releases
+# simulate_host_crash PID: simulates a crash of the host: kills this `vlock run` and its guard so that neither releases
 # the lock. The guard's death wakes vlock even if it is stopped, so prlimit first keeps it from opening the
 # store.
-lose_host() {
+simulate_host_crash() {
     freeze "$1"
     prlimit --pid "$1" --nofile=0
     pkill -KILL -P "$1" -x lock-guard

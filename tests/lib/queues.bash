@@ -35,7 +35,7 @@ bell_of() {
 # waiting KEY: prints the number of waiters for the lock KEY.
 waiting() {
     if on_server; then
-        reply_to zcard "$(beside "$1" queue)"
+        cli_without_fork zcard "$(beside "$1" queue)"
     else
         [[ $("$VLOCK_BIN" status --json -- "$1") =~ \"waiting\":([0-9]+) ]] && echo "${BASH_REMATCH[1]}"
     fi

@@ -48,7 +48,7 @@ logged() { diff log <(printf '%s\n' "$@"); }
 # has_taken_signal PID: the process has no pending signal and is asleep again, or has exited.
 has_taken_signal() {
     local pending
-    status_field "$1" ShdPnd pending || pending=0 # gVisor has no such line
+    read_proc_status_field "$1" ShdPnd pending || pending=0 # gVisor has no such line
     is_over "$1" || { ((16#$pending == 0)) && state_is "$1" S; }
 }
 

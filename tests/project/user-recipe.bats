@@ -46,7 +46,7 @@ run_section() {
 # a run then works.
 apply_doctors_remedy() {
     examine "${@:2}"
-    remedy_of "$1"
+    read_remedy "$1"
     [ "${REMEDY[*]:0:2}" = 'ACL SETUSER' ]
     server_accepts "${REMEDY[@]}"
     gives 0 run -n "${@:2}" job -- true

@@ -28,7 +28,7 @@ pause_is_restored() {
 
 # crash_and_expire LABEL: kills the run as if its host had crashed, and makes its lease expire.
 crash_and_expire() {
-    lose_host "${WAITER[$1]}"
+    simulate_host_crash "${WAITER[$1]}"
     rm "hold.$1"
     flock alone true
     gives 0 extend --replace --token "$(variable "$1" VLOCK_TOKEN)" "$K" 1ms
