@@ -2,7 +2,8 @@
 """any.py VLOCK [RUNS [SECONDS]]: what `run --any` costs with 4 and 32 locks, beside a plain run and --slots.
 
 For a directory, a server, a cluster and a quorum it prints the time of a run whose locks are free (medians of RUNS
-runs, 200), and the jobs a second when twice as many clients as locks each hold for 50 ms (SECONDS for each case, 6).
+runs, default 200), and the jobs a second when twice as many clients as locks each hold for 50 ms
+(SECONDS for each case, default 6).
 The cases alternate, so that a change in the machine's load affects them equally. Needs valkey-server.
 BENCH_STORES names some of the stores, as in "local server".
 """

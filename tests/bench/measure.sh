@@ -14,6 +14,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 vlock=$(readlink -f "${1:-$here/../../build/release/vlock}")
 static=${vlock%/*}/static/vlock
 rounds=${2:-200}
+export OPENSSL_CONF=/dev/null # OpenSSL's defaults, whatever this host's policy is
 [ -x "$vlock" ] || die "there is no vlock at $vlock: build it, or name another"
 server=$(command -v valkey-server || command -v redis-server) ||
     die "there is no valkey-server and no redis-server here"
