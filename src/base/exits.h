@@ -28,7 +28,7 @@
       "the run was superseded; the answer to a question was no")                                  \
     X(EXIT_PROTOCOL, 76, "the server's reply makes no sense, or a lock file is damaged")          \
     X(EXIT_REFUSED, 77,                                                                           \
-      "refused: authentication, ACL, read-only replica, a server that "                           \
+      "refused: password, ACL, read-only replica, a server that "                                 \
       "takes no writes, TLS verification, a directory or token file of another user")             \
     X(EXIT_CONFIG, 78,                                                                            \
       "configuration: empty or malformed URL or variable, bad configuration file; for list "      \

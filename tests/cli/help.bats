@@ -121,7 +121,7 @@ with_pipe() {
     done
     for command in acquire run wait; do
         gives 0 help "$command"
-        grep -q 'none undoes' <<<"$(tr -s ' \n' ' ' <<<"$output")"
+        grep -q 'waits forever even if VLOCK_WAIT' <<<"$(tr -s ' \n' ' ' <<<"$output")"
     done
 }
 
