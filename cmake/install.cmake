@@ -89,14 +89,15 @@ function(install_example_renamed example)
     foreach(file IN LISTS files)
         set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "packaging/${file}")
         file(READ "${CMAKE_SOURCE_DIR}/packaging/${file}" text)
-        string(REGEX REPLACE "([ =`])vlock (-u|run|acquire|release|resume|owned|status) "
+        string(REGEX REPLACE "([ =`])vlock (-u|run|acquire|release|resume|owned|status|session) "
             "\\1${VLOCK_INSTALL_NAME} \\2 " text "${text}")
+        string(REPLACE "\"vlock\", " "\"${VLOCK_INSTALL_NAME}\", " text "${text}") # Python and Node
         file(WRITE "${CMAKE_BINARY_DIR}/examples/${file}" "${text}")
         install(FILES "${CMAKE_BINARY_DIR}/examples/${file}"
             DESTINATION "${doc}/examples/${example}")
     endforeach()
 endfunction()
-foreach(example systemd cron gitlab)
+foreach(example systemd cron gitlab session)
     install_example_renamed(${example})
 endforeach()
 foreach(example docker github-action kubernetes)

@@ -157,6 +157,7 @@ PY
     for stage in script after_script; do PATH=$PWD/bin:$PATH bash <$stage; done
     [ ! -e locked ]
     not grep -E '^[^#]*vlock (acquire|owned|release|status)' "$EXAMPLES/gitlab/vlock.yml"
+    for program in "$EXAMPLES"/session/deploy.{sh,py,mjs}; do grep -qE 'valkey-lock[", []+session' "$program"; done
     await_keepers
 }
 
