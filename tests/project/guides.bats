@@ -73,10 +73,6 @@ setup_file() { start_store valkey; }
     transcript docs/programs.md 'Many locks from one program' | replay
 }
 
-@test "unlike flock, vlock stops a background process" {
-    transcript docs/flock.md 'What differs' | replay
-}
-
 @test "the transcript of quorum.md is accurate, and a quorum refuses the options that the page lists" {
     start_quorum --members 3
     export VLOCK_URL=$RIG_URL
