@@ -369,6 +369,7 @@ print_line_in_each_form() {
     converted=$output
     for command in {'/usr/bin/flock -xn','nice flock -w 1.5 -E 0','flock --timeout=5 --','lckdo -w','setlock -n'}' /run/a.lock b' \
         "sh -c 'flock \"/run/a.lock\" -c b'" 'lockrun --lockfile=/run/a.lock -- b' 'cd /run/ && flock ./a.lock b' \
+        'flock -w $WAIT /var/run/a.lock b' '(flock 9; b) 9<>/run/a.lock' \
         '(flock -n 9 || exit; b) 9>> /run/a.lock' 'flock '{'"$HOME"/',}'b.lock b' 'run-one full'; do
         convert_lines 0 "@hourly $command"
         [ -z "$stderr" ]
@@ -387,7 +388,8 @@ print_line_in_each_form() {
 @test "jobs get no warning about flock if their files differ, or if none of them is converted" {
     OPTIONS=-q convert_lines 0 '@daily flock -w 5 '{/a,/b,'"$HOME"/'{a,b}}'/lock job' '@daily cd /'{c,d}' && flock lock job' \
         '@daily (flock 9; job) 9>/'{e,f} '@daily ls /a/lock # flock /a/lock' '#@daily flock /a/lock job' \
-        '@daily flock /g '{a,b}' # vlock: each host' '@daily flock'{,' -n',' 9'} '@daily run-one php '{a,b}
+        '@daily flock /g '{a,b}' # vlock: each host' '@daily flock'{,' -n',' 9'} '@daily run-one php '{a,b} \
+        '@daily flock -w $WAIT /'{h,i}' job' '@daily flock /run/$(hostname)/'{a,b}' job'
     [ -z "$stderr" ]
     convert_lines 0 '@daily flock /a '{b,c}
     OPTIONS='-q --undo' convert_lines 0 "$output"
