@@ -19,8 +19,10 @@ list_as_json() {
     cli set "$K-foreign" value
     cli set "$K-skipped" value px 3600000
     vlock run -n "$K-skipped" -- true
+    cli set "$K-broken" value
+    gives 0 break --yes --foreign "$K-broken"
     cli rpush "$K-data" value
-    for name in held free paused foreign skipped data unknown; do
+    for name in held free paused foreign skipped broken data unknown; do
         for option in -q --all --foreign; do
             by_name=$(list_as_json $option "$K-$name")
             diff <(echo "$by_name") <(list_as_json $option "$K-$name*")

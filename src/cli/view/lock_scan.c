@@ -12,6 +12,7 @@
 #include "lock/last_result.h"
 #include "lock/lock_poll.h"
 #include "lock/report.h"
+#include "store/events.h"
 
 enum {
     MAX_PEEKS = 64, /* maximum number of concurrent requests for a lock's state */
@@ -130,8 +131,12 @@ static void on_key_found(void *arg, const char *key) {
 static enum outcome look_up_single_name(struct scan_state *s, struct error *why) {
     static struct waiter none;
     struct lock_scan *scan = s->scan;
+    static struct events events;
     struct last_result history;
-    const struct request peek = {.kind = REQ_PEEK, .waiters = &none, .history = &history};
+    const struct request peek = {.kind = REQ_PEEK,
+                                 .waiters = &none,
+                                 .history = &history,
+                                 .events = &events};
     struct store_lock *at;
     struct answer answer;
     enum outcome outcome;
@@ -158,7 +163,7 @@ static enum outcome look_up_single_name(struct scan_state *s, struct error *why)
     answer.ttl_ms = 0;
     if (answer.grace.is_of_start)
         answer.grace.left_ms = 0;
-    has_record = !report_lock_is_unknown(&answer, &history);
+    has_record = events.count || !report_lock_is_unknown(&answer, &history);
     if (has_record || (has_key && scan->strings))
         add_key(s, s->begins, !has_record);
     return DONE;
