@@ -77,8 +77,8 @@ on_machine() {
         "${@:2}" 3>&-
 }
 
-# run_section_on TITLE NAME: runs the commands of that section of the docs on the machine NAME.
-run_section_on() { recipe "$1" | on_machine "$2" bash -e; }
+# follow TITLE NAME: runs the commands of that section of the docs on the machine NAME.
+follow() { recipe "$1" | on_machine "$2" bash -e; }
 
 # replay_on NAME [VARIABLE=VALUE...]: checks the transcript on stdin on the machine NAME.
 replay_on() { on_machine "$1" env "${@:2}" python3 /run/test/transcript.py; }
@@ -100,16 +100,16 @@ run_cron_job_on() {
     write_machine_script
     for name in node1 web1 web2 ci1; do start_machine $name; done
 
-    run_section_on 'Create the certificates and passwords' node1
-    run_section_on 'Configure the server' node1
+    follow 'Create the certificates and passwords' node1
+    follow 'Configure the server' node1
     transcript docs/setup.md 'Check the server' | replay_on node1
-    run_section_on 'Check the server' node1
+    follow 'Check the server' node1
     for name in web1 web2; do
-        run_section_on 'Configure each host' $name
+        follow 'Configure each host' $name
         [ "$(on_machine $name sh -c 'cd /etc/vlock && stat -c "%n %U:%G %a" *' | xargs)" = \
             'ca.crt root:root 644 password root:vlock 640 vlock.conf root:root 644' ]
         transcript docs/setup.md 'Check each host' | replay_on $name
-        run_section_on 'Add the cron job' $name
+        follow 'Add the cron job' $name
     done
 
     transcript docs/setup.md 'Try a lock from both hosts' 1 | sed 's/60/3600/; $a$ await vlock locked demo' | replay_on web1
