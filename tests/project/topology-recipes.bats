@@ -37,8 +37,8 @@ SH
     while read -r _ port; do rig on "$port" acl setuser default off; done <hosts
 }
 
-# apply_section TITLE: adds the section's settings to vlock.conf, and runs its commands.
-apply_section() {
+# follow TITLE: adds the section's settings to vlock.conf, and runs its commands.
+follow() {
     code_block "$1" ini | sed -f <(sed 's|\(.*\) \(.*\)|s/\1/127.0.0.1:\2/|' hosts) >>vlock.conf
     observe sh -ec "$(code_block "$1" sh)"
     [ "$status" -eq 0 ]
@@ -62,7 +62,7 @@ has_every_permission() {
 @test "with the recipe 'A cluster', a holder and a waiter survive a slot migration" {
     start_cluster
     prepare_example_hosts
-    apply_section 'A cluster'
+    follow 'A cluster'
     restart_all
     has_every_permission
     hides '+cluster|'
@@ -81,7 +81,7 @@ has_every_permission() {
 @test "with the recipe 'Set up the members', a quorum keeps working when one member dies" {
     start_quorum --members 3
     prepare_example_hosts
-    apply_section 'Set up the members'
+    follow 'Set up the members'
     has_every_permission
     json_has '[.checks[] | select(.check == "quorum").result] == ["ok"]'
     start_holder
@@ -137,7 +137,7 @@ has_every_permission() {
 @test "with the recipe 'Sentinel', a holder and a waiter survive a failover" {
     start_sentinel
     prepare_example_hosts
-    apply_section Sentinel
+    follow Sentinel
     rig each config rewrite
     restart_all
     has_every_permission
@@ -157,7 +157,7 @@ has_every_permission() {
     start_replicated
     prepare_example_hosts
     printf '%s\n' "url = $RIG_URL" 'user = vlock' "password-file = $PWD/password" >vlock.conf
-    apply_section 'Acknowledged replicas'
+    follow 'Acknowledged replicas'
     restart_all
     has_every_permission
     gives 0 run "$K" true
@@ -169,7 +169,7 @@ has_every_permission() {
 @test "the recipe 'A planned failover behind Sentinels' keeps the lock although the replicas lag" {
     start_sentinel --conf 'shutdown-timeout 600'
     prepare_example_hosts
-    apply_section Sentinel
+    follow Sentinel
     mapfile -t replicas < <(rig replicas)
     rig freeze "${replicas[@]}"
     start_holder -t 10m
@@ -186,7 +186,7 @@ has_every_permission() {
 @test "the recipe 'A planned failover in a cluster' keeps the holder and the waiter" {
     start_cluster
     prepare_example_hosts
-    apply_section 'A cluster'
+    follow 'A cluster'
     K=$(rig name-on "$PORT" "$K")
     start_holder
     stand A
@@ -210,7 +210,7 @@ has_every_permission() {
 @test "with the recipe 'A login that expires', a holder and a waiter survive a password change" {
     start_cluster
     prepare_example_hosts
-    apply_section 'A cluster'
+    follow 'A cluster'
     start_holder
     stand A
     printf '#!/bin/sh\necho second-secret\n' >bin/print-token
