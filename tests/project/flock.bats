@@ -69,7 +69,7 @@ release_both_locks() {
     gives 0 -u "local:$PWD/vlock/locks" release --token "$TOKEN" job
 }
 
-@test "each flock command in the table behaves like its vlock equivalent, on a free and on a held lock" {
+@test "the lines of flock in the table behave like their vlock equivalents, on a free and on a held lock" {
     mkdir bin
     ln -s "$VLOCK_BIN" bin/vlock
     export PATH=$PWD/bin:$PATH STATUS
