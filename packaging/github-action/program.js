@@ -201,4 +201,4 @@ async function findProgram(given) {
     return { program, folder: path.dirname(program) };
 }
 
-module.exports = { findProgram };
+module.exports = { findProgram, isGiteaOrForgejo };

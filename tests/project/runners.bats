@@ -135,6 +135,27 @@ pass_fence_between_jobs() {
     logged_in_any_order 'make deploy under deploy-'{staging,production}
 }
 
+# Gitea's runner is a fork of act that evaluates a default only for the main step. A constant default has that effect.
+@test "act: with the stale default of Gitea's runner, only a failed job pauses the lock" {
+    make_project_for act
+    SOURCE=$PWD/source
+    cp -r "$BATS_FILE_TMPDIR/vlock" source
+    sed -i '/default:/s/${{ job.status }}/success/' source/packaging/github-action/action.yml
+    for input in pause-unless-done pause-on-failure; do
+        {
+            recipe 'GitHub Actions' | sed "s/pause-unless-done/$input/"
+            printf '%s\n' '- {run: exit 1, continue-on-error: true}' '- run: make deploy'
+        } | in_workflow >$PUSH_WORKFLOW
+        start_act --env GITEA_ACTIONS=true
+        runner_exits_with 0 'deploy: released'
+        not has out 'does not tell'
+        touch fail-deploy
+        start_act --env GITEA_ACTIONS=true
+        runner_fails_and_pauses 'deploy is paused'
+        rm fail-deploy
+    done
+}
+
 @test "act: a job holds two locks by two steps, and a third step for one of them fails at once" {
     make_project_for act
     {

@@ -8,6 +8,8 @@ is left out if the first one fails. Then comes post.js, always. This process is 
 Runner.Worker, or as the variable RUNNER_NAME says. An input or output that action.yml does not
 declare is an error. With the variable WRAPPER that program starts node. With OUTER_INPUTS, which
 has lines INPUT_NAME=VALUE, post.js gets these inputs, as it does in nested composite actions.
+With STALE_DEFAULTS, post.js gets the defaults of the inputs as they were for main.js, and with
+EVALUATES_VARIABLES, job.status is evaluated in the job's variables. Gitea's runner does both.
 
 SIGINT cancels the job: main.js gets SIGINT, after a while SIGTERM, and then SIGKILL. (The real
 runner waits for 7.5 s and 2.5 s. This one is ten times as patient, for the sake of slow machines.)
@@ -84,12 +86,18 @@ class Job:
         declared = self.manifest["inputs"]
         assert inputs.keys() <= declared.keys(), inputs
         defaults = {name: str(about.get("default", "")) for name, about in declared.items()}
-        defaults |= {"matrix": "", "job-status": "success"}
+        defaults["matrix"] = ""
+        self.status = "success"
+        if "STALE_DEFAULTS" in os.environ:
+            defaults = self.evaluate(defaults)
         self.inputs = {f"INPUT_{name.upper()}": value for name, value in (defaults | inputs).items()}
         os.makedirs("temp", exist_ok=True)
         self.env = RUN | os.environ | {"RUNNER_TEMP": os.path.abspath("temp"), "GITHUB_ACTIONS": "true",
                                        "RUNNER_TRACKING_ID": "github_1", "GITHUB_PATH": os.path.abspath("temp/PATH")}
         open(self.env["GITHUB_PATH"], "w").close()
+
+    def evaluate(self, values):
+        return {name: value.replace("${{ job.status }}", self.status) for name, value in values.items()}
 
     def read_files(self):
         for variable, what in FILES.items():
@@ -120,12 +128,13 @@ class Job:
             self.env[variable] = os.path.abspath(f"temp/{variable}_{stage}")
             open(self.env[variable], "w").close()
         state = {f"STATE_{name}": value for name, value in self.found["state"].items()}
-        inputs = self.inputs
+        inputs = self.evaluate(self.inputs)
+        variables = self.evaluate(self.found["env"]) if "EVALUATES_VARIABLES" in os.environ else self.found["env"]
         if stage == "post" and "OUTER_INPUTS" in os.environ:
             inputs = dict(pairs(os.environ["OUTER_INPUTS"]))
         step = subprocess.Popen([os.environ.get("WRAPPER", "node"),
                                  f"{self.action}/{self.manifest['runs'][stage]}"],
-                                env=self.env | self.found["env"] | inputs | state,
+                                env=self.env | variables | inputs | state,
                                 stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                                 stderr=subprocess.STDOUT, text=True)
         try:
@@ -154,7 +163,7 @@ def main():
         step = subprocess.run(["sh", "-c", sys.argv[2]], env=job.env | job.found["env"] | {"PATH": path})
         good = step.returncode == 0
         job.read_files()
-    job.inputs["INPUT_JOB-STATUS"] = "success" if good else "failure"
+    job.status = "success" if good else "failure"
     good = job.run("post") and good
     if job.left:
         job.left.wait()
