@@ -60,18 +60,21 @@ cat <<'TEXT'
 TEXT
 
 # An option that most commands have is common. Any other stands under the first command that has it with this text.
+# The table of acquire repeats -n, -w and -t, which nearly every call needs.
 for command in $commands; do help_of "$command"; done | awk -F '\t' "$FUNCTIONS"'
     /^Usage: / { split($0, words, " "); name[++count] = words[3]; usage[count] = substr($0, 8); next }
     /^Example: / { example[count] = substr($0, 10); next }
+    /^[A-Z].*:$/ && !/^Options:/ { group[count, options[count] + 1] = $0; next }
     /^-/ { option[count, ++options[count]] = $0; if (!uses[$0]++) home[$0] = count; next }
     !example[count] || /^Options come/ { about[count] = about[count] " " $0 }
     function print_option(line) { split(line, part, "\t"); print_row(part[1], part[2]) }
     function print_options(at,    i, line, rows, borrowed) {
         for (i = 1; i <= options[at]; i++) {
             line = option[at, i]
+            if ((at, i) in group) { print "\n" group[at, i]; rows = 0 }
             if (uses[line] > count / 2) {
                 if (home[line] == at) common[++commons] = line
-            } else if (home[line] == at) {
+            } else if (home[line] == at || (name[at] == "acquire" && line ~ /^-[nwt],/)) {
                 if (!rows++) print_head("option", "meaning")
                 print_option(line)
             } else {
@@ -84,7 +87,7 @@ for command in $commands; do help_of "$command"; done | awk -F '\t' "$FUNCTIONS"
     }
     END {
         for (at = 1; at <= count; at++) {
-            printf "\n## vlock %s\n\n    %s\n\n%s For example:\n\n    %s\n", name[at], usage[at], markdown(about[at]), example[at]
+            printf "\n## vlock %s\n\n    %s\n\n%s\n\nExample:\n\n    %s\n", name[at], usage[at], markdown(about[at]), example[at]
             print_options(at)
         }
         print "\n## Common options\n\nEach command has `-h, --help` and `-V, --version`. All but `help`, `completion` and `version` also have"

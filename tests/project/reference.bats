@@ -40,3 +40,11 @@ is_current() {
         grep -qwF -e "$word" "$TESTS/../docs/reference.md" || { echo "missing: $word" && return 1; }
     done <words
 }
+
+# bats test_tags=same
+@test "the reference groups the options of run as the help does, and explains -n, -w and -t under acquire" {
+    "$VLOCK_BIN" help run | grep -x '[A-Z].*:' >headings
+    [ -s headings ]
+    sed -n '/^## vlock run/,/^## /p' "$TESTS/../docs/reference.md" | grep -Fxf headings | diff headings -
+    [ "$(sed -n '/^## vlock acquire/,/^## /p' "$TESTS/../docs/reference.md" | grep -c '^| `-[nwt],')" -eq 3 ]
+}
