@@ -24,6 +24,13 @@ setup_file() { start_store valkey; }
     gives 1 locked deploy
 }
 
+@test "whoever copies all settings of the README uses the server" {
+    sed -n '/^## Use it/,/^## /s/^    //p' "$TESTS/../README.md" | sed "/^vlock /d; s/sudo //; s|/etc/vlock|$PWD|" >script
+    echo '"$1" config --config vlock.conf --json >settings' >>script
+    (umask 022 && sh -e script "$VLOCK_BIN")
+    [[ $(jq -r .settings.url.value settings) == valkey://locks.example* ]]
+}
+
 @test "the README's script ends if vlock is missing" {
     sed -n '/^#!/,/^```/p' "$TESTS/../README.md" | sed '$d' >script
     mkdir bin
