@@ -153,7 +153,11 @@ run_as_operator() {
 # install_crontab SED_SCRIPT: installs the alert and the nightly job, edited by SED_SCRIPT. It sets the file's
 # mtime, by which cron detects a change.
 install_crontab() {
-    { recipe 'A nightly job with three tries' | sed "$1"; recipe 'One alert for all jobs, by mail'; } >table
+    {
+        recipe 'Every 15 minutes, on many hosts' | sed 2q
+        recipe 'A nightly job with three tries' | sed "$1"
+        recipe 'One alert for all jobs, by mail'
+    } >table
     run_as_operator 'crontab table; touch /var/spool/cron/crontabs /var/spool/cron/crontabs/root -d @'"$NOW"
 }
 
