@@ -49,8 +49,11 @@ setup_file() { start_store valkey; }
 }
 
 @test "a prefix keeps a lock apart from an application's key" {
-    transcript docs/server.md 'Share a server with an application' |
-        sed "s|valkey-cli|$SERVER_KIND-cli -s $SOCK|" | replay --no-terminal
+    cli set report 'data of the application' ex 3600
+    gives 0 run -n -E 0 report -- echo ran
+    [ -z "$output$stderr" ]
+    gives 0 --prefix locks: run -n -E 0 report -- echo ran
+    prints ran
 }
 
 @test "the documented ACL key pattern confines the user to a prefix" {
@@ -70,7 +73,9 @@ setup_file() { start_store valkey; }
     leader=$!
     until_true 30 test -e held
     second_copy scheduler "$VLOCK_BIN" run scheduler -- ./run-scheduler
-    transcript docs/services.md 'Leader and standby' | replay
+    gives 0 status scheduler
+    grep "^  holder .* pid $leader$" <<<"$output"
+    grep " 1\. .* pid $SECOND " <<<"$output"
     rm held
     ends 0 $leader
     ends 0 "$SECOND"
