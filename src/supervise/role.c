@@ -1,0 +1,54 @@
+/* role.c - chooses the role of an inner run, and decides who stops its command. */
+#include "supervise/role.h"
+
+#include "inherit/inherited.h"
+
+enum run_role role_choose(const struct nesting *nesting) {
+    unsigned traits = nesting->traits;
+    enum outer_place place = nesting->place;
+    bool leaves = traits & TRAIT_LEAVES_CHILDREN;
+    bool is_unreachable = traits & TRAITS_OF_STEPS && place >= PLACE_OUTSIDE;
+    bool is_bound = !nesting->is_plain && (place == PLACE_INSIDE || place == PLACE_OUTSIDE);
+
+    if (nesting->has_no_outer_run || (nesting->is_copy && !nesting->is_plain))
+        return ROLE_STEP;
+    if (nesting->has_several)
+        return is_bound ? ROLE_BOUND : is_unreachable ? ROLE_UNWATCHED : ROLE_PROCESS;
+    if (leaves && nesting->is_plain)
+        return ROLE_PROCESS;
+    /* Without a token file, a release cannot wait for us. But we cannot end with an unseen step. */
+    if (leaves && traits & TRAIT_STEP && (nesting->has_token_file || place == PLACE_UNKNOWN))
+        return ROLE_SUCCESSOR;
+    if (!is_bound)
+        return is_unreachable ? ROLE_LATE : ROLE_PROCESS;
+    return is_unreachable && traits & TRAIT_STOPS && !nesting->is_in_inner_run ? ROLE_BOUND_WATCHING
+                                                                               : ROLE_BOUND;
+}
+
+bool role_watches_lock(enum run_role role) {
+    return role == ROLE_BOUND_WATCHING || role == ROLE_SUCCESSOR || role == ROLE_LATE;
+}
+
+enum on_lost role_inherited_on_lost(enum run_role role, unsigned traits) {
+    if (!role_watches_lock(role) || traits & TRAIT_STOPS)
+        return LOST_STOP;
+    if (traits & (TRAIT_WARNS | TRAIT_STOPS_IF_TAKEN))
+        return traits & TRAIT_WARNS ? LOST_WARN : LOST_STOP_IF_TAKEN;
+    /* A step of 1.5.0 does not tell. Stop for an outage only where that version does. */
+    return traits & TRAIT_LEAVES_CHILDREN ? LOST_STOP : LOST_STOP_IF_TAKEN;
+}
+
+enum stopper role_who_stops(enum run_role role, enum lease_state lease, struct step_event event) {
+    bool outlives = role == ROLE_SUCCESSOR || role == ROLE_LATE;
+
+    if (lease == LEASE_LOST) /* another of several locks, or a release after a tolerated outage */
+        return event.is_lost || (outlives && event.is_asked) ? STOPPER_SELF : STOPPER_NOBODY;
+    if (event.own_release == OWN_RELEASE_DONE)
+        return STOPPER_NEVER;
+    if (!event.is_lost && !event.is_asked && lease != LEASE_DEFERRED &&
+        (outlives || !event.has_outer_ended))
+        return STOPPER_NOBODY;
+    if (event.own_release == OWN_RELEASE_BEGUN || (outlives && event.can_outer_stop))
+        return STOPPER_OTHERS;
+    return STOPPER_SELF;
+}

@@ -1,0 +1,59 @@
+/* role.h - the role of a run that may be inside another one, and who stops its command. The outer
+ * run decides what a loss or a release means. An inner run that it cannot stop watches the lock
+ * itself: see NESTED RUNS in vlock-script(1). The functions make no system call. */
+#ifndef VLOCK_SUPERVISE_ROLE_H
+#define VLOCK_SUPERVISE_ROLE_H
+
+#include "inherit/steps.h"
+#include "supervise/run_options.h"
+
+/* From ROLE_BOUND on, an inner run may have to stop its own command. */
+enum run_role {
+    ROLE_OWNER,          /* acquires the lock, and releases it */
+    ROLE_STEP,           /* renews the lock of a token, and leaves it held */
+    ROLE_PROCESS,        /* an ordinary process of the outer run */
+    ROLE_UNWATCHED,      /* late, with several locks or slots: only checks them at the end */
+    ROLE_BOUND,          /* ends with the outer run */
+    ROLE_BOUND_WATCHING, /* the same, but outside of that run, so it also watches the lock */
+    ROLE_SUCCESSOR,      /* goes on as a step of the token when the outer step ends */
+    ROLE_LATE            /* watches the lock, and renews it only for long work */
+};
+
+struct nesting {
+    unsigned traits; /* of the outer run: bits of enum run_trait */
+    enum outer_place place;
+    bool has_no_outer_run; /* the token is that of a script */
+    bool is_copy;          /* a run that is not our ancestor has acquired the lock */
+    bool is_plain;         /* --reenter, and neither a script nor --owned */
+    bool has_several;      /* --any, -l or --take, which no token file or release covers */
+    bool has_token_file;
+    bool is_in_inner_run; /* not in the outer run, but in another of its inner runs */
+};
+
+enum lease_state {
+    LEASE_KEPT,     /* we renew it */
+    LEASE_LOST,     /* and we have applied --on-lost */
+    LEASE_NONE,     /* we began without one: the outer run has it, or --overlap has ended it */
+    LEASE_RELEASED, /* on purpose, usually by the command */
+    LEASE_DEFERRED  /* it is lost or being released, but for now others decide (STOPPER_OTHERS) */
+};
+
+enum stopper {
+    STOPPER_NOBODY,
+    STOPPER_NEVER,  /* the command has released the lock itself */
+    STOPPER_OTHERS, /* the enclosing run, or the result of the command's own release, decides */
+    STOPPER_SELF    /* this run applies its --on-lost */
+};
+
+/* Returns the role of a run whose inherited token holds the lock. */
+enum run_role role_choose(const struct nesting *nesting);
+
+/* Returns true for an inner run that has a lease of its own. */
+bool role_watches_lock(enum run_role role);
+
+/* Returns the --on-lost that an inner run takes over from an outer run with these `traits`. */
+enum on_lost role_inherited_on_lost(enum run_role role, unsigned traits);
+
+enum stopper role_who_stops(enum run_role role, enum lease_state lease, struct step_event event);
+
+#endif

@@ -1,0 +1,163 @@
+#!/usr/bin/env bats
+# A run that has the environment of a step, but starts after it or outside of it: what nested-matrix.bats does not
+# vary, such as options, leases, several locks and other stores.
+# also on: valkey quorum cluster sentinel
+# shellcheck disable=SC2016 # an inner shell expands the quoted code
+# bats file_tags=asan
+
+load ../lib/helpers
+load ../lib/recipes
+
+BATS_TEST_NAME_PREFIX="$(store_of_this_file): "
+export BATS_TEST_NAME_PREFIX
+
+setup_file() { start_store "$(store_of_this_file)"; }
+
+# Writes ./work (see `witness`), ./locked, a script that runs its arguments under the lock with $OPTIONS, and ./late,
+# which runs its arguments in the environment that a step has saved.
+write_programs() {
+    mkdir -p bin
+    ln -sf "$VLOCK_BIN" bin/vlock
+    PATH=$PWD/bin:$PATH
+    witness work
+    printf '%s\n' '#!/bin/sh' 'eval "$(vlock script $OPTIONS ${LOCKS:-$K}) exit 1"' '"$@"' >locked
+    printf '%s\n' '#!/bin/sh' '. ./saved; exec "$@"' >late
+    chmod +x locked late
+}
+
+# finish_step [OPTION...]: acquires the lock with the token file f, and runs a step that saves its environment.
+finish_step() {
+    write_programs
+    gives 0 acquire -t 2h --token-file f "$K"
+    gives 0 run --token-file f "$@" "$K" -- sh -c 'export -p >saved'
+}
+
+# start_work WRAPPER...: starts ./work, which runs until ./held is removed. Sets WORK to the PID.
+start_work() {
+    rm -f asked
+    touch hold-on
+    background "$@" ./work on
+    WORK=$!
+    until_true 30 test -e held
+}
+
+# is_stopped_before_next_holder RELEASE...: that command signals the work, and frees the lock only after its end.
+is_stopped_before_next_holder() {
+    local releaser
+    "$@" 3>&- &
+    releaser=$!
+    until_true 30 test -e asked
+    gives 0 locked "$K"
+    rm held
+    ends 0 $releaser
+    gives 0 run "$K" -- ./work next
+    not has log overlap
+}
+
+lease_is() { "$VLOCK_BIN" status --json "$K" | jq -e ".ttl_ms | $1" >/dev/null; }
+
+@test "release stops a late run and waits for it, which has its own --kill-after" {
+    finish_step --kill-after 1ms
+    start_work ./late env OPTIONS='--kill-after 10m' ./locked
+    is_stopped_before_next_holder "$VLOCK_BIN" release --token-file f "$K"
+    ends 79 "$WORK"
+    not has err 'no effect'
+    not has err killed
+}
+
+@test "a late run's own --on-lost comes before that of its step, also for the scripts that it calls" {
+    finish_step
+    start_work ./late vlock run --reenter --on-lost warn "$K" -- ./locked
+    gives 0 release --token-file f "$K"
+    until_true 30 has err 'goes on without it'
+    rm held
+    ends 79 "$WORK"
+    [ ! -e asked ]
+    finish_step --on-lost warn
+    start_work ./late vlock run --reenter --on-lost 'exec:touch hook' --kill-after 10m "$K" --
+    is_stopped_before_next_holder "$VLOCK_BIN" release --token-file f "$K"
+    ends 79 "$WORK"
+    [ -e hook ]
+}
+
+@test "short late work leaves the lease alone, and sees the TTL of its step" {
+    finish_step
+    gives 0 extend --replace --token-file f "$K" 30m
+    observe ./late env OPTIONS='-t 1h' ./locked printenv VLOCK_TTL
+    [ "$status/$output/$stderr" = 0/2h/ ]
+    lease_is '. > 0 and . <= 30 * 60000'
+}
+
+@test "long late work renews the lease for a minute, and not for the TTL of its step" {
+    finish_step
+    gives 0 extend --replace --token-file f "$K" 30s
+    start_work ./late ./locked
+    until_true 30 lease_is '. > 30000'
+    rm held
+    ends 0 "$WORK"
+    lease_is '. <= 60000'
+}
+
+@test "a late script may release the lock, also through a script that it calls" {
+    for caller in '' ./locked; do
+        finish_step
+        observe ./late $caller ./locked sh -c 'vlock release "$K" && env -u VLOCK_HELD vlock run "$K" -- echo free'
+        [ "$status/$output" = 0/free ]
+        rm f
+    done
+}
+
+@test "a script that a late script leaves in the background goes on, and watches the lock" {
+    finish_step
+    start_work ./late ./locked sh -c '{ ./locked "$@"; echo $? >status; } & until [ -e held ]; do sleep 0.05; done' sh
+    ends 0 "$WORK"
+    [ ! -e asked ]
+    gives 0 release --token-file f "$K"
+    until_true 30 test -e asked
+    rm held
+    until_true 30 has status 79
+}
+
+@test "a late run with several locks or slots keeps its status, and warns only if one is gone at its end" {
+    for locks in "--any $K-c,$K" "-l $K -l $K-b" "--slots 2 --take 2 $K"; do
+        [[ $(store_of_this_file) != quorum || $locks == -l* ]] || continue # a quorum has no pools
+        finish_step
+        take -t 1h "$K-b"
+        VLOCK_TOKEN=$TOKEN gives 0 run --owned "$K-b" -- vlock run --token-file f "$K" -- sh -c 'export -p >saved'
+        observe ./late env LOCKS="$locks" ./locked sh -c 'exit 3'
+        [ "$status/$stderr" = 3/ ]
+        start_work ./late env LOCKS="$locks" OPTIONS=-q ./locked
+        gives 0 release --token-file f "$K"
+        rm held
+        ends 0 "$WORK"
+        has err 'released or lost while the command ran'
+        VLOCK_TOKEN=$TOKEN gives 0 release "$K-b"
+    done
+}
+
+@test "the keeper waits for a step whose token file is the redirected output of acquire" {
+    write_programs
+    background sleep 1000
+    owner=$!
+    "$VLOCK_BIN" acquire -t 1h --keep-alive $owner "$K" >f 3>&-
+    start_work vlock run -t 1h --kill-after 10m --token-file f "$K" --
+    is_stopped_before_next_holder kill $owner
+    ends 79 "$WORK"
+    await_keepers
+}
+
+# bats test_tags=same,server
+@test "with hidepid, a late script of another user is stopped, too" {
+    on_server || skip 'the directory is closed to other users'
+    unshare --mount mount -t proc -o hidepid=2 none /proc || skip 'namespaces are not permitted here'
+    cd "$(mktemp -d)"
+    chmod 777 .
+    finish_step
+    start_work unshare --mount sh -c 'mount -t proc -o hidepid=2 none /proc &&
+        exec setpriv --reuid 65534 --clear-groups "$@"' sh ./late env HOME=/ ./locked
+    gives 0 release --token-file f "$K"
+    until_true 30 test -e asked
+    rm held
+    ends 79 "$WORK"
+    rm -r "$PWD"
+}
