@@ -1,0 +1,12 @@
+#!/usr/bin/env bats
+# The combinations of a run inside another run or step: see tools/nested_runs.py. Set NESTED_SEED for another sample.
+
+export BATS_TEST_TIMEOUT=3600
+load ../lib/helpers
+
+setup_file() { start_store valkey-unix; }
+
+# bats test_tags=long
+@test "in each combination of nested runs, the work is neither beside the next holder nor stopped without a cause" {
+    python "$TESTS/tools/nested_runs.py" "$VLOCK_BIN" "$SOCK" --sample "$(rounds 200 0)" --seed "${NESTED_SEED:-1}"
+}
