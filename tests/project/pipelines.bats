@@ -572,6 +572,15 @@ run_matrix_job() { run_pipeline_job 1 "$3" "$4" VLOCK_NAME="$K" CI_NODE_INDEX="$
     for name in unlock lock unlock; do run_pipeline_job 1 0 $name VLOCK_NAME="$K"; done
 }
 
+@test "gitlab: an unlock job that runs after a failed test asks for its own retry, which frees the lock" {
+    run_pipeline_job 1 79 unlock VLOCK_NAME="$K"
+    says 'retry this one after all others'
+    for name in lock deploy; do run_pipeline_job 1 0 $name VLOCK_NAME="$K"; done # the retried test has passed
+    is_held "$K"
+    run_pipeline_job 1 0 unlock VLOCK_NAME="$K"
+    is_free "$K"
+}
+
 @test "gitlab: a top-level VLOCK_WAIT wins over the default of the template" {
     write_job_script 1 lock
     sed -i 's/^  VLOCK_TTL: 1h/&\n  VLOCK_WAIT: 0s/' pipeline.yml
