@@ -88,6 +88,9 @@ gitlab() {
         VLOCK_NAME="$K" VLOCK_TTL=10m
 }
 
+# gitlab_matrix: prints the example of a GitLab matrix.
+gitlab_matrix() { cat "$TESTS/../docs/examples/gitlab-matrix.yml"; }
+
 # bash_reads STATUS FILE: feeds FILE to bash, as GitLab's runner does, and expects STATUS.
 bash_reads() {
     observe bash <"$2"

@@ -380,7 +380,7 @@ job_is_refused() {
     cp -r "$TESTS/../packaging/github-action" action
     recipe 'GitHub Actions' | in_workflow >.github/workflows/step.yml
     recipe 'One lock over several GitHub jobs' >.github/workflows/jobs.yml
-    recipe 'A GitHub matrix' | awk '/^# .github/ { file = $2 } { print >file }'
+    cp "$TESTS"/../docs/examples/{push,deploy}.yml .github/workflows
     sed -n '1,/^# The lock/s/^#       //p' action/action.yml | in_workflow >.github/workflows/head.yml
     sed -i 's|OWNER/vlock/packaging/github-action@TAG|./action|' .github/workflows/*
     actionlint
@@ -525,7 +525,7 @@ run_matrix_job() { run_pipeline_job 1 "$3" "$4" VLOCK_NAME="$K" CI_NODE_INDEX="$
 @test "gitlab: a job waits for a holder in its own pipeline only if 'needs' may let the release run first" {
     run_matrix_job 1 a 0 lock VLOCK_SCOPE=a
     cp pipeline.yml builds/project/.gitlab-ci.yml
-    for chain in "$(recipe 'A GitLab matrix')" 'other: {needs: ["lock: [a]"]}' 'include: {project: shop/ci}'; do
+    for chain in "$(gitlab_matrix)" 'other: {needs: ["lock: [a]"]}' 'include: {project: shop/ci}'; do
         echo "$chain" >builds/project/more.yml
         write_job_script 1 lock VLOCK_NAME="$K" CI_NODE_INDEX=2 'CI_JOB_NAME=lock: [b]' VLOCK_SCOPE=b
         mv script waits

@@ -251,7 +251,7 @@ serve_release() {
 
 @test "act: matrix jobs with their own locks do not wait for each other, and those with one lock run in turn" {
     make_project_for act
-    recipe 'A GitHub matrix' | awk '/^# .github/ { file = "project/" $2 } { print >file }'
+    cp "$TESTS"/../docs/examples/{push,deploy}.yml project/.github/workflows
     take -t 10m production
     start_act
     until_true 30 has out 'staging: released'
@@ -347,8 +347,8 @@ PIPELINE=project/.gitlab-ci.yml
 
 @test "gitlab-ci-local: after a failed unit test, the recipes for several jobs neither lock nor deploy" {
     make_project_for gitlab-ci-local rsync
-    for title in 'One lock over several GitLab jobs' 'A GitLab matrix'; do
-        { recipe "$title" && printf '%s\n' '  when: on_success' 'unit: {script: ["false"]}'; } >$PIPELINE
+    for jobs in "$(recipe 'One lock over several GitLab jobs')" "$(gitlab_matrix)"; do
+        printf '%s\n' "$jobs" '  when: on_success' 'unit: {script: ["false"]}' >$PIPELINE
         start_gitlab
         runner_exits_with 1 'FAIL  unit'
         [ ! -s log ]
@@ -357,7 +357,7 @@ PIPELINE=project/.gitlab-ci.yml
 
 @test "gitlab-ci-local: each environment of a matrix has its own lock, and releases it after a failure" {
     make_project_for gitlab-ci-local rsync
-    recipe 'A GitLab matrix' >$PIPELINE
+    gitlab_matrix >$PIPELINE
     take -t 10m production
     start_gitlab
     until_true 30 is_held staging

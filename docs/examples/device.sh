@@ -1,0 +1,11 @@
+#!/bin/sh
+# device.sh - holds one device of a pool over several steps. `acquire --any` prints the device's name.
+#
+# "A lock for a part of a script" in docs/scripts.md explains these lines, and what to change if each
+# step has a shell of its own.
+set -e
+file=$(mktemp -u)
+device=$(vlock acquire -w 30m --keep-alive=$$ --token-file "$file" --any pixel7,pixel8)
+vlock run --token-file "$file" "$device" -- make install
+vlock run --token-file "$file" "$device" -- make test
+vlock release --token-file "$file" "$device"
