@@ -9,6 +9,7 @@ programs_of() {
         need | wish | backport) ;; # keywords of provide()
         gcc | make | cmake | pkg-config) ;; # missing_for_build() checks these
         lib* | *-dev | *-dev:* | *-keyring | ca-certificates) ;; # no program
+        ansible-core) say ansible-playbook ;;
         bsdextrautils) say col ;;
         busybox-static) say busybox ;;
         gcc-*) say "${1#gcc-}-gcc" ;;
@@ -16,6 +17,7 @@ programs_of() {
         lua-check) say luacheck ;;
         musl-tools) say musl-gcc ;;
         nodejs) say node ;;
+        openssh-server) say sshd ;;
         procps) say ps pgrep pkill ;;
         prometheus) say promtool ;;
         python3-*) say "python3:${1#python3-}" | tr - _ ;;
@@ -30,7 +32,7 @@ programs_of() {
 has_program() (
     case $1 in
         python3:*) /usr/bin/python3 -c "import ${1#*:}" || python3 -c "import ${1#*:}" ;;
-        cron) [ -x /usr/sbin/cron ] ;; # not in the PATH of an ordinary user
+        cron | sshd) [ -x "/usr/sbin/$1" ] ;; # not in the PATH of an ordinary user
         *) have "$1" ;;
     esac
 ) 2>/dev/null
