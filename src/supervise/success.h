@@ -5,7 +5,8 @@
  * success of --once, a pause, a hold or a serial, a run starts that must not. So this release is
  * retried for as long as the lease lasts, but for a minute at most if the store does not answer.
  * With --min-replicas the replicas must acknowledge it. GUARD sends it, or FRONT if GUARD was
- * killed. After a termination signal, the retries end within two seconds. */
+ * killed. After TERM or INT, the retries end within two seconds. HUP and QUIT do not end them: the
+ * network fault that hangs up a terminal may also be why the store is unreachable. */
 #ifndef VLOCK_SUPERVISE_SUCCESS_H
 #define VLOCK_SUPERVISE_SUCCESS_H
 
