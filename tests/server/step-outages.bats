@@ -94,3 +94,22 @@ acquire_and_stop_server() {
         gives 0 break --yes deploy
     done
 }
+
+@test "release -w warns if its retry after an unanswered attempt finds the lock gone, and names the lock's state" {
+    start_proxy
+    for state in 'it is free' 'held by' 'paused by'; do
+        take -t 1h "$K"
+        gives 0 break --yes "$K"
+        [ "$state" != 'held by' ] || gives 0 acquire -t 1h "$K"
+        [ "$state" != 'paused by' ] || gives 0 pause --for 1h "$K"
+        rule before =EVALSHA fin
+        VLOCK_URL=$PROXY_URL gives 0 release -q -w 10m --token "$TOKEN" "$K"
+        says 'could not confirm the release' "$state"
+        K=$K-next
+    done
+    take -t 1h "$K"
+    rule before =EVALSHA fin
+    VLOCK_URL=$PROXY_URL gives 0 release -w 10m --token "$TOKEN" "$K"
+    has "$PROXY/log" fired
+    hides vlock:
+}
