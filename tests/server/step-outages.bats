@@ -113,3 +113,14 @@ acquire_and_stop_server() {
     has "$PROXY/log" fired
     hides vlock:
 }
+
+@test "-w none does not wait for a server that is down from the start, and names -w DUR" {
+    own_server
+    stop_server
+    for command in acquire wait; do
+        gives 69 "$command" -w none "$K"
+        says 'use -w DUR'
+        gives 69 "$command" -w 100ms "$K"
+        hides 'use -w DUR'
+    done
+}
