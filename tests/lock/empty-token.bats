@@ -1,0 +1,73 @@
+#!/usr/bin/env bats
+# Which commands ignore the empty VLOCK_TOKEN that a failed acquire leaves, and which refuse it.
+# also on: valkey
+# shellcheck disable=SC2016,SC2030,SC2031 # inner shells expand the quoted code; each test has its own variables
+
+load ../lib/helpers
+
+setup_file() { start_store "$(store_of_this_file)"; }
+
+# is_refused ARG...: vlock ARG... exits with 78, and names the likely cause.
+is_refused() {
+    gives 78 "$@"
+    says 'VLOCK_TOKEN is set but empty' "failed 'vlock acquire'"
+}
+
+@test "after a failed acquire, a script can read locks and acquire the next one" {
+    take -t 10m "$K"
+    export VLOCK_TOKEN
+    VLOCK_TOKEN=$("$VLOCK_BIN" acquire -n "$K") || true
+    for command in status list history locked; do gives 0 "$command" "$K"; done
+    take -t 10m --keep-alive $$ "$K-next"
+    VLOCK_TOKEN=$TOKEN gives 0 release "$K-next"
+    await_keepers
+}
+
+@test "a token from an option or a file works beside an empty VLOCK_TOKEN" {
+    export VLOCK_TOKEN=''
+    for option in --token=mine --token-file=token ''; do
+        rm -f token
+        [ -n "$option" ] || export VLOCK_TOKEN_FILE=token VLOCK_NAME=$K
+        MINE=mine gives 0 acquire -n -t 10m --token-env MINE --token-file token "$K"
+        gives 0 extend ${option:+"$option"} "$K" 1m
+        gives 0 run --owned ${option:+"$option"} "$K" -- "$VLOCK_BIN" owned "$K"
+        for command in owned reacquire release; do gives 0 "$command" ${option:+"$option"} "$K"; done
+        gives 0 release --if-held ${option:+"$option"} "$K"
+        is_free "$K"
+    done
+}
+
+@test "--reenter and a locked script ignore an empty VLOCK_TOKEN only with a token file for their lock" {
+    export VLOCK_TOKEN='' VLOCK_TOKEN_FILE=token
+    is_refused run --reenter "$K" -- true
+    gives 0 acquire -t 10m --token-file token "$K"
+    gives 0 run -n --reenter "$K" -- true
+    echo 'eval "$("$1" script -n "$2") exit 1"; touch ran' >script
+    sh script "$VLOCK_BIN" "$K"
+    [ -e ran ]
+    is_refused run --reenter "$K-other" -- true
+    is_refused release "$K-other"
+    gives 0 acquire -t 10m --token-file other "$K-other"
+    VLOCK_JOB_LOCKS=$K=token,$K-other=other gives 0 release "$K-other"
+}
+
+@test "all other commands refuse an empty VLOCK_TOKEN, and name a failed acquire" {
+    export VLOCK_TOKEN=''
+    for command in release reacquire owned wait break stop forget resume; do is_refused "$command" "$K"; done
+    for option in -n --owned --reenter --token-env=VLOCK_TOKEN; do is_refused run "$option" "$K" -- true; done
+    is_refused release --if-held "$K"
+    is_refused extend "$K" 1m
+    is_refused pause --for 1h "$K"
+    is_refused acquire --token-env VLOCK_TOKEN --token-file token "$K"
+    is_free "$K"
+}
+
+@test "inside a run, an empty VLOCK_TOKEN neither passes on the run's TTL nor releases its lock" {
+    install -m 600 /dev/stdin conf <<<'ttl = 1h'
+    gives 0 run -t 10h "$K" -- env VLOCK_TOKEN= "$VLOCK_BIN" acquire --config conf "$K-inner"
+    ttl_between "$K-inner" 1 3600000
+    gives 78 run "$K" -- env VLOCK_TOKEN= "$VLOCK_BIN" release "$K"
+    gives 66 run "$K" -- env VLOCK_TOKEN= VLOCK_TOKEN_FILE=missing "$VLOCK_BIN" release "$K"
+    gives 75 run "$K" -- env VLOCK_TOKEN= "$VLOCK_BIN" acquire "$K"
+    says deadlock
+}
