@@ -131,6 +131,15 @@ bool file_append(int fd, const void *bytes, size_t length) {
     return false;
 }
 
+int file_sync(int fd, int (*sync)(int)) {
+    int failed;
+
+    do
+        failed = sync(fd);
+    while (failed && errno == EINTR);
+    return failed && errno != EINVAL && errno != EBADF && errno != ENOSYS ? errno : 0;
+}
+
 bool file_is_at(int directory, const char *path, int fd) {
     struct stat ours, there;
 

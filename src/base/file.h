@@ -55,6 +55,10 @@ bool file_write_at(int fd, const void *bytes, size_t length, off_t offset);
  * line would be joined to it. Returns false with errno on failure. */
 bool file_append(int fd, const void *bytes, size_t length);
 
+/* Calls `sync` on `fd`. Returns 0 or errno. Ignores a file system that cannot sync (EINVAL) and an
+ * unreadable directory (EBADF, from O_PATH), which are no reason to refuse the lock. */
+int file_sync(int fd, int (*sync)(int));
+
 /* Returns true if `path`, relative to `directory`, is the file that `fd` has open. Does not follow
  * a final symbolic link. After false, errno is 0 if another file is at `path`, and ENOENT if no
  * file is there. Any other errno means that the answer is unknown. */

@@ -17,7 +17,7 @@
  * The flock on the lock file serializes the readers and writers of one key. Writing or deleting the
  * once file also takes a flock on the once file itself, so nothing is written to a file that is
  * being deleted. A damaged file is read as absent, and the next writer replaces it. Only a new file
- * is synced, so a power failure may lose the last change. */
+ * and a raised serial are synced, so a power failure may lose any other change. */
 #ifndef VLOCK_STORE_LOCAL_ONCE_FILE_H
 #define VLOCK_STORE_LOCAL_ONCE_FILE_H
 
@@ -49,6 +49,9 @@ enum outcome once_file_read(const struct directory *dir, const char *key, struct
  * a file on a nearly full disk, because lock files need that space. Returns false with errno. */
 bool once_file_write(const struct directory *dir, const struct record *record,
                      struct once_file *once_file);
+
+/* Syncs the once file of `key`, and its name, which may be new. Returns false on failure. */
+bool once_file_sync(const struct directory *dir, const char *key);
 
 /* Copies the saved job state into a new record, which has no job state and no grant yet. */
 void once_file_restore_job_state(const struct once_file *once_file, struct record *record);

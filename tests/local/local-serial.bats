@@ -1,0 +1,123 @@
+#!/usr/bin/env bats
+# In a directory, a raised --serial is on the disk before the work begins, and a slow disk delays nobody else.
+# shellcheck disable=SC2016 # an inner shell expands the quoted code
+
+load ../lib/helpers
+
+# The library logs each fsync(2) in ./syncs, blocks it while ./slow exists, and fails it if ./broken exists.
+setup_file() {
+    start_store local
+    cc -shared -fPIC -o "$BATS_FILE_TMPDIR/disk.so" -x c - <<'END'
+#include <errno.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+int fsync(int fd) {
+    FILE *log = fopen("syncs", "a");
+    struct stat file;
+    fstat(fd, &file);
+    fputs(S_ISDIR(file.st_mode) ? "directory\n" : "file\n", log);
+    fclose(log);
+    while (access("slow", F_OK) == 0)
+        usleep(10000);
+    return access("broken", F_OK) == 0 ? (errno = EIO, -1) : 0;
+}
+END
+}
+
+# on_test_disk HELPER ARG...: has HELPER start vlock ARG... with that library.
+on_test_disk() {
+    "$1" env LD_PRELOAD="$BATS_FILE_TMPDIR/disk.so" ASAN_OPTIONS="${ASAN_OPTIONS-}:verify_asan_link_order=0" \
+        "$VLOCK_BIN" "${@:2}"
+}
+
+has_synced_or_ended() { [ -s syncs ] || is_over "$SYNCER"; }
+is_overdue() { "$VLOCK_BIN" status --json "$K" | grep -q '"overdue":true'; }
+
+# block_in_sync ARG...: starts vlock ARG... as $SYNCER, and returns when it waits for the disk.
+block_in_sync() {
+    rm -f syncs
+    touch slow
+    on_test_disk background "$@"
+    SYNCER=$!
+    until_true 30 has_synced_or_ended
+    [ -s syncs ]
+}
+
+@test "the first serial and a raised one survive a power cut at the start of the command" {
+    mkdir before after
+    mke2fs -q -t ext4 disk 16M || skip 'this needs mke2fs'
+    unshare -m mount -o loop disk before || skip 'this needs a loop device'
+    for serial in 10 20; do
+        SERIAL=$serial observe unshare -m sh -ec 'mount -o loop disk before
+            "$VLOCK_BIN" -u "local:$PWD/before/locks" run --serial $SERIAL "$K" -- cp disk cut$SERIAL
+            mount -o loop cut$SERIAL after
+            cat /proc/sys/kernel/random/uuid >id
+            mount --bind id /proc/sys/kernel/random/boot_id
+            "$VLOCK_BIN" -u "local:$PWD/after/locks" run -n --serial $((SERIAL - 1)) "$K" -- true'
+        [ "$status" -eq 75 ]
+        says "its serial is $serial"
+    done
+}
+
+@test "only a run that raises the serial syncs, also if the lock is handed to it" {
+    take -t 1h "$K"
+    on_test_disk background run --serial 2 "$K" -- mv syncs seen
+    until_true 30 sh -c '"$VLOCK_BIN" status --json "$K" | grep -q "\"waiting\":1"'
+    gives 0 release --token "$TOKEN" "$K"
+    ends 0 $!
+    [ "$(xargs <seen)" = 'file directory' ]
+    for row in 0/--serial=2 75/--serial=1 0/--latest 0/--once=1h 0/-n; do
+        on_test_disk observe run "${row#*/}" "$K" -- true
+        [ "$status" -eq "${row%/*}" ]
+        [ ! -e syncs ]
+    done
+}
+
+@test "a sync that outlasts the lease blocks no other command, and costs acquire neither its lock nor its lease" {
+    block_in_sync acquire -t 5s --pause-unless-done 1h --serial 1 "$K"
+    until_true 30 is_overdue
+    gives 0 run -n -E 0 "$K" -- echo ran
+    [ -z "$output$stderr$(<out)" ]
+    rm slow
+    ends 0 "$SYNCER"
+    [ -s out ]
+    [ ! -s err ]
+}
+
+@test "a run that is stopped or broken during the sync does not start its command" {
+    serial=0
+    for row in '75 stop -w 0' '0 break'; do
+        block_in_sync run -t 1h --serial $((++serial)) "$K" -- touch ran
+        # shellcheck disable=SC2086 # words
+        gives $row --yes "$K"
+        rm slow
+        ends 79 "$SYNCER"
+        [ ! -e ran ]
+        gives 1 locked "$K"
+    done
+}
+
+@test "a signal during the sync frees the lock" {
+    block_in_sync acquire -t 1h --serial 1 "$K"
+    kill "$SYNCER"
+    rm slow
+    ends 143 "$SYNCER"
+    gives 1 locked "$K"
+}
+
+@test "if the lock's file stays flocked after the sync, acquire says that the lock may be held" {
+    block_in_sync acquire -n -t 1h --serial 1 "$K"
+    exec {file}<"${VLOCK_URL#local:}/$K"
+    flock "$file"
+    rm slow
+    ends 69 "$SYNCER"
+    has err 'if it was acquired after all'
+}
+
+@test "if the sync fails, the command runs with a warning" {
+    touch broken
+    on_test_disk observe run --serial 1 "$K" -- echo ran
+    [ "$status/$output" = 0/ran ]
+    says 'could not keep the serial'
+}
