@@ -42,7 +42,7 @@ static bool is_paused(const struct set_member *member) {
 void failure_report_pause(const struct failure *failure, const struct messages *of_run,
                           const struct set_member *member) {
     const char *name = member->lock.name;
-    const char *risk = holder_pause_risk(&member->released.answer);
+    const char *risk = holder_pause_caveat(&member->released.answer);
     struct messages named = *of_run, *messages = &named;
     char text[HOLDER_BYTES], first[HOLDER_BYTES] = "";
 
