@@ -8,7 +8,6 @@
 #include "lock/holder.h"
 #include "lock/lock_poll.h"
 #include "lock/token.h"
-#include "proc/ancestors.h"
 #include "supervise/cleanup.h"
 
 /* If a shared lock or semaphore refused us although it had room, fetches the first waiter of the
@@ -52,20 +51,17 @@ enum outcome acquisition_classify_failure(struct acquisition *acq, enum outcome 
  * VLOCK_* variables (sudo removes them). We would then wait for our own ancestor, or be skipped
  * every time. */
 static void warn_if_ancestor_holds(struct acquisition *acq, const char *token) {
-    char here[TOKEN_HOST_BYTES];
-    struct token_holder holder;
+    long pid = acq->plan.warns_if_ancestor_holds ? holder_ancestor_pid(token, acq->plan.pid) : 0;
 
-    token_host(here);
-    if (!acq->plan.warns_if_ancestor_holds || !token_read(token, &holder) ||
-        strcmp(holder.host, here) != 0 || holder.pid == acq->plan.pid ||
-        !ancestors_has((pid_t)holder_live_pid(&holder)))
+    if (!pid)
         return;
     acq->plan.warns_if_ancestor_holds = false;
     live_line_erase(&acq->progress.live);
     message_warning(acq->plan.messages,
-                    "this script's own caller (pid %ld) holds the lock, and has not passed its "
-                    "token on: put the line below 'exec sudo', or pass VLOCK_TOKEN to the script",
-                    holder.pid);
+                    "the holder has the host name and PID of this script's own caller (pid %ld), "
+                    "which has passed no token on: unless the holder is in another container, put "
+                    "the line below 'exec sudo', or pass VLOCK_TOKEN to the script",
+                    pid);
 }
 
 int64_t acquisition_record_holder(struct acquisition *acq, const struct answer *answer) {

@@ -96,6 +96,10 @@ bool holder_format_kept(char text[HOLDER_WHO_BYTES], const struct answer *answer
  * pid does not exist, or was reused by a process that started after the token was created. */
 long holder_live_pid(const struct token_holder *holder);
 
+/* Returns the PID in `token` if it fits one of our ancestors other than `own_pid`, else 0. That is
+ * no proof: a process in another container can have the same host name and PID. */
+long holder_ancestor_pid(const char *token, long own_pid);
+
 /* Writes an instant of the wall clock in local time: "2026-12-01 02:58:38", with `zone` also
  * " CET". If there is no such date, writes "an unknown time" and returns false. */
 bool holder_format_date(char text[HOLDER_WHEN_BYTES], int64_t wall_ms, bool zone);

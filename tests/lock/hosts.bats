@@ -51,3 +51,22 @@ names_reboot_if_local() {
         says "or the lease expired while this host's clock stood still"
     done
 }
+
+@test "a holder in another container, with the same host name and PID, is not declared to be the caller" {
+    container=(unshare -pf --kill-child --mount-proc sh -c)
+    "${container[@]}" true || skip 'this needs namespaces'
+    entrypoint='"$VLOCK_BIN" run -w 3 "$K" -- sh -c "until [ -e go ]; do sleep 0.05; done"; exit'
+    background "${container[@]}" "$entrypoint"
+    until_true 30 "$VLOCK_BIN" locked "$K"
+    observe "${container[@]}" "$entrypoint"
+    [ "$status" -eq 75 ]
+    hides --token-file
+    touch go
+    ends 0 $!
+    # This holder is process 1, like the waiter's shell, so vlock cannot tell them apart.
+    background "${container[@]}" ": >began; until [ -e held ]; do sleep 0.05; done; $entrypoint"
+    until_true 30 test -e began
+    observe "${container[@]}" '"$VLOCK_BIN" acquire -t 1h "$K"; : >held'
+    ends 75 $!
+    has err 'unless it is in another container'
+}
