@@ -205,7 +205,7 @@ enum outcome schedule_reject_systemd_syntax(const char *text, struct error *why)
                                              {"weekly", "week"},
                                              {"monthly", "month"}};
     const char *value = text + (text_begins(text, TIMER_KEY) ? strlen(TIMER_KEY) : 0);
-    char advice[80] = "'30 2 1 * *' for *-*-01 02:30";
+    char advice[80] = "'30 2 * * *' for every day at 02:30";
     bool is_one = value != text;
     struct words words;
 

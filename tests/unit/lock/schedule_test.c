@@ -88,7 +88,7 @@ static void test_invalid_schedules_are_explained(void) {
         {"0 4:30 * * *", "bad hour field"},
         {"0 0 4 * * ?", "6 fields, of which the first may be the seconds"},
         {"0 0 4 * * ? 2027", "7 fields, of which the first may be the seconds"},
-        {"*-*-01 02:30", "OnCalendar=: write the same times as in a crontab, as in '30 2 1 * *'"},
+        {"*-*-01 02:30", "OnCalendar=: write the same times as in a crontab, as in '30 2 * * *'"},
         {"Mon *-*-* 04:00:00 Europe/Berlin", "OnCalendar="},
         {"TZ=UTC *:0/15", "OnCalendar="},
         {"04:00", "OnCalendar="},
