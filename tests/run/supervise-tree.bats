@@ -52,8 +52,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
     gives 0 run -q "$K" -- sh -c "$daemon"
     [ -z "$stderr" ]
     gives 0 run "$K" -- sh -c "$daemon"
-    says 'running: stopping it (--leave-children lets it live)'
-    hides --wait-children
+    says 'running: stopping it (--wait-children keeps the lock until it ends, --leave-children lets it live)'
     gives 0 run -q -E 0 --kill-after 500ms "$K" -- sh -c "trap '' TERM; $daemon; echo \$!"
     says killed "(pid $output)" 'a longer --kill-after'
     hides --wait-children
