@@ -62,9 +62,10 @@ static enum outcome create_file(struct lockfile *file, const struct directory *d
                      reason == EMFILE || reason == ENFILE || reason == ENOMEM ? EXIT_SYSTEM
                                                                               : EXIT_CANNOT_WRITE,
                      "cannot create a lock in '%s': %s: %s", dir->path, strerror(reason),
-                     file->obstacle == LOCKFILE_FULL
-                         ? "free some space there"
-                         : "name another directory (-u local:/dir), or a server");
+                     file->obstacle == LOCKFILE_FULL ? "free some space there"
+                     : reason == EINVAL ? "its file system may be a shared one, such as 9p: name a "
+                                          "directory on a local disk (-u local:/dir), or a server"
+                                        : "name another directory (-u local:/dir), or a server");
 }
 
 static enum outcome open_error(const struct lockfile *file, const struct directory *dir, int reason,
