@@ -222,3 +222,17 @@ completes_names() {
         "$(completions)/vlock.fish")
     [[ $got == *"the lock's time to live: a DUR, or none (default 60s; reacquire"* ]]
 }
+
+# shellcheck disable=SC2016 # zsh expands its variable
+@test "the lines of 'help completion' load the script into a new bash, zsh and fish" {
+    mkdir bin
+    ln -s "$VLOCK_BIN" bin/vlock
+    export PATH=$PWD/bin:$PATH
+    "$VLOCK_BIN" help completion >text
+    observe bash -c "$(sed -n 's/^Example: //p' text); complete -p vlock"
+    [ "$status/$stderr" = 0/ ]
+    observe zsh -fc "$(grep -A1 '^In zsh' text | cut -d"'" -f2)"'; echo $_comps[vlock]'
+    [ "$output/$stderr" = _vlock/ ]
+    observe fish --no-config -c "$(grep '^In fish' text | cut -d"'" -f2); complete -C 'vlock reacq'"
+    [[ $stderr/$output == /reacquire* ]]
+}
