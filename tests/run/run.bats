@@ -27,11 +27,12 @@ setup_file() { start_store valkey; }
     prints "<a b><><it's><\$(x)><--><-n><*>"
 }
 
+# The runtime of the coverage build sets __LLVM_PROFILE_RT_INIT_ONCE.
 @test "CMD's environment is vlock's plus VLOCK_*" {
     export KEPT='as is ' VLOCK_TTL=40s
-    before=$(env | grep -v -e '^VLOCK_' -e '^_=' | sort)
+    before=$(env | grep -v -e '^VLOCK_' -e '^_=' -e '^__LLVM_PROFILE_' | sort)
     gives 0 run --prefix p: "$K" -- env
-    after=$(grep -v -e '^VLOCK_' -e '^_=' <<<"$output" | sort)
+    after=$(grep -v -e '^VLOCK_' -e '^_=' -e '^__LLVM_PROFILE_' <<<"$output" | sort)
     [ "$before" = "$after" ]
     grep -qx "VLOCK_NAME=$K" <<<"$output"
     grep -q '^VLOCK_TOKEN=vl1:' <<<"$output"
