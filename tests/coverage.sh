@@ -1,0 +1,52 @@
+#!/bin/sh
+# coverage.sh [FILE...]: measures which lines and branches of the C source the tests run. It installs what it needs,
+# and runs the quick run and --rest of run.sh on the preset `coverage`, or only the named files. It writes
+#   build/coverage/files.txt   the figures of each file
+#   build/coverage/lines.txt   each line of the source, with the number of times that it ran
+# If a test fails, the report is still written, and the status is 1.
+set -eu
+here=$(cd "$(dirname "$0")" && pwd)
+. "$here/../packaging/lib.sh"
+cd "$here/.."
+
+for file; do
+    case $file in -*) die "usage: coverage.sh [FILE...]" ;; esac
+done
+# shellcheck disable=SC2046 # package names contain no spaces
+! have apt-get || provide need clang llvm libclang-rt-dev make cmake pkg-config libssl-dev \
+    $(sh packaging/get-source.sh --packages)
+sh packaging/get-source.sh
+
+# The counters are in /tmp, because some tests become a user who cannot enter the checkout.
+counters=$(mktemp -d /tmp/vlock-coverage.XXXXXX)
+trap 'rm -rf "$counters"' EXIT
+trap 'exit 129' HUP
+trap 'exit 130' INT
+trap 'exit 143' TERM
+
+# Link the path into the programs, because some tests clear the environment. With %m, all processes of a program
+# share one file. With %c, they map it into memory, so a process that calls _exit() or is killed counts too.
+say "char __llvm_profile_filename[] = \"$counters/%m%c.profraw\";" | clang -x c -c -o "$counters/path.o" -
+unset LLVM_PROFILE_FILE
+cmake --preset coverage -DCMAKE_EXE_LINKER_FLAGS="$counters/path.o" >/dev/null
+cmake --build --preset coverage --target vlock >/dev/null
+
+# Create vlock's file now, so that every user can write to it.
+(umask 0 && build/coverage/vlock version >/dev/null)
+chmod 711 "$counters"
+
+status=0
+export VLOCK_TEST_BUILDS=coverage
+sh "$here/run.sh" "$@" || status=1
+[ $# -gt 0 ] || sh "$here/run.sh" --rest || status=1
+
+llvm-profdata merge -o build/coverage/vlock.profdata "$counters"/*.profraw
+run_llvm_cov() {
+    find src -name '*.[ch]' | LC_ALL=C sort |
+        xargs llvm-cov "$@" -instr-profile=build/coverage/vlock.profdata build/coverage/vlock
+}
+run_llvm_cov report -show-region-summary=false >build/coverage/files.txt
+run_llvm_cov show >build/coverage/lines.txt
+awk '$1 == "TOTAL" { print "the tests ran " $7 " of the lines and " $10 " of the branches" }' build/coverage/files.txt
+say "see files.txt and lines.txt in $PWD/build/coverage"
+exit $status
