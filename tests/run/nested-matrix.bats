@@ -8,5 +8,5 @@ setup_file() { start_store valkey-unix; }
 
 # bats test_tags=long
 @test "in each combination of nested runs, the work is neither beside the next holder nor stopped without a cause" {
-    python "$TESTS/tools/nested_runs.py" "$VLOCK_BIN" "$SOCK" --sample "$(rounds 200 0)" --seed "${NESTED_SEED:-1}"
+    python "$TESTS/tools/nested_runs.py" "$VLOCK_BIN" "$SOCK" --sample "$(rounds 300 0)" --seed "${NESTED_SEED:-1}"
 }
