@@ -118,6 +118,18 @@ lease_is() { "$VLOCK_BIN" status --json "$K" | jq -e ".ttl_ms | $1" >/dev/null; 
     until_true 30 has status 79
 }
 
+@test "a late run succeeds if its release and its end are noticed together" {
+    finish_step
+    start_work ./late vlock run --reenter "$K" -- sh -c 'echo $PPID $$ >pids; "$@"; exec vlock release "$K"' sh
+    read -r guard command <pids
+    freeze "$WORK"
+    freeze "$guard"
+    rm held
+    until_true 30 is_no_more "$command"
+    kill -CONT "$WORK" "$guard"
+    ends 0 "$WORK"
+}
+
 @test "a late run with several locks or slots keeps its status, and warns only if one is gone at its end" {
     for locks in "--any $K-c,$K" "-l $K -l $K-b" "--slots 2 --take 2 $K"; do
         [[ $(store_of_this_file) != quorum || $locks == -l* ]] || continue # a quorum has no pools
