@@ -130,6 +130,17 @@ lease_is() { "$VLOCK_BIN" status --json "$K" | jq -e ".ttl_ms | $1" >/dev/null; 
     ends 0 "$WORK"
 }
 
+@test "a late run leaves the background processes of its command alone, also after a signal" {
+    finish_step
+    start_work ./late vlock run --reenter "$K" -- sh -c 'trap "exit 0" TERM; "$@" & wait' sh
+    kill "$WORK"
+    ends 0 "$WORK"
+    not flock -n inside true
+    [ ! -e asked ]
+    rm held
+    flock inside true
+}
+
 @test "a late run with several locks or slots keeps its status, and warns only if one is gone at its end" {
     for locks in "--any $K-c,$K" "-l $K -l $K-b" "--slots 2 --take 2 $K"; do
         [[ $(store_of_this_file) != quorum || $locks == -l* ]] || continue # a quorum has no pools
