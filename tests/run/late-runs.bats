@@ -141,6 +141,18 @@ lease_is() { "$VLOCK_BIN" status --json "$K" | jq -e ".ttl_ms | $1" >/dev/null; 
     flock inside true
 }
 
+# bats test_tags=same
+@test "a late run needs no right to write" {
+    ((EUID == 0)) || skip 'only root can change its user'
+    cd "$(mktemp -d)"
+    export VLOCK_URL=local:$PWD/locks
+    finish_step
+    chmod -R go=rX .
+    observe ./late setpriv --reuid 65534 --regid 65534 --clear-groups env HOME=/ ./locked echo ran
+    [ "$status/$output/$stderr" = 0/ran/ ]
+    rm -r "$PWD"
+}
+
 @test "a late run with several locks or slots keeps its status, and warns only if one is gone at its end" {
     for locks in "--any $K-c,$K" "-l $K -l $K-b" "--slots 2 --take 2 $K"; do
         [[ $(store_of_this_file) != quorum || $locks == -l* ]] || continue # a quorum has no pools
