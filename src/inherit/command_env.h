@@ -17,7 +17,7 @@ struct command_env {
     const struct inherited *run;  /* the enclosing run that owns these locks, or NULL */
     const char *lent_slots;       /* if not empty, the value for VLOCK_SLOT */
     bool is_unheld;               /* --overlap: the lock was released before the command started */
-    unsigned traits;              /* without `run`: this run's bits of enum run_trait */
+    unsigned traits;              /* bits of enum run_trait, which are added to those of `run` */
     bool may_release_early;       /* with `run`: see struct step */
 };
 

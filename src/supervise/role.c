@@ -1,8 +1,6 @@
 /* role.c - chooses the role of an inner run, and decides who stops its command. */
 #include "supervise/role.h"
 
-#include "inherit/inherited.h"
-
 enum run_role role_choose(const struct nesting *nesting) {
     unsigned traits = nesting->traits;
     enum outer_place place = nesting->place;
@@ -21,8 +19,9 @@ enum run_role role_choose(const struct nesting *nesting) {
         return ROLE_SUCCESSOR;
     if (!is_bound)
         return is_unreachable ? ROLE_LATE : ROLE_PROCESS;
-    return is_unreachable && traits & TRAIT_STOPS && !nesting->is_in_inner_run ? ROLE_BOUND_WATCHING
-                                                                               : ROLE_BOUND;
+    return is_unreachable && traits & TRAIT_STOPS && !(traits & TRAITS_TOLERANT)
+               ? ROLE_BOUND_WATCHING
+               : ROLE_BOUND;
 }
 
 bool role_watches_lock(enum run_role role) {
@@ -30,12 +29,12 @@ bool role_watches_lock(enum run_role role) {
 }
 
 enum on_lost role_inherited_on_lost(enum run_role role, unsigned traits) {
-    if (!role_watches_lock(role) || traits & TRAIT_STOPS)
+    if (!role_watches_lock(role))
         return LOST_STOP;
-    if (traits & (TRAIT_WARNS | TRAIT_STOPS_IF_TAKEN))
+    if (traits & TRAITS_TOLERANT)
         return traits & TRAIT_WARNS ? LOST_WARN : LOST_STOP_IF_TAKEN;
-    /* A step of 1.5.0 does not tell. Stop for an outage only where that version does. */
-    return traits & TRAIT_LEAVES_CHILDREN ? LOST_STOP : LOST_STOP_IF_TAKEN;
+    /* A step of 1.5.0 has no TRAIT_STOPS. Stop for an outage only where that version does. */
+    return traits & (TRAIT_STOPS | TRAIT_LEAVES_CHILDREN) ? LOST_STOP : LOST_STOP_IF_TAKEN;
 }
 
 enum stopper role_who_stops(enum run_role role, enum lease_state lease, struct step_event event) {

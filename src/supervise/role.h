@@ -27,7 +27,6 @@ struct nesting {
     bool is_plain;         /* --reenter, and neither a script nor --owned */
     bool has_several;      /* --any, -l or --take, which no token file or release covers */
     bool has_token_file;
-    bool is_in_inner_run; /* not in the outer run, but in another of its inner runs */
 };
 
 enum lease_state {

@@ -107,15 +107,31 @@ lease_is() { "$VLOCK_BIN" status --json "$K" | jq -e ".ttl_ms | $1" >/dev/null; 
     done
 }
 
-@test "a script that a late script leaves in the background goes on, and watches the lock" {
+# A command that starts its arguments as a locked script in the background, and goes on once that is at work.
+IN_BACKGROUND='{ OPTIONS="--kill-after 10m" ./locked "$@"; echo $? >status; } & until [ -e held ]; do sleep 0.05; done'
+
+@test "a script that a late script leaves in the background is a late script, too" {
     finish_step
-    start_work ./late ./locked sh -c '{ ./locked "$@"; echo $? >status; } & until [ -e held ]; do sleep 0.05; done' sh
+    start_work ./late ./locked sh -c "$IN_BACKGROUND" sh
     ends 0 "$WORK"
-    [ ! -e asked ]
-    gives 0 release --token-file f "$K"
+    is_stopped_before_next_holder "$VLOCK_BIN" release --token-file f "$K"
+    until_true 30 has status 79
+    finish_step
+    start_work ./late ./locked sh -c "$IN_BACKGROUND" sh sh -c '"$@"; vlock release "$K"' sh
+    ends 0 "$WORK"
+    rm status held
+    until_true 30 test -s status
+    [ "$(<status)" = 0 ]
+}
+
+@test "the release of a late script without a token file stops its background script" {
+    finish_step
+    rm f
+    start_work ./late ./locked sh -c "$IN_BACKGROUND"'; vlock release "$K"; wait' sh
     until_true 30 test -e asked
     rm held
-    until_true 30 has status 79
+    ends 0 "$WORK"
+    has status 79
 }
 
 @test "a late run succeeds if its release and its end are noticed together" {

@@ -33,7 +33,7 @@ static const struct {
     {STEP, "plain alone", "step step step step"},
     {STEP, "script", "bound watching late process"},
     {STEP, "script file", "bound watching late process"},
-    {STEP, "script enclosed", "bound bound late process"},
+    {STEP | WARNS, "script", "bound bound late process"},
     {STEP, "plain file", "process late late process"},
     {STEP, "script several", "bound bound unwatched process"},
     {STEP, "plain several", "process unwatched unwatched process"},
@@ -65,6 +65,7 @@ static const struct {
     {ROLE_LATE, STEP, LOST_STOP},
     {ROLE_LATE, IF_TAKEN, LOST_STOP_IF_TAKEN},
     {ROLE_LATE, WARNS, LOST_WARN},
+    {ROLE_LATE, STEP | WARNS, LOST_WARN}, /* inside a late run with its own --on-lost */
     {ROLE_LATE, OLD_STEP, LOST_STOP_IF_TAKEN},
 };
 
@@ -108,8 +109,7 @@ static void check_choice(unsigned traits, const char *inner, const char *wanted)
                               .is_copy = strstr(inner, "copy"),
                               .is_plain = strstr(inner, "plain"),
                               .has_several = strstr(inner, "several"),
-                              .has_token_file = strstr(inner, "file"),
-                              .is_in_inner_run = strstr(inner, "enclosed")};
+                              .has_token_file = strstr(inner, "file")};
     char roles[64], *end = roles;
 
     for (size_t i = 0; i < sizeof places / sizeof *places; i++) {
