@@ -211,6 +211,18 @@ IN_BACKGROUND='{ OPTIONS="--kill-after 10m" ./locked "$@"; echo $? >status; } & 
     await_keepers
 }
 
+@test "the keeper leaves a step alone whose token file acquire's output has overwritten" {
+    finish_step
+    background sleep 1000
+    owner=$!
+    start_work vlock run --token-file f "$K" --
+    "$VLOCK_BIN" acquire -t 1h --keep-alive $owner "$K-b" >f 3>&-
+    kill $owner
+    await_keepers
+    rm held
+    ends 0 "$WORK"
+}
+
 # bats test_tags=same,server
 @test "with hidepid, a late script of another user is stopped, too" {
     on_server || skip 'the directory is closed to other users'
