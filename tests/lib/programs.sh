@@ -12,6 +12,7 @@ programs_of() {
         ansible-core) say ansible-playbook ;;
         bsdextrautils) say col ;;
         busybox-static) say busybox ;;
+        e2fsprogs) say mke2fs ;;
         gcc-*) say "${1#gcc-}-gcc" ;;
         iproute2) say ip ;;
         lua-check) say luacheck ;;
