@@ -184,3 +184,17 @@ waits_behind_other_run() {
     not was_served A
     is_free "$K"
 }
+
+@test "with -l, it exits with 79 and does not begin again if vlock stop has revoked a lock" {
+    stop_before_command -l "$K-a" -l "$K-b"
+    background "$VLOCK_BIN" stop --yes "$K-b"
+    stopper=$!
+    until_true 30 shows "$K-b" .stopping
+    expire "$K-a"
+    resume
+    goes 79 A
+    ends 0 "$stopper"
+    not was_served A
+    is_free "$K-a"
+    is_free "$K-b"
+}
