@@ -107,6 +107,12 @@ lease_is() { "$VLOCK_BIN" status --json "$K" | jq -e ".ttl_ms | $1" >/dev/null; 
     done
 }
 
+@test "a script that goes on as a step is stopped if a script that it calls releases the lock" {
+    finish_step --leave-children
+    observe ./late ./locked sh -c './locked vlock release "$K"; exec sleep 1000'
+    [ "$status" -eq 79 ]
+}
+
 # A command that starts its arguments as a locked script in the background, and goes on once that is at work.
 IN_BACKGROUND='{ OPTIONS="--kill-after 10m" ./locked "$@"; echo $? >status; } & until [ -e held ]; do sleep 0.05; done'
 
