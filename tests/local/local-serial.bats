@@ -98,6 +98,15 @@ block_in_sync() {
     done
 }
 
+@test "a stop during the sync leaves the pause of --pause-unless-done" {
+    block_in_sync run -t 1h --pause-unless-done 1h --serial 1 "$K" -- true
+    gives 75 stop -w 0 --yes "$K"
+    rm slow
+    ends 79 "$SYNCER"
+    gives 75 run -n "$K" -- true
+    says paused
+}
+
 @test "a signal during the sync frees the lock" {
     block_in_sync acquire -t 1h --serial 1 "$K"
     kill "$SYNCER"
