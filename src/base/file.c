@@ -137,7 +137,9 @@ int file_sync(int fd, int (*sync)(int)) {
     do
         failed = sync(fd);
     while (failed && errno == EINTR);
-    return failed && errno != EINVAL && errno != EBADF && errno != ENOSYS ? errno : 0;
+    return failed && errno != EINVAL && errno != EBADF && errno != ENOSYS && errno != EOPNOTSUPP
+               ? errno
+               : 0;
 }
 
 bool file_is_at(int directory, const char *path, int fd) {
