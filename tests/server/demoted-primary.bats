@@ -59,7 +59,7 @@ start_retrying() {
     export VLOCK_TOKEN_FILE=token VLOCK_WAIT=1h
     for option in --wait=3s --wait=none --wait=0 --quiet; do
         gives 77 release $option "$K"
-        says 'is a replica'
+        says 'is a replica' 'the lock may be paused'
         gives 77 run --owned $option "$K" -- true
     done
     gives 77 wait -w 1h "$K"
