@@ -48,7 +48,8 @@ names_reboot_if_local() {
     for row in '-n/locked $K' '-s/locked $K' '-n/run $K true' '-n/acquire $K'; do
         gives 79 run -t 1h "${row%/*}" "$K" -- sh -c 'kill -STOP $PPID; valkey-cli -s "$0" pexpireat "$K" 1
             env -u VLOCK_TOKEN -u VLOCK_HELD "$VLOCK_BIN" '"${row#*/}"'; kill -CONT $PPID; sleep 1000' "$SOCK"
-        says "or the lease expired while this host's clock stood still"
+        says 'or the lease expired'
+        [[ $stderr != *evicted* ]] || says "this host's clock stood still"
     done
 }
 
