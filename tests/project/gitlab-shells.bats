@@ -69,7 +69,7 @@ check_all_parts() {
     JOB_SHELL=("$@")
     ln -s "$VLOCK_BIN" vlock
     PATH=$PWD:$PATH
-    for setting in 'set -euf' $'set -euf; IFS="\n\t"' IFS=: IFS=; do
+    for setting in 'set -euf' $'set -euf; IFS="\n\t"' IFS=: IFS= 'readonly IFS'; do
         PRELUDE="$setting; own_ifs=\$IFS"
         echo "after: $setting"
         check_lock_of_job
