@@ -57,8 +57,10 @@ ends_without_command() { ends "$1" "$RUN" && [ ! -e ran ]; }
 @test "--take with --reenter does not run if it cannot check each slot of its caller" {
     start_proxy
     inner=("$VLOCK_BIN" run -u "$PROXY_URL" --reenter --slots 3 --take 2 "$K" --)
+    gives 0 run -t 1h --slots 3 --take 2 "$K" -- "${inner[@]}" true # loads the scripts
+    : >"$PROXY/log"
     gives 0 run -t 1h --slots 3 --take 2 "$K" -- "${inner[@]}" true
-    rule 'instead 3 NOPERM no'
+    rule "instead $(grep -cv '^error' "$PROXY/log") NOPERM no" # the last request
     gives 77 run -t 1h --slots 3 --take 2 "$K" -- "${inner[@]}" touch ran
     [ ! -e ran ]
 }
@@ -124,6 +126,20 @@ was_refused() { cli acl log | grep -qx "$K"; }
     has err 'the request for the lock could not be withdrawn'
 }
 
+@test "after kill -9 of lock-guard, vlock retries the withdrawal of a lock without expiry" {
+    run_with_fault 'hold 3' -t none "$K"
+    rule 'instead =EVAL LOADING the data set'
+    kill -KILL "$(pgrep -P "$RUN" -x lock-guard)"
+    ends_without_command 137
+    has "$PROXY/log" fired
+    is_free "$K"
+}
+
+@test "--latest with a missing command reports a refused acquire with 77" {
+    permit nothing
+    gives 77 run -u "$USER_URL" --latest "$K" -- ./missing
+}
+
 @test "a step keeps its command's status, and warns, if the last renewal is refused" {
     permit "$K"
     take -t 1h "$K"
@@ -156,6 +172,36 @@ was_refused() { cli acl log | grep -qx "$K"; }
     ends_without_command 79
     gives 0 run --overlap --once 1d "$K" -- touch ran
     [ -e ran ]
+}
+
+@test "-l exits with 79 if vlock stop has revoked a lock that it releases for a pause" {
+    gives 0 pause --for 1h "$K-b"
+    run_with_fault 'hold 3' -l "$K-a" -l "$K-b"
+    "$VLOCK_BIN" stop --yes "$K-a" 3>&- &
+    until_true 30 shows "$K-a" .stopping
+    : >"$PROXY/go"
+    ends_without_command 79
+    ends 0 $!
+}
+
+has_run_scripts() { (($(questions) >= $1)); }
+
+# The guard reads the grant of the second lock and the renewal of the first only after the first is lost.
+@test "-l does not rely on a renewal that it sent before it learned of its last grant" {
+    run_with_fault 'hold 3' -vv -t 20s -l "$K-a" -l "$K-b"
+    before=$(questions)
+    until_true 30 has err '> EVALSHA renew'
+    guard=$(pgrep -P "$RUN" -x lock-guard)
+    until_true 30 sits_waiting "$guard"
+    freeze "$guard"
+    : >"$PROXY/go"
+    until_true 30 has_run_scripts $((before + 1))
+    cli set "$K-a" other
+    kill -CONT "$guard"
+    until_true 30 wait_for_it "$K-a" 1
+    [ ! -e ran ]
+    cli del "$K-a"
+    ends 0 "$RUN"
 }
 
 @test "a signal ends --overlap while it claims the period" {
@@ -191,4 +237,18 @@ was_refused() { cli acl log | grep -qx "$K"; }
     proxy_settles
     is_free "$K-a"
     is_free "$K-b"
+}
+
+@test "a signal ends the check of -l after the command, and the command's status counts" {
+    start_proxy
+    enter A -u "$PROXY_URL" -vv --reply-timeout 10m -t 1h -l "$K-a" -l "$K-b"
+    until_true 30 has "$PROXY/log" HGET # from now on, vlock prints the guard's messages at once
+    rule 'hold =EVALSHA'
+    echo 5 >exit.A
+    rm hold.A
+    until_true 30 has "$PROXY/log" fired
+    kill -TERM "${WAITER[A]}"
+    until_true 30 has err.A '> EVALSHA release'
+    : >"$PROXY/go"
+    goes 5 A
 }
