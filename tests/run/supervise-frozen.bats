@@ -78,7 +78,7 @@ begin() {
 all_end_in_time() {
     local n
     for n in "${FRONTS[@]}"; do ends 79 "$n"; done
-    for ((n = 1; n <= ${#FRONTS[@]}; n++)); do ALIVE=alive.$n nothing_left; done
+    for ((n = 1; n <= ${#FRONTS[@]}; n++)); do (cd "of.$n" && ALIVE=../alive.$n nothing_left); done
     kill -KILL "${BYSTANDERS[@]}"
     kill -CONT "$SERVER_PID"
     stop_server
