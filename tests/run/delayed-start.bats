@@ -132,6 +132,16 @@ waits_behind_other_run() {
     leave A
 }
 
+@test "with -l, it tries its locks once more although -w has ended meanwhile" {
+    stop_before_command -w 1h -l "$K-a" -l "$K-b"
+    expire "$K-a" "$K-b"
+    resume
+    gets_in A
+    held_by "$K-a" "$(variable A VLOCK_TOKEN)"
+    held_by "$K-b" "$(variable A VLOCK_TOKEN)"
+    leave A
+}
+
 @test "with -l and --once, releasing the locks to begin again does not count as a success" {
     stop_before_command --once 1d -l "$K-b" "$K-a"
     expire "$K-b"

@@ -1,17 +1,22 @@
 #!/usr/bin/env bats
-# After the death of its guard, vlock releases a lock only if nothing of the command is left.
+# vlock releases a lock only if nothing of the command is left, also after one of its own processes was killed.
 # bats file_tags=quick
 
 load ../lib/helpers
 
 setup_file() { start_store valkey; }
 
-@test "if the guard is killed, a process that vlock cannot kill keeps the lock held" {
+# Writes ./rooted, with which the user of "${nobody[@]}" becomes root.
+install_setuid_program() {
     [ "$(id -u)" -eq 0 ] || skip 'only root can start what another cannot kill'
     nobody=(setpriv --reuid 65534 --clear-groups)
     install -m 4755 "$(command -v setpriv)" rooted
     chmod 777 .
     "${nobody[@]}" ./rooted --reuid 0 true || skip 'no setuid programs here'
+}
+
+@test "if the guard is killed, a process that vlock cannot kill keeps the lock held" {
+    install_setuid_program
     # shellcheck disable=SC2016 # an inner shell expands the quoted code
     background "${nobody[@]}" "$VLOCK_BIN" run -t 1h "$K" -- sh -c '
         ./rooted --reuid 0 sh -c "echo \$\$; exec sleep 600" &
@@ -22,5 +27,35 @@ setup_file() { start_store valkey; }
     ends 137 "$front"
     has err 'part of the command could not be killed'
     is_held "$K"
+    kill -KILL "$(<out)"
+}
+
+# Starts a run whose command becomes root's, and prints its PID.
+start_unkillable_command() {
+    install_setuid_program
+    background "${nobody[@]}" "$VLOCK_BIN" run -t 1h --kill-after 1ms "$K" -- \
+        ./rooted --reuid 0 sh -c 'echo $$; exec sleep 600'
+    front=$!
+    until_true 30 test -s out
+}
+
+# bats test_tags=slow,asan
+@test "if vlock is killed and the command itself cannot be, the lock stays held" {
+    start_unkillable_command
+    guard=$(pgrep -P "$front" -x lock-guard)
+    kill -KILL "$front"
+    ends 137 "$front"
+    until_true 30 is_no_more "$guard"
+    has err 'not released: part of the command is still running'
+    is_held "$K"
+    kill -KILL "$(<out)"
+}
+
+# bats test_tags=slow,asan
+@test "if the lock is lost and the command itself cannot be killed, vlock says so and exits with 79" {
+    start_unkillable_command
+    gives 0 break --yes "$K"
+    ends 79 "$front"
+    has err 'these processes could not be stopped'
     kill -KILL "$(<out)"
 }

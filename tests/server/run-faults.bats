@@ -252,3 +252,89 @@ has_run_scripts() { (($(questions) >= $1)); }
     : >"$PROXY/go"
     goes 5 A
 }
+
+# --- second attempts -------------------------------------------------------------------------
+
+# start_two_proxies RULE: starts a proxy with this rule, whose directory is in SECOND, and the usual one in front of it.
+start_two_proxies() {
+    start_proxy
+    rule "$1"
+    SECOND=$PROXY
+    PORT=$(<"$SECOND/port") start_proxy
+}
+
+# take_after_others COUNT: starts a run that wants both slots and does not wait. After it has seen them free,
+# other clients take COUNT of them. The run goes on once $PROXY/go exists.
+take_after_others() {
+    local n
+    run_with_fault 'hold 2' -vv -n --slots 2 --take 2 "$K"
+    for ((n = 0; n < $1; n++)); do take -t 1h --slots 2 "$K"; done
+}
+
+@test "--take with -n begins again if it gets its second slot after the first was busy" {
+    start_two_proxies 'late 4'
+    take_after_others 2
+    : >"$PROXY/go"
+    until_true 30 has "$SECOND/log" fired
+    until_true 30 has err '< acquire'
+    for fence in $("$VLOCK_BIN" status --json "$K" | jq -r '.holders[].fence'); do
+        gives 0 break --fence "$fence" "$K"
+    done
+    cli client kill type normal # the second request is sent again
+    ends 0 "$RUN"
+    has err 'giving 1 of 2 slots back'
+    [ -e ran ]
+    is_free "$K"
+}
+
+@test "--take does not count a slot whose release between two attempts has failed" {
+    start_two_proxies 'instead 5 NOPERM no'
+    take_after_others 1
+    : >"$PROXY/go"
+    ends_without_command 75
+    has "$SECOND/log" fired
+    has err 'giving 1 of 2 slots back'
+}
+
+@test "--take exits with 79 and does not begin again if vlock stop has revoked the slot that it gives back" {
+    start_two_proxies 'hold 3'
+    take_after_others 1
+    : >"$PROXY/go"
+    until_true 30 has "$SECOND/log" fired
+    "$VLOCK_BIN" stop --fence "$("$VLOCK_BIN" status --json "$K" | jq '.holders | map(.fence) | max')" "$K" 3>&- &
+    until_true 30 shows "$K" 'any(.holders[]; .stopping)'
+    : >"$SECOND/go"
+    ends_without_command 79
+    ends 0 $!
+    is_so "$K" '.holding == 1'
+}
+
+# reenter_before_reclaim ARG...: starts a run with --reenter and the lock's token. The key is missing when the run
+# checks that token, and is back when the run tries to acquire the lock.
+reenter_before_reclaim() {
+    take -t 1h "$K"
+    VLOCK_TOKEN=$TOKEN gives 0 run --owned "$K" -- true # loads the scripts
+    cli rename "$K" "$K-away"
+    VLOCK_TOKEN=$TOKEN run_with_fault 'hold 2' --reenter "$@" "$K"
+    cli rename "$K-away" "$K"
+    : >"$PROXY/go"
+}
+
+@test "--reenter uses a lock that its script has reclaimed since the first check, also with no time left to wait" {
+    for wait in none 0; do
+        reenter_before_reclaim -w $wait
+        ends 0 "$RUN"
+        rm ran "$PROXY/go"
+        gives 0 release --token "$TOKEN" "$K"
+    done
+}
+
+@test "--reenter does not run if the reclaimed lock is gone again at the second check" {
+    start_two_proxies 'hold 3'
+    reenter_before_reclaim
+    until_true 30 has "$SECOND/log" fired
+    gives 0 break --yes "$K"
+    : >"$SECOND/go"
+    ends_without_command 75
+    is_free "$K"
+}

@@ -1,0 +1,43 @@
+#!/usr/bin/env bats
+# Signals in the short intervals before a run's command starts. Preloaded libraries make sure that they arrive there.
+# bats file_tags=asan
+
+load ../lib/helpers
+
+setup_file() { start_store local; }
+
+# run_with_library ARG...: compiles the C source on stdin, and starts `vlock run ARG...` with it, in a new session.
+run_with_library() {
+    gcc -shared -fPIC -o library.so -xc -
+    background setsid env LD_PRELOAD="$PWD/library.so" ASAN_OPTIONS="${ASAN_OPTIONS-}:verify_asan_link_order=0" \
+        "$VLOCK_BIN" run "$@"
+}
+
+@test "a signal to the process group just before the fork still reaches the command" {
+    run_with_library -t 1h "$K" -- sleep 1000 <<'C'
+#include <signal.h>
+#include <unistd.h>
+pid_t vfork(void) {
+    kill(0, SIGTERM);
+    return fork();
+}
+C
+    ends 143 $!
+    is_free "$K"
+}
+
+# All clocks stand still, one second before a midnight.
+@test "a signal ends the wait for a period to begin, and the command does not run" {
+    TZ=UTC run_with_library -v --once day "$K" -- touch ran <<'C'
+#include <time.h>
+int clock_gettime(clockid_t clock, struct timespec *now) {
+    *now = (struct timespec){.tv_sec = 20000 * 86400 - 1};
+    return 0;
+}
+C
+    until_true 30 has err 'for the period to begin'
+    kill -TERM $!
+    ends 143 $!
+    [ ! -e ran ]
+    is_free "$K"
+}
