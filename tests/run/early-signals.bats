@@ -26,6 +26,33 @@ C
     is_free "$K"
 }
 
+# vlock does not relay a signal from the terminal, because a running command gets that by itself.
+@test "Ctrl-C just before the fork still reaches the command" {
+    run_with_library -t 1h "$K" -- sleep 1000 <<'C'
+#define _GNU_SOURCE
+#include <fcntl.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <unistd.h>
+static int keyboard;
+__attribute__((constructor)) static void open_controlling_terminal(void) {
+    unsetenv("LD_PRELOAD");
+    keyboard = posix_openpt(O_RDWR);
+    unlockpt(keyboard);
+    open(ptsname(keyboard), O_RDWR);
+}
+pid_t vfork(void) {
+    sigset_t pending;
+    write(keyboard, "\3", 1);
+    while (sigpending(&pending) == 0 && !sigismember(&pending, SIGINT))
+        usleep(1000);
+    return fork();
+}
+C
+    ends 130 $!
+    is_free "$K"
+}
+
 # All clocks stand still, one second before a midnight.
 @test "a signal ends the wait for a period to begin, and the command does not run" {
     TZ=UTC run_with_library -v --once day "$K" -- touch ran <<'C'
