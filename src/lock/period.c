@@ -226,7 +226,7 @@ enum outcome when_parse_once_argument(const char *text, struct when *out, struct
         if (when.duration_ms > longest_ms)
             return error_set(why, FAILED, EXIT_USAGE,
                              "--once %s is longer than a store remembers a success: use at most "
-                             "30d, or a schedule, as in '0 4 1 * *' for every month",
+                             "30d, or a schedule for every month, as in '0 4 1 * *'",
                              text);
     } else {
         when.kind = WHEN_SCHEDULE;
