@@ -65,6 +65,29 @@ lease_is() { "$VLOCK_BIN" status --json "$K" | jq -e ".ttl_ms | $1" >/dev/null; 
     not has err killed
 }
 
+@test "a late run does not start while a release waits for other work" {
+    finish_step
+    start_work ./late env OPTIONS='--kill-after 10m' ./locked
+    "$VLOCK_BIN" release --token-file f "$K" 3>&- &
+    until_true 30 test -e asked
+    observe ./late vlock run --reenter "$K" -- echo ran
+    [ "$status/$output" = 79/ ]
+    says 'before the command could start'
+    rm held
+    ends 0 $!
+    ends 79 "$WORK"
+}
+
+@test "a late run leaves a lock without expiry as it is" {
+    ! on_quorum || skip 'a lock of a quorum always expires'
+    write_programs
+    gives 0 acquire -t none --token-file f "$K"
+    gives 0 run --token-file f "$K" -- sh -c 'export -p >saved'
+    observe ./late ./locked echo ran
+    [ "$status/$output/$stderr" = 0/ran/ ]
+    [ "$(ttl_left "$K")" = -1 ]
+}
+
 @test "a late run's own --on-lost comes before that of its step, also for the scripts that it calls" {
     finish_step
     start_work ./late vlock run --reenter --on-lost warn "$K" -- ./locked

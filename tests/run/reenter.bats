@@ -226,3 +226,13 @@ second() (
     done
     gives 0 release -u "$STORE_URL" --token-file token "$K-$$"
 }
+
+# bats test_tags=slow
+@test "a step exits with 64 if its --kill-after does not fit into the TTL of its token file" {
+    gives 0 acquire -t 1h --token-file f "$K"
+    install -m 600 /dev/stdin conf <<<'ttl = 1d'
+    VLOCK_TOKEN_FILE=f gives 64 run --config conf --reenter --kill-after 2h "$K" -- touch ran
+    says 'a lease of 1h'
+    [ ! -e ran ]
+    gives 0 release --token-file f "$K"
+}

@@ -309,6 +309,21 @@ take_after_others() {
     is_so "$K" '.holding == 1'
 }
 
+# The broken slot goes to one of the two queued requests, so the other one must be withdrawn.
+@test "--take does not begin again after a lost slot if it cannot withdraw its other request" {
+    gives 0 run --slots 3 --take 3 "$K" -- true # loads the scripts
+    take -t 1h --slots 3 "$K"
+    take -t 1h --slots 3 "$K"
+    gives 0 reacquire --token "$TOKEN" "$K"
+    permit "$K"
+    arrive A -u "$USER_URL" -t 1h --slots 3 --take 3 "$K"
+    until_true 30 wait_for_it "$K" 2
+    cli acl setuser "$K" -eval
+    gives 0 break --fence "$("$VLOCK_BIN" status --json "$K" | jq '.holders | map(.fence) | max')" "$K"
+    goes 79 A
+    not was_served A
+}
+
 # reenter_before_reclaim ARG...: starts a run with --reenter and the lock's token. The key is missing when the run
 # checks that token, and is back when the run tries to acquire the lock.
 reenter_before_reclaim() {
