@@ -121,6 +121,23 @@ lease_is() { "$VLOCK_BIN" status --json "$K" | jq -e ".ttl_ms | $1" >/dev/null; 
     lease_is '. <= 60000'
 }
 
+@test "a script outside a running step renews the lease at once" {
+    finish_step
+    background vlock run --token-file f "$K" -- sh -c 'export -p >saved; echo $PPID >guard; exec sleep 1000'
+    step=$!
+    until_true 30 test -s guard
+    freeze $step
+    freeze "$(<guard)"
+    gives 0 extend --replace --token-file f "$K" 1h
+    start_work ./late ./locked
+    until_true 30 lease_is '. > 3600000'
+    rm held
+    ends 0 "$WORK"
+    kill -CONT $step "$(<guard)"
+    kill $step
+    ends 143 $step
+}
+
 @test "a late script may release the lock, also through a script that it calls" {
     for caller in '' ./locked; do
         finish_step
