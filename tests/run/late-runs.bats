@@ -257,6 +257,24 @@ IN_BACKGROUND='{ OPTIONS="--kill-after 10m" ./locked "$@"; echo $? >status; } & 
     await_keepers
 }
 
+@test "a keeper that is still releasing does not refuse the steps of the next token in its output file" {
+    [ "$(store_of_this_file)" = valkey ] || skip 'this needs one server to hold the release up'
+    background sleep 1000
+    owner=$!
+    "$VLOCK_BIN" acquire -t 1h --keep-alive $owner "$K" >f 3>&-
+    background "$VLOCK_BIN" run --token-file f "$K" -- sh -c 'echo began; exec sleep 1000'
+    until_true 30 has out began
+    freeze "$SERVER_PID"
+    kill $owner
+    ends 79 $!
+    export VLOCK_URL=local:$PWD/locks
+    "$VLOCK_BIN" acquire -t 1h "$K" >f
+    until_true 3 "$VLOCK_BIN" run --token-file f "$K" -- touch ran || :
+    kill -CONT "$SERVER_PID"
+    await_keepers
+    [ -e ran ]
+}
+
 @test "the keeper leaves a step alone whose token file acquire's output has overwritten" {
     finish_step
     background sleep 1000
