@@ -99,8 +99,19 @@ LONG_LEASE_EDIT='s/-t 15s/-t 1h --kill-after 100ms/; /^Restart=/d'
         until_true 30 unit_has_ended scheduler
         flock -n alive true
     done
-    has journal 'vlock was killed'
     gives 0 locked scheduler
+}
+
+# An ordinary service may die of systemd's final signal first, and then the guard has nothing to kill or to report.
+@test "after kill -9 of vlock, its guard kills a service that survives systemd's final signal, and says so" {
+    install_leader_unit "$LONG_LEASE_EDIT; s/ -- / -- env --ignore-signal=STKFLT /"
+    write_program_ignoring_term run-scheduler -
+    start_leader
+    start_standby
+    in_systemd_namespaces kill -KILL "$(unit_property scheduler MainPID)"
+    ends 0 "$SECOND"
+    until_true 30 unit_has_ended scheduler
+    has journal 'vlock was killed'
 }
 
 @test "a leader that is rebooted releases the lock before the network goes down" {
