@@ -399,6 +399,15 @@ TEXT
     [ "$(sed -n 's/^release //p' log | paste -sd/)" = 'slow/large/large, too/brief' ]
 }
 
+@test "the end of the output names each failed test again" {
+    repository
+    put first.bats quick,long 'it fails' 'seq 100; false'
+    put second.bats quick 'it passes' true
+    runs VLOCK_TEST_JOBS=1
+    [[ $(tail -n 6 <<<"$output") == $'failed in release/first.bats:\nnot ok 1 it fails'* ]]
+    [ "$status/$last" = '1/3 passed, 1 failed' ]
+}
+
 @test "a suite that did not run has failed" {
     repository
     put plain.bats '' plain
