@@ -5,6 +5,7 @@
 load ../lib/helpers
 load ../lib/queues
 load ../lib/holders
+load ../lib/session
 
 # --any withdraws its request for a free lock after an error, and then requests all its locks.
 @test "after a withdrawal, a run acquires no lock until the Sentinels have named the primary again" {
@@ -26,4 +27,31 @@ load ../lib/holders
     rig revive "${sentinels[@]}"
     gets_in A
     leave A
+}
+
+@test "an acquire of a session waits for the Sentinels, although another one is withdrawn meanwhile" {
+    start_sentinel
+    use_rig
+    read -ra sentinels <<<"$(rig sentinels | xargs)"
+    gives 0 run "$K" -- true # loads the scripts
+    start_proxy
+    rule 'late =EVALSHA'
+    session -vv --reply-timeout 10m --map-address "127.0.0.1:$PORT=${PROXY_URL#*//}"
+    tell first acquire -t 1h "$K-a"
+    until_true 30 has "$PROXY/log" fired
+    rig freeze "${sentinels[@]}"
+    : >"$PROXY/go"
+    proxy_settles
+    tell second acquire -t 1h "$K-b"
+    tell cancel cancel first
+    asks 0 pong ping
+    is_free "$K-b"
+    not has err "acquire $K-b"
+    rig revive "${sentinels[@]}"
+    hear second
+    [ "$status" -eq 0 ]
+    hear first
+    [ "$word" = cancelled ]
+    until_true 30 is_free "$K-a"
+    hangs_up 0
 }
