@@ -126,3 +126,19 @@ each_token_form_gives() {
     hides --reenter
     [ ! -e ran ]
 }
+
+@test "a step exits with 66 if VLOCK_TOKEN holds a whole token file, and does not print it" {
+    gives 0 acquire -t 1h --token-file token "$K"
+    VLOCK_NAME=other VLOCK_TOKEN=$(<token) gives 66 run --owned "$K" -- touch ran
+    says 'not run: VLOCK_TOKEN holds the content of a token file'
+    hides vl1:
+    [ ! -e ran ]
+}
+
+@test "a step exits with 64 if its --kill-after does not fit into the TTL of its token file" {
+    gives 0 acquire -t 10m --token-file token "$K"
+    VLOCK_TTL=10h VLOCK_TOKEN_FILE=token gives 64 run --owned --kill-after 1h "$K" -- touch ran
+    says --kill-after
+    [ ! -e ran ]
+    gives 0 owned --token-file token "$K"
+}
