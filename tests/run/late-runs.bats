@@ -257,6 +257,21 @@ IN_BACKGROUND='{ OPTIONS="--kill-after 10m" ./locked "$@"; echo $? >status; } & 
     await_keepers
 }
 
+@test "with --pause-unless-done, such a step outlives the keeper, and can still report the success" {
+    ! on_quorum || skip 'a quorum has no --pause-unless-done'
+    write_programs
+    background sleep 1000
+    owner=$!
+    "$VLOCK_BIN" acquire -t 1h --pause-unless-done 1d --keep-alive $owner "$K" >f 3>&-
+    start_work vlock run -t 1h --token-file f "$K" --
+    kill $owner
+    await_keepers
+    rm held
+    ends 0 "$WORK"
+    gives 0 release --token-file f "$K"
+    gives 0 run -n "$K" -- true
+}
+
 @test "a keeper that is still releasing does not refuse the steps of the next token in its output file" {
     [ "$(store_of_this_file)" = valkey ] || skip 'this needs one server to hold the release up'
     background sleep 1000
