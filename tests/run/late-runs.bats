@@ -272,6 +272,22 @@ IN_BACKGROUND='{ OPTIONS="--kill-after 10m" ./locked "$@"; echo $? >status; } & 
     gives 0 run -n "$K" -- true
 }
 
+@test "after vlock stop, the keeper waits for such a step despite --pause-unless-done" {
+    ! on_quorum || skip 'a quorum has no --pause-unless-done'
+    write_programs
+    background sleep 1000
+    owner=$!
+    "$VLOCK_BIN" acquire -t 1h --pause-unless-done 1d --keep-alive $owner "$K" >f 3>&-
+    start_work vlock run -t 1h --kill-after 10m --token-file f "$K" --
+    gives 75 stop -w 2s --yes "$K"
+    until_true 30 test -e asked
+    kill $owner
+    gives 75 stop -w 2s --yes "$K"
+    rm held
+    ends 79 "$WORK"
+    await_keepers
+}
+
 @test "a keeper that is still releasing does not refuse the steps of the next token in its output file" {
     [ "$(store_of_this_file)" = valkey ] || skip 'this needs one server to hold the release up'
     background sleep 1000
