@@ -2,6 +2,7 @@
 # generate.sh [VLOCK]: writes all generated files of the repository again, from what VLOCK prints, and names
 # those that have changed. Without VLOCK, it first builds build/dev/vlock.
 set -eu
+unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 

@@ -3,6 +3,7 @@
 # build/actionlint), for the test of the GitHub action and the workflows of the docs. Status 1 where
 # it cannot be had: without micromamba, or without a network.
 set -eu
+unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 into=${1:-$here/../build/actionlint}

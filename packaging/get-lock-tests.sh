@@ -5,6 +5,7 @@
 # private apt, which checks the signature. Status 1 where it cannot be had: on another distribution,
 # or without a network.
 set -eu
+unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 case ${1-} in

@@ -4,6 +4,7 @@
 # works with them, and Redis 6.2 into DIRECTORY/redis-6.2. Remove the directory to get newer ones.
 # Status 1 where they cannot be had: without micromamba, or without a network.
 set -eu
+unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 into=${1:-$here/../build/newest}

@@ -3,6 +3,7 @@
 # (default: build/runners): act and Node.js 24 from conda-forge, and gitlab-ci-local from npm. Remove the
 # directory to get newer ones. Status 1 where they cannot be had: without micromamba, or without a network.
 set -eu
+unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 into=${1:-$here/../build/runners}

@@ -3,6 +3,7 @@
 # tests under gVisor. Nothing is installed. Fetched by a private apt, which checks the signatures.
 # Status 1 where it cannot be had: on another distribution or processor, or without a network.
 set -eu
+unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 into=${1:-$here/../build/gvisor}

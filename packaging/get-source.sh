@@ -7,6 +7,7 @@
 #   --always     unpack the source in any case, for the static program or another kind of machine
 #   --packages   print the packages that it would install, if there is no hiredis yet
 set -eu
+unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 tree=$here/../build/hiredis

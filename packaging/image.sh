@@ -5,6 +5,7 @@
 # The image has the layout and the base of docker/Dockerfile, but its program is the one of the release.
 # Nothing runs in the image, so the other machine needs no emulator. VLOCK_IMAGE_BASE names another base.
 set -eu
+unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 [ $# -ge 2 ] || die "usage: image.sh DIR NAME [LABEL=VALUE...]"

@@ -6,6 +6,7 @@
 # port is free. That needs root, or a system that lets users create such namespaces.
 # Needs python3 with pyte (Debian: python3-pyte), openssl and valkey-server.
 set -eu
+unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 

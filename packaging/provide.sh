@@ -2,6 +2,7 @@
 # provide.sh [need PACKAGE...] [wish PACKAGE...] [backport PACKAGE...]: what provide() of lib.sh has run
 # as root: the one part of setting a machine up that needs it.
 set -eu
+unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 

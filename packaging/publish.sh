@@ -16,6 +16,7 @@
 #   GH_TOKEN                               for gh and the registry
 #   VLOCK_REGISTRY, GITHUB_ACTOR           for `image`: the registry's host, and the user there
 set -eu
+unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 case $#:${1-} in

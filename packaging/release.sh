@@ -13,6 +13,7 @@
 #   --dry-run    only say them
 #   --packages   only print the packages that it needs
 set -eu
+unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 option=''

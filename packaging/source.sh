@@ -2,6 +2,7 @@
 # source.sh DIR: writes the source tarball of the last commit, DIR/vlock-VERSION.tar.gz. A program that is
 # built from it knows that commit and its date (.gitattributes). The same commit gives the same bytes.
 set -eu
+unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 case $#:${1-} in 1:[!-]*) ;; *) die "usage: source.sh DIR" ;; esac

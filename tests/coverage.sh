@@ -5,6 +5,7 @@
 #   build/coverage/lines.txt   each line of the source, with the number of times that it ran
 # If a test fails, the report is still written, and the status is 1.
 set -eu
+unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../packaging/lib.sh"
 cd "$here/.."

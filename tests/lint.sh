@@ -4,6 +4,7 @@
 # `lint.sh --packages` only prints what it would install, for provide().
 # shellcheck disable=SC2317 # the functions are called by name
 set -eu
+unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../packaging/lib.sh"
 cd "$here/.."

@@ -11,6 +11,7 @@
 
 bats_require_minimum_version 1.8.0
 
+unset CDPATH # with it, cd prints the directory, and may choose another one
 TESTS=$(cd "${BASH_SOURCE[0]%/*}/.." && pwd)
 export TESTS BATS_TEST_TIMEOUT=${BATS_TEST_TIMEOUT:-1200}
 # shellcheck source=processes.sh

@@ -21,6 +21,7 @@
 #   SOAK_TRIES     how often a blind soak is tried, default 2
 # The same SEED asks for the same deeds; what comes of them depends on the machine.
 set -eu
+unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 VLOCK_BIN=$(realpath -m "${VLOCK_BIN:-$here/../../build/dev/vlock}")
 export VLOCK_BIN

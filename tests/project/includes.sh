@@ -9,6 +9,7 @@ folders='base proc conf wire store lock tokenfile inherit supervise keeper acqui
 #   servers as the store does, and cli may include store/quorum/repair.h.
 # - Only store may include the Lua scripts, and only wire and store/valkey may include hiredis.
 # - Every file may include install_name.h, which CMake writes. All other paths are relative to src.
+unset CDPATH
 cd "$(dirname "$0")/../../src"
 grep -rnE --include='*.[ch]' '^ *# *include *("|<hiredis)' . | awk -v folders="$folders" '
     function report(what) { print $0 ": " what; bad = 1 }

@@ -3,6 +3,7 @@
 # and the build by hand of docs/install.md. It installs vlock, so it is for a fresh root: roots.sh runs it
 # there. It reports how many packages each of the README's two scripts has installed, and how long it took.
 set -eu
+unset CDPATH
 cd "$(dirname "$0")/../.."
 
 # section_commands TITLE [PAGE]: prints the commands in the section TITLE, without their comments.

@@ -15,6 +15,7 @@
 # The last line has the totals. The script needs root, debootstrap and namespaces; without them, it prints the
 # reason and exits with 77.
 set -eu
+unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../../packaging/lib.sh"
 cd "$here/../.."

@@ -326,3 +326,12 @@ SH
         return 1
     fi
 }
+
+@test "the scripts find their files with an exported CDPATH" {
+    mkdir tests packaging
+    cd "$TESTS/.."
+    for script in tests/{run,lint}.sh packaging/{get-source,release}.sh; do
+        CDPATH=$BATS_TEST_TMPDIR:. sh "$script" --packages
+    done
+    [ -z "$(grep -rlE --include='*.sh' --include=run 'cd "[$][(]dirname' .ci packaging tests | xargs grep -Lx 'unset CDPATH')" ]
+}
