@@ -9,6 +9,7 @@
 # Needs gcc, openssl, and valkey-server or redis-server. The others are in Debian's packages python3-redis,
 # etcd-server and etcd-client, and consul (Debian 11 only).
 set -eu
+export LC_ALL=C # for the decimal point
 unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../../packaging/lib.sh"

@@ -3,6 +3,7 @@
 # sends the same scripts by hiredis (pipelined.c). VLOCK must stand in the folder it was built in.
 # Needs gcc, valkey-server and valkey-cli; the server is its own and ends with it.
 set -eu
+export LC_ALL=C # for the decimal point
 unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 vlock=$(readlink -f "${1:?the vlock to measure}")

@@ -40,11 +40,11 @@ make_program_runnable_by_all() {
 }
 [ -n "${BATS_TEST_TMPDIR-}" ] || make_program_runnable_by_all # once for a file: its tests inherit the result
 
-# Removes the caller's variables that would change vlock's behaviour, and sets fixed defaults.
+# Removes the caller's variables that would change the behaviour of vlock or of other programs, and sets fixed defaults.
 clean_environment() {
     local name
     for name in "${!VLOCK_@}" "${!XDG_@}" "${!GITHUB_@}" NO_COLOR CI_JOB_URL BUILDKITE_BUILD_URL \
-        BUILD_URL CIRCLE_BUILD_URL; do
+        BUILD_URL CIRCLE_BUILD_URL LANG LANGUAGE "${!LC_@}"; do
         case $name in
         VLOCK_BIN | VLOCK_TEST_*) ;;
         *) unset "$name" ;;

@@ -7,7 +7,7 @@ load ../lib/helpers
 
 # on_system COMMAND...: runs it as an ordinary user with sudo, on a system of our own that has the
 # packages in ./installed and offers those in ./offered. ./log has what has changed that system.
-# A private apt answers with ./simulation.
+# A private apt answers with ./simulation. apt-cache answers in German, except in the locale C.
 on_system() {
     mkdir -p bin
     cat >bin/stub <<'SH'
@@ -16,7 +16,10 @@ case ${0##*/} in
     id) if [ -e as-root ]; then echo 0; else echo 1000; fi ;;
     sudo) echo "sudo $*" >>log; : >as-root; "$@"; status=$?; rm as-root; exit $status ;;
     dpkg-query) for package; do :; done; grep -qx "$package" installed && echo installed ;;
-    apt-cache) grep -qx "$2" offered && echo '  Candidate: 1.0' ;;
+    apt-cache)
+        grep -qx "$2" offered || exit
+        if [ "$LC_ALL" = C ]; then echo '  Candidate: 1.0'; else echo '  Installationskandidat: 1.0'; fi
+        ;;
     dpkg)
         case $1 in
             --compare-versions) exec /usr/bin/dpkg "$@" ;;
