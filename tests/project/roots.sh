@@ -19,6 +19,7 @@ unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../../packaging/lib.sh"
 cd "$here/../.."
+umask 022 # the user in a root reads the files that this script writes
 
 releases=''
 while [ $# -gt 0 ]; do
