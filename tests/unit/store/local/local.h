@@ -163,7 +163,9 @@ static inline void local_remove(const char *path) {
 }
 
 static inline void local_put(const char *path, const void *bytes, size_t length) {
-    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    /* fs.protected_regular refuses O_CREAT for another user's file in a sticky directory. */
+    int creates = access(path, F_OK) == 0 ? 0 : O_CREAT;
+    int fd = open(path, O_WRONLY | creates | O_TRUNC | O_CLOEXEC, 0600);
 
     if (fd < 0 || write(fd, bytes, length) != (ssize_t)length || close(fd) != 0) {
         perror(path);
