@@ -292,7 +292,7 @@ grow_orphans() {
 # bats test_tags=same
 @test "without a subreaper: no signal waits for another process that is starting a program" {
     need_filters
-    strace -o /dev/null true || skip 'nothing can be traced here'
+    need_attach
     supervised "${NO_SUBREAPER[@]}" "$VLOCK_BIN" run -t 1h --kill-after 10m "$K" -- sh -c ': >began; exec sleep 300'
     until_true 30 test -e began
     guard=$(guard_of "$FRONT")

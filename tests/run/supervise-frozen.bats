@@ -129,7 +129,7 @@ is_stopping() { grep -q 'stopping the command' "of.$1/err" || is_over "${GUARDS[
 }
 
 @test "a server frozen past the lease, and a log on a disk that hangs: CMD is stopped in time" {
-    strace -o /dev/null true || skip 'nothing can be traced here'
+    need_attach
     find_python
     start_server "$SERVER_KIND"
     supervised "$VLOCK_BIN" -u "redis://127.0.0.1:$PORT" run -t 8s "$K-1" -- \

@@ -211,7 +211,7 @@ PY
 # FRONT is held up on its way to the SIGTSTP, which the terminal sends to the whole group. Where the
 # tracer has not yet got hold of its sleep when that comes, it is stopped at once: then once more.
 @test "a waiter that is being stopped when its turn comes starts nothing before it goes on" {
-    strace -o /dev/null true || skip 'nothing can be traced here'
+    need_attach
     for n in {1..10}; do
         rm -f there calls vlock.pid
         take -t 10m "$K"
@@ -301,7 +301,7 @@ PY
 # The ear counts what the group gets (guard_ear.c). The guard waits for it, but not for ever: where
 # the ear is later than that, CMD gets the signal twice, and never not at all.
 @test "a signal to the group reaches CMD once, and one to vlock too, when the ear is late" {
-    strace -o /dev/null true || skip 'nothing can be traced here'
+    need_attach
     for n in {1..10}; do
         rm -f ready end got calls
         write_counter
