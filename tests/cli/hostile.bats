@@ -229,7 +229,7 @@ logs() { [ -s f.log ]; }
 keep_it() {
     rm -f f f.log
     "$VLOCK_BIN" acquire --keep-alive=$$ -t 60s --token-file f -- "$ODD"
-    LC_ALL=C pgrep -fx "lock-keeper: keeps .* for process $$"
+    keepers_of "$$"
     cli set "$ODD" "$HOSTILE" >/dev/null
     until_true 10 logs
     await_keepers

@@ -126,15 +126,24 @@ end_processes() {
 }
 teardown() { end_processes; }
 
+# own_pgrep ARG...: like pgrep, but finds only this test's processes. Another test or a container on this machine
+# may have a process with the same title.
+own_pgrep() {
+    local pid result=1
+    for pid in $(pgrep "$@"); do
+        grep -qzsxF "TEST_MARK=$TEST_MARK" "/proc/$pid/environ" || continue
+        echo "$pid"
+        result=0
+    done
+    return $result
+}
+
 # keepers: prints the PIDs of this test's keepers, the daemons of acquire --keep-alive. A keeper must end before
 # its server does: if it misses the release, it keeps trying to release the lock until the lease ends. Call
 # await_keepers if the keeper is under test, and end_keepers if it only holds a lock for the test.
-keepers() {
-    local pid
-    for pid in $(pgrep -x lock-keeper); do
-        ! grep -qzsxF "TEST_MARK=$TEST_MARK" "/proc/$pid/environ" || echo "$pid"
-    done
-}
+keepers() { own_pgrep -x lock-keeper || :; }
+# keepers_of PID [NAME]: prints those that keep a lock for this process, and fails if there is none.
+keepers_of() { LC_ALL=C own_pgrep -fx "lock-keeper: keeps ${2:-.*} for process $1"; }
 has_no_keeper() { [ -z "$(keepers)" ]; }
 await_keepers() { until_true 30 has_no_keeper; }
 end_keepers() {

@@ -96,7 +96,7 @@ has_ear() { EAR=$(pgrep -P "$FRONT" -x lock-ear); }
     [ "$(core_limit "/proc/$FRONT/limits")" = '1 unlimited' ]
     gives 0 release --token "$TOKEN" "$K"
     ends 0 "$FRONT"
-    KEEPER=$(pgrep -fx "lock-keeper: keeps $K for process $$")
+    KEEPER=$(keepers_of "$$" "$K")
     [ "$(core_limit "/proc/$KEEPER/limits")" = '1 unlimited' ]
     TOKEN=$(<out)
     gives 0 release --token "$TOKEN" "$K"

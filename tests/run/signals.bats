@@ -156,7 +156,7 @@ all_of() {
     K=$K.$$ # of this run alone
     lead ./cmd
     until_true 30 has_ear
-    until_true 30 eval '[ "$(pgrep -f -- "run -t 10m $K")" = "$FRONT" ]'
+    until_true 30 eval '[ "$(own_pgrep -f -- "run -t 10m $K")" = "$FRONT" ]'
     for helper in "$EAR" "$(guard_of "$FRONT")"; do
         tr '\0' ' ' <"/proc/$helper/cmdline" | not grep -e vlock -e "$K"
         not grep vlock "/proc/$helper/comm"
