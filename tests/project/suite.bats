@@ -366,11 +366,16 @@ TEXT
     put plain.bats quick 'it is hidden' '[ ! -e /etc/vlock/vlock.conf ]'
     mkdir -p etc/vlock
     echo 'url = local:' >etc/vlock/vlock.conf
-    observe unshare -m sh -ec 'mount -t overlay -o lowerdir=etc:/etc none /etc || exit 77
+    script='mount -t overlay -o lowerdir=etc:/etc none /etc || exit 77
         [ -e /etc/vlock/vlock.conf ]
-        exec env -i PATH="$PWD/bin:/usr/bin:/bin" LOG="$PWD/log" sh repo/tests/run.sh 3>&-'
+        exec "$@" env -i PATH="$PWD/bin:/usr/bin:/bin" LOG="$PWD/log" sh repo/tests/run.sh 3>&-'
+    observe unshare -m sh -ec "$script"
     [ "$status" -ne 77 ] || skip 'there is no overlay file system here'
     [ "${lines[-1]}" = '3 passed, 0 failed' ]
+    observe unshare -m sh -ec "$script" sh setpriv --bounding-set -sys_admin --inh-caps -all # as in a container
+    [ "$status" -eq 1 ]
+    says 'move it away'
+    hides 'as root'
 }
 
 @test "another user can run the program of a checkout that is closed, and cannot enter a test's directory" {
