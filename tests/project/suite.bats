@@ -295,9 +295,19 @@ TEXT
     put shells.bats '' skipped 'skip "there is no fish here"'
     runs PATH="$PWD/bin" VLOCK_TEST_BUILDS=release shells.bats
     [ "$status/$last" = '1/1 passed, 1 failed, 1 skipped' ]
-    grep -x 'skipped: there is no fish here' <<<"$output"
+    grep -x ' *1 skipped: there is no fish here' <<<"$output"
     grep -x 'not installed, and named by these tests: fish zsh' <<<"$output"
     grep 'probably not needed here:.* mksh' <<<"$output"
+}
+
+@test "before its last line, the quick run counts the reasons for skips, of suites and of unit tests" {
+    repository
+    put skips.bats quick first 'skip "it needs root"'
+    put skips.bats quick second 'skip "it needs IPv6"'
+    printf '%s\n' 'echo "ok 1 - a unit # SKIP it needs root"' 'echo 1..1' >>repo/tests/unit/unit_x_test
+    runs
+    [ "$(tail -n 3 <<<"$output" | xargs)" = '2 skipped: it needs root 1 skipped: it needs IPv6 1 passed, 0 failed, 3 skipped' ]
+    hides 'left out'
 }
 
 @test "if Valkey cannot be installed, the quick run says so, and Redis also serves under Valkey's names" {
@@ -345,13 +355,13 @@ TEXT
         jq -e '.tests[0].properties | any(.name == "RUN_SERIAL" and .value)'
 }
 
-@test "the README in fresh roots is part of --all, and left out, with the reason, where it cannot be" {
+@test "the README in fresh roots is part of --all, and skipped, with the reason, where it cannot be" {
     repository
     put plain.bats '' plain
     echo 'echo only root can; exit "${ROOTS-}"' >repo/tests/project/roots.sh
     runs ROOTS=77 VLOCK_TEST_BUILDS=release --all
     [ "$status" -eq 0 ]
-    [[ $output == *'left out the README, followed in fresh roots of Debian: only root can'* ]]
+    [[ $output == *'skipped the README, followed in fresh roots of Debian'*' 1 skipped: only root can'* ]]
     [ "$last" = '5 passed, 0 failed, 1 skipped' ]
     runs ROOTS=1 VLOCK_TEST_BUILDS=release --all
     [ "$status" -eq 1 ]
