@@ -309,6 +309,23 @@ checkout() {
     [ "$status" -eq 42 ]
 }
 
+@test "quickstart.sh shows its demo in under 80 lines, and the output of the build only if that fails" {
+    cp -R "$TESTS/../packaging" .
+    echo 'provide() { :; }' >>packaging/lib.sh
+    install -D /dev/null build/hiredis/hiredis.h
+    install -D "$VLOCK_BIN" build/release/vlock
+    stub bin/cmake '[ "$1" = --build ] || exit 0; seq -f "[%3g%%] Building" 100; [ ! -e broken ] || cat broken missing'
+    PATH=$PWD/bin:$PATH observe sh packaging/quickstart.sh
+    [ "$status" -eq 0 ]
+    announces '20 % 40 % 60 % 80 % 100 %' '200 of 200' 'done:'
+    hides Building
+    [ "$(wc -l <<<"$output$stderr")" -lt 80 ]
+    echo 'a.c: error' >broken
+    PATH=$PWD/bin:$PATH observe sh packaging/quickstart.sh
+    [ "$status" -eq 1 ]
+    says '[  1%] Building' 'a.c: error' 'missing: No such file' 'the build has failed'
+}
+
 @test "a debootstrap that is killed leaves no mount behind" {
     mkdir bin roots
     cat >bin/debootstrap <<'SH'
