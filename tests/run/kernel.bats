@@ -226,9 +226,24 @@ grow_orphans() {
 }
 
 # bats test_tags=same
-@test "without a subreaper: all is stopped if the lock is lost, except the hook" {
-    # A guard that is late with SIGKILL is killed itself, perhaps before it has started the hook.
-    grow_orphans --kill-after 5s --on-lost='exec:echo $$ >hook.pid; exec sleep 300'
+@test "without a subreaper: all is stopped if the lock is lost" {
+    grow_orphans
+    gives 0 break --yes "$K"
+    ends 79 "$FRONT"
+    until_true 3 nothing_lives
+    all_gone
+}
+
+# A guard that is late with SIGKILL is killed itself, perhaps before it has started the hook. So SIGKILL is far
+# away here, and all processes end for TERM.
+# bats test_tags=same
+@test "without a subreaper: the hook of a lost lock does not count as a process of the command" {
+    need_filters
+    mkdir family
+    supervised "${NO_SUBREAPER[@]}" "$VLOCK_BIN" run -t 2h --kill-after 20m \
+        --on-lost='exec:echo $$ >hook.pid; exec sleep 3000' "$K" -- \
+        "$PYTHON" "$TESTS/tools/tree.py" family plain group session daemon cleared polite
+    until_true 30 test -e family/ready
     gives 0 break --yes "$K"
     until_true 30 not is_guarded "$FRONT"
     until_true 3 test -s hook.pid || { cat err && false; }

@@ -43,7 +43,7 @@ killed_in_turn() {
     own_server
     for victim in front guard; do
         freeze "$SERVER_PID"
-        supervised "$VLOCK_BIN" run -t 10m "$K" -- touch ran
+        supervised "$VLOCK_BIN" run -w 10m -t 10m "$K" -- touch ran
         until_true 30 is_guarded "$FRONT"
         until_true 30 sleeps "$(guard_of "$FRONT")"
         case $victim in
