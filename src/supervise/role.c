@@ -6,15 +6,17 @@ enum run_role role_choose(const struct nesting *nesting) {
     enum outer_place place = nesting->place;
     bool leaves = traits & TRAIT_LEAVES_CHILDREN;
     bool is_unreachable = traits & TRAITS_OF_STEPS && place >= PLACE_OUTSIDE;
-    bool is_bound = !nesting->is_plain && (place == PLACE_INSIDE || place == PLACE_OUTSIDE);
+    bool is_bound = !nesting->is_plain_reenter && (place == PLACE_INSIDE || place == PLACE_OUTSIDE);
 
-    if (nesting->has_no_outer_run || (nesting->is_copy && !nesting->is_plain))
+    if (nesting->has_no_outer_run || (nesting->is_copy && !nesting->is_plain_reenter))
         return ROLE_STEP;
-    if (nesting->has_several)
+    if (nesting->has_several_locks)
         return is_bound ? ROLE_BOUND : is_unreachable ? ROLE_UNWATCHED : ROLE_PROCESS;
-    if (leaves && nesting->is_plain)
+    if (leaves && nesting->is_plain_reenter)
         return ROLE_PROCESS;
-    /* Without a token file, a release cannot wait for us. But we cannot end with an unseen step. */
+    /* Outliving the step needs a token file, through which a release waits for us. If the step
+     * cannot be seen, its end cannot be noticed either, so watching the lock is all that we can do.
+     */
     if (leaves && traits & TRAIT_STEP && (nesting->has_token_file || place == PLACE_UNKNOWN))
         return ROLE_SUCCESSOR;
     if (!is_bound)
@@ -33,20 +35,23 @@ enum on_lost role_inherited_on_lost(enum run_role role, unsigned traits) {
         return LOST_STOP;
     if (traits & TRAITS_TOLERANT)
         return traits & TRAIT_WARNS ? LOST_WARN : LOST_STOP_IF_TAKEN;
-    /* A step of 1.5.0 has no TRAIT_STOPS. Stop for an outage only where that version does. */
+    /* A step of 1.5.0 does not export its --on-lost. That version stops an inner run for an outage
+     * only under --leave-children, so do the same for its steps. */
     return traits & (TRAIT_STOPS | TRAIT_LEAVES_CHILDREN) ? LOST_STOP : LOST_STOP_IF_TAKEN;
 }
 
 enum stopper role_who_stops(enum run_role role, enum lease_state lease, struct step_event event) {
     bool outlives = role == ROLE_SUCCESSOR || role == ROLE_LATE;
 
-    if (lease == LEASE_LOST) /* another of several locks, or a release after a tolerated outage */
-        return event.is_lost || (outlives && event.is_asked) ? STOPPER_SELF : STOPPER_NOBODY;
+    /* --on-lost has been applied once. Apply it again if a further lock is lost, or if a release
+     * waits for a command that has tolerated the first loss. */
+    if (lease == LEASE_LOST)
+        return event.is_lost || (outlives && event.is_asked) ? STOPPER_SELF : STOPPER_NOT_DUE;
     if (event.own_release == OWN_RELEASE_DONE)
-        return STOPPER_NEVER;
+        return STOPPER_RELEASED;
     if (!event.is_lost && !event.is_asked && lease != LEASE_DEFERRED &&
         (outlives || !event.has_outer_ended))
-        return STOPPER_NOBODY;
+        return STOPPER_NOT_DUE;
     if (event.own_release == OWN_RELEASE_BEGUN || (outlives && event.can_outer_stop))
         return STOPPER_OTHERS;
     return STOPPER_SELF;

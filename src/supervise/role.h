@@ -22,10 +22,10 @@ enum run_role {
 struct nesting {
     unsigned traits; /* of the outer run: bits of enum run_trait */
     enum outer_place place;
-    bool has_no_outer_run; /* the token is that of a script */
-    bool is_copy;          /* a run that is not our ancestor has acquired the lock */
-    bool is_plain;         /* --reenter, and neither a script nor --owned */
-    bool has_several;      /* --any, -l or --take, which no token file or release covers */
+    bool has_no_outer_run;  /* the token is that of a script */
+    bool is_copy;           /* a run that is not our ancestor has acquired the lock */
+    bool is_plain_reenter;  /* --reenter, and neither a script nor --owned */
+    bool has_several_locks; /* --any, -l or --take, which no token file or release covers */
     bool has_token_file;
 };
 
@@ -38,10 +38,10 @@ enum lease_state {
 };
 
 enum stopper {
-    STOPPER_NOBODY,
-    STOPPER_NEVER,  /* the command has released the lock itself */
-    STOPPER_OTHERS, /* the enclosing run, or the result of the command's own release, decides */
-    STOPPER_SELF    /* this run applies its --on-lost */
+    STOPPER_NOT_DUE,  /* nothing has happened that would stop the command */
+    STOPPER_RELEASED, /* the command has released the lock itself, and goes on without it */
+    STOPPER_OTHERS,   /* the enclosing run, or the result of the command's own release, decides */
+    STOPPER_SELF      /* this run applies its --on-lost */
 };
 
 /* Returns the role of a run whose inherited token holds the lock. */

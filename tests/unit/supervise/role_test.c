@@ -74,30 +74,30 @@ static const struct {
     enum lease_state lease;
     enum stopper stopper;
 } decisions[] = {
-    {"owner step watching successor late", "nothing", LEASE_KEPT, STOPPER_NOBODY},
+    {"owner step watching successor late", "nothing", LEASE_KEPT, STOPPER_NOT_DUE},
     {"owner step watching successor late", "lost", LEASE_KEPT, STOPPER_SELF},
     {"step watching successor late", "asked", LEASE_KEPT, STOPPER_SELF},
-    {"process unwatched bound", "guarded", LEASE_NONE, STOPPER_NOBODY},
+    {"process unwatched bound", "guarded", LEASE_NONE, STOPPER_NOT_DUE},
     {"bound", "asked guarded", LEASE_NONE, STOPPER_SELF},
     {"bound", "ended", LEASE_NONE, STOPPER_SELF},
     {"bound", "ended releasing", LEASE_NONE, STOPPER_OTHERS},
-    {"bound", "ended released", LEASE_NONE, STOPPER_NEVER},
+    {"bound", "ended released", LEASE_NONE, STOPPER_RELEASED},
     {"watching", "ended", LEASE_KEPT, STOPPER_SELF},
     {"watching", "lost guarded", LEASE_KEPT, STOPPER_SELF},
-    {"successor late", "ended", LEASE_KEPT, STOPPER_NOBODY},
+    {"successor late", "ended", LEASE_KEPT, STOPPER_NOT_DUE},
     {"successor late", "lost guarded", LEASE_KEPT, STOPPER_OTHERS},
     {"successor late", "asked guarded", LEASE_KEPT, STOPPER_OTHERS},
     {"successor late", "guarded", LEASE_DEFERRED, STOPPER_OTHERS},
     {"successor late", "ended", LEASE_DEFERRED, STOPPER_SELF},
-    {"watching successor late", "releasing", LEASE_KEPT, STOPPER_NOBODY},
+    {"watching successor late", "releasing", LEASE_KEPT, STOPPER_NOT_DUE},
     {"watching successor late", "lost releasing", LEASE_KEPT, STOPPER_OTHERS},
     {"bound watching successor late", "nothing", LEASE_DEFERRED, STOPPER_SELF},
-    {"bound watching successor late", "released", LEASE_DEFERRED, STOPPER_NEVER},
-    {"bound watching successor late", "lost ended released", LEASE_RELEASED, STOPPER_NEVER},
-    {"owner", "nothing", LEASE_RELEASED, STOPPER_NOBODY},
+    {"bound watching successor late", "released", LEASE_DEFERRED, STOPPER_RELEASED},
+    {"bound watching successor late", "lost ended released", LEASE_RELEASED, STOPPER_RELEASED},
+    {"owner", "nothing", LEASE_RELEASED, STOPPER_NOT_DUE},
     {"owner step watching successor late", "lost guarded", LEASE_LOST, STOPPER_SELF},
-    {"bound watching successor late", "ended released", LEASE_LOST, STOPPER_NOBODY},
-    {"step bound watching", "asked", LEASE_LOST, STOPPER_NOBODY},
+    {"bound watching successor late", "ended released", LEASE_LOST, STOPPER_NOT_DUE},
+    {"step bound watching", "asked", LEASE_LOST, STOPPER_NOT_DUE},
     {"successor late", "asked", LEASE_LOST, STOPPER_SELF},
 };
 
@@ -107,8 +107,8 @@ static void check_choice(unsigned traits, const char *inner, const char *wanted)
     struct nesting nesting = {.traits = traits,
                               .has_no_outer_run = strstr(inner, "alone"),
                               .is_copy = strstr(inner, "copy"),
-                              .is_plain = strstr(inner, "plain"),
-                              .has_several = strstr(inner, "several"),
+                              .is_plain_reenter = strstr(inner, "plain"),
+                              .has_several_locks = strstr(inner, "several"),
                               .has_token_file = strstr(inner, "file")};
     char roles[64], *end = roles;
 
