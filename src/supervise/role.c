@@ -1,11 +1,27 @@
 /* role.c - chooses the role of an inner run, and decides who stops its command. */
 #include "supervise/role.h"
 
+const struct role_row role_rows[] = {
+    [ROLE_OWNER] = {.renewal = RENEWS_ALWAYS},
+    [ROLE_STEP] = {.renewal = RENEWS_ALWAYS},
+    [ROLE_PROCESS] = {RENEWS_NEVER, REGISTERS_NOWHERE, .leaves_background = true},
+    [ROLE_UNWATCHED] = {RENEWS_NEVER, REGISTERS_NOWHERE, .leaves_background = true,
+                        .checks_at_end = true},
+    [ROLE_BOUND] = {RENEWS_NEVER, REGISTERS_ON_OUTER_RUN, .leaves_background = true},
+    [ROLE_BOUND_WATCHING] = {RENEWS_DURING, REGISTERS_ON_EITHER, .watches_lock = true,
+                             .leaves_background = true},
+    [ROLE_SUCCESSOR] = {RENEWS_ALWAYS, REGISTERS_ON_TOKEN_FILE, .watches_lock = true,
+                        .outlives_step = true},
+    [ROLE_LATE] = {RENEWS_LATE, REGISTERS_ON_TOKEN_FILE, .watches_lock = true,
+                   .outlives_step = true, .leaves_background = true, .has_own_terms = true},
+};
+
 enum run_role role_choose(const struct nesting *nesting) {
     unsigned traits = nesting->traits;
     enum outer_place place = nesting->place;
     bool leaves = traits & TRAIT_LEAVES_CHILDREN;
-    bool is_unreachable = traits & TRAITS_OF_STEPS && place >= PLACE_OUTSIDE;
+    bool is_unreachable =
+        traits & TRAITS_OF_STEPS && (place == PLACE_OUTSIDE || place == PLACE_AFTER);
     bool is_bound = !nesting->is_plain_reenter && (place == PLACE_INSIDE || place == PLACE_OUTSIDE);
 
     if (nesting->has_no_outer_run || (nesting->is_copy && !nesting->is_plain_reenter))
@@ -26,12 +42,8 @@ enum run_role role_choose(const struct nesting *nesting) {
                : ROLE_BOUND;
 }
 
-bool role_watches_lock(enum run_role role) {
-    return role == ROLE_BOUND_WATCHING || role == ROLE_SUCCESSOR || role == ROLE_LATE;
-}
-
 enum on_lost role_inherited_on_lost(enum run_role role, unsigned traits) {
-    if (!role_watches_lock(role))
+    if (!role_rows[role].watches_lock)
         return LOST_STOP;
     if (traits & TRAITS_TOLERANT)
         return traits & TRAIT_WARNS ? LOST_WARN : LOST_STOP_IF_TAKEN;
@@ -41,7 +53,7 @@ enum on_lost role_inherited_on_lost(enum run_role role, unsigned traits) {
 }
 
 enum stopper role_who_stops(enum run_role role, enum lease_state lease, struct step_event event) {
-    bool outlives = role == ROLE_SUCCESSOR || role == ROLE_LATE;
+    bool outlives = role_rows[role].outlives_step;
 
     /* --on-lost has been applied once. Apply it again if a further lock is lost, or if a release
      * waits for a command that has tolerated the first loss. */

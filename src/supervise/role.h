@@ -7,7 +7,6 @@
 #include "inherit/steps.h"
 #include "supervise/run_options.h"
 
-/* From ROLE_BOUND on, an inner run may have to stop its own command. */
 enum run_role {
     ROLE_OWNER,          /* acquires the lock, and releases it */
     ROLE_STEP,           /* renews the lock of a token, and leaves it held */
@@ -18,6 +17,34 @@ enum run_role {
     ROLE_SUCCESSOR,      /* goes on as a step of the token when the outer step ends */
     ROLE_LATE            /* watches the lock, and renews it only for long work */
 };
+
+enum renewal {
+    RENEWS_NEVER,
+    RENEWS_ALWAYS, /* before, during and after the command */
+    RENEWS_DURING, /* only while the command runs, so that it needs no right to write */
+    RENEWS_LATE    /* the same, but only once a third of the lease has passed */
+};
+
+/* The file on which an inner run registers, so that others can ask it to stop (inherit/steps.h). */
+enum registration {
+    REGISTERS_NOWHERE, /* the run has no outer run, or leaves it to that run to stop its command */
+    REGISTERS_ON_OUTER_RUN,
+    REGISTERS_ON_TOKEN_FILE,
+    REGISTERS_ON_EITHER /* the token file if there is one, else the outer run */
+};
+
+/* What a role means. */
+struct role_row {
+    enum renewal renewal;
+    enum registration registration;
+    bool watches_lock;      /* an inner run that asks the store itself whether the lock is lost */
+    bool outlives_step;     /* it goes on when the outer step has ended */
+    bool leaves_background; /* even after a signal, unless it has --wait-children */
+    bool has_own_terms; /* its own -t and --on-lost apply, and its command may release the lock */
+    bool checks_at_end; /* it warns if a lock is gone when its command ends */
+};
+
+extern const struct role_row role_rows[]; /* indexed by enum run_role */
 
 struct nesting {
     unsigned traits; /* of the outer run: bits of enum run_trait */
@@ -46,9 +73,6 @@ enum stopper {
 
 /* Returns the role of a run whose inherited token holds the lock. */
 enum run_role role_choose(const struct nesting *nesting);
-
-/* Returns true for an inner run that has a lease of its own. */
-bool role_watches_lock(enum run_role role);
 
 /* Returns the --on-lost that an inner run takes over from an outer run with these `traits`. */
 enum on_lost role_inherited_on_lost(enum run_role role, unsigned traits);
