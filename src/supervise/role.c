@@ -24,8 +24,6 @@ enum run_role role_choose(const struct nesting *nesting) {
         traits & TRAITS_OF_STEPS && (place == PLACE_OUTSIDE || place == PLACE_AFTER);
     bool is_bound = !nesting->is_plain_reenter && (place == PLACE_INSIDE || place == PLACE_OUTSIDE);
 
-    if (nesting->has_no_outer_run || (nesting->is_copy && !nesting->is_plain_reenter))
-        return ROLE_STEP;
     if (nesting->has_several_locks)
         return is_bound ? ROLE_BOUND : is_unreachable ? ROLE_UNWATCHED : ROLE_PROCESS;
     if (leaves && nesting->is_plain_reenter)
@@ -40,6 +38,10 @@ enum run_role role_choose(const struct nesting *nesting) {
     return is_unreachable && traits & TRAIT_STOPS && !(traits & TRAITS_TOLERANT)
                ? ROLE_BOUND_WATCHING
                : ROLE_BOUND;
+}
+
+bool role_is_step(const struct nesting *nesting, enum token_origin origin) {
+    return origin == ORIGIN_SCRIPT || (origin == ORIGIN_OTHER_RUN && !nesting->is_plain_reenter);
 }
 
 enum on_lost role_inherited_on_lost(enum run_role role, unsigned traits) {

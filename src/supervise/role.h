@@ -46,11 +46,17 @@ struct role_row {
 
 extern const struct role_row role_rows[]; /* indexed by enum run_role */
 
+/* Where the inherited token comes from that the store names as the holder. */
+enum token_origin {
+    ORIGIN_SCRIPT,    /* an acquire, with no run in between */
+    ORIGIN_OUTER_RUN, /* a step, or a run that is our ancestor */
+    ORIGIN_OTHER_RUN  /* a run that is not our ancestor has acquired the lock */
+};
+
+/* What a run knows of one outer run before it asks the store. */
 struct nesting {
     unsigned traits; /* of the outer run: bits of enum run_trait */
     enum outer_place place;
-    bool has_no_outer_run;  /* the token is that of a script */
-    bool is_copy;           /* a run that is not our ancestor has acquired the lock */
     bool is_plain_reenter;  /* --reenter, and neither a script nor --owned */
     bool has_several_locks; /* --any, -l or --take, which no token file or release covers */
     bool has_token_file;
@@ -71,8 +77,11 @@ enum stopper {
     STOPPER_SELF      /* this run applies its --on-lost */
 };
 
-/* Returns the role of a run whose inherited token holds the lock. */
+/* Returns the role under that outer run, in case it holds the lock. */
 enum run_role role_choose(const struct nesting *nesting);
+
+/* Returns true if a token of this origin gives the run ROLE_STEP instead. */
+bool role_is_step(const struct nesting *nesting, enum token_origin origin);
 
 /* Returns the --on-lost that an inner run takes over from an outer run with these `traits`. */
 enum on_lost role_inherited_on_lost(enum run_role role, unsigned traits);

@@ -105,16 +105,19 @@ static void check_choice(unsigned traits, const char *inner, const char *wanted)
     static const enum outer_place places[] = {PLACE_INSIDE, PLACE_OUTSIDE, PLACE_AFTER,
                                               PLACE_UNKNOWN};
     struct nesting nesting = {.traits = traits,
-                              .has_no_outer_run = strstr(inner, "alone"),
-                              .is_copy = strstr(inner, "copy"),
                               .is_plain_reenter = strstr(inner, "plain"),
                               .has_several_locks = strstr(inner, "several"),
                               .has_token_file = strstr(inner, "file")};
+    enum token_origin origin = strstr(inner, "alone")  ? ORIGIN_SCRIPT
+                               : strstr(inner, "copy") ? ORIGIN_OTHER_RUN
+                                                       : ORIGIN_OUTER_RUN;
     char roles[64], *end = roles;
 
     for (size_t i = 0; i < sizeof places / sizeof *places; i++) {
         nesting.place = places[i];
-        end = stpcpy(stpcpy(end, i ? " " : ""), role_names[role_choose(&nesting)]);
+        end =
+            stpcpy(stpcpy(end, i ? " " : ""),
+                   role_names[role_is_step(&nesting, origin) ? ROLE_STEP : role_choose(&nesting)]);
     }
     check(strcmp(roles, wanted) == 0, "traits %u, %s: %s", traits, inner, roles);
 }
