@@ -43,8 +43,25 @@ macro(read_numbers name)
     endforeach()
 endmacro()
 
+# Fails if shorten() would change a string of NAME.lua, or could not tell where one ends.
+function(check_strings name)
+    list(JOIN numbers "|" any_number)
+    set(rest "${source_${name}}")
+    # Each round takes the next comment, quoted string or opening of a long string.
+    while(rest MATCHES "(--[^\n]*|'([^'\\]|\\\\.)*'|\"([^\"\\]|\\\\.)*\"|\\[=*\\[)(.*)")
+        set(found "${CMAKE_MATCH_1}")
+        set(rest "${CMAKE_MATCH_4}")
+        if(found MATCHES "^(--)?\\[=*\\[")
+            message(FATAL_ERROR "${DIRECTORY}/${name}.lua: the build cannot shorten long brackets: use quotes")
+        elseif(NOT found MATCHES "^--" AND found MATCHES "--|\n|[^A-Za-z_](${any_number})[^A-Za-z_]")
+            message(FATAL_ERROR "${DIRECTORY}/${name}.lua: the build would change the string ${found}, which has "
+                "two hyphens, a line break or the name of a number: split it there, as in 'N' .. 'O'")
+        endif()
+    endwhile()
+endfunction()
+
 # Leaves out comments, indentation and empty lines, which are half of a script, and puts in the
-# numbers. No string in a script may have two hyphens in a row, or the name of a number.
+# numbers.
 function(shorten variable text)
     string(REGEX REPLACE "--[^\n]*" "" text "${text}")
     string(REGEX REPLACE "${numbers_line}" "\n" text "${text}")
@@ -104,6 +121,7 @@ foreach(file IN LISTS files)
 endforeach()
 string(REPLACE "\n-- OLD: " "\n" source_old_prelude "${source_prelude}")
 foreach(name IN LISTS names ITEMS old_prelude)
+    check_strings(${name})
     # The usual case of a script is a text of its own.
     if(source_${name} MATCHES "^(.*\n)-- The build joins all other parts here: ([a-z ]+) come first.(.*)$")
         string(REPLACE " " ";" first_${name} "${CMAKE_MATCH_2}")
