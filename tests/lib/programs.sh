@@ -15,6 +15,7 @@ programs_of() {
         e2fsprogs) say mke2fs ;;
         gcc-*) say "${1#gcc-}-gcc" ;;
         iproute2) say ip ;;
+        locales) say localedef ;;
         lua-check) say luacheck ;;
         musl-tools) say musl-gcc ;;
         nodejs) say node ;;
