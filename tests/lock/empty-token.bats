@@ -71,3 +71,45 @@ is_refused() {
     gives 75 run "$K" -- env VLOCK_TOKEN= "$VLOCK_BIN" acquire "$K"
     says deadlock
 }
+
+# write_chore: a script with the README's lines for VLOCK_TOKEN. Its arguments go to acquire, and it releases $K.
+write_chore() {
+    printf '%s\n' 'VLOCK_TOKEN=$("$VLOCK_BIN" acquire -n -t 10m "$@")' 'export VLOCK_TOKEN' '"$VLOCK_BIN" release "$K"' >chore
+}
+
+@test "a script whose acquire is refused does not release the lock of its job, but the job does" {
+    write_chore
+    export VLOCK_TOKEN_FILE=$PWD/job
+    for carrier in '--token-file job' '>job' '--shared --token-file job'; do
+        [[ $carrier != --shared* ]] || take --shared -t 10m "$K"
+        sh -c "unset VLOCK_TOKEN_FILE; \"\$0\" acquire -t 10m $carrier $K" "$VLOCK_BIN"
+        observe sh chore "$K"
+        [ "$status" -eq 78 ]
+        gives 0 owned "$K"
+        VLOCK_TOKEN='' gives 0 release "$K"
+        rm -f job
+    done
+}
+
+@test "the same holds for a further lock of the job, and if the acquire fails for another reason" {
+    write_chore
+    gives 0 acquire -t 10m --token-file first "$K"
+    gives 0 acquire -t 10m --token-file last "$K-last"
+    VLOCK_TOKEN_FILE=last VLOCK_JOB_LOCKS=$K=first,$K-last=last observe sh chore -t soon "$K"
+    [ "$status" -eq 78 ]
+    gives 0 release --token-file first "$K"
+}
+
+@test "a script can release the lock of its job after another lock was busy" {
+    write_chore
+    take -t 10m "$K-other"
+    take -t 10m --prefix other: "$K"
+    for carrier in '--token-file job' '>job'; do
+        for other in "$K-other" "--prefix other: $K"; do
+            sh -c "\"\$0\" acquire -t 10m $carrier $K" "$VLOCK_BIN"
+            # shellcheck disable=SC2086 # several words
+            VLOCK_TOKEN_FILE=job sh chore $other
+            is_free "$K"
+        done
+    done
+}
