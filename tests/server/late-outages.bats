@@ -73,6 +73,55 @@ start_late() {
     is_free "$K"
 }
 
+@test "a late script reclaims its lock after a restart, with its fence, its kind and the rest of its lease" {
+    own_server
+    for option in -q --shared --pause-unless-done=1d; do
+        finish_step $option
+        gives 0 extend --replace --token-file f "$K" 50m
+        before=$("$VLOCK_BIN" status --json "$K" | jq -c '[.fence, .shared, .holders[]?.fence]')
+        start_late ./locked --shared -t 2h "$K"
+        stop_server
+        start_again
+        until_true 30 gives 0 owned --token-file f "$K"
+        rm held
+        ends 5 "$LATE"
+        gives 0 status --json "$K"
+        jq -e "[.fence, .shared, .holders[]?.fence] == $before and .ttl_ms > 1200000 and .ttl_ms <= 3000000" <<<"$output"
+        [[ $option != --pause* ]] || (($(cli pttl "$K") > 86400000))
+        gives 0 release --token-file f "$K"
+    done
+}
+
+@test "a late script tells a stop from a vanished key, as a step does" {
+    finish_step
+    start_late ./locked -t 2h --on-lost stop-if-taken "$K"
+    cli del "$K"
+    until_true 30 has err 'goes on without it'
+    rm held f
+    ends 79 "$LATE"
+    for url in "$STORE_URL" "local:$PWD/locks"; do
+        VLOCK_URL=$url finish_step
+        start_late ./locked -t 2h --on-lost stop-if-taken "$K"
+        vlock -u "$url" stop --yes -w 0 --note urgent "$K"
+        ends 79 "$LATE"
+        has err urgent
+        rm f
+    done
+}
+
+@test "a late script that may not write is stopped if a restart has lost its lock" {
+    reader=(--user reader on '>password' '~*' '&*' +@all -@write)
+    own_server "${reader[@]}"
+    for replicas in 0 1; do # the user may not write, and then nobody may
+        finish_step
+        start_late ./locked -t 2h -u "valkey://reader:password@127.0.0.1:$PORT" "$K"
+        stop_server
+        start_again "${reader[@]}" --min-replicas-to-write $replicas
+        ends 79 "$LATE"
+        rm f
+    done
+}
+
 # has_recovered COUNT: so many failed renewals were followed by a confirmation of the lease.
 has_recovered() { (($(grep renewed err | grep -A1 'could not be renewed yet' | grep -c ': renewed') >= $1)); }
 

@@ -154,7 +154,7 @@ bool valkey_is_wrong_server(const struct node *node) {
 
 /* Returns true if only the holder's own server can answer the request with YES. */
 static bool needs_holder_token(const struct request *request) {
-    enum request_kind kind = request->kind;
+    enum request_kind kind = request->as_holder ? REQ_RENEW : request->kind;
 
     return kind == REQ_RENEW || kind == REQ_RELEASE || kind == REQ_EXTEND || kind == REQ_RESET;
 }
