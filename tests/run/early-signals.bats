@@ -68,3 +68,32 @@ C
     [ ! -e ran ]
     is_free "$K"
 }
+
+# The wall clock stands still, so that in a directory all slots begin and end in one millisecond.
+@test "a run with --take that gets a signal just before the fork has one history row" {
+    start_server valkey
+    for url in "$VLOCK_URL" "valkey://127.0.0.1:$PORT"; do
+        run_with_library -u "$url" -t 1h --slots 3 --take 3 "$K" -- sleep 1000 <<'C'
+#include <signal.h>
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+int clock_gettime(clockid_t clock, struct timespec *now) {
+    static struct timespec first;
+    if (clock != CLOCK_REALTIME)
+        return syscall(SYS_clock_gettime, clock, now);
+    if (!first.tv_sec)
+        syscall(SYS_clock_gettime, clock, &first);
+    *now = (struct timespec){.tv_sec = first.tv_sec + 1};
+    return 0;
+}
+pid_t vfork(void) {
+    kill(0, SIGTERM);
+    return fork();
+}
+C
+        ends 143 $!
+        gives 0 -u "$url" history --json "$K"
+        jq -e '[.events[].status] == [143]' <<<"$output"
+    done
+}
