@@ -106,6 +106,28 @@ gives_with_short_timeouts() { gives "$1" "${@:2}" --reply-timeout 500ms --connec
     done
 }
 
+@test "a step keeps its fence if the slot begins to move between its first two requests" {
+    start_cluster --replicas 0
+    use_rig
+    take -t 1h "$K"
+    VLOCK_TOKEN=$TOKEN gives 0 run --owned "$K" -- printenv VLOCK_FENCE # also loads the scripts
+    fence=$output PORT=$(rig primary "$K")
+    SOCK=$(rig on "$PORT" config get unixsocket | tail -n 1) start_proxy
+    rule hold "$(joined peek | sha1sum | cut -c-40)"
+    VLOCK_TOKEN=$TOKEN background "$VLOCK_BIN" -u "$PROXY_URL" run --reply-timeout 10m --owned "$K" \
+        -c 'printenv VLOCK_FENCE; until [ -e moved ]; do sleep 0.05; done'
+    step=$!
+    until_true 30 has "$PROXY/log" fired
+    rig begin-move "$K" >/dev/null
+    rig move-key "$K"
+    touch "$PROXY/go"
+    until_true 30 test -s out -o -s err
+    rig end-move "$K"
+    touch moved
+    ends 0 $step
+    [ "$(cat out err)" = "$fence" ]
+}
+
 @test "a step that began during a slot migration notices a later grant to the same token" {
     start_cluster --replicas 0
     use_rig
