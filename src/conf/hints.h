@@ -6,15 +6,17 @@
 #include "base/outcome.h"
 #include "conf/options.h"
 
+#define HINT_NO_HOST "'-h' prints the help, and takes no host: use -u valkey://HOST, or --help"
+
 /* Call it when options_parse() has set options->unknown. Replaces the message in `why` by one that
  * says what to do. `command` is the bit of the command on the command line, 0 if there is none.
  * Always returns FAILED with exit status 64. */
 enum outcome hint_unknown_option(const struct options *options, option_uses command,
                                  struct error *why);
 
-/* Call it when a command line is rejected and names no vlock command. If the line looks like a
- * flock(1) command, replaces the message in `why` with one that points to docs/flock.md. */
-void hint_flock_syntax(const struct options *options, struct error *why);
+/* Call it when a command line is rejected and names no vlock command. If the line looks like one of
+ * flock(1) or redis-cli, replaces the message in `why` with advice for its users. */
+void hint_foreign_syntax(const struct options *options, struct error *why);
 
 /* Returns the hint for another tool's option, whose name without dashes is the `length` bytes at
  * `name`. Returns NULL if no hint applies to any of `commands`. */
