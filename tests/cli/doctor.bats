@@ -601,6 +601,16 @@ C
     found clock warn 's fast'
 }
 
+@test "stale: with more records than it has time for, it has not finished, and does not blame the store" {
+    serve
+    gives 0 run "$K" -- true
+    cli eval 'for i = 1, 20000 do redis.call("HSET", "{order-" .. i .. "}:vlock:fence", "fence", "1") end' 0
+    start_proxy
+    rule delay 1 # so no machine reads them in less than 20 s
+    VLOCK_URL=$PROXY_URL examine_for stale
+    found stale skip 'not finished'
+}
+
 @test "stale: a lock that never expires, since the day before yesterday" {
     serve
     gives 0 acquire -q -t none "$K"

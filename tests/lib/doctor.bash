@@ -7,8 +7,7 @@
 doctor() {
     for _ in {1..40}; do
         vlock doctor "$@"
-        [[ $output == *'in time'* || $output == *'no time left'* || $output == *'little time is left'* ]] ||
-            return 0
+        [[ $output == *@('in time'|'no time left'|'no time to read'|'little time is left')* ]] || return 0
     done
 }
 

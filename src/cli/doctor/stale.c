@@ -11,6 +11,7 @@
 
 enum {
     DAY_MS = 86400000,
+    SILENT_MS = 1000, /* a store that has not answered for this long is slow */
     MANY_WAITERS = 1000,
     MAX_KEYS = 500000 /* a scan of more keys would exceed the time limit */
 };
@@ -126,14 +127,19 @@ void doctor_check_stale_locks(struct doctor *d) {
                              .progress = is_before_deadline,
                              .on_error = on_lock_error,
                              .arg = d};
+    enum outcome outcome;
     struct error why;
 
     if (!doctor_has_time_for_check(d, CHECK_STALE))
         return;
     if (has_too_many_keys_to_scan(d))
         skip_stale_lock_check(d, "the server has too many keys", "vlock list --sort held");
-    else if (lock_scan_run(&scan, &why) == DONE)
+    else if ((outcome = lock_scan_run(&scan, &why)) == DONE)
         check_all_locks(d, &scan);
+    else if (outcome == STOPPED && !d->interrupt.signo &&
+             clock_now_ms() - scan.answered_ms < SILENT_MS)
+        skip_stale_lock_check(d, "not finished: there was no time to read all locks",
+                              "vlock list --sort held");
     else if (doctor_has_time_for_check(d, CHECK_STALE))
         report_list_error(d, &why);
     if (scan.sharded && !d->is_cluster)

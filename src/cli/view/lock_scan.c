@@ -444,8 +444,10 @@ static enum outcome handle_replies(struct scan_state *s, struct error *why) {
             error_copy_detail(why, &event.why);
             return error_set_cause(why, event.why.cause, FAILED);
         }
-        if (event.outcome == DONE)
+        if (event.outcome == DONE) {
+            s->scan->answered_ms = clock_now_ms();
             merge_quorum_member_status(&s->scan->members, &event.answer.members);
+        }
         if (s->no_memory)
             return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
         event = (struct store_event){0};

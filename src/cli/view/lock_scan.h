@@ -62,6 +62,7 @@ struct lock_scan {
     struct scanned_lock **locks;
     unsigned count;
     uint64_t scanned, keys; /* keys examined so far, and total number of keys; 0: unknown */
+    int64_t answered_ms;    /* when the store last answered (CLOCK_BOOTTIME); 0: never */
     bool sharded;           /* the store has several shards, and some may have been missed */
     struct error missing;   /* why a cluster primary was not scanned; empty if all were */
     struct members members; /* quorum only: the status of the members, merged from all replies */
