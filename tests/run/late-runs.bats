@@ -246,6 +246,16 @@ IN_BACKGROUND='{ OPTIONS="--kill-after 10m" ./locked "$@"; echo $? >status; } & 
     logged "work smoke under $K"
 }
 
+@test "with the README's advice for --keep-alive, the next holder waits for the step of a killed script" {
+    write_programs
+    grep -A1 'give `acquire --token-file` the option$' "$TESTS/../README.md" | grep -F -- '`--keep-alive=$$`'
+    sed -n '/^$ file=/,/^```/s/^$ //p' "$TESTS/../README.md" |
+        sed 's/ deploy/ "$K"/; s/acquire/& --keep-alive=$$/; s/echo step one/"$@"/' >script
+    VLOCK_KILL_AFTER=3m TMPDIR=$PWD start_work sh -e script
+    is_stopped_before_next_holder kill "$WORK"
+    await_keepers
+}
+
 @test "the keeper waits for a step whose token file is the redirected output of acquire" {
     write_programs
     background sleep 1000
