@@ -9,7 +9,7 @@ Runner.Worker, or as the variable RUNNER_NAME says. An input or output that acti
 declare is an error. With the variable WRAPPER that program starts node. With OUTER_INPUTS, which
 has lines INPUT_NAME=VALUE, post.js gets these inputs, as it does in nested composite actions.
 With STALE_DEFAULTS, post.js gets the defaults of the inputs as they were for main.js, and with
-EVALUATES_VARIABLES, job.status is evaluated in the job's variables. Gitea's runner does both.
+EVALUATES_VARIABLES, job.status is evaluated in the job's variables. Gitea's runner 3 does both.
 
 SIGINT cancels the job: main.js gets SIGINT, after a while SIGTERM, and then SIGKILL. (The real
 runner waits for 7.5 s and 2.5 s. This one is ten times as patient, for the sake of slow machines.)
