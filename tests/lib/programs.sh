@@ -25,6 +25,7 @@ programs_of() {
         python3-*) say "python3:${1#python3-}" | tr - _ ;;
         qemu-user*) say "qemu-$(uname -m)${1#qemu-user}" ;;
         redis-tools | valkey-tools) say "${1%-tools}-cli" ;;
+        supervisor) say supervisord ;;
         systemd) say systemd-analyze ;;
         util-linux) say flock prlimit setpriv setsid unshare ;;
         *) say "$1" ;;
