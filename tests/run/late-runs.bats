@@ -232,18 +232,21 @@ IN_BACKGROUND='{ OPTIONS="--kill-after 10m" ./locked "$@"; echo $? >status; } & 
     done
 }
 
-@test "with the line of the upgrade steps, a queued script waits for a lock of its own" {
+@test "with the recipe that hides the token, a queued script waits for a lock of its own" {
     write_programs
     printf '%s\n' '#!/bin/sh' '{ export -p; cat; } >queued' >bin/at
     printf '%s\n' '#!/bin/sh' 'exec ./locked ./work smoke' >smoke-test
     chmod +x bin/at smoke-test
-    recipe 'From 1.5.0 to 1.5.1' >step
-    gives 0 acquire -t 2h --token-file f "$K"
-    VLOCK_JOB_LOCKS=$K=f gives 0 run --token-file f "$K" -- sh step
-    second_copy "$K" sh queued
-    gives 0 release --token-file f "$K"
-    ends 0 "$SECOND"
-    logged "work smoke under $K"
+    recipe 'A script that runs after the deploy' >step
+    for around in '' "vlock run --owned $K --" "vlock run $K-other --"; do
+        rm -f log
+        gives 0 acquire -t 2h --token-file f "$K"
+        VLOCK_TOKEN_FILE=f VLOCK_JOB_LOCKS=$K=f $around sh step
+        second_copy "$K" sh queued
+        gives 0 release --token-file f "$K"
+        ends 0 "$SECOND"
+        logged "work smoke under $K"
+    done
 }
 
 @test "with the README's advice for --keep-alive, the next holder waits for the step of a killed script" {
