@@ -241,7 +241,7 @@ IN_BACKGROUND='{ OPTIONS="--kill-after 10m" ./locked "$@"; echo $? >status; } & 
     for around in '' "vlock run --owned $K --" "vlock run $K-other --"; do
         rm -f log
         gives 0 acquire -t 2h --token-file f "$K"
-        VLOCK_TOKEN_FILE=f VLOCK_JOB_LOCKS=$K=f $around sh step
+        VLOCK_TOKEN_FILE=f VLOCK_JOB_LOCKS=$K=f command $around sh step
         second_copy "$K" sh queued
         gives 0 release --token-file f "$K"
         ends 0 "$SECOND"
@@ -253,8 +253,8 @@ IN_BACKGROUND='{ OPTIONS="--kill-after 10m" ./locked "$@"; echo $? >status; } & 
     write_programs
     grep -A1 'give `acquire --token-file` the option$' "$TESTS/../README.md" | grep -F -- '`--keep-alive=$$`'
     sed -n '/^$ file=/,/^```/s/^$ //p' "$TESTS/../README.md" |
-        sed 's/ deploy/ "$K"/; s/acquire/& --keep-alive=$$/; s/echo step one/"$@"/' >script
-    VLOCK_KILL_AFTER=3m TMPDIR=$PWD start_work sh -e script
+        sed 's/ deploy/ "$K"/; s/acquire/& --keep-alive=$$/; s/ run /&-t 10m --kill-after 3m /; s/echo step one/"$@"/' >script
+    TMPDIR=$PWD start_work sh -e script
     is_stopped_before_next_holder kill "$WORK"
     await_keepers
 }

@@ -18,8 +18,10 @@ PERSISTENCE=(--appendonly yes --appendfsync always)
 # which runs its arguments in that step's environment, and ./locked, a script that passes its arguments to `vlock
 # script`, and exits with 5 once ./held is removed.
 finish_step() {
+    local kind=()
+    [ "${1-}" != --shared ] || kind=(--shared)
     gives 0 acquire -t 2h --token-file f "$@" "$K"
-    gives 0 run --token-file f "$K" -- sh -c 'echo "#!/bin/sh"; export -p | grep "^export VLOCK_"'
+    gives 0 run "${kind[@]}" --token-file f "$K" -- sh -c 'echo "#!/bin/sh"; export -p | grep "^export VLOCK_"'
     printf '%s\n' "$output" 'exec "$@"' | install /dev/stdin late
     install /dev/stdin locked <<'SH'
 #!/bin/sh
