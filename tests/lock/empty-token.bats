@@ -105,7 +105,7 @@ write_chore() {
     take -t 10m "$K-other"
     take -t 10m --prefix other: "$K"
     for carrier in '--token-file job' '>job'; do
-        for other in "$K-other" "--prefix other: $K"; do
+        for other in "$K-other" "--prefix other: $K" "-u unix://$PWD/down $K"; do
             sh -c "\"\$0\" acquire -t 10m $carrier $K" "$VLOCK_BIN"
             # shellcheck disable=SC2086 # several words
             VLOCK_TOKEN_FILE=job sh chore $other
