@@ -56,6 +56,15 @@ is_stopped_before_next_holder() {
 
 lease_is() { "$VLOCK_BIN" status --json "$K" | jq -e ".ttl_ms | $1" >/dev/null; }
 
+@test "a late run is told of a break, long before its next check" {
+    finish_step
+    start_work ./late env OPTIONS='-t 2h' ./locked
+    gives 0 break --yes "$K"
+    until_true 30 test -e asked
+    rm held
+    ends 79 "$WORK"
+}
+
 @test "release stops a late run and waits for it, which has its own --kill-after" {
     finish_step --kill-after 1ms
     start_work ./late env OPTIONS='--kill-after 10m' ./locked
