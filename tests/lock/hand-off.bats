@@ -10,7 +10,7 @@ load ../lib/holders
 setup_file() { start_store "$(store_of_this_file)"; }
 
 @test "a hand-off that an ACL forbids publishing is not counted as an acquisition" {
-    on_server || skip 'only a server refuses that'
+    on_server || skip 'does not apply to a directory'
     cli acl setuser mute on '>pw' '~*' resetchannels +@all
     local no_publish_url=redis://mute:pw@127.0.0.1:$PORT
     enter A -u "$no_publish_url" "$K"

@@ -312,7 +312,7 @@ PY
 # for another lock, as it may also have been too late to give its place up.
 @test "-w that runs out under a question, and not for the server's sake, is busy: 75" {
     ! on_rig || skip 'it delays the second write, which is the question only with one server'
-    on_server || skip 'nothing is sent on the local store'
+    on_server || skip 'does not apply to a directory'
     strace -o /dev/null true || skip 'nothing can be traced here'
     for question in 2 3; do
         for try in {1..20}; do

@@ -24,7 +24,7 @@ traced() {
 }
 
 @test "a run makes one connection, and asks twice" {
-    on_server || skip 'there is no connection here'
+    on_server || skip 'does not apply to a directory'
     # The look (MSG_PEEK) is whether the connection still stands.
     traced 'socket,setsockopt,connect,getsockopt,sendto,recvfrom' 'socket setsockopt setsockopt setsockopt setsockopt connect getsockopt sendto recvfrom recvfrom sendto recvfrom'
 }

@@ -68,7 +68,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
 }
 
 @test "the command does not need the store once it runs" {
-    [ "$STORE" = valkey ] || skip 'there is no single server'
+    [ "$STORE" = valkey ] || skip 'applies only to a single server'
     own_server
     grow --overlap --once 1h -- plain
     stop_server

@@ -39,7 +39,7 @@ killed_in_turn() {
 
 # bats test_tags=server
 @test "SIGKILL of vlock while it asks a silent server: nothing is left, and it takes nothing" {
-    on_server || skip 'there is no server'
+    on_server || skip 'does not apply to a directory'
     own_server
     for victim in front guard; do
         freeze "$SERVER_PID"

@@ -38,7 +38,7 @@ static void apart(int (*test)(void), int namespaces, const char *sentence) {
     }
     waitpid(pid, &status, 0);
     if (WIFEXITED(status) && WEXITSTATUS(status) == NOT_HERE)
-        check_skip(sentence, "this is not permitted here");
+        check_skip(sentence, "needs the right to create namespaces, change the user or trace");
     else
         check(WIFEXITED(status) && WEXITSTATUS(status) == WELL, "%s", sentence);
     tree_kill(&tree, stage_soon());

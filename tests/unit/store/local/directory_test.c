@@ -126,7 +126,7 @@ static void test_in_child(bool (*body)(void), uid_t uid, const char *sentence) {
     }
     result = local_reap(child);
     if (result == 99)
-        check_skip(sentence, "needs root");
+        check_skip(sentence, "needs root, with the right to mount");
     else
         check(result == 0, "%s", sentence);
 }

@@ -198,7 +198,7 @@ static void report(pid_t child, const char *sentence) {
     int result = local_reap(child);
 
     if (result == 99)
-        check_skip(sentence, "needs root");
+        check_skip(sentence, "needs root, with the right to mount");
     else
         check(result == 0, "%s", sentence);
 }

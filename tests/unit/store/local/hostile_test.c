@@ -397,7 +397,7 @@ static int strange_file_system(void) {
 
 static void report(int result, const char *sentence) {
     if (result == 99)
-        check_skip(sentence, "needs root");
+        check_skip(sentence, "needs root, with the right to mount");
     else
         check(result == 0, "%s", sentence);
 }
