@@ -101,7 +101,7 @@ in_folder() {
         job_succeeds true mode=acquire ttl=10m
         job true name="$K" mode=acquire ttl=10m
         until_true 30 has out 'waiting, 1st of 1'
-        pgrep -afx "$PROGRAM .*acquire .*" >arguments
+        ps -ww -o args= -p "$(own_pgrep -fx "$PROGRAM .*acquire .*" | paste -sd,)" >arguments
         not has arguments vl1:
         kill -INT "$JOB"
         fails "$K was not acquired" 'the step was cancelled' "its own 'scope'"

@@ -111,8 +111,8 @@ gives_with_short_timeouts() { gives "$1" "${@:2}" --reply-timeout 500ms --connec
     use_rig
     take -t 1h "$K"
     VLOCK_TOKEN=$TOKEN gives 0 run --owned "$K" -- printenv VLOCK_FENCE # also loads the scripts
-    fence=$output PORT=$(rig primary "$K")
-    start_proxy
+    fence=$output
+    PORT=$(rig primary "$K") start_proxy
     rule hold "$(joined peek | sha1sum | cut -c-40)"
     VLOCK_TOKEN=$TOKEN background "$VLOCK_BIN" -u "$PROXY_URL" run --reply-timeout 10m --owned "$K" \
         -c 'printenv VLOCK_FENCE; until [ -e moved ]; do sleep 0.05; done'
