@@ -38,7 +38,8 @@ make_program_runnable_by_all() {
     fi
     VLOCK_BIN=$open/$name
 }
-[ -n "${BATS_TEST_TMPDIR-}" ] || make_program_runnable_by_all # once for a file: its tests inherit the result
+# Once for a file, whose tests inherit the result. bats 1.11 also loads each file before it creates its directories.
+if [ -z "${BATS_TEST_TMPDIR-}" ] && [ -d "${BATS_SUITE_TMPDIR-}" ]; then make_program_runnable_by_all; fi
 
 # Removes the caller's variables that would change the behaviour of vlock or of other programs, and sets fixed defaults.
 clean_environment() {
