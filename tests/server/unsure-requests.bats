@@ -131,10 +131,13 @@ hello='ON HELLO %7\r\n$6\r\nserver\r\n$6\r\nvalkey\r\n$7\r\nversion\r\n$5\r\n8.0
 @test "a wait whose withdrawal is answered late still says that it has given up, and what to do" {
     proxied
     take -t 1h "$K"
-    for wait in 500ms 5s 50s; do # until the first answer comes in time
-        rule hold 'undo.mark()' # a line of withdraw.lua, which is sent as text
+    for wait in 500ms 5s 50s; do # until there is time to join the queue, so that a withdrawal is needed
+        rm -f "$PROXY/go"
+        rule late 'undo.mark()' =HELLO # withdraw.lua is sent as text, and then again on a new connection
         vlock acquire -w $wait -t 60s "$K"
-        [ "$status" -eq 69 ] || break
+        touch "$PROXY/go"
+        proxy_settles
+        [ "$status" -eq 69 ] || ! has "$PROXY/log" fired || break
     done
     [ "$status" -eq 75 ]
     says 'held by ' 'gave up after' 'wait longer with -w; ' 'if it was acquired after all, it expires in 60s'
