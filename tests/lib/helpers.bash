@@ -103,8 +103,11 @@ has_child() {
 }
 has_cancel_trap() { # SIGABRT, or SIGTERM since bats 1.13
     local caught
-    read_proc_status_field "$1" SigCgt caught || { state_is "$1" S; return; } # gVisor has no such line
-    ((16#$caught & (1 << 5 | 1 << 14)))
+    if read_proc_status_field "$1" SigCgt caught; then
+        ((16#$caught & (1 << 5 | 1 << 14)))
+    else
+        state_is "$1" S # gVisor has no such line
+    fi
 }
 
 # read_proc_status_field PID NAME VARIABLE: sets VARIABLE to the field NAME of /proc/PID/status, without forking.

@@ -95,6 +95,13 @@ SH
     [ "${lines[*]}" = '1 2' ]
 }
 
+@test "a test that fails under gVisor is reported" {
+    need_gvisor 240
+    printf '%s\n' 'load "$TESTS/lib/helpers"' '@test fails { false; }' >failing.bats
+    run -1 again failing.bats "${SANDBOX[@]}" </dev/null
+    [[ $output == *'not ok 1 fails'* ]]
+}
+
 @test "under gVisor, a command's leftover processes are stopped" { suite_passes_in_gvisor run/supervise-tree; }
 
 @test "under gVisor, a killed run leaves no process behind" { suite_passes_in_gvisor run/supervise-kill; }
