@@ -15,7 +15,7 @@ nothing() {
 }
 
 @test "no line in src is longer than 100 columns" {
-    LC_ALL=C.UTF-8 grep -rnE '.{101}' src | grep -v '\.lua:2:-- keys ' | nothing # the build reads one line
+    LC_ALL=C.UTF-8 grep -rnE '.{101}' src | grep -v '\.lua:2:--@parts ' | nothing # the build reads one line
 }
 
 @test "no C file has a control character" {

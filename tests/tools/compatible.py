@@ -173,8 +173,9 @@ def script(name, directory):
             return file.read()
 
     first, second = text(name).split(b"\n")[:2]
-    line = first[3:] + b"\n" if first.startswith(b"-- #!lua") else b""
-    parts = second.decode().partition(" with ")[2].split()
+    shebang = first.split(b" ", 2)[2]
+    line = shebang + b"\n" if shebang.startswith(b"#!lua") else b""
+    parts = second.decode().split()[1:]
     return line + b"".join(text(part) for part in ["prelude", *parts, name])
 
 

@@ -1,6 +1,6 @@
--- #!lua flags=allow-oom
--- keys 5, with state names grants events deaths pauses once result free waiters queue handoff grace plain
--- twin with shares group
+--@script keys=5 #!lua flags=allow-oom
+--@parts state names grants events deaths pauses once result free waiters queue handoff grace plain
+--@group-variant shares group
 -- Releases the lock for an operator that does not hold it, but only if the lock still holds the
 -- token that the operator was shown and, unless ARG_FENCE is empty, is still under that fence.
 -- Terms: by=TOKEN   names who does it

@@ -1,6 +1,6 @@
--- #!lua flags=allow-oom
--- keys 2, with state lease plain
--- twin with names grants events deaths free waiters queue pauses handoff shares group
+--@script keys=2 #!lua flags=allow-oom
+--@parts state lease plain
+--@group-variant names grants events deaths free waiters queue pauses handoff shares group
 -- Adds ARG_MS to what is left, only once, however often the request arrives.
 local lock = lock_of(read_record(open_keys()))
 local group = group_of and group_of(lock)

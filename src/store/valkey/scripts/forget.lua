@@ -1,6 +1,6 @@
--- #!lua flags=allow-oom
--- keys 2, with state names grants events deaths once history plain
--- twin with free waiters queue pauses handoff shares group
+--@script keys=2 #!lua flags=allow-oom
+--@parts state names grants events deaths once history plain
+--@group-variant free waiters queue pauses handoff shares group
 -- Deletes the lock's job history. Holders, waiters and the last fencing token are kept.
 --
 -- Reads: the lock's key and its fence hash.

@@ -1,6 +1,6 @@
--- no #!lua
--- keys 2, with state names grants events deaths pauses once history waiters grace restore plain
--- twin with shares
+--@script keys=2 no #!lua
+--@parts state names grants events deaths pauses once history waiters grace restore plain
+--@group-variant shares
 -- Answers which token holds the lock, and for how long; with a token, whether it is the holder's.
 -- ARG_ROOM is how many waiters to list, or absent. If it is there, the answer has three more parts:
 -- the number of waiters, 'TICKET TOKEN' of the first of them, and how often the lock was granted.

@@ -1,21 +1,21 @@
--- Every script begins with this file. Its own first lines say what the build joins:
---
---     -- #!lua flags=allow-oom          the first line of what is sent; or 'no #!lua'
---     -- keys 2, with state plain       how many keys it declares; the parts before it
---     -- twin with shares group         if it has a twin: what that has in place of `plain`
+-- Every script begins with this file. Directives tell the build (cmake/embed.cmake) what to join:
+--   --@script keys=2 #!lua     line 1: the number of keys; the first line to send, or 'no #!lua'
+--   --@parts state plain       line 2: the parts that come before the script
+--   --@group-variant shares    line 3: what the variant for groups has in place of `plain`
+--   --@join-parts-here except state    ends the usual case, which needs only the named parts
 --
 -- A part is a function that returns a table. Reading it does nothing, so a script pays only for the
--- parts that it builds. A script with a usual case has a line behind that, where the build joins
--- the parts that the usual case does not need. A script knows nothing of groups: its twin does.
+-- parts that it builds. Only the group variant of a script knows of groups.
 --
 -- The build puts the number for each name of a line `local A, B = 1, 2`, and gives C the names of
--- this file. It writes each form, as it is sent, to the folder `scripts` of the build.
+-- this file. Use such a name only as a value: not for a field, a key or another variable. The build
+-- writes each form, as it is sent, to its folder `scripts`.
 --
 -- The '#!lua' line makes the server refuse the script before it begins where nothing may be
 -- written: on a replica, without a disk, with too few replicas. With 'allow-oom' the script runs
 -- even if the server's memory is full, because what it frees or keeps is worth more than what it
 -- takes. Servers before Redis 7.0 do not know that line. They get the script without it, and with
--- the code of the lines that begin with '-- OLD: '.
+-- the code of the lines that begin with '--@old-server '.
 --
 -- Harmless writes come first and the lock itself last. If an ACL forbids a command in the middle of
 -- a script, the lock then stays as it was. A command that may be missing is run with try().
@@ -184,6 +184,6 @@ local function open_keys()
   end
 
   -- For old servers: a write that changes nothing, but is refused where nothing may be written.
--- OLD: if fences then keys.write(call, 'PEXPIRE', math.max(KEPT, call('PTTL', fences))) end
+--@old-server if fences then keys.write(call, 'PEXPIRE', math.max(KEPT, call('PTTL', fences))) end
   return keys
 end
