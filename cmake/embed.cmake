@@ -4,8 +4,8 @@
 # `script_NAME`: how many keys it declares and, for each of its forms, which texts are to be joined,
 # and the SHA1 that EVALSHA knows the result by. prelude.lua says what the forms are. The texts are
 # written as characters, because C promises no string literal beyond 4095 bytes.
-# The folder FORMS gets each form as it is sent: NAME.lua, NAME.old.lua, NAME.twin.lua and
-# NAME.twin.old.lua.
+# The folder FORMS gets each form as it is sent: NAME.lua and NAME.old.lua, and for the group variant
+# NAME.group.lua and NAME.group.old.lua.
 #
 # What is sent has no comments, indentation or empty lines, which are half of a script, and has the
 # values of the named numbers. Wherever that could change what the Lua means, the build fails.
@@ -400,8 +400,8 @@ foreach(name IN LISTS script_names)
     add_form(${name}.old ${old} ${order} ${name})
     if(DEFINED group_${name})
         list(REMOVE_ITEM parts plain)
-        add_form(${name}.twin ${new} ${parts} ${group_${name}} ${usual} ${name})
-        add_form(${name}.twin.old ${old} ${parts} ${group_${name}} ${usual} ${name})
+        add_form(${name}.group ${new} ${parts} ${group_${name}} ${usual} ${name})
+        add_form(${name}.group.old ${old} ${parts} ${group_${name}} ${usual} ${name})
     endif()
     string(APPEND scripts "    },\n};\n")
 endforeach()

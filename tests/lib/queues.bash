@@ -292,7 +292,7 @@ line_is() { [ "$(line_of "$1")" = "$2" ]; }
 all_listen() { [ "$(listeners "$1")" = "$2" ]; }
 
 # joined FORM: prints a Lua script as it is sent to the server. FORM is, for example, acquire, renew.old or
-# release.twin.
+# release.group.
 joined() { cat "$(script_forms_dir)/$1.lua"; }
 
 # script_forms_dir: assembles every variant of every Lua script, once per suite, and prints their directory.

@@ -135,7 +135,7 @@ refuses() {
     sources_with_parts
     echo 'local PLAIN = 1' >>scripts/plain.lua
     sed -i 's/+ LATE/+ PLAIN/' scripts/trial.lua
-    fails_at trial 6 'PLAIN is not in scope here, in the form trial.twin'
+    fails_at trial 6 'PLAIN is not in scope here, in the form trial.group'
 }
 
 @test "strings stay as they are, and comments hide what they contain" {
@@ -185,12 +185,12 @@ LUA
     [ "$status" -eq 0 ]
     [ "$(result_of forms/trial.lua)" = $'early plain usual late\t15\tfalse' ]
     [ "$(result_of forms/trial.old.lua)" = $'early plain usual late\t15\t1' ]
-    [ "$(result_of forms/trial.twin.lua)" = $'early late shares usual\t15\tfalse' ]
-    [ "$(result_of forms/trial.twin.old.lua)" = $'early late shares usual\t15\t1' ]
+    [ "$(result_of forms/trial.group.lua)" = $'early late shares usual\t15\tfalse' ]
+    [ "$(result_of forms/trial.group.old.lua)" = $'early late shares usual\t15\t1' ]
     [ "$(head -n 1 forms/trial.lua)" = '#!lua flags=allow-oom' ]
     not grep '#!' forms/*.old.lua
     grep -F '.keys = 2,' scripts.h
-    grep -F "\"$(sha1sum <forms/trial.twin.lua | cut -c 1-40)\"" scripts.h
+    grep -F "\"$(sha1sum <forms/trial.group.lua | cut -c 1-40)\"" scripts.h
     grep -Fx 'enum verdict { NO = 0, YES = 1, VERDICTS };' constants.h
 }
 
