@@ -109,3 +109,26 @@ SH
     next_found_nothing
     nothing_left
 }
+
+# A setuid timeout(1) stands for sudo: its user may signal it, and it passes SIGTERM on to root's command.
+@test "with hidepid, a command under sudo ends after SIGKILL of vlock, and the lock is released" {
+    [ "$(id -u)" = 0 ] || skip 'only root can make a setuid program'
+    unshare --mount mount -t proc -o hidepid=2 none /proc || skip 'namespaces are not permitted here'
+    theirs=$(mktemp -d)
+    chmod 1777 "$theirs"
+    cd "$theirs"
+    mkdir -m 1777 locks
+    install -m 4755 "$(command -v timeout)" sudo
+    as_user=(setpriv --reuid 54377 --regid 54377 --clear-groups)
+    "${as_user[@]}" ./sudo 300 setpriv --reuid 0 true || skip 'no setuid programs here'
+    background unshare --mount sh -c 'mount -t proc -o hidepid=2 none /proc && exec "$@"' sh "${as_user[@]}" \
+        "$VLOCK_BIN" -u "local:$PWD/locks" run -t 1h "$K" -- \
+        ./sudo 300 setpriv --reuid 0 sh -c 'echo $$; exec sleep 300'
+    until_true 30 test -s out
+    until_true 30 state_is "$(($(ps -o ppid= -p "$(<out)")))" S # only then does timeout pass a signal on
+    kill -KILL $!
+    ends 137 $!
+    gives 0 -u "local:$PWD/locks" wait -w 60s "$K"
+    is_no_more "$(<out)"
+    rm -rf "$theirs"
+}
