@@ -51,6 +51,9 @@ local function history_of(lock)
 
   -- Deletes the job history and the event log. Current holders can still record their results.
   function history.forget()
+    -- Touch the key of a held lock, so that its steps notice that the serial is gone (watch.c).
+    local left_ms = try('HGET', keys.fences, 'serial') and try('PTTL', keys.lock)
+    if left_ms and left_ms > 0 then try('PEXPIRE', keys.lock, digits(left_ms)) end
     keys.write(call, 'HDEL', 'success', 'once', 'until', 'period', 'plan', 'rested', 'serial',
                'skips', 'skipped')
     for _, field in ipairs({'result', 'behind', 'newest', 'outrun', 'died', 'when'}) do
