@@ -55,7 +55,8 @@ static void enter_closing_stage(struct session *s) {
 }
 
 /* During an outage, extends the closing deadline if the user has set --connect-timeout, so that
- * requests sent before the end of stdin can still wait that long for the server. */
+ * requests sent before the end of stdin can still wait that long for the server. They also wait for
+ * a slow lookup. */
 static void extend_close_deadline_during_outage(struct session *s) {
     const struct connect_options *connect = s->set->connect;
     int64_t by_ms =
@@ -63,6 +64,8 @@ static void extend_close_deadline_during_outage(struct session *s) {
 
     if (connect->awaits_server && !s->signo && s->outage.since_ms && by_ms > s->close_by_ms)
         s->close_by_ms = by_ms;
+    if (!s->signo && s->set->store->postponed_ms > s->close_by_ms)
+        s->close_by_ms = s->set->store->postponed_ms;
 }
 
 /* Returns true if the session has handles, all of them are LOST, and no query is pending. */

@@ -2,6 +2,7 @@
 # Host names, in mount namespaces with files and a name server of our own.
 
 load ../lib/helpers
+load ../lib/nameserver
 
 setup_file() { start_server valkey; }
 
@@ -11,29 +12,13 @@ setup() {
     export TEST_MARK=${TEST_MARK:-$BATS_SUITE_TMPDIR}.$BATS_TEST_NUMBER K=test-$BATS_TEST_NUMBER
     { [ "$(id -u)" = 0 ] && unshare -m true 2>/dev/null; } || skip 'only root can stand in for /etc'
     mkdir etc ns
+    printf 'one.test 127.0.0.1\ntwo.test 127.0.0.1 127.0.0.9\nboth.test 127.0.0.1 ::1\n' >ns/zone
+    printf 'slow.test silence\nfails.test servfail\nsolo 127.0.0.1\n' >>ns/zone
     start_nameserver
     echo 'hosts: files dns' >etc/nsswitch.conf
     printf '127.0.0.1 localhost db\n127.0.0.9 two\n127.0.0.1 two\n' >etc/hosts
     echo "nameserver $NS" >etc/resolv.conf
 }
-
-# start_nameserver: tools/nameserver.py on an address of the loopback; sets NS. ns/zone is its zone.
-start_nameserver() {
-    local _
-    printf 'one.test 127.0.0.1\ntwo.test 127.0.0.1 127.0.0.9\nboth.test 127.0.0.1 ::1\n' >ns/zone
-    printf 'slow.test silence\nfails.test servfail\nsolo 127.0.0.1\n' >>ns/zone
-    find_python
-    for _ in 1 2 3 4 5; do
-        NS=127.53.$((RANDOM % 256)).$((1 + RANDOM % 254))
-        setpriv --pdeathsig KILL "$PYTHON" "$TESTS/tools/nameserver.py" "$NS" ns 2>ns/err 3>&- &
-        NS_PID=$!
-        until_true 10 listens_or_ended && [ -e ns/ready ] && return
-    done
-    cat ns/err
-    return 1
-}
-
-listens_or_ended() { [ -e ns/ready ] || ! kill -0 "$NS_PID" 2>/dev/null; }
 
 # asks PROGRAM HOST ARG...: observes it with the server at that host, where the files of ./etc stand in
 # /etc and this machine is called `vm`.
@@ -52,9 +37,6 @@ finds() {
     [ "$status" -eq 0 ]
     prints found
 }
-
-# The program, and the static one if it was built.
-programs() { ls "$VLOCK_BIN" "${VLOCK_BIN%/*}/static/vlock" 2>/dev/null; }
 
 @test "a name of /etc/hosts is found without a name server" {
     for program in $(programs); do

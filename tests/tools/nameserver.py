@@ -3,6 +3,7 @@
 
 DIRECTORY/zone says what it answers, read anew for each question: lines `NAME ADDRESS...`, with IPv4
 and IPv6 addresses, `NAME servfail`, or `NAME silence`. A name that is not there does not exist.
+With `after=SECONDS` behind the name, the answer is sent that much later.
 DIRECTORY/asked gets a line `NAME TYPE` for each question; DIRECTORY/ready says that it listens.
 """
 import ipaddress
@@ -10,6 +11,7 @@ import os
 import socket
 import struct
 import sys
+import threading
 
 A, AAAA = 1, 28
 
@@ -56,9 +58,12 @@ def main():
             packet, client = server.recvfrom(2048)
             name, kind, _ = question(packet)
             asked.write(f"{name} {kind}\n")
-            reply = answer(packet, zone(directory))
+            known = zone(directory)
+            is_late = known.get(name) and known[name][0].startswith("after=")
+            delay_s = float(known[name].pop(0)[len("after="):]) if is_late else 0
+            reply = answer(packet, known)
             if reply:
-                server.sendto(reply, client)
+                threading.Timer(delay_s, server.sendto, (reply, client)).start()
 
 
 main()

@@ -1,0 +1,170 @@
+#!/usr/bin/env bats
+# A name server answers later than vlock's timeouts allow, or not at all. Each server is reached by a name, also
+# one that a Sentinel or a cluster announces.
+# also on: cluster! sentinel! quorum!
+# shellcheck disable=SC2016 # code for an inner shell
+
+load ../lib/helpers
+load ../lib/nameserver
+
+BATS_TEST_NAME_PREFIX="${VLOCK_TEST_STORE:-valkey}: "
+export BATS_TEST_NAME_PREFIX
+
+setup_file() { start_store "${VLOCK_TEST_STORE:-valkey}"; }
+
+# use_name_server ANSWER...: from now on, ./named runs a command whose store is at the name db.test, for which the
+# name server has this answer. The resolver itself waits for a minute.
+use_name_server() {
+    { [ "$(id -u)" = 0 ] && unshare -m true 2>/dev/null; } || skip 'only root can stand in for /etc'
+    mkdir ns
+    answer_with "$@"
+    start_nameserver
+    echo 'hosts: dns' >nsswitch.conf
+    printf 'nameserver %s\nsearch .\noptions timeout:30 attempts:2\n' "$NS" >resolv.conf
+    cat >named <<SH
+#!/bin/sh
+export VLOCK_URL='${STORE_URL//127.0.0.1/db.test}' VLOCK_MAP_ADDRESS=127.0.0.1=db.test
+exec unshare -m sh -ec 'for f in nsswitch.conf resolv.conf; do mount --bind "$PWD/\$f" /etc/\$f; done; exec "\$@"' sh "\$@"
+SH
+    chmod +x named
+    STARTED=()
+}
+answer_with() { printf 'db.test %s\ncut.test silence\n' "$*" >ns/zone.new && mv ns/zone.new ns/zone; }
+
+# start LABEL COMMAND...: starts the command in the background, where the store has a name.
+start() {
+    setpriv --pdeathsig KILL ./named "${@:2}" >>"$1.out" 2>"$1.err" 3>&- &
+    STARTED+=("$1=$!")
+}
+
+# all_end STATUS [TEXT]: each command of `start` exits with STATUS, and its stderr contains TEXT or else is empty.
+all_end() {
+    local job
+    for job in "${STARTED[@]}"; do
+        echo "# $job"
+        ends "$1" "${job#*=}" || { cat "${job%=*}".{out,err} && return 1; }
+        cat "${job%=*}.err"
+        if [ $# -gt 1 ]; then has "${job%=*}.err" "$2"; else [ ! -s "${job%=*}.err" ]; fi
+    done
+    STARTED=()
+}
+
+# Closes the connections of all clients of all servers.
+close_connections() {
+    local port
+    on_rig || { cli client kill type normal && return; }
+    for port in $(rig nodes); do rig on "$port" client kill type normal; done
+}
+
+# bats test_tags=long,asan
+@test "each command works in silence if a lookup takes longer than the connect and reply timeouts together" {
+    use_name_server 127.0.0.1
+    for name in extend release step stale; do
+        ./named "$VLOCK_BIN" acquire -t 1h --token-file "$name" "$K-$name"
+    done
+    gives 0 run "$K-paused" -- true
+    take -t 1h "$K-second"
+    answer_with after=11 127.0.0.1
+    for program in $(programs); do
+        start "cron-${#program}" "$program" run -n -E 0 --once '* * * * *' "$K-cron-${#program}" -- echo ran
+    done
+    start run "$VLOCK_BIN" run -t 10s "$K-run" -- true
+    start wait "$VLOCK_BIN" run -w 10m "$K-wait" -- true
+    start two "$VLOCK_BIN" run -n -l "$K-a" -l "$K-b" -- true
+    start any "$VLOCK_BIN" run -n --any "$K-c,$K-d" -- true
+    start step "$VLOCK_BIN" run --token-file step "$K-step" -- true
+    VLOCK_TOKEN_FILE=stale VLOCK_TOKEN=$TOKEN start second "$VLOCK_BIN" run --owned "$K-second" -- true
+    start extend "$VLOCK_BIN" extend --token-file extend "$K-extend" 1m
+    start release "$VLOCK_BIN" release --token-file release "$K-release"
+    start locked "$VLOCK_BIN" locked "$K-step"
+    start pause "$VLOCK_BIN" pause -q --for 1h "$K-paused"
+    start list "$VLOCK_BIN" list
+    start session sh -c 'echo "1 locked $1" | "$0" session' "$VLOCK_BIN" "$K-step"
+    all_end 0
+    has "cron-${#VLOCK_BIN}.out" ran
+    has list.out "$K-step"
+    has session.out '1 0 '
+    is_free "$K-release"
+}
+
+# bats test_tags=long
+@test "a holder and its waiter reconnect through a slow lookup" {
+    use_name_server 127.0.0.1
+    touch held
+    start holder "$VLOCK_BIN" run -t 1h "$K" -- sh -c ': >began; while [ -e held ]; do sleep 0.05; done'
+    until_true 30 test -e began
+    start waiter "$VLOCK_BIN" run -q "$K" -- true
+    has_waiter() { "$VLOCK_BIN" status --json "$K" | jq -e '.waiters | length > 0'; }
+    until_true 30 has_waiter
+    answer_with after=13 127.0.0.1
+    close_connections
+    rm held
+    all_end 0
+}
+
+# bats test_tags=long
+@test "the next attempt takes a lookup over that has outlasted --connect-timeout" {
+    use_name_server after=3 127.0.0.1
+    start run "$VLOCK_BIN" run -q --connect-timeout 2s -w 10m "$K" -- true
+    all_end 0
+}
+
+# bats test_tags=long
+@test "the answer to a lookup that a session has given up does not hide a later change of the address" {
+    [ "$STORE" = valkey ] || skip 'one server shows it'
+    use_name_server after=3 127.0.0.9
+    mkfifo requests
+    exec 7<>requests
+    start session sh -c 'exec "$0" session --connect-timeout 2s <requests' "$VLOCK_BIN" 7>&-
+    echo "1 locked $K" >&7
+    until_true 30 has session.out '1 69 '
+    answer_with 127.0.0.1
+    has_one_thread() { [ "$(find "/proc/${STARTED[0]#*=}/task" -mindepth 1 -maxdepth 1 | wc -l)" = 1 ]; }
+    until_true 30 has_one_thread
+    pause 5 # for this long, an answer is fresh
+    echo "2 locked $K" >&7
+    until_true 30 grep -q '^2 ' session.out
+    has session.out '2 1 '
+    exec 7>&-
+    ends 0 "${STARTED[0]#*=}"
+}
+
+# bats test_tags=long
+@test "without an answer, each limit holds, and the failure names the name server" {
+    use_name_server 127.0.0.1
+    start holder "$VLOCK_BIN" run -t 20s "$K-held" -- sh -c ': >began; exec sleep 1000'
+    until_true 30 test -e began
+    answer_with silence
+    close_connections
+    holder=("${STARTED[@]}") STARTED=()
+    start default "$VLOCK_BIN" run -n "$K" -- true
+    start endless "$VLOCK_BIN" run "$K" -- true
+    start wait "$VLOCK_BIN" run -w 8s "$K" -- true
+    start timeout "$VLOCK_BIN" locked --connect-timeout 2s "$K"
+    # Only the default limit is 30 s, so the others end first.
+    for job in "${STARTED[@]:2}"; do until_true 30 is_over "${job#*=}"; done
+    all_end 69 "the name server does not answer for 'db.test'"
+    STARTED=("${holder[@]}")
+    all_end 79 "the name server does not answer for 'db.test'"
+}
+
+@test "one name without an answer does not stop a run that has other hosts" {
+    [ "$STORE" != valkey ] || skip 'one server has no other hosts'
+    use_name_server 127.0.0.1
+    url=${STORE_URL/127.0.0.1/cut.test}
+    start run "$VLOCK_BIN" -u "${url//127.0.0.1/db.test}" run -w 25s "$K" -- true
+    all_end 0
+    has ns/asked cut.test
+}
+
+# bats test_tags=long
+@test "doctor makes all its checks through slow lookups, and warns of them" {
+    use_name_server 127.0.0.1
+    findings() { jq -r '.checks[] | select(.check != "round trip") | "\(.check) \(.result)"' <<<"$output" | sort -u; }
+    observe ./named "$VLOCK_BIN" doctor --json
+    usual=$({ findings && echo 'reach warn'; } | sort -u)
+    answer_with after=1.5 127.0.0.1
+    observe ./named "$VLOCK_BIN" doctor --json
+    diff <(echo "$usual") <(findings)
+    [[ $output == *"the lookup of 'db.test' is slow"* ]]
+}
