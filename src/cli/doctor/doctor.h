@@ -138,6 +138,11 @@ struct doctor {
     struct member members[ADDRESS_MEMBERS];
     struct interrupt interrupt; /* the signal that has stopped doctor */
     int64_t deadline_ms;        /* the deadline for the checks (CLOCK_BOOTTIME) */
+    struct {
+        int64_t counted_ms; /* lookups until this time have been added to `deadline_ms` */
+        int64_t longest_ms;
+        char host[ENDPOINT_TEXT_BYTES]; /* the name whose lookup took that long */
+    } lookups;
     /* The reply timeout that the user has configured. The checks may use a shorter one. */
     int64_t reply_timeout_ms;
     /* The restart grace period that the user has configured. The checks themselves use 0. */

@@ -48,6 +48,8 @@ static const char *unreachable_remedy(const struct doctor *d, const struct error
     if (d->url->kind == ADDRESS_UNIX && access(d->url->path, W_OK) != 0 && errno == EACCES)
         return "give this user access to the socket: see unixsocketperm in the server's "
                "configuration";
+    if (why->detail == DETAIL_NAME_SERVER)
+        return "check that each name server in /etc/resolv.conf answers";
     if (d->url->tls && why->detail == DETAIL_HANDSHAKE_TIMEOUT)
         return "check that this is the server's tls-port, and that the server is not frozen";
     /* A TLS port accepts a plain connection, and closes it without a reply. */

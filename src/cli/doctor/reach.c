@@ -51,7 +51,8 @@ enum outcome doctor_ping(struct doctor *d, int tries, struct error *why) {
             sync_conn_command(server->conn, words,
                               clock_earlier(d->deadline_ms, clock_now_ms() + TRY_MS), &answer, why);
         free(answer);
-    } while (--tries > 0 && outcome == FAILED && why->status == EXIT_UNREACHABLE);
+    } while (--tries > 0 && outcome == FAILED && why->status == EXIT_UNREACHABLE &&
+             why->detail != DETAIL_NAME_SERVER);
     return outcome == LOST ? DONE : outcome;
 }
 

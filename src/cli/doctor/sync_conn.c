@@ -241,12 +241,16 @@ static enum outcome send_command_and_wait(struct sync_conn *conn, const char *co
     if (was_open && wire_is_open(conn->wire))
         send_command(conn, words);
     while ((outcome = handle_events(conn, words, answer, why)) == PENDING) {
+        int64_t lookup_from_ms = wire_lookup_begun_ms(conn->wire) ? clock_now_ms() : 0;
+
         if (sleep_until(conn, deadline_ms) == WAKE_STOP) {
             /* Disconnect, so that a late reply cannot be taken for the reply to the next
              * command. */
             wire_disconnect(conn->wire);
             return error_set(why, STOPPED, EXIT_UNREACHABLE, "stopped");
         }
+        if (lookup_from_ms) /* the lookup has its own time limit */
+            deadline_ms += clock_now_ms() - lookup_from_ms;
         if (clock_now_ms() < deadline_ms)
             continue;
         outcome = wire_is_open(conn->wire) ? error_set(why, FAILED, EXIT_UNREACHABLE,

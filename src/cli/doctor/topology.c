@@ -9,8 +9,8 @@
 #include "cli/doctor/sync_conn.h"
 #include "lock/lock_poll.h"
 
-/* doctor opens the store once for itself, and once for each of the two test clients. */
-enum { STORES = 3 };
+/* doctor opens the store once for itself, and once for the second test client. */
+enum { STORES = 2 };
 
 /* Returns why d->server, a host of a +cluster URL, cannot be used to find the cluster; or NULL if
  * it can. */
@@ -102,7 +102,7 @@ static bool connect_to_first_server(struct doctor *d) {
  * store's own error, because that names the right URL. */
 static bool is_url_for_other_kind_of_server(struct doctor *d) {
     const struct address *url = d->url;
-    const struct request peek = {.kind = REQ_PEEK};
+    const struct request peek = {.kind = REQ_PEEK, .outlasts_lookup = true};
     enum server_mode mode = sync_conn_mode(d->server->conn);
     struct answer answer;
     struct error why;
