@@ -13,6 +13,7 @@ export LC_ALL=C # for the decimal point
 unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../../packaging/lib.sh"
+. "$here/../lib/machine.sh"
 vlock=$(readlink -f "${1:-$here/../../build/release/vlock}")
 static=${vlock%/*}/static/vlock
 rounds=${2:-200}
@@ -21,9 +22,10 @@ export OPENSSL_CONF=/dev/null # OpenSSL's defaults, whatever this host's policy 
 server=$(command -v valkey-server || command -v redis-server) ||
     die "there is no valkey-server and no redis-server here"
 
-memory=/dev/shm # etcd syncs its data to files; keep them in memory, for a fair comparison
-[ -w $memory ] || memory=/tmp
-work=$(mktemp -d $memory/vlock-bench.XXXXXX)
+# etcd syncs its data to files; keep them in memory, for a fair comparison
+parent=$(TMPDIR=/dev/shm find_temporary_parent)
+[ "$parent" = /dev/shm ] || say "programs cannot run in /dev/shm, so etcd keeps its data in $parent" >&2
+work=$(mktemp -d "$parent/vlock-bench.XXXXXX")
 pids=
 clean_up() {
     # shellcheck disable=SC2086 # a list of pids

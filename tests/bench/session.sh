@@ -6,9 +6,11 @@ set -eu
 export LC_ALL=C # for the decimal point
 unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
+. "$here/../lib/machine.sh"
 vlock=$(readlink -f "${1:?the vlock to measure}")
 shift
-work=$(mktemp -d /tmp/vlock-bench.XXXXXX)
+parent=$(find_temporary_parent)
+work=$(mktemp -d "$parent/vlock-bench.XXXXXX")
 pid=
 trap '[ -z "$pid" ] || kill "$pid" 2>/dev/null; rm -rf "$work"' EXIT
 trap 'exit 130' INT

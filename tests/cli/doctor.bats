@@ -35,12 +35,14 @@ serve() {
 }
 
 @test "this machine is fit, and nothing is left in the directory" {
-    mkdir locks
-    examine -u "local:$PWD/locks"
+    locks=$(mktemp -d /tmp/vlock-doctor.XXXXXX)
+    examine -u "local:$locks"
+    left=$(find "$locks" -type f ! -name '.*')
+    rm -r "$locks"
     fits directory 1 # it is in /tmp
     found directory warn 'a place for temporary files'
     found lock ok 'handed over'
-    [ "$(find locks -type f ! -name '.*' | wc -l)" = 0 ]
+    [ -z "$left" ]
 }
 
 @test "eviction, memory, persistence, idle: the settings of the server" {

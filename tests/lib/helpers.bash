@@ -14,6 +14,8 @@ bats_require_minimum_version 1.8.0
 unset CDPATH # with it, cd prints the directory, and may choose another one
 TESTS=$(cd "${BASH_SOURCE[0]%/*}/.." && pwd)
 export TESTS BATS_TEST_TIMEOUT=${BATS_TEST_TIMEOUT:-1200}
+# shellcheck source=machine.sh
+. "$TESTS/lib/machine.sh"
 # shellcheck source=processes.sh
 . "$TESTS/lib/processes.sh"
 # shellcheck source=stores.bash
@@ -39,7 +41,13 @@ make_program_runnable_by_all() {
     VLOCK_BIN=$open/$name
 }
 # Once for a file, whose tests inherit the result. bats 1.11 also loads each file before it creates its directories.
-if [ -z "${BATS_TEST_TMPDIR-}" ] && [ -d "${BATS_SUITE_TMPDIR-}" ]; then make_program_runnable_by_all; fi
+if [ -z "${BATS_TEST_TMPDIR-}" ] && [ -d "${BATS_SUITE_TMPDIR-}" ]; then
+    if [ -z "${VLOCK_TEST_TEMPORARY-}" ] && ! can_run_programs_in "$BATS_RUN_TMPDIR"; then # bats was started by hand
+        echo "programs cannot run in $BATS_RUN_TMPDIR: set TMPDIR to a directory that is not mounted noexec" >&2
+        return 1
+    fi
+    make_program_runnable_by_all
+fi
 
 # Removes the caller's variables that would change the behaviour of vlock or of other programs, and sets fixed defaults.
 clean_environment() {

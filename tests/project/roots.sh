@@ -18,6 +18,7 @@ set -eu
 unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../../packaging/lib.sh"
+. "$here/../lib/machine.sh"
 cd "$here/../.."
 umask 022 # the user in a root reads the files that this script writes
 
@@ -40,7 +41,8 @@ have debootstrap || exit_skipped 'debootstrap is not installed'
 unshare --mount --pid --fork true 2>/dev/null || exit_skipped 'no namespaces can be made here'
 uri=$(mirror) || exit_skipped "apt's configuration names no mirror: run apt-get update"
 
-work=$(mktemp -d /tmp/vlock-roots.XXXXXX)
+parent=$(find_temporary_parent)
+work=$(mktemp -d "$parent/vlock-roots.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 trap 'exit 129' HUP
 trap 'exit 130' INT

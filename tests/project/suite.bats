@@ -80,7 +80,7 @@ count_of() {
 repository() {
     mkdir -p repo/tests/{lib,project,unit} repo/packaging bin
     cp "$TESTS"/{run.sh,CMakeLists.txt} repo/tests
-    cp "$TESTS"/lib/{one.sh,leaks.supp,processes.sh,programs.sh,helpers.bash,stores.bash} repo/tests/lib
+    cp "$TESTS"/lib/{one.sh,leaks.supp,machine.sh,processes.sh,programs.sh,helpers.bash,stores.bash} repo/tests/lib
     cat >repo/packaging/lib.sh <<'SH'
 say() { printf '%s\n' "$*"; }
 die() { say "$*" >&2 && exit 1; }
@@ -123,12 +123,12 @@ put() {
 also() { sed -i "1a # also on: $2" "repo/tests/project/$1"; }
 
 # runs [NAME=VALUE...] [ARG...]: run.sh ARG..., with nothing of this environment; its last line is
-# in $last, what the tests wrote in the file log.
+# in $last, what the tests wrote in the file log. AROUND is a command that it runs under.
 runs() {
-    local settings=(LOG="$PWD/log" PATH="$PWD/bin:/usr/bin:/bin:/usr/sbin:/sbin")
+    local settings=(LOG="$PWD/log" TMPDIR="$(find_temporary_parent)" PATH="$PWD/bin:/usr/bin:/bin:/usr/sbin:/sbin")
     while [[ ${1-} == *=* ]]; do settings+=("$1") && shift; done
     rm -f log && : >log.units
-    observe sh -c 'exec 3>&-; exec "$@"' sh env -i "${settings[@]}" sh repo/tests/run.sh "$@"
+    observe sh -c 'exec 3>&-; exec "$@"' sh "${AROUND[@]}" env -i "${settings[@]}" sh repo/tests/run.sh "$@"
     last=${output##*$'\n'}
 }
 
@@ -378,7 +378,8 @@ TEXT
     echo 'url = local:' >etc/vlock/vlock.conf
     script='mount -t overlay -o lowerdir=etc:/etc none /etc || exit 77
         [ -e /etc/vlock/vlock.conf ]
-        exec "$@" env -i PATH="$PWD/bin:/usr/bin:/bin" LOG="$PWD/log" sh repo/tests/run.sh 3>&-'
+        exec "$@" env -i PATH="$PWD/bin:/usr/bin:/bin" TMPDIR="$PARENT" LOG="$PWD/log" sh repo/tests/run.sh 3>&-'
+    PARENT=$(find_temporary_parent) && export PARENT
     observe unshare -m sh -ec "$script"
     [ "$status" -ne 77 ] || skip 'there is no overlay file system here'
     [ "${lines[-1]}" = '3 passed, 0 failed' ]
@@ -386,6 +387,57 @@ TEXT
     [ "$status" -eq 1 ]
     says 'move it away'
     hides 'as root'
+}
+
+# with_noexec DIRECTORY...: sets AROUND to a command that mounts these with noexec, for its own processes only. The
+# test's directory stays as it is.
+with_noexec() {
+    AROUND=(unshare -m sh -ec 'mount --bind "$PWD" "$PWD"
+        for directory in $0; do mount --rbind $directory $directory; mount -o remount,bind,noexec $directory; done
+        cd "$PWD"
+        exec "$@"' "$*")
+    "${AROUND[@]}" true || skip 'only root can mount a directory with noexec'
+}
+
+@test "if /tmp is mounted noexec, run.sh and CTest use another place, and bats by hand says so" {
+    with_noexec /tmp /var/tmp
+    by_hand=("${AROUND[@]}" env -i LOG="$PWD/log" PATH=/usr/bin:/bin)
+    can_run_programs_in /var/lib || skip 'no other place allows programs'
+    repository
+    put script.bats quick script 'echo : | install /dev/stdin script' ./script 'echo "$TMPDIR" >"$LOG"'
+    runs TMPDIR=/tmp
+    [ "$last" = '3 passed, 0 failed' ]
+    [ ! -e "$(dirname "$(<log)")" ]
+    observe "${by_hand[@]}" ctest --test-dir repo/build/release 3>&-
+    [ "$status" -eq 0 ]
+    observe "${by_hand[@]}" bats repo/tests/project/script.bats 3>&-
+    [ "$status" -eq 1 ]
+    [[ $output$stderr == *'set TMPDIR to a directory that is not mounted noexec'* ]]
+}
+
+@test "without a place for temporary programs, run.sh says so before it installs or builds" {
+    with_noexec /tmp /var/tmp /var/lib
+    repository
+    echo 'provide() { : >installed; }' >>repo/packaging/lib.sh
+    runs TMPDIR=
+    [ "$status" -eq 1 ]
+    says 'set TMPDIR to a directory' noexec
+    [ "$(cd repo && echo *)" = 'CMakeLists.txt packaging tests' ]
+}
+
+@test "the run uses TMPDIR, unless the tests could not work with that path" {
+    repository
+    place=$(mktemp -d "$(find_temporary_parent)/XXX")
+    ((${#place} <= 26)) || { rmdir "$place" && skip 'the path of the temporary directory is too long'; }
+    chmod 755 "$place"
+    install -d -m 755 "$place"/{a,'a b',"$(printf 'a%.0s' {1..30})",c/d}
+    chmod 700 "$place/c"
+    for directory in "$place"/{a*,c/d,missing}; do
+        runs TMPDIR="$directory" --dry-run
+        [[ $last != *" in $directory" ]] || echo "${directory#"$place/"}" >>used
+    done
+    rm -r "$place"
+    if ((EUID == 0)); then [ "$(<used)" = a ]; else [ "$(xargs <used)" = 'a c/d' ]; fi
 }
 
 @test "another user can run the program of a checkout that is closed, and cannot enter a test's directory" {

@@ -45,6 +45,13 @@ static inline unsigned rounds(unsigned few, unsigned many) {
     return getenv("VLOCK_TEST_FULL") ? many : few;
 }
 
+/* Where a test makes its files. one.sh chooses a directory in which programs can run. */
+static inline const char *check_tmpdir(void) {
+    const char *directory = getenv("TMPDIR");
+
+    return directory && *directory ? directory : "/tmp";
+}
+
 /* Prints the plan; the exit status of the test. */
 static inline int check_done(void) {
     printf("1..%d\n", check_count);

@@ -136,8 +136,9 @@ static void install_programs(char *directory) {
 
 int main(void) {
     char name[SHELL_NAME_BYTES], text[10000] = "php job.php";
-    char directory[] = "/tmp/vlock-script-XXXXXX";
+    char directory[256];
 
+    snprintf(directory, sizeof directory, "%s/vlock-script-XXXXXX", check_tmpdir());
     install_programs(directory);
     for (size_t i = 0; i < sizeof simple_commands / sizeof *simple_commands; i++) {
         check_shell_text(&simple_commands[i]);

@@ -19,7 +19,7 @@
 static struct address address;
 static struct loop loop;
 static struct error why;
-static char path[64], event[256];
+static char path[100], event[256];
 static unsigned events, gone, back;
 static pid_t server;
 
@@ -146,9 +146,9 @@ static void test_overdue(struct store_lock *lock) {
 int main(void) {
     struct store *store = NULL;
     struct store_lock *lock;
-    char url[80];
+    char url[120];
 
-    snprintf(path, sizeof path, "/tmp/vlock-away.%d", (int)getpid());
+    snprintf(path, sizeof path, "%s/vlock-away.%d", check_tmpdir(), (int)getpid());
     snprintf(url, sizeof url, "unix://%s", path);
     signal(SIGPIPE, SIG_IGN);
     loop_init(&loop);

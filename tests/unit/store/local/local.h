@@ -149,9 +149,7 @@ static inline int local_remove_one(const char *path, const struct stat *status, 
 
 /* A new directory, its own path resolved; local_remove() removes it and all below. */
 static inline void local_make(char path[256]) {
-    const char *parent = getenv("TMPDIR");
-
-    snprintf(path, 256, "%s/vlock-unit-XXXXXX", parent && *parent ? parent : "/tmp");
+    snprintf(path, 256, "%s/vlock-unit-XXXXXX", check_tmpdir());
     if (!mkdtemp(path)) {
         perror(path);
         exit(2);
