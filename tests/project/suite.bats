@@ -73,6 +73,32 @@ count_of() {
     [ "$(count_of '' 139)" = '0 1 0' ]
 }
 
+# unit_test: compiles the C on stdin, after check.h, to ./unit_it.
+unit_test() { cc -D_GNU_SOURCE -include "$TESTS/unit/check.h" -o unit_it -x c -; }
+
+@test "a failed fork in any process of a unit test ends the test and its processes at once" {
+    unit_test <<'C'
+#include <sys/resource.h>
+int main(int argc, char **argv) {
+    for (int depth = atoi(argv[1]); depth > 0; depth--)
+        if (fork() > 0)
+            pause();
+    setsid();
+    if (getuid() == 0 && setuid(54321) < 0) /* the limit does not bind root */
+        return 77;
+    setrlimit(RLIMIT_NPROC, &(struct rlimit){0, 0});
+    fork();
+    pause();
+}
+C
+    for depth in 0 1 3; do
+        observe flock -F alive ./unit_it $depth
+        [ "$status" -eq 1 ]
+        prints 'not ok 0 a process could not be started: see ulimit -u, pids.max'
+        [ ! -e /proc/thread-self/children ] || flock -n alive true
+    done
+}
+
 # --- run.sh ----------------------------------------------------------------------------------
 
 # A repository without a source: run.sh, tests as put() writes them, and a cmake that builds nothing.
