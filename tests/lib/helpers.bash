@@ -169,6 +169,11 @@ rounds() {
     if [ -n "${VLOCK_TEST_FULL-}" ] && [[ $VLOCK_BIN != */asan/* ]]; then echo "$2"; else echo "$1"; fi
 }
 
+# need_processes COUNT: skips the test unless a crowd of COUNT processes leaves room for the suites beside it.
+need_processes() {
+    (($1 <= $(process_limit) / 4)) || skip 'the limit of processes is too low (ulimit -u, or pids.max)'
+}
+
 # again FILE [WRAPPER...]: runs the suite FILE in a nested bats, with the caller's variables. The variables of
 # the outer bats are removed first, because they would confuse the inner one.
 # bats inside bats, which must see nothing of the outer one.

@@ -30,3 +30,21 @@ find_temporary_parent() (
         "not mounted noexec, and that every user can enter. Its path may have 30 letters, digits and /._- at most." >&2
     exit 1
 )
+
+# process_limit: prints how many processes and threads may exist: the lowest of `ulimit -u`, and of pids.max in our
+# cgroup and its parents. The suites that run side by side get half of that (run.sh), and a test's crowd a quarter.
+process_limit() (
+    lowest=4194304 # the kernel's maximum
+    lower_to() { case $1 in '' | *[!0-9]*) ;; *) [ "$1" -ge "$lowest" ] || lowest=$1 ;; esac; }
+    while read -r _ resource soft _; do
+        [ "$resource" != processes ] || lower_to "$soft"
+    done </proc/self/limits || :
+    while IFS=: read -r _ controllers group; do
+        case $controllers in '' | pids) group=/sys/fs/cgroup/$controllers$group ;; *) continue ;; esac
+        while [ "$group" != /sys/fs ]; do
+            if read -r maximum <"$group/pids.max"; then lower_to "$maximum"; fi
+            group=${group%/*}
+        done
+    done </proc/$$/cgroup || :
+    echo "$lowest"
+) 2>/dev/null

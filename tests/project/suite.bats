@@ -466,6 +466,50 @@ with_noexec() {
     if ((EUID == 0)); then [ "$(<used)" = a ]; else [ "$(xargs <used)" = 'a c/d' ]; fi
 }
 
+# crowds_are_skipped: checks a run under AROUND, which allows 1,024 processes, on a machine with 64 processors.
+crowds_are_skipped() {
+    repository
+    echo 'int main(void) {
+        if (check_has_processes(256, "some")) check(true, "some");
+        if (check_has_processes(257, "many")) check(false, "many");
+        return check_done();
+    }' | unit_test
+    cp unit_it repo/tests/unit/unit_x_test
+    put crowd.bats quick some 'need_processes 256'
+    put crowd.bats quick many 'need_processes 257' false
+    echo 'echo 64' | install /dev/stdin bin/nproc
+    echo "echo \"\$*\" >>ctest.log; exec '$(command -v ctest)' \"\$@\"" | install /dev/stdin bin/ctest
+    runs
+    [ "$last" = '3 passed, 0 failed, 2 skipped' ]
+    [[ $output == *' 2 skipped: the limit of processes is too low'* ]]
+    has repo/ctest.log ' -j 16 '
+}
+
+@test "under a low ulimit -u, fewer suites run at a time, and a test of a crowd is skipped with the reason" {
+    ((EUID == 0)) || skip 'the limit would also count the other processes of this user'
+    need_processes 256
+    AROUND=(prlimit --nproc=1024)
+    crowds_are_skipped
+}
+
+@test "the same holds under a low pids.max of a parent cgroup, with version 1 and 2" {
+    unshare -m mount -t tmpfs none /sys/fs/cgroup || skip 'only root can stand in for the cgroups'
+    need_processes 256
+    stand_in='mount -t tmpfs none /sys/fs/cgroup
+        mkdir -p "/sys/fs/cgroup/$0/a/b"
+        echo 1024 >"/sys/fs/cgroup/$0/a/pids.max"
+        echo max >"/sys/fs/cgroup/$0/a/b/pids.max"
+        printf "%s\n" 2:cpu:/ "1:$0:/a/b" >/sys/fs/cgroup/own
+        mount --bind /sys/fs/cgroup/own /proc/$$/cgroup
+        . "$TESTS/lib/machine.sh"
+        process_limit'
+    for controller in pids ''; do
+        [ "$(unshare -m sh -ec "$stand_in" "$controller")" = 1024 ]
+    done
+    AROUND=(unshare -m sh -ec 'mount -t tmpfs none /sys/fs/cgroup; echo 1024 >/sys/fs/cgroup/pids.max; exec "$@"' sh)
+    crowds_are_skipped
+}
+
 @test "another user can run the program of a checkout that is closed, and cannot enter a test's directory" {
     [ "$(id -u)" = 0 ] || skip 'only root can become another user'
     repository

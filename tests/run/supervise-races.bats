@@ -146,6 +146,7 @@ stayed_small() { [ ! -e outgrown ] || { echo "after $DELAY ms" && ((DELAY > 1000
 }
 
 @test "a large family is stopped, all of it" {
+    need_processes "$(rounds 300 700)"
     supervised "$VLOCK_BIN" run -t 10m --kill-after 200ms "$K" -- sh -c 'trap "" TERM
         for i in $(seq "$1"); do sleep 300 & done; : >there; sleep 300' sh "$(rounds 300 700)"
     until_true 60 test -e there

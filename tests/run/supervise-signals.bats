@@ -480,6 +480,7 @@ PY
 }
 
 @test "orphans that end are all collected" {
+    need_processes 500
     supervised "$VLOCK_BIN" run -t 10m "$K" -- sh -c 'i=0
         while [ $i -lt 500 ]; do (true &); i=$((i + 1)); done; : >there
         until [ -e end ]; do sleep 0.1; done; exit 5'

@@ -109,6 +109,7 @@ PY
 
 # bats test_tags=asan
 @test "many are stopped as one is" {
+    need_processes 100
     supervised "$VLOCK_BIN" run -t 10m --kill-after 1s "$K" -- sh -c 'trap "" TERM
         for i in $(seq 100); do if [ $((i % 2)) = 0 ]; then sleep 300 & else setsid sleep 300 & fi
         done; exit 5'

@@ -17,6 +17,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -56,6 +57,26 @@ static inline const char *check_tmpdir(void) {
     const char *directory = getenv("TMPDIR");
 
     return directory && *directory ? directory : "/tmp";
+}
+
+/* How many processes a test may have: a quarter of the limit, so that the suites beside it can
+ * still fork. one.sh passes on the limit of the cgroups (process_limit in lib/machine.sh). */
+static inline int check_most_processes(void) {
+    const char *given = getenv("TEST_PROCESS_LIMIT");
+    rlim_t lowest = given ? strtoul(given, NULL, 10) : 4194304; /* the kernel's maximum */
+    struct rlimit limit;
+
+    if (getrlimit(RLIMIT_NPROC, &limit) == 0 && limit.rlim_cur < lowest)
+        lowest = limit.rlim_cur;
+    return (int)(lowest / 4);
+}
+
+/* Returns true if the test may start `count` processes. Otherwise it skips `sentence`. */
+static inline bool check_has_processes(int count, const char *sentence) {
+    if (count <= check_most_processes())
+        return true;
+    check_skip(sentence, "the limit of processes is too low (ulimit -u, or pids.max)");
+    return false;
 }
 
 /* A byte in this pipe sends SIGIO to the test's first process. Unlike kill(), that also works for a
