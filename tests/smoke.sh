@@ -6,7 +6,10 @@ set -eu
 program=$(realpath "$1")
 for name in $(env | sed -n 's/^\(VLOCK_[A-Z_]*\)=.*/\1/p'); do unset "$name"; done
 work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+# Ctrl-C does not reach the workers, which run in the background. They ignore the other signals too, and
+# their directory stays until they have ended.
+ignore_signals() { trap '' HUP INT TERM; }
+trap 'ignore_signals; wait; rm -rf "$work"' EXIT
 trap 'exit 1' HUP INT TERM
 cd "$work"
 mkdir -m 700 locks
@@ -41,7 +44,7 @@ gives 1 locked job
 echo 0 >counter
 workers=''
 for _ in 1 2 3 4; do
-    for _ in 1 2 3 4 5 6 7 8 9 10; do
+    ignore_signals && for _ in 1 2 3 4 5 6 7 8 9 10; do
         gives 0 run counter -- sh -c 'n=$(cat counter); echo $((n + 1)) >counter'
     done &
     workers="$workers $!"

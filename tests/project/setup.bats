@@ -309,11 +309,41 @@ checkout() {
     [ "$status" -eq 42 ]
 }
 
-@test "quickstart.sh shows its demo in under 80 lines, and the output of the build only if that fails" {
+# with_finished_build: makes a checkout in which quickstart.sh has nothing to install, and finds vlock built.
+with_finished_build() {
     cp -R "$TESTS/../packaging" .
     echo 'provide() { :; }' >>packaging/lib.sh
     install -D /dev/null build/hiredis/hiredis.h
     install -D "$VLOCK_BIN" build/release/vlock
+}
+
+@test "after a signal in its demo, quickstart.sh ends its workers before itself, in silence, and leaves no file" {
+    with_finished_build
+    stub bin/cmake :
+    # The workers stay in their job, in the part of the demo that has the file $COUNTER, until the test lets them go.
+    stub bin/sleep '[ -e "$TMPDIR"/*/$COUNTER ] || exit 0; : >working; until [ -e go ]; do /bin/sleep 0.02; done'
+    mkdir temporary
+    for counter in unguarded guarded; do
+        for case in INT:130 TERM:143 HUP:143; do
+            rm -f working go
+            background env COUNTER=$counter TMPDIR="$PWD/temporary" PATH="$PWD/bin:$PATH" \
+                setsid flock -F alive sh packaging/quickstart.sh
+            until_true 30 eval '[ -e working ] && (($(pgrep -c -g $! -f worker.sh) >= 8))'
+            kill -"${case%:*}" -- -$!
+            until_true 30 eval "[ -e temporary/*/stop ] || is_over $!"
+            kill -INT -- -$! # an impatient user
+            : >go
+            ends "${case#*:}" $!
+            flock -n alive true
+            diff /dev/null err
+            [ -z "$(ls temporary)" ]
+            not has out '25 added'
+        done
+    done
+}
+
+@test "quickstart.sh shows its demo in under 80 lines, and the output of the build only if that fails" {
+    with_finished_build
     stub bin/cmake '[ "$1" = --build ] || exit 0; seq -f "[%3g%%] Building" 100; [ ! -e broken ] || cat broken missing'
     PATH=$PWD/bin:$PATH observe sh packaging/quickstart.sh
     [ "$status" -eq 0 ]

@@ -17,6 +17,28 @@ load ../lib/helpers
     [ -z "$(ls temporary)" ]
 }
 
+@test "after a signal, the smoke test waits for its workers, and leaves nothing behind" {
+    mkdir temporary
+    install /dev/stdin slow <<'SH'
+#!/bin/sh
+[ "$2" != counter ] || { echo >>"$TEST/working"; until [ -e "$TEST/go" ]; do sleep 0.02; done; }
+exec "$REAL" "$@"
+SH
+    for signal in INT TERM; do
+        rm -f go && : >working
+        background env TEST="$PWD" REAL="$VLOCK_BIN" TMPDIR="$PWD/temporary" \
+            setsid flock -F alive sh "$TESTS/smoke.sh" slow
+        until_true 30 has working $'\n\n\n\n' # all four workers
+        cp err earlier
+        kill -$signal -- -$!
+        : >go
+        ends 1 $!
+        flock -n alive true
+        diff earlier err
+        [ -z "$(ls temporary)" ]
+    done
+}
+
 @test "the smoke test fails for a program that does nothing, or takes no lock" {
     echo 'exit 0' | install /dev/stdin idle
     # shellcheck disable=SC2016 # an inner shell expands the quoted code
