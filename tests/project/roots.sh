@@ -6,7 +6,8 @@
 # a fresh root. A user must not have to call sudo more than once to build and once to test, except to
 # install vlock itself.
 #
-# Each root has its own PID and mount namespaces, so no process or mount outlives it. The roots are removed.
+# Each root has its own PID and mount namespaces, so no process or mount outlives it, and a read-only /proc/sys.
+# The roots are removed.
 #
 #   VLOCK_TEST_ROOTS  the absolute path of a directory that keeps what debootstrap made, which saves most
 #                     of a minute for each release. Runs may share it at the same time. run.sh sets it
@@ -82,6 +83,7 @@ root=$1 user=$2
 shift 2
 mount --make-rprivate /
 mount -t proc proc "$root/proc"
+mount --bind -o ro "$root/proc/sys" "$root/proc/sys" # a package such as procps would change the host's settings
 mount -t sysfs -o ro sysfs "$root/sys"
 mount --rbind /dev "$root/dev"
 mount -t tmpfs -o mode=1777 tmpfs "$root/dev/shm"

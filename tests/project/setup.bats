@@ -377,6 +377,17 @@ SH
     fi
 }
 
+@test "a command in a root of roots.sh can read the kernel's settings, and cannot change them" {
+    # A base root with nothing but a shell, which roots.sh takes for debootstrap's.
+    mkdir -p roots/shell/{dev,etc,proc,root,run,sys}
+    for file in /bin/sh $(ldd /bin/sh | grep -o '/[^ ]*'); do install -D "$file" "roots/shell$file"; done
+    stub bin/debootstrap 'exit 1'
+    observe env PATH="$PWD/bin:$PATH" VLOCK_TEST_ROOTS="$PWD/roots" sh "$TESTS/project/roots.sh" shell/root -- \
+        sh -ec '[ -r /proc/sys/kernel/pid_max ]; [ ! -w /proc/sys/kernel/pid_max ]'
+    [ "$status" -ne 77 ] || skip "${lines[-1]}"
+    [ "${lines[-1]}" = '1 passed, 0 failed' ]
+}
+
 @test "the scripts find their files with an exported CDPATH" {
     mkdir tests packaging
     cd "$TESTS/.."

@@ -26,7 +26,7 @@ asks() {
     local program=$1 host=$2
     shift 2
     # shellcheck disable=SC2016 # of the shell inside
-    observe unshare -mu sh -ec 'echo vm >/proc/sys/kernel/hostname
+    observe unshare -mu sh -ec 'hostname vm
         for file in nsswitch.conf hosts resolv.conf; do mount --bind "etc/$file" "/etc/$file"; done
         exec "$@"' sh "$program" -u "valkey://$host:$PORT" "$@"
 }
@@ -100,7 +100,7 @@ killed_and_asked() {
 
 @test "a later connection looks the name up again" {
     # shellcheck disable=SC2016 # of the shell inside
-    background unshare -mu sh -ec 'echo vm >/proc/sys/kernel/hostname
+    background unshare -mu sh -ec 'hostname vm
         for file in nsswitch.conf hosts resolv.conf; do mount --bind "etc/$file" "/etc/$file"; done
         exec "$@"' sh "$VLOCK_BIN" -q -u "valkey://one.test:$PORT" run -t 10m "$K" -- \
         sh -c ': >ready; until [ -e end ]; do sleep 0.02; done'
