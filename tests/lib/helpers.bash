@@ -174,6 +174,9 @@ need_processes() {
     (($1 <= $(process_limit) / 4)) || skip 'the limit of processes is too low (ulimit -u, or pids.max)'
 }
 
+# need_view_of_others CMD...: skips the test if /proc hides root's processes under CMD, which changes the user.
+need_view_of_others() { "$@" test -r /proc/$$/comm || skip "/proc hides other users' processes (hidepid)"; }
+
 # again FILE [WRAPPER...]: runs the suite FILE in a nested bats, with the caller's variables. The variables of
 # the outer bats are removed first, because they would confuse the inner one.
 # bats inside bats, which must see nothing of the outer one.

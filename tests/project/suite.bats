@@ -510,6 +510,20 @@ crowds_are_skipped() {
     crowds_are_skipped
 }
 
+@test "a test in which a user must see root's processes is skipped with the reason under hidepid, and only there" {
+    ((EUID == 0)) && unshare -mpf mount -t proc -o hidepid=2 none /proc || skip 'only root can mount a /proc'
+    repository
+    put view.bats quick view 'need_view_of_others setpriv --reuid 54321 --regid 54321 --clear-groups'
+    AROUND=(unshare -mpf sh -c 'mount -t proc -o "$0" none /proc && "$@"; exit')
+    AROUND+=(hidepid=0)
+    runs
+    [ "$last" = '3 passed, 0 failed' ]
+    AROUND[-1]=hidepid=2
+    runs
+    [ "$last" = '2 passed, 0 failed, 1 skipped' ]
+    [[ $output == *"1 skipped: /proc hides other users' processes (hidepid)"* ]]
+}
+
 @test "another user can run the program of a checkout that is closed, and cannot enter a test's directory" {
     [ "$(id -u)" = 0 ] || skip 'only root can become another user'
     repository

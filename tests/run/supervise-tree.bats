@@ -228,6 +228,7 @@ PY
     cp "$(command -v setpriv)" rooted && chmod 4755 rooted
     chmod 777 .
     setpriv --reuid 65534 --clear-groups ./rooted --reuid 0 true || skip 'no setuid programs here'
+    need_view_of_others setpriv --reuid 65534 --clear-groups
     if ! on_server; then # not below the test's own directory, which is closed to them
         theirs=$(mktemp -d) && chown 65534 "$theirs"
         export VLOCK_URL=local:$theirs
