@@ -21,6 +21,12 @@ spec:
     spec:
       # After this time Kubernetes stops the job: vlock passes SIGTERM on, then releases the lock.
       activeDeadlineSeconds: 3600
+      # No retries: a pod that is killed, as for lack of memory, leaves its lock held for up to a
+      # minute. Under -n -E 0, the next pod would take that lock for a job that runs elsewhere, and
+      # report a success without the work. To allow retries, replace the job's command below with
+      # this one, which waits for the lock, and then runs the job unless it has succeeded elsewhere:
+      #
+      #     command: [/vlock/vlock, run, --once, "CRON_TZ=Etc/UTC 0 2 * * *", report, --, send-report]
       backoffLimit: 0
       template:
         spec:

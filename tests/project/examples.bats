@@ -119,6 +119,31 @@ PY
     logged 'report: send-report '
 }
 
+# pod_words: prints the variables and the command of the job's container in the CronJob on stdin.
+pod_words() {
+    read_yaml '.spec.jobTemplate.spec.template.spec.containers[0] | (.env[] | "\(.name)=\(.value)"), .command[]'
+}
+
+@test "a retried pod skips the work under -n -E 0, but does it once with the CronJob's command for retries" {
+    with_jobs send-report
+    example kubernetes/cronjob.yaml | sed "s|/vlock/vlock|$PWD/bin/vlock|" >cronjob.yaml
+    mapfile -t plain < <(pod_words <cronjob.yaml)
+    mapfile -t retrying < <(sed "s|command: .* -n, .*|$(sed -n 's/^ *#     \(command: \)/\1/p' cronjob.yaml)|" cronjob.yaml | pod_words)
+    export PATH=$PWD/bin:$PATH VLOCK_URL=valkey://127.0.0.1:$PORT VLOCK_PASSWORD=sesame VLOCK_TTL=1h
+    mkfifo gate
+    background env "${plain[@]}"
+    until_true 30 test -s log
+    simulate_host_crash $!
+    rm gate log
+    env "${plain[@]}"
+    [ ! -e log ]
+    second_copy report env "${retrying[@]}"
+    gives 0 extend --replace --token "$(cli get report)" report 1ms # instead of waiting for the lease
+    ends 0 "$SECOND"
+    env "${retrying[@]}"
+    logged 'report: send-report '
+}
+
 @test "the CronJob's password can be read by the user of any image, and by no other" {
     [ "$(id -u)" = 0 ] || skip 'only root can become another user'
     with_jobs
