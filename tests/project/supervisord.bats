@@ -8,10 +8,8 @@ load ../lib/recipes
 
 setup_file() { start_store valkey; }
 
-# has_restarted: supervisord has judged the start that followed the loss of the lock.
-has_restarted() { [[ $(<log) == *'exit status 79'*'entered '@(RUNNING|FATAL)* ]]; }
-
-@test "the leader is back after an outage that has stopped it" {
+# start_leader: starts a server of its own, and the recipe under supervisord ($SUPERVISOR). The leader creates ./leads.
+start_leader() {
     command -v supervisord || skip 'there is no supervisord here'
     own_server
     ln -s "$VLOCK_BIN" vlock
@@ -21,15 +19,41 @@ has_restarted() { [[ $(<log) == *'exit status 79'*'entered '@(RUNNING|FATAL)* ]]
         printf '%s\n' '[supervisord]' logfile=log childlogdir=.
     } >conf
     PATH=$PWD:$PATH background supervisord -n -c conf
-    supervisor=$!
+    SUPERVISOR=$!
     until_true 30 rm leads
+}
+
+# leads_again: the leader comes back, and frees the lock when supervisord ends.
+leads_again() {
+    until_true 30 test -e leads
+    kill "$SUPERVISOR"
+    ends 0 "$SUPERVISOR"
+    until_true 30 is_free scheduler
+}
+
+# has_restarted: supervisord has judged the start that followed the loss of the lock.
+has_restarted() { [[ $(<log) == *'exit status 79'*'entered '@(RUNNING|FATAL)* ]]; }
+
+# is_past_its_retries: supervisord has given up, or has seen more refusals than its three startretries allow.
+is_past_its_retries() { has log FATAL || (($(grep -c 'exit status 77' log) > 4)); }
+
+@test "the leader is back after an outage that has stopped it" {
+    start_leader
     stop_server
     until_true 30 has log 'exit status 79'
     until_true 30 has_restarted
-    not has log 'exit status 69'
     start_again
-    until_true 30 test -e leads
-    kill $supervisor
-    ends 0 $supervisor
-    until_true 30 is_free scheduler
+    leads_again
+    not has log 'exit status 69'
+}
+
+@test "the leader is back after the server has refused writes for a while" {
+    start_leader
+    mkdir "${SOCK%/*}/dump.rdb" # a snapshot cannot take its place
+    cli config set save '3600 1'
+    cli bgsave
+    until_true 90 is_past_its_retries
+    not has log FATAL
+    cli config set save ''
+    leads_again
 }
