@@ -1,5 +1,6 @@
 #!/bin/sh
-# reference.sh VLOCK: prints docs/reference.md, which is the help of VLOCK as Markdown. generate.sh writes the file.
+# reference.sh VLOCK: prints docs/reference.md, which is the help of VLOCK as Markdown, and some terms of vlock(1).
+# generate.sh writes the file.
 # shellcheck disable=SC2016 # awk programs, and Markdown
 set -eu
 vlock=${1:?usage: reference.sh VLOCK}
@@ -46,8 +47,7 @@ commands=$("$vlock" help | sed -n 's/^  \([a-z][a-z]*\)  .*/\1/p')
 cat <<'TEXT'
 # Reference
 
-This page is generated from `vlock help`. [The seven commands](commands.md) shows the main ones at work, and the man pages
-have the rules for rare cases.
+This page is generated from `vlock help` and `man vlock`. The man pages have the rules for rare cases.
 
 TEXT
 "$vlock" help | awk '
@@ -56,7 +56,7 @@ TEXT
 cat <<'TEXT'
 
 - For all commands: [common options](#common-options), [URLs](#urls), [variables](#variables),
-  [names, durations and formats](#names-durations-and-formats), [exit statuses](#exit-statuses)
+  [names, durations and formats](#names-durations-and-formats), [exit statuses](#exit-statuses), [terms](#terms)
 TEXT
 
 # An option that most commands have is common. Any other stands under the first command that has it with this text.
@@ -113,3 +113,15 @@ printf '\n## Names, durations and formats\n\n'
 "$vlock" help formats | sed '/^Variables/,/^$/d; s/^./    &/'
 printf '\n## Exit statuses\n\nIf its command has run and has kept the lock, `vlock run` exits with the status of that command.\n'
 help_of exit | awk -F '\t' "$FUNCTIONS"'BEGIN { print_head("status", "meaning") } NF == 2 { print_row($1, $2) }'
+
+# The terms of the glossary in vlock(1) that the guides link to. Such an entry has only text and the macro Ql.
+printf '\n## Terms\n\nTERMS in `man vlock` has the whole glossary.\n\n'
+awk '
+    function flush() { if (entry != "") print entry; entry = "" }
+    /^\.Sh / { is_glossary = $2 == "TERMS" }
+    !is_glossary { next }
+    /^\.(It|El)/ { flush(); if (/^\.It (store|lease|fence|grace period)$/) entry = "- **" substr($0, 5) ":**"; next }
+    entry == "" { next }
+    sub(/^\.Ql /, "`") { if (!sub(/ \.$/, "`.") && !sub(/ ,$/, "`,")) $0 = $0 "`" }
+    /^\./ { print "reference.sh: cannot convert this line of vlock(1): " $0 >"/dev/stderr"; exit 1 }
+    { entry = entry " " $0 }' "$(dirname "$0")/../man/vlock.1"
