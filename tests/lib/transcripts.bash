@@ -6,7 +6,7 @@
 #
 # A test prepares the store, the programs and the locks that the page assumes, and then replays it:
 #
-#     transcript docs/cron.md 'Pause a job' | replay
+#     transcript docs/cron.md 'Move a crontab' | replay
 #
 # A filter in that pipe can replace a host name, or insert a line such as `$ await vlock locked deploy` behind a
 # command that ends in `&`. tools/transcript.py has the format, and says what may differ from the page.

@@ -9,18 +9,30 @@ load ../lib/transcripts
 setup_file() { start_store valkey; }
 
 @test "the README's first screen shows a real wait, and has the commands to install and test" {
-    # The deploy ends when the second run has said that it waits.
-    printf '#!/bin/sh\nuntil [ -s err ]; do sleep 0.05; done\n' | install /dev/stdin deploy.sh
+    # The deploy ends when the second run has shown the holder on its terminal. The last sed erases that line, as a terminal does.
+    printf '#!/bin/sh\nuntil grep -qs "waiting.*held by" terminal; do sleep 0.05; done\n' | install /dev/stdin deploy.sh
     transcript README.md 'vlock' |
         sed '1a$ await vlock locked deploy
-            s/echo my turn/& 2>\&1 | tee err/' | replay
+            s/vlock.*echo my turn/TERM=xterm script -qfc "&" terminal | sed "s,.*\\[K,,"/' | replay
     head -n 26 "$TESTS/../README.md" >screen
     has screen '    sh packaging/quickstart.sh'
     has screen '    sh tests/run.sh'
 }
 
-@test "the README's example of sharing a lock between steps prints what it shows" {
-    transcript README.md 'Share a lock between steps' | TMPDIR=$PWD replay
+@test "the README's examples of steps work as shown, and a failed step ends the script and frees the lock" {
+    transcript README.md 'Share a lock between steps' | replay
+    gives 1 locked deploy
+    ln -s "$VLOCK_BIN" vlock
+    export PATH=$PWD:$PATH TMPDIR=$PWD
+    sed -n '/^#!/,/^```/p' "$TESTS/../README.md" | sed '$d' >steps
+    observe sh steps
+    [ "$status/$stderr" = 0/ ]
+    prints $'step one\nstep two'
+    gives 1 locked deploy
+    sed -i 's/echo step one/false/' steps
+    observe sh steps
+    [ "$status/$output" = 1/ ]
+    await_keepers
     gives 1 locked deploy
 }
 
@@ -31,8 +43,8 @@ setup_file() { start_store valkey; }
     [[ $(jq -r .settings.url.value settings) == valkey://locks.example* ]]
 }
 
-@test "the README's script ends if vlock is missing" {
-    sed -n '/^#!/,/^```/p' "$TESTS/../README.md" | sed '$d' >script
+@test "a script that locks itself ends if vlock is missing" {
+    recipe 'Several steps under one lock' >script
     mkdir bin
     witness bin/make
     observe env PATH="$PWD/bin" /bin/sh script
@@ -54,6 +66,14 @@ setup_file() { start_store valkey; }
     [ -z "$output$stderr" ]
     gives 0 --prefix locks: run -n -E 0 report -- echo ran
     prints ran
+}
+
+@test "the advised list shows a lock of another client under a name that vlock has never used" {
+    cli set deploy-of-python token px 3600000
+    gives 0 list
+    [[ $output != *deploy-of-python* ]]
+    ln -s "$VLOCK_BIN" vlock
+    PATH=$PWD:$PATH sh -c "$(grep -o 'vlock list --foreign [^`]*' "$TESTS/../docs/programs.md")" | grep '^deploy-of-python '
 }
 
 @test "the documented ACL key pattern confines the user to a prefix" {

@@ -14,10 +14,9 @@ is_current() {
     diff "$1" generated || { echo "$1 is stale: run sh packaging/generate.sh" && return 1; }
 }
 
-@test "the transcripts of the seven commands and of two locks are what vlock prints" {
-    transcript docs/commands.md 'From acquire to release' | replay
+@test "the transcript of two locks is what vlock prints" {
     transcript docs/commands.md 'Two locks in two variables' | replay
-    for name in deploy db cache; do is_free $name; done
+    for name in db cache; do is_free $name; done
 }
 
 # bats test_tags=same,quick

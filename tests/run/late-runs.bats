@@ -258,12 +258,11 @@ IN_BACKGROUND='{ OPTIONS="--kill-after 10m" ./locked "$@"; echo $? >status; } & 
     done
 }
 
-@test "with the README's advice for --keep-alive, the next holder waits for the step of a killed script" {
+@test "with the README's script, the next holder waits for the step of a killed script" {
     write_programs
-    grep -A1 'give `acquire --token-file` the option$' "$TESTS/../README.md" | grep -F -- '`--keep-alive=$$`'
-    sed -n '/^$ file=/,/^```/s/^$ //p' "$TESTS/../README.md" |
-        sed 's/ deploy/ "$K"/; s/acquire/& --keep-alive=$$/; s/ run /&-t 10m --kill-after 3m /; s/echo step one/"$@"/' >script
-    TMPDIR=$PWD start_work sh -e script
+    sed -n '/^#!/,/^```/p' "$TESTS/../README.md" |
+        sed '$d; s/ deploy/ "$K"/; s/ run /&-t 10m --kill-after 3m /; s/echo step one/"$@"/' >script
+    TMPDIR=$PWD start_work sh script
     is_stopped_before_next_holder kill "$WORK"
     await_keepers
 }
