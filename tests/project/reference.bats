@@ -47,3 +47,13 @@ is_current() {
     sed -n '/^## vlock run/,/^## /p' "$TESTS/../docs/reference.md" | grep -Fxf headings | diff headings -
     [ "$(sed -n '/^## vlock acquire/,/^## /p' "$TESTS/../docs/reference.md" | grep -c '^| `-[nwt],')" -eq 3 ]
 }
+
+# bats test_tags=same
+@test "the reference explains a lease, and each guide that speaks of one links to that" {
+    grep '^- \*\*lease:\*\* .*time to live' "$TESTS/../docs/reference.md"
+    for page in "$TESTS"/../README.md "$TESTS"/../docs/*.md; do
+        [[ $page != */@(reference|architecture|testing).md ]] || continue
+        first=$(grep -m1 -wE 'leases?' "$page") || continue
+        [[ $first == *'reference.md#terms)'* ]] || { echo "$page: $first" && return 1; }
+    done
+}

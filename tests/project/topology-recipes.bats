@@ -81,7 +81,8 @@ has_every_permission() {
 @test "with the recipe 'Set up the members', a quorum keeps working when one member dies" {
     start_quorum --members 3
     prepare_example_hosts
-    follow 'Set up the members'
+    code_block 'Set up the members' ini | sed -f <(sed 's|\(.*\) \(.*\)|s/\1/127.0.0.1:\2/|' hosts) >vlock.conf
+    while read -r setting value; do rig each config set "$setting" "$value"; done < <(recipe Persistence)
     has_every_permission
     json_has '[.checks[] | select(.check == "quorum").result] == ["ok"]'
     start_holder
