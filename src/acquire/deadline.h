@@ -21,8 +21,8 @@ int64_t deadline_after(int64_t wait_ms);
 /* Returns true if enough time is left to wait for a lock. Otherwise the command tries only once. */
 bool deadline_can_wait(int64_t deadline_ms);
 
-/* Sets request->will_wait and request->patient (retry an unreachable store) to match the command's
- * deadline. Returns the time by which the request must finish. */
+/* Sets `will_wait` and `patient` in request->retry to match the command's deadline. Returns the
+ * time by which the request must finish. */
 int64_t deadline_for_request(int64_t deadline_ms, const struct connect_options *connect,
                              struct request *request);
 

@@ -15,7 +15,7 @@
  * timeout, so that it does not delay the end of -w. */
 static bool find_blocking_waiter(const struct acquisition *acq, struct waiter *first) {
     enum { NO_WAIT_TIMEOUT_MS = 1000 };
-    struct request request = {.kind = REQ_PEEK, .waiters = first, .room = 1};
+    struct request request = {.kind = REQ_PEEK, .peek = {.waiters = first, .waiters_room = 1}};
     int64_t by_ms = clock_now_ms() + (acq->deadline_ms ? FSM_GRACE_MS : NO_WAIT_TIMEOUT_MS);
     struct answer answer;
 

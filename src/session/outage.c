@@ -37,7 +37,7 @@ static void end_probe(struct outage *outage) {
 /* Sends a read-only request to test whether the store is back. Its key begins with the prefix,
  * because an ACL may permit no other keys. */
 static void begin_probe(struct session *s) {
-    const struct request peek = {.kind = REQ_PEEK, .patient = true};
+    const struct request peek = {.kind = REQ_PEEK, .retry.patient = true};
     struct outage *outage = &s->outage;
 
     snprintf(outage->key, sizeof outage->key, "%svlock-probe", s->set->prefix);

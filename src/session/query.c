@@ -62,9 +62,10 @@ static void send_query(struct session *s, struct query *query) {
     int64_t answer_by_ms = connect_deadline_ms(s->set->connect);
 
     query->request.waits = query->listens;
-    query->request.will_wait = query->task->verb == VERB_WAIT && deadline_ms == CLOCK_NEVER;
-    query->request.patient = now_ms < deadline_ms && (deadline_ms != CLOCK_NEVER || query->replied);
-    if (query->request.patient || query->request.will_wait)
+    query->request.retry.will_wait = query->task->verb == VERB_WAIT && deadline_ms == CLOCK_NEVER;
+    query->request.retry.patient =
+        now_ms < deadline_ms && (deadline_ms != CLOCK_NEVER || query->replied);
+    if (query->request.retry.patient || query->request.retry.will_wait)
         answer_by_ms = clock_after(deadline_ms, FSM_GRACE_MS);
     else if (query->replied)
         answer_by_ms = now_ms + FSM_GRACE_MS;

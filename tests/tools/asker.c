@@ -87,9 +87,9 @@ static struct request parse_request(char *const words[]) {
                               .fence = (uint64_t)number_field(words, "fence"),
                               .waits = number_field(words, "waits"),
                               .limit = (unsigned)number_field(words, "limit"),
-                              .author = text_field(words, "author"),
-                              .resumes = number_field(words, "resumes"),
-                              .by = text_field(words, "by"),
+                              .revocation.author = text_field(words, "author"),
+                              .revocation.resumes = number_field(words, "resumes"),
+                              .revocation.by = text_field(words, "by"),
                               .job = parse_job(words)};
 
     if (text_field(words, "outcome"))
@@ -98,11 +98,11 @@ static struct request parse_request(char *const words[]) {
     while (request.kind < REQ_PEEK && strcmp(VERBS[request.kind], words[2]) != 0)
         request.kind++;
     if (request.kind == REQ_PEEK) {
-        request.holders = holders;
-        request.waiters = waiters;
-        request.holders_room = request.room = MAX_CLIENTS;
-        request.history = &history;
-        request.events = &events;
+        request.peek.holders = holders;
+        request.peek.waiters = waiters;
+        request.peek.holders_room = request.peek.waiters_room = MAX_CLIENTS;
+        request.peek.history = &history;
+        request.peek.events = &events;
     }
     return request;
 }

@@ -63,7 +63,7 @@ static enum outcome ask(struct watcher *w, enum request_kind kind, int64_t deadl
                               .token = w->token,
                               .id = w->id,
                               .ttl_ms = w->ttl_ms,
-                              .patient = kind == REQ_RENEW};
+                              .retry.patient = kind == REQ_RENEW};
     enum outcome outcome = lock_request_sync(w->lock, &w->loop, &request, deadline_ms, answer, why);
 
     if (outcome == DONE)
@@ -97,8 +97,11 @@ static bool renew(struct watcher *w, struct error *why) {
 }
 
 static int watch(struct watcher *w) {
-    struct request renewal = {
-        .kind = REQ_RENEW, .token = w->token, .id = w->id, .ttl_ms = w->ttl_ms, .patient = true};
+    struct request renewal = {.kind = REQ_RENEW,
+                              .token = w->token,
+                              .id = w->id,
+                              .ttl_ms = w->ttl_ms,
+                              .retry.patient = true};
     struct error why = {0};
     struct answer answer;
 

@@ -47,7 +47,8 @@ static enum outcome confirm_forget(struct forget_command *f, struct error *why) 
 }
 
 static enum outcome forget_history(struct forget_command *f, struct error *why) {
-    const struct request peek = {.kind = REQ_PEEK, .history = &f->history, .events = &f->events};
+    const struct request peek = {.kind = REQ_PEEK,
+                                 .peek = {.history = &f->history, .events = &f->events}};
     const struct request request = {.kind = REQ_FORGET};
     bool confirmed = f->ctx.options->value[OPT_YES] != NULL;
     enum outcome outcome = context_request(&f->ctx, &peek, &f->answer, why);

@@ -9,7 +9,8 @@ static enum outcome show_history(struct context *ctx, struct error *why) {
     static struct events events;
     static struct timeline timeline;
     struct last_result history;
-    const struct request peek = {.kind = REQ_PEEK, .history = &history, .events = &events};
+    const struct request peek = {.kind = REQ_PEEK,
+                                 .peek = {.history = &history, .events = &events}};
     struct answer answer;
     struct print print;
     enum outcome outcome = context_request(ctx, &peek, &answer, why);

@@ -102,7 +102,7 @@ static bool connect_to_first_server(struct doctor *d) {
  * store's own error, because that names the right URL. */
 static bool is_url_for_other_kind_of_server(struct doctor *d) {
     const struct address *url = d->url;
-    const struct request peek = {.kind = REQ_PEEK, .outlasts_lookup = true};
+    const struct request peek = {.kind = REQ_PEEK, .retry.outlasts_lookup = true};
     enum server_mode mode = sync_conn_mode(d->server->conn);
     struct answer answer;
     struct error why;

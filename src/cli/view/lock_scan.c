@@ -134,9 +134,9 @@ static enum outcome look_up_single_name(struct scan_state *s, struct error *why)
     static struct events events;
     struct last_result history;
     const struct request peek = {.kind = REQ_PEEK,
-                                 .waiters = &none,
-                                 .history = &history,
-                                 .events = &events};
+                                 .peek.waiters = &none,
+                                 .peek.history = &history,
+                                 .peek.events = &events};
     struct store_lock *at;
     struct answer answer;
     enum outcome outcome;
@@ -175,12 +175,12 @@ static void request_batch(struct shard_scan *shard) {
     const struct lock_scan *scan = shard->state->scan;
     const struct request request = {.kind = REQ_LIST,
                                     .listing = &shard->listing,
-                                    .patient = scan->deadline_ms != 0};
+                                    .retry.patient = scan->deadline_ms != 0};
 
     shard->begun_us = clock_now_us();
     shard->state->pending_batches++;
     store_begin(shard->store_lock, &request,
-                request.patient ? scan->deadline_ms : connect_deadline_ms(scan->connect));
+                request.retry.patient ? scan->deadline_ms : connect_deadline_ms(scan->connect));
 }
 
 /* Appends a shard scan to the list without starting it. Returns NULL if out of memory. */
@@ -350,10 +350,10 @@ static void request_lock_state(struct scan_state *s, struct peek_request *peek,
                                struct scanned_lock *lock_found) {
     static struct waiter none;
     const struct request request = {.kind = REQ_PEEK,
-                                    .waiters = &none,
-                                    .holders = peek->holders,
-                                    .holders_room = peek->holders ? REPORT_LISTED : 0,
-                                    .history = s->scan->histories ? &peek->history : NULL};
+                                    .peek.waiters = &none,
+                                    .peek.holders = peek->holders,
+                                    .peek.holders_room = peek->holders ? REPORT_LISTED : 0,
+                                    .peek.history = s->scan->histories ? &peek->history : NULL};
 
     peek->lock_found = lock_found;
     peek->store_lock = store_lock_new(s->scan->store, lock_found->key, peek);

@@ -154,7 +154,7 @@ bool valkey_is_wrong_server(const struct node *node) {
 
 /* Returns true if only the holder's own server can answer the request with YES. */
 static bool needs_holder_token(const struct request *request) {
-    enum request_kind kind = request->as_holder ? REQ_RENEW : request->kind;
+    enum request_kind kind = request->peek.as_holder ? REQ_RENEW : request->kind;
 
     return kind == REQ_RENEW || kind == REQ_RELEASE || kind == REQ_EXTEND || kind == REQ_RESET;
 }
@@ -239,7 +239,7 @@ static enum attempt_end reject_unproven_primary(struct node *node, struct error 
 static bool may_retry_wrong_server(const struct valkey_lock *lock) {
     if (valkey_of(lock)->served)
         return true; /* the URL has worked before */
-    if (has_announced_address(lock->node) && lock->request.patient)
+    if (has_announced_address(lock->node) && lock->request.retry.patient)
         return true; /* the caller can wait for the cluster */
     return lock->inflight.guessed && valkey_route_has_alternative(lock); /* only a fallback node */
 }

@@ -39,7 +39,7 @@ static bool is_renew_or_reset(const struct request *request) {
 static bool needs_failure_pause_stage(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
     bool has_acquired = request->id && strcmp(request->id, lock->own.id) == 0;
-    bool checks = request->kind == REQ_PEEK && request->token && !request->waiters;
+    bool checks = request->kind == REQ_PEEK && request->token && !request->peek.waiters;
 
     return (is_renew_or_reset(request) || checks) && lock->inflight.retry.fewer_keys &&
            !lock->inflight.stages.knows_armed && !*lock->group.marker &&

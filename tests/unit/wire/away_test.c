@@ -93,7 +93,7 @@ static void stop(void) {
 
 /* Asks whether the lock is free, for `ms` at most if that is patient. */
 static enum outcome ask(struct store_lock *lock, bool patient, int64_t ms) {
-    struct request request = {.kind = REQ_PEEK, .patient = patient};
+    struct request request = {.kind = REQ_PEEK, .retry.patient = patient};
     struct answer answer;
 
     return lock_request_sync(lock, &loop, &request, clock_now_ms() + ms, &answer, &why);

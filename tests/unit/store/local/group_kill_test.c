@@ -20,7 +20,8 @@ static struct local clients[2];
 static struct holding holders_before[OTHER_HOLDERS];
 
 static unsigned list_holders(struct holding holders[LIMIT + 1]) {
-    const struct request peek = {.kind = REQ_PEEK, .holders = holders, .holders_room = LIMIT + 1};
+    const struct request peek = {.kind = REQ_PEEK,
+                                 .peek = {.holders = holders, .holders_room = LIMIT + 1}};
 
     return local_send(clients, "k", peek, NOBODYS) == DONE ? clients->answer.holding : 0;
 }

@@ -161,7 +161,7 @@ static void test_no_descriptor(void) {
 static int peek_as_stranger(void) {
     struct local local;
     struct waiter waiters[3];
-    struct request request = {.kind = REQ_PEEK, .waiters = waiters, .room = 3};
+    struct request request = {.kind = REQ_PEEK, .peek = {.waiters = waiters, .waiters_room = 3}};
 
     if (setgid(STRANGER) != 0 || setuid(STRANGER) != 0)
         return 99;

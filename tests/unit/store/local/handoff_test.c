@@ -9,7 +9,9 @@ static char directory[256];
 static enum outcome peek(struct local *local, const char *key, struct waiter *waiters,
                          unsigned room) {
     return local_send(local, key,
-                      (struct request){.kind = REQ_PEEK, .waiters = waiters, .room = room}, 0);
+                      (struct request){.kind = REQ_PEEK,
+                                       .peek = {.waiters = waiters, .waiters_room = room}},
+                      0);
 }
 
 /* The lock is held by number 0, and 1 to `count` wait for it. */

@@ -28,7 +28,7 @@ static const struct directory *dir_of(const struct local *local) {
 }
 
 static bool read_history(const char *key) {
-    return local_send(client, key, (struct request){.kind = REQ_PEEK, .history = &history},
+    return local_send(client, key, (struct request){.kind = REQ_PEEK, .peek.history = &history},
                       NOBODYS) == DONE;
 }
 

@@ -19,7 +19,7 @@ static struct local *const client = &clients[0];
 static struct last_result history;
 
 static bool read_history(const char *key) {
-    return local_send(client, key, (struct request){.kind = REQ_PEEK, .history = &history},
+    return local_send(client, key, (struct request){.kind = REQ_PEEK, .peek.history = &history},
                       NOBODYS) == DONE;
 }
 
@@ -157,7 +157,7 @@ static void test_bad_once_file_is_ignored_or_replaced(void) {
 }
 
 static void test_stopped_lock_stays_blocked_until_holder_ends(void) {
-    const struct request stop = {.kind = REQ_STOP, .by = TOKEN_PREFIX BOB_SUFFIX};
+    const struct request stop = {.kind = REQ_STOP, .revocation.by = TOKEN_PREFIX BOB_SUFFIX};
     const struct request end = {.kind = REQ_RELEASE,
                                 .job.ends_stop = true,
                                 .job.result.outcome = "lost"};
