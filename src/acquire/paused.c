@@ -8,7 +8,7 @@
 #include "lock/pause.h"
 
 static bool answer_has_pause(const struct answer *answer) {
-    return pause_read(answer->holder, NULL) || answer->pause_ms;
+    return pause_read(answer->holder, NULL) || answer->pause.left_ms;
 }
 
 /* For a run with -l: releases the locks that we already hold if the current one is paused, so that
@@ -76,7 +76,7 @@ enum outcome paused_refuse_if_job_done(struct acquisition *acq) {
         !past->began_ms || success_ms < acq->paused_ms || success_ms > clock_now_ms())
         return DONE;
     acq->holder.declined.why = DECLINED_DONE;
-    acq->holder.since_ms = past->success.began_ms;
+    acq->holder.grant.since_ms = past->success.began_ms;
     return acquisition_refuse(acq, REFUSAL_ALREADY_DONE);
 }
 

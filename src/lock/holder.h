@@ -1,9 +1,9 @@
 /* holder.h - describes the holder of a lock and its waiters for people.
  *
  * A token of vlock's own form names its process. Any other token belongs to a foreign client, or to
- * a vlock that was given --token: the field `fenced` of struct answer tells which. Tokens are only
- * ever shown shortened. The texts written here may contain control characters. The caller must
- * print them with message.h or error_set(), or through text_printable(), which replace those
+ * a vlock that was given --token: grant.fenced in struct answer tells which. Tokens are only ever
+ * shown shortened. The texts written here may contain control characters. The caller must print
+ * them with message.h or error_set(), or through text_printable(), which replace those
  * characters. */
 #ifndef VLOCK_LOCK_HOLDER_H
 #define VLOCK_LOCK_HOLDER_H

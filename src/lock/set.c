@@ -123,7 +123,7 @@ static void on_released(struct set_member *member, const struct store_event *by)
     /* We tried to let the lock expire later (--hold-for), but `vlock stop` has revoked it, so
      * release it instead. Do the same for any shared lock that seems lost: the answer may describe
      * another holder, and so not show that we were stopped. */
-    if (lock->leaves_ms && by->outcome == LOST && (by->answer.stopping || lock->limit > 1)) {
+    if (lock->leaves_ms && by->outcome == LOST && (by->answer.grant.stopping || lock->limit > 1)) {
         lock_let_expire(lock, 0, lock->fsm.answer_by_ms); /* only a release frees a stopped lock */
         return;
     }
@@ -132,7 +132,7 @@ static void on_released(struct set_member *member, const struct store_event *by)
 }
 
 static void on_lost(struct set_member *member, const struct store_event *by) {
-    bool is_stopped = by->answer.stopping || by->answer.loss_reason == LOSS_REASON_STOPPED;
+    bool is_stopped = by->answer.grant.stopping || by->answer.loss_reason == LOSS_REASON_STOPPED;
 
     member->state = is_stopped ? MEMBER_STOPPED : MEMBER_FREE;
     member->released = *by;

@@ -164,7 +164,7 @@ static bool is_lock_unchanged_since_acquire(const struct cleanup *cleanup,
                                       &peek->answer, &peek->why);
     if (peek->outcome == DONE)
         return peek->answer.fence == member->lock.fence;
-    return peek->outcome == LOST && (peek->answer.stopping || member->lock.limit > 1);
+    return peek->outcome == LOST && (peek->answer.grant.stopping || member->lock.limit > 1);
 }
 
 /* Withdraws the acquire requests that the killed child had in flight. */

@@ -57,7 +57,7 @@ void failure_report_pause(const struct failure *failure, const struct messages *
     if (is_paused(member) && holder_format_pause(text, &member->released.answer, false))
         message_warning(messages, "%s: %sto end the pause, run 'vlock resume %s'%s%s", text, first,
                         name, risk ? "; " : "", risk ? risk : "");
-    else if (member->released.outcome == DONE && member->released.answer.pause_ms)
+    else if (member->released.outcome == DONE && member->released.answer.pause.left_ms)
         message_warning(messages, "paused after this failure; a run with --during-pause has begun");
     else if (member->lock.job->unless && member->released.outcome != LOST)
         message_warning(messages,

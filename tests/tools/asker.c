@@ -168,7 +168,7 @@ static void print_peek(const struct answer *answer) {
     for (unsigned i = 0; i < answer->queue.waiting && i < MAX_CLIENTS; i++)
         printf("%s{\"token\":\"%s\",\"limit\":%u}", i ? "," : "", waiters[i].token,
                waiters[i].limit);
-    printf("],\"pause_ms\":%" PRId64, answer->pause_ms);
+    printf("],\"pause_ms\":%" PRId64, answer->pause.left_ms);
     print_history();
     print_events();
 }
@@ -187,10 +187,10 @@ static void send_and_print_answer(struct client *client, struct loop *loop) {
            ",\"holding\":%u,\"limit\":%u,\"share_limit\":%u,\"slot\":%u,\"kept\":%d,"
            "\"declined\":%d,\"stopping\":%d,\"stopped\":%d",
            OUTCOMES[outcome], answer.holder, answer.fence, answer.ttl_ms, answer.holding,
-           answer.limit, answer.share_limit, answer.slot, answer.kept, answer.declined.why,
-           answer.stopping, answer.loss_reason == LOSS_REASON_STOPPED);
-    printf(",\"preempted\":%d,\"since_ms\":%" PRId64 ",\"once_left_ms\":%" PRId64, answer.preempted,
-           answer.since_ms, answer.declined.once_left_ms);
+           answer.limit, answer.grant.limit, answer.grant.slot, answer.kept, answer.declined.why,
+           answer.grant.stopping, answer.loss_reason == LOSS_REASON_STOPPED);
+    printf(",\"preempted\":%d,\"since_ms\":%" PRId64 ",\"once_left_ms\":%" PRId64,
+           answer.grant.preempted, answer.grant.since_ms, answer.declined.once_left_ms);
     print_serial("serial", answer.declined.has_serial, answer.declined.serial);
     if (client->request.kind == REQ_PEEK)
         print_peek(&answer);

@@ -67,7 +67,8 @@ static enum outcome ask(struct watcher *w, enum request_kind kind, int64_t deadl
     enum outcome outcome = lock_request_sync(w->lock, &w->loop, &request, deadline_ms, answer, why);
 
     if (outcome == DONE)
-        lease_start(&w->lease, w->ttl_ms, answer->asked_ms, answer->ttl_ms, answer->while_alive);
+        lease_start(&w->lease, w->ttl_ms, answer->asked_ms, answer->ttl_ms,
+                    answer->grant.while_alive);
     return outcome;
 }
 

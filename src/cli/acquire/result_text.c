@@ -43,11 +43,11 @@ static void describe_holder(const struct acquisition *acq, const struct context 
         reason && uses_numbered_slots(acq->lock) && is_covered && acq->plan.kind != SET_SLOTS;
 
     if (reason && !is_covered && ctx->options->value[OPT_REENTER])
-        reason = advise_using_callers_lock_mode(advice, acq->holder.share_limit);
+        reason = advise_using_callers_lock_mode(advice, acq->holder.grant.limit);
     else if (reason && !is_covered)
         reason = acq->lock->limit > 1 ? NO_UPGRADE "take the outer lock with the same --slots"
                                       : NO_UPGRADE "take the outer lock without -s or --slots";
-    else if (wants_second && !acq->holder.slot)
+    else if (wants_second && !acq->holder.grant.slot)
         reason = "this command or its shell holds the whole lock, and waiting for a slot would "
                  "deadlock: take both with --slots 2 or more (--reenter gives no second slot)";
     else if (reason && ctx->options->is_script && acq->set.count > 1)
@@ -65,13 +65,13 @@ static void describe_holder(const struct acquisition *acq, const struct context 
         holder_describe(holder, sizeof holder, &acq->holder);
     else
         holder_describe_refusal(holder, sizeof holder, &acq->holder, acq->lock->limit, first);
-    if (wants_second && acq->holder.slot)
+    if (wants_second && acq->holder.grant.slot)
         error_set(why, HELD, EXIT_BUSY,
                   "this command or its shell has slot %u already, and --reenter gives no second "
                   "slot: give the outer run --take 2; or, to take one here, put 'env -u VLOCK_HELD "
                   "-u VLOCK_TOKEN -u VLOCK_TOKEN_FILE' "
                   "before this call%s",
-                  acq->holder.slot,
+                  acq->holder.grant.slot,
                   acq->deadline_ms == CLOCK_NEVER
                       ? ", and use -w, because two such jobs can deadlock"
                       : "");
@@ -153,7 +153,7 @@ static enum outcome describe_already_done(const struct acquisition *acq, struct 
     at = (time_t)(until_ms / 1000);
     if (localtime_r(&at, &local))
         strftime(until, sizeof until, "%Y-%m-%d %H:%M:%S %Z", &local);
-    holder_format_when(when, acq->holder.since_ms);
+    holder_format_when(when, acq->holder.grant.since_ms);
     return error_set(why, HELD, EXIT_DONE,
                      "already done by the run of %s: --once holds it back until %s", when, until);
 }

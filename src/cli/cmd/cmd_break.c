@@ -10,7 +10,7 @@ static void print_break_result(const struct revocation *rev, const struct answer
 
     if (!rev->grace_only)
         message_note(messages, "broken: it was %s", rev->description);
-    if (!rev->grace_only && rev->seen.armed_ms)
+    if (!rev->grace_only && rev->seen.pause.armed_ms)
         message_warning(messages, "this has dropped the pause of --pause-unless-done, so the next "
                                   "job may start: to keep it out, run 'vlock pause'");
     if (rev->seen.grace.is_of_start) /* `break` cannot end the grace period after a server start */

@@ -60,7 +60,7 @@ static void add_stopping_remark(struct row *row, const struct answer *answer, un
 
     if (!stopping || answer->holding <= 1)
         return;
-    if (answer->stopping) /* drop "(being stopped)", which would seem to mean all holders */
+    if (answer->grant.stopping) /* drop "(being stopped)", which would seem to mean all holders */
         *row->remark = '\0';
     snprintf(text, sizeof text, "(%u of %u being stopped)", stopping, answer->holding);
     append_remark(row, text);
@@ -102,15 +102,16 @@ static void fill_holder_cells(struct row *row, const struct answer *answer,
         if (pid)
             snprintf(suffix, sizeof suffix, ":%ld", pid);
         set_cell(row, NOTE, holder.note);
-        if (answer->stopping)
+        if (answer->grant.stopping)
             replace_note_with_remark(row, "(being stopped)");
     } else if (store_is_marker(answer->holder)) {
-        replace_note_with_remark(row, answer->stopping ? "(being stopped)"
-                                                       : "(a group without its table)");
+        replace_note_with_remark(row, answer->grant.stopping ? "(being stopped)"
+                                                             : "(a group without its table)");
     } else {
         token_shorten(holder.host, answer->holder);
-        replace_note_with_remark(row, answer->fenced ? "(" HOLDER_UNNAMED ")" : "(no vlock token)");
-        row->colour = answer->fenced ? NULL : "\033[2m";
+        replace_note_with_remark(row, answer->grant.fenced ? "(" HOLDER_UNNAMED ")"
+                                                           : "(no vlock token)");
+        row->colour = answer->grant.fenced ? NULL : "\033[2m";
     }
     if (answer->holding > 1)
         snprintf(suffix + strlen(suffix), sizeof suffix - strlen(suffix), " +%u",
@@ -123,7 +124,7 @@ static void fill_holder_cells(struct row *row, const struct answer *answer,
     if (answer->ttl_ms == TTL_NONE) {
         set_cell(row, LEFT, "never");
         row->red_column = LEFT;
-    } else if (answer->lives) { /* held while its process lives, so the TTL would mislead */
+    } else if (answer->grant.lives) { /* held while its process lives, so the TTL would mislead */
         set_cell(row, LEFT, holder_is_overdue(answer) || !any_holder_is_stopping ? "overdue" : "-");
         row->red_column = LEFT;
     }
@@ -133,7 +134,7 @@ static void fill_holder_row(struct row *row, const struct answer *answer,
                             const struct scanned_lock *lock) {
     snprintf(row->cell[WAITING], CELL_BYTES, "%u", answer->queue.waiting);
     if (answer->ttl_ms) {
-        fill_holder_cells(row, answer, answer->stopping || lock->stopping);
+        fill_holder_cells(row, answer, answer->grant.stopping || lock->stopping);
     } else {
         for (enum column i = HOLDER; i <= LEFT; i++)
             set_cell(row, i, "-");
@@ -264,7 +265,7 @@ static void fill_runs_row(struct row *row, const struct answer *answer,
     /* Show the current holder, unless the last result is the stop of that same holder: the row then
      * already has its host and the reason for the stop. */
     if (answer->ttl_ms && !paused && row->form != ROW_PLAIN &&
-        !(answer->stopping && history.has_run && history.last.fence == answer->fence))
+        !(answer->grant.stopping && history.has_run && history.last.fence == answer->fence))
         set_host_and_note_to_current_holder(row, answer, &history);
     add_stopping_remark(row, answer, lock->stopping);
     if (late && last_result_is_due_despite_success(&history))

@@ -387,8 +387,8 @@ static bool on_lock_state_reply(struct scan_state *s, struct peek_request *peek,
                                 const struct store_event *event) {
     struct scanned_lock *lock_found = peek->lock_found;
     bool has_holders = peek->holders != NULL;
-    unsigned stopping =
-        has_holders ? report_count_stopping(&event->answer, peek->holders) : event->answer.stopping;
+    unsigned stopping = has_holders ? report_count_stopping(&event->answer, peek->holders)
+                                    : event->answer.grant.stopping;
 
     free_state_request(peek);
     s->pending_peeks--;

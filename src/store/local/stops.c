@@ -97,8 +97,8 @@ void local_stop_fill_answer(const struct local_txn *txn, struct answer *out) {
 
     /* If REQ_STOP has ended a share at once (one kept only by --hold-for), `holder` is a different
      * share, so ignore its marker. */
-    out->stopping = text_begins(out->holder, STORE_STOP_MARKER) &&
-                    !(txn->request->kind == REQ_STOP && txn->group && !txn->share);
+    out->grant.stopping = text_begins(out->holder, STORE_STOP_MARKER) &&
+                          !(txn->request->kind == REQ_STOP && txn->group && !txn->share);
     if (!txn->stopped_fence || out->loss_reason)
         return;
     out->loss_reason = LOSS_REASON_STOPPED;

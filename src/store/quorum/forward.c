@@ -79,7 +79,7 @@ void forward_on_answer(struct ballot *b, unsigned member, const struct store_eve
      * true in the member's previous reply. */
     *reply = (struct member_reply){.yes = yes,
                                    .foreign_key = answer->holding && (yes || reply->foreign_key),
-                                   .fenced = answer->fenced,
+                                   .fenced = answer->grant.fenced,
                                    .place = -1,
                                    .left_ms = answer->ttl_ms,
                                    .fence = answer->fence};

@@ -85,11 +85,11 @@ static void save_share_for_last_stage(struct valkey_lock *lock, const struct ans
 
     stages->group = lock->group;
     stages->fence = answer->fence;
-    stages->since_ms = answer->since_ms;
+    stages->since_ms = answer->grant.since_ms;
     stages->holding = answer->holding;
     stages->limit = answer->limit;
-    stages->share_limit = answer->share_limit;
-    stages->slot = answer->slot;
+    stages->share_limit = answer->grant.limit;
+    stages->slot = answer->grant.slot;
 }
 
 static void fill_answer_from_stages(struct valkey_lock *lock, struct answer *answer) {
@@ -100,12 +100,12 @@ static void fill_answer_from_stages(struct valkey_lock *lock, struct answer *ans
     answer->asked_ms = stages->asked_ms;
     answer->ttl_ms = stages->ttl_ms;
     answer->fence = stages->fence;
-    answer->fenced = true;
-    answer->since_ms = stages->since_ms;
+    answer->grant.fenced = true;
+    answer->grant.since_ms = stages->since_ms;
     answer->holding = stages->holding;
     answer->limit = stages->limit;
-    answer->share_limit = stages->share_limit;
-    answer->slot = stages->slot;
+    answer->grant.limit = stages->share_limit;
+    answer->grant.slot = stages->slot;
     answer->result.unrecorded = lock->request.job.result.outcome != NULL;
 }
 
@@ -120,7 +120,7 @@ static bool advance_stage(struct valkey_lock *lock, struct answer *answer) {
         break;
     case STAGE_ARMED:
         stages->asked_ms = answer->asked_ms;
-        stages->armed_ms = answer->armed_ms;
+        stages->armed_ms = answer->pause.armed_ms;
         stages->knows_armed = true;
         stages->at = STAGE_WHOLE;
         return true;

@@ -60,7 +60,7 @@ static bool other_shares_are_intact(void) {
 static bool waiter_gets_last_slot(void) {
     release(clients, "k", VICTIM);
     return acquire_or_queue(&clients[1], WAITER, LIMIT) == DONE &&
-           clients[1].answer.slot == LIMIT && acquire_share(clients, VICTIM, LIMIT) == HELD &&
+           clients[1].answer.grant.slot == LIMIT && acquire_share(clients, VICTIM, LIMIT) == HELD &&
            renew(clients, 0) == DONE;
 }
 

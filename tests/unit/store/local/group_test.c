@@ -78,7 +78,7 @@ static void test_live_process_keeps_share_past_lease(void) {
     const struct request alive = {.kind = REQ_ACQUIRE, .limit = 2, .alive = true};
     uint64_t fence;
 
-    check(send_as(&clients[1], 1, alive) == DONE && clients[1].answer.while_alive &&
+    check(send_as(&clients[1], 1, alive) == DONE && clients[1].answer.grant.while_alive &&
               acquire_share(client, 2, 2) == DONE,
           "one sharer shows that it lives, another does not");
     fence = client->answer.fence;
@@ -190,8 +190,8 @@ static void test_reboot_ends_shares_and_other_machine_is_refused(void) {
     fake_other_boot_or_machine(false);
     check(is_holder(client, 1) && !is_holder(client, 2) && acquire_share(client, 9, 1) == HELD,
           "under another boot id, only a sharer that lives keeps its share");
-    check(acquire_share(client, 3, 2) == DONE && client->answer.slot == 2 && is_holder(client, 3) &&
-              acquire_share(client, 4, 2) == HELD,
+    check(acquire_share(client, 3, 2) == DONE && client->answer.grant.slot == 2 &&
+              is_holder(client, 3) && acquire_share(client, 4, 2) == HELD,
           "its limit counts, and a new share lasts");
     fence = record_of(directory, "k").fence;
     local_close(&clients[1]);

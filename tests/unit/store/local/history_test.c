@@ -260,10 +260,10 @@ static void test_recovered_holder_does_not_count_as_dead(void) {
 
     acquire_share(client, 1, 1);
     request.fence = client->answer.fence;
-    since_ms = client->answer.since_ms;
+    since_ms = client->answer.grant.since_ms;
     expire_lease(client, 1);
     check(read_history("k") && history.died && send_as(client, 1, request) == DONE &&
-              client->answer.since_ms == since_ms && read_history("k") && !history.died,
+              client->answer.grant.since_ms == since_ms && read_history("k") && !history.died,
           "a holder that recovers its lock has not died, and holds it since its grant");
 }
 

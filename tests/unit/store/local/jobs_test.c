@@ -118,7 +118,7 @@ static void test_only_once_success_blocks_later_runs(void) {
               acquire_or_queue(&clients[2], 4, 1) == HELD &&
               release_with_status(2, 0, DAY_MS) == DONE && is_declined_as_done(&clients[1], 3) &&
               is_holder(client, 4) && has_result("done", 0) &&
-              clients[1].answer.since_ms == history.success_ms,
+              clients[1].answer.grant.since_ms == history.success_ms,
           "after a success a waiter passes its claim on, which leaves the result fresh");
     snprintf(path, sizeof path, "%s/k", directory);
     check(is_declined_as_done(client, 5) && unlink(path) == 0 && reclaim_by(client, CLOCK_NEVER) &&
@@ -165,7 +165,8 @@ static void test_stopped_lock_stays_blocked_until_holder_ends(void) {
 
     check(send_as(&clients[1], 1, (struct request){.kind = REQ_ACQUIRE, .alive = true}) == DONE &&
               acquire_or_queue(&clients[2], 2, 1) == HELD && send_as(client, 1, stop) == DONE &&
-              send_as(client, 1, stop) == DONE && client->answer.stopping && has_result("lost", -1),
+              send_as(client, 1, stop) == DONE && client->answer.grant.stopping &&
+              has_result("lost", -1),
           "a stop puts its marker in place of the token, and is the result");
     lapse(directory, "k");
     check(renew(&clients[1], 1) == LOST && clients[1].answer.loss_reason == LOSS_REASON_STOPPED &&
@@ -184,7 +185,7 @@ static void test_stopped_lock_stays_blocked_until_holder_ends(void) {
               local_is_free(client, "k"),
           "a stop's marker expires with the lease, and the grant is not recovered");
     check(renew(client, 2) == LOST && client->answer.loss_reason == LOSS_REASON_STOPPED &&
-              !client->answer.stopping &&
+              !client->answer.grant.stopping &&
               strcmp(client->answer.holder, REDACTED_PREFIX BOB_SUFFIX) == 0 &&
               renew(client, 3) == LOST && client->answer.loss_reason != LOSS_REASON_STOPPED,
           "its holder still learns who stopped it");

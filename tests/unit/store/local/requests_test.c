@@ -115,7 +115,8 @@ static pid_t start_holder(int64_t *end_ms) {
 
         prctl(PR_SET_PDEATHSIG, SIGKILL);
         if (local_open(&local, directory) != DONE ||
-            ask_alive(&local, REQ_ACQUIRE, "alice", ID_1, 20) != DONE || !local.answer.while_alive)
+            ask_alive(&local, REQ_ACQUIRE, "alice", ID_1, 20) != DONE ||
+            !local.answer.grant.while_alive)
             _exit(1);
         *end_ms = local.answer.asked_ms + 20;
         if (write(ready[1], end_ms, sizeof *end_ms) != sizeof *end_ms)
@@ -140,7 +141,7 @@ static void test_life_of_another(struct local *local) {
               local->answer.ttl_ms == 1 && local_is_held(local, "v", "alice"),
           "its lock outlives its time");
     check(local_ask(local, REQ_EXTEND, "v", "alice", ID_3, 60000) == DONE &&
-              local->answer.ttl_ms == 60000 && !local->answer.while_alive,
+              local->answer.ttl_ms == 60000 && !local->answer.grant.while_alive,
           "a lock that lives is still there to extend, and held while its own process lives");
     kill(child, SIGKILL);
     local_reap(child);
@@ -156,11 +157,12 @@ static void test_own_life(struct local *local) {
 
     ask_alive(local, REQ_ACQUIRE, "alice", ID_1, 1);
     local_sleep_until(local->answer.asked_ms + 5);
-    check(ask_alive(local, REQ_RENEW, "alice", ID_1, 1) == DONE && local->answer.while_alive,
+    check(ask_alive(local, REQ_RENEW, "alice", ID_1, 1) == DONE && local->answer.grant.while_alive,
           "a live holder renews after its time");
     if (local_open(&other, directory) != DONE)
         exit(2);
-    check(ask_alive(&other, REQ_ACQUIRE, "alice", ID_1, 1) == DONE && other.answer.while_alive,
+    check(ask_alive(&other, REQ_ACQUIRE, "alice", ID_1, 1) == DONE &&
+              other.answer.grant.while_alive,
           "two can show that they live for one token");
     check(local_ask(&other, REQ_RELEASE, "v", "alice", ID_1, 0) == DONE &&
               ask_alive(&other, REQ_ACQUIRE, "bob", ID_2, 1) == DONE,
@@ -176,8 +178,9 @@ static void test_own_life(struct local *local) {
     local_close(&other);
     check(ask_alive(local, REQ_RENEW, "alice", ID_1, 1000) == LOST, "whose lock is lost");
     local_ask(local, REQ_ACQUIRE, "v", "alice", ID_3, 60000);
-    check(!local->answer.while_alive && ask_alive(local, REQ_RENEW, "alice", ID_3, 1) == DONE &&
-              local->answer.while_alive,
+    check(!local->answer.grant.while_alive &&
+              ask_alive(local, REQ_RENEW, "alice", ID_3, 1) == DONE &&
+              local->answer.grant.while_alive,
           "a renewal may begin to show that its process lives");
     local_ask(local, REQ_RELEASE, "v", "alice", ID_3, 0);
 }
