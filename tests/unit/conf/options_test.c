@@ -3,8 +3,10 @@
 
 #include <string.h>
 
+#include "base/duration.h"
 #include "base/nearest.h"
 #include "check.h"
+#include "conf/settings.h"
 
 enum { MOST_WORDS = 16 };
 
@@ -125,11 +127,41 @@ static void test_unknown(void) {
     check(outcome == FAILED && !options.unknown, "a value that is missing is another matter");
 }
 
+static void test_each_key_has_a_default(void) {
+    for (const struct option_row *row = option_rows; row < option_rows + OPTIONS; row++) {
+        bool is_key = (row->commands & IN_CONFIG) != 0;
+        const char *shown = row->shown_default ? row->shown_default : "";
+
+        check(row->help != NULL, "--%s has a help text", row->name);
+        check(is_key == (*shown != '\0'), "--%s has a default if and only if it has IN_CONFIG",
+              row->name);
+        if (is_key && !row->argument)
+            check(strcmp(shown, "no") == 0, "the default of the flag --%s is 'no'", row->name);
+    }
+}
+
+static void check_shown_duration(enum option option, int64_t default_ms) {
+    const char *shown = option_rows[option].shown_default;
+    int64_t shown_ms;
+
+    check(shown && duration_parse(shown, &shown_ms) && shown_ms == default_ms,
+          "the row of --%s shows the default that applies", option_rows[option].name);
+}
+
+static void test_shown_durations_apply(void) {
+    check_shown_duration(OPT_TTL, DEFAULT_TTL_MS);
+    check_shown_duration(OPT_CONNECT_TIMEOUT, DEFAULT_TIMEOUT_MS);
+    check_shown_duration(OPT_REPLY_TIMEOUT, DEFAULT_TIMEOUT_MS);
+    check_shown_duration(OPT_RESTART_GRACE, DEFAULT_RESTART_GRACE_MS);
+}
+
 int main(void) {
     test_verbose();
     test_last_counts();
     test_greedy();
     test_nearest();
     test_unknown();
+    test_each_key_has_a_default();
+    test_shown_durations_apply();
     return check_done();
 }
