@@ -1,5 +1,5 @@
-/* guard_front.c - the code of the main process (FRONT): forwards signals, handles Ctrl-Z, writes
- * the messages of the supervisor (GUARD), and kills GUARD if it misses its deadline. */
+/* guard_main_process.c - the code of the main process (FRONT): forwards signals, handles Ctrl-Z,
+ * writes the messages of the supervisor (GUARD), and kills GUARD if it misses its deadline. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
