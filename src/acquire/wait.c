@@ -89,7 +89,7 @@ int64_t acquisition_record_holder(struct acquisition *acq, const struct answer *
 }
 
 /* Updates the set with `event`, and records whether `vlock stop` has revoked a lock. Publishes the
- * locks that we now hold to the parent process (FRONT), which releases them if we are killed. */
+ * locks that we now hold to the main process, which releases them if we are killed. */
 static void apply_lock_event(struct acquisition *acq, struct lock_event *event) {
     set_on_event(&acq->set, event);
     if (event->news == LOCK_RELEASED)

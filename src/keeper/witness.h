@@ -9,8 +9,8 @@
  *   ends the helper   kill -------------->  ends
  *   or is killed      end of the socket ->  withdraws the request with that id
  *
- * In `vlock run`, FRONT does the same for GUARD (cleanup.h). A lock with a TTL gets no witness,
- * because it expires by itself. */
+ * In `vlock run`, the main process does the same for the guard (cleanup.h). A lock with a TTL gets
+ * no witness, because it expires by itself. */
 #ifndef VLOCK_KEEPER_WITNESS_H
 #define VLOCK_KEEPER_WITNESS_H
 

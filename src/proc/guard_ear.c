@@ -9,16 +9,15 @@
 #include "base/clock.h"
 #include "proc/guard_internal.h"
 
-/* Queues each received signal for the supervisor (GUARD), until killed. The caller has blocked all
- * signals. */
+/* Queues each received signal for the guard, until killed. The caller has blocked all signals. */
 _Noreturn static void signal_listener_main(struct shared *shared, const sigset_t *taken,
-                                           pid_t front) {
+                                           pid_t main_pid) {
     struct pollfd signals = {.events = POLLIN};
     struct signalfd_siginfo info;
 
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     signals.fd = signalfd(-1, taken, SFD_CLOEXEC);
-    if (getppid() != front)
+    if (getppid() != main_pid)
         _exit(EXIT_SYSTEM);
     while (signals.fd >= 0 && poll(&signals, 1, -1) > 0) {
         shared->listener_reading = true;
@@ -34,11 +33,11 @@ _Noreturn static void signal_listener_main(struct shared *shared, const sigset_t
     _exit(EXIT_SYSTEM);
 }
 
-/* The main process (FRONT) forks the signal listener, because every child of the supervisor (GUARD)
- * counts as a process of the command. */
+/* The main process forks the signal listener, because every child of the guard counts as a process
+ * of the command. */
 void guard_start_signal_listener(struct shared *shared, const struct title *title,
                                  const sigset_t *taken) {
-    pid_t front = getpid(), pid;
+    pid_t main_pid = getpid(), pid;
     sigset_t all, before;
 
     if (shared->listener_pid > 0 || !shared->listener_wanted)
@@ -48,7 +47,7 @@ void guard_start_signal_listener(struct shared *shared, const struct title *titl
     pid = fork();
     if (pid == 0) {
         title_set(title, "lock-ear", "lock-ear");
-        signal_listener_main(shared, taken, front);
+        signal_listener_main(shared, taken, main_pid);
     }
     shared->listener_pid = pid > 0 ? pid : 0;
     sigprocmask(SIG_SETMASK, &before, NULL);

@@ -1,6 +1,5 @@
-/* guard_shared.c - the ring buffers in the memory that the main process (FRONT), the supervisor
- * (GUARD) and the signal listener share: for signals, and for lines to stderr. Each ring has one
- * writer and one reader. */
+/* guard_shared.c - the ring buffers in the memory that the main process, the guard and the signal
+ * listener share: for signals, and for lines to stderr. Each ring has one writer and one reader. */
 #include <fcntl.h>
 #include <limits.h>
 #include <stdatomic.h>

@@ -1,28 +1,28 @@
 /* guard_signals.c - which of the signals that vlock gets must be sent to the command.
  *
- * A signal that reaches the main process (FRONT) is meant for the command. If it was sent to the
- * whole process group, the command has it already and would get it twice. A receiver cannot see
- * which other processes got the signal. So the supervisor (GUARD) compares FRONT's copy, which
- * names the sender, with the copies that GUARD and the signal listener got:
+ * A signal that reaches the main process is meant for the command. If it was sent to the whole
+ * process group, the command has it already and would get it twice. A receiver cannot see which
+ * other processes got the signal. So the guard compares the main process's copy, which names the
+ * sender, with the copies that the guard and the signal listener got:
  *
- *   the terminal sent the signal      it went to the group     (Ctrl-C)
- *   GUARD got one from that sender    it went to single pids   (pidof, killall)
- *   only the signal listener got one  it went to the group
- *   neither got one                   it went to FRONT alone
+ *   the terminal sent the signal         it went to the group     (Ctrl-C)
+ *   the guard got one from that sender   it went to single pids   (pidof, killall)
+ *   only the signal listener got one     it went to the group
+ *   neither got one                      it went to the main process alone
  *
  * A signal that went to the group is not sent if the command is in that group. If the command has a
  * group of its own (timeout, setsid, a shell), that whole group gets it: system(3) ignores Ctrl-C,
  * and leaves it to its child. Every other signal is sent to the command.
  *
- * A copy may arrive late. GUARD is in a session of its own. So a signal that reaches both GUARD and
- * the signal listener was sent to each of them by pid, and the higher pid gets it later. If GUARD
- * gets its copy after deciding not to send the signal, it sends the signal then. If the signal
- * listener gets its copy after GUARD has sent the signal, that copy is dropped. So the command
- * never misses a signal, and at worst receives it twice.
+ * A copy may arrive late. The guard is in a session of its own. So a signal that reaches both the
+ * guard and the signal listener was sent to each of them by pid, and the higher pid gets it later.
+ * If the guard gets its copy after deciding not to send the signal, it sends the signal then. If
+ * the signal listener gets its copy after the guard has sent the signal, that copy is dropped. So
+ * the command never misses a signal, and at worst receives it twice.
  *
- * If a sender signals FRONT and the signal listener but not GUARD, that looks like a signal to the
- * group. A copy older than one second does not count, as another process may have got the sender's
- * pid. */
+ * If a sender signals the main process and the signal listener but not the guard, that looks like a
+ * signal to the group. A copy older than one second does not count, as another process may have got
+ * the sender's pid. */
 #include <poll.h>
 #include <unistd.h>
 
@@ -31,19 +31,19 @@
 
 enum {
     MAX_LISTENER_POLLS = 100, /* the most 1 ms waits for the signal listener, per signal */
-    /* The number of 1 ms waits after which the supervisor (GUARD) may conclude that the signal
-     * listener has not received the same signal. */
+    /* The number of 1 ms waits after which the guard may conclude that the signal listener has not
+     * received the same signal. */
     MIN_LISTENER_POLLS = 5,
     /* The length of the time window to which MAX_WAIT_MS applies. */
     WAIT_WINDOW_MS = 2000,
-    /* The longest that the supervisor (GUARD) waits for the signal listener in one window, so that
-     * a flood of signals cannot prevent the renewal of the lease. */
+    /* The longest that the guard waits for the signal listener in one window, so that a flood of
+     * signals cannot prevent the renewal of the lease. */
     MAX_WAIT_MS = 300,
     MAX_AGE_MS = 1000,
     LISTENER_LATE_MS = 60000 /* a stopped listener may report a signal this much later */
 };
 
-/* Whether a signal that the main process (FRONT) received was sent to single pids or to the process
+/* Whether a signal that the main process received was sent to single pids or to the process
  * group. */
 enum signal_scope {
     SCOPE_PIDS,
@@ -105,10 +105,10 @@ static void collect_listener_signals(struct guard *guard) {
                                               record.sender, record.at_ms);
 }
 
-/* Removes the signal listener's copies of the signal in `record`, which the main process (FRONT)
- * received. Returns false if there are none. Removes all copies from that sender, because FRONT may
- * receive several quick signals as one while the signal listener receives each. A leftover copy
- * would make the next signal to FRONT alone look like one to the group. */
+/* Removes the signal listener's copies of the signal in `record`, which the main process received.
+ * Returns false if there are none. Removes all copies from that sender, because the main process
+ * may receive several quick signals as one while the signal listener receives each. A leftover copy
+ * would make the next signal to the main process alone look like one to the group. */
 static bool remove_signal_from_listener_records(struct guard *guard,
                                                 const struct signal_record *record) {
     struct signal_senders *listener_signals = &guard->evidence->listener_signals[record->signo];
@@ -128,7 +128,7 @@ static void ignore_next_signal_at_listener(struct guard *guard,
                                       record->sender, clock_now_ms() + LISTENER_LATE_MS);
 }
 
-/* The signal listener process may have received the same signal as the main process. Discards the
+/* The signal listener may have received the same signal as the main process. Discards the
  * listener's record of it, now or when it arrives, so that the record is not matched with a later
  * signal. */
 static void discard_duplicate_signal_at_listener(struct guard *guard,
@@ -144,8 +144,8 @@ static bool is_same_process_group(pid_t pid, pid_t other) {
     return group >= 0 && group == getpgid(pid);
 }
 
-/* Sleeps for 1 ms. Returns false if the supervisor (GUARD) has waited too long already: the command
- * may then get a signal twice. */
+/* Sleeps for 1 ms. Returns false if the guard has waited too long already: the command may then get
+ * a signal twice. */
 static bool sleep_1ms_unless_waited_too_long(struct guard *guard) {
     int64_t now_ms = clock_now_ms();
 
@@ -163,17 +163,17 @@ static bool sleep_1ms_unless_waited_too_long(struct guard *guard) {
 /* Returns SCOPE_GROUP if the signal listener has received the signal too, and SCOPE_PIDS if it has
  * not.
  *
- * The main process (FRONT) may get the signal before kill(2) has reached the rest of the group.
- * kill(2) holds the kernel's task list lock meanwhile, so the supervisor (GUARD) calls setpgid(),
- * which waits for that lock. A sender may also signal one process after another (a service
- * manager), so GUARD waits a few milliseconds. If the signal is still pending in the signal
- * listener, GUARD waits until the signal listener has queued it. */
+ * The main process may get the signal before kill(2) has reached the rest of the group. kill(2)
+ * holds the kernel's task list lock meanwhile, so the guard calls setpgid(), which waits for that
+ * lock. A sender may also signal one process after another (a service manager), so the guard waits
+ * a few milliseconds. If the signal is still pending in the signal listener, the guard waits until
+ * the signal listener has queued it. */
 static enum signal_scope ask_listener_whether_sent_to_group(struct guard *guard,
                                                             const struct signal_record *record) {
     const struct shared *shared = guard->shared;
     bool idle = true;
 
-    if (shared->listener_pid <= 0 || !is_same_process_group(guard->front, shared->listener_pid))
+    if (shared->listener_pid <= 0 || !is_same_process_group(guard->main_pid, shared->listener_pid))
         return SCOPE_PIDS;
     setpgid(0, 0); /* fails for a session leader, but only after taking the lock */
     for (int polls = 0; polls < MAX_LISTENER_POLLS; polls++) {
@@ -190,8 +190,8 @@ static enum signal_scope ask_listener_whether_sent_to_group(struct guard *guard,
             break;
     }
     /* Timed out. Discard both a copy that the signal listener has queued and one that is still to
-     * come: either would make the next signal to the main process (FRONT) alone look like one to
-     * the group. */
+     * come: either would make the next signal to the main process alone look like one to the
+     * group. */
     remove_signal_from_listener_records(guard, record);
     ignore_next_signal_at_listener(guard, record);
     return idle ? SCOPE_PIDS : SCOPE_MAYBE_GROUP;
@@ -213,9 +213,8 @@ static enum signal_scope detect_if_sent_to_group_or_pids(struct guard *guard,
     return ask_listener_whether_sent_to_group(guard, record);
 }
 
-/* Records a signal that was not forwarded because it seemed to go to the whole group. If the
- * supervisor (GUARD) later gets the signal too, the signal was sent by pid, and is forwarded
- * after all. */
+/* Records a signal that was not forwarded because it seemed to go to the whole group. If the guard
+ * later gets the signal too, the signal was sent by pid, and is forwarded after all. */
 static void record_suppressed_signal(struct guard *guard, const struct signal_record *record) {
     if (!record->terminal &&
         count_signal_and_check_if_evicted(&guard->evidence->suppressed[record->signo],
@@ -224,18 +223,18 @@ static void record_suppressed_signal(struct guard *guard, const struct signal_re
         guard->late_signals |= (uint64_t)1 << record->signo;
 }
 
-/* ---- for the loop of GUARD ---- */
+/* ---- for the loop of the guard ---- */
 
 bool guard_is_sent_by_main_process(const struct guard *guard, const struct signalfd_siginfo *info) {
-    return info->ssi_pid == (uint32_t)guard->front;
+    return info->ssi_pid == (uint32_t)guard->main_pid;
 }
 
 void guard_record_signal(struct guard *guard, const struct signalfd_siginfo *info) {
     pid_t sender = (pid_t)info->ssi_pid;
     unsigned signo = info->ssi_signo;
 
-    /* For later signals, the main process (FRONT) wakes the supervisor (GUARD) again. */
-    guard->handle_up_to = guard->shared->front_signals.put;
+    /* For later signals, the main process wakes the guard again. */
+    guard->handle_up_to = guard->shared->main_signals.put;
     if (signo == GUARD_WAKE || signo >= SIGNALS || guard_is_sent_by_main_process(guard, info))
         return;
     if (decrement_sender_count(&guard->evidence->suppressed[signo], sender))
@@ -246,18 +245,17 @@ void guard_record_signal(struct guard *guard, const struct signalfd_siginfo *inf
 }
 
 int guard_next_signal(struct guard *guard, pid_t command, enum guard_destination *destination) {
-    struct signal_queue *front_signals = &guard->shared->front_signals;
+    struct signal_queue *main_signals = &guard->shared->main_signals;
     struct signal_record record;
 
     collect_listener_signals(guard);
     *destination = GUARD_TO_COMMAND;
-    if (front_signals->taken != guard->handle_up_to &&
-        guard_dequeue_signal(front_signals, &record)) {
+    if (main_signals->taken != guard->handle_up_to && guard_dequeue_signal(main_signals, &record)) {
         enum signal_scope scope = detect_if_sent_to_group_or_pids(guard, &record);
 
         if (scope != SCOPE_PIDS || record.hang_up)
             guard->for_group |= (uint64_t)1 << record.signo;
-        if (scope != SCOPE_PIDS && command && !is_same_process_group(guard->front, command)) {
+        if (scope != SCOPE_PIDS && command && !is_same_process_group(guard->main_pid, command)) {
             *destination = GUARD_TO_ITS_GROUP;
         } else if (scope == SCOPE_GROUP) {
             *destination = GUARD_NOWHERE;
@@ -266,7 +264,7 @@ int guard_next_signal(struct guard *guard, pid_t command, enum guard_destination
         guard->shared->unrelayed &= ~(1U << record.signo);
         return record.signo;
     }
-    guard->late_signals |= guard_take_overflowed_signals(front_signals);
+    guard->late_signals |= guard_take_overflowed_signals(main_signals);
     for (int signo = 1; guard->late_signals && signo < SIGNALS; signo++) {
         uint64_t bit = (uint64_t)1 << signo;
         if (guard->late_signals & bit) {

@@ -1,9 +1,8 @@
 /* title.h - the name and the command line that ps, pidof and pgrep show for a process.
  *
- * `kill $(pidof vlock)` and `pkill -f "vlock run NAME"` must only find the process that the user
- * started, not vlock's helper processes. These tools read the command line from the memory of the
- * process itself. So vlock copies the words of its command line, and a helper overwrites the
- * originals. */
+ * `kill $(pidof vlock)` and `pkill -f "vlock run NAME"` must only find the main process, not
+ * vlock's helper processes. These tools read the command line from the memory of the process
+ * itself. So vlock copies the words of its command line, and a helper overwrites the originals. */
 #ifndef VLOCK_PROC_TITLE_H
 #define VLOCK_PROC_TITLE_H
 

@@ -1,5 +1,5 @@
-/* cleanup.c - kills the command and releases the lock after the supervising child (GUARD) was
- * killed, and waits for the --on-lost command. */
+/* cleanup.c - kills the command and releases the lock after the guard was killed, and waits for the
+ * --on-lost command. */
 #include "supervise/cleanup.h"
 
 #include <stdio.h>
@@ -127,11 +127,11 @@ void cleanup_share_held_locks(struct guard_state *state, const struct lock_set *
     }
 }
 
-/* Reads from shared memory which locks the killed child held, and sets them to MEMBER_HELD in the
- * parent's lock set. The parent does not know when their leases end. The id of the child's acquire
- * request tells that acquisition from others with the same token. It is copied in two cases only:
- * another process may have our token, or the run has several locks, one of which the command may
- * have released. */
+/* Reads from shared memory which locks the killed guard held, and sets them to MEMBER_HELD in the
+ * main process's lock set. That process does not know when their leases end. The id of the guard's
+ * acquire request tells that acquisition from others with the same token. It is copied in two cases
+ * only: another process may have our token, or the run has several locks, one of which the command
+ * may have released. */
 static void load_held_locks_from_shared_memory(const struct cleanup *cleanup,
                                                const struct guard_state *state) {
     for (unsigned i = 0; i < cleanup->locks->all_count; i++) {
@@ -150,9 +150,10 @@ static void load_held_locks_from_shared_memory(const struct cleanup *cleanup,
     }
 }
 
-/* Returns true if the parent may keep the lock for the rest of --hold-for. That request identifies
- * the holder only by its token. So if another process may have the same token, this first reads the
- * lock, and compares its fence with the fence that the killed child had acquired. */
+/* Returns true if the main process may keep the lock for the rest of --hold-for. That request
+ * identifies the holder only by its token. So if another process may have the same token, this
+ * first reads the lock, and compares its fence with the fence that the killed guard had
+ * acquired. */
 static bool is_lock_unchanged_since_acquire(const struct cleanup *cleanup,
                                             struct set_member *member, int64_t deadline_ms) {
     struct request request = {.kind = REQ_PEEK, .token = member->lock.token};
@@ -167,7 +168,7 @@ static bool is_lock_unchanged_since_acquire(const struct cleanup *cleanup,
     return peek->outcome == LOST && (peek->answer.grant.stopping || member->lock.limit > 1);
 }
 
-/* Withdraws the acquire requests that the killed child had in flight. */
+/* Withdraws the acquire requests that the killed guard had in flight. */
 static void withdraw_pending_acquires(const struct cleanup *cleanup,
                                       const struct guard_state *state) {
     int64_t deadline_ms = connect_deadline_ms(cleanup->connect);
@@ -195,8 +196,8 @@ static void release_locks(const struct cleanup *cleanup, const struct guard_stat
         if (locks->members[i].state == MEMBER_HELD &&
             !is_lock_unchanged_since_acquire(cleanup, &locks->members[i], deadline_ms))
             locks->members[i].state = MEMBER_FREE;
-    /* If later runs depend on this release, retry it. The parent does not know when the lease ends,
-     * so it retries until the killed child's watchdog deadline (due_ms), which is earlier. */
+    /* If later runs depend on this release, retry it. The main process does not know when the lease
+     * ends, so it retries until the killed guard's watchdog deadline (due_ms), which is earlier. */
     if (job_affects_later_runs(cleanup->job, left_ms))
         success_release_and_record(locks, cleanup->loop, NULL, cleanup->messages, left_ms,
                                    success_deadline_ms(state->due_ms));
@@ -206,8 +207,8 @@ static void release_locks(const struct cleanup *cleanup, const struct guard_stat
 }
 
 /* Sets the result of the run. If the command had already ended, its own result counts. Otherwise
- * the run is "lost" if the supervising child missed its watchdog deadline, and "stopped" if
- * something else killed that child. */
+ * the run is "lost" if the guard missed its watchdog deadline, and "stopped" if something else
+ * killed the guard. */
 static void set_run_result(struct run_end *end, const struct guard_state *state) {
     if (state->tree_gone || (state->status_known && !state->overdue))
         last_result_set_end(end, state->outcome, state->status);
@@ -217,10 +218,9 @@ static void set_run_result(struct run_end *end, const struct guard_state *state)
         last_result_set_end(end, "stopped", EXIT_SIGNAL_BASE + state->killed_by);
 }
 
-/* Warns that the supervising child (GUARD) was killed, and says whether the whole command could be
- * stopped. */
-static void report_supervisor_killed(const struct cleanup *cleanup, const struct guard_state *state,
-                                     bool is_command_gone) {
+/* Warns that the guard was killed, and says whether the whole command could be stopped. */
+static void report_guard_killed(const struct cleanup *cleanup, const struct guard_state *state,
+                                bool is_command_gone) {
     enum { SHORT_TTL_MS = 100 }; /* even an idle machine can miss such a deadline */
     const struct messages *messages = cleanup->messages;
     int64_t ttl_ms = cleanup->locks->members->lock.ttl_ms;
@@ -239,7 +239,7 @@ static void report_supervisor_killed(const struct cleanup *cleanup, const struct
         message_warning(messages, "lock-guard was killed (signal %d): %s", state->killed_by, left);
 }
 
-/* Warns if the parent could not release a lock that the killed child held. The parent does not know
+/* Warns if the main process could not release a lock that the killed guard held. It does not know
  * when the lease ends, so the warning gives an upper bound. */
 static void warn_if_not_released(const struct cleanup *cleanup, const struct guard_state *state,
                                  struct set_member *member, bool is_command_gone) {
@@ -257,8 +257,8 @@ static void warn_if_not_released(const struct cleanup *cleanup, const struct gua
 
 /* Decides the run's result, and releases the locks so that they record it. If a lock was lost,
  * returns that lock, with the reason in *why; else NULL. The check for a lost lock is skipped once
- * `tree_gone` is set: the supervising child has decided the result by then, and may have released a
- * lock itself. */
+ * `tree_gone` is set: the guard has decided the result by then, and may have released a lock
+ * itself. */
 static const struct lock *decide_result_and_release(const struct cleanup *cleanup,
                                                     const struct guard_state *state,
                                                     int64_t hold_until, struct error *why) {
@@ -280,8 +280,7 @@ static const struct lock *decide_result_and_release(const struct cleanup *cleanu
     return lost;
 }
 
-void cleanup_after_supervisor_killed(const struct cleanup *cleanup,
-                                     const struct guard_state *state) {
+void cleanup_after_guard_killed(const struct cleanup *cleanup, const struct guard_state *state) {
     struct messages of_lost = *cleanup->messages;
     const struct lock *lost = NULL;
     int64_t hold_until = state->hold_until;
@@ -304,7 +303,7 @@ void cleanup_after_supervisor_killed(const struct cleanup *cleanup,
     if (is_command_gone || cleanup->job->pause)
         lost = decide_result_and_release(cleanup, state, hold_until, &why);
     /* Print only after the release: stderr may be a full pipe that blocks. */
-    report_supervisor_killed(cleanup, state, is_command_gone);
+    report_guard_killed(cleanup, state, is_command_gone);
     if (lost) {
         of_lost.name = lost->name;
         message_error(&of_lost, &why);

@@ -1,6 +1,5 @@
-/* cleanup.h - what the parent process of `vlock run` (FRONT) does after its supervising child
- * (GUARD, see guard.h) has exited or was killed, and the data that the child shares with the parent
- * for that. */
+/* cleanup.h - what the main process of `vlock run` does after the guard has exited or was killed
+ * (guard.h), and the data that the guard shares with it for that. */
 #ifndef VLOCK_SUPERVISE_CLEANUP_H
 #define VLOCK_SUPERVISE_CLEANUP_H
 
@@ -18,35 +17,34 @@ struct cleanup {
     const struct messages *messages;
     const struct connect_options *connect;
     struct loop *loop;
-    /* The parent's copy of the locks: it has sent no request, and has no connection. */
+    /* The main process's copy of the locks: it has sent no request, and has no connection. */
     struct lock_set *locks;
     struct job *job; /* the job of these locks, whose result the releases record */
     struct failure *failure;
     /* True if no other client has this run's token. */
     bool ours;
-    /* The command's processes, which the parent inherits when the supervising child dies.
-     * tree_init() was called before that child was forked. */
+    /* The command's processes, which the main process inherits when the guard dies. tree_init() was
+     * called before the guard was forked. */
     struct tree *tree;
 };
 
-/* Called in the supervising child (GUARD) before its first request. Makes each lock copy its
- * request id into shared memory before an acquire is sent, so that the parent can withdraw the
- * request if the child is killed. */
+/* Called in the guard before its first request. Makes each lock copy its request id into shared
+ * memory before an acquire is sent, so that the main process can withdraw the request if the guard
+ * is killed. */
 void cleanup_share_request_ids(struct guard_state *state, struct lock_set *locks);
 
-/* Called in the supervising child (GUARD) after each acquire or release. Writes into shared memory
- * which locks it holds, so that the parent can release them if the child is killed. */
+/* Called in the guard after each acquire or release. Writes into shared memory which locks it
+ * holds, so that the main process can release them if the guard is killed. */
 void cleanup_share_held_locks(struct guard_state *state, const struct lock_set *locks);
 
-/* Called in the parent (FRONT) after the supervising child was killed. Kills what is left of the
- * command, and releases the locks, or leaves them for the rest of --hold-for, or pauses them. Sets
- * the result of cleanup->job. */
-void cleanup_after_supervisor_killed(const struct cleanup *cleanup,
-                                     const struct guard_state *state);
+/* Called in the main process after the guard was killed. Kills what is left of the command, and
+ * releases the locks, or leaves them for the rest of --hold-for, or pauses them. Sets the result of
+ * cleanup->job. */
+void cleanup_after_guard_killed(const struct cleanup *cleanup, const struct guard_state *state);
 
-/* Called in the parent (FRONT) once the locks are released. Waits for the command of
- * --on-lost=exec, if there is one, for at most 10 s or until a signal. A service manager kills all
- * that outlives vlock. */
+/* Called in the main process once the locks are released. Waits for the command of --on-lost=exec,
+ * if there is one, for at most 10 s or until a signal. A service manager kills all that outlives
+ * vlock. */
 void cleanup_await_hook(const struct guard_state *state, struct loop *loop,
                         const struct messages *messages);
 

@@ -29,7 +29,7 @@ void failure_prepare_pause(struct failure *failure, struct job *job, const struc
 }
 
 /* Returns true if the reply to the release shows that the lock is paused. The outcome is LOST if
- * the pause existed already: GUARD created it before it was killed, or the store did. */
+ * the pause existed already: the guard created it before it was killed, or the store did. */
 static bool is_paused(const struct set_member *member) {
     const struct store_event *by = &member->released;
 

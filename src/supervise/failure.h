@@ -1,6 +1,6 @@
 /* failure.h - `run --pause-on-failure` and `--pause-unless-done`: the request that would release
- * the lock of a failed run turns it into a pause instead. GUARD sends it, or FRONT if GUARD was
- * killed. */
+ * the lock of a failed run turns it into a pause instead. The guard sends it, or the main process
+ * if the guard was killed. */
 #ifndef VLOCK_SUPERVISE_FAILURE_H
 #define VLOCK_SUPERVISE_FAILURE_H
 

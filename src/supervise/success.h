@@ -4,9 +4,9 @@
  * If an ordinary release fails, other clients only wait for the TTL. But if the store misses the
  * success of --once, a pause, a hold or a serial, a run starts that must not. So this release is
  * retried for as long as the lease lasts, but for a minute at most if the store does not answer.
- * With --min-replicas the replicas must acknowledge it. GUARD sends it, or FRONT if GUARD was
- * killed. After TERM or INT, the retries end within two seconds. HUP and QUIT do not end them: the
- * network fault that hangs up a terminal may also be why the store is unreachable. */
+ * With --min-replicas the replicas must acknowledge it. The guard sends it, or the main process if
+ * the guard was killed. After TERM or INT, the retries end within two seconds. HUP and QUIT do not
+ * end them: the network fault that hangs up a terminal may also be why the store is unreachable. */
 #ifndef VLOCK_SUPERVISE_SUCCESS_H
 #define VLOCK_SUPERVISE_SUCCESS_H
 
@@ -24,8 +24,8 @@ int64_t success_deadline_ms(int64_t ends_ms);
 /* Releases the locks like set_release_sync(), but retries so that the job's result is recorded. If
  * `leave_ms` is not 0, the locks stay held for that much longer (--hold-for or a pause). `ends_ms`
  * is the time at which the lease ends, and limits the retries. The fencing number of
- * set_job_member() must be known. `guard` is NULL if the parent process calls this after its
- * supervising child was killed. */
+ * set_job_member() must be known. `guard` is NULL if the main process calls this after the guard
+ * was killed. */
 void success_release_and_record(struct lock_set *locks, struct loop *loop, struct guard *guard,
                                 const struct messages *messages, int64_t leave_ms, int64_t ends_ms);
 

@@ -43,19 +43,19 @@ runs_under() {
         sh -c 'sh ./probe cmd; exec sleep 300'
     until_true 30 test -e cmd
     until_true 30 has_ear
-    for process in "$FRONT" "$(guard_of "$FRONT")" "$EAR"; do
+    for process in "$MAIN" "$(guard_of "$MAIN")" "$EAR"; do
         echo "process $process: $(core_limit "/proc/$process/limits")"
         [ "$(core_limit "/proc/$process/limits")" = "$ours" ]
     done
     gives 0 break --yes "$K"
-    ends 79 "$FRONT"
+    ends 79 "$MAIN"
     until_true 30 test -e hook
     echo "CMD: $(core_limit cmd), hook: $(core_limit hook)"
     [ "$(core_limit cmd)" = "${limits/:/ }" ]
     [ "$(core_limit hook)" = "${limits/:/ }" ]
 }
 
-has_ear() { EAR=$(pgrep -P "$FRONT" -x lock-ear); }
+has_ear() { EAR=$(pgrep -P "$MAIN" -x lock-ear); }
 
 @test "run: no process of vlock's leaves a core, CMD and the hook as they would without it" {
     write_probe
@@ -92,10 +92,10 @@ has_ear() { EAR=$(pgrep -P "$FRONT" -x lock-ear); }
 @test "acquire: no core while it waits, nor of the keeper" {
     take -t 10m "$K"
     under unlimited:unlimited "$VLOCK_BIN" acquire --keep-alive=$$ -t 10m "$K"
-    until_true 30 sits_waiting "$FRONT"
-    [ "$(core_limit "/proc/$FRONT/limits")" = '1 unlimited' ]
+    until_true 30 sits_waiting "$MAIN"
+    [ "$(core_limit "/proc/$MAIN/limits")" = '1 unlimited' ]
     gives 0 release --token "$TOKEN" "$K"
-    ends 0 "$FRONT"
+    ends 0 "$MAIN"
     KEEPER=$(keepers_of "$$" "$K")
     [ "$(core_limit "/proc/$KEEPER/limits")" = '1 unlimited' ]
     TOKEN=$(<out)
@@ -119,10 +119,10 @@ leaves_core() {
         until_true 30 test -e there
         rm there
         case $victim in
-        front) kill -ABRT "$FRONT" ;;
-        guard) kill -ABRT "$(guard_of "$FRONT")" ;;
+        front) kill -ABRT "$MAIN" ;;
+        guard) kill -ABRT "$(guard_of "$MAIN")" ;;
         esac
-        until_true 30 is_over "$FRONT"
+        until_true 30 is_over "$MAIN"
         until_true 30 nothing_left
         until_true 30 is_free "$K"
     done
@@ -130,6 +130,6 @@ leaves_core() {
     [ -z "$(ls of_vlock)" ]
     under unlimited:unlimited "$VLOCK_BIN" run -t 10m "$K" -- \
         sh -c 'cd of_cmd; kill -ABRT $$'
-    ends 134 "$FRONT"
+    ends 134 "$MAIN"
     [ -n "$(ls of_cmd)" ]
 }

@@ -112,10 +112,10 @@ crash_and_expire() {
 @test "the pause is restored after a --during-pause run is killed, stopped, broken, released or fails to start" {
     pause_for_an_hour
     line_up A "$K"
-    for end in front guard stop break release; do
+    for end in main guard stop break release; do
         enter $end --during-pause "$K"
         case $end in
-        front) kill -KILL "${WAITER[$end]}" ;;
+        main) kill -KILL "${WAITER[$end]}" ;;
         guard) kill -KILL "$(guard_of_run $end)" ;;
         release) gives 0 release --token "$(variable $end VLOCK_TOKEN)" "$K"; rm hold.$end ;;
         *) gives 0 $end --yes "$K" ;;

@@ -86,9 +86,9 @@ sweep() { # SCENE of tools/sweep.py
     supervised setsid "${REFUSE[@]}" setsid EPERM "$VLOCK_BIN" run -t 10m "$K" -- \
         bash -c 'set -m; sleep 300 & echo $! >left.pid; wait'
     until_true 30 test -s left.pid
-    until_true 30 pgrep -P "$FRONT" -x lock-ear
-    kill -KILL -- "-$FRONT"
-    ends 137 "$FRONT"
+    until_true 30 pgrep -P "$MAIN" -x lock-ear
+    kill -KILL -- "-$MAIN"
+    ends 137 "$MAIN"
     until_true 3 is_free "$K"
     until_true 3 nothing_lives
 }
@@ -204,7 +204,7 @@ grow_orphans() {
     grow_orphans -q --kill-after 6s # time for the polite one
     next_in_line
     touch family/end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     next_found_nothing
     nothing_left
     [ -e family/polite.term ]
@@ -217,8 +217,8 @@ grow_orphans() {
         rm -rf family
         grow_orphans
         next_in_line
-        kill -KILL "$($victim "$FRONT")"
-        ends 137 "$FRONT"
+        kill -KILL "$($victim "$MAIN")"
+        ends 137 "$MAIN"
         next_found_nothing
         until_true 3 nothing_lives
     done
@@ -229,7 +229,7 @@ grow_orphans() {
 @test "without a subreaper: all is stopped if the lock is lost" {
     grow_orphans
     gives 0 break --yes "$K"
-    ends 79 "$FRONT"
+    ends 79 "$MAIN"
     until_true 3 nothing_lives
     all_gone
 }
@@ -245,10 +245,10 @@ grow_orphans() {
         "$PYTHON" "$TESTS/tools/tree.py" family plain group session daemon cleared polite
     until_true 30 test -e family/ready
     gives 0 break --yes "$K"
-    until_true 30 not is_guarded "$FRONT"
+    until_true 30 not is_guarded "$MAIN"
     until_true 3 test -s hook.pid || { cat err && false; }
-    kill "$FRONT" # it waits for the hook
-    ends 79 "$FRONT"
+    kill "$MAIN" # it waits for the hook
+    ends 79 "$MAIN"
     all_gone
     not is_no_more "$(<hook.pid)"
 }
@@ -310,7 +310,7 @@ grow_orphans() {
     need_attach
     supervised "${NO_SUBREAPER[@]}" "$VLOCK_BIN" run -t 1h --kill-after 10m "$K" -- sh -c ': >began; exec sleep 300'
     until_true 30 test -e began
-    guard=$(guard_of "$FRONT")
+    guard=$(guard_of "$MAIN")
     strace -o calls -e trace=poll,ppoll,kill,pidfd_send_signal -p "$guard" 2>/dev/null 3>&- &
     tracer=$!
     until_true 30 is_traced "$guard"
@@ -329,7 +329,7 @@ PY
     gives 0 break --yes "$K"
     until_true 30 grep -q 'SIGTERM\|SIGKILL' calls
     kill "$stranger"
-    ends 79 "$FRONT"
+    ends 79 "$MAIN"
     wait "$tracer"
     has calls SIGTERM
     sed '/SIGTERM/q' calls >before
@@ -351,7 +351,7 @@ PY
     "${NO_SUBREAPER[@]}" "$VLOCK_BIN" run --leave-children "$K-other" -- \
         sh -c 'sleep 300 >/dev/null 2>&1 3>&- & echo $! >other.pid'
     echo >go
-    ends 0 "$FRONT"
+    ends 0 "$MAIN"
     not has err 'but left'
     not is_no_more "$(<stranger.pid)"
     not is_no_more "$(<other.pid)"

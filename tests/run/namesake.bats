@@ -23,7 +23,7 @@ SH
     namesake lock-guard
     supervised "$VLOCK_BIN" run -t 10m --kill-after 30s "$K" -- \
         sh -c './lock-guard noter & until [ -e there ]; do sleep 0.01; done; exit 5'
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     cat err
     [ "$(cat asked)" = asked ]
     nothing_left
@@ -37,10 +37,10 @@ inner_gives_back() {
         "$1" -q -u "unix://$SOCK" run -t 10m "$K-inner" -- sleep 300
     until_true 30 is_held "$K-inner"
     until_true 30 pgrep -g 0 -x sleep
-    kill -KILL "$FRONT"
+    kill -KILL "$MAIN"
     until_true 30 is_free "$K-inner"
     until_true 30 is_free "$K"
-    wait "$FRONT" || true
+    wait "$MAIN" || true
     until_true 30 nothing_left
 }
 
@@ -58,7 +58,7 @@ inner_gives_back() {
     cp bin/vlock bin/new && mv bin/new bin/vlock
     echo >go
     until_true 30 is_held "$K-inner"
-    kill -KILL "$FRONT"
+    kill -KILL "$MAIN"
     until_true 30 is_free "$K-inner"
-    wait "$FRONT" || true
+    wait "$MAIN" || true
 }

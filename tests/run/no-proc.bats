@@ -93,7 +93,7 @@ SH
     until_true 30 test -e family/ready || { cat err && return 1; }
     next_in_line
     touch family/end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     next_found_nothing
     nothing_left
     has err 'the command exited but left python'
@@ -102,10 +102,10 @@ SH
 @test "when no descriptor is left while CMD runs, what it leaves behind is stopped" {
     [ "$(id -u)" -eq 0 ] || skip 'only root can take descriptors from a process'
     grow -t 10m --kill-after 1s -- plain group session daemon ignorer deaf stopped
-    prlimit --pid "$(guard_of "$FRONT")" --nofile=4:4
+    prlimit --pid "$(guard_of "$MAIN")" --nofile=4:4
     next_in_line
     touch family/end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     next_found_nothing
     nothing_left
 }

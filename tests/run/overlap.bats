@@ -30,7 +30,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
     take -t 10m "$K"
     lives root
     touch family/end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     [ ! -s err ]
     held_by "$K" "$TOKEN"
     lives plain
@@ -58,8 +58,8 @@ setup_file() { start_store "$(store_of_this_file)"; }
     gives 124 run --overlap --once 1h --max-runtime 100ms "$K-slow" -- sleep 300
     grow --overlap --once 1h -- plain
     take -t 10m "$K"
-    kill -KILL "$(guard_of "$FRONT")"
-    until_true 30 is_over "$FRONT"
+    kill -KILL "$(guard_of "$MAIN")"
+    until_true 30 is_over "$MAIN"
     nothing_left
     [ "$(wc -l <err)" = 1 ]
     gives 0 release --token "$TOKEN" "$K"
@@ -73,7 +73,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
     grow --overlap --once 1h -- plain
     stop_server
     touch family/end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     [ ! -s err ]
 }
 

@@ -101,7 +101,7 @@ each_token_form_gives() {
         # shellcheck disable=SC2086 # split into words on purpose
         gives 0 $end "$K"
         [[ $end == break* ]] || is_no_more "$(<child)"
-        ends 79 "$FRONT"
+        ends 79 "$MAIN"
         nothing_left
     done
 }

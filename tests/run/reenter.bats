@@ -85,7 +85,7 @@ step() {
     renewed() { ttl_between "$K" 1800000 3600000; }
     until_true 30 renewed
     touch end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     nothing_left
     gives 0 owned "$K"
 }
@@ -99,7 +99,7 @@ step() {
     until_true 30 renewed_often
     gives 0 owned "$K"
     touch end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
 }
 
 # bats test_tags=asan
@@ -110,7 +110,7 @@ step() {
             step
             # shellcheck disable=SC2086
             gives 0 $end "$K"
-            ends 79 "$FRONT"
+            ends 79 "$MAIN"
             has err 'released or lost'
             nothing_left
             is_free "$K"
@@ -140,14 +140,14 @@ step() {
 @test "a signal, or the death of either process of a step, ends the step and leaves the lock held" {
     job -t 1h --token T
     step
-    kill -TERM "$FRONT"
-    ends 143 "$FRONT"
+    kill -TERM "$MAIN"
+    ends 143 "$MAIN"
     step --token T
-    kill -KILL "$(guard_of "$FRONT")"
-    ends 137 "$FRONT"
+    kill -KILL "$(guard_of "$MAIN")"
+    ends 137 "$MAIN"
     step
-    kill -KILL "$FRONT"
-    ends 137 "$FRONT"
+    kill -KILL "$MAIN"
+    ends 137 "$MAIN"
     until_true 30 nothing_lives
     held_by "$K" T
 }

@@ -36,13 +36,13 @@ PY
 }
 
 # has_ear: from now on a signal to the group is told from one to vlock alone
-has_ear() { EAR=$(pgrep -P "$FRONT" -x lock-ear); }
+has_ear() { EAR=$(pgrep -P "$MAIN" -x lock-ear); }
 
 # reached SIGNO: CMD got it once or twice, and vlock ends as CMD does
 reached() {
     until_true 30 came "$1"
     touch end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     [ "$(times_got "$1")" -le 2 ] || { echo "CMD got: $(<got)" && return 1; }
     is_free "$K"
 }
@@ -53,7 +53,7 @@ reached() {
         for signo in 1 2 15; do
             lead ./cmd "$own"
             until_true 30 has_ear
-            kill "-$signo" -- "-$FRONT"
+            kill "-$signo" -- "-$MAIN"
             reached $signo
         done
     done
@@ -66,7 +66,7 @@ reached() {
 
 @test "timeout(1) around vlock and in it: the command ends, and the lock is free" {
     supervised timeout 1 "$VLOCK_BIN" run -t 10m "$K" -- timeout 300 sleep 300
-    ends 124 "$FRONT"
+    ends 124 "$MAIN"
     until_true 30 nothing_left
     is_free "$K"
 }
@@ -100,9 +100,9 @@ WAITS_FOR_CHILD='import os, sys; os.setpgid(0, 0); sys.exit(os.system(": >child;
             'import threading; threading.Thread(target=lambda: got.append(100 - child.wait())).start()'
         until_true 30 has_ear
         kill -$ear "$EAR"
-        kill -USR1 "$FRONT"
+        kill -USR1 "$MAIN"
         until_true 30 came 10
-        kill -USR2 -- "-$FRONT"
+        kill -USR2 -- "-$MAIN"
         until_true 30 came 112 # the child died of the second signal, not of the first
         reached 12
     done
@@ -122,7 +122,7 @@ all_of() {
         for order in 'sort -n' 'sort -rn'; do
             lead ./cmd
             until_true 30 has_ear
-            mapfile -t pids < <(all_of "$FRONT" | $order)
+            mapfile -t pids < <(all_of "$MAIN" | $order)
             [ ${#pids[@]} -eq 3 ]
             kill "-$signo" "${pids[@]}"
             reached $signo
@@ -134,21 +134,21 @@ all_of() {
     for turn in {1..10}; do
         lead ./cmd
         [ $((turn % 2)) = 0 ] || until_true 30 has_ear
-        kill -TERM "$(guard_of "$FRONT")" "$FRONT"
+        kill -TERM "$(guard_of "$MAIN")" "$MAIN"
         reached 15
     done
 }
 
 @test "two signals one after the other, to the group and to vlock alone, are two" {
     lead ./cmd
-    echo "$FRONT" >front
+    echo "$MAIN" >front
     until_true 30 has_ear
-    reaches_once 1 kill -HUP -- "-$FRONT"
+    reaches_once 1 kill -HUP -- "-$MAIN"
     wanted=$(($(times_got 1) + 1))
-    reaches 1 kill -HUP "$FRONT"
-    reaches 12 kill -USR2 "$FRONT" # behind it: once this has come, the first has come as often as it will
+    reaches 1 kill -HUP "$MAIN"
+    reaches 12 kill -USR2 "$MAIN" # behind it: once this has come, the first has come as often as it will
     touch end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     [ "$(times_got 1)" -eq "$wanted" ]
 }
 
@@ -156,13 +156,13 @@ all_of() {
     K=$K.$$ # of this run alone
     lead ./cmd
     until_true 30 has_ear
-    until_true 30 eval '[ "$(own_pgrep -f -- "run -t 10m $K")" = "$FRONT" ]'
-    for helper in "$EAR" "$(guard_of "$FRONT")"; do
+    until_true 30 eval '[ "$(own_pgrep -f -- "run -t 10m $K")" = "$MAIN" ]'
+    for helper in "$EAR" "$(guard_of "$MAIN")"; do
         tr '\0' ' ' <"/proc/$helper/cmdline" | not grep -e vlock -e "$K"
         not grep vlock "/proc/$helper/comm"
     done
     touch end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
 }
 
 # bats test_tags=asan

@@ -50,7 +50,7 @@ PY
 }
 
 # begin N OPTION...: N commands under a lease of their own each, and a bystander on each processor;
-# every other command does not listen. Returns when all of them run. Their ids are in FRONTS, those
+# every other command does not listen. Returns when all of them run. Their ids are in MAINS, those
 # of their guards in GUARDS: who looks for a guard later may find that it has ended.
 begin() {
     local count=$1 n kind=plain
@@ -58,7 +58,7 @@ begin() {
     find_python
     start_server "$SERVER_KIND" # one that was paused is of no use any more
     rm -f beat.* bystander.*
-    FRONTS=() GUARDS=()
+    MAINS=() GUARDS=()
     for ((n = 1; n <= count; n++)); do
         kind=$([ "$kind" = plain ] && echo deaf || echo plain)
         mkdir -p "of.$n"
@@ -66,23 +66,23 @@ begin() {
             -t "$((8000 + 97 * n % 600))ms" "$@" "$K-$n" -- \
             "$PYTHON" "$TESTS/tools/heartbeat.py" "beat.$n" $kind
         mv err "of.$n/err" # it goes on writing to it
-        FRONTS+=("$FRONT")
+        MAINS+=("$MAIN")
         sleep 0.02 # their renewals are not to fall into one
     done
     for ((n = 1; n <= count; n++)); do until_true 30 test -s "beat.$n"; done
-    for n in "${FRONTS[@]}"; do GUARDS+=("$(guard_of "$n")"); done
+    for n in "${MAINS[@]}"; do GUARDS+=("$(guard_of "$n")"); done
     start_bystanders
 }
 
 # all_end_in_time: status 79, nothing is left, and no heart has beaten for too long.
 all_end_in_time() {
     local n
-    for n in "${FRONTS[@]}"; do ends 79 "$n"; done
-    for ((n = 1; n <= ${#FRONTS[@]}; n++)); do (cd "of.$n" && ALIVE=../alive.$n nothing_left); done
+    for n in "${MAINS[@]}"; do ends 79 "$n"; done
+    for ((n = 1; n <= ${#MAINS[@]}; n++)); do (cd "of.$n" && ALIVE=../alive.$n nothing_left); done
     kill -KILL "${BYSTANDERS[@]}"
     kill -CONT "$SERVER_PID"
     stop_server
-    in_time "${#FRONTS[@]}"
+    in_time "${#MAINS[@]}"
 }
 
 # round N OPTION...: N commands at once; the server is frozen, and all of them are stopped before
@@ -135,18 +135,18 @@ is_stopping() { grep -q 'stopping the command' "of.$1/err" || is_over "${GUARDS[
     supervised "$VLOCK_BIN" -u "redis://127.0.0.1:$PORT" run -t 8s "$K-1" -- \
         sh -c 'echo $$ >cmd.pid; exec "$@"' sh "$PYTHON" "$TESTS/tools/heartbeat.py" beat.1 deaf
     until_true 30 test -s beat.1
-    guard=$(guard_of "$FRONT")
+    guard=$(guard_of "$MAIN")
     # what is written to the log takes a minute
     strace -o calls -P "$PWD/err" -e trace=write -e inject=write:delay_enter=60000000 \
-        -p "$guard" -p "$FRONT" 2>/dev/null 3>&- &
+        -p "$guard" -p "$MAIN" 2>/dev/null 3>&- &
     tracer=$!
     until_true 30 is_traced "$guard"
-    until_true 30 is_traced "$FRONT"
+    until_true 30 is_traced "$MAIN"
     start_bystanders
     freeze_and_tell 1
     until_true 30 is_over "$(<cmd.pid)"
     kill -KILL "$tracer" "${BYSTANDERS[@]}"
-    ends 79 "$FRONT"
+    ends 79 "$MAIN"
     has err 'stopping the command'
     in_time 1
     kill -CONT "$SERVER_PID"
@@ -186,7 +186,7 @@ renewed() { (($(pttl_of "$1") > 14500)); }
     grow -t 9s -- "${ALL_KINDS[@]}"
     next_in_line
     freeze "$SERVER_PID"
-    ends 79 "$FRONT"
+    ends 79 "$MAIN"
     nothing_left
     [ -s err ]
     kill -CONT "$SERVER_PID"
@@ -198,7 +198,7 @@ renewed() { (($(pttl_of "$1") > 14500)); }
     export VLOCK_URL=redis://127.0.0.1:$PORT
     grow -t 10m -- session deaf stopped
     freeze "$SERVER_PID"
-    kill -KILL "$FRONT"
+    kill -KILL "$MAIN"
     until_true 30 all_gone
     kill -CONT "$SERVER_PID"
     until_true 30 nothing_left

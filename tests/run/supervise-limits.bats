@@ -26,7 +26,7 @@ TELLS='for s in TERM INT HUP QUIT USR1 USR2; do trap "echo $s >got; exit 0" $s; 
             sh -c "$TELLS"
         until_true 30 test -e there
         gives 0 break --yes "$K"
-        ends 79 "$FRONT"
+        ends 79 "$MAIN"
         nothing_left
         case $signal in
         *[uU]*1) [ "$(<got)" = USR1 ] ;;
@@ -41,14 +41,14 @@ TELLS='for s in TERM INT HUP QUIT USR1 USR2; do trap "echo $s >got; exit 0" $s; 
 @test "--signal: all of CMD's family gets it" {
     grow -t 10m --signal HUP --kill-after 1m -- plain group session daemon stopped cleared
     gives 0 break --yes "$K"
-    ends 79 "$FRONT" # within 30 s
+    ends 79 "$MAIN" # within 30 s
     nothing_left
 }
 
 @test "--signal KILL asks nobody" {
     grow -t 10m --signal KILL --kill-after 1m -- polite ignorer deaf stopped
     gives 0 break --yes "$K"
-    ends 79 "$FRONT"
+    ends 79 "$MAIN"
     nothing_left
     [ ! -e family/polite.term ]
 }
@@ -57,7 +57,7 @@ TELLS='for s in TERM INT HUP QUIT USR1 USR2; do trap "echo $s >got; exit 0" $s; 
     for after in 1ms 500ms; do
         grow -t 10m --kill-after "$after" -- ignorer deaf
         gives 0 break --yes "$K"
-        ends 79 "$FRONT"
+        ends 79 "$MAIN"
         nothing_left
     done
 }
@@ -65,7 +65,7 @@ TELLS='for s in TERM INT HUP QUIT USR1 USR2; do trap "echo $s >got; exit 0" $s; 
 @test "--kill-after: who ends when told is not waited for any longer" {
     grow -t 10m --kill-after 4m -- polite session stopped
     gives 0 break --yes "$K"
-    ends 79 "$FRONT" # within 30 s
+    ends 79 "$MAIN" # within 30 s
     nothing_left
     [ -e family/polite.term ]
 }
@@ -84,7 +84,7 @@ TELLS='for s in TERM INT HUP QUIT USR1 USR2; do trap "echo $s >got; exit 0" $s; 
     # bash's own builtins: the family has to be there within the limit, however slow the machine
     supervised "$VLOCK_BIN" run -t 10m --max-runtime 1s --kill-after 200ms "$K" -- sh -c '
         trap "" TERM; setsid sleep 300 & (setsid sleep 300 &) ; sleep 300; sleep 300; sleep 300'
-    ends 124 "$FRONT"
+    ends 124 "$MAIN"
     nothing_left
     is_free "$K"
 }
@@ -95,7 +95,7 @@ TELLS='for s in TERM INT HUP QUIT USR1 USR2; do trap "echo $s >got; exit 0" $s; 
     until_true 30 wait_for_it "$K" 1
     pause 6.1
     gives 0 release --token "$TOKEN" "$K"
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
 }
 
 @test "--max-runtime that CMD does not reach changes nothing" {
@@ -117,13 +117,13 @@ TELLS='for s in TERM INT HUP QUIT USR1 USR2; do trap "echo $s >got; exit 0" $s; 
 @test "--max-runtime is no limit for a CMD whose lock is lost: 79" {
     grow -t 10m --max-runtime 1h --kill-after 200ms -- ignorer
     gives 0 break --yes "$K"
-    ends 79 "$FRONT"
+    ends 79 "$MAIN"
 }
 
 @test "--max-runtime begins with --signal" {
     supervised "$VLOCK_BIN" run -t 10m --signal USR1 --max-runtime 1500ms --kill-after 1m "$K" -- \
         sh -c "$TELLS"
-    ends 124 "$FRONT"
+    ends 124 "$MAIN"
     [ ! -e there ] || [ "$(<got)" = USR1 ]
 }
 
@@ -166,7 +166,7 @@ stays_taken() {
     until_true 30 test -e there
     next_in_line
     touch end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     until_true 30 is_over "$NEXT"
     wait "$NEXT"
 }
@@ -179,7 +179,7 @@ stays_taken() {
 @test "--hold-for: what CMD leaves behind is stopped all the same, and what remains is held" {
     grow -t 10m --hold-for 1h --kill-after 200ms -- session deaf
     touch family/end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     nothing_left
     stays_taken
 }
@@ -200,11 +200,11 @@ stays_taken() {
         K=$K.$victims
         grow -t 10m --hold-for 1h -- plain
         case $victims in
-        front) kill -KILL "$FRONT" ;;
-        guard) kill -KILL "$(guard_of "$FRONT")" ;;
-        both) kill -KILL "$FRONT" "$(guard_of "$FRONT")" ;;
+        front) kill -KILL "$MAIN" ;;
+        guard) kill -KILL "$(guard_of "$MAIN")" ;;
+        both) kill -KILL "$MAIN" "$(guard_of "$MAIN")" ;;
         esac
-        until_true 30 is_over "$FRONT"
+        until_true 30 is_over "$MAIN"
         if [ $victims = both ]; then fell; fi
         until_true 30 nothing_left
         stays_taken
@@ -214,14 +214,14 @@ stays_taken() {
 @test "--hold-for: a lock that was lost is not taken again" {
     grow -t 10m --hold-for 1h --kill-after 200ms -- plain
     gives 0 break --yes "$K"
-    ends 79 "$FRONT"
+    ends 79 "$MAIN"
     is_free "$K"
     grow -t 10m --hold-for 1h --on-lost=warn -- plain
     gives 0 break --yes "$K"
     take -t 20m "$K"
     until_true 30 has err "vlock: $K: "
     touch family/end
-    ends 79 "$FRONT"
+    ends 79 "$MAIN"
     held_by "$K" "$TOKEN"
     ttl_between "$K" 600000 1200000
 }
@@ -297,7 +297,7 @@ stays_taken() {
     until_true 30 lives stray
     next_in_line
     touch end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     next_found_nothing
     nothing_left
 }
@@ -308,7 +308,7 @@ stays_taken() {
         until [ -e there ]; do sleep 0.01; done
         kill -KILL $!; wait $!
         "$VLOCK_BIN" owned "$VLOCK_NAME" && exit 5'
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     nothing_left
     is_free "$K"
 }

@@ -22,15 +22,15 @@ killed_in_turn() {
         take -t 10m "$K"
         supervised "$VLOCK_BIN" run -t 10m "$K" -- sh -c 'setsid sleep 300 & sleep 300'
         until_true 30 wait_for_it "$K" 1
-        victims=$FRONT
-        [ "$1" != guard ] || victims=$(guard_of "$FRONT")
+        victims=$MAIN
+        [ "$1" != guard ] || victims=$(guard_of "$MAIN")
         "$VLOCK_BIN" -q release --token "$TOKEN" "$K" &
         sleep "0.$delay"
         kill -KILL "$victims"
         wait $!
         until_true 30 nothing_left
         gives 0 run -w 2m "$K" -- true
-        wait "$FRONT" || :
+        wait "$MAIN" || :
     done
 }
 
@@ -44,23 +44,23 @@ killed_in_turn() {
     for victim in front guard; do
         freeze "$SERVER_PID"
         supervised "$VLOCK_BIN" run -w 10m -t 10m "$K" -- touch ran
-        until_true 30 is_guarded "$FRONT"
-        until_true 30 sleeps "$(guard_of "$FRONT")"
+        until_true 30 is_guarded "$MAIN"
+        until_true 30 sleeps "$(guard_of "$MAIN")"
         case $victim in
-        front) kill -KILL "$FRONT" ;;
-        guard) kill -KILL "$(guard_of "$FRONT")" ;;
+        front) kill -KILL "$MAIN" ;;
+        guard) kill -KILL "$(guard_of "$MAIN")" ;;
         esac
         until_true 30 nothing_left
         kill -CONT "$SERVER_PID"
         gives 0 run -w 2m "$K" -- true
-        wait "$FRONT" || :
+        wait "$MAIN" || :
     done
     [ ! -e ran ]
 }
 
 sleeps() { grep -q '^State:.*sleeping' "/proc/$1/status"; }
 
-# FRONT is held up for as long in the call that makes GUARD (a fork, or a clone of some C libraries).
+# The main process is held up for as long in the call that makes the guard (a fork, or a clone of some C libraries).
 @test "a guard that is well under way before its front is" {
     strace -o /dev/null true || skip 'nothing can be traced here'
     supervised strace -o calls -e trace=fork,clone -e inject=fork,clone:delay_exit=300000:when=1 \
@@ -68,25 +68,25 @@ sleeps() { grep -q '^State:.*sleeping' "/proc/$1/status"; }
         while :; do sleep 0.05; done'
     until_true 30 test -e there
     until_true 30 has calls DELAYED
-    kill -TERM "$(pgrep -P "$FRONT")"
-    ends 6 "$FRONT"
+    kill -TERM "$(pgrep -P "$MAIN")"
+    ends 6 "$MAIN"
     is_free "$K"
 }
 
 has_none_pending() { grep -q '^ShdPnd:\s*0*$' "/proc/$1/status"; }
 
-# FRONT is held up just after it has read a signal, which is then pending no more.
+# The main process is held up just after it has read a signal, which is then pending no more.
 @test "a command that ends with 0 before the front has passed its signal on is no success" {
     strace -o /dev/null true || skip 'nothing can be traced here'
     supervised strace -o calls -P 'anon_inode:[signalfd]' -e trace=read -e inject=read:delay_exit=1000000 \
         "$VLOCK_BIN" run -t 10m --once 1h "$K" -- sh -c 'trap "exit 0" TERM; echo $$ >new; mv new there
         while :; do sleep 0.05; done'
     until_true 30 test -e there
-    front=$(pgrep -P "$FRONT")
+    front=$(pgrep -P "$MAIN")
     kill -TERM "$front"
     until_true 30 has_none_pending "$front"
     kill -TERM "$(<there)" || : # on a slow machine, vlock has done that
-    ends 0 "$FRONT"
+    ends 0 "$MAIN"
     has calls DELAYED
     gives 0 status --json "$K"
     jq -e '.last_run.outcome == "stopped" and .last_success == null' <<<"$output"
@@ -120,7 +120,7 @@ stayed_small() { [ ! -e outgrown ] || { echo "after $DELAY ms" && ((DELAY > 1000
     until_true 60 test -e there
     gives 0 break --yes "$K"
     note_delay
-    ends 79 "$FRONT"
+    ends 79 "$MAIN"
     until_true 30 nothing_left
     stayed_small
     rm -f grow
@@ -133,14 +133,14 @@ stayed_small() { [ ! -e outgrown ] || { echo "after $DELAY ms" && ((DELAY > 1000
         supervised "$VLOCK_BIN" run -t 10m "$K" -- sh -c "$GROWS"
         until_true 60 test -e there
         case $victim in
-        front) kill -KILL "$FRONT" ;;
-        guard) kill -KILL "$(guard_of "$FRONT")" ;;
+        front) kill -KILL "$MAIN" ;;
+        guard) kill -KILL "$(guard_of "$MAIN")" ;;
         esac
         note_delay
         until_true 30 nothing_left
         stayed_small
         until_true 30 is_free "$K"
-        wait "$FRONT" || :
+        wait "$MAIN" || :
         rm -f grow
     done
 }
@@ -152,7 +152,7 @@ stayed_small() { [ ! -e outgrown ] || { echo "after $DELAY ms" && ((DELAY > 1000
     until_true 60 test -e there
     next_in_line
     gives 0 break --yes "$K"
-    ends 79 "$FRONT"
+    ends 79 "$MAIN"
     # Those that the machine does not get rid of in 5 s are named.
     nothing_left || { has err 'could not be' && until_true 30 nothing_left; } || return 1
     until_true 30 is_over "$NEXT"
@@ -167,8 +167,8 @@ stayed_small() { [ ! -e outgrown ] || { echo "after $DELAY ms" && ((DELAY > 1000
             until [ -e there ]; do sleep 0.01; done; [ "$1" = leave ] || sleep 300; exit 5' sh $way
         until_true 30 test -e there
         case $way in
-        leave) ends 5 "$FRONT" ;;
-        killed) kill -KILL "$FRONT" ;;
+        leave) ends 5 "$MAIN" ;;
+        killed) kill -KILL "$MAIN" ;;
         esac
         until_true 30 nothing_left
         until_true 30 is_free "$K"
@@ -186,8 +186,8 @@ PY
     find_python
     supervised "$VLOCK_BIN" run -t 10m --kill-after 200ms "$K" -- "$PYTHON" reaper.py
     until_true 30 test -e there
-    kill -TERM "$FRONT"
-    ends 143 "$FRONT"
+    kill -TERM "$MAIN"
+    ends 143 "$MAIN"
     nothing_left
     is_free "$K"
 }

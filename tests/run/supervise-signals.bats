@@ -41,12 +41,12 @@ got_sorted() { [ "$(tr ' ' '\n' <got | sort -n | xargs)" = "$1" ]; }
     write_counter
     supervised "$VLOCK_BIN" run -t 10m "$K" -- "$PYTHON" counter.py
     until_true 30 test -e ready
-    for signal in 15 2 1 3 10 12 28; do kill -$signal "$FRONT"; done
+    for signal in 15 2 1 3 10 12 28; do kill -$signal "$MAIN"; done
     until_true 30 got_sorted '1 2 3 10 12 15 28'
-    kill -USR1 "$FRONT"
+    kill -USR1 "$MAIN"
     until_true 30 got_sorted '1 2 3 10 10 12 15 28'
     touch end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     got_sorted '1 2 3 10 10 12 15 28'
     [ ! -s err ]
     is_free "$K"
@@ -58,8 +58,8 @@ got_sorted() { [ "$(tr ' ' '\n' <got | sort -n | xargs)" = "$1" ]; }
         supervised bash -c 'ulimit -c 0; exec "$VLOCK_BIN" run -t 10m "$K" -- \
             sh -c ": >there; exec sleep 300"'
         until_true 30 test -e there
-        kill -$signal "$FRONT"
-        ends $((128 + $(kill -l $signal))) "$FRONT"
+        kill -$signal "$MAIN"
+        ends $((128 + $(kill -l $signal))) "$MAIN"
         [ ! -s err ]
         nothing_left
         is_free "$K"
@@ -70,8 +70,8 @@ got_sorted() { [ "$(tr ' ' '\n' <got | sort -n | xargs)" = "$1" ]; }
     supervised "$VLOCK_BIN" run -t 10m "$K" -- \
         sh -c 'trap "exit 9" TERM; : >there; while :; do sleep 0.02; done'
     until_true 30 test -e there
-    kill -TERM "$FRONT"
-    ends 9 "$FRONT"
+    kill -TERM "$MAIN"
+    ends 9 "$MAIN"
     is_free "$K"
 }
 
@@ -79,8 +79,8 @@ got_sorted() { [ "$(tr ' ' '\n' <got | sort -n | xargs)" = "$1" ]; }
     for ((delay = 0; delay <= 45; delay += $(rounds 9 3))); do
         supervised "$VLOCK_BIN" run -t 10m "$K" -- sleep 300
         sleep "0.$(printf %03d "$delay")"
-        kill -TERM "$FRONT"
-        ends 143 "$FRONT"
+        kill -TERM "$MAIN"
+        ends 143 "$MAIN"
         nothing_left
         is_free "$K"
     done
@@ -90,8 +90,8 @@ got_sorted() { [ "$(tr ' ' '\n' <got | sort -n | xargs)" = "$1" ]; }
     for signal in TERM HUP; do
         supervised "$VLOCK_BIN" run -t 10m "$K" -- sleep 300
         until is_held "$K"; do :; done
-        kill -$signal "$FRONT"
-        ends $((128 + $(kill -l $signal))) "$FRONT"
+        kill -$signal "$MAIN"
+        ends $((128 + $(kill -l $signal))) "$MAIN"
         nothing_left
         is_free "$K"
     done
@@ -102,8 +102,8 @@ got_sorted() { [ "$(tr ' ' '\n' <got | sort -n | xargs)" = "$1" ]; }
     for signal in TERM HUP; do
         supervised "$VLOCK_BIN" run -t 10m "$K" -- touch ran
         until_true 30 wait_for_it "$K" 1
-        kill -$signal "$FRONT"
-        ends $((128 + $(kill -l $signal))) "$FRONT"
+        kill -$signal "$MAIN"
+        ends $((128 + $(kill -l $signal))) "$MAIN"
         nothing_left
         wait_for_it "$K" 0
     done
@@ -135,48 +135,48 @@ PY
         supervised bash -c 'trap "" "$1"; exec "$VLOCK_BIN" run -t 10m "$K" -- \
             sh -c ": >there; until [ -e end ]; do sleep 0.1; done; exit 5"' bash $signal
         until_true 30 test -e there
-        kill -$signal "$FRONT"
+        kill -$signal "$MAIN"
         touch end
-        ends 5 "$FRONT"
+        ends 5 "$MAIN"
         is_free "$K"
     done
     rm -f there end
     supervised nohup "$VLOCK_BIN" run -t 10m "$K" -- \
         sh -c ': >there; until [ -e end ]; do sleep 0.1; done; exit 5'
     until_true 30 test -e there
-    kill -HUP "$FRONT"
+    kill -HUP "$MAIN"
     touch end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
 }
 
 @test "a signal that vlock found ignored reaches a CMD that handles it" {
     write_counter
     supervised bash -c 'trap "" HUP INT TERM; exec "$VLOCK_BIN" run -t 10m "$K" -- "$PYTHON" counter.py'
     until_true 30 test -e ready
-    for signal in HUP INT TERM; do kill -$signal "$FRONT"; done
+    for signal in HUP INT TERM; do kill -$signal "$MAIN"; done
     until_true 30 got_sorted '1 2 15'
     touch end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
 }
 
 @test "a signal that vlock found ignored does not end its wait" {
     take -t 10m "$K"
     supervised bash -c 'trap "" INT TERM; exec "$VLOCK_BIN" run -w 1h -t 10m "$K" -- sh -c "exit 5"'
     until_true 30 wait_for_it "$K" 1
-    kill -INT "$FRONT"
-    kill -TERM "$FRONT"
+    kill -INT "$MAIN"
+    kill -TERM "$MAIN"
     gives 0 release --token "$TOKEN" "$K"
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
 }
 
 @test "a signal for CMD's own process group reaches nobody twice who did not ask" {
     write_counter
     supervised setsid "$VLOCK_BIN" run -t 10m "$K" -- "$PYTHON" counter.py
     until_true 30 test -e ready
-    kill -WINCH -- "-$FRONT"
+    kill -WINCH -- "-$MAIN"
     until_true 30 grep -q 28 got
     touch end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     is_free "$K"
 }
 
@@ -204,11 +204,11 @@ PY
     : >storm
     until_true 60 test -e over
     gives 0 release --token "$TOKEN" "$K"
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     is_free "$K"
 }
 
-# FRONT is held up on its way to the SIGTSTP, which the terminal sends to the whole group. Where the
+# The main process is held up on its way to the SIGTSTP, which the terminal sends to the whole group. Where the
 # tracer has not yet got hold of its sleep when that comes, it is stopped at once: then once more.
 @test "a waiter that is being stopped when its turn comes starts nothing before it goes on" {
     need_attach
@@ -232,7 +232,7 @@ PY
         ! has calls DELAYED || held_up=yes
         kill "$tracer"
         kill -CONT -- "-$(<vlock.pid)"
-        ends 5 "$FRONT"
+        ends 5 "$MAIN"
         is_free "$K"
         [ $held_up = no ] || return 0
     done
@@ -256,7 +256,7 @@ held_up_or_stopped() { has calls DELAYED || state_is "$(<vlock.pid)" Tt; }
     until_true 30 is_free "$K"
     [ ! -e there ]
     kill -CONT -- "-$(<vlock.pid)"
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     # it is another grant, and what stays of it is more than the TTL of a renewal
     (($(<there) > first))
     ttl_between "$K" 300000 600000
@@ -279,11 +279,11 @@ held_up_or_stopped() { has calls DELAYED || state_is "$(<vlock.pid)" Tt; }
     kill -KILL "$(<vlock.pid)"
     until_true 30 is_over "$guard"
     until_true 30 wait_for_it "$K" 0
-    ends 137 "$FRONT"
+    ends 137 "$MAIN"
 }
 
 # in_a_group CMD...: starts CMD in a process group of its own, which somebody could continue (the
-# kernel stops no others); its id is in vlock.pid, that of its parent, which ends like it, in FRONT.
+# kernel stops no others); its id is in vlock.pid, that of its parent, which ends like it, in MAIN.
 in_a_group() {
     cat >group.py <<'PY'
 import os, subprocess, sys
@@ -311,19 +311,19 @@ PY
         strace -o calls -e trace=read -e inject=read:delay_exit=20000 -p "$EAR" 2>/dev/null 3>&- &
         tracer=$!
         until_true 30 is_traced "$EAR"
-        kill -USR1 -- "-$FRONT"
+        kill -USR1 -- "-$MAIN"
         until_true 30 has calls DELAYED
         until_true 30 got_of 10 '10 10'
         until_true 30 state_is "$EAR" S # not held up any more: it could be getting the next one, too
-        kill -USR2 "$FRONT" # behind it: when this has come, the other one has come as often as it will
+        kill -USR2 "$MAIN" # behind it: when this has come, the other one has come as often as it will
         until_true 30 got_of '10 12' '10 10 12'
         once=no
         ! got_sorted '10 12' || once=yes
-        kill -USR1 "$FRONT"
+        kill -USR1 "$MAIN"
         until_true 30 got_of '10 10 12' '10 10 10 12'
         kill "$tracer"
         touch end
-        ends 5 "$FRONT"
+        ends 5 "$MAIN"
         [ $once = no ] || return 0
     done
     return 1 # ten times twice
@@ -336,32 +336,32 @@ PY
     until_true 30 has_ear
     freeze "$EAR"
     freeze_guard # until CMD has read the first: two that are pending together count as one
-    kill -USR1 -- "-$FRONT"
+    kill -USR1 -- "-$MAIN"
     until_true 30 got_sorted 10
     kill -CONT "$GUARD"
     until_true 30 got_sorted '10 10' # twice rather than never
     sleep 1.2 # the other copies do not count any more
     kill -CONT "$EAR"
     until_true 30 state_is "$EAR" S
-    kill -USR1 "$FRONT"
+    kill -USR1 "$MAIN"
     until_true 30 got_sorted '10 10 10'
     touch end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
 }
 got_of() { got_sorted "$1" || got_sorted "$2"; }
 
-has_ear() { EAR=$(pgrep -P "$FRONT" -x lock-ear); }
+has_ear() { EAR=$(pgrep -P "$MAIN" -x lock-ear); }
 
 # As a service manager does it, and as timeout(1) passes it on.
 @test "SIGTERM and SIGCONT end a job that was stopped" {
     supervised setsid "$VLOCK_BIN" run -t 10m "$K" -- sleep 300
     until_true 30 has_ear # its guard has left the group
-    until_true 30 pgrep -P "$(guard_of "$FRONT")" -x sleep
-    kill -STOP -- "-$FRONT"
-    until_true 30 state_is "$(pgrep -P "$(guard_of "$FRONT")" -x sleep)" T
-    kill -TERM "$FRONT"
-    kill -CONT "$FRONT"
-    ends 143 "$FRONT"
+    until_true 30 pgrep -P "$(guard_of "$MAIN")" -x sleep
+    kill -STOP -- "-$MAIN"
+    until_true 30 state_is "$(pgrep -P "$(guard_of "$MAIN")" -x sleep)" T
+    kill -TERM "$MAIN"
+    kill -CONT "$MAIN"
+    ends 143 "$MAIN"
     is_free "$K"
 }
 
@@ -373,10 +373,10 @@ has_ear() { EAR=$(pgrep -P "$FRONT" -x lock-ear); }
     kill -STOP "$(<cmd.pid)"
     pause "$LEASE.5"
     is_held "$K"
-    kill -0 "$FRONT"
+    kill -0 "$MAIN"
     kill -CONT "$(<cmd.pid)"
     touch end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     is_free "$K"
 }
 
@@ -423,13 +423,13 @@ PY
     supervised "$VLOCK_BIN" run -t 10m "$K" -- sh -c 'echo $$ >cmd.new; mv cmd.new cmd.pid
         until [ -e end ]; do sleep 0.1; done; exit 5'
     until_true 30 test -e cmd.pid
-    guard=$(guard_of "$FRONT")
+    guard=$(guard_of "$MAIN")
     [ "$(ps -o ppid= -p "$(<cmd.pid)" | tr -d ' ')" = "$guard" ]
-    [ "$(ps -o pgid= -p "$(<cmd.pid)")" = "$(ps -o pgid= -p "$FRONT")" ]
-    [ "$(ps -o sid= -p "$(<cmd.pid)")" = "$(ps -o sid= -p "$FRONT")" ]
+    [ "$(ps -o pgid= -p "$(<cmd.pid)")" = "$(ps -o pgid= -p "$MAIN")" ]
+    [ "$(ps -o sid= -p "$(<cmd.pid)")" = "$(ps -o sid= -p "$MAIN")" ]
     until_true 30 leads_a_group "$guard"
     touch end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
 }
 
 leads_a_group() { [ "$(ps -o pgid= -p "$1" | tr -d ' ')" = "$1" ]; }
@@ -460,7 +460,7 @@ PY
     find_python
     supervised "$PYTHON" ignore.py "$VLOCK_BIN" run -t 10m "$K" -- \
         sh -c 'setsid sleep 300 & exit 6'
-    ends 6 "$FRONT"
+    ends 6 "$MAIN"
     nothing_left
     is_free "$K"
 }
@@ -487,10 +487,10 @@ PY
     until_true 60 test -e there
     until_true 30 no_zombies
     touch end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     [ ! -s err ]
 }
 
 no_zombies() {
-    ! ps -o stat= --ppid "$(guard_of "$FRONT")" | grep -q Z
+    ! ps -o stat= --ppid "$(guard_of "$MAIN")" | grep -q Z
 }

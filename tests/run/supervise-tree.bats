@@ -19,7 +19,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
     grow -t 10m --kill-after 6s -- "${ALL_KINDS[@]}" # time for the polite one
     next_in_line
     touch family/end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     next_found_nothing
     nothing_left
     [ -e family/polite.term ]
@@ -34,7 +34,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
         # one of them has its name when CMD ends
         supervised "$VLOCK_BIN" run -t 10m "$K" -- \
             sh -c "$command until [ -e there ]; do sleep 0.01; done; exit 5"
-        ends 5 "$FRONT"
+        ends 5 "$MAIN"
         cat err
         [ "$(wc -l <err)" -eq 1 ]
         has err "vlock: $K: "
@@ -69,7 +69,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
 @test "--leave-children lets it live, and says nothing" {
     grow -t 10m --leave-children -- plain session daemon ignorer
     touch family/end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     [ ! -s err ]
     is_free "$K"
     for kind in plain session nested daemon ignorer; do lives "$kind"; done
@@ -91,7 +91,7 @@ PY
     find_python
     supervised "$VLOCK_BIN" run -t 10m --kill-after 1m "$K" -- sh -c '"$1" slow.py &
         until [ -e there ]; do sleep 0.01; done; exit 5' sh "$PYTHON"
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     [ -e done ]
     nothing_left
     is_free "$K"
@@ -101,7 +101,7 @@ PY
     grow -t 10m --kill-after 6s -- hydra # time for a head
     next_in_line
     touch family/end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     next_found_nothing
     nothing_left
     [ -s family/hydra.heads ]
@@ -113,7 +113,7 @@ PY
     supervised "$VLOCK_BIN" run -t 10m --kill-after 1s "$K" -- sh -c 'trap "" TERM
         for i in $(seq 100); do if [ $((i % 2)) = 0 ]; then sleep 300 & else setsid sleep 300 & fi
         done; exit 5'
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     nothing_left
     is_free "$K"
 }
@@ -123,7 +123,7 @@ PY
         grow -t 10m --kill-after 300ms -- "${ALL_KINDS[@]}"
         next_in_line
         kill -"$signal" "$(pid_of root)"
-        ends $((128 + $(kill -l "$signal"))) "$FRONT"
+        ends $((128 + $(kill -l "$signal"))) "$MAIN"
         next_found_nothing
         nothing_left
     done
@@ -132,8 +132,8 @@ PY
 @test "a signal to vlock that ends CMD takes all with it" {
     grow -t 10m --kill-after 300ms -- "${ALL_KINDS[@]}"
     next_in_line
-    kill -TERM "$FRONT"
-    ends 143 "$FRONT"
+    kill -TERM "$MAIN"
+    ends 143 "$MAIN"
     next_found_nothing
     nothing_left
 }
@@ -150,7 +150,7 @@ PY
     }
     find_python
     grow_inner
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     nothing_left
     is_free "$K"
     is_free "$K-inner"
@@ -183,9 +183,9 @@ PY
             "$PYTHON" "$TESTS/tools/tree.py" family session ignorer stopped deaf'
     until_true 30 test -e family/ready
     bystander=$(<bystander.pid)
-    [ "$(ps -o ppid= -p "$bystander" | tr -d ' ')" = "$FRONT" ]
+    [ "$(ps -o ppid= -p "$bystander" | tr -d ' ')" = "$MAIN" ]
     touch family/end
-    ends 5 "$FRONT"
+    ends 5 "$MAIN"
     all_gone
     is_free "$K"
     kill -0 "$bystander"
@@ -203,14 +203,14 @@ PY
             [ "$1" = lost ] || limit=1500ms
             exec "$VLOCK_BIN" run -t 10m --kill-after 300ms --max-runtime "$limit" "$K" -- \
                 "$PYTHON" "$TESTS/tools/tree.py" family session ignorer deaf' bash "$way"
-        FRONT=$!
+        MAIN=$!
         until_true 30 test -e bystander.pid
         if [ "$way" = lost ]; then
             until_true 30 test -e family/ready
             gives 0 break --yes "$K"
-            ends 79 "$FRONT"
+            ends 79 "$MAIN"
         else
-            ends 124 "$FRONT"
+            ends 124 "$MAIN"
         fi
         all_gone
         kill -0 "$(<bystander.pid)"
@@ -238,9 +238,9 @@ PY
         "$K" -- sh -c './rooted --reuid 0 sleep 300 & echo $! >rooted.pid
             until [ "$(stat -c %u /proc/$!)" = 0 ]; do sleep 0.01; done; exit 5'
     until_true 30 test -s rooted.pid || { cat err && return 1; }
-    until_true 60 is_over "$FRONT" || kill -KILL "$FRONT"
+    until_true 60 is_over "$MAIN" || kill -KILL "$MAIN"
     status=0
-    wait "$FRONT" || status=$?
+    wait "$MAIN" || status=$?
     echo "status $status" && cat err
     kill -0 "$(<rooted.pid)" # it lives
     has err "$K"

@@ -21,10 +21,10 @@ install_setuid_program() {
     background "${nobody[@]}" "$VLOCK_BIN" run -t 1h "$K" -- sh -c '
         ./rooted --reuid 0 sh -c "echo \$\$; exec sleep 600" &
         wait'
-    front=$!
+    main=$!
     until_true 30 test -s out
-    kill -KILL "$(pgrep -P "$front" -x lock-guard)"
-    ends 137 "$front"
+    kill -KILL "$(pgrep -P "$main" -x lock-guard)"
+    ends 137 "$main"
     has err 'part of the command could not be killed'
     is_held "$K"
     kill -KILL "$(<out)"
@@ -35,16 +35,16 @@ start_unkillable_command() {
     install_setuid_program
     background "${nobody[@]}" "$VLOCK_BIN" run -t 1h --kill-after 1ms "$K" -- \
         ./rooted --reuid 0 sh -c 'echo $$; exec sleep 600'
-    front=$!
+    main=$!
     until_true 30 test -s out
 }
 
 # bats test_tags=slow,asan
 @test "if vlock is killed and the command itself cannot be, the lock stays held" {
     start_unkillable_command
-    guard=$(pgrep -P "$front" -x lock-guard)
-    kill -KILL "$front"
-    ends 137 "$front"
+    guard=$(pgrep -P "$main" -x lock-guard)
+    kill -KILL "$main"
+    ends 137 "$main"
     until_true 30 is_no_more "$guard"
     has err 'not released: part of the command is still running'
     is_held "$K"
@@ -55,7 +55,7 @@ start_unkillable_command() {
 @test "if the lock is lost and the command itself cannot be killed, vlock says so and exits with 79" {
     start_unkillable_command
     gives 0 break --yes "$K"
-    ends 79 "$front"
+    ends 79 "$main"
     has err 'these processes could not be stopped'
     kill -KILL "$(<out)"
 }

@@ -29,14 +29,14 @@ start_run_with_child() {
 
 finish_child_and_expect() {
     touch end
-    ends "$1" "$FRONT"
+    ends "$1" "$MAIN"
     [ -e finished ]
 }
 
 # child_was_stopped STATUS OUTCOME: the run ends with this status and outcome, its child did not finish, and no
 # success is recorded.
 child_was_stopped() {
-    ends "$1" "$FRONT"
+    ends "$1" "$MAIN"
     until_true 30 nothing_lives
     until_true 30 is_free "$K"
     [ ! -e finished ]
@@ -49,7 +49,7 @@ child_was_stopped() {
     for PRELUDE in '' setsid; do
         EXIT=5 start_run_with_child
         gives 75 run -n "$K" -- true
-        kill -USR1 "$FRONT"
+        kill -USR1 "$MAIN"
         finish_child_and_expect 5
         [ ! -s err ]
         is_free "$K"
@@ -75,7 +75,7 @@ child_was_stopped() {
 @test "a signal stops the child, and no success is recorded" {
     for signal in TERM INT HUP QUIT; do
         start_run_with_child --once 1d -q
-        kill -$signal "$FRONT"
+        kill -$signal "$MAIN"
         child_was_stopped $((128 + $(kill -l $signal))) stopped
         has err 'stopping it (vlock got a signal)'
     done
@@ -83,9 +83,9 @@ child_was_stopped() {
 
 @test "a signal to the process group records no success, even if the child exits before vlock sees the signal" {
     WRAPPER=setsid start_run_with_child --once 1d
-    guard=$(guard_of "$FRONT")
-    freeze "$FRONT"
-    kill -TERM -- "-$FRONT"
+    guard=$(guard_of "$MAIN")
+    freeze "$MAIN"
+    kill -TERM -- "-$MAIN"
     until_true 30 is_no_more "$guard"
     child_was_stopped 143 stopped
 }
@@ -95,7 +95,7 @@ child_was_stopped() {
         without there
         supervised "$VLOCK_BIN" run --wait-children "$K" -- sh -c 'sleep 300 & : >there; wait'
         until_true 30 test -e there
-        kill -$signal "$FRONT"
+        kill -$signal "$MAIN"
         child_was_stopped $((128 + $(kill -l $signal))) stopped
     done
     PRELUDE='trap "again=1" HUP; kill -HUP $(ps -o ppid= $PPID); until [ -n "$again" ]; do sleep 0.02; done;' start_run_with_child
@@ -110,7 +110,7 @@ child_was_stopped() {
     child_was_stopped 79 lost
     start_run_with_child --on-lost 'exec:echo "[$VLOCK_PID]" >hooked'
     gives 0 break --yes "$K"
-    ends 79 "$FRONT"
+    ends 79 "$MAIN"
     nothing_left
     [ "$(<hooked)" = '[]' ]
     start_run_with_child --on-lost warn
@@ -121,11 +121,11 @@ child_was_stopped() {
 
 @test "after kill -9 of vlock or its guard, the child is killed and no success is recorded" {
     start_run_with_child --once 1d -q
-    kill -KILL "$FRONT"
+    kill -KILL "$MAIN"
     child_was_stopped 137 stopped
     has err 'vlock was killed'
     start_run_with_child --once 1d -q
-    kill -KILL "$(guard_of "$FRONT")"
+    kill -KILL "$(guard_of "$MAIN")"
     child_was_stopped 137 stopped
     has err 'lock-guard was killed'
 }

@@ -100,7 +100,7 @@ all_clients_keep_working() {
     until_true 30 is_free "$K-kept"
     [ ! -e served ]
     : >end
-    ends 0 "$FRONT"
+    ends 0 "$MAIN"
     ends 0 "$WAITER"
     [ -e served ]
 }
@@ -126,7 +126,7 @@ rotate_password_and_kill_guard() {
     use_password_file
     supervised "$VLOCK_BIN" run --connect-timeout 30s -t 10m "$K" -- sh -c ': >there; exec sleep 300'
     until_true 30 test -e there
-    guard=$(guard_of "$FRONT")
+    guard=$(guard_of "$MAIN")
     freeze "$guard"
     "$@"
     rotate_server_password
@@ -135,7 +135,7 @@ rotate_password_and_kill_guard() {
 
 @test "after SIGKILL of the guard, the lock is released with the next password" {
     rotate_password_and_kill_guard update_password_file
-    ends 137 "$FRONT"
+    ends 137 "$MAIN"
     is_free "$K"
 }
 
@@ -143,7 +143,7 @@ rotate_password_and_kill_guard() {
     rotate_password_and_kill_guard :
     until_true 30 has_failed_logins 1
     update_password_file
-    ends 137 "$FRONT"
+    ends 137 "$MAIN"
     is_free "$K"
 }
 
@@ -169,7 +169,7 @@ rotate_password_and_kill_guard() {
         eval "${damage%|*}"
         rotate_server_password
         rm there
-        ends 0 "$FRONT"
+        ends 0 "$MAIN"
         has err "${damage#*|}"
         not has err 'check user and password'
         cli del "$K"

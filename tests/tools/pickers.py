@@ -147,7 +147,7 @@ class StressTest:
         """Kills a random client. Spares those that may pause a lock, because the test could not tell if they did."""
         if client := self.pick_client(lambda client: client.kind not in ("failing", "pause")):
             client.is_leaving = client.is_killed = True
-            how, pid = self.rand.choice(["term", "front", "guard"]), client.process.pid
+            how, pid = self.rand.choice(["term", "main", "guard"]), client.process.pid
             with contextlib.suppress(ProcessLookupError):
                 os.kill(how == "guard" and guard_pid(pid) or pid, signal.SIGTERM if how == "term" else signal.SIGKILL)
             self.coverage["killed inside" if client.lock else "killed outside"] += 1

@@ -97,7 +97,7 @@ class StressTest:
             self.choices += ["old", "old", "plain"]
         # Killing both processes of a run, or stopping an old vlock, blocks the lock for a TTL. Only long tests do that.
         self.is_long = options.seconds >= 2 * TTL
-        self.actions = 80 * [None] + 6 * ["front", "guard", "term", "stop", "stop"] + ["both"] * self.is_long
+        self.actions = 80 * [None] + 6 * ["main", "guard", "term", "stop", "stop"] + ["both"] * self.is_long
         self.fences, self.queues, self.idle_seconds = {}, [], IDLE_SECONDS
         self.server = None
         if options.port:

@@ -26,7 +26,7 @@ NO_TTL_CLAIM_MS = 30000      # how long a waiter with -t none has to confirm a h
 
 # A deed is a way to disturb a run. These are their relative frequencies. With "stray", "deaf" and "daemon", section.sh
 # leaves a process behind. "plain" does nothing, and send_signals() carries out the others.
-DEED_WEIGHTS = {"plain": 30, "stray": 3, "deaf": 2, "daemon": 3, "front": 4, "guard": 4, "both": 1, "group": 1,
+DEED_WEIGHTS = {"plain": 30, "stray": 3, "deaf": 2, "daemon": 3, "main": 4, "guard": 4, "both": 1, "group": 1,
                 "term": 3, "freeze": 2, **dict.fromkeys(GROUP_SIGNALS, 1)}
 FEATURES = {"shares", "stop", "latest", "once", "endless", "periods", "serial", "login", "stop a share", "schedules",
             "equal serials", "repair", "take", "pauses", "during", "steps", "armed"}
@@ -104,8 +104,8 @@ def period_at(wall, unit, utc_offset):
 def send_signals(pid, deed):
     """Sends the signals that `deed` stands for. The process is not reaped yet, so its PID cannot have been reused."""
     with contextlib.suppress(ProcessLookupError):
-        if deed in ("front", "guard", "both"):
-            for victim in [pid] * (deed != "guard") + guard_pids(pid) * (deed != "front"):
+        if deed in ("main", "guard", "both"):
+            for victim in [pid] * (deed != "guard") + guard_pids(pid) * (deed != "main"):
                 os.kill(victim, signal.SIGKILL)
         elif deed == "group":
             os.killpg(pid, signal.SIGKILL)
@@ -557,7 +557,7 @@ class Worker:
 
     def kill_run_without_ttl(self):
         name = self.new_lock_name()
-        self.client.run([name], 0.3, ttl=math.inf, deed=self.rand.choice(["guard", "guard", "front"]),
+        self.client.run([name], 0.3, ttl=math.inf, deed=self.rand.choice(["guard", "guard", "main"]),
                         after=self.rand.uniform(0, 0.4), options=self.rand.choice([(), ("--token", name)]))
 
     def pass_lock_along_three_clients(self):
@@ -640,7 +640,7 @@ class Worker:
             else:
                 client.acquire(name, seconds, keeper=method == "keeper", **fields)
             if "during" in self.features and not self.crowd.over.is_set():
-                kill = {"deed": self.rand.choice(["front", "guard", "both", "group"]), "after": self.rand.random()}
+                kill = {"deed": self.rand.choice(["main", "guard", "both", "group"]), "after": self.rand.random()}
                 self.crowd.together(
                     *(roll_back(deed, self.rand.random() < 0.3, self.rand.random() < 0.3)
                       for deed in self.rand.sample([{}, self.random_disturbance(), kill], self.rand.randint(1, 2))))
@@ -653,7 +653,7 @@ class Worker:
         method, seconds = self.rand.choice(["run", "run", "acquire", "keeper"]), self.rand.uniform(0.7, 2)
         fields = {"armed": self.rand.choice(["succeeds", "fails", "fails"])}
         if method == "run" and fields["armed"] == "fails":
-            fields.update(fails=True, deed=self.rand.choice(["plain", "front", "guard", "both", "group"]),
+            fields.update(fails=True, deed=self.rand.choice(["plain", "main", "guard", "both", "group"]),
                           after=self.rand.uniform(0, seconds))
         self.deploy_while_others_wait(method, seconds, **fields)
 

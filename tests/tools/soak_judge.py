@@ -32,7 +32,7 @@ RECONNECT_TRIPS = 3   # extra round trips on a new connection: Sentinels or redi
 
 HUP_WINDOW = 5  # HANG_UP_MS in src/supervise/verdict.h: a command that runs this long after HUP can still succeed
 
-SIGKILL_DEEDS = {"front", "guard", "both", "group"}
+SIGKILL_DEEDS = {"main", "guard", "both", "group"}
 SIGNAL_SENT_BY = {**dict.fromkeys(SIGKILL_DEEDS, signal.SIGKILL), "term": signal.SIGTERM, **GROUP_SIGNALS}
 EXPECTED_STATUSES = {"run": {0, 3, 75, 79}, "acquire": {0, 75, 79}, "keeper": {0, 75, 79}, "session": {0, 75, 79},
                      "status": {0}, "owned": {0, 1}, "reacquire": {0, 79}, "release": {0, 79}, "break": {0, 79},

@@ -35,13 +35,13 @@
  *
  * Liveness. A holder proves that it is alive with a liveness lock: a byte-range lock on one byte
  * past the record, at an offset derived from its fence. The liveness lock uses a separate open file
- * description, because a process that shares it (FRONT of a `run`, a keeper) must keep the byte
- * locked when we die, but must not keep the flock. It is a read lock, so that every process with
- * the token can take it; other processes test whether a write lock would conflict. Each fence has
- * its own byte, because a former holder (after a break, or a release by its own command) may still
- * be alive while the next one holds the lock. The holder of a share locks two bytes, for its own
- * fence and for the group's. An older vlock tests only the group's byte, so it waits while any
- * member of the group is alive. */
+ * description, because a process that shares it (the main process of a `run`, a keeper) must keep
+ * the byte locked when we die, but must not keep the flock. It is a read lock, so that every
+ * process with the token can take it; other processes test whether a write lock would conflict.
+ * Each fence has its own byte, because a former holder (after a break, or a release by its own
+ * command) may still be alive while the next one holds the lock. The holder of a share locks two
+ * bytes, for its own fence and for the group's. An older vlock tests only the group's byte, so it
+ * waits while any member of the group is alive. */
 #ifndef VLOCK_STORE_LOCAL_LOCKFILE_H
 #define VLOCK_STORE_LOCAL_LOCKFILE_H
 

@@ -42,7 +42,8 @@ static void suspend_front(pid_t pid) {
 static void begin(void) {
     memset(shared, 0, sizeof *shared);
     shared->listener_pid = ear;
-    guard = (struct guard){.shared = shared, .front = ear, .self = getpid(), .evidence = &evidence};
+    guard =
+        (struct guard){.shared = shared, .main_pid = ear, .self = getpid(), .evidence = &evidence};
     evidence = (struct signal_evidence){0};
 }
 
@@ -52,11 +53,11 @@ static void guard_gets(int signo, pid_t sender) {
 }
 
 static void front_gets(int signo, pid_t sender, bool terminal) {
-    guard_enqueue_signal(&shared->front_signals, &(struct signal_record){.signo = signo,
-                                                                         .sender = sender,
-                                                                         .terminal = terminal,
-                                                                         .at_ms = clock_now_ms()});
-    guard_gets(GUARD_WAKE, guard.front);
+    guard_enqueue_signal(&shared->main_signals, &(struct signal_record){.signo = signo,
+                                                                        .sender = sender,
+                                                                        .terminal = terminal,
+                                                                        .at_ms = clock_now_ms()});
+    guard_gets(GUARD_WAKE, guard.main_pid);
 }
 
 static void ear_gets(int signo, pid_t sender, int64_t ago_ms) {
@@ -208,7 +209,7 @@ static void without_end(void) {
     begin();
     front_gets(SIGUSR1, SENDER, false);
     for (; count < 1000 && guard_next_signal(&guard, command, &destination) != 0; count++)
-        guard_enqueue_signal(&shared->front_signals,
+        guard_enqueue_signal(&shared->main_signals,
                              &(struct signal_record){.signo = SIGUSR1, .sender = SENDER});
     check(count == 1, "a stream of signals does not keep GUARD from its loop");
 }

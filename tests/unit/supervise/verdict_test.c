@@ -10,7 +10,7 @@ static const int signals[] = {SIGHUP, SIGQUIT, SIGINT, SIGTERM};
 enum event { HUP, QUIT, INT, TERM, HANDLED, TIME_PASSES, STOPPED_BY_VLOCK, EVENTS };
 enum { MAX_EVENTS = 6 };
 
-/* Returns what the supervisor knows if the command ends after these events. */
+/* Returns what the guard knows if the command ends after these events. */
 static struct command_end end_after(const enum event events[], int count) {
     struct command_end end = {.since_hup_or_quit_ms = HANG_UP_MS};
 
