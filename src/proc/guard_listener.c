@@ -1,4 +1,4 @@
-/* guard_ear.c - the signal listener (lock-ear in ps): a process in the main process's group
+/* guard_listener.c - the signal listener (lock-ear in ps): a process in the main process's group
  * that only records the signals it receives. From them, guard_signals.c learns which signals were
  * sent to the whole group. */
 #include <poll.h>
