@@ -53,7 +53,7 @@ void valkey_set_waiter_id(struct valkey_lock *lock, const char *id) {
     }
 }
 
-void valkey_lock_drop(struct store_lock *base) {
+void valkey_cancel(struct store_lock *base) {
     struct valkey_lock *lock = (struct valkey_lock *)base;
 
     lock->inflight.state = IDLE;
@@ -69,7 +69,7 @@ void valkey_lock_drop(struct store_lock *base) {
 void valkey_lock_free(struct store_lock *base) {
     struct valkey_lock *lock = (struct valkey_lock *)base;
 
-    valkey_lock_drop(base);
+    valkey_cancel(base);
     valkey_set_waiter_id(lock, "");
     valkey_watch_key(lock, false);
     table_remove(&valkey_of(lock)->by_key, &lock->by_key);

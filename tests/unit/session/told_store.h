@@ -211,7 +211,7 @@ static const struct store_kind told_kind = {.lock_new = place_new,
                                             .lock_free = place_free,
                                             .begin = place_begin,
                                             .listen = place_listen,
-                                            .drop = place_drop,
+                                            .cancel = place_drop,
                                             .next = place_next};
 
 #endif
