@@ -84,5 +84,5 @@ void paused_handle_release_of_other_lock(struct lock_event *event) {
     if (lock_end_is_unconfirmed(event->lock))
         ((struct set_member *)event->lock)->state = MEMBER_HELD;
     else if (event->by.outcome == LOST && event->by.answer.loss_reason == LOSS_REASON_STOPPED)
-        event->news = LOCK_LOST;
+        event->type = LOCK_LOST;
 }

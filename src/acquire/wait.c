@@ -92,9 +92,9 @@ int64_t acquisition_record_holder(struct acquisition *acq, const struct answer *
  * locks that we now hold to the main process, which releases them if we are killed. */
 static void apply_lock_event(struct acquisition *acq, struct lock_event *event) {
     set_on_event(&acq->set, event);
-    if (event->news == LOCK_RELEASED)
+    if (event->type == LOCK_RELEASED)
         paused_handle_release_of_other_lock(event);
-    acq->stopped = acq->stopped || (event->news == LOCK_LOST && event->by.news == STORE_ANSWERED &&
+    acq->stopped = acq->stopped || (event->type == LOCK_LOST && event->by.type == STORE_ANSWERED &&
                                     event->by.outcome == LOST &&
                                     event->by.answer.loss_reason == LOSS_REASON_STOPPED);
     if (acq->plan.guard_state)
@@ -105,7 +105,7 @@ enum outcome acquisition_record_loss(struct acquisition *acq, const struct lock_
                                      struct error *why) {
     char holder[HOLDER_BYTES] = "the lease was not renewed in time";
 
-    if (event->by.news == STORE_ANSWERED && event->by.outcome == LOST)
+    if (event->by.type == STORE_ANSWERED && event->by.outcome == LOST)
         holder_describe_loss(holder, sizeof holder, &event->by.answer, false);
     acq->lost = event->lock;
     return error_set(why, LOST, EXIT_NOT_OWNED, "lost before the command could start: %s", holder);
@@ -146,7 +146,7 @@ enum outcome acquisition_await_lock(struct acquisition *acq, struct error *why) 
         bool stops = acquisition_next_event(acq, &event) == WAKE_STOP;
         bool is_own = !stops && event.lock == lock;
 
-        if ((stops || event.news == LOCK_LOST) &&
+        if ((stops || event.type == LOCK_LOST) &&
             (lock->fsm.state != FSM_WITHDRAWING || lock->fsm.anew)) {
             outcome = stops ? error_set(why, STOPPED, EXIT_BUSY, "stopped")
                             : acquisition_record_loss(acq, &event, why);
@@ -154,15 +154,15 @@ enum outcome acquisition_await_lock(struct acquisition *acq, struct error *why) 
                                false); /* a closed pipe must not abort the withdrawal */
             lock_cancel(lock);
         }
-        if (is_own && event.news == LOCK_ACQUIRED) {
+        if (is_own && event.type == LOCK_ACQUIRED) {
             acq->holder = event.by.answer;
             return paused_refuse_if_job_done(acq);
         }
-        if (is_own && event.news == LOCK_WAITS)
+        if (is_own && event.type == LOCK_WAITS)
             lock_set_next_poll(lock, acquisition_record_holder(acq, &event.by.answer));
-        if (is_own && event.news == LOCK_GIVES_UP) {
+        if (is_own && event.type == LOCK_GIVES_UP) {
             outcome = event.by.outcome;
-            if (outcome == HELD && event.by.news == STORE_ANSWERED)
+            if (outcome == HELD && event.by.type == STORE_ANSWERED)
                 acq->holder = event.by.answer;
             if (outcome != HELD)
                 *why = event.by.why;
@@ -263,9 +263,9 @@ enum outcome acquisition_verify_still_held(struct acquisition *acq, struct error
         if (lock_poll_next(acq->plan.at->store, acq->plan.loop, CLOCK_NEVER, &event) == WAKE_STOP)
             return error_set(why, STOPPED, EXIT_BUSY, "stopped");
         apply_lock_event(acq, &event);
-        if (event.news == LOCK_LOST)
+        if (event.type == LOCK_LOST)
             return acquisition_record_loss(acq, &event, why);
-        if (event.news == LOCK_RENEWED && event.by.answer.asked_ms < since_ms)
+        if (event.type == LOCK_RENEWED && event.by.answer.asked_ms < since_ms)
             lock_renew_by(event.lock, 0);
         else /* renewed, or the renewal failed and we rely on the remaining lease */
             unconfirmed &= ~((uint64_t)1 << ((struct set_member *)event.lock - acq->set.members));

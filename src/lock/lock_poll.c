@@ -35,7 +35,7 @@ enum outcome lock_await_answer_sync(struct store_lock *lock, struct loop *loop, 
 
     for (;;) {
         while (store_next(lock->store, &event)) {
-            if (event.lock != lock || event.news != STORE_ANSWERED)
+            if (event.lock != lock || event.type != STORE_ANSWERED)
                 continue;
             if (event.outcome == DONE || event.outcome == HELD || event.outcome == LOST)
                 *out = event.answer;
@@ -66,7 +66,7 @@ enum wake lock_listen_sync(struct store_lock *lock, struct loop *loop,
     store_listen(lock, request);
     for (;;) {
         while (store_next(lock->store, &event))
-            if (event.lock == lock && event.news == STORE_NOTIFIED)
+            if (event.lock == lock && event.type == STORE_NOTIFIED)
                 return WAKE_READY;
         if (clock_now_ms() >= deadline_ms)
             return WAKE_DEADLINE;
@@ -101,7 +101,7 @@ enum outcome lock_release_sync(struct lock *lock, struct loop *loop, int64_t lea
             store_cancel(lock->at);
             return error_set(why, STOPPED, EXIT_UNREACHABLE, "stopped while waiting for an answer");
         }
-    } while (event.lock != lock || event.news != LOCK_RELEASED);
+    } while (event.lock != lock || event.type != LOCK_RELEASED);
     *on_purpose = event.by.outcome == LOST && event.by.answer.loss_reason == LOSS_REASON_RELEASED;
     return lock_release_outcome(lock, &event.by, why);
 }

@@ -146,14 +146,14 @@ void set_on_event(struct lock_set *set, const struct lock_event *event) {
 
         if (&member->lock != event->lock)
             continue;
-        if (event->news == LOCK_ACQUIRED)
+        if (event->type == LOCK_ACQUIRED)
             member->state = MEMBER_HELD;
-        if (event->news == LOCK_LOST && by->news == STORE_ANSWERED && by->outcome == LOST)
+        if (event->type == LOCK_LOST && by->type == STORE_ANSWERED && by->outcome == LOST)
             on_lost(member, by);
-        if (event->news == LOCK_RELEASED)
+        if (event->type == LOCK_RELEASED)
             on_released(member, by);
     }
-    if (event->news == LOCK_RENEWED)
+    if (event->type == LOCK_RENEWED)
         set_withdraw_again(set);
 }
 

@@ -217,7 +217,7 @@ static void on_ttl_changed(struct session *s, struct handle *h, const struct sto
 /* ---- losses ---- */
 
 static const char *loss_reason_word(const struct handle *h, const struct store_event *by) {
-    if (by->news != STORE_ANSWERED || by->outcome != LOST ||
+    if (by->type != STORE_ANSWERED || by->outcome != LOST ||
         lock_has_expired(&h->lock, clock_now_ms()))
         return "expired";
     if (by->answer.loss_reason == LOSS_REASON_RELEASED || h->unconfirmed)
@@ -229,7 +229,7 @@ static const char *loss_reason_word(const struct handle *h, const struct store_e
 }
 
 static void on_lost(struct session *s, struct handle *h, const struct store_event *by) {
-    bool store_confirmed = by->news == STORE_ANSWERED && by->outcome == LOST;
+    bool store_confirmed = by->type == STORE_ANSWERED && by->outcome == LOST;
     struct messages messages = *s->set->messages;
     char text[HOLDER_BYTES] = "the lease was not renewed in time";
     const struct reply reply = {.status = EXIT_NOT_OWNED,
@@ -260,7 +260,7 @@ static void on_lost(struct session *s, struct handle *h, const struct store_even
 }
 
 void handle_on_lock_event(struct session *s, struct handle *h, const struct lock_event *event) {
-    switch (event->news) {
+    switch (event->type) {
     case LOCK_WAITS:
         handle_on_waiting(s, h, &event->by.answer);
         return;

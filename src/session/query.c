@@ -282,7 +282,7 @@ static void on_query_reply(struct session *s, struct query *query, const struct 
 void session_query_on_event(struct session *s, const struct lock_event *event) {
     struct query *query = QUERY_OF(event->lock);
 
-    if (event->by.news == STORE_ANSWERED)
+    if (event->by.type == STORE_ANSWERED)
         on_query_reply(s, query, &event->by);
     else
         send_query(s, query); /* the lock may be free, or the wait may have timed out */

@@ -154,7 +154,7 @@ void session_on_lock_event(struct session *s, const struct lock_event *event) {
         session_on_probe_done(s);
         return;
     }
-    if (event->news == LOCK_ANSWERED) {
+    if (event->type == LOCK_ANSWERED) {
         session_query_on_event(s, event);
         return;
     }

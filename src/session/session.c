@@ -177,7 +177,7 @@ static void run_event_loop(struct session *s) {
     while (!session_can_exit(s)) {
         while (lock_next(s->set->store, &event)) {
             session_on_lock_event(s, &event);
-            if (event.news == LOCK_LOST) /* report a loss at once, before the other events */
+            if (event.type == LOCK_LOST) /* report a loss at once, before the other events */
                 session_flush(s);
         }
         warn_unidentified_server(s);

@@ -93,7 +93,7 @@ void cleanup_await_unchosen_withdrawals(struct lock_set *locks, struct loop *loo
     while (locks->all_count > locks->count && is_any_withdrawal_pending(locks) &&
            lock_poll_next(locks->all->lock.at->store, loop, deadline_ms, &event) == WAKE_READY) {
         set_on_event(locks, &event);
-        if (event.news == LOCK_WITHDRAWN && event.by.outcome != DONE)
+        if (event.type == LOCK_WITHDRAWN && event.by.outcome != DONE)
             why = event.by.why;
     }
     for (unsigned i = 0; i < locks->all_count; i++) {

@@ -39,7 +39,7 @@ static bool on_signal(void *arg, const struct signalfd_siginfo *info) {
 static void hear(const struct lock_event *event, struct counts *counts) {
     struct lock *lock = event->lock;
 
-    switch (event->news) {
+    switch (event->type) {
     case LOCK_ACQUIRED:
         counts->held++;
         lock_watch_for_loss(lock);

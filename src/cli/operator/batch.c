@@ -205,11 +205,11 @@ static void start_processing_lock(struct batch *b, struct target *t, batch_step 
 static void dispatch_event_to_lock(struct batch *b, const struct lock_event *event) {
     struct target *t = (struct target *)event->lock;
 
-    if (event->by.news == STORE_ANSWERED && event->by.outcome != FAILED &&
+    if (event->by.type == STORE_ANSWERED && event->by.outcome != FAILED &&
         event->by.outcome != UNSURE)
         b->last_reply_ms = clock_now_ms();
     /* Erase the progress line, because the step may print a message. */
-    if (event->news != LOCK_WAITS || !t->waits)
+    if (event->type != LOCK_WAITS || !t->waits)
         live_line_erase(&b->progress.live);
     batch_set_current_target(b, t);
     t->step(b, t, event);

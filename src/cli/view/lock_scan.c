@@ -436,7 +436,7 @@ static enum outcome handle_replies(struct scan_state *s, struct error *why) {
     struct store_event event = {0};
 
     while (store_next(s->scan->store, &event)) {
-        if (event.news != STORE_ANSWERED)
+        if (event.type != STORE_ANSWERED)
             continue;
         if (is_shard_scan(s, event.lock) ? !on_batch_reply(s, event.lock->owner, &event)
                                          : !on_lock_state_reply(s, event.lock->owner, &event)) {

@@ -162,7 +162,7 @@ static void settle(struct place *place, enum outcome outcome) {
 static void answer(struct told_store *told, struct place *place, struct store_event *out) {
     enum outcome outcome = fitting(place->kind, fate(told));
 
-    *out = (struct store_event){.lock = &place->lock, .news = STORE_ANSWERED, .outcome = outcome};
+    *out = (struct store_event){.lock = &place->lock, .type = STORE_ANSWERED, .outcome = outcome};
     place->asked = false;
     settle(place, outcome);
     if (outcome == UNSURE) /* at the deadline */
@@ -196,7 +196,7 @@ static bool place_next(struct store *store, struct store_event *out) {
         return false;
     told->notices--;
     place->listens = false;
-    *out = (struct store_event){.lock = &place->lock, .news = STORE_NOTIFIED};
+    *out = (struct store_event){.lock = &place->lock, .type = STORE_NOTIFIED};
     return true;
 }
 

@@ -254,7 +254,7 @@ static void test_locks_stay_held_after_fork(void) {
         held += local_is_held(&clients[1], key, "t");
     }
     while (store_next(client->store, &event))
-        notified += event.news == STORE_NOTIFIED;
+        notified += event.type == STORE_NOTIFIED;
     check(held >= 32 && held == count - 1, "after a fork the 32 locks of a run still live");
     check(notified == LOCKS - held, "the holder of each further one is told to renew");
 }

@@ -117,7 +117,7 @@ static inline enum outcome local_listen(struct local *local, const char *key,
     store_listen(lock, request);
     for (bool over = false;; over = clock_now_ms() >= until_ms) {
         while (!*notified && store_next(local->store, &event))
-            *notified = event.lock == lock && event.news == STORE_NOTIFIED;
+            *notified = event.lock == lock && event.type == STORE_NOTIFIED;
         if (*notified || over)
             return DONE;
         if (lock_poll_sleep(local->store, &local->loop, until_ms) == WAKE_STOP)

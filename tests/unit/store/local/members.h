@@ -58,7 +58,7 @@ static inline bool take_event(struct local *local) {
     if (!store_next(local->store, &event))
         return false;
     member = event.lock->owner;
-    if (event.news == STORE_NOTIFIED) {
+    if (event.type == STORE_NOTIFIED) {
         begin(member);
         return true;
     }

@@ -37,7 +37,7 @@ int main(void) {
         store_begin(cancelled, &unsupported_requests[i].request, CLOCK_NEVER);
         store_cancel(cancelled);
         store_lock_free(freed);
-        check(store_next(store, &event) && event.lock == lock && event.news == STORE_ANSWERED &&
+        check(store_next(store, &event) && event.lock == lock && event.type == STORE_ANSWERED &&
                   event.outcome == FAILED && event.why.status == EXIT_USAGE &&
                   !store_next(store, &event),
               "%s is refused with 64, once", unsupported_requests[i].what);
