@@ -417,7 +417,7 @@ file(WRITE "${OUTPUT}" "${made}
 enum { SCRIPT_MOST_BYTES = ${most_bytes} };
 
 /* The number of a form is the sum of these. OLD: for servers that do not know '#!lua'. */
-enum { SCRIPT_OLD = 1, SCRIPT_TWIN = 2 };
+enum { SCRIPT_OLD = 1, SCRIPT_GROUP_VARIANT = 2 };
 
 struct script_form {
     char sha1[41]; /* empty: the script has no such form */
