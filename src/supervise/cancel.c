@@ -3,7 +3,7 @@
 
 #include "base/clock.h"
 
-enum { REPEATED_SIGNAL_MS = 1000 }; /* for a process that has missed the signal to the group */
+enum { REPEATED_SIGNAL_MS = 1000 }; /* for a process that was started after the first signal */
 
 /* A step that has had its --kill-after since the last signal is not cleaning up any more. */
 static unsigned recent_signals(const struct cancel *cancel, const struct run_options *options,
@@ -27,9 +27,9 @@ struct stop_times cancel_when_to_stop(const struct cancel *cancel,
         return (struct stop_times){cancel->asked_ms, cancel->asked_ms};
     if (!signals)
         return (struct stop_times){cancel->asked_ms, due_ms};
-    if (cancel_has_signal(signals, options->signo))
+    if (cancel_has_signal(signals, options->signo) && !cancel->has_missed_some)
         span_ms = clock_earlier(span_ms, REPEATED_SIGNAL_MS);
-    else if (cancel_has_signal(signals, SIGTERM))
+    else if (signals & (1U << SIGTERM | 1U << SIGINT))
         span_ms /= 2;
     return (struct stop_times){due_ms, clock_after(due_ms, span_ms)};
 }

@@ -8,12 +8,15 @@
  *     the step's process group has just had       --signal after    SIGKILL this much later
  *     no termination signal                       no delay          --kill-after
  *     any, but --signal is KILL                   no delay          no delay
- *     the signal that --signal names              --kill-after      at most 1 s
- *     SIGTERM, and --signal names another         --kill-after      half of --kill-after
- *     only others, such as SIGHUP                 --kill-after      --kill-after
+ *     --signal, and so have all its processes     --kill-after      at most 1 s
+ *     SIGTERM or SIGINT                           --kill-after      half of --kill-after
+ *     only SIGHUP or SIGQUIT                      --kill-after      --kill-after
  *
- * A service manager follows its SIGTERM with SIGKILL, usually after 10 s, and the script's trap
- * must have released the lock by then. That is why less time is left after a SIGTERM. */
+ * A service manager follows its SIGTERM or SIGINT with SIGKILL, usually after 10 s, and the
+ * script's trap must have released the lock by then. That is why less time is left after those two.
+ *
+ * A process in a group of its own, as under timeout(1), has missed the signal, unless its parent
+ * has passed it on. vlock cannot know that, so it waits, and then allows time for --signal. */
 #ifndef VLOCK_SUPERVISE_CANCEL_H
 #define VLOCK_SUPERVISE_CANCEL_H
 
@@ -26,6 +29,7 @@ struct cancel {
     unsigned signals;     /* the recent signals to the command's whole process group */
     int64_t signalled_ms; /* when the last of them came */
     int64_t asked_ms;     /* when the step was first asked to stop; 0: not yet */
+    bool has_missed_some; /* a process of the command is in another group */
 };
 
 struct stop_times {

@@ -120,6 +120,15 @@ cleans_up_after() {
     has seen terminated
 }
 
+# bats test_tags=long
+@test "a process that the cancel has missed gets TERM later, and more than a second to clean up" {
+    echo 'trap "trap - TERM; kill \$!; sleep 2 && : >cleaned; exit 1" TERM; sleep 1000 & : >began; wait' >worker
+    start_script "$KEEPER" 'trap : TERM; setsid -w sh worker & while ! wait; do :; done' --kill-after 16s
+    kill -TERM -- "-$SCRIPT"
+    script_and_waiter_end
+    has seen cleaned
+}
+
 @test "a lock that is lost during the clean-up stops the step at once" {
     for on_lost in stop stop-if-taken; do
         start_script "$KEEPER" "$RELOADS" -v --kill-after 10m --on-lost "$on_lost"
