@@ -49,6 +49,8 @@ all_end() {
     STARTED=()
 }
 
+has_waiter() { "$VLOCK_BIN" status --json "$K" | jq -e '.waiters | length > 0'; }
+
 # Closes the connections of all clients of all servers.
 close_connections() {
     local port
@@ -94,7 +96,6 @@ close_connections() {
     start holder "$VLOCK_BIN" run -t 1h "$K" -- sh -c ': >began; while [ -e held ]; do sleep 0.05; done'
     until_true 30 test -e began
     start waiter "$VLOCK_BIN" run -q "$K" -- true
-    has_waiter() { "$VLOCK_BIN" status --json "$K" | jq -e '.waiters | length > 0'; }
     until_true 30 has_waiter
     answer_with after=13 127.0.0.1
     close_connections
@@ -107,6 +108,29 @@ close_connections() {
     use_name_server after=3 127.0.0.1
     start run "$VLOCK_BIN" run -q --connect-timeout 2s -w 10m "$K" -- true
     all_end 0
+}
+
+@test "a lost query is repeated long before the resolver would do that" {
+    use_name_server silence
+    start run "$VLOCK_BIN" run -q -w 25s "$K" -- true
+    until_true 30 has ns/asked db.test
+    answer_with 127.0.0.1
+    all_end 0
+}
+
+@test "a keeper renews at the address that its acquire has found" {
+    use_name_server 127.0.0.1
+    background sleep 1000
+    script=$!
+    take -t 1h "$K"
+    start acquire "$VLOCK_BIN" acquire -q -t 1h --keep-alive="$script" --token-file token "$K"
+    until_true 30 has_waiter
+    answer_with silence
+    gives 0 release --token "$TOKEN" "$K"
+    all_end 0
+    kill "$script"
+    await_keepers
+    is_free "$K"
 }
 
 # bats test_tags=long
