@@ -172,6 +172,19 @@ close_connections() {
     all_end 79 "the name server does not answer for 'db.test'"
 }
 
+# bats test_tags=long
+@test "a release does not wait for a lookup beyond the end of its lease" {
+    use_name_server 127.0.0.1
+    touch held
+    start holder "$VLOCK_BIN" run -t 20s "$K" -- sh -c ': >began; while [ -e held ]; do sleep 0.05; done'
+    until_true 30 test -e began
+    answer_with after=29 127.0.0.1
+    close_connections
+    rm held
+    until_true 30 is_over "${STARTED[0]#*=}"
+    has holder.err 'the name server does not answer'
+}
+
 @test "one name without an answer does not stop a run that has other hosts" {
     [ "$STORE" != valkey ] || skip 'one server has no other hosts'
     use_name_server 127.0.0.1
