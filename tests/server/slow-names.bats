@@ -173,6 +173,17 @@ close_connections() {
 }
 
 # bats test_tags=long
+@test "a cluster that redirects to a slow name is silent, and blames the name server if -w runs out" {
+    [ "$STORE" = cluster ] || skip 'only a cluster redirects'
+    use_name_server after=4 127.0.0.1
+    entry=valkey://127.0.0.1:$(rig primaries | tr ' ' '\n' | grep -vx "$(rig primary "$K")" | head -n 1)
+    start run "$VLOCK_BIN" -u "$entry" --map-address 127.0.0.1=db.test run "$K" -- true
+    all_end 0
+    start run "$VLOCK_BIN" -u "$entry" --map-address 127.0.0.1=cut.test run -w 8s "$K" -- true
+    all_end 69 "the name server does not answer for 'cut.test'"
+}
+
+# bats test_tags=long
 @test "a release does not wait for a lookup beyond the end of its lease" {
     use_name_server 127.0.0.1
     touch held
