@@ -52,7 +52,7 @@ enum outcome doctor_ping(struct doctor *d, int tries, struct error *why) {
                               clock_earlier(d->deadline_ms, clock_now_ms() + TRY_MS), &answer, why);
         free(answer);
     } while (--tries > 0 && outcome == FAILED && why->status == EXIT_UNREACHABLE &&
-             why->detail != DETAIL_NAME_SERVER);
+             (why->detail != DETAIL_NAME_SERVER || d->lookups.longest_ms < TRY_MS));
     return outcome == LOST ? DONE : outcome;
 }
 
