@@ -118,6 +118,16 @@ close_connections() {
     all_end 0
 }
 
+@test "a repeated lookup that fails does not end the first one" {
+    [ "$STORE" = valkey ] || skip 'one server shows it'
+    use_name_server after=6 127.0.0.1
+    start run "$VLOCK_BIN" run -n "$K" -- true
+    until_true 30 grep -qx 'db.test 1' ns/asked
+    until_true 30 grep -qx 'db.test 28' ns/asked
+    answer_with servfail
+    all_end 0
+}
+
 @test "a keeper renews at the address that its acquire has found" {
     use_name_server 127.0.0.1
     background sleep 1000
