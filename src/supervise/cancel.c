@@ -29,7 +29,7 @@ struct stop_times cancel_when_to_stop(const struct cancel *cancel,
         return (struct stop_times){cancel->asked_ms, due_ms};
     if (cancel_has_signal(signals, options->signo) && !cancel->has_missed_some)
         span_ms = clock_earlier(span_ms, REPEATED_SIGNAL_MS);
-    else if (signals & (1U << SIGTERM | 1U << SIGINT))
+    else if (cancel_has_signal(signals, SIGTERM))
         span_ms /= 2;
     return (struct stop_times){due_ms, clock_after(due_ms, span_ms)};
 }

@@ -9,11 +9,11 @@
  *     no termination signal                       no delay          --kill-after
  *     any, but --signal is KILL                   no delay          no delay
  *     --signal, and so have all its processes     --kill-after      at most 1 s
- *     SIGTERM or SIGINT                           --kill-after      half of --kill-after
- *     only SIGHUP or SIGQUIT                      --kill-after      --kill-after
+ *     SIGTERM                                     --kill-after      half of --kill-after
+ *     only others, such as SIGHUP                 --kill-after      --kill-after
  *
- * A service manager follows its SIGTERM or SIGINT with SIGKILL, usually after 10 s, and the
- * script's trap must have released the lock by then. That is why less time is left after those two.
+ * A service manager follows its SIGTERM with SIGKILL, usually after 10 s, and the script's trap
+ * must have released the lock by then. That is why less time is left after a SIGTERM.
  *
  * A process in a group of its own, as under timeout(1), has missed the signal, unless its parent
  * has passed it on. vlock cannot know that, so it waits, and then allows time for --signal. */
