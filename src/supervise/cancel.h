@@ -3,7 +3,7 @@
  * A CI runner, timeout(1) or a closed terminal cancels a script with one signal to its process
  * group. The step begins to clean up, and the script's keeper or trap then asks it to stop
  * (inherit/steps.h). A second signal would cut the clean-up short, so the step first gets its
- * --kill-after undisturbed. Both times below count from the first request to stop:
+ * --kill-after undisturbed. The time until --signal counts from the first request to stop:
  *
  *     the step's process group has just had       --signal after    SIGKILL this much later
  *     no termination signal                       no delay          --kill-after
