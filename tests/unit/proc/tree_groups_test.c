@@ -45,12 +45,27 @@ static void command_with_nested_vlock(void) {
     stage_sleep();
 }
 
+static void new_session_with_worker(void) {
+    check_started(setsid() > 0);
+    command_with_worker();
+}
+
+static void command_with_new_session(void) {
+    stage->pid[2] = getpid();
+    stage_start(new_session_with_worker);
+    stage_sleep();
+}
+
+static void end_child(pid_t pid) {
+    check_started(kill(pid, SIGKILL) == 0 && waitpid(pid, NULL, 0) == pid);
+}
+
 static void start(void (*command)(void)) {
     check_started(stage_start(command) > 0 && stage_wait(&stage->ready, 1));
 }
 
 static bool any_outside_own_group(void) {
-    return tree_any_outside_groups(&tree, getpgrp(), getpgrp());
+    return tree_any_outside_groups(&tree, getsid(0), getpgrp(), getpgrp());
 }
 
 static void kill_all(void) {
@@ -68,12 +83,20 @@ static void test_groups(void) {
 
     start(command_with_worker);
     check(any_outside_own_group(), "a worker in a group of its own counts");
-    check(!tree_any_outside_groups(&tree, getpgrp(), stage->pid[1]),
+    check(!tree_any_outside_groups(&tree, getsid(0), getpgrp(), stage->pid[1]),
           "it does not count if its group is the second one");
-    kill(stage->pid[0], SIGKILL);
-    waitpid(stage->pid[0], NULL, 0);
+    end_child(stage->pid[0]);
+    check(any_outside_own_group(), "it still counts as an orphan in our session");
+    kill_all();
+
+    start(command_with_new_session);
+    check(any_outside_own_group(), "a worker in another session counts while its parent lives");
+    end_child(stage->pid[2]);
     check(tree_any_alive(&tree) && !any_outside_own_group(),
-          "it does not count once its parent has ended, which makes it a daemon");
+          "an orphan in another session and its child do not count");
+    tree.unreaped_child = stage->pid[0];
+    check(any_outside_own_group(), "the worker of a command that has left our session counts");
+    tree.unreaped_child = 0;
     kill_all();
 }
 
