@@ -92,11 +92,10 @@ static void test_groups(void) {
     start(command_with_new_session);
     check(any_outside_own_group(), "a worker in another session counts while its parent lives");
     end_child(stage->pid[2]);
+    check(any_outside_own_group(), "the child of an orphan in another session counts");
+    end_child(stage->pid[0]);
     check(tree_any_alive(&tree) && !any_outside_own_group(),
-          "an orphan in another session and its child do not count");
-    tree.unreaped_child = stage->pid[0];
-    check(any_outside_own_group(), "the worker of a command that has left our session counts");
-    tree.unreaped_child = 0;
+          "an orphan in another session does not count");
     kill_all();
 }
 
