@@ -90,7 +90,8 @@ mount -t tmpfs -o mode=1777 tmpfs "$root/dev/shm"
 mount -t tmpfs -o mode=755 tmpfs "$root/run"
 mkdir -m 1777 "$root/run/lock"
 export HOME=/root PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C.UTF-8
-unset TMPDIR
+# These name directories and programs of the host, such as ccache, which a fresh root lacks.
+unset TMPDIR CC CFLAGS CPPFLAGS LDFLAGS CMAKE_C_COMPILER_LAUNCHER CMAKE_GENERATOR
 if [ "$user" = root ]; then
     exec chroot "$root" sh -c 'umask 022; cd /root/vlock; exec "$@"' sh "$@"
 fi
