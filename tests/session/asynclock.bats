@@ -42,7 +42,8 @@ py() {
     {
         cat "$BATS_FILE_TMPDIR/prelude.py"
         printf '    %s\n' "${1//$'\n'/$'\n'    }"
-        echo 'asyncio.run(asyncio.wait_for(test(), 300))'
+        # A test that hangs fails before bats ends it, so that the traceback shows where it waits.
+        echo "asyncio.run(asyncio.wait_for(test(), $((BATS_TEST_TIMEOUT * 9 / 10))))"
         echo "assert Lock.session.end() == 0"
     } >py.py
     python py.py
