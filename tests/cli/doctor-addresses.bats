@@ -134,9 +134,8 @@ assert_not_examined() {
 @test "cluster: if a host name's first address is a node without slots or is frozen, doctor warns and uses the next" {
     { [ "$(id -u)" = 0 ] && unshare -m true 2>/dev/null; } || skip 'only root can stand in for /etc'
     start_cluster --shards 1 --replicas 0
-    background "$SERVER_KIND-server" --bind 127.0.0.2 --port "$PORT" --cluster-enabled yes --save '' >empty.log
+    start_node_without_slots 127.0.0.2
     empty=$!
-    until_true 30 "$SERVER_KIND-cli" -h 127.0.0.2 -p "$PORT" ping
     printf '127.0.0.2 nodes\n127.0.0.1 nodes\n' >hosts
     echo 'precedence ::ffff:127.0.0.2/128 200' >gai.conf
     doctor_locks_by_host_name() {

@@ -45,13 +45,12 @@ start_only_node() {
 @test "a node without slots is skipped for the next address of its host name" {
     unshare -rm true || skip 'there are no mount namespaces here'
     start_only_node --bind 127.0.0.2
-    background valkey-server --bind 127.0.0.1 --port "$PORT" --unixsocket empty --save '' --cluster-enabled yes
-    until_true 30 test -S empty
+    start_node_without_slots 127.0.0.1
     printf '127.0.0.%s both\n' 1 2 >hosts
     unshare -rm sh -c 'mount --bind hosts /etc/hosts && exec "$@"' sh \
         "$VLOCK_BIN" -u "valkey+cluster://both:$PORT" acquire -n -t 1h "$K"
-    is_held "$K"
-    SOCK=empty reply_contains CLUSTERDOWN info errorstats
+    [ "$(cli exists "$K")" = 1 ]
+    "$SERVER_KIND-cli" -h 127.0.0.1 -p "$PORT" info errorstats | grep CLUSTERDOWN
 }
 
 # shellcheck disable=SC2016 # the dollar signs belong to the protocol
