@@ -550,13 +550,14 @@ crowds_are_skipped() {
     [ "$(sed -n 's/^release //p' log | paste -sd/)" = 'slow/large/large, too/brief' ]
 }
 
-@test "the end of the output names each failed test again" {
+@test "the end of the output names each failed test again, after the reasons for skips" {
     repository
     put first.bats quick,long 'it fails' 'seq 100; false'
     put second.bats quick 'it passes' true
+    put third.bats quick 'it is skipped' 'skip "it needs root"'
     runs VLOCK_TEST_JOBS=1
-    [[ $(tail -n 6 <<<"$output") == $'failed in release/first.bats:\nnot ok 1 it fails'* ]]
-    [ "$status/$last" = '1/3 passed, 1 failed' ]
+    [[ $(tail -n 6 <<<"$output") == *$'it needs root\nfailed in release/first.bats:\nnot ok 1 it fails'* ]]
+    [ "$status/$last" = '1/3 passed, 1 failed, 1 skipped' ]
 }
 
 @test "a suite that did not run has failed" {
