@@ -129,6 +129,16 @@ cleans_up_after() {
     has seen cleaned
 }
 
+# The worker ends 18 s after the cancel. It may live for 24 s, but a process that the cancel has reached for only 17 s.
+# bats test_tags=long
+@test "a process that the cancel has missed keeps that time if the step's command exits first" {
+    echo 'trap "trap \"\" TERM; sleep 9 && : >cleaned; exit 1" TERM; sleep 1000 & : >began; wait' >worker
+    start_script "$KEEPER" 'trap "sleep 9; exit 1" TERM; timeout 1000 sh worker & wait' --kill-after 16s
+    kill -TERM -- "-$SCRIPT"
+    script_and_waiter_end
+    has seen cleaned
+}
+
 @test "a lock that is lost during the clean-up stops the step at once" {
     for on_lost in stop stop-if-taken; do
         start_script "$KEEPER" "$RELOADS" -v --kill-after 10m --on-lost "$on_lost"
