@@ -8,6 +8,15 @@ needs_cron() {
     unshare --mount --net --pid --fork --mount-proc true || skip 'no namespaces can be made here'
 }
 
+# start_server_for_hosts: starts a server that every user of a host can reach, with real-time priority if that is allowed.
+# Each cron job has a session of its own, and with autogroup scheduling gets as much processor time as all suites
+# together. An ordinary server can then stall for seconds at a tick, which vlock reports in the jobs' mail.
+start_server_for_hosts() {
+    start_server valkey --unixsocketperm 777
+    chmod 755 "${SOCK%/*}"
+    chrt --rr --pid 1 "$SERVER_PID" || :
+}
+
 # write_host_script: writes the script `./host CRON HOME [VLOCK]`, which sets up the mounts of a simulated host.
 # This function's stdin is appended to the script.
 write_host_script() {

@@ -68,8 +68,7 @@ has_skips() { "$VLOCK_BIN" -u "unix://$SOCK" status --json "$1" | jq -e ".skips 
     mkdir debian-after
     write_jobs "$(field_of_both_ticks M) $(field_of_both_ticks H) * * *"
     write_reconverting_host
-    start_server valkey --unixsocketperm 777
-    chmod 755 "${SOCK%/*}"
+    start_server_for_hosts
     for _ in 1 2 3; do start_host debian after "$VLOCK_BIN"; done
     for i in "${!HOSTS[@]}"; do until_true 3 has "said$i" ready || { cat "said$i" && false; }; done
     ((EPOCHSECONDS < first - 1)) || skip 'the machine is too slow to start the crons before their first tick'

@@ -75,8 +75,7 @@ dump_files() { (cd "$1" && grep -r '' . | sort); }
     write_jobs "$(env -u TZ date -d @$first +%-M),$(env -u TZ date -d @$((first + 60)) +%-M) * * * *"
     write_converting_host
     for cron in $CRONS; do
-        start_server valkey --unixsocketperm 777
-        chmod 755 "${SOCK%/*}"
+        start_server_for_hosts
         start_host "$cron" before
         for _ in 1 2 3; do start_host "$cron" after "$VLOCK_BIN"; done
     done
