@@ -11,9 +11,9 @@ enum {
     SPLIT_MS = 500,      /* how long to retry during a slot migration; most have ended by then */
     MUTE_TRIES = 4,      /* attempts at an address that has never sent a byte */
     UNACKED_TRIES = 2,
-    LOGIN_PAUSE_MS = 1000,
-    LOGIN_MS = 30000,
-    LOGIN_RELEASE_MS = 3000
+    MISCONFIGURED_BACKOFF_MS = 1000,
+    MISCONFIGURED_MS = 30000,
+    MISCONFIGURED_RELEASE_MS = 3000
 };
 
 /* A withdrawal follows an unanswered acquire, so its connection may be dead. It is still sent there
@@ -69,8 +69,8 @@ static void record_attempt(struct retry *retry, const struct attempt *attempt, i
     retry->unacked += end == ATTEMPT_UNACKED;
     if (put_off && !retry->unavailable_ms)
         retry->unavailable_ms = now_ms;
-    if (end == ATTEMPT_LOGIN && !retry->login_ms)
-        retry->login_ms = now_ms;
+    if (end == ATTEMPT_MISCONFIGURED && !retry->misconfigured_ms)
+        retry->misconfigured_ms = now_ms;
     if (end == ATTEMPT_MOVED) /* the slot migration has finished */
         retry->fewer_keys = false;
     retry->asking = end == ATTEMPT_ASK;
@@ -160,17 +160,17 @@ static enum retry_action decide_withdrawal_retry(struct retry *retry, const stru
                : give_up(retry);
 }
 
-/* Retries after refused credentials, because the file with the new ones may be updated a little
- * late. Renewals and releases use the short backoff, as they cannot wait for whole seconds. */
-static enum retry_action decide_login_retry(struct retry *retry, const struct attempt *attempt,
-                                            int64_t now_ms) {
-    int64_t span_ms = retry->patient                 ? LOGIN_MS
-                      : retry->kind == RETRY_RELEASE ? LOGIN_RELEASE_MS
+/* Retries for a limited time, because a change of the settings may not have arrived everywhere yet.
+ * Renewals and releases use the short backoff, as they cannot wait for whole seconds. */
+static enum retry_action decide_misconfigured_retry(struct retry *retry,
+                                                    const struct attempt *attempt, int64_t now_ms) {
+    int64_t span_ms = retry->patient                 ? MISCONFIGURED_MS
+                      : retry->kind == RETRY_RELEASE ? MISCONFIGURED_RELEASE_MS
                                                      : 0;
-    int64_t backoff_ms =
-        retry->kind == RETRY_REQUEST ? LOGIN_PAUSE_MS : jittered_backoff_ms(retry, attempt);
+    int64_t backoff_ms = retry->kind == RETRY_REQUEST ? MISCONFIGURED_BACKOFF_MS
+                                                      : jittered_backoff_ms(retry, attempt);
 
-    if (now_ms >= retry->login_ms + span_ms)
+    if (now_ms >= retry->misconfigured_ms + span_ms)
         return give_up(retry);
     return back_off(retry, backoff_ms, retry->give_up_ms, 0, now_ms);
 }
@@ -202,8 +202,8 @@ enum retry_action retry_next(struct retry *retry, const struct attempt *attempt,
         return decide_withdrawal_retry(retry, attempt, now_ms);
     if (attempt->end == ATTEMPT_REJECTED || attempt->end == ATTEMPT_GARBLED)
         return give_up(retry);
-    if (attempt->end == ATTEMPT_LOGIN)
-        return decide_login_retry(retry, attempt, now_ms);
+    if (attempt->end == ATTEMPT_MISCONFIGURED)
+        return decide_misconfigured_retry(retry, attempt, now_ms);
     if (retry->outlasts)
         extend_for_failover(retry, attempt, now_ms);
     another_way = can_retry_without_backoff(retry, attempt, now_ms);

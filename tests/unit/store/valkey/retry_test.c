@@ -96,7 +96,8 @@ static void check_final_action(const struct trial *trial, enum attempt_end end,
                                enum retry_action action) {
     const struct retry *retry = &trial->retry;
     bool withdraws = retry->kind == RETRY_WITHDRAWAL;
-    bool is_permanent = is_one_of(end, ATTEMPT_REJECTED, ATTEMPT_GARBLED) || end == ATTEMPT_LOGIN;
+    bool is_permanent =
+        is_one_of(end, ATTEMPT_REJECTED, ATTEMPT_GARBLED) || end == ATTEMPT_MISCONFIGURED;
 
     expect(NO_FALSE_FAILURE, action != RETRY_FAIL || !trial->may_have_run);
     expect(NO_FALSE_UNSURE, action != RETRY_UNSURE || trial->may_have_run);
@@ -203,7 +204,7 @@ static bool lasts_about(struct retry_totals retry_totals, int64_t ms) {
 }
 
 static void test_each_failure_is_retried_for_its_time(void) {
-    struct retry_totals waiter = retry_request(RETRY_REQUEST, true, ATTEMPT_LOGIN);
+    struct retry_totals waiter = retry_request(RETRY_REQUEST, true, ATTEMPT_MISCONFIGURED);
 
     check(retry_request(RETRY_REQUEST, false, ATTEMPT_NOT_SENT).attempts == 1,
           "without patience, a server that is away fails the request at once");
@@ -222,11 +223,11 @@ static void test_each_failure_is_retried_for_its_time(void) {
     check(retry_request(RETRY_WITHDRAWAL, false, ATTEMPT_DISCONNECTED).attempts == 2,
           "a withdrawal tries a second connection");
     check(waiter.ms == 30000 && waiter.attempts == 31,
-          "a waiter tries an expired login each second for 30 s");
-    check(lasts_about(retry_request(RETRY_RELEASE, false, ATTEMPT_LOGIN), 3000),
-          "a release retries an expired login for 3 s");
-    check(retry_request(RETRY_REQUEST, false, ATTEMPT_LOGIN).attempts == 1,
-          "other requests do not retry an expired login");
+          "a waiter retries a wrong setting each second for 30 s");
+    check(lasts_about(retry_request(RETRY_RELEASE, false, ATTEMPT_MISCONFIGURED), 3000),
+          "a release retries a wrong setting for 3 s");
+    check(retry_request(RETRY_REQUEST, false, ATTEMPT_MISCONFIGURED).attempts == 1,
+          "other requests do not retry a wrong setting");
 }
 
 static void test_waiting_caller_outlasts_election_and_migration(void) {
