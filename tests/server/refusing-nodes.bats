@@ -1,0 +1,165 @@
+#!/usr/bin/env bats
+# A cluster with TLS, in which a node refuses the login, has a bad certificate, or has lost its host name.
+# bats file_tags=long
+
+load ../lib/helpers
+load ../lib/doctor
+load ../lib/recipes
+
+# start_three_hosts [OPTION...]: starts a cluster of three primaries, which are the hosts of the URL. ${HOSTS[@]} has their
+# ports in the order in which vlock tries them. vlock logs in as the user `app`.
+start_three_hosts() {
+    start_cluster --tls --password --replicas 0 "$@"
+    use_rig
+    mapfile -t HOSTS < <(rig primaries | sort)
+    make_user "${HOSTS[@]}"
+    export VLOCK_USER=app VLOCK_PASSWORD=of-app
+    K=$(rig name-on "${HOSTS[2]}" "$K")
+}
+make_user() {
+    local port
+    for port; do rig on "$port" acl setuser app on '>of-app' '~*' '&*' +@all; done
+}
+
+remove_user() { rig on "$1" acl deluser app; }
+expire_certificate() {
+    openssl x509 -req -in "$CERTS/server.csr" -CA "$CERTS/ca.crt" -CAkey "$CERTS/ca.key" -CAcreateserial -days -1 \
+        -out expired.crt -extfile <(echo subjectAltName=DNS:localhost,IP:127.0.0.1)
+    rig on "$1" config set tls-cert-file "$PWD/expired.crt"
+}
+
+# failed_logins PORT: prints how many logins this node has refused.
+failed_logins() { rig on "$1" acl log | sed -n '/^count$/{n;p}' | awk '{ n += $1 } END { print n + 0 }'; }
+
+# bats test_tags=asan
+@test "commands use the next host of the URL in silence if the first lacks the user, and the second has an expired certificate" {
+    start_three_hosts
+    remove_user "${HOSTS[0]}"
+    expire_certificate "${HOSTS[1]}"
+    for command in "run -n $K -- true" "run -w 10m $K -- true" "acquire -t 1h --token-file token $K" "locked $K" \
+        "run --token-file token $K -- true" "extend --token-file token $K 1m" "release --token-file token $K" "status $K"; do
+        # shellcheck disable=SC2086 # split into words on purpose
+        gives 0 $command
+        [ -z "$stderr" ]
+    done
+    [ "$(failed_logins "${HOSTS[0]}")" -eq 8 ]
+}
+
+@test "a lock whose own primary refuses gives 77, wherever the URL has that host" {
+    start_three_hosts
+    for port in "${HOSTS[0]}" "${HOSTS[2]}"; do
+        remove_user "$port"
+        name=$(rig name-on "$port" own)
+        for wait in -n -w10m; do
+            gives 77 run $wait "$name" -- true
+            says 'check user and password'
+        done
+        make_user "$port"
+    done
+}
+
+@test "a wrong password gives 77 after one login at each host of the URL, and goes to no other node" {
+    start_three_hosts
+    VLOCK_URL=$(rig cluster-url "${HOSTS[@]:0:2}" | sed s/localhost/127.0.0.1/g) # a name may have several addresses
+    for command in "run -n $K -- true" "run $K -- true" "status $K" list doctor; do
+        rig each acl log reset
+        # shellcheck disable=SC2086 # split into words on purpose
+        VLOCK_PASSWORD=wrong gives 77 $command
+        [[ $output$stderr == *WRONGPASS* ]]
+        diff <(for port in "${HOSTS[@]}"; do failed_logins "$port"; done | xargs) - <<<'1 1 0'
+    done
+}
+
+@test "a refusal gives 77 and not 69 if the other hosts are down" {
+    start_three_hosts
+    remove_user "${HOSTS[1]}"
+    rig kill "${HOSTS[0]}"
+    rig freeze "${HOSTS[2]}"
+    gives 77 run -n "$K" -- true
+    says 'check user and password'
+    rig kill "${HOSTS[2]}"
+    for command in "run -n $K -- true" "run $K -- true" "status $K" "run -n --any $K,$K-2 -- true" doctor; do
+        # shellcheck disable=SC2086 # split into words on purpose
+        gives 77 $command
+    done
+}
+
+@test "a dead primary gives 69 if another host has accepted the login" {
+    start_three_hosts
+    remove_user "${HOSTS[1]}"
+    name=$(rig name-on "${HOSTS[0]}" own)
+    rig kill "${HOSTS[0]}"
+    gives 69 run -n "$name" -- true
+    says 'Connection refused'
+}
+
+@test "a client waits until a cluster that is down has recovered, although one host refuses it" {
+    start_three_hosts
+    remove_user "${HOSTS[2]}"
+    name=$(rig name-on "${HOSTS[0]}" own)
+    # Each node says CLUSTERDOWN while it believes that one slot has no primary.
+    slot=$(rig slot "$K")
+    for port in "${HOSTS[2]}" "${HOSTS[@]:0:2}"; do rig on "$port" cluster delslots "$slot"; done
+    is_down() { rig on "$1" cluster info | grep -q cluster_state:fail; }
+    for port in "${HOSTS[@]}"; do until_true 30 is_down "$port"; done
+    background "$VLOCK_BIN" run -q "$name" -- touch served
+    has_refused() { [ "$(failed_logins "${HOSTS[2]}")" -gt 0 ]; }
+    until_true 30 has_refused
+    rig on "${HOSTS[2]}" cluster addslots "$slot"
+    ends 0 $!
+    [ -e served ]
+}
+
+@test "doctor warns of a replica in the URL that lacks the user, and checks the cluster through the next host" {
+    start_cluster --tls --password --shards 1 --replicas 2
+    use_rig
+    mapfile -t HOSTS < <(rig nodes | sort)
+    [ "$(rig primary)" != "${HOSTS[0]}" ] || rig promote "${HOSTS[1]}"
+    make_user "${HOSTS[@]:1}"
+    VLOCK_URL=$(rig cluster-url "${HOSTS[@]}") VLOCK_USER=app VLOCK_PASSWORD=of-app examine
+    [ "$status" -eq 1 ]
+    found acl warn WRONGPASS
+    found lock ok
+}
+
+# --- host names ------------------------------------------------------------------------------
+
+# announce NAME: the lock's primary announces this host name, and the first host of the URL has learnt that.
+announce() {
+    rig on "${HOSTS[2]}" config set cluster-announce-hostname "$1"
+    until_true 30 is_redirected_to "${1:-?}"
+}
+is_redirected_to() { [[ $(rig on "${HOSTS[0]}" get "$K") == "MOVED "*" $1:"* ]]; }
+has_redirected_thrice() { rig on "${HOSTS[0]}" info errorstats | grep -qE '^errorstat_MOVED:count=([3-9]|[0-9]{2})'; }
+
+# lose_name_under_waiter: a waiter must ask the way to its lock again while no node can name the primary. That happens
+# after a restart of the primary, but too briefly for a test, so here the primary withdraws its name.
+lose_name_under_waiter() {
+    start_three_hosts --conf 'cluster-preferred-endpoint-type hostname' --conf 'cluster-announce-hostname localhost'
+    VLOCK_URL=$(rig cluster-url "${HOSTS[0]}")
+    announce localhost
+    take -t 1h "$K"
+    second_copy "$K" "$VLOCK_BIN" run -q "$K" -- touch served
+    announce ''
+    rig on "${HOSTS[0]}" config resetstat
+    rig on "${HOSTS[2]}" client kill user app
+}
+
+@test "a waiter outlasts a moment in which the cluster does not know the host name of its primary" {
+    lose_name_under_waiter
+    has_retried_or_ended() { has_redirected_thrice || is_over "$SECOND"; }
+    until_true 30 has_retried_or_ended
+    announce localhost
+    gives 0 release --token "$TOKEN" "$K"
+    ends 0 "$SECOND"
+    [ -e served ]
+}
+
+@test "a cluster that does not announce the name again gives 78: at once to a new command, and in the end to a waiter" {
+    lose_name_under_waiter
+    gives 78 -vv run -w 10m "$K" -- true
+    says cluster-announce-hostname
+    [ "$(grep -c '< MOVED' <<<"$stderr")" -eq 1 ]
+    ends 78 "$SECOND"
+    has second.out cluster-announce-hostname
+}
