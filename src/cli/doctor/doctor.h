@@ -205,6 +205,9 @@ unsigned doctor_count_findings(const struct doctor *d, enum check check, enum re
  * this affects only the current member. */
 void doctor_remove_ok_findings(struct doctor *d, enum check check);
 
+/* Turns the errors among the findings from index `first` on into warnings with this reason. */
+void doctor_downgrade_errors(struct doctor *d, unsigned first, const char *reason);
+
 /* Returns true if there is time for another check. If not, adds a warning that `check` was not
  * made. */
 bool doctor_has_time_for_check(struct doctor *d, enum check check);

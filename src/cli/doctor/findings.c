@@ -70,6 +70,14 @@ void doctor_remove_ok_findings(struct doctor *d, enum check check) {
     d->count = kept;
 }
 
+void doctor_downgrade_errors(struct doctor *d, unsigned first, const char *reason) {
+    for (struct finding *f = d->findings + first; f < d->findings + d->count; f++)
+        if (f->result == RESULT_FAIL) {
+            f->result = RESULT_WARN;
+            f->reason = reason;
+        }
+}
+
 void doctor_advise(struct doctor *d, const char *reason, const char *format, ...) {
     va_list args;
 

@@ -34,8 +34,15 @@ static void select_cluster_entry_node(struct doctor *d, const struct endpoint *s
     address_of_server(d->url, seed, TRUST_SERVER_OR_URL, &d->server->address);
 }
 
+#define TRIES_ANOTHER_HOST "vlock must try another host of the URL first"
+
+static bool is_skipped_by_store(enum outcome outcome, const struct error *why) {
+    return outcome != STOPPED && (why->status == EXIT_UNREACHABLE || why->status == EXIT_REFUSED);
+}
+
 /* Returns DONE if the host `seed` knows the cluster, and LOST if it answers but does not. Tries
- * each address of the host's name, and warns of each address that vlock has to skip. */
+ * each address of the host's name, and reports each address that vlock has to skip: a refusal as an
+ * error, and any other cause as a warning. */
 static enum outcome try_cluster_entry_node(struct doctor *d, const struct endpoint *seed,
                                            struct error *why) {
     int64_t since_ms = clock_now_ms();
@@ -49,10 +56,14 @@ static enum outcome try_cluster_entry_node(struct doctor *d, const struct endpoi
         if (outcome == DONE && (reason = why_unusable_as_cluster_entry(d)))
             outcome =
                 error_set(why, LOST, EXIT_UNREACHABLE, "%s %s", d->server->address.display, reason);
-        if (outcome == DONE || outcome == STOPPED || why->status != EXIT_UNREACHABLE)
+        if (outcome == DONE || !is_skipped_by_store(outcome, why))
             return outcome;
+        if (why->status == EXIT_REFUSED) {
+            doctor_report_connect_error(d, why);
+            continue;
+        }
         doctor_add_finding(d, CHECK_REACH, RESULT_WARN, "%s", why->text);
-        doctor_advise(d, "vlock must try another host of the URL first",
+        doctor_advise(d, TRIES_ANOTHER_HOST,
                       "bring that node back into the cluster, or take it out of the URL");
     } while (sync_conn_switch_to_next_address(d->server->conn, since_ms));
     return outcome;
@@ -73,11 +84,18 @@ static bool connect_to_cluster_entry_node(struct doctor *d) {
 
         if (outcome == DONE && d->count > earlier)
             d->deadline_ms += (1 + STORES) * (clock_now_ms() - begun_ms);
-        if (outcome == DONE)
+        if (outcome == DONE) {
+            doctor_downgrade_errors(d, earlier, TRIES_ANOTHER_HOST);
+            d->missed_server = false;
             return true;
-        if (outcome == STOPPED || why.status != EXIT_UNREACHABLE)
+        }
+        if (!is_skipped_by_store(outcome, &why))
             return doctor_report_connect_error(d, &why);
         answered = outcome == LOST ? &d->url->hosts[i] : answered;
+    }
+    if (d->missed_server) {             /* a host has refused us, and that error is reported */
+        doctor_close_server(d->server); /* or the clean-up would try to log in again */
+        return false;
     }
     if (!answered || answered == &d->url->hosts[d->url->host_count - 1])
         d->count--; /* an error takes the place of the last warning */
