@@ -48,8 +48,8 @@ enum error_cause {
     CAUSE_DAMAGE        /* the keys of this one lock hold something that vlock cannot read */
 };
 
-/* The exact cause, where errors with the same error_cause need different advice. Only `vlock
- * doctor` reads it, so a new value cannot change which requests are retried. */
+/* The exact cause, where errors with the same error_cause need different advice. Code tests
+ * only for single values, so a new value cannot change which requests are retried. */
 enum error_detail {
     DETAIL_NONE,
     DETAIL_WRONG_LOGIN,    /* the user or the password is wrong; the server does not say which */
