@@ -138,6 +138,8 @@ struct doctor {
     struct member members[ADDRESS_MEMBERS];
     struct interrupt interrupt; /* the signal that has stopped doctor */
     int64_t deadline_ms;        /* the deadline for the checks (CLOCK_BOOTTIME) */
+    /* The time that the checks of each server get for its distance, once that is measured. */
+    int64_t distance_ms;
     struct {
         int64_t counted_ms; /* lookups until this time have been added to `deadline_ms` */
         int64_t longest_ms;
