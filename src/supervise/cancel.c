@@ -30,6 +30,6 @@ struct stop_times cancel_when_to_stop(const struct cancel *cancel,
     if (cancel_has_signal(signals, options->signo) && !cancel->has_missed_some)
         span_ms = clock_earlier(span_ms, REPEATED_SIGNAL_MS);
     else if (cancel_has_signal(signals, SIGTERM))
-        span_ms /= 2;
+        span_ms -= span_ms / 10;
     return (struct stop_times){due_ms, clock_after(due_ms, span_ms)};
 }

@@ -9,7 +9,7 @@
  *     no termination signal                       no delay          --kill-after
  *     any, but --signal is KILL                   no delay          no delay
  *     --signal, and so have all its processes     --kill-after      at most 1 s
- *     SIGTERM                                     --kill-after      half of --kill-after
+ *     SIGTERM                                     --kill-after      90 % of --kill-after
  *     only others, such as SIGHUP                 --kill-after      --kill-after
  *
  * A service manager follows its SIGTERM with SIGKILL, usually after 10 s, and the script's trap

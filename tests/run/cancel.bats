@@ -129,7 +129,7 @@ cleans_up_after() {
     has seen cleaned
 }
 
-# The worker ends 18 s after the cancel. It may live for 24 s, but a process that the cancel has reached for only 17 s.
+# The worker ends 18 s after the cancel. It may live for 30 s, but a process that the cancel has reached for only 17 s.
 # bats test_tags=long
 @test "a process that the cancel has missed keeps that time if the step's command exits first" {
     echo 'trap "trap \"\" TERM; sleep 9 && : >cleaned; exit 1" TERM; sleep 1000 & : >began; wait' >worker

@@ -24,8 +24,8 @@ static const struct {
     {"an old signal does not count", SIGTERM, 0, 5000, {{SIGTERM, -5000}}, {0, 5000}},
     {"after HUP, TERM has all its time", SIGTERM, 0, 5000, {{SIGHUP, -50}}, {5000, 10000}},
     {"so it has after INT", SIGTERM, 0, 5000, {{SIGINT, -50}}, {5000, 10000}},
-    {"after TERM, INT has half", SIGINT, 0, 5000, {{SIGTERM, -50}}, {5000, 7500}},
-    {"so has a real-time signal", 47, 0, 5000, {{SIGTERM, -50}}, {5000, 7500}},
+    {"after TERM, INT has nine tenths", SIGINT, 0, 5000, {{SIGTERM, -50}}, {5000, 9500}},
+    {"so has a real-time signal", 47, 0, 5000, {{SIGTERM, -50}}, {5000, 9500}},
     {"after INT, INT is only repeated", SIGINT, 0, 5000, {{SIGINT, -50}}, {5000, 6000}},
     {"KILL is never delayed", SIGKILL, 1 << SIGTERM, 5000, {{SIGTERM, -50}}, {0, 0}},
     {"a pending signal counts", SIGTERM, 1 << SIGTERM, 5000, {{0}}, {5000, 6000}},
@@ -70,7 +70,7 @@ int main(void) {
     check(cancel_when_to_stop(&(struct cancel){1 << SIGTERM, ASKED_MS, ASKED_MS,
                                                .has_missed_some = true},
                               &(struct run_options){.signo = SIGTERM, .kill_after_ms = 5000}, 0)
-                  .kill_at_ms == ASKED_MS + 7500,
-          "TERM has half of --kill-after if a process has missed it");
+                  .kill_at_ms == ASKED_MS + 9500,
+          "TERM has nine tenths of --kill-after if a process has missed it");
     return check_done();
 }
