@@ -96,6 +96,15 @@ cleans_up_after() {
     has err 'use a longer --kill-after'
 }
 
+# KILL is due after 11 s. With a whole --kill-after after vlock's own TERM, it would come after 20 s.
+# bats test_tags=long
+@test "a step that hangs after TERM does not get its --kill-after twice" {
+    start_script "$KEEPER" "$HANGS" --kill-after 10s
+    kill -TERM -- "-$SCRIPT"
+    script_and_waiter_end
+    grep -E 'still running 1[1-9]s after signal 15' err
+}
+
 @test "a step that hangs is killed even if the release that has asked it to stop is gone" {
     start_script 'vlock acquire -t 1h --token-file token "$K"' "$HANGS" -v --kill-after 5s
     kill -TERM -- "-$SCRIPT"
