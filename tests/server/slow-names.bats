@@ -206,6 +206,47 @@ close_connections() {
     has holder.err 'the name server does not answer'
 }
 
+@test "after a signal, a release does not wait for a slow lookup" {
+    [ "$STORE" = valkey ] || skip 'one server shows it'
+    use_name_server 127.0.0.1
+    ./named "$VLOCK_BIN" acquire -t 1h --token-file token "$K"
+    answer_with after=25 127.0.0.1
+    asked=$(wc -l <ns/asked)
+    has_asked_again() { [ "$(wc -l <ns/asked)" -gt "$asked" ]; }
+    start release "$VLOCK_BIN" release --token-file token "$K"
+    until_true 30 has_asked_again
+    kill -TERM "${STARTED[0]#*=}"
+    until_true 30 is_over "${STARTED[0]#*=}"
+    has release.err 'the name server does not answer'
+}
+
+# The release's own time is over when the first lookup fails. So the run connects once to acquire, and once more.
+# bats test_tags=long
+@test "the release at the end of a run does not begin a second lookup after a slow one has failed" {
+    [ "$STORE" = valkey ] || skip 'one server shows it'
+    use_name_server 127.0.0.1
+    start holder "$VLOCK_BIN" run -vv -t 1h "$K" -- sh -c ': >began; until [ -e end ]; do sleep 0.05; done'
+    until_true 30 test -e began
+    guard=$(pgrep -P "${STARTED[0]#*=}" -x lock-guard)
+    freeze "$guard"
+    touch end
+    until_true 30 state_is "$(pgrep -P "$guard" -x sh)" Z
+    answer_with after=15 servfail
+    close_connections
+    kill -CONT "$guard"
+    all_end 0 'the name server does not answer'
+    [ "$(grep -c 'test[^:]*: connect to ' holder.err)" -eq 2 ]
+}
+
+@test "a lookup works if the limit of the stack exceeds the machine's memory" {
+    [ "$STORE" = valkey ] || skip 'one server shows it'
+    use_name_server 127.0.0.1
+    bytes=$(awk '/^(Mem|Swap)Total/ { kib += $2 } END { printf "%.0f", kib * 2048 }' /proc/meminfo)
+    prlimit --stack="$bytes:" "$VLOCK_BIN" version || skip 'the program cannot start with such a limit'
+    start run prlimit --stack="$bytes:" "$VLOCK_BIN" run -n "$K" -- true
+    all_end 0
+}
+
 @test "one name without an answer does not stop a run that has other hosts" {
     [ "$STORE" != valkey ] || skip 'one server has no other hosts'
     use_name_server 127.0.0.1
@@ -225,4 +266,21 @@ close_connections() {
     observe ./named "$VLOCK_BIN" doctor --json
     diff <(echo "$usual") <(findings)
     [[ $output == *"the lookup of 'db.test' is slow"* ]]
+}
+
+@test "doctor repeats a lookup that has failed at once" {
+    [ "$STORE" = valkey ] || skip 'one server shows it'
+    use_name_server once=servfail 127.0.0.1
+    sed -i s/attempts:2/attempts:1/ resolv.conf
+    observe ./named "$VLOCK_BIN" doctor --json
+    jq -e '[.checks[] | select(.check == "reach").result] == ["ok"]' <<<"$output"
+}
+
+# The lookup of cut.test would be given up after 30 s.
+@test "doctor does not wait for the name of one Sentinel if a majority has answered" {
+    [ "$STORE" = sentinel ] || skip 'only Sentinels are asked together'
+    use_name_server 127.0.0.1
+    observe ./named "$VLOCK_BIN" -u "${STORE_URL/127.0.0.1/cut.test}" doctor --json
+    jq -e '.checks[] | select(.check == "lock").result == "ok"' <<<"$output"
+    not grep -E "'cut.test' is slow: [2-9][0-9]" <<<"$output"
 }
