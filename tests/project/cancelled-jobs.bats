@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What a cancel does to the recipes of docs/ci.md for Jenkins (imitated) and Ansible (real, over ssh).
+# What a cancel does to the recipes of docs/ on GitHub, Buildkite and Jenkins (imitated), and in Ansible (real, over ssh).
 # bats file_tags=once
 
 load ../lib/helpers
@@ -18,6 +18,90 @@ prepare_job() {
 }
 
 has_pause() { "$VLOCK_BIN" status --json "$1" | jq -e .paused >/dev/null; }
+
+# start_github_step TEXT: starts a step as GitHub's runner does, as $STEP.
+start_github_step() {
+    echo "$1" >step
+    RUNNER_TRACKING_ID=$TEST_MARK background bash -e step
+    STEP=$!
+}
+
+# cancel_github_step: sends INT and then TERM to the step's first process, and to no other.
+cancel_github_step() {
+    kill -INT $STEP
+    until_true 30 has_taken_signal $STEP
+    kill -TERM $STEP 2>/dev/null || : # INT may have ended it
+}
+
+# end_github_job: kills each process that has the runner's variable.
+end_github_job() {
+    grep -lzsxF "RUNNER_TRACKING_ID=$TEST_MARK" /proc/[0-9]*/environ | cut -d/ -f3 | xargs -r kill -KILL || :
+}
+
+# write_makefile: `make deploy` runs a witness. The real make is needed, because it does not pass INT on.
+write_makefile() {
+    unset MAKEFLAGS MAKELEVEL
+    witness tool
+    printf 'deploy:\n\t./tool\n' >Makefile
+}
+
+# cancel_hanging_github_step TEXT: the step's program gets TERM, ignores it, and is gone before the job ends.
+cancel_hanging_github_step() {
+    rm -f asked held
+    touch hold-
+    start_github_step "$1"
+    until_true 30 test -e held
+    cancel_github_step
+    until_true 30 is_asked_or_left_alone
+    [ -e asked ]
+    kill -KILL $STEP
+    ends 137 $STEP
+    until_true 30 flock -n inside true
+}
+is_asked_or_left_alone() { [ -e asked ] || is_over $STEP; }
+
+@test "github: a cancelled step leaves the queue, and does not deploy when the lock is resumed" {
+    prepare_job
+    write_makefile
+    gives 0 pause --for 1h deploy
+    start_github_step "$(recipe 'Cancel a GitHub step' | read_yaml '.[0].run')"
+    until_true 30 wait_for_it deploy 1
+    cancel_github_step
+    until_true 30 is_over $STEP
+    wait_for_it deploy 0
+    gives 0 resume deploy
+    end_github_job
+    is_free deploy
+    [ ! -e log ]
+}
+
+@test "github: a cancelled step that hangs gets TERM, and leaves a pause without waiting for its TTL" {
+    prepare_job
+    write_makefile
+    VLOCK_TTL=1h cancel_hanging_github_step "$(recipe 'Cancel a GitHub step' | read_yaml '.[0].run')"
+    until_true 30 has_pause deploy
+    end_github_job
+    logged 'tool under deploy'
+}
+
+@test "github: a cancel reaches each printed step that runs under the action's lock" {
+    prepare_job
+    write_makefile
+    {
+        recipe 'Stop a GitHub step if the lock is lost' | read_yaml '.[0].run'
+        recipe 'One lock over several GitHub jobs' | read_yaml '.jobs.deploy.steps[-1].run'
+        read_yaml '.jobs.deploy.steps[-1].run' <"$TESTS/../docs/examples/deploy.yml" | sed 's/\${{.*}}/production/'
+    } >steps
+    mapfile -t steps <steps
+    for name in deploy staging production; do
+        gives 0 acquire -t 1h --token-file "$PWD/token" $name
+        VLOCK_NAME=$name VLOCK_TOKEN_FILE=$PWD/token cancel_hanging_github_step "${steps[0]}"
+        gives 0 release --token-file token $name
+        end_github_job
+        steps=("${steps[@]:1}")
+    done
+    logged 'tool under '{deploy,staging,production}
+}
 
 # abort_build STATUS FIRST_LINE TOOL_TRAP: runs the recipe with a script that pipes a tool into tee, and expects STATUS.
 # Jenkins signals one process at a time, children first, and waits for each. So the build can end after the first.

@@ -75,6 +75,13 @@ in_folder() {
     is_left_alone
 }
 
+@test "github: a further step pauses a run's lock with release --pause" {
+    job_succeeds true mode=acquire ttl=10m
+    job_succeeds "$(grep -o 'vlock release --pause 1d "$VLOCK_NAME"' "$TESTS/../docs/pauses.md")" mode=check
+    gives 75 run -n "$K" -- true
+    says 'after a failure'
+}
+
 @test "github: a job of another server, repository, run or scope can neither check nor release a run's lock" {
     job_succeeds true mode=acquire ttl=10m
     for other in GITHUB_SERVER_URL=https://other.example GITHUB_REPOSITORY=shop/app GITHUB_RUN_ID=816; do
