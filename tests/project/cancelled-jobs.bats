@@ -5,6 +5,7 @@
 load ../lib/helpers
 load ../lib/queues
 load ../lib/recipes
+load ../lib/terminal
 
 setup_file() {
     export BATS_NO_PARALLELIZE_WITHIN_FILE=1
@@ -101,6 +102,57 @@ is_asked_or_left_alone() { [ -e asked ] || is_over $STEP; }
         steps=("${steps[@]:1}")
     done
     logged 'tool under '{deploy,staging,production}
+}
+
+# cancel_buildkite_job COMMAND: runs COMMAND as Buildkite's agent does, in a shell that leads the session of a terminal,
+# and sends TERM to its process group. The running `make` must be able to finish its clean-up, which HUP would end.
+cancel_buildkite_job() {
+    local leader
+    rm -f log held asked
+    install /dev/stdin make <<'SH'
+#!/bin/sh
+[ "$1" != build ] || exit 0
+trap ': >asked; while [ -e held ]; do sleep 0.05; done; echo cleaned >>log; exit 1' TERM
+: >held
+while :; do sleep 0.05; done
+SH
+    TMPDIR=$PWD open_terminal bash -e -c "$1"
+    until_true 30 test -e held
+    leader=$(<"$TTY/leader")
+    kill -TERM -- "-$leader"
+    until_true 30 has_taken_signal "$leader"
+    not is_over "$leader"
+    until_true 30 test -e asked
+    rm held
+    until_true 30 is_over "$leader"
+    logged cleaned
+    await_keepers
+    close_terminal
+}
+
+@test "buildkite: with the advised trap, the step of a cancelled script cleans up, and the lock is released" {
+    prepare_job
+    for shell in sh bash; do
+        {
+            recipe 'A lock for a part of a script' | sed "1s/sh/$shell/; /^file=/q"
+            recipe 'Time to clean up after a cancel' | sed 1q
+            recipe 'Time to clean up after a cancel' | sed -n '/^trap/p'
+            recipe 'A lock for a part of a script' | sed '1,/^vlock acquire/d'
+        } | install /dev/stdin deploy.sh
+        cancel_buildkite_job ./deploy.sh
+        is_free deploy
+    done
+}
+
+@test "buildkite: a cancelled deploy cleans up and leaves a pause, also as one of several commands" {
+    prepare_job
+    deploy=$(recipe Buildkite | read_yaml '.steps[0].command')
+    advice=$(sed -n 's/.*make `\(trap [^`]*\)` the first.*/\1/p' "$TESTS/../docs/ci.md")
+    for command in "$deploy" "$advice"$'\n'"$deploy"$'\n''make report'; do
+        cancel_buildkite_job "$command"
+        has_pause deploy
+        gives 0 resume deploy
+    done
 }
 
 # abort_build STATUS FIRST_LINE TOOL_TRAP: runs the recipe with a script that pipes a tool into tee, and expects STATUS.
