@@ -155,6 +155,16 @@ SH
     done
 }
 
+@test "buildkite: a cancelled deploy of several steps cleans up, and pauses the lock at once" {
+    prepare_job
+    for shell in sh bash; do
+        recipe 'A deploy of several steps' | sed "1s/sh/$shell/; s/^vlock run/& --kill-after 10m/" | install /dev/stdin deploy.sh
+        VLOCK_TTL=1h cancel_buildkite_job ./deploy.sh
+        has_pause deploy
+        gives 0 resume deploy
+    done
+}
+
 # abort_build STATUS FIRST_LINE TOOL_TRAP: runs the recipe with a script that pipes a tool into tee, and expects STATUS.
 # Jenkins signals one process at a time, children first, and waits for each. So the build can end after the first.
 abort_build() {
