@@ -54,8 +54,13 @@ TEXT
         grep -oE '[A-Z][A-Z ]*[A-Z] in `man vlock[^` ]*' | sed -E 's/(.*) in `man (.*)/\2 \1/' | sort -u >sections
     [ "$(wc -l <sections)" -ge 12 ]
     while read -r page section; do
-        grep -qx ".Sh $section" "$TESTS/../man/$page".[0-9] || { echo "$page has no $section"; return 1; }
+        sed 's/\\&//' "$TESTS/../man/$page".[0-9] | grep -x ".Sh $section" || { echo "$page has no $section"; return 1; }
     done <sections
+}
+
+# groff 1.22 looks only at the first argument, and would print the page's header again.
+@test "no further section of a man page has NAME as its first argument" {
+    not grep '^\.Sh NAME .' "$TESTS"/../man/*
 }
 
 @test "the docs have a row for each folder of src and of tests" {
