@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The guide to the seven commands, and the generated parts of docs/.
+# The guide to tokens, and the generated parts of docs/.
 # also on: valkey
 # bats file_tags=once
 
