@@ -28,8 +28,8 @@ named() {
 @test "a dead link, a lost heading and a forgotten page are found" {
     mkdir -p top/docs
     touch outside.md top/docs/forgotten.md
-    echo '[a](docs/a.md#one-two) [b](docs/a.md#three) [c](../outside.md)' >top/README.md
-    printf '## One, two\n![d](img/d.svg)\n' >top/docs/a.md
+    echo '[a](docs/a.md#one-two) [b](docs/a.md#three) [c](../outside.md) [e](docs/a.md#four)' >top/README.md
+    printf '## One, two\n![d](img/d.svg)\n<a id="four"></a>\n' >top/docs/a.md
     links top
     [ "$status" -eq 1 ]
     diff - <(echo "$stderr") <<'TEXT'

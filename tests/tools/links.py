@@ -13,9 +13,10 @@ def prose(page):
 
 
 def anchors(page):
-    """The headings, as GitHub names them in a link."""
+    """The headings, as GitHub names them in a link, and the anchors that stand without a heading."""
     titles = re.findall(r"^#+ (.*)", prose(page), flags=re.M)
-    return {re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-") for title in titles}
+    headings = {re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-") for title in titles}
+    return headings | set(re.findall(r'<a id="([^"]+)"></a>', prose(page)))
 
 
 def faults(root):
