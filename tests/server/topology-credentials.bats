@@ -62,6 +62,20 @@ sends_no_password_to() {
     says "(node 127.0.0.1:$node)" cluster-announce-hostname
 }
 
+@test "a holder that is stopped because its node has got a certificate for another host names that certificate" {
+    start_cluster --tls --password --replicas 0
+    use_rig
+    node=$(rig primary "$K")
+    seed=$(rig primaries | grep -vx "$node" | head -1)
+    background "$VLOCK_BIN" -u "valkeys://localhost:$seed" run -t 20s "$K" -- sh -c ': >held; exec sleep 1000'
+    holder=$!
+    until_true 30 test -e held
+    install_certificate DNS:elsewhere.test "$node"
+    rig on "$node" client kill user default
+    ends 79 $holder
+    grep "could not be renewed: the certificate of .* is not for 'localhost'" err
+}
+
 @test "the sorted Sentinel URL, both passwords and --min-replicas are passed on to the command and the keeper as needed" {
     start_sentinel --password
     sorted=$(rig sentinels | sort -n | sed 's/^/127.0.0.1:/' | paste -sd,)
