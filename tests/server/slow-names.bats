@@ -268,9 +268,10 @@ close_connections() {
     [[ $output == *"the lookup of 'db.test' is slow"* ]]
 }
 
+# The resolver may ask twice for one lookup: with the search domain, and without.
 @test "doctor repeats a lookup that has failed at once" {
     [ "$STORE" = valkey ] || skip 'one server shows it'
-    use_name_server once=servfail 127.0.0.1
+    use_name_server fails=2 127.0.0.1
     sed -i s/attempts:2/attempts:1/ resolv.conf
     observe ./named "$VLOCK_BIN" doctor --json
     jq -e '[.checks[] | select(.check == "reach").result] == ["ok"]' <<<"$output"

@@ -4,9 +4,10 @@
 DIRECTORY/zone says what it answers, read anew for each question: lines `NAME ADDRESS...`, with IPv4
 and IPv6 addresses, `NAME servfail`, or `NAME silence`. A name that is not there does not exist.
 With `after=SECONDS` behind the name, the answer is sent that much later.
-With `once=servfail` behind the name, only the first question of each type fails.
+With `fails=COUNT` behind the name, so many questions of each type get SERVFAIL first.
 DIRECTORY/asked gets a line `NAME TYPE` for each question; DIRECTORY/ready says that it listens.
 """
+import collections
 import ipaddress
 import os
 import socket
@@ -53,7 +54,7 @@ def main():
     address, directory = sys.argv[1:]
     server = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     server.bind((address, 53))
-    seen = set()
+    seen = collections.Counter()
     with open(os.path.join(directory, "asked"), "w", buffering=1) as asked:
         open(os.path.join(directory, "ready"), "w").close()
         while True:
@@ -61,9 +62,10 @@ def main():
             name, kind, _ = question(packet)
             asked.write(f"{name} {kind}\n")
             known = zone(directory)
-            if known.get(name, [])[:1] == ["once=servfail"]:
-                known[name] = known[name][1:] if (name, kind) in seen else ["servfail"]
-            seen.add((name, kind))
+            seen[name, kind] += 1
+            if known.get(name) and known[name][0].startswith("fails="):
+                has_recovered = seen[name, kind] > int(known[name].pop(0)[len("fails="):])
+                known[name] = known[name] if has_recovered else ["servfail"]
             is_late = known.get(name) and known[name][0].startswith("after=")
             delay_s = float(known[name].pop(0)[len("after="):]) if is_late else 0
             reply = answer(packet, known)
