@@ -1,6 +1,6 @@
 /* cancel.h - when to stop a step whose script gives up its lock.
  *
- * A CI runner, timeout(1) or a closed terminal cancels a script with one signal to its process
+ * A closed terminal, timeout(1) and some CI services cancel a script with one signal to its process
  * group. The step begins to clean up, and the script's keeper or trap then asks it to stop
  * (inherit/steps.h). A second signal would cut the clean-up short, so the step first gets its
  * --kill-after undisturbed. The time until --signal counts from the first request to stop:
