@@ -5,6 +5,7 @@
 load ../lib/helpers
 load ../lib/doctor
 load ../lib/recipes
+load ../lib/session
 
 # start_three_hosts [OPTION...]: starts a cluster of three primaries, which are the hosts of the URL. ${HOSTS[@]} has their
 # ports in the order in which vlock tries them. vlock logs in as the user `app`.
@@ -68,6 +69,26 @@ failed_logins() { rig on "$1" acl log | sed -n '/^count$/{n;p}' | awk '{ n += $1
         [[ $output$stderr == *WRONGPASS* ]]
         diff <(for port in "${HOSTS[@]}"; do failed_logins "$port"; done | xargs) - <<<'1 1 0'
     done
+}
+
+# acquires_at_once STATUS: a session gets 20 requests in one write, answers each with STATUS, and exits with 0.
+acquires_at_once() {
+    local n
+    session
+    for n in {1..20}; do echo "$n acquire -n $(rig name-on "${HOSTS[1 + n % 2]}" "$K-$n")"; done >requests
+    cat requests >&"$TO"
+    for n in {1..20}; do
+        hear "$n"
+        [ "$status" -eq "$1" ]
+    done
+    hangs_up 0
+}
+
+@test "the requests that a session has sent together to a refusing node do not count as perhaps carried out" {
+    start_three_hosts
+    remove_user "${HOSTS[0]}"
+    acquires_at_once 0
+    for _ in 1 2 3; do (unset VLOCK_USER && VLOCK_PASSWORD=wrong acquires_at_once 77); done
 }
 
 @test "a refusal gives 77 and not 69 if the other hosts are down" {
