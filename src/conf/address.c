@@ -78,6 +78,11 @@ static bool is_in_host_part(const struct url_parser *r, const char *blank) {
 /* Returns the error reason for a URL that contains whitespace, first at `blank`, but is not a list
  * of URLs. */
 static const char *explain_whitespace(const struct url_parser *r, const char *blank) {
+    const char *semicolon = span_find(r->url, ';');
+    const char *next = semicolon ? semicolon + strspn(semicolon, "; \t") : "";
+
+    if (find_scheme((struct span){.at = next, .length = strlen(next)}))
+        return "a ';' may separate URLs or begin a comment: put only spaces between the URLs";
     for (struct span rest = r->url; rest.length > 0;) {
         struct span word = span_next_word(&rest);
 
