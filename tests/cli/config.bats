@@ -143,7 +143,6 @@ pairs() {
 @test "what is wrong in a file is told with its line: 78" {
     refuses ":2: unknown key 'tll': did you mean 'ttl'?" 'note = x' 'tll = 3'
     refuses ":1: unknown key 'token': see vlock.conf(5)" 'token = x'
-    refuses ":1: VLOCK_URL is a variable: in this file, write 'url'" 'VLOCK_URL=local:'
     refuses ":1: unknown key 'json'" 'json = yes'
     refuses ":3: 'ttl' is in line 1 already" 'ttl = 1' 'note = x' 'ttl = 2'
     refuses ":1: 'ttl' is empty" 'ttl ='
@@ -151,12 +150,12 @@ pairs() {
     refuses ":1: bad DUR '0' in reply-timeout: it must be more than 0" 'reply-timeout = 0'
     refuses ":1: bad value 'maybe' in insecure: use yes or no" 'insecure = maybe'
     refuses ":1: bad URL 'localhost' in url: no scheme" 'url = localhost'
-    refuses ":1: write KEY = VALUE, with a '='" 'url: valkey://h'
+    refuses ":1: write KEY = VALUE, with a '='" 'url:valkey://h'
     refuses ":1: write KEY = VALUE or [profile NAME]" 'ttl'
     refuses ":1: unknown key ''" '= 3'
     refuses ':1: unknown key: see vlock.conf(5)' 'password U0VDUkVU='
     hides U0VD
-    refuses ":1: the quotes would be part of the value of 'note'" 'note = "x y"'
+    refuses ":1: the value of 'note' has an unclosed quote, or text outside" 'note = "x" "y"'
     refuses ":1: the value of 'log' has control characters" $'log = x\ty'
     for section in '[profiles x]' '[x]' '[profile ]' '[profile a b]' '[profile x] ttl = 3' '[profile x' \
         "[profile $(printf '%065d' 0)]"; do

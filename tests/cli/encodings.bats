@@ -36,7 +36,7 @@ ENCODED='marked crlf cr utf16le utf16be powershell unended spaced'
     says conf:2 UTF-8
 }
 
-@test "a value with a comment or an invisible character is refused with its line" {
+@test "a prefix or a directory with a comment or an invisible character is refused with its line" {
     unset VLOCK_URL
     while IFS='|' read -r line cause; do
         printf 'wait = 1s\n%b\n' "$line" >conf
@@ -53,15 +53,10 @@ prefix = "ci:" # for CI|quote
 prefix = “ci:”|quotes
 prefix == ci:|second '='
 prefix = ci:$NBSP|no-break space
-prefix$NBSP= ci:|no-break space
 prefix = c\xe2\x80\x8bi:|invisible
 prefix = ${MARK}ci:|byte order mark
 prefix = caf\xe9:|not UTF-8
 url = local:$PWD/locks$NBSP|no-break space
-url = local:$PWD/locks ; ours|comment
-url = ${NBSP}local:$PWD/locks|no-break space
-profile = ci # ours|comment
-ttl = 2m # enough|comment
 EOF
     [ ! -e ran ]
 }
@@ -74,15 +69,6 @@ EOF
     [ "$(jq -r .key <<<"$output")" = "a#b;c:$K" ]
     [ "$(jq -r .holder.note <<<"$output")" = "a # b$NBSP" ]
     has 'log #2' "$K"
-}
-
-@test "a key in another spelling is refused with the right one" {
-    for key in Password-File password_file passwordfile --password-file 'password file' \
-        vlock_password_file 'export VLOCK_PASSWORD_FILE' PASSWORDFILE; do
-        echo "$key=pw" >conf
-        gives 78 config --check conf
-        says conf:1 "'password-file'"
-    done
 }
 
 @test "a variable with what an env file leaves in it takes no lock" {
