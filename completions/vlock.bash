@@ -16,7 +16,7 @@ _vlock_names() {
     command timeout 1 vlock "${store[@]}" -q list --all --names -- "$cur*" 2>/dev/null
 }
 
-_vlock_profiles() { sed -n 's/^[[:blank:]]*\[profile *\([[:alnum:]._-]*\) *\].*/\1/p' /etc/vlock/vlock.conf ~/.config/vlock/vlock.conf "$XDG_CONFIG_HOME/vlock/vlock.conf" "$VLOCK_CONFIG" 2>/dev/null; }
+_vlock_profiles() { env LC_ALL=C sed -n 's/^[^[:graph:]]*\[[^[:graph:]]*profile[^[:graph:]]*\([[:alnum:]._-]*\)[^[:graph:]]*\].*/\1/Ip' /etc/vlock/vlock.conf ~/.config/vlock/vlock.conf "$XDG_CONFIG_HOME/vlock/vlock.conf" "$VLOCK_CONFIG" 2>/dev/null; }
 
 # Sets word to $1 without its quotes, and quote to the one that is still open.
 _vlock_unquote() {

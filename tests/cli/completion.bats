@@ -138,6 +138,27 @@ completes_names() {
     done
 }
 
+# shellcheck disable=SC2016 # each shell expands its own code
+@test "bash, zsh and fish complete a profile in each spelling of its header, also with the sed of BusyBox" {
+    offered_by() { env PATH="$path" LC_ALL="$locale" "$@" | cut -f1 | xargs; }
+    export VLOCK_CONFIG=$PWD/conf
+    printf '%b\n' '\xef\xbb\xbf[profile a]' '[Profile b] # [profile no]' '\t[ PROFILE\tc ];caf\xe9' '# [profile no]' \
+        '\xc2\xa0[\xc2\xa0profile\xc2\xa0d.1\xe2\x80\xaf]\xc2\xa0\r' 'note = [profile no]' >conf
+    for profile in a b c d.1; do gives 0 -P $profile config; done
+    mkdir busybox
+    if command -v busybox; then ln -s "$(command -v busybox)" busybox/sed; fi
+    for path in "$PATH" "$PWD/busybox:$PATH"; do
+        for locale in C C.UTF-8; do
+            [ "$(offered_by bash -c '. "$0"; COMP_WORDS=(vlock -P ""); COMP_CWORD=2; _vlock; echo "${COMPREPLY[*]}"' \
+                "$(completions)/vlock.bash")" = 'a b c d.1' ]
+            [ "$(offered_by zsh -fc 'compdef() { :; }; compadd() { echo "${@:2}"; }; . "$0"; _vlock_profile' \
+                "$(completions)/_vlock")" = 'a b c d.1' ]
+            [ "$(offered_by fish --no-config -c '. $argv[1]; complete -C "vlock -P "' \
+                "$(completions)/vlock.fish")" = 'a b c d.1' ]
+        done
+    done
+}
+
 @test "bash runs nothing of the words that it reads to complete a name" {
     locks_there_are
     source "$(completions)/vlock.bash"
