@@ -407,3 +407,26 @@ print_line_in_each_form() {
     observe env LOGNAME=ann sh -c "${edited//@daily \//\/}"
     [ "$output$stderr" = $'a\nb' ]
 }
+
+@test "with the sleep in front of vlock as advised, a line sleeps without the common lock, and gets no warning" {
+    unset VLOCK_RESTART_GRACE
+    store=local:$PWD/locks
+    mkdir bin
+    printf '#!/bin/sh\n"%s" -u "%s" locked disk || echo "slept $1"\n' "$VLOCK_BIN" "$store" >bin/sleep
+    chmod +x bin/sleep
+    gives 0 crontab -u "$store" < <(printf '%s\n' '@daily sleep '{15,30}'; flock -n file echo ran')
+    says 'put any sleep in front of vlock'
+    edited=$(sed -E "s/ -n -E 0 / -q -w 10m -E 0 -l disk /; s/^@daily (.* -c ')(sleep ..; )/@daily \2\1/" <<<"$output")
+    observe env LOGNAME=ann PATH="$PWD/bin:$PATH" sh -c "${edited//@daily s/s}"
+    [ "$output$stderr" = $'slept 15\nran\nslept 30\nran' ]
+    for sleep in 'sleep 15;' '/bin/sleep 15 &&' 'sleep $((RANDOM\%60));'; do
+        echo "@daily $sleep${edited#@daily sleep 15;}" >tab
+        gives 0 crontab -q -u "$store" tab
+        [ "$output$stderr" = "$(<tab)" ]
+    done
+    gives 0 crontab -q -u "$store" <<<"${edited/sleep 15;/sleep 15; rm file;}"
+    says 'line 1: a command or a '
+    gives 65 crontab -q --undo <<<"$edited"
+    prints "$edited"
+    says 'restore it by hand'
+}
