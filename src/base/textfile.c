@@ -77,7 +77,7 @@ static size_t normalize_line_endings(char *text, size_t length) {
     return used;
 }
 
-size_t textfile_decode(char *to, const char *from, size_t length) {
+size_t textfile_to_utf8(char *to, const char *from, size_t length) {
     int high_byte_index = detect_utf16_byte_order((const unsigned char *)from, length);
 
     if (high_byte_index == NOT_UTF16)
@@ -85,7 +85,11 @@ size_t textfile_decode(char *to, const char *from, size_t length) {
     else
         length = utf16_to_utf8(to, (const unsigned char *)from, length, high_byte_index);
     to[length] = '\0';
-    return normalize_line_endings(to, length);
+    return length;
+}
+
+size_t textfile_decode(char *to, const char *from, size_t length) {
+    return normalize_line_endings(to, textfile_to_utf8(to, from, length));
 }
 
 char *textfile_next_line(char **at) {

@@ -24,6 +24,9 @@
  * length, the file is not text. */
 size_t textfile_decode(char *to, const char *from, size_t length);
 
+/* Like textfile_decode(), but keeps the byte order marks and the line ends. */
+size_t textfile_to_utf8(char *to, const char *from, size_t length);
+
 /* Returns the line at *at in a decoded text, with its LF replaced by a NUL, and advances *at to the
  * next line. Returns NULL at the end. */
 char *textfile_next_line(char **at);
