@@ -94,6 +94,8 @@ cleans_up_after() {
     script_and_waiter_end
     has err 'killed sleep'
     has err 'use a longer --kill-after'
+    has err "$K: its script is giving it up: stopping the command"
+    not has err 'released or lost'
 }
 
 # KILL is due after 11 s. With a whole --kill-after after vlock's own TERM, it would come after 20 s.

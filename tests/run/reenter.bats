@@ -111,7 +111,7 @@ step() {
             # shellcheck disable=SC2086
             gives 0 $end "$K"
             ends 79 "$MAIN"
-            has err 'released or lost'
+            grep -E 'released or lost|its script is giving it up' err
             nothing_left
             is_free "$K"
         done
