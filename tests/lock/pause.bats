@@ -136,6 +136,20 @@ start_pause() {
     done
 }
 
+@test "resume says if the store has never seen the name" {
+    gives 0 resume "$K"
+    says 'there is no pause' 'never seen' 'check the name'
+    gives 0 resume -q "$K"
+    [ -z "$stderr" ]
+    gives 0 run "$K" -- true
+    gives 0 pause --for 10m "$K-paused"
+    gives 0 resume "$K-paused"
+    for name in "$K" "$K-paused"; do
+        gives 0 resume "$name"
+        [[ $stderr == *'it is free' ]]
+    done
+}
+
 @test "resume never takes the lock from a job, whatever its note" {
     gives 0 resume "$K"
     says 'there is no pause'
