@@ -41,6 +41,33 @@ assert_advice() {
     assert_errors 0
 }
 
+# shellcheck disable=SC2016 # an inner shell expands the quoted code
+@test "protected mode gets the server's first sentence, and advice that lets the client in" {
+    unshare -rn ip link set lo up 2>/dev/null || skip 'this user cannot create a network namespace'
+    # The server refuses all addresses but those of loopback, so it gets a network of its own.
+    background unshare -rn sh -ec 'ip link set lo up; ip address add 192.0.2.7/32 dev lo
+        exec "$0-server" --protected-mode yes --save "" --unixsocket sock' "${VLOCK_TEST_SERVER:-valkey}"
+    server=$!
+    until_true 30 test -S sock
+    in_its_network() {
+        observe nsenter -t "$server" -U -n --preserve-credentials "$VLOCK_BIN" -u valkey://192.0.2.7 "$@"
+    }
+    has_reached_server() { in_its_network doctor --json && [ "$status" -ne 69 ]; }
+    until_true 30 has_reached_server
+    [ "$status" -eq 77 ]
+    jq -e '.checks[] | select(.result == "fail") | (.finding | test("protected mode") and length < 200) and
+        (.remedy | contains("requirepass"))' <<<"$output"
+    in_its_network run "$K" -- true
+    [ "$status" -eq 77 ]
+    says 'protected mode' requirepass
+    hides 'protected-mode no'
+    "${VLOCK_TEST_SERVER:-valkey}-cli" -s sock config set requirepass pw
+    VLOCK_PASSWORD=pw in_its_network run "$K" -- true
+    [ "$status" -eq 0 ]
+    kill -KILL "$server"
+    wait "$server" || :
+}
+
 @test "an unknown CA, a missing client certificate and a plain URL each get their own advice" {
     start_persistent_server --tls
     examine -u "valkeys://localhost:$TLS_PORT"
