@@ -23,9 +23,12 @@ make_user() {
 }
 
 remove_user() { rig on "$1" acl deluser app; }
-expire_certificate() {
+make_expired_certificate() {
     openssl x509 -req -in "$CERTS/server.csr" -CA "$CERTS/ca.crt" -CAkey "$CERTS/ca.key" -CAcreateserial -days -1 \
         -out expired.crt -extfile <(echo subjectAltName=DNS:localhost,IP:127.0.0.1)
+}
+expire_certificate() {
+    make_expired_certificate
     rig on "$1" config set tls-cert-file "$PWD/expired.crt"
 }
 
@@ -114,21 +117,55 @@ acquires_at_once() {
     says 'Connection refused'
 }
 
-@test "a client waits until a cluster that is down has recovered, although one host refuses it" {
+# The password is in a file, so that the retries for an expired one could keep a client at the refusing host.
+@test "a holder, a waiter, vlock wait and a release get through a time of CLUSTERDOWN although one host refuses them" {
     start_three_hosts
     remove_user "${HOSTS[2]}"
-    name=$(rig name-on "${HOSTS[0]}" own)
-    # Each node says CLUSTERDOWN while it believes that one slot has no primary.
     slot=$(rig slot "$K")
+    K=$(rig name-on "${HOSTS[0]}" own)
+    echo "$VLOCK_PASSWORD" >password
+    unset VLOCK_PASSWORD
+    export VLOCK_PASSWORD_FILE=$PWD/password
+    background "$VLOCK_BIN" run -t 1h --connect-timeout 10m "$K" -- sh -c ': >held; while [ -e held ]; do sleep 0.05; done'
+    clients=($!)
+    until_true 30 test -e held
+    # Each node says CLUSTERDOWN while it believes that one slot has no primary.
     for port in "${HOSTS[2]}" "${HOSTS[@]:0:2}"; do rig on "$port" cluster delslots "$slot"; done
     is_down() { rig on "$1" cluster info | grep -q cluster_state:fail; }
     for port in "${HOSTS[@]}"; do until_true 30 is_down "$port"; done
-    background "$VLOCK_BIN" run -q "$name" -- touch served
-    has_refused() { [ "$(failed_logins "${HOSTS[2]}")" -gt 0 ]; }
-    until_true 30 has_refused
+    rig each client kill user app
+    rm held
+    for command in "run -q -w 10m $K -- touch served" "wait -q -w 10m $K"; do
+        # shellcheck disable=SC2086 # split into words on purpose
+        setpriv --pdeathsig KILL "$VLOCK_BIN" $command 3>&- &
+        clients+=($!)
+    done
+    has_refused_all() { [ "$(failed_logins "${HOSTS[2]}")" -ge 4 ]; }
+    until_true 30 has_refused_all
+    gives 69 run -n "$K" -- true
+    says CLUSTERDOWN
     rig on "${HOSTS[2]}" cluster addslots "$slot"
-    ends 0 $!
+    for pid in "${clients[@]}"; do ends 0 "$pid"; done
     [ -e served ]
+}
+
+# bats test_tags=asan
+@test "requests that are sent together all go on to the next address of a name, if the first has an expired certificate" {
+    { [ "$(id -u)" = 0 ] && unshare -m true 2>/dev/null; } || skip 'only root can stand in for /etc'
+    start_three_hosts
+    # The resolver keeps the order of these addresses. The first leads to a server of its own.
+    printf '%s all.test\n' 127.0.0.2 127.0.0.3 >hosts
+    echo 'multi on' >host.conf
+    start_balancer 0 "${HOSTS[0]}"
+    make_expired_certificate
+    background "$SERVER_KIND-server" --bind 127.0.0.2 --port 0 --tls-port "${HOSTS[0]}" --tls-auth-clients no --save '' \
+        --tls-cert-file expired.crt --tls-key-file "$CERTS/server.key"
+    until_true 30 has out 'Ready to accept'
+    # shellcheck disable=SC2016 # for the inner shell
+    observe unshare -m sh -ec 'for f in hosts host.conf; do mount --bind $f /etc/$f; done; exec "$@"' sh \
+        "$VLOCK_BIN" -u "valkeys+cluster://all.test:${HOSTS[0]}" --sni localhost run -n --any "$K,$K-2,$K-3" -- true
+    [ "$status" -eq 0 ]
+    until_true 30 has out 'Error accepting'
 }
 
 @test "doctor warns of a replica in the URL that lacks the user, and checks the cluster through the next host" {
@@ -158,6 +195,7 @@ has_redirected_thrice() { rig on "${HOSTS[0]}" info errorstats | grep -qE '^erro
 lose_name_under_waiter() {
     start_three_hosts --conf 'cluster-preferred-endpoint-type hostname' --conf 'cluster-announce-hostname localhost'
     VLOCK_URL=$(rig cluster-url "${HOSTS[0]}")
+    export VLOCK_URL
     announce localhost
     take -t 1h "$K"
     second_copy "$K" "$VLOCK_BIN" run -q "$K" -- touch served

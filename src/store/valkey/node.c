@@ -94,6 +94,7 @@ void valkey_end_connection(struct node *node, bool unsure, bool anew) {
     node->role_ends += node->on.role_open;
     node->ended.unsure = unsure;
     node->ended.anew = anew;
+    node->ended.had_reply = node->on.answered;
     node->ended.next = node->locks;
     if (!node->on.answered || node->on.silent)
         node->failed_ms = clock_now_ms();
