@@ -6,6 +6,7 @@ load ../lib/helpers
 setup_file() { start_store valkey; }
 
 # start_keeper KIND [stalled]: starts tools/syslog.py, which writes to ./syslog, and a keeper that has it as /dev/log.
+# The keeper keeps the lock for the process $SCRIPT, by default for that daemon.
 start_keeper() {
     { [ "$(id -u)" = 0 ] && unshare -m true; } || skip 'only root can stand in for /dev/log'
     mkdir "$1" "$1/dev"
@@ -17,7 +18,7 @@ start_keeper() {
     # shellcheck disable=SC2016 # for the inner shell
     observe unshare -m sh -ec 'for name in null urandom; do touch dev/$name && mount --bind /dev/$name dev/$name; done
         mount --rbind dev /dev
-        exec "$VLOCK_BIN" acquire -t 1h --keep-alive="$0" "$K"' "$DAEMON"
+        exec "$VLOCK_BIN" acquire -t 1h --keep-alive="$0" "$K"' "${SCRIPT-$DAEMON}"
     [ "$status" -eq 0 ]
 }
 
@@ -41,6 +42,20 @@ shorten_lease() { cli pexpire "$K" 600000; }
         await_keepers
         kill "$DAEMON"
     done
+}
+
+@test "a stalled syslog daemon does not keep a keeper from freeing a stopped lock when its script ends" {
+    background sleep 1000
+    SCRIPT=$!
+    start_keeper datagram stalled
+    calls() { cli info commandstats | sed -n 's/^cmdstat_evalsha:calls=\([0-9]*\).*/\1/p'; }
+    gives 75 stop -w 0 --yes "$K"
+    before=$(calls)
+    has_polled_marker() { (($(calls) >= before + 3)); }
+    until_true 6 has_polled_marker
+    kill $SCRIPT
+    await_keepers
+    is_free "$K"
 }
 
 @test "a report has the form of syslog(3), on a datagram socket and on a stream" {

@@ -1,6 +1,7 @@
 """syslog.py SOCKET [stream] [stalled]: prints each message that comes in at SOCKET, a line each.
 
-With `stalled`, it first fills its own queue, and reads only after the file ./go exists. ./ready says that it listens."""
+The file ./ready says that it listens. With `stalled`, it first fills its own queue, and reads only once ./go exists.
+"""
 
 import contextlib
 import os
