@@ -133,7 +133,7 @@ acquires_at_once() {
     for port in "${HOSTS[2]}" "${HOSTS[@]:0:2}"; do rig on "$port" cluster delslots "$slot"; done
     is_down() { rig on "$1" cluster info | grep -q cluster_state:fail; }
     for port in "${HOSTS[@]}"; do until_true 30 is_down "$port"; done
-    rig each client kill user app
+    rig on "${HOSTS[0]}" client kill user app
     rm held
     for command in "run -q -w 10m $K -- touch served" "wait -q -w 10m $K"; do
         # shellcheck disable=SC2086 # split into words on purpose
