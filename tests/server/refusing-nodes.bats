@@ -92,6 +92,11 @@ acquires_at_once() {
     remove_user "${HOSTS[0]}"
     acquires_at_once 0
     for _ in 1 2 3; do (unset VLOCK_USER && VLOCK_PASSWORD=wrong acquires_at_once 77); done
+    # A default user that may run scripts but not subscribe carries the requests out, and vlock must undo each.
+    rig each acl setuser default nopass resetchannels
+    for _ in 1 2 3; do VLOCK_PASSWORD=wrong acquires_at_once 77; done
+    gives 0 list --names
+    prints ''
 }
 
 @test "a refusal gives 77 and not 69 if the other hosts are down" {
