@@ -52,17 +52,33 @@ static enum outcome syntax_error(const char *key, const char *reason, struct err
                      stray ? stray : reason);
 }
 
+/* Finds `key` in any letter case, with any separator or none for each '-'. Otherwise OPTIONS. */
+static enum option find_key(const char *key) {
+    for (enum option option = 0; option < OPTIONS; option++) {
+        const char *name = option_rows[option].name, *at = key + strspn(key, "-");
+
+        for (; *name && (*name == '-' || strncasecmp(at, name, 1) == 0); name++)
+            at += *name == '-' ? strspn(at, "-_. ") : 1;
+        if (!*name && !*at && option_rows[option].commands & IN_CONFIG)
+            return option;
+    }
+    return OPTIONS;
+}
+
 /* ---- values ---- */
 
 /* Returns true if `text` begins with a comment. A word with an '@' may be the rest of a password in
  * a URL, and a ';' may instead separate two settings or two URLs. */
 static bool begins_with_comment(char *text) {
-    const char *next = *text == ';' ? skip_blanks(text + 1) : "";
+    char *next = skip_blanks(text + strspn(text, ";")), word[MAX_KEY_BYTES + 1];
+    char *end = next + strcspn(next, ":" BLANKS);
 
-    if (text[strcspn(text, "@" BLANKS)] == '@')
+    if (!strspn(text, "#;") || text[strcspn(text, "@" BLANKS)] == '@')
         return false;
-    return *text == '#' ||
-           (*text == ';' && !strchr(next, '=') && next[strcspn(next, ":" BLANKS)] != ':');
+    if (*text == '#' || strchr(next, '='))
+        return *text == '#';
+    text_copy(word, sizeof word, next, (size_t)(end - next));
+    return *end != ':' || (skip_blanks(end + 1) > end + 1 && find_key(word) == OPTIONS);
 }
 
 /* Returns the first comment that follows a blank, or the end of `text`. */
@@ -88,6 +104,8 @@ static const char *find_value(enum option option, enum form form, char **value, 
     bool takes_comment = !may_be_any_text(option, form) || (quote && form != FORM_EXACT);
     char *limit = takes_comment ? find_comment(quote ? quote : first) : *end;
 
+    if (option == OPT_URL && *limit == ';' && strchr(limit + strspn(limit, ";"), ';'))
+        limit = *end; /* perhaps the hosts of a quorum, of which only the first has a scheme */
     *value = quote ? first + 1 : first;
     *end = quote ? quote : end_before_blanks(first, limit);
     if (quote && skip_blanks(quote + 1) != limit)
@@ -156,19 +174,6 @@ static const char *skip_variable_prefix(char *key) {
     const char *name = text_begins(key, "export") ? skip_blanks(key + strlen("export")) : key;
 
     return strncasecmp(name, "VLOCK_", strlen("VLOCK_")) == 0 ? name + strlen("VLOCK_") : key;
-}
-
-/* Finds `key` in any letter case, with any separator or none for each '-'. Otherwise OPTIONS. */
-static enum option find_key(const char *key) {
-    for (enum option option = 0; option < OPTIONS; option++) {
-        const char *name = option_rows[option].name, *at = key + strspn(key, "-");
-
-        for (; *name && (*name == '-' || strncasecmp(at, name, 1) == 0); name++)
-            at += *name == '-' ? strspn(at, "-_. ") : 1;
-        if (!*name && !*at && option_rows[option].commands & IN_CONFIG)
-            return option;
-    }
-    return OPTIONS;
 }
 
 /* Rejects an unknown key. The message quotes it only if it looks like a key, because the line may

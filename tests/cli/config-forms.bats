@@ -82,12 +82,12 @@ EOF
 
 @test "a comment may follow a header, and a value that cannot be any text" {
     read_alike <<'EOF'
-ttl = 90s|ttl = 90s  # short|ttl = 90s\t; short|ttl = 90s #was: ttl = 5|ttl = 90s ; see https://wiki|ttl = "90s" # it's "short"
+ttl = 90s|ttl = 90s  # short|ttl = 90s\t; short|ttl = 90s #was: ttl = 5|ttl = 90s ; see https://wiki|ttl = 90s ;; default: 60s; or more|ttl = "90s" # it's "short"
 url = local:/l|url = local:/l # was local:/m|url = local:/l ; ask ann@example.com
 url = unix:///a unix:///b unix:///c|url = unix:///a unix:///b unix:///c # a quorum
 url = unix:///s\nuser = ci\nsni = h|url = unix:///s\nuser = ci # ours\nsni = 'h' ; its name
 map-address = a=b|map-address = a=b # the tunnel
-profile = p\n[profile p]\nttl = 5|profile = p # now\n[profile p] # [old]\nttl = 5|profile = p\n[profile p];tests\nttl = 5
+profile = p\n[profile p]\nttl = 5|profile = p # now\n[profile p] # [old]\nttl = 5|profile = p\n[profile p]; owner: bob\nttl = 5
 EOF
 }
 
@@ -117,6 +117,7 @@ EOF
 expands nothing|prefix = "$STAGE:"|VLOCK_PREFIX=${STAGE}:|VLOCK_PREFIX=`hostname`|PREFIX = $STAGE|password = "hunter\\n"
 one pair of quotes|password = 'hunter''2'|password = "hunter" # "2"|VLOCK_PASSWORD="hunter|prefix: "ci:",|url = "unix:///a" "unix:///b"
 comment|prefix = ci: # ours|~~prefix = ci: # ours|PREFIX = ci: # ours|LOG = log #2|NOTE = ticket #12|ttl = 90s ; prefix = ci:
+comment|ttl = 90s ; prefix: ci:|url = valkey://a ; 10.0.0.2 ; 10.0.0.3|url = valkey://a ;; valkey://b ;; valkey://c
 comment|VLOCK_PASSWORD=hunter #2|password: hunter # old|VLOCK_PREFIX=ci#2:|VLOCK_PREFIX= # none
 another setting|export VLOCK_TTL=5 VLOCK_PASSWORD=hunter|TTL=5 PASSWORD=hunter|VLOCK_NOTE=a B=hunter|VLOCK_PREFIX=ci: make
 YAML|prefix: null|prefix: ~|prefix: {{ stage }}|prefix: *shared
