@@ -17,8 +17,8 @@
 
 enum { MAX_KEY_BYTES = 24, PROFILE_BYTES = 64 };
 
-/* The forms of `ttl = 2m`, `TTL = 2m`, `VLOCK_TTL=2m` and `ttl: 2m`. */
-enum form { FORM_EXACT, FORM_RESPELT, FORM_VARIABLE, FORM_YAML };
+/* The forms of `ttl = 2m`, `TTL = 2m`, `--ttl=2m`, `VLOCK_TTL=2m` and `ttl: 2m`. */
+enum form { FORM_EXACT, FORM_RESPELT, FORM_OPTION, FORM_VARIABLE, FORM_YAML };
 
 /* Skips blanks, and the no-break spaces that come with text from a web page. */
 static char *skip_blanks(char *at) {
@@ -92,7 +92,7 @@ static char *find_comment(char *text) {
 /* Returns true if a '#' or a ';' after a blank may belong to an unquoted value. */
 static bool may_be_any_text(enum option option, enum form form) {
     if (option == OPT_PREFIX || options_takes_path(&option_rows[option]))
-        return form == FORM_EXACT || form == FORM_RESPELT;
+        return form != FORM_VARIABLE && form != FORM_YAML;
     return option == OPT_NOTE || options_is_password(option);
 }
 
@@ -128,7 +128,8 @@ static const char *describe_ambiguity(enum option option, enum form form, const 
     if (form == FORM_YAML &&
         (text_is_in_list(value, "~ null Null NULL") || strspn(value, "!&*>[{|")))
         return "has a special meaning in YAML: put it in quotes, or remove the line";
-    if (strpbrk(value, "#;") ||
+    if (strpbrk(value, "#;") || (form == FORM_OPTION && strstr(value, " -")) ||
+        (form == FORM_YAML && strstr(value, ": ")) ||
         (blank && (option == OPT_PREFIX || strstr(blank, may_have_equals ? "VLOCK_" : "="))))
         return "may include a comment or another setting: put the value alone in quotes";
     return NULL;
@@ -216,7 +217,7 @@ static enum outcome read_setting(char *typed, bool is_yaml, char *text, struct c
     if (is_yaml || bare != key)
         form = is_yaml ? FORM_YAML : FORM_VARIABLE;
     else
-        form = strcmp(key, name) == 0 ? FORM_EXACT : FORM_RESPELT;
+        form = strcmp(key, name) == 0 ? FORM_EXACT : *key == '-' ? FORM_OPTION : FORM_RESPELT;
     doubt = read_value(line, form, value);
     return doubt ? error_set(why, FAILED, EXIT_CONFIG, "the value of '%s' %s", name, doubt) : DONE;
 }

@@ -120,6 +120,7 @@ comment|prefix = ci: # ours|~~prefix = ci: # ours|PREFIX = ci: # ours|LOG = log 
 comment|ttl = 90s ; prefix: ci:|url = valkey://a ; 10.0.0.2 ; 10.0.0.3|url = valkey://a ;; valkey://b ;; valkey://c
 comment|VLOCK_PASSWORD=hunter #2|password: hunter # old|VLOCK_PREFIX=ci#2:|VLOCK_PREFIX= # none
 another setting|export VLOCK_TTL=5 VLOCK_PASSWORD=hunter|TTL=5 PASSWORD=hunter|VLOCK_NOTE=a B=hunter|VLOCK_PREFIX=ci: make
+another setting|--note=nightly --prefix=ci:|--user=ci --password hunter|user: ci, password: hunter|ttl: 90s password: hunter
 YAML|prefix: null|prefix: ~|prefix: {{ stage }}|prefix: *shared
 with a '='|prefix:|prefix:~~|prefix := ci:|user:hunter
 no-break space|prefix =~~ci:|url = local:/l~~
