@@ -95,6 +95,7 @@ acquires_at_once() {
     # A default user that may run scripts but not subscribe carries the requests out, and vlock must undo each.
     rig each acl setuser default nopass resetchannels
     for _ in 1 2 3; do VLOCK_PASSWORD=wrong acquires_at_once 77; done
+    make_user "${HOSTS[0]}"
     gives 0 list --names
     prints ''
 }
