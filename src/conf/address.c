@@ -81,7 +81,7 @@ static const char *explain_whitespace(const struct url_parser *r, const char *bl
     const char *semicolon = span_find(r->url, ';');
     const char *next = semicolon ? semicolon + strspn(semicolon, "; \t") : "";
 
-    if (find_scheme((struct span){.at = next, .length = strlen(next)}))
+    if (strchr(next, ';') || find_scheme((struct span){.at = next, .length = strlen(next)}))
         return "a ';' may separate URLs or begin a comment: put only spaces between the URLs";
     for (struct span rest = r->url; rest.length > 0;) {
         struct span word = span_next_word(&rest);

@@ -117,7 +117,8 @@ EOF
 expands nothing|prefix = "$STAGE:"|VLOCK_PREFIX=${STAGE}:|VLOCK_PREFIX=`hostname`|PREFIX = $STAGE|password = "hunter\\n"
 one pair of quotes|password = 'hunter''2'|password = "hunter" # "2"|VLOCK_PASSWORD="hunter|prefix: "ci:",|url = "unix:///a" "unix:///b"
 comment|prefix = ci: # ours|~~prefix = ci: # ours|PREFIX = ci: # ours|LOG = log #2|NOTE = ticket #12|ttl = 90s ; prefix = ci:
-comment|ttl = 90s ; prefix: ci:|url = valkey://a ; 10.0.0.2 ; 10.0.0.3|url = valkey://a ;; valkey://b ;; valkey://c
+comment|ttl = 90s ; prefix: ci:
+put only spaces between the URLs|url = valkey://a ; 10.0.0.2 ; 10.0.0.3|url = valkey://a ;; valkey://b ;; valkey://c
 comment|VLOCK_PASSWORD=hunter #2|password: hunter # old|VLOCK_PREFIX=ci#2:|VLOCK_PREFIX= # none
 another setting|export VLOCK_TTL=5 VLOCK_PASSWORD=hunter|TTL=5 PASSWORD=hunter|VLOCK_NOTE=a B=hunter|VLOCK_PREFIX=ci: make
 another setting|--note=nightly --prefix=ci:|--user=ci --password hunter|user: ci, password: hunter|ttl: 90s password: hunter
