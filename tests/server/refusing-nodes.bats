@@ -114,6 +114,17 @@ acquires_at_once() {
     done
 }
 
+@test "a waiter that each live node refuses exits with 77, even if the only host of its URL is down" {
+    start_three_hosts
+    take -t 1h "$K"
+    second_copy "$K" "$VLOCK_BIN" -vv -u "$(rig cluster-url "${HOSTS[0]}")" run -q "$K" -- true
+    until_true 30 has second.out 'ranges of slots'
+    rig kill "${HOSTS[0]}"
+    remove_user "${HOSTS[1]}"
+    remove_user "${HOSTS[2]}"
+    ends 77 "$SECOND"
+}
+
 @test "a dead primary gives 69 if another host has accepted the login" {
     start_three_hosts
     remove_user "${HOSTS[1]}"
