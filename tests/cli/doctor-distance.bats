@@ -57,16 +57,22 @@ examine_in_full() {
     found lock ok
 }
 
-# The limit is 20 s. Without one, doctor would allow this server 80 s.
-@test "doctor does not wait longer for a server that is slower still, and then stalls" {
+# doctor ends after about 20 s. Without a limit on the added time, it would allow this server more than 41 s.
+@test "doctor adds at most 15 s for a server that is slower still, and then stalls" {
     start_server valkey
-    start_balancer 500 "$PORT"
-    began_s=$SECONDS
-    background "$VLOCK_BIN" doctor -vv -u "valkey://127.0.0.3:$PORT"
-    has_measured() { [ "$(grep -c '< peek' err)" -ge 2 ] || is_over $!; }
-    until_true 30 has_measured
+    start_balancer 250 "$PORT"
+    # doctor first sends HSET when it tries the permissions, which it does after it has measured the round trip.
+    has_measured() { [[ $(cli info commandstats) == *cmdstat_hset:* ]]; }
+    has_measured_or_ended() { has_measured || is_over $!; }
+    for _ in {1..20}; do # on a busy machine, doctor can run out of time before it has measured
+        began_s=$SECONDS
+        background "$VLOCK_BIN" doctor -u "valkey://127.0.0.3:$PORT"
+        until_true 30 has_measured_or_ended
+        ! has_measured || break
+    done
+    has_measured
     freeze "$SERVER_PID"
     until_true 30 is_over $!
-    ((SECONDS - began_s < 60))
     kill -CONT "$SERVER_PID"
+    ((SECONDS - began_s < 36))
 }
