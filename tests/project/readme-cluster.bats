@@ -29,6 +29,23 @@ section() { sed -n "/^#* $1\$/,/^##/p" "$README"; }
     logged 'make deploy under deploy'{,,} 'sync-orders under sync' 'pg_dump shop under dump'
 }
 
+@test "the README's runs do the same with their options after NAME" {
+    with_programs
+    # shellcheck disable=SC2016 # backquotes of Markdown
+    grep -oE 'vlock run -[^`#]* (deploy|sync) -- [^`#]*' "$README" >before
+    sed -E 's/run (-.*) (deploy|sync) -- /run \2 \1 -- /' before >after
+    [ "$(grep -cE '^vlock run (deploy|sync) -[^ ]*[a-z]' after)" -ge 8 ]
+    for order in before after; do
+        export VLOCK_PREFIX=$order: file=$order.token
+        grep -v step $order | sh -e >>log
+        gives 0 acquire -t 1h --token-file "$file" deploy
+        grep step $order | VLOCK_TOKEN_FILE=$file sh -e >>log
+        mv log $order.log
+    done
+    diff before.log after.log
+    [ "$(wc -l <after.log)" -eq "$(wc -l <after)" ]
+}
+
 @test "the README's examples of steps work as shown" {
     with_programs
     transcript README.md 'Share a lock between steps' | replay
