@@ -161,7 +161,11 @@ static enum outcome read_ttl_and_wait(const struct session *s, const struct requ
     bool given;
 
     out->ms = row->verb == VERB_REACQUIRE ? 0 : s->set->ttl_ms;
-    if (options->value[OPT_TTL] && settings_ttl(options, true, &out->ms, &given, why) != DONE)
+    /* settings_ttl() may advise `none`, and does not see a quorum in the session's -u. */
+    if (options->value[OPT_TTL] &&
+        (store_can(s->set->store, STORE_CAN_ENDLESS)
+             ? settings_ttl(options, true, &out->ms, &given, why)
+             : settings_duration(options, OPT_TTL, &out->ms, why)) != DONE)
         return FAILED;
     if (row->verb == VERB_REACQUIRE && out->ms == TTL_NONE)
         return error_set(why, FAILED, EXIT_USAGE, STORE_RESET_TO_NONE);
