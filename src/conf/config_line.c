@@ -1,6 +1,7 @@
 /* config_line.c - splits a line of a configuration file into its key and its value. */
 #include "conf/config_line.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <strings.h>
 
@@ -177,13 +178,21 @@ static const char *skip_variable_prefix(char *key) {
     return strncasecmp(name, "VLOCK_", strlen("VLOCK_")) == 0 ? name + strlen("VLOCK_") : key;
 }
 
+/* Returns true for a key with which other programs name a server, such as port or redis-url. */
+static bool is_foreign_server_key(const char *key) {
+    const char *dash = strrchr(key, '-');
+
+    return text_is_in_list(dash ? dash + 1 : key, "url host hostname server port db database");
+}
+
 /* Rejects an unknown key. The message quotes it only if it looks like a key, because the line may
  * be part of a secret. `bare` is the key without the prefix of a variable. */
 static enum outcome unknown_key_error(const char *key, const char *bare, struct error *why) {
     size_t letters = strspn(key, "abcdefghijklmnopqrstuvwxyz-");
     bool printable = !key[letters] && letters <= MAX_KEY_BYTES;
-    char spelt[MAX_KEY_BYTES + 1];
+    char spelt[MAX_KEY_BYTES + 1], reason[80];
     struct nearest nearest = {.typed = spelt};
+    const char *advice;
 
     bare += strspn(bare, "-");
     text_copy(spelt, sizeof spelt, bare, strlen(bare));
@@ -197,9 +206,12 @@ static enum outcome unknown_key_error(const char *key, const char *bare, struct 
                          nearest.best);
     if (nearest.best && !stray_describe_invisible(key))
         return error_set(why, FAILED, EXIT_CONFIG, "unknown key: did you mean '%s'?", nearest.best);
+    advice = is_foreign_server_key(spelt) ? "name the server with url = valkey://HOST:PORT/DB"
+                                          : "see vlock.conf(5)";
     if (printable)
-        return error_set(why, FAILED, EXIT_CONFIG, "unknown key '%s': see vlock.conf(5)", key);
-    return syntax_error(key, "unknown key: see vlock.conf(5)", why);
+        return error_set(why, FAILED, EXIT_CONFIG, "unknown key '%s': %s", key, advice);
+    snprintf(reason, sizeof reason, "unknown key: %s", advice);
+    return syntax_error(key, reason, why);
 }
 
 static enum outcome read_setting(char *typed, bool is_yaml, char *text, struct config_line *line,
