@@ -125,7 +125,7 @@ signal_both() {
     SIGNALLED=()
     for label; do
         # shellcheck disable=SC2207 # split into words on purpose
-        SIGNALLED+=("${WAITER[$label]}" $(pgrep -P "${WAITER[$label]}"))
+        SIGNALLED+=("${WAITER[$label]}" $(pgrep -P "${WAITER[$label]}" || :))
     done
     kill -"$signal" "${SIGNALLED[@]}"
 }

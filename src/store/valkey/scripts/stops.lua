@@ -2,7 +2,7 @@
 --
 -- Reads: the fields `stopped`, `result` and `died` of the fence hash.
 -- Writes: a stop marker (STOP and the token's SHA1) in place of the holder's token, the result
--- 'lost', an event, and `stopped`: 'ID FENCE' of the last exclusive holder that was stopped.
+-- 'lost', an event, and `stopped`: 'ID FENCE' of the last holder that was stopped.
 -- Relies on: the calling code to check that this request may stop the holder, and to pass `group`
 -- (group.lua) if the lock is shared.
 local function stops_of(lock, group)
@@ -26,6 +26,7 @@ local function stops_of(lock, group)
   function stops.stop_share(operator_token)
     if operator_token then results_of(lock, group).note('- lost', token, operator_token) end
     events_of(lock).note_deed()
+    keys.write(try, 'HSET', 'stopped', lock.share.id .. ' ' .. lock.share.fence)
     group.mark_share_stopped(STOP .. redis.sha1hex(token))
   end
 
