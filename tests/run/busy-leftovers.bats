@@ -46,7 +46,31 @@ BUSY='while :; do :; done &'
     [ -e finished ]
 }
 
-@test "one that stays busy is stopped, and the run still succeeds" {
+# run_with_thread WORK: the command leaves a process whose main thread sleeps, and whose second thread does WORK.
+run_with_thread() {
+    gcc -pthread -o helper -xc - <<C
+#include <fcntl.h>
+#include <pthread.h>
+#include <unistd.h>
+static void *work(void *name) { close(creat("begun", 0600)); $1; close(creat(name, 0600)); return 0; }
+int main(void) { pthread_t thread; return pthread_create(&thread, 0, work, "finished") || pthread_join(thread, 0); }
+C
+    run_with_short_clock "$K" -- sh -c './helper & until [ -e begun ] && grep -q ") S" /proc/$!/stat; do :; done'
+}
+
+@test "so may a process that is busy only in a second thread" {
+    run_with_thread 'while (access("later", F_OK)) continue'
+    [ "$status/$stderr" = 0/ ]
+    [ -e finished ]
+}
+
+@test "a process whose threads all sleep gets no more time" {
+    run_with_thread 'pause()'
+    [ "$status" -eq 0 ]
+    says 'stopping it'
+}
+
+@test "a process that stays busy is stopped, and the run still succeeds" {
     gives 0 run "$K" -- sh -c "$BUSY"
     says 'stopping it'
 }
