@@ -8,6 +8,7 @@ const struct role_row role_rows[] = {
     [ROLE_UNWATCHED] = {RENEWS_NEVER, REGISTERS_NOWHERE, .leaves_background = true,
                         .checks_at_end = true},
     [ROLE_BOUND] = {RENEWS_NEVER, REGISTERS_ON_OUTER_RUN, .leaves_background = true},
+    [ROLE_BOUND_OUTSIDE] = {RENEWS_NEVER, REGISTERS_ON_TOKEN_FILE, .leaves_background = true},
     [ROLE_BOUND_WATCHING] = {RENEWS_DURING, REGISTERS_ON_EITHER, .watches_lock = true,
                              .leaves_background = true},
     [ROLE_SUCCESSOR] = {RENEWS_ALWAYS, REGISTERS_ON_TOKEN_FILE, .watches_lock = true,
@@ -35,9 +36,11 @@ enum run_role role_choose(const struct nesting *nesting) {
         return ROLE_SUCCESSOR;
     if (!is_bound)
         return is_unreachable ? ROLE_LATE : ROLE_PROCESS;
-    return is_unreachable && traits & TRAIT_STOPS && !(traits & TRAITS_TOLERANT)
-               ? ROLE_BOUND_WATCHING
-               : ROLE_BOUND;
+    if (!is_unreachable || traits & TRAIT_WARNS)
+        return ROLE_BOUND;
+    if (traits & TRAIT_STOPS_IF_TAKEN)
+        return nesting->has_token_file ? ROLE_BOUND_OUTSIDE : ROLE_BOUND;
+    return traits & TRAIT_STOPS ? ROLE_BOUND_WATCHING : ROLE_BOUND;
 }
 
 bool role_is_step(const struct nesting *nesting, enum token_origin origin) {

@@ -13,7 +13,8 @@ enum run_role {
     ROLE_PROCESS,        /* an ordinary process of the outer run */
     ROLE_UNWATCHED,      /* late, with several locks or slots: only checks them at the end */
     ROLE_BOUND,          /* ends with the outer run */
-    ROLE_BOUND_WATCHING, /* the same, but outside of that run, so it also watches the lock */
+    ROLE_BOUND_OUTSIDE,  /* the same, but outside of a step, so a release must wait for it */
+    ROLE_BOUND_WATCHING, /* as the last, and it also watches the lock */
     ROLE_SUCCESSOR,      /* goes on as a step of the token when the outer step ends */
     ROLE_LATE            /* watches the lock, and renews it only for long work */
 };

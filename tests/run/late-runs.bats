@@ -147,6 +147,26 @@ lease_is() { "$VLOCK_BIN" status --json "$K" | jq -e ".ttl_ms | $1" >/dev/null; 
     ends 143 $step
 }
 
+@test "release waits for a script outside a step, also if that step has --on-lost stop-if-taken" {
+    for on_lost in stop stop-if-taken; do
+        finish_step
+        background vlock run --token-file f --on-lost $on_lost "$K" -- \
+            sh -c 'export -p >saved; : >in-step; while [ -e in-step ]; do sleep 0.05; done'
+        step=$!
+        until_true 30 test -e in-step
+        start_work ./late env OPTIONS='--kill-after 10m' ./locked
+        rm in-step
+        ends 0 $step
+        background vlock release --token-file f "$K"
+        waits_or_is_over() { has err 'waiting for a step' || is_over $!; }
+        until_true 30 waits_or_is_over
+        gives 0 locked "$K"
+        rm held
+        ends 0 $!
+        ends 79 "$WORK"
+    done
+}
+
 @test "a late script may release the lock, also through a script that it calls" {
     for caller in '' ./locked; do
         finish_step

@@ -17,7 +17,7 @@ enum {
 static const char *const role_names[] = {
     [ROLE_OWNER] = "owner",         [ROLE_STEP] = "step",   [ROLE_PROCESS] = "process",
     [ROLE_UNWATCHED] = "unwatched", [ROLE_BOUND] = "bound", [ROLE_BOUND_WATCHING] = "watching",
-    [ROLE_SUCCESSOR] = "successor", [ROLE_LATE] = "late"};
+    [ROLE_SUCCESSOR] = "successor", [ROLE_LATE] = "late",   [ROLE_BOUND_OUTSIDE] = "outside"};
 
 /* The roles are those inside the outer run, outside of it, after it, and if that is unknown. */
 static const struct {
@@ -42,6 +42,8 @@ static const struct {
     {STEP | LEAVES, "plain file", "process process process process"},
     {STEP | LEAVES, "script file several", "bound bound unwatched process"},
     {IF_TAKEN, "script", "bound bound late process"},
+    {IF_TAKEN, "script file", "bound outside late process"},
+    {IF_TAKEN, "script file several", "bound bound unwatched process"},
     {IF_TAKEN, "plain", "process late late process"},
     {IF_TAKEN | LEAVES, "script file", "successor successor successor successor"},
     {WARNS, "script", "bound bound late process"},
@@ -78,10 +80,10 @@ static const struct {
     {"owner step watching successor late", "lost", LEASE_KEPT, STOPPER_SELF},
     {"step watching successor late", "asked", LEASE_KEPT, STOPPER_SELF},
     {"process unwatched bound", "guarded", LEASE_NONE, STOPPER_NOT_DUE},
-    {"bound", "asked guarded", LEASE_NONE, STOPPER_SELF},
-    {"bound", "ended", LEASE_NONE, STOPPER_SELF},
-    {"bound", "ended releasing", LEASE_NONE, STOPPER_OTHERS},
-    {"bound", "ended released", LEASE_NONE, STOPPER_RELEASED},
+    {"bound outside", "asked guarded", LEASE_NONE, STOPPER_SELF},
+    {"bound outside", "ended", LEASE_NONE, STOPPER_SELF},
+    {"bound outside", "ended releasing", LEASE_NONE, STOPPER_OTHERS},
+    {"bound outside", "ended released", LEASE_NONE, STOPPER_RELEASED},
     {"watching", "ended", LEASE_KEPT, STOPPER_SELF},
     {"watching", "lost guarded", LEASE_KEPT, STOPPER_SELF},
     {"successor late", "ended", LEASE_KEPT, STOPPER_NOT_DUE},
