@@ -231,6 +231,23 @@ lose_name_under_waiter() {
     [ -e served ]
 }
 
+# No node has a host name here, so the type of endpoint decides whether a redirection names the primary.
+@test "so does a run that has begun while its primary was down" {
+    start_three_hosts
+    unset VLOCK_USER
+    export VLOCK_PASSWORD=$RIG_PASSWORD
+    rig patience 3600000
+    rig kill "${HOSTS[2]}"
+    background "$VLOCK_BIN" -vv run -w 1h "$K" -- touch served
+    until_true 30 has err '< MOVED'
+    for port in "${HOSTS[@]::2}"; do rig on "$port" config set cluster-preferred-endpoint-type hostname; done
+    until_true 30 has err " ?:${HOSTS[2]}"
+    for port in "${HOSTS[@]::2}"; do rig on "$port" config set cluster-preferred-endpoint-type ip; done
+    rig revive "${HOSTS[2]}"
+    ends 0 $!
+    [ -e served ]
+}
+
 @test "a cluster that does not announce the name again gives 78: at once to a new command, and in the end to a waiter" {
     lose_name_under_waiter
     gives 78 -vv run -w 10m "$K" -- true
