@@ -71,6 +71,16 @@ finds() {
     done
 }
 
+@test "with TLS, a host with a final dot is asked for and verified without it" {
+    start_server valkey --tls
+    echo '127.0.0.1 localhost.' >>etc/hosts
+    observe unshare -m sh -ec 'mount --bind etc/hosts /etc/hosts; exec "$@"' sh \
+        env ASAN_OPTIONS="${ASAN_OPTIONS-}:detect_leaks=0" strace -o sent -s 4096 -e trace=write,sendto \
+        "$VLOCK_BIN" -u "valkeys://localhost.:$TLS_PORT" --cacert "$CERTS/ca.crt" locked "$K"
+    [ "$status/$stderr" = 1/ ]
+    has sent '\0\tlocalhost' # the server name of the handshake, after its length of 9
+}
+
 @test "a name that does not exist is named" {
     for program in $(programs); do
         asks "$program" absent.test run "$K" -- true
