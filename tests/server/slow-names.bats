@@ -247,6 +247,19 @@ close_connections() {
     all_end 0
 }
 
+# bats test_tags=once
+@test "a lookup works if glibc reserves much thread-local storage, also with a huge stack and little address space" {
+    [ "$STORE" = valkey ] || skip 'one server shows it'
+    use_name_server 127.0.0.1
+    limits=(prlimit --stack=$((1 << 30)): --as=$((200 << 20)):)
+    "${limits[@]}" "$VLOCK_BIN" version || skip 'the program cannot start with such limits'
+    for mib in 0 2 16; do
+        start "run$mib" env GLIBC_TUNABLES=glibc.rtld.optional_static_tls=$((mib << 20)) "${limits[@]}" \
+            "$VLOCK_BIN" run -n "$K-$mib" -- true
+    done
+    all_end 0
+}
+
 @test "one name without an answer does not stop a run that has other hosts" {
     [ "$STORE" != valkey ] || skip 'one server has no other hosts'
     use_name_server 127.0.0.1
