@@ -28,7 +28,11 @@ if(CMAKE_SIZEOF_VOID_P EQUAL 4)
     add_compile_definitions(_FILE_OFFSET_BITS=64 _TIME_BITS=64)
 endif()
 
+set(given_docdir "${CMAKE_INSTALL_DOCDIR}") # before GNUInstallDirs names it after the project
 include(GNUInstallDirs)
+if(NOT given_docdir)
+    set(CMAKE_INSTALL_DOCDIR "${CMAKE_INSTALL_DATAROOTDIR}/doc/valkey-lock") # the packages' name
+endif()
 include(cmake/hardening.cmake)
 
 # The same source gives the same programs, whatever folder it is built in. Debuggers want the paths.

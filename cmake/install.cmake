@@ -1,6 +1,6 @@
 # What is installed, and where. Each package takes some of the components
 # (package_kind.cmake). `cmake --install` takes all but those with EXCLUDE_FROM_ALL.
-set(doc "${CMAKE_INSTALL_DATAROOTDIR}/doc/valkey-lock") # the packages are called valkey-lock
+set(doc "${CMAKE_INSTALL_DOCDIR}")
 
 install(TARGETS vlock RUNTIME DESTINATION "${CMAKE_INSTALL_BINDIR}" COMPONENT program)
 

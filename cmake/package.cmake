@@ -51,7 +51,8 @@ set(CPACK_RPM_PACKAGE_RELEASE 1)
 set(CPACK_RPM_PACKAGE_ARCHITECTURE "${CMAKE_SYSTEM_PROCESSOR}")
 set(CPACK_RPM_PACKAGE_LICENSE "MIT AND BSD-3-Clause") # vlock, and the libraries in it
 set(CPACK_RPM_CHANGELOG_FILE "${CMAKE_BINARY_DIR}/rpm.changelog") # from package_stage.cmake
-set(CPACK_RPM_USER_FILELIST "%license /usr/share/doc/valkey-lock/copyright")
+get_filename_component(CPACK_VLOCK_DOCDIR "${CMAKE_INSTALL_DOCDIR}" ABSOLUTE BASE_DIR /usr)
+set(CPACK_RPM_USER_FILELIST "%license ${CPACK_VLOCK_DOCDIR}/copyright")
 # These directories belong to other packages.
 set(CPACK_RPM_EXCLUDE_FROM_AUTO_FILELIST_ADDITION
     /usr/share/bash-completion /usr/share/bash-completion/completions /usr/share/fish

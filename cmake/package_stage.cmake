@@ -31,7 +31,7 @@ function(write_rpm_changelog)
 endfunction()
 
 function(write_debian_changelog)
-    set(doc "${CPACK_TEMPORARY_DIRECTORY}/usr/share/doc/${CPACK_PACKAGE_NAME}")
+    set(doc "${CPACK_TEMPORARY_DIRECTORY}${CPACK_VLOCK_DOCDIR}")
     set(version "${CPACK_PACKAGE_VERSION}-${CPACK_DEBIAN_PACKAGE_RELEASE}")
     string(TIMESTAMP time "%a, %d %b %Y %H:%M:%S +0000" UTC)
     file(WRITE "${doc}/changelog.Debian" "\

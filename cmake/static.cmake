@@ -34,7 +34,7 @@ target_link_libraries(vlock-static PRIVATE vlock_core
 # For the packages: the program, and the licences of what is in it, as Debian has them.
 install(TARGETS vlock-static RUNTIME DESTINATION "${CMAKE_INSTALL_BINDIR}"
     COMPONENT static EXCLUDE_FROM_ALL)
-set(licenses DESTINATION "${CMAKE_INSTALL_DATAROOTDIR}/doc/valkey-lock/licenses"
+set(licenses DESTINATION "${CMAKE_INSTALL_DOCDIR}/licenses"
     COMPONENT static EXCLUDE_FROM_ALL)
 install(FILES /usr/share/common-licenses/LGPL-2.1 /usr/share/common-licenses/Apache-2.0 ${licenses})
 set(package_of_z zlib1g)

@@ -25,6 +25,17 @@ named() {
     diff -r "$TESTS/../docs" usr/share/doc/valkey-lock/docs
 }
 
+# bats test_tags=slow
+@test "CMAKE_INSTALL_DOCDIR moves all documents, and without it they follow CMAKE_INSTALL_DATAROOTDIR" {
+    for pair in DATAROOTDIR=data:data/doc/valkey-lock DOCDIR=manuals/mine:manuals/mine; do
+        cmake -S "$TESTS/.." -B build "-DCMAKE_INSTALL_${pair%:*}"
+        rm -rf usr
+        cmake --install build --component Unspecified --prefix "$PWD/usr" >/dev/null
+        ls -d "usr/${pair#*:}"/{README.md,docs,examples,scripts}
+    done
+    [ ! -e usr/data/doc ]
+}
+
 @test "a dead link, a lost heading and a forgotten page are found" {
     mkdir -p top/docs
     touch outside.md top/docs/forgotten.md
