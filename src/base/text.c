@@ -344,6 +344,29 @@ bool text_is_url(const char *s) {
     return (colon && (text_begins(colon, "://") || strchr(colon, '@'))) || strstr(s, "password=");
 }
 
+/* Returns the end of the first key "password" in `s`, or that of `s`. A longer word or a path, such
+ * as password-file or password/a, is not that key. */
+static const char *find_end_of_password_key(const char *s) {
+    for (const char *at = s; (at = strcasestr(at, "password")) != NULL;) {
+        at += strlen("password");
+        if (!text_is_plain((char[]){*at, '\0'}, "-_./"))
+            return at;
+    }
+    return strchr(s, '\0');
+}
+
+const char *text_cut_password(const char *value) {
+    static char cut[256];
+    const char *end = find_end_of_password_key(value), *colon = strchr(value, ':');
+
+    if (colon && colon < end && strchr(colon, '@'))
+        end = colon;
+    if (!*end)
+        return value;
+    snprintf(cut, sizeof cut, "%.*s...", (int)(end - value), value);
+    return cut;
+}
+
 void text_hide_tokens(char *text) {
     enum { DIGITS = 32, VISIBLE = 8 };
 

@@ -101,6 +101,11 @@ bool text_has_invisible(const char *s);
  * password. */
 bool text_is_url(const char *s);
 
+/* Returns what a message may quote of a refused value, which may be a URL in the wrong place, or
+ * two settings on one line. That is `value` itself or, until the next call, a copy that ends with
+ * "..." where a password could begin. */
+const char *text_cut_password(const char *value);
+
 /* Masks most hex digits of each lock token (lock/token.h) in `text` with '*', so that a reader
  * cannot use the token. */
 void text_hide_tokens(char *text);

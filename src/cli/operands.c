@@ -154,7 +154,7 @@ static enum outcome check_swallowed_operand(const struct options *options,
     name = runs ? "NAME" : missing_operand_name(options, command);
     options_display_name(options, greedy, option);
     return error_set(why, FAILED, EXIT_USAGE, "no %.*s: '%s' was taken as the %s of %s",
-                     (int)strcspn(name, " ."), name, options->value[greedy],
+                     (int)strcspn(name, " ."), name, text_cut_password(options->value[greedy]),
                      option_rows[greedy].argument, option);
 }
 

@@ -16,9 +16,10 @@ size_t address_printable_length(const struct url_parser *r) {
     struct span url = r->url, rest;
     const char *slashes = memmem(url.at, url.length, "://", 3);
     const char *start = slashes ? slashes + 3 : url.at + r->scheme;
+    const char *key = strcasestr(url.at, "password");
     size_t visible, digits;
 
-    if (span_find(url, '@') || memmem(url.at, url.length, "%40", 3))
+    if (span_find(url, '@') || memmem(url.at, url.length, "%40", 3) || (key && key < start))
         return r->scheme;
     rest = span_from(url, start);
     /* The span is not terminated, but the whole URL is: strcspn() stops at its NUL. */

@@ -161,7 +161,7 @@ static enum outcome refuse_value(const char *text, struct error *why) {
     return error_set(why, FAILED, EXIT_USAGE,
                      "bad value '%s' in --once: use a schedule in quotes, as in '0 4 * * *', or "
                      "hour, day, week, month, or a DUR from 1ms to 30d, as in 15m",
-                     text);
+                     text_cut_password(text));
 }
 
 /* Returns true if `text` is meant as a schedule, so that a message about its fields would help. */
@@ -191,7 +191,7 @@ static enum outcome parse_schedule(const char *text, struct when *when, struct e
             return error_set(why, FAILED, EXIT_USAGE,
                              "bad value '%s' in --once: write a zone and a schedule in one pair of "
                              "quotes, as in 'CRON_TZ=Europe/Berlin 0 4 * * *'",
-                             text);
+                             text_cut_password(text));
         when->zone_from = "--once";
     } else if (schedule_reject_systemd_syntax(at, why) != DONE) {
         return FAILED;
@@ -227,7 +227,7 @@ enum outcome when_parse_once_argument(const char *text, struct when *out, struct
             return error_set(why, FAILED, EXIT_USAGE,
                              "--once %s is longer than a store remembers a success: use at most "
                              "30d, or a schedule for every month, as in '0 4 1 * *'",
-                             text);
+                             text_cut_password(text));
     } else {
         when.kind = WHEN_SCHEDULE;
         if (parse_schedule(text, &when, why) != DONE)

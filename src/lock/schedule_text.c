@@ -132,7 +132,7 @@ static enum outcome refuse_field(enum schedule_field index, const char *word, en
                  "use %s, with the lists, ranges and steps of crontab(5), as in '0 4 * * 1-5'",
                  field->values);
     return error_set(why, FAILED, EXIT_USAGE, "bad %s field '%s' in the schedule of --once: %s",
-                     field->title, word, advice);
+                     field->title, text_cut_password(word), advice);
 }
 
 /* ---- the whole schedule ---- */
@@ -177,9 +177,9 @@ static enum outcome refuse_field_count(const struct words *words, const char *te
         return error_set(why, FAILED, EXIT_USAGE,
                          "the schedule '%s' of --once has %d fields, of which the first may be the "
                          "seconds, and the last the year: %s",
-                         text, words->count, five);
+                         text_cut_password(text), words->count, five);
     return error_set(why, FAILED, EXIT_USAGE, "the schedule '%s' of --once has no %s field: %s",
-                     text, fields[words->count].title, five);
+                     text_cut_password(text), fields[words->count].title, five);
 }
 
 /* Returns true if `word` is a time, a date or a day of the week as in systemd.time(7). */
@@ -228,7 +228,7 @@ enum outcome schedule_reject_systemd_syntax(const char *text, struct error *why)
     return error_set(why, FAILED, EXIT_USAGE,
                      "'%s' in --once looks like a value of systemd's " TIMER_KEY
                      ": write the same times as in a crontab, as in %s",
-                     text, advice);
+                     text_cut_password(text), advice);
 }
 
 enum outcome schedule_parse(const char *text, struct schedule *out, struct error *why) {
@@ -244,7 +244,7 @@ enum outcome schedule_parse(const char *text, struct schedule *out, struct error
             return error_set(why, FAILED, EXIT_USAGE,
                              "bad schedule '%s' in --once: use @hourly, @daily, @weekly, @monthly, "
                              "@yearly, or five fields in quotes, as in '0 4 * * *'",
-                             text);
+                             text_cut_password(text));
         split_words(&words, meant);
     }
     if (words.count != FIELDS)
@@ -264,7 +264,7 @@ enum outcome schedule_parse(const char *text, struct schedule *out, struct error
         return error_set(why, FAILED, EXIT_USAGE,
                          "the schedule '%s' of --once never ticks: correct its day of month field, "
                          "or its month field",
-                         text);
+                         text_cut_password(text));
     *out = schedule;
     return DONE;
 }

@@ -174,7 +174,8 @@ static enum outcome read_ttl_and_wait(const struct session *s, const struct requ
     out->begun_ms = clock_now_ms();
     out->deadline_ms = wait_ms ? clock_after(clock_now_ms(), wait_ms) : 0;
     if (row->verb == VERB_EXTEND && (!duration_parse(options->operands[1], &out->ms) || !out->ms))
-        return error_set(why, FAILED, EXIT_USAGE, "bad DUR '%s': %s", options->operands[1],
+        return error_set(why, FAILED, EXIT_USAGE, "bad DUR '%s': %s",
+                         text_cut_password(options->operands[1]),
                          duration_error_advice(options->operands[1], false, DURATION_FORM));
     return DONE;
 }

@@ -6,13 +6,14 @@
 #include <unistd.h>
 
 #include "base/rename_new.h"
+#include "base/text.h"
 #include "conf/address.h"
 #include "tokenfile/tokenfile_internal.h"
 
 enum outcome tokenfile_explain_unwritable(const char *path, int error, struct error *why) {
     return error_set(why, FAILED, EXIT_CANNOT_WRITE,
                      "cannot write the token file '%s' (%s): name a place that can be written",
-                     path, strerror(error));
+                     text_cut_password(path), strerror(error));
 }
 
 /* Returns the errno that rename(2) would give when replacing this file, as far as that can be known

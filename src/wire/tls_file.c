@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/output.h"
+#include "base/text.h"
 #include "wire/pem.h"
 
 enum { MAX_FILE_BYTES = 4 << 20, CHUNK_BYTES = 4096 };
@@ -19,8 +20,8 @@ void tls_file_init(struct tls_file *file, const char *what) {
 }
 
 enum outcome tls_file_error(const struct tls_file *file, const char *reason, struct error *why) {
-    return error_set(why, FAILED, EXIT_CONFIG, "cannot use the %s '%s': %s", file->what, file->path,
-                     reason);
+    return error_set(why, FAILED, EXIT_CONFIG, "cannot use the %s '%s': %s", file->what,
+                     text_cut_password(file->path), reason);
 }
 
 enum outcome tls_file_content_error(const struct tls_file *file, const char *reason,

@@ -5,6 +5,7 @@
 
 #include "base/exits.h"
 #include "base/message.h"
+#include "base/text.h"
 #include "cli/command.h"
 #include "cli/completion/completion.h"
 #include "cli/print.h"
@@ -30,7 +31,8 @@ int cmd_completion(const struct options *options, const struct startup_state *fo
                 message_error(&messages, &why);
             return (int)why.status;
         }
-    error_set(&why, FAILED, EXIT_USAGE, "no completion for '%s': use bash, zsh or fish", shell);
+    error_set(&why, FAILED, EXIT_USAGE, "no completion for '%s': use bash, zsh or fish",
+              text_cut_password(shell));
     message_error(&messages, &why);
     return (int)why.status;
 }

@@ -1,6 +1,7 @@
 /* cmd_extend.c - vlock extend: adds to a lease's remaining time, or replaces that time. */
 #include "base/clock.h"
 #include "base/duration.h"
+#include "base/text.h"
 #include "cli/command.h"
 #include "cli/context/context.h"
 #include "lock/holder.h"
@@ -40,7 +41,7 @@ static enum outcome extend_lease(struct context *ctx, struct error *why) {
     int64_t ms = -1;
 
     if (!duration_parse(given, &ms) || ms == 0)
-        return error_set(why, FAILED, EXIT_USAGE, "bad DUR '%s': %s", given,
+        return error_set(why, FAILED, EXIT_USAGE, "bad DUR '%s': %s", text_cut_password(given),
                          duration_error_advice(given, false, DURATION_FORM));
     outcome = context_find_token(ctx, TO_EXTEND, why);
     if (outcome != DONE)

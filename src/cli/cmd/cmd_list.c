@@ -344,7 +344,8 @@ static enum outcome check_options(const struct options *options, ranking **order
             *order = orders[i].rank;
     if (!*order)
         return error_set(why, FAILED, EXIT_USAGE,
-                         "bad --sort '%s': use name, held, left or waiting", sort);
+                         "bad --sort '%s': use name, held, left or waiting",
+                         text_cut_password(sort));
     if (formats > 1)
         return error_set(why, FAILED, EXIT_USAGE,
                          "--json, --names and --openmetrics: use one of them");
@@ -366,7 +367,8 @@ static enum outcome read_late_option(struct list_command *f, struct error *why) 
     f->late.enabled = given[OPT_LATE] != NULL;
     if (f->late.enabled && !duration_parse(given[OPT_LATE], &f->late.grace_ms))
         return error_set(
-            why, FAILED, EXIT_USAGE, "bad value '%s' in --late: %s", given[OPT_LATE],
+            why, FAILED, EXIT_USAGE, "bad value '%s' in --late: %s",
+            text_cut_password(given[OPT_LATE]),
             duration_error_advice(
                 given[OPT_LATE], true,
                 "use a DUR that is long enough for the slowest job to succeed, as in 5h"));

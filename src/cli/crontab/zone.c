@@ -29,7 +29,7 @@ enum outcome crontab_zone_parse(const char *value, struct crontab_zone *zone, st
         return error_set(why, FAILED, EXIT_USAGE,
                          "this machine does not know the zone '%s' of --zone: give a name such as "
                          "Europe/Berlin, or install tzdata",
-                         read.name);
+                         text_cut_password(read.name));
     *zone = read;
     return DONE;
 }
