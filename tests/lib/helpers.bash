@@ -20,7 +20,9 @@ export TESTS BATS_TEST_TIMEOUT=${BATS_TEST_TIMEOUT:-1200}
 . "$TESTS/lib/processes.sh"
 # shellcheck source=stores.bash
 . "$TESTS/lib/stores.bash"
-VLOCK_BIN=${VLOCK_BIN:-$TESTS/../build/dev/vlock}
+if [ -z "${VLOCK_BIN-}" ]; then
+    for VLOCK_BIN in "$TESTS"/../build/{dev/,,release/}vlock; do [ ! -x "$VLOCK_BIN" ] || break; done
+fi
 [[ $VLOCK_BIN == /* ]] || VLOCK_BIN=$PWD/$VLOCK_BIN
 export VLOCK_BIN
 
@@ -40,12 +42,21 @@ make_program_runnable_by_all() {
     fi
     VLOCK_BIN=$open/$name
 }
-# Once for a file, whose tests inherit the result. bats 1.11 also loads each file before it creates its directories.
-if [ -z "${BATS_TEST_TMPDIR-}" ] && [ -d "${BATS_SUITE_TMPDIR-}" ]; then
-    if [ -z "${VLOCK_TEST_TEMPORARY-}" ] && ! can_run_programs_in "$BATS_RUN_TMPDIR"; then # bats was started by hand
-        echo "programs cannot run in $BATS_RUN_TMPDIR: set TMPDIR to a directory that is not mounted noexec" >&2
+
+# Checks what run.sh would have provided.
+check_start_by_hand() {
+    if ! can_run_programs_in "$BATS_RUN_TMPDIR"; then
+        echo "programs cannot run in $BATS_RUN_TMPDIR: set TMPDIR to a directory that is not mounted noexec"
+        return 1
+    elif [ ! -x "$VLOCK_BIN" ]; then
+        echo "there is no vlock to test: run 'cmake -B build && cmake --build build', or set VLOCK_BIN to its path"
         return 1
     fi
+}
+
+# Once for a file, whose tests inherit the result. bats 1.11 also loads each file before it creates its directories.
+if [ -z "${BATS_TEST_TMPDIR-}" ] && [ -d "${BATS_SUITE_TMPDIR-}" ]; then
+    [ -n "${VLOCK_TEST_TEMPORARY-}" ] || check_start_by_hand >&2 || return 1
     make_program_runnable_by_all
 fi
 

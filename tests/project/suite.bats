@@ -1,6 +1,5 @@
 #!/usr/bin/env bats
-# The suite itself: what is run, what counts as passed and as failed, what ends when. Needs no build
-# of vlock.
+# The suite itself: what is run, what counts as passed and as failed, what ends when.
 # bats file_tags=once
 
 load ../lib/helpers
@@ -434,6 +433,7 @@ with_noexec() {
     runs TMPDIR=/tmp
     [ "$last" = '3 passed, 0 failed' ]
     [ ! -e "$(dirname "$(<log)")" ]
+    install /bin/true repo/build/release/vlock
     observe "${by_hand[@]}" ctest --test-dir repo/build/release 3>&-
     [ "$status" -eq 0 ]
     observe "${by_hand[@]}" bats repo/tests/project/script.bats 3>&-
@@ -632,4 +632,18 @@ crowds_are_skipped() {
 @test "not fails for a command that is not found" {
     not false
     if not true || not no-such-command; then false; fi
+}
+
+@test "bats by hand finds the program of a usual build, or says how to get one" {
+    repository
+    put which.bats '' which 'vlock' 'echo "$output" >"$LOG"'
+    by_hand=(env -i LOG="$PWD/log" TMPDIR="$(find_temporary_parent)" PATH=/usr/bin:/bin bats repo/tests/project/which.bats)
+    observe "${by_hand[@]}" 3>&-
+    [ "$status" -eq 1 ]
+    [ "$(grep -c 'cmake --build build.*VLOCK_BIN' <<<"$output$stderr")" -eq 1 ]
+    for build in build/release build build/dev; do
+        printf '#!/bin/sh\necho %s\n' $build | install -D /dev/stdin repo/$build/vlock
+        "${by_hand[@]}" 3>&-
+        [ "$(<log)" = $build ]
+    done
 }
