@@ -61,20 +61,31 @@ lint_clang_tidy() {
         xargs -P "$(nproc)" -n 2 clang-tidy-14 --quiet --extra-arg=-fno-caret-diagnostics -p build/dev
 }
 
-packages='need shellcheck flake8 lua-check eslint wish clang-format-14 clang-tidy-14'
-if [ "${1-}" = --packages ]; then
-    say "$packages"
-    exit
-fi
+# packages_of LINTER...: prints their packages, as arguments for provide().
+packages_of() {
+    for linter; do
+        case $linter in
+            clang-*) say wish "$linter-14" ;;
+            luacheck) say need lua-check ;;
+            actionlint) ;;
+            *) say need "$linter" ;;
+        esac
+    done
+}
 
 linters='clang-format shellcheck flake8 luacheck eslint actionlint clang-tidy'
+if [ "${1-}" = --packages ]; then
+    # shellcheck disable=SC2086 # words
+    packages_of $linters
+    exit
+fi
 # shellcheck disable=SC2086 # words
 [ $# -gt 0 ] || set -- $linters
 for linter; do
     case " $linters " in *" $linter "*) ;; *) die "usage: lint.sh [LINTER...], of: $linters" ;; esac
 done
-# shellcheck disable=SC2086 # words
-provide $packages
+# shellcheck disable=SC2046 # words
+provide $(packages_of "$@")
 
 status=0
 for linter; do

@@ -647,3 +647,12 @@ crowds_are_skipped() {
         [ "$(<log)" = $build ]
     done
 }
+
+@test "lint.sh asks only for the packages of the linters that are named" {
+    repository
+    cp "$TESTS/lint.sh" repo/tests
+    printf '%s\n' 'have() { :; }' 'provide() { echo "$*" && exit; }' >>repo/packaging/lib.sh
+    [ "$(sh repo/tests/lint.sh clang-format)" = 'wish clang-format-14' ]
+    [ "$(sh repo/tests/lint.sh shellcheck luacheck)" = 'need shellcheck need lua-check' ]
+    [ "$(sh repo/tests/lint.sh)" = "$(sh repo/tests/lint.sh --packages | xargs)" ]
+}
