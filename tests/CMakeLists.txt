@@ -27,11 +27,14 @@
 # How often a race is tried: rounds() in lib/helpers.bash and in unit/check.h.
 add_subdirectory(unit)
 
-set(VLOCK_TEST_BUILDS "" CACHE STRING "The builds that are tested together, in order; empty: this one")
-set(VLOCK_TEST_RUN quick CACHE STRING "Which tests CTest runs: quick, rest, all or search")
-set(run "${VLOCK_TEST_RUN}")
+# run.sh names its run, and the builds that are tested together, in the environment. In the cache, they would
+# also change the jobs of a later ctest.
+set(run quick)
+if(DEFINED ENV{VLOCK_CTEST_RUN})
+    set(run "$ENV{VLOCK_CTEST_RUN}")
+endif()
 get_filename_component(build "${CMAKE_BINARY_DIR}" NAME)
-string(REPLACE " " ";" builds "${VLOCK_TEST_BUILDS}")
+string(REPLACE " " ";" builds "$ENV{VLOCK_CTEST_BUILDS}")
 if(NOT build IN_LIST builds)
     set(builds "${build}")
 endif()

@@ -218,9 +218,23 @@ logged() { LC_ALL=C sort -u log | paste -sd, -; }
     [ "$(logged)" = 'full: no,release first@quorum,release first@valkey,release second@quorum' ]
 }
 
+@test "a run leaves the jobs of a build's own CTest as they were" {
+    repository
+    put quick.bats quick quick
+    put other.bats '' other
+    sed -i 's/^add_subdirectory.*/if(VLOCK_TESTS)\n&\nendif()/' repo/CMakeLists.txt
+    for tests in ON OFF; do
+        cmake -S repo -B repo/build/release -DVLOCK_TESTS=$tests
+        ctest --test-dir repo/build/release -N >before
+        runs other.bats
+        [ "$(logged)" = 'asan other,full: yes,release other' ]
+        ctest --test-dir repo/build/release -N | diff before -
+    done
+}
+
 # registered RUN BUILD: configures the project's own suites for this run, and prints CTest's list of them.
 registered() {
-    cmake -S repo -B "$2" -DVLOCK_TEST_RUN="$1" '-DVLOCK_TEST_BUILDS=release asan' >/dev/null
+    VLOCK_CTEST_RUN=$1 VLOCK_CTEST_BUILDS='release asan' cmake -S repo -B "$2" >/dev/null
     ctest --test-dir "$2" --show-only=json-v1
 }
 
