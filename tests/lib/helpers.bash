@@ -266,6 +266,26 @@ hides() {
 # prints TEXT: fails unless the last command's stdout is exactly TEXT, apart from final newlines.
 prints() { [ "$output" = "$1" ] || { echo "wanted stdout: $1"; return 1; }; }
 
+# jq ARG...: as jq, but -e fails on empty input, so that a check cannot pass because vlock has printed nothing.
+# jq 1.6 succeeds there, and with -s, so does all() in each version.
+jq() {
+    local options=() letters='' filter result code=0
+    while [[ ${1-} == -* ]]; do
+        case $1 in
+        --arg | --argjson | --slurpfile | --rawfile) options+=("$1" "$2") && shift 2 ;;
+        -[!-]*) letters+=$1 ;;
+        esac
+        options+=("$1") && shift
+    done
+    [[ $letters == *e* ]] || { command jq "${options[@]}" "$@" || return $?; return 0; }
+    filter=${1-.}
+    [[ $letters != *s* ]] || filter="select(length > 0) | $filter"
+    result=$(command jq "${options[@]}" "$filter" "${@:2}" && echo .) || code=$?
+    printf %s "${result%.}"
+    [ "$result" != . ] || code=4
+    return $code
+}
+
 # until_true SECONDS CMD...: repeats CMD until it succeeds. Choose SECONDS generously for an idle machine. The
 # real limit is ten times as long, so that only a hang fails the test.
 until_true() {

@@ -670,3 +670,18 @@ crowds_are_skipped() {
     [ "$(sh repo/tests/lint.sh shellcheck luacheck)" = 'need shellcheck need lua-check' ]
     [ "$(sh repo/tests/lint.sh)" = "$(sh repo/tests/lint.sh --packages | xargs)" ]
 }
+
+@test "jq -e fails on empty input, also with a jq that does not, and is otherwise unchanged" {
+    : >empty
+    not jq -e .a empty
+    not jq --arg x 1 -ce '.a == $x' <<<''
+    not jq -se 'all(.a)' empty
+    not jq -e .a <<<'{"a": false}'
+    not jq .a <<<'{'
+    jq .a empty
+    jq -ne true </dev/null
+    jq -se --argjson x 2 'def sum: add; sum * $x' <<<'1 2' >out
+    diff out <(echo 6)
+    install -D /bin/true bin/jq
+    PATH=$PWD/bin not jq -e .a empty
+}
