@@ -130,13 +130,15 @@ SH
     close_terminal
 }
 
+advised_trap() { sed -n 's/.*make `\(trap [^`]*\)` the first.*/\1/p' "$TESTS/../docs/ci.md" | grep .; }
+
 @test "buildkite: with the advised trap, the step of a cancelled script cleans up, and the lock is released" {
     prepare_job
     for shell in sh bash; do
         {
             recipe 'A lock for a part of a script' | sed "1s/sh/$shell/; /^file=/q"
             recipe 'Time to clean up after a cancel' | sed 1q
-            recipe 'Time to clean up after a cancel' | sed -n '/^trap/p'
+            advised_trap
             recipe 'A lock for a part of a script' | sed '1,/^vlock acquire/d'
         } | install /dev/stdin deploy.sh
         cancel_buildkite_job ./deploy.sh
@@ -147,7 +149,7 @@ SH
 @test "buildkite: a cancelled deploy cleans up and leaves a pause, also as one of several commands" {
     prepare_job
     deploy=$(recipe Buildkite | read_yaml '.steps[0].command')
-    advice=$(sed -n 's/.*make `\(trap [^`]*\)` the first.*/\1/p' "$TESTS/../docs/ci.md")
+    advice=$(advised_trap)
     for command in "$deploy" "$advice"$'\n'"$deploy"$'\n''make report'; do
         cancel_buildkite_job "$command"
         has_pause deploy

@@ -44,7 +44,7 @@ setup_file() { start_store valkey; }
 }
 
 @test "a script that locks itself ends if vlock is missing" {
-    recipe 'Several steps under one lock' >script
+    recipe 'A lock for a whole script' >script
     mkdir bin
     witness bin/make
     observe env PATH="$PWD/bin" /bin/sh script
