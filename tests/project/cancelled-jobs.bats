@@ -85,6 +85,18 @@ is_asked_or_left_alone() { [ -e asked ] || is_over $STEP; }
     logged 'tool under deploy'
 }
 
+@test "github: with the advised traps, a script passes the cancel on to its program" {
+    prepare_job
+    witness tool
+    # shellcheck disable=SC2016 # backquotes of Markdown
+    sed -n '/^## Cancel a GitHub/,/^## /s/.*`\(trap [^`]*\)`.*/\1/p' "$TESTS/../docs/ci.md" >both
+    tail -n 1 both >last
+    for script in both last; do
+        VLOCK_TTL=1h cancel_hanging_github_step "exec vlock run --kill-after 10m $script -- bash $script"
+        end_github_job
+    done
+}
+
 @test "github: a cancel reaches each printed step that runs under the action's lock" {
     prepare_job
     write_makefile
