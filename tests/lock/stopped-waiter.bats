@@ -40,6 +40,7 @@ freeze_waiter() {
 # has only 2 s to confirm, so this begins again with another lock if the machine was slower.
 hit_waiter() {
     local fence
+    # shellcheck disable=SC2034 # read by queues.bash and holders.bash
     declare -gA WAITER
     for _ in {1..20}; do
         K=$K+
@@ -96,6 +97,27 @@ ends_without_work() {
         gives 0 run "$K" -- true
         ends_without_work
     done
+}
+
+@test "a run that is superseded or done by then is skipped as usual" {
+    for options in '--latest -E 0' '--once 1h'; do
+        hit_waiter stop start_run $options
+        gives 0 run $options "$K" -- true
+        go_on slow
+        goes 0 slow
+        not was_served slow
+    done
+}
+
+@test "the stopped run supersedes no waiter" {
+    hit_waiter stop start_run --serial 6
+    take -t 1h "$K"
+    line_up older --serial 5 "$K"
+    go_on slow
+    until_true 30 is_over "${WAITER[slow]}"
+    gives 0 release --token "$TOKEN" "$K"
+    leave older
+    served_are older
 }
 
 @test "acquire exits with 79, and gives no token" {

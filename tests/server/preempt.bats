@@ -70,3 +70,20 @@ new_run_takes_over() {
     wait "${WAITER[L]}" || :
     not was_served L
 }
+
+@test "a run that is preempted before it has its reply goes on if the newer run has given up" {
+    gives 0 run --preempt "$K" -- true # loads the scripts
+    start_proxy unix
+    ln -s "$PROXY/sock" way
+    rule 'hold preempt'
+    arrive old -u "unix://$PWD/way" -n --preempt -t 1h --reply-timeout 10m --connect-timeout 10m "$K"
+    until_true 30 is_held "$K"
+    line_up new --preempt "$K"
+    is_so "$K" .stopping
+    kill "${WAITER[new]}"
+    goes 143 new
+    ln -sf "$SOCK" way
+    kill "$PROXY_PID"
+    leave old
+    served_are old
+}
