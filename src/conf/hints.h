@@ -6,6 +6,7 @@
 #include "base/outcome.h"
 #include "conf/options.h"
 
+#define HINT_NO_NAME "if NAME is missing, write vlock run NAME -- CMD"
 #define HINT_NO_HOST "'-h' prints the help, and takes no host: use -u valkey://HOST, or --help"
 
 /* Call it when options_parse() has set options->unknown. Replaces the message in `why` by one that
