@@ -148,3 +148,30 @@ ends_without_work() {
     gets_in slow
     leave slow
 }
+
+# stop_before_reply OPTION...: a run that does not wait gets the lock, is stopped, and then loses the reply.
+stop_before_reply() {
+    gives 0 run "$@" "$K" -- true # loads the scripts
+    start_proxy unix
+    ln -sf "$PROXY/sock" way
+    rule 'hold :slow'
+    start_run -u "unix://$PWD/way" -n -t 1h --reply-timeout 10m --connect-timeout 10m "$@"
+    until_true 30 shows "$K" '.holders[0].note == "slow"'
+    gives 75 stop --yes -w 0 "$K"
+    ln -sf "$SOCK" way
+    rm hold.slow
+    kill "$PROXY_PID"
+    goes 79 slow
+    not was_served slow
+}
+
+@test "a run that has lost the reply to its grant removes the marker too, and a rollback leaves its pause" {
+    [ "$STORE" = valkey ] || skip 'needs a proxy before one server'
+    for options in '' --shared '--pause-unless-done 1d'; do
+        stop_before_reply $options
+        gives 1 locked "$K"
+    done
+    gives 0 pause --for 1d "$K"
+    stop_before_reply --during-pause
+    is_so "$K" '.paused and .ttl_ms > 3600000'
+}
