@@ -6,6 +6,7 @@
 
 #include "base/duration.h"
 #include "base/text.h"
+#include "conf/stray.h"
 #include "lock/token.h"
 #include "tokenfile/tokenfile.h"
 
@@ -108,6 +109,25 @@ static const char *advice_for_extra_operands(const struct options *options,
     return NULL;
 }
 
+/* Returns FAILED/64 if one of too many operands is empty, or is a damaged token. */
+static enum outcome check_unusable_token(const struct options *options, struct error *why) {
+    for (unsigned i = 0; i < options->operand_count; i++) {
+        const char *word = options->operands[i], *stray = stray_describe_token(word);
+
+        if (!*word)
+            return error_set(why, FAILED, EXIT_USAGE,
+                             options->value[OPT_TOKEN] || options->value[OPT_TOKEN_FILE]
+                                 ? "an operand is empty: check its variable, or leave it out"
+                                 : "the token is " OPTIONS_EMPTY_TOKEN);
+        if (strstr(word, TOKEN_FORM ":"))
+            return error_set(why, FAILED, EXIT_USAGE, "the token operand %s",
+                             stray ? stray
+                                   : "is not as 'vlock acquire' makes it: pass it unchanged, or "
+                                     "use --token for one that you chose");
+    }
+    return DONE;
+}
+
 static enum outcome explain_too_many_operands(const struct options *options,
                                               const struct command *command, struct error *why) {
     const char *first = redact_operand(options->operands[command->max_operands]);
@@ -116,7 +136,8 @@ static enum outcome explain_too_many_operands(const struct options *options,
     unsigned extra = options->operand_count - command->max_operands;
     char usage[256];
 
-    if (operands_check_split_duration(options, why) != DONE ||
+    if ((command->bit & FOR_OWNERS && check_unusable_token(options, why) != DONE) ||
+        operands_check_split_duration(options, why) != DONE ||
         operands_check_stray_url(options, options->operands[command->max_operands], why) != DONE)
         return FAILED;
     snprintf(usage, sizeof usage, "usage: vlock %s %s", command->name, command->usage);
@@ -182,14 +203,42 @@ static enum outcome check_names(const struct options *options, const struct comm
     return DONE;
 }
 
-enum outcome operands_check(const struct options *options, const struct command *command,
-                            struct error *why) {
+/* Moves a token from the operands to --token. Only vlock's own form counts, because any other word
+ * may be meant as a second NAME. Returns FAILED/64 if the line has more than one token. */
+static enum outcome move_token_to_option(struct options *options, struct error *why) {
+    unsigned at = 0, tokens = 0;
+
+    for (unsigned i = 0; i < options->operand_count; i++)
+        if (token_read(options->operands[i], &(struct token_holder){0})) {
+            at = i;
+            tokens++;
+        }
+    if (!tokens)
+        return DONE;
+    if (tokens > 1)
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "%u tokens among the operands: give one NAME and its token", tokens);
+    if (options->value[OPT_TOKEN] || options->value[OPT_TOKEN_FILE])
+        return error_set(why, FAILED, EXIT_USAGE, "a token operand beside %s: use one of them",
+                         options->value[OPT_TOKEN] ? "--token" : "--token-file");
+    options->value[OPT_TOKEN] = options->operands[at];
+    for (options->operand_count--; at <= options->operand_count; at++)
+        options->operands[at] = options->operands[at + 1];
+    return DONE;
+}
+
+enum outcome operands_resolve(struct options *options, const struct command *command,
+                              struct error *why) {
     bool lacks_command = command->bit == FOR_RUN && (!options->run || !*options->run);
 
     if (options->value[OPT_MATCH]) /* --match replaces the NAME operands */
         return DONE;
     if (command->bit & (FOR_PAUSE | FOR_RESUME) && options->operand_count > 1)
         return check_names(options, command, why);
+    /* With the right number of operands, a token is the lock's NAME. */
+    if (command->bit & FOR_OWNERS && options->operand_count != command->max_operands &&
+        move_token_to_option(options, why) != DONE)
+        return FAILED;
     if (check_swallowed_operand(options, command, why) != DONE)
         return FAILED;
     if (options->value[OPT_COMMAND] && !options->operand_count && !options->inherited.name)

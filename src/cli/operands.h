@@ -6,9 +6,11 @@
 #include "cli/command.h"
 #include "conf/options.h"
 
-/* Returns FAILED/64, with advice, if `command` has too few operands, too many or unlikely ones. */
-enum outcome operands_check(const struct options *options, const struct command *command,
-                            struct error *why);
+/* Turns `release NAME TOKEN` into `release --token TOKEN NAME`, and likewise for the other commands
+ * of FOR_OWNERS. Returns FAILED/64, with advice, if `command` has too few operands, too many or
+ * unlikely ones. */
+enum outcome operands_resolve(struct options *options, const struct command *command,
+                              struct error *why);
 
 /* Returns FAILED/64 if an operand is probably the unit of a duration, as in `-t 5 min`. */
 enum outcome operands_check_split_duration(const struct options *options, struct error *why);

@@ -1,0 +1,131 @@
+#!/usr/bin/env bats
+# A token as an operand of release, extend, reacquire and owned.
+# also on: valkey redis cluster sentinel quorum
+# shellcheck disable=SC2016,SC2086 # an inner shell expands the quoted code; lines are split into words
+
+load ../lib/helpers
+
+setup_file() { start_store "$(store_of_this_file)"; }
+
+STRANGER=vl1:0123456789abcdeffedcba9876543210:1700000000000:7:host:note
+
+hides_tokens() { hides "${TOKEN:4:9}" "${TOKEN:28:8}" "${STRANGER:4:9}"; }
+
+# silently STATUS ARG...: like `gives`, and vlock prints nothing.
+silently() {
+    gives "$@"
+    [ -z "$output$stderr" ]
+}
+
+# pick WORD...: sets PICKED to a random one.
+pick() {
+    shift $((RANDOM % $#))
+    PICKED=$1
+}
+
+# insert WORD: puts it at a random place of WORDS.
+insert() {
+    local at=$((RANDOM % (${#WORDS[@]} + 1)))
+    WORDS=("${WORDS[@]:0:at}" "$1" "${WORDS[@]:at}")
+}
+
+# make_line: sets COMMAND and WORDS to a random line for $K that lacks only its token.
+make_line() {
+    pick release extend reacquire owned
+    COMMAND=$PICKED WORDS=("$K")
+    case $COMMAND in
+    release) pick --if-held --if-held -w1m '' ;;
+    extend) WORDS+=(30h) && pick --replace --json '' ;;
+    reacquire) pick -t20h -q '' ;;
+    owned) pick --json '' ;;
+    esac
+    [ -z "$PICKED" ] || insert "$PICKED"
+}
+
+# result_of ARG...: runs vlock with $K held by $TOKEN, and sets RESULT to all that a caller can see. The numbers in
+# a message are times, so they are left out.
+result_of() {
+    gives 0 acquire -n -t 10h --token "$TOKEN" "$K"
+    observe env "$VARIABLE" "$VLOCK_BIN" "$@"
+    hides_tokens
+    RESULT="$status|$output|${stderr%%[0-9]*}|$((($(ttl_left "$K") + 1800000) / 3600000)) hours left"
+    gives 0 release --if-held --token "$TOKEN" "$K"
+}
+
+# bats test_tags=quick,both
+@test "a trap that has the token as an operand frees the lock, after a success and after a failure" {
+    for result in 0 3; do
+        observe sh -ec 'T=$("$VLOCK_BIN" acquire -t 1h "$K")
+            trap '\''"$VLOCK_BIN" release "$K" "$T"'\'' EXIT
+            "$VLOCK_BIN" owned "$K" "$T"
+            exit "$0"' $result
+        [ "$status" -eq $result ]
+        [ -z "$output$stderr" ]
+        is_free "$K"
+    done
+}
+
+# bats test_tags=asan
+@test "in random lines, the operand has the result of --token, wherever it stands" {
+    take -t 1h "$K-source"
+    RANDOM=1
+    for _ in $(seq "$(rounds 40 200)"); do
+        make_line
+        pick UNUSED=1 VLOCK_TOKEN= "VLOCK_TOKEN=$TOKEN" "VLOCK_TOKEN=$STRANGER" VLOCK_TOKEN_FILE=absent
+        VARIABLE=$PICKED
+        pick "$TOKEN" "$TOKEN" "$STRANGER"
+        result_of $COMMAND --token "$PICKED" "${WORDS[@]}"
+        expected=$RESULT
+        [[ $expected == @(0|1|79)'|'* ]]
+        insert "$PICKED"
+        result_of $COMMAND "${WORDS[@]}"
+        [ "$RESULT" = "$expected" ]
+    done
+}
+
+# bats test_tags=asan,same
+@test "random lines with any other surplus word stay refused, blame that word, and change nothing" {
+    take -t 10h "$K"
+    echo "$TOKEN" >f
+    RANDOM=2
+    for _ in $(seq "$(rounds 100 500)"); do
+        make_line
+        case $((RANDOM % 8)) in
+        0) blame="too many ('cache')" && WORDS+=(cache) ;;
+        1) blame="too many ('cache')" && WORDS+=(cache) && insert "$TOKEN" ;;
+        2) blame="failed 'vlock acquire'" && insert '' ;;
+        3) blame='an operand is empty' && insert '' && pick "$TOKEN" --token-file=f && insert "$PICKED" ;;
+        4) blame='2 tokens' && insert "$TOKEN" && pick "$TOKEN" "$STRANGER" && insert "$PICKED" ;;
+        5) blame='beside --token:' && insert "$TOKEN" && insert "--token=$STRANGER" ;;
+        6) blame='beside --token-file:' && insert "$TOKEN" && insert --token-file=f ;;
+        7) blame='the token operand ' && pick "$TOKEN"$'\r' "\"$TOKEN\"" "${TOKEN:0:30}" && insert "$PICKED" ;;
+        esac
+        VLOCK_TOKEN=$TOKEN gives 64 $COMMAND "${WORDS[@]}"
+        says "$blame"
+        hides_tokens
+        hides "'$K'"
+    done
+    ttl_between "$K" 32400000 36000000
+}
+
+@test "a lock may still be named after a token" {
+    gives 0 acquire -t 1h --token mine "$STRANGER"
+    for line in "owned $STRANGER" "extend $STRANGER 1m" "reacquire -t 1h $STRANGER" "release --if-held $STRANGER"; do
+        VLOCK_TOKEN=mine silently 0 $line
+    done
+    is_free "$STRANGER"
+}
+
+# bats test_tags=same
+@test "acquire, script and a session take no token as an operand, and run passes it to its command" {
+    take -t 1h "$K-held"
+    for command in acquire script locked; do
+        gives 64 $command "$K" "$TOKEN"
+        says 'too many'
+        hides_tokens
+    done
+    gives 0 session <<<"1 acquire $K"$'\n'"2 release $K $TOKEN"
+    grep '^2 64 ' <<<"$output"
+    gives 0 run "$K" echo "$TOKEN"
+    prints "$TOKEN"
+}
