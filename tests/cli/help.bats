@@ -41,6 +41,16 @@ with_pipe() {
     not grep -qw top <<<"$output"
 }
 
+@test "the overview says how to carry the token, and only the commands that take it as an operand say so" {
+    gives 0 --help
+    [[ $output == *export*VLOCK_TOKEN*--token-file* ]]
+    for command in $(commands); do
+        gives 0 help "$command"
+        [[ ${output//$'\n'/ } != *'one more operand'* ]] || echo "$command" >>found
+    done
+    [ "$(sort found | xargs)" = 'extend owned reacquire release' ]
+}
+
 @test "help run begins with its usage, two sentences and the example" {
     gives 0 help run
     [ "$(sed '1d; /^Example: /,$d' <<<"$output" | tr -cd .)" = .. ]
