@@ -129,3 +129,45 @@ result_of() {
     gives 0 run "$K" echo "$TOKEN"
     prints "$TOKEN"
 }
+
+@test "a token in the place of NAME gets the message that NAME is missing, and keeps its status" {
+    take -t 1h "$K"
+    gives 0 acquire -t 1h --token-file other "$K-other"
+    while read -r without with_variable with_file line; do
+        for case in "$without UNUSED=1" "$with_variable VLOCK_TOKEN="{"$TOKEN","$STRANGER"} \
+            "$with_file VLOCK_TOKEN_FILE=$PWD/other"; do
+            observe env "${case#* }" "$VLOCK_BIN" $line
+            [ "$status" -eq "${case%% *}" ]
+            says 'this is a token, and NAME is missing'
+            hides_tokens
+            hides 'no token' 'vlock break' $'\n'
+        done
+    done <<TABLE
+0 0 65 release -q --if-held $TOKEN
+66 79 65 release $TOKEN
+79 79 79 release --token $TOKEN $TOKEN
+66 79 65 extend $TOKEN 5m
+66 79 65 reacquire $TOKEN
+1 1 65 owned $TOKEN
+TABLE
+    gives 0 run "$K-outer" -- "$VLOCK_BIN" release --if-held "$TOKEN"
+    says 'NAME is missing'
+    gives 0 owned "$K" "$TOKEN"
+}
+
+# bats test_tags=same
+@test "extend with a token and too few other operands says what is missing" {
+    gives 64 extend "$STRANGER"
+    says 'no NAME'
+    for operand in "$K" 5m; do
+        gives 64 extend "$operand" "$STRANGER"
+        says 'NAME or DUR is missing'
+    done
+}
+
+@test "NAME is not called missing if an option or the environment shows that the lock has a token as its name" {
+    silently 0 release --if-held --token mine "$STRANGER"
+    silently 0 release --if-held --token-file absent "$STRANGER"
+    VLOCK_NAME=$STRANGER VLOCK_TOKEN=mine silently 1 owned "$STRANGER"
+    silently 0 run "$STRANGER" -- "$VLOCK_BIN" release --if-held "$STRANGER"
+}

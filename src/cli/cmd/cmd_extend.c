@@ -40,6 +40,9 @@ static enum outcome extend_lease(struct context *ctx, struct error *why) {
     enum outcome outcome;
     int64_t ms = -1;
 
+    if (token_read(given, &(struct token_holder){0}))
+        return error_set(why, FAILED, EXIT_USAGE,
+                         "NAME or DUR is missing: write vlock extend NAME DUR TOKEN");
     if (!duration_parse(given, &ms) || ms == 0)
         return error_set(why, FAILED, EXIT_USAGE, "bad DUR '%s': %s", text_cut_password(given),
                          duration_error_advice(given, false, DURATION_FORM));

@@ -24,7 +24,8 @@ static enum outcome query_ownership(struct context *ctx, struct error *why) {
 static bool is_error_from_inherited_token_file(const struct context *ctx, const struct error *why) {
     const char *path = inherited_all()->path;
 
-    if (!path || stray_describe_any(path) || ctx->options->value[OPT_TOKEN_FILE])
+    if (!path || stray_describe_any(path) || ctx->options->value[OPT_TOKEN_FILE] ||
+        context_has_token_as_name(ctx))
         return false;
     return why->status == EXIT_NO_TOKEN
                ? *path == '/'
