@@ -179,6 +179,26 @@ static enum outcome check_swallowed_operand(const struct options *options,
                      option_rows[greedy].argument, option);
 }
 
+/* Returns FAILED/64 if an option has taken the next option as its value, as in `acquire
+ * --keep-alive -t 5m x`. The value of that next option is then the operand too many. */
+static enum outcome check_swallowed_option(const struct options *options, struct error *why) {
+    for (enum option option = 0; option < OPTIONS; option++) {
+        const char *value = options->value[option];
+        char name[OPTION_DISPLAY_BYTES];
+
+        if (!options->separate_value[option] || *value != '-' || !value[1] ||
+            (value[1] == '-' ? options_find(value + 2, strlen(value + 2))
+                             : options_find_letter(value[1])) == OPTIONS)
+            continue;
+        options_display_name(options, option, name);
+        return error_set(why, FAILED, EXIT_USAGE, "%s lacks its %s: %s", name,
+                         option_rows[option].argument,
+                         option == OPT_KEEP_ALIVE ? "in a script, write --keep-alive=$$"
+                                                  : "write that value before the next option");
+    }
+    return DONE;
+}
+
 /* Returns FAILED/64 if one of several NAME operands is probably not meant as a lock name, because
  * it looks like a duration, a unit, a URL or a token. */
 static enum outcome check_names(const struct options *options, const struct command *command,
@@ -235,6 +255,9 @@ enum outcome operands_resolve(struct options *options, const struct command *com
         return DONE;
     if (command->bit & (FOR_PAUSE | FOR_RESUME) && options->operand_count > 1)
         return check_names(options, command, why);
+    if (options->operand_count > command->max_operands &&
+        check_swallowed_option(options, why) != DONE)
+        return FAILED;
     /* With the right number of operands, a token is the lock's NAME. */
     if (command->bit & FOR_OWNERS && options->operand_count != command->max_operands &&
         move_token_to_option(options, why) != DONE)
