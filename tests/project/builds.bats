@@ -23,6 +23,9 @@ builds() {
 @test "with OpenSSL 1.1.1 and 4 it verifies a server, and says why it refuses one" {
     command -v micromamba >/dev/null || skip 'there is no micromamba here to install them with'
     start_server valkey --tls
+    openssl x509 -req -CA "$CERTS/ca.crt" -CAkey "$CERTS/ca.key" -set_serial 1 -in "$CERTS/server.csr" -days 2 -out dots.crt \
+        -extfile <(echo 'subjectAltName=DNS:localhost,IP:127.0.0.1,IP:::1,DNS:both.test,DNS:both.test.,DNS:dotted.test.')
+    cli config set tls-cert-file "$PWD/dots.crt"
     for version in 1.1.1 4; do
         micromamba create -y -q -p "$PWD/openssl-$version" -c conda-forge "openssl=$version" ||
             skip "not fetched: OpenSSL $version"
@@ -35,12 +38,18 @@ builds() {
         [[ $output == *"TLS      OpenSSL $version"* ]]
         observe "${program[@]}" --cacert "$CERTS/ca.crt" run "$K" -- sh -c 'exit 5'
         [ "$status" -eq 5 ]
-        observe "${program[@]}" --cacert "$CERTS/ca.crt" --sni elsewhere.test locked "$K"
-        [ "$status" -eq 77 ]
-        says 'DNS:localhost, IP:127.0.0.1, IP:::1'
-        observe "${program[@]}" --cacert "$CERTS/client.crt" locked "$K"
-        [ "$status" -eq 77 ]
-        says "its CA 'vlock tests CA'"
+        for name in elsewhere.test{,.} localhost.. both..test 'both test' dotted.test; do
+            observe "${program[@]}" --cacert "$CERTS/ca.crt" --sni "$name" locked "$K"
+            [ "$status" -eq 77 ]
+            says mismatch 'DNS:localhost, IP:127.0.0.1, IP:::1'
+        done
+        for name in localhost{,.} both.test{,.} dotted.test.; do
+            observe "${program[@]}" --cacert "$CERTS/ca.crt" --sni "$name" locked "$K"
+            [ "$status" -eq 1 ]
+            observe "${program[@]}" --cacert "$CERTS/client.crt" --sni "$name" locked "$K"
+            [ "$status" -eq 77 ]
+            says "its CA 'vlock tests CA'"
+        done
     done
 }
 
