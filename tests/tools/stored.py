@@ -4,6 +4,7 @@
     stored.py set FILE PART NAME N    changes a number in PART: newer or older (a slot of the
                                       record), waiter (the first entry of the queue), floor, or once
     stored.py grow FILE PART          makes PART 8 bytes longer than its layout says
+    stored.py lapse FILE              ends the lease of a grant with --pause-unless-done
     stored.py versions FILE           prints the versions of the two slots
     stored.py bell FILE               prints the name of the bell of the first waiter
 
@@ -108,6 +109,13 @@ def grow(path, name):
     part.save()
 
 
+def lapse(path):
+    slot = Part(path, "newer")
+    start, end = re.search(rb"\^[0-9a-f]+ ([0-9a-f]+) ", slot.data).span(1)  # ^FENCE LEASE
+    slot.data[start:end] = b"1".zfill(end - start)
+    slot.save()
+
+
 def versions(path):
     print(version_of(path, "older"), version_of(path))
 
@@ -117,5 +125,5 @@ def bell(path):
     print(".bell-" + (entry[32:64] if version_of(path) == 2 else entry[72:88]).decode())
 
 
-COMMANDS = {"revive": revive, "set": set_number, "grow": grow, "versions": versions, "bell": bell}
+COMMANDS = {"revive": revive, "set": set_number, "grow": grow, "lapse": lapse, "versions": versions, "bell": bell}
 COMMANDS[sys.argv[1]](*sys.argv[2:])
