@@ -100,11 +100,10 @@ setup_file() { start_store valkey; }
     gives 127 run "$K" -- ''
 }
 
-@test "a CMD without #! line is run by sh, as the shell does, or 126" {
+@test "a CMD without #! line is run by sh, as the shell does" {
     echo 'exit 4' >script
     chmod +x script
-    vlock run "$K" -- ./script
-    [ "$status" -eq 4 ] || [ "$status" -eq 126 ]
+    gives 4 run "$K" -- ./script
     is_free "$K"
 }
 
