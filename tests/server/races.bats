@@ -246,7 +246,7 @@ answers_or_leaves() {
     # What says nothing costs no question. A waiter also asks now and then without a message: on a busy
     # machine that can fall in between, but not each time.
     says_nothing() {
-        until_true 10 is_at_rest err.1
+        until_true 10 is_at_rest err.1 || return
         count=$(grep -c '> EVALSHA acquire' err.1)
         near=$(grep -cF "< the bell: near $id 2" err.1)
         for text in granted 'granted ' "granted ${id}0" "granted ${id:1}" "granted$id" "granted $id " \
@@ -311,11 +311,16 @@ has_looked() { [ "$(grep -c '< acquire: verdict' "$1")" -ge 3 ]; }
         [ $((n % 2)) = 0 ] || foreign_holds
         freeze "$SERVER_PID"
         bound=300ms
-        [ $((n % 3)) = 0 ] || bound=1m # so that it is there when SIGTERM comes
+        [ $((n % 3)) = 0 ] || bound=10m # so that it is there when SIGTERM comes
         background "$VLOCK_BIN" -q acquire -w $bound -t 60s "$K"
         waiter=$!
-        [ $((n % 3)) = 0 ] || { until_true 10 sits_waiting "$waiter" && kill -TERM "$waiter"; }
-        until_true 30 is_over "$waiter"
+        if [ $((n % 3)) = 0 ]; then
+            ends 69 "$waiter"
+        else
+            until_true 10 sits_waiting "$waiter"
+            kill -TERM "$waiter"
+            ends 143 "$waiter"
+        fi
         kill -CONT "$SERVER_PID"
         server_settles
         [ $((n % 2)) = 0 ] || cli del "$K"
