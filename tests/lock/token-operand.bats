@@ -171,3 +171,11 @@ TABLE
     VLOCK_NAME=$STRANGER VLOCK_TOKEN=mine silently 1 owned "$STRANGER"
     silently 0 run "$STRANGER" -- "$VLOCK_BIN" release --if-held "$STRANGER"
 }
+
+# bats test_tags=same
+@test "the log does not show the token that a release was also given as NAME" {
+    take -t 1h "$K"
+    VLOCK_TOKEN=$TOKEN gives 79 release --log - "$TOKEN"
+    [[ $output$stderr == *'"event":"release"'* ]]
+    hides_tokens
+}
