@@ -118,7 +118,7 @@ static enum outcome check_unusable_token(const struct options *options, struct e
             return error_set(why, FAILED, EXIT_USAGE,
                              options->value[OPT_TOKEN] || options->value[OPT_TOKEN_FILE]
                                  ? "an operand is empty: check its variable, or leave it out"
-                                 : "the token is " OPTIONS_EMPTY_TOKEN);
+                                 : OPTIONS_EMPTY_TOKEN);
         if (strstr(word, TOKEN_FORM ":"))
             return error_set(why, FAILED, EXIT_USAGE, "the token operand %s",
                              stray ? stray
