@@ -173,9 +173,14 @@ TABLE
 }
 
 # bats test_tags=same
-@test "the log does not show the token that a release was also given as NAME" {
+@test "the log masks a token in the place of NAME, unless a lock of that name was released" {
     take -t 1h "$K"
-    VLOCK_TOKEN=$TOKEN gives 79 release --log - "$TOKEN"
-    [[ $output$stderr == *'"event":"release"'* ]]
-    hides_tokens
+    for token in "$TOKEN" "$STRANGER"; do
+        VLOCK_TOKEN=$token gives 0 release --if-held --log - "$TOKEN"
+        jq -e '.outcome == "lost"' <<<"$output"
+        hides_tokens
+    done
+    gives 0 acquire -t 1h --prefix p: --token mine "$TOKEN"
+    gives 0 release --log - --prefix p: --token mine "$TOKEN"
+    jq -e --arg name "$TOKEN" '.name == $name and .key == "p:" + $name' <<<"$output"
 }
