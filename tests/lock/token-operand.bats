@@ -138,7 +138,7 @@ result_of() {
             "$with_file VLOCK_TOKEN_FILE=$PWD/other"; do
             observe env "${case#* }" "$VLOCK_BIN" $line
             [ "$status" -eq "${case%% *}" ]
-            says 'this is a token, and NAME is missing'
+            says "${TOKEN:36}: this is a token, and NAME is missing"
             hides_tokens
             hides 'no token' 'vlock break' $'\n'
         done
@@ -159,8 +159,8 @@ TABLE
 @test "extend with a token and too few other operands says what is missing" {
     gives 64 extend "$STRANGER"
     says 'no NAME'
-    for operand in "$K" 5m; do
-        gives 64 extend "$operand" "$STRANGER"
+    for operands in {"$K",5m}" $STRANGER" "$STRANGER $K"; do
+        gives 64 extend $operands
         says 'NAME or DUR is missing'
     done
 }

@@ -40,7 +40,8 @@ static enum outcome extend_lease(struct context *ctx, struct error *why) {
     enum outcome outcome;
     int64_t ms = -1;
 
-    if (token_read(given, &(struct token_holder){0}))
+    if (token_read(given, &(struct token_holder){0}) ||
+        (!duration_parse(given, &ms) && context_has_token_as_name(ctx)))
         return error_set(why, FAILED, EXIT_USAGE,
                          "NAME or DUR is missing: write vlock extend NAME DUR TOKEN");
     if (!duration_parse(given, &ms) || ms == 0)
