@@ -179,16 +179,29 @@ static enum outcome check_swallowed_operand(const struct options *options,
                      option_rows[greedy].argument, option);
 }
 
+/* Returns true for an option whose value would be the next word: --ttl, -t or -nt. */
+static bool takes_next_word(const char *word) {
+    enum option option;
+
+    if (*word++ != '-' || !*word)
+        return false;
+    if (*word == '-') {
+        option = options_find(word + 1, strlen(word + 1));
+        return option != OPTIONS && option_rows[option].argument;
+    }
+    while (*word && (option = options_find_letter(*word++)) != OPTIONS)
+        if (option_rows[option].argument)
+            return !*word;
+    return false;
+}
+
 /* Returns FAILED/64 if an option has taken the next option as its value, as in `acquire
  * --keep-alive -t 5m x`. The value of that next option is then the operand too many. */
 static enum outcome check_swallowed_option(const struct options *options, struct error *why) {
     for (enum option option = 0; option < OPTIONS; option++) {
-        const char *value = options->value[option];
         char name[OPTION_DISPLAY_BYTES];
 
-        if (!options->separate_value[option] || *value != '-' || !value[1] ||
-            (value[1] == '-' ? options_find(value + 2, strlen(value + 2))
-                             : options_find_letter(value[1])) == OPTIONS)
+        if (!options->separate_value[option] || !takes_next_word(options->value[option]))
             continue;
         options_display_name(options, option, name);
         return error_set(why, FAILED, EXIT_USAGE, "%s lacks its %s: %s", name,
