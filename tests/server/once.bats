@@ -145,3 +145,25 @@ restart_proxy() {
     export VLOCK_URL
     success_is_recorded
 }
+
+# gives_up_afar JOB: a cron line with a common lock skips its command. Fails if the store was late.
+gives_up_afar() {
+    vlock -u "$PROXY_URL" run -q -w 1s -E 0 -l "$K-disk" --once 1h --note ours "$1" -- echo ran
+    [ "$status" -ne 69 ] || return
+    [ "$status" -eq 0 ] || exit
+}
+
+# bats test_tags=slow
+@test "on a distant server, a job with -l gives up in silence behind its own run, and warns behind other work" {
+    own_server
+    start_proxy
+    rule delay 40 # longer than a wait that has ended gives its withdrawal
+    for job in "$K-a" "$K-z"; do # sorts before, and then after, the common lock
+        enter "$job" -t 1h -l "$K-disk" --once 1h --note ours "$job"
+        until_true 10 gives_up_afar "$job"
+        [ -z "$output$stderr" ]
+        until_true 10 gives_up_afar "$job-other"
+        says "$job-other was not run"
+        leave "$job"
+    done
+}
