@@ -42,12 +42,13 @@ make_line() {
     [ -z "$PICKED" ] || insert "$PICKED"
 }
 
-# result_of ARG...: runs vlock with $K held by $TOKEN, and sets RESULT to all that a caller can see. The numbers in
-# a message are times, so they are left out.
+# result_of ARG...: runs vlock with $K held by $TOKEN, and sets RESULT to all that a caller can see. A message is cut at
+# its first number, because its times differ.
 result_of() {
     gives 0 acquire -n -t 10h --token "$TOKEN" "$K"
     observe env "$VARIABLE" "$VLOCK_BIN" "$@"
     hides_tokens
+    stderr=${stderr//"$K"/NAME}
     RESULT="$status|$output|${stderr%%[0-9]*}|$((($(ttl_left "$K") + 1800000) / 3600000)) hours left"
     gives 0 release --if-held --token "$TOKEN" "$K"
 }
