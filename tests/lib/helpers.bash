@@ -190,7 +190,6 @@ need_view_of_others() { "$@" test -r /proc/$$/comm || skip "/proc hides other us
 
 # again FILE [WRAPPER...]: runs the suite FILE in a nested bats, with the caller's variables. The variables of
 # the outer bats are removed first, because they would confuse the inner one.
-# bats inside bats, which must see nothing of the outer one.
 again() (
     unset "${!BATS_@}"
     PATH=${PATH#*:}
@@ -383,7 +382,6 @@ print_process_states() {
             cut -c1-150
     done 2>/dev/null
 }
-plight() { print_process_states "$@"; } # the name that run/guard.bats uses
 
 # ends STATUS PID: waits for the background command, and fails unless it exits with STATUS.
 ends() {
