@@ -188,12 +188,17 @@ has_no_key() { [ "$(cli exists "$K")" = 0 ]; }
 
 # bats test_tags=asan,same
 @test "history escapes control characters in a note, and its table fits terminals of 40 to 120 columns" {
-    gives 1 run --note $'\e[2J漢字 '"$(printf 'long %.0s' {1..20})" "$K" -- false
+    # --note would replace the escape with a space, but a token of another client can have it.
+    take -t 1h --token vl1:0123456789abcdeffedcba9876543210:1700000000000:7:host:%1B%5B2J "$K"
+    gives 0 release --token "$TOKEN" "$K"
+    gives 1 run --note "漢字 $(printf 'long %.0s' {1..20})" "$K" -- false
+    history_json_has '.events[1].note == "\u001b[2J"'
     gives 0 history "$K"
     hides $'\e'
+    [[ ${lines[2]} == *'\x1b[2J' ]]
     for columns in 40 60 80 120; do
         NO_COLOR=1 python3 "$TESTS/tools/screen.py" $columns "$VLOCK_BIN" history "$K" >screen
-        (($(wc -L <screen) <= columns && $(wc -l <screen) == 2))
+        (($(wc -L <screen) <= columns && $(wc -l <screen) == 3))
         has screen 'exit 1'
     done
 }

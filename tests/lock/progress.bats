@@ -95,7 +95,8 @@ hold() { # for another process than this shell, whose own runs would get further
         [[ $command != run* ]] || words=(true)
         # shellcheck disable=SC2086 # words
         gives_in_time 75 $command "$K" "${words[@]}"
-        [[ $stderr == *"$K: waiting"*$'\n'*'left: gave up after 4.5s: wait longer with -w'* ]]
+        [[ $stderr == *"$K: waiting"*$'\n'* ]]
+        [[ ${stderr##*$'\n'} == *"held by $(uname -n) pid $HOLDER_PID "*'(why), '*'left: gave up after 4.5s: wait longer with -w' ]]
     done
 }
 
