@@ -252,6 +252,21 @@ has_no_helper_locks() { gives 0 list --names && [[ $output != *vlock-in-use-* &&
     held_by "$K" "$TOKEN"
 }
 
+@test "github: check and release after the default mode name mode: acquire, and the advised command frees the lock" {
+    step='INPUT_NAME=$VLOCK_NAME GITHUB_STATE=state GITHUB_OUTPUT=output node "$ACTION/main.js"'
+    for inputs in INPUT_MODE={check,release} 'INPUT_MODE=release INPUT_FENCE=$VLOCK_FENCE'; do
+        job_succeeds "! $inputs $step >said && vlock owned $K && vlock release $K && ! vlock locked $K"
+        grep '^::error .* belong to `mode: acquire`.* `vlock release NAME`' said
+        not grep expired said
+        is_free "$K"
+    done
+    job_succeeds "INPUT_MODE=release INPUT_OPTIONAL=true $step >said" slots=2
+    has said '`vlock release NAME`'
+    job_succeeds "! INPUT_MODE=release ${step/VLOCK_NAME/VLOCK_NAME-other} >said"
+    has said 'has expired'
+    not has said '`vlock release'
+}
+
 # bats test_tags=all
 @test "github: a job may acquire and release the lock of the run in two steps" {
     job_succeeds 'INPUT_MODE=release INPUT_NAME=$VLOCK_NAME GITHUB_STATE=state node "$ACTION/main.js"' \
