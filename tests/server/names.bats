@@ -81,6 +81,16 @@ finds() {
     has sent '\0\tlocalhost' # the server name of the handshake, after its length of 9
 }
 
+@test "with TLS, a host with a leading dot does not fit the certificate of a name below it" {
+    start_server valkey --tls
+    cli config set tls-cert-file "$CERTS/elsewhere.crt" tls-key-file "$CERTS/elsewhere.key"
+    echo '127.0.0.1 .test' >>etc/hosts
+    observe unshare -m sh -ec 'mount --bind etc/hosts /etc/hosts; exec "$@"' sh \
+        "$VLOCK_BIN" -u "valkeys://.test:$TLS_PORT" --cacert "$CERTS/ca.crt" locked "$K"
+    [ "$status" -eq 77 ]
+    says "as '.test'" mismatch
+}
+
 @test "a name that does not exist is named" {
     for program in $(programs); do
         asks "$program" absent.test run "$K" -- true
