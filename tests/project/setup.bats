@@ -164,6 +164,18 @@ setup_system() {
     announces 'deb [signed-by=' 'archive.debian.org/debian bookworm-backports main'
 }
 
+@test "the source of hiredis comes from the archive once its release has left the mirror" {
+    setup_system
+    grep -qx ID=debian /etc/os-release || skip 'another distribution has other sources'
+    # shellcheck disable=SC2016 # of the shell inside
+    fetch=(sh -euc '. "$0"; find_sources; private_apt deb-src "$suite" main' "$TESTS/../packaging/lib.sh")
+    on_system "${fetch[@]}"
+    hides archive.debian.org
+    : >archived
+    on_system "${fetch[@]}"
+    announces 'deb-src [signed-by=' 'archive.debian.org/debian '
+}
+
 # stub FILE TEXT: a script
 stub() { printf '#!/bin/sh\n%s\n' "$2" | install -D /dev/stdin "$1"; }
 
