@@ -85,15 +85,15 @@ result_of() {
 }
 
 # bats test_tags=asan,same
-@test "random lines with any other surplus word stay refused, blame that word, and change nothing" {
+@test "random lines with any other surplus word stay refused, say what is wrong with that word, and change nothing" {
     take -t 10h "$K"
     echo "$TOKEN" >f
     RANDOM=2
     for _ in $(seq "$(rounds 100 500)"); do
         make_line
         case $((RANDOM % 8)) in
-        0) blame="too many ('cache')" && WORDS+=(cache) ;;
-        1) blame="too many ('cache')" && WORDS+=(cache) && insert "$TOKEN" ;;
+        0) blame='too many: usage' && WORDS+=(cache) ;;
+        1) blame='too many: usage' && WORDS+=(cache) && insert "$TOKEN" ;;
         2) blame="failed 'vlock acquire'" && insert '' ;;
         3) blame='an operand is empty' && insert '' && pick "$TOKEN" --token-file=f && insert "$PICKED" ;;
         4) blame='2 tokens' && insert "$TOKEN" && pick "$TOKEN" "$STRANGER" && insert "$PICKED" ;;
@@ -104,9 +104,27 @@ result_of() {
         VLOCK_TOKEN=$TOKEN gives 64 $COMMAND "${WORDS[@]}"
         says "$blame"
         hides_tokens
-        hides "'$K'"
+        hides "'$K'" cache
     done
     ttl_between "$K" 32400000 36000000
+}
+
+# bats test_tags=same
+@test "a chosen token as an operand is refused and not shown, and works in both advised places" {
+    for token in 3f9c1e7a-5b2d-4c88-9e01-77aa01c2d3e4 4711; do # the second is also a duration
+        take -n -t 1h --token $token "$K"
+        for line in "owned $K" "extend $K 1m" "reacquire -t 1h $K" "release $K"; do
+            for words in "$line $token" "${line/ / $token }" "$line $token more" "--json $line $token"; do
+                gives 64 $words
+                says 'too many' 'in VLOCK_TOKEN, or with --token'
+                hides $token
+            done
+            silently 0 $line --token $token
+            [[ $line != release* ]] || take -n -t 1h --token $token "$K"
+            VLOCK_TOKEN=$token silently 0 $line
+        done
+        is_free "$K"
+    done
 }
 
 @test "a lock may still be named after a token" {
