@@ -183,29 +183,37 @@ static bool parse_text(const char **at, char end, char *to, size_t size) {
     return parse_field(at, end, &field, &length) && text_percent_decode(to, size, field, length);
 }
 
-static bool parse_token_fields(const char *token, struct parts *parts) {
+/* Reads all parts but the note. Returns where the note begins, or NULL if `token` is none. */
+static const char *parse_up_to_note(const char *token, struct parts *parts) {
     int64_t pid;
 
     if (!text_begins(token, VERSION))
-        return false;
+        return NULL;
     token += strlen(VERSION);
     if (!parse_text(&token, ':', parts->random, sizeof parts->random) ||
         strspn(parts->random, HEX_DIGITS) != RANDOM_DIGITS ||
         !parse_number(&token, &parts->holder.made_ms) || !parse_number(&token, &pid) || pid < 1 ||
         pid > INT32_MAX)
-        return false;
+        return NULL;
     parts->holder.pid = (long)pid;
-    return parse_text(&token, ':', parts->holder.host, sizeof parts->holder.host) &&
-           *parts->holder.host &&
-           parse_text(&token, '\0', parts->holder.note, sizeof parts->holder.note);
+    if (!parse_text(&token, ':', parts->holder.host, sizeof parts->holder.host))
+        return NULL;
+    return *parts->holder.host ? token : NULL;
+}
+
+const char *token_find(const char *text) {
+    while ((text = strstr(text, VERSION)) && !parse_up_to_note(text, &(struct parts){0}))
+        text++;
+    return text;
 }
 
 bool token_read(const char *token, struct token_holder *out) {
     struct parts parts = {0};
+    const char *note = parse_up_to_note(token, &parts);
     char again[TOKEN_MAX_BYTES + 1];
     /* Accept the token only if formatting its parts gives the same bytes. This rejects other
      * spellings of a number or an escape, and missing or overlong parts. */
-    bool ours = parse_token_fields(token, &parts) &&
+    bool ours = note && parse_text(&note, '\0', parts.holder.note, sizeof parts.holder.note) &&
                 write_token(again, &parts, strchr(token, '=') ? FIRST_KEEP : NOTE_KEEP) &&
                 strcmp(again, token) == 0;
 

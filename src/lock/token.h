@@ -57,6 +57,10 @@ enum outcome token_make_id(char id[REQUEST_ID_BYTES + 1], struct error *why);
  */
 bool token_read(const char *token, struct token_holder *out);
 
+/* Returns where the first token of vlock's own form begins in `text`, or NULL if there is none. Any
+ * text may follow the token. */
+const char *token_find(const char *text);
+
 /* Returns true if token_make() made the token, so that it belongs to one command. The tokens of a
  * CI run have the same form, but their START is 0. */
 static inline bool token_is_unique(const char *token) {

@@ -192,14 +192,34 @@ TABLE
 }
 
 # bats test_tags=same
-@test "the log masks a token in the place of NAME, unless a lock of that name was released" {
+@test "the log masks a token in the place of NAME, in every event" {
     take -t 1h "$K"
-    for token in "$TOKEN" "$STRANGER"; do
-        VLOCK_TOKEN=$token gives 0 release --if-held --log - "$TOKEN"
-        jq -e '.outcome == "lost"' <<<"$output"
-        hides_tokens
+    export VLOCK_LOG=$PWD/log
+    VLOCK_TOKEN=$TOKEN gives 79 run --owned "$TOKEN" -- true
+    VLOCK_TOKEN=$TOKEN gives 0 release --if-held "$TOKEN"
+    gives 0 run "$TOKEN" -- true
+    gives 0 acquire -t 1h --token mine "$TOKEN"
+    gives 0 release --token mine "$TOKEN"
+    gives 0 session <<<"1 acquire $TOKEN"$'\n'"2 release $TOKEN"
+    gives 0 acquire -t 1h --token mine "$TOKEN"
+    gives 0 break --yes "$TOKEN"
+    gives 0 pause --for 1h "$TOKEN"
+    gives 0 resume "$TOKEN"
+    jq -se --arg name "${TOKEN:0:12}************************${TOKEN:36}" 'all(.name == $name and .key == $name) and
+        (map(.event) | join(" ")) == "run release run acquire release acquire release acquire break pause resume"' log
+    held_by "$K" "$TOKEN"
+}
+
+# bats test_tags=asan,same
+@test "the log masks a token among other text, and leaves a name whole that only resembles one" {
+    digits=d41d8cd98f00b204e9800998ecf8427e
+    for name in "$STRANGER " "$K $STRANGER" "$STRANGER $K" "\"$STRANGER\"" "$STRANGER,$STRANGER"; do
+        gives 0 run --log - --prefix "lvl1:$digits:" "$name" -- true
+        hides "${STRANGER:4:9}" "${STRANGER:28:8}"
+        jq -e --arg prefix "lvl1:$digits:" '.key == $prefix + .name' <<<"$output"
     done
-    gives 0 acquire -t 1h --prefix p: --token mine "$TOKEN"
-    gives 0 release --log - --prefix p: --token mine "$TOKEN"
-    jq -e --arg name "$TOKEN" '.name == $name and .key == "p:" + $name' <<<"$output"
+    for name in {l,}vl1:$digits{,:,:shop:eu:1:x,:1:2,0:1:2:host:}; do
+        gives 0 release --if-held --log - --token mine "$name"
+        jq -e --arg name "$name" '.name == $name and .key == $name' <<<"$output"
+    done
 }
