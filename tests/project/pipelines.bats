@@ -262,9 +262,13 @@ has_no_helper_locks() { gives 0 list --names && [[ $output != *vlock-in-use-* &&
     done
     job_succeeds "INPUT_MODE=release INPUT_OPTIONAL=true $step >said" slots=2
     has said '`vlock release NAME`'
-    job_succeeds "! INPUT_MODE=release ${step/VLOCK_NAME/VLOCK_NAME-other} >said"
-    has said 'has expired'
-    not has said '`vlock release'
+    job_succeeds "! INPUT_MODE=release INPUT_PREFIX=ci: $step >said" prefix=ci:
+    has said '`vlock release NAME`'
+    for other in "${step/VLOCK_NAME/VLOCK_NAME-other}" "$step"; do # another name, and the name without its prefix
+        job_succeeds "! INPUT_MODE=release $other >said" prefix=ci:
+        has said 'has expired'
+        not has said '`vlock release'
+    done
 }
 
 # bats test_tags=all
