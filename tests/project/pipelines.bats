@@ -256,7 +256,7 @@ has_no_helper_locks() { gives 0 list --names && [[ $output != *vlock-in-use-* &&
     step='INPUT_NAME=$VLOCK_NAME GITHUB_STATE=state GITHUB_OUTPUT=output node "$ACTION/main.js"'
     for inputs in INPUT_MODE={check,release} 'INPUT_MODE=release INPUT_FENCE=$VLOCK_FENCE'; do
         job_succeeds "! $inputs $step >said && vlock owned $K && vlock release $K && ! vlock locked $K"
-        grep '^::error .* belong to `mode: acquire`.* `vlock release NAME`' said
+        grep '^::error .* belong to `mode: acquire`.* `vlock release NAME`.* VLOCK_PASSWORD' said
         not grep expired said
         is_free "$K"
     done
