@@ -18,6 +18,12 @@ read_yaml() {
     "$PYTHON" -c 'import json, sys, yaml; json.dump(yaml.safe_load(sys.stdin), sys.stdout)' | jq -r "$1"
 }
 
+# link_busybox: fills ./busybox with BusyBox's programs. With that as the only folder in PATH, a recipe has no others.
+link_busybox() {
+    mkdir busybox
+    busybox --install -s busybox
+}
+
 # witness PROGRAM...: writes mock programs that detect overlapping runs. Each appends its name, arguments and lock
 # to ./log, after a line `overlap` if another one is running.
 # With ARG as its first argument, it exits with 3 if ./fail-ARG exists. If ./hold-ARG exists, it renames that file

@@ -4,6 +4,7 @@
 # bats file_tags=once
 
 load ../lib/helpers
+load ../lib/recipes
 
 setup_file() { make_certificates; }
 
@@ -102,23 +103,44 @@ github_got_no_writes() { not grep -v '^GET \|^HEAD \|^POST /api/graphql' github/
     [ "$(remote_commit_of v1)" = "$(remote_commit_of v1.4.0)" ]
 }
 
-@test "the manual's commands download and verify a release, and stop at a damaged or missing file" {
+# each_download_gives 0|1: ./download succeeds or fails, each time in a new folder of ./downloads: with the system's tools,
+# with curl and BusyBox's tools, and with BusyBox's wget in place of curl, which needs openssl as the page says.
+each_download_gives() {
+    rm -rf downloads
+    mkdir -p downloads/{system,curl,wget} curl openssl
+    for program in curl openssl; do ln -sf "$(command -v $program)" $program; done
+    grep -F 'write `wget` in place of `curl` and its options' "$TESTS/../docs/install.md"
+    sed -E 's/^curl( -[-A-Za-z]+)+/wget/; s/127.0.0.1/localhost/' download >download-wget # it verifies only names
+    observe env -C downloads/system sh ../../download
+    ((!!status == $1))
+    observe env -C downloads/curl PATH="$PWD/curl:$PWD/busybox" sh ../../download
+    ((!!status == $1))
+    observe env -C downloads/wget PATH="$PWD/openssl:$PWD/busybox" sh ../../download-wget
+    ((!!status == $1))
+}
+
+@test "the manual's commands download and verify a release, also with BusyBox, and stop at a damaged, missing or unlisted file" {
     command -v curl >/dev/null || skip 'there is no curl here'
     start_github
     publish_version 1.4.0
     sed -n '/^## From a release/,/^#/s/^    //p' "$TESTS/../docs/install.md" |
         sed "s|^repository=.*|repository=https://$HOST/Team/Locks|; s|^version=.*|version=1.4.0|" >download
     grep -q "^repository=https://$HOST" download
-    mkdir good damaged missing
-    observe env -C good sh ../download
-    [ "$status" -eq 0 ]
-    cmp good/vlock-static-*.tar.gz "repo/build/dist/vlock-static-1.4.0-linux-$(uname -m).tar.gz"
+    link_busybox
+    each_download_gives 0
+    for folder in downloads/*; do
+        cmp "$folder"/vlock-static-*.tar.gz "repo/build/dist/vlock-static-1.4.0-linux-$(uname -m).tar.gz"
+    done
+    SSL_CERT_FILE=/dev/null CURL_CA_BUNDLE=/dev/null each_download_gives 1
+    sums=$(echo github/store/*SHA256SUMS)
+    cp "$sums" sums
+    grep -v "static.*$(uname -m)" sums >"$sums"
+    each_download_gives 1
+    cp sums "$sums"
     truncate -s 100 github/store/*vlock-static*
-    observe env -C damaged sh ../download
-    [ "$status" -ne 0 ]
+    each_download_gives 1
     rm github/store/*vlock-static*
-    observe env -C missing sh ../download
-    [ "$status" -ne 0 ]
+    each_download_gives 1
 }
 
 @test "the release steps of CONTRIBUTING.md push the tag and its branch, or nothing if the version is wrong" {

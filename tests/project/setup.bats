@@ -128,7 +128,7 @@ setup_system() {
     mkdir -p local/{bin,man,share}
     chmod 2775 local/bin local/share
     ln -s ../man local/share/man
-    line=$(sed -n 's/.*`sudo \(tar [^`]*\)`.*/\1/p' "$TESTS/../docs/install.md")
+    line=$(sed -n 's/.*with GNU tar | `sudo \(tar [^`]*\)`.*/\1/p' "$TESTS/../docs/install.md")
     (cd dist && umask 077 && sh -euc "${line/\/usr\/local/../local}")
     [ "$(sort -u local/{bin/vlock,man/man1/vlock.1,share/doc/valkey-lock/README.md})" = "$(uname -m)" ]
     [ "$(stat -c %a local/bin local/share | xargs)" = '2775 2775' ]
