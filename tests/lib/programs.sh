@@ -20,6 +20,7 @@ programs_of() {
         musl-tools) say musl-gcc ;;
         nodejs) say node ;;
         openssh-server) say sshd ;;
+        postgresql) say psql ;;
         procps) say ps pgrep pkill ;;
         prometheus) say promtool ;;
         python3-*) say "python3:${1#python3-}" | tr - _ ;;
