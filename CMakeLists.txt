@@ -67,14 +67,17 @@ target_include_directories(vlock_flags SYSTEM INTERFACE ${OPENSSL_INCLUDE_DIR})
 
 # The scripts that run on the server, and the constants that the source shares with them, as C
 # headers; and each script as it is sent, for the linter and the tests.
-file(GLOB scripts CONFIGURE_DEPENDS "${CMAKE_SOURCE_DIR}/src/store/valkey/scripts/*.lua")
+if(NOT VLOCK_TEST_LUA) # tests/coverage.sh names an instrumented copy
+    set(VLOCK_TEST_LUA "${CMAKE_SOURCE_DIR}/src/store/valkey/scripts")
+endif()
+file(GLOB scripts CONFIGURE_DEPENDS "${VLOCK_TEST_LUA}/*.lua")
 set(generated "${CMAKE_BINARY_DIR}/generated")
 # Written on every configure, but touched only when it differs: a script that was added or
 # removed must rebuild the header, and no file's time tells that of a removed one.
 file(CONFIGURE OUTPUT "${generated}/scripts.list" CONTENT "${scripts}\n" @ONLY)
 set(script_headers "${generated}/scripts.h" "${generated}/script_constants.h")
 add_custom_command(OUTPUT "${generated}/scripts.h" BYPRODUCTS "${generated}/script_constants.h"
-    COMMAND "${CMAKE_COMMAND}" "-DDIRECTORY=${CMAKE_SOURCE_DIR}/src/store/valkey/scripts"
+    COMMAND "${CMAKE_COMMAND}" "-DDIRECTORY=${VLOCK_TEST_LUA}"
             "-DOUTPUT=${generated}/scripts.h" "-DCONSTANTS=${generated}/script_constants.h"
             "-DFORMS=${CMAKE_BINARY_DIR}/scripts" -P "${CMAKE_SOURCE_DIR}/cmake/embed.cmake"
     DEPENDS ${scripts} "${generated}/scripts.list" cmake/embed.cmake

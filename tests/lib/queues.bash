@@ -297,7 +297,7 @@ joined() { cat "$(script_forms_dir)/$1.lua"; }
 
 # script_forms_dir: assembles every variant of every Lua script, once per suite, and prints their directory.
 script_forms_dir() {
-    [ -d "$BATS_FILE_TMPDIR/forms" ] || cmake "-DDIRECTORY=$TESTS/../src/store/valkey/scripts" \
+    [ -d "$BATS_FILE_TMPDIR/forms" ] || cmake "-DDIRECTORY=${VLOCK_TEST_LUA:-$TESTS/../src/store/valkey/scripts}" \
         "-DFORMS=$BATS_FILE_TMPDIR/forms" -P "$TESTS/../cmake/embed.cmake" >&2
     echo "$BATS_FILE_TMPDIR/forms"
 }
