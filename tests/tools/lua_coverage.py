@@ -1,13 +1,13 @@
 """lua_coverage.py - measures which blocks of the Lua scripts run on a server, for ../coverage.sh.
 
     lua_coverage.py instrument SCRIPTS OUT    copies the scripts to OUT/scripts, with a probe in each block
-    lua_coverage.py wrap OUT SERVER NAME      writes OUT/bin/NAME, which runs SERVER and records the probes that it reaches
+    lua_coverage.py wrap OUT SERVER NAME      writes OUT/bin/NAME, which runs SERVER and records its probes
     lua_coverage.py report OUT                prints the figures of each file, and the blocks that never ran
 
 A block is the body of a function, of a branch or of a loop. Its probe is a call of math.tan(), which the scripts do not
 use otherwise. Unlike a command, it changes no key, reply or statistic that a test could see. The wrapper preloads a
-tan() that sets a byte in the mapped file OUT/hits, so a server that is killed loses nothing. That needs cc, and a server
-that is linked dynamically."""
+tan() that sets a byte in the mapped file OUT/hits, so a server that is killed loses nothing. That needs cc, and a
+server that is linked dynamically."""
 import collections
 import json
 import os
@@ -42,7 +42,7 @@ double tan(double number) {
 
 
 def add_probes(name, source, blocks):
-    """Returns the source with its probes, each on the line on which its block begins. Appends the blocks to `blocks`."""
+    """Returns the source with its probes, each on the line on which its block begins. Adds the blocks to `blocks`."""
     lines, result, line, in_parameters = source.split("\n"), [], 1, False
     for token in TOKEN.findall(source):
         result.append(token)
@@ -82,8 +82,9 @@ def wrap(out, server, name):
 
 def report(out):
     out = pathlib.Path(out)
+    blocks, hits = json.loads((out / "blocks.json").read_text()), (out / "hits").read_bytes()
     total, ran, missed = collections.Counter(), collections.Counter(), []
-    for (name, line, kind, text), hit in zip(json.loads((out / "blocks.json").read_text()), (out / "hits").read_bytes()):
+    for (name, line, kind, text), hit in zip(blocks, hits):
         total[name] += 1
         ran[name] += hit
         if not hit:
