@@ -106,6 +106,23 @@ resume_admits_waiter() {
     resume_admits_waiter W
 }
 
+@test "a waiter restores a failed job's pause over a snapshot in which the job's lease has expired" {
+    own_server
+    enter H -t 1h --pause-on-failure 8h "$K"
+    cli save
+    echo 3 >exit.H
+    rm hold.H
+    goes 3 H
+    queue_waiter W
+    stop_them W
+    restart_server
+    [ "$(cli pexpire "$K" 1)" = 1 ]
+    until_true 10 is_free "$K"
+    go_on W
+    until_true 30 shows "$K" '.pause.cause == "failure" and .ttl_ms > 25200000'
+    resume_admits_waiter W
+}
+
 @test "a waiter that reconnects late does not restore a pause that was resumed" {
     own_server
     for saves in : 'cli save'; do
