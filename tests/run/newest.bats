@@ -44,6 +44,35 @@ setup_file() { start_store "$(store_of_this_file)"; }
     served_are holder nine
 }
 
+# hand_off_to_frozen LABEL OPTION...: hands $K to a frozen waiter, and prolongs its claim. That lasts only 2 s, so
+# this begins again with another lock if the machine was slower.
+hand_off_to_frozen() {
+    for _ in {1..20}; do
+        K=$K+
+        take -t 1h "$K"
+        line_up "$@" "$K"
+        stop_them "$1"
+        gives 0 release --token "$TOKEN" "$K"
+        [ "$(cli pexpire "$K" 3600000)" = 0 ] || return 0
+        go_on "$1"
+        leave "$1"
+        rm served
+    done
+    return 1
+}
+
+# bats test_tags=same,server
+@test "a smaller serial is superseded by a waiter that has been handed the lock, and has not confirmed it yet" {
+    on_server || skip 'prolongs the claim with PEXPIRE'
+    hand_off_to_frozen five --serial 5
+    arrive four --serial 4 "$K"
+    goes 75 four
+    has err.four superseded
+    go_on five
+    leave five
+    served_are five
+}
+
 # bats test_tags=same,server
 @test "a --latest run that an outage has delayed is superseded by a run that started after it" {
     on_server || skip 'a directory is never away'
