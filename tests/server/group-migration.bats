@@ -62,3 +62,30 @@ has_renewed() { (($(renewal_count "$1") >= $2)); }
     goes 79 A
     rig end-move "$K"
 }
+
+has_no_expiry() { [ "$(on_node_of_key "$1" pttl)" = -1 ]; }
+
+@test "in a half-migrated slot, a share with -t none gets no expiry from reacquire, and its run removes a foreign one" {
+    use_rig
+    enter A -vv -t none --token A --shared "$K"
+    until_true 30 has err.A 'CLIENT CACHING'
+    migrate_only shares
+    gives_in_time 65 reacquire --token A -t 1h "$K"
+    for what in shares sharers lock; do [ "$(on_node_of_key $what pexpire 3600000)" = 1 ]; done
+    for what in shares sharers lock; do until_true 30 has_no_expiry $what; done
+    rig end-move "$K"
+    is_so "$K" '[.holders[].ttl_ms] == [null]'
+    leave A
+}
+
+@test "in a half-migrated slot, a run notices that its share was shortened, and renews it" {
+    use_rig
+    enter A -vv -t 10h --token A --shared "$K"
+    until_true 30 has err.A 'CLIENT CACHING'
+    migrate_only shares
+    gives_in_time 0 extend --replace --token A "$K" 1h
+    until_true 30 share_outlasts A 7200
+    rig end-move "$K"
+    leave A
+}
+share_outlasts() { (($(on_node_of_key shares zscore "$1") > (EPOCHSECONDS + $2) * 1000)); }
