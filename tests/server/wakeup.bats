@@ -136,6 +136,54 @@ PY
     [ "$(told 'the bell: come' 1 2 3 4 5)" -ge 4 ]
 }
 
+# release_without SUFFIX [OPTION...]: freezes three waiters, deletes one of the two keys of their queue, and releases
+# the lock. The options are for the first waiter.
+release_without() {
+    take -t 1h "$K"
+    stand 1 "${@:2}"
+    stand 2
+    stand 3
+    : >hold.1
+    stop_them 1 2 3
+    listen_in
+    [ "$(cli del "$(beside "$K" "$1")")" = 1 ]
+    gives 0 release --token "$TOKEN" "$K"
+}
+
+# queue_was_recalled: a script has paused the queue, and has told all waiters to join it again.
+queue_was_recalled() {
+    flush_monitor_log
+    has pushes "\"HSET\" \"$(beside "$K" fence)\" \"pause\""
+    has pushes "\"come $K\""
+}
+
+# others_keep_their_order: while waiter 1 holds the lock, 3 comes back before 2, and is still served after it.
+others_keep_their_order() {
+    go_on 3
+    until_true 30 wait_for_it "$K" 1
+    go_on 2
+    until_true 30 wait_for_it "$K" 2
+    rm hold.1
+    all_served 1 2 3
+}
+
+@test "if only the sorted set of the queue is lost, even a waiter that polls notices, and calls the others back" {
+    cli acl setuser poller on nopass '~*' '&*' +@all -ssubscribe
+    release_without queue --user poller
+    go_on 1
+    until_true 30 was_served 1
+    queue_was_recalled
+    others_keep_their_order
+}
+
+@test "if only the hash of waiters is lost, the release calls them back" {
+    release_without waiters
+    queue_was_recalled
+    go_on 1
+    until_true 30 was_served 1
+    others_keep_their_order
+}
+
 # --- nobody freed it -------------------------------------------------------------------------
 
 @test "who vanishes is succeeded by one, without the others asking" {
