@@ -52,8 +52,8 @@ SH
     write_crontab
     write_busybox_host
     install -D "$VLOCK_BIN" bin/vlock
-    for job in sync-orders pg_dump backup import-orders incremental-backup full-backup send-report; do
-        install /dev/stdin bin/$job <<'SH'
+    for job in bin/{sync-orders,pg_dump,import-orders,incremental-backup,full-backup,send-report} sbin/backup; do
+        install /dev/stdin "$job" <<'SH'
 #!/bin/sh
 echo "${0##*/} $(vlock config | grep -c unix:///run/store/sock)" >>/run/home/ran
 [ "${0##*/}" != full-backup ] || { echo 'the disk is full' && exit 3; }
