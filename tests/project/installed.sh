@@ -88,7 +88,7 @@ list_system_files >/tmp/after
 diff /tmp/before /tmp/after || die "the package has left these files"
 
 title "vlock.tar.gz"
-unpack=$(sed -n 's/.*`sudo \(tar [^`]*\)`.*/\1/p' docs/install.md)
+unpack=$(sed -n 's/.*with GNU tar | `sudo \(tar [^`]*\)`.*/\1/p' docs/install.md)
 (cd "$release" && sh -euxc "${unpack:?docs/install.md has lost it}")
 check_basic_use vlock
 has_tls vlock
