@@ -85,6 +85,24 @@ start_pause() {
     served_are H A B
 }
 
+# The server orders equal tickets by their random request IDs, so the order alone would show a tie only by chance.
+# bats test_tags=same,server
+@test "a waiting pause gets a lower ticket than the first waiter" {
+    on_server || skip 'reads the tickets from a server'
+    ! on_quorum || skip 'on a quorum, a pause waits for its turn'
+    enter H "$K"
+    line_up A "$K"
+    queue=$(beside "$K" queue) job=$(line_of "$K")
+    start_pause --for 1h
+    await_waiters 2
+    [ "$(cli zrank "$queue" "$job")" = 1 ]
+    [ "$(cli zcount "$queue" -inf "($(cli zscore "$queue" "$job")")" = 1 ]
+    leave H
+    ends 0 "$PAUSE_PID"
+    gives 0 resume "$K"
+    leave A
+}
+
 @test "a pause of a semaphore waits for all holders, and lets no further one in" {
     ! on_quorum || skip 'a quorum has no slots'
     enter A --slots 2 "$K"
