@@ -89,3 +89,29 @@ has_no_expiry() { [ "$(on_node_of_key "$1" pttl)" = -1 ]; }
     leave A
 }
 share_outlasts() { (($(on_node_of_key shares zscore "$1") > (EPOCHSECONDS + $2) * 1000)); }
+
+@test "in a half-migrated slot, the renewal of a short share does not let the lock expire before a long one" {
+    use_rig
+    gives 0 -q acquire -t 10h --token long --shared "$K"
+    gives 0 -q acquire -t 1h --token short --shared "$K"
+    migrate_only shares
+    gives_in_time 0 reacquire --token short -t 2h "$K"
+    for what in lock shares sharers; do (($(on_node_of_key $what pttl) > 10 * 3600000)); done
+    rig end-move "$K"
+    is_so "$K" '[.holders[].ttl_ms / 3600000 | round] | sort == [2, 10]'
+}
+
+@test "in a half-migrated slot, a step inside a run with -t none gives the run's share no expiry" {
+    use_rig
+    enter A -t none --shared "$K"
+    token=$(variable A VLOCK_TOKEN)
+    stop_them A # or it would remove the expiry again
+    migrate_only shares
+    mapfile -t inherited < <(grep '^VLOCK_' env.A)
+    observe env "${inherited[@]}" "$VLOCK_BIN" reacquire -t 1h "$K"
+    [ "$status" = 65 ]
+    [ "$(on_node_of_key shares zscore "$token")" = inf ]
+    rig end-move "$K"
+    go_on A
+    leave A
+}
