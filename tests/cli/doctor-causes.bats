@@ -8,7 +8,7 @@ setup_file() { start_store local; }
 
 start_persistent_server() {
     start_server valkey "$@"
-    cli config set appendonly yes >/dev/null
+    turn_on_persistence
     export VLOCK_URL=valkey://127.0.0.1:$PORT
 }
 

@@ -9,7 +9,7 @@ setup_file() { start_store local; }
 # serve [ARG...]: a server that keeps its data, so that nothing is wrong with it but what ARG says.
 serve() {
     start_server valkey "$@"
-    cli config set appendonly yes >/dev/null
+    turn_on_persistence
     export VLOCK_URL=valkey://127.0.0.1:$PORT
 }
 

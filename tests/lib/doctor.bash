@@ -50,6 +50,14 @@ unchecked() {
     [ "$(jq .unchecked <<<"$output")" = $# ]
 }
 
+# turn_on_persistence: turns appendonly on, and waits for the first append-only file, without which doctor does not
+# call the persistence ok.
+turn_on_persistence() {
+    cli config set appendonly yes >/dev/null
+    until_true 30 has_no_pending_rewrite
+}
+has_no_pending_rewrite() { [[ $(cli info persistence) == *aof_rewrite_in_progress:0*aof_rewrite_scheduled:0* ]]; }
+
 # fit TOPOLOGY [OPTION...]: starts a topology whose settings pass all of doctor's checks.
 fit() {
     start_rig "$@" --conf 'appendonly yes' --conf 'min-replicas-to-write 1' \
