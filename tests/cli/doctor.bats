@@ -55,7 +55,7 @@ serve() {
     doctor
     [ "$status" -eq 1 ]
     grep -qE '^warn  eviction ' <<<"$output"
-    grep -q '^ *do: CONFIG SET maxmemory-policy noeviction' <<<"$output"
+    grep -q '^ *do: if a cache uses this server, .*; otherwise CONFIG SET maxmemory-policy noeviction' <<<"$output"
     grep -q '^ *then: CONFIG REWRITE' <<<"$output"
     cli config set maxmemory-policy noeviction >/dev/null
     cli config set maxmemory 1 >/dev/null
