@@ -30,7 +30,8 @@ sends_no_password_to() {
     primary=$(rig primary)
     install_certificate DNS:localhost "$primary"
     sends_no_password_to "$primary" 77 run -n "$K" -- true
-    says "(primary 127.0.0.1:$primary)" DNS:localhost replica-announce-ip --map-address
+    says "(primary 127.0.0.1:$primary)" DNS:localhost --map-address
+    hides announce-ip
     hides --sni # the Sentinels would need that name, too
     gives 0 --sni localhost run "$K" -- true
     gives 0 --map-address "127.0.0.1:$primary=localhost" run "$K" -- true
@@ -59,7 +60,8 @@ sends_no_password_to() {
 
     install_certificate DNS:elsewhere.test "$node"
     sends_no_password_to "$node" 77 -u "$cluster" run -n "$K" -- true
-    says "(node 127.0.0.1:$node)" cluster-announce-hostname
+    says "(node 127.0.0.1:$node)" --map-address
+    hides announce-hostname
 }
 
 # loses_lock_to_certificate SEED NODE: a holder must reconnect to NODE, which has got a certificate for another host.
