@@ -112,6 +112,24 @@ check_sentinel() {
     for_each_server check_server "$OLD_REDIS"
 }
 
+# check_further_server: the recipe keeps the password of the first server, and leaves the user no foreign channel.
+check_further_server() {
+    write_server_conf 'port 0' 'save ""'
+    start_configured_server
+    run_section 'A user for vlock'
+    [ -e first-password ] || cp -p password first-password
+    cmp password first-password
+    gives 0 run -u "unix://$PWD/sock" --user vlock --password-file first-password job -- true
+    admin_cli acl list | grep '^user vlock ' >rule
+    not grep -e ' &\*' -e allchannels rule
+    [[ $(REDISCLI_AUTH=$(<password) admin_cli --user vlock subscribe application </dev/null) == NOPERM* ]]
+    stop_configured_server
+}
+
+@test "the recipe for the user gives several servers one password, and on each version no channel of an application" {
+    for_each_server check_further_server "$OLD_REDIS" "$BUILD/newest/redis-6.2/bin/redis-server"
+}
+
 @test "the documented Sentinel ACL user survives a restart, and doctor's ACL advice for it works" {
     start_server valkey
     for_each_server check_sentinel "$BUILD/newest/redis-6.2/bin/redis-server"
