@@ -57,7 +57,6 @@ enum error_detail {
     DETAIL_SUBSCRIBE_DENIED,  /* the ACL denies the command SUBSCRIBE */
     DETAIL_COMMAND_DENIED,    /* the ACL denies another command, rather than a key or channel */
     DETAIL_CANNOT_SAVE,       /* the server cannot write to its disk */
-    DETAIL_MAX_CLIENTS,       /* the server says that it has too many clients */
     DETAIL_NAME_SERVER,       /* the name server does not answer */
     DETAIL_PLAIN_CLOSED,      /* a TCP connection without TLS was closed before any reply */
     DETAIL_HANDSHAKE_CLOSED,  /* the connection was closed during the TLS handshake */

@@ -96,7 +96,7 @@ assert_advice() {
     printf 'config set maxclients 1\r\n' >&"$only_client"
     read -ru "$only_client"
     examine
-    assert_advice reach 'set a higher maxclients'
+    assert_advice reach 'raise maxclients in its configuration'
     examine "${tls[@]}"
     assert_advice reach 'compare connected_clients'
 }
@@ -125,7 +125,7 @@ assert_advice() {
     cli config set maxmemory 0 min-replicas-to-write 1 >/dev/null
     examine_for lock
     assert_errors 69 replicas lock
-    assert_advice replicas min-replicas-to-write
+    assert_advice replicas 'connect its replicas again'
     not found replicas ok
     cli config set min-replicas-to-write 0 >/dev/null
     primary=$PORT

@@ -3,7 +3,7 @@
  * Each check adds what it has found:
  *
  *     doctor_add_finding(d, CHECK_IDLE, RESULT_WARN, "clients are cut off after %d s", idle);
- *     doctor_advise(d, "waiters are idle", "CONFIG SET timeout 0");
+ *     doctor_advise(d, "waiters are idle", "CONFIG SET timeout 120");
  *     d->last->change = CHANGE_SETTING;
  *
  * A check reports RESULT_OK only for what it has verified. If the store withholds the information,

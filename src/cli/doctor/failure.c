@@ -70,16 +70,12 @@ static const char *system_remedy(const struct error *why) {
 const char *doctor_remedy_for_error(const struct doctor *d, enum check check,
                                     const struct error *why) {
     if (why->cause == CAUSE_FEW_REPLICAS) /* why->advice is "retry", which doctor has done */
-        return d->connect->min_replicas
-                   ? "connect its replicas again"
-                   : "connect its replicas again, or lower min-replicas-to-write";
+        return "connect its replicas again";
     if (why->cause == CAUSE_REPLICA)
         return *d->server->name ? "run vlock doctor again once the failover is over"
                                 : "name the primary: -u URL";
     if (why->cause == CAUSE_LOGIN)
         return login_remedy(d, why);
-    if (why->detail == DETAIL_MAX_CLIENTS)
-        return "set a higher maxclients in its configuration, or close idle clients";
     if (why->detail == DETAIL_HANDSHAKE_CLOSED)
         return "compare connected_clients with maxclients, and check the port";
     if (why->advice)
