@@ -53,9 +53,8 @@ struct sentinel;
 
 enum result { RESULT_OK, RESULT_SKIP, RESULT_WARN, RESULT_FAIL };
 
-/* The kind of change that a finding's advice makes, if the advice begins with CONFIG SET or ACL
- * SETUSER. The report then adds the command that saves the change, and says which other servers
- * need it. */
+/* The kind of change that a finding's advice makes to a running server. The report then adds the
+ * command that saves the change, and says which other servers need it. */
 enum change { CHANGE_NONE, CHANGE_SETTING, CHANGE_USER, CHANGE_SENTINEL_USER };
 
 struct finding {

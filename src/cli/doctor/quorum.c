@@ -130,6 +130,7 @@ static bool report_missing_locks(struct doctor *d, const struct repair *repair, 
         doctor_add_finding(d, CHECK_REPAIR, RESULT_SKIP, "its locks may not be listed or read");
         doctor_advise(d, NULL,
                       "allow the user +scan +dbsize, and set --prefix if its keys are limited");
+        d->last->change = CHANGE_USER;
     } else if (repair->left_out >> index & 1) {
         doctor_add_finding(d, CHECK_REPAIR, RESULT_SKIP, "its locks were not compared%s%s",
                            *why->text ? ": " : "", why->text);

@@ -68,8 +68,11 @@ static void report_list_error(struct doctor *d, const struct error *why) {
         skip_stale_lock_check(d, "vlock list is not permitted",
                               d->is_cluster ? "allow the user +scan +dbsize +cluster|slots"
                                             : "allow the user +scan +dbsize");
-    else
+        d->last->reason = "it needs scan, which shows the names of all keys";
+        d->last->change = CHANGE_USER;
+    } else {
         skip_stale_check_after_error(d, why);
+    }
 }
 
 static bool has_too_many_keys_to_scan(struct doctor *d) {

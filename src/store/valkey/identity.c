@@ -74,9 +74,9 @@ static void warn_identity_unchecked(struct node *node, const redisReply *reply) 
     error_set(&v->store.unchecked, FAILED, EXIT_REFUSED,
               v->route.sentinel
                   ? "%s refuses INFO, so vlock cannot check that it is the primary that "
-                    "the Sentinels monitor: allow the user +info on every server"
+                    "the Sentinels monitor: allow the user +info on every server, and save that"
                   : "%s refuses CLUSTER SLOTS, so vlock cannot check that it is a node "
-                    "of this cluster: allow the user +cluster|slots on every node",
+                    "of this cluster: allow the user +cluster|slots on every node, and save that",
               node->address->display);
 }
 
