@@ -7,8 +7,10 @@
 #include "base/outcome.h"
 
 /* The advice when a quorum member cannot parse its register, the key that holds a lock's state. */
-#define SERVER_REGISTER_ADVICE \
-    "upgrade vlock, or else delete that key once the lock's TTL has passed"
+#define SERVER_REGISTER_ADVICE                                                                  \
+    "upgrade vlock, or else delete that key once the lock's TTL has passed, after which a job " \
+    "with "                                                                                     \
+    "--once may run again"
 
 /* What an error reply means for the caller's next step. Unless said otherwise, the server has not
  * carried out the command. */

@@ -40,8 +40,9 @@ static void report_members_with_unreadable_lock(struct doctor *d, const struct s
                            "%s: its data is damaged, or a later version of vlock wrote it",
                            lock->key + strlen(d->ctx.prefix));
         doctor_advise(d, "the member has no vote on that lock",
-                      "upgrade vlock here, or delete the key that vlock status -v names once the "
-                      "lock's TTL has passed");
+                      "upgrade vlock here, or see the key that vlock status -v names. If it is an "
+                      "application's, give the lock another name; otherwise delete it once the "
+                      "lock's TTL has passed, after which a job with --once may run again");
         d->subject = NULL;
     }
 }

@@ -64,7 +64,7 @@ static void skip_stale_check_after_error(struct doctor *d, const struct error *w
 }
 
 static void report_list_error(struct doctor *d, const struct error *why) {
-    if (why->cause == CAUSE_ACL)
+    if (why->cause == CAUSE_ACL) {
         skip_stale_lock_check(d, "vlock list is not permitted",
                               d->is_cluster ? "allow the user +scan +dbsize +cluster|slots"
                                             : "allow the user +scan +dbsize");
@@ -96,7 +96,7 @@ static void report_sharded_proxy(struct doctor *d) {
     doctor_advise(
         d, "doctor has seen the settings of one at most, and list may miss locks",
         "keep the locks on one of them: use its address, or --prefix '{locks}:' if the proxy "
-        "knows hash tags");
+        "knows hash tags. Change all hosts while no job runs; pauses and successes may be lost");
 }
 
 static void check_all_locks(struct doctor *d, const struct lock_scan *scan) {
