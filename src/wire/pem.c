@@ -19,7 +19,8 @@ static const char *explain_binary_format(const unsigned char *bytes, size_t leng
         return NULL;
     first = bytes + 2 + (bytes[1] > 0x80 ? bytes[1] - 0x80 : 0);
     if (first[0] == DER_INTEGER && first[2] == PKCS12_VERSION)
-        return "it is PKCS #12, not PEM: convert it (openssl pkcs12 -nodes -in FILE -out NEW)";
+        return "it is PKCS #12, not PEM: convert it (openssl pkcs12 -nodes -in FILE -out NEW); an "
+               "old file also needs -legacy";
     if (first[0] == DER_INTEGER)
         return "it is a key in DER, not in PEM: convert it (openssl pkey -inform der -in FILE "
                "-out NEW)";
