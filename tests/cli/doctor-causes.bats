@@ -45,10 +45,16 @@ assert_advice() {
 @test "protected mode gets the server's first sentence, and advice that lets the client in" {
     unshare -rn ip link set lo up 2>/dev/null || skip 'this user cannot create a network namespace'
     # The server refuses all addresses but those of loopback, so it gets a network of its own.
-    background unshare -rn sh -ec 'ip link set lo up; ip address add 192.0.2.7/32 dev lo
-        exec "$0-server" --protected-mode yes --save "" --unixsocket sock' "${VLOCK_TEST_SERVER:-valkey}"
-    server=$!
-    until_true 30 test -S sock
+    start_protected_server() {
+        without sock
+        background unshare -rn sh -ec 'ip link set lo up; ip address add 192.0.2.7/32 dev lo
+            exec "$0-server" "$PWD/conf"' "${VLOCK_TEST_SERVER:-valkey}"
+        server=$!
+        until_true 30 test -S sock
+    }
+    printf '%s\n' 'protected-mode yes' 'save ""' 'unixsocket sock' >conf
+    start_protected_server
+    "${VLOCK_TEST_SERVER:-valkey}-cli" -s sock config rewrite # from now on, requirepass in the file has no effect
     in_its_network() {
         observe nsenter -t "$server" -U -n --preserve-credentials "$VLOCK_BIN" -u valkey://192.0.2.7 "$@"
     }
@@ -61,7 +67,13 @@ assert_advice() {
     [ "$status" -eq 77 ]
     says 'protected mode' requirepass
     hides 'protected-mode no'
-    "${VLOCK_TEST_SERVER:-valkey}-cli" -s sock config set requirepass pw
+    grep -oE 'CONFIG (SET requirepass PASSWORD|REWRITE)' <<<"$stderr" | sed s/PASSWORD/pw/ |
+        "${VLOCK_TEST_SERVER:-valkey}-cli" -s sock
+    kill -KILL "$server"
+    wait "$server" || :
+    start_protected_server
+    until_true 30 has_reached_server
+    found acl fail NOAUTH
     VLOCK_PASSWORD=pw in_its_network run "$K" -- true
     [ "$status" -eq 0 ]
     kill -KILL "$server"
