@@ -12,7 +12,12 @@
 # Always name a server. A `local:` lock is in the container, where no other container sees it.
 #
 # Run vlock inside the container, as its command. Around `docker run` it can kill only the client,
-# and the container would go on without the lock. `docker stop` sends SIGTERM, which vlock passes on.
+# and the container would go on without the lock. `docker stop` sends the image's stop signal, which
+# vlock passes on. That is SIGTERM unless the image or its base names another, as php:fpm (SIGQUIT) and
+# php:apache (SIGWINCH) do. If your job expects SIGTERM, add this line to the Dockerfile of its image:
+#
+#     STOPSIGNAL SIGTERM
+#
 # If vlock is killed, the whole container ends at once, and the lock expires with its TTL.
 
 FROM debian:trixie-slim AS build

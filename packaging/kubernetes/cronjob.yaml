@@ -20,6 +20,8 @@ spec:
   jobTemplate:
     spec:
       # After this time Kubernetes stops the job: vlock passes SIGTERM on, then releases the lock.
+      # But Kubernetes sends the image's stop signal, which is SIGQUIT for php:fpm and SIGWINCH for
+      # php:apache. On such a base, build the job's image with the line `STOPSIGNAL SIGTERM`.
       activeDeadlineSeconds: 3600
       # No retries: a pod that is killed, as for lack of memory, leaves its lock held for up to a
       # minute. Under -n -E 0, the next pod would take that lock for a job that runs elsewhere, and

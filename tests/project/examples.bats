@@ -144,6 +144,24 @@ pod_words() {
     logged 'report: send-report '
 }
 
+@test "with the stop signal that the examples and services.md name, a pod's job cleans up and frees its lock" {
+    unshare -rpf --mount-proc true || skip 'no namespaces can be made here'
+    with_jobs
+    install /dev/stdin bin/send-report <<<$'#!/bin/bash\ntrap ": >cleaned; exit 1" TERM\n: >started; sleep 600 & wait'
+    for file in docker/Dockerfile kubernetes/cronjob.yaml ../docs/services.md; do
+        grep -o 'STOPSIGNAL SIG[A-Z]*' "$EXAMPLES/$file" >>named
+    done
+    signal=$(sort -u named | cut -d' ' -f2)
+    mapfile -t words < <(example kubernetes/cronjob.yaml | sed "s|/vlock/vlock|$PWD/bin/vlock|" | pod_words)
+    background unshare -rpf --kill-child --mount-proc env PATH="$PWD/bin:$PATH" "${words[@]}"
+    pod=$!
+    until_true 30 test -e started
+    kill -s "$signal" "$(pgrep -P $pod)"
+    ends 1 $pod
+    [ -e cleaned ]
+    [ "$(cli exists report)" = 0 ]
+}
+
 @test "the CronJob's password can be read by the user of any image, and by no other" {
     [ "$(id -u)" = 0 ] || skip 'only root can become another user'
     with_jobs
