@@ -85,3 +85,25 @@ SH
     (($(grep -c '^To: root|.*/etc/vlock/vlock.conf' mail) >= $(grep -c '; vlock ' ../crontab)))
     stop_server
 }
+
+@test "a line with --overlap starts beside its last run only if it ends as cron.md says" {
+    needs_cron
+    busybox --list | grep -qx crond || skip 'there is no BusyBox with crond here'
+    # shellcheck disable=SC2016 # backticks of Markdown
+    ending=$(sed -n 's/^End such a line with `\([^`]*\)`.*/\1/p' "$TESTS/../docs/cron.md")
+    mkdir tabs spool locks
+    line="* * * * * cd $PWD; $VLOCK_BIN -u local:$PWD/locks run -n -E 0 --overlap --once '* * * * *'"
+    install -m 600 /dev/stdin tabs/root <<EOF
+$line plain -c 'echo started >>plain; sleep 600'
+$line changed -c 'echo started; sleep 600' ${ending/FILE/changed}
+EOF
+    background unshare --mount --net --pid --fork --mount-proc --kill-child \
+        sh -c 'mount --bind spool /var/spool/cron && exec busybox crond -f -L "$PWD/log" -c "$PWD/tabs"'
+    cron=$!
+    until_true 30 grep -s 'process already running: .* plain -c' log
+    until_true 30 has_started_twice changed
+    [ "$(<plain)" = started ]
+    kill -KILL $cron
+    ends 137 $cron
+}
+has_started_twice() { (($(grep -c started "$1") >= 2)); }

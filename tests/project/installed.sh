@@ -89,8 +89,13 @@ diff /tmp/before /tmp/after || die "the package has left these files"
 
 title "vlock.tar.gz"
 unpack=$(sed -n 's/.*with GNU tar | `sudo \(tar [^`]*\)`.*/\1/p' docs/install.md)
-(cd "$release" && sh -euxc "${unpack:?docs/install.md has lost it}")
-check_basic_use vlock
+version=$(cd "$release" && echo vlock-static-*-"$(uname -m)".tar.gz | cut -d- -f3)
+# First the file that the page downloads, and then the one with the manual.
+for file in "$(sed -n 's/^    file=//p' docs/install.md)" "vlock-$version-linux-$(uname -m).tar.gz"; do
+    rm -f /usr/local/bin/vlock
+    (cd "$release" && sh -euxc "version=$version; file=$file; ${unpack:?docs/install.md has lost it}")
+    check_basic_use vlock
+done
 has_tls vlock
 has_docs /usr/local
 expect_output /usr/local/ man -w vlock

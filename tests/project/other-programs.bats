@@ -144,6 +144,72 @@ start_postgres() {
     logged "pg_dump shop under $K"{,}
 }
 
+@test "without bash, BusyBox's sh takes its place in that form" {
+    grep -F 'Alpine has no bash, so write `sh`' "$DOCS/cron.md"
+    form=$(sed -n '/^## Background processes/,/^## /s/^`-- bash \([^`]*\)`.*/-- sh \1/p' "$DOCS/cron.md")
+    link_busybox
+    printf '#!/bin/sh\ncat\n' | install /dev/stdin busybox/gpg
+    for wanted in 3 0; do
+        printf '#!/bin/sh\nexit %s\n' $wanted | install /dev/stdin busybox/pg_dump
+        observe env PATH="$PWD/busybox" sh -c "\"\$VLOCK_BIN\" run -n -E 0 --once 1h $K $form"
+        [ "$status" -eq $wanted ]
+    done
+}
+
+# --- wrappers --------------------------------------------------------------------------------
+
+# bats test_tags=all
+@test "cronic mails a skip or hides a failure, as cron.md says, and chronic does neither" {
+    command -v cronic && command -v chronic || skip 'there is no cronic or no chronic here'
+    wrapper=$(sed -n 's/^| cronic |.*| Use `\([^`]*\)`.*behind the `--`.*/\1/p' "$DOCS/cron.md")
+    nightly=(run -n -E 0 --once 1h)
+    gives 0 "${nightly[@]}" "$K-cronic" -- cronic false
+    observe cronic "$VLOCK_BIN" "${nightly[@]}" "$K-cronic" -- true
+    [[ $output == *"not run, but a '>'"* ]]
+
+    gives 3 "${nightly[@]}" "$K" -- "$wrapper" sh -c 'echo failed; exit 3'
+    [ "$output" = failed ]
+    for _ in success skip; do
+        gives 0 "${nightly[@]}" "$K" -- "$wrapper" sh -c 'echo ran | tee -a log'
+        [ -z "$output$stderr" ]
+    done
+    logged ran
+}
+
+# bats test_tags=all
+@test "behind sudo, -n -E 0 skips a run inside its own lock in silence, unless sudo keeps the token as vlock-run(1) says" {
+    [ "$(id -u)" = 0 ] && sudo -n true || skip 'this needs root and sudo'
+    read -ra keeping < <(sed -n 's/^\.Ql \(sudo --preserve-env[^ ]*\) .*/\1/p' "$TESTS/../man/vlock-run.1")
+    inner=("$VLOCK_BIN" -u "$STORE_URL" run -n -E 0 "$K" -- touch ran)
+    gives 0 run "$K" -- sudo "${inner[@]}"
+    [ -z "$output$stderr" ]
+    gives 75 run "$K" -- "${keeping[@]}" "${inner[@]}"
+    [ ! -e ran ]
+}
+
+# --- sqlite3 ---------------------------------------------------------------------------------
+
+# at_home COMMAND...: runs COMMAND with this folder as the home in /etc/passwd, because sqlite3 ignores HOME.
+at_home() {
+    echo "root:x:0:0::$PWD:/bin/sh" >passwd
+    unshare -rm sh -c 'mount --bind passwd /etc/passwd && exec "$@"' - "$@"
+}
+
+@test "the sqlite3 recipe reports only a later holder, whatever ~/.sqliterc sets" {
+    command -v sqlite3 || skip 'there is no sqlite3 here'
+    at_home true || skip 'no namespaces can be made here'
+    mkdir bin
+    ln -s "$VLOCK_BIN" bin/vlock
+    recipe 'A database that refuses a late writer' >script
+    for setting in '.headers on' '.mode json' '.mode line'; do
+        echo "$setting" >.sqliterc
+        [ "$(at_home sqlite3 :memory: 'SELECT 1')" != 1 ]
+        PATH=$PWD/bin:$PATH at_home sh -e script
+    done
+    sqlite3 report.db 'UPDATE report SET fence = 9007199254740991'
+    PATH=$PWD/bin:$PATH run -79 at_home sh -e script
+}
+
 # --- the server ------------------------------------------------------------------------------
 
 persistence_has() { cli info persistence | tr -d '\r' | grep -qx "$1"; }
@@ -188,6 +254,22 @@ may_restart() {
 }
 
 # --- tar -------------------------------------------------------------------------------------
+
+@test "each tar command of install.md installs the file that the page downloads, and fails without it" {
+    link_busybox
+    top=vlock-static-1.0-linux-$(uname -m)
+    install -D /dev/stdin "$top/bin/vlock" <<<static
+    tar -czf "$top.tar.gz" "$top"
+    variables=$(sed -n 's/^    version=.*/version=1.0/p; s/^    file=/file=/p' "$DOCS/install.md")
+    for row in "with GNU tar:$PATH" "without GNU tar:$PWD/busybox"; do
+        line=$(sed -n "s/^|[^|]* ${row%%:*}[^|]*| \`sudo \([^\`]*\)\`.*/\1/p" "$DOCS/install.md")
+        mkdir -p local/bin
+        PATH=${row#*:} not sh -c "${variables/1.0/1.1}; ${line/\/usr\/local/local}"
+        PATH=${row#*:} sh -c "$variables; ${line/\/usr\/local/local}"
+        cmp local/bin/vlock "$top/bin/vlock"
+        rm -r local
+    done
+}
 
 @test "BusyBox's tar installs the program as install.md says, also over one that is running, and changes no folder" {
     link_busybox

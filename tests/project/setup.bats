@@ -115,7 +115,7 @@ setup_system() {
     [ ! -e build ]
 }
 
-@test "the tar line of the manual picks this machine's file, leaves existing folders as they are, and ignores the umask" {
+@test "the tar line of the manual leaves existing folders as they are, and ignores the umask" {
     mkdir dist
     for machine in "$(uname -m)" other; do
         top=$PWD/vlock-1.0-linux-$machine
@@ -129,7 +129,7 @@ setup_system() {
     chmod 2775 local/bin local/share
     ln -s ../man local/share/man
     line=$(sed -n 's/.*with GNU tar | `sudo \(tar [^`]*\)`.*/\1/p' "$TESTS/../docs/install.md")
-    (cd dist && umask 077 && sh -euc "${line/\/usr\/local/../local}")
+    (cd dist && umask 077 && file=vlock-1.0-linux-$(uname -m).tar.gz sh -euc "${line/\/usr\/local/../local}")
     [ "$(sort -u local/{bin/vlock,man/man1/vlock.1,share/doc/valkey-lock/README.md})" = "$(uname -m)" ]
     [ "$(stat -c %a local/bin local/share | xargs)" = '2775 2775' ]
     [ -z "$(find local/ -mindepth 1 ! -perm -o=r)" ]
