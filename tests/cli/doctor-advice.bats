@@ -126,12 +126,12 @@ end_snapshot() { pkill -USR1 -P "$(<"$1/pid")"; }
     [[ $(REDISCLI_AUTH=pw on main --user vlock get application) == NOPERM* ]]
 }
 
-@test "a client without a login is not advised a rule that would open the keys to everybody" {
+@test "a client without a login hears before the rule that it would be everybody's" {
     serve main 'user default on nopass -@all +hello +ping' 'user admin on >pw ~* &* +@all'
     advice_of acl -u "unix://$PWD/main/sock"
     [ "$status" -eq 77 ]
     [ "$(named_section)" = 'A user for vlock' ]
-    hides 'ACL SETUSER'
+    [[ $(<advice) == *'every client without a login'*'do: ACL SETUSER default '* ]]
 }
 
 # --- passwords -------------------------------------------------------------------------------
@@ -359,7 +359,7 @@ serve_with_data() {
     rig each acl setuser jobs on '>pw' '~*' '&*' +@all '-cluster|info' '-cluster|nodes'
     export VLOCK_URL=$RIG_URL VLOCK_USER=jobs VLOCK_PASSWORD=pw
     advice_of replicas
-    grep 'do: first .*every shard.*CONFIG SET min-replicas-to-write 1' advice
+    [[ $(<advice) == *'every shard has a replica'*'do: CONFIG SET min-replicas-to-write 1'* ]]
     advice_of cluster
     grep -oE -e '--cluster .*' advice | sed "s/HOST:PORT/127.0.0.1:$PORT/" >commands
     [ "$(wc -l <commands)" = 2 ]
