@@ -118,6 +118,7 @@ end_snapshot() { pkill -USR1 -P "$(<"$1/pid")"; }
         advice_of acl
         [ "$status" -eq 77 ]
         [[ $(<advice) == *'set that prefix'*'other keys'*'overlap'*'do: ACL SETUSER vlock ~* '* ]]
+        hides 'allow the user +scan'
     done
     export VLOCK_PREFIX=locks:
     advice_of acl

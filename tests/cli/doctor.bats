@@ -245,6 +245,9 @@ uses_every_command() {
     examine
     [ "$(jq -r '.checks[] | select(.check == "acl").remedy' <<<"$output")" = \
         'ACL SETUSER ci +del +scan' ]
+    found stale skip 'first correct'
+    cli acl setuser ci +del >/dev/null
+    examine
     found stale skip 'allow the user +scan'
 }
 

@@ -64,7 +64,10 @@ static void skip_stale_check_after_error(struct doctor *d, const struct error *w
 }
 
 static void report_list_error(struct doctor *d, const struct error *why) {
-    if (why->cause == CAUSE_ACL) {
+    if (why->cause == CAUSE_ACL && doctor_count_findings(d, CHECK_ACL, RESULT_FAIL)) {
+        skip_stale_lock_check(d, "vlock list is not permitted",
+                              "first correct the user's permissions");
+    } else if (why->cause == CAUSE_ACL) {
         skip_stale_lock_check(d, "vlock list is not permitted",
                               d->is_cluster ? "allow the user +scan +dbsize +cluster|slots"
                                             : "allow the user +scan +dbsize");
