@@ -56,7 +56,7 @@ turn_on_persistence() {
     cli config set appendonly yes >/dev/null
     until_true 30 has_no_pending_rewrite
 }
-has_no_pending_rewrite() { [[ $(cli info persistence) == *aof_rewrite_in_progress:0*aof_rewrite_scheduled:0* ]]; }
+has_no_pending_rewrite() { [[ $(cli info persistence) != *aof_rewrite_@(in_progress|scheduled):1* ]]; }
 
 # fit TOPOLOGY [OPTION...]: starts a topology whose settings pass all of doctor's checks.
 fit() {
