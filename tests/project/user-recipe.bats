@@ -120,13 +120,15 @@ check_further_server() {
     [ -e first-password ] || cp -p password first-password
     cmp password first-password
     gives 0 run -u "unix://$PWD/sock" --user vlock --password-file first-password job -- true
-    admin_cli acl list | grep '^user vlock ' >rule
-    not grep -e ' &\*' -e allchannels rule
-    [[ $(REDISCLI_AUTH=$(<password) admin_cli --user vlock subscribe application </dev/null) == NOPERM* ]]
+    if [ "$PROGRAM" != "$OLD_REDIS" ]; then # which cannot limit channels
+        admin_cli acl list | grep '^user vlock ' >rule
+        not grep -e ' &\*' -e allchannels rule
+        [[ $(REDISCLI_AUTH=$(<password) admin_cli --user vlock subscribe application </dev/null) == NOPERM* ]]
+    fi
     stop_configured_server
 }
 
-@test "the recipe for the user gives several servers one password, and on each version no channel of an application" {
+@test "the recipe for the user gives several servers one password, and from Redis 6.2 on no channel of an application" {
     for_each_server check_further_server "$OLD_REDIS" "$BUILD/newest/redis-6.2/bin/redis-server"
 }
 
