@@ -63,7 +63,7 @@ fi
 # Removes the caller's variables that would change the behaviour of vlock or of other programs, and sets fixed defaults.
 clean_environment() {
     local name
-    for name in "${!VLOCK_@}" "${!XDG_@}" "${!GITHUB_@}" NO_COLOR CI_JOB_URL BUILDKITE_BUILD_URL \
+    for name in "${!VLOCK_@}" "${!XDG_@}" "${!GITHUB_@}" "${!FORGEJO_@}" NO_COLOR CI_JOB_URL BUILDKITE_BUILD_URL \
         BUILD_URL CIRCLE_BUILD_URL LANG LANGUAGE "${!LC_@}"; do
         case $name in
         VLOCK_BIN | VLOCK_TEST_*) ;;

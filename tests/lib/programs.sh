@@ -17,6 +17,7 @@ programs_of() {
         iproute2) say ip ;;
         locales) say localedef ;;
         lua-check) say luacheck ;;
+        moreutils) say chronic ;;
         musl-tools) say musl-gcc ;;
         nodejs) say node ;;
         openssh-server) say sshd ;;
