@@ -157,7 +157,8 @@ serve_behind_sentinels() {
             'sentinel down-after-milliseconds locks 600000' 'sentinel failover-timeout locks 6000'
     done
     for name in sentinel{1..3}; do until_true 30 knows_all "$name"; done
-    export VLOCK_URL="valkey+sentinel://0.0.0.0:$(<sentinel1/port),0.0.0.0:$(<sentinel2/port),0.0.0.0:$(<sentinel3/port)/locks"
+    VLOCK_URL=valkey+sentinel://$(sed 's/^/0.0.0.0:/' sentinel?/port | paste -sd ,)/locks
+    export VLOCK_URL
 }
 knows_all() { [[ $(on "$1" sentinel master locks | xargs) == *'num-slaves 2 num-other-sentinels 2'* ]]; }
 
@@ -179,7 +180,8 @@ has_new_primary() { [ "$(on sentinel1 sentinel get-master-addr-by-name locks | t
     on rewritten config rewrite
     serve with-acl "aclfile \"$PWD/users.acl\""
     for name in rewritten with-acl; do
-        export VLOCK_URL=valkey://0.0.0.0:$(<$name/port)
+        VLOCK_URL=valkey://0.0.0.0:$(<$name/port)
+        export VLOCK_URL
         advice_of open
         grep 'masterauth.*auth-pass' advice
         follow $name 'CONFIG SET requirepass PASSWORD'
@@ -372,7 +374,8 @@ serve_with_data() {
     serve replica "replicaof 127.0.0.1 $(<primary/port)" 'replica-announce-ip localhost'
     until_true 30 shows primary state=online
     serve sentinel "sentinel monitor locks 127.0.0.1 $(<primary/port) 1" 'user jobs on >pw &* +@all -sentinel|replicas'
-    export VLOCK_URL=valkey+sentinel://127.0.0.1:$(<sentinel/port)/locks
+    VLOCK_URL=valkey+sentinel://127.0.0.1:$(<sentinel/port)/locks
+    export VLOCK_URL
     until_true 30 grep -q 'Failed to resolve' sentinel/log
     [[ $(on sentinel sentinel failover locks) == NOGOODSLAVE* ]]
     examine
