@@ -12,7 +12,7 @@ export BATS_TEST_NAME_PREFIX
 setup_file() { start_store "$(store_of_this_file)"; }
 
 # printed_nothing: the last command printed nothing, except perhaps the warning that the server has no persistence.
-printed_nothing() { [[ -z $output && ( -z $stderr || $stderr == "vlock: $K: a crash of the server "*' into its file' ) ]]; }
+printed_nothing() { [[ -z $output && ( -z $stderr || $stderr == "vlock: $K: a crash of the server "*' in docs/server.md' ) ]]; }
 
 await_waiters() { until_true 30 shows "$K" ".waiting == $1" || is_so "$K" false; }
 
