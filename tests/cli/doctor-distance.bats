@@ -15,9 +15,13 @@ move_away() {
 deny_hset() { rig on "$1" acl setuser default -hset; }
 
 # examine_in_full: runs doctor --json. On a busy machine, one of three tries must have time for each check.
+# A try does not count if its first connection was late, because doctor has not measured the distance by then.
 examine_in_full() {
     for _ in 1 2 3; do
-        vlock doctor --json
+        for _ in {1..40}; do
+            vlock doctor --json
+            jq -e '.checks[-1] | .check == "reach" and (.finding | contains("in time"))' <<<"$output" || break
+        done
         [[ $output == *@('in time'|'no time left')* ]] || return 0
     done
     return 1
