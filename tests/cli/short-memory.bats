@@ -27,7 +27,7 @@ END
 }
 
 # strip_variable_parts: removes tokens, numbers and durations from stdin, since they differ between calls.
-strip_variable_parts() { sed -E 's/vl1:[0-9a-f]*//g; s/[0-9.]+ ?(ms|[smh]\b)?//g' | tr -s ' '; }
+strip_variable_parts() { sed -E 's/vl1:[0-9a-f]*//g; s/([0-9]+[hm])*[0-9.]+ ?(ms|[smh]\b)?//g' | tr -s ' '; }
 
 # prints_all_or_fails ARG...: fails each allocation of vlock ARG... in turn, and checks that vlock either prints its
 # complete output or reports an error. Its stdin is ./in.
