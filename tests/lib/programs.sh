@@ -24,6 +24,7 @@ programs_of() {
         postgresql) say psql ;;
         procps) say ps pgrep pkill ;;
         prometheus) say promtool ;;
+        psmisc) say pstree ;;
         python3-*) say "python3:${1#python3-}" | tr - _ ;;
         qemu-user*) say "qemu-$(uname -m)${1#qemu-user}" ;;
         redis-tools | valkey-tools) say "${1%-tools}-cli" ;;
