@@ -358,6 +358,11 @@ state_is() {
 # freeze PID: sends SIGSTOP, and waits until the process has really stopped.
 freeze() { kill -STOP "$1" && until_true 30 state_is "$1" Tt; }
 
+# await_monitoring PID: waits until the guard of this `vlock run` has called guard_start_monitoring(), a moment after
+# the command's start. lock-ear appears then. Before that, the guard may still be in vlock's process group, its end
+# does not wake a stopped vlock, and its messages are held back.
+await_monitoring() { until_true 30 pgrep -P "$1" -x lock-ear; }
+
 # simulate_host_crash PID: simulates a crash of the host: kills this `vlock run` and its guard so that neither releases
 # the lock. The guard's death wakes vlock even if it is stopped, so prlimit first keeps it from opening the
 # store.

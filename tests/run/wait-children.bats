@@ -83,6 +83,7 @@ child_was_stopped() {
 
 @test "a signal to the process group records no success, even if the child exits before vlock sees the signal" {
     WRAPPER=setsid start_run_with_child --once 1d
+    await_monitoring "$MAIN" # or the end of the guard would not wake vlock
     guard=$(guard_of "$MAIN")
     freeze "$MAIN"
     kill -TERM -- "-$MAIN"

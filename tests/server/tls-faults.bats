@@ -78,6 +78,7 @@ start_waiter() {
     not on_quorum || skip 'on a quorum, the refusal of a majority is final'
     start_tls_store
     start_holder -t 1h --connect-timeout 10m
+    await_monitoring "$HOLDER" # or vlock would write the lines that are counted here only at its end
     guard=$(pgrep -P "$HOLDER" -x lock-guard)
     freeze "$guard"
     rm held
