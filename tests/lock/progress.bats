@@ -72,6 +72,18 @@ hold() { # for another process than this shell, whose own runs would get further
     [ ! -s err.quiet ]
 }
 
+@test "a waiter's place in the queue is an English ordinal, also from 11th to 13th" {
+    local place places=(1st 2nd 3rd {4..20}th 21st)
+    take -t 1h "$K"
+    for place in "${places[@]}"; do stand "$place"; done
+    for place in "${places[@]}"; do
+        until_true 20 grep -E ', [0-9]+[a-z]+ of [0-9]+: ' "err.$place"
+        has "err.$place" ", $place of "
+    done
+    give_back
+    served_somehow "${places[@]}"
+}
+
 @test "acquire and wait say it, too" {
     hold
     background "$VLOCK_BIN" wait "$K"
