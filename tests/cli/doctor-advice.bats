@@ -295,7 +295,8 @@ serve_with_data() {
     export VLOCK_USER=jobs VLOCK_PASSWORD=pw
     advice_of acl
     follow main 'ACL SETUSER .*'
-    grep 'then: .*ACL LIST.*command line' advice
+    [ "$(named_section)" = 'Save a change' ]
+    not grep 'command line' advice # a user that a file declares too would keep the server from starting
     read -ra user < <(on main acl list | sed -n 's/^user jobs/--&/p')
 
     gives 0 pause --for 1h deploy
