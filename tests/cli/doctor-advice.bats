@@ -174,17 +174,19 @@ fails_over() {
 reaches_replicas() { [ "$(on "$1" sentinel replicas locks | grep -A1 -x master-link-status | grep -cx ok)" = 2 ]; }
 has_new_primary() { [ "$(on sentinel1 sentinel get-master-addr-by-name locks | tail -n 1)" != "$(<node1/port)" ]; }
 
-@test "the advised password holds after a restart, also if the file was rewritten before, or there is an ACL file" {
+@test "the advised password holds after a restart, also if the file has it without effect, or there is an ACL file" {
     : >users.acl
     serve rewritten
     on rewritten config rewrite
+    echo 'requirepass secret' >>rewritten/conf
+    restart rewritten
     serve with-acl "aclfile \"$PWD/users.acl\""
     for name in rewritten with-acl; do
         VLOCK_URL=valkey://0.0.0.0:$(<$name/port)
         export VLOCK_URL
         advice_of open
         grep 'masterauth.*auth-pass' advice
-        follow $name 'CONFIG SET requirepass PASSWORD'
+        follow $name "ACL SETUSER default '>PASSWORD'"
         ADMIN=secret follow $name "$([ $name = rewritten ] && echo CONFIG REWRITE || echo ACL SAVE)"
         restart $name
         gives 77 run -n job -- true
@@ -210,7 +212,7 @@ has_new_primary() { [ "$(on sentinel1 sentinel get-master-addr-by-name locks | t
     serve_behind_sentinels
     advice_of open
     for name in sentinel{1..3}; do
-        follow "$name" '(SENTINEL CONFIG SET [a-z-]+ |ACL SETUSER default >)PASSWORD|SENTINEL FLUSHCONFIG'
+        follow "$name" "SENTINEL CONFIG SET [a-z-]+ PASSWORD|ACL SETUSER default '>PASSWORD'|SENTINEL FLUSHCONFIG"
     done
     for name in sentinel{1..3}; do restart "$name"; done
     for name in sentinel{1..3}; do [[ $(on "$name" ping) == NOAUTH* ]]; done

@@ -62,12 +62,12 @@ assert_advice() {
     until_true 30 has_reached_server
     [ "$status" -eq 77 ]
     jq -e '.checks[] | select(.result == "fail") | (.finding | test("protected mode") and length < 200) and
-        (.remedy | contains("requirepass"))' <<<"$output"
+        (.remedy | contains("ACL SETUSER default"))' <<<"$output"
     in_its_network run "$K" -- true
     [ "$status" -eq 77 ]
-    says 'protected mode' requirepass
+    says 'protected mode' 'ACL SETUSER default'
     hides 'protected-mode no'
-    grep -oE 'CONFIG (SET requirepass PASSWORD|REWRITE)' <<<"$stderr" | sed s/PASSWORD/pw/ |
+    grep -oE "ACL SETUSER default '>PASSWORD'|CONFIG REWRITE" <<<"$stderr" | sed s/PASSWORD/pw/ |
         "${VLOCK_TEST_SERVER:-valkey}-cli" -s sock
     kill -KILL "$server"
     wait "$server" || :
