@@ -341,6 +341,21 @@ serve_with_data() {
     not found persistence ok
 }
 
+@test "a failed rewrite of an existing append-only file is not called the first file" {
+    serve main 'appendonly yes' 'appendfsync always' 'rdb-key-save-delay 2000000000'
+    on main set application data
+    export VLOCK_URL=unix://$PWD/main/sock
+    on main bgrewriteaof
+    pkill -KILL -P "$(<main/pid)"
+    until_true 30 shows main aof_last_bgrewrite_status:err
+    on main bgrewriteaof
+    examine
+    fits persistence 1
+    found persistence warn 'could not be written'
+    not found persistence warn 'the first append-only file'
+    end_snapshot main
+}
+
 @test "an ordinary rewrite of the append-only file is ok, while it is scheduled and while it runs" {
     serve main 'appendonly yes' 'appendfsync always'
     on main set application data
