@@ -409,3 +409,42 @@ serve_with_data() {
     examine
     not found replicas warn 'know no replica'
 }
+
+@test "Sentinels that know only a dead replica are warned of, until they know the connected one" {
+    serve primary 'appendonly yes' 'min-replicas-to-write 1' 'min-replicas-max-lag 600'
+    serve replica "replicaof 127.0.0.1 $(<primary/port)" 'replica-announce-ip localhost'
+    until_true 30 shows primary state=online
+    configure dead
+    serve sentinel "sentinel monitor locks 127.0.0.1 $(<primary/port) 2" 'sentinel down-after-milliseconds locks 3000' \
+        "sentinel known-replica locks 127.0.0.1 $(<dead/port)"
+    VLOCK_URL=valkey+sentinel://127.0.0.1:$(<sentinel/port)/locks
+    export VLOCK_URL
+    until_true 30 eval 'on sentinel sentinel replicas locks | grep s_down'
+    examine
+    found replicas warn 'the Sentinels know no replica that is up'
+    not found replicas ok
+
+    on sentinel sentinel set locks down-after-milliseconds 600000
+    on replica config set replica-announce-ip ''
+    on primary client kill type replica
+    until_true 30 eval 'on sentinel sentinel replicas locks | grep -A1 -x master-link-status | grep -x ok'
+    examine
+    not found replicas warn 'know no replica'
+}
+
+@test "with the advised new replica, a failover keeps the settings, and the old primary becomes a replica" {
+    export ADMIN=secret VLOCK_PASSWORD=secret VLOCK_SENTINEL_PASSWORD=secret
+    settings=('requirepass secret' 'appendonly yes')
+    serve primary "${settings[@]}"
+    serve sentinel 'requirepass secret' "sentinel monitor locks 127.0.0.1 $(<primary/port) 1" 'sentinel auth-pass locks secret' \
+        'sentinel down-after-milliseconds locks 600000'
+    advice_of replicas -u "valkey+sentinel://127.0.0.1:$(<sentinel/port)/locks"
+    grep "the primary's settings and users.*replicaof.*save masterauth on both servers" advice
+    printf 'CONFIG %s\n' 'SET masterauth secret' REWRITE | on primary
+    serve replica "${settings[@]}" "replicaof 127.0.0.1 $(<primary/port)" 'masterauth secret'
+    until_true 30 eval '[ "$(on sentinel sentinel failover locks)" = OK ]'
+    until_true 30 shows replica role:master
+    restart primary
+    until_true 30 shows primary master_link_status:up
+    shows replica aof_enabled:1
+}
