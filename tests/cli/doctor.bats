@@ -660,7 +660,10 @@ C
         observe unshare --user --map-root-user sh -c 'echo 0 >/proc/sys/user/max_inotify_$0 || exit 99
             exec "$VLOCK_BIN" doctor --json' $limit
         [ "$status" -ne 99 ] || continue # no such namespaces here
-        found kernel warn "fs.inotify.max_user_$limit="
+        # Behind sudo, the user's own shell expands the remedy, and on Debian its PATH has no sysctl.
+        remedy=$(jq -r '.checks[] | select(.check == "kernel").remedy' <<<"$output")
+        [ "$(PATH=/usr/bin:/bin sh -c "echo $remedy")" = \
+            "sysctl fs.inotify.max_user_$limit=$((2 * $(<"/proc/sys/fs/inotify/max_user_$limit")))" ]
     done
     [ "$(id -u)" = 0 ] && unshare -m true 2>/dev/null || skip 'only root can mount'
     mkdir small
