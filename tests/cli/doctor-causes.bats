@@ -41,6 +41,18 @@ assert_advice() {
     assert_errors 0
 }
 
+@test "for a password file that the user may not read, the advice names the access to it" {
+    start_persistent_server
+    echo pw >password
+    chmod 0 password
+    as_user=()
+    ((EUID != 0)) || as_user=(setpriv --bounding-set '-dac_override,-dac_read_search')
+    observe "${as_user[@]}" "$VLOCK_BIN" doctor --json --password-file password
+    assert_errors 78 config
+    found config fail 'Permission denied'
+    assert_advice config 'access to its file'
+}
+
 # shellcheck disable=SC2016 # an inner shell expands the quoted code
 @test "protected mode gets the server's first sentence, and advice that lets the client in" {
     unshare -rn ip link set lo up 2>/dev/null || skip 'this user cannot create a network namespace'
