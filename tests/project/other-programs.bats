@@ -159,21 +159,32 @@ start_postgres() {
 # --- wrappers --------------------------------------------------------------------------------
 
 # bats test_tags=all
-@test "cronic mails a skip or hides a failure, as cron.md says, and chronic does neither" {
+@test "cronic mails a skip or hides a failure, as cron.md says, and chronic in front of vlock does neither" {
     command -v cronic && command -v chronic || skip 'there is no cronic or no chronic here'
-    wrapper=$(sed -n 's/^| cronic |.*| Use `\([^`]*\)`.*behind the `--`.*/\1/p' "$DOCS/cron.md")
+    read -ra wrapper < <(sed -n 's/^| cronic |.*| Put `\([^`]*\)`.* in front of vlock.*/\1/p' "$DOCS/cron.md")
     nightly=(run -n -E 0 --once 1h)
     gives 0 "${nightly[@]}" "$K-cronic" -- cronic false
     observe cronic "$VLOCK_BIN" "${nightly[@]}" "$K-cronic" -- true
     [[ $output == *"not run, but a '>'"* ]]
 
-    gives 3 "${nightly[@]}" "$K" -- "$wrapper" sh -c 'echo failed; exit 3'
-    [ "$output" = failed ]
+    wrapped=("${wrapper[@]}" "$VLOCK_BIN" "${nightly[@]}")
+    observe "${wrapped[@]}" "$K" -- sh -c 'echo failed; exit 3'
+    [ "$status/$output" = 3/failed ]
+    observe "${wrapped[@]}" "$K" -- sh -c 'kill -KILL $$'
+    [ "$status" -eq 137 ]
+    says 'killed by signal 9'
     for _ in success skip; do
-        gives 0 "${nightly[@]}" "$K" -- "$wrapper" sh -c 'echo ran | tee -a log'
-        [ -z "$output$stderr" ]
+        observe "${wrapped[@]}" "$K" -- sh -c 'echo ran | tee -a log'
+        [ "$status/$output$stderr" = 0/ ]
     done
     logged ran
+    observe "${wrapped[@]}" "$K-warning" -- sh -c 'sleep 600 &'
+    [ "$status" -eq 2 ]
+    says 'the command exited but left'
+
+    observe "${wrapped[@]}" --kill-after 10s "$K-stop" -- sh -c 'trap "echo cleaning; echo cleaned; exit 1" TERM
+        echo working; "$VLOCK_BIN" -q break --yes "$VLOCK_NAME" >/dev/null; while :; do sleep 0.05; done'
+    [ "$status/${lines[*]}" = '79/working cleaning cleaned' ]
 }
 
 # bats test_tags=all
