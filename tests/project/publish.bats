@@ -261,6 +261,13 @@ each_download_gives() {
     [ "$(remote_commit_of v1)" = "$(remote_commit_of v1.10.1)" ]
 }
 
+@test "a patch release with two digits is later than one with a single digit" {
+    start_github
+    for version in 1.5.9 1.5.10 1.5.1; do publish_version $version; done
+    [ "$(remote_commit_of v1)" = "$(remote_commit_of v1.5.10)" ]
+    [ "$(query_releases '[.[] | select(.make_latest == "true").tag_name] | join(" ")')" = 'v1.5.9 v1.5.10' ]
+}
+
 @test "if the server refuses to move v1, the release stays published, and the advised command moves it" {
     start_github
     tag_version 1.4.0
