@@ -77,7 +77,7 @@ assert_advice() {
         (.remedy | contains("ACL SETUSER default"))' <<<"$output"
     in_its_network run "$K" -- true
     [ "$status" -eq 77 ]
-    says 'protected mode' 'ACL SETUSER default'
+    says 'protected mode' 'ACL SETUSER default' 'ACL SAVE' docs/topologies.md
     hides 'protected-mode no'
     grep -oE "ACL SETUSER default '>PASSWORD'|CONFIG REWRITE" <<<"$stderr" | sed s/PASSWORD/pw/ |
         "${VLOCK_TEST_SERVER:-valkey}-cli" -s sock
