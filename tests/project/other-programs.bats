@@ -178,6 +178,9 @@ start_postgres() {
         [ "$status/$output$stderr" = 0/ ]
     done
     logged ran
+    take -t 3s "$K-busy"
+    observe "${wrapper[@]}" "$VLOCK_BIN" run -q -w 10m "$K-busy" -- echo waited
+    [ "$status/$output$stderr" = 0/ ]
     observe "${wrapped[@]}" "$K-warning" -- sh -c 'sleep 600 &'
     [ "$status" -eq 2 ]
     says 'the command exited but left'
